@@ -61,7 +61,7 @@ func TestUnansweredFetchesAreLogged(t *testing.T) {
 		t.Fatalf("got %q, want one control line of the kind unanswered", lines)
 	}
 	c := events[0].Control
-	want := event.UnansweredFetches{Group: "g", BrokerID: testConn().BrokerID, Count: 3, DeliveryLimit: 5}
+	want := event.UnansweredFetches{Group: "g", BrokerID: testConn().BrokerID, Count: 3}
 	if *c.Fetches != want || !c.From.Equal(count.From) || !c.To.Equal(count.To) {
 		t.Errorf("got %s, want %+v with the times of the count", lines[0], want)
 	}

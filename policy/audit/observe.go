@@ -149,8 +149,10 @@ func (a *Auditor) Counted(count any) {
 	case c.Unanswered && c.Group == "": // there were too many groups
 		a.Control(event.KindMissed, Field{"outcomes", c.Answers})
 	case c.Unanswered:
-		limit := a.lookup.Limits.Of(c.Group)
-		fetches := event.UnansweredFetches{Group: c.Group, BrokerID: c.Client.Conn.BrokerID, Count: c.Answers, DeliveryLimit: limit.Count}
+		fetches := event.UnansweredFetches{Group: c.Group, BrokerID: c.Client.Conn.BrokerID, Count: c.Answers}
+		if limit := a.lookup.Limits.Of(c.Group); limit.Source != policy.LimitAssumed {
+			fetches.DeliveryLimit = limit.Count
+		}
 		from, to := c.From.UTC().Truncate(time.Microsecond), c.To.UTC().Truncate(time.Microsecond)
 		if a.stream.Active() {
 			owner := fair.Owner{Connection: c.Client.Conn.ID, Confirmed: true}

@@ -14,7 +14,7 @@ type Fetches struct {
 	Group, Stream string
 	From, To      time.Time
 	Count         int64
-	Limit         int // the group's delivery limit, as the proxy knew it; 0 if the line has none
+	Limit         int // the group's delivery limit, if the proxy knew it; otherwise 0
 
 	source source
 }
@@ -39,7 +39,10 @@ func UnansweredFetches(e *event.Event) (f Fetches, ok bool) {
 	if e.Type != event.TypeAck || e.Time.Reply != nil && e.Verdict.Reason == "" || !takesRecords || len(e.Ack.Delivery) == 0 {
 		return f, false
 	}
-	f = Fetches{Group: e.Target.Group, Stream: origin(e), From: e.At(), To: e.At(), Count: 1, Limit: e.Ack.DeliveryLimit}
+	f = Fetches{Group: e.Target.Group, Stream: origin(e), From: e.At(), To: e.At(), Count: 1}
+	if e.Ack.LimitSource != event.LimitAssumed {
+		f.Limit = e.Ack.DeliveryLimit
+	}
 	f.source.inAck = true
 	if e.Target.BrokerID != nil {
 		f.source.broker = *e.Target.BrokerID

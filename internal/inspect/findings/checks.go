@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // This file answers the three questions. An answer is OK only if its evidence is there and good. It is never what
@@ -125,6 +126,11 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
 			name(accounts[i].Record(accounts[i].Lowest-1).String())))
 	}
+	if i := slices.IndexFunc(accounts, v.Forgot); i >= 0 {
+		reasons = append(reasons, fmt.Sprintf("The brokers no longer have the group's position in partition %d, as after a deletion of the group. "+
+			"Unless its share.auto.offset.reset says otherwise, it skips the %s from %d on.",
+			accounts[i].Index, count(accounts[i].Broker.Log.End-accounts[i].Top(), "offset"), accounts[i].Top()))
+	}
 	unstarted := func(c *ledger.Account) bool {
 		return c.Lowest == 0 && c.Broker != nil && c.Broker.Start < 0 && c.Broker.Log != nil && c.Broker.Log.End > 0
 	}
@@ -161,7 +167,11 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	for kind := ledger.HoleOtherProxy; kind <= ledger.HoleOutsideLog; kind++ {
 		explain(byKind[kind], holeDoubts[kind])
 	}
-	explain(passed, "were given back and not redelivered in these logs. Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit")
+	passedAdvice := "Give the logs of all proxies, and --upstream with DescribeConfigs on the group for its delivery limit"
+	if v.ConfigOf(t).Number(sharelag.DeliveryLimit) > 0 {
+		passedAdvice = "Unless the log of a proxy is missing, the group's offsets were reset, or its delivery limit was lower then"
+	}
+	explain(passed, "were given back and not redelivered in these logs. "+passedAdvice)
 	explain(deleted, "were given back, and the topic no longer has them. Unless a log is missing, they were deleted unprocessed")
 	explain(undecided, "may have been given up: a connection to a broker ended during their last delivery, or before the answer to a fetch that "+
 		"may have taken it. A redelivery would tell. So can --upstream, with the newest logs of all proxies, once their locks are over")

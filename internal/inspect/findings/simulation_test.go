@@ -342,6 +342,9 @@ func TestSimulatedMixesOfFaults(t *testing.T) {
 func (s *simulation) brokers() (survey *sharelag.Survey, waiting, unseen int64) {
 	survey = flow{members: len(s.pods)}.survey(simulated)
 	g := survey.Groups["billing"]
+	for i, pod := range s.pods {
+		g.Members[i].ID = pod.ID
+	}
 	g.Partitions = nil
 	for index, records := range s.partitions {
 		log := &sharelag.Log{End: int64(len(records)), Arrived: make([]int64, len(sharelag.Ages))}

@@ -293,6 +293,7 @@ func (a *Ledger) applyAnswer(b *Batch, d *part, status *story.LeaseStatus, at in
 	case story.Archived:
 		a.addOutcome(skip, b.Member, d, d.first, d.last, at)
 	case story.Accepted:
+		a.noteAccepted(d, at)
 	default:
 		return
 	}

@@ -302,7 +302,7 @@ func (v *View) classify(c *Account, r ranges.Run[history]) (class *int64, last i
 		return &b.NoRecord, last
 	case lost.Value:
 		return &b.Lost, last
-	case r.Value.settled > 0 && !end.Value.discarded:
+	case r.Value.settled > 0 && end.Value.isAccepted():
 		return &b.Accepted, last
 	case letter.kept() && (forGood || latest.Value.member == nil || state.waits() && v.passed(c, latest)):
 		c.countLetters(letter, r.Value, latest.Size())
@@ -336,11 +336,12 @@ func (v *View) classifyOpen(c *Account, latest ranges.Run[pending]) (class *int6
 	case p.state == inDoubt:
 	case p.state == inFlight && v.Asked-v.End > story.Noticed.Microseconds() && c.hasSettled(latest.Last):
 		c.outrun = true
+	case p.state == inFlight && v.hasLeftGroup(p.member):
 	case p.state != inFlight && latest.Last < c.logStart():
 		c.DeletedWaiting += latest.Size()
 	case v.mayBeGivenUp(t, p):
 		c.Undecided += latest.Size()
-	case p.state != inFlight && v.passed(c, latest):
+	case p.state != inFlight && (v.passed(c, latest) || v.isEmpty(t.Group.Name) && v.Asked > p.at && c.hasSettled(latest.Last)):
 		c.PassedWaiting += latest.Size()
 	case v.Unlisted[t], v.doubtOf(t, p) != story.NoCause:
 	case p.state == inFlight:

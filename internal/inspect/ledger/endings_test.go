@@ -137,10 +137,9 @@ var endings = map[string]struct {
 	"Release unanswered, member gone":  {inOrder(acks("release", logtest.NoAnswer), lapses(event.ReasonConnectionClosed)), waiting, lost},
 	"Renew unanswered, broker gone":    {inOrder(acks("renew", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), waiting, unknown},
 
-	"released, too few unanswered fetches to use it up": {inOrder(releases, unansweredFetches(1)), waiting, lost},
-	"released, enough unanswered fetches":               {inOrder(releases, unansweredFetches(4)), unknown, lost},
-	"held during unanswered fetches":                    {unansweredFetches(4), held, held},
-	"released before the proxy was killed":              {inOrder(releases, func(d delivery) { d.Crash(d.At + 40) }), unknown, lost},
+	"released, enough unanswered fetches":  {inOrder(releases, unansweredFetches(4)), unknown, lost},
+	"held during unanswered fetches":       {unansweredFetches(4), held, held},
+	"released before the proxy was killed": {inOrder(releases, func(d delivery) { d.Crash(d.At + 40) }), unknown, lost},
 }
 
 // expectClass checks that the balance and the story of the offset 0 both have it in a class.
@@ -170,7 +169,7 @@ func expectClass(t *testing.T, l *logtest.Log, want Balance) {
 func TestBalanceAndStoryAgreeOnEveryEnding(t *testing.T) {
 	for name, ending := range endings {
 		for count, want := range map[int]Balance{1: ending.earlier, 3: ending.earlier, logtest.Limit: ending.last} {
-			for _, source := range []string{event.LimitFromBroker, "default"} {
+			for _, source := range []string{event.LimitFromBroker, event.LimitConfigured, event.LimitAssumed} {
 				t.Run(fmt.Sprintf("%s, delivery %d, limit from %s", name, count, source), func(t *testing.T) {
 					l := &logtest.Log{LimitSource: source}
 					ending.script(deliverAgain(l.Member("pod-a"), 0, 0, count))
@@ -200,4 +199,33 @@ func TestRestartedBrokerRepeatsTheLastDelivery(t *testing.T) {
 	deliverAgain(l.Member("pod-a"), 0, 0, logtest.Limit).Lapse(6, event.ReasonBrokerClosed)
 	l.Member("pod-b").Deliver(100, 0, 0, logtest.Limit).Ack(101, "accept")
 	expectClass(t, l, accepted)
+}
+
+func TestOneUnansweredFetchMattersOnlyIfTheLimitMayBeLow(t *testing.T) {
+	for source, want := range map[string]Balance{event.LimitFromBroker: waiting, event.LimitAssumed: unknown} {
+		for _, count := range []int{1, 3} {
+			l := &logtest.Log{LimitSource: source}
+			inOrder(releases, unansweredFetches(1))(deliverAgain(l.Member("pod-a"), 0, 0, count))
+			expectClass(t, l, want)
+		}
+	}
+}
+
+func TestResetOfTheGroupGivesAnotherEnding(t *testing.T) {
+	for _, c := range []struct {
+		types []string
+		want  Balance
+	}{
+		{[]string{"reject", "accept"}, accepted},
+		{[]string{"accept", "reject"}, lost},
+		{[]string{"reject", "accept", "reject"}, lost},
+	} {
+		t.Run(strings.Join(c.types, ", "), func(t *testing.T) {
+			l := new(logtest.Log)
+			for i, kind := range c.types {
+				acks(kind)(l.Member("pod-a").Deliver(float64(100*i+1), 0, 0, 1))
+			}
+			expectClass(t, l, c.want)
+		})
+	}
 }

@@ -233,6 +233,9 @@ func (v *View) addTail(c *Account, kind HoleKind) {
 		c.outrun = true
 		allNew := told.Log.Arrived != nil && next >= told.Log.End-told.Log.Arrived[Age10s]
 		switch {
+		case v.isEmpty(c.Topic.Group.Name) && !conclusive:
+			kind = HoleOutsideLog
+		case v.isEmpty(c.Topic.Group.Name):
 		case allNew && !v.hasLeft(c.Topic), v.Asked-c.Advanced < story.Noticed.Microseconds():
 			kind = holeRecent
 		case !conclusive:

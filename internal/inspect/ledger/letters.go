@@ -14,6 +14,7 @@ import (
 type ending struct {
 	discarded  bool // it was rejected or given up
 	letter     letter
+	acceptedAt int64 // when it was accepted although it was discarded, after a reset of its group; otherwise 0
 	counted    bool  // its letter is among the new ones of the period
 	inferredAt uint8 // the delivery count for which a policy wrote the letter without an acknowledgement; 0 if none did
 }
@@ -76,8 +77,24 @@ func (a *Ledger) addLetters(e *story.Event) {
 	}
 }
 
-func (a *Ledger) noteDiscarded(p *Partition, first, last int64) {
+// noteAccepted notes an Accept of those records that were discarded before.
+func (a *Ledger) noteAccepted(d *part, at int64) {
+	for r := range d.partition.ends.Within(d.first, d.last) {
+		if r.Value.discarded {
+			r.Value.acceptedAt = max(r.Value.acceptedAt, at)
+			a.Used.Marks += d.partition.ends.Set(r.First, r.Last, r.Value)
+		}
+	}
+}
+
+// isAccepted reports whether a settled record has ended with an Accept.
+func (e ending) isAccepted() bool { return !e.discarded || e.acceptedAt > 0 }
+
+func (a *Ledger) noteDiscarded(p *Partition, first, last, at int64) {
 	for r := range p.ends.Within(first, last) {
+		if at > r.Value.acceptedAt {
+			r.Value.acceptedAt = 0
+		}
 		r.Value.discarded = true
 		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
 	}
@@ -126,7 +143,7 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 func (p *Partition) Accepted(first, last int64) ranges.Run[bool] {
 	h := p.History.At(first, last)
 	end := p.ends.At(first, h.Last)
-	return ranges.Run[bool]{First: first, Last: end.Last, Value: h.Value.settled > 0 && !end.Value.discarded}
+	return ranges.Run[bool]{First: first, Last: end.Last, Value: h.Value.settled > 0 && end.Value.isAccepted()}
 }
 
 // letterFailure sums up the latest run of Rejects that were not forwarded, because their dead letters could not be written.

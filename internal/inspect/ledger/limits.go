@@ -212,7 +212,7 @@ func (a *Ledger) total(parts, outcomes int) {
 	a.addVerdicts(a.totals, verdicts)
 	for _, one := range verdicts {
 		if one.kind == FateGivenUp && one.cause != CauseEndNotLogged {
-			a.noteDiscarded(one.partition, one.first, one.last)
+			a.noteDiscarded(one.partition, one.first, one.last, one.at)
 		}
 		for r := range one.partition.History.Within(one.first, one.last) {
 			if one.kind == FateRepeated {

@@ -275,6 +275,24 @@ func (v *View) IsGone(m *Member) bool {
 	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt)+afterClose >= m.LastSeen
 }
 
+// isEmpty reports whether a group had no member when the brokers were first asked. Then none of its lines are on their way.
+func (v *View) isEmpty(group string) bool {
+	if v.Brokers == nil {
+		return false
+	}
+	g := v.firstSurvey().Groups[group]
+	return g != nil && g.Described && len(g.Members) == 0
+}
+
+// hasLeftGroup reports whether the brokers, after the last line of a member, have described its group without it.
+func (v *View) hasLeftGroup(m *Member) bool {
+	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == Others {
+		return false
+	}
+	g := v.firstSurvey().Groups[m.Group]
+	return g != nil && g.Described && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.ID })
+}
+
 // IsUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
 // while it holds nothing leaves no line.
 func (v *View) IsUnlisted(m *Member) bool {

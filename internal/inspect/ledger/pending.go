@@ -33,7 +33,7 @@ type pending struct {
 	member  *Member // nil if no delivery is kept
 	at      int64   // its end
 	count   uint8
-	limit   uint8 // in its lines; 0 if they have none
+	limit   uint8 // in its lines; 0 if they have none, or only assume it
 	state   offsetState
 	repeats bool // the next delivery has the same count
 	overdue bool // no line has its end, although its lock is long over
@@ -45,7 +45,12 @@ func (p *pending) isOver(end ending) bool {
 	return end.discarded || p.state == givenUp || p.state == givenUpUnnamed || letteredAtLimit
 }
 
-func limitOf(status *story.LeaseStatus) uint8 { return uint8(min(max(status.Limit, 0), maxCount)) }
+func limitOf(status *story.LeaseStatus) uint8 {
+	if status.LimitAssumed {
+		return 0
+	}
+	return uint8(min(max(status.Limit, 0), maxCount))
+}
 
 // addPending adds the records of a part whose latest delivery it is.
 func (v *View) addPending(c *Account, b *Batch, d *part) {
@@ -226,7 +231,7 @@ func (v *View) neverAgain() (all []verdict) {
 				case v.mayBeGivenUp(t, &last) && allLogs && v.settledWithoutLine(c, r) && r.First >= c.logStart():
 				case last.state != returned:
 					continue
-				case int64(last.count) == told && (v.Options.Window == 0 || v.passed(c, r)): // a dead letter may follow in a moment
+				case int64(last.count) == told && (v.Options.Window == 0 || v.End > last.at+story.Noticed.Microseconds()): // a dead letter may follow
 				case told == 0 && allLogs && !t.limitKnown && isHighest && last.count > 1 && v.passed(c, r):
 					// Without the brokers, the highest count is the limit only if no other log can have the next delivery.
 					found.assumed = int(last.count)
@@ -262,6 +267,14 @@ func (v *View) dropsTopic(t *Topic) bool {
 	stays := func(m *Member) bool { return m.WorksOn(t) && !v.IsGone(m) }
 	waits := func(c *Account) bool { return c.pending.Len() > 0 }
 	return !slices.ContainsFunc(v.ByGroup[t.Group.Name], stays) && slices.ContainsFunc(v.Accounts[t], waits)
+}
+
+// Forgot reports whether the brokers no longer have the offsets of a group in a partition, although it has settled records there,
+// and further ones have arrived. With the default of share.auto.offset.reset, the group skips those.
+func (v *View) Forgot(c *Account) bool {
+	p := c.Broker
+	stored := c.LastAccept > 0 && v.Asked > c.LastAccept+story.Noticed.Microseconds()
+	return stored && p != nil && p.Start < 0 && v.GroupOf(c.Topic).Problem == "" && p.Log != nil && p.Log.End > c.Top()
 }
 
 // OldestWait returns how long the oldest record that is not settled has waited, at least. The brokers tell that only if the group

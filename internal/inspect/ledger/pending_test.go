@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
@@ -118,4 +119,47 @@ func TestRetentionDeletesWaitingRecords(t *testing.T) {
 	brokers := survey(3, 4, 2, 6)
 	brokers.Groups["billing"].Partitions[0].Log.Start = 4
 	expectBalance(t, viewOf(t, l, Options{}, Outside{Brokers: brokers}), Balance{Unknown: 4, Waiting: 2})
+}
+
+// Without a member, no line can be on its way, however new the log is.
+func TestBrokersOfAnEmptyGroupContradictTheLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		script  func(logtest.Consumer)
+		brokers *sharelag.Survey
+		want    Balance
+	}{
+		"its holder was killed":     {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1) }, survey(4, 1, 1, 2), unknown},
+		"a reset skips a Release":   {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1).Ack(3.5, "release") }, survey(4, 2, 0, 2), unknown},
+		"a reset skips new records": {func(logtest.Consumer) {}, survey(4, 2, 0, 2), unknown},
+		"a Release still waits":     {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1).Ack(3.5, "release") }, survey(4, 1, 1, 2), waiting},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "accept")
+			c.script(l.Member("pod-a"))
+			c.want.Accepted = 1
+			expectBalance(t, viewOf(t, l, Options{}, Outside{Brokers: c.brokers}), c.want)
+		})
+	}
+}
+
+func TestBrokersHaveForgottenTheGroup(t *testing.T) {
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 49, 1).Ack(2, "accept")
+	for start, want := range map[int64]bool{-1: true, 50: false} {
+		v := viewOf(t, l, Options{}, Outside{Brokers: survey(60, start, 40, 90)})
+		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != want {
+			t.Errorf("with the start offset %d, Forgot is %v, want %v", start, got, want)
+		}
+	}
+}
+
+// A page asks the brokers only now and then. Their limit is enough to know of a loss.
+func TestWindowNeedsNoNewSurveyForALoss(t *testing.T) {
+	l := &logtest.Log{LimitSource: event.LimitAssumed}
+	deliverAgain(l.Member("pod-a"), 0, 3, 2).Ack(3, "release")
+	brokers := survey(0.5, 0, 4, 4)
+	brokers.Groups["billing"].Config = sharelag.Config{sharelag.DeliveryLimit: "2"}
+	v := viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(15)})
+	expectLost(t, v, CauseDeliveryLimit, 4)
 }

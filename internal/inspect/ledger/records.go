@@ -33,7 +33,7 @@ const (
 
 func (a *Ledger) addOutcome(kind outcomeKind, m *Member, d *part, first, last, at int64) {
 	if kind != replay {
-		a.noteDiscarded(d.partition, first, last)
+		a.noteDiscarded(d.partition, first, last, at)
 	}
 	if at < a.Since && (kind != replay || d.partition.LastDelivery < a.Since) { // the later delivery may have been read first
 		return
@@ -234,6 +234,9 @@ func appendLost(all []verdict, found verdict) []verdict {
 		one := found.narrowed(r.First, r.Last)
 		if r.Value.letter == letterLostLater {
 			one.cause = CauseLetterLost
+		}
+		if r.Value.acceptedAt > found.at {
+			continue
 		}
 		if r.Value.letter.kept() || r.Value.letter == letterLost { // that has an outcome of its own
 			continue

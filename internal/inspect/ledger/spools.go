@@ -79,7 +79,7 @@ func appendSpoolLoss(all []verdict, o outcome) []verdict {
 	for end := range o.partition.ends.Within(o.first, o.last) {
 		for h := range o.partition.History.Within(end.First, end.Last) {
 			cameAgain := h.Value.settled > 0 || o.count > 0 && h.Value.Highest > o.count
-			if end.Value.letter == letterLost && (end.Value.discarded || !cameAgain) {
+			if end.Value.letter == letterLost && (!end.Value.isAccepted() || !cameAgain) {
 				all = append(all, found.narrowed(h.First, h.Last))
 			}
 		}

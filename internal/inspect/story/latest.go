@@ -217,7 +217,10 @@ func (l *Latest) overdue(in *Scope) bool {
 
 // open describes a record that is not settled.
 func (l *Latest) open() *Open {
-	o := &Open{Stream: l.Holder().Stream, Changed: l.Changed, Count: int(l.atLeast), Limit: int(l.limit), Held: l.state == Acquired}
+	o := &Open{Stream: l.Holder().Stream, Changed: l.Changed, Count: int(l.atLeast), Held: l.state == Acquired}
+	if l.flags&(limitKnown|limitSet) != 0 {
+		o.Limit = int(l.limit)
+	}
 	if l.flags&comesAgain != 0 {
 		o.Count--
 	}

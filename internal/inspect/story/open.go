@@ -13,7 +13,7 @@ type Open struct {
 	Stream  string // that has its latest delivery
 	Changed int64  // time of the last event of that, in microseconds
 	Count   int    // of the deliveries that the broker may have counted
-	Limit   int    // the delivery limit in its lines; 0 if they have none
+	Limit   int    // the delivery limit in its lines; 0 if they have none, or only assume it
 	Held    bool
 }
 
@@ -41,9 +41,10 @@ func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
 	return (own || !o.Held) && gap.Concerns(in.Group, in.Streams)
 }
 
-// mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left.
+// mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left. If no limit is
+// known, it may be as low as the highest delivery count that was seen.
 func (o *Open) mayBeUsedUp(in *Scope) bool {
 	taken, stated := in.Unanswered.Since(time.UnixMicro(o.Changed), o.Stream, MaxSkew)
-	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, defaultLimit), in.HighestCount))
+	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, lowestLimit), in.HighestCount))
 	return taken > 0 && int64(o.Count)+taken >= int64(limit)
 }

@@ -16,16 +16,17 @@ type Lease struct {
 
 // LeaseStatus is what the lines so far say about a delivery.
 type LeaseStatus struct {
-	State    State // without regard to the delivery limit and dead letters
-	Cause    Cause // why the state is Unknown
-	Until    int64 // end of the lock, in microseconds; 0 if unknown
-	Changed  int64 // time of the last event that counts, in microseconds
-	Limit    int   // the delivery limit in its lines; 0 if they have none
-	Answered bool  // the broker has applied an acknowledgement that ends the delivery
-	Ended    bool  // the member no longer holds the record
-	Expired  bool  // the lock expired before an acknowledgement ended the delivery
-	Last     bool  // the delivery ended at the delivery limit, as its proxy knew it
-	Moved    bool  // the partition got a new leader, or the broker has delivered the record again
+	State        State // without regard to the delivery limit and dead letters
+	Cause        Cause // why the state is Unknown
+	Until        int64 // end of the lock, in microseconds; 0 if unknown
+	Changed      int64 // time of the last event that counts, in microseconds
+	Limit        int   // the delivery limit in its lines; 0 if they have none
+	Answered     bool  // the broker has applied an acknowledgement that ends the delivery
+	Ended        bool  // the member no longer holds the record
+	Expired      bool  // the lock expired before an acknowledgement ended the delivery
+	Last         bool  // the delivery ended at the delivery limit, as its proxy knew it
+	LimitAssumed bool  // neither a broker nor a setting has given it
+	Moved        bool  // the partition got a new leader, or the broker has delivered the record again
 }
 
 // Apply applies a line to the record at an offset. The first line must name the delivery. For an acknowledgement, Apply
@@ -72,6 +73,8 @@ func (l *Lease) Status() LeaseStatus {
 		Expired:  now.is(lockExpired),
 		Last:     now.isLast(),
 		Moved:    now.is(comesAgain),
+
+		LimitAssumed: !now.is(limitKnown | limitSet),
 	}
 }
 

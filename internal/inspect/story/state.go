@@ -39,12 +39,13 @@ const (
 	Deleted               // the record waited for a redelivery, and its partition no longer has it
 	UnansweredFetch       // the record waited for a redelivery, and a fetch without an answer may have taken its last
 	TopicGone             // the record was not settled, and the brokers no longer have its topic
+	SettledUnseen         // the record waited for a redelivery, and the brokers call it settled
 )
 
 // String returns the name of the cause in JSON.
 func (c Cause) String() string {
 	return [...]string{
 		"", "unanswered", "in_transaction", "not_held", "broker_closed", "lines_missing", "ambiguous_order", "deleted",
-		"unanswered_fetch", "topic_gone",
+		"unanswered_fetch", "topic_gone", "settled_unseen",
 	}[c]
 }

@@ -104,6 +104,10 @@ func (m Consumer) Requests(from, to float64, count int, members string) {
 
 // Unanswered adds the line about fetches of the member's group whose answers its proxy has not seen.
 func (m Consumer) Unanswered(from, to float64, count int) {
+	limit := m.limit()
+	if m.LimitSource == event.LimitAssumed {
+		limit = 0
+	}
 	m.Control(to, fmt.Sprintf(`"kind":%q,"from":%s,"to":%s,"fetches":{"group":%s,"broker_id":%d,"count":%d,"delivery_limit":%d}`,
-		event.KindUnanswered, m.Stamp(from), m.Stamp(to), quote(m.Group), cmp.Or(m.Broker, 1), count, m.limit()))
+		event.KindUnanswered, m.Stamp(from), m.Stamp(to), quote(m.Group), cmp.Or(m.Broker, 1), count, limit))
 }

@@ -288,7 +288,7 @@ type UnansweredFetches struct {
 	Group         string `json:"group"`
 	BrokerID      int32  `json:"broker_id"`
 	Count         int64  `json:"count"`
-	DeliveryLimit int    `json:"delivery_limit"` // of the group, as the proxy knew or assumed it
+	DeliveryLimit int    `json:"delivery_limit,omitempty"` // of the group, if the proxy knew it
 }
 
 // Policy describes a configured policy. It has none of the policy's own settings, which may be secret.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
@@ -15,6 +16,9 @@ import (
 func isOpen(s *story.Story) bool {
 	return s.State == story.Acquired || s.State.Waiting() || s.MayBeGivenUp()
 }
+
+// needsBrokers reports whether the brokers may know better than the log.
+func needsBrokers(s *story.Story) bool { return dependsOnLimit(s) || !s.State.Settled() }
 
 // checkStories corrects the state of a record with what its brokers say.
 func (x *inquiry) checkStories(ctx context.Context, a *answer) {
@@ -26,17 +30,29 @@ func (x *inquiry) checkStories(ctx context.Context, a *answer) {
 		case a.Topic == s.Record.TopicID: // the brokers were asked for that as a name
 		case isOpen(s) && (x.sourceNamed || x.hasGroup(ctx, s.Record.Group)):
 			s.Result = story.Result{State: story.Unknown, Cause: story.TopicGone}
+		case x.source != nil && x.sourceNamed:
+			x.warn("a story is about an earlier topic with this name: the brokers' " + term.Visible(a.Topic) + " has another id")
 		}
 	}
 }
 
 func (x *inquiry) checkInTopic(ctx context.Context, a *answer, s *story.Story) {
-	if dependsOnLimit(s) || s.MayBeGivenUp() {
+	if needsBrokers(s) {
 		s.SetLimit(int(x.source.config(ctx, s.Record.Group).Number(sharelag.DeliveryLimit)))
 	}
-	if (s.State.Waiting() || s.MayBeGivenUp()) && x.source.hasDeleted(ctx, a.Record) {
+	switch {
+	case !s.State.Waiting() && !s.MayBeGivenUp():
+	case x.source.hasDeleted(ctx, a.Record):
 		s.Result = story.Result{State: story.Unknown, Cause: story.Deleted}
+	case s.State.Waiting() && x.source.hasSettled(ctx, s.Record):
+		s.Result = story.Result{State: story.Unknown, Cause: story.SettledUnseen}
 	}
+}
+
+// hasSettled reports whether the brokers say that the group will not get a record again.
+func (s *sourceTopic) hasSettled(ctx context.Context, r story.Record) bool {
+	g := s.group(ctx, r.Group, r.Partition)
+	return g != nil && g.Started && (g.Start > r.Offset || g.Lag != nil && *g.Lag+g.Deleted == 0)
 }
 
 // hasGroup reports whether the audit cluster has a share group. Then it is the cluster of that group's records, too.

@@ -77,7 +77,6 @@ func (x *inquiry) sourceOf(ctx context.Context, a *answer) *sourceTopic {
 	if x.records == nil || x.sourceAsked {
 		return x.source
 	}
-	needsBrokers := func(s *story.Story) bool { return dependsOnLimit(s) || isOpen(s) }
 	if x.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, needsBrokers) { // nothing is left to ask
 		return nil
 	}

@@ -171,6 +171,9 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 		old = written.Before(p.from)
 	}
 	late := !p.until.IsZero() && at.After(p.until) && !line.HasDeadLetters()
+	if late && string(line.Type) == event.TypeAcquire && at.Sub(p.until) < time.Minute {
+		return false // it tells which offsets belong to the time after the period
+	}
 	if !old && !late && !target.other {
 		return false
 	}
