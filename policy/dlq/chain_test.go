@@ -2,7 +2,6 @@ package dlq
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
@@ -68,7 +67,7 @@ func TestInAChain(t *testing.T) {
 		}
 		names := func(codec.UUID) (string, bool) { return "orders", true }
 		d := chain.Decide(t.Context(), r.decoded(policy.Accept), names)
-		if step := d.Trail[1]; step.Err != nil || down != strings.Contains(step.Reason, "2 spooled") || !d.Edited() {
+		if step := d.Trail[1]; step.Err != nil || down != hasSpooled(policy.Verdict{DeadLetters: d.DeadLetters}, 2) || !d.Edited() {
 			t.Fatalf("%s: %+v", name, step)
 		}
 		if down {

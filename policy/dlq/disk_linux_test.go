@@ -42,7 +42,7 @@ func TestFullDisk(t *testing.T) {
 	r.kept[0] = policy.Record{Value: incompressible(10_000)}
 	limit(4096)
 	const disk = "the disk of the spool cannot be written"
-	if v := r.decide(r.request(1, reject(0, 0))); !strings.Contains(v.Reason, "1 released (TOPIC_AUTHORIZATION_FAILED; "+disk) || !r.notices.has(disk) || usable() {
+	if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "TOPIC_AUTHORIZATION_FAILED; "+disk) || !r.notices.has(disk) || usable() {
 		t.Errorf("verdict %+v, usable %v", v, usable())
 	}
 	limit(1 << 30)

@@ -208,8 +208,8 @@ func TestTooLarge(t *testing.T) {
 			big.Value = incompressible(max(size, 1200))
 			r.kept[1] = big
 			v := r.decide(r.request(5, reject(0, 2)))
-			if !strings.HasPrefix(v.Reason, "dead letters: "+c.fate) {
-				t.Errorf("%s, %d bytes: %q", c.mode, size, v.Reason)
+			if !strings.HasPrefix(results(v), c.fate) {
+				t.Errorf("%s, %d bytes: %q, want %q", c.mode, size, results(v), c.fate)
 			}
 			if c.mode == "on_failure" {
 				testkit.Eventually(t, "it is kept as refused", func() bool { _, _, refused := r.policy.Waiting(); return refused == 1 })
@@ -452,7 +452,7 @@ func TestReleaseAtLimitWithholds(t *testing.T) {
 	q.Partitions[0].Acquired = []policy.Acquisition{{First: 0, Last: 1, DeliveryCount: 4}, {First: 2, Last: 2, DeliveryCount: 5}}
 	v := r.decide(q)
 	if len(v.Edits) != 1 || v.Edits[0].Action != policy.Withhold || v.Edits[0].First != 0 || v.Edits[0].Last != 4 ||
-		!strings.HasPrefix(v.Reason, "dead letters: 2 withheld") {
+		results(v) != "withheld" {
 		t.Errorf("verdict %+v", v)
 	}
 }

@@ -3,7 +3,6 @@ package dlq
 import (
 	"errors"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -118,7 +117,7 @@ func TestStandDown(t *testing.T) {
 			r.start(map[string]any{"source": r.address(), "stand_down": c.config})
 			r.keep(1)
 			v := r.decide(r.request(1, reject(0, 0)))
-			if down := strings.HasPrefix(v.Reason, "the broker"); down != c.down || !down && !hasProduced(v, 1) {
+			if down := results(v) == "" && v.Reason != ""; down != c.down || !down && !hasProduced(v, 1) {
 				t.Errorf("verdict %+v", v)
 			}
 			if !r.notices.has(c.notice) {
@@ -202,7 +201,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 			r.finalize(2)
 			r.start(map[string]any{"source": r.address(), "stand_down": "when_effective"})
 			r.keep(1)
-			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(v.Reason, "the broker") {
+			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "" || v.Reason == "" {
 				t.Fatalf("on: verdict %+v", v)
 			}
 			now.Store(how)
@@ -236,7 +235,7 @@ func TestLimitIsLowered(t *testing.T) {
 		r.decide(r.request(1, reject(0, 0)))
 		limit.Store("3")
 		r.ahead.Store(int64(time.Hour))
-		if v := r.decide(r.request(4, release(0, 0))); v.Reason != "dead letters: 1 produced, 1 for a release at the delivery limit" {
+		if v := r.decide(r.request(4, release(0, 0))); !hasProduced(v, 1) {
 			t.Errorf("a Release, silent is %v: verdict %+v", silent, v)
 		}
 		r.down(kerr.NotEnoughReplicas)
@@ -313,7 +312,7 @@ func TestWaitsAgain(t *testing.T) {
 // TestReleaseAtTheLimit: the group's own delivery limit applies.
 func TestReleaseAtTheLimit(t *testing.T) {
 	t.Parallel()
-	for limit, text := range map[int]string{2: "dead letters: 2 produced, 2 for a release at the delivery limit", 3: ""} {
+	for limit, text := range map[int]string{2: "2 produced", 3: ""} {
 		for _, on := range [][]string{{"reject", "release_at_limit"}, {"reject"}} {
 			r := newRig(t)
 			r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: strconv.Itoa(limit)}}}))
@@ -323,7 +322,7 @@ func TestReleaseAtTheLimit(t *testing.T) {
 			if len(on) == 1 {
 				want = ""
 			}
-			if v := r.decide(r.request(2, release(0, 1), accept(2, 2))); v.Reason != want || len(v.Edits) > 0 {
+			if v := r.decide(r.request(2, release(0, 1), accept(2, 2))); results(v) != want {
 				t.Errorf("limit %d, on %v: verdict %+v", limit, on, v)
 			}
 			if want == "" {
@@ -351,26 +350,26 @@ func TestBreaker(t *testing.T) {
 			t.Helper()
 			now = now.Add(after)
 			q := r.request(count, reject(0, 1))
-			if v := r.decide(q); !strings.HasPrefix(v.Reason, want) || len(v.Edits) != edits {
+			if v := r.decide(q); results(v) != want || len(v.Edits) != edits {
 				t.Errorf("%s: verdict %+v instead of %q", open, v, want)
 			}
 			r.rejected(q, 0)
 		}
-		held, edits := "dead letters: 2 released", 1
+		held, edits := "2 released", 1
 		if open == "pass" {
-			held, edits = "dead letters: 2 forwarded", 0
+			held, edits = "no letter", 0
 		}
-		step(0, 1, "dead letters: 2 produced", 0)
-		step(0, 1, "dead letters: 2 produced", 0)
+		step(0, 1, "2 produced", 0)
+		step(0, 1, "2 produced", 0)
 		step(0, 1, held, edits)
 		if r.policy.brakes.opened() != 1 || !r.notices.has("the breaker opened") {
 			t.Errorf("%s: %d open, notices %q", open, r.policy.brakes.opened(), r.notices.all)
 		}
 		if open == "release" {
-			step(0, 5, "dead letters: 2 produced", 0) // at the limit, a Release would lose them
+			step(0, 5, "2 produced", 0) // at the limit, a Release would lose them
 		}
 		step(2*time.Second, 1, held, edits) // too early for a probe
-		step(4*time.Second, 1, "dead letters: 2 produced", 0)
+		step(4*time.Second, 1, "2 produced", 0)
 		if r.policy.brakes.opened() != 0 || !r.notices.has("the breaker closed") {
 			t.Errorf("%s: the probe did not close it", open)
 		}

@@ -3,6 +3,7 @@ package dlq
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -138,6 +139,39 @@ func hasProduced(v policy.Verdict, letters int64) bool {
 // hasSpooled reports whether a verdict names so many dead letters in the spool, and no others.
 func hasSpooled(v policy.Verdict, letters int64) bool {
 	return countLetters(v) == letters && !slices.ContainsFunc(v.DeadLetters, func(l policy.DeadLetter) bool { return !l.Spooled })
+}
+
+// results says what a verdict does, from its fields alone. The tests thus do not depend on the wording of its reason.
+func results(v policy.Verdict) string {
+	var produced, spooled, bare int64
+	for _, l := range v.DeadLetters {
+		n := l.Last - l.First + 1
+		if l.Spooled {
+			spooled += n
+		} else {
+			produced += n
+		}
+		if l.Payload == "unavailable" {
+			bare += n
+		}
+	}
+	var words []string
+	for i, n := range []int64{produced, spooled, bare} {
+		if n > 0 {
+			words = append(words, fmt.Sprint(n, " ", []string{"produced", "spooled", "without payload"}[i]))
+		}
+	}
+	for _, e := range v.Edits {
+		if e.Action == policy.Withhold {
+			words = append(words, "withheld")
+		} else if e.Type == policy.Release {
+			words = append(words, fmt.Sprint(e.Last-e.First+1, " released"))
+		}
+	}
+	if v.Cause == policy.CauseNoDeadLetter && len(v.Edits) == 0 {
+		words = append(words, "no letter")
+	}
+	return strings.Join(words, ", ")
 }
 
 func countLetters(v policy.Verdict) (letters int64) {

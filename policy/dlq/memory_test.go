@@ -103,7 +103,7 @@ func TestNoRoomInTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		late bool // there is memory for late dead letters
 		want string
-	}{"spooled": {true, "dead letters: 1 spooled"}, "nowhere": {false, "dead letters: 1 released"}} {
+	}{"spooled": {true, "1 spooled"}, "nowhere": {false, "1 released"}} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			r.limit = time.Second
@@ -113,7 +113,7 @@ func TestNoRoomInTime(t *testing.T) {
 			if !c.late {
 				fill(t, r.policy.late)
 			}
-			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(v.Reason, c.want) {
+			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(results(v), c.want) {
 				t.Errorf("verdict %+v", v)
 			}
 			if c.late {

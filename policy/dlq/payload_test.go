@@ -99,7 +99,7 @@ func TestUnavailable(t *testing.T) {
 			if c.fault != nil && c.fault.Retriable {
 				count = 5 // before the last delivery, see TestFetchFailsForNow
 			}
-			if v := r.decide(r.request(count, reject(c.offset, c.offset))); !strings.HasPrefix(v.Reason, "dead letters: 1 produced, 1 without payload") {
+			if v := r.decide(r.request(count, reject(c.offset, c.offset))); results(v) != "1 produced, 1 without payload" {
 				t.Fatalf("verdict %+v", v)
 			}
 			if fault != nil {
@@ -145,7 +145,7 @@ func TestFetchFailsForNow(t *testing.T) {
 			r.fill(1, kgo.NoCompression())
 			r.start(map[string]any{"source": r.address()})
 			breakSource(r)
-			if v := r.decide(r.request(1, reject(0, 0))); !strings.Contains(v.Reason, "1 released (the record cannot be fetched again now") {
+			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "the record cannot be fetched again now") {
 				t.Errorf("verdict %+v", v)
 			}
 			if !r.notices.has("rejected records will be delivered again, as orders/1/0") {

@@ -1,7 +1,6 @@
 package dlq
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -16,7 +15,7 @@ func TestRetriedRejectsDoNotOpenTheBreaker(t *testing.T) {
 	retried := policy.Piece{Last: 999, Asked: policy.Reject, Forwarded: policy.Release, Policy: "rules", Reason: "rule retry"}
 	r.policy.Observe(&policy.Outcome{Request: *q, Reply: policy.Reply{Partitions: []policy.PartitionResult{{TopicID: r.topic, Partition: 1}}},
 		Decision: &policy.Decision{Partitions: []policy.Decided{{TopicID: r.topic, Index: 1, Pieces: []policy.Piece{retried}}}}})
-	if v := r.decide(q); !strings.HasPrefix(v.Reason, "dead letters: 2 produced") {
-		t.Error(v.Reason)
+	if v := r.decide(q); !hasProduced(v, 2) {
+		t.Errorf("verdict %+v, want two letters", v)
 	}
 }

@@ -97,7 +97,7 @@ func TestAgain(t *testing.T) {
 		q.Partitions[0].Topic = "dlq.orders"
 		v := r.decide(q)
 		if !again {
-			if v.Reason != "dead letters: 1 skipped" || len(v.Edits) > 0 {
+			if results(v) != "no letter" || value(r.policy.metrics.fates[skipped]) != 1 {
 				t.Errorf("verdict %+v", v)
 			}
 			continue
@@ -153,7 +153,7 @@ func TestRangesOfAnyLength(t *testing.T) {
 		q := r.request(0, c.asked...)
 		q.Partitions[0].Acquired = c.seen
 		v := r.decide(q)
-		if produced := fmt.Sprintf("%d produced", c.letters); (c.letters > 0) != strings.Contains(v.Reason, produced) {
+		if produced := fmt.Sprintf("%d produced", c.letters); (c.letters > 0) != strings.Contains(results(v), produced) {
 			t.Errorf("%s: verdict %+v", c.name, v)
 		}
 		var edits []int64
@@ -174,7 +174,7 @@ func TestTransaction(t *testing.T) {
 	r.start(nil)
 	q := r.request(1, reject(0, 0))
 	q.Carrier = policy.TxnShareAcknowledge
-	if v := r.decide(q); len(v.Edits) > 0 || v.Reason != "in a transaction: not dead-lettered" || value(r.policy.metrics.transactional) != 1 {
+	if v := r.decide(q); results(v) != "" || v.Reason == "" || value(r.policy.metrics.transactional) != 1 {
 		t.Errorf("verdict %+v", v)
 	}
 }

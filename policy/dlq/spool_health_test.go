@@ -34,7 +34,7 @@ func newOutageRig(t *testing.T, options ...kfake.Opt) *outageRig {
 	r.keep(5)
 	r.up = r.deny()
 	r.restart()
-	r.wantReason(reject(0, 2), "3 spooled")
+	r.wantResults(reject(0, 2), "3 spooled")
 	return r
 }
 
@@ -63,9 +63,12 @@ func (r *outageRig) check(err error) {
 	}
 }
 
-func (r *outageRig) wantReason(asked policy.Range, parts ...string) {
+func (r *outageRig) wantResults(asked policy.Range, want string, parts ...string) {
 	r.t.Helper()
 	v := r.decide(r.request(1, asked))
+	if results(v) != want {
+		r.t.Fatalf("the verdict is %q, want %q: %+v", results(v), want, v)
+	}
 	for _, part := range parts {
 		if !strings.Contains(v.Reason, part) {
 			r.t.Fatalf("the reason lacks %q: %+v", part, v)
@@ -137,7 +140,7 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	t.Parallel()
 	r := newOutageRig(t)
 	r.blockState()
-	r.wantReason(reject(3, 3), "1 released", "files of the spool were removed or replaced")
+	r.wantResults(reject(3, 3), "1 released", "files of the spool were removed or replaced")
 	if r.policy.outbox.Usable() {
 		t.Error("the spool counts as usable")
 	}
@@ -145,7 +148,7 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 
 	r.check(os.Remove(r.state))
 	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.outbox.Usable() })
-	r.wantReason(reject(3, 3), "1 spooled")
+	r.wantResults(reject(3, 3), "1 spooled")
 	if r.onDisk() != 4 {
 		t.Errorf("%d on disk", r.onDisk())
 	}
@@ -179,7 +182,7 @@ func TestSegmentEmptied(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(r.dir(), "*", "*.spool"))
 	r.check(err)
 	r.check(os.Truncate(files[0], 0))
-	r.wantReason(reject(3, 4), "2 spooled")
+	r.wantResults(reject(3, 4), "2 spooled")
 	r.wantLost(0, 2)
 	r.up()
 	if all := r.letters("dlq.orders", 2); string(all[0].Value) != "d" {

@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -78,8 +79,8 @@ func TestTopicCannotBeMade(t *testing.T) {
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
 	r.start(map[string]any{"topic": "dlq.made", "budget": "5s", "create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"}})
 	r.keep(1)
-	const want = "dead letters: 1 withheld (UNKNOWN_TOPIC_OR_PARTITION, and the topic could not be made: TOPIC_AUTHORIZATION_FAILED)"
-	if v := r.decide(r.request(5, reject(0, 0))); v.Reason != want {
+	const want = "UNKNOWN_TOPIC_OR_PARTITION, and the topic could not be made: TOPIC_AUTHORIZATION_FAILED"
+	if v := r.decide(r.request(5, reject(0, 0))); results(v) != "withheld" || !strings.Contains(v.Reason, want) {
 		t.Errorf("verdict %+v", v)
 	}
 }

@@ -33,7 +33,7 @@ func TestWrongPassword(t *testing.T) {
 	r.start(map[string]any{"cluster": cluster, "budget": "1h"}) // a request that waited for the login would wait for ever
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("cluster: dead letters cannot be written") })
 	r.keep(1)
-	if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(v.Reason, "dead letters: 1 spooled (the broker closed the connection") {
+	if v := r.decide(r.request(1, reject(0, 0))); !hasSpooled(v, 1) || !strings.Contains(v.Reason, "the broker closed the connection") {
 		t.Errorf("verdict %+v", v)
 	}
 	write("right")

@@ -23,6 +23,7 @@ type backlog struct {
 
 	lag, held int64
 	oldest    time.Duration   // of those, with the held ones
+	longHold  time.Duration   // nine of ten are shorter
 	older     []int64         // by age: records that have waited for longer, without those that the log shows as held
 	arrived   []int64         // by age
 	heldBack  *ledger.Account // the partition with most records behind an open transaction, if those are not new
@@ -50,6 +51,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	w := v.WorkOn(t)
 	b := &backlog{topic: t, group: g, held: row.Held, several: len(v.Accounts[t]) > 1}
 	b.oldest = time.Duration(row.OldestWaitingMs) * time.Millisecond
+	b.longHold = time.Duration(row.Hold.P90Ms) * time.Millisecond
 	b.titles = map[string]string{}
 	for _, s := range w.Series {
 		b.titles[s.Member.ID] = titleOf(s.Member.Client.ClientKey)
@@ -186,7 +188,7 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 		recent := w.Since(from, b.now)
 		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.LastReleased) * 1e6 / float64(max(b.now-from, 1))
 		// One acknowledgement can stand for all the work of a long hold.
-		if recent.Batches >= 4*int64(max(b.assigned, 1)) && float64(age.Milliseconds()) >= 2*row.Hold.P90Ms {
+		if recent.Batches >= 4*int64(max(b.assigned, 1)) && age >= 2*b.longHold {
 			break
 		}
 	}
@@ -241,7 +243,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		return notChecked("Records wait for a producer's transaction, which is still open. Look again in a minute."), nil
 	case b.older[ledger.Age10s] == 0 && noMembers && b.lag > 0, b.older[ledger.Age30s] == 0 && b.older[ledger.Age10s] > 0 && noMembers:
 		return notChecked("The group has no member, and the records are new. Look again in a minute."), nil
-	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age30s] && grows:
+	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s] && grows:
 		return notChecked("Members hold the older records, and more has arrived lately than was finished. Look again in a minute."), nil
 	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s]:
 		return ok("Members hold %s of them. None of the others is older than 10 s.", Number(b.held)), nil
@@ -277,6 +279,8 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		return notChecked("Nothing was finished within %s. Large batches look like that, too. Give the newest logs of all members, or run ackproxy live.", Duration(b.measuredFor)), nil
 	case grows && overdue:
 		return found(b.rateFinding("More arrives in %s than is finished: %s against %s.", rate))
+	case b.finishRate > rateMargin*b.arrivalRate && b.measuredFor < b.longHold:
+		return notChecked("A batch has ended lately, but batches take longer than the brokers were watched. Look again in a minute."), nil
 	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
 		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
 		// A pause of the producers, or an old answer of the brokers, is no ground for a long forecast.

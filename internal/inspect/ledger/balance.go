@@ -346,6 +346,7 @@ func (v *View) classifyOpen(c *Account, latest ranges.Run[pending]) (class *int6
 	case v.Unlisted[t], v.doubtOf(t, p) != story.NoCause:
 	case p.state == inFlight:
 		return &b.InFlight
+	case p.state == returned && int64(p.count) == v.ConfigOf(t).Number(sharelag.DeliveryLimit): // it is lost, unless a letter follows
 	default:
 		limitKnown := t.limitKnown || v.ConfigOf(t).Number(sharelag.DeliveryLimit) > 0
 		if count := int(p.count); !limitKnown && count > 1 && count == t.Group.HighestCount {

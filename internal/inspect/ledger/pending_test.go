@@ -162,4 +162,5 @@ func TestWindowNeedsNoNewSurveyForALoss(t *testing.T) {
 	brokers.Groups["billing"].Config = sharelag.Config{sharelag.DeliveryLimit: "2"}
 	v := viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(15)})
 	expectLost(t, v, CauseDeliveryLimit, 4)
+	expectBalance(t, viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(4)}), Balance{Unknown: 4})
 }

@@ -219,7 +219,7 @@ func TestOffEndsDelayOfProduce(t *testing.T) {
 	connect(p, kgo.RequestTimeoutOverhead(10*time.Minute)).Produce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
 	expect(p, "/chaos/struck?wait=1m", "", 200, "")
 	p.Signal(syscall.SIGUSR1)
-	awaitText(p, "/events", `"state":"accepted".*rule slow`)
+	awaitText(p, "/events", `"state":"accepted".*"rules":\["slow"\]`)
 }
 
 // TestStopEndsFaults holds an acknowledgement for longer than a drain may take.
@@ -235,7 +235,7 @@ func TestStopEndsFaults(t *testing.T) {
 	p.Signal(syscall.SIGTERM)
 	status := p.Wait()
 	text, _ := os.ReadFile(log)
-	if status != 0 || !regexp.MustCompile(`"state":"accepted".*rule slow`).Match(text) || !strings.Contains(string(text), "chaos_off") {
+	if status != 0 || !regexp.MustCompile(`"state":"accepted".*"rules":\["slow"\]`).Match(text) || !strings.Contains(string(text), "chaos_off") {
 		t.Errorf("status %d:\n%s", status, text)
 	}
 }
