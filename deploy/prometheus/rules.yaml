@@ -139,10 +139,12 @@ groups:
         labels: {alert: ShareRecordsLost}
 
       - record: ackproxy:fault
-        # The label name has NAMESPACE/POD, or else the instance, or else group=GROUP.
+        # The label name has NAMESPACE/POD, or else the instance, or else group=GROUP. A busy proxy can fill its journal in
+        # less than three minutes, so it does not wait for those.
         expr: |
           label_replace(label_replace(label_join(
             ackproxy:loss
+            or ackproxy:symptom{alert="AckproxyAuditTopicUnreachable"} and on (job, instance) ackproxy_audit_backlog_fill_ratio > 0.1
             or ackproxy:symptom and ackproxy:symptom offset 1m and ackproxy:symptom offset 2m and ackproxy:symptom offset 3m,
           "name", "/", "namespace", "pod", "instance"),
           "name", "$1$2", "name", "[^/]*//(.*)|([^/]*/[^/]*)/.*"),

@@ -419,6 +419,22 @@ tests:
               summary: 'The audit topic cannot be written by i'
               action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
+  - name: AckproxyAuditTopicUnreachable fires sooner for a journal that fills quickly
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_audit_send_errors_total{instance="busy"}', values: '0+4x20'}
+      - {series: 'ackproxy_audit_backlog_fill_ratio{instance="busy"}', values: '0+0.3x3'}
+      - {series: 'ackproxy_audit_send_errors_total{instance="quiet"}', values: '0+4x20'}
+      - {series: 'ackproxy_audit_backlog_fill_ratio{instance="quiet"}', values: '0+0.01x3'}
+    alert_rule_test:
+      - alertname: AckproxyAuditTopicUnreachable
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: 'The audit topic cannot be written by busy'
+              action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
   - name: One pod cannot write its topics, and another reaches no broker
     interval: 1m
     input_series:

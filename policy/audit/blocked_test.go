@@ -104,6 +104,9 @@ func TestOnlySinkBlocks(t *testing.T) {
 	if s := a.Stats(); s.Written != 0 || s.Dropped != 0 || metric(t, reg, "ackproxy_audit_backlog_bytes", "writer", "audit") == 0 {
 		t.Errorf("%+v, or the backlog is not measured", s)
 	}
+	if fill := metric(t, reg, "ackproxy_audit_backlog_fill_ratio", "writer", "audit"); fill <= 0 || fill >= 1 {
+		t.Errorf("the waiting lines take %v of the room, want a part of it", fill)
+	}
 	v.open()
 	stop(t, a)
 	got := accountOf(t, "writer", v.lines())

@@ -16,6 +16,7 @@ type metrics struct {
 	suppressed     prometheus.Counter
 	intentFailures prometheus.Counter
 	backlogBytes   *prometheus.GaugeVec   // by stream and sink
+	backlogFill    *prometheus.GaugeVec   // likewise
 	sendErrors     *prometheus.CounterVec // by stream and sink
 }
 
@@ -29,6 +30,7 @@ func newMetrics(r *meter.Registry, cfg Config, lookup *record.Lookup) *metrics {
 	m.queueBytes = r.Gauge("ackproxy_audit_queue_bytes", "Bytes that wait to be written to the audit log.", "stream").WithLabelValues(cfg.Name)
 	m.intentFailures = r.Counter("ackproxy_audit_intent_failures_total", "Requests whose acknowledgements could not be journalled.", "stream").WithLabelValues(cfg.Name)
 	m.backlogBytes = r.Gauge("ackproxy_audit_backlog_bytes", "Bytes of audit lines that wait in the backlog of a sink.", "stream", "sink")
+	m.backlogFill = r.Gauge("ackproxy_audit_backlog_fill_ratio", "Part of a sink's room that its waiting lines take. At 1, new lines are dropped.", "stream", "sink")
 	m.sendErrors = r.Counter("ackproxy_audit_send_errors_total", "Failed attempts to write to the topics of a Kafka sink.", "stream", "sink")
 	return m
 }

@@ -138,6 +138,7 @@ func (a *Auditor) openCursor(o *output, s Sink, backlog string, room int64, cfg 
 	c.Ephemeral = cfg.Ephemeral
 	c.Report = func(err error) { a.reporter.report(&SinkError{c.Name, err}) }
 	c.Recovered = func(news error) { a.reporter.report(handled{fmt.Errorf("audit sink %s: %w", c.Name, news)}) }
+	c.Fill = a.metrics.backlogFill.WithLabelValues(cfg.Name, c.Name)
 	c.BacklogBytes = a.metrics.backlogBytes.WithLabelValues(cfg.Name, c.Name)
 	if dir := a.storage.dir; dir != nil {
 		c.Backlog, err = dir.Backlog(backlog, room)

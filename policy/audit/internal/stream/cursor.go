@@ -27,6 +27,7 @@ type CursorConfig struct {
 	Report       func(error) // gets the failures of the sink; must not wait
 	Recovered    func(error) // gets the news that they are over; may be nil, and must not wait
 	BacklogBytes prometheus.Gauge
+	Fill         prometheus.Gauge // the part of the room that is in use
 }
 
 // Cursor is the position of one sink in the stream, with the lines that it has not taken yet. The oldest of them are in
@@ -270,6 +271,9 @@ func (c *Cursor) publishSizes() {
 		backlog -= c.memoryBytes.Load()
 	}
 	c.cfg.BacklogBytes.Set(float64(backlog))
+	if c.waiting == 0 { // an idle sequencer does not return the room
+		c.cfg.Fill.Set(0)
+	}
 }
 
 // Close closes the backlog. Its error says what was not written, and what becomes of it. Stream.Secure must come first.

@@ -49,6 +49,7 @@ func (c *Cursor) flush(seq uint64, now time.Time) (starved bool) {
 	c.publishSizes()
 	c.returnRoom()
 	in.ledger.Limit = c.room()
+	c.cfg.Fill.Set(min(float64(in.ledger.Used())/float64(max(in.ledger.Limit, 1)), 1))
 	in.blocked = c.blocked(now)
 	safe := c.safe()
 	starved = fresh && !c.cfg.Remote && c.waiting > min(starvedAt, in.ledger.Limit/16) && now.Sub(c.health.progress) < secureAfter
