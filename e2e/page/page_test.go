@@ -119,10 +119,9 @@ func TestPage(t *testing.T) {
 			t.Errorf("the first line for the records 5 to 9 is %d, and its offsets do not exist", row)
 		}
 	})
-	t.Run("choose a group", func(t *testing.T) {
-		do(t, ctx, chromedp.Click("#groups button"))
-		until[bool](t, ctx, `document.querySelector('#chosen').textContent.includes('demo') && document.querySelector('#series-rows').textContent.includes('delivered')`)
-		until[bool](t, ctx, `document.querySelector('#groups button').ariaPressed === 'true' && document.querySelector('#rows .open') !== null`)
+	t.Run("the only group is selected", func(t *testing.T) {
+		until[bool](t, ctx, selectedGroup+` === 'demo' && document.querySelector('#series-rows').textContent.includes('delivered')`)
+		until[bool](t, ctx, `document.querySelector('#groups button').ariaCurrent === 'true' && document.querySelector('#rows .open') !== null`)
 	})
 	t.Run("axe", func(t *testing.T) { axe(t, ctx) })
 	t.Run("command", func(t *testing.T) { command(t, ctx) })
@@ -193,6 +192,14 @@ func value(t *testing.T, text string) string {
 	return string(b)
 }
 
+// setScheme makes the browser prefer "light" or "dark".
+func setScheme(t *testing.T, ctx context.Context, scheme string) {
+	t.Helper()
+	_, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
+	must(t, err)
+}
+
 // axe looks for accessibility problems in light and dark mode, on a desktop and on a phone.
 func axe(t *testing.T, ctx context.Context) {
 	text, err := Axe(t.Context())
@@ -203,10 +210,7 @@ func axe(t *testing.T, ctx context.Context) {
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int64{1440, 400} {
 			do(t, ctx, chromedp.EmulateViewport(width, 900))
-			if _, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-				Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}); err != nil {
-				t.Fatal(err)
-			}
+			setScheme(t, ctx, scheme)
 			found := eval(t, ctx, chromedp.Evaluate[[]string](
 				`axe.run().then(r => r.violations.flatMap(v => v.nodes.map(n => v.id + ' ' + n.html + ' ' + n.failureSummary)))`, chromedp.EvalAwaitPromise))
 			for _, f := range found {

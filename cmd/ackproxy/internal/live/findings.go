@@ -32,7 +32,8 @@ const (
 type analysis struct {
 	analyzer *findings.Analyzer
 	latest   *findings.Report            // never changed, so readers may keep it
-	troubled []triage.Group              // of latest
+	groups   []triage.Group              // of latest, the most urgent first
+	troubled []triage.Group              // those of them with a finding
 	series   map[string]*timeline.Series // of latest, for the groups that somebody has looked at
 	began    time.Time                   // earlier lines are a backlog, which reaches back further for some partitions than for others
 	at       time.Time
@@ -98,7 +99,8 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	}
 	began := time.Now()
 	a.latest = a.analyzer.Snapshot(outside)
-	a.troubled = slices.DeleteFunc(triage.Groups(a.latest), func(g triage.Group) bool { return !g.InTrouble() })
+	a.groups = triage.Groups(a.latest)
+	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
 	a.series = map[string]*timeline.Series{}
 	a.at = now
 	a.took = time.Since(began)
@@ -126,44 +128,59 @@ func (a *analysis) hasGroup(name string) bool {
 }
 
 // injectionNotes returns a note for each rule that has injected faults.
-func (a *analysis) injectionNotes() (notes []Note) {
-	for _, one := range a.latest.Injected[:min(len(a.latest.Injected), maxFindingNotes)] {
-		notes = append(notes, Note{Kind: "faults_injected", Text: one.Text, Time: one.Until.UnixMilli()})
+func (a *analysis) injectionNotes(q *query) (notes []Note) {
+	for _, one := range a.latest.Injected {
+		if q.group == "" || len(one.Groups) == 0 || slices.Contains(one.Groups, q.group) {
+			notes = append(notes, Note{Kind: "faults_injected", Text: one.Text, Time: one.Until.UnixMilli()})
+		}
 	}
-	return notes
+	return notes[:min(len(notes), maxFindingNotes)]
 }
 
 // limitNotes returns the notes about limits on deliveries that come before all findings.
-func (a *analysis) limitNotes(hides func(group string) bool) (notes []Note) {
+func (a *analysis) limitNotes(q *query) (notes []Note) {
 	const most = 5
 	for _, l := range a.latest.Limits {
-		if !hides(l.Group) {
-			notes = append(notes, Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group})
+		if q.hides(l.Group) {
+			continue
 		}
+		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group}
+		if !l.Until.IsZero() {
+			n.Until = l.Until.UnixMilli()
+		}
+		notes = append(notes, n)
 	}
-	return firstOf(notes, most, "pauses and limits")
+	return q.firstOf(notes, most, "pauses and limits")
 }
 
 // ruleNotes names the rules that have acted on acknowledgements.
-func (a *analysis) ruleNotes(hides func(group string) bool) (notes []Note) {
+func (a *analysis) ruleNotes(q *query) (notes []Note) {
 	for i := range a.latest.Topics {
 		t := &a.latest.Topics[i]
-		if hides(t.Group) {
+		if q.hides(t.Group) {
 			continue
 		}
 		for _, text := range t.RuleNotes() {
 			notes = append(notes, Note{Kind: "rule_acted", Text: text, Group: t.Group})
 		}
 	}
-	return firstOf(notes, maxFindingNotes, "actions of rules")
+	return q.firstOf(notes, maxFindingNotes, "actions of rules")
 }
 
 // firstOf replaces the notes beyond a number with one that counts them.
-func firstOf(notes []Note, most int, what string) []Note {
+func (q *query) firstOf(notes []Note, most int, what string) []Note {
 	if len(notes) <= most {
 		return notes
 	}
-	return append(notes[:most], Note{Kind: notes[0].Kind, Text: fmt.Sprintf("Choose a group to see its %s: %d more.", what, len(notes)-most)})
+	return append(notes[:most], Note{Kind: notes[0].Kind, Text: q.leftOut(what, len(notes)-most) + "."})
+}
+
+// leftOut says where to find the notes that have no room.
+func (q *query) leftOut(what string, more int) string {
+	if q.group == "" {
+		return fmt.Sprintf("Choose a group to see its %s: %d more", what, more)
+	}
+	return fmt.Sprintf("ackproxy report has the other %s of this group: %d more", what, more)
 }
 
 // unread says why the model lacks lines that the log has, or nothing.
@@ -185,8 +202,9 @@ func (f *feed) unread(now time.Time, cfg *Config) string {
 
 // findingNotes returns the notes for the findings, in the order of the groups. Those of a chosen group come first. Only
 // findings that have ended are left out, unless there are very many.
-func (a *analysis) findingNotes(chosen string) []Note {
+func (a *analysis) findingNotes(q *query) []Note {
 	all := a.latest.Findings
+	chosen := cmp.Or(q.group, q.filter)
 	var order []int
 	for _, g := range a.troubled {
 		if g.Group == chosen {
@@ -200,14 +218,16 @@ func (a *analysis) findingNotes(chosen string) []Note {
 			order = append(order, i)
 		}
 	}
+	isHidden := func(i int) bool { return all[i].Group != "" && q.hides(all[i].Group) }
+	order = slices.DeleteFunc(order, isHidden)
 	var notes []Note
 	for _, i := range order {
 		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {
 			notes = append(notes, findingNote(&all[i]))
 		}
 	}
-	if more := len(all) - len(notes); more > 0 {
-		notes = append(notes, Note{Kind: "more_findings", Text: fmt.Sprintf("Choose a group to see its findings: %d more", more)})
+	if more := len(order) - len(notes); more > 0 {
+		notes = append(notes, Note{Kind: "more_findings", Text: q.leftOut("findings", more)})
 	}
 	return notes
 }

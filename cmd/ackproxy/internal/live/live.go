@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // linger is how long the model lives after the last viewer has left, because pages are often reloaded or hidden only
@@ -230,7 +231,12 @@ func (l *Live) parse(text []byte) []*story.Event {
 		if l.cfg.OnEvent != nil {
 			l.cfg.OnEvent(e)
 		}
-		e.Line = nil // the line belongs to the source
+		// The line belongs to the source. Only that about rules has more for the model than its event.
+		if e.Control != nil && e.Control.Kind == event.KindRules {
+			e.Line = bytes.Clone(e.Line)
+		} else {
+			e.Line = nil
+		}
 	}
 	return events
 }

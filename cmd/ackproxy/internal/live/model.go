@@ -35,6 +35,8 @@ type model struct {
 	notes   notes
 	survey  survey
 
+	ruleTexts *simplelru.LRU[ruleKey, string] // what each rule matches and does
+
 	analysis    analysis
 	longestLock int64 // in microseconds; a record can be held so long without a line
 
@@ -88,6 +90,7 @@ func newModel() *model {
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
 	m.members, _ = simplelru.NewLRU[memberKey, *member](maxMembers, nil)
 	m.ended, _ = simplelru.NewLRU[string, struct{}](maxStreams, nil)
+	m.ruleTexts, _ = simplelru.NewLRU[ruleKey, string](maxDescribedRules, nil)
 	return m
 }
 

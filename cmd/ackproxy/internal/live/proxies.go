@@ -21,15 +21,20 @@ type proxiesView struct {
 	Marked  int                `json:"marked"` // proxies that need a look
 }
 
-// proxiesView has the proxies that may serve a group, or all if group is empty.
-func (c *Config) proxiesView(group string) proxiesView {
-	v := proxiesView{Columns: render.RosterColumns, Rows: []render.RosterRow{}, Scope: []string{}}
+// roster returns the proxies, or none if the page has no way to know them.
+func (c *Config) roster() roster.Roster {
 	if c.Roster == nil {
-		return v
+		return roster.Roster{}
 	}
-	all := c.Roster()
+	return c.Roster()
+}
+
+// proxiesViewOf has the proxies that may serve a group, or all if group is empty. Those that need a look stay whatever
+// they serve, because the page always has a group selected.
+func proxiesViewOf(all roster.Roster, group string) proxiesView {
+	v := proxiesView{Columns: render.RosterColumns, Scope: []string{}}
 	all.Proxies = slices.DeleteFunc(slices.Clone(all.Proxies), func(p roster.Proxy) bool {
-		return group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, group)
+		return group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, group) && !p.NeedsLook()
 	})
 	for _, p := range all.Proxies {
 		if p.NeedsLook() {

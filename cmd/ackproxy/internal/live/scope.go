@@ -93,6 +93,8 @@ func (m *model) control(e *story.Event) {
 		}
 		// Another sink than the one that the page reads has lost lines.
 		m.notes.add(Note{Kind: "audit_gap", Lost: c.LostEvents(), Reason: cmp.Or(c.Reason, c.Sink, c.Kind), Groups: c.Groups, Proxy: m.named(e.Proxy.Instance)}, e.At())
+	case event.KindRules:
+		m.describeRules(e.Line)
 	case event.KindSkipped:
 		m.miss()
 	case event.KindChaosArmed:

@@ -11,7 +11,7 @@ import (
 // survey summarises all windows. It is made once a second for all viewers.
 type survey struct {
 	at     time.Time
-	late   int // windows with a lock that is about to expire
+	late   map[string]int // windows with a lock that is about to expire, by group
 	groups []groupView
 	locks  []Note // locks that are about to expire
 }
@@ -21,14 +21,14 @@ func (m *model) surveyed(now time.Time) *survey {
 	if s := &m.survey; now.Sub(s.at) < 900*time.Millisecond {
 		return s
 	}
-	m.survey = survey{at: now}
+	m.survey = survey{at: now, late: map[string]int{}}
 	members := m.members.Values()
 	for _, by := range members {
 		by.holding = holding{}
 	}
 	for _, w := range m.windows.Values() {
 		if m.look(w); lateLock(w.ends, w.lock, now) {
-			m.survey.late++
+			m.survey.late[w.group]++
 		}
 	}
 	m.people(members, now)

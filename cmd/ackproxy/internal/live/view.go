@@ -19,7 +19,7 @@ import (
 // query describes the viewer's screen.
 type query struct {
 	open, sort, filter string
-	group              string // that the viewer has chosen; all panels show only this one
+	group              string // that the viewer has selected; all panels show only this one
 	page, size         int
 }
 
@@ -184,7 +184,12 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if v.shown == nil || len(v.shown) < v.size && m.windows.Len() != v.of {
 		v.choose(m, now)
 	}
-	rows := windowsView{Total: m.windows.Len(), Matching: v.fits, Late: s.late, Rows: []windowView{}}
+	rows := windowsView{Total: m.windows.Len(), Matching: v.fits, Rows: []windowView{}}
+	for group, late := range s.late {
+		if !v.hides(group) {
+			rows.Late += late
+		}
+	}
 	for _, w := range v.shown {
 		rows.Rows = append(rows.Rows, m.windowView(w, now))
 	}
@@ -192,17 +197,19 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	if !slices.ContainsFunc(given, func(n Note) bool { return n.Kind == event.KindChaosArmed }) {
 		given = append(m.chaosNotes(now), given...)
 	}
-	chosen := cmp.Or(v.group, v.filter)
-	notes := slices.Concat(m.analysis.limitNotes(v.hides), m.analysis.injectionNotes(), m.analysis.findingNotes(chosen),
-		s.locks[:min(2, len(s.locks))], given, m.notes.latest(now), m.analysis.ruleNotes(v.hides))
+	locks := slices.DeleteFunc(slices.Clone(s.locks), func(n Note) bool { return v.hides(n.Group) })
+	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectionNotes(&v.query), m.analysis.findingNotes(&v.query),
+		locks[:min(2, len(locks))], given, m.notes.latest(now), m.analysis.ruleNotes(&v.query))
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
 	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
 	groups := visible.groupsFor(v.filter, m.analysis.troubled...)
 	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool { return v.hides(t.Group) })
+	proxies := cfg.roster()
 	for name, part := range map[string]any{
 		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(topics, groups, v.filter), "series": m.analysis.seriesOf(v.groupOfSeries(m)),
-		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": m.ratesView(chosen, now),
-		"proxies": cfg.proxiesView(v.group),
+		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": v.rates(m, now),
+		"proxies": proxiesViewOf(proxies, v.group), "rules": m.rulesView(&proxies, v.group), "directory": m.directory(s, &v.query),
+		"summary": summaryOf(report, v.group, v.feed.unread(now, cfg) != ""),
 	} {
 		if err := v.part(parts, name, part); err != nil {
 			return err
@@ -225,6 +232,16 @@ func (v *viewer) groupOfSeries(m *model) string {
 		return w.group
 	}
 	return ""
+}
+
+// rates returns the rates of the selected group. Those of all groups must not pass for the rates of an idle one.
+func (v *viewer) rates(m *model, now time.Time) *ratesView {
+	if v.group == "" || m.groups.Contains(v.group) {
+		return m.ratesView(cmp.Or(v.group, v.filter), now)
+	}
+	idle := newRates().view(now)
+	idle.Group = v.group
+	return idle
 }
 
 // ratesView returns the rates of the chosen group, or of all groups.

@@ -20,7 +20,8 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact' });
 function showRow(node, row, section) {
   const top = Math.max(1, ...section.flatMap(one => one.values.map(n => n ?? 0)));
   node.classList.toggle('first', row === section[0]);
-  fill(node, { name: row === section[0] ? sectionOf(row) : '', label: row.label ?? '' });
+  fill(node, { name: row === section[0] ? sectionOf(row) : '', label: short(row.label ?? '', 20) });
+  node.title = row.label ?? '';
   repeat(node.lastElementChild, 't-series-cell', row.values, (/** @type {HTMLElement} */ cell, /** @type {number | null} */ n) => {
     cell.textContent = n === null ? '' : n < 100_000 ? number(n) : compact.format(n);
     cell.style.backgroundSize = `100% ${100 * (n ?? 0) / top}%`;
@@ -33,8 +34,10 @@ function showRow(node, row, section) {
  * @returns {void}
  */
 export function showSeries({ group, columns = [], step_ms = 0, rows = [], context = [] }) {
-  $('series')?.toggleAttribute('hidden', !rows.length);
-  fill($('series-head'), { of: `group ${short(group, 20)}, ${step_ms / 1000}\u00a0s a column` });
+  const table = /** @type {HTMLElement} */ ($('series-table'));
+  const showsLatest = table.scrollLeft + table.clientWidth >= table.scrollWidth - 1;
+  table.hidden = !rows.length;
+  fill($('series-head'), { of: rows.length ? `group ${short(group, 20)}, ${step_ms / 1000}\u00a0s a column` : 'nothing in the last 10 minutes' });
   fill($('series-context'), { text: context.join(' ') });
   repeat($('series-columns'), 't-series-column', columns, (/** @type {HTMLElement} */ node, /** @type {string} */ at) => {
     const time = clock(Date.parse(at));
@@ -43,4 +46,5 @@ export function showSeries({ group, columns = [], step_ms = 0, rows = [], contex
   repeat($('series-rows'), 't-series', rows, (/** @type {HTMLElement} */ node, /** @type {Row} */ row) => {
     showRow(node, row, rows.filter(other => sectionOf(other) === sectionOf(row)));
   });
+  if (showsLatest) table.scrollLeft = table.scrollWidth;   // unless the user has scrolled back
 }

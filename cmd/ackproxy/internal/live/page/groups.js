@@ -1,0 +1,99 @@
+// The list of groups, the most urgent first.
+import { $, clock, fill, number, plural, repeat } from './dom.js';
+import { short } from './names.js';
+
+/**
+ * @typedef {object} Trouble
+ * @property {string} group
+ * @property {string} state
+ * @property {string} kind
+ * @property {string} [cause]
+ * @property {string} text
+ * @property {string[]} [also]
+ * @property {string[]} [also_steady]
+ * @property {string} [since]
+ * @property {number} records
+ * @property {{ accepted: number[], failed: number[] }} timeline
+ */
+/** @typedef {{ group: string, state: string }} Row */
+/** @typedef {{ total: number, matching: number, rows: Row[] }} Directory */
+
+/**
+ * Draws bars of accepted work, with the failed work on top.
+ * @param {HTMLElement} node
+ * @param {Trouble['timeline']} timeline
+ * @returns {void}
+ */
+function drawTimeline(node, { accepted, failed }) {
+  const top = Math.max(1, ...accepted.map((n, i) => n + failed[i]));
+  const height = (/** @type {number} */ n) => Math.ceil(n / top * 14);
+  node.querySelector('.accepted')?.setAttribute('d', accepted.map((n, i) => `M${6 * i},16v-${height(n)}h5V16Z`).join(''));
+  node.querySelector('.failed')?.setAttribute('d', failed.map((n, i) => `M${6 * i},${16 - height(accepted[i])}v-${height(n)}h5v${height(n)}Z`).join(''));
+}
+
+/**
+ * Returns the leading finding of a group with its cause, and the kinds of the others.
+ * @param {Trouble} trouble
+ * @returns {string}
+ */
+function findingsOf({ kind, cause, also = [], also_steady = [] }) {
+  const [first, ...others] = [kind, ...also, ...also_steady.map(name => `steady: ${name}`)].map(name => name.replaceAll('_', ' '));
+  return [cause ? `${first}: ${cause}` : first, ...others].join('; ');
+}
+
+/**
+ * Shows a group in the list.
+ * @param {HTMLElement} node
+ * @param {Row} row
+ * @param {Trouble | undefined} trouble
+ * @returns {void}
+ */
+function showGroup(node, { group, state }, trouble) {
+  fill(node, {
+    name: short(group, 9.5),
+    state: state.replace('_', ' '),
+    kind: trouble ? trouble.kind.replaceAll('_', ' ') + (trouble.also ? ` +${trouble.also.length}` : '') : '',
+    records: trouble?.records ? number(trouble.records) : '',
+  });
+  node.className = trouble ? state : 'calm';
+  node.title = group;
+  if (!trouble) return;
+  const since = trouble.since ? `, since ${clock(Date.parse(trouble.since))}` : '';
+  const records = trouble.records ? `, ${plural(trouble.records, 'record')}` : '';
+  node.title = `${group}: ${trouble.text}\n${findingsOf(trouble)}${records}${since}`;
+  drawTimeline(node, trouble.timeline);
+}
+
+/**
+ * Returns the rows in the order in which the list has them now, and new ones last.
+ * @param {Row[]} rows
+ * @param {HTMLElement} list
+ * @returns {Row[]}
+ */
+function inShownOrder(rows, list) {
+  const items = /** @type {(Element & { item: Row })[]} */ ([...list.children]);
+  const places = new Map(items.map((node, i) => [node.item.group, i]));
+  return rows.toSorted((a, b) => (places.get(a.group) ?? places.size) - (places.get(b.group) ?? places.size));
+}
+
+/**
+ * Shows the list. No row moves while the user points at it or goes through it with the keyboard.
+ * @param {Directory} directory
+ * @param {Trouble[]} troubled
+ * @param {string} selected
+ * @returns {void}
+ */
+export function showGroups({ total, matching, rows }, troubled, selected) {
+  const list = /** @type {HTMLElement} */ ($('groups'));
+  const troubles = new Map(troubled.map(one => [one.group, one]));
+  const ordered = list.matches(':hover, :has(:focus-visible)') ? inShownOrder(rows, list) : rows;
+  repeat(list, 't-group', ordered, (/** @type {HTMLElement} */ node, /** @type {Row} */ row) => {
+    showGroup(node, row, troubles.get(row.group));
+    node.querySelector('button')?.setAttribute('aria-current', String(row.group === selected));
+  });
+  fill($('groups-title'), { total: troubled.length ? `${number(troubled.length)} of ${number(total)} in trouble` : number(total) });
+  const remarks = [];
+  if (matching < total) remarks.push(`The search finds ${number(matching)} of ${number(total)}.`);
+  if (rows.length < matching) remarks.push(`Search to see ${number(matching - rows.length)} more.`);
+  fill($('groups-remark'), { text: remarks.join(' ') });
+}

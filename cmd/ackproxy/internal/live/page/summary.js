@@ -1,0 +1,66 @@
+// The head of the selected group: its name, its lag, its dead letters and the three answers.
+import { $, clock, fill, lasting, number, plural } from './dom.js';
+import { short } from './names.js';
+
+/**
+ * @typedef {object} Summary
+ * @property {string} group
+ * @property {Record<string, string> | null} checks
+ * @property {Record<string, string> | null} reasons
+ * @property {number} [lag] of the topics for which it is known
+ * @property {number} [topics_without_lag]
+ * @property {number} [oldest_waiting_ms]
+ * @property {number} [dead_letters]
+ * @property {number} [since] from when they are counted
+ * @property {boolean} [incomplete] the page lacks lines
+ */
+
+const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
+
+/**
+ * Returns what the number of the lag does not say.
+ * @param {Summary} summary
+ * @returns {string}
+ */
+function lagRemark({ lag, topics_without_lag, oldest_waiting_ms }) {
+  if (lag === undefined) return '';
+  const remarks = [];
+  if (topics_without_lag) remarks.push(`not known for ${plural(topics_without_lag, 'topic')}`);
+  if (oldest_waiting_ms) remarks.push(`the oldest has waited at least ${lasting(oldest_waiting_ms)}`);
+  return remarks.join('; ');
+}
+
+/**
+ * Returns the number of dead letters.
+ * @param {Summary} summary
+ * @returns {string}
+ */
+function lettersText({ dead_letters, incomplete }) {
+  if (dead_letters === undefined) return 'not known';
+  return incomplete ? `at least ${number(dead_letters)}` : number(dead_letters);
+}
+
+/**
+ * Shows the head.
+ * @param {Summary} summary
+ * @param {import('./members.js').Groups} members
+ * @returns {void}
+ */
+export function showSummary(summary, members) {
+  const own = members.rows.find(row => row.group === summary.group);
+  const { fields } = fill($('summary'), {
+    name: short(summary.group, 14),
+    members: own ? `${plural(own.members, 'member')}, ${number(own.held)} held` : 'no member seen',
+    lag: summary.lag === undefined ? 'not known' : number(summary.lag),
+    lag_remark: lagRemark(summary),
+    letters: lettersText(summary),
+    letters_remark: summary.since ? `since ${clock(summary.since)}` : '',
+  });
+  fields.name.title = summary.group;
+  for (const question of QUESTIONS) {
+    const answer = summary.checks?.[question] ?? 'not_checked';
+    fill($('summary'), { [question]: answer.replace('_', ' ') });
+    fields[question].className = answer;
+    fields[question].parentNode.title = summary.reasons?.[question] ?? 'The group has had no delivery in the last 10 minutes.';
+  }
+}

@@ -1,0 +1,60 @@
+package live
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
+	t.Parallel()
+	with := func(sha256 string) *proxystatus.Status {
+		return &proxystatus.Status{Rules: []proxystatus.RuleSet{{SHA256: sha256, InForce: []proxystatus.Rule{{Name: "retry"}}}}}
+	}
+	running := func(name string, status *proxystatus.Status) roster.Proxy {
+		return roster.Proxy{Name: name, State: roster.Running, Groups: []string{"billing"}, Status: status}
+	}
+	const noProxy = `{"unknown":["Not known: no running proxy is known to serve this group."]}`
+	for name, c := range map[string]struct {
+		proxies []roster.Proxy
+		inLog   string // a proxy that has served the group
+		want    string
+	}{
+		"no roster":         {want: noProxy},
+		"of another group":  {proxies: []roster.Proxy{{Name: "a", State: roster.Running, Groups: []string{"mail"}, Status: with("new")}}, want: noProxy},
+		"stopped":           {proxies: []roster.Proxy{{Name: "a", State: roster.Stopped, Groups: []string{"billing"}, LastStatus: with("new")}}, want: noProxy},
+		"only in the log":   {inLog: "a", want: `{"unknown":["Not known for a: no current status."]}`},
+		"stated to be none": {proxies: []roster.Proxy{running("a", &proxystatus.Status{})}, want: `{"lists":[{"proxies":"a"}]}`},
+		"one without a status": {
+			proxies: []roster.Proxy{running("a", &proxystatus.Status{}), running("b", nil)},
+			want:    `{"lists":[{"proxies":"a"}],"unknown":["Not known for b: no current status."]}`,
+		},
+		"placed by the log": {
+			proxies: []roster.Proxy{{Name: "a", State: roster.Running, Status: with("old")}}, inLog: "a",
+			want: `{"lists":[{"proxies":"a","rules":[{"name":"retry"}]}]}`,
+		},
+		"stale, and without room": {
+			proxies: []roster.Proxy{running("a", &proxystatus.Status{Rules: []proxystatus.RuleSet{{Stale: true, Omitted: 7}}})},
+			want:    `{"lists":[{"proxies":"a","omitted":7,"stale":true}]}`,
+		},
+		"two sets, of which one was read": {
+			proxies: []roster.Proxy{running("a", with("new")), running("b", with("old")), running("c", with("new"))},
+			want:    `{"lists":[{"proxies":"a, c","rules":[{"name":"retry","text":"type reject: change to release"}]},{"proxies":"b","rules":[{"name":"retry"}]}]}`,
+		},
+	} {
+		p := logtest.Sidecar("a")
+		p.Control(1, `"kind":"rules","sha256":"new","rules":[{"name":"retry","match":"type reject","do":"change to release"},{"name":"expired"}]`)
+		m := feedOf(t, p.Written()...).model
+		if c.inLog != "" {
+			m.analysis.latest = &findings.Report{Pods: []findings.Pod{{Group: "billing", Proxy: c.inLog}}}
+		}
+		got, err := json.Marshal(m.rulesView(&roster.Roster{Basis: roster.FromHeartbeats, Proxies: c.proxies}, "billing"))
+		if err != nil || string(got) != c.want {
+			t.Errorf("%s: got %s, %v\nwant %s", name, got, err, c.want)
+		}
+	}
+}

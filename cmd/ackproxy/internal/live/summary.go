@@ -1,0 +1,48 @@
+package live
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+)
+
+// summaryView has what the page says about the selected group whatever its verdicts are, as the first lines of
+// "ackproxy report" do.
+type summaryView struct {
+	checksView // its Lag is that of the topics whose lag is known
+
+	TopicsWithoutLag int   `json:"topics_without_lag,omitempty"`
+	OldestWaitingMs  int64 `json:"oldest_waiting_ms,omitempty"`
+
+	DeadLetters *int64 `json:"dead_letters,omitempty"` // nil if that is not known
+	Since       int64  `json:"since,omitempty"`        // from when they are counted, in milliseconds
+	Incomplete  bool   `json:"incomplete,omitempty"`   // the page lacks lines, so there may be more
+}
+
+// summaryOf returns the summary of a group. It has only the name if the report does not know the group.
+func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
+	topics := slices.DeleteFunc(slices.Clone(r.Topics), func(t findings.Topic) bool { return t.Group != group })
+	if len(topics) == 0 {
+		return summaryView{checksView: checksView{Group: group}}
+	}
+	v := summaryView{checksView: checksOf(topics)}
+	var lag, letters int64
+	for _, t := range topics {
+		letters += t.DeadLettered
+		v.OldestWaitingMs = max(v.OldestWaitingMs, t.OldestWaitingMs)
+		if t.Lag == nil {
+			v.TopicsWithoutLag++
+		} else {
+			lag += *t.Lag
+		}
+	}
+	if v.TopicsWithoutLag < len(topics) {
+		v.Lag = &lag
+	}
+	if r.Lines > 0 {
+		v.DeadLetters = &letters
+		v.Since = r.From.UnixMilli()
+		v.Incomplete = incomplete
+	}
+	return v
+}

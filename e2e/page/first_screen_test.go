@@ -1,0 +1,154 @@
+package page
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/ackproxy/ackproxy/internal/testenv"
+)
+
+const (
+	selectedGroup = `document.querySelector('#group-title').textContent`
+	listedGroups  = `[...document.querySelectorAll('#groups [data-f=name]')].map(e => e.textContent)`
+)
+
+// onFirstScreen returns the text of an element, and fails unless all of the element is in the viewport.
+func onFirstScreen(t *testing.T, ctx context.Context, selector string) string {
+	t.Helper()
+	got := eval(t, ctx, chromedp.Evaluate[struct {
+		Text        string
+		Top, Bottom float64
+		Inside      bool
+	}](fmt.Sprintf(`{
+		const e = document.querySelector(%q), { top = 0, bottom = 0, right = 0 } = e?.getBoundingClientRect() ?? {};
+		({ text: e?.innerText ?? '', top, bottom, inside: bottom > top && top >= 0 && bottom <= innerHeight && right <= innerWidth });
+	}`, selector)))
+	if !got.Inside {
+		t.Errorf("%s reaches from %.0f to %.0f, want it on the first screen", selector, got.Top, got.Bottom)
+	}
+	return strings.Join(strings.Fields(got.Text), " ")
+}
+
+// checkFirstScreen checks that the first screen answers for a group, and that no panel shows another.
+func checkFirstScreen(t *testing.T, ctx context.Context, group string, letters int) {
+	t.Helper()
+	do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
+	for selector, want := range map[string]string{
+		"#group-title": group, "#notes": "redelivered", "#series": "group " + group, "#rules": "retry-refunds group refunds",
+		"#lag": "Lag not known", "#dead-letters": fmt.Sprintf("New dead letters %d since", letters),
+	} {
+		if got := onFirstScreen(t, ctx, selector); !strings.Contains(got, want) {
+			t.Errorf("%s says %q, want %q in it", selector, got, want)
+		}
+	}
+	shown := eval(t, ctx, chromedp.Evaluate[[]string](`[...document.querySelectorAll('#notes li, #rows tr, #member-rows tr')].map(e => e.item.group)`))
+	if shown = slices.Compact(shown); !slices.Equal(shown, []string{group}) {
+		t.Errorf("findings, partitions and members are of %q, want only %s", shown, group)
+	}
+}
+
+// awaitGroup waits until the slowest panel, that of the record, shows a group.
+func awaitGroup(t *testing.T, ctx context.Context, group string) {
+	t.Helper()
+	until[bool](t, ctx, fmt.Sprintf(`document.querySelector('#story code')?.textContent.includes(%q)`, "--group "+group+" "))
+}
+
+func checkFit(t *testing.T, ctx context.Context, name string) {
+	t.Helper()
+	for _, width := range []int64{400, 1000, 1440} {
+		do(t, ctx, chromedp.EmulateViewport(width, 900))
+		for _, e := range eval(t, ctx, chromedp.Evaluate[[]string](overflowing)) {
+			t.Errorf("%d wide, this does not fit: %s", width, e)
+		}
+		if *screenshots != "" {
+			must(t, os.WriteFile(filepath.Join(*screenshots, fmt.Sprint(name, "-", width, ".png")), eval(t, ctx, chromedp.FullScreenshot(100)), 0o644))
+		}
+	}
+}
+
+func TestTenGroupsInTrouble(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	in := startIncident(t, append([]string{healthyGroup}, troubledGroups...)...)
+	in.troubleAll()
+	in.pause("payouts", "database-down")
+	in.awaitLogged(`"kind":"limited"`)
+	ctx := browser(t, in.address())
+	until[bool](t, ctx, `!!document.querySelector('#story code') && !!document.querySelector('#series-rows *')`)
+
+	t.Run("first screen", func(t *testing.T) {
+		checkFirstScreen(t, ctx, "payouts", 10)
+		if got, want := onFirstScreen(t, ctx, "#limits"), "Rule database-down has paused group payouts"; !strings.Contains(got, want) {
+			t.Errorf("the limits are %q, want %q", got, want)
+		}
+		var listed []string
+		for i := range troubledGroups {
+			listed = append(listed, onFirstScreen(t, ctx, fmt.Sprintf("#groups li:nth-child(%d) [data-f=name]", i+1)))
+		}
+		if !slices.Equal(slices.Sorted(slices.Values(listed)), slices.Sorted(slices.Values(troubledGroups))) {
+			t.Errorf("the list begins with %q, want %q in any order", listed, troubledGroups)
+		}
+	})
+	t.Run("fits", func(t *testing.T) { checkFit(t, ctx, "ten-groups") })
+	if t.Failed() {
+		return // the other parts would wait in vain
+	}
+	t.Run("the selection stays", func(t *testing.T) {
+		in.crash("mail", 30)
+		in.pause("mail", "smtp-down")
+		until[bool](t, ctx, listedGroups+`[0] === 'mail'`)
+		checkFirstScreen(t, ctx, "payouts", 10)
+	})
+	t.Run("select another", func(t *testing.T) {
+		do(t, ctx, chromedp.Click(`#groups li[title^=labels] button`))
+		awaitGroup(t, ctx, "labels")
+		checkFirstScreen(t, ctx, "labels", 4)
+		if got := eval(t, ctx, chromedp.Evaluate[string](`document.querySelector('#limits').textContent`)); got != "" {
+			t.Errorf("the limits of labels are %q, want none", got)
+		}
+	})
+	t.Run("search for a healthy group", func(t *testing.T) {
+		do(t, ctx, chromedp.SendKeys("#filter", "analy\r"))
+		awaitGroup(t, ctx, healthyGroup)
+		if got, want := onFirstScreen(t, ctx, "#dead-letters"), "New dead letters 0 since"; !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+	t.Run("freeze", func(t *testing.T) {
+		for _, want := range []string{"Freeze display", "Unfreeze display", "Freeze display"} {
+			if got := onFirstScreen(t, ctx, "#freeze"); got != want {
+				t.Errorf("the button says %q, want %q", got, want)
+			}
+			do(t, ctx, chromedp.Click("#freeze"))
+		}
+		until[bool](t, ctx, `document.querySelector('#link').textContent.startsWith('Frozen at')`)
+	})
+	t.Run("axe with nothing in flight", func(t *testing.T) {
+		until[bool](t, ctx, `document.querySelector('#blocker').textContent.includes('Nothing is in flight')`)
+		axe(t, ctx)
+	})
+}
+
+// The first group of a blank page is selected, and its name stays text.
+func TestHostileGroupName(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	group := "<img src=x>" + strings.Repeat("W", 200)
+	in := startIncident(t, group)
+	ctx := browser(t, in.address())
+	until[bool](t, ctx, `document.querySelector('#blank').checkVisibility()`)
+	in.crash(group, 3)
+	until[bool](t, ctx, selectedGroup+`.startsWith('<img') && document.querySelector('#notes').textContent.includes('redelivered')`)
+	if n := eval(t, ctx, chromedp.Evaluate[int](`document.images.length`)); n > 0 {
+		t.Errorf("the page has %d images, want the name as text", n)
+	}
+	for _, selector := range []string{"#notes li", "#series", "#rules", "#lag", "#dead-letters"} {
+		onFirstScreen(t, ctx, selector)
+	}
+	checkFit(t, ctx, "hostile")
+}
