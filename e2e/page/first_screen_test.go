@@ -133,6 +133,25 @@ func TestTenGroupsInTrouble(t *testing.T) {
 		until[bool](t, ctx, `document.querySelector('#blocker').textContent.includes('Nothing is in flight')`)
 		axe(t, ctx)
 	})
+	t.Run("what only a fleet knows", func(t *testing.T) {
+		do(t, ctx, chromedp.EmulateViewport(1440, 900))
+		// The display is frozen, so no message replaces these values.
+		eval(t, ctx, chromedp.Evaluate[bool](`Promise.all([import('/summary.js'), import('/rules.js')]).then(([{ showSummary }, { showRules }]) => {
+			showSummary({ group: 'g', lag: 1200, topics_without_lag: 1, oldest_waiting_ms: 90_000, dead_letters: 3, incomplete: true }, { rows: [] });
+			showRules({ lists: [{ proxies: 'pod-a' }, { proxies: 'pod-b', omitted: 2 }], unknown: ['Not known for pod-c.'] }, []);
+			return true;
+		})`, chromedp.EvalAwaitPromise))
+		for selector, want := range map[string]string{
+			"#lag":          "Lag 1,200 not known for 1 topic; the oldest has waited at least 1 min 30 s",
+			"#dead-letters": "New dead letters at least 3",
+			"#rules": "Rules in force Not known for pod-c. None on pod-a. On pod-b, for the groups that they match: " +
+				"The status has no room for the names of 2 more.",
+		} {
+			if got := onFirstScreen(t, ctx, selector); got != want {
+				t.Errorf("%s says %q, want %q", selector, got, want)
+			}
+		}
+	})
 }
 
 // The first group of a blank page is selected, and its name stays text.

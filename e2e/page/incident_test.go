@@ -56,8 +56,9 @@ func startIncident(t *testing.T, groups ...string) *incident {
 	for _, group := range groups {
 		topics = append(topics, topicOf(group))
 	}
+	// The members send no heartbeats, so their sessions must outlast the test.
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, topics...),
-		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "600000"}))
+		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "600000", "group.share.session.timeout.ms": "600000"}))
 	for _, group := range groups {
 		cluster.SetGroupConfigs(group, map[string]string{"share.auto.offset.reset": "earliest"})
 	}
