@@ -153,7 +153,7 @@ docs: ## update the generated pages in docs, config.example.yaml, the schema and
 	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit)Page|TestChartFiles|TestOneVersion' -update
 
 .PHONY: pictures
-pictures: ## take the pictures of the manual from the demo (4 minutes)
+pictures: ## take the pictures of the manual (4 minutes)
 	go test -tags pictures -count 1 -timeout 20m -run TestPictures ./e2e/page
 
 ##@ Benchmarks

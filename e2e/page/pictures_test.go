@@ -26,7 +26,7 @@ func TestPictures(t *testing.T) {
 		height             int64
 		onlyRecords        bool
 	}{
-		{"live", "live", "light", 1100, false}, {"live-dark", "live", "dark", 640, true}, {"fleet", "fleet", "light", 1100, false},
+		{"live", "live", "light", 1200, false}, {"live-dark", "live", "dark", 640, true}, {"fleet", "fleet", "light", 840, false},
 	} {
 		t.Run(picture.name, func(t *testing.T) {
 			ctx := pages[picture.page]
@@ -36,6 +36,7 @@ func TestPictures(t *testing.T) {
 			_, err = chromedp.Run(ctx, chromedp.Poll[bool](ready, chromedp.WithPollingTimeout(5*time.Minute), chromedp.WithPollingInterval(time.Second)))
 			must(t, err)
 			do(t, ctx, chromedp.Evaluate[chromedp.Void](`document.querySelector('#notes button:enabled').click()`))
+			time.Sleep(2 * time.Second) // until then, the story may be that of the record before
 			until[bool](t, ctx, `document.querySelectorAll('#story li').length > 2`)
 			if !picture.onlyRecords {
 				do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
