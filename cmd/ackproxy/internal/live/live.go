@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
@@ -231,8 +232,8 @@ func (l *Live) parse(text []byte) []*story.Event {
 		if l.cfg.OnEvent != nil {
 			l.cfg.OnEvent(e)
 		}
-		// The line belongs to the source. Only that about rules has more for the model than its event.
-		if e.Control != nil && e.Control.Kind == event.KindRules {
+		// The line belongs to the source. Only those about rules and the status have more for the model than their event.
+		if e.Control != nil && (e.Control.Kind == event.KindRules || e.Control.Kind == proxystatus.Kind) {
 			e.Line = bytes.Clone(e.Line)
 		} else {
 			e.Line = nil
