@@ -61,6 +61,8 @@ var faults = []fault{
 	{name: "scale-to-zero", help: "all members stop for a while, as on a schedule", start: (*rig).scaleToZero, lasts: 15 * time.Second, measure: onPurpose},
 	{name: "backfill", help: "1,000 records arrive at once", start: (*rig).backfill, lasts: 10 * time.Second},
 	{name: "new-rules", help: "the file of rules changes", start: (*rig).changeRules, lasts: 5 * time.Second},
+	{name: "pause", help: "a rule pauses the proxied groups", start: (*rig).pauseMembers, lasts: 40 * time.Second, measure: onPurpose},
+	{name: "rate", help: "a rule limits their members to a quarter of the records", start: (*rig).limitRate, lasts: 40 * time.Second, measure: onPurpose},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
 	{name: "spool-lost", help: "its pod is replaced while dead letters wait in the spool", start: (*rig).loseSpool,

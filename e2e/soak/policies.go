@@ -42,11 +42,17 @@ func (r *rig) preparePolicies(ctx context.Context) error {
 	return errors.Join(err, os.Chmod(path, 0o755), r.writeRules())
 }
 
+// writeRules writes the next version of the rule for Rejects.
 func (r *rig) writeRules() error {
-	version := len(r.rulesWritten)
 	r.rulesWritten = append(r.rulesWritten, time.Now())
-	text := fmt.Appendf(nil, "rules: [{name: %s, match: {topic: %s, partitions: [%d], type: reject, delivery_count: 2}, do: {change: release}}]\n",
-		ruleName(version), topic, version%brokers)
+	return r.storeRules()
+}
+
+// storeRules replaces the file with the present version of that rule, and the rules for fetches.
+func (r *rig) storeRules() error {
+	version := len(r.rulesWritten) - 1
+	text := fmt.Appendf(nil, "rules:\n- {name: %s, match: {topic: %s, partitions: [%d], type: reject, delivery_count: 2}, do: {change: release}}\n%s",
+		ruleName(version), topic, version%brokers, r.fetchRules())
 	return errors.Join(os.WriteFile(r.path("rules.new"), text, 0o644), os.Rename(r.path("rules.new"), r.path("rules.yaml")))
 }
 

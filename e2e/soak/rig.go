@@ -54,6 +54,7 @@ type rig struct {
 
 	policies     []settings  // those before dlq
 	rulesWritten []time.Time // for each version of the rules
+	fetchAction  string      // what rules do to the fetches of the proxied groups now, if anything
 
 	installed  string // the program of new proxies
 	prometheus *prometheus.Server
