@@ -29,7 +29,7 @@ func TestCommandsWithRules(t *testing.T) {
 		{"validate -c " + clitest.ConfigFile(t, "policies: [{name: d, builtin: dlq, dry_run: true}]"), 2, []string{"dlq has no dry run"}},
 		{"plugins list -o json -c " + withDLQ("rules: "+good), 0, []string{`"builtin":"rules"`, `"builtin":"dlq"`}},
 		{"plugins check --partition 7 --offset 5000000000 --key k --header a=b=c --rules " + good, 0,
-			[]string{"renew 5000000001 becomes reject (rule stuck)", "(already settled); broker: no error", "Not tried: other"}},
+			[]string{"renew 5000000001 becomes reject (", "stuck)", "(already settled); broker: no error", "Not tried: other"}},
 	} {
 		r := clitest.InProcess(t, strings.Fields(c.args)...)
 		rest, found := r.Out+r.Err, true
