@@ -191,6 +191,7 @@ func (p *Policy) Close() error {
 	for end := time.Now().Add(flushTime); time.Now().Before(end) && p.writesInBackground(); {
 		time.Sleep(flushLook)
 	}
+	p.outbox.Settle()
 	p.tasks.End()
 	for _, s := range p.senders {
 		s.Close()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -166,5 +167,79 @@ func TestLastAttemptDoesNotWaitForAnotherCluster(t *testing.T) {
 	later.policy.Flush(spoolrequest.WithLastAttempt(ctx))
 	if ctx.Err() != nil {
 		t.Error("the last attempt has used all its time, want it to end at an error that lasts")
+	}
+}
+
+// answerLate makes the cluster take its time over each produce request, which it then carries out. It returns a channel that is
+// closed when the first has arrived.
+func (r *rig) answerLate() <-chan struct{} {
+	arrived := make(chan struct{})
+	tell := sync.OnceFunc(func() { close(arrived) })
+	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.cluster.KeepControl()
+		tell()
+		r.cluster.SleepControl(func() { time.Sleep(50 * time.Millisecond) })
+		return nil, nil, false
+	})
+	return arrived
+}
+
+// A letter that stays in the spool although its topic takes it is written twice.
+func TestStopWaitsForLettersThatAreOnTheirWay(t *testing.T) {
+	t.Parallel()
+	for name, fill := range map[string]func(*rig) (mend func()){
+		"refused": func(r *rig) func() {
+			limit := r.refuseLetters(10_000)
+			return func() { limit.bytes.Store(1 << 20) }
+		},
+		"waiting": func(r *rig) func() {
+			up := r.deny()
+			r.start(nil)
+			r.kept[0] = policy.Record{Value: []byte("x")}
+			r.decide(r.request(5, reject(0, 0)))
+			return up
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			mend := fill(r)
+			r.policy.Close()
+			mend()
+			arrived := r.answerLate()
+			r.start(nil)
+			r.policy.outbox.AnswerWait = testkit.Patience // the machine may be busy
+			<-arrived
+			r.policy.Close()
+			r.letters("dlq.orders", 1)
+			if left := r.spool(); len(left) > 0 {
+				t.Errorf("%d letters are in their topic and in the spool, want none", len(left))
+			}
+		})
+	}
+}
+
+func TestLastAttemptBeginsWithTheTopicThatWasMended(t *testing.T) {
+	t.Parallel()
+	const each = 10
+	r := newRig(t, kfake.SeedTopics(1, "dlq.audits"))
+	limit := r.refuseLetters(slices.Repeat([]int{10_000}, each)...)
+	large := r.request(5, reject(0, each-1))
+	large.Partitions[0].Topic = "audits"
+	for offset := range int64(each) {
+		r.kept[offset] = policy.Record{Offset: offset, Value: incompressible(50_000)}
+	}
+	r.decide(large)
+	r.awaitRefused(2 * each)
+
+	limit.bytes.Store(20_000)
+	before := limit.refusals.Load()
+	var refusalsFirst atomic.Int64
+	r.policy.outbox.Report = func(policy.DeadLetterReport) { refusalsFirst.Store(limit.refusals.Load() - before) }
+	r.policy.Flush(spoolrequest.WithLastAttempt(t.Context()))
+	r.awaitRefused(each)
+	const oneLetter = 4 // in a shared batch, and with three codecs
+	if got := refusalsFirst.Load(); got > oneLetter {
+		t.Errorf("the last letter of the mended topic arrived after %d refusals of the other, want at most %d", got, oneLetter)
 	}
 }

@@ -91,7 +91,7 @@ func (d *drainer) run() {
 	// A topic that is only slow causes no error here, so say would not mention it.
 	announced := d.Notices.Due("spool for "+d.queue.Name(), time.Minute)
 	if announced {
-		d.Notify(fmt.Sprintf("dead letters for %s go through the spool, because the topic has not confirmed one in time", d.target()))
+		d.Notify(fmt.Sprintf("dead letters for %s go through the spool, because the topic has refused one, or has not confirmed it in time", d.target()))
 	}
 	pause, longest := drainPause, drainMaximum
 	if d.retries() {
@@ -100,6 +100,8 @@ func (d *drainer) run() {
 	for d.Tasks.Context().Err() == nil {
 		n, err := d.deliverBatch()
 		switch {
+		case errors.Is(err, errInterrupted):
+			return
 		case err != nil:
 			d.say(err)
 			d.pause(pause)
@@ -122,7 +124,7 @@ func (d *drainer) run() {
 
 // sayWhatStays reports that the queue is empty. Other queues may still have dead letters for its topic.
 func (d *drainer) sayWhatStays() {
-	topic := strings.TrimSuffix(d.target(), retryQueue)
+	topic := d.target()
 	left := 0
 	for _, q := range d.Spool().Queues() {
 		if slices.Contains([]string{d.sibling(""), d.sibling(retryQueue), d.sibling(refusedQueue)}, q.Name()) {
@@ -137,7 +139,9 @@ func (d *drainer) sayWhatStays() {
 }
 
 // target returns the topic as it appears in notices. It includes the cluster, if that is not the policy's own.
-func (d *drainer) target() string { return strings.TrimPrefix(d.queue.Name(), "@") }
+func (d *drainer) target() string {
+	return strings.TrimPrefix(strings.TrimSuffix(d.queue.Name(), retryQueue), "@")
+}
 
 // say reports each cause of an outage once, and the end of the outage.
 func (d *drainer) say(err error) {
@@ -172,6 +176,10 @@ func (d *drainer) deliverBatch() (int, error) {
 	if err != nil || len(entries) == 0 {
 		return 0, err
 	}
+	if !d.sending.begin() {
+		return 0, errors.Join(errInterrupted, d.queue.Done(nil))
+	}
+	defer d.sending.end()
 	ctx, cancel := context.WithTimeout(d.Tasks.Context(), drainTimeout)
 	defer cancel()
 	outcomes := make([]outcome, len(entries))
@@ -300,6 +308,7 @@ func (s *Outbox) deliver(ctx context.Context, sender *produce.Sender, r *letter.
 	}
 	sender.Produce(ctx, r, func(stripped bool, err error) {
 		if err == nil {
+			s.sending.noteAnswer()
 			s.Delivered(r, stripped)
 		}
 		switch {

@@ -62,7 +62,9 @@ type Config struct {
 // Outbox keeps dead letters in a spool, and delivers them from there. A nil Outbox has no spool.
 type Outbox struct {
 	Config
+	AnswerWait time.Duration // how long Settle waits for a topic
 
+	sending      sending
 	retrier      *retrier
 	destinations *destinations // set before spool
 	unchecked    sync.Map      // names of the queues that an earlier process has left, until their cluster is confirmed
@@ -77,7 +79,7 @@ type Outbox struct {
 // Open opens the spool, and delivers what an earlier process has left. If the spool cannot be opened, it tries again in
 // the background.
 func Open(c Config) *Outbox {
-	s := &Outbox{Config: c}
+	s := &Outbox{Config: c, AnswerWait: answerWait}
 	s.retrier = newRetrier(s)
 	err := s.tryOpen()
 	if err == nil {

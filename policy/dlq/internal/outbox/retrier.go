@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -91,9 +93,29 @@ func (r *retrier) run() {
 // lastRounds goes on until each queue has got an answer, or the time of the stop is over.
 func (r *retrier) lastRounds() {
 	never := func() bool { return false }
+	if len(r.refusedQueues()) > 1 { // a topic that still refuses must not use up the time of one that was mended
+		for _, q := range r.refusedQueues() {
+			r.round([]*spool.Queue{q}, atFirstRefusal(q))
+		}
+	}
 	left := r.round(r.Spool().Queues(), never)
 	for len(left) > 0 && r.Tasks.Sleep(flushPause) {
 		left = r.round(left, never)
+	}
+}
+
+func (r *retrier) refusedQueues() []*spool.Queue {
+	return slices.DeleteFunc(slices.Clone(r.Spool().Queues()), func(q *spool.Queue) bool { return !IsRefused(q.Name()) || q.Waiting() == 0 })
+}
+
+// atFirstRefusal makes a round give way once a dead letter has stayed in the queue. A round asks before each letter.
+func atFirstRefusal(q *spool.Queue) (givesWay func() bool) {
+	before := math.MaxInt
+	return func() bool {
+		now := q.Waiting()
+		stayed := now >= before
+		before = now
+		return stayed
 	}
 }
 
@@ -159,6 +181,10 @@ func (r *retrier) retryQueue(q *spool.Queue, givesWay func() bool) (taken int, e
 
 // retry produces one dead letter, and removes it from its queue if the topic has taken it.
 func (r *retrier) retry(q *spool.Queue, e spool.Entry) (removed bool, err error) {
+	if !r.sending.begin() {
+		return false, errInterrupted
+	}
+	defer r.sending.end()
 	sum := sha256.Sum256(e.Data)
 	if !r.arrived[sum] {
 		o := r.produce(e)

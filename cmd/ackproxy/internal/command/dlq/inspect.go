@@ -156,9 +156,17 @@ func (i *inspection) spooled(named, configured string) error {
 		return nil
 	}
 	if err != nil {
-		return cli.Failed(err)
+		return spoolFailed(dir, err)
 	}
 	return nil
+}
+
+// spoolFailed says where a spool is, if the directory is none.
+func spoolFailed(dir string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%s is no spool (a policy called NAME has its spool in dlq-NAME, below state.dir): %w", dir, err)
+	}
+	return cli.Failed(err)
 }
 
 // produced reads the dead-letter topics.

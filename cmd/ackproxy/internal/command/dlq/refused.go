@@ -55,7 +55,7 @@ Exit status:
 			}
 		})
 		if err != nil {
-			return cli.Failed(err)
+			return spoolFailed(dir, err)
 		}
 		if refused+unreadable == 0 {
 			request, outcome = "", ""
