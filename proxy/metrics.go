@@ -33,7 +33,8 @@ type metrics struct {
 	failures    *prometheus.CounterVec   // policy, done
 	dryRuns     *prometheus.CounterVec   // policy, would
 	results     *prometheus.CounterVec   // policy, result
-	limited     *prometheus.CounterVec   // reason
+	failureRuns failureRuns
+	limited     *prometheus.CounterVec // reason
 	paused      prometheus.GaugeFunc
 	rulePauses  rulePauseCollector
 	took        [3]prometheus.Observer // the series of upstream, by carrier: looking one up would cost more than the observation
@@ -163,6 +164,7 @@ func (m *metrics) countDecision(policy string, err error) {
 		result = "failed"
 	}
 	m.results.WithLabelValues(policy, result).Inc()
+	m.failureRuns.note(policy, err != nil)
 }
 
 func (m *metrics) decisionOf(policy string) prometheus.Observer {

@@ -69,7 +69,9 @@ func (s *session) watchOutcomes(p *Plugin) {
 	interval := 3 * p.spec.healthEvery
 	t := time.NewTicker(interval)
 	defer t.Stop()
-	var before Stats
+	defer p.counts.handlesNoOutcomes.Store(false) // the next process starts afresh
+	before := p.Stats()
+	before.Queued = 0
 	for {
 		select {
 		case <-t.C:
@@ -77,7 +79,12 @@ func (s *session) watchOutcomes(p *Plugin) {
 			return
 		}
 		now := p.Stats()
-		if before.Queued > 0 && now.Queued > 0 && now.Observed == before.Observed {
+		finished := now.Observed - before.Observed
+		if finished > 0 {
+			p.counts.handlesNoOutcomes.Store(now.FailedOutcomes-before.FailedOutcomes >= finished)
+		}
+		if before.Queued > 0 && now.Queued > 0 && finished == 0 {
+			p.counts.handlesNoOutcomes.Store(true)
 			p.log.Warn().Int("waiting", now.Queued).Msgf("the plugin has finished no outcome in the last %v (if it hangs, end its process, and ackproxy starts another)", interval)
 		}
 		before = now

@@ -201,11 +201,13 @@ type Stats struct {
 	Dropped              uint64 // outcomes that were lost, because the queue was full, or the process ended or could not start
 	Queued               int    // outcomes that wait, here or in the plugin
 	FailedOutcomes       uint64 // part of Observed that the plugin could not handle
+	HandlesNoOutcomes    bool   // at the last check, it had finished none of those that wait, or had failed at all of them
 }
 
 // counts has the counters that several parts update.
 type counts struct {
 	starts, failed, answered, late, unknown atomic.Uint64
+	handlesNoOutcomes                       atomic.Bool
 }
 
 // Stats returns the counts.
@@ -215,6 +217,7 @@ func (p *Plugin) Stats() Stats {
 		Answered: p.counts.answered.Load(), Late: p.counts.late.Load(), Unknown: p.counts.unknown.Load(),
 		Observed: p.outcomes.taken.Load(), Dropped: p.outcomes.dropped.Load(),
 		Queued: len(p.outcomes.queue) + int(p.outcomes.unconfirmed.Load()), FailedOutcomes: p.outcomes.failed.Load(),
+		HandlesNoOutcomes: p.counts.handlesNoOutcomes.Load(),
 	}
 }
 

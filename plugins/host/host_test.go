@@ -113,6 +113,27 @@ func TestObserverThatHangs(t *testing.T) {
 	}
 }
 
+func TestObserverThatHangsShowsInStats(t *testing.T) {
+	t.Parallel()
+	s := spec(t, "sdk", nil)
+	s.healthEvery = time.Second
+	p, err := Start(t.Context(), s, logTo(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if p.Stats().HandlesNoOutcomes {
+		t.Error("a plugin that has got no outcome yet counts as failing, want it to count as healthy")
+	}
+	o := policy.NewOutcome(policy.Acknowledgement, nil)
+	defer o.Release()
+	o.Note = "block"
+	testkit.Eventually(t, "the stats to say that it handles no outcomes", func() bool {
+		p.Observe(o)
+		return p.Stats().HandlesNoOutcomes
+	})
+}
+
 func TestDroppedOutcomesAreReported(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))

@@ -20,13 +20,19 @@ type Status struct {
 	Started   time.Time `json:"started"`
 	Stopping  bool      `json:"stopping,omitempty"`  // it is the last of its run
 	Ephemeral bool      `json:"ephemeral,omitempty"` // its disk is deleted with its pod
-	Policies  []string  `json:"policies"`            // their names, in their order
+	// FoundSpool says that the state directory had a spool before this run. Otherwise earlier runs had another disk.
+	FoundSpool bool `json:"found_spool,omitempty"`
 
-	Rules         []RuleSet `json:"rules"`
-	Paused        []Pause   `json:"paused"`
-	PausedOmitted int       `json:"paused_omitted,omitempty"` // pauses that did not fit in the line
-	PluginsDown   []string  `json:"plugins_down"`
-	Letters       []Letters `json:"letters"`
+	Policies []string `json:"policies"`           // their names, in their order
+	DryRuns  []string `json:"dry_runs,omitempty"` // those of them that change nothing
+
+	Rules          []RuleSet `json:"rules"`
+	Paused         []Pause   `json:"paused"`
+	PausedOmitted  int       `json:"paused_omitted,omitempty"` // pauses that did not fit in the line
+	PluginsDown    []string  `json:"plugins_down"`
+	Failing        []string  `json:"failing,omitempty"` // policies that run, but whose decisions fail, or that handle no outcomes
+	Letters        []Letters `json:"letters"`
+	StrandedSpools int       `json:"stranded_spools,omitempty"` // they had letters at the start, which no policy delivers
 }
 
 // RuleSet describes the rules of one policy.

@@ -17,6 +17,7 @@ const (
 	Release  Aspect = "release"
 	Rules    Aspect = "rules" // their checksums
 	Policies Aspect = "policies"
+	DryRuns  Aspect = "dry_runs" // the policies that change nothing
 )
 
 // Difference says that a proxy does not have what most of its peers have. If no value is the most common, all differ.
@@ -37,6 +38,8 @@ func (a Aspect) valueOf(p *Proxy) (value []string, known bool) {
 		return nil, false
 	case a == Policies:
 		return append([]string{}, p.Status.Policies...), true
+	case a == DryRuns:
+		return append([]string{}, p.Status.DryRuns...), true
 	}
 	value = []string{}
 	for _, set := range p.Status.Rules {
@@ -114,7 +117,7 @@ func comparePeers(all []Proxy) {
 				peers = append(peers, other.members...)
 			}
 		}
-		for _, aspect := range []Aspect{Release, Rules, Policies} {
+		for _, aspect := range []Aspect{Release, Rules, Policies, DryRuns} {
 			aspect.compare(c.members, peers)
 		}
 	}

@@ -47,10 +47,12 @@ const (
 	RulesStale     Concern = "rules_stale"
 	GroupsPaused   Concern = "groups_paused"
 	PluginsDown    Concern = "plugins_down"
+	PoliciesFail   Concern = "policies_fail"
+	SpoolsStranded Concern = "spools_stranded"
 	LettersWait    Concern = "letters_wait"
 	LettersRefused Concern = "letters_refused"
 	LettersUnknown Concern = "letters_unknown"
-	LettersLeft    Concern = "letters_left" // by an earlier run, on a disk that may be gone
+	LettersLeft    Concern = "letters_left" // by an earlier run, on another disk
 	LinesWait      Concern = "lines_wait"   // for a sink that takes none
 	WasKilled      Concern = "was_killed"   // an earlier run was
 )
@@ -75,7 +77,7 @@ type Proxy struct {
 
 	Restarts int `json:"restarts"` // earlier runs with a sign of life in the period
 	Kills    int `json:"kills"`    // those of them that were killed
-	// LeftBehind counts the dead letters that they had at their stop, on a disk that is deleted with the pod.
+	// LeftBehind counts the dead letters that they had last stated, on a disk that the next run did not have.
 	LeftBehind int `json:"left_behind,omitempty"`
 
 	// Status is nil if it is not known. LastStatus then has what the proxy has stated last, if anything.
@@ -101,12 +103,25 @@ func (p *Proxy) LeftLetters() (letters []proxystatus.Letters, known bool) {
 	return s.Letters, true
 }
 
-func (p *Proxy) leftOnEphemeralDisk() (letters int) {
-	left, known := p.LeftLetters()
-	if !known || !p.LastStatus.Ephemeral {
+// StrandedSpools returns how many spools have letters that no policy delivers. They outlast the run.
+func (p *Proxy) StrandedSpools() int {
+	return cmp.Or(p.Status, p.LastStatus, &proxystatus.Status{}).StrandedSpools
+}
+
+// leftFor returns how many letters a run had last stated, if the next run does not have its disk.
+func (p *Proxy) leftFor(next *Proxy) (letters int) {
+	last := p.LastStatus
+	if last == nil {
 		return 0
 	}
-	for _, spool := range left {
+	otherDisk := last.Ephemeral // unless the next run says more
+	if s := cmp.Or(next.Status, next.LastStatus); s != nil {
+		otherDisk = !s.FoundSpool
+	}
+	if !otherDisk {
+		return 0
+	}
+	for _, spool := range last.Letters {
 		letters += spool.Waiting + spool.Refused
 	}
 	return letters
@@ -217,7 +232,10 @@ func joinRestarts(runs []Proxy) (rows []Proxy) {
 		if i >= 0 {
 			p.Restarts = rows[i].Restarts + 1
 			p.Kills = rows[i].Kills
-			p.LeftBehind = rows[i].LeftBehind + rows[i].leftOnEphemeralDisk()
+			p.LeftBehind = rows[i].LeftBehind + rows[i].leftFor(&p)
+			if len(p.Groups) == 0 { // it has not delivered a record yet
+				p.Groups = rows[i].Groups
+			}
 			if rows[i].State == Killed {
 				p.Kills++
 			}
@@ -247,6 +265,8 @@ func (p *Proxy) findConcerns() {
 	note(RulesStale, slices.ContainsFunc(s.Rules, func(set proxystatus.RuleSet) bool { return set.Stale }))
 	note(GroupsPaused, len(s.Paused)+s.PausedOmitted > 0)
 	note(PluginsDown, len(s.PluginsDown) > 0)
+	note(PoliciesFail, len(s.Failing) > 0)
+	note(SpoolsStranded, p.StrandedSpools() > 0)
 	note(LettersWait, anySpool(func(l proxystatus.Letters) bool { return l.Waiting > 0 }))
 	note(LettersRefused, anySpool(func(l proxystatus.Letters) bool { return l.Refused > 0 }))
 	note(LettersUnknown, anySpool(func(l proxystatus.Letters) bool { return l.Unknown }))

@@ -86,6 +86,18 @@ func TestRoster(t *testing.T) {
 			x.proxy("pay-1/1", 9, 1, "new")
 			x.proxy("canary-0/1", 99, 1, "old", "g")
 		}, "canary-0/1 running differs=rules; pay-1/1 running differs=rules; pay-0/1 stopped ?"},
+		{"a restart keeps its peers", func(x *index, _ *View) {
+			x.proxy("host-1/1", 99, 1, "one", "g")
+			x.proxy("host-2/1", 99, 50, "two", "h")
+			x.beat(50, audittopic.Entry{Stream: "host-2/1", Stopped: true})
+			x.proxy("host-2/2", 9, 1, "two")
+		}, "host-1/1 running; host-2/2 running restarts=1 kills=0"},
+		{"a policy that is a dry run", func(x *index, _ *View) {
+			x.proxy("a/1", 99, 1, "new")
+			x.proxy("b/1", 99, 1, "new")
+			x.proxy("c/1", 99, 1, "new")
+			x.line("c/1", 3, 99, "0.8.0", strings.TrimSuffix(statusWith(99, "new"), "}")+`,"dry_runs":["rules"]}`, "")
+		}, "c/1 running differs=dry_runs; a/1 running; b/1 running"},
 		{"an older release differs only in what is known", func(x *index, _ *View) {
 			x.proxy("a/1", 99, 1, "new")
 			x.proxy("b/1", 99, 1, "new")
@@ -144,15 +156,33 @@ func TestRoster(t *testing.T) {
 }
 
 func TestRestartKeepsTheLettersThatWereLeftBehind(t *testing.T) {
-	for ephemeral, want := range map[bool]int{true: 503, false: 0} {
+	const (
+		last     = `"kind":"status","status":{"started":%q,"ephemeral":%t,"letters":[{"waiting":500,"refused":3}]}`
+		newDisk  = `"kind":"status","status":{"started":%q}`
+		sameDisk = `"kind":"status","status":{"started":%q,"found_spool":true}`
+		older    = `"kind":"start","at":%q`
+	)
+	for _, c := range []struct {
+		ephemeral, killed bool
+		next              string
+		want              int
+	}{
+		{true, false, newDisk, 503}, {false, false, newDisk, 503}, {false, true, newDisk, 503},
+		{true, false, sameDisk, 0}, {false, true, sameDisk, 0},
+		{true, false, older, 503}, {false, false, older, 0},
+	} {
 		var x index
-		const last = `"kind":"status","status":{"started":%q,"stopping":true,"ephemeral":%t,"letters":[{"waiting":500,"refused":3}]}`
-		x.line("billing-0/a", 9, 60, "0.8.0", fmt.Sprintf(last, ago(900).Format(time.RFC3339), ephemeral), "")
-		x.line("billing-0/a", 10, 60, "0.8.0", `"kind":"stop"`, "")
-		x.proxy("billing-0/b", 50, 1, "x")
+		x.line("billing-0/a", 9, 60, "0.8.0", fmt.Sprintf(last, ago(900).Format(time.RFC3339), c.ephemeral), "")
+		beat := audittopic.Entry{Stream: "billing-0/b", Replaces: "billing-0/a"}
+		if !c.killed {
+			x.line("billing-0/a", 10, 60, "0.8.0", `"kind":"stop"`, "")
+			beat.Replaces = ""
+		}
+		x.line("billing-0/b", 2, 50, "0.8.0", fmt.Sprintf(c.next, ago(50).Format(time.RFC3339)), "")
+		x.beat(1, beat)
 		p := x.Roster(View{Now: now, Since: ago(3600), Basis: FromHeartbeats}).Proxies[0]
-		if p.Restarts != 1 || p.LeftBehind != want || p.NeedsLook() != ephemeral {
-			t.Errorf("with ephemeral %v, got %+v, want one restart that has left %d letters", ephemeral, p, want)
+		if p.Restarts != 1 || p.LeftBehind != c.want || p.NeedsLook() != (c.want > 0 || c.killed) {
+			t.Errorf("%+v: got %+v, want one restart that has left %d letters", c, p, c.want)
 		}
 	}
 }

@@ -56,6 +56,7 @@ type App struct {
 	started   time.Time
 	spools    []proxystatus.Spool
 	pauses    pauseSet
+	found     foundSpools
 	endStatus func() // writes the last status line
 
 	watchdog  *liveness.Watchdog
@@ -120,7 +121,8 @@ func New(ctx context.Context, c config.Config, log zerolog.Logger, o Options) (*
 	a.started = time.Now().UTC().Truncate(time.Microsecond)
 	a.endStatus = func() {}
 	a.watchdog = liveness.New(log, time.Second)
-	a.Metrics.MustRegister(o.Log.droppedMetric(), ephemeralMetric(c.State), strandedMetric(c))
+	a.found = findSpools(c)
+	a.Metrics.MustRegister(o.Log.droppedMetric(), ephemeralMetric(c.State), a.found.metric())
 	a.limits = a.newLimits()
 	if o.Admin != nil {
 		a.admin = newAdminServer(o.Admin, a)

@@ -18,17 +18,28 @@ import (
 func (a *App) status() *proxystatus.Status {
 	s := &proxystatus.Status{
 		Started: a.started, Ephemeral: a.config.State.Ephemeral, Policies: []string{}, Rules: []proxystatus.RuleSet{}, Paused: a.pauses.list(),
-		PluginsDown: []string{}, Letters: []proxystatus.Letters{},
+		PluginsDown: []string{}, Letters: []proxystatus.Letters{}, FoundSpool: a.found.any, StrandedSpools: a.found.stranded,
 	}
 	for _, p := range a.config.Policies {
 		s.Policies = append(s.Policies, p.Name)
+		if p.DryRun {
+			s.DryRuns = append(s.DryRuns, p.Name)
+		}
 	}
 	for _, p := range a.rules {
 		s.Rules = append(s.Rules, p.Status())
 	}
+	failing := a.server.FailingPolicies()
 	for _, p := range a.plugins {
 		if p.Ready() != nil {
 			s.PluginsDown = append(s.PluginsDown, p.Name())
+		} else if p.Stats().HandlesNoOutcomes {
+			failing = append(failing, p.Name())
+		}
+	}
+	for _, name := range s.Policies {
+		if slices.Contains(failing, name) && !slices.Contains(s.PluginsDown, name) {
+			s.Failing = append(s.Failing, name)
 		}
 	}
 	for _, spool := range a.spools {

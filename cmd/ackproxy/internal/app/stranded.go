@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
@@ -43,13 +44,25 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 	return warnings
 }
 
-// strandedMetric looks at the disk only once, because a scrape must not wait for it.
-func strandedMetric(c config.Config) prometheus.Collector {
+// foundSpools describes the spools of earlier runs. The disk is read only at the start, because a scrape must not wait for it.
+type foundSpools struct {
+	any      bool // with or without letters
+	stranded int
+}
+
+func findSpools(c config.Config) foundSpools {
+	entries, _ := os.ReadDir(c.State.Dir) // a directory that cannot be read has no spool for this run
+	prefix := dlq.SpoolDir("", "")
+	isSpool := func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), prefix) }
+	return foundSpools{any: slices.ContainsFunc(entries, isSpool), stranded: len(Stranded(c, ""))}
+}
+
+func (f foundSpools) metric() prometheus.Collector {
 	spools := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "ackproxy_dlq_stranded_spools",
 		Help: "Spools with dead letters that no policy delivers, because theirs was renamed or removed. They are counted at the start.",
 	})
-	spools.Set(float64(len(Stranded(c, ""))))
+	spools.Set(float64(f.stranded))
 	return spools
 }
 

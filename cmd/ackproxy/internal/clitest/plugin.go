@@ -1,6 +1,7 @@
 package clitest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -25,6 +26,7 @@ const PluginArg = "serve-as-plugin"
 
 // gives is a plugin that releases rejected records of "orders", observes, and sends clients to the host "edge".
 type gives struct {
+	Host    string // instead of "edge"
 	Fail    bool
 	Tells   bool // return the request as an error
 	Helpers int  // number of child processes
@@ -95,7 +97,7 @@ func (p gives) Endpoints(_ context.Context, c *policy.Client, _ []policy.Node) (
 	if p.Tells {
 		return policy.Table{Host: c.ClientID + "." + strings.TrimPrefix(c.Principal.Name, "User:")}, nil
 	}
-	return policy.Table{Host: "edge"}, nil
+	return policy.Table{Host: cmp.Or(p.Host, "edge")}, nil
 }
 
 // PluginFile returns a copy of the test binary with safe permissions, and its checksum.

@@ -63,14 +63,14 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 	if s := p.Status; s != nil {
 		rules = rulesText(s.Rules)
 		paused = pausesText(s)
-		plugins = someNames(visible(s.PluginsDown), 0)
-		letters = lettersText(s.Letters, now)
+		plugins = pluginsText(s)
+		letters = lettersText(s.Letters, s.StrandedSpools, now)
 	}
 	if p.State == roster.Stopped {
 		rules, paused, plugins = "-", "-", "-"
 	}
 	if left, known := p.LeftLetters(); known {
-		letters = lettersText(left, now)
+		letters = lettersText(left, p.StrandedSpools(), now)
 	}
 	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
 		{term.Visible(name), p.NeedsLook()},
@@ -79,8 +79,8 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotHeard)},
 		{rules, has(roster.RulesStale) || differs(roster.Rules)},
 		{paused, has(roster.GroupsPaused)},
-		{plugins, has(roster.PluginsDown)},
-		{letters, has(roster.LettersWait, roster.LettersRefused, roster.LettersUnknown, roster.LettersLeft)},
+		{plugins, has(roster.PluginsDown, roster.PoliciesFail)},
+		{letters, has(roster.LettersWait, roster.LettersRefused, roster.LettersUnknown, roster.LettersLeft, roster.SpoolsStranded)},
 	}}
 }
 
@@ -129,7 +129,15 @@ func pausesText(s *proxystatus.Status) string {
 	return someNames(names, s.PausedOmitted)
 }
 
-func lettersText(spools []proxystatus.Letters, now time.Time) string {
+func pluginsText(s *proxystatus.Status) string {
+	names := visible(s.PluginsDown)
+	for _, name := range visible(s.Failing) {
+		names = append(names, name+" (failing)")
+	}
+	return someNames(names, 0)
+}
+
+func lettersText(spools []proxystatus.Letters, stranded int, now time.Time) string {
 	var sum proxystatus.Letters
 	var longest time.Duration
 	for _, l := range spools {
@@ -147,6 +155,9 @@ func lettersText(spools []proxystatus.Letters, now time.Time) string {
 	if sum.Refused > 0 {
 		parts = append(parts, fmt.Sprintf("%d refused", sum.Refused))
 	}
+	if stranded > 0 {
+		parts = append(parts, counted(stranded, "spool", "spools")+" without a policy")
+	}
 	if sum.Unknown {
 		parts = append(parts, notKnown)
 	}
@@ -156,7 +167,7 @@ func lettersText(spools []proxystatus.Letters, now time.Time) string {
 // rosterRemarks says what the cells of a row cannot.
 func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 	for _, d := range p.Differs {
-		remarks = append(remarks, fmt.Sprintf("differs in its %s: it has %s, and %d of %s %s %s", term.Visible(string(d.In)),
+		remarks = append(remarks, fmt.Sprintf("differs in its %s: it has %s, and %d of %s %s %s", term.Visible(words(string(d.In))),
 			aspectText(d.In, d.Own), d.Having, counted(d.Peers, "peer", "peers"), oneOrMany(d.Having, "has", "have"), aspectText(d.In, d.Theirs)))
 	}
 	for _, c := range p.Concerns {
@@ -168,7 +179,7 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 	case p.State == roster.Stopped:
 	case s != nil:
 		remarks = append(remarks, fmt.Sprintf("had last stated: rules %s; paused %s; plugins down %s; letters %s",
-			rulesText(s.Rules), pausesText(s), someNames(visible(s.PluginsDown), 0), lettersText(s.Letters, now)))
+			rulesText(s.Rules), pausesText(s), pluginsText(s), lettersText(s.Letters, s.StrandedSpools, now)))
 	case p.Status == nil:
 		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 state none")
 	}
@@ -190,7 +201,11 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case c == roster.LinesWait:
 		return "has audit lines that a sink does not take; they are lost with its disk"
 	case c == roster.LettersLeft:
-		return "had " + counted(p.LeftBehind, "letter", "letters") + " in its spool at an earlier stop; they are lost if its pod was replaced"
+		return "had " + counted(p.LeftBehind, "letter", "letters") + " in its spool, and then started without that spool; they are lost if that disk is gone"
+	case c == roster.SpoolsStranded:
+		return "has letters in the spool of a policy that was renamed or removed, so nothing delivers them; its log names the directory"
+	case c == roster.PoliciesFail:
+		return "has a policy that runs, but whose decisions fail, or that handles no outcomes; its log and its audit lines have the error"
 	case c == roster.RulesStale:
 		return "cannot use its file of rules, and keeps earlier ones; its log has the reason"
 	case c == roster.LettersUnknown:

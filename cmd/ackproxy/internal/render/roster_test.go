@@ -15,7 +15,7 @@ func TestNamesInARosterStayText(t *testing.T) {
 	const name = "\x1b[2J\t\n"
 	status := &proxystatus.Status{
 		Rules:  []proxystatus.RuleSet{{SHA256: name, InForce: []proxystatus.Rule{{Name: name}}}},
-		Paused: []proxystatus.Pause{{Group: name, Rule: name}, {Group: name, Policy: name}}, PluginsDown: []string{name},
+		Paused: []proxystatus.Pause{{Group: name, Rule: name}, {Group: name, Policy: name}}, PluginsDown: []string{name}, Failing: []string{name},
 	}
 	differs := []roster.Difference{{In: name, Own: []string{name}}, {In: roster.Rules, Theirs: []string{name}}}
 	r := roster.Roster{Unread: []string{name}, Proxies: []roster.Proxy{

@@ -149,8 +149,32 @@ func TestLettersAndPauses(t *testing.T) {
 			await(t, log, ` billing \(rule hold\) ! `)
 			proxy.Signal(os.Interrupt)
 			await(t, log, ` stopped .* 1 waiting `, `has stopped while letters waited`)
+			proxy.Wait()
+
+			proxy = clitest.Start(t, "--upstream", cluster.ListenAddrs()[0], "--state", dir, "--audit", "file:"+log[0])
+			if out := await(t, log, ` 1 spool without a policy !$`); strings.Contains(out, "started without that spool") {
+				t.Errorf("want no word of another disk:\n%s", out)
+			}
+			proxy.Signal(os.Interrupt)
+			await(t, log, ` stopped, 1 restart .* 1 spool without a policy !$`)
 		})
 	}
+}
+
+func TestPluginWhoseDecisionsFail(t *testing.T) {
+	t.Parallel()
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
+	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
+	path, sum := clitest.PluginFile(t)
+	config := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("mine", path, sum, ", config: {fail: true, host: 127.0.0.1}"))
+	proxy := clitest.Start(t, "-c", config, "--upstream", cluster.ListenAddrs()[0], "--audit", "none")
+	proxy.AwaitPlugins()
+	member := consume(t, proxy)
+	testkit.Eventually(t, "a mark on the plugin", func() bool {
+		member.Produce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
+		out, _ := ask("", "--admin", proxy.Admin)
+		return strings.Contains(out, " mine (failing) ! ")
+	})
 }
 
 func TestPluginThatIsDown(t *testing.T) {
