@@ -1,6 +1,7 @@
 package dlq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -78,6 +79,8 @@ type Policy struct {
 
 	retried    retries.Check // nil: no rule retries records
 	inferFails atomic.Bool   // the latest part of an archived range has got no dead letter
+
+	settleTime time.Duration // 0 means the constant of that name
 }
 
 var (
@@ -182,16 +185,19 @@ func (c *Config) checkInfer(told bool) error {
 		Hint: "remove it, or use builtin: dlq instead of the plugin"}
 }
 
-// flushTime is how long Close waits for what is written in the background.
-const flushTime = 3 * time.Second
+const (
+	flushTime  = 3 * time.Second // how long Close waits for what is written in the background
+	settleTime = time.Second     // the part of it for dead letters that are on their way from the spool
+)
 
 // Close stops producing, and waits for everything that the policy has started. The spool keeps its content. It
 // implements io.Closer.
 func (p *Policy) Close() error {
-	for end := time.Now().Add(flushTime); time.Now().Before(end) && p.writesInBackground(); {
+	end := time.Now().Add(flushTime)
+	for time.Now().Before(end) && p.writesInBackground() {
 		time.Sleep(flushLook)
 	}
-	p.outbox.Settle()
+	p.outbox.Settle(min(cmp.Or(p.settleTime, settleTime), time.Until(end)))
 	p.tasks.End()
 	for _, s := range p.senders {
 		s.Close()

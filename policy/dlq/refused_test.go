@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -170,15 +169,13 @@ func TestLastAttemptDoesNotWaitForAnotherCluster(t *testing.T) {
 	}
 }
 
-// answerLate makes the cluster take its time over each produce request, which it then carries out. It returns a channel that is
-// closed when the first has arrived.
-func (r *rig) answerLate() <-chan struct{} {
-	arrived := make(chan struct{})
-	tell := sync.OnceFunc(func() { close(arrived) })
+// answerAtStop makes the cluster keep each produce request until the policy has begun to stop, and then carry it out.
+func (r *rig) answerAtStop(stopping <-chan struct{}) (arrived *atomic.Bool) {
+	arrived = new(atomic.Bool)
 	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
-		tell()
-		r.cluster.SleepControl(func() { time.Sleep(50 * time.Millisecond) })
+		arrived.Store(true)
+		r.cluster.SleepControl(func() { <-stopping })
 		return nil, nil, false
 	})
 	return arrived
@@ -206,10 +203,12 @@ func TestStopWaitsForLettersThatAreOnTheirWay(t *testing.T) {
 			mend := fill(r)
 			r.policy.Close()
 			mend()
-			arrived := r.answerLate()
+			stopping := make(chan struct{})
+			arrived := r.answerAtStop(stopping)
 			r.start(nil)
-			r.policy.outbox.AnswerWait = testkit.Patience // the machine may be busy
-			<-arrived
+			testkit.Eventually(t, "a produce request", arrived.Load)
+			r.policy.settleTime = flushTime // the machine may be busy
+			time.AfterFunc(50*time.Millisecond, func() { close(stopping) })
 			r.policy.Close()
 			r.letters("dlq.orders", 1)
 			if left := r.spool(); len(left) > 0 {

@@ -308,7 +308,6 @@ func (s *Outbox) deliver(ctx context.Context, sender *produce.Sender, r *letter.
 	}
 	sender.Produce(ctx, r, func(stripped bool, err error) {
 		if err == nil {
-			s.sending.noteAnswer()
 			s.Delivered(r, stripped)
 		}
 		switch {

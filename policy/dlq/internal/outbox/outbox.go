@@ -62,7 +62,6 @@ type Config struct {
 // Outbox keeps dead letters in a spool, and delivers them from there. A nil Outbox has no spool.
 type Outbox struct {
 	Config
-	AnswerWait time.Duration // how long Settle waits for a topic
 
 	sending      sending
 	retrier      *retrier
@@ -79,7 +78,7 @@ type Outbox struct {
 // Open opens the spool, and delivers what an earlier process has left. If the spool cannot be opened, it tries again in
 // the background.
 func Open(c Config) *Outbox {
-	s := &Outbox{Config: c, AnswerWait: answerWait}
+	s := &Outbox{Config: c}
 	s.retrier = newRetrier(s)
 	err := s.tryOpen()
 	if err == nil {

@@ -5,18 +5,14 @@ import (
 	"time"
 )
 
-const (
-	answerWait = time.Second // the default of Outbox.AnswerWait
-	settleLook = 5 * time.Millisecond
-)
+const settleLook = 5 * time.Millisecond
 
 // sending counts the attempts to deliver from the spool that are under way. An attempt lasts until its dead letters have left
 // their queue.
 type sending struct {
-	mu         sync.Mutex
-	attempts   int
-	closed     bool
-	lastAnswer time.Time
+	mu       sync.Mutex
+	attempts int
+	closed   bool
 }
 
 // begin reports whether an attempt may begin. The caller must then call end.
@@ -35,33 +31,21 @@ func (s *sending) end() {
 	s.attempts--
 }
 
-// noteAnswer notes that a topic has taken a dead letter.
-func (s *sending) noteAnswer() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastAnswer = time.Now()
-}
-
-// close lets no further attempt begin, and returns what is under way.
-func (s *sending) close() (attempts int, lastAnswer time.Time) {
+// close lets no further attempt begin, and returns how many are under way.
+func (s *sending) close() (attempts int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	return s.attempts, s.lastAnswer
+	return s.attempts
 }
 
 // Settle ends the delivery of the spool, and waits for the dead letters that are on their way: the next process would write them
-// again. It gives up if no topic takes one within AnswerWait, and after three times that.
-func (s *Outbox) Settle() {
-	if s == nil {
+// again. After Hurry it does not wait, because the spool has had its time, and the rest of the stop is for the audit log.
+func (s *Outbox) Settle(longest time.Duration) {
+	if s == nil || s.flushing.Load() {
 		return
 	}
-	began := time.Now()
-	for time.Since(began) < 3*s.AnswerWait {
-		attempts, lastAnswer := s.sending.close()
-		if attempts == 0 || min(time.Since(began), time.Since(lastAnswer)) > s.AnswerWait {
-			return
-		}
+	for end := time.Now().Add(longest); s.sending.close() > 0 && time.Now().Before(end); {
 		time.Sleep(settleLook)
 	}
 }
