@@ -1,9 +1,12 @@
 package proxy
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // failingAfter is how many decisions of a policy must fail in a row before it counts as failing.
@@ -14,15 +17,12 @@ type failureRuns struct {
 	byPolicy sync.Map // of *atomic.Int64
 }
 
-func (f *failureRuns) note(policy string, failed bool) {
-	run, known := f.byPolicy.Load(policy)
-	switch {
-	case failed && !known:
-		run, _ = f.byPolicy.LoadOrStore(policy, new(atomic.Int64))
+// note takes the result of a decision or a probe. A plugin that is down starts afresh with its next process.
+func (f *failureRuns) note(name string, err error) {
+	if err != nil && !errors.Is(err, policy.ErrDown) {
+		run, _ := f.byPolicy.LoadOrStore(name, new(atomic.Int64))
 		run.(*atomic.Int64).Add(1)
-	case failed:
-		run.(*atomic.Int64).Add(1)
-	case known:
+	} else if run, known := f.byPolicy.Load(name); known {
 		run.(*atomic.Int64).Store(0)
 	}
 }

@@ -164,7 +164,7 @@ func (m *metrics) countDecision(policy string, err error) {
 		result = "failed"
 	}
 	m.results.WithLabelValues(policy, result).Inc()
-	m.failureRuns.note(policy, err != nil)
+	m.failureRuns.note(policy, err)
 }
 
 func (m *metrics) decisionOf(policy string) prometheus.Observer {

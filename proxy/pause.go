@@ -63,7 +63,9 @@ func (s *Server) probe(name string, req *policy.Request) func(context.Context) e
 	}
 	return func(ctx context.Context) error {
 		err := ask(ctx)
-		if err != nil && ctx.Err() == nil {
+		if err == nil {
+			s.metrics.failureRuns.note(name, nil)
+		} else if ctx.Err() == nil {
 			s.metrics.countDecision(name, err)
 		}
 		return err

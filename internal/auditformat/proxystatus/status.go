@@ -20,8 +20,8 @@ type Status struct {
 	Started   time.Time `json:"started"`
 	Stopping  bool      `json:"stopping,omitempty"`  // it is the last of its run
 	Ephemeral bool      `json:"ephemeral,omitempty"` // its disk is deleted with its pod
-	// FoundSpool says that the state directory had a spool before this run. Otherwise earlier runs had another disk.
-	FoundSpool bool `json:"found_spool,omitempty"`
+	// FoundLetters says that a spool had dead letters at the start. Otherwise those of an earlier run are on another disk.
+	FoundLetters bool `json:"found_letters,omitempty"`
 
 	Policies []string `json:"policies"`           // their names, in their order
 	DryRuns  []string `json:"dry_runs,omitempty"` // those of them that change nothing

@@ -116,7 +116,7 @@ func (p *Proxy) leftFor(next *Proxy) (letters int) {
 	}
 	otherDisk := last.Ephemeral // unless the next run says more
 	if s := cmp.Or(next.Status, next.LastStatus); s != nil {
-		otherDisk = !s.FoundSpool
+		otherDisk = !s.FoundLetters
 	}
 	if !otherDisk {
 		return 0

@@ -159,7 +159,7 @@ func TestRestartKeepsTheLettersThatWereLeftBehind(t *testing.T) {
 	const (
 		last     = `"kind":"status","status":{"started":%q,"ephemeral":%t,"letters":[{"waiting":500,"refused":3}]}`
 		newDisk  = `"kind":"status","status":{"started":%q}`
-		sameDisk = `"kind":"status","status":{"started":%q,"found_spool":true}`
+		sameDisk = `"kind":"status","status":{"started":%q,"found_letters":true}`
 		older    = `"kind":"start","at":%q`
 	)
 	for _, c := range []struct {

@@ -18,7 +18,7 @@ import (
 func (a *App) status() *proxystatus.Status {
 	s := &proxystatus.Status{
 		Started: a.started, Ephemeral: a.config.State.Ephemeral, Policies: []string{}, Rules: []proxystatus.RuleSet{}, Paused: a.pauses.list(),
-		PluginsDown: []string{}, Letters: []proxystatus.Letters{}, FoundSpool: a.found.any, StrandedSpools: a.found.stranded,
+		PluginsDown: []string{}, Letters: []proxystatus.Letters{}, FoundLetters: a.found.withLetters, StrandedSpools: a.found.stranded,
 	}
 	for _, p := range a.config.Policies {
 		s.Policies = append(s.Policies, p.Name)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
@@ -46,15 +45,12 @@ func Stranded(c config.Config, file string) (warnings []config.Problem) {
 
 // foundSpools describes the spools of earlier runs. The disk is read only at the start, because a scrape must not wait for it.
 type foundSpools struct {
-	any      bool // with or without letters
-	stranded int
+	withLetters bool
+	stranded    int
 }
 
 func findSpools(c config.Config) foundSpools {
-	entries, _ := os.ReadDir(c.State.Dir) // a directory that cannot be read has no spool for this run
-	prefix := dlq.SpoolDir("", "")
-	isSpool := func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), prefix) }
-	return foundSpools{any: slices.ContainsFunc(entries, isSpool), stranded: len(Stranded(c, ""))}
+	return foundSpools{withLetters: len(dlq.Spools(c.State.Dir)) > 0, stranded: len(Stranded(c, ""))}
 }
 
 func (f foundSpools) metric() prometheus.Collector {

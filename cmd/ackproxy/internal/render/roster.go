@@ -201,9 +201,9 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case c == roster.LinesWait:
 		return "has audit lines that a sink does not take; they are lost with its disk"
 	case c == roster.LettersLeft:
-		return "had " + counted(p.LeftBehind, "letter", "letters") + " in its spool, and then started without that spool; they are lost if that disk is gone"
+		return "had " + counted(p.LeftBehind, "letter", "letters") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
 	case c == roster.SpoolsStranded:
-		return "has letters in the spool of a policy that was renamed or removed, so nothing delivers them; its log names the directory"
+		return "has found letters at its start in a spool that no policy delivers; its log names the directory"
 	case c == roster.PoliciesFail:
 		return "has a policy that runs, but whose decisions fail, or that handles no outcomes; its log and its audit lines have the error"
 	case c == roster.RulesStale:

@@ -152,7 +152,7 @@ func TestLettersAndPauses(t *testing.T) {
 			proxy.Wait()
 
 			proxy = clitest.Start(t, "--upstream", cluster.ListenAddrs()[0], "--state", dir, "--audit", "file:"+log[0])
-			if out := await(t, log, ` 1 spool without a policy !$`); strings.Contains(out, "started without that spool") {
+			if out := await(t, log, ` 1 spool without a policy !$`); strings.Contains(out, "the next run has found none") {
 				t.Errorf("want no word of another disk:\n%s", out)
 			}
 			proxy.Signal(os.Interrupt)
