@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -135,7 +136,7 @@ func TestRuleRetries(t *testing.T) {
 		}
 	}
 	story := string(r.read("explain", r.topic+"/0/4"))
-	if !strings.Contains(story, "changed it to release: rule retry") || strings.Contains(story, "dry run") || r.logs("key-3") {
+	if !regexp.MustCompile(`changed it to release: .*\bretry\b`).MatchString(story) || strings.Contains(story, "dry run") || r.logs("key-3") {
 		t.Errorf("the story is wrong, or the log has a key:\n%s", story)
 	}
 }
@@ -224,7 +225,7 @@ func TestRuleFreesPartition(t *testing.T) {
 		t.Errorf("%+v", row)
 	}
 	story := string(r.read("explain", r.topic+"/0/1"))
-	if !strings.Contains(story, "rule skip") || !strings.Contains(story, "Already settled") || strings.Contains(story, "accepted") || r.logs("ack_not_held") {
+	if !regexp.MustCompile(`changed it to reject: .*\bskip\b`).MatchString(story) || !strings.Contains(story, "Already settled") || strings.Contains(story, "accepted") || r.logs("ack_not_held") {
 		t.Error(story)
 	}
 	if !r.logs(`"rules":[{"name":"skip","match":"offsets 1, type renew","do":"change to reject","dry_run":false}]`) {

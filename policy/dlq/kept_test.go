@@ -38,8 +38,8 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 				r.decide(r.request(1, reject(0, 0)))
 				up()
 			default:
-				if v := r.decide(r.request(1, reject(0, 0))); !strings.Contains(v.Reason, "1 without payload") {
-					t.Errorf("verdict %+v", v)
+				if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 produced, 1 without payload" {
+					t.Errorf("want one dead letter without payload, got %+v", v)
 				}
 			}
 			testkit.Eventually(t, "a notice", func() bool { return r.notices.has("without payload, as for orders/1/0") })

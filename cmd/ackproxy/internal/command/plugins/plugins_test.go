@@ -39,20 +39,25 @@ func TestPluginsList(t *testing.T) {
 	}
 }
 
+func decodeReports(t *testing.T, output string) (all []trialReport) {
+	t.Helper()
+	for d := json.NewDecoder(strings.NewReader(output)); d.More(); {
+		var one trialReport
+		if err := d.Decode(&one); err != nil {
+			t.Fatal(err, output)
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
 // check returns what plugins declare and do, one a line.
 func TestPluginsCheck(t *testing.T) {
 	path, sum := clitest.PluginFile(t)
 	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("good", path, sum, "")+"  - {name: edge, builtin: endpoints, config: {rules: [{advertise: edge}]}}\n"+
 		clitest.PolicyLine("bad", path, sum, ", config: {fail: true}")+clitest.PolicyLine("refuses", path, sum, ", config: {fail: 1}"))
 	r := clitest.InProcess(t, "plugins", "check", "-c", file, "--rounds", "3", "--topic", "t", "-o", "json")
-	var all []trialReport
-	for d := json.NewDecoder(strings.NewReader(r.Out)); d.More(); {
-		var one trialReport
-		if err := d.Decode(&one); err != nil {
-			t.Fatal(err, r.Out)
-		}
-		all = append(all, one)
-	}
+	all := decodeReports(t, r.Out)
 	if r.Status != 1 || len(all) != 3 {
 		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}

@@ -43,7 +43,8 @@ type tried struct {
 	Carrier      string  `json:"carrier"`
 	Rounds       int     `json:"rounds"`
 	Acknowledged string  `json:"acknowledged"`
-	Decided      string  `json:"decided"` // empty if the plugin only observes
+	Decided      string  `json:"decided"`                // empty if the plugin only observes
+	DeadLetters  int64   `json:"dead_letters,omitempty"` // the records for which it has written one
 	Answer       string  `json:"answer"`
 	Later        string  `json:"later,omitempty"` // the Accept that follows a changed Renew
 	MedianMs     float64 `json:"median_ms"`
@@ -211,6 +212,16 @@ func describeDecision(d *policy.Decision) string {
 		}
 	}
 	return strings.Join(words, "; ")
+}
+
+func countDeadLetters(d *policy.Decision) (records int64) {
+	if d == nil {
+		return 0
+	}
+	for _, l := range d.DeadLetters {
+		records += l.Last - l.First + 1
+	}
+	return records
 }
 
 // describeAnswer says what the broker has made of a request.

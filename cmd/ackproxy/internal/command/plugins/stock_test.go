@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -35,9 +36,13 @@ policies:
   - {name: letters, plugin: {stock: dlq}, config: {cluster: {bootstrap: [%[1]q]}, budget: 10s}}
 `, production.ListenAddrs()[0], dir, filepath.Join(dir, "audit.jsonl")))
 
-	r := clitest.InProcess(t, "plugins", "check", "-c", file, "--rounds", "1")
-	if r.Status != 0 || strings.Count(r.Out, "  ok: ") != 3 || !strings.Contains(r.Out, "dead letters: 3 produced") || strings.Contains(r.Err, "warning") {
-		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+	r := clitest.InProcess(t, "plugins", "check", "-c", file, "--rounds", "1", "-o", "json")
+	reports := decodeReports(t, r.Out)
+	if r.Status != 0 || len(reports) != 3 || strings.Contains(r.Err, "warning") {
+		t.Fatalf("want three plugins that pass without a warning, got status %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+	if !slices.ContainsFunc(reports[2].Requests, func(q tried) bool { return q.DeadLetters == 3 }) {
+		t.Errorf("want a request with three dead letters, got %+v", reports[2].Requests)
 	}
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 {
 		t.Errorf("validate: status %d\n%s%s", r.Status, r.Out, r.Err)

@@ -182,6 +182,7 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 		if one.Rounds == 1 || failure != nil {
 			one.Acknowledged = describeRequest(&o.Request, t.traffic.topic)
 			one.Decided = decided
+			one.DeadLetters = countDeadLetters(o.Decision)
 			one.Answer = describeAnswer(o)
 			one.Later = later
 		}
