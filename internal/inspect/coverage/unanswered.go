@@ -20,7 +20,7 @@ type Fetches struct {
 }
 
 // source tells fetches apart that must not be added up. A partition has one leader, and a fetch with acknowledgements is in
-// two kinds of line.
+// two kinds of line of its proxy.
 type source struct {
 	broker int32
 	inAck  bool
@@ -77,13 +77,21 @@ func (all Unanswered) Since(at time.Time, stream string, skew time.Duration) (de
 	if first == len(all) {
 		return 0, 0
 	}
-	bySource := map[source]int64{}
+	type key struct {
+		stream string
+		source
+	}
+	bySource, byBroker := map[key]int64{}, map[int32]int64{}
 	for _, f := range all[first:] {
 		if f.Stream == stream && f.To.Before(at) {
 			continue
 		}
-		bySource[f.source] += min(f.Count, maxCount)
-		deliveries = max(deliveries, bySource[f.source])
+		own := key{f.Stream, f.source}
+		other := key{f.Stream, source{f.source.broker, !f.source.inAck}}
+		before := max(bySource[own], bySource[other])
+		bySource[own] += min(f.Count, maxCount)
+		byBroker[f.source.broker] += max(bySource[own]-before, 0)
+		deliveries = max(deliveries, byBroker[f.source.broker])
 		if f.Limit > 0 {
 			limit = f.Limit
 		}

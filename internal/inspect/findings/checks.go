@@ -191,8 +191,8 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait, and --records spooled lists them.",
 			count(spooled, "dead letter")))
 	} else if proxies := v.ProxiesWithOlderLetters(t); proxies != nil {
-		reasons = append(reasons, fmt.Sprintf("The spool of %s has dead letters from before these lines, which may be of this topic. "+
-			"They are lost with that disk. ackproxy status shows the spools of all proxies.", name(proxies[0])))
+		reasons = append(reasons, fmt.Sprintf("The spool of %s has dead letters from before these lines, or cannot be read. They may be of this topic. "+
+			"They would be lost with that disk. ackproxy status shows the spools of all proxies.", name(proxies[0])))
 	}
 	switch {
 	case reasons != nil:

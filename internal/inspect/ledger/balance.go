@@ -311,8 +311,8 @@ func (v *View) classify(c *Account, r ranges.Run[history]) (class *int64, last i
 		return v.classifyOpen(c, latest), last
 	case state == givenUpUnnamed && letter == noLetter:
 		return &b.Unknown, last
-	case gone.Value && end.Value == ending{}: // its dead letter is on its way
-		return &b.Waiting, last
+	case gone.Value && end.Value == ending{}: // it is lost, unless a dead letter follows
+		return &b.Unknown, last
 	}
 	return &b.Lost, last
 }

@@ -211,6 +211,62 @@ func TestOneUnansweredFetchMattersOnlyIfTheLimitMayBeLow(t *testing.T) {
 	}
 }
 
+func TestWindowDoesNotCountOnALetterToCome(t *testing.T) {
+	l := new(logtest.Log)
+	d := deliverAgain(l.Member("pod-a"), 0, 0, logtest.Limit)
+	d.Expire()
+	window := Options{Window: 10 * time.Minute}
+	expectBalance(t, viewOf(t, l, window, Outside{Now: logtest.Time(d.Until + 5)}), unknown)
+	expectBalance(t, viewOf(t, l, window, Outside{Now: logtest.Time(d.Until + 60)}), lost)
+}
+
+func TestResetGivesTheSameEndingInAnyOrderOfLogs(t *testing.T) {
+	rejects := acks("reject")
+	for name, c := range map[string]struct {
+		first, second func(delivery)
+		want          Balance
+	}{
+		"rejected, accepted":        {rejects, acks("accept"), accepted},
+		"accepted, rejected":        {acks("accept"), rejects, lost},
+		"accepted, letter in spool": {acks("accept"), acks("reject", logtest.Accepted, spooled), deadLetter},
+		"letter in spool, accepted": {acks("reject", logtest.Accepted, spooled), acks("accept"), accepted},
+	} {
+		earlier, later := new(logtest.Log), new(logtest.Log)
+		c.first(earlier.Member("pod-a").Deliver(1, 0, 0, 1))
+		c.second(later.Member("pod-b").Deliver(100, 0, 0, 1))
+		for order, logs := range map[string][]*logtest.Log{"in order": {earlier, later}, "the later log first": {later, earlier}} {
+			t.Run(name+", "+order, func(t *testing.T) {
+				a := New(Options{})
+				for _, e := range append(parse(t, logs[0]), parse(t, logs[1])...) {
+					a.Add(e)
+				}
+				v := a.View(Outside{})
+				expectBalance(t, v, c.want)
+				expectLost(t, v, CauseRejected, c.want.Lost)
+			})
+		}
+	}
+}
+
+func TestDeliveryAfterASecondResetIsNoAccept(t *testing.T) {
+	l := new(logtest.Log)
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 0, 1).Ack(2, "accept")
+	again := m.Deliver(100, 0, 0, 1)
+	m.Deliver(101.1, 1, 1, 1).Ack(101.2, "accept")
+	again.Ack(101, "reject")
+	m.Deliver(200, 0, 0, 1)
+	a := New(Options{})
+	for _, line := range l.Written() {
+		e, err := story.Parse([]byte(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.Add(e)
+	}
+	expectLost(t, a.View(Outside{}), CauseRejected, 1)
+}
+
 func TestResetOfTheGroupGivesAnotherEnding(t *testing.T) {
 	for _, c := range []struct {
 		types []string

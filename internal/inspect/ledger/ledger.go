@@ -317,6 +317,7 @@ func (a *Ledger) View(o Outside) *View {
 		v.From = max(v.From, v.End-a.Options.Window.Microseconds())
 		a.forgetBefore(v.From)
 	}
+	a.orderEndings()
 	v.Members = slices.SortedFunc(maps.Values(a.members), compareMembers)
 	if first := v.firstSurvey(); first != nil {
 		v.Asked = first.At.UnixMicro()

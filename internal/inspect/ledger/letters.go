@@ -15,8 +15,10 @@ type ending struct {
 	discarded  bool // it was rejected or given up
 	letter     letter
 	acceptedAt int64 // when it was accepted although it was discarded, after a reset of its group; otherwise 0
-	counted    bool  // its letter is among the new ones of the period
-	inferredAt uint8 // the delivery count for which a policy wrote the letter without an acknowledgement; 0 if none did
+	// discardedAt is set only if an Accept was read before, and may have happened later.
+	discardedAt int64
+	counted     bool  // its letter is among the new ones of the period
+	inferredAt  uint8 // the delivery count for which a policy wrote the letter without an acknowledgement; 0 if none did
 }
 
 // letter is the state of a record's dead letter. Of several lines, the one with the highest value counts.
@@ -74,29 +76,6 @@ func (a *Ledger) addLetters(e *story.Event) {
 				a.outcomes = append(a.outcomes, outcome{p, a.senderOfLetter(e, p), int64(r.First), int64(r.Last), at, count, spoolLoss})
 			}
 		}
-	}
-}
-
-// noteAccepted notes an Accept of those records that were discarded before.
-func (a *Ledger) noteAccepted(d *part, at int64) {
-	for r := range d.partition.ends.Within(d.first, d.last) {
-		if r.Value.discarded {
-			r.Value.acceptedAt = max(r.Value.acceptedAt, at)
-			a.Used.Marks += d.partition.ends.Set(r.First, r.Last, r.Value)
-		}
-	}
-}
-
-// isAccepted reports whether a settled record has ended with an Accept.
-func (e ending) isAccepted() bool { return !e.discarded || e.acceptedAt > 0 }
-
-func (a *Ledger) noteDiscarded(p *Partition, first, last, at int64) {
-	for r := range p.ends.Within(first, last) {
-		if at > r.Value.acceptedAt {
-			r.Value.acceptedAt = 0
-		}
-		r.Value.discarded = true
-		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
 	}
 }
 

@@ -208,6 +208,7 @@ func (a *Ledger) total(parts, outcomes int) {
 		chosen = append(chosen, oldest(undecided, excess)...)
 	}
 
+	a.orderEndings()
 	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
 	a.addVerdicts(a.totals, verdicts)
 	for _, one := range verdicts {

@@ -33,6 +33,7 @@ const (
 
 func (a *Ledger) addOutcome(kind outcomeKind, m *Member, d *part, first, last, at int64) {
 	if kind != replay {
+		a.noteDiscardedAfterAccept(d.partition, first, last, at)
 		a.noteDiscarded(d.partition, first, last, at)
 	}
 	if at < a.Since && (kind != replay || d.partition.LastDelivery < a.Since) { // the later delivery may have been read first
@@ -115,29 +116,6 @@ func (v *View) appendReplays(all []verdict, o outcome, latest *ranges.Map[int64]
 		for r := range o.partition.History.Within(delivered.First, delivered.Last) {
 			if r.Value.replayed() && !r.Value.totalled && one.at >= v.Since {
 				all = append(all, one.narrowed(r.First, r.Last))
-			}
-		}
-	}
-	return all
-}
-
-// latestFirstDeliveries returns, for the partitions with a replay, about when each offset last had the delivery count 1. The
-// outcome has only the time of the delivery that was read later, and files come in any order.
-func (v *View) latestFirstDeliveries(outcomes []outcome) map[*Partition]*ranges.Map[int64] {
-	all := map[*Partition]*ranges.Map[int64]{}
-	for _, o := range outcomes {
-		if o.kind == replay && all[o.partition] == nil {
-			all[o.partition] = new(ranges.Map[int64])
-		}
-	}
-	for _, m := range v.members {
-		for _, s := range m.Series {
-			times := all[s.Partition]
-			for i := 0; times != nil && i < len(s.Cells); i++ {
-				c := &s.Cells[i]
-				for r := range times.Within(max(c.extent.lowestNew-1, 0), c.extent.highestNew-1) {
-					times.Set(r.First, r.Last, max(r.Value, c.Start, v.Since))
-				}
 			}
 		}
 	}

@@ -145,17 +145,29 @@ func (s *Stream) noteSpoolStatus(e *story.Event) {
 		return
 	}
 	s.statusAt = at
-	s.oldestLetter = 0
-	for _, spool := range line.Control.Status.Letters {
+	s.oldestLetter = oldestLetterIn(&line.Control.Status)
+}
+
+// oldestLetterIn returns since when dead letters may have waited on the disk of a proxy, or 0 if it has none.
+func oldestLetterIn(status *proxystatus.Status) (oldest int64) {
+	const anyTime = 1
+	if status.StrandedSpools > 0 {
+		return anyTime
+	}
+	for _, spool := range status.Letters {
+		if spool.Unknown {
+			return anyTime
+		}
 		for _, since := range []time.Time{spool.Oldest, spool.OldestRefused} {
 			if !since.IsZero() {
-				s.oldestLetter = Earliest(s.oldestLetter, since.UnixMicro())
+				oldest = Earliest(oldest, since.UnixMicro())
 			}
 		}
 	}
+	return oldest
 }
 
-// ProxiesWithOlderLetters returns the proxies of a topic's group whose spools have dead letters from before the lines that were
+// ProxiesWithOlderLetters returns the proxies of a topic's group whose spools may have dead letters from before the lines that were
 // read. Nothing tells of which topic those are.
 func (v *View) ProxiesWithOlderLetters(t *Topic) (proxies []string) {
 	const rounding = 2 * Second

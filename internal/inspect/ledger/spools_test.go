@@ -84,6 +84,23 @@ func TestLetterOnlyInTheStatusOfItsProxy(t *testing.T) {
 	}
 }
 
+func TestSpoolThatItsProxyDoesNotRead(t *testing.T) {
+	for status, want := range map[string]int{
+		`"stranded_spools":1`:                               1,
+		`"letters":[{"policy":"dlq","unknown":true}]`:       1,
+		`"letters":[{"policy":"dlq"}],"found_letters":true`: 0,
+	} {
+		l := new(logtest.Log)
+		m := l.Member("pod-a")
+		m.Deliver(3, 0, 0, 1).Ack(4, "accept")
+		m.Control(10, `"kind":"status","status":{`+status+`}`)
+		v := viewOf(t, l, Options{}, Outside{})
+		if got := v.ProxiesWithOlderLetters(v.Topics()[0]); len(got) != want {
+			t.Errorf("%s: got the proxies %q, want %d", status, got, want)
+		}
+	}
+}
+
 func TestLossOfOlderLettersLeavesTheNewOnes(t *testing.T) {
 	l := new(logtest.Log)
 	old := l.Member("pod-a").Deliver(1, 0, 0, 1)
