@@ -27,3 +27,16 @@ func TestNewClientPassesBrokerThatHangsUp(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAddressIsBalancerWithDeadBrokers(t *testing.T) {
+	t.Parallel()
+	for _, way := range []testkit.HangUp{testkit.AtOnce, testkit.WithReset, testkit.AfterRequest} {
+		t.Run(string(way), func(t *testing.T) {
+			t.Parallel()
+			bootstrap := testkit.BalancerWithDeadBrokers(t, testkit.Broker(t).ListenAddrs()[0], nil, way)
+			if _, err := Metadata(t.Context(), clientOf(t, bootstrap).SeedBrokers()[0]); err != nil {
+				t.Errorf("want the answer of the broker that lives, got %v", err)
+			}
+		})
+	}
+}

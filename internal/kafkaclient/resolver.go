@@ -48,7 +48,13 @@ type listing struct {
 }
 
 func newResolver(up *Upstream, seeds []string, opts []kgo.Opt, connect connectFunc) *resolver {
-	r := &resolver{upstream: up, seeds: seeds, opts: slices.Clip(opts), connect: connect}
+	r := &resolver{upstream: up, seeds: seeds, opts: slices.Clip(opts)}
+	r.connect = func(ctx context.Context, address string) (net.Conn, error) {
+		if !slices.Contains(seeds, address) {
+			return connect(ctx, address)
+		}
+		return failover.DialBalanced(ctx, dialTimeout, func(ctx context.Context) (net.Conn, error) { return connect(ctx, address) })
+	}
 	r.monitor = failover.NewMonitor(failover.Config{Timeout: dialTimeout, Connect: connect})
 	r.latest.Store(new(listing))
 	return r

@@ -27,12 +27,27 @@ var HangUps = []HangUp{AtOnce, WithReset, AfterRequest, AfterAnswer}
 // configuration, it speaks TLS to both sides.
 func Balancer(t testing.TB, broker string, secure *tls.Config, way HangUp) (address string, kill func()) {
 	t.Helper()
+	var dead atomic.Bool
+	return startBalancer(t, broker, secure, way, dead.Load), func() { dead.Store(true) }
+}
+
+// BalancerWithDeadBrokers is like Balancer, but has three brokers in turn, of which only the last one lives.
+func BalancerWithDeadBrokers(t testing.TB, broker string, secure *tls.Config, way HangUp) (address string) {
+	t.Helper()
+	var connections int
+	return startBalancer(t, broker, secure, way, func() bool {
+		connections++
+		return connections%3 != 0
+	})
+}
+
+func startBalancer(t testing.TB, broker string, secure *tls.Config, way HangUp, nextIsDead func() bool) (address string) {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { listener.Close() })
-	var dead atomic.Bool
 	go func() {
 		for {
 			client, err := listener.Accept()
@@ -40,13 +55,13 @@ func Balancer(t testing.TB, broker string, secure *tls.Config, way HangUp) (addr
 				return
 			}
 			var now HangUp
-			if dead.Load() {
+			if nextIsDead() {
 				now = way
 			}
 			go balance(client, broker, secure, now)
 		}
 	}()
-	return listener.Addr().String(), func() { dead.Store(true) }
+	return listener.Addr().String()
 }
 
 // balance serves one connection. An error only ends it, which its client sees.

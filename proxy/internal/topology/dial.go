@@ -5,11 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -162,7 +160,7 @@ func (t *Topology) pingNow(ctx context.Context, addr string) error {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("%s does not answer a probe: %w", addr, ctx.Err())
-	case isHangUp(err):
+	case failover.IsHangUp(err):
 		return fmt.Errorf("%s %w: %w", addr, errHangsUp, err)
 	}
 	return nil // whoever refuses a certificate or speaks another protocol is there, and the client's connection names the fault
@@ -170,10 +168,6 @@ func (t *Topology) pingNow(ctx context.Context, addr string) error {
 
 // errHangsUp is how a dead broker looks behind a mesh or a TCP balancer.
 var errHangsUp = errors.New("accepts connections, but hangs up")
-
-func isHangUp(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
-}
 
 func (t *Topology) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return failover.Dial(ctx, &net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: t.refuseOwn}, addr)

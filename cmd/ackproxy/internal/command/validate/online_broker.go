@@ -22,7 +22,10 @@ import (
 // askedBroker is a connection without a login. A broker that requires SASL answers one ApiVersions and one
 // SaslHandshake request on it, and closes it after anything else. Client libraries send ApiVersions themselves, so they
 // cannot be used here.
-type askedBroker struct{ net.Conn }
+type askedBroker struct {
+	net.Conn
+	certificateEnds *time.Time // nil without TLS
+}
 
 // asker opens connections to brokers, with the same settings as the proxy.
 type asker struct {
@@ -30,24 +33,47 @@ type asker struct {
 	tls     *certs.Client // nil if brokers do not use TLS
 }
 
-func (a asker) dial(ctx context.Context, address string) (askedBroker, error) {
-	c, err := failover.Dial(ctx, &net.Dialer{Timeout: a.timeout}, address)
-	if err == nil {
-		err = c.SetDeadline(time.Now().Add(a.timeout))
+func (a asker) dial(ctx context.Context, address string) (b askedBroker, err error) {
+	var certificateEnds *time.Time
+	b.Conn, err = failover.DialBalanced(ctx, a.timeout, func(ctx context.Context) (net.Conn, error) {
+		c, err := a.connect(ctx, address)
+		if secured, ok := c.(*tls.Conn); ok {
+			certificateEnds = &secured.ConnectionState().PeerCertificates[0].NotAfter
+		}
+		return c, err
+	})
+	if err != nil {
+		return b, err
 	}
+	b.certificateEnds = certificateEnds
+	return b, b.SetDeadline(time.Now().Add(a.timeout))
+}
+
+func (a asker) connect(ctx context.Context, address string) (net.Conn, error) {
+	c, err := failover.Dial(ctx, &net.Dialer{Timeout: a.timeout}, address)
 	if err != nil || a.tls == nil {
-		return askedBroker{c}, err
+		return c, err
 	}
 	host, _, _ := net.SplitHostPort(address)
 	secured := tls.Client(c, a.tls.Config(host))
+	_ = c.SetDeadline(time.Now().Add(a.timeout)) // if that fails, so does the handshake
 	if err := secured.HandshakeContext(ctx); err != nil {
 		c.Close()
-		if failover.IsSilence(err) {
-			return askedBroker{}, fmt.Errorf("TLS handshake failed: %w", err)
-		}
-		return askedBroker{}, fmt.Errorf("TLS handshake failed: %s", certs.Explain(err))
+		return nil, handshakeError{err}
 	}
-	return askedBroker{secured}, nil
+	return secured, nil
+}
+
+// handshakeError explains why a TLS handshake has failed.
+type handshakeError struct{ cause error }
+
+func (e handshakeError) Unwrap() error { return e.cause }
+
+func (e handshakeError) Error() string {
+	if failover.IsSilence(e.cause) {
+		return "TLS handshake failed: " + e.cause.Error()
+	}
+	return "TLS handshake failed: " + certs.Explain(e.cause)
 }
 
 // dialAny returns an error unless one broker of a list accepts a connection.
@@ -61,14 +87,6 @@ func dialAny(ctx context.Context, list string) error {
 		b.Close()
 	}
 	return err
-}
-
-// ends returns when the certificate of the broker expires; nil without TLS.
-func (b askedBroker) ends() *time.Time {
-	if secured, ok := b.Conn.(*tls.Conn); ok {
-		return &secured.ConnectionState().PeerCertificates[0].NotAfter
-	}
-	return nil
 }
 
 // ask sends a request and returns the body of the answer. The answer must have the old header, which has only a

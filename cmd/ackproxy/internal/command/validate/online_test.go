@@ -46,3 +46,11 @@ func TestOnlineFindsASharedAddress(t *testing.T) {
 		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
+
+func TestOnlinePassesDeadBrokersBehindABalancer(t *testing.T) {
+	balancer := testkit.BalancerWithDeadBrokers(t, testkit.Broker(t).ListenAddrs()[0], nil, testkit.AfterRequest)
+	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}", balancer))
+	if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != 0 {
+		t.Errorf("want status 0, got %d\n%s%s", r.Status, r.Out, r.Err)
+	}
+}

@@ -1,0 +1,164 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// hangUpAttempts is how many connections to one address must end unanswered before that counts. If one of three brokers behind a
+// balancer is dead, chance does that once in 6,000 times.
+const hangUpAttempts = 8
+
+// IsHangUp reports whether an error says that the peer has closed the connection.
+func IsHangUp(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+// DialBalanced connects to an address that may be a balancer. That accepts a connection before it knows whether the chosen
+// broker lives, and hangs up if not. So until the first byte of an answer, the result connects again, and repeats what was written.
+// The first request must therefore be harmless, as ApiVersions is. No attempt begins after the time-out.
+func DialBalanced(ctx context.Context, timeout time.Duration, connect func(context.Context) (net.Conn, error)) (net.Conn, error) {
+	c := &balancedConn{connect: connect, lastStart: time.Now().Add(timeout)}
+	conn, err := c.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.conn = conn
+	c.open, c.end = context.WithCancel(context.WithoutCancel(ctx))
+	return c, nil
+}
+
+type balancedConn struct {
+	connect   func(context.Context) (net.Conn, error)
+	attempts  int // only the reader counts them
+	lastStart time.Time
+	open      context.Context // until Close
+	end       context.CancelFunc
+
+	mu                          sync.Mutex
+	conn                        net.Conn
+	answered                    bool
+	written                     []byte // before the first answer
+	readDeadline, writeDeadline time.Time
+}
+
+// dial also repeats a TLS handshake that ends with a hang-up.
+func (c *balancedConn) dial(ctx context.Context) (net.Conn, error) {
+	for {
+		c.attempts++
+		conn, err := c.connect(ctx)
+		if !c.triesAgain(err) {
+			return conn, err
+		}
+	}
+}
+
+func (c *balancedConn) triesAgain(err error) bool {
+	return IsHangUp(err) && c.attempts < hangUpAttempts && time.Now().Before(c.lastStart)
+}
+
+func (c *balancedConn) current() net.Conn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.conn
+}
+
+// Write implements net.Conn. Before the first answer, it leaves a hang-up to Read.
+func (c *balancedConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	conn, answered := c.conn, c.answered
+	if !answered {
+		c.written = append(c.written, p...)
+	}
+	c.mu.Unlock()
+	n, err := conn.Write(p)
+	if !answered && IsHangUp(err) {
+		return len(p), nil
+	}
+	return n, err
+}
+
+// Read implements net.Conn.
+func (c *balancedConn) Read(p []byte) (int, error) {
+	for {
+		n, err := c.current().Read(p)
+		answered := c.noteRead(n)
+		if answered || !c.triesAgain(err) || !c.reconnect() {
+			return n, err
+		}
+	}
+}
+
+func (c *balancedConn) noteRead(n int) (answered bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n > 0 {
+		c.answered = true
+		c.written = nil
+	}
+	return c.answered
+}
+
+// reconnect replaces the connection, and reports whether that has worked.
+func (c *balancedConn) reconnect() bool {
+	ctx, cancel := context.WithDeadline(c.open, c.lastStart)
+	defer cancel()
+	conn, err := c.dial(ctx)
+	if err != nil {
+		return false
+	}
+	c.mu.Lock()
+	if c.open.Err() != nil {
+		c.mu.Unlock()
+		conn.Close()
+		return false
+	}
+	c.conn.Close()
+	c.conn = conn
+	// If one of these fails, so does the next read.
+	_ = conn.SetReadDeadline(c.readDeadline)
+	_ = conn.SetWriteDeadline(c.writeDeadline)
+	request := slices.Clone(c.written)
+	c.mu.Unlock()
+	_, err = conn.Write(request)
+	return err == nil || IsHangUp(err)
+}
+
+// Close implements net.Conn.
+func (c *balancedConn) Close() error {
+	c.end()
+	return c.current().Close()
+}
+
+// SetDeadline implements net.Conn.
+func (c *balancedConn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+
+// SetReadDeadline implements net.Conn.
+func (c *balancedConn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.readDeadline = t
+	return c.conn.SetReadDeadline(t)
+}
+
+// SetWriteDeadline implements net.Conn.
+func (c *balancedConn) SetWriteDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.writeDeadline = t
+	return c.conn.SetWriteDeadline(t)
+}
+
+// LocalAddr implements net.Conn.
+func (c *balancedConn) LocalAddr() net.Addr { return c.current().LocalAddr() }
+
+// RemoteAddr implements net.Conn.
+func (c *balancedConn) RemoteAddr() net.Addr { return c.current().RemoteAddr() }
