@@ -194,10 +194,10 @@ const (
 // implements io.Closer.
 func (p *Policy) Close() error {
 	end := time.Now().Add(flushTime)
-	for time.Now().Before(end) && p.writesInBackground() {
-		time.Sleep(flushLook)
-	}
-	p.outbox.Settle(min(cmp.Or(p.settleTime, settleTime), time.Until(end)))
+	settle := cmp.Or(p.settleTime, settleTime)
+	p.awaitBackground(end.Add(-settle))
+	p.outbox.Settle(settle)
+	p.awaitBackground(end)
 	p.tasks.End()
 	for _, s := range p.senders {
 		s.Close()

@@ -106,3 +106,9 @@ func (p *Policy) Finish() {
 func (p *Policy) writesInBackground() bool {
 	return p.rechecks.busy() || p.archived.busy() || p.cancellations.busy()
 }
+
+func (p *Policy) awaitBackground(until time.Time) {
+	for time.Now().Before(until) && p.writesInBackground() {
+		time.Sleep(flushLook)
+	}
+}

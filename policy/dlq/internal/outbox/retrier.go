@@ -93,8 +93,9 @@ func (r *retrier) run() {
 // lastRounds goes on until each queue has got an answer, or the time of the stop is over.
 func (r *retrier) lastRounds() {
 	never := func() bool { return false }
-	if len(r.refusedQueues()) > 1 { // a topic that still refuses must not use up the time of one that was mended
-		for _, q := range r.refusedQueues() {
+	refused := r.refusedQueues()
+	if len(refused) > 1 { // a topic that still refuses must not use up the time of one that was mended
+		for _, q := range refused {
 			r.round([]*spool.Queue{q}, atFirstRefusal(q))
 		}
 	}
