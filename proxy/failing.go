@@ -19,6 +19,9 @@ type failureRuns struct {
 
 // note takes the result of a decision or a probe. A plugin that is down starts afresh with its next process.
 func (f *failureRuns) note(name string, err error) {
+	if errors.Is(err, policy.ErrTooMuch) { // that says nothing about the policy
+		return
+	}
 	if err != nil && !errors.Is(err, policy.ErrDown) {
 		run, _ := f.byPolicy.LoadOrStore(name, new(atomic.Int64))
 		run.(*atomic.Int64).Add(1)

@@ -17,6 +17,8 @@ func TestFailingPolicies(t *testing.T) {
 		{[]error{nil, bad, bad, bad}, 1},
 		{[]error{bad, bad, nil, bad}, 0},
 		{[]error{bad, bad, bad, nil}, 0},
+		{[]error{bad, bad, policy.ErrTooMuch}, 0},
+		{[]error{bad, bad, bad, policy.ErrTooMuch}, 1},
 		{[]error{bad, bad, bad, policy.ErrDown}, 0},
 	} {
 		s := &Server{metrics: new(metrics)}
