@@ -320,6 +320,27 @@ tests:
       - alertname: DeadLettersRefused
         eval_time: 12m
         exp_alerts: []
+  - name: DeadLettersWithoutPolicy fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_stranded_spools{instance="i"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: DeadLettersWithoutPolicy
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: i}
+            exp_annotations:
+              summary: 'Dead letters wait in a spool on i, but no policy delivers them'
+              action: 'Configure a dlq policy with the name that the log gives, until its spool is empty. Do not delete the state directory.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpolicy
+  - name: DeadLettersWithoutPolicy is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_dlq_stranded_spools{instance="i"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: DeadLettersWithoutPolicy
+        eval_time: 12m
+        exp_alerts: []
   - name: DeadLetterSpoolUnusable fires
     interval: 1m
     input_series:

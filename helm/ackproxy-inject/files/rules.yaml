@@ -409,6 +409,13 @@ groups:
           summary: '{{ $value }} dead letters of the policy {{ $labels.policy }} on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot be written to any topic'
           action: 'Run ackproxy dlq inspect on the spool, to see which letters, and why. Usually they are too large for their topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
+      - alert: DeadLettersWithoutPolicy
+        expr: ackproxy_dlq_stranded_spools > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Dead letters wait in a spool on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }}, but no policy delivers them'
+          action: 'Configure a dlq policy with the name that the log gives, until its spool is empty. Do not delete the state directory.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpolicy
       - alert: DeadLetterSpoolUnusable
         expr: ackproxy_dlq_spool_usable == 0
         for: 5m
