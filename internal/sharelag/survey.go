@@ -32,6 +32,8 @@ type Survey struct {
 	// History and Others are for a timeline. Others has the members of the share groups that were not asked for.
 	History History
 	Others  map[string]*Group
+	// Ends has the partitions of the topics whose groups the brokers lack. See AddEnds.
+	Ends []Partition
 }
 
 // Group is a share group.

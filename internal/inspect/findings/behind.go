@@ -39,6 +39,7 @@ type backlog struct {
 	arrivalRate, finishRate float64       // records a second, lately
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
 	rose                    bool          // the lag, between the two surveys
+	repeats                 bool          // records have come again without a Release
 	stalled                 bool          // the lag does not move, although a batch would usually have ended
 }
 
@@ -76,6 +77,8 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	if problem := addLag(v, b); problem != "" {
 		return notChecked("%s", problem), result{}
 	}
+	row.PartitionsWithoutLag = b.unstarted
+	b.repeats = row.Repeated > 0
 	b.now = v.PresentOf(t)
 	whole := !v.OneProxy || g.Described && strangers(v, t, g) == nil
 	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.Asked
@@ -245,6 +248,8 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		return notChecked("The group has no member, and the records are new. Look again in a minute."), nil
 	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s] && grows:
 		return notChecked("Members hold the older records, and more has arrived lately than was finished. Look again in a minute."), nil
+	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s] && b.repeats && b.finishRate == 0:
+		return notChecked("Members hold records that have come again, and nothing was finished lately."), nil
 	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s]:
 		return ok("Members hold %s of them. None of the others is older than 10 s.", Number(b.held)), nil
 	case b.older[ledger.Age10s] == 0:

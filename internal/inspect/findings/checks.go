@@ -126,10 +126,10 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
 			name(accounts[i].Record(accounts[i].Lowest-1).String())))
 	}
-	if i := slices.IndexFunc(accounts, v.Forgot); i >= 0 {
+	if i := slices.IndexFunc(accounts, func(c *ledger.Account) bool { return v.Forgot(c) > 0 }); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("The brokers no longer have the group's position in partition %d, as after a deletion of the group. "+
 			"Unless its share.auto.offset.reset says otherwise, it skips the %s from %d on.",
-			accounts[i].Index, count(accounts[i].Broker.Log.End-accounts[i].Top(), "offset"), accounts[i].Top()))
+			accounts[i].Index, count(v.Forgot(accounts[i]), "offset"), accounts[i].Top()))
 	}
 	unstarted := func(c *ledger.Account) bool {
 		return c.Lowest == 0 && c.Broker != nil && c.Broker.Start < 0 && c.Broker.Log != nil && c.Broker.Log.End > 0
@@ -159,6 +159,8 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		bypassed += v.Bypassed(c)
 		if c.Lowest > 0 && c.Broker.HasLag() {
 			earlier += max(c.Lowest-1-c.Broker.Log.Start, 0)
+		} else if c.Broker.HasLag() {
+			earlier += max(c.Broker.Passed()-c.Broker.Log.Start-c.Balance.Unread, 0)
 		}
 		if c.Lowest > 0 {
 			forgotten += max(min(c.Floor(), c.Top())-c.Lowest+1, 0)
@@ -185,10 +187,10 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	}
 	if bypassed > 0 {
 		reasons = append(reasons, fmt.Sprintf("At least %s arrived while the group was at work, and the deliveries in these logs begin behind them. "+
-			"With share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
+			"A reset of the group's offsets does that. And with share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
 	}
 	if spooled > 0 {
-		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait, and --records spooled lists them.",
+		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait, and --records spooled lists those of the period.",
 			count(spooled, "dead letter")))
 	} else if proxies := v.ProxiesWithOlderLetters(t); proxies != nil {
 		reasons = append(reasons, fmt.Sprintf("The spool of %s has dead letters from before these lines, or cannot be read. They may be of this topic. "+

@@ -400,3 +400,20 @@ func TestBacklogGetsFactsAndNoAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatingABatchIsNotKeepingUp(t *testing.T) {
+	t.Parallel()
+	l := Log{Lock: 30}
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 69, 1).Expire()
+	m.Deliver(36, 0, 69, 2)
+	lag := int64(70)
+	p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Lag: &lag, Log: &sharelag.Log{End: 70, Arrived: []int64{0, 0, 70, 70, 70}}}
+	member := sharelag.Member{ID: m.ID, Subscribed: []string{"orders"}, Assigned: map[string][]int32{"orders": {0}}}
+	g := &sharelag.Group{Described: true, State: "Stable", Members: []sharelag.Member{member}, Partitions: []sharelag.Partition{p}}
+	outside := ledger.Outside{Brokers: &sharelag.Survey{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}}}
+	row := read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside).Topics[0]
+	if row.Checks[KeepsUp] != NotChecked || !strings.Contains(row.Reasons[KeepsUp], "come again") {
+		t.Errorf("keeps_up is %s: %s; want it not checked, because the records have come again", row.Checks[KeepsUp], row.Reasons[KeepsUp])
+	}
+}

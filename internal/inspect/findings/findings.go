@@ -115,9 +115,13 @@ func compareFindings(a, b Finding) int {
 	)
 }
 
+// Concerns reports whether a finding is about a group, or may be.
+func (f *Finding) Concerns(group string) bool {
+	return f.Group == group || f.Group == "" && (f.groups == nil || slices.Contains(f.groups, group))
+}
+
 func (f *Finding) isAbout(group, topic string) bool {
-	inGroup := f.Group == group || f.Group == "" && (f.groups == nil || slices.Contains(f.groups, group))
-	return inGroup && (f.Topic == topic || f.Topic == "")
+	return f.Concerns(group) && (f.Topic == topic || f.Topic == "")
 }
 
 // about begins a finding that lines or brokers state.

@@ -145,10 +145,13 @@ type Topic struct {
 	ledger.Counts
 	GivenUp      int64 `json:"given_up"` // by the broker, at the delivery limit
 	DeadLettered int64 `json:"dead_lettered"`
+	Spooled      int64 `json:"spooled,omitempty"` // dead letters that are not known to have left the disk of their proxy
 	Lost         int64 `json:"lost"`
 	Repeated     int64 `json:"repeated"`
 	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is known.
 	Lag *int64 `json:"lag,omitempty"`
+	// PartitionsWithoutLag counts those whose records are not in Lag, because the group has acknowledged nothing there.
+	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 	LockMs          int64 `json:"lock_ms,omitempty"` // of the latest delivery

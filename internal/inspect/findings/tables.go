@@ -117,6 +117,7 @@ func (row *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
 	known, unknown := false, false
 	for _, c := range accounts {
 		row.Balance.Add(&c.Balance)
+		row.Spooled += c.Spooled
 		row.OldestWaitingMs = max(row.OldestWaitingMs, v.OldestWait(c)/1000)
 		if at := ledger.TimeOf(c.LastDelivery); at.After(row.LastDelivery) {
 			row.LastDelivery = at

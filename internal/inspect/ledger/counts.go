@@ -135,7 +135,10 @@ type period struct {
 // periods has one period for a finite log. With Options.Window it has about ten, so that old ones can be forgotten.
 type periods []*period
 
-func (a *facts) periodWidth() int64 { return a.Options.Window.Microseconds() / 10 }
+func (a *facts) periodWidth() int64 { return a.Options.Window.Microseconds() / PeriodsInWindow }
+
+// PeriodsInWindow is in how many steps a window forgets its totals.
+const PeriodsInWindow = 10
 
 func (a *Ledger) periodOf(all *periods, at int64) *period {
 	start := int64(0)

@@ -162,6 +162,9 @@ func (a *Ledger) deliver(b *Batch, like part, first, last int64) *part {
 	if d.count == 1 {
 		p.Advanced = max(p.Advanced, b.Acquired)
 	}
+	if d.count == 1 && b.Acquired < a.Since {
+		p.advancedBefore = max(p.advancedBefore, b.Acquired)
+	}
 	p.Topic.Group.HighestCount = max(p.Topic.Group.HighestCount, int(d.count))
 	a.noteDelivery(b, d)
 	a.countDelivery(b, d)

@@ -116,24 +116,36 @@ func (c *Account) BeginsAtDeletion() bool {
 	return earlier.Value.Highest == 0 && earlier.Last == c.Lowest-2
 }
 
-// coveredFrom returns a round time soon after the first delivery to a group in the period. The margin is for the clocks of
-// producers, and for partitions that start one after the other.
-func (a *facts) coveredFrom(g *group) (at int64) {
+// justAfter returns a whole second after a time, with a margin for the clocks of producers.
+func justAfter(at int64) int64 { return (at/Second + 2) * Second }
+
+// afterStartUp returns a round time after a group's first delivery by which it has begun to read all its partitions.
+func afterStartUp(at int64) int64 { return (at/Lasting + 2) * Lasting }
+
+// firstDelivery returns when a group is first known to have been at work in the period.
+func (a *facts) firstDelivery(g *group) (at int64) {
 	for _, t := range g.Topics {
 		at = Earliest(at, t.firstAt)
 	}
-	return (max(at, a.Since)/Lasting + 2) * Lasting
+	return max(at, a.Since)
 }
 
-// Beginnings returns the times for which Bypassed needs the History of a survey.
-func (a *facts) Beginnings() (times []time.Time) {
+// Beginnings returns the times for which Bypassed and addSettledInPeriod need the History of a survey.
+func (a *facts) Beginnings() []time.Time {
 	const most = 10 // each costs a request
-	for _, g := range a.GroupsByName {
-		times = append(times, TimeOf(a.coveredFrom(g)))
+	times := []time.Time{TimeOf(justAfter(max(a.Begin, a.Since)))}
+	for _, after := range []func(int64) int64{justAfter, afterStartUp} {
+		var own []int64
+		for _, g := range a.GroupsByName {
+			own = append(own, after(a.firstDelivery(g)))
+		}
+		slices.Sort(own)
+		own = slices.Compact(own)
+		for _, at := range own[:min(len(own), most)] {
+			times = append(times, TimeOf(at))
+		}
 	}
-	slices.SortFunc(times, time.Time.Compare)
-	times = slices.CompactFunc(times, time.Time.Equal)
-	return times[:min(len(times), most)]
+	return times
 }
 
 // Bypassed counts the offsets before a partition's first delivery that are known to have arrived while the group was at work.
@@ -141,7 +153,13 @@ func (v *View) Bypassed(c *Account) int64 {
 	if c.Lowest == 0 || !c.Broker.HasLag() || v.OneProxy {
 		return 0
 	}
-	from := max(v.coveredFrom(c.Topic.Group), v.From+Lasting, v.CompleteSince.UnixMicro())
+	began := v.firstDelivery(c.Topic.Group)
+	from := afterStartUp(began)
+	// A new group with the reset "latest" skips what arrives while its partitions start one after the other.
+	if v.ConfigOf(c.Topic)[sharelag.OffsetReset] == "earliest" || c.passedAt(c.Lowest-1) > from+c.Topic.Width {
+		from = justAfter(began)
+	}
+	from = max(from, v.From+Lasting, v.CompleteSince.UnixMicro())
 	first := v.Brokers.FirstSince(c.Broker, from)
 	before := c.History.At(first, max(first, c.Lowest-2))
 	if first == c.Broker.Log.End || first >= c.Lowest-1 || before.Value.Highest > 0 {
@@ -283,6 +301,9 @@ func (v *View) addSettledInPeriod(c *Account, conclusive bool, kind HoleKind) (n
 	told := c.earlier
 	arrivedSince := func(since int64) int64 {
 		first := told.Start
+		if end, known := v.Brokers.EndAt(c.Broker, justAfter(since)); known {
+			first = min(first, end)
+		}
 		for i, arrived := range told.Log.Arrived {
 			if v.Asked-sharelag.Ages[i].Microseconds() > since {
 				first = min(first, told.Log.End-arrived)

@@ -345,8 +345,9 @@ func (a *Ledger) View(o Outside) *View {
 	v.scopes = map[*Topic]*story.Scope{}
 	v.verdictList = v.allVerdicts()
 	v.closeAccounts(v.verdictList)
+	statuses := v.latestStatuses()
 	for t := range v.Accounts {
-		v.addEarlierLetters(t)
+		v.addEarlierLetters(t, statuses)
 	}
 	v.Sums = v.allTotals(v.verdictList)
 	v.Held = v.heldRecords()

@@ -85,14 +85,19 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 	var spooled int64 // how many more wait than before
 	for r := range p.ends.Within(first, last) {
 		before := r.Value.letter
+		inPeriod := a.Since <= at && at <= a.until
 		if before >= now {
+			if e.Type == event.TypeAck && now.kept() && inPeriod && !r.Value.counted { // it was rejected again, after a reset of its group
+				r.Value.counted = true
+				a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
+				a.periodOf(&p.Topic.Periods, at).Letters += r.Size()
+			}
 			continue
 		}
 		r.Value.letter = now
 		if before == noLetter {
 			r.Value.inferredAt = told.inferredAt
 		}
-		inPeriod := a.Since <= at && at <= a.until
 		wasCounted := r.Value.counted
 		r.Value.counted = now.kept() && (wasCounted || inPeriod && !before.kept())
 		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)

@@ -82,13 +82,14 @@ type Partition struct {
 	forgottenBelow int64 // the history of lower offsets had to make room
 	unmarkedBelow  int64 // so had their markers and letters
 
-	logBegins    int64 // one more than the lowest offset whose first share.acquire was read, also before the period
-	laterBegins  int64 // the same, for those after the period
-	Highest      int64 // offset that was delivered
-	Advanced     int64 // the latest first delivery of a record
-	LastDelivery int64
-	LastAccept   int64
-	lastLine     int64
+	logBegins      int64 // one more than the lowest offset whose first share.acquire was read, also before the period
+	laterBegins    int64 // the same, for those after the period
+	Highest        int64 // offset that was delivered
+	Advanced       int64 // the latest first delivery of a record
+	advancedBefore int64 // the same, before Options.Since
+	LastDelivery   int64
+	LastAccept     int64
+	lastLine       int64
 }
 
 // Floor returns the lowest offset about which nothing was forgotten.

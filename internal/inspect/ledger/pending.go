@@ -154,6 +154,16 @@ func (v *View) addEarlierDoubts(c *Account) {
 		if r.Value.member == nil {
 			continue
 		}
+		if v.vanishedInPeriod(c, r) {
+			records := c.countOpen(r.First, r.Last)
+			c.Balance.Unknown += records
+			if r.Last < c.logStart() {
+				c.DeletedWaiting += records
+			} else {
+				c.PassedWaiting += records
+			}
+			continue
+		}
 		undecided := v.mayBeGivenUp(c.Topic, &r.Value)
 		if !undecided && r.Value.state != inDoubt || v.changedAt(c.Topic, &r.Value) < v.From {
 			continue
@@ -164,6 +174,17 @@ func (v *View) addEarlierDoubts(c *Account) {
 			c.Undecided += records
 		}
 	}
+}
+
+// vanishedInPeriod reports whether records still waited when the period began, and have been deleted or passed over since.
+func (v *View) vanishedInPeriod(c *Account, r ranges.Run[pending]) bool {
+	p := &r.Value
+	atLimit := int64(p.count) == v.ConfigOf(c.Topic).Number(sharelag.DeliveryLimit) || p.isOver(c.ends.At(r.First, r.Last).Value)
+	passedBefore := c.advancedBefore > p.at+story.Noticed.Microseconds()
+	if v.Since == 0 || !p.state.waits() || atLimit || passedBefore || v.mayBeGivenUp(c.Topic, p) {
+		return false
+	}
+	return r.Last < c.logStart() || v.passed(c, r)
 }
 
 // countOpen counts the offsets that have a record, and are neither settled nor known to be given up.
@@ -264,17 +285,41 @@ func (v *View) dropsTopic(t *Topic) bool {
 	if !g.Missing {
 		return g.Described && g.Problem == ""
 	}
-	stays := func(m *Member) bool { return m.WorksOn(t) && !v.IsGone(m) }
 	waits := func(c *Account) bool { return c.pending.Len() > 0 }
-	return !slices.ContainsFunc(v.ByGroup[t.Group.Name], stays) && slices.ContainsFunc(v.Accounts[t], waits)
+	return !v.hasMembers(t) && slices.ContainsFunc(v.Accounts[t], waits)
 }
 
-// Forgot reports whether the brokers no longer have the offsets of a group in a partition, although it has settled records there,
-// and further ones have arrived. With the default of share.auto.offset.reset, the group skips those.
-func (v *View) Forgot(c *Account) bool {
-	p := c.Broker
-	stored := c.LastAccept > 0 && v.Asked > c.LastAccept+story.Noticed.Microseconds()
-	return stored && p != nil && p.Start < 0 && v.GroupOf(c.Topic).Problem == "" && p.Log != nil && p.Log.End > c.Top()
+// Forgot counts the offsets that have arrived behind a group's last delivery, if the brokers no longer have its position in the partition
+// although it has settled records there. With the default of share.auto.offset.reset, the group skips those.
+func (v *View) Forgot(c *Account) int64 {
+	if c.LastAccept == 0 || v.Asked <= c.LastAccept+story.Noticed.Microseconds() {
+		return 0
+	}
+	var end int64
+	switch p := c.Broker; {
+	case v.Brokers.Lacks(c.Topic.Group.Name) && !v.hasMembers(c.Topic):
+		end = v.Brokers.EndOf(c.Topic.ID, c.Index)
+	case p != nil && p.Start < 0 && v.GroupOf(c.Topic).Problem == "" && p.Log != nil:
+		end = p.Log.End
+	}
+	return max(end-c.Top(), 0)
+}
+
+// hasMembers reports whether the logs show a member that still works on a topic.
+func (v *View) hasMembers(t *Topic) bool {
+	return slices.ContainsFunc(v.ByGroup[t.Group.Name], func(m *Member) bool { return m.WorksOn(t) && !v.IsGone(m) })
+}
+
+// TopicsWithoutGroup returns the names of the topics whose groups a survey lacks. Forgot needs their ends.
+func (a *Ledger) TopicsWithoutGroup(s *sharelag.Survey) (names []string) {
+	for _, g := range a.GroupsByName {
+		for _, t := range g.Topics {
+			if t.Name != "" && s.Lacks(g.Name) {
+				names = append(names, t.Name)
+			}
+		}
+	}
+	return names
 }
 
 // OldestWait returns how long the oldest record that is not settled has waited, at least. The brokers tell that only if the group

@@ -146,7 +146,7 @@ func TestBrokersOfAnEmptyGroupContradictTheLog(t *testing.T) {
 func TestBrokersHaveForgottenTheGroup(t *testing.T) {
 	l := new(logtest.Log)
 	l.Member("pod-a").Deliver(1, 0, 49, 1).Ack(2, "accept")
-	for start, want := range map[int64]bool{-1: true, 50: false} {
+	for start, want := range map[int64]int64{-1: 40, 50: 0} {
 		v := viewOf(t, l, Options{}, Outside{Brokers: survey(60, start, 40, 90)})
 		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != want {
 			t.Errorf("with the start offset %d, Forgot is %v, want %v", start, got, want)
@@ -163,4 +163,76 @@ func TestWindowNeedsNoNewSurveyForALoss(t *testing.T) {
 	v := viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(15)})
 	expectLost(t, v, CauseDeliveryLimit, 4)
 	expectBalance(t, viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(4)}), Balance{Unknown: 4})
+}
+
+func TestGroupIsDeletedWithABacklog(t *testing.T) {
+	for name, c := range map[string]struct {
+		topic  string // whose id the brokers' topic has
+		leaves bool
+		want   int64
+	}{
+		"deleted":               {"orders", true, 20},
+		"another cluster":       {"other", true, 0},
+		"its member is at work": {"orders", false, 0},
+	} {
+		l := new(logtest.Log)
+		m := l.Member("pod-a")
+		m.Deliver(1, 0, 29, 1).Ack(2, "accept")
+		if c.leaves {
+			m.Control(3, `"kind":"stop"`)
+		}
+		brokers := &sharelag.Survey{
+			At: logtest.Time(60), Groups: map[string]*sharelag.Group{"billing": {Missing: true}},
+			Ends: []sharelag.Partition{{TopicID: logtest.TopicID(c.topic), Log: &sharelag.Log{End: 50}}},
+		}
+		v := viewOf(t, l, Options{}, Outside{Brokers: brokers})
+		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != c.want {
+			t.Errorf("%s: the group may skip %d offsets, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestWaitingRecordsVanishInThePeriod(t *testing.T) {
+	for name, c := range map[string]struct {
+		passedAt float64
+		want     Balance
+	}{
+		"in the period":     {110, Balance{Accepted: 2, Unknown: 3}},
+		"before the period": {50, Balance{Accepted: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := new(logtest.Log)
+			m := l.Member("pod-a")
+			m.Deliver(1, 0, 2, 1).Ack(2, "release")
+			m.Deliver(c.passedAt, 3, 3, 1).Ack(c.passedAt+1, "accept")
+			m.Deliver(120, 4, 4, 1).Ack(121, "accept")
+			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{}), c.want)
+		})
+	}
+}
+
+func TestPartitionIsSkippedSoonAfterTheGroupHasBegun(t *testing.T) {
+	for name, c := range map[string]struct {
+		reset       string
+		deliveredAt float64
+		want        int64
+	}{
+		"it reads from the beginning":     {"earliest", 30, 25},
+		"it has long been at work":        {"latest", 60, 25},
+		"its partitions start one by one": {"latest", 15, 0},
+	} {
+		l := new(logtest.Log)
+		m := l.Member("pod-a")
+		m.Partition = 1
+		m.Deliver(1, 0, 0, 1).Ack(2, "accept")
+		m.Partition = 0
+		m.Deliver(c.deliveredAt, 25, 29, 1).Ack(c.deliveredAt+1, "accept")
+		brokers := survey(65, 30, 0, 30)
+		brokers.Groups["billing"].Config = sharelag.Config{sharelag.OffsetReset: c.reset}
+		brokers.Groups["billing"].Partitions[0].Log.Arrived = []int64{0, 0, 30, 30, 30} // all in the last minute
+		v := viewOf(t, l, Options{}, Outside{Brokers: brokers})
+		if got := v.Bypassed(v.Accounts[v.Topics()[0]][0]); got != c.want {
+			t.Errorf("%s: %d offsets were skipped, want %d", name, got, c.want)
+		}
+	}
 }

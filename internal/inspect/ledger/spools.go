@@ -145,6 +145,7 @@ func (s *Stream) noteSpoolStatus(e *story.Event) {
 		return
 	}
 	s.statusAt = at
+	s.ephemeral = line.Control.Status.Ephemeral
 	s.oldestLetter = oldestLetterIn(&line.Control.Status)
 }
 
@@ -167,20 +168,45 @@ func oldestLetterIn(status *proxystatus.Status) (oldest int64) {
 	return oldest
 }
 
-// ProxiesWithOlderLetters returns the proxies of a topic's group whose spools may have dead letters from before the lines that were
-// read. Nothing tells of which topic those are.
-func (v *View) ProxiesWithOlderLetters(t *Topic) (proxies []string) {
-	const rounding = 2 * Second
-	latest, readFrom := map[string]*Stream{}, map[string]int64{}
-	for _, s := range v.Streams {
+// latestStatuses returns, for each proxy, the run that has stated its status last.
+func (a *facts) latestStatuses() map[string]*Stream {
+	latest := map[string]*Stream{}
+	for _, s := range a.Streams {
 		proxy := coverage.ProxyOf(s.ID)
-		readFrom[proxy] = Earliest(readFrom[proxy], s.firstRead)
 		if latest[proxy] == nil || s.statusAt > latest[proxy].statusAt {
 			latest[proxy] = s
 		}
 	}
-	for proxy, s := range latest {
-		if s.oldestLetter == 0 || v.lastHeard(proxy) < v.From || v.served[proxy] != nil && !v.served[proxy][t.Group.Name] {
+	return latest
+}
+
+// spoolCounts reports whether the letters of a proxy that was last heard of at one time still count in a period from another. A disk
+// that goes with its pod has lost them by then. On any other they wait, perhaps for good, so they count for a day.
+func (s *Stream) spoolCounts(heard, from int64) bool {
+	const day = 24 * 60 * Minute
+	return heard >= from || !s.ephemeral && heard+day >= from
+}
+
+// runsWithLetters returns the runs that a window must not forget, because they have left dead letters behind.
+func (a *facts) runsWithLetters(from int64) map[*Stream]bool {
+	kept := map[*Stream]bool{}
+	for _, s := range a.latestStatuses() {
+		kept[s] = s.oldestLetter > 0 && s.spoolCounts(s.Last, from)
+	}
+	return kept
+}
+
+// ProxiesWithOlderLetters returns the proxies of a topic's group whose spools may have dead letters from before the lines that were
+// read. Nothing tells of which topic those are.
+func (v *View) ProxiesWithOlderLetters(t *Topic) (proxies []string) {
+	const rounding = 2 * Second
+	readFrom := map[string]int64{}
+	for _, s := range v.Streams {
+		proxy := coverage.ProxyOf(s.ID)
+		readFrom[proxy] = Earliest(readFrom[proxy], s.firstRead)
+	}
+	for proxy, s := range v.latestStatuses() {
+		if s.oldestLetter == 0 || !s.spoolCounts(v.lastHeard(proxy), v.From) || v.served[proxy] != nil && !v.served[proxy][t.Group.Name] {
 			continue
 		}
 		from := cmp.Or(readFrom[proxy], v.End)
@@ -195,12 +221,11 @@ func (v *View) ProxiesWithOlderLetters(t *Topic) (proxies []string) {
 	return proxies
 }
 
-// addEarlierLetters adds the dead letters that have waited in a spool since before the period. They are lost when their proxy
-// goes with its disk, so they count for as long as that has been heard of in the period.
-func (v *View) addEarlierLetters(t *Topic) {
+// addEarlierLetters adds the dead letters that have waited in a spool since before the period.
+func (v *View) addEarlierLetters(t *Topic, latest map[string]*Stream) {
 	var waiting int64
 	for proxy, s := range t.spools {
-		if s.waiting > 0 && v.lastHeard(proxy) >= v.From {
+		if s.waiting > 0 && latest[proxy] != nil && latest[proxy].spoolCounts(v.lastHeard(proxy), v.From) {
 			waiting += s.waiting
 		}
 	}

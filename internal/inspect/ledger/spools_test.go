@@ -118,3 +118,40 @@ func TestLossOfOlderLettersLeavesTheNewOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestLettersOfAProxyThatWasReplaced(t *testing.T) {
+	const day = 24 * 3600
+	for name, c := range map[string]struct {
+		ephemeral bool
+		now       float64
+		waits     bool
+	}{
+		"its disk stays":        {false, 2000, true},
+		"its disk went with it": {true, 2000, false},
+		"it has gone a day ago": {false, day + 2000, false},
+	} {
+		l := new(logtest.Log)
+		old := l.Member("pod-a")
+		old.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, spooled)
+		old.Control(3, fmt.Sprintf(`"kind":"status","status":{"ephemeral":%t,"letters":[{"policy":"dlq","oldest":%s}]}`, c.ephemeral, l.Stamp(2)))
+		old.Control(4, `"kind":"stop"`)
+		l.Member("pod-b").Deliver(c.now-2, 1, 1, 1).Ack(c.now-1, "accept")
+		for mode, options := range map[string]Options{"a period": {Since: logtest.Time(c.now - 600)}, "a window": {Window: 10 * time.Minute}} {
+			v := viewOf(t, l, options, Outside{Now: logtest.Time(c.now)})
+			topic := v.Topics()[0]
+			if got := v.Accounts[topic][0].Spooled > 0 || v.ProxiesWithOlderLetters(topic) != nil; got != c.waits {
+				t.Errorf("%s, in %s: a letter waits is %t, want %t", name, mode, got, c.waits)
+			}
+		}
+	}
+}
+
+func TestLetterOfAReplayedRecordIsNew(t *testing.T) {
+	l := new(logtest.Log)
+	for _, at := range []float64{1, 200} {
+		l.Member("pod-a").Deliver(at, 0, 0, 1).Ack(at+1, "reject", logtest.Accepted, written)
+	}
+	if got := viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{}).Topics()[0].Periods.Sum().Letters; got != 1 {
+		t.Errorf("%d letters are new, want 1", got)
+	}
+}

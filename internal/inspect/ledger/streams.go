@@ -44,6 +44,7 @@ type Stream struct {
 
 	firstRead              int64 // of the lines about records, apart from those that were too old to be parsed
 	statusAt, oldestLetter int64 // of its latest status, and of the letters in that
+	ephemeral              bool  // its disk goes with its pod
 
 	release    release
 	hasRelease bool // a line has told it

@@ -134,7 +134,7 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
 	usual := f.Kind == findings.Lost && f.Causes[ledger.CauseRejected] == f.Records && f.EffectOf != findings.Failing && f.EffectOf != findings.Outlier && g.Checks[findings.Succeeds] != findings.NotChecked
 	switch {
-	case abandoned, usual && !g.beganInPeriod(f, r):
+	case abandoned, usual && !g.beganInPeriod(f, r) && !g.hasDeadLetters(r):
 		return Steady
 	case f.Ongoing:
 		return Ongoing
@@ -142,6 +142,11 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 		return Unknown
 	}
 	return Ended
+}
+
+// hasDeadLetters reports whether the group keeps what it rejects. A loss is then a fault, at any rate of Rejects.
+func (g *Group) hasDeadLetters(r *findings.Report) bool {
+	return slices.ContainsFunc(r.Topics, func(t findings.Topic) bool { return t.Group == g.Group && t.DeadLettered > 0 })
 }
 
 // beganInPeriod reports whether so much work went well before a finding that its rate cannot have been the same.

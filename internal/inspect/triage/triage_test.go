@@ -79,3 +79,11 @@ func TestRowSpansAllThatHasEnded(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 }
+
+func TestLossIsNotSteadyBesideDeadLetters(t *testing.T) {
+	lost := findings.Finding{Group: "billing", Kind: findings.Lost, Ongoing: true, Records: 5, Causes: map[ledger.Cause]int64{ledger.CauseRejected: 5}}
+	r := &findings.Report{Lines: 1, Topics: []findings.Topic{{Group: "billing", DeadLettered: 100}}, Findings: []findings.Finding{lost}}
+	if got := Groups(r)[0].State; got != Ongoing {
+		t.Errorf("the group is %s, want %s", got, Ongoing)
+	}
+}

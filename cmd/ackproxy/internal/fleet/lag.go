@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -33,6 +34,7 @@ type lagWatcher struct {
 	recent []*sharelag.Survey              // without their Earlier, oldest first; only refresh uses them
 
 	selected groupFilter
+	report   func() *findings.Report // may be nil
 }
 
 // partitions returns those of the latest answer that have a start offset.
@@ -59,6 +61,7 @@ func (w *lagWatcher) notes() []live.Note {
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups
 // without members, which no proxy sees, so that an autoscaler can start their first member.
 func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.Warn) {
+	p.lag.report = p.live.Report
 	failures := 0
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -120,6 +123,9 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 		columns = append(columns, survey.At.Truncate(step).Add(-age))
 	}
 	survey.AddHistory(ctx, source, columns, cmp.Or(w.latest.Load(), survey).History)
+	if listErr == nil && len(preferred) < len(served) {
+		survey.AddEnds(ctx, source, w.topicsWithoutGroup(listed))
+	}
 	for len(w.recent) > 1 && survey.At.Sub(w.recent[1].At) >= rateInterval {
 		w.recent = slices.Delete(w.recent, 0, 1)
 	}
@@ -131,4 +137,17 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	w.recent = append(w.recent, survey)
 	w.latest.Store(&latest)
 	return latest.Err
+}
+
+// topicsWithoutGroup returns the topics that have had deliveries to a group that the brokers do not list.
+func (w *lagWatcher) topicsWithoutGroup(listed []string) (names []string) {
+	if w.report == nil {
+		return nil
+	}
+	for _, t := range w.report().Topics {
+		if !t.LastDelivery.IsZero() && !slices.Contains(listed, t.Group) {
+			names = append(names, t.Topic)
+		}
+	}
+	return names
 }

@@ -114,6 +114,7 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	}
 	if latest.Err == nil {
 		latest.AddHistory(cli.ContextOf(cmd), brokers, a.Beginnings(), nil)
+		latest.AddEnds(cli.ContextOf(cmd), brokers, a.TopicsWithoutGroup(latest))
 	}
 	if latest.Answered() && o.records == "" {
 		latest.AddWaits(cli.ContextOf(cmd), brokers)

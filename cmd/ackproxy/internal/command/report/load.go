@@ -18,10 +18,12 @@ func (p *printer) load(d *document) {
 
 func lagText(d *document) string {
 	lags, unknown := map[string]int64{}, int64(0)
+	var partitions int64
 	for _, t := range d.Topics {
 		if t.Lag == nil {
 			unknown++
 		} else {
+			partitions += int64(t.PartitionsWithoutLag)
 			lags[t.Group] += *t.Lag
 		}
 	}
@@ -31,6 +33,9 @@ func lagText(d *document) string {
 	text := "Lag: " + sumText(d, lags)
 	if unknown > 0 {
 		text += ", and not known for " + plural(unknown, "topic", "topics")
+	}
+	if partitions > 0 {
+		text += ", and not known for " + plural(partitions, "partition", "partitions") + " with records"
 	}
 	oldest := slices.MaxFunc(d.Topics, func(a, b findings.Topic) int { return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs) })
 	if oldest.OldestWaitingMs > 0 {

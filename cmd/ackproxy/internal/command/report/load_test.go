@@ -155,3 +155,10 @@ func TestLetterFromBeforeTheLogIsNotAccountedFor(t *testing.T) {
 		t.Errorf("accounted is %s, want %s", got, findings.NotChecked)
 	}
 }
+
+func TestLagNamesWhatItLacks(t *testing.T) {
+	d := &document{Report: &findings.Report{Topics: []findings.Topic{{Group: "billing", Lag: new(int64), PartitionsWithoutLag: 1}}}}
+	if got, want := lagText(d), "Lag: 0, and not known for 1 partition with records."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

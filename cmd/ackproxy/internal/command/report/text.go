@@ -85,14 +85,27 @@ func (p *printer) report(d *document, empty string) {
 	}
 }
 
+// deliveringProxies returns the proxies of the report's deliveries. Without any, it returns all whose logs were read.
+func deliveringProxies(d *document) (names []string) {
+	for i := range d.Pods {
+		names = append(names, d.Pods[i].Proxy)
+	}
+	if names == nil {
+		return d.Proxies
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 func (p *printer) headline(d *document) (string, term.Style) {
 	var delivered int64
 	for i := range d.Topics {
 		delivered += d.Topics[i].Delivered
 	}
-	through := plural(int64(len(d.Proxies)), "proxy", "proxies")
-	if len(d.Proxies) == 1 {
-		through = term.Visible(d.Proxies[0])
+	proxies := deliveringProxies(d)
+	through := plural(int64(len(proxies)), "proxy", "proxies")
+	if len(proxies) == 1 {
+		through = term.Visible(proxies[0])
 	}
 	scope := fmt.Sprintf("%s through %s, %s", plural(delivered, "delivery", "deliveries"), through, span(d.From, d.To))
 	if d.Lines == 0 {
