@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/settings"
@@ -56,6 +57,16 @@ type auditedRule struct {
 	DryRun bool   `json:"dry_run"`
 
 	Until time.Time `json:"until,omitzero"`
+	// Groups is absent if the rule is for all groups, or names too many for the line.
+	Groups []pattern.Pattern `json:"groups,omitempty"`
+}
+
+func auditedGroups(groups []pattern.Pattern) []pattern.Pattern {
+	const mostBytes = 256
+	if encoded, _ := json.Marshal(groups); len(encoded) > mostBytes { // it cannot fail
+		return nil
+	}
+	return groups
 }
 
 const rulesInLine = 3 << 10 // bytes; a larger set takes several lines
@@ -66,7 +77,7 @@ func (a *App) announceRules(p *rules.Policy, set *rules.Set) {
 	parts := [][]auditedRule{{}}
 	size := 0
 	for _, r := range set.Rules {
-		one := auditedRule{r.Name, r.Match.Short(), r.Do.String(), p.IsDry(&r), r.Until.UTC()}
+		one := auditedRule{r.Name, r.Match.Short(), r.Do.String(), p.IsDry(&r), r.Until.UTC(), auditedGroups(r.Match.Group)}
 		encoded, _ := json.Marshal(one) // cannot fail
 		if size > 0 && size+len(encoded) > rulesInLine {
 			parts = append(parts, nil)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
@@ -36,6 +37,7 @@ type analysis struct {
 	troubled []triage.Group              // those of them with a finding
 	series   map[string]*timeline.Series // of latest, for the groups that somebody has looked at
 	began    time.Time                   // earlier lines are a backlog, which reaches back further for some partitions than for others
+	asked    time.Time                   // when the brokers said what latest has
 	at       time.Time
 	took     time.Duration
 }
@@ -102,6 +104,9 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	a.groups = triage.Groups(a.latest)
 	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
 	a.series = map[string]*timeline.Series{}
+	if outside.Brokers != nil {
+		a.asked = outside.Brokers.At
+	}
 	a.at = now
 	a.took = time.Since(began)
 	return a.latest
@@ -151,6 +156,24 @@ func (a *analysis) limitNotes(q *query) (notes []Note) {
 		notes = append(notes, n)
 	}
 	return q.firstOf(notes, most, "pauses and limits")
+}
+
+// spoolNotes says that dead letters of the chosen group wait, unless a finding does.
+func (a *analysis) spoolNotes(q *query) (notes []Note) {
+	saysSo := func(f findings.Finding) bool {
+		_, ofLetters := f.Causes[findings.CauseDeadLetterTopic]
+		return ofLetters && f.Ongoing && f.Group == q.group
+	}
+	if slices.ContainsFunc(a.latest.Findings, saysSo) {
+		return nil
+	}
+	for i := range a.latest.Topics {
+		if t := &a.latest.Topics[i]; t.Group == q.group && t.Spooled > 0 {
+			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.", term.Visible(t.Topic), findings.Number(t.Spooled))
+			notes = append(notes, Note{Kind: "letters_spooled", Text: text, Group: t.Group})
+		}
+	}
+	return notes
 }
 
 // ruleNotes names the rules that have acted on acknowledgements.
@@ -218,8 +241,12 @@ func (a *analysis) findingNotes(q *query) []Note {
 			order = append(order, i)
 		}
 	}
-	isHidden := func(i int) bool { return all[i].Group != "" && q.hides(all[i].Group) }
-	order = slices.DeleteFunc(order, isHidden)
+	if q.group != "" {
+		order = slices.DeleteFunc(order, func(i int) bool { return !all[i].Concerns(q.group) })
+		hasEnded := func(i int) bool { return !all[i].Ongoing }
+		goesOn := func(i int) bool { return all[i].Ongoing }
+		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), hasEnded), slices.DeleteFunc(order, goesOn))
+	}
 	var notes []Note
 	for _, i := range order {
 		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
@@ -124,5 +125,50 @@ func TestInjectedFaultsAreTheFirstNote(t *testing.T) {
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "reject", logtest.Accepted, `"policy":[{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	if notes := attention(t, feedOf(t, l.Lines()...), Config{}, after(2)); len(notes) != 2 || !strings.Contains(notes[0].Text, "chaos rule slow") {
 		t.Errorf("%+v", notes)
+	}
+}
+
+func TestGapShowsOnlyInTheGroupsOfItsProxy(t *testing.T) {
+	var l logtest.Log
+	for _, group := range []string{"mail", "search"} {
+		m := l.Member("pod-a")
+		m.In(group).Deliver(1, 0, 0, 1).Ack(2, "accept")
+	}
+	l.Member("pod-a").Crash(3)
+	l.Member("pod-b").Deliver(1, 0, 0, 1).Ack(2, "accept")
+	f := feedOf(t, l.Lines()...)
+	f.report(after(5), &Config{})
+	for group, want := range map[string]int{"mail": 1, "billing": 0} {
+		if got := f.model.analysis.findingNotes(&query{group: group}); len(got) != want {
+			t.Errorf("%s has the notes %+v, want %d", group, got, want)
+		}
+	}
+}
+
+func TestSpooledLettersNeedALook(t *testing.T) {
+	a := analysis{latest: &findings.Report{Topics: []findings.Topic{{Group: "billing", Spooled: 26}, {Group: "mail"}}}}
+	for group, want := range map[string]int{"billing": 1, "mail": 0} {
+		if got := a.spoolNotes(&query{group: group}); len(got) != want {
+			t.Errorf("%s has the notes %+v, want %d", group, got, want)
+		}
+	}
+}
+
+func TestNewLettersAreThoseSinceTheStatedTime(t *testing.T) {
+	const every, last = 5, 900
+	var l logtest.Log
+	for at := 0; at <= last; at += every {
+		d := l.Member("pod-a").Deliver(float64(at), int64(at/every), int64(at/every), 1)
+		d.Ack(float64(at)+1, "reject", logtest.Accepted, d.Letters())
+	}
+	summary := summaryOf(feedOf(t, l.Lines()...).report(after(last+33), &Config{}), "billing", false)
+	var want int64
+	for at := 0; at <= last; at += every {
+		if after(float64(at)+1).UnixMilli() >= summary.Since {
+			want++
+		}
+	}
+	if *summary.DeadLetters != want {
+		t.Errorf("the page says %d letters since %d, want %d", *summary.DeadLetters, summary.Since, want)
 	}
 }

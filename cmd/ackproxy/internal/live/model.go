@@ -35,7 +35,7 @@ type model struct {
 	notes   notes
 	survey  survey
 
-	ruleTexts *simplelru.LRU[ruleKey, string] // what each rule matches and does
+	ruleTexts *simplelru.LRU[ruleKey, ruleText]
 
 	analysis    analysis
 	longestLock int64 // in microseconds; a record can be held so long without a line
@@ -90,7 +90,7 @@ func newModel() *model {
 	m.facts, _ = simplelru.NewLRU[string, *groupFacts](maxWindows, nil)
 	m.members, _ = simplelru.NewLRU[memberKey, *member](maxMembers, nil)
 	m.ended, _ = simplelru.NewLRU[string, struct{}](maxStreams, nil)
-	m.ruleTexts, _ = simplelru.NewLRU[ruleKey, string](maxDescribedRules, nil)
+	m.ruleTexts, _ = simplelru.NewLRU[ruleKey, ruleText](maxDescribedRules, nil)
 	return m
 }
 

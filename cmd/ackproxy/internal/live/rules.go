@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 )
 
 const (
@@ -20,19 +21,28 @@ const (
 // ruleKey identifies a rule by the checksum of its set, which is the same on all proxies that have it.
 type ruleKey struct{ sha256, name string }
 
+// ruleText is what the log says about a rule.
+type ruleText struct {
+	text   string            // what it matches and does
+	groups []pattern.Pattern // nil if it may match any
+}
+
 // describeRules keeps what a control line of the kind "rules" says about each. Only a status says that they are in force.
 func (m *model) describeRules(line []byte) {
 	var announced struct {
 		Control struct {
 			SHA256 string
-			Rules  []struct{ Name, Match, Do string }
+			Rules  []struct {
+				Name, Match, Do string
+				Groups          []pattern.Pattern
+			}
 		}
 	}
 	if json.Unmarshal(line, &announced) != nil {
 		return
 	}
 	for _, r := range announced.Control.Rules {
-		m.ruleTexts.Add(ruleKey{announced.Control.SHA256, r.Name}, r.Match+": "+r.Do)
+		m.ruleTexts.Add(ruleKey{announced.Control.SHA256, r.Name}, ruleText{r.Match + ": " + r.Do, r.Groups})
 	}
 }
 
@@ -42,11 +52,12 @@ type rulesView struct {
 	Unknown []string   `json:"unknown,omitempty"` // sentences
 }
 
-// ruleList has the rules of some proxies. They have stated that they have none if it has no Rules and none are Omitted.
+// ruleList has the rules of some proxies. They have stated that they have none if it has no Rules, and counts no others.
 type ruleList struct {
 	Proxies string     `json:"proxies"`
 	Rules   []ruleView `json:"rules,omitempty"`
 	Omitted int        `json:"omitted,omitempty"`
+	Others  int        `json:"others,omitempty"` // they match only other groups
 	Stale   bool       `json:"stale,omitempty"`
 }
 
@@ -66,7 +77,7 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 		key := fmt.Sprintf("%#v", p.Status.Rules)
 		if proxies[key] == nil {
 			keys = append(keys, key)
-			lists[key] = m.ruleList(p.Status.Rules)
+			lists[key] = m.ruleList(p.Status.Rules, group)
 		}
 		proxies[key] = append(proxies[key], p.Name)
 	}
@@ -90,13 +101,17 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 	return v
 }
 
-func (m *model) ruleList(sets []proxystatus.RuleSet) (list ruleList) {
+func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleList) {
 	for _, set := range sets {
 		list.Omitted += set.Omitted
 		list.Stale = list.Stale || set.Stale
 		for _, r := range set.InForce {
-			text, _ := m.ruleTexts.Get(ruleKey{set.SHA256, r.Name})
-			list.Rules = append(list.Rules, ruleView{term.Visible(r.Name), r.DryRun, term.Visible(text)})
+			known, _ := m.ruleTexts.Get(ruleKey{set.SHA256, r.Name})
+			if group != "" && known.groups != nil && !pattern.FitsAny(known.groups, group) {
+				list.Others++
+				continue
+			}
+			list.Rules = append(list.Rules, ruleView{term.Visible(r.Name), r.DryRun, term.Visible(known.text)})
 		}
 	}
 	return list

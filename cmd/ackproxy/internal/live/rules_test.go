@@ -41,6 +41,14 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 			proxies: []roster.Proxy{running("a", &proxystatus.Status{Rules: []proxystatus.RuleSet{{Stale: true, Omitted: 7}}})},
 			want:    `{"lists":[{"proxies":"a","omitted":7,"stale":true}]}`,
 		},
+		"a rule for another group": {
+			proxies: []roster.Proxy{running("a", with("for mail"))},
+			want:    `{"lists":[{"proxies":"a","others":1}]}`,
+		},
+		"a rule for this group": {
+			proxies: []roster.Proxy{running("a", with("for billing"))},
+			want:    `{"lists":[{"proxies":"a","rules":[{"name":"retry","text":"m: d"}]}]}`,
+		},
 		"two sets, of which one was read": {
 			proxies: []roster.Proxy{running("a", with("new")), running("b", with("old")), running("c", with("new"))},
 			want:    `{"lists":[{"proxies":"a, c","rules":[{"name":"retry","text":"type reject: change to release"}]},{"proxies":"b","rules":[{"name":"retry"}]}]}`,
@@ -48,6 +56,8 @@ func TestRulesInForceSayOnlyWhatIsKnown(t *testing.T) {
 	} {
 		p := logtest.Sidecar("a")
 		p.Control(1, `"kind":"rules","sha256":"new","rules":[{"name":"retry","match":"type reject","do":"change to release"},{"name":"expired"}]`)
+		p.Control(1, `"kind":"rules","sha256":"for mail","rules":[{"name":"retry","match":"m","do":"d","groups":["mail"]}]`)
+		p.Control(1, `"kind":"rules","sha256":"for billing","rules":[{"name":"retry","match":"m","do":"d","groups":["mail","bill*"]}]`)
 		m := feedOf(t, p.Written()...).model
 		if c.inLog != "" {
 			m.analysis.latest = &findings.Report{Pods: []findings.Pod{{Group: "billing", Proxy: c.inLog}}}

@@ -2,8 +2,10 @@ package live
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 )
 
 // summaryView has what the page says about the selected group whatever its verdicts are, as the first lines of
@@ -11,8 +13,10 @@ import (
 type summaryView struct {
 	checksView // its Lag is that of the topics whose lag is known
 
-	TopicsWithoutLag int   `json:"topics_without_lag,omitempty"`
-	OldestWaitingMs  int64 `json:"oldest_waiting_ms,omitempty"`
+	TopicsWithoutLag     int   `json:"topics_without_lag,omitempty"`
+	PartitionsWithoutLag int   `json:"partitions_without_lag,omitempty"` // in the other topics
+	LagAt                int64 `json:"lag_at,omitempty"`                 // when the brokers told it, in milliseconds
+	OldestWaitingMs      int64 `json:"oldest_waiting_ms,omitempty"`
 
 	DeadLetters *int64 `json:"dead_letters,omitempty"` // nil if that is not known
 	Since       int64  `json:"since,omitempty"`        // from when they are counted, in milliseconds
@@ -34,6 +38,7 @@ func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
 			v.TopicsWithoutLag++
 		} else {
 			lag += *t.Lag
+			v.PartitionsWithoutLag += t.PartitionsWithoutLag
 		}
 	}
 	if v.TopicsWithoutLag < len(topics) {
@@ -41,8 +46,16 @@ func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
 	}
 	if r.Lines > 0 {
 		v.DeadLetters = &letters
-		v.Since = r.From.UnixMilli()
+		v.Since = countedSince(r).UnixMilli()
 		v.Incomplete = incomplete
 	}
 	return v
+}
+
+// countedSince returns from when a report has the totals of its topics. A full window forgets them only in steps.
+func countedSince(r *findings.Report) time.Time {
+	if r.To.Sub(r.From) < FindingsWindow {
+		return r.From
+	}
+	return r.From.Truncate(FindingsWindow / ledger.PeriodsInWindow)
 }

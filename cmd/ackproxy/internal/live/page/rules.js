@@ -3,7 +3,7 @@ import { $, fill, h, number, repeat } from './dom.js';
 
 /**
  * @typedef {{ name: string, dry_run?: boolean, text?: string }} Rule
- * @typedef {{ proxies: string, rules?: Rule[], omitted?: number, stale?: boolean }} RuleList
+ * @typedef {{ proxies: string, rules?: Rule[], omitted?: number, others?: number, stale?: boolean }} RuleList
  * @typedef {{ lists?: RuleList[], unknown?: string[] }} Rules
  * @typedef {{ kind: string, text: string, until?: number }} Note `until` is set for a limit that is not known to last.
  */
@@ -28,11 +28,16 @@ function paragraphs(id, texts) {
  * @param {RuleList} list
  * @returns {void}
  */
-function showList(node, { proxies, rules = [], omitted = 0, stale = false }) {
+function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = false }) {
   const remarks = [];
   if (omitted) remarks.push(`The status has no room for the names of ${number(omitted)} more.`);
   if (stale) remarks.push('The file is broken or missing, so these are earlier rules.');
-  fill(node, { proxies: rules.length || omitted ? `On ${proxies}, for the groups that they match:` : `None on ${proxies}.`, remarks: remarks.join(' ') });
+  const none = others ? `None for this group on ${proxies}.` : `None on ${proxies}.`;
+  fill(node, {
+    proxies: rules.length || omitted ? `On ${proxies}, for the groups that they match:` : none,
+    remarks: remarks.join(' '),
+    others: others ? `Rules for other groups: ${number(others)}.` : '',
+  });
   repeat(node.querySelector('ul'), 't-rule', rules, (/** @type {HTMLElement} */ item, /** @type {Rule} */ rule) => {
     fill(item, { name: rule.dry_run ? `${rule.name} (dry run)` : rule.name, text: rule.text ?? '' });
   });

@@ -9,6 +9,8 @@ import { short } from './names.js';
  * @property {Record<string, string> | null} reasons
  * @property {number} [lag] of the topics for which it is known
  * @property {number} [topics_without_lag]
+ * @property {number} [partitions_without_lag]
+ * @property {number} [lag_at] when the brokers told it
  * @property {number} [oldest_waiting_ms]
  * @property {number} [dead_letters]
  * @property {number} [since] from when they are counted
@@ -22,9 +24,11 @@ const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
  * @param {Summary} summary
  * @returns {string}
  */
-function lagRemark({ lag, topics_without_lag, oldest_waiting_ms }) {
+function lagRemark({ lag, lag_at, topics_without_lag, partitions_without_lag, oldest_waiting_ms }) {
   if (lag === undefined) return '';
   const remarks = [];
+  if (lag_at) remarks.push(`at ${clock(lag_at)}`);
+  if (partitions_without_lag) remarks.push(`not known for ${plural(partitions_without_lag, 'partition')}`);
   if (topics_without_lag) remarks.push(`not known for ${plural(topics_without_lag, 'topic')}`);
   if (oldest_waiting_ms) remarks.push(`the oldest has waited at least ${lasting(oldest_waiting_ms)}`);
   return remarks.join('; ');
