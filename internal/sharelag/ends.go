@@ -2,7 +2,6 @@ package sharelag
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -18,23 +17,20 @@ func (s *Survey) AddEnds(ctx context.Context, client *kgo.Client, topics []strin
 	defer cancel()
 	described := Survey{Topics: map[string]Config{}, Replication: map[string]Replication{}}
 	described.describeTopics(ctx, client, topics)
-	var partitions []Partition
-	for _, topic := range slices.Sorted(maps.Keys(described.Replication)) {
-		for index := range described.Replication[topic].Partitions {
-			partitions = append(partitions, Partition{Topic: topic, Partition: index})
+	for topic, r := range described.Replication {
+		for index := range r.Partitions {
+			s.Ends = append(s.Ends, Partition{Topic: topic, TopicID: r.ID, Partition: index, Start: -1})
 		}
 	}
-	for at, log := range readLogs(ctx, client, slices.DeleteFunc(partitions, described.isLeaderless), time.Now(), nil) {
-		s.Ends = append(s.Ends, Partition{Topic: at.topic, TopicID: described.Replication[at.topic].ID, Partition: at.partition, Start: -1, Log: log})
-	}
+	led := slices.DeleteFunc(slices.Clone(s.Ends), described.isLeaderless)
+	addLogs(s.Ends, readLogs(ctx, client, led, time.Now(), nil))
 }
 
-// EndOf returns the end of a partition from AddEnds, or 0.
-func (s *Survey) EndOf(topicID string, index int32) int64 {
-	for _, p := range s.Ends {
-		if p.TopicID == topicID && p.Partition == index {
-			return p.Log.End
-		}
+// WithoutGroup returns a partition from AddEnds, or nil. Its Log is nil if its leader has not answered.
+func (s *Survey) WithoutGroup(topicID string, index int32) *Partition {
+	i := slices.IndexFunc(s.Ends, func(p Partition) bool { return p.TopicID == topicID && p.Partition == index })
+	if i < 0 {
+		return nil
 	}
-	return 0
+	return &s.Ends[i]
 }

@@ -20,7 +20,7 @@ func TestEndsOfTopicsWithoutAGroup(t *testing.T) {
 	}
 	var s Survey
 	s.AddEnds(t.Context(), client, []string{"orders", "deleted"})
-	if len(s.Ends) != 1 || s.EndOf(s.Ends[0].TopicID, 0) != 2 || s.EndOf("of another cluster", 0) != 0 {
+	if len(s.Ends) != 1 || s.WithoutGroup(s.Ends[0].TopicID, 0).Log.End != 2 || s.WithoutGroup("of another cluster", 0) != nil {
 		t.Errorf("want the end 2, only for the id of orders, got %+v", s.Ends)
 	}
 }

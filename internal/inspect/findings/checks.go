@@ -126,10 +126,10 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		reasons = append(reasons, fmt.Sprintf("The logs begin with %s, and the records before it were deleted. Only older logs can tell whether the group had received them.",
 			name(accounts[i].Record(accounts[i].Lowest-1).String())))
 	}
-	if i := slices.IndexFunc(accounts, func(c *ledger.Account) bool { return v.Forgot(c) > 0 }); i >= 0 {
+	if i := slices.IndexFunc(accounts, v.Forgot); i >= 0 {
 		reasons = append(reasons, fmt.Sprintf("The brokers no longer have the group's position in partition %d, as after a deletion of the group. "+
-			"Unless its share.auto.offset.reset says otherwise, it skips the %s from %d on.",
-			accounts[i].Index, count(v.Forgot(accounts[i]), "offset"), accounts[i].Top()))
+			"Unless its share.auto.offset.reset says otherwise, it skips what has arrived from the offset %d on.",
+			accounts[i].Index, accounts[i].Top()))
 	}
 	unstarted := func(c *ledger.Account) bool {
 		return c.Lowest == 0 && c.Broker != nil && c.Broker.Start < 0 && c.Broker.Log != nil && c.Broker.Log.End > 0

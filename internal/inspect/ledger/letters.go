@@ -87,7 +87,9 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 		before := r.Value.letter
 		inPeriod := a.Since <= at && at <= a.until
 		if before >= now {
-			if e.Type == event.TypeAck && now.kept() && inPeriod && !r.Value.counted { // it was rejected again, after a reset of its group
+			// After a reset of its group, a record gets another letter. A window does not know whether it still counts the first.
+			isNew := !r.Value.counted || a.Options.Window > 0 && p.History.At(r.First, r.First).Value.twice > 0
+			if e.Type == event.TypeAck && now.kept() && inPeriod && isNew {
 				r.Value.counted = true
 				a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
 				a.periodOf(&p.Topic.Periods, at).Letters += r.Size()

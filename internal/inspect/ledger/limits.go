@@ -321,13 +321,10 @@ func (a *Ledger) forgetBefore(from int64) {
 		c.Periods = slices.DeleteFunc(c.Periods, oldPeriod)
 		return !clients[c]
 	})
-	withLetters := a.runsWithLetters(from)
+	withLetters := a.keepLetters(from)
 	for id, s := range a.Streams {
-		if withLetters[s] {
-			continue
-		}
 		maps.DeleteFunc(s.served, func(_ string, at int64) bool { return at < from })
-		if s.Last < from && !streams[s] {
+		if s.Last < from && !streams[s] && !withLetters[s] {
 			a.Used.Numbers -= s.read.Len()
 			delete(a.Streams, id)
 		}

@@ -154,15 +154,8 @@ func (v *View) addEarlierDoubts(c *Account) {
 		if r.Value.member == nil {
 			continue
 		}
-		if v.vanishedInPeriod(c, r) {
-			records := c.countOpen(r.First, r.Last)
-			c.Balance.Unknown += records
-			if r.Last < c.logStart() {
-				c.DeletedWaiting += records
-			} else {
-				c.PassedWaiting += records
-			}
-			continue
+		if v.waitedAtStart(c, r) {
+			v.addVanished(c, r)
 		}
 		undecided := v.mayBeGivenUp(c.Topic, &r.Value)
 		if !undecided && r.Value.state != inDoubt || v.changedAt(c.Topic, &r.Value) < v.From {
@@ -176,15 +169,24 @@ func (v *View) addEarlierDoubts(c *Account) {
 	}
 }
 
-// vanishedInPeriod reports whether records still waited when the period began, and have been deleted or passed over since.
-func (v *View) vanishedInPeriod(c *Account, r ranges.Run[pending]) bool {
+// waitedAtStart reports whether records from before the period still waited for their next delivery when it began.
+func (v *View) waitedAtStart(c *Account, r ranges.Run[pending]) bool {
 	p := &r.Value
 	atLimit := int64(p.count) == v.ConfigOf(c.Topic).Number(sharelag.DeliveryLimit) || p.isOver(c.ends.At(r.First, r.Last).Value)
 	passedBefore := c.advancedBefore > p.at+story.Noticed.Microseconds()
-	if v.Since == 0 || !p.state.waits() || atLimit || passedBefore || v.mayBeGivenUp(c.Topic, p) {
-		return false
+	return v.Since > 0 && p.state.waits() && !atLimit && !passedBefore && !v.mayBeGivenUp(c.Topic, p)
+}
+
+// addVanished adds those of some waiting records that were deleted or passed over.
+func (v *View) addVanished(c *Account, r ranges.Run[pending]) {
+	deleted := c.countOpen(r.First, min(r.Last, c.logStart()-1))
+	c.DeletedWaiting += deleted
+	c.Balance.Unknown += deleted
+	if v.passed(c, r) {
+		passed := c.countOpen(max(r.First, c.logStart()), r.Last)
+		c.PassedWaiting += passed
+		c.Balance.Unknown += passed
 	}
-	return r.Last < c.logStart() || v.passed(c, r)
 }
 
 // countOpen counts the offsets that have a record, and are neither settled nor known to be given up.
@@ -289,20 +291,18 @@ func (v *View) dropsTopic(t *Topic) bool {
 	return !v.hasMembers(t) && slices.ContainsFunc(v.Accounts[t], waits)
 }
 
-// Forgot counts the offsets that have arrived behind a group's last delivery, if the brokers no longer have its position in the partition
-// although it has settled records there. With the default of share.auto.offset.reset, the group skips those.
-func (v *View) Forgot(c *Account) int64 {
+// Forgot reports whether the brokers no longer have the offsets of a group in a partition, although it has settled records there,
+// and further ones may have arrived. With the default of share.auto.offset.reset, the group skips those.
+func (v *View) Forgot(c *Account) bool {
 	if c.LastAccept == 0 || v.Asked <= c.LastAccept+story.Noticed.Microseconds() {
-		return 0
+		return false
 	}
-	var end int64
-	switch p := c.Broker; {
-	case v.Brokers.Lacks(c.Topic.Group.Name) && !v.hasMembers(c.Topic):
-		end = v.Brokers.EndOf(c.Topic.ID, c.Index)
-	case p != nil && p.Start < 0 && v.GroupOf(c.Topic).Problem == "" && p.Log != nil:
-		end = p.Log.End
+	if v.Brokers.Lacks(c.Topic.Group.Name) {
+		p := v.Brokers.WithoutGroup(c.Topic.ID, c.Index)
+		return p != nil && !v.hasMembers(c.Topic) && (p.Log == nil || p.Log.End > c.Top())
 	}
-	return max(end-c.Top(), 0)
+	p := c.Broker
+	return p != nil && p.Start < 0 && v.GroupOf(c.Topic).Problem == "" && p.Log != nil && p.Log.End > c.Top()
 }
 
 // hasMembers reports whether the logs show a member that still works on a topic.

@@ -146,7 +146,7 @@ func TestBrokersOfAnEmptyGroupContradictTheLog(t *testing.T) {
 func TestBrokersHaveForgottenTheGroup(t *testing.T) {
 	l := new(logtest.Log)
 	l.Member("pod-a").Deliver(1, 0, 49, 1).Ack(2, "accept")
-	for start, want := range map[int64]int64{-1: 40, 50: 0} {
+	for start, want := range map[int64]bool{-1: true, 50: false} {
 		v := viewOf(t, l, Options{}, Outside{Brokers: survey(60, start, 40, 90)})
 		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != want {
 			t.Errorf("with the start offset %d, Forgot is %v, want %v", start, got, want)
@@ -167,13 +167,15 @@ func TestWindowNeedsNoNewSurveyForALoss(t *testing.T) {
 
 func TestGroupIsDeletedWithABacklog(t *testing.T) {
 	for name, c := range map[string]struct {
-		topic  string // whose id the brokers' topic has
-		leaves bool
-		want   int64
+		topic        string // whose id the brokers' topic has
+		log          *sharelag.Log
+		leaves, want bool
 	}{
-		"deleted":               {"orders", true, 20},
-		"another cluster":       {"other", true, 0},
-		"its member is at work": {"orders", false, 0},
+		"deleted":               {"orders", &sharelag.Log{End: 50}, true, true},
+		"the end is not known":  {"orders", nil, true, true},
+		"nothing has arrived":   {"orders", &sharelag.Log{End: 30}, true, false},
+		"another cluster":       {"other", &sharelag.Log{End: 50}, true, false},
+		"its member is at work": {"orders", &sharelag.Log{End: 50}, false, false},
 	} {
 		l := new(logtest.Log)
 		m := l.Member("pod-a")
@@ -183,11 +185,11 @@ func TestGroupIsDeletedWithABacklog(t *testing.T) {
 		}
 		brokers := &sharelag.Survey{
 			At: logtest.Time(60), Groups: map[string]*sharelag.Group{"billing": {Missing: true}},
-			Ends: []sharelag.Partition{{TopicID: logtest.TopicID(c.topic), Log: &sharelag.Log{End: 50}}},
+			Ends: []sharelag.Partition{{TopicID: logtest.TopicID(c.topic), Log: c.log}},
 		}
 		v := viewOf(t, l, Options{}, Outside{Brokers: brokers})
 		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != c.want {
-			t.Errorf("%s: the group may skip %d offsets, want %d", name, got, c.want)
+			t.Errorf("%s: Forgot is %t, want %t", name, got, c.want)
 		}
 	}
 }
@@ -208,6 +210,16 @@ func TestWaitingRecordsVanishInThePeriod(t *testing.T) {
 			m.Deliver(120, 4, 4, 1).Ack(121, "accept")
 			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{}), c.want)
 		})
+	}
+}
+
+func TestSomeWaitingRecordsAreDeletedInThePeriod(t *testing.T) {
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 99, 1).Ack(2, "release")
+	brokers := survey(120, 50, 50, 100)
+	brokers.Groups["billing"].Partitions[0].Log.Start = 50
+	if got := balanceOf(viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{Brokers: brokers})); got.Unknown != 50 {
+		t.Errorf("the balance is %+v, want 50 unknown", got)
 	}
 }
 

@@ -10,13 +10,14 @@ import (
 
 // This file tells which groups a gap in the log may be about. The answer must not depend on the group that a report selects.
 
+const mostServedGroups = 1000 // of one run
+
 // noteServed notes that a line of a stream has a delivery to a group.
 func (s *Stream) noteServed(group string, at int64) {
-	const mostGroups = 1000
 	latest, known := s.served[group]
 	switch {
 	case known && at < latest+Second: // an assignment replaces the key, which would take a copy for each line
-	case !known && len(s.served) >= mostGroups:
+	case !known && len(s.served) >= mostServedGroups:
 		s.servedMore = true
 	default:
 		if s.served == nil {

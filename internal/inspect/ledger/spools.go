@@ -1,13 +1,8 @@
 package ledger
 
 import (
-	"cmp"
-	"encoding/json"
-	"slices"
 	"strings"
-	"time"
 
-	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
@@ -130,95 +125,6 @@ func (v *View) openRecords(p *Partition) *ranges.Set {
 		}
 	}
 	return open
-}
-
-// noteSpoolStatus keeps what a proxy says about all its spools.
-func (s *Stream) noteSpoolStatus(e *story.Event) {
-	at := e.At().UnixMicro()
-	if e.Control.Kind != proxystatus.Kind || at < s.statusAt {
-		return
-	}
-	var line struct {
-		Control struct{ Status proxystatus.Status }
-	}
-	if json.Unmarshal(e.Line, &line) != nil {
-		return
-	}
-	s.statusAt = at
-	s.ephemeral = line.Control.Status.Ephemeral
-	s.oldestLetter = oldestLetterIn(&line.Control.Status)
-}
-
-// oldestLetterIn returns since when dead letters may have waited on the disk of a proxy, or 0 if it has none.
-func oldestLetterIn(status *proxystatus.Status) (oldest int64) {
-	const anyTime = 1
-	if status.StrandedSpools > 0 {
-		return anyTime
-	}
-	for _, spool := range status.Letters {
-		if spool.Unknown {
-			return anyTime
-		}
-		for _, since := range []time.Time{spool.Oldest, spool.OldestRefused} {
-			if !since.IsZero() {
-				oldest = Earliest(oldest, since.UnixMicro())
-			}
-		}
-	}
-	return oldest
-}
-
-// latestStatuses returns, for each proxy, the run that has stated its status last.
-func (a *facts) latestStatuses() map[string]*Stream {
-	latest := map[string]*Stream{}
-	for _, s := range a.Streams {
-		proxy := coverage.ProxyOf(s.ID)
-		if latest[proxy] == nil || s.statusAt > latest[proxy].statusAt {
-			latest[proxy] = s
-		}
-	}
-	return latest
-}
-
-// spoolCounts reports whether the letters of a proxy that was last heard of at one time still count in a period from another. A disk
-// that goes with its pod has lost them by then. On any other they wait, perhaps for good, so they count for a day.
-func (s *Stream) spoolCounts(heard, from int64) bool {
-	const day = 24 * 60 * Minute
-	return heard >= from || !s.ephemeral && heard+day >= from
-}
-
-// runsWithLetters returns the runs that a window must not forget, because they have left dead letters behind.
-func (a *facts) runsWithLetters(from int64) map[*Stream]bool {
-	kept := map[*Stream]bool{}
-	for _, s := range a.latestStatuses() {
-		kept[s] = s.oldestLetter > 0 && s.spoolCounts(s.Last, from)
-	}
-	return kept
-}
-
-// ProxiesWithOlderLetters returns the proxies of a topic's group whose spools may have dead letters from before the lines that were
-// read. Nothing tells of which topic those are.
-func (v *View) ProxiesWithOlderLetters(t *Topic) (proxies []string) {
-	const rounding = 2 * Second
-	readFrom := map[string]int64{}
-	for _, s := range v.Streams {
-		proxy := coverage.ProxyOf(s.ID)
-		readFrom[proxy] = Earliest(readFrom[proxy], s.firstRead)
-	}
-	for proxy, s := range v.latestStatuses() {
-		if s.oldestLetter == 0 || !s.spoolCounts(v.lastHeard(proxy), v.From) || v.served[proxy] != nil && !v.served[proxy][t.Group.Name] {
-			continue
-		}
-		from := cmp.Or(readFrom[proxy], v.End)
-		if v.Options.Window > 0 {
-			from = max(from, v.From)
-		}
-		if s.oldestLetter+rounding < from {
-			proxies = append(proxies, proxy)
-		}
-	}
-	slices.Sort(proxies)
-	return proxies
 }
 
 // addEarlierLetters adds the dead letters that have waited in a spool since before the period.

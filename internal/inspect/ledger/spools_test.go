@@ -151,7 +151,41 @@ func TestLetterOfAReplayedRecordIsNew(t *testing.T) {
 	for _, at := range []float64{1, 200} {
 		l.Member("pod-a").Deliver(at, 0, 0, 1).Ack(at+1, "reject", logtest.Accepted, written)
 	}
-	if got := viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{}).Topics()[0].Periods.Sum().Letters; got != 1 {
-		t.Errorf("%d letters are new, want 1", got)
+	for _, o := range []Options{{Since: logtest.Time(100)}, {Window: time.Minute}} {
+		if got := viewOf(t, l, o, Outside{}).Topics()[0].Periods.Sum().Letters; got != 1 {
+			t.Errorf("with %+v, %d letters are new, want 1", o, got)
+		}
+	}
+}
+
+func TestLettersThatWereLeftBehindConcernOnlyTheirGroups(t *testing.T) {
+	const takesOver = `"kind":"start","previous":[{"ended":"stopped","stream":"pod-a/1"}]`
+	for name, c := range map[string]struct {
+		group     string
+		takenOver bool
+		want      int
+	}{
+		"its own":                  {"billing", false, 1},
+		"those of another group":   {"mail", false, 0},
+		"another pod has the disk": {"billing", true, 0},
+	} {
+		l := new(logtest.Log)
+		old, next := l.Member("pod-a"), l.Member("pod-b")
+		old.In(c.group).Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, spooled)
+		old.Control(3, fmt.Sprintf(`"kind":"status","status":{"letters":[{"policy":"dlq","oldest":%s}]}`, l.Stamp(2)))
+		if c.takenOver {
+			next.Control(10, takesOver)
+			next.Control(11, `"kind":"status","status":{"found_letters":true}`)
+		}
+		next.Deliver(2000, 1, 1, 1).Ack(2001, "accept")
+		a := New(Options{Window: 10 * time.Minute})
+		for _, e := range parse(t, l) {
+			a.View(Outside{Now: e.At()})
+			a.Add(e)
+		}
+		v := a.View(Outside{Now: logtest.Time(2002)})
+		if got := v.ProxiesWithOlderLetters(v.Topics()[0]); len(got) != c.want {
+			t.Errorf("%s: got the proxies %q, want %d", name, got, c.want)
+		}
 	}
 }

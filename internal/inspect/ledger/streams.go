@@ -42,9 +42,8 @@ type Stream struct {
 	served     map[string]int64
 	servedMore bool
 
-	firstRead              int64 // of the lines about records, apart from those that were too old to be parsed
-	statusAt, oldestLetter int64 // of its latest status, and of the letters in that
-	ephemeral              bool  // its disk goes with its pod
+	firstRead int64 // of the lines about records, apart from those that were too old to be parsed
+	disk
 
 	release    release
 	hasRelease bool // a line has told it
@@ -124,6 +123,7 @@ func (a *Ledger) control(e *story.Event, s *Stream) {
 	if s != nil {
 		s.noteControl(e)
 		s.noteSpoolStatus(e)
+		s.notePrevious(e.Control)
 		a.noteFetchLimit(e)
 	}
 	if s != nil && e.Control.Kind == event.KindStop {

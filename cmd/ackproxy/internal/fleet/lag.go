@@ -34,7 +34,11 @@ type lagWatcher struct {
 	recent []*sharelag.Survey              // without their Earlier, oldest first; only refresh uses them
 
 	selected groupFilter
+
+	// Only refresh uses these. A report is costly, so its topics are kept for a while.
 	report   func() *findings.Report // may be nil
+	logged   []findings.Topic
+	loggedAt time.Time
 }
 
 // partitions returns those of the latest answer that have a start offset.
@@ -123,7 +127,7 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 		columns = append(columns, survey.At.Truncate(step).Add(-age))
 	}
 	survey.AddHistory(ctx, source, columns, cmp.Or(w.latest.Load(), survey).History)
-	if listErr == nil && len(preferred) < len(served) {
+	if listErr == nil {
 		survey.AddEnds(ctx, source, w.topicsWithoutGroup(listed))
 	}
 	for len(w.recent) > 1 && survey.At.Sub(w.recent[1].At) >= rateInterval {
@@ -141,10 +145,11 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 
 // topicsWithoutGroup returns the topics that have had deliveries to a group that the brokers do not list.
 func (w *lagWatcher) topicsWithoutGroup(listed []string) (names []string) {
-	if w.report == nil {
-		return nil
+	if w.report != nil && time.Since(w.loggedAt) > rateInterval {
+		w.logged = w.report().Topics
+		w.loggedAt = time.Now()
 	}
-	for _, t := range w.report().Topics {
+	for _, t := range w.logged {
 		if !t.LastDelivery.IsZero() && !slices.Contains(listed, t.Group) {
 			names = append(names, t.Topic)
 		}

@@ -114,6 +114,8 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	}
 	if latest.Err == nil {
 		latest.AddHistory(cli.ContextOf(cmd), brokers, a.Beginnings(), nil)
+	}
+	if latest.Err == nil || latest.Answered() {
 		latest.AddEnds(cli.ContextOf(cmd), brokers, a.TopicsWithoutGroup(latest))
 	}
 	if latest.Answered() && o.records == "" {
