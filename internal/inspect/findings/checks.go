@@ -131,10 +131,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 			"Unless its share.auto.offset.reset says otherwise, it skips what has arrived from the offset %d on.",
 			accounts[i].Index, accounts[i].Top()))
 	}
-	unstarted := func(c *ledger.Account) bool {
-		return c.Lowest == 0 && c.Broker != nil && c.Broker.Start < 0 && c.Broker.Log != nil && c.Broker.Log.End > 0
-	}
-	if i := slices.IndexFunc(accounts, unstarted); i >= 0 && len(v.GroupOf(t).Members) == 0 {
+	if i := slices.IndexFunc(accounts, v.HasUnread); i >= 0 && len(v.GroupOf(t).Members) == 0 {
 		reasons = append(reasons, fmt.Sprintf("Partition %d has had %s. The group has acknowledged none of them, and has no member.",
 			accounts[i].Index, count(accounts[i].Broker.Log.End, "offset")))
 	}

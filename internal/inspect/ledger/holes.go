@@ -116,58 +116,6 @@ func (c *Account) BeginsAtDeletion() bool {
 	return earlier.Value.Highest == 0 && earlier.Last == c.Lowest-2
 }
 
-// justAfter returns a whole second after a time, with a margin for the clocks of producers.
-func justAfter(at int64) int64 { return (at/Second + 2) * Second }
-
-// afterStartUp returns a round time after a group's first delivery by which it has begun to read all its partitions.
-func afterStartUp(at int64) int64 { return (at/Lasting + 2) * Lasting }
-
-// firstDelivery returns when a group is first known to have been at work in the period.
-func (a *facts) firstDelivery(g *group) (at int64) {
-	for _, t := range g.Topics {
-		at = Earliest(at, t.firstAt)
-	}
-	return max(at, a.Since)
-}
-
-// Beginnings returns the times for which Bypassed and addSettledInPeriod need the History of a survey.
-func (a *facts) Beginnings() []time.Time {
-	const most = 10 // each costs a request
-	times := []time.Time{TimeOf(justAfter(max(a.Begin, a.Since)))}
-	for _, after := range []func(int64) int64{justAfter, afterStartUp} {
-		var own []int64
-		for _, g := range a.GroupsByName {
-			own = append(own, after(a.firstDelivery(g)))
-		}
-		slices.Sort(own)
-		own = slices.Compact(own)
-		for _, at := range own[:min(len(own), most)] {
-			times = append(times, TimeOf(at))
-		}
-	}
-	return times
-}
-
-// Bypassed counts the offsets before a partition's first delivery that are known to have arrived while the group was at work.
-func (v *View) Bypassed(c *Account) int64 {
-	if c.Lowest == 0 || !c.Broker.HasLag() || v.OneProxy {
-		return 0
-	}
-	began := v.firstDelivery(c.Topic.Group)
-	from := afterStartUp(began)
-	// A new group with the reset "latest" skips what arrives while its partitions start one after the other.
-	if v.ConfigOf(c.Topic)[sharelag.OffsetReset] == "earliest" || c.passedAt(c.Lowest-1) > from+c.Topic.Width {
-		from = justAfter(began)
-	}
-	from = max(from, v.From+Lasting, v.CompleteSince.UnixMicro())
-	first := v.Brokers.FirstSince(c.Broker, from)
-	before := c.History.At(first, max(first, c.Lowest-2))
-	if first == c.Broker.Log.End || first >= c.Lowest-1 || before.Value.Highest > 0 {
-		return 0
-	}
-	return before.Size()
-}
-
 // growing reports whether the log goes on beyond the lines that were read.
 func (v *View) growing() bool { return v.Options.Sink != "" || v.Options.Window > 0 }
 
@@ -312,7 +260,7 @@ func (v *View) addSettledInPeriod(c *Account, conclusive bool, kind HoleKind) (n
 		return first
 	}
 	if c.Topic.announced {
-		begin := max(v.Begin, v.From)
+		begin := v.readsFrom(c.Topic)
 		certain := told.Start
 		if conclusive {
 			certain = arrivedSince(max(begin, v.CompleteSince.UnixMicro()))

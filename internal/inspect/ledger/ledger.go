@@ -290,6 +290,7 @@ type View struct {
 	Unlisted     map[*Topic]bool // see dropsTopic
 	scopes       map[*Topic]*story.Scope
 	served       map[string]map[string]bool // groups by proxy
+	began        map[string]beginning       // by group
 	Series       map[*Topic][]*Series
 	ByGroup      map[string][]*Member
 	verdictList  []verdict
@@ -326,6 +327,7 @@ func (a *Ledger) View(o Outside) *View {
 	for _, m := range v.Members {
 		v.ByGroup[m.Group] = append(v.ByGroup[m.Group], m)
 	}
+	v.began = v.beginnings()
 	v.findFetchLimits()
 	v.Refused = v.refusalsByGroup()
 	v.Accounts = v.openAccounts()

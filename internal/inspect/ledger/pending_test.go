@@ -222,29 +222,3 @@ func TestSomeWaitingRecordsAreDeletedInThePeriod(t *testing.T) {
 		t.Errorf("the balance is %+v, want 50 unknown", got)
 	}
 }
-
-func TestPartitionIsSkippedSoonAfterTheGroupHasBegun(t *testing.T) {
-	for name, c := range map[string]struct {
-		reset       string
-		deliveredAt float64
-		want        int64
-	}{
-		"it reads from the beginning":     {"earliest", 30, 25},
-		"it has long been at work":        {"latest", 60, 25},
-		"its partitions start one by one": {"latest", 15, 0},
-	} {
-		l := new(logtest.Log)
-		m := l.Member("pod-a")
-		m.Partition = 1
-		m.Deliver(1, 0, 0, 1).Ack(2, "accept")
-		m.Partition = 0
-		m.Deliver(c.deliveredAt, 25, 29, 1).Ack(c.deliveredAt+1, "accept")
-		brokers := survey(65, 30, 0, 30)
-		brokers.Groups["billing"].Config = sharelag.Config{sharelag.OffsetReset: c.reset}
-		brokers.Groups["billing"].Partitions[0].Log.Arrived = []int64{0, 0, 30, 30, 30} // all in the last minute
-		v := viewOf(t, l, Options{}, Outside{Brokers: brokers})
-		if got := v.Bypassed(v.Accounts[v.Topics()[0]][0]); got != c.want {
-			t.Errorf("%s: %d offsets were skipped, want %d", name, got, c.want)
-		}
-	}
-}
