@@ -93,12 +93,18 @@ func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
 
 // FirstSince returns the lowest offset of a partition that is known to have arrived after a time, or else its end.
 func (s *Survey) FirstSince(p *Partition, micros int64) int64 {
-	first := p.Log.End
+	first := s.FirstInHistory(p, micros)
 	for i, arrived := range p.Log.Arrived {
 		if s.At.Add(-Ages[i]).UnixMicro() >= micros {
 			first = min(first, p.Log.End-arrived)
 		}
 	}
+	return first
+}
+
+// FirstInHistory is FirstSince by History alone.
+func (s *Survey) FirstInHistory(p *Partition, micros int64) int64 {
+	first := p.Log.End
 	for at := range s.History {
 		if end, known := s.EndAt(p, at); known && at >= micros {
 			first = min(first, end)

@@ -184,7 +184,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	}
 	if bypassed > 0 {
 		reasons = append(reasons, fmt.Sprintf("At least %s arrived while the group was at work, and the deliveries in these logs begin behind them. "+
-			"A reset of the group's offsets does that. And with share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
+			"A reset of the group's offsets does that, and so do members without a proxy: a later --since leaves them out. With share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
 	}
 	if spooled > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait, and --records spooled lists those of the period.",

@@ -123,6 +123,9 @@ func (a *Ledger) keepLetters(from int64) map[*Stream]bool {
 func (v *View) mayHaveLettersOf(s *Stream, group string) bool {
 	served := v.served[coverage.ProxyOf(s.ID)]
 	unknown := served == nil && len(s.letterGroups) == 0 || s.servedMore
+	if before := coverage.ProxyOf(s.previous); s.foundLetters && before != "" && before != coverage.ProxyOf(s.ID) {
+		unknown = unknown || v.served[before] == nil || v.served[before][group]
+	}
 	return unknown || served[group] || s.letterGroups[group]
 }
 

@@ -248,10 +248,7 @@ func (v *View) hasLeft(t *Topic) bool {
 func (v *View) addSettledInPeriod(c *Account, conclusive bool, kind HoleKind) (next int64) {
 	told := c.earlier
 	arrivedSince := func(since int64) int64 {
-		first := told.Start
-		if end, known := v.Brokers.EndAt(c.Broker, justAfter(since)); known {
-			first = min(first, end)
-		}
+		first := min(told.Start, v.Brokers.FirstInHistory(c.Broker, since))
 		for i, arrived := range told.Log.Arrived {
 			if v.Asked-sharelag.Ages[i].Microseconds() > since {
 				first = min(first, told.Log.End-arrived)

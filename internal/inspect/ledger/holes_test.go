@@ -58,7 +58,7 @@ func viewWithTimes(t *testing.T, l *logtest.Log, reset string, start int64, time
 
 func TestPartitionIsSettledWithoutAnyDelivery(t *testing.T) {
 	for reset, want := range map[string]int64{"earliest": 3, "latest": 1} {
-		_, c := viewWithTimes(t, atWorkFrom10(), reset, 4, -50, 5, 12, 60)
+		_, c := viewWithTimes(t, atWorkFrom10(), reset, 4, -50, 5, 12, 45)
 		if c.Balance.Unseen != want {
 			t.Errorf("with %s, %d offsets are unseen, want %d", reset, c.Balance.Unseen, want)
 		}

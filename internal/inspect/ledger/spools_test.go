@@ -189,3 +189,17 @@ func TestLettersThatWereLeftBehindConcernOnlyTheirGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestLettersStillWaitOnADiskThatWasTakenOver(t *testing.T) {
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, spooled)
+	next := l.Member("pod-b")
+	next.Control(10, `"kind":"start","previous":[{"ended":"stopped","stream":"pod-a/1"}]`)
+	next.Control(11, fmt.Sprintf(`"kind":"status","status":{"found_letters":true,"letters":[{"policy":"dlq","oldest":%s}]}`, l.Stamp(2)))
+	next.In("mail").Deliver(200, 0, 0, 1).Ack(201, "accept")
+	l.Member("pod-c").Deliver(200, 1, 1, 1).Ack(201, "accept")
+	v := viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{})
+	if got := v.ProxiesWithOlderLetters(v.Topics()[0]); len(got) != 1 {
+		t.Errorf("got the proxies %q, want pod-b", got)
+	}
+}
