@@ -37,11 +37,11 @@ func onFirstScreen(t *testing.T, ctx context.Context, selector string) string {
 }
 
 // checkFirstScreen checks that the first screen answers for a group, and that no panel shows another.
-func checkFirstScreen(t *testing.T, ctx context.Context, group string, letters int) {
+func checkFirstScreen(t *testing.T, ctx context.Context, group, rules string, letters int) {
 	t.Helper()
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
 	for selector, want := range map[string]string{
-		"#group-title": group, "#notes": "redelivered", "#series": "group " + group, "#rules": "retry-refunds group refunds",
+		"#group-title": group, "#notes": "redelivered", "#series": "group " + group, "#rules": rules,
 		"#lag": "Lag not known", "#dead-letters": fmt.Sprintf("New dead letters %d since", letters),
 	} {
 		if got := onFirstScreen(t, ctx, selector); !strings.Contains(got, want) {
@@ -82,8 +82,9 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	ctx := browser(t, in.address())
 	until[bool](t, ctx, `!!document.querySelector('#story code') && !!document.querySelector('#series-rows *')`)
 
+	const rulesOfPayouts = "they match: database-down group payouts, type fetch: pause Rules for other groups:"
 	t.Run("first screen", func(t *testing.T) {
-		checkFirstScreen(t, ctx, "payouts", 10)
+		checkFirstScreen(t, ctx, "payouts", rulesOfPayouts, 10)
 		if got, want := onFirstScreen(t, ctx, "#limits"), "Rule database-down has paused group payouts"; !strings.Contains(got, want) {
 			t.Errorf("the limits are %q, want %q", got, want)
 		}
@@ -103,12 +104,12 @@ func TestTenGroupsInTrouble(t *testing.T) {
 		in.crash("mail", 30)
 		in.pause("mail", "smtp-down")
 		until[bool](t, ctx, listedGroups+`[0] === 'mail'`)
-		checkFirstScreen(t, ctx, "payouts", 10)
+		checkFirstScreen(t, ctx, "payouts", rulesOfPayouts, 10)
 	})
 	t.Run("select another", func(t *testing.T) {
 		do(t, ctx, chromedp.Click(`#groups li[title^=labels] button`))
 		awaitGroup(t, ctx, "labels")
-		checkFirstScreen(t, ctx, "labels", 4)
+		checkFirstScreen(t, ctx, "labels", "None for this group on gateway-0. Rules for other groups:", 4)
 		if got := eval(t, ctx, chromedp.Evaluate[string](`document.querySelector('#limits').textContent`)); got != "" {
 			t.Errorf("the limits of labels are %q, want none", got)
 		}
