@@ -38,10 +38,13 @@ func attackHolds(t *testing.T, r *attackRig) {
 		noError(t, err)
 		hers.Epoch++
 		accepts++
-		count := fmt.Sprintf("ackproxy_share_hold_seconds_count{group=%q,topic=%q} ", r.group, r.topic)
+		hasCounted := func(histogram string) bool {
+			count := fmt.Sprintf("ackproxy_share_%s_count{group=%q,topic=%q} ", histogram, r.group, r.topic)
+			return strings.Contains(metrics, count) && !strings.Contains(metrics, fmt.Sprint(count, accepts-1, "\n"))
+		}
 		testkit.Within(t, time.Minute, "the metric of Alice's Accept", func() bool {
 			metrics, err = r.Metrics(t.Context())
-			return err == nil && strings.Contains(metrics, count) && !strings.Contains(metrics, fmt.Sprint(count, accepts-1, "\n"))
+			return err == nil && hasCounted("hold_seconds") && hasCounted("lock_used_ratio") // a scrape can fall between the two
 		})
 		return metrics
 	}
