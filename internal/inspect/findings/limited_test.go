@@ -268,3 +268,39 @@ func TestBacklogOfALiftedRateMakesNoMemberSlow(t *testing.T) {
 		}
 	}
 }
+
+// pod-a stops at the time 110 while its rule is in force. The log ends at 300.
+func TestLimitOfAStoppedProxy(t *testing.T) {
+	t.Parallel()
+	const rule = event.ReasonRule
+	for name, c := range map[string]struct {
+		terms string
+		then  func(successor Consumer)
+		want  string
+	}{
+		"nobody serves the group": {PauseByRule, func(Consumer) {}, "unknown"},
+		"a successor delivers":    {PauseByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "ended"},
+		"a successor is idle":     {PauseByRule, func(b Consumer) { b.Requests(230, 290, 100, EmptyFetches) }, "ended"},
+		"another proxy has served it before": {PauseByRule, func(b Consumer) { b.Deliver(90, 1000, 1000, 1).Ack(91, "accept") },
+			"unknown"},
+		"a late successor has the rule": {PauseByRule, func(b Consumer) {
+			b.Limited(250, 300, rule, PauseByRule)
+			b.Requests(250, 290, 100, EmptyFetches)
+		}, "in_force unknown"},
+		"the rule has selected other members": {strings.Replace(PauseByRule, `"all_members":true`, `"all_members":false`, 1),
+			func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
+	} {
+		l := thousandAccepted()
+		l.Member("pod-a").Limited(100, 110, rule, c.terms).EndAtStop(110)
+		b := l.Member("pod-b")
+		c.then(b)
+		b.Control(300, `"kind":"digest"`)
+		var states []string
+		for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.Outside{}).Limits {
+			states = append(states, string(limit.State))
+		}
+		if got := strings.Join(states, " "); got != c.want {
+			t.Errorf("%s: the limits are %q, want %q", name, got, c.want)
+		}
+	}
+}

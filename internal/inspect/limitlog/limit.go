@@ -13,6 +13,9 @@ import (
 // RepeatedWithin is how soon a proxy repeats the line about a limit that lasts. It does so each minute.
 const RepeatedWithin = 2 * time.Minute
 
+// clockSkew is how long after the end of a limit another proxy's line can be, and still be about the time before.
+const clockSkew = 5 * time.Second
+
 // State says whether a limit lasts.
 type State string
 
@@ -31,6 +34,7 @@ type Part struct {
 	From, To int64 // To is the present while it is in force
 	State    State
 	Members  map[string]string // client ids by member id, of those that it has met
+	atStop   bool              // its proxy has stopped cleanly while it was in force
 }
 
 // Limit is a time in which some proxies had the same terms for a group.
@@ -76,6 +80,11 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 	for _, l := range all {
 		l.findOtherProxies(f)
 	}
+	for _, l := range latest {
+		if l.wasLeftBehind(f) {
+			l.State = Ended
+		}
+	}
 	slices.SortFunc(all, compareLimits)
 	return all
 }
@@ -85,6 +94,7 @@ func (r *report) part(key reportKey, f Fleet) Part {
 	switch {
 	case r.atStop:
 		p.State = Unknown
+		p.atStop = true
 	case r.to > 0:
 	case f.HasEnded(key.stream) || f.Now-r.reported > RepeatedWithin.Microseconds():
 		p.To = max(r.reported, p.From)
@@ -132,6 +142,17 @@ func (l *Limit) findOtherProxies(f Fleet) {
 	others := slices.DeleteFunc(f.Serving(l.Group, from, l.To), func(proxy string) bool { return own[proxy] })
 	slices.Sort(others)
 	l.NotOn = slices.Compact(others)
+}
+
+// wasLeftBehind reports whether the proxies of a limit have stopped, and the group was served without it afterwards. So it is
+// if a rule is removed with a restart. If the limit selects members, those of the later proxies may be others.
+func (l *Limit) wasLeftBehind(f Fleet) bool {
+	mayRun := func(p Part) bool { return p.State == Unknown && !p.atStop }
+	if l.State != Unknown || !l.AllMembers || slices.ContainsFunc(l.Parts, mayRun) {
+		return false
+	}
+	from := l.To + clockSkew.Microseconds()
+	return from <= f.Now && len(f.Serving(l.Group, from, f.Now)) > 0
 }
 
 func compareLimits(a, b *Limit) int {
