@@ -283,6 +283,16 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		"a successor is idle":     {PauseByRule, func(b Consumer) { b.Requests(230, 290, 100, EmptyFetches) }, "ended"},
 		"another proxy has served it before": {PauseByRule, func(b Consumer) { b.Deliver(90, 1000, 1000, 1).Ack(91, "accept") },
 			"unknown"},
+		"another proxy has never had it": {PauseByRule, func(b Consumer) {
+			b.Deliver(105, 1000, 1000, 1).Ack(106, "accept")
+			b.Deliver(130, 1001, 1001, 1).Ack(131, "accept")
+		}, "unknown"},
+		"the fetches of a successor fail": {PauseByRule, func(b Consumer) {
+			b.Requests(230, 290, 100, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
+		}, "unknown"},
+		"the rule has selected the proxy": {PodByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
+		"the selected proxy delivers again": {PodByRule, func(b Consumer) { b.Member("pod-a").Deliver(130, 1000, 1000, 1).Ack(131, "accept") },
+			"ended"},
 		"a late successor has the rule": {PauseByRule, func(b Consumer) {
 			b.Limited(250, 300, rule, PauseByRule)
 			b.Requests(250, 290, 100, EmptyFetches)

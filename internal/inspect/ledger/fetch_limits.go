@@ -23,7 +23,7 @@ func (a *Ledger) noteFetchLimit(e *story.Event) {
 func (v *View) findFetchLimits() {
 	hasEnded := func(id string) bool { return v.Streams[id] == nil || v.hasEnded(v.Streams[id]) }
 	// The brokers' answers are about their present, so a limit explains them only if it was still reported then.
-	fleet := limitlog.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing}
+	fleet := limitlog.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing, Fetched: v.proxiesFetchedSince}
 	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *limitlog.Limit) bool { return l.To < v.From })
 	v.LimitsByGroup = map[string][]*limitlog.Limit{}
 	for _, l := range v.FetchLimits {
@@ -42,6 +42,17 @@ func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
 	}
 	if of := v.Activities[group]; of != nil && to >= v.End { // of idle members, only the latest time is known
 		for proxy, at := range of.proxies {
+			if at >= from {
+				proxies = append(proxies, proxy)
+			}
+		}
+	}
+	return proxies
+}
+
+func (v *View) proxiesFetchedSince(group string, from int64) (proxies []string) {
+	if of := v.Activities[group]; of != nil {
+		for proxy, at := range of.fetched {
 			if at >= from {
 				proxies = append(proxies, proxy)
 			}

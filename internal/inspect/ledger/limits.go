@@ -362,7 +362,9 @@ func (a *Ledger) forgetBefore(from int64) {
 		return len(g.Topics) == 0
 	})
 	maps.DeleteFunc(a.Activities, func(group string, of *activity) bool {
-		maps.DeleteFunc(of.proxies, func(_ string, at int64) bool { return at < from })
+		isOld := func(_ string, at int64) bool { return at < from }
+		maps.DeleteFunc(of.proxies, isOld)
+		maps.DeleteFunc(of.fetched, isOld)
 		return of.Forget(from) && a.GroupsByName[group] == nil
 	})
 	oldRefusals := func(_ refusalKey, r *Refusals) bool { return r.To < from }

@@ -83,6 +83,7 @@ func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 	key.Of = brokerSubject(brokerOf(e))
 	of.Spread(key, from, at, count)
 	if empty {
+		of.noteFetched(proxy, at)
 		of.Add(timeline.Key{Measure: timeline.LongestAnswer, Detail: "empty fetch", Of: key.Of}, at, longest)
 	}
 }

@@ -18,11 +18,18 @@ import (
 type activity struct {
 	*timeline.Recorder
 	proxies map[string]int64 // that have logged its requests, with the latest time
+	fetched map[string]int64 // through which it has had a delivery or an empty answer, with the latest time
+}
+
+func (of *activity) noteFetched(proxy string, at int64) {
+	of.fetched[proxy] = max(of.fetched[proxy], at)
 }
 
 func (a *Ledger) activityOf(group string) *activity {
 	if a.Activities[group] == nil {
-		a.Activities[strings.Clone(group)] = &activity{timeline.New(&a.timelineBudget, a.Options.Window.Microseconds()), map[string]int64{}}
+		a.Activities[strings.Clone(group)] = &activity{
+			Recorder: timeline.New(&a.timelineBudget, a.Options.Window.Microseconds()), proxies: map[string]int64{}, fetched: map[string]int64{},
+		}
 	}
 	return a.Activities[group]
 }
@@ -80,6 +87,7 @@ func (a *Ledger) recordBatch(b *Batch, p *Partition) {
 	if m.fetchedAt/Second != b.Acquired/Second || m.fetchedFrom != p.leader {
 		m.fetchedAt = b.Acquired
 		m.fetchedFrom = p.leader
+		p.Topic.Group.activity.noteFetched(m.Client.Proxy, b.Acquired)
 		a.noteFetches(sessionHash(m.Group, m.ID, p.leader), b.Acquired, b.Acquired)
 		a.recordFor(p, timeline.Key{Measure: timeline.Lock, Of: timeline.Group}, b.Acquired, b.Lock)
 	}

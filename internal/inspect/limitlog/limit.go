@@ -57,6 +57,9 @@ type Fleet struct {
 	HasEnded func(stream string) bool
 	// Serving returns the proxies that have served a group between two times.
 	Serving func(group string, from, to int64) []string
+	// Fetched returns the proxies through which a broker has answered a fetch of a group without an error, from a time on. Only
+	// then does a proxy report its limits. It is nil if the reader does not know that.
+	Fetched func(group string, from int64) []string
 }
 
 // Limits returns those in force first, then the latest first. Dry runs come last.
@@ -144,15 +147,24 @@ func (l *Limit) findOtherProxies(f Fleet) {
 	l.NotOn = slices.Compact(others)
 }
 
-// wasLeftBehind reports whether the proxies of a limit have stopped, and the group was served without it afterwards. So it is
-// if a rule is removed with a restart. If the limit selects members, those of the later proxies may be others.
+// wasLeftBehind reports whether the proxies of a limit have stopped, and a successor has passed fetches of the group without it. So it
+// is if a rule is removed with a restart.
 func (l *Limit) wasLeftBehind(f Fleet) bool {
 	mayRun := func(p Part) bool { return p.State == Unknown && !p.atStop }
-	if l.State != Unknown || !l.AllMembers || slices.ContainsFunc(l.Parts, mayRun) {
+	if l.State != Unknown || f.Fetched == nil || slices.ContainsFunc(l.Parts, mayRun) {
 		return false
 	}
-	from := l.To + clockSkew.Microseconds()
-	return from <= f.Now && len(f.Serving(l.Group, from, f.Now)) > 0
+	if !l.AllMembers { // the successor's members may be others
+		return false
+	}
+	return slices.ContainsFunc(f.Fetched(l.Group, l.To+clockSkew.Microseconds()), l.wouldApplyOn)
+}
+
+// wouldApplyOn reports whether a proxy would report the limit if that were still in force. The rule behind a limit that makes members
+// leave selects proxies by their names.
+func (l *Limit) wouldApplyOn(proxy string) bool {
+	hadIt := slices.ContainsFunc(l.Parts, func(p Part) bool { return p.Proxy == proxy && p.atStop })
+	return hadIt || !l.Leave && !slices.Contains(l.NotOn, proxy)
 }
 
 func compareLimits(a, b *Limit) int {
