@@ -68,7 +68,7 @@ type Config struct {
 	OnFailure        []Choice      `yaml:"on_failure" default:"spool,release,withhold" one:"spool,release,withhold,forward,close" help:"what to do if the dead letter cannot be written in time; the first choice that works is taken"`
 	TooLargeFails    bool          `yaml:"too_large" default:"headers_only" one:"headers_only,on_failure" help:"if a record is too large for the topic: write a dead letter without key and value, or do what on_failure says"`
 	UnavailableFails bool          `yaml:"unavailable" default:"headers_only" one:"headers_only,on_failure" help:"if a record is no longer available: write a dead letter without key and value, or do what on_failure says"`
-	Budget           time.Duration `yaml:"budget" default:"2s" min:"10ms" help:"how long writing the dead letters of one request may take"`
+	Budget           time.Duration `yaml:"budget" default:"2s" min:"10ms" help:"how long writing the dead letters of one request to their topic may take"`
 	MaxLetters       int           `yaml:"max_letters" default:"10000" min:"1" max:"100000" help:"most dead letters that a request writes at a time; one with more writes them in parts"`
 	Memory           int64         `yaml:"memory" default:"64MiB" min:"1MiB" max:"1024GiB" help:"memory for dead letters that are being written. If not set, it shrinks to fit a memory limit"`
 	MaxRecord        int64         `yaml:"max_record" default:"32MiB" min:"64KiB" max:"512MiB" help:"largest dead letter. If not set, it shrinks with memory"`
