@@ -107,7 +107,7 @@ func (c *balancedConn) noteRead(n int) (answered bool) {
 
 // reconnect replaces the connection, and reports whether that has worked.
 func (c *balancedConn) reconnect() bool {
-	ctx, cancel := context.WithDeadline(c.open, c.lastStart)
+	ctx, cancel := context.WithDeadline(c.open, c.reconnectDeadline())
 	defer cancel()
 	conn, err := c.dial(ctx)
 	if err != nil {
@@ -128,6 +128,16 @@ func (c *balancedConn) reconnect() bool {
 	c.mu.Unlock()
 	_, err = conn.Write(request)
 	return err == nil || IsHangUp(err)
+}
+
+// reconnectDeadline keeps a read within its deadline, although it may have to dial.
+func (c *balancedConn) reconnectDeadline() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.readDeadline.IsZero() && c.readDeadline.Before(c.lastStart) {
+		return c.readDeadline
+	}
+	return c.lastStart
 }
 
 // Close implements net.Conn.
