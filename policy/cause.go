@@ -11,6 +11,8 @@ const (
 	CauseNoDeadLetter
 	// CauseNotHeld says that the proxy has not seen the member receive the records.
 	CauseNotHeld
+	// CauseBreakerOpen says that records get no dead letter on purpose, because their group rejects too many.
+	CauseBreakerOpen
 
 	causeCount
 )
@@ -20,5 +22,5 @@ func (c Cause) String() string {
 	if c >= causeCount {
 		return ""
 	}
-	return [causeCount]string{CauseNoDeadLetter: "no_dead_letter", CauseNotHeld: "not_held"}[c]
+	return [causeCount]string{CauseNoDeadLetter: "no_dead_letter", CauseNotHeld: "not_held", CauseBreakerOpen: "breaker_open"}[c]
 }

@@ -51,6 +51,11 @@ func (b *breakers) count(group string, now time.Time, n int) (open bool) {
 		one = &breaker{start: now}
 		b.known.Add(group, one)
 	}
+	return b.update(group, one, now, n)
+}
+
+// update adds n records to a group's breaker, and reports whether it is open. The caller holds the lock.
+func (b *breakers) update(group string, one *breaker, now time.Time, n int) (open bool) {
 	before := one.open
 	if one.take(b.config, now, n); one.open != before {
 		b.tell(group, one.open)
@@ -90,12 +95,14 @@ func (b *breaker) take(c *Breaker, now time.Time, n int) {
 	}
 }
 
-// opened returns the number of open breakers.
-func (b *breakers) opened() (n int) {
+// opened returns the number of open breakers. It first closes those that are due, since a group that no longer rejects
+// sends nothing that would.
+func (b *breakers) opened(now time.Time) (n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, one := range b.known.Values() {
-		if one.open {
+	for _, group := range b.known.Keys() {
+		one, _ := b.known.Peek(group)
+		if one.open && b.update(group, one, now, 0) {
 			n++
 		}
 	}

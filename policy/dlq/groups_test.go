@@ -350,28 +350,47 @@ func TestBreaker(t *testing.T) {
 			t.Helper()
 			now = now.Add(after)
 			q := r.request(count, reject(0, 1))
-			if v := r.decide(q); results(v) != want || len(v.Edits) != edits {
+			v := r.decide(q)
+			if results(v) != want || len(v.Edits) != edits {
 				t.Errorf("%s: verdict %+v instead of %q", open, v, want)
+			}
+			if len(v.DeadLetters) == 0 && v.Cause != policy.CauseBreakerOpen || edits > 0 && v.Edits[0].Cause != policy.CauseBreakerOpen {
+				t.Errorf("%s: verdict %+v, want the breaker as its cause", open, v)
 			}
 			r.rejected(q, 0)
 		}
 		held, edits := "2 released", 1
 		if open == "pass" {
-			held, edits = "no letter", 0
+			held, edits = "passed", 0
 		}
 		step(0, 1, "2 produced", 0)
 		step(0, 1, "2 produced", 0)
 		step(0, 1, held, edits)
-		if r.policy.brakes.opened() != 1 || !r.notices.has("the breaker opened") {
-			t.Errorf("%s: %d open, notices %q", open, r.policy.brakes.opened(), r.notices.all)
+		if r.policy.brakes.opened(now) != 1 || !r.notices.has("the breaker opened") {
+			t.Errorf("%s: %d open, notices %q", open, r.policy.brakes.opened(now), r.notices.all)
 		}
 		if open == "release" {
 			step(0, 5, "2 produced", 0) // at the limit, a Release would lose them
 		}
 		step(2*time.Second, 1, held, edits) // too early for a probe
 		step(4*time.Second, 1, "2 produced", 0)
-		if r.policy.brakes.opened() != 0 || !r.notices.has("the breaker closed") {
+		if r.policy.brakes.opened(now) != 0 || !r.notices.has("the breaker closed") {
 			t.Errorf("%s: the probe did not close it", open)
+		}
+	}
+}
+
+func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
+	t.Parallel()
+	b := newBreakers(&Breaker{Rate: 2, Window: time.Second, Probe: 5 * time.Second}, func(string) {})
+	began := time.Now()
+	b.count("billing", began, 10)
+	for _, c := range []struct {
+		after time.Duration
+		want  int
+	}{{time.Second, 1}, {4 * time.Second, 1}, {5 * time.Second, 0}} {
+		if got := b.opened(began.Add(c.after)); got != c.want {
+			t.Errorf("after %v, %d breakers are open, want %d", c.after, got, c.want)
 		}
 	}
 }
@@ -395,8 +414,8 @@ func TestRefusedRejectsDoNotOpenBreaker(t *testing.T) {
 		r.decide(q)
 		r.rejected(q, kerr.GroupAuthorizationFailed.Code)
 	}
-	if v := r.decide(r.request(1, reject(0, 1))); !hasProduced(v, 2) || r.policy.brakes.opened() != 0 {
-		t.Errorf("verdict %+v, %d open", v, r.policy.brakes.opened())
+	if v := r.decide(r.request(1, reject(0, 1))); !hasProduced(v, 2) || r.policy.brakes.opened(time.Now()) != 0 {
+		t.Errorf("verdict %+v, %d open", v, r.policy.brakes.opened(time.Now()))
 	}
 }
 

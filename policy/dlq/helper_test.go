@@ -171,6 +171,9 @@ func results(v policy.Verdict) string {
 	if v.Cause == policy.CauseNoDeadLetter && len(v.Edits) == 0 {
 		words = append(words, "no letter")
 	}
+	if v.Cause == policy.CauseBreakerOpen && len(v.Edits) == 0 {
+		words = append(words, "passed")
+	}
 	return strings.Join(words, ", ")
 }
 

@@ -90,7 +90,7 @@ func newMetrics(p *Policy) *metrics {
 	}
 	gauge("transaction_bytes", "Deprecated: always 0, since no dead letter waits for a transaction.", func() float64 { return 0 })
 	gauge("memory_bytes", "Memory of dead letters that are being written to a topic or to the spool.", func() float64 { return float64(p.room.Used()) })
-	gauge("breakers_open", "Groups with an open breaker.", func() float64 { return float64(p.brakes.opened()) })
+	gauge("breakers_open", "Groups with an open breaker.", func() float64 { return float64(p.brakes.opened(p.deps.Now())) })
 	ofSpool("spool_bytes", "Size of the spool.", func(s *spool.Store) float64 { bytes, _ := s.Size(); return float64(bytes) })
 	ofSpool("spool_age_seconds", "Age of the oldest dead letter in the spool that can still be delivered.",
 		func(s *spool.Store) float64 { _, age := s.Size(); return age.Seconds() })

@@ -62,8 +62,8 @@ func (w *work) verdict() policy.Verdict {
 			if it.fate == pending {
 				it.fate = w.policy.choose(it, w.group)
 			}
-			if it.fate >= released {
-				v.Cause = policy.CauseNoDeadLetter
+			if it.fate >= released && v.Cause != policy.CauseNoDeadLetter { // a failure matters more than the breaker
+				v.Cause = causeOf(it.err)
 			}
 			if it.durable() {
 				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
@@ -85,10 +85,18 @@ func (w *work) verdict() policy.Verdict {
 	if v.Close != policy.CloseNever {
 		v.Edits = nil // nothing is forwarded
 	}
-	if v.Close != policy.CloseNever || len(v.DeadLetters) == 0 {
+	if v.Close != policy.CloseNever || len(v.DeadLetters) == 0 && v.Cause == policy.NoCause {
 		v.Cause = policy.CauseNoDeadLetter
 	}
 	return v
+}
+
+// causeOf returns the cause for a record that has got no dead letter.
+func causeOf(err error) policy.Cause {
+	if errors.Is(err, errBreaker) {
+		return policy.CauseBreakerOpen
+	}
+	return policy.CauseNoDeadLetter
 }
 
 // unwrittenEffects says what each choice of on_failure means for the operator.
@@ -180,10 +188,10 @@ func (w *work) edits(v *policy.Verdict, p *part) {
 	for _, it := range p.items {
 		if it.fate == renewed {
 			v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: it.offset, Last: it.last(),
-				Type: policy.Renew, Cause: policy.CauseNoDeadLetter, Reason: "no dead letter: " + notices.Cause(it.err)})
+				Type: policy.Renew, Cause: causeOf(it.err), Reason: "no dead letter: " + notices.Cause(it.err)})
 		}
 		if it.fate == released {
-			w.release(v, p, it.offset, it.last(), policy.CauseNoDeadLetter, notices.Cause(it.err))
+			w.release(v, p, it.offset, it.last(), causeOf(it.err), notices.Cause(it.err))
 			w.recheck(p.asked, it, it.last())
 		}
 	}

@@ -14,10 +14,11 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
 		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
-		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(failure.Requests, "Reject"), visible(failure.Why))
+		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Why))
 		f.Advice = "These records use up their deliveries. ackproxy validate --online checks the topic."
 		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
+	r.findings = append(r.findings, openBreaker(v, t)...)
 	if latest := &t.BareLetter; bare > 0 {
 		during := spanOfEvents(v, t, min(max(latest.Since, v.From), latest.At), latest.At, bare)
 		f := about(Lost, t, during, "%s of %s %s no payload.", count(bare, "dead letter"), name(t.Title()), verb(bare, "has", "have"))
@@ -27,6 +28,24 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		r.add(found(f.withCause(CauseNoPayload, bare)))
 	}
 	return r
+}
+
+// openBreaker returns a finding if the breaker of dlq has held back dead letters.
+func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
+	b := &t.Breaker
+	if b.Requests == 0 || b.Last < v.From {
+		return nil
+	}
+	during := spanOfEvents(v, t, b.First, b.Last, b.Requests)
+	f := about(Failing, t, during, "So many records of %s were rejected that the breaker of dlq has held back their dead letters.", name(t.Title()))
+	if b.Edited > 0 {
+		f.addEvidence("At least %s became a Release, so those records use up their deliveries before they get a dead letter.", count(b.Edited, "Reject"))
+	}
+	if b.Passed {
+		f.addEvidence("Rejects have passed without a dead letter.")
+	}
+	f.Advice = "The dead-letter topic is not at fault. Mend the consumer, and until then pause the group with a rule."
+	return []Finding{f.withCause(CauseBreakerOpen, b.Deliveries.Records())}
 }
 
 func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {

@@ -111,7 +111,11 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up
 	}
-	if f.Causes[ledger.CauseRejected] > 0 {
+	switch {
+	case f.Causes[ledger.CauseRejected] == 0:
+	case t.Breaker.Passed && t.Breaker.Last >= v.From:
+		f.Advice += " The open breaker of dlq has let Rejects pass, as open: pass asks."
+	default:
 		f.Advice += " With the policy dlq, ackproxy keeps rejected records."
 	}
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {

@@ -223,6 +223,8 @@ const (
 	CauseStalled   ledger.Cause = "stalled"    // of Slow: a partition had no delivery, and its member no answer to a fetch
 	CauseRefused   ledger.Cause = "refused"    // of Failing and Broker: requests got an error
 	CauseNoPayload ledger.Cause = "no_payload" // of Lost: the dead letter has only headers
+
+	CauseBreakerOpen ledger.Cause = "breaker_open" // of Failing: the group rejects so many records that dlq holds back their letters
 )
 
 // Causes of Behind.

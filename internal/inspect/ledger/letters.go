@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -132,31 +133,58 @@ func (p *Partition) Accepted(first, last int64) ranges.Run[bool] {
 	return ranges.Run[bool]{First: first, Last: end.Last, Value: h.Value.settled > 0 && end.Value.isAccepted()}
 }
 
-// letterFailure sums up the latest run of Rejects that were not forwarded, because their dead letters could not be written.
-type letterFailure struct {
+// heldBackLetters sums up the latest run of requests whose Rejects have got no dead letters.
+type heldBackLetters struct {
 	First, Last, Requests int64
 	Why                   string
+	Edited                int64 // Rejects that were withheld or made a Release
+	Passed                bool  // some have reached the broker all the same
 	Deliveries            byCount
 }
 
 func (a *Ledger) noteLetterFailure(e *story.Event, t *Topic) {
+	if e.At().UnixMicro() < a.Since || len(e.Ack.Delivery) == 0 {
+		return
+	}
 	for i := range e.Policy {
 		did := &e.Policy[i]
 		cause, _ := did.Facts()
-		at := e.At().UnixMicro()
 		edited := did.Action == "change" || did.Action == "withhold"
-		if cause != event.CauseNoDeadLetter || !edited || at < a.Since || len(e.Ack.Delivery) == 0 {
-			continue
+		switch {
+		case cause == event.CauseNoDeadLetter && edited:
+			t.LetterFailure.add(e, did)
+		case cause == event.CauseBreakerOpen && edited:
+			t.Breaker.add(e, did)
+		case cause == event.CauseBreakerOpen && passesReject(e):
+			t.Breaker.add(e, did)
+			t.Breaker.Passed = true
 		}
-		f := &t.LetterFailure
-		if at > f.Last+HistoricAfter {
-			*f = letterFailure{}
-		}
-		*f = letterFailure{Earliest(f.First, at), max(f.Last, at), f.Requests + 1, strings.Clone(did.Reason), f.Deliveries}
-		for _, r := range did.Ranges {
-			if held, known := event.Find(e.Ack.Delivery, int64(r.First)); known && validRange(r.First, r.Last) && r.From != event.AckAccept {
-				f.Deliveries.add(countOf(&held), int64(r.Last-r.First)+1)
-			}
+	}
+}
+
+// passesReject reports whether a line has a Reject without a dead letter. A policy's count is for the whole request, so each
+// partition's line repeats it.
+func passesReject(e *story.Event) bool {
+	return slices.ContainsFunc(e.Ack.Asked, func(r event.Range) bool {
+		_, sent := e.Ack.Types(int64(r.First))
+		return sent == event.AckReject && e.DeadLetter(int64(r.First)) == nil
+	})
+}
+
+func (h *heldBackLetters) add(e *story.Event, did *event.Action) {
+	at := e.At().UnixMicro()
+	if at > h.Last+HistoricAfter {
+		*h = heldBackLetters{}
+	}
+	h.First = Earliest(h.First, at)
+	h.Last = max(h.Last, at)
+	h.Requests++
+	h.Why = strings.Clone(did.Reason)
+	for _, r := range did.Ranges {
+		if held, known := event.Find(e.Ack.Delivery, int64(r.First)); known && validRange(r.First, r.Last) && r.From != event.AckAccept {
+			size := int64(r.Last-r.First) + 1
+			h.Edited += size
+			h.Deliveries.add(countOf(&held), size)
 		}
 	}
 }

@@ -46,7 +46,8 @@ type Topic struct {
 	limitKnown    bool // a line has the delivery limit from the brokers
 	Refusal       refusal
 	BareLetter    bareLetter
-	LetterFailure letterFailure
+	LetterFailure heldBackLetters // because they could not be written
+	Breaker       heldBackLetters
 }
 
 // Title returns the name, or else the id.

@@ -8,7 +8,7 @@ import (
 
 // toCause translates a cause. One that this release does not know counts as none.
 func toCause(m policyv1.Cause) policy.Cause {
-	if m < 0 || m > policyv1.Cause(policy.CauseNotHeld) {
+	if m < 0 || m > policyv1.Cause(policy.CauseBreakerOpen) {
 		return policy.NoCause
 	}
 	return policy.Cause(m)
@@ -25,6 +25,8 @@ func causeOf(m policyv1.Cause, action, reason string) policy.Cause {
 		return policy.CauseNoDeadLetter
 	case event.CauseNotHeld:
 		return policy.CauseNotHeld
+	case event.CauseBreakerOpen:
+		return policy.CauseBreakerOpen
 	}
 	return policy.NoCause
 }

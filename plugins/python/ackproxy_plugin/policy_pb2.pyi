@@ -39,6 +39,7 @@ class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CAUSE_UNSPECIFIED: _ClassVar[Cause]
     CAUSE_NO_DEAD_LETTER: _ClassVar[Cause]
     CAUSE_NOT_HELD: _ClassVar[Cause]
+    CAUSE_BREAKER_OPEN: _ClassVar[Cause]
 
 class Close(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -85,6 +86,7 @@ ACKNOWLEDGE_TYPE_RENEW: AcknowledgeType
 CAUSE_UNSPECIFIED: Cause
 CAUSE_NO_DEAD_LETTER: Cause
 CAUSE_NOT_HELD: Cause
+CAUSE_BREAKER_OPEN: Cause
 CLOSE_UNSPECIFIED: Close
 CLOSE_BEFORE: Close
 CLOSE_AFTER: Close

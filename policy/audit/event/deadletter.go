@@ -53,5 +53,5 @@ func (e *Event) DeadLetter(offset int64) (found *DeadLetters) {
 // CountsDeadLetters reports whether the action is a policy's count of the dead letters of the whole request.
 func (a *Action) CountsDeadLetters() bool {
 	cause, _ := a.Facts()
-	return a.Action == "pass" && (cause == CauseDeadLetters || cause == CauseNoDeadLetter)
+	return a.Action == "pass" && (cause == CauseDeadLetters || cause == CauseNoDeadLetter || cause == CauseBreakerOpen)
 }

@@ -187,7 +187,7 @@ type Action struct {
 	Reason string      `json:"reason"` // for those, and for pass; it is for people
 
 	// These are for the same actions. Use Facts to read older logs, too.
-	Cause string   `json:"cause"` // CauseNoDeadLetter, CauseNotHeld or CauseDeadLetters
+	Cause string   `json:"cause"` // CauseNoDeadLetter, CauseNotHeld, CauseBreakerOpen or CauseDeadLetters
 	Rules []string `json:"rules"` // the rule behind the ranges; for pass, those that have acted on the whole request
 
 	Error   string  `json:"error"` // this and the next two fields are for failed

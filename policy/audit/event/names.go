@@ -47,6 +47,7 @@ const ReasonAlreadySettled = "already_settled"
 const (
 	CauseNoDeadLetter = "no_dead_letter" // records need a dead letter, and have got none
 	CauseNotHeld      = "not_held"       // the proxy has not seen the member receive the records
+	CauseBreakerOpen  = "breaker_open"   // records get no dead letter, because their group rejects too many
 	CauseDeadLetters  = "dead_letters"   // for pass: the policy has written dead letters for the request
 )
 

@@ -17,6 +17,8 @@ func (a *Action) Facts() (cause string, rules []string) {
 	switch {
 	case a.Reason == "released, not rejected: the proxy did not see this member receive them":
 		return CauseNotHeld, nil
+	case strings.HasSuffix(a.Reason, ": the group's breaker is open: it rejects too much") && a.Action == "change":
+		return CauseBreakerOpen, nil
 	case strings.HasPrefix(a.Reason, "released, not rejected"), strings.HasPrefix(a.Reason, "no dead letter: "):
 		return CauseNoDeadLetter, nil
 	case a.hasOlderCount() && written.MatchString(a.Reason) && !closed.MatchString(a.Reason):

@@ -221,6 +221,8 @@ const (
 	Cause_CAUSE_NO_DEAD_LETTER Cause = 1
 	// ackproxy has not seen the member receive the records.
 	Cause_CAUSE_NOT_HELD Cause = 2
+	// Records get no dead letter on purpose, because their group rejects too many.
+	Cause_CAUSE_BREAKER_OPEN Cause = 3
 )
 
 // Enum value maps for Cause.
@@ -229,11 +231,13 @@ var (
 		0: "CAUSE_UNSPECIFIED",
 		1: "CAUSE_NO_DEAD_LETTER",
 		2: "CAUSE_NOT_HELD",
+		3: "CAUSE_BREAKER_OPEN",
 	}
 	Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":    0,
 		"CAUSE_NO_DEAD_LETTER": 1,
 		"CAUSE_NOT_HELD":       2,
+		"CAUSE_BREAKER_OPEN":   3,
 	}
 )
 
@@ -3904,11 +3908,12 @@ const file_ackproxy_policy_v1_policy_proto_rawDesc = "" +
 	"\x17ACKNOWLEDGE_TYPE_ACCEPT\x10\x01\x12\x1c\n" +
 	"\x18ACKNOWLEDGE_TYPE_RELEASE\x10\x02\x12\x1b\n" +
 	"\x17ACKNOWLEDGE_TYPE_REJECT\x10\x03\x12\x1a\n" +
-	"\x16ACKNOWLEDGE_TYPE_RENEW\x10\x04*L\n" +
+	"\x16ACKNOWLEDGE_TYPE_RENEW\x10\x04*d\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14CAUSE_NO_DEAD_LETTER\x10\x01\x12\x12\n" +
-	"\x0eCAUSE_NOT_HELD\x10\x02*i\n" +
+	"\x0eCAUSE_NOT_HELD\x10\x02\x12\x16\n" +
+	"\x12CAUSE_BREAKER_OPEN\x10\x03*i\n" +
 	"\x05Close\x12\x15\n" +
 	"\x11CLOSE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fCLOSE_BEFORE\x10\x01\x12\x0f\n" +

@@ -1,0 +1,45 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+
+	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// pod-a rejects ten records a second for 30 s, and none of them gets a dead letter.
+func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
+	t.Parallel()
+	const olderReason = `"reason":"released, not rejected: the group's breaker is open: it rejects too much"`
+	for name, c := range map[string]struct {
+		action, facts string
+		want          ledger.Cause
+		text          string
+	}{
+		"the topic fails":     {"change", `"cause":"no_dead_letter"`, CauseDeadLetterTopic, "At least 300 Rejects"},
+		"the breaker is open": {"change", `"cause":"breaker_open"`, CauseBreakerOpen, "At least 300 Rejects"},
+		"an older release":    {"change", olderReason, CauseBreakerOpen, "At least 300 Rejects"},
+		"Rejects pass":        {"pass", `"cause":"breaker_open"`, CauseBreakerOpen, "The open breaker"},
+	} {
+		l := thousandAccepted()
+		for i := range int64(30) {
+			first, at := 1000+10*i, float64(110+i)
+			d := l.Member("pod-a").Deliver(at, first, first+9, 1)
+			if c.action == "pass" {
+				d.Ack(at+0.1, "reject", Accepted, `"policy":[{"name":"dlq","action":"pass",`+c.facts+`}]`)
+				continue
+			}
+			ranges := fmt.Sprintf(`"ranges":[{"first":%d,"last":%d,"from":"reject","to":"release"}]`, first, first+9)
+			d.Ack(at+0.1, "release", Accepted, `"policy":[{"name":"dlq","action":"change",`+ranges+`,`+c.facts+`}]`)
+		}
+		r := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+		got, all := causes(r), fmt.Sprint(r)
+		blamesBoth := strings.Contains(got, string(CauseBreakerOpen)) && strings.Contains(got, string(CauseDeadLetterTopic))
+		if !strings.Contains(got, string(c.want)) || blamesBoth || !strings.Contains(all, c.text) || strings.Contains(all, "With the policy dlq") {
+			t.Errorf("%s: got %q, want only the cause %s, with %q and no advice to add dlq, in\n%+v", name, got, c.want, c.text, r.Findings)
+		}
+	}
+}
