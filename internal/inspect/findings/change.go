@@ -152,7 +152,10 @@ func (cs *changeSearch) isFailure(w *ledger.Work, c *change, enough float64) boo
 	}
 	ended := during.Rejected + during.LastReleased
 	harmed := ended >= enoughRecords && 2*ended >= during.Samples[ledger.Releasing].Faulty
-	matters := c.To-c.From >= ledger.Lasting || harmed
+	// Retries save most records of a short outage, so few that end badly are enough to show that it was too long for them.
+	within := w.Between(c.From, c.To)
+	outlastsRetries := own >= almostAll && within.Delivered-within.Redelivered >= enoughRecords && ended > 0
+	matters := c.To-c.From >= ledger.Lasting || harmed || outlastsRetries
 	if !rises {
 		return matters && during.Delivered-during.Redelivered >= enoughRecords
 	}

@@ -414,3 +414,42 @@ func TestOutlierEndsWithItsKilledMember(t *testing.T) {
 		}
 	}
 }
+
+// All work fails for some seconds, and each record is released until it succeeds or is rejected in its last delivery.
+func TestShortOutageUnderRetries(t *testing.T) {
+	t.Parallel()
+	const outage, recovered = 60, 70
+	for name, c := range map[string]struct {
+		asked          string
+		betweenRetries float64
+		want           int
+	}{
+		"the member's retries bridge it": {"release", 3, 0},
+		"it outlasts them":               {"release", 2.2, 1},
+		"a rule's retries bridge it":     {"reject", 3, 0},
+		"it outlasts those":              {"reject", 2.2, 1},
+	} {
+		m := new(Log).Member("pod-a")
+		for offset := range int64(480) {
+			at, count := float64(offset)/4, 1
+			for ; at >= outage && at < recovered && count < Limit; count++ {
+				d := m.Deliver(at, offset, offset, count)
+				if c.asked == "release" {
+					d.Ack(at+0.01, "release")
+				} else {
+					d.Changed(at+0.01, "reject", "release")
+				}
+				at += c.betweenRetries
+			}
+			last := "accept"
+			if at >= outage && at < recovered {
+				last = "reject"
+			}
+			m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
+		}
+		r := read(t, New(ledger.Options{}), m.Log.Lines()).Snapshot(ledger.Outside{})
+		if failing := ofKind(r, Failing); len(failing) != c.want {
+			t.Errorf("%s: got %+v, want %d findings of the kind failing", name, failing, c.want)
+		}
+	}
+}
