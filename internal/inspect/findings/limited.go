@@ -167,7 +167,7 @@ func limits(v *ledger.View, rows map[*ledger.Topic]*Topic) (all []FetchLimit, fo
 		}
 	}
 	for _, l := range v.FetchLimits {
-		if byGroup[l.Group] == nil && v.Options.Topic != "" {
+		if byGroup[l.Group] == nil && v.Options.Topic != "" || isPastTrial(l) {
 			continue
 		}
 		described := DescribeLimit(l, v.Now)
@@ -180,6 +180,11 @@ func limits(v *ledger.View, rows map[*ledger.Topic]*Topic) (all []FetchLimit, fo
 		}
 	}
 	return all, found
+}
+
+// isPastTrial reports whether a limit was one of the short times with single records that interrupt the pause after a policy's failure.
+func isPastTrial(l *limitlog.Limit) bool {
+	return l.Reason == event.ReasonPolicyFailed && !l.Pause && l.State == limitlog.Ended && l.To-l.From < ledger.Lasting
 }
 
 // unreadTopics returns a further sentence about a take-out, if it leaves topics without a member.

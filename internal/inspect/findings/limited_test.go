@@ -314,3 +314,50 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitOfTheNextMemberExplainsAStall(t *testing.T) {
+	t.Parallel()
+	terms := strings.Replace(PodByRule, `"all_members":true`, `"all_members":false`, 1)
+	q := newSteadyQueue()
+	q.Limited(100.5, 140, event.ReasonRule, terms).EndAtStop(140)
+	q.replace()
+	q.Proxy = "pod-b"
+	q.Limited(142, 210, event.ReasonRule, terms).End(210)
+	q.resume(115, 115)
+	q.flow(30)
+	if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); causes(r) != "limited:rule" {
+		t.Errorf("got %q, want only the limit, in\n%+v", causes(r), r.Findings)
+	}
+}
+
+func TestTrialsOfAPauseAreNoLimitsOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	const trial = `"policy":"dlq","max_records":1,"all_members":true`
+	l := thousandAccepted()
+	a := l.Member("pod-a")
+	a.Limited(100, 200, event.ReasonPolicyFailed, PauseForDLQ).End(200)
+	a.Limited(110, 110, event.ReasonPolicyFailed, trial).End(110.1)
+	a.Limited(200, 300, event.ReasonPolicyFailed, trial)
+	a.Control(300, `"kind":"digest"`)
+	var got []string
+	for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.Outside{}).Limits {
+		got = append(got, fmt.Sprint(limit.State, " pause=", limit.Pause))
+	}
+	if got, want := strings.Join(got, ", "), "in_force pause=false, ended pause=true"; got != want {
+		t.Errorf("the limits are %q, want %q", got, want)
+	}
+}
+
+func TestGroupThatIsScaledToZeroInAPauseHasNoStall(t *testing.T) {
+	t.Parallel()
+	q := newSteadyQueue()
+	q.Limited(100.5, 140, event.ReasonRule, PauseByRule).End(140)
+	q.Close(110, Accepted)
+	q.replace()
+	q.resume(115, 115)
+	q.flow(30)
+	r := reportOn(q.String(), ledger.Options{}, ledger.Outside{})
+	if causes(r) != "limited:rule" || !strings.Contains(fmt.Sprint(r), "closed its session") {
+		t.Errorf("got %q, want only the limit, and a remark on the closed session, in\n%+v", causes(r), r)
+	}
+}

@@ -142,7 +142,9 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			if r := p.Member.routeTo(p.Broker); r != nil {
 				p.upstream = r.upstream
 			}
-			if unlimited := v.LongestUnlimited(p.Member, p.Span); unlimited != p.Span {
+			p.Closed = p.From <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit, which is cut off next
+			// A limit that selects members may have met only the one that has got the next records.
+			if unlimited := v.LongestUnlimited(after.first.Member, v.LongestUnlimited(p.Member, p.Span)); unlimited != p.Span {
 				if unlimited.Length() < Lasting { // members need a while to rejoin
 					continue
 				}
@@ -163,7 +165,6 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				answered := v.fetches.answered[sessionHash(s.Member.Group, s.Member.ID, s.Broker)]
 				p.Fetched = p.Fetched || answered != nil && answered.At(middle, middle).Value
 			}
-			p.Closed = p.From <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To
 			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others && t.announced
 			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
 			p.KnowsFetches = p.Member.Origin.logsFetches && complete && due && !v.lacksLines(p.Member, p.Span)

@@ -195,7 +195,8 @@ func (q *query) firstOf(notes []Note, most int, what string) []Note {
 	if len(notes) <= most {
 		return notes
 	}
-	return append(notes[:most], Note{Kind: notes[0].Kind, Text: q.leftOut(what, len(notes)-most) + "."})
+	first := notes[most] // limits in force come first, so if this one is over, the page need not stress the rest
+	return append(notes[:most], Note{Kind: first.Kind, Until: first.Until, Text: q.leftOut(what, len(notes)-most) + "."})
 }
 
 // leftOut says where to find the notes that have no room.

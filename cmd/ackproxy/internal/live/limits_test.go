@@ -32,3 +32,17 @@ func TestPageDoesNotEndALimitThatIsNoLongerReported(t *testing.T) {
 		t.Errorf("want a finding limited whose end is unknown, got %+v", notes)
 	}
 }
+
+// The page shows a note without an end among the limits in force.
+func TestOmittedLimitsThatAreOverAreNotInForce(t *testing.T) {
+	p := logtest.Sidecar("a")
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept")
+	for at := 10.0; at < 80; at += 10 {
+		p.Limited(at, at+5, event.ReasonRule, logtest.PauseByRule).End(at + 5)
+	}
+	notes := attention(t, feedOf(t, p.Lines()...), Config{}, after(100))
+	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Kind != "deliveries_limited" })
+	if len(notes) != 6 || slices.ContainsFunc(notes, func(n Note) bool { return n.Until == 0 }) {
+		t.Errorf("want five limits and a count of the others, each with an end, got %+v", notes)
+	}
+}

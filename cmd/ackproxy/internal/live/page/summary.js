@@ -54,7 +54,7 @@ export function showSummary(summary, members) {
   const own = members.rows.find(row => row.group === summary.group);
   const { fields } = fill($('summary'), {
     name: short(summary.group, 14),
-    members: own ? `${plural(own.members, 'member')}, ${number(own.held)} held` : 'no member seen',
+    members: own ? `${plural(own.members, 'member')}, ${number(own.held)} held` : 'no member seen with records',
     lag: summary.lag === undefined ? 'not known' : number(summary.lag),
     lag_remark: lagRemark(summary),
     letters: lettersText(summary),
