@@ -11,7 +11,8 @@ const (
 	CauseNoDeadLetter
 	// CauseNotHeld says that the proxy has not seen the member receive the records.
 	CauseNotHeld
-	// CauseBreakerOpen says that records get no dead letter on purpose, because their group rejects too many.
+	// CauseBreakerOpen says that records get no dead letter on purpose, because their group rejects too many. In a
+	// Verdict, it says that their Rejects pass.
 	CauseBreakerOpen
 
 	causeCount

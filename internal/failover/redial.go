@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -89,9 +90,16 @@ func (c *balancedConn) Read(p []byte) (int, error) {
 	for {
 		n, err := c.current().Read(p)
 		answered := c.noteRead(n)
-		if answered || !c.triesAgain(err) || !c.reconnect() {
+		if answered || !c.triesAgain(err) {
 			return n, err
 		}
+		if c.reconnect() {
+			continue
+		}
+		if c.readIsOverdue() {
+			return n, os.ErrDeadlineExceeded
+		}
+		return n, err
 	}
 }
 
@@ -138,6 +146,12 @@ func (c *balancedConn) reconnectDeadline() time.Time {
 		return c.readDeadline
 	}
 	return c.lastStart
+}
+
+func (c *balancedConn) readIsOverdue() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.readDeadline.IsZero() && !time.Now().Before(c.readDeadline)
 }
 
 // Close implements net.Conn.

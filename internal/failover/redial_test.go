@@ -2,7 +2,9 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"net"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,8 +34,8 @@ func TestRedialEndsAtTheReadDeadline(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = conn.Read(make([]byte, 1))
-		if took := time.Since(began); err == nil || dials != 2 || took != time.Second {
-			t.Errorf("the read ended with %v after %v and %d dials, want an error after 1s and 2 dials", err, took, dials)
+		if took := time.Since(began); !errors.Is(err, os.ErrDeadlineExceeded) || dials != 2 || took != time.Second {
+			t.Errorf("the read ended with %v after %v and %d dials, want a time-out after 1s and 2 dials", err, took, dials)
 		}
 	})
 }

@@ -102,7 +102,12 @@ func (b *breakers) opened(now time.Time) (n int) {
 	defer b.mu.Unlock()
 	for _, group := range b.known.Keys() {
 		one, _ := b.known.Peek(group)
-		if one.open && b.update(group, one, now, 0) {
+		probed := *one // a probe that fails would postpone the next, and a reader of metrics must not cause that
+		probed.take(b.config, now, 0)
+		if one.open && !probed.open {
+			b.update(group, one, now, 0)
+		}
+		if one.open {
 			n++
 		}
 	}

@@ -354,8 +354,8 @@ func TestBreaker(t *testing.T) {
 			if results(v) != want || len(v.Edits) != edits {
 				t.Errorf("%s: verdict %+v instead of %q", open, v, want)
 			}
-			if len(v.DeadLetters) == 0 && v.Cause != policy.CauseBreakerOpen || edits > 0 && v.Edits[0].Cause != policy.CauseBreakerOpen {
-				t.Errorf("%s: verdict %+v, want the breaker as its cause", open, v)
+			if edits > 0 && (v.Edits[0].Cause != policy.CauseBreakerOpen || v.Cause == policy.CauseBreakerOpen) {
+				t.Errorf("%s: verdict %+v, want the breaker as the cause of the edit alone", open, v)
 			}
 			r.rejected(q, 0)
 		}
@@ -392,6 +392,20 @@ func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
 		if got := b.opened(began.Add(c.after)); got != c.want {
 			t.Errorf("after %v, %d breakers are open, want %d", c.after, got, c.want)
 		}
+	}
+}
+
+func TestMetricsDoNotKeepABreakerOpen(t *testing.T) {
+	t.Parallel()
+	b := newBreakers(&Breaker{Rate: 1, Window: 10 * time.Second, Probe: 30 * time.Second}, func(string) {})
+	began := time.Now()
+	b.count("billing", began, 100)
+	b.count("billing", began.Add(20*time.Second), 100)
+	if open := b.opened(began.Add(32 * time.Second)); open != 1 {
+		t.Errorf("%d breakers are open just after a window above the rate, want 1", open)
+	}
+	if b.count("billing", began.Add(45*time.Second), 0) {
+		t.Error("the breaker is open after a quiet window, want it closed as if nobody had read the metrics")
 	}
 }
 

@@ -62,8 +62,11 @@ func (w *work) verdict() policy.Verdict {
 			if it.fate == pending {
 				it.fate = w.policy.choose(it, w.group)
 			}
-			if it.fate >= released && v.Cause != policy.CauseNoDeadLetter { // a failure matters more than the breaker
+			switch {
+			case it.fate == forwarded && v.Cause != policy.CauseNoDeadLetter: // it has no edit that could state its cause
 				v.Cause = causeOf(it.err)
+			case it.fate >= released:
+				v.Cause = policy.CauseNoDeadLetter
 			}
 			if it.durable() {
 				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))

@@ -10,6 +10,15 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
+func TestBreakerConcernsOnlyTopicsWithRejects(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "accept", Accepted, `"policy":[{"name":"dlq","action":"pass","cause":"breaker_open"}]`)
+	if got := causes(reportOn(l.String(), ledger.Options{}, ledger.Outside{})); got != "" {
+		t.Errorf("got %q, want no finding for a topic whose part of the request has only Accepts", got)
+	}
+}
+
 // pod-a rejects ten records a second for 30 s, and none of them gets a dead letter.
 func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 	t.Parallel()

@@ -152,10 +152,7 @@ func (cs *changeSearch) isFailure(w *ledger.Work, c *change, enough float64) boo
 	}
 	ended := during.Rejected + during.LastReleased
 	harmed := ended >= enoughRecords && 2*ended >= during.Samples[ledger.Releasing].Faulty
-	// Retries save most records of a short outage, so few that end badly are enough to show that it was too long for them.
-	within := w.Between(c.From, c.To)
-	outlastsRetries := own >= almostAll && within.Delivered-within.Redelivered >= enoughRecords && ended > 0
-	matters := c.To-c.From >= ledger.Lasting || harmed || outlastsRetries
+	matters := c.To-c.From >= ledger.Lasting || harmed || c.outlastsRetries(w, &during)
 	if !rises {
 		return matters && during.Delivered-during.Redelivered >= enoughRecords
 	}
@@ -168,6 +165,21 @@ func (cs *changeSearch) isFailure(w *ledger.Work, c *change, enough float64) boo
 		cs.doubts = append(cs.doubts, fmt.Sprintf("%s failed for good in a few batches.", count(ended, "record")))
 	}
 	return differs && matters
+}
+
+// outlastsRetries reports whether all work has failed, and more records than usual have ended badly for it. Retries save most
+// records of a short outage, so those can be few.
+func (c *change) outlastsRetries(w *ledger.Work, during *ledger.Cell) bool {
+	records := func(of *ledger.Cell) int64 { return of.Delivered - of.Redelivered }
+	endedBadly := func(of *ledger.Cell) int64 { return of.Rejected + of.LastReleased }
+	within := w.Between(c.From, c.To)
+	if c.own.Rate() < almostAll || records(&within) < enoughRecords || endedBadly(during) == 0 {
+		return false
+	}
+	total := ledger.SumCells(w.Cells)
+	own := ledger.Sample{Records: records(during), Faulty: endedBadly(during)}
+	usual := ledger.Sample{Records: records(&total) - own.Records, Faulty: endedBadly(&total) - own.Faulty}
+	return usual.Faulty == 0 || own.Rate() > usual.Rate() && rateEvidence(own.Rate(), own.Records, usual.Rate(), usual.Records) >= minEvidence
 }
 
 // onlyRetriesFail reports whether redeliveries explain a short rise of Rejects. After a burst, its bad records return

@@ -422,12 +422,15 @@ func TestShortOutageUnderRetries(t *testing.T) {
 	for name, c := range map[string]struct {
 		asked          string
 		betweenRetries float64
+		invalidEvery   int64 // records that are rejected anyway
 		want           int
 	}{
-		"the member's retries bridge it": {"release", 3, 0},
-		"it outlasts them":               {"release", 2.2, 1},
-		"a rule's retries bridge it":     {"reject", 3, 0},
-		"it outlasts those":              {"reject", 2.2, 1},
+		"the member's retries bridge it":              {asked: "release", betweenRetries: 3},
+		"it outlasts them":                            {asked: "release", betweenRetries: 2.2, want: 1},
+		"a rule's retries bridge it":                  {asked: "reject", betweenRetries: 3},
+		"it outlasts those":                           {asked: "reject", betweenRetries: 2.2, want: 1},
+		"it is bridged, and some records are invalid": {asked: "release", betweenRetries: 3, invalidEvery: 95},
+		"it is not bridged, and some are invalid":     {asked: "release", betweenRetries: 2, invalidEvery: 95, want: 1},
 	} {
 		m := new(Log).Member("pod-a")
 		for offset := range int64(480) {
@@ -442,7 +445,7 @@ func TestShortOutageUnderRetries(t *testing.T) {
 				at += c.betweenRetries
 			}
 			last := "accept"
-			if at >= outage && at < recovered {
+			if at >= outage && at < recovered || c.invalidEvery > 0 && offset%c.invalidEvery == 0 {
 				last = "reject"
 			}
 			m.Deliver(at, offset, offset, count).Ack(at+0.01, last)

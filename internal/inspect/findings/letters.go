@@ -44,7 +44,7 @@ func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 	if b.Passed {
 		f.addEvidence("Rejects have passed without a dead letter.")
 	}
-	f.Advice = "The dead-letter topic is not at fault. Mend the consumer, and until then pause the group with a rule."
+	f.Advice = "Mend the consumer, and until then pause the group with a rule."
 	return []Finding{f.withCause(CauseBreakerOpen, b.Deliveries.Records())}
 }
 

@@ -290,7 +290,8 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		"the fetches of a successor fail": {PauseByRule, func(b Consumer) {
 			b.Requests(230, 290, 100, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
 		}, "unknown"},
-		"the rule has selected the proxy": {PodByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
+		"the rule has selected the proxy":   {PodByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
+		"a cap may have selected the proxy": {CapByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
 		"the selected proxy delivers again": {PodByRule, func(b Consumer) { b.Member("pod-a").Deliver(130, 1000, 1000, 1).Ack(131, "accept") },
 			"ended"},
 		"a late successor has the rule": {PauseByRule, func(b Consumer) {
@@ -359,5 +360,28 @@ func TestGroupThatIsScaledToZeroInAPauseHasNoStall(t *testing.T) {
 	r := reportOn(q.String(), ledger.Options{}, ledger.Outside{})
 	if causes(r) != "limited:rule" || !strings.Contains(fmt.Sprint(r), "closed its session") {
 		t.Errorf("got %q, want only the limit, and a remark on the closed session, in\n%+v", causes(r), r)
+	}
+}
+
+func TestLimitsExcuseNoOtherStall(t *testing.T) {
+	t.Parallel()
+	for name, meanwhile := range map[string]func(*steadyQueue){
+		"only the next member is limited": func(q *steadyQueue) {
+			q.replace()
+			q.Limited(90, 215, event.ReasonRule, strings.Replace(RateByRule, `"all_members":true`, `"all_members":false`, 1)).End(215)
+		},
+		"the member closes in a pause that follows the stall": func(q *steadyQueue) {
+			q.Limited(190, 212, event.ReasonRule, PauseByRule).End(212)
+			q.Close(200, Accepted)
+			q.replace()
+		},
+	} {
+		q := newSteadyQueue()
+		meanwhile(q)
+		q.resume(115, 115)
+		q.flow(30)
+		if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); causes(r) != "limited:rule slow:stalled" {
+			t.Errorf("%s: got %q, want the limit and the stall, in\n%+v", name, causes(r), r.Findings)
+		}
 	}
 }

@@ -155,20 +155,21 @@ func (a *Ledger) noteLetterFailure(e *story.Event, t *Topic) {
 			t.LetterFailure.add(e, did)
 		case cause == event.CauseBreakerOpen && edited:
 			t.Breaker.add(e, did)
-		case cause == event.CauseBreakerOpen && passesReject(e):
+		case cause == event.CauseBreakerOpen && forwardsReject(e):
 			t.Breaker.add(e, did)
 			t.Breaker.Passed = true
 		}
 	}
 }
 
-// passesReject reports whether a line has a Reject without a dead letter. A policy's count is for the whole request, so each
-// partition's line repeats it.
-func passesReject(e *story.Event) bool {
-	return slices.ContainsFunc(e.Ack.Asked, func(r event.Range) bool {
-		_, sent := e.Ack.Types(int64(r.First))
-		return sent == event.AckReject && e.DeadLetter(int64(r.First)) == nil
-	})
+// forwardsReject reports whether the broker has got a Reject in a line. The line of each partition repeats what a policy says
+// about the whole request.
+func forwardsReject(e *story.Event) bool {
+	sent := e.Ack.Forwarded.Ranges
+	if e.Ack.Forwarded.Same {
+		sent = e.Ack.Asked
+	}
+	return slices.ContainsFunc(sent, func(r event.Range) bool { return r.Type == event.AckReject })
 }
 
 func (h *heldBackLetters) add(e *story.Event, did *event.Action) {
@@ -183,8 +184,10 @@ func (h *heldBackLetters) add(e *story.Event, did *event.Action) {
 	for _, r := range did.Ranges {
 		if held, known := event.Find(e.Ack.Delivery, int64(r.First)); known && validRange(r.First, r.Last) && r.From != event.AckAccept {
 			size := int64(r.Last-r.First) + 1
-			h.Edited += size
 			h.Deliveries.add(countOf(&held), size)
+			if r.From == event.AckReject {
+				h.Edited += size
+			}
 		}
 	}
 }

@@ -142,9 +142,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			if r := p.Member.routeTo(p.Broker); r != nil {
 				p.upstream = r.upstream
 			}
-			p.Closed = p.From <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit, which is cut off next
-			// A limit that selects members may have met only the one that has got the next records.
-			if unlimited := v.LongestUnlimited(after.first.Member, v.LongestUnlimited(p.Member, p.Span)); unlimited != p.Span {
+			if unlimited := v.unlimitedPart(&p, after.first.Member); unlimited != p.Span {
 				if unlimited.Length() < Lasting { // members need a while to rejoin
 					continue
 				}
@@ -165,6 +163,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				answered := v.fetches.answered[sessionHash(s.Member.Group, s.Member.ID, s.Broker)]
 				p.Fetched = p.Fetched || answered != nil && answered.At(middle, middle).Value
 			}
+			p.Closed = before.to <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit before it
 			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others && t.announced
 			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
 			p.KnowsFetches = p.Member.Origin.logsFetches && complete && due && !v.lacksLines(p.Member, p.Span)
@@ -172,6 +171,16 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 		}
 	}
 	return all
+}
+
+// unlimitedPart returns the longest part of a pause that no limit explains. If a limited member was replaced meanwhile, a rule that
+// selects members has then met only the next one.
+func (v *View) unlimitedPart(p *Pause, next *Member) Span {
+	unlimited := v.LongestUnlimited(p.Member, p.Span)
+	if unlimited == p.Span {
+		return unlimited
+	}
+	return v.LongestUnlimited(next, unlimited)
 }
 
 // lacksLines reports whether the log of a member's proxy has a gap in a time.

@@ -160,11 +160,11 @@ func (l *Limit) wasLeftBehind(f Fleet) bool {
 	return slices.ContainsFunc(f.Fetched(l.Group, l.To+clockSkew.Microseconds()), l.wouldApplyOn)
 }
 
-// wouldApplyOn reports whether a proxy would report the limit if that were still in force. The rule behind a limit that makes members
-// leave selects proxies by their names.
+// wouldApplyOn reports whether a proxy would report the limit if that were still in force. A rule can select proxies by their
+// names. Only a pause shows whether it does, since it then makes members leave.
 func (l *Limit) wouldApplyOn(proxy string) bool {
 	hadIt := slices.ContainsFunc(l.Parts, func(p Part) bool { return p.Proxy == proxy && p.atStop })
-	return hadIt || !l.Leave && !slices.Contains(l.NotOn, proxy)
+	return hadIt || l.Pause && !l.Leave && !slices.Contains(l.NotOn, proxy)
 }
 
 func compareLimits(a, b *Limit) int {

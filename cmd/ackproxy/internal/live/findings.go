@@ -195,8 +195,9 @@ func (q *query) firstOf(notes []Note, most int, what string) []Note {
 	if len(notes) <= most {
 		return notes
 	}
-	first := notes[most] // limits in force come first, so if this one is over, the page need not stress the rest
-	return append(notes[:most], Note{Kind: first.Kind, Until: first.Until, Text: q.leftOut(what, len(notes)-most) + "."})
+	// The page takes a limit without an end for one in force, so the count has an end only if all that it stands for have one.
+	earliest := slices.MinFunc(notes[most:], func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
+	return append(notes[:most], Note{Kind: earliest.Kind, Until: earliest.Until, Text: q.leftOut(what, len(notes)-most) + "."})
 }
 
 // leftOut says where to find the notes that have no room.
