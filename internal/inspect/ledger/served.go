@@ -52,6 +52,13 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 			}
 		}
 	}
+	for _, l := range v.FetchLimits { // a member that is taken out sends no fetch
+		for _, p := range l.Parts {
+			if all[p.Proxy] != nil {
+				add(p.Proxy, l.Group)
+			}
+		}
+	}
 	for _, s := range v.Streams {
 		if s.servedMore {
 			delete(all, coverage.ProxyOf(s.ID))

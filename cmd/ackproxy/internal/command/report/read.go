@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -344,10 +345,17 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if !read.End.IsZero() {
 		a.outside.Silent = map[string]time.Time{}
 	}
-	for _, s := range read.Silent {
-		if o.group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, o.group) {
+	a.noteSilent(read.Silent)
+	return a, nil
+}
+
+// noteSilent passes on the silent proxies that may concern the selected group. A heartbeat names only the groups that have had
+// deliveries in its run, and not those that were paused or idle. So if a proxy's lines were read, the ledger decides by those.
+func (a *analysis) noteSilent(all []kafkalog.Silent) {
+	group := a.selection.group
+	for _, s := range all {
+		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.Streams[s.Stream] != nil {
 			a.outside.Silent[s.Stream] = s.Heard
 		}
 	}
-	return a, nil
 }
