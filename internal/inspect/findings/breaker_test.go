@@ -52,3 +52,25 @@ func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 		}
 	}
 }
+
+// One range of a request has five records in their first delivery, and five in their second.
+func TestBreakerCountsEachRecordOnce(t *testing.T) {
+	t.Parallel()
+	released := func(first, last int64) string {
+		return fmt.Sprintf(`"policy":[{"name":"dlq","action":"change","cause":"breaker_open","ranges":[{"first":%d,"last":%d,"from":"reject","to":"release"}]}]`,
+			first, last)
+	}
+	l := thousandAccepted()
+	m := l.Member("pod-a")
+	m.Deliver(110, 1005, 1009, 1).Ack(111, "release", Accepted, released(1005, 1009))
+	m.Deliver(112, 1000, 1009, 1).Ack(113, "release", Accepted, released(1000, 1009))
+	again := `"delivery":[{"first":1005,"last":1009,"count":2,"acquired":` + l.Stamp(112) + `},{"first":1000,"last":1004,`
+	text := strings.Replace(l.String(), `"delivery":[{"first":1000,"last":1009,`, again, 1)
+	for _, f := range ofKind(reportOn(text, ledger.Options{}, ledger.Outside{}), Failing) {
+		if f.Causes[CauseBreakerOpen] == 10 {
+			return
+		}
+		t.Errorf("got %v, want the breaker with 10 records", f.Causes)
+	}
+	t.Error("want a finding of the breaker with 10 records")
+}

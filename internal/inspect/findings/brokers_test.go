@@ -164,3 +164,16 @@ func TestProxyThatIsDownExplainsTheBacklog(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestArrivalsAfterTheBrokersAnswerAreNotKnown(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	outside := standing{at: 45, start: 500, end: 500, arrive: 10}.brokers(l.Member("pod-a"))
+	a := read(t, New(ledger.Options{}), l.Lines())
+	a.Snapshot(outside)
+	for _, row := range a.Series("billing").Rows {
+		if last := row.Values[len(row.Values)-1]; row.Name == "arrived" && last != nil {
+			t.Errorf("%d records have arrived 50 s after the brokers' answer, want no number", *last)
+		}
+	}
+}

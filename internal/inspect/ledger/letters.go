@@ -182,9 +182,13 @@ func (h *heldBackLetters) add(e *story.Event, did *event.Action) {
 	h.Requests++
 	h.Why = strings.Clone(did.Reason)
 	for _, r := range did.Ranges {
-		if held, known := event.Find(e.Ack.Delivery, int64(r.First)); known && validRange(r.First, r.Last) && r.From != event.AckAccept {
-			size := int64(r.Last-r.First) + 1
-			h.Deliveries.add(countOf(&held), size)
+		if !validRange(r.First, r.Last) || r.From == event.AckAccept {
+			continue
+		}
+		for i := range e.Ack.Delivery { // one range can have records with different delivery counts
+			held := &e.Ack.Delivery[i]
+			size := max(int64(min(r.Last, held.Last)-max(r.First, held.First))+1, 0)
+			h.Deliveries.add(countOf(held), size)
 			if r.From == event.AckReject {
 				h.Edited += size
 			}

@@ -243,12 +243,16 @@ func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []in
 	if c.Broker == nil || c.Broker.Log == nil {
 		return
 	}
+	const slack = 5 * Second
 	subject := c.subjectAt(-1)
 	if c.Broker.Lag != nil && to >= v.Asked {
 		table.Add(timeline.Key{Measure: timeline.Lag, Detail: "now", Of: subject}, to, *c.Broker.Lag)
 	}
 	for i, start := range boundaries[:len(boundaries)-1] {
 		at := min(boundaries[i+1], to)
+		if at > v.Brokers.At.UnixMicro()+slack { // what has arrived since the brokers' answer is not known
+			break
+		}
 		before, knownBefore := v.Brokers.EndAt(c.Broker, start)
 		end, known := v.Brokers.EndAt(c.Broker, at)
 		if known && knownBefore {
