@@ -156,6 +156,18 @@ func TestSilentProxies(t *testing.T) {
 	}
 }
 
+func TestLinesNameKilledRuns(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+	r.put("audit.index", 1, 3*time.Minute, `{"v":1,"kind":"heartbeat","stream":"pod-a/1"}`)
+	r.put("audit.index", 1, time.Minute, `{"v":1,"kind":"heartbeat","stream":"pod-a/2","replaces":"pod-a/1"}`)
+	r.put("audit.index", 1, 0, `{"v":1,"kind":"heartbeat","stream":"pod-a/2","replaces":"pod-a/1"}`)
+	read, err := r.topic.Lines(r.ctx, time.Now().Add(-time.Hour), time.Time{}, func([]byte) {})
+	r.check(err)
+	if len(read.Killed) != 1 || read.Killed[0].Stream != "pod-a/1" || read.Killed[0].Replaced.Sub(read.Killed[0].Heard).Round(time.Minute) != 2*time.Minute {
+		t.Errorf("got %+v, want pod-a/1, replaced two minutes after its last heartbeat", read.Killed)
+	}
+}
+
 func TestNeighboursRefuteALimit(t *testing.T) {
 	r := newRig(t)
 	r.send(r.proxy.Settle(r.proxy.Settle(nil, 6, 6, 8, "accept"), 7, 7, 5, "release"))

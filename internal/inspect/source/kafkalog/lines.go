@@ -21,8 +21,16 @@ type Coverage struct {
 	// Expired is the time until which lines of the period may have expired, or zero.
 	Expired time.Time
 	Silent  []Silent
+	// Killed has the runs that a later one has replaced. They were silent in between.
+	Killed  []Killed
 	Offline string   // names the partitions that could not be read; End and Silent are not known then
 	Notes   []string // about records that were skipped, and about the index
+}
+
+// Killed is a run that has ended without a stop.
+type Killed struct {
+	Silent
+	Replaced time.Time // the first heartbeat of the next run
 }
 
 // Lines calls visit once for each audit line that was stored in a period, with the partitions merged by time. A zero until
@@ -54,7 +62,7 @@ func (t *Topic) Lines(ctx context.Context, since, until time.Time, visit func(li
 	}
 	c.Notes = f.Notes()
 	if indexErr == nil && offline(log, index) == "" {
-		c.End, c.Silent, indexErr = t.heartbeats(ctx, index, since, until, asked)
+		indexErr = t.readHeartbeats(ctx, &c, index, since, until, asked)
 	}
 	c.Offline = offline(log, index)
 	if indexErr != nil {
@@ -106,17 +114,19 @@ func (t *Topic) expiredAfter(ctx context.Context, s *snapshot, first []int64, si
 	return until, nil
 }
 
-// heartbeats returns the end of a period by the brokers' clock, and the proxies that fell silent in it. asked is when the
+// readHeartbeats sets the end of a period by the brokers' clock, and the proxies that fell silent in it. asked is when the
 // index was described, by the reader's clock.
-func (t *Topic) heartbeats(ctx context.Context, index *snapshot, since, until, asked time.Time) (end time.Time, silent []Silent, err error) {
+func (t *Topic) readHeartbeats(ctx context.Context, c *Coverage, index *snapshot, since, until, asked time.Time) error {
 	present := *index
 	present.end = slices.Clone(index.end)
 	first, err := t.narrow(ctx, index, since, until)
 	if err != nil {
-		return end, nil, err
+		return err
 	}
+	var end time.Time
 	heard := map[string]Silent{}
 	ended := map[string]bool{}
+	replaced := map[string]time.Time{}
 	p := audittopic.HeartbeatPartition(index.partitions())
 	err = t.cursor(index, p, first[p], index.end[p]).each(ctx, func(r *kgo.Record) {
 		e := new(Skipped).entry(r)
@@ -126,10 +136,13 @@ func (t *Topic) heartbeats(ctx context.Context, index *snapshot, since, until, a
 		end = later(end, r.Timestamp)
 		heard[e.Stream] = Silent{Stream: e.Stream, Groups: e.Groups, Heard: r.Timestamp}
 		ended[e.Stream] = ended[e.Stream] || e.Stopped
+		if !ended[e.Replaces] {
+			replaced[e.Replaces] = r.Timestamp
+		}
 		ended[e.Replaces] = true
 	})
 	if err != nil || end.IsZero() {
-		return time.Time{}, nil, err
+		return err
 	}
 	running := slices.ContainsFunc(slices.Collect(maps.Keys(heard)), func(id string) bool { return !ended[id] })
 	switch {
@@ -137,13 +150,17 @@ func (t *Topic) heartbeats(ctx context.Context, index *snapshot, since, until, a
 		end = until
 	case running:
 		if end, _, err = t.brokerTime(ctx, &present, asked, end); err != nil {
-			return time.Time{}, nil, err
+			return err
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(heard)) {
 		if !ended[id] && end.Sub(heard[id].Heard) > audittopic.SilentAfter {
-			silent = append(silent, heard[id])
+			c.Silent = append(c.Silent, heard[id])
+		}
+		if at, isKilled := replaced[id]; isKilled {
+			c.Killed = append(c.Killed, Killed{heard[id], at})
 		}
 	}
-	return end, silent, nil
+	c.End = end
+	return nil
 }

@@ -345,8 +345,19 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if !read.End.IsZero() {
 		a.outside.Silent = map[string]time.Time{}
 	}
-	a.noteSilent(read.Silent)
+	a.noteSilent(slices.Concat(read.Silent, silentAt(a.until, read.Killed)))
 	return a, nil
+}
+
+// silentAt returns the killed runs that nobody had replaced at the end of a past period. The line that reports such a kill
+// comes after the period.
+func silentAt(until time.Time, killed []kafkalog.Killed) (silent []kafkalog.Silent) {
+	for _, k := range killed {
+		if !until.IsZero() && k.Heard.Before(until) && k.Replaced.After(until) {
+			silent = append(silent, k.Silent)
+		}
+	}
+	return silent
 }
 
 // noteSilent passes on the silent proxies that may concern the selected group. A heartbeat names only the groups that have had

@@ -49,3 +49,13 @@ func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 		}
 	}
 }
+
+func TestPeriodEndsBetweenAKillAndTheRestart(t *testing.T) {
+	t.Parallel()
+	killed := []kafkalog.Killed{{Silent: kafkalog.Silent{Stream: "pod-a/1", Heard: logtest.Time(100)}, Replaced: logtest.Time(200)}}
+	for until, want := range map[time.Time]int{{}: 0, logtest.Time(50): 0, logtest.Time(150): 1, logtest.Time(250): 0} {
+		if got := len(silentAt(until, killed)); got != want {
+			t.Errorf("until %v, %d proxies are silent, want %d", until, got, want)
+		}
+	}
+}
