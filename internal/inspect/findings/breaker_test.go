@@ -10,12 +10,15 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-func TestBreakerConcernsOnlyTopicsWithRejects(t *testing.T) {
+func TestBreakerConcernsOnlyRejectsWithoutLetters(t *testing.T) {
 	t.Parallel()
+	const passes = `"policy":[{"name":"dlq","action":"pass","cause":"breaker_open"}]`
 	l := thousandAccepted()
-	l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "accept", Accepted, `"policy":[{"name":"dlq","action":"pass","cause":"breaker_open"}]`)
+	l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "accept", Accepted, passes)
+	kept := l.Member("pod-a").Deliver(112, 1010, 1010, 1)
+	kept.Ack(113, "reject", Accepted, passes, kept.Letters())
 	if got := causes(reportOn(l.String(), ledger.Options{}, ledger.Outside{})); got != "" {
-		t.Errorf("got %q, want no finding for a topic whose part of the request has only Accepts", got)
+		t.Errorf("got %q, want no finding for a topic with only Accepts, and Rejects that have dead letters", got)
 	}
 }
 

@@ -171,9 +171,12 @@ func TestArrivalsAfterTheBrokersAnswerAreNotKnown(t *testing.T) {
 	outside := standing{at: 45, start: 500, end: 500, arrive: 10}.brokers(l.Member("pod-a"))
 	a := read(t, New(ledger.Options{}), l.Lines())
 	a.Snapshot(outside)
-	for _, row := range a.Series("billing").Rows {
-		if last := row.Values[len(row.Values)-1]; row.Name == "arrived" && last != nil {
-			t.Errorf("%d records have arrived 50 s after the brokers' answer, want no number", *last)
+	series := a.Series("billing")
+	for _, row := range series.Rows {
+		for i, n := range row.Values {
+			if row.Name == "arrived" && n != nil && !series.Columns[i].Before(outside.Brokers.At) {
+				t.Errorf("%d records have arrived from %v on, after the brokers' answer; want no number", *n, series.Columns[i])
+			}
 		}
 	}
 }

@@ -170,16 +170,38 @@ func (cs *changeSearch) isFailure(w *ledger.Work, c *change, enough float64) boo
 // outlastsRetries reports whether all work has failed, and more records than usual have ended badly for it. Retries save most
 // records of a short outage, so those can be few.
 func (c *change) outlastsRetries(w *ledger.Work, during *ledger.Cell) bool {
-	records := func(of *ledger.Cell) int64 { return of.Delivered - of.Redelivered }
-	endedBadly := func(of *ledger.Cell) int64 { return of.Rejected + of.LastReleased }
-	within := w.Between(c.From, c.To)
-	if c.own.Rate() < almostAll || records(&within) < enoughRecords || endedBadly(during) == 0 {
+	own := badEndings(during)
+	if c.own.Rate() < almostAll || own.Faulty == 0 || !hasEnoughNewRecords(w, c.Span) {
 		return false
 	}
-	total := ledger.SumCells(w.Cells)
-	own := ledger.Sample{Records: records(during), Faulty: endedBadly(during)}
-	usual := ledger.Sample{Records: records(&total) - own.Records, Faulty: endedBadly(&total) - own.Faulty}
+	usual := usualEndings(w)
 	return usual.Faulty == 0 || own.Rate() > usual.Rate() && rateEvidence(own.Rate(), own.Records, usual.Rate(), usual.Records) >= minEvidence
+}
+
+// badEndings counts the new records of a time, and the records that have ended badly in it.
+func badEndings(c *ledger.Cell) ledger.Sample {
+	return ledger.Sample{Records: c.Delivered - c.Redelivered, Faulty: c.Rejected + c.LastReleased}
+}
+
+func hasEnoughNewRecords(w *ledger.Work, during ledger.Span) bool {
+	return badEndings(new(w.Between(during.From, during.To))).Records >= enoughRecords
+}
+
+// usualEndings leaves out the times in which much has failed, or else one outage would hide another.
+func usualEndings(w *ledger.Work) ledger.Sample {
+	troubled := episodes(strataOfWork(w, ledger.Unaccepted), ledger.Unaccepted, above(2*largeShare))
+	troubled = slices.DeleteFunc(troubled, func(e episode) bool { return !hasEnoughNewRecords(w, e.Span) })
+	var usual ledger.Cell
+	for i := range w.Cells {
+		cell := &w.Cells[i]
+		for len(troubled) > 0 && troubled[0].To+ledger.Lasting/4 <= cell.Start {
+			troubled = troubled[1:]
+		}
+		if len(troubled) == 0 || cell.Start < troubled[0].From {
+			usual.Add(cell)
+		}
+	}
+	return badEndings(&usual)
 }
 
 // onlyRetriesFail reports whether redeliveries explain a short rise of Rejects. After a burst, its bad records return

@@ -418,11 +418,12 @@ func TestOutlierEndsWithItsKilledMember(t *testing.T) {
 // All work fails for some seconds, and each record is released until it succeeds or is rejected in its last delivery.
 func TestShortOutageUnderRetries(t *testing.T) {
 	t.Parallel()
-	const outage, recovered = 60, 70
+	fails := func(at float64) bool { return int(at)%120 >= 60 && int(at)%120 < 70 }
 	for name, c := range map[string]struct {
 		asked          string
 		betweenRetries float64
 		invalidEvery   int64 // records that are rejected anyway
+		repeats        int
 		want           int
 	}{
 		"the member's retries bridge it":              {asked: "release", betweenRetries: 3},
@@ -431,11 +432,12 @@ func TestShortOutageUnderRetries(t *testing.T) {
 		"it outlasts those":                           {asked: "reject", betweenRetries: 2.2, want: 1},
 		"it is bridged, and some records are invalid": {asked: "release", betweenRetries: 3, invalidEvery: 95},
 		"it is not bridged, and some are invalid":     {asked: "release", betweenRetries: 2, invalidEvery: 95, want: 1},
+		"it comes again and again":                    {asked: "release", betweenRetries: 2.2, repeats: 3, want: 3},
 	} {
 		m := new(Log).Member("pod-a")
-		for offset := range int64(480) {
+		for offset := range 480 * int64(max(c.repeats, 1)) {
 			at, count := float64(offset)/4, 1
-			for ; at >= outage && at < recovered && count < Limit; count++ {
+			for ; fails(at) && count < Limit; count++ {
 				d := m.Deliver(at, offset, offset, count)
 				if c.asked == "release" {
 					d.Ack(at+0.01, "release")
@@ -445,7 +447,7 @@ func TestShortOutageUnderRetries(t *testing.T) {
 				at += c.betweenRetries
 			}
 			last := "accept"
-			if at >= outage && at < recovered || c.invalidEvery > 0 && offset%c.invalidEvery == 0 {
+			if fails(at) || c.invalidEvery > 0 && offset%c.invalidEvery == 0 {
 				last = "reject"
 			}
 			m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
@@ -453,6 +455,17 @@ func TestShortOutageUnderRetries(t *testing.T) {
 		r := read(t, New(ledger.Options{}), m.Log.Lines()).Snapshot(ledger.Outside{})
 		if failing := ofKind(r, Failing); len(failing) != c.want {
 			t.Errorf("%s: got %+v, want %d findings of the kind failing", name, failing, c.want)
+		}
+	}
+}
+
+func TestFileReportsAKillAfterThePeriod(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted() // up to the time 100
+	l.Control("next-run", 200, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/1"}]`)
+	for until, want := range map[float64]Answer{50: OK, 150: NotChecked} {
+		if got := reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.Outside{}).Checks[Accounted]; got != want {
+			t.Errorf("until %v, accounted is %s, want %s", until, got, want)
 		}
 	}
 }

@@ -236,9 +236,13 @@ func (a *Ledger) Skip(line *Skipped) {
 	a.enforceLimits()
 }
 
-// addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter, or
-// they were the last of the period.
+// addLater takes from a line after Options.Until what is true of earlier records: they have got a dead letter, they
+// were the last of the period, or their proxy was killed.
 func (a *Ledger) addLater(e *story.Event) {
+	if e.Type == event.TypeControl {
+		a.noteLaterKill(e)
+		return
+	}
 	p := a.partitions[keyOf(&e.Target)]
 	if p != nil && e.Type == event.TypeAcquire {
 		for i := range e.Lease.Ranges {

@@ -155,21 +155,20 @@ func (a *Ledger) noteLetterFailure(e *story.Event, t *Topic) {
 			t.LetterFailure.add(e, did)
 		case cause == event.CauseBreakerOpen && edited:
 			t.Breaker.add(e, did)
-		case cause == event.CauseBreakerOpen && forwardsReject(e):
+		case cause == event.CauseBreakerOpen && passesReject(e):
 			t.Breaker.add(e, did)
 			t.Breaker.Passed = true
 		}
 	}
 }
 
-// forwardsReject reports whether the broker has got a Reject in a line. The line of each partition repeats what a policy says
-// about the whole request.
-func forwardsReject(e *story.Event) bool {
-	sent := e.Ack.Forwarded.Ranges
-	if e.Ack.Forwarded.Same {
-		sent = e.Ack.Asked
-	}
-	return slices.ContainsFunc(sent, func(r event.Range) bool { return r.Type == event.AckReject })
+// passesReject reports whether the broker has got a Reject without a dead letter in a line. The line of each partition repeats what
+// a policy says about the whole request.
+func passesReject(e *story.Event) bool {
+	return slices.ContainsFunc(slices.Concat(e.Ack.Asked, e.Ack.Forwarded.Ranges), func(r event.Range) bool {
+		_, sent := e.Ack.Types(int64(r.First))
+		return sent == event.AckReject && e.DeadLetter(int64(r.First)) == nil
+	})
 }
 
 func (h *heldBackLetters) add(e *story.Event, did *event.Action) {
@@ -187,6 +186,9 @@ func (h *heldBackLetters) add(e *story.Event, did *event.Action) {
 		}
 		for i := range e.Ack.Delivery { // one range can have records with different delivery counts
 			held := &e.Ack.Delivery[i]
+			if !validDelivery(held) {
+				continue
+			}
 			size := max(int64(min(r.Last, held.Last)-max(r.First, held.First))+1, 0)
 			h.Deliveries.add(countOf(held), size)
 			if r.From == event.AckReject {

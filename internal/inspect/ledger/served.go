@@ -52,11 +52,9 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 			}
 		}
 	}
-	for _, l := range v.FetchLimits { // a member that is taken out sends no fetch
-		for _, p := range l.Parts {
-			if all[p.Proxy] != nil {
-				add(p.Proxy, l.Group)
-			}
+	for proxy, group := range v.limitReports.ByProxy() { // a member that is taken out sends no fetch
+		if all[proxy] != nil {
+			add(proxy, group)
 		}
 	}
 	for _, s := range v.Streams {
@@ -65,6 +63,22 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 		}
 	}
 	return all
+}
+
+// HasServed reports whether the lines show that a group has used a proxy in any of its runs, even without a delivery.
+func (a *Ledger) HasServed(proxy, group string) bool {
+	for _, s := range a.Streams {
+		if _, served := s.served[group]; served && coverage.ProxyOf(s.ID) == proxy {
+			return true
+		}
+	}
+	for limiting, limited := range a.limitReports.ByProxy() {
+		if limiting == proxy && limited == group {
+			return true
+		}
+	}
+	of := a.Activities[group]
+	return of != nil && of.proxies[proxy] > 0
 }
 
 // GroupsOf returns the sorted names of the groups whose events may be missing in some gaps. It returns nil if they may be any group's.

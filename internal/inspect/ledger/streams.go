@@ -20,6 +20,7 @@ type Stream struct {
 	Lines       int64      // in the chosen time
 	Stopped     bool
 	Killed      bool
+	killedLater bool  // a line after the period says that it was killed
 	blind       int64 // acknowledgements that the broker accepted, and whose deliveries the log does not have
 	UnreadAt    int64 // the latest connection that the proxy could not read
 	follows     bool  // some line has a delivery
@@ -204,6 +205,17 @@ func (a *Ledger) noteBlind(e *story.Event) {
 	}
 }
 
+// noteLaterKill takes a line after the period, which may report that an earlier run has ended without a stop.
+func (a *Ledger) noteLaterKill(e *story.Event) {
+	gap, isGap := coverage.Reported(&e.Event, a.Options.Sink)
+	if !isGap || e.Control.Kind != event.KindStart || gap.Stream == "" {
+		return
+	}
+	if killed := a.streamOf(gap.Stream); killed != nil {
+		killed.killedLater = true
+	}
+}
+
 // silent reports whether a stream has ended without a stop line, as far as a line or the heartbeats tell.
 func (v *View) silent(s *Stream) bool {
 	_, silent := v.Silent[s.ID]
@@ -292,6 +304,11 @@ func (v *View) silences() (gaps []coverage.Gap) {
 	}
 	for id, heard := range v.Silent {
 		if heard.UnixMicro() >= v.From && heard.UnixMicro() <= v.until {
+			silent[id] = true
+		}
+	}
+	for id, s := range v.Streams { // without heartbeats, only its last line tells when it was killed
+		if v.Silent == nil && s.killedLater && s.Last >= v.From && s.Last <= v.until {
 			silent[id] = true
 		}
 	}

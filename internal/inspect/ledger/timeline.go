@@ -243,14 +243,15 @@ func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []in
 	if c.Broker == nil || c.Broker.Log == nil {
 		return
 	}
-	const slack = 5 * Second
+	const slack = 10 * Second // the live page asks every 5 s, so its newest column need not flicker
+	answered := v.Brokers.At.UnixMicro()
 	subject := c.subjectAt(-1)
 	if c.Broker.Lag != nil && to >= v.Asked {
 		table.Add(timeline.Key{Measure: timeline.Lag, Detail: "now", Of: subject}, to, *c.Broker.Lag)
 	}
 	for i, start := range boundaries[:len(boundaries)-1] {
 		at := min(boundaries[i+1], to)
-		if at > v.Brokers.At.UnixMicro()+slack { // what has arrived since the brokers' answer is not known
+		if start >= answered || at > answered+slack { // what has arrived since the brokers' answer is not known
 			break
 		}
 		before, knownBefore := v.Brokers.EndAt(c.Broker, start)

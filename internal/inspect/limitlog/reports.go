@@ -4,11 +4,13 @@ package limitlog
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -195,6 +197,17 @@ func (rs *Reports) Forget(before int64) {
 		lifted := r.to > 0 && !r.atStop
 		if r.reported < before && (lifted || !recent[key.Terms]) {
 			rs.forget(key)
+		}
+	}
+}
+
+// ByProxy yields each proxy that has reported a limit with the group of that, in no order and not each pair once.
+func (rs *Reports) ByProxy() iter.Seq2[string, string] {
+	return func(yield func(proxy, group string) bool) {
+		for key := range rs.all {
+			if !yield(coverage.ProxyOf(key.stream), key.Group) {
+				return
+			}
 		}
 	}
 }

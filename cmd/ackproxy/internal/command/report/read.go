@@ -345,7 +345,7 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if !read.End.IsZero() {
 		a.outside.Silent = map[string]time.Time{}
 	}
-	a.noteSilent(slices.Concat(read.Silent, silentAt(a.until, read.Killed)))
+	a.noteSilent(&read)
 	return a, nil
 }
 
@@ -361,11 +361,11 @@ func silentAt(until time.Time, killed []kafkalog.Killed) (silent []kafkalog.Sile
 }
 
 // noteSilent passes on the silent proxies that may concern the selected group. A heartbeat names only the groups that have had
-// deliveries in its run, and not those that were paused or idle. So if a proxy's lines were read, the ledger decides by those.
-func (a *analysis) noteSilent(all []kafkalog.Silent) {
+// deliveries in its run, and not those that were paused or idle. The proxy's lines show these.
+func (a *analysis) noteSilent(read *kafkalog.Coverage) {
 	group := a.selection.group
-	for _, s := range all {
-		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.Streams[s.Stream] != nil {
+	for _, s := range slices.Concat(read.Silent, silentAt(a.until, read.Killed)) {
+		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.HasServed(coverage.ProxyOf(s.Stream), group) {
 			a.outside.Silent[s.Stream] = s.Heard
 		}
 	}

@@ -12,39 +12,60 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// pod-a delivers only to the group mail, so its heartbeats name no other. It falls silent at the time 100.
+// accountedForBilling reports on the group billing, which works well through pod-b. The heartbeats of pod-a name only the group
+// mail, and end at the time 100. It is replaced at the time 200, if that is set.
+func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options ledger.Options, replaced bool) findings.Answer {
+	t.Helper()
+	l := new(logtest.Log)
+	l.Member("pod-b").Deliver(40, 0, 9, 1).Ack(41, "accept")
+	l.Member("pod-b").Control(150, `"kind":"digest"`)
+	onPodA(l.Member("pod-a"))
+	mail := l.Member("pod-a")
+	mail.In("mail").Requests(40, 95, 100, logtest.EmptyFetches)
+
+	options.Group = "billing"
+	a := &analysis{Analyzer: findings.New(options), selection: selection{group: options.Group}, until: options.Until}
+	silent := kafkalog.Silent{Groups: []string{"mail"}, Heard: logtest.Time(100)}
+	for _, line := range l.Lines() {
+		e, err := event.Parse([]byte(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e.Target.Group == "mail" {
+			silent.Stream = e.Stream.ID
+		}
+		a.Add(&story.Event{Event: *e})
+	}
+	read := kafkalog.Coverage{Silent: []kafkalog.Silent{silent}}
+	if replaced {
+		read = kafkalog.Coverage{Killed: []kafkalog.Killed{{Silent: silent, Replaced: logtest.Time(200)}}}
+	}
+	a.outside.Silent = map[string]time.Time{}
+	a.noteSilent(&read)
+	return a.Snapshot(a.outside).Checks[findings.Accounted]
+}
+
+func waitsForRecords(m logtest.Consumer) { m.Requests(30, 90, 100, logtest.EmptyFetches) }
+
 func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 	t.Parallel()
+	deliversMail := func(m logtest.Consumer) { m.In("mail").Deliver(95, 0, 9, 1).Ack(96, "accept") }
 	for name, c := range map[string]struct {
-		billing func(logtest.Consumer)
-		want    findings.Answer
+		onPodA func(logtest.Consumer)
+		want   findings.Answer
 	}{
-		"the group does not use it": {func(logtest.Consumer) {}, findings.OK},
-		"a member waits there":      {func(m logtest.Consumer) { m.Requests(30, 90, 100, logtest.EmptyFetches) }, findings.NotChecked},
-		"a member is taken out":     {func(m logtest.Consumer) { m.Limited(30, 100, event.ReasonRule, logtest.PodByRule) }, findings.NotChecked},
+		"it serves only another group": {deliversMail, findings.OK},
+		"that other group is idle":     {func(logtest.Consumer) {}, findings.OK},
+		"a member waits there": {func(m logtest.Consumer) {
+			waitsForRecords(m)
+			deliversMail(m)
+		}, findings.NotChecked},
+		"a member was taken out just before the period": {func(m logtest.Consumer) {
+			m.Limited(20, 25, event.ReasonRule, logtest.PodByRule)
+			deliversMail(m)
+		}, findings.NotChecked},
 	} {
-		l := new(logtest.Log)
-		l.Member("pod-b").Deliver(10, 0, 9, 1).Ack(11, "accept")
-		l.Member("pod-b").Control(150, `"kind":"digest"`)
-		c.billing(l.Member("pod-a"))
-		mail := l.Member("pod-a")
-		mail.In("mail").Deliver(95, 0, 9, 1).Ack(96, "accept")
-
-		a := &analysis{Analyzer: findings.New(ledger.Options{Group: "billing"}), selection: selection{group: "billing"}}
-		var silent kafkalog.Silent
-		for _, line := range l.Lines() {
-			e, err := event.Parse([]byte(line))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if e.Target.Group == "mail" {
-				silent = kafkalog.Silent{Stream: e.Stream.ID, Groups: []string{"mail"}, Heard: logtest.Time(100)}
-			}
-			a.Add(&story.Event{Event: *e})
-		}
-		a.outside.Silent = map[string]time.Time{}
-		a.noteSilent([]kafkalog.Silent{silent})
-		if got := a.Snapshot(a.outside).Checks[findings.Accounted]; got != c.want {
+		if got := accountedForBilling(t, c.onPodA, ledger.Options{Since: logtest.Time(30)}, false); got != c.want {
 			t.Errorf("%s: accounted is %s, want %s", name, got, c.want)
 		}
 	}
@@ -52,10 +73,9 @@ func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 
 func TestPeriodEndsBetweenAKillAndTheRestart(t *testing.T) {
 	t.Parallel()
-	killed := []kafkalog.Killed{{Silent: kafkalog.Silent{Stream: "pod-a/1", Heard: logtest.Time(100)}, Replaced: logtest.Time(200)}}
-	for until, want := range map[time.Time]int{{}: 0, logtest.Time(50): 0, logtest.Time(150): 1, logtest.Time(250): 0} {
-		if got := len(silentAt(until, killed)); got != want {
-			t.Errorf("until %v, %d proxies are silent, want %d", until, got, want)
+	for until, want := range map[float64]findings.Answer{95: findings.OK, 150: findings.NotChecked} {
+		if got := accountedForBilling(t, waitsForRecords, ledger.Options{Until: logtest.Time(until)}, true); got != want {
+			t.Errorf("until %v, accounted is %s, want %s", until, got, want)
 		}
 	}
 }

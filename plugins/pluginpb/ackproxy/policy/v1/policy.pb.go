@@ -221,7 +221,7 @@ const (
 	Cause_CAUSE_NO_DEAD_LETTER Cause = 1
 	// ackproxy has not seen the member receive the records.
 	Cause_CAUSE_NOT_HELD Cause = 2
-	// Records get no dead letter on purpose, because their group rejects too many.
+	// Records get no dead letter on purpose, because their group rejects too many. In a Verdict, it says that their Rejects pass.
 	Cause_CAUSE_BREAKER_OPEN Cause = 3
 )
 
