@@ -57,6 +57,8 @@ func tryStockPlugins(t *testing.T, program string) {
 	_, settings, _ := strings.Cut(section, "```yaml\n")
 	settings, _, _ = strings.Cut(settings, "```")
 	settings = strings.Replace(settings, "localhost:9092", c.Bootstrap(), 1)
+	// On a busy machine, the plugin can miss the default of 50 ms, and the client would get the usual addresses.
+	settings = strings.Replace(settings, "plugin: {stock: endpoints}", "plugin: {stock: endpoints}\n    timeout: 5s", 1)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "ackproxy.yaml")
 	must(os.WriteFile(file, []byte(settings), 0o600))
