@@ -136,6 +136,12 @@ func order(t *testing.T, src source, limit int) {
 	if err := <-wrote; err != nil {
 		t.Fatal(err)
 	}
+	// The last request may be one that gets no answer, so the answers do not show that the broker has read it.
+	testkit.Eventually(t, "as many bytes at the broker as were sent", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(received) >= len(sent)
+	})
 	mu.Lock()
 	defer mu.Unlock()
 	if !bytes.Equal(received, sent) {
