@@ -25,6 +25,8 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 			text += " " + member + " closed its session."
 		case p.KnowsFetches && p.Ongoing: // a member that has had no record yet may have taken over
 			r.doubts = append(r.doubts, text+" The log has no answered fetch of "+member+" in the middle of that time.")
+		case p.Waited:
+			r.doubts = append(r.doubts, text+" Records have waited there, and the log does not show yet who has settled them. Look again in a minute.")
 		case p.KnowsFetches && p.Length() >= ledger.Lasting:
 			i := slices.IndexFunc(r.findings, func(f Finding) bool { return f.span.Overlaps(p.Span) })
 			if i >= 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // This file keeps the times in which a partition had deliveries, and a member had answers to its fetches. The cells cannot
@@ -120,6 +121,7 @@ type Pause struct {
 	Closed       bool   // the member closed its session in it
 	Fetched      bool   // brokers answered the fetches of that member, or of the next, in its middle
 	KnowsFetches bool   // the log would show that
+	Waited       bool   // it goes on in the log, and the brokers say that records have waited in it, and are settled by now
 }
 
 // PausesOf returns the pauses of a topic that reach into the period, without the time in which a limit has caused them.
@@ -167,10 +169,28 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others && t.announced
 			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
 			p.KnowsFetches = p.Member.Origin.logsFetches && complete && due && !v.lacksLines(p.Member, p.Span)
+			p.Waited = p.Ongoing && v.settledAfterWaiting(c, p.To)
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// settledAfterWaiting reports whether the group has settled records beyond the log that had waited long at its end. The lag
+// no longer shows them, and the log does not show them yet.
+func (v *View) settledAfterWaiting(c *Account, end int64) bool {
+	recent := slices.IndexFunc(c.Holes, func(h hole) bool { return h.Kind == holeRecent && h.First >= c.Top() })
+	if recent < 0 { // other holes have their own verdict
+		return false
+	}
+	settled := c.Holes[recent]
+	for age, younger := range c.Broker.Log.Arrived {
+		if v.Brokers.At.Add(-sharelag.Ages[age]).UnixMicro() <= end-Lasting {
+			lastOld := min(c.Broker.Log.End-younger-1, settled.Last)
+			return lastOld > settled.First // a single one may be a marker
+		}
+	}
+	return false
 }
 
 // unlimitedPart returns the longest part of a pause that no limit explains. If a limited member was replaced meanwhile, a rule that
