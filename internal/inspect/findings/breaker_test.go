@@ -10,6 +10,18 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
+func TestBreakerPassesAPartOfARange(t *testing.T) {
+	t.Parallel()
+	const passes = `"policy":[{"name":"dlq","action":"pass","cause":"breaker_open"}]`
+	for _, withLetter := range []int64{1000, 1009} {
+		l := thousandAccepted()
+		l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "reject", Accepted, passes, Letters(withLetter, withLetter, ""))
+		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.Outside{})); !strings.Contains(got, "breaker_open") {
+			t.Errorf("only %d has a letter: got %q, want the cause breaker_open", withLetter, got)
+		}
+	}
+}
+
 func TestBreakerConcernsOnlyRejectsWithoutLetters(t *testing.T) {
 	t.Parallel()
 	const passes = `"policy":[{"name":"dlq","action":"pass","cause":"breaker_open"}]`

@@ -162,7 +162,7 @@ func (cs *changeSearch) isFailure(w *ledger.Work, c *change, enough float64) boo
 	}
 	differs := c.own.AllBatches >= minFaultyBatches && c.evidence >= enough
 	if harmed && !differs && c.fault != ledger.Unaccepted && rateEvidence(own, c.own.Records, before, c.before.Records) >= enough {
-		cs.doubts = append(cs.doubts, fmt.Sprintf("%s failed for good in a few batches.", count(ended, "record")))
+		cs.doubts = append(cs.doubts, fmt.Sprintf("%s failed for good in a few batches. The log cannot tell bad records from a short outage by so few. Look at those records.", count(ended, "record")))
 	}
 	return differs && matters
 }
@@ -187,9 +187,11 @@ func hasEnoughNewRecords(w *ledger.Work, during ledger.Span) bool {
 	return badEndings(new(w.Between(during.From, during.To))).Records >= enoughRecords
 }
 
-// usualEndings leaves out the times in which much has failed, or else one outage would hide another.
+// usualEndings leaves out the times in which much more has failed than on average, or else one outage would hide another.
 func usualEndings(w *ledger.Work) ledger.Sample {
-	troubled := episodes(strataOfWork(w, ledger.Unaccepted), ledger.Unaccepted, above(2*largeShare))
+	strata := strataOfWork(w, ledger.Unaccepted)
+	whole, _ := sumStrata(strata)
+	troubled := episodes(strata, ledger.Unaccepted, above(min(whole.Rate()+2*largeShare, almostAll)))
 	troubled = slices.DeleteFunc(troubled, func(e episode) bool { return !hasEnoughNewRecords(w, e.Span) })
 	var usual ledger.Cell
 	for i := range w.Cells {

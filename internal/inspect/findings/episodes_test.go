@@ -423,6 +423,7 @@ func TestShortOutageUnderRetries(t *testing.T) {
 		asked          string
 		betweenRetries float64
 		invalidEvery   int64 // records that are rejected anyway
+		retriedEvery   int64 // records whose first delivery fails anyway
 		repeats        int
 		want           int
 	}{
@@ -432,11 +433,18 @@ func TestShortOutageUnderRetries(t *testing.T) {
 		"it outlasts those":                           {asked: "reject", betweenRetries: 2.2, want: 1},
 		"it is bridged, and some records are invalid": {asked: "release", betweenRetries: 3, invalidEvery: 95},
 		"it is not bridged, and some are invalid":     {asked: "release", betweenRetries: 2, invalidEvery: 95, want: 1},
+		"it is bridged, and half are retried anyway":  {asked: "release", betweenRetries: 3, invalidEvery: 95, retriedEvery: 2},
+		"it is not bridged, and half are retried":     {asked: "release", betweenRetries: 2, invalidEvery: 95, retriedEvery: 2, want: 1},
 		"it comes again and again":                    {asked: "release", betweenRetries: 2.2, repeats: 3, want: 3},
 	} {
 		m := new(Log).Member("pod-a")
 		for offset := range 480 * int64(max(c.repeats, 1)) {
 			at, count := float64(offset)/4, 1
+			if c.retriedEvery > 0 && offset%c.retriedEvery == 0 && !fails(at) {
+				m.Deliver(at, offset, offset, count).Ack(at+0.01, "release")
+				at += 0.05
+				count++
+			}
 			for ; fails(at) && count < Limit; count++ {
 				d := m.Deliver(at, offset, offset, count)
 				if c.asked == "release" {
@@ -467,5 +475,16 @@ func TestFileReportsAKillAfterThePeriod(t *testing.T) {
 		if got := reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.Outside{}).Checks[Accounted]; got != want {
 			t.Errorf("until %v, accounted is %s, want %s", until, got, want)
 		}
+	}
+}
+
+func TestPeriodLiesBetweenTheLastLineOfAKilledProxyAndItsRestart(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	l.Member("pod-b").Requests(0, 20, 40, EmptyFetches)
+	l.Control("next-run", 200, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-b/1"}]`)
+	period := ledger.Options{Since: Time(30), Until: Time(90)}
+	if got := reportOn(l.String(), period, ledger.Outside{}).Checks[Accounted]; got != NotChecked {
+		t.Errorf("accounted is %s, want %s, because the proxy may have been killed in the period", got, NotChecked)
 	}
 }

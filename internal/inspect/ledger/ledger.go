@@ -57,6 +57,8 @@ type Outside struct {
 	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
 	// heartbeats to go by.
 	Silent map[string]time.Time
+	// SilentGroups has the groups that the last heartbeat of such a stream names.
+	SilentGroups map[string][]string
 	// OneProxy says that the lines are those of one proxy, of which the group may have several.
 	OneProxy bool
 	// CompleteSince is the time from which on the lines of all partitions were read, if that is later than the first line.
@@ -162,7 +164,7 @@ func (a *Ledger) Add(e *story.Event) {
 	}
 	if len(e.Lease.Ranges) > 0 || len(e.Ack.Delivery) > 0 {
 		s.follows = true
-		s.noteServed(e.Target.Group, at)
+		s.noteGroup(&s.served, e.Target.Group, at)
 	}
 	a.noteUnanswered(e)
 	switch {
@@ -231,7 +233,7 @@ func (a *Ledger) Skip(line *Skipped) {
 	}
 	if line.HasDelivery && at <= a.until {
 		s.follows = true
-		s.noteServed(line.Group, at)
+		s.noteGroup(&s.served, line.Group, at)
 	}
 	a.enforceLimits()
 }

@@ -165,9 +165,18 @@ func (a *Ledger) noteLetterFailure(e *story.Event, t *Topic) {
 // passesReject reports whether the broker has got a Reject without a dead letter in a line. The line of each partition repeats what
 // a policy says about the whole request.
 func passesReject(e *story.Event) bool {
-	return slices.ContainsFunc(slices.Concat(e.Ack.Asked, e.Ack.Forwarded.Ranges), func(r event.Range) bool {
-		_, sent := e.Ack.Types(int64(r.First))
-		return sent == event.AckReject && e.DeadLetter(int64(r.First)) == nil
+	var starts []int64 // a run of such Rejects begins with a range, or after letters
+	for _, r := range slices.Concat(e.Ack.Asked, e.Ack.Forwarded.Ranges) {
+		starts = append(starts, int64(r.First))
+	}
+	for i := range e.DeadLetters {
+		for _, r := range e.DeadLetters[i].Ranges {
+			starts = append(starts, int64(r.Last)+1)
+		}
+	}
+	return slices.ContainsFunc(starts, func(offset int64) bool {
+		_, sent := e.Ack.Types(offset)
+		return sent == event.AckReject && e.DeadLetter(offset) == nil
 	})
 }
 

@@ -323,7 +323,8 @@ func (a *Ledger) forgetBefore(from int64) {
 	})
 	withLetters := a.keepLetters(from)
 	for id, s := range a.Streams {
-		maps.DeleteFunc(s.served, func(_ string, at int64) bool { return at < from })
+		s.served.forgetBefore(from)
+		s.waited.forgetBefore(from)
 		if s.Last < from && !streams[s] && !withLetters[s] {
 			a.Used.Numbers -= s.read.Len()
 			delete(a.Streams, id)

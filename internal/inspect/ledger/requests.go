@@ -55,11 +55,14 @@ func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 	if fetched && float64(count)*float64(shortestPause+longest) >= float64(at-from) { // or else it has stopped in between
 		a.noteFetches(sessionHash(e.Target.Group, e.Actor.MemberID, brokerOf(e)), from, at)
 	}
+	confirmed := empty || r.Confirmed
+	if confirmed {
+		s.noteGroup(&s.waited, e.Target.Group, at)
+	}
 	if at < a.Since {
 		return
 	}
 	from = max(from, a.Since)
-	confirmed := empty || r.Confirmed
 	key := timeline.Key{Measure: timeline.EmptyFetches}
 	if !empty {
 		errorName := cmp.Or(r.ErrorName, fmt.Sprint("code ", r.ErrorCode))

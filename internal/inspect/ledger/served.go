@@ -12,18 +12,30 @@ import (
 
 const mostServedGroups = 1000 // of one run
 
-// noteServed notes that a line of a stream has a delivery to a group.
-func (s *Stream) noteServed(group string, at int64) {
-	latest, known := s.served[group]
+// groupTimes has groups with the time of their latest line.
+type groupTimes map[string]int64
+
+func (g groupTimes) has(group string) bool {
+	_, known := g[group]
+	return known
+}
+
+func (g groupTimes) forgetBefore(from int64) {
+	maps.DeleteFunc(g, func(_ string, at int64) bool { return at < from })
+}
+
+// noteGroup adds a line of a group to s.served or s.waited.
+func (s *Stream) noteGroup(in *groupTimes, group string, at int64) {
+	latest, known := (*in)[group]
 	switch {
 	case known && at < latest+Second: // an assignment replaces the key, which would take a copy for each line
-	case !known && len(s.served) >= mostServedGroups:
+	case !known && len(*in) >= mostServedGroups:
 		s.servedMore = true
 	default:
-		if s.served == nil {
-			s.served = map[string]int64{}
+		if *in == nil {
+			*in = groupTimes{}
 		}
-		s.served[strings.Clone(group)] = at
+		(*in)[strings.Clone(group)] = at
 	}
 }
 
@@ -45,16 +57,23 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	for key := range v.clients {
 		add(key.Proxy, key.Group)
 	}
-	for group, of := range v.Activities {
-		for proxy := range of.proxies {
-			if all[proxy] != nil {
-				add(proxy, group)
-			}
+	// What follows is never the whole list of a proxy. One that is not listed may have served any group.
+	extend := func(proxy, group string) {
+		if all[proxy] != nil {
+			add(proxy, group)
+		}
+	}
+	for _, s := range v.Streams {
+		for group := range s.waited {
+			extend(coverage.ProxyOf(s.ID), group)
 		}
 	}
 	for proxy, group := range v.limitReports.ByProxy() { // a member that is taken out sends no fetch
-		if all[proxy] != nil {
-			add(proxy, group)
+		extend(proxy, group)
+	}
+	for stream, groups := range v.SilentGroups { // their deliveries may be older than the lines that were read
+		for _, group := range groups {
+			extend(coverage.ProxyOf(stream), group)
 		}
 	}
 	for _, s := range v.Streams {
@@ -65,10 +84,11 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	return all
 }
 
-// HasServed reports whether the lines show that a group has used a proxy in any of its runs, even without a delivery.
-func (a *Ledger) HasServed(proxy, group string) bool {
+// MayHaveServed reports whether, by the lines, a group may have used a proxy in any of its runs, even without a delivery.
+func (a *Ledger) MayHaveServed(proxy, group string) bool {
 	for _, s := range a.Streams {
-		if _, served := s.served[group]; served && coverage.ProxyOf(s.ID) == proxy {
+		used := s.served.has(group) || s.waited.has(group) || s.servedMore
+		if used && coverage.ProxyOf(s.ID) == proxy {
 			return true
 		}
 	}
@@ -77,8 +97,7 @@ func (a *Ledger) HasServed(proxy, group string) bool {
 			return true
 		}
 	}
-	of := a.Activities[group]
-	return of != nil && of.proxies[proxy] > 0
+	return false
 }
 
 // GroupsOf returns the sorted names of the groups whose events may be missing in some gaps. It returns nil if they may be any group's.

@@ -39,9 +39,10 @@ type Stream struct {
 	outages  []outage  // the latest ones
 	controls []control // likewise
 	Strikes  map[strikeKey]*Strike
-	// served has the groups of its deliveries with the latest time, also those that are not selected.
-	served     map[string]int64
-	servedMore bool
+	// served has the groups of its deliveries, also those that are not selected. waited has those of its other confirmed
+	// requests. Both include lines from before the period.
+	served, waited groupTimes
+	servedMore     bool // one of them is full
 
 	firstRead int64 // of the lines about records, apart from those that were too old to be parsed
 	disk
@@ -307,8 +308,8 @@ func (v *View) silences() (gaps []coverage.Gap) {
 			silent[id] = true
 		}
 	}
-	for id, s := range v.Streams { // without heartbeats, only its last line tells when it was killed
-		if v.Silent == nil && s.killedLater && s.Last >= v.From && s.Last <= v.until {
+	for id, s := range v.Streams { // without heartbeats, the kill may have been at any time after its last line
+		if v.Silent == nil && s.killedLater && s.Last <= v.until {
 			silent[id] = true
 		}
 	}

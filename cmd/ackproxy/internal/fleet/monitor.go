@@ -52,6 +52,7 @@ type run struct {
 	proxy            string
 	heard            time.Time // by the brokers' clock
 	groups           []string
+	waitedAt         bool // a selected group has been idle or limited there, which heartbeats do not tell
 	beats            bool // a heartbeat was seen, so silence means something
 	stopped, crashed bool // crashed: the next run has taken over its journal
 }
@@ -171,6 +172,9 @@ func (m *monitor) event(e *story.Event) {
 	if e.Control != nil { // these name the release of a proxy that states no status
 		m.proxies.runs.AddLine(e.Line)
 	}
+	if showsWaitingGroup(e) { // lines of groups that are not selected do not get here
+		m.run(e.Stream.ID).waitedAt = true
+	}
 	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
 	own := func(h holder) bool { return h.run == m.runs[e.Stream.ID] }
 	switch {
@@ -199,6 +203,14 @@ func (m *monitor) event(e *story.Event) {
 			m.release(p, r.First, r.Last, own)
 		}
 	}
+}
+
+// showsWaitingGroup reports whether a line is about a confirmed group that gets no records.
+func showsWaitingGroup(e *story.Event) bool {
+	if e.Control != nil {
+		return e.Control.Limit != nil
+	}
+	return e.Requests != nil && (e.Requests.ErrorCode == 0 || e.Requests.Confirmed)
 }
 
 func (m *monitor) acquire(e *story.Event, p partition, r event.Delivery) {
@@ -244,7 +256,7 @@ func (m *monitor) summary() summary {
 	}
 	for id, r := range m.runs {
 		switch {
-		case r.stopped || r.crashed || !r.beats || m.selected.excludesProxy(r.groups):
+		case r.stopped || r.crashed || !r.beats || !r.waitedAt && m.selected.excludesProxy(r.groups):
 		case silent(r):
 			lack := lackOf(kafkalog.Silent{Stream: id, Groups: r.groups, Heard: r.heard})
 			lack.To = r.heard.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines

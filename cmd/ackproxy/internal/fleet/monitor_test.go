@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestMonitor(t *testing.T) {
@@ -43,6 +44,39 @@ func TestMonitor(t *testing.T) {
 	m.setStatus(kafkalog.Status{Connected: true})
 	m.heartbeat(audittopic.Entry{Stream: "a/2", Replaces: a.Stream()}, now.Add(time.Minute))
 	want("a has restarted", 0, 2)
+}
+
+// A heartbeat names only the groups that have had deliveries.
+func TestSilentProxyAtWhichASelectedGroupOnlyWaits(t *testing.T) {
+	for name, c := range map[string]struct {
+		write func(m logtest.Consumer)
+		want  int
+	}{
+		"it was never there": {func(logtest.Consumer) {}, 0},
+		"it is idle":         {func(m logtest.Consumer) { m.Requests(0, 20, 40, logtest.EmptyFetches) }, 1},
+		"it is taken out":    {func(m logtest.Consumer) { m.Limited(0, 20, event.ReasonRule, logtest.PodByRule) }, 1},
+		"a stranger names it": {func(m logtest.Consumer) {
+			m.Requests(0, 20, 40, `"api":"ShareFetch","error_code":30,"error_name":"GROUP_AUTHORIZATION_FAILED"`)
+		}, 0},
+	} {
+		m := newMonitor()
+		m.selected = groupFilter{matches: func(group string) bool { return group == "billing" }}
+		m.setStatus(kafkalog.Status{Connected: true})
+		m.heartbeat(audittopic.Entry{Stream: "pod-a/1", Groups: []string{"mail"}}, time.Now())
+		l := new(logtest.Log)
+		c.write(l.Member("pod-a"))
+		for line := range bytes.Lines([]byte(l.String())) {
+			e, err := story.Parse(line)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.event(e)
+		}
+		m.heartbeat(audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing"}}, time.Now().Add(time.Minute))
+		if got := len(m.summary().lacks); got != c.want {
+			t.Errorf("%s: %d silent proxies, want %d", name, got, c.want)
+		}
+	}
 }
 
 // While the follower waits for a silent broker, and shortly after, a missing heartbeat says nothing about a proxy.

@@ -77,7 +77,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 		return a.latest
 	}
 	outside := ledger.Outside{
-		Silent: map[string]time.Time{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
+		Silent: map[string]time.Time{}, SilentGroups: map[string][]string{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
 		NotAsked: "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
 	}
 	if cfg.Brokers != nil {
@@ -96,6 +96,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 				outside.Lacks = append(outside.Lacks, gap)
 			} else {
 				outside.Silent[gap.Stream] = gap.From
+				outside.SilentGroups[gap.Stream] = gap.Groups
 			}
 		}
 	}

@@ -364,9 +364,11 @@ func silentAt(until time.Time, killed []kafkalog.Killed) (silent []kafkalog.Sile
 // deliveries in its run, and not those that were paused or idle. The proxy's lines show these.
 func (a *analysis) noteSilent(read *kafkalog.Coverage) {
 	group := a.selection.group
+	a.outside.SilentGroups = map[string][]string{}
 	for _, s := range slices.Concat(read.Silent, silentAt(a.until, read.Killed)) {
-		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.HasServed(coverage.ProxyOf(s.Stream), group) {
+		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.MayHaveServed(coverage.ProxyOf(s.Stream), group) {
 			a.outside.Silent[s.Stream] = s.Heard
+			a.outside.SilentGroups[s.Stream] = s.Groups
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // accountedForBilling reports on the group billing, which works well through pod-b. The heartbeats of pod-a name only the group
-// mail, and end at the time 100. It is replaced at the time 200, if that is set.
-func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options ledger.Options, replaced bool) findings.Answer {
+// mail and those in named, and end at the time 100. It is replaced at the time 200, if that is set.
+func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options ledger.Options, replaced bool, named ...string) findings.Answer {
 	t.Helper()
 	l := new(logtest.Log)
 	l.Member("pod-b").Deliver(40, 0, 9, 1).Ack(41, "accept")
@@ -25,7 +25,7 @@ func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options le
 
 	options.Group = "billing"
 	a := &analysis{Analyzer: findings.New(options), selection: selection{group: options.Group}, until: options.Until}
-	silent := kafkalog.Silent{Groups: []string{"mail"}, Heard: logtest.Time(100)}
+	silent := kafkalog.Silent{Groups: append(named, "mail"), Heard: logtest.Time(100)}
 	for _, line := range l.Lines() {
 		e, err := event.Parse([]byte(line))
 		if err != nil {
@@ -47,9 +47,17 @@ func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options le
 
 func waitsForRecords(m logtest.Consumer) { m.Requests(30, 90, 100, logtest.EmptyFetches) }
 
+func deliversMail(m logtest.Consumer) { m.In("mail").Deliver(95, 0, 9, 1).Ack(96, "accept") }
+
+func TestOnlyHeartbeatsNameTheGroupOfASilentProxy(t *testing.T) {
+	t.Parallel()
+	if got := accountedForBilling(t, deliversMail, ledger.Options{}, false, "billing"); got != findings.NotChecked {
+		t.Errorf("accounted is %s, want %s", got, findings.NotChecked)
+	}
+}
+
 func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 	t.Parallel()
-	deliversMail := func(m logtest.Consumer) { m.In("mail").Deliver(95, 0, 9, 1).Ack(96, "accept") }
 	for name, c := range map[string]struct {
 		onPodA func(logtest.Consumer)
 		want   findings.Answer
@@ -58,6 +66,13 @@ func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 		"that other group is idle":     {func(logtest.Consumer) {}, findings.OK},
 		"a member waits there": {func(m logtest.Consumer) {
 			waitsForRecords(m)
+			deliversMail(m)
+		}, findings.NotChecked},
+		"its last line there is from just before the period": {func(m logtest.Consumer) {
+			m.Requests(0, 25, 40, logtest.EmptyFetches)
+		}, findings.NotChecked},
+		"the same, while the other group is busy": {func(m logtest.Consumer) {
+			m.Requests(0, 25, 40, logtest.EmptyFetches)
 			deliversMail(m)
 		}, findings.NotChecked},
 		"a member was taken out just before the period": {func(m logtest.Consumer) {
