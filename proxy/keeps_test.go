@@ -51,6 +51,20 @@ func heapInUse() int64 {
 	return int64(m.HeapAlloc)
 }
 
+// heapAtRest waits until the process has stopped allocating. Before that, the heap also has the garbage of the work in progress.
+func heapAtRest(t *testing.T) (inUse int64) {
+	t.Helper()
+	testkit.Eventually(t, "a time without allocations", func() bool {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		time.Sleep(200 * time.Millisecond)
+		inUse = heapInUse()
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc-before.TotalAlloc < 256<<10
+	})
+	return inUse
+}
+
 // max_buffered limits the memory for unanswered requests. A client that sends many large ones has to wait, and finally
 // gets all its answers. Other clients are served in the meantime.
 func TestUnansweredRequestsAreBounded(t *testing.T) {
@@ -101,9 +115,8 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 					}
 				}()
 				testkit.Eventually(t, "half of the room", func() bool { return s.limits.buffered() > bound/2 })
-				time.Sleep(200 * time.Millisecond)
-				if now := heapInUse() - before; now > 2*bound {
-					t.Errorf("%d MiB more on the heap", now>>20)
+				if now := heapAtRest(t) - before; now > 2*bound {
+					t.Errorf("%d MiB more on the heap, want at most %d", now>>20, 2*bound>>20)
 				}
 				modest.Write(shareAck(1000, 1, 3))
 				if f, err := readFrame(modest); err != nil || idOf(f, true) != 1000 {
