@@ -187,11 +187,15 @@ func hasEnoughNewRecords(w *ledger.Work, during ledger.Span) bool {
 	return badEndings(new(w.Between(during.From, during.To))).Records >= enoughRecords
 }
 
-// usualEndings leaves out the times in which much more has failed than on average, or else one outage would hide another.
+// usualEndings leaves out the times in which much more has failed than in the calm ones, or else one outage would hide another.
 func usualEndings(w *ledger.Work) ledger.Sample {
 	strata := strataOfWork(w, ledger.Unaccepted)
 	whole, _ := sumStrata(strata)
-	troubled := episodes(strata, ledger.Unaccepted, above(min(whole.Rate()+2*largeShare, almostAll)))
+	calm := whole
+	for _, e := range episodes(strata, ledger.Unaccepted, above(whole.Rate())) {
+		calm.Remove(&e.own)
+	}
+	troubled := episodes(strata, ledger.Unaccepted, above(min(calm.Rate()+2*largeShare, almostAll)))
 	troubled = slices.DeleteFunc(troubled, func(e episode) bool { return !hasEnoughNewRecords(w, e.Span) })
 	var usual ledger.Cell
 	for i := range w.Cells {

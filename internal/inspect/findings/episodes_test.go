@@ -488,3 +488,51 @@ func TestPeriodLiesBetweenTheLastLineOfAKilledProxyAndItsRestart(t *testing.T) {
 		t.Errorf("accounted is %s, want %s, because the proxy may have been killed in the period", got, NotChecked)
 	}
 }
+
+func TestKilledRunWhoseFileIsMissing(t *testing.T) {
+	t.Parallel()
+	l := thousandAccepted()
+	l.Control("next-run", 5000, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-b/1"}]`)
+	if got := reportOn(l.String(), ledger.Options{Until: Time(90)}, ledger.Outside{}).Checks[Accounted]; got != NotChecked {
+		t.Errorf("accounted is %s, want %s, because that run may have worked in the period", got, NotChecked)
+	}
+}
+
+func TestLongPartialOutageHidesNoShortOne(t *testing.T) {
+	t.Parallel()
+	rnd := rand.New(rand.NewPCG(1, 2))
+	fails := func(at float64) bool { return 700 <= at && at < 710 || 100 <= at && at < 500 && rnd.Float64() < 0.6 }
+	m := new(Log).Member("pod-a")
+	for offset := range int64(3200) {
+		at, count := float64(offset)/4, 1
+		failed := fails(at)
+		for ; failed && count < Limit; count++ {
+			m.Deliver(at, offset, offset, count).Ack(at+0.01, "release")
+			at += 2.2
+			failed = fails(at)
+		}
+		last := "accept"
+		if failed {
+			last = "reject"
+		}
+		m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
+	}
+	if failing := ofKind(read(t, New(ledger.Options{}), m.Lines()).Snapshot(ledger.Outside{}), Failing); len(failing) != 2 {
+		t.Errorf("got %+v, want both outages", failing)
+	}
+}
+
+// Empty fetches get a line only once a minute, so the last one can leave a window well before the kill does.
+func TestWindowKeepsTheGroupsThatWaitedAtASilentProxy(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	l.Member("pod-a").Requests(240, 300, 100, EmptyFetches)
+	mail := l.Member("pod-a")
+	mail.In("mail").Deliver(349, 0, 9, 1).Ack(349.5, "accept")
+	l.Member("pod-b").Deliver(920, 0, 9, 1).Ack(921, "accept")
+	a := read(t, New(ledger.Options{Window: 10 * time.Minute, Sink: "kafka:"}), l.Lines())
+	r := a.Snapshot(ledger.Outside{Now: Time(930), Silent: map[string]time.Time{"pod-a/1": Time(350)}})
+	if got := r.Topics[0]; got.Group != "billing" || got.Checks[Accounted] != NotChecked {
+		t.Errorf("accounted of %s is %s, want %s for billing", got.Group, got.Checks[Accounted], NotChecked)
+	}
+}

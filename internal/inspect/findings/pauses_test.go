@@ -287,34 +287,38 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "kept answering")
 }
 
-// The brokers are asked after the log was read. If a stall ends in between, they have no lag, and the log lacks the end.
+// The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log lacks the end.
 func TestStallThatEndsJustBeyondTheLog(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		end        int64   // of the partition, whose records up to 99 are in the log
-		arrived    []int64 // by age
-		want, text string
+		stall, reading int64 // in seconds
+		waiting        int64 // records beyond the log, at the first survey
+		allNew         bool  // or else one has arrived each second
+		want           Answer
 	}{
-		"records arrived all the time":  {end: 165, arrived: []int64{10, 30, 60, 120, 165}, want: "ok not_checked ok", text: "Records have waited there"},
-		"the producer has just resumed": {end: 165, arrived: []int64{65, 65, 65, 120, 165}, want: "ok ok ok", text: "had no delivery"},
-		"the producer has stopped":      {end: 100, arrived: []int64{0, 0, 0, 55, 100}, want: "ok ok ok", text: "had no delivery"},
-		"a marker ends its transaction": {end: 101, arrived: []int64{0, 0, 0, 56, 101}, want: "ok ok ok", text: "had no delivery"},
+		"a long stall":                  {stall: 60, reading: 5, waiting: 60, want: NotChecked},
+		"a short stall":                 {stall: 22, reading: 5, waiting: 22, want: NotChecked},
+		"the log is slow to read":       {stall: 70, reading: 45, waiting: 70, want: NotChecked},
+		"the producer has just resumed": {stall: 60, reading: 5, waiting: 60, allNew: true, want: OK},
+		"the producer has stopped":      {stall: 60, reading: 5, want: OK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := newSteadyQueue()
 			other := &steadyQueue{Consumer: q.Member("pod-b")}
 			other.Partition = 1
-			other.flow(160)
-			outside := standing{at: 161, start: c.end, end: c.end}.brokers(q.Consumer)
-			flowing := standing{at: 161, start: 160, end: 160}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
+			asked, end := 100+c.stall, 100+c.waiting
+			other.flow(int(asked))
+			outside := standing{at: asked + c.reading - 5, start: end, end: end}.brokers(q.Consumer)
+			outside.Brokers.Earlier = standing{at: asked, start: 100, end: end, lag: c.waiting, arrive: 1}.brokers(q.Consumer).Brokers.Earlier
+			if c.allNew {
+				outside.Brokers.Earlier.Groups["billing"].Partitions[0].Log.Arrived = []int64{60, 60, 60, 120, 160}
+			}
+			flowing := standing{at: asked, start: asked, end: asked}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
 			flowing.Partition = 1
 			g := outside.Brokers.Groups["billing"]
-			g.Partitions[0].Log.Arrived = c.arrived
 			g.Partitions = append(g.Partitions, flowing)
-			before := &outside.Brokers.Earlier.Groups["billing"].Partitions[0]
-			before.Start = 100
-			before.Lag = new(c.end - 100)
-			checkAnswers(t, reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside), c.want, c.text)
+			r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside)
+			checkAnswers(t, r, "ok "+string(c.want)+" ok", "had no delivery")
 		})
 	}
 }

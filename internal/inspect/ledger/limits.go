@@ -324,7 +324,7 @@ func (a *Ledger) forgetBefore(from int64) {
 	withLetters := a.keepLetters(from)
 	for id, s := range a.Streams {
 		s.served.forgetBefore(from)
-		s.waited.forgetBefore(from)
+		s.waited.forgetBefore(from - 2*Minute) // a member waits for up to a minute beyond its last line
 		if s.Last < from && !streams[s] && !withLetters[s] {
 			a.Used.Numbers -= s.read.Len()
 			delete(a.Streams, id)

@@ -179,14 +179,15 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 // settledAfterWaiting reports whether the group has settled records beyond the log that had waited long at its end. The lag
 // no longer shows them, and the log does not show them yet.
 func (v *View) settledAfterWaiting(c *Account, end int64) bool {
-	recent := slices.IndexFunc(c.Holes, func(h hole) bool { return h.Kind == holeRecent && h.First >= c.Top() })
+	recent := slices.IndexFunc(c.Holes, func(h hole) bool { return h.First == c.Top() && (h.Kind == holeRecent || h.Kind == HoleLate) })
 	if recent < 0 { // other holes have their own verdict
 		return false
 	}
 	settled := c.Holes[recent]
-	for age, younger := range c.Broker.Log.Arrived {
-		if v.Brokers.At.Add(-sharelag.Ages[age]).UnixMicro() <= end-Lasting {
-			lastOld := min(c.Broker.Log.End-younger-1, settled.Last)
+	log := c.earlier.Log // the first survey is the closest to the end of the log
+	for age, younger := range log.Arrived {
+		if v.Asked-sharelag.Ages[age].Microseconds() <= end-shortestPause {
+			lastOld := min(log.End-younger-1, settled.Last)
 			return lastOld > settled.First // a single one may be a marker
 		}
 	}
