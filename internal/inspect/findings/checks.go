@@ -238,7 +238,7 @@ func succeeds(v *ledger.View, t *ledger.Topic, row *Topic, r result) answer {
 		return notChecked("The locks of %s have expired. The log does not show yet whether their members hang or are slow.", count(row.Expired, "delivery"))
 	case row.Balance.Unseen > row.Delivered:
 		return notChecked("The log lacks most of the work: see unseen.")
-	case v.WorksUnlogged(t):
+	case v.WorksUnlogged(t), v.MayWorkBehindSilence(t):
 		return notChecked("The log lacks the latest work, because a proxy is silent: see log_incomplete.")
 	case mayHideEpisode(v, t, row):
 		return notChecked("Some time stands out, and intervals of %s are too long to judge it. Choose this group, or a shorter time.", duration(max(t.Width, t.TotalWidth)))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -415,5 +416,20 @@ func TestRepeatingABatchIsNotKeepingUp(t *testing.T) {
 	row := read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside).Topics[0]
 	if row.Checks[KeepsUp] != NotChecked || !strings.Contains(row.Reasons[KeepsUp], "come again") {
 		t.Errorf("keeps_up is %s: %s; want it not checked, because the records have come again", row.Checks[KeepsUp], row.Reasons[KeepsUp])
+	}
+}
+
+// The proxy has restarted, and fell silent before the first delivery of its new run.
+func TestGroupGoesOnBehindASilentProxy(t *testing.T) {
+	t.Parallel()
+	for passed, want := range map[int64]Answer{1000: OK, 1100: NotChecked} {
+		l := thousandAccepted()
+		l.Control("pod-a", 101, `"kind":"stop"`)
+		outside := standing{at: 140, start: passed, end: passed}.brokers(l.Member("pod-a"))
+		outside.Now = Time(140)
+		outside.Silent = map[string]time.Time{"pod-a/2": Time(110)}
+		if got := reportOn(l.String(), ledger.Options{Sink: "kafka:audit"}, outside).Checks[Succeeds]; got != want {
+			t.Errorf("the group is at %d: succeeds is %s, want %s", passed, got, want)
+		}
 	}
 }

@@ -57,6 +57,11 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	for key := range v.clients {
 		add(key.Proxy, key.Group)
 	}
+	for stream, groups := range v.SilentGroups { // their deliveries may be older than the lines that were read
+		for _, group := range groups {
+			add(coverage.ProxyOf(stream), group)
+		}
+	}
 	// What follows is never the whole list of a proxy. One that is not listed may have served any group.
 	extend := func(proxy, group string) {
 		if all[proxy] != nil {
@@ -70,11 +75,6 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	}
 	for proxy, group := range v.limitReports.ByProxy() { // a member that is taken out sends no fetch
 		extend(proxy, group)
-	}
-	for stream, groups := range v.SilentGroups { // their deliveries may be older than the lines that were read
-		for _, group := range groups {
-			extend(coverage.ProxyOf(stream), group)
-		}
 	}
 	for _, s := range v.Streams {
 		if s.servedMore {

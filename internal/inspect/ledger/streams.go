@@ -303,8 +303,10 @@ func (v *View) silences() (gaps []coverage.Gap) {
 			}
 		}
 	}
+	// A proxy that fell silent before the period may have served all through it. The brokers would show that as unseen records.
+	unchecked := v.Options.Window == 0 && (v.Brokers == nil || !v.Brokers.Answered())
 	for id, heard := range v.Silent {
-		if heard.UnixMicro() >= v.From && heard.UnixMicro() <= v.until {
+		if (unchecked || heard.UnixMicro() >= v.From) && heard.UnixMicro() <= v.until {
 			silent[id] = true
 		}
 	}
@@ -336,6 +338,28 @@ func (v *View) gapsByProxy() map[string][]coverage.Gap {
 		}
 	}
 	return byProxy
+}
+
+// MayWorkBehindSilence reports whether a proxy of a topic's group has stopped its heartbeats, and the brokers do not rule out
+// that it goes on serving. Unlike WorksUnlogged, that needs no member of it in the lines.
+func (v *View) MayWorkBehindSilence(t *Topic) bool {
+	beyondLog := func(c *Account) bool {
+		return c.Balance.Unseen+c.Balance.Unknown > 0 || !c.Broker.HasLag() && c.Lowest > 0
+	}
+	if v.GroupOf(t) != nil && !slices.ContainsFunc(v.Accounts[t], beyondLog) {
+		return false
+	}
+	for _, gaps := range v.GapsByProxy {
+		for _, gap := range gaps {
+			if _, unheard := v.Silent[gap.Stream]; !unheard || gap.Kind != coverage.Silent {
+				continue
+			}
+			if groups := v.GroupsOf(gap); groups == nil || slices.Contains(groups, t.Group.Name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // WorksUnlogged reports whether the proxies of all members of a topic are silent, or that of one which the brokers still list.

@@ -1,0 +1,97 @@
+package report
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// topicWithLastHeartbeat returns the address of an audit topic. In it, billing works well through pod-b from the time 900 to 1500,
+// and the heartbeats of pod-a end with last, at a time.
+func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) string {
+	t.Helper()
+	const index = "audit" + audittopic.IndexSuffix
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "audit", index))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	l := new(logtest.Log)
+	for i := range int64(100) {
+		l.Member("pod-b").Deliver(float64(900+6*i), 10*i, 10*i+9, 1).Ack(float64(900+6*i)+0.25, "accept")
+	}
+	var records []*kgo.Record
+	for _, line := range l.Lines() {
+		records = append(records, &kgo.Record{Topic: "audit", Value: []byte(line), Timestamp: timeOfLine([]byte(line))})
+	}
+	beat := func(e audittopic.Entry, at float64) {
+		e.V = 1
+		e.Kind = audittopic.KindHeartbeat
+		value, err := json.Marshal(e)
+		if err != nil {
+			t.Fatal(err)
+		}
+		records = append(records, &kgo.Record{Topic: index, Value: value, Timestamp: logtest.Time(at)})
+	}
+	last.Stream = "pod-a/1"
+	for now := 0.0; now < 2000; now += 10 {
+		beat(audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing"}}, now)
+		if now == at {
+			beat(last, now)
+		}
+	}
+	if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	return "kafka://" + cluster.ListenAddrs()[0] + "/audit"
+}
+
+// A proxy that cannot reach the audit topic goes on serving, and the brokers cannot tell what it did in a past period.
+func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
+	t.Parallel()
+	billing, mail := []string{"billing"}, []string{"mail"}
+	for name, c := range map[string]struct {
+		last audittopic.Entry
+		at   float64
+		want findings.Answer
+	}{
+		"in the period":           {audittopic.Entry{Groups: billing}, 1300, findings.NotChecked},
+		"just before it":          {audittopic.Entry{Groups: billing}, 1190, findings.NotChecked},
+		"twenty minutes before":   {audittopic.Entry{Groups: billing}, 0, findings.NotChecked},
+		"after it":                {audittopic.Entry{Groups: billing}, 1450, findings.OK},
+		"it has stopped":          {audittopic.Entry{Groups: billing, Stopped: true}, 0, findings.OK},
+		"it serves another group": {audittopic.Entry{Groups: mail}, 0, findings.OK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			args := []string{"report", "-o", "json", "--from", topicWithLastHeartbeat(t, c.last, c.at),
+				"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339)}
+			for _, selection := range []string{"", "--group billing"} {
+				d, _ := parse(t, clitest.Reading("", append(args, strings.Fields(selection)...)...))
+				got := d.Topics[0].Checks
+				if got[findings.Accounted] != c.want || got[findings.Succeeds] != c.want {
+					t.Errorf("with %q: got %v, want %s for accounted and succeeds", selection, got, c.want)
+				}
+			}
+		})
+	}
+}
+
+func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
+	t.Parallel()
+	r := clitest.Reading("", "report", "--group", "mail", "--from", topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 0),
+		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
+	if !strings.Contains(r.Out, "pod-a, which has fallen silent") {
+		t.Errorf("want the name of the silent proxy in:\n%s%s", r.Out, r.Err)
+	}
+}
