@@ -79,6 +79,9 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 	}
 	r.Findings = inOrder(r.Findings, v.End)
 	r.Checks = Worst(r.Topics)
+	if r.Checks[Accounted] == OK && len(v.GapsByProxy) > 0 { // a group that has no row may lack its lines
+		r.Checks[Accounted] = NotChecked
+	}
 	return r
 }
 

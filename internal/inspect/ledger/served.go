@@ -57,11 +57,6 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	for key := range v.clients {
 		add(key.Proxy, key.Group)
 	}
-	for stream, groups := range v.SilentGroups { // their deliveries may be older than the lines that were read
-		for _, group := range groups {
-			add(coverage.ProxyOf(stream), group)
-		}
-	}
 	// What follows is never the whole list of a proxy. One that is not listed may have served any group.
 	extend := func(proxy, group string) {
 		if all[proxy] != nil {
@@ -75,6 +70,11 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	}
 	for proxy, group := range v.limitReports.ByProxy() { // a member that is taken out sends no fetch
 		extend(proxy, group)
+	}
+	for stream, groups := range v.SilentGroups { // their deliveries may be older than the lines that were read
+		for _, group := range groups {
+			extend(coverage.ProxyOf(stream), group)
+		}
 	}
 	for _, s := range v.Streams {
 		if s.servedMore {
@@ -126,5 +126,6 @@ func (v *View) Concerns(gap *coverage.Gap) bool {
 	}
 	known := func(name string) bool { return v.GroupsByName[name] != nil || v.Activities[name] != nil }
 	mayBeUnread := len(gap.Groups) == 0 && v.Options.Topic == "" // its deliveries may be from before the lines that were parsed
-	return groups == nil || mayBeUnread || slices.ContainsFunc(groups, known)
+	byHeartbeat := len(gap.Groups) > 0 && gap.Kind == coverage.Silent
+	return groups == nil || mayBeUnread || byHeartbeat || slices.ContainsFunc(groups, known)
 }

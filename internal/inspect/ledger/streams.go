@@ -304,7 +304,8 @@ func (v *View) silences() (gaps []coverage.Gap) {
 		}
 	}
 	// A proxy that fell silent before the period may have served all through it. The brokers would show that as unseen records.
-	unchecked := v.Options.Window == 0 && (v.Brokers == nil || !v.Brokers.Answered())
+	checked := v.Options.Until.IsZero() && v.Brokers != nil && v.Brokers.Answered()
+	unchecked := v.Options.Window == 0 && !checked
 	for id, heard := range v.Silent {
 		if (unchecked || heard.UnixMicro() >= v.From) && heard.UnixMicro() <= v.until {
 			silent[id] = true
@@ -322,6 +323,8 @@ func (v *View) silences() (gaps []coverage.Gap) {
 				continue
 			}
 			gap.From = cmp.Or(gap.From, TimeOf(s.Last))
+		} else if gap.From.UnixMicro() < v.From && v.served[gap.Proxy] == nil { // its lines are older than those that were read
+			gap.Groups = v.SilentGroups[id]
 		}
 		gaps = append(gaps, gap)
 	}

@@ -114,20 +114,12 @@ func (t *Topic) expiredAfter(ctx context.Context, s *snapshot, first []int64, si
 	return until, nil
 }
 
-// silenceLookBack is how long before a period with an end a proxy is noticed that fell silent. It may only have lost the audit
-// topic, and go on serving. Without an end, the brokers tell whether records have passed unseen.
-const silenceLookBack = time.Hour
-
 // readHeartbeats sets the end of a period by the brokers' clock, and the proxies that were silent in it. asked is when the
 // index was described, by the reader's clock.
 func (t *Topic) readHeartbeats(ctx context.Context, c *Coverage, index *snapshot, since, until, asked time.Time) error {
 	present := *index
 	present.end = slices.Clone(index.end)
-	from := since
-	if !until.IsZero() {
-		from = since.Add(-silenceLookBack)
-	}
-	first, err := t.narrow(ctx, index, from, until)
+	first, err := t.narrow(ctx, index, since, until)
 	if err != nil {
 		return err
 	}
@@ -149,6 +141,9 @@ func (t *Topic) readHeartbeats(ctx context.Context, c *Coverage, index *snapshot
 		}
 		ended[e.Replaces] = true
 	})
+	if err == nil && !until.IsZero() {
+		c.Silent, err = t.silentBefore(ctx, index, since, ended)
+	}
 	if err != nil || end.IsZero() {
 		return err
 	}
@@ -160,8 +155,6 @@ func (t *Topic) readHeartbeats(ctx context.Context, c *Coverage, index *snapshot
 		if end, _, err = t.brokerTime(ctx, &present, asked, end); err != nil {
 			return err
 		}
-	case end.Before(since): // all had stopped by then
-		return nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(heard)) {
 		if !ended[id] && end.Sub(heard[id].Heard) > audittopic.SilentAfter {

@@ -53,14 +53,22 @@ type control struct {
 	Previous []struct{ Sink, Stream string }
 }
 
-func (s *search) noteEnds(id string, c control) {
+// ends returns the streams in a topic that have ended, by a line of the stream id.
+func (c control) ends(id string, t *Topic) (streams []string) {
 	if c.Kind == "stop" {
-		s.stream(id).ended = true
+		streams = append(streams, id)
 	}
 	for _, p := range c.Previous {
-		if p.Sink == "kafka:"+s.topic.Name {
-			s.stream(p.Stream).ended = true
+		if p.Sink == "kafka:"+t.Name {
+			streams = append(streams, p.Stream)
 		}
+	}
+	return streams
+}
+
+func (s *search) noteEnds(id string, c control) {
+	for _, ended := range c.ends(id, s.topic) {
+		s.stream(ended).ended = true
 	}
 }
 

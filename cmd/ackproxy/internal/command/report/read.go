@@ -342,7 +342,7 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if read.Expired.After(a.since) {
 		a.outside.Lacks = append(a.outside.Lacks, coverage.ExpiredLines(read.Expired))
 	}
-	if !read.End.IsZero() {
+	if !read.End.IsZero() || len(read.Silent) > 0 {
 		a.outside.Silent = map[string]time.Time{}
 	}
 	a.noteSilent(&read)

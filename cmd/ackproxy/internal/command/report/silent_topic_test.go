@@ -2,6 +2,7 @@ package report
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,7 @@ import (
 )
 
 // topicWithLastHeartbeat returns the address of an audit topic. In it, billing works well through pod-b from the time 900 to 1500,
-// and the heartbeats of pod-a end with last, at a time.
+// and the heartbeats of pod-a end with last, at a time. If last has a line, a copy of that follows in the index.
 func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) string {
 	t.Helper()
 	const index = "audit" + audittopic.IndexSuffix
@@ -35,9 +36,9 @@ func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) str
 	for _, line := range l.Lines() {
 		records = append(records, &kgo.Record{Topic: "audit", Value: []byte(line), Timestamp: timeOfLine([]byte(line))})
 	}
-	beat := func(e audittopic.Entry, at float64) {
+	write := func(kind string, e audittopic.Entry, at float64) {
 		e.V = 1
-		e.Kind = audittopic.KindHeartbeat
+		e.Kind = kind
 		value, err := json.Marshal(e)
 		if err != nil {
 			t.Fatal(err)
@@ -45,10 +46,15 @@ func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) str
 		records = append(records, &kgo.Record{Topic: index, Value: value, Timestamp: logtest.Time(at)})
 	}
 	last.Stream = "pod-a/1"
+	line := last.Line
+	last.Line = nil
 	for now := 0.0; now < 2000; now += 10 {
-		beat(audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing"}}, now)
+		write(audittopic.KindHeartbeat, audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing"}}, now)
 		if now == at {
-			beat(last, now)
+			write(audittopic.KindHeartbeat, last, now)
+		}
+		if now == at && line != nil {
+			write(audittopic.KindControl, audittopic.Entry{Stream: last.Stream, Line: line}, now)
 		}
 	}
 	if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
@@ -71,6 +77,7 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 		"twenty minutes before":   {audittopic.Entry{Groups: billing}, 0, findings.NotChecked},
 		"after it":                {audittopic.Entry{Groups: billing}, 1450, findings.OK},
 		"it has stopped":          {audittopic.Entry{Groups: billing, Stopped: true}, 0, findings.OK},
+		"only a line says so":     {audittopic.Entry{Groups: billing, Line: []byte(`{"control":{"kind":"stop"}}`)}, 0, findings.OK},
 		"it serves another group": {audittopic.Entry{Groups: mail}, 0, findings.OK},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,6 +88,10 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 				got := d.Topics[0].Checks
 				if got[findings.Accounted] != c.want || got[findings.Succeeds] != c.want {
 					t.Errorf("with %q: got %v, want %s for accounted and succeeds", selection, got, c.want)
+				}
+				listed := slices.ContainsFunc(d.Findings, func(f finding) bool { return f.Kind == findings.LogIncomplete })
+				if listed && d.Checks[findings.Accounted] == findings.OK {
+					t.Errorf("with %q: the whole report is accounted for, want not_checked beside a gap", selection)
 				}
 			}
 		})
