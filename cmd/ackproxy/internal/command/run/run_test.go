@@ -228,8 +228,12 @@ func TestAuditReaderLeaves(t *testing.T) {
 	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "stdout")
 	p.Answers("/readyz", http.StatusOK)
-	if line, err := bufio.NewReader(p.Out).ReadString('\n'); err != nil { // read the first line, so that the proxy notices the missing reader only later
-		t.Fatal(line, err)
+	// The status is the last line of a start. So the proxy notices the missing reader only with the client's request.
+	lines := bufio.NewScanner(p.Out)
+	for !strings.Contains(lines.Text(), `"kind":"status"`) {
+		if !lines.Scan() {
+			t.Fatalf("the audit log has ended without a status: %v", lines.Err())
+		}
 	}
 	p.Out.Close()
 	c := p.Dial()
