@@ -60,12 +60,15 @@ func newWideRulesRig(t *testing.T, c *kafka.Cluster, rules string, letters bool,
 }
 
 // produce writes batches of ten records.
-func (r *rulesRig) produce(records int) {
+func (r *rulesRig) produce(records int) { r.produceFrom(0, records) }
+
+// produceFrom writes the records with the keys of the numbers from first to before end.
+func (r *rulesRig) produceFrom(first, end int) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.Nodes[0].Client()), kgo.DefaultProduceTopic(r.topic))
 	noError(r, err)
 	defer cl.Close()
 	var all []*kgo.Record
-	for i := range records {
+	for i := first; i < end; i++ {
 		all = append(all, kgo.KeyStringRecord(fmt.Sprint("key-", i), "job"))
 	}
 	for batch := range slices.Chunk(all, 10) {
@@ -179,11 +182,11 @@ func TestDelayedFetchTakesNoRecords(t *testing.T) {
 // A member renews three records, so that the broker's window fills. An edit of the file settles the middle one.
 func TestRuleFreesPartition(t *testing.T) {
 	r := newRulesRig(t, sharedCluster(t, oneBroker), "rules: []", true)
-	const records, window = 300, 100
-	r.produce(records)
+	const records, window, batch = 300, 100, 20
+	r.produce(batch)
 	g := group(t, r.cluster, "g", map[string]string{"share.partition.max.record.locks": fmt.Sprint(window)})
 	cl, err := kgo.NewClient(kgo.SeedBrokers(r.proxy.Bootstrap()), kgo.ShareGroup(g), kgo.ConsumeTopics(r.topic), kgo.FetchMaxWait(100*time.Millisecond),
-		kgo.ShareMaxRecords(20), kgo.ShareMaxRecordsStrict(), kgo.MaxConcurrentFetches(0), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		kgo.ShareMaxRecords(batch), kgo.ShareMaxRecordsStrict(), kgo.MaxConcurrentFetches(0), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				t.Error(err)
 			}
@@ -191,11 +194,15 @@ func TestRuleFreesPartition(t *testing.T) {
 	noError(t, err)
 	defer cl.Close()
 	first := cl.PollFetches(within(t, time.Minute)).Records()
-	if len(first) < 3 {
-		t.Fatalf("the first poll has %d records", len(first))
+	if len(first) != batch {
+		t.Fatalf("the first poll has %d records, want %d", len(first), batch)
 	}
 	stuck, slow := first[1], []*kgo.Record{first[0], first[2]}
+	// franz-go may start one more fetch as the poll ends. That must find nothing, because nobody would read its records.
+	// It is over once the acknowledgements have been answered.
 	cl.MarkAcks(kgo.AckAccept, first[3:]...)
+	noError(t, cl.FlushAcks(t.Context()))
+	r.produceFrom(batch, records)
 	renewUntil := func(what string, done func() bool, records ...*kgo.Record) {
 		testkit.Within(t, time.Minute, what, func() bool {
 			cl.MarkAcks(kgo.AckRenew, records...)
@@ -204,7 +211,7 @@ func TestRuleFreesPartition(t *testing.T) {
 		})
 	}
 	other := start(t, client.Spec{Kind: client.Kgo, Bootstrap: r.proxy.Bootstrap(), Topic: r.topic, Group: g, ID: "other", Mode: client.ExplicitSync, Work: time.Millisecond})
-	renewUntil("a full window", func() bool { return other.Settled() >= window-2*len(first) }, first[:3]...)
+	renewUntil("a full window", func() bool { return other.Settled() >= window-batch }, first[:3]...)
 	noError(t, os.WriteFile(r.file, []byte("rules: [{name: skip, match: {type: renew, offsets: 1}, do: {change: reject}}]"), 0o600))
 	renewUntil("a Renew of the settled record", func() bool { return r.logs("already_settled") }, first[:3]...)
 	if other.Settled() > window {
