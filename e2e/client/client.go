@@ -1,6 +1,6 @@
 // Package client runs members of share groups for tests, each in its own process: Java's KafkaShareConsumer, librdkafka
-// through confluent-kafka for Python, and franz-go's kgo. All take the same arguments, acknowledge by the same pattern
-// and print the same lines.
+// through confluent-kafka for Python, franz-go's kgo, and kafkats for Node. All take the same arguments, acknowledge by the
+// same pattern and print the same lines.
 package client
 
 import (
@@ -27,9 +27,12 @@ const (
 	Java   Kind = "java"
 	Python Kind = "python"
 	Kgo    Kind = "kgo"
+	// Kafkats fetches on one connection and acknowledges on another. It releases what its first fetch brings, so a test that
+	// counts deliveries produces after the event "ready".
+	Kafkats Kind = "kafkats"
 )
 
-// Kinds has all client libraries.
+// Kinds has the client libraries that most tests run. Kafkats has tests of its own.
 var Kinds = []Kind{Java, Python, Kgo}
 
 // The modes. In the implicit modes, the next poll or commit accepts the polled records. In the explicit modes, the
@@ -40,7 +43,7 @@ const (
 	ImplicitSync = "implicit-sync"
 	Explicit     = "explicit"
 	ExplicitSync = "explicit-sync"
-	ExplicitEach = "explicit-each" // Java only: a commit follows each record
+	ExplicitEach = "explicit-each" // Java and Kafkats only: a commit follows each record
 	Produce      = "produce"       // Kgo only: produce Count records instead
 )
 
@@ -61,7 +64,7 @@ type Spec struct {
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
 	Renew            bool
 	Defaults         bool          // the library keeps its own time-outs, back-off and prefetching
-	RecordLimit      bool          // a fetch returns exactly MaxPoll records, not whole batches; Java and Kgo only
+	RecordLimit      bool          // a fetch returns exactly MaxPoll records, not whole batches; not for Python
 	Interval         time.Duration // producer only: pause between batches
 	Size             int           // producer only: size in bytes of each record in every tenth batch
 	Log              string        // file for the client's output
@@ -71,7 +74,7 @@ type Spec struct {
 
 // Event is a line that a client prints.
 type Event struct {
-	Event string    // poll, ack, result, commit, nodes, error, closed
+	Event string    // poll, ack, result, commit, nodes, ready, error, closed
 	At    time.Time `json:"-"` // when the line was read
 
 	Topic         string
@@ -157,7 +160,7 @@ func (s Spec) args() []string {
 	if s.RecordLimit {
 		a = append(a, "--acquire", "record_limit")
 	}
-	if s.Kind == Java {
+	if s.Kind == Java || s.Kind == Kafkats {
 		return append(a, "--renew", strconv.FormatBool(s.Renew))
 	}
 	return append(a, "--renew="+strconv.FormatBool(s.Renew), "--interval", s.Interval.String(), "--size", strconv.Itoa(s.Size))

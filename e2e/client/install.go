@@ -23,7 +23,7 @@ func command(ctx context.Context, k Kind) ([]string, error) {
 	if c := prepared.commands[k]; c != nil {
 		return slices.Clone(c), nil
 	}
-	prepare := map[Kind]func(context.Context) ([]string, error){Java: java, Python: python, Kgo: goProgram}[k]
+	prepare := map[Kind]func(context.Context) ([]string, error){Java: java, Python: python, Kgo: goProgram, Kafkats: kafkats}[k]
 	c, err := prepare(ctx)
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func command(ctx context.Context, k Kind) ([]string, error) {
 
 // Install prepares all client libraries and DuckDB.
 func Install(ctx context.Context) error {
-	for _, k := range Kinds {
+	for _, k := range slices.Concat(Kinds, []Kind{Kafkats}) {
 		if _, err := command(ctx, k); err != nil {
 			return err
 		}
@@ -86,6 +86,37 @@ func python(ctx context.Context) ([]string, error) {
 	}
 	dir, err := kafka.Venv(ctx, filepath.Join(filepath.Dir(script), "requirements.txt"))
 	return []string{filepath.Join(dir, "bin", "python"), script}, err
+}
+
+// kafkats copies the client into the cache, because Node looks for a library beside the script that imports it.
+func kafkats(ctx context.Context) ([]string, error) {
+	const script = "share_client.mjs"
+	if err := kafka.Need("node", "nodejs"); err != nil {
+		return nil, err
+	}
+	from, err := source("kafkats")
+	if err != nil {
+		return nil, err
+	}
+	names := []string{script, "package.json", "package-lock.json"}
+	texts := make([][]byte, len(names))
+	for i, name := range names {
+		if texts[i], err = os.ReadFile(filepath.Join(from, name)); err != nil {
+			return nil, err
+		}
+	}
+	dir, err := kafka.Cached("kafkats-client-"+kafka.Hash(slices.Concat(texts...)), func(dir string) error {
+		if err := kafka.Need("npm", "npm"); err != nil {
+			return err
+		}
+		for i, name := range names {
+			if err := os.WriteFile(filepath.Join(dir, name), texts[i], 0o644); err != nil {
+				return err
+			}
+		}
+		return kafka.Run(ctx, "npm", "ci", "--prefix", dir, "--omit", "dev", "--loglevel", "error", "--no-audit", "--no-fund", "--ignore-scripts")
+	})
+	return []string{"node", filepath.Join(dir, script)}, err
 }
 
 // DuckDB returns the path of the duckdb program. The queries of the documentation run on it.

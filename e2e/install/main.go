@@ -26,7 +26,7 @@ func main() {
 	if err := client.Install(ctx); err != nil {
 		log.Fatal(err)
 	}
-	log.Printf("clients: %v", client.Kinds)
+	log.Printf("clients: %v and %s", client.Kinds, client.Kafkats)
 	root, err := kafka.ModuleRoot()
 	if err != nil {
 		log.Fatal(err)
