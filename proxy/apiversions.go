@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/apiversions"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
@@ -99,6 +100,10 @@ func (r *responses) versions(frame []byte, body int) []byte {
 // learnVersions notes the versions that a broker has.
 func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream string) {
 	for _, k := range keys {
+		if apiversions.Empty(k) {
+			s.noteEmptyRange(k, upstream)
+			continue
+		}
 		s.noteOffered(k, upstream)
 		switch k.ApiKey {
 		case codec.KeyMetadata:
@@ -109,10 +114,21 @@ func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream s
 	}
 }
 
+// noteEmptyRange warns if an API that share consumers need is listed without any version. It takes the place of the warning
+// in learnFeatures, which would blame the broker's release.
+func (s *Server) noteEmptyRange(k kmsg.ApiVersionsResponseApiKey, upstream string) {
+	needed := isShare(k.ApiKey) || k.ApiKey == codec.KeyShareGroupHeartbeat
+	if !needed || s.quiet(upstream, "share") {
+		return
+	}
+	s.log.Warn().Str("upstream", upstream).Str("api", codec.Name(k.ApiKey)).Int16("min_version", k.MinVersion).Int16("max_version", k.MaxVersion).
+		Msg("this broker offers a share API with an empty range of versions, so share consumers get no records (if it is another proxy, let it pass the share APIs, or use the brokers' own addresses)")
+}
+
 // learnFeatures arms TxnShareAcknowledge if the broker supports it, and logs if share groups are turned off.
 func (r *responses) learnFeatures(a *kmsg.ApiVersionsResponse) {
 	listed, share := false, false
-	for _, k := range a.ApiKeys {
+	for _, k := range apiversions.Usable(a.ApiKeys) {
 		listed = listed || k.ApiKey == r.c.srv.cfg.TxnKey
 		share = share || k.ApiKey == codec.KeyShareAcknowledge
 	}

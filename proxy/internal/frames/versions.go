@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/apiversions"
 )
 
 // ReadVersions reads the answer to an ApiVersions request of the given version. The Version of the result says which
@@ -31,16 +32,18 @@ func Clamp(frame []byte, body int, a *kmsg.ApiVersionsResponse, offer func(key, 
 	return sized(a.AppendTo(append(make([]byte, 0, len(frame)), frame[:body]...)))
 }
 
-// clamp limits the versions in a, and reports whether anything has changed.
+// clamp limits the versions in a, leaves out each API that then has none, and reports whether anything has changed.
 func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (changed bool) {
 	var kept []kmsg.ApiVersionsResponseApiKey
 	for _, k := range a.ApiKeys {
 		if highest := offer(k.ApiKey, k.MaxVersion); highest != k.MaxVersion {
 			k.MaxVersion, changed = highest, true
 		}
-		if k.MaxVersion >= k.MinVersion {
-			kept = append(kept, k)
+		if apiversions.Empty(k) {
+			changed = true
+			continue
 		}
+		kept = append(kept, k)
 	}
 	a.ApiKeys = kept
 	return changed
@@ -51,7 +54,7 @@ func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndia
 
 // ClampNewer is Clamp for a version that ReadVersions cannot read. Every version so far begins with the error code and the
 // list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's list. ok is false
-// unless the list looks like a broker's: its ranges are valid, and it has ApiVersions itself.
+// unless the list looks like a broker's: no key and no lowest version is negative, and it offers ApiVersions itself.
 func ClampNewer(frame []byte, body int, offer func(key, highest int16) int16) (keys []kmsg.ApiVersionsResponseApiKey, instead []byte, ok bool) {
 	s := scanner{p: frame, at: body}
 	s.int16() // error code
@@ -68,8 +71,8 @@ func ClampNewer(frame []byte, body int, offer func(key, highest int16) int16) (k
 		return nil, nil, false
 	}
 	keys = a.ApiKeys
-	nonsense := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey < 0 || k.MinVersion > k.MaxVersion })
-	listsItself := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyApiVersions })
+	nonsense := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey < 0 || k.MinVersion < 0 })
+	listsItself := slices.ContainsFunc(apiversions.Usable(keys), func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyApiVersions })
 	if nonsense || !listsItself {
 		return nil, nil, false
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/apiversions"
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/policy"
@@ -156,7 +157,12 @@ func (t *Topology) listBrokers(c net.Conn, from *policy.Conn, versions *kmsg.Api
 	if i < 0 {
 		return errors.ErrUnsupported
 	}
-	a := frames.Answer{Key: codec.KeyMetadata, Version: min(versions.ApiKeys[i].MaxVersion, codec.MaxVersion(codec.KeyMetadata)), Cluster: &Guide{topology: t, from: from}}
+	common := versions.ApiKeys[i]
+	common.MaxVersion = min(common.MaxVersion, codec.MaxVersion(codec.KeyMetadata))
+	if apiversions.Empty(common) {
+		return errors.ErrUnsupported
+	}
+	a := frames.Answer{Key: codec.KeyMetadata, Version: common.MaxVersion, Cluster: &Guide{topology: t, from: from}}
 	frame, err := roundTrip(c, &kmsg.MetadataRequest{Version: a.Version, Topics: []kmsg.MetadataRequestTopic{}})
 	if err != nil {
 		return err

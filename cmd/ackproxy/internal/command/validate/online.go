@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/apiversions"
 	"github.com/ackproxy/ackproxy/internal/certs"
 	"github.com/ackproxy/ackproxy/internal/failover"
 	"github.com/ackproxy/ackproxy/internal/settings"
@@ -224,8 +225,12 @@ func (r *brokerReport) versions(v *kmsg.ApiVersionsResponse) {
 		return
 	}
 	r.Versions = map[string][2]int16{}
+	empty := map[int16]string{}
 	for _, k := range v.ApiKeys {
-		if slices.Contains(shareAPIs, k.ApiKey) {
+		switch {
+		case apiversions.Empty(k):
+			empty[k.ApiKey] = fmt.Sprintf("versions %d to %d", k.MinVersion, k.MaxVersion)
+		case slices.Contains(shareAPIs, k.ApiKey):
 			r.Versions[codec.Name(k.ApiKey)] = [2]int16{k.MinVersion, k.MaxVersion}
 		}
 	}
@@ -233,6 +238,9 @@ func (r *brokerReport) versions(v *kmsg.ApiVersionsResponse) {
 		name := codec.Name(key)
 		have, ok := r.Versions[name]
 		switch {
+		case empty[key] != "":
+			r.problem("%s (key %d) is missing: %s offers it in %q, which is none (if that is another proxy, let it pass the share APIs, or use the brokers' own addresses)",
+				name, key, r.Address, empty[key])
 		case !ok:
 			r.problem("%s (key %d) is missing: share groups came with Kafka 4.1", name, key)
 		case have[0] > codec.MaxVersion(key):

@@ -54,3 +54,34 @@ func TestOnlinePassesDeadBrokersBehindABalancer(t *testing.T) {
 		t.Errorf("want status 0, got %d\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
+
+// Another proxy before the brokers may turn an API off by offering it in "versions 1 to 0".
+func TestOnlineFindsAnEmptyRangeOfVersions(t *testing.T) {
+	broker := testkit.Broker(t)
+	broker.ControlKey(kmsg.ApiVersions.Int16(), func(q kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		answer := q.ResponseKind().(*kmsg.ApiVersionsResponse)
+		answer.ApiKeys = []kmsg.ApiVersionsResponseApiKey{
+			{ApiKey: kmsg.ShareGroupHeartbeat.Int16(), MinVersion: 1, MaxVersion: 1},
+			{ApiKey: kmsg.ShareGroupDescribe.Int16(), MinVersion: 1, MaxVersion: 1},
+			{ApiKey: kmsg.ShareFetch.Int16(), MinVersion: 1, MaxVersion: 0},
+			{ApiKey: kmsg.ShareAcknowledge.Int16(), MinVersion: 1, MaxVersion: 0},
+		}
+		answer.FinalizedFeaturesEpoch = 1
+		answer.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "share.version", MinVersionLevel: 1, MaxVersionLevel: 1}}
+		return answer, nil, true
+	})
+	address := broker.ListenAddrs()[0]
+	r := clitest.InProcess(t, "validate", "--online", "-c", clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}", address)))
+	if r.Status != 1 {
+		t.Errorf("status %d, want 1", r.Status)
+	}
+	for _, want := range []string{"ShareFetch (key 78) is missing", "ShareAcknowledge (key 79) is missing", address + ` offers it in "versions 1 to 0"`, "another proxy"} {
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("want %q in\n%s%s", want, r.Out, r.Err)
+		}
+	}
+	if strings.Contains(r.Out, "(key 78): versions") {
+		t.Errorf("want no versions listed for a missing API:\n%s", r.Out)
+	}
+}
