@@ -24,9 +24,9 @@ type Acquisition struct {
 	Dense bool
 }
 
-// Held lists the deliveries from one partition to the member that acknowledges it, over the connection that it uses for
-// that. Before the broker answers, nothing else about an acknowledgement is certain: its group, member, topic and
-// offsets are only the client's claims.
+// Held lists the deliveries from one partition to the member that acknowledges it: over the connection that it uses for
+// that, or over another one to the same broker with the same principal. Before the broker answers, nothing else about an
+// acknowledgement is certain: its group, member, topic and offsets are only the client's claims.
 type Held struct {
 	TopicID   codec.UUID
 	Partition int32
@@ -44,8 +44,8 @@ type Records interface {
 	Record(topic codec.UUID, partition int32, offset int64) (Record, error)
 }
 
-// Leases lists everything that members hold over the request's connection. All of it is redelivered when the connection
-// ends. In the proxy's own process, the value in Request.Records also implements Leases.
+// Leases lists everything that members hold over the request's connection, or acknowledge over it. All of it may be
+// redelivered when the connection ends. In the proxy's own process, the value in Request.Records also implements Leases.
 type Leases interface {
 	// Leases calls each for every range of held records, until each returns false. each must return quickly, and must
 	// not use Records.

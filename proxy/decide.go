@@ -32,7 +32,7 @@ func (r *requests) decide(x *exchange) error {
 		return r.connectionGone(o, err)
 	}
 	if x.member != nil {
-		o.Request.Records = x.member
+		o.Request.Records = x.holder
 	}
 	var stop context.CancelFunc
 	beforeWait := func() (ctx context.Context) {
@@ -97,7 +97,7 @@ func (r *requests) intend(o *policy.Outcome) {
 func (r *requests) apply(x *exchange, body int) ([]byte, error) {
 	o, d := x.outcome, x.outcome.Decision
 	if x.member != nil && d.Close != policy.CloseBefore {
-		x.member.Forward(d)
+		x.holder.Forward(d)
 	}
 	if d.Close == policy.CloseBefore {
 		return nil, r.unsent(o, refusal(d))

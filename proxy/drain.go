@@ -58,6 +58,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 			s.tellDrain()
 		}
 	}
+	markSiblings(s.connections()) // first, because the next stage closes a connection with its next request
 	s.stage.Store(parting)
 	idle := s.close()
 	for {
@@ -112,10 +113,12 @@ func (c *conn) holds() bool { return !c.pending.isClosed() && (c.pending.takes()
 // part closes the connections that owe no answers and hold no records. It leaves connections alone whose frames pass
 // unread, because their state is unknown.
 func (s *Server) part() {
-	for _, c := range s.connections() {
+	all := s.connections()
+	markSiblings(all)
+	for _, c := range all {
 		switch {
 		case c.unparsed.Load():
-		case c.holds():
+		case c.holds() || c.sibling.Load():
 			c.emptied = time.Time{}
 		case c.emptied.IsZero():
 			c.emptied = time.Now()
@@ -163,7 +166,7 @@ func (r *requests) endSession(x *exchange, req *policy.Request, frame []byte, bo
 	if r.c.srv.stage.Load() != parting || x.key != codec.KeyShareFetch || req.ClosesSession() {
 		return nil
 	}
-	if concernsAcknowledgements(req) || r.c.holds() {
+	if concernsAcknowledgements(req) || r.c.holds() || r.c.leases.Serves() {
 		return nil
 	}
 	r.left = true
@@ -173,5 +176,8 @@ func (r *requests) endSession(x *exchange, req *policy.Request, frame []byte, bo
 
 // stays reports whether a request may still go to the broker. Clients repeat requests that got no answer.
 func (r *requests) stays() bool {
-	return !r.left && !r.c.late.Load() && (r.c.srv.stage.Load() != parting || r.c.client.Load() != nil)
+	if r.left || r.c.late.Load() {
+		return false
+	}
+	return r.c.srv.stage.Load() != parting || r.c.client.Load() != nil || r.c.sibling.Load()
 }

@@ -93,11 +93,13 @@ func (r *requests) ruleLimits(req *policy.Request) (all []fetchlimit.Limit) {
 	return all
 }
 
-// limitedMember names the member that has sent a request. Names that are too long to keep are cut.
+// limitedMember names the member that has sent a request.
 func (r *requests) limitedMember(req *policy.Request) fetchlimit.Member {
-	text := func(name []byte) string { return string(name[:min(len(name), longestName)]) }
-	return fetchlimit.Member{Principal: r.c.principal.Load().Name, Group: text(req.GroupID), ID: text(req.MemberID), ClientID: text(r.c.knownClientID())}
+	return fetchlimit.Member{Principal: r.c.principal.Load().Name, Group: cutName(req.GroupID), ID: cutName(req.MemberID), ClientID: cutName(r.c.knownClientID())}
 }
+
+// cutName returns as much of a name as is worth keeping.
+func cutName(name []byte) string { return string(name[:min(len(name), longestName)]) }
 
 func (s *Server) downLimit() fetchlimit.Limit {
 	l := fetchlimit.Limit{Reason: fetchlimit.PolicyDown, Pause: true, AllMembers: true}

@@ -35,6 +35,7 @@ type metrics struct {
 	results     *prometheus.CounterVec   // policy, result
 	failureRuns failureRuns
 	limited     *prometheus.CounterVec // reason
+	unseen      prometheus.Counter
 	paused      prometheus.GaugeFunc
 	rulePauses  rulePauseCollector
 	took        [3]prometheus.Observer // the series of upstream, by carrier: looking one up would cost more than the observation
@@ -70,6 +71,7 @@ func newMetrics(s *Server) *metrics {
 		dryRuns:    counter("policy_dry_run_records_total", "Records on which a policy would have acted without dry_run, by the action.", "policy", "would"),
 		results:    counter("policy_decisions_total", "Decisions about delivered records that a policy was asked for: made or failed. Failed probes count too.", "policy", "result"),
 		limited:    counter("limited_fetches_total", "Fetches that the proxy has let take no records or fewer, by the reason.", "reason"),
+		unseen:     counter("unseen_acks_total", "Requests whose acknowledgements a broker has accepted, although their member has not received the records through this proxy.").WithLabelValues(),
 		rulePauses: rulePauseCollector{srv: s},
 		paused: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_paused_groups",
 			Help: "Share groups that get no records, or only single ones, because a policy has failed to decide or is down."}, func() float64 { return float64(s.pausedGroups()) }),
@@ -126,7 +128,7 @@ func (m *metrics) begin(policies *policy.Chain) {
 }
 
 func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.results, m.limited, m.paused, m.rulePauses, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
+	for _, c := range []prometheus.Collector{m.connections, m.total, m.decode, m.nonKafka, m.ended, m.refused, m.saslRefused, m.unmapped, m.throttled, m.tables, m.upstream, m.decision, m.failures, m.dryRuns, m.results, m.limited, m.unseen, m.paused, m.rulePauses, m.buffered, m.held, m.lastLock, m.unserved, m.frames, m.ages, m.routes} {
 		if err := r.Register(c); err != nil {
 			return err
 		}

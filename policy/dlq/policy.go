@@ -237,8 +237,9 @@ func (p *Policy) Wants(r *policy.Request) bool { return p.config.wanted(r) }
 // too.
 //
 // Dead letters are written with the policy's own permissions. So a record gets a dead letter only if the broker has
-// delivered it to this member over this connection. All other Rejects are forwarded as a Release. The broker then
-// checks the client's permissions, and delivers the record again, this time through the proxy.
+// delivered it to this member through this proxy, as policy.Held says. All other Rejects are forwarded as a Release. The
+// broker then checks the client's permissions, and delivers the record again. Its answer to a Reject would prove no delivery,
+// because it accepts any offset below the group's start offset.
 func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
 	if !p.config.wanted(r) {
 		return policy.Verdict{}, nil

@@ -18,6 +18,7 @@ type Connection struct {
 	members map[name]*Member // members that hold something
 	marks   uint64           // counter; each call that marks partitions takes the next number
 	lapses  []policy.Lapse   // reports to send when the lock is released
+	served  []*Member        // of other connections, for which this one has carried requests; each change makes a new list
 }
 
 // name identifies a member.
@@ -74,6 +75,13 @@ func (c *Connection) Member(group, member []byte) *Member {
 func (m *Member) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
 	now, more := m.connection.tracker.now(), true
 	m.connection.visit(func(h *holding) { more = more && h.each(now, each) })
+	for _, other := range m.connection.servedMembers() {
+		other.connection.visit(func(h *holding) {
+			if more && h.member.name == other.name {
+				more = h.each(now, each)
+			}
+		})
+	}
 }
 
 // each calls call for each current lease, until call returns false. It returns false in that case.
@@ -108,10 +116,7 @@ func (e everywhere) Record(codec.UUID, int32, int64) (policy.Record, error) {
 // Leases implements policy.Leases.
 func (e everywhere) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
 	now, more := e.tracker.now(), true
-	e.tracker.mu.Lock()
-	connections := slices.Clone(e.tracker.connections[e.name])
-	e.tracker.mu.Unlock()
-	for _, c := range connections {
+	for _, c := range e.tracker.connectionsOf(e.name) {
 		c.visit(func(h *holding) {
 			if more && h.member.name == e.name {
 				more = h.each(now, each)
@@ -122,6 +127,13 @@ func (e everywhere) Leases(each func(group string, at policy.PartitionID, held p
 
 // Everywhere returns what the member holds over all connections.
 func (m *Member) Everywhere() policy.Leases { return everywhere{m.connection.tracker, m.name} }
+
+// connectionsOf returns the connections over which a member holds something.
+func (t *Tracker) connectionsOf(member name) []*Connection {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clone(t.connections[member])
+}
 
 // index notes whether the member holds anything over its connection. The caller holds the connection's lock.
 func (m *Member) index(holds bool) {
@@ -136,6 +148,7 @@ func (m *Member) index(holds bool) {
 	if len(list) == 0 {
 		delete(t.connections, m.name)
 	}
+	t.changes.Add(1)
 }
 
 // End forgets everything that was delivered over the connection, because it is closed and brokers release what its
@@ -148,4 +161,7 @@ func (c *Connection) End(why policy.LapseReason) {
 		h.lapse(why, func(s *span) bool { return !s.lapsed })
 		h.forget()
 	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.served = nil
 }

@@ -42,10 +42,24 @@ func (c *Connection) Holds() bool {
 	}
 	now := c.tracker.now()
 	for _, m := range c.members {
-		for _, h := range m.holdings {
-			if slices.ContainsFunc(h.spans, func(s span) bool { return s.locked(now) }) {
-				return true
-			}
+		if m.holds(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// Holds reports whether the member holds anything that was delivered over its connection.
+func (m *Member) Holds() bool {
+	m.connection.mu.Lock()
+	defer m.connection.mu.Unlock()
+	return m.current().holds(m.connection.tracker.now())
+}
+
+func (m *Member) holds(now time.Time) bool {
+	for _, h := range m.holdings {
+		if slices.ContainsFunc(h.spans, func(s span) bool { return s.locked(now) }) {
+			return true
 		}
 	}
 	return false

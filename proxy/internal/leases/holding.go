@@ -21,6 +21,7 @@ type holding struct {
 	asked     int       // unanswered requests that acknowledge some of its offsets
 	mark      uint64    // number of the last call that marked it
 	place     int       // its index in the result of Held
+	highest   int64     // the highest offset that was delivered
 	used      uint64    // number of the latest delivery, from owner.uses
 	forgotten bool
 

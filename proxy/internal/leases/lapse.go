@@ -69,6 +69,9 @@ func (h *holding) redelivered(again []span) {
 	if n := len(h.spans); h.member.connection.tracker.lapsed == nil || n == 0 || h.spans[n-1].last < again[0].first { // nearly always the case
 		return
 	}
+	if h.asked > 0 { // a Release over another connection has not been answered yet
+		return
+	}
 	var ended []policy.Acquisition
 	carve(nil, h.spans, offsetsOf(again), func(s *span, _ offsets) bool {
 		if !s.lapsed {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/batch"
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -17,18 +16,16 @@ type Member struct {
 	holdings map[policy.PartitionID]*holding // guarded by the connection's lock
 	latest   *holding                        // the one that find has returned last; guarded likewise
 	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
+	client   *policy.Client                  // that got the latest delivery; guarded likewise
 
-	absencesSeen uint64 // absences.added, when it last ended its own absence; only NoteRequest uses it
+	absencesSeen uint64      // absences.added, when it last ended its own absence; only NoteRequest uses it
+	found        foundHolder // only Holder uses it
 
 	// A member with one partition needs no further allocation.
 	first holding // used only once, because others may still refer to it after it is forgotten
 }
 
-var (
-	_ policy.Records           = (*Member)(nil)
-	_ proxyhook.LeaseHolder    = (*Member)(nil)
-	_ proxyhook.SessionTracker = (*Member)(nil)
-)
+var _ Holder = (*Member)(nil)
 
 // Is reports whether m is this member. It is cheaper than calling Connection.Member.
 func (m *Member) Is(group, member []byte) bool {
@@ -145,6 +142,8 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 		proof.void(h)
 	}
 	h.client = a.Client
+	h.member.noteClient(a.Client)
+	h.highest = max(h.highest, spans[len(spans)-1].last)
 	h.due = sooner(h.due, spans[0].due()) // all new spans have the same end
 	h.add(spans)
 	if kept != nil && kept.spans == 0 {
@@ -154,6 +153,15 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 	if doubtful {
 		proof.voidOthers(h)
 	}
+}
+
+// noteClient notes who has got a delivery. The caller holds the connection's lock.
+func (m *Member) noteClient(client *policy.Client) {
+	if m.client == client {
+		return
+	}
+	m.client = client
+	m.connection.tracker.changes.Add(1)
 }
 
 // current returns the member that the connection has registered under m's name. That may be another object, if it was

@@ -3,8 +3,8 @@
 // records themselves. All of this comes from the brokers' answers. The group, member and offsets in a client's request
 // are only a claim, and can be checked against the leases.
 //
-// A lease belongs to the connection over which it was delivered. Clients acknowledge on the connection that they fetch
-// from, and brokers release a member's records when its connection closes.
+// A lease belongs to the connection over which it was delivered, because brokers release a member's records when that
+// closes. The acknowledgement may come over another one: see Holder.
 //
 // The size of the tracker is limited. When it is full, it forgets the oldest leases of the principal that holds the
 // most. So one principal cannot push out the leases of others.
@@ -51,6 +51,7 @@ type Tracker struct {
 	shared map[shareKey]*sharePartition
 
 	connections map[name][]*Connection // over which a member holds something
+	changes     atomic.Uint64          // counts the changes of connections, and of the principals of their members
 
 	absent absences
 

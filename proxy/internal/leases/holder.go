@@ -1,0 +1,245 @@
+package leases
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// Brokers bind a share session to a member, and not to a connection. So a client may fetch over one connection, and acknowledge
+// over another. A member's id is only a claim, so a request finds the leases of another connection only if both lead to the same
+// broker and have the same principal. Then the broker gives both the same rights.
+
+// Holder has the leases that a request can settle. For a member with one connection to each broker, that is its Member.
+type Holder interface {
+	policy.Records
+	proxyhook.LeaseHolder
+	proxyhook.SessionTracker
+
+	Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []policy.Held
+	Forward(*policy.Decision)
+	Settle(*policy.Outcome)
+	NoteLeftSession(codec.Array[codec.ForgottenTopic])
+	MayHaveReceived(at policy.PartitionID, offset int64) bool
+	Holds() bool
+}
+
+// maxServed limits the members of other connections that a connection remembers having acknowledged for.
+const maxServed = 64
+
+// foundHolder is the result of a search, which holds until a member's connections or the client's principal change.
+type foundHolder struct {
+	holder  Holder
+	client  *policy.Client
+	changes uint64 // Tracker.changes before the search
+}
+
+// Holder returns the leases for a request that a client sends over the member's connection. It takes no lock unless something
+// has changed. Only one goroutine may call it for a Member.
+func (m *Member) Holder(client *policy.Client) Holder {
+	changes := m.connection.tracker.changes.Load()
+	if m.found.client != client || m.found.changes != changes {
+		m.found = foundHolder{holder: m.findHolder(client), client: client, changes: changes}
+	}
+	return m.found.holder
+}
+
+func (m *Member) findHolder(client *policy.Client) Holder {
+	if who := &client.Principal; who.Name == "" && who.Source != "none" { // different users have that same empty name
+		return m
+	}
+	var others []*Member
+	for _, c := range m.connection.tracker.connectionsOf(m.name) {
+		if c == m.connection {
+			continue
+		}
+		if other := c.memberLike(m.name, client); other != nil {
+			others = append(others, other)
+		}
+	}
+	if len(others) == 0 {
+		return m
+	}
+	m.connection.serve(others)
+	return &spread{Member: m, all: append(others, m)}
+}
+
+// memberLike returns a member of the connection, if it has got its records from the client's broker, as the client's principal.
+func (c *Connection) memberLike(n name, client *policy.Client) *Member {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := c.members[n]
+	if m == nil || m.client.Principal != client.Principal || m.client.Conn.Upstream != client.Conn.Upstream {
+		return nil
+	}
+	return m
+}
+
+// serve notes that the connection carries requests for these members of other connections.
+func (c *Connection) serve(others []*Member) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	served := slices.DeleteFunc(slices.Clone(c.served), func(m *Member) bool { return slices.Contains(others, m) })
+	served = append(served, others...)
+	c.served = served[max(0, len(served)-maxServed):]
+}
+
+func (c *Connection) servedMembers() []*Member {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.served
+}
+
+// Serves reports whether the connection has carried requests for a member that still holds records over another one.
+func (c *Connection) Serves() bool { return slices.ContainsFunc(c.servedMembers(), (*Member).Holds) }
+
+// MayHaveReceived reports whether the member has got this offset, or a later one, over its connection. Unlike a lease, that is
+// known for as long as the connection lasts.
+func (m *Member) MayHaveReceived(at policy.PartitionID, offset int64) bool {
+	m.connection.mu.Lock()
+	defer m.connection.mu.Unlock()
+	h := m.current().holdings[at]
+	return h != nil && offset <= h.highest
+}
+
+// spread is a member with leases on other connections than that of its request.
+type spread struct {
+	*Member           // on the connection of the request
+	all     []*Member // with that one
+}
+
+// Held implements Holder.
+func (s *spread) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []policy.Held {
+	start, sources := len(dst), 0
+	for _, m := range s.all {
+		before := len(dst)
+		dst = m.Held(dst, topics)
+		if len(dst) > before {
+			sources++
+		}
+	}
+	if sources < 2 {
+		return dst
+	}
+	return dst[:start+joinPartitions(dst[start:])]
+}
+
+// joinPartitions leaves one element for each partition, and returns how many those are.
+func joinPartitions(all []policy.Held) (n int) {
+	places := map[policy.PartitionID]int{}
+	for _, held := range all {
+		at := policy.PartitionID{Topic: held.TopicID, Index: held.Partition}
+		place, known := places[at]
+		if !known {
+			places[at] = n
+			all[n] = held
+			n++
+			continue
+		}
+		joined := &all[place]
+		joined.Acquired = latestDeliveries(joined.Acquired, held.Acquired)
+		joined.Settled = stillSettled(slices.Concat(joined.Settled, held.Settled), joined.Acquired)
+	}
+	clear(all[n:]) // extend would use their memory again
+	return n
+}
+
+// latestDeliveries merges two sorted lists, which it changes. An offset that is in both has been delivered again.
+func latestDeliveries(a, b []policy.Acquisition) (merged []policy.Acquisition) {
+	for len(a) > 0 && len(b) > 0 {
+		if b[0].First < a[0].First || b[0].First == a[0].First && b[0].Acquired.After(a[0].Acquired) {
+			a, b = b, a
+		}
+		next := a[0]
+		if next.First < b[0].First {
+			next.Last = min(next.Last, b[0].First-1)
+		} else {
+			next.Last = min(next.Last, b[0].Last)
+		}
+		merged = append(merged, next)
+		a = beyond(a, next.Last)
+		b = beyond(b, next.Last)
+	}
+	return slices.Concat(merged, a, b)
+}
+
+// beyond removes the offsets up to last from the first element.
+func beyond(all []policy.Acquisition, last int64) []policy.Acquisition {
+	if all[0].Last <= last {
+		return all[1:]
+	}
+	all[0].First = max(all[0].First, last+1)
+	return all
+}
+
+// stillSettled sorts the pieces, and leaves out those that are there twice, or that were delivered again.
+func stillSettled(pieces []policy.Piece, acquired []policy.Acquisition) (kept []policy.Piece) {
+	slices.SortFunc(pieces, func(a, b policy.Piece) int { return cmp.Compare(a.First, b.First) })
+	for _, p := range pieces {
+		for len(acquired) > 0 && acquired[0].Last < p.First {
+			acquired = acquired[1:]
+		}
+		delivered := len(acquired) > 0 && acquired[0].First <= p.Last
+		twice := len(kept) > 0 && kept[len(kept)-1].Last >= p.First
+		if !delivered && !twice {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+// Forward implements Holder.
+func (s *spread) Forward(d *policy.Decision) {
+	for _, m := range s.all {
+		m.Forward(d)
+	}
+}
+
+// Settle implements Holder.
+func (s *spread) Settle(o *policy.Outcome) {
+	for _, m := range s.all {
+		m.Settle(o)
+	}
+}
+
+// NoteLeftSession implements Holder.
+func (s *spread) NoteLeftSession(topics codec.Array[codec.ForgottenTopic]) {
+	for _, m := range s.all {
+		m.NoteLeftSession(topics)
+	}
+}
+
+// LeftSession implements Holder.
+func (s *spread) LeftSession(at policy.PartitionID) (latest time.Time) {
+	for _, m := range s.all {
+		if left := m.LeftSession(at); left.After(latest) {
+			latest = left
+		}
+	}
+	return latest
+}
+
+// MayHaveReceived implements Holder.
+func (s *spread) MayHaveReceived(at policy.PartitionID, offset int64) bool {
+	return slices.ContainsFunc(s.all, func(m *Member) bool { return m.MayHaveReceived(at, offset) })
+}
+
+// Holds implements Holder.
+func (s *spread) Holds() bool { return slices.ContainsFunc(s.all, (*Member).Holds) }
+
+// Record implements policy.Records.
+func (s *spread) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
+	for _, m := range s.all {
+		record, err := m.Record(topic, partition, offset)
+		if !errors.Is(err, policy.ErrNotKept) || errors.Is(err, batch.ErrNone) {
+			return record, err
+		}
+	}
+	return policy.Record{}, policy.ErrNotKept
+}

@@ -1,0 +1,88 @@
+package proxy
+
+import (
+	"net"
+	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
+)
+
+// Some clients fetch over one connection, and acknowledge over another. leases.Holder joins the two if both pass this proxy.
+
+// isSpread reports whether the member of a request has leases on another connection to the same broker.
+func (x *exchange) isSpread() bool { return x.member != nil && x.holder != leases.Holder(x.member) }
+
+// abandon tells the leases of other connections that a request will get no answer. Their locks could not expire while they wait
+// for it.
+func (x *exchange) abandon() {
+	if x.outcome != nil && x.isSpread() {
+		x.holder.Settle(x.outcome)
+	}
+}
+
+// firstAcknowledged returns the first offset that a request acknowledges.
+func firstAcknowledged(req *policy.Request) (at policy.PartitionID, offset int64, ok bool) {
+	for topic := range req.Topics.All() {
+		for partition := range topic.Partitions.All() {
+			for batch := range partition.Batches.All() {
+				return policy.PartitionID{Topic: topic.TopicID, Index: partition.PartitionIndex}, batch.FirstOffset, true
+			}
+		}
+	}
+	return at, 0, false
+}
+
+// isUnseen reports whether a request acknowledges a record that its member has not received through this proxy.
+func isUnseen(holder leases.Holder, req *policy.Request) bool {
+	at, offset, ok := firstAcknowledged(req)
+	return ok && req.Carrier != policy.TxnShareAcknowledge && !holder.MayHaveReceived(at, offset)
+}
+
+// noteUnseen warns if the broker has accepted such a request. No policy can act on its records, and nothing else shows that.
+func (r *responses) noteUnseen(o *policy.Outcome) {
+	s, req := r.c.srv, &o.Request
+	at, _, _ := firstAcknowledged(req)
+	if code, answered := o.Reply.Code(at.Topic, at.Index); !answered || code != 0 {
+		return
+	}
+	s.metrics.unseen.Inc()
+	if o.Reply.Received.Sub(r.warnedUnseen) < time.Minute { // quiet would allocate for each request
+		return
+	}
+	r.warnedUnseen = o.Reply.Received
+	if s.quiet(r.c.info.Client, "unseen acknowledgements of "+cutName(req.GroupID)) {
+		return
+	}
+	const harm = "a client acknowledges records that it has not received through this proxy, so no rule matches them, " +
+		"and dlq releases their Rejects without a dead letter. "
+	remedy := "If its connections pass different replicas, give the balancer affinity by client address " +
+		"(in the chart: service.sessionAffinity: ClientIP). All its connections must also have the same login. "
+	if req.Principal.Name == "" && req.Principal.Source != "none" {
+		remedy = "ackproxy cannot join the connections of this client, because its login shows no name. "
+	}
+	const meanwhile = "With infer: true in dlq, a record gets its dead letter after its last delivery"
+	s.log.Warn().Str("client_id", cutName(req.ClientID)).Str("client", r.c.info.Client).Str("principal", req.Principal.Name).
+		Str("group", cutName(req.GroupID)).Msg(harm + remedy + meanwhile)
+}
+
+// markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first one,
+// such a connection shows only that it seems to come from the same client. That is a claim, but it only postpones a close.
+func markSiblings(all []*conn) {
+	type client struct {
+		principal          policy.Principal
+		host, id, upstream string
+	}
+	clients := make([]client, len(all))
+	holding := map[client]bool{}
+	for i, c := range all {
+		host, _, _ := net.SplitHostPort(c.info.Client)
+		clients[i] = client{*c.principal.Load(), host, string(c.knownClientID()), c.info.Upstream}
+		if c.holds() {
+			holding[clients[i]] = true
+		}
+	}
+	for i, c := range all {
+		c.sibling.Store(holding[clients[i]] || c.leases.Serves())
+	}
+}

@@ -1,0 +1,176 @@
+package proxy
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/rs/zerolog"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// deliversTen is a broker that delivers offsets 0 to 9 for a ShareFetch that opens a session, and answers each ShareAcknowledge
+// with a code.
+func deliversTen(lockMs int32, code int16) func(peer) {
+	return answering(func(f []byte) []byte {
+		switch key, id := int16(f[5]), idOf(f, false); key {
+		case codec.KeyShareFetch:
+			part := kmsg.NewShareFetchResponseTopicPartition()
+			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 9, DeliveryCount: 1}}
+			r := kmsg.NewPtrShareFetchResponse()
+			r.SetVersion(1)
+			r.AcquisitionLockTimeoutMillis = lockMs
+			r.Topics = []kmsg.ShareFetchResponseTopic{{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchResponseTopicPartition{part}}}
+			return reply(r, id)
+		case codec.KeyShareAcknowledge:
+			return shareAckReply(id, code)
+		}
+		return echo(f)
+	})
+}
+
+func roundTrip(t *testing.T, c peer, request []byte) {
+	t.Helper()
+	if _, err := c.Write(request); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := readFrame(c); err != nil {
+		t.Fatalf("%v, want an answer", err)
+	}
+}
+
+func TestAcknowledgementsOverASecondConnection(t *testing.T) {
+	t.Parallel()
+	sees := &looker{seen: map[string]string{}}
+	for name, chain := range map[string]*policy.Chain{"with a policy": chainOf(t, policy.FailForward, sees), "without": nil} {
+		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, 0))}, Policies: chain}, nil)
+		roundTrip(t, dial(t, s), fetchFor(1, 0, -1))
+		roundTrip(t, dial(t, s), shareAck(1, 1, 4))
+		if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseen); held != 6 || unseen != 0 {
+			t.Errorf("%s: %d records are held, and %v requests unseen; want 6 and 0", name, held, unseen)
+		}
+	}
+	if found := sees.seen["0/3 as 1"]; found != "count 1" {
+		t.Errorf("the policy finds %q for an offset, want its first delivery", found)
+	}
+}
+
+// lapseBook is an observer that passes on why leases lapse.
+type lapseBook chan policy.LapseReason
+
+func (lapseBook) Observe(*policy.Outcome)    {}
+func (lapseBook) Delivered(*policy.Delivery) {}
+func (b lapseBook) Lapsed(l *policy.Lapse)   { b <- l.Why }
+
+// A lease waits for the answer to its acknowledgement. That must end with the request's connection, which the lease outlives.
+func TestLockExpiresAfterALostAcknowledgement(t *testing.T) {
+	t.Parallel()
+	for name, closes := range map[string]policy.Close{"refused by a policy": policy.CloseBefore, "unanswered": policy.CloseNever} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			delivers := deliversTen(1, 0)
+			first := make(chan bool, 1)
+			first <- true
+			broker := script(t, func(c peer) {
+				select {
+				case <-first:
+					delivers(c)
+				default:
+					_, _ = readFrame(c) // and hangs up
+				}
+			})
+			decides := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
+				return policy.Verdict{Close: closes}, nil
+			}}
+			lapses := make(lapseBook, 10)
+			s := start(t, Config{Upstream: []string{broker}, Policies: chainOf(t, policy.FailForward, decides), Observers: []policy.Observer{lapses},
+				Log: zerolog.New(new(heard))}, nil)
+			roundTrip(t, dial(t, s), fetchFor(1, 0, -1))
+			second := dial(t, s)
+			second.Write(shareAck(1, 1, 4))
+			_, _ = closedBy(second)
+			select {
+			case why := <-lapses:
+				if why != policy.LockExpired {
+					t.Errorf("the lease has lapsed for the reason %v, want its lock", why)
+				}
+			case <-time.After(testkit.Patience):
+				t.Error("the lease has not lapsed, want it to end with its lock")
+			}
+		})
+	}
+}
+
+func TestDrainKeepsTheAcknowledgingConnection(t *testing.T) {
+	t.Parallel()
+	withID := func(id string, frame []byte) []byte {
+		copy(frame[14:], id) // as long as "test"
+		return frame
+	}
+	for name, c := range map[string]struct {
+		before []byte // what the second connection has sent
+	}{
+		"the same client id, before its first acknowledgement": {request(kmsg.NewPtrListGroupsRequest(), 0, 1)},
+		"another client id, after one":                         {withID("acks", shareAck(1, 1, 1))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, Config{Upstream: []string{script(t, deliversTen(120_000, 0))}, DrainTimeout: testkit.Patience, Successors: true}, nil)
+			roundTrip(t, dial(t, s), fetchFor(1, 0, -1))
+			second := dial(t, s)
+			roundTrip(t, second, c.before)
+			stranger := dial(t, s)
+			roundTrip(t, stranger, withID("else", shareAckOf("another")))
+			stopped := stopping(t.Context(), s)
+			if _, err := closedBy(stranger); err != nil { // by then, the drain has had its chance to close the second, too
+				t.Fatalf("%v, want the connection of another client closed", err)
+			}
+			roundTrip(t, second, shareAck(2, 2, 10))
+			if err := <-stopped; err != nil {
+				t.Errorf("%v, want a drain that ends with the acknowledgement", err)
+			}
+		})
+	}
+}
+
+func shareAckOf(member string) []byte {
+	return request(&kmsg.ShareAcknowledgeRequest{GroupID: new("g"), MemberID: &member, ShareSessionEpoch: 1}, 1, 1)
+}
+
+func TestUnseenAcknowledgementsWarn(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		code    int16
+		fetches bool // over the same connection
+		want    float64
+	}{
+		"the broker accepts them":                  {0, false, 2},
+		"the broker refuses them":                  {kerr.GroupAuthorizationFailed.Code, false, 0},
+		"the session was opened on the connection": {0, true, 0},
+	} {
+		log := new(heard)
+		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, c.code))}, Observers: []policy.Observer{new(recorder)},
+			Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
+		client := dial(t, s)
+		if c.fetches {
+			roundTrip(t, client, request(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: new("before")}, 1, 1))
+		}
+		roundTrip(t, client, shareAck(2, 1, 4))
+		roundTrip(t, client, shareAck(3, 2, 4))
+		if got := testutil.ToFloat64(s.metrics.unseen); got != c.want {
+			t.Errorf("%s: %v requests are counted, want %v", name, got, c.want)
+		}
+		for _, word := range []string{`"client_id":"test"`, "sessionAffinity", "infer: true"} {
+			if got := strings.Count(log.String(), word); got != min(int(c.want), 1) {
+				t.Errorf("%s: the log has %s %d times, want one warning if any request is counted:\n%s", name, word, got, log)
+			}
+		}
+	}
+}
