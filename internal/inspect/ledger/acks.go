@@ -29,6 +29,9 @@ func (a *Ledger) acknowledge(e *story.Event) {
 	notHeld := slices.Contains(e.Anomalies, "ack_not_held")
 	// A proxy forgets a delivery some time after its end. The broker's error then proves that the sender has rights.
 	tooLate := e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil && *e.Verdict.ErrorCode == invalidRecordState
+	if notHeld && e.Verdict.State == event.VerdictAccepted && e.Ack.DeliveryOmitted == 0 && e.Request.Carrier != event.CarrierTransaction {
+		a.addStrays(e)
+	}
 	if len(e.Ack.Delivery) == 0 {
 		if !notHeld && e.Verdict.State == event.VerdictAccepted {
 			a.noteBlind(e)

@@ -315,13 +315,25 @@ func (a *Ledger) countEnd(b *Batch, d *part, status *story.LeaseStatus, at int64
 
 func (a *Ledger) countExpiry(b *Batch, d *part, status *story.LeaseStatus) {
 	d.flags |= countedExpiry
-	a.record(timeline.LockEnded, event.ReasonLockTimeout, b.Member, d, max(status.Until, b.Acquired))
-	a.count(b.Member, d, max(status.Until, b.Acquired), func(c *Cell) {
-		c.Expired += d.size()
-		c.Distinct.failed.add(d.count, d.size())
+	a.addExpired(b, d, status, d.size())
+}
+
+// uncountExpiry takes back an expiry without an acknowledgement, which a stray has refuted.
+func (a *Ledger) uncountExpiry(b *Batch, d *part, status *story.LeaseStatus) {
+	d.flags &^= countedExpiry
+	a.addExpired(b, d, status, -d.size())
+	a.addHold(b, d, status.Until, -d.size())
+}
+
+func (a *Ledger) addExpired(b *Batch, d *part, status *story.LeaseStatus, records int64) {
+	at := max(status.Until, b.Acquired)
+	a.recordBoth(timeline.Key{Measure: timeline.LockEnded, Detail: event.ReasonLockTimeout}, b.Member, d.partition, at, records)
+	a.count(b.Member, d, at, func(c *Cell) {
+		c.Expired += records
+		c.Distinct.failed.add(d.count, records)
 	})
 	if !d.is(acked) { // or else the member was in time, and something else went wrong
-		a.countFault(b, d, Expiring)
+		a.addFaults(b, d, Expiring, records)
 	}
 }
 
@@ -335,25 +347,33 @@ func (a *facts) mayBeMarker(b *Batch, d *part) bool {
 // process is released again and again, often by the same member, so only its first Release counts.
 func (f Fault) concerns(d *part) bool { return f != Releasing || d.count == 1 }
 
-func (a *Ledger) countFault(b *Batch, d *part, f Fault) {
+func (a *Ledger) countFault(b *Batch, d *part, f Fault) { a.addFaults(b, d, f, d.size()) }
+
+// addFaults adds a fault for some records, or takes it back if their number is negative.
+func (a *Ledger) addFaults(b *Batch, d *part, f Fault, records int64) {
 	if !f.concerns(d) {
 		return
 	}
 	before := b.faults[f]
-	b.faults[f] += d.size()
+	b.faults[f] += records
 	a.count(b.Member, d, b.Acquired, func(c *Cell) {
 		s := &c.Samples[f]
-		s.Faulty += d.size()
+		s.Faulty += records
 		if f == Expiring {
-			c.Distinct.leftToExpire.add(d.count, d.size())
+			c.Distinct.leftToExpire.add(d.count, records)
 		}
-		s.FaultySquared += float64(2*before+d.size()) * float64(d.size())
-		s.faultyTimesRecords += float64(b.ended[f]) * float64(d.size())
+		s.FaultySquared += float64(2*before+records) * float64(records)
+		s.faultyTimesRecords += float64(b.ended[f]) * float64(records)
 		s.First = Earliest(s.First, b.Acquired)
-		if before == 0 {
+		switch {
+		case before == 0:
 			s.Batches++
+		case b.faults[f] == 0:
+			s.Batches--
 		}
-		b.Member.seriesOf(d.partition).noteExample(f, example{d.partition, d.first, b.Acquired})
+		if records > 0 {
+			b.Member.seriesOf(d.partition).noteExample(f, example{d.partition, d.first, b.Acquired})
+		}
 	})
 }
 

@@ -253,6 +253,7 @@ func (a *Ledger) acquire(e *story.Event) {
 			}
 		}
 	}
+	a.applyWaitingStrays(b, p)
 	a.tidy(b)
 }
 

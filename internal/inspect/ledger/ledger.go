@@ -8,8 +8,8 @@
 //   - The limits that proxies have put on deliveries (fetch_limits.go).
 //   - The pauses of each partition (pauses.go), refused requests (requests.go), and the timeline of each group (timeline.go).
 //
-// A delivery begins and ends in the log of one proxy, and a history does not depend on the order of its deliveries. So
-// the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded.
+// A delivery begins and ends in the log of one proxy, with the exception of strays.go, and a history does not depend on the
+// order of its deliveries. So the logs of several proxies may be mixed or follow each other. limits.go keeps the memory bounded.
 // A View is the result at one moment. Other packages read it, and change nothing.
 package ledger
 
@@ -74,7 +74,8 @@ type Outside struct {
 // Ledger sums up the lines of an audit log. Only one goroutine may use it at a time.
 type Ledger struct {
 	facts
-	cuts []int64 // scratch space of acknowledge
+	cuts   []int64 // scratch space of acknowledge
+	strays strays
 }
 
 // facts is what a Ledger has read. Its methods change nothing, so a View has them, too.

@@ -292,6 +292,7 @@ func (a *Ledger) forgetBefore(from int64) {
 	a.Gaps = slices.DeleteFunc(a.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
 	maps.DeleteFunc(a.totals, func(key totalKey, _ *Total) bool { return key.period+a.periodWidth() <= from })
 	a.limitReports.Forget(from)
+	a.strays.forgetBefore(from)
 	maps.DeleteFunc(a.unanswered, func(_ string, all coverage.Unanswered) bool { return all[len(all)-1].To.UnixMicro() < from })
 	if a.Dropped.last < from {
 		a.Dropped = dropped{}
@@ -303,6 +304,7 @@ func (a *Ledger) forgetBefore(from int64) {
 		a.forgetOf(m, from)
 		if m.LastSeen < from && len(m.batches) == 0 && len(m.Series) == 0 {
 			delete(a.members, key)
+			a.strays.forgetReceiver(m)
 			continue
 		}
 		clients[m.Client] = true

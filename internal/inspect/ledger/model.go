@@ -244,6 +244,7 @@ func (a *Ledger) newMember(key memberKey, origin *Stream, address string) *Membe
 	m.Subject = podSubject(of.Proxy, of.ID, m.Host)
 	m.ClosedAt = a.earlyCloses[maphash.Comparable(hashSeed, key)]
 	a.members[key] = m
+	a.strays.addReceiver(m)
 	return m
 }
 

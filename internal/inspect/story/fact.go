@@ -56,7 +56,7 @@ const (
 	noError       flags = 1 << iota // the broker answered without an error
 	mayBeApplied                    // it did not, but may have applied the acknowledgement
 	transactional                   // the acknowledgement is part of a transaction
-	notHeld                         // the proxy knew of no delivery of the offset over this connection
+	notHeld                         // the proxy knew of no delivery of the offset to this client
 	hadRecord                       // the client reported a gap, but there was a record
 	recovered                       // the line was written after a crash, from the journal
 	hasLetter                       // the line names a dead letter

@@ -62,6 +62,9 @@ func repeats(f *fact, before []*fact) bool {
 // leaseOf returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A claim of
 // somebody who never had the record has none.
 func (r *replay) leaseOf(f *fact) *lease {
+	if l := r.findForStray(f); l != nil {
+		return l
+	}
 	if l := r.find(f); l != nil || f.unconfirmed() {
 		return l
 	}
@@ -98,6 +101,20 @@ func (r *replay) find(f *fact) *lease {
 			return l
 		case l.count == 0 && f.acquired <= l.began && f.kind != kindAcquire: // an earlier line did not name this delivery
 			l.count, l.acquired = f.count, f.acquired
+			return l
+		}
+	}
+	return nil
+}
+
+// findForStray returns the delivery for an accepted acknowledgement that has passed another proxy than the delivery has, or nil.
+// The broker applies it if its member holds the record.
+func (r *replay) findForStray(f *fact) *lease {
+	if !f.is(notHeld) || !f.is(noError) {
+		return nil
+	}
+	for _, l := range recent(r.leases) {
+		if l.holder.Value().Member == f.holder.Value().Member && l.count > 0 && !l.ended && f.at <= l.until {
 			return l
 		}
 	}

@@ -1,0 +1,263 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"unique"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// A member can fetch through one proxy, and acknowledge through another. One log then has deliveries that seem to expire, and the
+// other has acknowledgements without deliveries: strays. A broker applies those if their member holds the records. So this file
+// gives each stray that the broker has accepted to the earliest open delivery to its member, whichever line is read first.
+
+const (
+	// maxStrays limits those that wait for their delivery. Without the other log, they wait in vain.
+	maxStrays = 1 << 18
+	// searchedStrays limits the strays that a delivery is compared with, and the batches that a stray is.
+	searchedStrays = 1024
+	skew           = int64(story.MaxSkew / 1000)
+)
+
+// memberName is what a broker knows a member by.
+type memberName struct{ group, id string }
+
+type strayKey struct {
+	partitionKey
+	memberID string
+}
+
+// stray is a range of one acknowledgement.
+type stray struct {
+	at, first, last int64
+	what            unique.Handle[strayAction]
+}
+
+// strayAction is what a stray does.
+type strayAction struct {
+	asked, sent   string
+	policy, cause string // of the change from one to the other
+	closesSession bool
+}
+
+// strays has what is needed to match them.
+type strays struct {
+	waiting   map[strayKey][]stray // by time
+	count     int
+	receivers map[memberName][]*Member
+}
+
+// addStrays takes the ranges of an accepted acknowledgement for which its proxy knew no delivery.
+func (a *Ledger) addStrays(e *story.Event) {
+	cuts := a.cutsOf(e)
+	for i := 0; i+1 < len(cuts); i++ {
+		first, last := cuts[i], cuts[i+1]-1
+		_, named := event.Find(e.Ack.Delivery, first)
+		what := strayAction{closesSession: e.Request.ClosesSession}
+		what.asked, what.sent = e.Ack.Types(first)
+		if named || what.sent == "" {
+			continue
+		}
+		if change := e.ChangeAt(first); change != nil {
+			what.policy = change.Name
+			what.cause, _ = change.Facts()
+		}
+		a.addStray(strayKey{keyOf(&e.Target), e.Actor.MemberID}, stray{e.At().UnixMicro(), first, last, unique.Make(what)})
+	}
+}
+
+func (a *Ledger) addStray(key strayKey, s stray) {
+	rest := []stray{s}
+	if p := a.partitions[key.partitionKey]; p != nil {
+		for _, m := range a.strays.receivers[memberName{key.group, key.memberID}] {
+			rest = a.applyToMember(m, p, rest)
+		}
+	}
+	for _, s := range rest {
+		a.strays.keep(key, s)
+	}
+}
+
+// applyToMember applies parts of one stray to the deliveries that have been read, and returns what is left of them.
+func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
+	if len(rest) == 0 {
+		return nil
+	}
+	at := rest[0].at
+	const renewals = 4 // a batch may be held for longer than one lock
+	from, _ := m.findBatch(at - renewals*p.Topic.Lock)
+	var changed []*Batch
+	for _, b := range m.batches[from:min(from+searchedStrays, len(m.batches))] {
+		if len(rest) == 0 || b.Acquired > at+skew {
+			break
+		}
+		var left []stray
+		for _, s := range rest {
+			left = append(left, a.applyStray(b, p, s)...)
+		}
+		rest = left
+		changed = append(changed, b)
+	}
+	for _, b := range changed {
+		a.tidy(b)
+	}
+	return rest
+}
+
+// applyWaitingStrays applies the strays that were read before their delivery.
+func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
+	if a.strays.count == 0 {
+		return
+	}
+	key := strayKey{partitionKey{p.Topic.Group.Name, p.Topic.ID, p.Index}, b.Member.ID}
+	all := a.strays.waiting[key]
+	isOpen := func(d part) bool { return d.partition == p && !d.is(acked|finished) }
+	i := firstStrayFrom(all, b.Acquired-skew)
+	for searched := 0; i < len(all) && searched < searchedStrays && slices.ContainsFunc(b.parts, isOpen); searched++ {
+		rest := a.applyStray(b, p, all[i])
+		a.strays.count += len(rest) - 1
+		if len(rest) == 0 { // moving the few before it is cheaper than moving all after it
+			copy(all[1:], all[:i])
+			all = all[1:]
+		} else {
+			all = slices.Replace(all, i, i+1, rest...)
+		}
+		i += len(rest)
+	}
+	if len(all) == 0 {
+		delete(a.strays.waiting, key)
+	} else {
+		a.strays.waiting[key] = all
+	}
+}
+
+// applyStray applies a stray to the parts of a batch that their member held at its time, and returns what is left of it.
+func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
+	overlaps := func(d part) bool {
+		return d.partition == p && d.first <= s.last && s.first <= d.last && !d.is(acked|finished)
+	}
+	if !slices.ContainsFunc(b.parts, overlaps) {
+		return []stray{s}
+	}
+	for first := s.first; first <= s.last; {
+		d, end := a.cut(b, p, first, s.last)
+		if d == nil || d.is(acked|finished) || !a.applyStrayToPart(b, d, s) {
+			rest = append(rest, stray{s.at, first, end, s.what})
+		}
+		first = end + 1
+	}
+	return rest
+}
+
+// applyStrayToPart reports whether the stray belongs to the part.
+func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
+	status := d.lease.Status()
+	at := max(s.at, b.Acquired)
+	if status.Moved && at < status.Changed+skew { // a Release comes before its redelivery, whatever the clocks say
+		at = min(at, status.Changed-1)
+	}
+	if at > status.Until || status.Ended && at >= status.Changed {
+		return false
+	}
+	if s.what.Value().sent != event.AckRenew {
+		a.uncountLapse(b, d, &status)
+	}
+	a.applyAck(s.event(b, d, &status, at), b, d)
+	return true
+}
+
+// event returns the line that the proxy of the delivery would have written.
+func (s stray) event(b *Batch, d *part, status *story.LeaseStatus, at int64) *story.Event {
+	what := s.what.Value()
+	first, last := event.Offset(d.first), event.Offset(d.last)
+	e := new(story.Event)
+	e.Type = event.TypeAck
+	e.Stream.ID = b.Member.Origin.ID
+	e.Time.Request = TimeOf(at)
+	e.Time.Reply = &e.Time.Request
+	e.Actor.MemberID = b.Member.ID
+	e.Request.ClosesSession = what.closesSession
+	e.Verdict.State = event.VerdictAccepted
+	e.Ack.Asked = []event.Range{{First: first, Last: last, Type: what.asked}}
+	e.Ack.Forwarded.Ranges = []event.Range{{First: first, Last: last, Type: what.sent}}
+	e.Ack.Delivery = []event.Delivery{{First: first, Last: last, Count: int(d.count), Acquired: TimeOf(b.Acquired)}}
+	e.Ack.LockTimeoutMs = int32(b.Lock / 1000)
+	e.Ack.DeliveryLimit = status.Limit
+	if !status.LimitAssumed {
+		e.Ack.LimitSource = event.LimitFromBroker
+	}
+	if what.policy != "" {
+		e.Policy = []event.Action{{Name: what.policy, Action: "change", Cause: what.cause, Ranges: []event.EditRange{{First: first, Last: last}}}}
+	}
+	return e
+}
+
+// uncountLapse takes back the end that the proxy of the delivery has inferred, if its line was read first.
+func (a *Ledger) uncountLapse(b *Batch, d *part, status *story.LeaseStatus) {
+	reason := lapseReasons[d.cause]
+	switch {
+	case d.is(countedExpiry):
+		a.uncountExpiry(b, d, status)
+	case status.Ended && reason != "":
+		a.recordBoth(timeline.Key{Measure: timeline.LockEnded, Detail: reason}, b.Member, d.partition, status.Changed, -d.size())
+	}
+	d.cause = ""
+}
+
+// lapseReasons inverts lapseCauses. A stray that the broker has accepted was not sent to a former leader.
+var lapseReasons = map[Cause]string{
+	CauseSessionClosed:    event.ReasonSessionClosed,
+	CauseConnectionClosed: event.ReasonConnectionClosed,
+	CauseBrokerClosed:     event.ReasonBrokerClosed,
+	CauseProxyStopped:     event.ReasonProxyStopped,
+	CauseLeaderChanged:    event.ReasonRedelivered,
+}
+
+func firstStrayFrom(all []stray, at int64) int {
+	i, _ := slices.BinarySearchFunc(all, at, func(s stray, at int64) int { return cmp.Compare(s.at, at) })
+	return i
+}
+
+// keep lets a stray wait for its delivery, if there is room.
+func (all *strays) keep(key strayKey, s stray) {
+	if all.count >= maxStrays {
+		return
+	}
+	if all.waiting == nil {
+		all.waiting = map[strayKey][]stray{}
+	}
+	key = strayKey{partitionKey{strings.Clone(key.group), strings.Clone(key.topicID), key.index}, strings.Clone(key.memberID)}
+	list := all.waiting[key]
+	all.waiting[key] = slices.Insert(list, firstStrayFrom(list, s.at+1), s)
+	all.count++
+}
+
+func (all *strays) addReceiver(m *Member) {
+	if all.receivers == nil {
+		all.receivers = map[memberName][]*Member{}
+	}
+	name := memberName{m.Group, m.ID}
+	all.receivers[name] = append(all.receivers[name], m)
+}
+
+func (all *strays) forgetReceiver(m *Member) {
+	name := memberName{m.Group, m.ID}
+	all.receivers[name] = slices.DeleteFunc(all.receivers[name], func(other *Member) bool { return other == m })
+	if len(all.receivers[name]) == 0 {
+		delete(all.receivers, name)
+	}
+}
+
+func (all *strays) forgetBefore(at int64) {
+	for key, list := range all.waiting {
+		old := firstStrayFrom(list, at)
+		all.waiting[key] = list[old:]
+		all.count -= old
+	}
+	maps.DeleteFunc(all.waiting, func(_ strayKey, list []stray) bool { return len(list) == 0 })
+}
