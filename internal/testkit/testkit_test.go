@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 const claimVariable = "TESTKIT_CLAIM_PORT"
@@ -73,6 +74,51 @@ func TestUntil(t *testing.T) {
 		err := Until(ctx, "a miracle", func(context.Context) bool { return false })
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "waiting for a miracle") {
 			t.Error(err)
+		}
+	})
+}
+
+func TestEventuallyAllNeedsAllFactsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		EventuallyAll(t, func(try *Attempt) {
+			calls++
+			if calls%2 != 0 {
+				try.Errorf("no multiple of 2")
+			}
+			if calls%3 != 0 {
+				try.Errorf("no multiple of 3")
+			}
+		})
+		if calls != 6 {
+			t.Errorf("%d calls, want 6, the first without a mismatch", calls)
+		}
+	})
+}
+
+// doomed is a test that is meant to fail.
+type doomed struct {
+	testing.TB
+	message string
+}
+
+func (d *doomed) Fatalf(format string, args ...any) { d.message = fmt.Sprintf(format, args...) }
+
+func TestEventuallyAllFailsWithTheLastMismatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		test := &doomed{TB: t}
+		began := time.Now()
+		calls := 0
+		EventuallyAll(test, func(try *Attempt) {
+			calls++
+			try.Errorf("no line in call %d", calls)
+			try.Errorf("no metric")
+		})
+		if want := fmt.Sprintf("still after 1m0s:\nno line in call %d\nno metric", calls); test.message != want {
+			t.Errorf("the test fails with %q, want %q", test.message, want)
+		}
+		if waited := time.Since(began); waited != Patience {
+			t.Errorf("it has waited %v, want %v", waited, Patience)
 		}
 	})
 }

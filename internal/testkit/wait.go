@@ -3,6 +3,7 @@ package testkit
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -38,4 +39,34 @@ func Until(ctx context.Context, what string, ok func(context.Context) bool) erro
 		}
 	}
 	return nil
+}
+
+// Attempt collects what one call of a check still misses.
+type Attempt struct{ mismatches []string }
+
+// Errorf notes something that is not yet as the test wants it.
+func (a *Attempt) Errorf(format string, args ...any) {
+	a.mismatches = append(a.mismatches, fmt.Sprintf(format, args...))
+}
+
+// EventuallyAll repeats check until one call notes no mismatch. After Patience it ends the test with the mismatches of the
+// last call.
+//
+// It is for a test that asserts several facts. A program sets its counters, log lines and files one after the other, and
+// even one scrape reads its metrics at different times. So a test that waits for one fact may not yet find the next.
+//
+// Waiting proves nothing about what must never happen. Assert that with t.Fatal in check, or with a new look afterwards.
+func EventuallyAll(t testing.TB, check func(*Attempt)) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), Patience) // the test's own context has ended during its cleanup
+	defer cancel()
+	var last Attempt
+	err := Until(ctx, "all that the test wants", func(context.Context) bool {
+		last = Attempt{}
+		check(&last)
+		return len(last.mismatches) == 0
+	})
+	if err != nil {
+		t.Fatalf("still after %v:\n%s", Patience, strings.Join(last.mismatches, "\n"))
+	}
 }
