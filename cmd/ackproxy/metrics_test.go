@@ -143,35 +143,45 @@ func TestMetricsOfDashboards(t *testing.T) {
 	if err := client.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	metrics := ""
-	for !has(metrics, "ackproxy_share_acks_total", []string{`group="billing"`, `verdict="accepted"`}) {
-		if ctx.Err() != nil {
-			t.Fatalf("the acknowledgement is not counted:\n%s", metrics)
-		}
-		_, metrics = p.Get("/metrics")
-	}
 	page := httptest.NewRecorder()
 	fleet.NewPage(nil, nil).Handler(false).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
-	metrics += page.Body.String()
-	metrics += optionalSeries()
+	ofFleet := page.Body.String() + optionalSeries()
+	selectors := deployedSelectors(t)
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) {
+		_, metrics := p.Get("/metrics")
+		if !has(metrics, "ackproxy_share_acks_total", []string{`group="billing"`, `verdict="accepted"`}) {
+			try.Errorf("the acknowledgement is not counted:\n%s", metrics)
+			return
+		}
+		metrics += ofFleet
+		for file, all := range selectors {
+			for _, named := range all {
+				if !has(metrics, named[1], literal.FindAllString(named[2], -1)) {
+					try.Errorf("%s: there is no %s", file, named[0])
+				}
+			}
+		}
+	})
+}
+
+// deployedSelectors returns the matches of selector in each dashboard and each file of alerts.
+func deployedSelectors(t *testing.T) map[string][][]string {
+	t.Helper()
 	files, _ := filepath.Glob("../../deploy/*/*")
+	if len(files) < 5 {
+		t.Fatalf("only %q, want 5 files at least", files)
+	}
+	selectors := map[string][][]string{}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.HasSuffix(file, "_test.yaml") {
-			continue
-		}
-		for _, named := range selector.FindAllStringSubmatch(strings.ReplaceAll(string(text), `\"`, `"`), -1) {
-			if !has(metrics, named[1], literal.FindAllString(named[2], -1)) {
-				t.Errorf("%s: there is no %s", file, named[0])
-			}
+		if !strings.HasSuffix(file, "_test.yaml") {
+			selectors[file] = selector.FindAllStringSubmatch(strings.ReplaceAll(string(text), `\"`, `"`), -1)
 		}
 	}
-	if len(files) < 5 {
-		t.Errorf("only %q", files)
-	}
+	return selectors
 }
 
 // optionalSeries returns a series for each metric of the fleet whose help says that it can be absent.
