@@ -221,7 +221,7 @@ grep() { command grep "$@" || [ $? = 1 ]; }
 			for _, command := range r.InPods {
 				command = strings.NewReplacer("NAMESPACE", "default", "POD", pod).Replace(command)
 				if _, done := outputs[command]; !done {
-					outputs[command] = script(t, o.dir, everyPartSucceeds+command)
+					outputs[command] = o.output(t, everyPartSucceeds+command)
 					t.Logf("$ %s\n%.1500s", command, outputs[command])
 				}
 				all += outputs[command]
@@ -234,6 +234,26 @@ grep() { command grep "$@" || [ $? = 1 ]; }
 	if got := script(t, o.dir, "deploy/kubernetes/beside.sh default/"+o.pods[""]+" no-such-command || echo status $?"); !strings.HasSuffix(got, "status 2\n") {
 		t.Errorf("beside.sh prints %q, want the status 2 of its command", got)
 	}
+}
+
+// output runs a command of a runbook. It repeats one that reads the previous log of a container, until that log is there: in
+// a crash loop, the kubelet removes old containers, and for a while the pod's status still names one of them as the previous.
+func (o *onCall) output(t *testing.T, command string) (out string) {
+	t.Helper()
+	if !strings.Contains(command, "--previous") {
+		return script(t, o.dir, command)
+	}
+	defer func() {
+		if t.Failed() {
+			t.Logf("the last output:\n%s", out)
+		}
+	}()
+	const missing = "unable to retrieve container logs" // kubectl can print this and still succeed
+	testkit.Within(t, 4*time.Minute, "the log of the previous container", func() bool {
+		out = script(t, o.dir, command+" 2>&1 || echo "+missing)
+		return !strings.Contains(out, missing)
+	})
+	return out
 }
 
 // upgrade: the page and the sidecars get the new image.
