@@ -215,13 +215,15 @@ func attackNames(t *testing.T, r *attackRig) {
 	r.works(t)
 	r.rejectAs(t, bob, evil, "bob-names")
 
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) { // the audit counts in the background
+		metrics, err := r.Metrics(t.Context())
+		noError(t, err)
+		if !strings.Contains(metrics, `ackproxy_share_acks_total{carrier="share_acknowledge",group="`+r.group+`"`) {
+			try.Errorf("%d invented groups keep Alice's out of the metrics", invented)
+		}
+	})
 	metrics, err := r.Metrics(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(metrics, `ackproxy_share_acks_total{carrier="share_acknowledge",group="`+r.group+`"`) {
-		t.Errorf("%d invented groups keep Alice's out of the metrics", invented)
-	}
+	noError(t, err)
 	program, err := gateway.Program()
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -32,20 +31,23 @@ func attackHolds(t *testing.T, r *attackRig) {
 
 	// accepted has Alice accept one more record, and returns the metrics once they have counted it, and all before it.
 	var accepts int64
-	accepted := func() (metrics string) {
+	accepted := func() string {
 		offset := first + accepts
 		_, err := c.Ask(hers.Acknowledge(attack.Ack{Topic: r.id, First: offset, Last: offset, Types: []int8{accept}}))
 		noError(t, err)
 		hers.Epoch++
 		accepts++
-		hasCounted := func(histogram string) bool {
-			count := fmt.Sprintf("ackproxy_share_%s_count{group=%q,topic=%q} ", histogram, r.group, r.topic)
-			return strings.Contains(metrics, count) && !strings.Contains(metrics, fmt.Sprint(count, accepts-1, "\n"))
-		}
-		testkit.Within(t, time.Minute, "the metric of Alice's Accept", func() bool {
-			metrics, err = r.Metrics(t.Context())
-			return err == nil && hasCounted("hold_seconds") && hasCounted("lock_used_ratio") // a scrape can fall between the two
+		testkit.EventuallyAll(t, func(try *testkit.Attempt) {
+			metrics, err := r.Metrics(t.Context())
+			for _, histogram := range []string{"hold_seconds", "lock_used_ratio"} {
+				count := fmt.Sprintf("ackproxy_share_%s_count{group=%q,topic=%q} ", histogram, r.group, r.topic)
+				if !strings.Contains(metrics, count) || strings.Contains(metrics, fmt.Sprint(count, accepts-1, "\n")) {
+					try.Errorf("%s has not counted Alice's Accept number %d (error: %v)", histogram, accepts, err)
+				}
+			}
 		})
+		metrics, err := r.Metrics(t.Context()) // the last scrape may have read the other series before the histograms
+		noError(t, err)
 		return metrics
 	}
 	before := accepted()

@@ -96,16 +96,16 @@ func TestBrokersOwnQueue(t *testing.T) {
 					t.Errorf("%d letters in the broker's queue, %v", len(letters), err)
 				}
 			}
-			if log := one.proxy.Logs(1000); !strings.Contains(log, "group \\\""+g+"\\\": ") || !strings.Contains(log, one.says) {
-				t.Errorf("the log does not say %q: %s", one.says, log)
-			}
-			metrics, err := one.proxy.Metrics(ctx)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if series := fmt.Sprintf(`ackproxy_dlq_took_over_total{policy="dlq",why=%q} `, one.why); one.why != "" && !strings.Contains(metrics, series) {
-				t.Errorf("no %s in the metrics", series)
-			}
+			testkit.EventuallyAll(t, func(try *testkit.Attempt) { // the log is written in the background
+				if log := one.proxy.Logs(1000); !strings.Contains(log, "group \\\""+g+"\\\": ") || !strings.Contains(log, one.says) {
+					try.Errorf("the log does not say %q: %s", one.says, log)
+				}
+				metrics, err := one.proxy.Metrics(ctx)
+				noError(t, err)
+				if series := fmt.Sprintf(`ackproxy_dlq_took_over_total{policy="dlq",why=%q} `, one.why); one.why != "" && !strings.Contains(metrics, series) {
+					try.Errorf("no %s in the metrics", series)
+				}
+			})
 		})
 	}
 }

@@ -62,22 +62,28 @@ func observe(t *testing.T, program string, routes []string) map[string]set {
 		args = []string{"--allow-chaos"}
 	}
 	g := rig.start(program, args...)
+	// A scrape is not atomic. Only one that begins after a wait has all the series that came with the awaited one.
+	scrape := func() string {
+		metrics, err := g.Metrics(rig.ctx)
+		check(t, err)
+		return metrics
+	}
 	var whileHeld string // some series exist only then
 	rig.holdAndReject(g, func() {
 		check(t, g.Until(rig.ctx, "the held record in the metrics", func(ctx context.Context) bool {
-			whileHeld, _ = g.Metrics(ctx)
-			return whileHeld != "" && !strings.Contains(whileHeld, "\nackproxy_records_held 0\n")
+			metrics, _ := g.Metrics(ctx)
+			return metrics != "" && !strings.Contains(metrics, "\nackproxy_records_held 0\n")
 		}))
+		whileHeld = scrape()
 	}, "one")
 	seen := map[string]set{"route": {}, "metric": {}, "header of dead letters": {}}
-	var metrics string
 	check(t, g.Until(rig.ctx, "the Reject in the metrics and the audit log", func(ctx context.Context) bool {
 		audited := strings.Contains(read(t, g.Audit), `"reject"`)
-		metrics, _ = g.Metrics(ctx)
+		metrics, _ := g.Metrics(ctx)
 		return audited && strings.Contains(metrics, `type="reject"`)
 	}))
 	values := regexp.MustCompile(`="[^"]*"| \S+$`)
-	for _, line := range lines(whileHeld + metrics) {
+	for _, line := range lines(whileHeld + scrape()) {
 		if strings.HasPrefix(line, "ackproxy_") {
 			seen["metric"].addMetric(values.ReplaceAllString(line, ""))
 		}

@@ -162,9 +162,11 @@ func TestOutcomesThatAPluginMissesAreCounted(t *testing.T) {
 		testkit.Eventually(t, "another failed start", func() bool { return p.Stats().FailedStarts > n })
 		observe(5)
 	}
-	if got, want := p.Stats(), uint64(5*(breakAfter+1)); got.Dropped != want || got.Queued != 0 {
-		t.Errorf("%+v, want %d dropped outcomes, and none that wait", got, want)
-	}
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) { // a failed start is counted before the queue is emptied
+		if got, want := p.Stats(), uint64(5*(breakAfter+1)); got.Dropped != want || got.Queued != 0 {
+			try.Errorf("%+v, want %d dropped outcomes, and none that wait", got, want)
+		}
+	})
 
 	if err := os.Remove(exists); err != nil {
 		t.Fatal(err)

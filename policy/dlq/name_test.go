@@ -120,8 +120,15 @@ func TestInferredWithoutName(t *testing.T) {
 	l := r.lapse(0, 5)
 	l.Topic = ""
 	r.policy.Lapsed(l)
-	testkit.Eventually(t, "it is counted", func() bool { return value(r.policy.metrics.fates[forwarded]) > 0 })
-	if n := value(r.policy.metrics.fates[forwarded]); n != 1 || value(r.policy.metrics.lostWithout) != 1 || len(r.spool()) > 0 {
-		t.Errorf("%v count as lost, and %d are spooled", n, len(r.spool()))
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) {
+		if n := value(r.policy.metrics.fates[forwarded]); n != 1 {
+			try.Errorf("%v count as forwarded, want 1", n)
+		}
+		if n := value(r.policy.metrics.lostWithout); n != 1 {
+			try.Errorf("%v count as lost, want 1", n)
+		}
+	})
+	if n := len(r.spool()); n > 0 {
+		t.Errorf("%d are spooled, want none", n)
 	}
 }

@@ -128,9 +128,17 @@ func TestStateRemovedWhileIdle(t *testing.T) {
 	r := newOutageRig(t)
 	r.removeState()
 	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("saved again: 3") })
-	if _, err := os.Stat(filepath.Join(r.dir(), "clusters.json")); err != nil || r.onDisk() != 3 || !r.policy.outbox.Usable() {
-		t.Errorf("%v, %d on disk", err, r.onDisk())
+	if n := r.onDisk(); n != 3 {
+		t.Errorf("%d on disk, want the 3 that the notice names", n)
 	}
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) { // the repair goes on after its notice
+		if _, err := os.Stat(filepath.Join(r.dir(), "clusters.json")); err != nil {
+			try.Errorf("want the cluster's id to be saved again: %v", err)
+		}
+		if !r.policy.outbox.Usable() {
+			try.Errorf("the spool is not usable")
+		}
+	})
 	r.restart()
 	r.up()
 	r.letters("dlq.orders", 3)

@@ -24,14 +24,22 @@ func TestFollowerBeginsWithoutALeader(t *testing.T) {
 	defer source.Close()
 	r.await(source, readable)
 	testkit.Eventually(t, "a status", func() bool { return status.Load() != nil })
-	if s := status.Load(); s.Complete() || !strings.Contains(s.Offline, "partition 1 of audit") {
-		t.Errorf("%+v", s)
-	}
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) {
+		s := status.Load()
+		if s.Complete() {
+			t.Fatalf("the status is %+v, want none that is complete during the outage", s)
+		}
+		if !strings.Contains(s.Offline, "partition 1 of audit") {
+			try.Errorf("the status is %+v, want partition 1 of audit to be offline", s)
+		}
+	})
 	outage.Remove()
 	r.await(source, late)
-	if s := status.Load(); !s.Complete() {
-		t.Errorf("%+v", s)
-	}
+	testkit.EventuallyAll(t, func(try *testkit.Attempt) { // the status follows its lines
+		if s := status.Load(); !s.Complete() {
+			try.Errorf("the status is %+v, want a complete one", s)
+		}
+	})
 }
 
 func TestLeaderIsLostDuringARead(t *testing.T) {

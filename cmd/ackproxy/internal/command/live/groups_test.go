@@ -38,14 +38,15 @@ func TestPagesShareAFleet(t *testing.T) {
 		page := fleet.NewPage(topic, func(string) {})
 		page.SelectGroups(c.pattern, matches)
 		go page.Run(t.Context())
-		var metrics string
-		testkit.Eventually(t, "the gap in "+c.own, func() bool {
+		scrape := func() string {
 			w := httptest.NewRecorder()
 			page.Handler(true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
-			metrics = w.Body.String()
-			return strings.Contains(metrics, `group="`+c.own+`",kind="log_incomplete"`)
+			return w.Body.String()
+		}
+		testkit.Eventually(t, "the gap in "+c.own, func() bool {
+			return strings.Contains(scrape(), `group="`+c.own+`",kind="log_incomplete"`)
 		})
-		if strings.Contains(metrics, c.other) {
+		if strings.Contains(scrape(), c.other) { // parts of the last scrape may be older than the gap
 			t.Errorf("%s shows %s", c.pattern, c.other)
 		}
 	}

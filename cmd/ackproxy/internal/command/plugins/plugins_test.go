@@ -131,14 +131,17 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("a", path, sum, "")+clitest.PolicyLine("b", path, sum, ""))
 	for _, s := range []os.Signal{syscall.SIGKILL, syscall.SIGTERM} {
 		p := clitest.Start(t, "-c", file, "--upstream", "127.0.0.1:1", "--state", "st")
-		_, metrics := p.Get("/metrics")
-		for _, want := range []string{
-			`ackproxy_plugin_up{policy="a"} 1`, `ackproxy_plugin_starts_total{policy="b"} 1`, `ackproxy_plugin_outcomes_total{policy="a",result="dropped"} 0`,
-		} {
-			if !strings.Contains(metrics, want) {
-				t.Errorf("/metrics lacks %s", want)
+		testkit.EventuallyAll(t, func(try *testkit.Attempt) { // ackproxy serves without a plugin that is slow to start
+			_, metrics := p.Get("/metrics")
+			for _, want := range []string{
+				`ackproxy_plugin_up{policy="a"} 1`, `ackproxy_plugin_up{policy="b"} 1`, `ackproxy_plugin_starts_total{policy="b"} 1`,
+				`ackproxy_plugin_outcomes_total{policy="a",result="dropped"} 0`,
+			} {
+				if !strings.Contains(metrics, want) {
+					try.Errorf("/metrics lacks %s", want)
+				}
 			}
-		}
+		})
 		pids := clitest.Children(t, p.Cmd.Process.Pid)
 		if len(pids) != 2 {
 			t.Fatalf("children %v", pids)

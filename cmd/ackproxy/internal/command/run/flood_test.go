@@ -43,11 +43,12 @@ func TestFlood(t *testing.T) {
 	for i := range requests {
 		clitest.Ask(t, c, madeUp(fmt.Sprintf("invented\x1b[31m-%d", i), each))
 	}
-	metrics, written := "", fmt.Sprintf(`ackproxy_audit_events_total{result="written",stream="audit"} %d`, 2+requests) // with start and status
+	written := fmt.Sprintf(`ackproxy_audit_events_total{result="written",stream="audit"} %d`, 2+requests) // with start and status
 	testkit.Eventually(t, written, func() bool {
-		_, metrics = p.Get("/metrics")
+		_, metrics := p.Get("/metrics")
 		return strings.Contains(metrics, written)
 	})
+	_, metrics := p.Get("/metrics") // the last scrape may have read the groups before the counter
 	if strings.Contains(metrics, "invented") || strings.Contains(metrics, "\x1b") {
 		t.Error("an invented group has series")
 	}
