@@ -61,6 +61,10 @@ test-race: JOBS = 3
 test-race: ## run all tests with the race detector, real Kafka and real clients; takes ONLY, and QUICK=1 for the tests of a merge
 	@GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES) $(TESTFLAGS)
 
+.PHONY: flaky
+flaky: ## repeat the tests of make test for 30 minutes, to find those that fail by chance; takes ONLY, and FLAKY=-h lists the options
+	@go run ./internal/testenv/flaky $(FLAKY) $(PACKAGES)
+
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
 	go test -vet=off -count 1 -run Allocations ./proxy

@@ -133,6 +133,8 @@ func TestQuickTargets(t *testing.T) {
 		"plugin-kill RUNS=1":   "kills=1 unanswered=0 lost=0",
 		"audit-faults RUNS=1":  "ok",
 		"crash RUNS=1":         "lost=0",
+
+		"flaky ONLY=internal/testkit FLAKY=-rounds=1": "of which 0 failed",
 	} {
 		if out := run(t, "make", strings.Fields(command)...); !strings.Contains(out, want) {
 			t.Errorf("make %s does not print %q:\n%s", command, want, out)

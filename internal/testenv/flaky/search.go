@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
+)
+
+// longestRun ends a package that hangs, with the stacks of its goroutines. So it is also the most by which a search
+// exceeds its time.
+const longestRun = 15 * time.Minute
+
+// search has the limits and the results of one search.
+type search struct {
+	out                io.Writer
+	length             time.Duration
+	rounds, jobs, busy int
+
+	end      time.Time
+	programs string // the directory of the test binaries
+
+	mu       sync.Mutex // guards out, and the fields below
+	runs     int
+	failures []string
+}
+
+// setting is how all packages of a round run.
+type setting struct{ threads, busy int }
+
+func (s setting) String() string {
+	return fmt.Sprintf("GOMAXPROCS=%d and %d busy loops", s.threads, s.busy)
+}
+
+// settingOf returns the setting of a round. The first two differ in everything, for a search that has no time for four.
+func (s *search) settingOf(round int) setting {
+	all := []setting{{8, 0}, {1, s.busy}, {1, 0}, {8, s.busy}}
+	return all[round%len(all)]
+}
+
+// run searches the packages, or the tests in only. It returns an error if a test has failed, or if none has run.
+func (s *search) run(ctx context.Context, packages []string, only string) (err error) {
+	began := time.Now()
+	s.end = began.Add(s.length)
+	suites := chosenSuites(only)
+	if len(suites) == 0 {
+		if suites, err = concurrentSuites(ctx, packages); err != nil {
+			return err
+		}
+	}
+	if s.programs, err = os.MkdirTemp("", "flaky"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(s.programs)
+
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	for round := 0; len(suites) > 0 && s.goesOn(ctx) && (s.rounds == 0 || round < s.rounds); round++ {
+		with := s.settingOf(round)
+		fmt.Fprintf(s.out, "Round %d: %d packages with %v\n", round+1, len(suites), with)
+		s.runRound(ctx, abort, suites, with)
+	}
+
+	fmt.Fprintf(s.out, "\n%d runs in %v, of which %d failed.\n", s.runs, time.Since(began).Round(time.Second), len(s.failures))
+	fmt.Fprint(s.out, strings.Join(s.failures, ""))
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case len(s.failures) > 0:
+		return errors.New("tests have failed")
+	case s.runs == 0:
+		return errors.New("no test has run")
+	}
+	return nil
+}
+
+func (s *search) goesOn(ctx context.Context) bool {
+	return ctx.Err() == nil && time.Now().Before(s.end)
+}
+
+// runRound runs each suite once, as far as the time allows. It aborts the search if a suite cannot run at all.
+func (s *search) runRound(ctx context.Context, abort func(error), suites []*suite, with setting) {
+	stopLoops := keepBusy(with.busy)
+	defer stopLoops()
+	queue := make(chan *suite, len(suites))
+	for _, one := range suites {
+		queue <- one
+	}
+	close(queue)
+
+	var workers sync.WaitGroup
+	for range s.jobs {
+		workers.Go(func() {
+			for one := range queue {
+				if !s.goesOn(ctx) {
+					return
+				}
+				if err := s.runSuite(ctx, one, with); err != nil {
+					abort(err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+}
+
+// keepBusy occupies n processors until stop is called. The loops are goroutines, so they cannot outlive a killed search.
+func keepBusy(n int) (stop func()) {
+	before := runtime.GOMAXPROCS(n + 1)
+	ctx, cancel := context.WithCancel(context.Background())
+	var loops sync.WaitGroup
+	for range n {
+		loops.Go(func() {
+			for ctx.Err() == nil {
+			}
+		})
+	}
+	return func() {
+		cancel()
+		loops.Wait()
+		runtime.GOMAXPROCS(before)
+	}
+}
+
+var failedTest = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
+
+// runSuite runs a suite once, and notes the result. A test that fails is no error.
+func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
+	if err := one.compile(ctx, s.programs); err != nil {
+		return err
+	}
+	seed := rand.Int32()
+	cmd := exec.CommandContext(ctx, one.program, "-test.short", "-test.paniconexit0", "-test.run="+one.pattern(),
+		fmt.Sprint("-test.shuffle=", seed), fmt.Sprint("-test.timeout=", longestRun))
+	cmd.Dir = one.dir
+	// A test that starts make must not inherit the selection.
+	cmd.Env = append(cmd.Environ(), fmt.Sprint("GOMAXPROCS=", with.threads), "ONLY=", "TESTFLAGS=", "MAKEFLAGS=")
+	cmd.WaitDelay = time.Minute // a process that a test has left behind keeps the output open
+	output, err := cmd.CombinedOutput()
+	switch {
+	case ctx.Err() != nil:
+		return nil // the test was killed, which says nothing about it
+	case cmd.ProcessState == nil:
+		return fmt.Errorf("%v has not run: %w", one, err)
+	case one.test != "" && strings.Contains(string(output), "testing: warning: no tests to run"):
+		return fmt.Errorf("ONLY: %v selects no test", one)
+	}
+
+	var failed []string
+	for _, match := range failedTest.FindAllSubmatch(output, -1) {
+		failed = append(failed, string(match[1]))
+	}
+	if len(failed) == 0 && err != nil { // a time-out, or a panic in another goroutine
+		failed = []string{fmt.Sprintf("the whole package (%v)", err)}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.runs++
+	if len(failed) > 0 {
+		// The command runs the whole suite, because the cause may be a test that came before.
+		failure := fmt.Sprintf("FAIL %s: %s, with seed %d, %v\n  GOMAXPROCS=%d make test ONLY=%v TESTFLAGS=-shuffle=%d\n",
+			one.dir, strings.Join(failed, ", "), seed, with, with.threads, one, seed)
+		s.failures = append(s.failures, failure)
+		fmt.Fprintf(s.out, "%s%s", output, failure)
+	}
+	return nil
+}
