@@ -35,3 +35,34 @@ jobs:
       - run: make test-all
       - name: Build the packages of all systems
         run: make dist
+
+  flaky:
+    runs-on: ubuntu-24.04
+    container:
+      image: golang:1.26-bookworm
+      options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN
+    timeout-minutes: 90 # a package that hangs at the end of the search takes 15 minutes more
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: make flaky FLAKY='-time 60m'
+
+  govulncheck:
+    runs-on: ubuntu-24.04
+    container: golang:1.26-bookworm
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false # a finding in one module must not hide those in the others
+      matrix:
+        module: [., helm/celtest, packaging/image]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: go install golang.org/x/vuln/cmd/govulncheck@v1.10.0
+      - run: govulncheck -test ./... # helm/celtest has only tests
+        working-directory: ${{ matrix.module }}
