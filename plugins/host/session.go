@@ -117,7 +117,7 @@ func (p *Plugin) newSession() (*session, error) {
 		},
 		Plugins:          goplugin.PluginSet{},
 		AllowedProtocols: []goplugin.Protocol{goplugin.ProtocolGRPC},
-		StartTimeout:     p.spec.StartTimeout,
+		StartTimeout:     p.spec.StartTimeout + time.Minute, // our own time-out must come first, because its error says what to do
 		TLSConfig:        tls,
 		SkipHostEnv:      true,
 		UnixSocketConfig: &goplugin.UnixSocketConfig{TempDir: p.sockets.dir},
