@@ -4,6 +4,8 @@ package fetchlimit
 
 import (
 	"context"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
@@ -22,10 +24,14 @@ const (
 	Delay        Reason = event.ReasonDelay
 	Undelivered  Reason = event.ReasonUndelivered
 	Memory       Reason = event.ReasonMemory
+	Easing       Reason = event.ReasonEasing
+	Quota        Reason = event.ReasonQuota
+	HoldsRecords Reason = event.ReasonHoldsRecords
+	NotRejoined  Reason = event.ReasonNotRejoined // it limits no fetch, but the member gets no records all the same
 )
 
-// Reasons has all reasons.
-var Reasons = []Reason{ByRule, PolicyDown, PolicyFailed, Drain, Delay, Undelivered, Memory}
+// Reasons has all reasons for which the gate limits a fetch.
+var Reasons = []Reason{ByRule, PolicyDown, PolicyFailed, Drain, Delay, Undelivered, Memory, Easing, Quota, HoldsRecords}
 
 // brief reports whether a reason concerns single fetches, and not a state that has an end of its own.
 func (r Reason) brief() bool { return r == Delay || r == Undelivered || r == Memory }
@@ -37,7 +43,12 @@ type Limit struct {
 	Rule   string
 	Match  string // the conditions of the rule, in words
 
+	// Member is whom an easing or the end of a take-out concerns. For all members, it has only the group.
+	Member MemberKey
+
 	Pause      bool
+	NoEase     bool      // the members are not eased back after the pause
+	FitLock    bool      // each member takes what it finishes in half a lock
 	Leave      bool      // the members also leave their group
 	MaxRecords int32     // 0: no limit
 	Rate       float64   // records a second for each member; 0: no limit
@@ -50,14 +61,31 @@ type Limit struct {
 // generous rate would be blamed for a group that is slow by itself.
 func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
 
-func (l *Limit) isPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
+// IsPause reports whether a limit keeps all records from its members until its cause is over.
+func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
+
+// NameUnstored returns the partitions without a stored position as Kafka's tools take them, as in "orders:1,2".
+func NameUnstored(p *event.Positions) string {
+	var topics []string
+	for _, t := range p.Unstored {
+		numbers := make([]string, len(t.Partitions))
+		for i, n := range t.Partitions {
+			numbers[i] = strconv.Itoa(int(n))
+		}
+		topics = append(topics, t.Topic+":"+strings.Join(numbers, ","))
+	}
+	if p.Omitted > 0 {
+		topics = append(topics, "and "+strconv.Itoa(p.Omitted)+" more")
+	}
+	return strings.Join(topics, " ")
+}
 
 // Rules is a set of rules that may limit fetches. Its methods return at once.
 type Rules interface {
 	// FetchLimits appends the limits for the member that has sent a request. It reads only who that is.
 	FetchLimits(to []Limit, r *policy.Request) []Limit
-	// RemovesMembers reports whether any rule may make members leave their group.
-	RemovesMembers() bool
+	// Pauses reports whether any rule may pause members.
+	Pauses() bool
 	// InForce reports whether a limit from FetchLimits still has its rule.
 	InForce(Limit) bool
 	// CountFetch counts a fetch that a limit has met, if the limit is from these rules.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -28,13 +29,23 @@ const (
 // Member is a member whose group a broker has confirmed.
 type Member struct{ Principal, Group, ID, ClientID string }
 
+// MemberKey identifies a member. Others can claim its group and id, but not its principal.
+type MemberKey struct{ Principal, Group, ID string }
+
+// Key returns what identifies the member. Its client id may differ between its connections.
+func (m Member) Key() MemberKey { return MemberKey{m.Principal, m.Group, m.ID} }
+
 // Tracker knows which limits are in force for which groups, and reports their starts and ends. Set the fields before the first
 // call. It is safe for concurrent use.
 type Tracker struct {
 	// InForce reports whether the cause of a limit still exists. It is not asked about brief limits.
 	InForce func(l Limit, group string) bool
 	Report  func(kind string, c *event.Control) // may be nil
-	Log     zerolog.Logger
+	// Positions returns what is known about the positions of a paused group, or nil. It must not call the Tracker, and may be nil.
+	Positions func(group string) *event.Positions
+	Log       zerolog.Logger
+
+	pauses atomic.Int32 // how many of the limits in force
 
 	mu       sync.Mutex
 	active   map[key]*period
@@ -66,6 +77,7 @@ type period struct {
 	omitted    time.Time                         // the latest fetch of a member without room in members
 	reported   time.Time                         // zero: never
 	newMember  bool                              // since then
+	outdated   bool                              // the positions have changed since then
 }
 
 // Note records that a limit has met a request of a member. It returns at once.
@@ -75,7 +87,7 @@ func (t *Tracker) Note(l Limit, m Member) {
 	defer t.mu.Unlock()
 	p := t.active[key{l, m.Group}]
 	if p == nil {
-		q := quota{m.Principal, l.isPause()}
+		q := quota{m.Principal, l.IsPause()}
 		if t.closed || !t.hasRoom(q, now) {
 			return
 		}
@@ -84,6 +96,18 @@ func (t *Tracker) Note(l Limit, m Member) {
 	p.last = now
 	p.fetches++
 	p.noteMember(event.LimitedMember{MemberID: shorten(m.ID), ClientID: shorten(m.ClientID)}, now)
+}
+
+// HasPauses reports whether any pause is in force. It takes no lock.
+func (t *Tracker) HasPauses() bool { return t.pauses.Load() > 0 }
+
+// Repeat lets the pauses of a group be reported again, because its positions have changed.
+func (t *Tracker) Repeat(group string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.active {
+		p.outdated = p.outdated || p.group == group && p.IsPause()
+	}
 }
 
 func (t *Tracker) hasRoom(q quota, now time.Time) bool {
@@ -112,6 +136,9 @@ func (t *Tracker) begin(k key, q quota, now time.Time) *period {
 	p := &period{key: k, quota: q, from: now, members: map[event.LimitedMember]time.Time{}}
 	t.active[k] = p
 	t.begun[q]++
+	if q.pauses {
+		t.pauses.Add(1)
+	}
 	if t.stop == nil {
 		stop := make(chan struct{})
 		t.stop = stop
@@ -180,14 +207,15 @@ func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 	ended := stopping || !inForce || unused
 	if p.reported.IsZero() || !ended && p.repeats(now) {
 		maps.DeleteFunc(p.members, func(_ event.LimitedMember, at time.Time) bool { return p.last.Sub(at) > repeatInterval })
-		due = append(due, line{p.describe(event.KindLimited), p.reported.IsZero()})
+		due = append(due, line{t.describe(p, event.KindLimited), p.reported.IsZero()})
 		p.reported = now
 		p.newMember = false
+		p.outdated = false
 	}
 	if !ended {
 		return due
 	}
-	end := p.describe(event.KindLimitEnded)
+	end := t.describe(p, event.KindLimitEnded)
 	end.To = inLog(now)
 	if unused || p.Reason.brief() {
 		end.To = inLog(p.last)
@@ -196,6 +224,9 @@ func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 	}
 	delete(t.active, p.key)
 	t.begun[p.quota]--
+	if p.quota.pauses {
+		t.pauses.Add(-1)
+	}
 	if t.begun[p.quota] == 0 {
 		delete(t.begun, p.quota)
 	}
@@ -205,25 +236,28 @@ func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 // isUnused reports whether a limit has ended because it meets no more fetches. A pause lasts even without members.
 func (p *period) isUnused(now time.Time) bool {
 	idle := now.Sub(p.last)
-	if p.Reason.brief() || p.IsRate() {
+	if p.Reason.brief() || p.IsRate() || p.Reason == Quota {
 		return idle >= briefEnd
 	}
-	return idle >= abandonedAfter && !p.isPause()
+	return idle >= abandonedAfter && !p.IsPause()
 }
 
 func (p *period) repeats(now time.Time) bool {
 	since := now.Sub(p.reported)
-	if p.newMember && !p.AllMembers && !p.Reason.brief() {
+	if p.outdated || p.newMember && !p.AllMembers && !p.Reason.brief() {
 		return since >= memberInterval
 	}
 	return since >= repeatInterval && now.Sub(p.last) < abandonedAfter
 }
 
-func (p *period) describe(kind string) event.Control {
+func (t *Tracker) describe(p *period, kind string) event.Control {
 	limit := &event.FetchLimit{
 		Group: p.group, Policy: p.Policy, Rule: p.Rule, Match: p.Match,
-		Pause: p.Pause, Leave: p.Leave, MaxRecords: p.MaxRecords, RatePerMember: p.Rate, Until: p.Until, DryRun: p.DryRun,
+		Pause: p.Pause, Leave: p.Leave, MaxRecords: p.MaxRecords, FitLock: p.FitLock, RatePerMember: p.Rate, Until: p.Until, DryRun: p.DryRun,
 		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches,
+	}
+	if t.Positions != nil && p.IsPause() {
+		limit.Positions = t.Positions(p.group)
 	}
 	members := slices.SortedFunc(maps.Keys(p.members), func(a, b event.LimitedMember) int {
 		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.MemberID, b.MemberID))
@@ -242,19 +276,39 @@ func (t *Tracker) report(lines []line) {
 	}
 }
 
-// log tells the operator of rules and of policies that are down. Failed policies and drains have log lines of their own.
+// beginnings has the levels and messages for the limits whose terms do not explain them.
+var beginnings = map[Reason]struct {
+	level   zerolog.Level
+	message string
+}{
+	Easing:       {zerolog.InfoLevel, "a pause has ended, and ackproxy eases its members back: each fetch takes what fits the lock, until the backlog is gone"},
+	HoldsRecords: {zerolog.InfoLevel, "a take-out has ended, but the member stays out until it holds no records: it might drop their acknowledgements as it joins"},
+	NotRejoined: {zerolog.WarnLevel, "a take-out has ended, but the member does not join its group again, and gets no records. Restart it: " +
+		"its client library must join after the error UNKNOWN_MEMBER_ID"},
+	Quota: {zerolog.WarnLevel, "a quota has throttled a capped fetch, whose records lose a delivery and wait for their lock. ackproxy now slows the member " +
+		"to about three quarters of the quota. Each fetch carries a whole batch of the producer, so raise the cap or the quota"},
+}
+
+// log tells the operator of the limits that last. Failed policies and drains have log lines of their own.
 func (t *Tracker) log(l *line) {
-	if reason := Reason(l.Reason); reason != ByRule && reason != PolicyDown || l.Limit.AtStop {
+	reason := Reason(l.Reason)
+	if reason.brief() || reason == PolicyFailed || reason == Drain || l.Limit.AtStop {
 		return
 	}
 	log := t.Log.With().Str("group", l.Limit.Group).Str("reason", l.Reason).Str("policy", l.Limit.Policy).Logger()
 	if l.Limit.Rule != "" {
 		log = log.With().Str("rule", l.Limit.Rule).Bool("dry_run", l.Limit.DryRun).Logger()
 	}
+	beginning, special := beginnings[reason]
+	if special && !l.Limit.AllMembers && len(l.Members) > 0 {
+		log = log.With().Str("client_id", l.Members[0].ClientID).Str("member", l.Members[0].MemberID).Logger()
+	}
 	switch {
 	case l.Kind == event.KindLimitEnded:
 		log.Info().Msg("a limit on the deliveries to a group has ended")
 	case !l.first:
+	case special:
+		log.WithLevel(beginning.level).Msg(beginning.message)
 	case l.Limit.DryRun:
 		log.Info().Msg("a rule would limit the deliveries to a group")
 	case l.Limit.Pause:

@@ -28,12 +28,13 @@ type fetchRule struct {
 // newFetchRules returns a rule's cap and its rate apart, because the log states a rate only while it is used up.
 func (p *Policy) newFetchRules(r *Rule) []fetchRule {
 	whole := p.newFetchRule(r)
-	if !whole.limit.IsRate() || whole.limit.MaxRecords == 0 {
+	if !whole.limit.IsRate() || whole.limit.MaxRecords == 0 && !whole.limit.FitLock {
 		return []fetchRule{whole}
 	}
 	capped, rated := whole, whole
 	capped.limit.Rate = 0
 	rated.limit.MaxRecords = 0
+	rated.limit.FitLock = false
 	return []fetchRule{capped, rated}
 }
 
@@ -43,7 +44,7 @@ func (p *Policy) newFetchRule(r *Rule) fetchRule {
 	return fetchRule{Rule: r, Selector: m.selector(), limit: fetchlimit.Limit{
 		Reason: fetchlimit.ByRule, Policy: p.name, Rule: r.Name, Match: m.Short(),
 		Pause: r.Do.Pause, Leave: r.Do.Pause && (!allMembers || m.Proxy != nil),
-		MaxRecords: r.Do.MaxRecords, Rate: float64(r.Do.RatePerMember),
+		NoEase: r.Do.Ease != nil && !*r.Do.Ease, FitLock: r.Do.FitLock, MaxRecords: r.Do.MaxRecords, Rate: float64(r.Do.RatePerMember),
 		Until: r.Until.UTC(), DryRun: p.IsDry(r), AllMembers: allMembers,
 	}}
 }
@@ -68,9 +69,9 @@ func (p *Policy) FetchLimits(to []fetchlimit.Limit, r *policy.Request) []fetchli
 	return to
 }
 
-// RemovesMembers implements fetchlimit.Rules.
-func (p *Policy) RemovesMembers() bool {
-	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit.Leave && !r.limit.DryRun && !r.expired() })
+// Pauses implements fetchlimit.Rules.
+func (p *Policy) Pauses() bool {
+	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit.IsPause() && !r.expired() })
 }
 
 // InForce implements fetchlimit.Rules.

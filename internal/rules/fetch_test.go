@@ -30,6 +30,10 @@ func TestMistakesInRulesForFetches(t *testing.T) {
 		fetch + `}, do: {delay: 1s}`:                                    "cannot change or delay",
 		fetch + `}`:                                                     "does nothing",
 		fetch + `}, do: {pause: false, max_records: 1}`:                 "false has no meaning",
+		fetch + `}, do: {fit_lock: false}`:                              "does nothing",
+		fetch + `}, do: {ease: true}`:                                   "about the end of a pause",
+		fetch + `}, do: {max_records: 5, ease: false}`:                  "about the end of a pause",
+		`match: {type: reject}, do: {change: release, fit_lock: true}`:  "acts on deliveries",
 		fetch + `}, do: {max_records: 0}`:                               "out of range",
 		fetch + `}, do: {rate_per_member: 0}`:                           "cannot be 0",
 		fetch + `}, do: {rate_per_member: -1}`:                          "out of range",
@@ -106,7 +110,7 @@ func TestFetchLimits(t *testing.T) {
 			for _, l := range limits {
 				names = append(names, l.Rule+map[bool]string{true: "+leave"}[l.Leave])
 			}
-			got := fmt.Sprint(strings.Join(names, " "), "; ", r.rules.RemovesMembers(), " ", forwarded(r.decide(request("j", 1))), " ", r.chain.Guards())
+			got := fmt.Sprint(strings.Join(names, " "), "; ", r.rules.Pauses(), " ", forwarded(r.decide(request("j", 1))), " ", r.chain.Guards())
 			if got != want {
 				t.Errorf("at %v: %q, want %q", time.Now(), got, want)
 			}

@@ -96,6 +96,8 @@ type Do struct {
 	Double bool          `yaml:"double" help:"double the delay with each delivery after the first"`
 
 	Pause         bool  `yaml:"pause" help:"for fetch: the members get no new records; with a key besides group and type, they also leave the group"`
+	Ease          *bool `yaml:"ease" help:"beside pause: false lets the members take whole batches as soon as it ends; by default they get what fits their locks, until the backlog is gone"`
+	FitLock       bool  `yaml:"fit_lock" help:"for fetch: each takes as many records as its member finishes in half a lock"`
 	MaxRecords    int32 `yaml:"max_records" min:"1" help:"for fetch: each takes at most so many records"`
 	RatePerMember Rate  `yaml:"rate_per_member" help:"for fetch: records a second that each member gets through this proxy, as in 3 or 0.5"`
 }
@@ -125,6 +127,12 @@ func (d *Do) String() string {
 	}
 	if d.Pause {
 		words = append(words, "pause")
+	}
+	if d.Ease != nil && !*d.Ease {
+		words = append(words, "without easing")
+	}
+	if d.FitLock {
+		words = append(words, "fit the lock")
 	}
 	if d.MaxRecords > 0 {
 		words = append(words, fmt.Sprintf("at most %d records a fetch", d.MaxRecords))

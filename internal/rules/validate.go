@@ -16,7 +16,7 @@ var (
 	keysOfRecords          = []string{"topic", "partitions", "offsets", "delivery_count", "key", "header"}
 	keysOfAcknowledgements = []string{"api", "acknowledgements"}
 	acknowledgementActions = []string{"change", "delay", "double"}
-	fetchActions           = []string{"pause", "max_records", "rate_per_member"}
+	fetchActions           = []string{"pause", "ease", "fit_lock", "max_records", "rate_per_member"}
 )
 
 // Validate implements settings.Validator.
@@ -63,11 +63,13 @@ func (r *Rule) validateForFetches(m *settings.Mistakes, key string) {
 	refuse(m, in, keysOfRecords, "a rule for fetches cannot select records: a fetch has one limit for all its topics", "remove the key")
 	refuse(m, in, keysOfAcknowledgements, "a rule for fetches cannot select acknowledgements", "remove the key")
 	switch d := &r.Do; {
-	case refuse(m, do, acknowledgementActions, "a rule for fetches cannot change or delay", "write pause, max_records or rate_per_member"):
+	case refuse(m, do, acknowledgementActions, "a rule for fetches cannot change or delay", "write pause, fit_lock, max_records or rate_per_member"):
 	case m.Written(do+".pause") && !d.Pause:
 		m.Add(do+".pause", "false has no meaning: no rule lifts the pause of another", "to end the pause, remove the rule")
-	case !d.Pause && d.MaxRecords == 0 && d.RatePerMember == 0:
-		m.Add(key, "the rule does nothing", "write do: {pause: true}, {max_records: 5} or {rate_per_member: 3}")
+	case d.Ease != nil && !d.Pause:
+		m.Add(do+".ease", "is about the end of a pause, and the rule has none", "write pause: true as well; to cap by the pace for good, write fit_lock: true")
+	case !d.Pause && !d.FitLock && d.MaxRecords == 0 && d.RatePerMember == 0:
+		m.Add(key, "the rule does nothing", "write do: {pause: true}, {fit_lock: true}, {max_records: 5} or {rate_per_member: 3}")
 	}
 }
 

@@ -13,6 +13,7 @@ type FetchLimit struct {
 	Pause         bool      `json:"pause,omitempty"` // the fetches take no records
 	Leave         bool      `json:"leave,omitempty"` // the members also leave their group
 	MaxRecords    int32     `json:"max_records,omitempty"`
+	FitLock       bool      `json:"fit_lock,omitempty"`        // each member takes what it finishes in half a lock
 	RatePerMember float64   `json:"rate_per_member,omitempty"` // records a second
 	Until         time.Time `json:"until,omitzero"`            // when the rule expires
 	DryRun        bool      `json:"dry_run,omitempty"`         // nothing is limited
@@ -21,6 +22,22 @@ type FetchLimit struct {
 	MembersOmitted bool  `json:"members_omitted,omitempty"` // it has met more members than Control.Members names
 	Fetches        int64 `json:"fetches"`                   // that it has met since Control.From
 	AtStop         bool  `json:"at_stop,omitempty"`         // it has ended only because the proxy has stopped
+
+	Positions *Positions `json:"positions,omitempty"` // of a pause, once the proxy has asked a broker
+}
+
+// Positions names the partitions in which the brokers have stored no position of a paused group. Such a group can skip the
+// records that wait there.
+type Positions struct {
+	Unstored []TopicPartitions `json:"unstored,omitempty"`
+	Omitted  int               `json:"omitted,omitempty"` // further partitions that did not fit in the line
+	Unknown  bool              `json:"unknown,omitempty"` // the broker has not told of all partitions
+}
+
+// TopicPartitions names some partitions of a topic.
+type TopicPartitions struct {
+	Topic      string  `json:"topic"`
+	Partitions []int32 `json:"partitions"`
 }
 
 // LimitedMember is a member whose fetches are limited.
