@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 	"github.com/ackproxy/ackproxy/proxy/internal/gate"
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
+	"github.com/ackproxy/ackproxy/proxy/internal/pace"
 	"github.com/ackproxy/ackproxy/proxy/internal/pause"
 )
 
@@ -18,17 +20,24 @@ import (
 type limited struct {
 	member fetchlimit.Member
 	why    []fetchlimit.Limit
-	rate   float64 // of a ShareFetch
-	epoch  int32   // of a heartbeat, as the client has sent it
-}
 
-func (l *limited) rateKey() gate.Member {
-	return gate.Member{Principal: l.member.Principal, Group: l.member.Group, ID: l.member.ID}
+	// of a ShareFetch
+	rate float64
+	cap  int32 // the most offsets that it can take, if the gate has capped it; otherwise 0
+
+	// of a heartbeat
+	epoch     int32 // as the client has sent it
+	lastCheck bool  // it is the last leave before the member returns
+	confirmed bool  // the broker has served it; only the response loop uses this
 }
 
 // passGate is the last step of each share request. It lets the gate decide about a ShareFetch, and carries that out. frame is
 // what would be forwarded. The result is a frame to forward instead, or nil.
 func (r *requests) passGate(x *exchange, req *policy.Request, frame []byte, body int) (instead []byte) {
+	s := r.c.srv
+	if s.paces.Any() && x.member != nil && concernsAcknowledgements(req) {
+		s.paces.NoteAcknowledgements(r.c.memberKey(x.member), req)
+	}
 	if x.key != codec.KeyShareFetch || req.ClosesSession() {
 		return nil
 	}
@@ -37,16 +46,24 @@ func (r *requests) passGate(x *exchange, req *policy.Request, frame []byte, body
 		return nil
 	}
 	l := &limited{member: r.limitedMember(req)}
+	asked := frames.MaxRecords(frame, body, x.version)
 	d := gate.Decide(in, gate.Fetch{
-		MaxRecords:     frames.MaxRecords(frame, body, x.version),
+		MaxRecords:     asked,
 		MaxWait:        time.Duration(x.maxWaitMs) * time.Millisecond,
 		Acknowledges:   concernsAcknowledgements(req),
 		AddsPartitions: addsPartitions(req),
 		Busy:           r.c.leases.Holds(),
-		Allowance:      func(rate float64) (int32, time.Duration) { return r.c.srv.rates.Allowance(l.rateKey(), rate) },
+		Hasty:          rand.IntN(2) == 0,
+		Allowance:      func(rate float64) (int32, time.Duration) { return s.rates.Allowance(l.member.Key(), rate) },
 	})
 	l.why = d.Why
 	l.rate = d.Rate
+	if d.Caps() {
+		l.cap = min(d.Records, asked)
+	}
+	if d.Records == gate.Unlimited && in.Pace.Measured {
+		s.paces.Forget(l.member.Key())
+	}
 	x.limited = l
 	x.empty = d.Records == 0
 	if d.Wait > 0 {
@@ -62,12 +79,9 @@ func (r *requests) gateInputs(x *exchange, req *policy.Request) (in gate.Inputs)
 	if s.cfg.Policies == nil {
 		return in
 	}
-	in.Limits = r.ruleLimits(req)
-	if s.cfg.Policies.Pauses() {
-		in.Limits = append(in.Limits, s.downLimit())
-	}
-	if state, failed := s.pauses.State(req.GroupID); state != pause.Running {
-		in.Limits = append(in.Limits, failureLimit(state, failed))
+	in.Limits = r.limitsOf(req)
+	if x.member != nil && (s.paces.Any() || s.takeOuts.Any()) {
+		r.addMemberInputs(&in, r.c.memberKey(x.member))
 	}
 	if x.outcome != nil && x.outcome.Decision != nil {
 		d := x.outcome.Decision
@@ -84,13 +98,48 @@ func (r *requests) gateInputs(x *exchange, req *policy.Request) (in gate.Inputs)
 	return in
 }
 
-// ruleLimits returns the limits that rules have for the member that has sent a request.
-func (r *requests) ruleLimits(req *policy.Request) (all []fetchlimit.Limit) {
-	for _, rules := range r.c.srv.hooks.Rules {
+// limitsOf returns the limits that rules and failing policies have for the member that has sent a request.
+func (r *requests) limitsOf(req *policy.Request) (all []fetchlimit.Limit) {
+	s := r.c.srv
+	for _, rules := range s.hooks.Rules {
 		r.identify(req)
 		all = rules.FetchLimits(all, req)
 	}
+	if s.cfg.Policies.Pauses() {
+		all = append(all, s.downLimit())
+	}
+	if state, failed := s.pauses.State(req.GroupID); state != pause.Running {
+		all = append(all, failureLimit(state, failed))
+	}
 	return all
+}
+
+// addMemberInputs adds what follows from a member's earlier requests. What comes after a pause waits for its end.
+func (r *requests) addMemberInputs(in *gate.Inputs, key fetchlimit.MemberKey) {
+	s := r.c.srv
+	if slices.ContainsFunc(in.Limits, isPause) {
+		return
+	}
+	if why, stays := s.takeOuts.Staying(key); stays {
+		in.Limits = append(in.Limits, why)
+		return
+	}
+	if !s.paces.Any() {
+		return
+	}
+	var easing fetchlimit.Limit
+	in.Pace, easing = s.paces.Inputs(key, r.c.info.Upstream)
+	if easing.FitLock {
+		in.Limits = append(in.Limits, easing)
+	}
+}
+
+func isPause(l fetchlimit.Limit) bool { return l.IsPause() }
+
+// memberKey is the Key of limitedMember, without an allocation.
+func (c *conn) memberKey(m *leases.Member) fetchlimit.MemberKey {
+	group, id := m.Names()
+	return fetchlimit.MemberKey{Principal: c.principal.Load().Name, Group: group[:min(len(group), longestName)], ID: id[:min(len(id), longestName)]}
 }
 
 // limitedMember names the member that has sent a request.
@@ -127,14 +176,40 @@ func (s *Server) inForce(l fetchlimit.Limit, group string) bool {
 	case fetchlimit.PolicyFailed:
 		state, failed := s.pauses.State([]byte(group))
 		return state != pause.Running && l == failureLimit(state, failed)
+	case fetchlimit.Easing:
+		return s.paces.Eases(l)
+	case fetchlimit.HoldsRecords, fetchlimit.NotRejoined:
+		return s.takeOuts.InForce(l)
 	}
-	return true // a drain lasts until the proxy has stopped
+	return true // a drain lasts until the proxy has stopped, and a quota for as long as it holds fetches back
 }
 
-// noteLimit leaves out a rule that has ended while its request was at the broker. It would seem to begin again.
+// noteLimit leaves out a limit that has ended while its request was at the broker. It would seem to begin again.
 func (s *Server) noteLimit(l fetchlimit.Limit, m fetchlimit.Member) {
-	if l.Reason != fetchlimit.ByRule || s.inForce(l, m.Group) {
+	if l.Rule == "" || s.inForce(l, m.Group) {
 		s.fetchLimits.Note(l, m)
+	}
+}
+
+// measure tells the paces of a limited fetch that the broker has served, with an answer of so many bytes.
+func (r *responses) measure(l *limited, a *frames.Answer, bytes int) {
+	s, key := r.c.srv, l.member.Key()
+	heldBack := func(l fetchlimit.Limit) bool { return l.IsRate() || l.Reason == fetchlimit.Quota }
+	switch {
+	case a.Delivers == nil:
+	case l.cap > 0:
+		lock := time.Duration(a.Reply.LockTimeoutMs) * time.Millisecond
+		answer := pace.Answer{Upstream: r.c.info.Upstream, Cap: l.cap, Delivered: a.Delivers.Partitions, Bytes: bytes, Lock: lock, Throttled: a.ThrottleMs > 0}
+		if s.paces.NoteAnswer(key, answer) {
+			s.fetchLimits.Note(fetchlimit.Limit{Reason: fetchlimit.Quota}, l.member)
+		}
+	case slices.ContainsFunc(l.why, heldBack):
+		s.paces.NoteHeldBack(key)
+	default:
+		s.paces.NotePause(key, l.why)
+	}
+	if i := slices.IndexFunc(l.why, takesOut); i >= 0 {
+		s.takeOuts.NoteFetch(l.member, l.why[i])
 	}
 }
 
@@ -146,12 +221,12 @@ func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 		records = delivered.Records()
 	}
 	if l.rate > 0 && records > 0 {
-		s.rates.Spend(l.rateKey(), l.rate, records)
+		s.rates.Spend(l.member.Key(), l.rate, records)
 	}
 	var counted []fetchlimit.Reason
 	for i, limit := range l.why {
 		s.noteLimit(limit, l.member)
-		if i > 0 && limit.Rule != "" && limit.Rule == l.why[i-1].Rule && limit.Policy == l.why[i-1].Policy { // its cap and its rate
+		if i > 0 && limit.Rule != "" && limit.Rule == l.why[i-1].Rule && limit.Policy == l.why[i-1].Policy && limit.Reason == l.why[i-1].Reason { // its cap and its rate
 			continue
 		}
 		for _, rules := range s.hooks.Rules {
@@ -161,7 +236,7 @@ func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 			counted = append(counted, limit.Reason)
 			s.metrics.limited.WithLabelValues(string(limit.Reason)).Inc()
 		}
-		if limit.Reason == fetchlimit.ByRule {
+		if limit.Reason == fetchlimit.ByRule || limit.Reason == fetchlimit.Easing {
 			r.warnIfIneffective(&limit, records)
 		}
 	}

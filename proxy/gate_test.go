@@ -23,7 +23,7 @@ type oneRule fetchlimit.Limit
 func (r oneRule) FetchLimits(to []fetchlimit.Limit, _ *policy.Request) []fetchlimit.Limit {
 	return append(to, fetchlimit.Limit(r))
 }
-func (r oneRule) RemovesMembers() bool        { return r.Leave }
+func (r oneRule) Pauses() bool                { return r.Pause }
 func (oneRule) InForce(fetchlimit.Limit) bool { return true }
 func (oneRule) CountFetch(fetchlimit.Limit)   {}
 
@@ -42,7 +42,7 @@ type gateRig struct {
 func newGateRig(t *testing.T, rule fetchlimit.Limit, members ...policy.Member) *gateRig {
 	r := &gateRig{T: t, asked: make(chan []byte, 1), answers: make(chan kmsg.Response, 1)}
 	broker := script(t, answering(func(frame []byte) []byte {
-		if key := int16(frame[5]); key != codec.KeyShareFetch && key != codec.KeyShareGroupHeartbeat {
+		if key := int16(frame[5]); key != codec.KeyShareFetch && key != codec.KeyShareGroupHeartbeat && key != codec.KeyDescribeShareGroupOffsets {
 			return nil // a probe
 		}
 		r.asked <- frame

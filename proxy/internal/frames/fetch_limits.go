@@ -90,6 +90,12 @@ func TakeAtMost(frame []byte, body int, bytes int32) {
 	setInt32(frame, at, min(bytes, int32At(frame, at)))
 }
 
+// WaitAtMost lowers the MaxWaitMs of a decoded ShareFetch.
+func WaitAtMost(frame []byte, body int, ms int32) {
+	at := fetchFields(frame, body) + maxWaitAt
+	setInt32(frame, at, min(ms, int32At(frame, at)))
+}
+
 // EndSession returns a ShareAcknowledge that ends the share session of the member that sent a ShareFetch. frame is that
 // ShareFetch, and body the offset of its body. The new request has the same version and header.
 func EndSession(req *policy.Request, frame []byte, body int, version int16) []byte {

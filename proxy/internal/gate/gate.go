@@ -20,6 +20,9 @@ const (
 	busyWait = 10 * time.Millisecond
 	// longestYield lets other members get the records that a delayed fetch has released.
 	longestYield = 200 * time.Millisecond
+	// shortPoll is how long an idle broker may keep the fetch of a capped member for which another broker has records. librdkafka
+	// asks its brokers in turns.
+	shortPoll = 10 * time.Millisecond
 )
 
 // UsualFetch is how many bytes the client libraries ask for by default.
@@ -33,6 +36,8 @@ type Inputs struct {
 	Draining bool
 	// Limits are those of rules and of paused groups.
 	Limits []fetchlimit.Limit
+	// Pace is what has been measured of the member. It counts only if one of the limits caps the fetch.
+	Pace Pace
 	// Delay is for how long policies hold the request or its answer. Injected faults do not count.
 	Delay time.Duration
 	// Undelivered says that the client will get no records from the answer.
@@ -41,9 +46,17 @@ type Inputs struct {
 	AnswerMemory int64
 }
 
+// Pace describes a member whose fetches are capped.
+type Pace struct {
+	Measured      bool          // the other fields are from its earlier fetches
+	Fit           int32         // offsets of one answer that fit its lock; 0: unknown
+	QuotaWait     time.Duration // until a quota lets it take records from this broker
+	MoreElsewhere bool          // it holds nothing, this broker has had too few records for it, and another enough
+}
+
 // Active reports whether there is any cause.
 func (in *Inputs) Active() bool {
-	return in.Draining || len(in.Limits) > 0 || in.Delay > 0 || in.Undelivered || in.lacksMemory()
+	return in.Draining || len(in.Limits) > 0 || in.Pace.Measured || in.Delay > 0 || in.Undelivered || in.lacksMemory()
 }
 
 func (in *Inputs) lacksMemory() bool { return in.AnswerMemory > 0 && in.AnswerMemory < 2*UsualFetch }
@@ -55,6 +68,9 @@ type Fetch struct {
 	Acknowledges   bool
 	AddsPartitions bool // to its share session
 	Busy           bool // the member has records from this broker that it has not acknowledged
+	// Hasty halves the wait for a rate. Choose it at random: the broker takes the partitions in turns, and a fixed number of empty
+	// fetches between two others would always leave out the same ones.
+	Hasty bool
 	// Allowance returns how many records the member may take now at a rate. If that is none, it also returns for how long.
 	Allowance func(rate float64) (records int32, wait time.Duration)
 }
@@ -64,6 +80,7 @@ type Decision struct {
 	Records int32         // the most that it may take, or Unlimited
 	Bytes   int32         // likewise; 0 leaves them to the client
 	Wait    time.Duration // before the client gets the empty answer
+	MaxWait time.Duration // the longest that the broker may wait for records; 0 leaves that to the client
 	Rate    float64       // against which its records count; 0: none
 	// Why has all limits that it has met, with those of dry runs. It has a rate only if that is used up.
 	Why []fetchlimit.Limit
@@ -89,6 +106,9 @@ func Decide(in Inputs, f Fetch) Decision {
 		case l.MaxRecords > 0:
 			d.Records = min(d.Records, l.MaxRecords)
 		}
+		if l.FitLock {
+			d.Records = min(d.Records, max(in.Pace.Fit, 1))
+		}
 		if l.Rate > 0 && (d.Rate == 0 || l.Rate < d.Rate) {
 			d.Rate = l.Rate
 		}
@@ -99,11 +119,23 @@ func Decide(in Inputs, f Fetch) Decision {
 		usedUp = records == 0
 		d.Records = min(d.Records, records)
 		wait = min(until, longestPausedWait)
+		if f.Hasty {
+			wait /= 2
+		}
 	}
 	for _, l := range in.Limits {
 		if !l.IsRate() || usedUp && l.Rate == d.Rate {
 			d.Why = append(d.Why, l)
 		}
+	}
+	switch {
+	case !d.Caps():
+	case in.Pace.QuotaWait > 0:
+		d.Records = 0
+		d.Why = append(d.Why, fetchlimit.Limit{Reason: fetchlimit.Quota})
+		wait = min(in.Pace.QuotaWait+time.Millisecond, longestPausedWait)
+	case in.Pace.MoreElsewhere:
+		d.MaxWait = shortPoll
 	}
 	d.initializes = d.Records == 0 && f.AddsPartitions // the causes below do not last
 	if in.Draining {
@@ -135,6 +167,9 @@ func Decide(in Inputs, f Fetch) Decision {
 	return d
 }
 
+// Caps reports whether the fetch may take some records, but not any number.
+func (d *Decision) Caps() bool { return d.Records > 0 && d.Records != Unlimited }
+
 func (d *Decision) takeNothing(why fetchlimit.Reason) {
 	d.Records = 0
 	d.Why = append(d.Why, fetchlimit.Limit{Reason: why, Pause: true, AllMembers: why == fetchlimit.Drain})
@@ -145,6 +180,9 @@ func (d *Decision) takeNothing(why fetchlimit.Reason) {
 func (d *Decision) Apply(frame []byte, body int, version int16, recordLimit bool) (instead []byte) {
 	if d.Bytes > 0 {
 		frames.TakeAtMost(frame, body, d.Bytes)
+	}
+	if d.MaxWait > 0 {
+		frames.WaitAtMost(frame, body, int32(d.MaxWait.Milliseconds()))
 	}
 	switch d.Records {
 	case Unlimited:

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 )
 
 const (
@@ -17,8 +19,8 @@ const (
 	fetchesPerSecond = 10
 )
 
-// Member identifies a member. Others can claim its group and id, but not its principal.
-type Member struct{ Principal, Group, ID string }
+// Member identifies a member.
+type Member = fetchlimit.MemberKey
 
 // Rates counts the records that brokers have delivered to members with a rate, in a token bucket for each. Fetches from several
 // brokers can overdraw a bucket together, and the member then waits for that much longer. The zero value is ready, and is safe

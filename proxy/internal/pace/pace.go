@@ -1,0 +1,200 @@
+// Package pace measures the members whose fetches are capped, and gives the gate its inputs: how many records fit their lock,
+// when a quota lets them fetch again, and whether they are still being eased back after a pause. It decides nothing itself.
+package pace
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/gate"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
+)
+
+const (
+	// maxMembers limits the memory. A member that is forgotten starts again with single records.
+	maxMembers = 1 << 16
+	// idleFor is after how long without a request a member is forgotten.
+	idleFor = 10 * time.Minute
+	// usualLock stands in until an answer has stated the lock.
+	usualLock = 30 * time.Second
+)
+
+// Members has the measurements. Only answers of brokers create them. The zero value is ready, and is safe for concurrent use.
+type Members struct {
+	any atomic.Bool
+
+	mu      sync.Mutex
+	all     *simplelru.LRU[fetchlimit.MemberKey, *member]
+	easings *simplelru.LRU[fetchlimit.MemberKey, *easing] // those of whole groups have only the group in their key
+}
+
+// member is one member over all its connections.
+type member struct {
+	work
+	brokers map[string]*broker // by address
+	lock    time.Duration
+	seen    time.Time
+}
+
+// Any reports whether anything is known about any member. It takes no lock.
+func (ms *Members) Any() bool { return ms.any.Load() }
+
+// begin prepares the zero value, before something is added. The caller holds the lock.
+func (ms *Members) begin() {
+	if ms.all == nil {
+		ms.all, _ = simplelru.NewLRU[fetchlimit.MemberKey, *member](maxMembers, nil) // fails only for sizes below 1
+		ms.easings, _ = simplelru.NewLRU[fetchlimit.MemberKey, *easing](maxMembers, nil)
+	}
+	ms.any.Store(true)
+}
+
+// Inputs returns what the gate needs for a fetch of a member from a broker. easing is the zero value unless the member is being
+// eased back. Call it only if Any is true.
+func (ms *Members) Inputs(key fetchlimit.MemberKey, upstream string) (p gate.Pace, easing fetchlimit.Limit) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	now := time.Now()
+	if e := ms.easingOf(key); e != nil && e.appliesTo(key, now) {
+		easing = e.limit
+	}
+	m, known := ms.all.Get(key)
+	if !known {
+		return p, easing
+	}
+	m.seen = now
+	p.Measured = true
+	p.Fit = m.fit
+	if b := m.brokers[upstream]; b != nil {
+		p.QuotaWait = max(0, b.next.Sub(now))
+		p.MoreElsewhere = len(m.held) == 0 && b.full.IsZero() && m.hasBacklog(now)
+	}
+	return p, easing
+}
+
+// hasBacklog reports whether a broker has filled the member's latest fetch, and may be asked again.
+func (m *member) hasBacklog(now time.Time) bool {
+	for _, b := range m.brokers {
+		if now.Sub(b.full) < m.lock && !b.next.After(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// Forget drops the measurements of a member whose fetches are no longer capped.
+func (ms *Members) Forget(key fetchlimit.MemberKey) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.all.Remove(key)
+}
+
+// Answer is the answer to a capped fetch that could take records.
+type Answer struct {
+	Upstream  string
+	Cap       int32 // the most offsets that the fetch could take
+	Delivered []leases.Delivery
+	Bytes     int
+	Lock      time.Duration // 0: unknown
+	Throttled bool
+}
+
+// NoteAnswer measures an answer. It reports whether a quota has emptied it. The broker has then acquired records that the member
+// never gets.
+func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied bool) {
+	delivery := newDelivery(a.Delivered, a.Cap) // without the lock, because it reads the headers of the batches
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	now := time.Now()
+	m, b := ms.find(key, a.Upstream)
+	m.seen = now
+	if a.Lock > 0 {
+		m.lock = a.Lock
+	}
+	emptied = a.Throttled && delivery.offsets == 0
+	switch {
+	case emptied:
+		b.noteThrottle(now)
+	case delivery.offsets > 0:
+		b.noteBytes(a.Bytes, now)
+		m.receive(delivery, a.Delivered, now)
+	}
+	if delivery.full {
+		b.full = now
+	} else if !emptied {
+		b.full = time.Time{}
+	}
+	ms.noteBacklog(key, delivery.full || emptied || m.holdsFullAnswer(m.lock, now), m.lock, now)
+	return emptied
+}
+
+// find returns the state of a member and of one of its brokers, and creates them. The caller holds the lock.
+func (ms *Members) find(key fetchlimit.MemberKey, upstream string) (*member, *broker) {
+	ms.begin()
+	m, known := ms.all.Get(key)
+	if !known {
+		m = &member{brokers: map[string]*broker{}, lock: usualLock}
+		ms.all.Add(key, m)
+	}
+	if m.brokers[upstream] == nil {
+		m.brokers[upstream] = new(broker)
+	}
+	return m, m.brokers[upstream]
+}
+
+// NoteAcknowledgements measures a request of a member. They are only claims, but the key has the principal, so a member can mislead
+// nobody else. Call it only if Any is true.
+func (ms *Members) NoteAcknowledgements(key fetchlimit.MemberKey, r *policy.Request) {
+	ms.mu.Lock()
+	known := ms.all.Contains(key)
+	ms.mu.Unlock()
+	if !known {
+		return
+	}
+	asked, _ := policy.Asked(r) // a request with too many pieces finishes nothing
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	m, known := ms.all.Get(key)
+	if !known {
+		return
+	}
+	now := time.Now()
+	m.seen = now
+	finishedFull := m.acknowledge(asked, m.lock, now)
+	e := ms.easingOf(key)
+	if e == nil {
+		return
+	}
+	if finishedFull {
+		e.quietSince = time.Time{}
+	}
+	if m.isStuckAtOne() {
+		e.giveUp(key, now)
+	}
+}
+
+// Sweep forgets what is no longer used. Call it about once a second.
+func (ms *Members) Sweep(now time.Time) {
+	if !ms.Any() {
+		return
+	}
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	for {
+		_, oldest, ok := ms.all.GetOldest()
+		if !ok || now.Sub(oldest.seen) < idleFor {
+			break
+		}
+		ms.all.RemoveOldest()
+	}
+	for _, key := range ms.easings.Keys() {
+		if e, _ := ms.easings.Peek(key); e.sweep(now) {
+			ms.easings.Remove(key)
+		}
+	}
+	ms.any.Store(ms.all.Len()+ms.easings.Len() > 0)
+}

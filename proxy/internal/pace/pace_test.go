@@ -1,0 +1,256 @@
+package pace
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
+)
+
+const lock = 30 * time.Second
+
+var (
+	alice      = fetchlimit.MemberKey{Principal: "User:alice", Group: "g", ID: "m"}
+	groupPause = fetchlimit.Limit{Reason: fetchlimit.ByRule, Rule: "stop", Pause: true, AllMembers: true}
+	takeOut    = fetchlimit.Limit{Reason: fetchlimit.ByRule, Rule: "out", Pause: true, Leave: true}
+)
+
+// worker is a member with one partition on each broker.
+type worker struct {
+	*Members
+	key  fetchlimit.MemberKey
+	next int64
+}
+
+func brokerName(broker int32) string { return string(rune('a' + broker)) }
+
+func (w *worker) limit() (records int32, eased bool) {
+	p, easing := w.Inputs(w.key, brokerName(0))
+	return max(p.Fit, 1), easing.FitLock
+}
+
+// fetch gets up to so many records from a broker, as far as the cap allows.
+func (w *worker) fetch(broker int32, waiting int32) leases.Delivery {
+	limit, _ := w.limit()
+	d := leases.Delivery{Partition: policy.PartitionID{Index: broker}}
+	if n := int64(min(limit, waiting)); n > 0 {
+		d.Ranges = []leases.Range{{First: w.next, Last: w.next + n - 1, Count: 1}}
+		w.next += n
+	}
+	w.NoteAnswer(w.key, Answer{Upstream: brokerName(broker), Cap: limit, Delivered: []leases.Delivery{d}, Bytes: 1000, Lock: lock})
+	return d
+}
+
+func size(d leases.Delivery) int64 { return d.Ranges[0].Last - d.Ranges[0].First + 1 }
+
+func (w *worker) acknowledge(d leases.Delivery, kind int8) {
+	p := codec.AckPartition{PartitionIndex: d.Partition.Index}
+	p.Batches.Append(codec.AckBatch{FirstOffset: d.Ranges[0].First, LastOffset: d.Ranges[0].Last, Types: []byte{byte(kind)}})
+	topic := codec.AckTopic{}
+	topic.Partitions.Append(p)
+	r := &policy.Request{Carrier: policy.ShareAcknowledge, APIVersion: 2, RenewAck: kind == policy.Renew}
+	r.Topics.Append(topic)
+	w.NoteAcknowledgements(w.key, r)
+}
+
+// round fetches from each broker, works, and acknowledges all at once. It returns for how long it has held the records.
+func (w *worker) round(brokers int32, job, poll time.Duration) time.Duration {
+	var all []leases.Delivery
+	took := poll
+	for broker := range brokers {
+		all = append(all, w.fetch(broker, 500))
+		took += time.Duration(size(all[broker])) * job
+	}
+	time.Sleep(took)
+	for _, d := range all {
+		w.acknowledge(d, policy.Accept)
+	}
+	return took
+}
+
+func pausedWorker(limits ...fetchlimit.Limit) *worker {
+	w := &worker{Members: new(Members), key: alice}
+	w.NotePause(alice, limits)
+	return w
+}
+
+func TestBatchesGrowToHalfTheLock(t *testing.T) {
+	for _, brokers := range []int32{1, 3, 6} {
+		for _, job := range []time.Duration{60 * time.Millisecond, 700 * time.Millisecond} {
+			synctest.Test(t, func(t *testing.T) {
+				w := pausedWorker(groupPause)
+				var held time.Duration
+				for round := range 20 {
+					held = w.round(brokers, job, 0)
+					if round == 0 && w.next != int64(brokers) || held > lock/2 {
+						t.Fatalf("%d brokers, jobs of %v: round %d takes %v, after %d records; want single records first, and then half a lock at most", brokers, job, round, held, w.next)
+					}
+				}
+				if _, eased := w.limit(); !eased || held < lock/3 {
+					t.Errorf("%d brokers, jobs of %v: eased: %v, and a round takes %v; want it eased, and nearly half a lock", brokers, job, eased, held)
+				}
+			})
+		}
+	}
+}
+
+func TestWhatFinishesNothing(t *testing.T) {
+	for name, acknowledge := range map[string]func(*worker, leases.Delivery){
+		"a Renew": func(w *worker, d leases.Delivery) { w.acknowledge(d, policy.Renew) },
+		"offsets that it has not got": func(w *worker, d leases.Delivery) {
+			d.Ranges = []leases.Range{{First: 1, Last: 1<<63 - 2}}
+			w.acknowledge(d, policy.Accept)
+		},
+		"another principal": func(w *worker, d leases.Delivery) {
+			other := worker{Members: w.Members, key: fetchlimit.MemberKey{Principal: "User:carol", Group: "g", ID: "m"}}
+			other.acknowledge(d, policy.Accept)
+		},
+	} {
+		w := pausedWorker(groupPause)
+		acknowledge(w, w.fetch(0, 500))
+		if limit, _ := w.limit(); limit != 1 {
+			t.Errorf("%s raises the cap to %d, want 1", name, limit)
+		}
+	}
+}
+
+func TestEasingEndsALockAfterTheBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		time.Sleep(10 * time.Minute) // the member is down when the pause ends
+		w.Sweep(time.Now())
+		w.fetch(1, 0)
+		for range 5 {
+			w.round(1, 60*time.Millisecond, 0)
+		}
+		_, limit := w.Inputs(alice, brokerName(0))
+		caughtUp := time.Now()
+		for w.Eases(limit) && time.Since(caughtUp) < 3*lock { // live traffic never leaves an answer empty
+			d := w.fetch(0, 1)
+			time.Sleep(time.Second)
+			w.acknowledge(d, policy.Accept)
+		}
+		if _, eased := w.limit(); eased || time.Since(caughtUp) < lock || time.Since(caughtUp) > lock+2*time.Second {
+			t.Errorf("eased: %v after %v without a backlog; want an end after one lock", eased, time.Since(caughtUp))
+		}
+	})
+}
+
+func TestRateIsNoSignOfAnEmptyQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		w.fetch(0, 0)
+		time.Sleep(2 * lock)
+		w.NoteHeldBack(alice)
+		w.fetch(0, 0)
+		if _, eased := w.limit(); !eased {
+			t.Error("the easing has ended while a rate held the fetches back, want it to go on")
+		}
+	})
+}
+
+func TestEasingGivesUpOnBulkWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		_, limit := w.Inputs(alice, brokerName(0))
+		w.round(3, 0, 12*time.Second)
+		if _, eased := w.limit(); !eased {
+			t.Error("it gives up after the first records, want a second chance")
+		}
+		w.round(3, 0, 12*time.Second)
+		if _, eased := w.limit(); eased || w.Eases(limit) {
+			t.Error("a member that is stuck at single records is still eased, want whole batches")
+		}
+		peer := worker{Members: w.Members, key: fetchlimit.MemberKey{Group: "g", ID: "peer"}}
+		if _, eased := peer.limit(); !eased {
+			t.Error("its peer is not eased, want it eased by its own pace")
+		}
+	})
+}
+
+func TestWhoIsEased(t *testing.T) {
+	without := func(l fetchlimit.Limit) fetchlimit.Limit { l.NoEase = true; return l }
+	dry := groupPause
+	dry.DryRun = true
+	for name, c := range map[string]struct {
+		limits       []fetchlimit.Limit
+		member, peer bool
+	}{
+		"a pause of the group":      {[]fetchlimit.Limit{groupPause}, true, true},
+		"a take-out":                {[]fetchlimit.Limit{takeOut}, true, false},
+		"ease: false":               {[]fetchlimit.Limit{without(groupPause)}, false, false},
+		"ease: false for a member":  {[]fetchlimit.Limit{groupPause, without(takeOut)}, false, true},
+		"a dry run":                 {[]fetchlimit.Limit{dry}, false, false},
+		"a policy that has stopped": {[]fetchlimit.Limit{{Reason: fetchlimit.PolicyDown, Pause: true, AllMembers: true}}, false, false},
+	} {
+		w := pausedWorker(c.limits...)
+		renamed := fetchlimit.MemberKey{Principal: alice.Principal, Group: "g", ID: "new"}
+		w.Rename(alice, renamed)
+		eased := func(key fetchlimit.MemberKey) bool {
+			if !w.Any() {
+				return false
+			}
+			_, l := w.Inputs(key, "")
+			return l.FitLock
+		}
+		got := [...]bool{eased(renamed), eased(fetchlimit.MemberKey{Group: "g", ID: "peer"}), eased(fetchlimit.MemberKey{Group: "other", ID: "m"})}
+		if want := [...]bool{c.member, c.peer, false}; got != want {
+			t.Errorf("%s: the member under its new id, its peer and another group are eased: %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		wait := func(broker int32) time.Duration {
+			p, _ := w.Inputs(alice, brokerName(broker))
+			return p.QuotaWait.Round(time.Millisecond)
+		}
+		for range 11 { // answers of 1,000 bytes
+			w.fetch(0, 1)
+		}
+		if !w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, Throttled: true}) || wait(0) != quotaWindow || wait(1) != 0 {
+			t.Errorf("after an empty answer with a throttle time, it waits %v at that broker, and %v at another; want %v and 0", wait(0), wait(1), quotaWindow)
+		}
+		time.Sleep(quotaWindow)
+		w.fetch(0, 1)
+		if want := 1333 * time.Millisecond; wait(0) != want {
+			t.Errorf("it waits %v after 1,000 bytes, want %v: three quarters of 1,000 a second", wait(0), want)
+		}
+		w.Forget(alice)
+		if wait(0) != 0 {
+			t.Errorf("it waits %v after its cap has ended, want 0", wait(0))
+		}
+	})
+}
+
+func TestMoreElsewhere(t *testing.T) {
+	w := pausedWorker(groupPause)
+	more := func(broker int32) bool {
+		p, _ := w.Inputs(alice, brokerName(broker))
+		return p.MoreElsewhere
+	}
+	w.fetch(1, 0)
+	d := w.fetch(0, 500)
+	busy := more(1)
+	w.acknowledge(d, policy.Accept)
+	idle, own := more(1), more(0)
+	w.fetch(0, 0)
+	if got, want := [...]bool{busy, idle, own, more(1)}, [...]bool{false, true, false, false}; got != want {
+		t.Errorf("while it works, when it is idle, at the broker with the backlog, and after that: %v, want %v", got, want)
+	}
+}
+
+func TestEverythingIsForgotten(t *testing.T) {
+	w := pausedWorker(groupPause, takeOut)
+	w.fetch(0, 1)
+	w.Sweep(time.Now().Add(waitsFor + time.Second))
+	if w.Any() {
+		t.Error("something is known after an hour without a request, want nothing")
+	}
+}

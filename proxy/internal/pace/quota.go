@@ -1,0 +1,57 @@
+package pace
+
+import (
+	"slices"
+	"time"
+)
+
+// A broker whose quota is used up acquires records, and then answers without them. They wait for their lock, and have lost a
+// delivery. A capped fetch meets the quota early, because each carries a whole batch of the producer.
+
+const (
+	// quotaWindow is the time over which brokers measure by default. The throttle time that they state is far too short.
+	quotaWindow = 11 * time.Second
+	// quotaShare is the part of the rate that has met the quota which the member gets afterwards.
+	quotaShare = 0.75
+)
+
+// broker is what a member has had from one broker.
+type broker struct {
+	full   time.Time // of its latest answer, if that has filled the cap; otherwise zero
+	next   time.Time // before which a fetch takes nothing
+	budget float64   // bytes a second; 0: no quota is known
+	recent []second  // of the last quotaWindow, oldest first
+}
+
+type second struct {
+	start time.Time
+	bytes int
+}
+
+func (b *broker) forgetBefore(at time.Time) {
+	b.recent = slices.DeleteFunc(b.recent, func(s second) bool { return s.start.Before(at) })
+}
+
+func (b *broker) noteBytes(bytes int, now time.Time) {
+	b.forgetBefore(now.Add(-quotaWindow))
+	if len(b.recent) == 0 || now.Sub(b.recent[len(b.recent)-1].start) >= time.Second {
+		b.recent = append(b.recent, second{start: now})
+	}
+	b.recent[len(b.recent)-1].bytes += bytes
+	if b.budget > 0 {
+		seconds := min(float64(bytes)/b.budget, quotaWindow.Seconds())
+		b.next = now.Add(time.Duration(seconds * float64(time.Second)))
+	}
+}
+
+func (b *broker) noteThrottle(now time.Time) {
+	b.forgetBefore(now.Add(-quotaWindow))
+	b.next = now.Add(quotaWindow)
+	bytes := 0
+	for _, s := range b.recent {
+		bytes += s.bytes
+	}
+	if bytes > 0 {
+		b.budget = quotaShare * float64(bytes) / quotaWindow.Seconds()
+	}
+}

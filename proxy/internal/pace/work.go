@@ -1,0 +1,172 @@
+package pace
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
+)
+
+// A member's pace is the offsets that it has acknowledged, divided by the time in which it held any. Its cap is what it finishes in
+// half a lock, divided by the most answers that it has held at once: one for librdkafka, one for each broker with Java, and two with
+// franz-go. Doubling and halving the cap fails, because the first of several answers is done early, and raises it for all.
+
+const (
+	// abandonedAfter is after how many locks an answer no longer counts as held. Its connection may have closed.
+	abandonedAfter = 3
+	// maxHeld and maxRuns limit the memory of a member that acknowledges nothing, or every other offset.
+	maxHeld = 1 << 8
+	maxRuns = 1 << 12
+)
+
+// work is what a member holds, and how fast it gets that done.
+type work struct {
+	held []*delivery                                   // oldest first
+	open map[policy.PartitionID]*ranges.Map[*delivery] // their offsets that are not acknowledged
+
+	done, busy float64       // offsets and seconds; both fade within about a third of a lock
+	unfaded    time.Duration // in which it has held any since its latest acknowledgement
+	clock      time.Time     // up to which that is counted
+
+	most    int   // answers that it has held at once
+	largest int64 // offsets of an answer that it has finished
+	singles int   // finished answers that had filled a cap of 1
+	fit     int32 // the cap; 0 until the first acknowledgement
+}
+
+// delivery is one answer. It counts offsets and not records, as the broker's limit does.
+type delivery struct {
+	at      time.Time
+	offsets int64
+	markers [][]int64 // of each partition; nobody works on them, and some clients acknowledge them late
+	left    int64     // offsets that are not acknowledged, without markers
+	free    int64     // markers, which count as done with the rest
+	full    bool      // it has filled its cap
+}
+
+func newDelivery(partitions []leases.Delivery, limit int32) *delivery {
+	d := new(delivery)
+	for _, p := range partitions {
+		d.markers = append(d.markers, batch.AppendMarkers(nil, p.Records))
+		for _, r := range p.Ranges {
+			if isValid(r) {
+				d.offsets += r.Last - r.First + 1
+			}
+		}
+	}
+	d.full = d.offsets >= int64(limit)
+	return d
+}
+
+func isValid(r leases.Range) bool {
+	return 0 <= r.First && r.First <= r.Last && r.Last <= ranges.Max && r.Last-r.First < math.MaxInt32
+}
+
+// tick counts the time in which the member has held records.
+func (w *work) tick(now time.Time) {
+	if len(w.held) > 0 {
+		w.unfaded += now.Sub(w.clock)
+	}
+	w.clock = now
+}
+
+// receive adds an answer. It replaces earlier deliveries of the same offsets.
+func (w *work) receive(d *delivery, partitions []leases.Delivery, now time.Time) {
+	w.tick(now)
+	d.at = now
+	if w.open == nil || len(w.held) >= maxHeld || w.runs() > maxRuns {
+		w.held = nil
+		w.open = map[policy.PartitionID]*ranges.Map[*delivery]{}
+	}
+	for i, p := range partitions {
+		if w.open[p.Partition] == nil {
+			w.open[p.Partition] = new(ranges.Map[*delivery])
+		}
+		open := w.open[p.Partition]
+		for _, r := range p.Ranges {
+			if isValid(r) {
+				take(open, r.First, r.Last)
+				open.Set(r.First, r.Last, d)
+				d.left += r.Last - r.First + 1
+			}
+		}
+		for _, marker := range d.markers[i] {
+			d.free += take(open, marker, marker)
+		}
+	}
+	d.markers = nil
+	w.held = slices.DeleteFunc(append(w.held, d), func(d *delivery) bool { return d.left == 0 })
+	w.most = max(w.most, len(w.held))
+}
+
+func (w *work) runs() (n int) {
+	for _, open := range w.open {
+		n += open.Len()
+	}
+	return n
+}
+
+// take removes offsets from their deliveries, and returns how many there were.
+func take(open *ranges.Map[*delivery], first, last int64) (offsets int64) {
+	for r := range open.Within(max(first, 0), min(last, ranges.Max)) {
+		if r.Value != nil {
+			r.Value.left -= r.Size()
+			offsets += r.Size()
+			open.Set(r.First, r.Last, nil)
+		}
+	}
+	return offsets
+}
+
+// acknowledge computes the cap anew. It reports whether the member has finished an answer that had filled its cap.
+func (w *work) acknowledge(asked []policy.Decided, lock time.Duration, now time.Time) (finishedFull bool) {
+	w.tick(now)
+	var done int64
+	for i := range asked {
+		open := w.open[policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}]
+		for _, piece := range asked[i].Pieces {
+			if open != nil && piece.Asked != policy.Renew {
+				done += take(open, piece.First, piece.Last)
+			}
+		}
+	}
+	if done == 0 {
+		return false
+	}
+	for _, d := range w.held {
+		if d.left > 0 {
+			continue
+		}
+		done += d.free
+		w.largest = max(w.largest, d.offsets)
+		finishedFull = finishedFull || d.full
+		if d.full && d.offsets == 1 {
+			w.singles++
+		}
+	}
+	w.held = slices.DeleteFunc(w.held, func(d *delivery) bool { return d.left <= 0 || now.Sub(d.at) > abandonedAfter*lock })
+
+	// The acknowledgements for several brokers come in a burst. Fading after the first of them would overestimate the pace.
+	fade := math.Exp(-3 * w.unfaded.Seconds() / lock.Seconds())
+	w.done = w.done*fade + float64(done)
+	w.busy = w.busy*fade + w.unfaded.Seconds()
+	w.unfaded = 0
+
+	const shortestBusy = 1e-4 // seconds
+	perSecond := w.done / max(w.busy, shortestBusy)
+	fits := perSecond * lock.Seconds() / 2 / float64(max(w.most, 1))
+	w.fit = int32(max(1, min(fits, float64(2*w.largest), math.MaxInt32-1)))
+	return finishedFull
+}
+
+func (w *work) holdsFullAnswer(lock time.Duration, now time.Time) bool {
+	return slices.ContainsFunc(w.held, func(d *delivery) bool { return d.full && now.Sub(d.at) <= abandonedAfter*lock })
+}
+
+// isStuckAtOne reports whether the cap has had its chance to rise, and is still 1. A member that needs the same time for any
+// number of records looks like that, and would never work off its backlog.
+func (w *work) isStuckAtOne() bool { return w.fit == 1 && w.singles > w.most }
