@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/apiversions"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/positions"
 )
 
 // keyDraftTxn is the key of TxnShareAcknowledge in the newest draft of KIP-1289. The message carries acknowledgements,
@@ -110,6 +111,8 @@ func (s *Server) learnVersions(keys []kmsg.ApiVersionsResponseApiKey, upstream s
 			s.topology.Names.NoteVersions(k.MinVersion, k.MaxVersion)
 		case codec.KeyShareFetch:
 			s.brokerAt(upstream).recordLimit.Store(k.MaxVersion >= frames.RecordLimitVersion)
+		case codec.KeyDescribeShareGroupOffsets:
+			s.brokerAt(upstream).describesOffsets.Store(k.MinVersion <= positions.Version)
 		}
 	}
 }

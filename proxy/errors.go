@@ -21,6 +21,7 @@ var (
 	errSASL      = errors.New("SaslHandshake v0 with an unknown mechanism (protocol.sasl_v0)")
 	errPolicy    = errors.New("closed by a policy")
 	errParted    = errors.New("closed for the shutdown: the connection was idle")
+	errTakenOut  = errors.New("closed because its member is out of its group")
 	errGivenUp   = errors.New("ackproxy has cut the connection in order to stop")
 	errDrained   = errors.New("still open at the end of the drain (drain.timeout, or a second signal)")
 )
@@ -32,7 +33,7 @@ var reasons = []struct {
 }{
 	{errUnread, "unreadable_answer"}, {relay.ErrBadFrame, "frame"}, {errTooLarge, "frame_limit"}, {relay.ErrBuffered, "buffer_limit"}, {relay.ErrSlow, "slow"}, {frames.ErrNotKafka, "not_kafka"},
 	{errOutOfStep, "correlation"}, {errVersion, "version"}, {errSASL, "sasl_v0"}, {certs.ErrIdentity, "identity"}, {errDrained, "drained"}, {errParted, "parted"}, {frames.ErrDecision, "decision"}, {errPolicy, "policy"},
-	{errGivenUp, "drained"}, {topology.ErrRerouted, "rerouted"}, {admission.ErrPrincipalLimit, "principal_limit"},
+	{errGivenUp, "drained"}, {topology.ErrRerouted, "rerouted"}, {admission.ErrPrincipalLimit, "principal_limit"}, {errTakenOut, "taken_out"},
 }
 
 // reason returns the label for the error that ended a connection: a protocol rule, "io" for a socket error, or "" for a
@@ -52,7 +53,7 @@ func reason(err error) string {
 // gone reports whether err means that a side has closed or that the proxy is stopping, as opposed to a broken rule.
 func gone(err error) bool {
 	why := reason(err)
-	return why == "io" || why == "drained" || why == "parted"
+	return why == "io" || why == "drained" || why == "parted" || why == "taken_out"
 }
 
 // everyday reports whether err is an ordinary end of a connection, which is not worth a warning.
@@ -61,5 +62,5 @@ func everyday(err error) bool {
 	if errors.As(err, &op) && op.Op == "dial" { // here a time-out or a reset means that a broker cannot be reached
 		return errors.Is(err, context.Canceled)
 	}
-	return relay.IsDisconnect(err) || errors.Is(err, errParted)
+	return relay.IsDisconnect(err) || errors.Is(err, errParted) || errors.Is(err, errTakenOut)
 }

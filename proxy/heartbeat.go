@@ -1,9 +1,12 @@
 package proxy
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -28,21 +31,34 @@ func (r *requests) noteHeartbeat(frame []byte, version int16) {
 	}
 }
 
-// readsHeartbeats reports whether a policy or a rule wants heartbeats.
-func (s *Server) readsHeartbeats() bool { return s.cfg.Policies.Asks(false) || s.removesMembers() }
+// readsHeartbeats reports whether a policy wants heartbeats, or a pause does.
+func (s *Server) readsHeartbeats() bool { return s.cfg.Policies.Asks(false) || s.followsMembers() }
 
-// heartbeat is the way of a ShareGroupHeartbeat that a policy or a rule wants.
+// followsMembers reports whether any member may be paused, or has not returned from a take-out.
+func (s *Server) followsMembers() bool {
+	return s.takeOuts.Any() || s.fetchLimits.HasPauses() || slices.ContainsFunc(s.hooks.Rules, fetchlimit.Rules.Pauses)
+}
+
+// heartbeat is the way of a ShareGroupHeartbeat that a policy or a pause wants.
 func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
+	s := r.c.srv
 	m := readHeartbeat(frame[body:], x.version)
 	if m == nil {
 		return nil // leave it to the broker
 	}
-	if r.c.srv.cfg.Policies.Asks(false) {
+	if s.cfg.Policies.Asks(false) {
 		if err := r.decideHeartbeat(x, m, frame, body); err != nil {
 			return err
 		}
 	}
-	r.removeMember(x, m, frame, body)
+	if s.cfg.Policies == nil || !s.followsMembers() {
+		return nil
+	}
+	req := &policy.Request{GroupID: []byte(m.GroupID), MemberID: []byte(m.MemberID)}
+	pauses := slices.DeleteFunc(r.limitsOf(req), func(l fetchlimit.Limit) bool { return !l.IsPause() })
+	x.limited = &limited{member: r.limitedMember(req), why: pauses, epoch: m.MemberEpoch}
+	x.need |= followed
+	r.removeMember(x, frame, body)
 	return nil
 }
 
@@ -67,7 +83,7 @@ func (r *requests) decideHeartbeat(x *exchange, m *kmsg.ShareGroupHeartbeatReque
 	return nil
 }
 
-// heartbeatAnswer is the way of the answer to a heartbeat that a policy or a rule has acted on. It returns the frame to send
+// heartbeatAnswer is the way of the answer to a heartbeat that a policy has acted on, or that a pause follows. It returns the frame to send
 // instead, or nil.
 func (r *responses) heartbeatAnswer(frame []byte, body int) (instead []byte, err error) {
 	if r.x.need&removed != 0 {
@@ -77,6 +93,11 @@ func (r *responses) heartbeatAnswer(frame []byte, body int) (instead []byte, err
 		if r.x.source != nil {
 			r.countHeartbeat(frame)
 		}
+	} else if r.x.need&followed != 0 {
+		r.followMember(frame)
+	}
+	if r.x.need&followed != 0 {
+		r.noteUnasked()
 	}
 	if instead != nil {
 		r.observeHeartbeat(instead, body)

@@ -2,47 +2,118 @@ package proxy
 
 import (
 	"slices"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
-	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/takeout"
 )
 
 // A paused member keeps its partitions, and they would starve. So a rule that pauses only some members turns their heartbeats
-// into leaves. The proxy remembers nothing of that: the first heartbeat that passes unchanged gets UNKNOWN_MEMBER_ID, and the
-// member joins again.
+// into leaves. The first heartbeat that passes unchanged gets UNKNOWN_MEMBER_ID, and the member joins again. That needs no
+// state, so it also works after a restart. Package takeout only makes the return gentle.
 
-// removesMembers reports whether a rule may make members leave their groups.
-func (s *Server) removesMembers() bool {
-	return slices.ContainsFunc(s.hooks.Rules, fetchlimit.Rules.RemovesMembers)
-}
+// IsOpen implements takeout.Connection.
+func (c *conn) IsOpen() bool { return !c.pending.isClosed() && !c.clientClosed.Load() }
 
-// removeMember turns a heartbeat into a leave if a rule says so.
-func (r *requests) removeMember(x *exchange, m *kmsg.ShareGroupHeartbeatRequest, frame []byte, body int) {
+// removeMember turns a heartbeat into a leave if a rule says so, or if the member is not ready to return.
+func (r *requests) removeMember(x *exchange, frame []byte, body int) {
+	l := x.limited
 	// A join passes, because it may have to create the group. Without a group, the member could never come back.
-	if m.MemberEpoch == 0 || m.MemberEpoch < frames.LeaveEpoch {
+	if l.epoch == 0 || l.epoch < frames.LeaveEpoch {
 		return
 	}
-	req := &policy.Request{GroupID: []byte(m.GroupID), MemberID: []byte(m.MemberID)}
-	why := slices.DeleteFunc(r.ruleLimits(req), func(l fetchlimit.Limit) bool { return !l.Leave || l.DryRun })
-	if len(why) > 0 && frames.LeaveGroup(frame, body) {
-		x.limited = &limited{member: r.limitedMember(req), why: why, epoch: m.MemberEpoch}
+	leaves := slices.ContainsFunc(l.why, takesOut) || r.c.srv.keepsOut(l)
+	if leaves && frames.LeaveGroup(frame, body) {
 		x.need |= removed
 	}
 }
 
-// hideLeave returns the answer for a member that a rule keeps out of its group, or nil to send the broker's.
+func takesOut(l fetchlimit.Limit) bool { return l.Leave && !l.DryRun && l.Reason == fetchlimit.ByRule }
+
+// keepsOut reports whether a member stays out although no rule says so any more.
+func (s *Server) keepsOut(l *limited) bool {
+	if !s.takeOuts.Any() || l.epoch == frames.LeaveEpoch {
+		return false
+	}
+	key := l.member.Key()
+	step, why := s.takeOuts.Next(key, s.leases.MemberHolds(key.Principal, key.Group, key.ID), len(s.sessions.of(key)) > 0)
+	switch step {
+	case takeout.Stay:
+		l.why = append(l.why, why)
+	case takeout.CheckLast:
+		l.lastCheck = true
+	case takeout.Return:
+		s.warnOfReset(l.member, "its share sessions are still open as it returns")
+	}
+	return step == takeout.Stay || step == takeout.CheckLast
+}
+
+// hideLeave returns the answer for a member that is kept out of its group, or nil to send the broker's.
 func (r *responses) hideLeave(frame []byte, body int) ([]byte, error) {
-	l := r.x.limited
+	s, l := r.c.srv, r.x.limited
 	instead, err := frames.HideLeave(frame, body, r.x.version, l.member.ID, l.epoch)
 	if instead == nil {
 		return nil, err
 	}
 	r.x.source = nil // UNKNOWN_MEMBER_ID is the proxy's doing, and no refusal of the client
-	for _, limit := range l.why {
-		r.c.srv.noteLimit(limit, l.member)
+	s.confirmHeartbeat(l)
+	if i := slices.IndexFunc(l.why, takesOut); i >= 0 {
+		s.takeOuts.NoteLeave(l.member, l.why[i])
+	}
+	if l.epoch == frames.LeaveEpoch {
+		s.takeOuts.Forget(l.member.Key())
 	}
 	return instead, nil
+}
+
+// confirmHeartbeat notes the pauses of a member whose heartbeat a broker has served. A member that is busy sends no fetch.
+func (s *Server) confirmHeartbeat(l *limited) {
+	l.confirmed = true
+	for _, limit := range l.why {
+		s.noteLimit(limit, l.member)
+	}
+	s.paces.NotePause(l.member.Key(), l.why)
+}
+
+// followMember reads the answer to a heartbeat that has passed unchanged.
+func (r *responses) followMember(frame []byte) {
+	s, l := r.c.srv, r.x.limited
+	key := l.member.Key()
+	code, _, ok := frames.HeartbeatError(frame)
+	refused := code == kerr.UnknownMemberID.Code || code == kerr.FencedMemberEpoch.Code
+	switch {
+	case !ok || code != 0 && !refused:
+	case refused && l.epoch > 0:
+		s.takeOuts.NoteRefusal(key, r.c)
+	case l.epoch < 0:
+		s.takeOuts.Forget(key)
+	case refused:
+	case l.epoch == 0:
+		if before, renamed := s.takeOuts.NoteJoin(key, r.c); renamed {
+			s.paces.Rename(before, key)
+		}
+	default:
+		s.takeOuts.NoteInGroup(key)
+		s.confirmHeartbeat(l)
+	}
+}
+
+// sweepTakeOuts tells of the members for which a take-out has not worked.
+func (s *Server) sweepTakeOuts(now time.Time) {
+	notJoined, elsewhere := s.takeOuts.Sweep(now)
+	for _, f := range notJoined {
+		s.fetchLimits.Note(f.Limit, f.Member)
+	}
+	for _, f := range elsewhere {
+		m := f.Member
+		if len(s.sessions.of(m.Key())) == 0 || !s.inForce(f.Limit, m.Group) || s.quiet(m.Group, "heartbeats elsewhere") {
+			continue
+		}
+		s.log.Warn().Str("group", m.Group).Str("rule", f.Limit.Rule).Str("client_id", m.ClientID).Str("member", m.ID).
+			Msg("a rule pauses this member, but has matched none of its heartbeats here. Unless another proxy takes it out, nobody reads its partitions, " +
+				"and either way a reset of the group's offsets may have no effect. Send all connections of a client to one replica, with one client id")
+	}
 }

@@ -39,7 +39,10 @@ func (r *requests) otherRequest(x exchange, frame []byte, body int) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	return instead, r.enqueue(x)
+	if err = r.enqueue(x); err != nil || instead != nil {
+		return instead, err
+	}
+	return r.askPositions(&x, frame), nil
 }
 
 // admin records an AddRaftVoter request, which changes the quorum. The proposed TxnShareAcknowledge uses the same key.

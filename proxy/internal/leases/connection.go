@@ -18,7 +18,8 @@ type Connection struct {
 	members map[name]*Member // members that hold something
 	marks   uint64           // counter; each call that marks partitions takes the next number
 	lapses  []policy.Lapse   // reports to send when the lock is released
-	served  []*Member        // of other connections, for which this one has carried requests; each change makes a new list
+	ended   bool
+	served  []*Member // of other connections, for which this one has carried requests; each change makes a new list
 }
 
 // name identifies a member.
@@ -154,7 +155,16 @@ func (m *Member) index(holds bool) {
 // End forgets everything that was delivered over the connection, because it is closed and brokers release what its
 // members held. why is the reason that observers are told.
 func (c *Connection) End(why policy.LapseReason) {
+	c.EndExcept(why, func(string, string, string) bool { return false })
+}
+
+// EndExcept is End, but for the members whose share session lives on over another connection. Their leases stay until they are
+// settled, or end otherwise. stays is called with the connection's lock.
+func (c *Connection) EndExcept(why policy.LapseReason, stays func(principal, group, member string) bool) {
 	c.visit(func(h *holding) {
+		if stays(h.owner.name, h.member.group, h.member.id) {
+			return
+		}
 		if why == policy.ConnectionClosed {
 			h.noteAbsence()
 		}
@@ -163,5 +173,16 @@ func (c *Connection) End(why policy.LapseReason) {
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.ended = true
 	c.served = nil
+}
+
+// EndSession ends the leases that other connections of a client have delivered to a member before a time. At that time, the
+// connection of its share session has closed.
+func (t *Tracker) EndSession(group, member string, client *policy.Client, why policy.LapseReason, at time.Time) {
+	for _, m := range t.membersLike(name{group, member}, client) {
+		m.connection.mu.Lock()
+		m.current().release(why, at)
+		m.connection.unlock()
+	}
 }

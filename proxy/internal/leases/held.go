@@ -49,6 +49,18 @@ func (c *Connection) Holds() bool {
 	return false
 }
 
+// MemberHolds reports whether a member holds anything that was delivered to a principal, over any connection.
+func (t *Tracker) MemberHolds(principal, group, member string) (holds bool) {
+	of, now := name{group, member}, t.now()
+	for _, c := range t.connectionsOf(of) {
+		c.mu.Lock()
+		m := c.members[of]
+		holds = holds || m != nil && m.client.Principal.Name == principal && m.holds(now)
+		c.mu.Unlock()
+	}
+	return holds
+}
+
 // Holds reports whether the member holds anything that was delivered over its connection.
 func (m *Member) Holds() bool {
 	m.connection.mu.Lock()

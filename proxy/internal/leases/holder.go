@@ -51,23 +51,26 @@ func (m *Member) Holder(client *policy.Client) Holder {
 }
 
 func (m *Member) findHolder(client *policy.Client) Holder {
-	if who := &client.Principal; who.Name == "" && who.Source != "none" { // different users have that same empty name
-		return m
-	}
-	var others []*Member
-	for _, c := range m.connection.tracker.connectionsOf(m.name) {
-		if c == m.connection {
-			continue
-		}
-		if other := c.memberLike(m.name, client); other != nil {
-			others = append(others, other)
-		}
-	}
+	others := m.connection.tracker.membersLike(m.name, client)
+	others = slices.DeleteFunc(others, func(other *Member) bool { return other.connection == m.connection })
 	if len(others) == 0 {
 		return m
 	}
 	m.connection.serve(others)
 	return &spread{Member: m, all: append(others, m)}
+}
+
+// membersLike returns the member on each connection that is known to be of the same client.
+func (t *Tracker) membersLike(n name, client *policy.Client) (all []*Member) {
+	if who := &client.Principal; who.Name == "" && who.Source != "none" { // different users have that same empty name
+		return nil
+	}
+	for _, c := range t.connectionsOf(n) {
+		if m := c.memberLike(n, client); m != nil {
+			all = append(all, m)
+		}
+	}
+	return all
 }
 
 // memberLike returns a member of the connection, if it has got its records from the client's broker, as the client's principal.

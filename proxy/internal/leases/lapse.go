@@ -14,6 +14,9 @@ func (t *Tracker) Sweep() {
 		if h.asked == 0 && !h.due.IsZero() && !now.Before(h.due) {
 			h.sweep(now)
 		}
+		if h.member.connection.ended && len(h.spans) == 0 {
+			h.forget()
+		}
 	})
 	t.dropCandidates()
 	t.absent.sweep(now)

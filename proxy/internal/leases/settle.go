@@ -49,7 +49,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 		return
 	}
 	if r.ClosesSession() { // the broker releases whatever this request does not acknowledge
-		defer m.release(r.Received)
+		defer m.release(policy.SessionClosed, r.Received)
 	}
 	mark := m.applied(o.Reply.Partitions, r.Received)
 	lock := time.Duration(o.Reply.LockTimeoutMs) * time.Millisecond
@@ -78,7 +78,7 @@ func (m *Member) Presume(r *policy.Request) {
 	defer c.unlock()
 	m = m.current()
 	if r.ClosesSession() {
-		defer m.release(r.Received)
+		defer m.release(policy.SessionClosed, r.Received)
 	}
 	for i := range asked {
 		c.breathe(i + 1)
@@ -164,11 +164,11 @@ func (m *Member) applied(rows []policy.PartitionResult, received time.Time) uint
 }
 
 // release handles the end of the member's share session: the broker releases everything that it delivered before.
-func (m *Member) release(before time.Time) {
+func (m *Member) release(why policy.LapseReason, before time.Time) {
 	m.heard = m.connection.tracker.now()
 	all := []policy.Piece{{First: 0, Last: 1<<63 - 1}}
 	for _, h := range m.holdings {
-		h.lapse(policy.SessionClosed, func(s *span) bool { return !s.lapsed && !s.acquired.After(before) })
+		h.lapse(why, func(s *span) bool { return !s.lapsed && !s.acquired.After(before) })
 		h.change(all, func(p *span, _ offsets) bool { return p.acquired.After(before) })
 		h.setSettled(nil)
 	}

@@ -3,8 +3,8 @@
 // records themselves. All of this comes from the brokers' answers. The group, member and offsets in a client's request
 // are only a claim, and can be checked against the leases.
 //
-// A lease belongs to the connection over which it was delivered, because brokers release a member's records when that
-// closes. The acknowledgement may come over another one: see Holder.
+// A lease belongs to the connection over which it was delivered. That is nearly always the one of the member's share session,
+// with which brokers release its records. The acknowledgement may come over another one: see Holder.
 //
 // The size of the tracker is limited. When it is full, it forgets the oldest leases of the principal that holds the
 // most. So one principal cannot push out the leases of others.

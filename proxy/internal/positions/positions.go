@@ -1,0 +1,188 @@
+// Package positions knows in which partitions the brokers have stored the position of a paused group.
+//
+// A broker stores it only with the first acknowledgement. Until then it keeps the position in memory, for as long as the group has
+// a share session there. Afterwards it chooses a new one, by default the end of the partition.
+package positions
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Version is that of DescribeShareGroupOffsets which the proxy uses. Later ones only add the lag.
+const Version = 0
+
+const (
+	// keptFor is how long an answer counts. A paused group is asked about far more often.
+	keptFor = 2 * time.Minute
+	// maxPerPrincipal limits the groups whose answers are kept.
+	maxPerPrincipal = 1 << 10
+	// maxTopics and maxPartitions limit what a line of the audit log names.
+	maxTopics, maxPartitions = 4, 64
+)
+
+// Ask returns the frame of a request for all partitions of a group. It needs no right that a consumer lacks.
+func Ask(correlationID int32, clientID []byte, group string) []byte {
+	m := &kmsg.DescribeShareGroupOffsetsRequest{Version: Version, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(string(clientID))).AppendRequest(nil, m, correlationID)
+}
+
+// Answer is what a broker has said about a group.
+type Answer struct {
+	Unstored map[string][]int32 // by topic; it also has the topics without such a partition
+	Err      error              // why there may be more
+}
+
+// ErrNotOffered is for a broker that cannot be asked.
+var ErrNotOffered = errors.New("the broker does not offer " + codec.Name(codec.KeyDescribeShareGroupOffsets))
+
+// Read reads the body of the answer to Ask.
+func Read(body []byte) Answer {
+	m := kmsg.DescribeShareGroupOffsetsResponse{Version: Version}
+	if err := m.ReadFrom(body); err != nil {
+		return Answer{Err: fmt.Errorf("read the answer: %w", err)}
+	}
+	a := Answer{Unstored: map[string][]int32{}}
+	for _, group := range m.Groups {
+		a.note(group.ErrorCode)
+		for _, topic := range group.Topics {
+			for _, p := range topic.Partitions {
+				a.note(p.ErrorCode)
+				unstored := a.Unstored[topic.Topic]
+				if p.ErrorCode == 0 && p.StartOffset < 0 {
+					unstored = append(unstored, p.Partition)
+				}
+				a.Unstored[topic.Topic] = unstored
+			}
+		}
+	}
+	if a.Err == nil && len(a.Unstored) == 0 { // brokers leave out the topics that a user may not describe
+		a.Err = errors.New("the broker names no partition of the group")
+	}
+	return a
+}
+
+func (a *Answer) note(code int16) {
+	if a.Err == nil {
+		a.Err = kerr.ErrorForCode(code)
+	}
+}
+
+// AllStored reports whether each partition is known to have a stored position.
+func (a *Answer) AllStored() bool {
+	for _, partitions := range a.Unstored {
+		if len(partitions) > 0 {
+			return false
+		}
+	}
+	return a.Err == nil
+}
+
+// Groups keeps the latest answers. Each principal has its own, because it sees only the topics that it may describe. The zero
+// value is ready, and is safe for concurrent use.
+type Groups struct {
+	mu     sync.Mutex
+	all    map[string]map[string]kept // by group and principal
+	counts map[string]int             // by principal
+}
+
+type kept struct {
+	Answer
+	at time.Time
+}
+
+// Note keeps an answer to a principal whom a broker has let use the group. It reports whether that changes what Of returns.
+func (g *Groups) Note(principal, group string, a Answer) (changed bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if _, known := g.all[group][principal]; !known {
+		if g.counts[principal] >= maxPerPrincipal {
+			return false
+		}
+		g.makeRoom(principal, group)
+	}
+	before := g.of(group)
+	g.all[group][principal] = kept{a, time.Now()}
+	return !reflect.DeepEqual(before, g.of(group))
+}
+
+func (g *Groups) makeRoom(principal, group string) {
+	if g.all == nil {
+		g.all = map[string]map[string]kept{}
+		g.counts = map[string]int{}
+	}
+	if g.all[group] == nil {
+		g.all[group] = map[string]kept{}
+	}
+	g.counts[principal]++
+}
+
+// Latest returns the latest answer to a principal, if that is younger than an age.
+func (g *Groups) Latest(principal, group string, age time.Duration) (Answer, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	k, known := g.all[group][principal]
+	return k.Answer, known && time.Since(k.at) < age
+}
+
+// Of returns what is known about a group, for the audit log. The result is nil if no broker was asked.
+func (g *Groups) Of(group string) *event.Positions {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.of(group)
+}
+
+func (g *Groups) of(group string) *event.Positions {
+	if len(g.all[group]) == 0 {
+		return nil
+	}
+	p := new(event.Positions)
+	unstored := map[string][]int32{}
+	for _, k := range slices.SortedFunc(maps.Values(g.all[group]), func(a, b kept) int { return a.at.Compare(b.at) }) {
+		p.Unknown = p.Unknown || k.Err != nil
+		maps.Copy(unstored, k.Unstored)
+	}
+	room := maxPartitions
+	for _, topic := range slices.Sorted(maps.Keys(unstored)) {
+		partitions := slices.Sorted(slices.Values(unstored[topic]))
+		if len(p.Unstored) == maxTopics {
+			room = 0
+		}
+		named := min(len(partitions), room)
+		room -= named
+		p.Omitted += len(partitions) - named
+		if named > 0 {
+			p.Unstored = append(p.Unstored, event.TopicPartitions{Topic: topic, Partitions: partitions[:named]})
+		}
+	}
+	return p
+}
+
+// Sweep forgets old answers.
+func (g *Groups) Sweep(now time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for group, answers := range g.all {
+		for principal, k := range answers {
+			if now.Sub(k.at) > keptFor {
+				delete(answers, principal)
+				g.counts[principal]--
+			}
+		}
+		if len(answers) == 0 {
+			delete(g.all, group)
+		}
+	}
+	maps.DeleteFunc(g.counts, func(_ string, n int) bool { return n == 0 })
+}

@@ -1,0 +1,89 @@
+package takeout
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+)
+
+type connection struct{ closed bool }
+
+func (c *connection) IsOpen() bool { return !c.closed }
+
+var (
+	rule  = fetchlimit.Limit{Reason: fetchlimit.ByRule, Rule: "bad-pod", Pause: true, Leave: true}
+	alice = fetchlimit.Member{Principal: "User:alice", Group: "g", ID: "m", ClientID: "pod-0"}
+)
+
+func TestStepsOfAReturn(t *testing.T) {
+	var ms Members
+	ms.NoteLeave(alice, rule)
+	step, why := ms.Next(alice.Key(), true, true)
+	if _, stays := ms.Staying(alice.Key()); step != Stay || !stays || !ms.InForce(why) || why.Rule != rule.Rule {
+		t.Errorf("while it holds records, the step is %d, for %+v; want it to stay out, with the name of its rule", step, why)
+	}
+	for _, want := range []Step{CheckLast, Return} {
+		if step, _ = ms.Next(alice.Key(), false, true); step != want || ms.InForce(why) {
+			t.Errorf("with open sessions, the step is %d, want %d, and the limit over", step, want)
+		}
+	}
+	ms.NoteRefusal(alice.Key(), new(connection))
+	if step, _ = ms.Next(alice.Key(), true, true); step != Pass {
+		t.Errorf("after it has learnt that it was out, the step is %d, want its heartbeats to pass", step)
+	}
+}
+
+func TestWhoHasNotJoined(t *testing.T) {
+	renamed := fetchlimit.MemberKey{Principal: alice.Principal, Group: "g", ID: "new"}
+	for name, c := range map[string]struct {
+		then func(*Members, *connection)
+		want int
+	}{
+		"it does nothing":                    {func(*Members, *connection) {}, 1},
+		"it joins":                           {func(ms *Members, _ *connection) { ms.NoteJoin(alice.Key(), new(connection)) }, 0},
+		"it joins with a new id":             {func(ms *Members, c *connection) { ms.NoteJoin(renamed, c) }, 0},
+		"a peer joins":                       {func(ms *Members, _ *connection) { ms.NoteJoin(renamed, new(connection)) }, 1},
+		"it has joined through another path": {func(ms *Members, _ *connection) { ms.NoteInGroup(alice.Key()) }, 0},
+		"its process ends":                   {func(_ *Members, c *connection) { c.closed = true }, 0},
+	} {
+		var ms Members
+		over := new(connection)
+		ms.NoteLeave(alice, rule)
+		ms.NoteRefusal(alice.Key(), over)
+		c.then(&ms, over)
+		early, _ := ms.Sweep(time.Now())
+		late, _ := ms.Sweep(time.Now().Add(JoinWithin + time.Second))
+		if len(early) > 0 || len(late) != c.want || ms.Any() != (c.want > 0) {
+			t.Errorf("%s: %d members are named at once, and %d later; want 0 and %d", name, len(early), len(late), c.want)
+		}
+		if len(late) > 0 && (late[0].Member != alice || !ms.InForce(late[0].Limit)) {
+			t.Errorf("%s: %+v, want the member with a limit in force", name, late[0])
+		}
+	}
+}
+
+func TestHeartbeatsElsewhere(t *testing.T) {
+	for leaves, want := range map[bool]int{false: 1, true: 0} {
+		var ms Members
+		ms.NoteFetch(alice, rule)
+		if leaves {
+			ms.NoteLeave(alice, rule)
+		}
+		if _, elsewhere := ms.Sweep(time.Now().Add(heartbeatWithin)); len(elsewhere) != want {
+			t.Errorf("a heartbeat has become a leave: %v; %d members are named, want %d", leaves, len(elsewhere), want)
+		}
+	}
+}
+
+func TestNoPrincipalTakesTheRoomOfAnother(t *testing.T) {
+	var ms Members
+	for i := range 2 * maxPerPrincipal {
+		ms.NoteLeave(fetchlimit.Member{Principal: "User:carol", Group: "g", ID: fmt.Sprint(i)}, rule)
+	}
+	ms.NoteLeave(alice, rule)
+	if step, _ := ms.Next(alice.Key(), true, false); step != Stay || len(ms.all) != maxPerPrincipal+1 {
+		t.Errorf("the step is %d, and %d members are kept; want it to stay out, and %d", step, len(ms.all), maxPerPrincipal+1)
+	}
+}

@@ -1,0 +1,152 @@
+package proxy
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/proxy/internal/frames"
+	"github.com/ackproxy/ackproxy/proxy/internal/positions"
+)
+
+// A broker keeps a group's positions in memory for as long as the group has a share session there. That has two effects:
+//
+//   - A paused group skips records if it loses its sessions while a position is not stored. The proxy can only warn of that.
+//   - A reset of the offsets has no effect while members that are out keep their sessions. So the proxy closes their connections, but
+//     only if all positions are stored.
+//
+// The proxy has no credentials, so it asks behind a member's heartbeat, whose connection leads to the group's coordinator.
+
+const (
+	// askDuringPause is the time between two questions about a paused group. Acknowledgements may store further positions.
+	askDuringPause = 30 * time.Second
+	// askWhileOut is that for a group whose members wait for their connections to be closed. It is shorter than the time between
+	// their heartbeats.
+	askWhileOut = 1500 * time.Millisecond
+)
+
+// askPositions queues the question if it is due, and returns the frame of the heartbeat with the question behind it, or nil.
+func (r *requests) askPositions(heartbeat *exchange, frame []byte) (both []byte) {
+	l := heartbeat.limited
+	if l == nil || heartbeat.edit != nil || l.epoch <= 0 || !r.c.broker.describesOffsets.Load() || !r.wantsPositions(heartbeat) {
+		return nil
+	}
+	const correlationID = -1
+	x := exchange{correlationID: correlationID, key: codec.KeyDescribeShareGroupOffsets, version: positions.Version, need: needPositions, limited: l}
+	if heartbeat.need&removed != 0 {
+		x.need |= removed
+	}
+	if entered, _ := r.c.pending.push(x, false); !entered { // the next heartbeat is another chance
+		return nil
+	}
+	r.askedPositions = time.Now()
+	return slices.Concat(frame, positions.Ask(correlationID, r.c.knownClientID(), l.member.Group))
+}
+
+func (r *requests) wantsPositions(heartbeat *exchange) bool {
+	s, l := r.c.srv, heartbeat.limited
+	m := l.member
+	switch {
+	case l.lastCheck:
+		return true
+	case len(l.why) == 0 || time.Since(r.askedPositions) < askWhileOut:
+		return false
+	case heartbeat.need&removed != 0 && s.waitsForClose(m.Key()):
+		latest, fresh := s.positions.Latest(m.Principal, m.Group, askWhileOut)
+		return !fresh || latest.AllStored() // only its own answer closes a member's connections
+	}
+	_, fresh := s.positions.Latest(m.Principal, m.Group, askDuringPause)
+	return !fresh
+}
+
+// waitsForClose reports whether a member has share sessions that it no longer needs.
+func (s *Server) waitsForClose(key fetchlimit.MemberKey) bool {
+	return len(s.sessions.of(key)) > 0 && !s.leases.MemberHolds(key.Principal, key.Group, key.ID)
+}
+
+// learnPositions reads the answer to the question.
+func (r *responses) learnPositions(frame []byte) {
+	s, l := r.c.srv, r.x.limited
+	if !l.confirmed {
+		return
+	}
+	body, err := frames.AnswerBody(frame, r.x.key, r.x.version)
+	answer := positions.Answer{Err: err}
+	if err == nil {
+		answer = positions.Read(frame[body:])
+	}
+	s.notePositions(l.member, answer)
+	if r.x.need&removed == 0 || !s.waitsForClose(l.member.Key()) {
+		return
+	}
+	switch {
+	case answer.AllStored():
+		s.closeSessions(l.member)
+	case answer.Err != nil:
+		s.warnOfReset(l.member, "it is not known whether the brokers have stored all positions: "+answer.Err.Error())
+	default:
+		s.warnOfReset(l.member, "the brokers have not stored all positions. A reset of all topics and partitions stores them, and works")
+	}
+}
+
+// noteUnasked is learnPositions for a confirmed heartbeat whose broker cannot be asked.
+func (r *responses) noteUnasked() {
+	s, l := r.c.srv, r.x.limited
+	if !l.confirmed || len(l.why) == 0 || r.c.broker.describesOffsets.Load() {
+		return
+	}
+	s.notePositions(l.member, positions.Answer{Err: positions.ErrNotOffered})
+	if r.x.need&removed != 0 && s.waitsForClose(l.member.Key()) {
+		s.warnOfReset(l.member, positions.ErrNotOffered.Error())
+	}
+}
+
+// notePositions warns if a paused group may skip records.
+func (s *Server) notePositions(m fetchlimit.Member, answer positions.Answer) {
+	if !s.positions.Note(m.Principal, m.Group, answer) {
+		return
+	}
+	s.fetchLimits.Repeat(m.Group)
+	known := s.positions.Of(m.Group)
+	if known == nil || answer.AllStored() {
+		return
+	}
+	const risk = "If its share.auto.offset.reset is latest, the default, it skips the records that wait there when its members, ackproxy or a broker restart. " +
+		"Restart none of them until it has acknowledged records there, or first set share.auto.offset.reset to earliest, which also brings older records"
+	if len(known.Unstored) == 0 {
+		s.log.Warn().Err(answer.Err).Str("group", m.Group).Msg("ackproxy cannot tell whether a paused group has partitions without a stored position. " + risk)
+		return
+	}
+	s.log.Warn().Str("group", m.Group).Str("partitions", fetchlimit.NameUnstored(known)).
+		Msg("a paused group has partitions without a stored position. " + risk)
+}
+
+// warnOfReset says, once for a take-out, that a member keeps a reset of its group from taking effect.
+func (s *Server) warnOfReset(m fetchlimit.Member, why string) {
+	if s.takeOuts.FirstWarning(m.Key()) && !s.quiet(m.Group, "reset") {
+		s.log.Warn().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).Str("why", why).
+			Msg("ackproxy has not closed the connections of a member that is out, so a reset of the group's offsets may have no effect")
+	}
+}
+
+// closeSessions closes the idle connections on which a member that is out has its share sessions.
+func (s *Server) closeSessions(m fetchlimit.Member) {
+	for _, open := range s.sessions.of(m.Key()) {
+		c := open.conn
+		if c.sessionShared.Load() || c.holds() || !c.endWhenIdle(errTakenOut) {
+			continue
+		}
+		s.log.Info().Str("group", m.Group).Str("client_id", m.ClientID).Str("connection", c.info.ID).
+			Msg("ackproxy closes a connection of a member that is out, so that a reset of the group's offsets can take effect")
+	}
+}
+
+// endWhenIdle ends a connection that owes its client no answer, and reports whether it has.
+func (c *conn) endWhenIdle(why error) bool {
+	if !c.pending.retireUnless(func(x *exchange) bool { return x.need&needPositions == 0 }) {
+		return false
+	}
+	c.fail(why)
+	return true
+}

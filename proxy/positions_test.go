@@ -1,0 +1,68 @@
+package proxy
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+// offsetsOf is the answer about a topic whose partitions have these start offsets.
+func offsetsOf(code int16, starts ...int64) *kmsg.DescribeShareGroupOffsetsResponse {
+	group := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: "g", ErrorCode: code}
+	for i, start := range starts {
+		partition := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: int32(i), StartOffset: start}
+		group.Topics = append(group.Topics, kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: "orders",
+			Partitions: []kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{partition}})
+	}
+	return &kmsg.DescribeShareGroupOffsetsResponse{Groups: []kmsg.DescribeShareGroupOffsetsResponseGroup{group}}
+}
+
+func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
+	t.Parallel()
+	denied := kerr.GroupAuthorizationFailed.Code
+	for name, c := range map[string]struct {
+		heartbeat     int16 // the error in its answer
+		offsets       *kmsg.DescribeShareGroupOffsetsResponse
+		shared        bool // another member uses the connection, too
+		closes, known bool
+	}{
+		"all positions are stored":   {offsets: offsetsOf(0, 0, 7), closes: true, known: true},
+		"one is not":                 {offsets: offsetsOf(0, 5, -1), known: true},
+		"the answer has an error":    {offsets: offsetsOf(denied), known: true},
+		"the answer has no topic":    {offsets: offsetsOf(0), known: true},
+		"another member uses it":     {offsets: offsetsOf(0, 0, 7), shared: true, known: true},
+		"the heartbeat gets refused": {heartbeat: denied, offsets: offsetsOf(0, 0, 7)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newGateRig(t, fetchlimit.Limit{Pause: true, Leave: true})
+			r.server.brokerAt(r.server.cfg.Upstream[0]).describesOffsets.Store(true)
+			opens := fetchOf("g")
+			opens.ShareSessionEpoch = 0
+			r.exchange(opens, 1, kmsg.NewPtrShareFetchResponse())
+			if c.shared {
+				r.exchange(fetchOf("another"), 1, kmsg.NewPtrShareFetchResponse())
+			}
+			fetching := r.server.connections()[0]
+			testkit.Eventually(t, "the end of its answers", func() bool { return fetching.pending.idle(false) })
+
+			r.client = dial(t, r.server)
+			r.exchange(&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", MemberEpoch: 7}, 1, &kmsg.ShareGroupHeartbeatResponse{ErrorCode: c.heartbeat})
+			r.answers <- c.offsets
+			question := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+			r.received(question)
+			if len(question.Groups) != 1 || question.Groups[0].GroupID != "g" || question.Groups[0].Topics != nil {
+				t.Errorf("the proxy asks %+v, want all topics of the group", question.Groups)
+			}
+			r.exchange(fetchOf("later"), 1, kmsg.NewPtrShareFetchResponse()) // the client gets this answer next, after the proxy has read its own
+
+			if closed, known := fetching.hasFailed(), r.server.positions.Of("g") != nil; closed != c.closes || known != c.known {
+				t.Errorf("the connection is closed: %v, and the answer counts: %v; want %v and %v", closed, known, c.closes, c.known)
+			}
+		})
+	}
+}

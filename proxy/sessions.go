@@ -1,0 +1,117 @@
+package proxy
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// A broker ties a share session to the connection that has opened it, and releases the member's records when that one closes. It
+// remembers only the latest session of a connection, and only the latest of a member. So does this file.
+
+// session is a share session that a broker has confirmed.
+type session struct {
+	member fetchlimit.MemberKey
+	conn   *conn
+	opened time.Time
+}
+
+// sessions has those that are open. The zero value is ready, and is safe for concurrent use.
+type sessions struct {
+	mu       sync.Mutex
+	byConn   map[*conn]session
+	byMember map[fetchlimit.MemberKey][]session // one for each broker
+}
+
+// open replaces the sessions that the connection and, at its broker, the member had.
+func (s *sessions) open(c *conn, member fetchlimit.MemberKey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byConn == nil {
+		s.byConn = map[*conn]session{}
+		s.byMember = map[fetchlimit.MemberKey][]session{}
+	}
+	s.remove(c)
+	s.remove(s.find(member, c.info.Upstream).conn)
+	opened := session{member, c, time.Now()}
+	s.byConn[c] = opened
+	s.byMember[member] = append(s.byMember[member], opened)
+}
+
+// close forgets the session of a member at a broker.
+func (s *sessions) close(member fetchlimit.MemberKey, upstream string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.remove(s.find(member, upstream).conn)
+}
+
+// end forgets the session of a connection, and returns it.
+func (s *sessions) end(c *conn) (had session, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	had, ok = s.byConn[c]
+	s.remove(c)
+	return had, ok
+}
+
+// at returns the session of a member at a broker, or the zero value.
+func (s *sessions) at(member fetchlimit.MemberKey, upstream string) session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.find(member, upstream)
+}
+
+func (s *sessions) of(member fetchlimit.MemberKey) []session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.byMember[member])
+}
+
+// find and remove need the lock.
+func (s *sessions) find(member fetchlimit.MemberKey, upstream string) session {
+	for _, one := range s.byMember[member] {
+		if one.conn.info.Upstream == upstream {
+			return one
+		}
+	}
+	return session{}
+}
+
+func (s *sessions) remove(c *conn) {
+	had, known := s.byConn[c]
+	if !known {
+		return
+	}
+	delete(s.byConn, c)
+	s.byMember[had.member] = slices.DeleteFunc(s.byMember[had.member], func(other session) bool { return other.conn == c })
+	if len(s.byMember[had.member]) == 0 {
+		delete(s.byMember, had.member)
+	}
+}
+
+// noteSession notes that a broker has opened or closed a share session.
+func (r *responses) noteSession() {
+	s, member := r.c.srv, r.c.memberKey(r.x.member)
+	if r.x.opensSession {
+		s.sessions.open(r.c, member)
+	} else {
+		s.sessions.close(member, r.c.info.Upstream)
+	}
+}
+
+// endLeases ends the leases that the broker releases with a connection. Those of a member stay if another connection had its
+// session before this one began to close. If it was opened later, the broker has probably seen the close first.
+func (c *conn) endLeases(why policy.LapseReason) {
+	s := c.srv
+	had, hadSession := s.sessions.end(c)
+	c.leases.EndExcept(why, func(principal, group, id string) bool {
+		other := s.sessions.at(fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}, c.info.Upstream)
+		return other.conn != nil && other.opened.Before(c.closing)
+	})
+	if hadSession {
+		s.leases.EndSession(had.member.Group, had.member.ID, c.client.Load(), why, c.closing)
+	}
+}
