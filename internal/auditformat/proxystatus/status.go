@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Kind is the control.kind of the line, and the name of its member.
@@ -57,6 +59,8 @@ type Pause struct {
 	Policy     string `json:"policy,omitempty"`
 	Rule       string `json:"rule,omitempty"`
 	AllMembers bool   `json:"all_members"`
+
+	Positions *event.Positions `json:"positions,omitempty"` // as in a line of the kind limited
 }
 
 // Letters describes the spool of one policy.

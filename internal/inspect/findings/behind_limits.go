@@ -15,8 +15,10 @@ import (
 const recoveryTime = ledger.Minute
 
 // throttles reports whether a limit sets the pace of its members. The cap of a rule does not, and it may stay for good, so
-// it must not hide a group that is too slow.
-func throttles(l *limitlog.Limit) bool { return l.Withholds() || l.Reason != event.ReasonRule }
+// it must not hide a group that is too slow. Nor must a member that does not rejoin, which nobody has ordered.
+func throttles(l *limitlog.Limit) bool {
+	return l.ByPolicy() || l.Withholds() && l.Reason != event.ReasonNotRejoined
+}
 
 // recentLimits returns the limits that throttle a group, or have until a moment ago.
 func recentLimits(v *ledger.View, group string) []*limitlog.Limit {

@@ -135,6 +135,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 		reasons = append(reasons, fmt.Sprintf("Partition %d has had %s. The group has acknowledged none of them, and has no member.",
 			accounts[i].Index, count(accounts[i].Broker.Log.End, "offset")))
 	}
+	reasons = append(reasons, pauseDoubts(v, t)...)
 	unexplained := row.Balance.Unknown
 	explain := func(offsets int64, why string) {
 		if offsets > 0 {

@@ -29,6 +29,7 @@ type FetchLimit struct {
 	NotOn          []string              `json:"not_on,omitempty"` // proxies that serve the group without it
 	Members        []event.LimitedMember `json:"members"`
 	MembersOmitted bool                  `json:"members_omitted,omitempty"`
+	Positions      *event.Positions      `json:"positions,omitempty"` // of a pause: as last reported
 
 	Text string `json:"text"`
 }
@@ -39,6 +40,7 @@ func DescribeLimit(l *limitlog.Limit, now time.Time) FetchLimit {
 	out := FetchLimit{
 		Terms: l.Terms, State: l.State, Since: ledger.TimeOf(l.From), Expires: ledger.TimeOf(l.Expires), Reported: ledger.TimeOf(l.Reported),
 		Fetches: l.Fetches, NotOn: l.NotOn, Members: []event.LimitedMember{}, MembersOmitted: l.MembersOmitted,
+		Positions: l.Positions.Latest,
 	}
 	if l.State != limitlog.InForce {
 		out.Until = ledger.TimeOf(l.To)
@@ -60,7 +62,29 @@ func DescribeLimit(l *limitlog.Limit, now time.Time) FetchLimit {
 	return out
 }
 
+// limitEnds says by the reason until when a limit lasts.
+var limitEnds = map[string]string{
+	event.ReasonRule:         "until the rule is removed",
+	event.ReasonPolicyDown:   "until the policy works again",
+	event.ReasonPolicyFailed: "until the policy works again",
+	event.ReasonEasing:       "until the backlog is gone",
+	event.ReasonQuota:        "for as long as their fetches are capped",
+	event.ReasonHoldsRecords: "until they hold no records",
+}
+
+// notRejoined describes members whose take-out has ended in vain.
+func (l *FetchLimit) notRejoined(now time.Time) string {
+	text := fmt.Sprintf("The take-out by rule %s had ended at %s, but %s", name(l.Rule), moment(l.Since, now), l.whom())
+	if l.State == limitlog.InForce {
+		return text + " " + verb(int64(len(l.Members)), "has", "have") + " not joined again."
+	}
+	return text + fmt.Sprintf(" did not join again until at least %s.", moment(l.Until, now))
+}
+
 func (l *FetchLimit) sentences(now time.Time) string {
+	if l.Reason == event.ReasonNotRejoined {
+		return l.notRejoined(now)
+	}
 	text := fmt.Sprintf("%s %s %s", l.actor(), l.verb(), l.whom())
 	if !l.Pause {
 		text += " to " + LimitAmounts(&l.Terms)
@@ -73,10 +97,8 @@ func (l *FetchLimit) sentences(now time.Time) string {
 		text += fmt.Sprintf(" from %s to at least %s. No running proxy has reported it since, so it is not known to be in force.", since, moment(l.Until, now))
 	case !l.Expires.IsZero():
 		text += fmt.Sprintf(" since %s, until %s.", since, moment(l.Expires, now))
-	case l.Reason == event.ReasonRule:
-		text += fmt.Sprintf(" since %s, until the rule is removed.", since)
 	default:
-		text += fmt.Sprintf(" since %s, until the policy works again.", since)
+		text += fmt.Sprintf(" since %s, %s.", since, limitEnds[l.Reason])
 	}
 	during := ledger.Span{Ongoing: l.State == limitlog.InForce}
 	if l.Leave && !l.DryRun {
@@ -97,6 +119,12 @@ func (l *FetchLimit) actor() string {
 		return "Policy " + name(l.Policy) + " was down, so ackproxy"
 	case l.Reason == event.ReasonPolicyFailed:
 		return "Policy " + name(l.Policy) + " failed to decide, so ackproxy"
+	case l.Reason == event.ReasonEasing:
+		return "After the pause by rule " + name(l.Rule) + ", ackproxy"
+	case l.Reason == event.ReasonHoldsRecords:
+		return "After the take-out by rule " + name(l.Rule) + ", ackproxy"
+	case l.Reason == event.ReasonQuota:
+		return "A quota has throttled a capped fetch, so ackproxy"
 	case l.DryRun:
 		return "Rule " + name(l.Rule) + ", in a dry run,"
 	}
@@ -148,6 +176,12 @@ func LimitAmounts(t *limitlog.Terms) string {
 	var amounts []string
 	if t.MaxRecords > 0 {
 		amounts = append(amounts, count(int64(t.MaxRecords), "record")+" a fetch")
+	}
+	if t.FitLock {
+		amounts = append(amounts, "what each member finishes in half a lock")
+	}
+	if t.Reason == event.ReasonQuota {
+		amounts = append(amounts, "about three quarters of the quota")
 	}
 	switch rate := strconv.FormatFloat(t.RatePerMember, 'g', -1, 64); {
 	case t.RatePerMember == 1:
@@ -230,10 +264,23 @@ func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*T
 		f.addEvidence("Other proxies of the group may differ: their logs were not read.")
 	}
 	switch {
-	case l.Reason != event.ReasonRule:
+	case l.Reason == event.ReasonNotRejoined:
+		for _, m := range l.Members[:min(len(l.Members), 3)] {
+			f.addEvidence("The member %s has the client id %s.", name(m.MemberID), name(m.ClientID))
+		}
+		f.Advice = "Restart " + verb(int64(len(l.Members)), "it", "them") + ". The client library does not join after UNKNOWN_MEMBER_ID, so it gets no records until then."
+	case l.Reason == event.ReasonQuota:
+		f.Advice = "The records of each throttled fetch lose a delivery. A capped fetch carries a whole batch of the producer, so raise the cap or the quota."
+	case l.Reason == event.ReasonEasing:
+		f.Advice = "That keeps batches from outlasting the lock. For members that work in bulk, write ease: false beside the next pause."
+	case l.ByPolicy():
 		f.Advice = "That keeps records from using up their deliveries. The proxy's log says what is wrong with the policy."
 	case len(l.NotOn) > 0 && !l.Leave:
 		f.Advice = "Unless the rule selects these proxies, check that the others have read the same rules."
+	}
+	if unstored := NameUnstored(l.Positions); unstored != "" && !v.StartsAtEarliest(l.Group) {
+		f.addEvidence("The group %s.", unstored)
+		f.advise(UnstoredRemedy)
 	}
 	return f.withCause(ledger.Cause(l.Reason), lag)
 }

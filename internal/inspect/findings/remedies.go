@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // This file writes the rules of the type fetch that would stop the harm of a finding. It adds no judgement of its own.
@@ -56,7 +57,7 @@ func (r *remedy) isInForce(v *ledger.View, group string) bool {
 	return slices.ContainsFunc(v.LimitsByGroup[group], func(l *limitlog.Limit) bool {
 		asStrict := l.Pause && r.maxRecords == 0 || l.MaxRecords > 0 && int64(l.MaxRecords) <= r.maxRecords
 		applies := l.CoversGroup() || slices.ContainsFunc(r.members, func(m *ledger.Member) bool { return v.Applies(l, m, v.Present()) })
-		return l.Rule != "" && l.State == limitlog.InForce && asStrict && applies
+		return l.Reason == event.ReasonRule && l.State == limitlog.InForce && asStrict && applies
 	})
 }
 

@@ -52,7 +52,7 @@ func (a *facts) Beginnings() []time.Time {
 		startedUp = append(startedUp, b.startedUp)
 	}
 	times := []time.Time{TimeOf(justAfter(max(a.Begin, a.Since)))}
-	for _, kind := range [][]int64{logged, delivered, startedUp} {
+	for _, kind := range [][]int64{logged, delivered, startedUp, a.limitReports.PauseStarts()} {
 		slices.Sort(kind)
 		kind = slices.Compact(kind)
 		for _, at := range kind[:min(len(kind), most)] {

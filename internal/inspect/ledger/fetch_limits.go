@@ -3,6 +3,7 @@ package ledger
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -125,8 +126,10 @@ func (v *View) LongestUnlimited(m *Member, during Span) Span {
 func (v *View) addFetchLimits(table *timeline.Recorder, group string, boundaries []int64) {
 	for _, l := range v.LimitsByGroup[group] {
 		who := "rule " + l.Rule
-		if l.Reason != event.ReasonRule {
+		if l.ByPolicy() {
 			who = "policy " + cmp.Or(l.Policy, l.Reason)
+		} else if l.Reason != event.ReasonRule {
+			who = strings.ReplaceAll(l.Reason, "_", " ")
 		}
 		measure := timeline.Limited
 		if l.Pause {

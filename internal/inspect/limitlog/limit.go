@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // RepeatedWithin is how soon a proxy repeats the line about a limit that lasts. It does so each minute.
@@ -47,7 +48,8 @@ type Limit struct {
 	Parts          []Part
 	MembersOmitted bool
 	// NotOn has the proxies that have served the group without this limit: lately, if it is in force.
-	NotOn []string
+	NotOn     []string
+	Positions Positions // of a pause
 }
 
 // Fleet is what a reader knows about the proxies.
@@ -106,6 +108,9 @@ func (r *report) part(key reportKey, f Fleet) Part {
 		p.To = max(f.Now, r.reported, p.From)
 		p.State = InForce
 	}
+	if p.State == Unknown && key.endsWithProxy() && (r.atStop || f.HasEnded(key.stream)) {
+		p.State = Ended
+	}
 	if p.State == InForce && key.Expires != 0 && key.Expires <= f.Now { // the line about its end is on its way
 		p.To = max(key.Expires, p.From)
 		p.State = Ended
@@ -127,10 +132,11 @@ func (l *Limit) add(p Part, r *report) {
 	l.Reported = max(l.Reported, r.reported)
 	l.Fetches += r.fetches
 	l.MembersOmitted = l.MembersOmitted || r.omitted
+	l.Positions.join(&r.positions)
 }
 
 func (l *Limit) findOtherProxies(f Fleet) {
-	if !l.AllMembers {
+	if !l.AllMembers || l.Reason == event.ReasonEasing { // each proxy ends an easing by itself
 		return
 	}
 	from := l.From

@@ -33,6 +33,7 @@ type Terms struct {
 	Pause         bool    `json:"pause,omitempty"`
 	Leave         bool    `json:"leave,omitempty"`
 	MaxRecords    int32   `json:"max_records,omitempty"`
+	FitLock       bool    `json:"fit_lock,omitempty"`
 	RatePerMember float64 `json:"rate_per_member,omitempty"`
 	DryRun        bool    `json:"dry_run,omitempty"`
 	AllMembers    bool    `json:"all_members"` // on the proxies that report it
@@ -45,7 +46,7 @@ func TermsOf(c *event.Control) Terms {
 	l := c.Limit
 	t := Terms{
 		Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, Match: l.Match, Pause: l.Pause, Leave: l.Leave,
-		MaxRecords: l.MaxRecords, RatePerMember: l.RatePerMember, DryRun: l.DryRun, AllMembers: l.AllMembers,
+		MaxRecords: l.MaxRecords, FitLock: l.FitLock, RatePerMember: l.RatePerMember, DryRun: l.DryRun, AllMembers: l.AllMembers,
 	}
 	if !l.Until.IsZero() {
 		t.Expires = l.Until.UnixMicro()
@@ -54,18 +55,31 @@ func TermsOf(c *event.Control) Terms {
 }
 
 // Withholds reports whether members can go without records although some wait. A cap only makes their batches smaller.
-func (t *Terms) Withholds() bool { return !t.DryRun && (t.Pause || t.RatePerMember > 0) }
+func (t *Terms) Withholds() bool {
+	return !t.DryRun && (t.Pause || t.RatePerMember > 0 || t.Reason == event.ReasonQuota)
+}
+
+// ByPolicy reports whether the reason is a policy that cannot decide.
+func (t *Terms) ByPolicy() bool {
+	return t.Reason == event.ReasonPolicyDown || t.Reason == event.ReasonPolicyFailed
+}
+
+// endsWithProxy reports whether only the memory of its proxy keeps a limit in force.
+func (t *Terms) endsWithProxy() bool {
+	return t.Reason == event.ReasonEasing || t.Reason == event.ReasonQuota || t.Reason == event.ReasonHoldsRecords
+}
 
 // IsKind reports whether control lines of a kind are about a limit.
 func IsKind(kind string) bool { return kind == event.KindLimited || kind == event.KindLimitEnded }
 
-// IsLasting reports whether a line is about the limit of a rule or a policy. The others concern single fetches, and
+// IsLasting reports whether a line is about the limit of a rule or a policy, or about what follows from that. The others concern single fetches, and
 // explain no stall.
 func IsLasting(c *event.Control) bool {
 	if c == nil || c.Limit == nil || !IsKind(c.Kind) {
 		return false
 	}
-	return c.Reason == event.ReasonRule || c.Reason == event.ReasonPolicyDown || c.Reason == event.ReasonPolicyFailed
+	t := Terms{Reason: c.Reason}
+	return t.ByPolicy() || t.endsWithProxy() || c.Reason == event.ReasonRule || c.Reason == event.ReasonNotRejoined
 }
 
 type reportKey struct {
@@ -83,6 +97,8 @@ type report struct {
 	members  map[string]string // client ids by member id
 	omitted  bool
 	bytes    int
+
+	positions Positions
 }
 
 // Reports collects the lines about limits. The zero value has none.
@@ -130,6 +146,7 @@ func (rs *Reports) Add(e *event.Event) {
 		r.to = max(cmp.Or(c.To, e.At()).UnixMicro(), key.from)
 		r.atStop = c.Limit.AtStop
 	}
+	rs.charge(r, r.positions.add(c.Limit.Positions, at))
 	for _, m := range c.Members {
 		rs.addMember(r, m)
 	}

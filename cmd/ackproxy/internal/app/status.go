@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -82,7 +83,7 @@ func (s *pauseSet) note(c *event.Control) {
 		s.all = map[pausePeriod]proxystatus.Pause{}
 	}
 	l := c.Limit
-	s.all[period] = proxystatus.Pause{Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, AllMembers: l.AllMembers}
+	s.all[period] = proxystatus.Pause{Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, AllMembers: l.AllMembers, Positions: l.Positions}
 }
 
 func (s *pauseSet) list() []proxystatus.Pause {
@@ -92,5 +93,5 @@ func (s *pauseSet) list() []proxystatus.Pause {
 	slices.SortFunc(all, func(a, b proxystatus.Pause) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Rule, b.Rule))
 	})
-	return slices.Compact(all)
+	return slices.CompactFunc(all, func(a, b proxystatus.Pause) bool { return reflect.DeepEqual(a, b) })
 }

@@ -42,9 +42,12 @@ func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
 	case terms.Leave:
 		effect = "paused and out of the group"
 	}
-	by := words(c.Reason) + " " + cmp.Or(terms.Rule, terms.Policy)
-	if terms.Rule == "" && terms.Policy == "" {
-		by = words(c.Reason)
+	by := words(c.Reason)
+	if terms.Rule != "" && c.Reason != event.ReasonRule {
+		by += " after rule"
+	}
+	if who := cmp.Or(terms.Rule, terms.Policy); who != "" {
+		by += " " + who
 	}
 	if terms.DryRun {
 		by += " (dry run)"
@@ -56,6 +59,9 @@ func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
 	t.add(term.Plain, "since "+moment(c.From))
 	if !c.Limit.Until.IsZero() {
 		t.add(term.Plain, "until "+moment(c.Limit.Until))
+	}
+	if unstored := findings.NameUnstored(c.Limit.Positions); unstored != "" {
+		t.add(term.Plain, "it "+unstored)
 	}
 	if c.Limit.AtStop {
 		t.add(term.Plain, "because the proxy stops")

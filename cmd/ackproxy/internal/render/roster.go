@@ -9,7 +9,9 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 const (
@@ -121,6 +123,9 @@ func pausesText(s *proxystatus.Status) string {
 		if p.Rule != "" {
 			cause = "rule " + term.Visible(p.Rule)
 		}
+		if p.Reason == event.ReasonHoldsRecords || p.Reason == event.ReasonNotRejoined {
+			cause = words(p.Reason) + " after " + cause
+		}
 		if !p.AllMembers {
 			cause += ", some members"
 		}
@@ -175,6 +180,9 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 			remarks = append(remarks, text)
 		}
 	}
+	if p.Status != nil && p.State != roster.Stopped {
+		remarks = append(remarks, pauseRemarks(p.Status.Paused)...)
+	}
 	switch s := p.LastStatus; {
 	case p.State == roster.Stopped:
 	case s != nil:
@@ -182,6 +190,25 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 			rulesText(s.Rules), pausesText(s), pluginsText(s), lettersText(s.Letters, s.StrandedSpools, now)))
 	case p.Status == nil:
 		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 state none")
+	}
+	return remarks
+}
+
+// pauseRemarks says what to do about the pauses that put records at risk, or do not end by themselves.
+func pauseRemarks(pauses []proxystatus.Pause) (remarks []string) {
+	add := func(remark string) {
+		if !slices.Contains(remarks, remark) {
+			remarks = append(remarks, remark)
+		}
+	}
+	for _, p := range pauses {
+		group := term.Visible(p.Group)
+		if p.Reason == event.ReasonNotRejoined {
+			add("has a member of " + group + " that does not join again after its take-out; restart it. The proxy's log and report name it")
+		}
+		if unstored := findings.NameUnstored(p.Positions); unstored != "" {
+			add("pauses " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnstoredRemedy, "."))
+		}
 	}
 	return remarks
 }

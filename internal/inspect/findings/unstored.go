@@ -1,0 +1,54 @@
+package findings
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// This file tells of the partitions in which a paused group has no stored position.
+
+// UnstoredRemedy says what is at stake for such partitions, and what helps.
+const UnstoredRemedy = "With share.auto.offset.reset=latest, the default, the group skips the records that wait there if its members, ackproxy or a broker restart. " +
+	"Restart none of them until the group has acknowledged records there, or first set share.auto.offset.reset to earliest, which also brings older records."
+
+// NameUnstored completes "The group", or returns "" if all positions are stored, or nobody has asked.
+func NameUnstored(p *event.Positions) string {
+	switch {
+	case p == nil:
+	case len(p.Unstored) > 0:
+		return "has no stored position in " + visible(fetchlimit.NameUnstored(p))
+	case p.Unknown:
+		return "may have partitions without a stored position: the brokers have not told the proxy"
+	}
+	return ""
+}
+
+// pauseDoubts returns why a pause keeps a topic from being accounted for.
+func pauseDoubts(v *ledger.View, t *ledger.Topic) (reasons []string) {
+	risk := v.PauseRiskOf(t)
+	partitions := func(numbers []int32) string {
+		return visible(fetchlimit.NameUnstored(&event.Positions{Unstored: []event.TopicPartitions{{Topic: t.Title(), Partitions: numbers}}}))
+	}
+	since := ledger.TimeOf(risk.Since).UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z")
+	if risk.Skipped != nil {
+		reasons = append(reasons, fmt.Sprintf("After a pause, the group has begun behind %s in %s, where it had no stored position. Unless a log is missing, it has skipped them. "+
+			"To bring them back, take all members out, and reset the offsets of just these partitions to %s. That also repeats the later records there.",
+			count(risk.Offsets, "offset"), partitions(risk.Skipped), since))
+	}
+	if risk.Undelivered != nil {
+		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused group had no stored position, and none has been delivered. "+
+			"If none comes after the pause, the group has skipped them: take all members out, and reset the offsets of just these partitions to %s.",
+			partitions(risk.Undelivered), since))
+	}
+	const toCheck = "A restart then makes it skip what waits there. To check that, run report with --upstream."
+	if risk.Unchecked != nil {
+		reasons = append(reasons, fmt.Sprintf("The group was paused without a stored position in %s. %s", partitions(risk.Unchecked), toCheck))
+	} else if risk.Unnamed {
+		reasons = append(reasons, "The group may have been paused without a stored position in some partitions. "+toCheck)
+	}
+	return reasons
+}

@@ -1,0 +1,102 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+)
+
+// Brokers store the position of a group in a partition only with the first acknowledgement. If a paused group loses its sessions
+// before that, it begins anew at the end of the partition. No line tells of that, and the skipped records look like those from
+// before the group. This file finds where that has happened, or may have.
+
+// PauseRisk says in which partitions of a topic a pause may have cost records.
+type PauseRisk struct {
+	Since int64 // the records are those that have arrived from then on
+	// Skipped has the partitions in which the group has gone on behind such records, and Offsets counts those.
+	Skipped []int32
+	Offsets int64
+	// Undelivered has the partitions with such records and no delivery, and Unchecked those of which the brokers have not told.
+	Undelivered, Unchecked []int32
+	// Unnamed says that further partitions may be among the last.
+	Unnamed bool
+}
+
+// StartsAtEarliest reports whether the brokers say that a group skips nothing if it loses a position.
+func (v *View) StartsAtEarliest(name string) bool {
+	return v.offsetReset(&Topic{Group: &group{Name: name}}) == "earliest"
+}
+
+// PauseRiskOf returns that for the pauses of the period.
+func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
+	var pauses []*limitlog.Limit
+	for _, l := range v.LimitsByGroup[t.Group.Name] {
+		if l.Pause {
+			pauses = append(pauses, l)
+			risk.Since = Earliest(risk.Since, l.From)
+		}
+	}
+	if pauses == nil || v.StartsAtEarliest(t.Group.Name) {
+		return PauseRisk{}
+	}
+	paused := risk.Since
+	risk.Since = Earliest(paused, v.began[t.Group.Name].delivered)
+	named, complete := unstoredIn(t, pauses)
+	for _, c := range v.Accounts[t] {
+		delivered := c.advancedBefore > 0 || c.Lowest > 0 && c.passedAt(c.Lowest-1) <= paused
+		suspect := named[c.Index] || !complete && !v.OneProxy
+		first, known := v.firstArrival(c, risk.Since)
+		switch {
+		case delivered || !suspect || c.Lowest == 1:
+			delete(named, c.Index)
+		case known:
+			risk.add(c, first)
+			delete(named, c.Index)
+		case c.Broker != nil:
+			named[c.Index] = true
+		}
+	}
+	risk.Unchecked = slices.Sorted(maps.Keys(named))
+	incomplete := func(l *limitlog.Limit) bool { return l.Positions.Incomplete }
+	risk.Unnamed = v.GroupOf(t) == nil && slices.ContainsFunc(pauses, incomplete)
+	return risk
+}
+
+// unstoredIn returns the partitions of a topic that lines name, and whether those are all.
+func unstoredIn(t *Topic, pauses []*limitlog.Limit) (named map[int32]bool, complete bool) {
+	named = map[int32]bool{}
+	complete = true
+	for _, l := range pauses {
+		complete = complete && l.Positions.Asked && !l.Positions.Incomplete
+		for p := range l.Positions.Unstored {
+			if p.Topic == t.Name {
+				named[p.Index] = true
+			}
+		}
+	}
+	return named, complete
+}
+
+// firstArrival returns the first offset that has arrived in a partition from a time on, or else its end.
+func (v *View) firstArrival(c *Account, since int64) (offset int64, known bool) {
+	if c.Broker == nil || c.Broker.Log == nil {
+		return 0, false
+	}
+	if c.Broker.Log.End == 0 {
+		return 0, true
+	}
+	return v.Brokers.EndAt(c.Broker, since)
+}
+
+func (r *PauseRisk) add(c *Account, first int64) {
+	begins := cmp.Or(c.Lowest, c.Broker.Start+1) - 1 // where the group has begun; negative: nowhere yet
+	switch {
+	case begins > first:
+		r.Skipped = append(r.Skipped, c.Index)
+		r.Offsets += begins - first
+	case begins < 0 && c.Broker.Log.End > first:
+		r.Undelivered = append(r.Undelivered, c.Index)
+	}
+}
