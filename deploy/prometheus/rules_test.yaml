@@ -213,6 +213,27 @@ tests:
       - alertname: AckproxyRulePausesGroup
         eval_time: 62m
         exp_alerts: []
+  - name: AckproxyUnseenAcknowledgements fires
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_unseen_acks_total{instance="i",namespace="shop"}', values: '0+3x20'}
+    alert_rule_test:
+      - alertname: AckproxyUnseenAcknowledgements
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: ticket, namespace: shop}
+            exp_annotations:
+              summary: 'A client acknowledges records that it has received through another proxy in shop'
+              action: 'Its Rejects get no dead letter. Give the load balancer affinity by client address, and set infer in dlq. The log of ackproxy names the client.'
+              runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyunseenacknowledgements
+  - name: AckproxyUnseenAcknowledgements is quiet
+    interval: 1m
+    input_series:
+      - {series: 'ackproxy_unseen_acks_total{instance="i"}', values: '0 0 4x20'}
+    alert_rule_test:
+      - alertname: AckproxyUnseenAcknowledgements
+        eval_time: 13m
+        exp_alerts: []
   - name: AckproxyPluginDown fires
     interval: 1m
     input_series:
