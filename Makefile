@@ -187,8 +187,8 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 	go run ./e2e/run withhold -seconds $(SECONDS)
 
 .PHONY: rules
-rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (25 minutes)
-	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches)' ./e2e
+rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (35 minutes)
+	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches|FitTheLock|AtTheirEdges)' ./e2e
 
 ##@ Long runs: injected faults
 chaos-table: ## find out what clients do after each error, and update e2e/reactions/README.md (3 minutes)

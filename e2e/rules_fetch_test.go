@@ -19,6 +19,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
+// kafkaDefaults undoes the short intervals of the test clusters.
+var kafkaDefaults = map[string]string{"share.heartbeat.interval.ms": "5000", "share.assignment.interval.ms": "1000"}
+
 // fetchTrial has the scenarios for rules with the type fetch. "make rules" runs them at full length, and checks their times.
 type fetchTrial struct {
 	cluster *kafka.Cluster
@@ -41,9 +44,8 @@ func (f fetchTrial) groups(t *testing.T, each func(kind client.Kind, group strin
 			each(kind, group(t, f.cluster, string(kind), nil))
 			continue
 		}
-		usual := map[string]string{"share.heartbeat.interval.ms": "5000", "share.assignment.interval.ms": "1000"} // Kafka's defaults
-		each(kind, group(t, f.cluster, string(kind), usual))
-		each(kind, group(t, f.cluster, string(kind)+"-direct", usual))
+		each(kind, group(t, f.cluster, string(kind), kafkaDefaults))
+		each(kind, group(t, f.cluster, string(kind)+"-direct", kafkaDefaults))
 	}
 }
 
@@ -107,9 +109,7 @@ func (f fetchTrial) pause(t *testing.T) {
 }
 
 func (r *rulesRig) limitLines(kind, group string) []*event.Event {
-	return r.lines(func(e *event.Event) bool {
-		return e.Control != nil && e.Control.Kind == kind && e.Control.Reason == event.ReasonRule && e.Control.Limit.Group == group
-	})
+	return r.limits(kind, event.ReasonRule, group)
 }
 
 // One of three members fails everything, and a rule takes it out. The second time, the proxy is killed, and the rule ends meanwhile.

@@ -62,6 +62,7 @@ type Spec struct {
 	OutageEvery      int           // above 0: the outage concerns only offsets that are multiples of this
 	MaxPoll          int           // maximum number of records in a poll; 0: 100
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
+	PollWork         time.Duration // time spent on each poll with records, however many those are
 	Renew            bool
 	Defaults         bool          // the library keeps its own time-outs, back-off and prefetching
 	RecordLimit      bool          // a fetch returns exactly MaxPoll records, not whole batches; not for Python
@@ -150,6 +151,9 @@ func (s Spec) args() []string {
 	a = append(a, s.Security.args()...)
 	if s.Failures > 0 || s.Outage != "" {
 		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage, "--outage-every", strconv.Itoa(max(s.OutageEvery, 1)))
+	}
+	if s.PollWork > 0 {
+		a = append(a, "--poll-work", strconv.FormatInt(s.PollWork.Milliseconds(), 10))
 	}
 	if s.Defaults {
 		a = append(a, "--settings", "default")

@@ -2,50 +2,120 @@ package compat
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// withoutFetchRules is 0.7.0, which has rules, but none for fetches.
-const withoutFetchRules release = "0075d1fb"
+const (
+	withoutFetchRules release = "0075d1fb" // 0.7.0 has rules, but none for fetches
+	withoutEasing     release = "ea168f14" // 0.8.0
+)
 
-// The manual says what that release does with the newer words.
-func TestOlderReleaseRefusesNewerRules(t *testing.T) {
-	t.Parallel()
-	testenv.Needs(t, "builds of the releases")
-	old := withoutFetchRules.program(t)
-	rig := newRig(t)
-	file := filepath.Join(rig.dir, "rules.yaml")
-	const retry = "rules:\n- {name: retry, match: {type: reject}, do: {change: release}}\n"
-	const pause = "- {name: x, match: {group: g, type: fetch}, do: {pause: true}}"
-	for _, rule := range []string{
-		pause,
+// newerRules has, for a release, a rule with each word that the next one has added.
+var newerRules = map[release][]string{
+	withoutFetchRules: {
+		"- {name: x, match: {group: g, type: fetch}, do: {pause: true}}",
 		"- {name: x, match: {group: g, type: fetch}, do: {max_records: 5}}",
 		"- {name: x, match: {group: g, type: fetch}, do: {rate_per_member: 3}}",
 		"- {name: x, match: {type: release, proxy: pod-a}, do: {delay: 1s}}",
 		"- {name: x, match: {type: release}, do: {delay: 1s}, until: 2999-01-01T00:00:00Z}",
-	} {
+	},
+	withoutEasing: {
+		"- {name: x, match: {group: g, type: fetch}, do: {fit_lock: true}}",
+		"- {name: x, match: {group: g, type: fetch}, do: {pause: true, ease: false}}",
+	},
+}
+
+// The manual says what those releases do with the newer words.
+func TestOlderReleaseRefusesNewerRules(t *testing.T) {
+	t.Parallel()
+	testenv.Needs(t, "builds of the releases")
+	for r, rules := range newerRules {
+		t.Run(string(r), func(t *testing.T) { refusesNewerRules(t, r.program(t), rules) })
+	}
+}
+
+func refusesNewerRules(t *testing.T, old string, rules []string) {
+	rig := newRig(t)
+	file := filepath.Join(rig.dir, "rules.yaml")
+	const retry = "rules:\n- {name: retry, match: {type: reject}, do: {change: release}}\n"
+	for _, rule := range rules {
 		write(t, file, retry+rule)
 		output(t, rig.dir, current(t), "validate", "--rules", file)
 		if exec.CommandContext(t.Context(), old, "validate", "--rules", file).Run() == nil {
-			t.Errorf("0.7.0 takes the rule %s, want it refused", rule)
+			t.Errorf("the release takes the rule %s, want it refused", rule)
 		}
 	}
 
 	write(t, file, retry)
 	check(t, rig.start(current(t), "--rules", file).Stop()) // it leaves its last good rules
 	g := rig.start(old, "--rules", file)
-	write(t, file, retry+pause)
+	write(t, file, retry+rules[0])
 	check(t, g.Until(rig.ctx, "stale rules", func(ctx context.Context) bool {
 		metrics, _ := g.Metrics(ctx)
 		return strings.Contains(metrics, `ackproxy_rules_stale{policy="rules"} 1`) && strings.Contains(metrics, `rule="retry"`)
 	}))
 	check(t, g.Stop())
+	check(t, rig.start(current(t), "--rules", file).Stop()) // now its last good rules have the newer word, too
 	if err := g.Restart(rig.ctx); err == nil {
-		t.Error("0.7.0 starts with a rule for fetches, want it refused")
+		t.Error("the release starts with a newer word in its rules, want it refused")
+	}
+}
+
+// 0.8.0 reads a log with the newer reasons and fields. It names the pause, and leaves out the rest.
+func TestOlderReleaseReadsNewerLimits(t *testing.T) {
+	t.Parallel()
+	testenv.Needs(t, "builds of the releases")
+	const positions = `"positions":{"unstored":[{"topic":"orders","partitions":[1,2]}]}`
+	const after = `"policy":"rules","rule":"database-down","all_members":false,`
+	l := new(logtest.Log)
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 9, 1).Ack(2, event.AckAccept)
+	m.Limited(10, 20, event.ReasonRule, logtest.PauseByRule+","+positions)
+	m.Limited(11, 20, event.ReasonRule, `"policy":"rules","rule":"fit","all_members":true,"fit_lock":true`)
+	m.Limited(12, 20, event.ReasonEasing, after+`"fit_lock":true`)
+	m.Limited(13, 20, event.ReasonQuota, `"all_members":false`)
+	m.Limited(14, 20, event.ReasonHoldsRecords, after+`"pause":true,"leave":true`)
+	m.Limited(15, 20, event.ReasonNotRejoined, after+`"pause":true,"leave":true`)
+	m.Control(20, `"kind":"status","status":{"policies":[],"rules":[],"plugins_down":[],"letters":[],"paused":[`+
+		`{"group":"billing","reason":"rule","rule":"database-down","all_members":true,`+positions+`},`+
+		`{"group":"billing","reason":"not_rejoined","rule":"bad-pod","all_members":false}]}`)
+	dir := t.TempDir()
+	log := write(t, filepath.Join(dir, "audit.jsonl"), l.String())
+
+	for program, want := range map[string]struct {
+		reasons string
+		knows   bool
+	}{
+		withoutEasing.program(t): {"[rule rule]", false},
+		current(t):               {"[easing holds_records not_rejoined quota rule rule]", true},
+	} {
+		text, _ := exec.CommandContext(t.Context(), program, "report", "-o", "json", log).Output() // the status is 1 with a finding
+		var report struct{ Limits []struct{ Reason string } }
+		check(t, json.Unmarshal(text, &report))
+		var reasons []string
+		for _, limit := range report.Limits {
+			reasons = append(reasons, limit.Reason)
+		}
+		slices.Sort(reasons)
+		if fmt.Sprint(reasons) != want.reasons || strings.Contains(string(text), "half a lock") != want.knows {
+			t.Errorf("%s reports the limits %v, want %s, and the words for fit_lock: %v", program, reasons, want.reasons, want.knows)
+		}
+		status := strings.Join(strings.Fields(output(t, dir, program, "status", log)), " ")
+		if !strings.Contains(status, "billing (rule database-down)") || !strings.Contains(status, "bad-pod") || strings.Contains(status, "orders:1,2") != want.knows {
+			t.Errorf("%s has the status %s; want both pauses, and the partitions: %v", program, status, want.knows)
+		}
+		if lines := output(t, dir, program, "tail", log); !strings.Contains(lines, "easing") || !strings.Contains(lines, "not rejoined") {
+			t.Errorf("%s shows these lines, want each reason:\n%s", program, lines)
+		}
 	}
 }

@@ -127,6 +127,7 @@ public class ShareClient {
                 view();
                 if (!records.isEmpty()) OUT.println("{\"event\":\"poll\"}");
                 OUT.flush();
+                if (!records.isEmpty() && args.containsKey("poll-work")) Thread.sleep(Long.parseLong(args.get("poll-work")));
                 for (ConsumerRecord<byte[], byte[]> r : records) {
                     if (work > 0) Thread.sleep(work);
                     if (explicit) acknowledge(r);

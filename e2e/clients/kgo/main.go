@@ -27,7 +27,7 @@ type args struct {
 	renew                                             bool
 	interval                                          time.Duration // producer only: pause between batches
 	settings                                          string
-	failures, outageEvery                             int
+	failures, outageEvery, pollWork                   int
 	outage                                            string
 	security
 }
@@ -47,6 +47,7 @@ func main() {
 	flag.BoolVar(&a.renew, "renew", false, "renew some records before they are accepted")
 	flag.IntVar(&a.rejects, "rejects", 0, "of a hundred records, how many are released, and rejected when they come again; all others are accepted")
 	flag.IntVar(&a.work, "work", 0, "milliseconds of work on each record, and all are accepted")
+	flag.IntVar(&a.pollWork, "poll-work", 0, "milliseconds of work on each poll with records, however many those are")
 	flag.IntVar(&a.poison, "poison", 0, "every record whose offset is a multiple of it is released whenever it comes")
 	flag.IntVar(&a.failures, "failures", 0, "percent of the deliveries that are rejected, at random")
 	flag.StringVar(&a.outage, "outage", "", "all deliveries are rejected while this file exists")

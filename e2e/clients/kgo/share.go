@@ -87,6 +87,7 @@ func (m *member) handle(records []*kgo.Record) {
 		m.flush()
 	}
 	say("poll", fields{})
+	time.Sleep(time.Duration(m.pollWork) * time.Millisecond)
 	for range records {
 		time.Sleep(time.Duration(m.work) * time.Millisecond)
 	}
