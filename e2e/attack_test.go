@@ -63,6 +63,7 @@ func TestAttack(t *testing.T) {
 		{"hides acknowledgements", attackFlood, "", ""},
 		{"fills the disk of the audit log", attackDisk, "", ""},
 		{"acts under another name", attackPrincipal, "", "create: {partitions: 1}"},
+		{"acts as another member", attackMemberID, "", "create: {partitions: 1}"},
 		{"goes round the policies", attackPieces, "", "create: {partitions: 1}"},
 		{"fills and forges what operators see", attackNames, "log: {format: text}", "create: {partitions: 1}"},
 		{"fakes findings", attackFindings, "", ""},
