@@ -25,6 +25,7 @@ import (
 type Conn struct {
 	*net.TCPConn
 	ClientID string // "": "attack"
+	NullID   bool   // requests have null in place of the client id
 
 	sent int32
 	owed []owed
@@ -76,6 +77,9 @@ func Login(user string) []kmsg.Request {
 func (c *Conn) Frame(q kmsg.Request) []byte {
 	c.sent++
 	c.owed = append(c.owed, owed{c.sent, q.ResponseKind()})
+	if c.NullID {
+		return kmsg.NewRequestFormatter().AppendRequest(nil, q, c.sent)
+	}
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(cmp.Or(c.ClientID, "attack"))).AppendRequest(nil, q, c.sent)
 }
 
