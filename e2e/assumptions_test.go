@@ -108,6 +108,14 @@ var unusualClients = []struct {
 		r.hangUp(other)
 		r.send(c, m.acknowledge(offsets(2, 3)))
 	}},
+	{"closes a connection that fetched in the session of another", func(r *rawRun) {
+		c, m := r.begin()
+		other := r.dial("worker")
+		r.send(c, m.fetch(2))
+		r.send(other, m.fetch(2))
+		r.hangUp(other)
+		r.send(c, m.acknowledge(offsets(0, 3)))
+	}},
 	{"closes the connection that opened its session", func(r *rawRun) {
 		c, m := r.begin()
 		other := r.dial("worker")
@@ -290,6 +298,15 @@ var unusualClients = []struct {
 		r.send(c, m.fetch(4))
 		m.Epoch = 0
 		r.send(other, m.fetch(2))
+		r.send(other, m.acknowledge(offsets(0, 5)))
+	}},
+	{"moves its session and closes the old connection", func(r *rawRun) {
+		c, m := r.begin()
+		other := r.dial("worker")
+		r.send(c, m.fetch(4))
+		m.Epoch = 0
+		r.send(other, m.fetch(2))
+		r.hangUp(c)
 		r.send(other, m.acknowledge(offsets(0, 5)))
 	}},
 
