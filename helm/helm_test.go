@@ -231,6 +231,8 @@ func TestRefused(t *testing.T) {
 		{"variable twice", "extraEnv[0].name=A,extraEnv[1].name=A", "extraEnv: A is listed twice"},
 		{"pull secret twice", "imagePullSecrets[0].name=a,imagePullSecrets[1].name=a", "imagePullSecrets: a is listed twice"},
 		{"traffic policy without a load balancer", "service.externalTrafficPolicy=Local", "/service"},
+		{"unknown affinity", "service.sessionAffinity=Cookie", "/service/sessionAffinity"},
+		{"affinity for more than a day", "service.sessionAffinityTimeoutSeconds=86401", "/service/sessionAffinityTimeoutSeconds"},
 		{"source range without a prefix", "service.type=LoadBalancer,service.loadBalancerSourceRanges={10.0.0.0}", "/service/loadBalancerSourceRanges/0"},
 		{"less memory than asked for", "resources.limits.memory=32Mi", "resources.limits.memory: 32Mi is below the request of 64Mi"},
 		{"less CPU than asked for", "resources.limits.cpu=50m", "resources.limits.cpu: 50m is below the request of 100m"},

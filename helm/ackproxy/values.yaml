@@ -64,6 +64,9 @@ service:
   loadBalancerSourceRanges: []
   externalTrafficPolicy: "" # for a LoadBalancer; with Local, the audit log has the real addresses of clients
   ipFamilyPolicy: ""
+  # None or ClientIP. With several replicas, a client that acknowledges on a second connection needs ClientIP.
+  sessionAffinity: None
+  sessionAffinityTimeoutSeconds: 10800 # for ClientIP: how long after its last new connection a client keeps its replica
 
 serviceAccount:
   create: true # its token is never mounted

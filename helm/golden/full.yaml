@@ -128,6 +128,10 @@ spec:
   - 10.0.0.0/8
   externalTrafficPolicy: Local
   ipFamilyPolicy: PreferDualStack
+  sessionAffinity: ClientIP
+  sessionAffinityConfig:
+    clientIP:
+      timeoutSeconds: 86400
   ports:
     - name: bootstrap
       port: 9093

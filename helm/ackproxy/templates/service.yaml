@@ -15,6 +15,12 @@ spec:
   {{- toYaml (dict $key .) | nindent 2 }}
   {{- end }}
   {{- end }}
+  {{- if eq (.Values.service.sessionAffinity | default "None") "ClientIP" }}
+  sessionAffinity: ClientIP
+  sessionAffinityConfig:
+    clientIP:
+      timeoutSeconds: {{ .Values.service.sessionAffinityTimeoutSeconds | default 10800 | int }}
+  {{- end }}
   ports:
     - name: bootstrap
       port: {{ .Values.service.port }}

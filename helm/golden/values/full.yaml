@@ -43,6 +43,8 @@ service:
   loadBalancerSourceRanges: [10.0.0.0/8]
   externalTrafficPolicy: Local
   ipFamilyPolicy: PreferDualStack
+  sessionAffinity: ClientIP
+  sessionAffinityTimeoutSeconds: 86400
 serviceAccount: {annotations: {example.com/role: gate}}
 state: {sizeLimit: 1Gi}
 podDisruptionBudget: {enabled: true, minAvailable: 50%}
