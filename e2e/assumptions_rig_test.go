@@ -33,6 +33,7 @@ type rawRun struct {
 	prefix  string // of its groups
 	groups  []*rawGroup
 	members int
+	conns   []*attack.Conn
 }
 
 // rawGroup has what the members of a group have seen.
@@ -77,8 +78,16 @@ func (r *rawRun) dial(clientID string) *attack.Conn {
 	c, err := attack.Dial(address, "")
 	noError(r, err)
 	r.Cleanup(func() { c.Close() })
+	r.conns = append(r.conns, c)
 	c.ClientID = clientID
 	return c
+}
+
+// closeConnections keeps the proxy's drain from waiting for records that it wrongly takes to be held.
+func (r *rawRun) closeConnections() {
+	for _, c := range r.conns {
+		c.Close()
+	}
 }
 
 // hangUp returns when the other side has closed the connection, too.

@@ -2,15 +2,18 @@ package e2e
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/e2e/attack"
 	"github.com/ackproxy/ackproxy/e2e/deadletter"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // A script comes under one of these rules by the name of its group, or for as long as it uses a client id.
@@ -35,37 +38,41 @@ func TestAssumptions(t *testing.T) {
 	topics, err := rig.cluster.Admin().ListTopics(t.Context(), rig.topic)
 	noError(t, err)
 
-	type pair struct{ proxied, control *rawRun }
-	finished := make([]*pair, len(unusualClients))
-	scripts := map[string]func(*testing.T){}
+	// The audit log is complete only when the proxy has stopped. So each subtest waits for all scripts before it checks.
+	var lines []*event.Event
+	var letters []*kgo.Record
+	var scripts, subtests sync.WaitGroup
+	collected := make(chan struct{})
+	defer subtests.Wait()
+	defer close(collected)
 	for i, c := range unusualClients {
-		scripts[c.name] = func(t *testing.T) {
-			run := func(side string) *rawRun {
-				r := &rawRun{T: t, rig: rig, topicID: topics[rig.topic].ID, proxied: side == "proxied", prefix: fmt.Sprint(rig.topic, "-", i, "-", side)}
-				t.Log("the run:", side)
-				c.script(r)
-				return r
-			}
-			control := run("direct")
-			finished[i] = &pair{run("proxied"), control}
-		}
-	}
-	sideBySide(t, scripts)
-
-	lines := audited(t, rig.proxy)
-	letters, err := deadletter.Read(t.Context(), rig.cluster.Bootstrap(), "dlq."+rig.topic)
-	noError(t, err)
-	t.Logf("%d audit lines, %d dead letters", len(lines), len(letters))
-	for i, runs := range finished {
-		if runs == nil { // it has failed, or was not selected
-			continue
-		}
-		t.Run(unusualClients[i].name+", afterwards", func(t *testing.T) {
-			for n, g := range runs.proxied.groups {
-				g.check(t, runs.control.groups[n], letters, lines)
-			}
+		scripts.Add(1)
+		scriptEnded := sync.OnceFunc(scripts.Done)
+		subtests.Go(func() {
+			defer scriptEnded() // if it fails, or is not selected
+			t.Run(c.name, func(t *testing.T) {
+				run := func(side string) *rawRun {
+					r := &rawRun{T: t, rig: rig, topicID: topics[rig.topic].ID, proxied: side == "proxied", prefix: fmt.Sprint(rig.topic, "-", i, "-", side)}
+					t.Log("the run:", side)
+					c.script(r)
+					return r
+				}
+				control := run("direct")
+				proxied := run("proxied")
+				proxied.closeConnections()
+				scriptEnded()
+				<-collected
+				for n, g := range proxied.groups {
+					g.check(t, control.groups[n], letters, lines)
+				}
+			})
 		})
 	}
+	scripts.Wait()
+	lines = audited(t, rig.proxy)
+	letters, err = deadletter.Read(t.Context(), rig.cluster.Bootstrap(), "dlq."+rig.topic)
+	noError(t, err)
+	t.Logf("%d audit lines, %d dead letters", len(lines), len(letters))
 }
 
 // unusualClients has the scripts. README.md lists them by the assumption that they break.
