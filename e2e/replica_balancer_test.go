@@ -2,9 +2,9 @@ package e2e
 
 import (
 	"encoding/binary"
-	"fmt"
 	"io"
 	"net"
+	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -27,7 +27,7 @@ func startReplicaBalancer(t *testing.T, replicas ...*gateway.Gateway) *replicaBa
 	// In a test, each replica has ports of its own. So the ports of each must lead to all of them.
 	for _, g := range replicas {
 		for distance := range g.Brokers + 2 {
-			listener, err := net.Listen("tcp", fmt.Sprintf("%s:%d", balancerHost, g.Port+distance))
+			listener, err := net.Listen("tcp", net.JoinHostPort(balancerHost, strconv.Itoa(g.Port+distance)))
 			noError(t, err)
 			t.Cleanup(func() { listener.Close() })
 			go b.accept(listener, distance)
@@ -39,7 +39,7 @@ func startReplicaBalancer(t *testing.T, replicas ...*gateway.Gateway) *replicaBa
 // accept serves the port at a distance from the bootstrap port.
 func (b *replicaBalancer) accept(listener net.Listener, distance int) {
 	dial := func(g *gateway.Gateway) (net.Conn, error) {
-		return net.Dial("tcp", fmt.Sprintf("%s:%d", gateway.Host, g.Port+distance))
+		return net.Dial("tcp", net.JoinHostPort(gateway.Host, strconv.Itoa(g.Port+distance)))
 	}
 	for {
 		client, err := listener.Accept()
