@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 spec:
   maxUnavailable: 0
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 spec:
   type: ClusterIP
   selector:
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 spec:
   replicas: 1
   selector:
@@ -115,14 +115,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 2f440dc582c7631e4f5cf02b0a58b18917708adfd0945e645755be1f4080c11c
+        checksum/config: 00bffdf183a76f9fc15874f4193cdff576351402e554dcf723923b19e1b932de
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.8.0
-        helm.sh/chart: ackproxy-0.8.0
+        app.kubernetes.io/version: 0.9.0
+        helm.sh/chart: ackproxy-0.9.0
     spec:
       serviceAccountName: own
       automountServiceAccountToken: false
@@ -139,7 +139,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.8.0
+          image: ghcr.io/ackproxy/ackproxy:0.9.0
           imagePullPolicy: IfNotPresent
           args:
             - run

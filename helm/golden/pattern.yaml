@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 data:
   config.yaml: |
     admin:
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 spec:
   type: ClusterIP
   selector:
@@ -106,8 +106,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: ackproxy-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: ackproxy-0.9.0
 spec:
   replicas: 2
   selector:
@@ -123,14 +123,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: f6e9fbfd79e6de8162c15d5c00d698fd8f9a40420212814764f79a1f0234e6a5
+        checksum/config: edd056e4a9c2b1c7fe6edd143d2ef13862db17054fbfcc74aa7343bacf435fac
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.8.0
-        helm.sh/chart: ackproxy-0.8.0
+        app.kubernetes.io/version: 0.9.0
+        helm.sh/chart: ackproxy-0.9.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -147,7 +147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.8.0
+          image: ghcr.io/ackproxy/ackproxy:0.9.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -261,6 +261,15 @@ groups:
           summary: 'The rule {{ $labels.rule }} has paused deliveries for an hour{{ with $labels.namespace }} in {{ . }}{{ end }}'
           action: 'Remove the rule when its cause is gone. Records that wait for longer than the retention of their topic are lost.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulepausesgroup
+      - alert: AckproxyUnseenAcknowledgements
+        # A client that reconnects may acknowledge old records once. That does not outlast the window.
+        expr: sum by (namespace) (increase(ackproxy_unseen_acks_total[10m])) > 0
+        for: 11m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'A client acknowledges records that it has received through another proxy{{ with $labels.namespace }} in {{ . }}{{ end }}'
+          action: 'Its Rejects get no dead letter. Give the load balancer affinity by client address, and set infer in dlq. The log of ackproxy names the client.'
+          runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyunseenacknowledgements
       - alert: AckproxyPluginDown
         expr: count by (namespace, policy) (count by (namespace, policy, name) (ackproxy:fault{alert="AckproxyPluginDown"}))
         labels: {severity: page}
