@@ -78,6 +78,10 @@ func (a *Ledger) addStray(key strayKey, s stray) {
 			rest = a.applyToMember(m, p, rest)
 		}
 	}
+	if len(rest) > 0 && a.strays.count >= maxStrays {
+		a.Dropped.add(s.at, &a.Dropped.Lines, 1)
+		return
+	}
 	for _, s := range rest {
 		a.strays.keep(key, s)
 	}
@@ -223,11 +227,8 @@ func firstStrayFrom(all []stray, at int64) int {
 	return i
 }
 
-// keep lets a stray wait for its delivery, if there is room.
+// keep lets a stray wait for its delivery.
 func (all *strays) keep(key strayKey, s stray) {
-	if all.count >= maxStrays {
-		return
-	}
 	if all.waiting == nil {
 		all.waiting = map[strayKey][]stray{}
 	}

@@ -38,15 +38,17 @@ func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 			risk.Since = Earliest(risk.Since, l.From)
 		}
 	}
-	if pauses == nil || v.StartsAtEarliest(t.Group.Name) {
+	if pauses == nil {
 		return PauseRisk{}
 	}
 	paused := risk.Since
 	risk.Since = Earliest(paused, v.began[t.Group.Name].delivered)
 	named, complete := unstoredIn(t, pauses)
+	// The present setting does not clear a partition that a line names: it may have been changed after the skip.
+	othersMaySkip := !complete && !v.OneProxy && !v.StartsAtEarliest(t.Group.Name)
 	for _, c := range v.Accounts[t] {
 		delivered := c.advancedBefore > 0 || c.Lowest > 0 && c.passedAt(c.Lowest-1) <= paused
-		suspect := named[c.Index] || !complete && !v.OneProxy
+		suspect := named[c.Index] || othersMaySkip
 		first, known := v.firstArrival(c, risk.Since)
 		switch {
 		case delivered || !suspect || c.Lowest == 1:

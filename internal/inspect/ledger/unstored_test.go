@@ -32,14 +32,15 @@ func TestRecordsThatAPauseMayHaveCost(t *testing.T) {
 		first            int64
 		told, alone      string // skipped, their number, undelivered, unchecked and unnamed, with the brokers and without
 	}{
-		"all have come":                  {namesPartition0, "latest", 1, "[] 0 [] [] false", "[] 0 [] [0] false"},
-		"all have come, from the oldest": {namesPartition0, "latest", 0, "[] 0 [] [] false", "[] 0 [] [] false"},
-		"it has skipped two":             {namesPartition0, "latest", 3, "[0] 2 [] [] false", "[] 0 [] [0] false"},
-		"none has come":                  {namesPartition0, "latest", -1, "[] 0 [0] [] false", "[] 0 [] [0] false"},
-		"the proxy was not told":         {notTold, "latest", 3, "[0] 2 [] [] false", "[] 0 [] [] true"},
-		"the proxy has not asked":        {"", "latest", 3, "[0] 2 [] [] false", "[] 0 [] [] false"},
-		"the position was stored":        {allStored, "latest", 3, "[] 0 [] [] false", "[] 0 [] [] false"},
-		"the group begins at the oldest": {namesPartition0, "earliest", -1, "[] 0 [] [] false", "[] 0 [] [0] false"},
+		"all have come":                   {namesPartition0, "latest", 1, "[] 0 [] [] false", "[] 0 [] [0] false"},
+		"all have come, from the oldest":  {namesPartition0, "latest", 0, "[] 0 [] [] false", "[] 0 [] [] false"},
+		"it has skipped two":              {namesPartition0, "latest", 3, "[0] 2 [] [] false", "[] 0 [] [0] false"},
+		"none has come":                   {namesPartition0, "latest", -1, "[] 0 [0] [] false", "[] 0 [] [0] false"},
+		"the proxy was not told":          {notTold, "latest", 3, "[0] 2 [] [] false", "[] 0 [] [] true"},
+		"the proxy has not asked":         {"", "latest", 3, "[0] 2 [] [] false", "[] 0 [] [] false"},
+		"the position was stored":         {allStored, "latest", 3, "[] 0 [] [] false", "[] 0 [] [] false"},
+		"the group begins at the oldest":  {"", "earliest", -1, "[] 0 [] [] false", "[] 0 [] [] false"},
+		"that may have been set too late": {namesPartition0, "earliest", -1, "[] 0 [0] [] false", "[] 0 [] [0] false"},
 	} {
 		describe := func(v *View) string {
 			r := v.PauseRiskOf(v.Topics()[0])
