@@ -28,6 +28,7 @@ type limited struct {
 	// of a heartbeat
 	epoch     int32 // as the client has sent it
 	lastCheck bool  // it is the last leave before the member returns
+	asks      bool  // the question about the group's positions follows it
 	confirmed bool  // the broker has served it; only the response loop uses this
 }
 
@@ -36,7 +37,9 @@ type limited struct {
 func (r *requests) passGate(x *exchange, req *policy.Request, frame []byte, body int) (instead []byte) {
 	s := r.c.srv
 	if s.paces.Any() && x.member != nil && concernsAcknowledgements(req) {
-		s.paces.NoteAcknowledgements(r.c.memberKey(x.member), req)
+		if givenUp := s.paces.NoteAcknowledgements(r.c.memberKey(x.member), req); givenUp {
+			s.logGivenUp(r.limitedMember(req))
+		}
 	}
 	if x.key != codec.KeyShareFetch || req.ClosesSession() {
 		return nil
@@ -194,16 +197,20 @@ func (s *Server) noteLimit(l fetchlimit.Limit, m fetchlimit.Member) {
 // measure tells the paces of a limited fetch that the broker has served, with an answer of so many bytes.
 func (r *responses) measure(l *limited, a *frames.Answer, bytes int) {
 	s, key := r.c.srv, l.member.Key()
-	heldBack := func(l fetchlimit.Limit) bool { return l.IsRate() || l.Reason == fetchlimit.Quota }
+	isRate := func(l fetchlimit.Limit) bool { return l.IsRate() }
 	switch {
 	case a.Delivers == nil:
 	case l.cap > 0:
 		lock := time.Duration(a.Reply.LockTimeoutMs) * time.Millisecond
 		answer := pace.Answer{Upstream: r.c.info.Upstream, Cap: l.cap, Delivered: a.Delivers.Partitions, Bytes: bytes, Lock: lock, Throttled: a.ThrottleMs > 0}
-		if s.paces.NoteAnswer(key, answer) {
+		emptied, givenUp := s.paces.NoteAnswer(key, answer)
+		if emptied {
 			s.fetchLimits.Note(fetchlimit.Limit{Reason: fetchlimit.Quota}, l.member)
 		}
-	case slices.ContainsFunc(l.why, heldBack):
+		if givenUp {
+			s.logGivenUp(l.member)
+		}
+	case slices.ContainsFunc(l.why, isRate):
 		s.paces.NoteHeldBack(key)
 	default:
 		s.paces.NotePause(key, l.why)
@@ -211,6 +218,11 @@ func (r *responses) measure(l *limited, a *frames.Answer, bytes int) {
 	if i := slices.IndexFunc(l.why, takesOut); i >= 0 {
 		s.takeOuts.NoteFetch(l.member, l.why[i])
 	}
+}
+
+func (s *Server) logGivenUp(m fetchlimit.Member) {
+	s.log.Info().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).
+		Msg("ackproxy no longer eases a member, because its cap cannot rise above one record. If its jobs are slow, and it does not work in bulk, add a rule with fit_lock")
 }
 
 // noteLimited logs and counts the limits of a fetch that the broker has served. delivered may be nil.

@@ -26,12 +26,9 @@ const (
 	askWhileOut = 1500 * time.Millisecond
 )
 
-// askPositions queues the question if it is due, and returns the frame of the heartbeat with the question behind it, or nil.
+// askPositions queues the question, and returns the frame of the heartbeat with the question behind it, or nil.
 func (r *requests) askPositions(heartbeat *exchange, frame []byte) (both []byte) {
 	l := heartbeat.limited
-	if l == nil || heartbeat.edit != nil || l.epoch <= 0 || !r.c.broker.describesOffsets.Load() || !r.wantsPositions(heartbeat) {
-		return nil
-	}
 	const correlationID = -1
 	x := exchange{correlationID: correlationID, key: codec.KeyDescribeShareGroupOffsets, version: positions.Version, need: needPositions, limited: l}
 	if heartbeat.need&removed != 0 {
@@ -44,13 +41,19 @@ func (r *requests) askPositions(heartbeat *exchange, frame []byte) (both []byte)
 	return slices.Concat(frame, positions.Ask(correlationID, r.c.knownClientID(), l.member.Group))
 }
 
+// wantsPositions reports whether the question is due behind a request.
 func (r *requests) wantsPositions(heartbeat *exchange) bool {
 	s, l := r.c.srv, heartbeat.limited
+	if l == nil || heartbeat.edit != nil || l.epoch <= 0 || !r.c.broker.describesOffsets.Load() {
+		return false
+	}
 	m := l.member
 	switch {
 	case l.lastCheck:
 		return true
 	case len(l.why) == 0 || time.Since(r.askedPositions) < askWhileOut:
+		return false
+	case s.positions.Awaited(m.Principal, m.Group): // a slow answer holds up the heartbeats behind it, so only one member waits
 		return false
 	case heartbeat.need&removed != 0 && s.waitsForClose(m.Key()):
 		latest, fresh := s.positions.Latest(m.Principal, m.Group, askWhileOut)
@@ -84,9 +87,9 @@ func (r *responses) learnPositions(frame []byte) {
 	case answer.AllStored():
 		s.closeSessions(l.member)
 	case answer.Err != nil:
-		s.warnOfReset(l.member, "it is not known whether the brokers have stored all positions: "+answer.Err.Error())
+		s.warnOfReset(l.member, "it is not known whether the brokers have stored all positions, so stop the members for a reset: "+answer.Err.Error())
 	default:
-		s.warnOfReset(l.member, "the brokers have not stored all positions. A reset of all topics and partitions stores them, and works")
+		s.warnOfReset(l.member, "the brokers have not stored all positions, so a reset takes effect only if it includes those partitions, as --all-topics does")
 	}
 }
 
@@ -98,7 +101,7 @@ func (r *responses) noteUnasked() {
 	}
 	s.notePositions(l.member, positions.Answer{Err: positions.ErrNotOffered})
 	if r.x.need&removed != 0 && s.waitsForClose(l.member.Key()) {
-		s.warnOfReset(l.member, positions.ErrNotOffered.Error())
+		s.warnOfReset(l.member, positions.ErrNotOffered.Error()+", so stop the members for a reset")
 	}
 }
 
@@ -122,11 +125,19 @@ func (s *Server) notePositions(m fetchlimit.Member, answer positions.Answer) {
 		Msg("a paused group has partitions without a stored position. " + risk)
 }
 
-// warnOfReset says, once for a take-out, that a member keeps a reset of its group from taking effect.
+// warnOfReset says, once for a take-out, why the connections of a member stay open.
 func (s *Server) warnOfReset(m fetchlimit.Member, why string) {
 	if s.takeOuts.FirstWarning(m.Key()) && !s.quiet(m.Group, "reset") {
+		s.log.Warn().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).
+			Msg("ackproxy leaves the connections of a member that is out open: " + why)
+	}
+}
+
+// warnOfOpenSessions says that a take-out has ended before the member's connections were closed.
+func (s *Server) warnOfOpenSessions(m fetchlimit.Member, why string) {
+	if !s.quiet(m.Group, "open sessions") {
 		s.log.Warn().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).Str("why", why).
-			Msg("ackproxy has not closed the connections of a member that is out, so a reset of the group's offsets may have no effect")
+			Msg("a take-out has ended while a member kept its share sessions. If the group's offsets were reset meanwhile, that may have had no effect")
 	}
 }
 

@@ -43,10 +43,11 @@ func (s *Server) keepsOut(l *limited) bool {
 	switch step {
 	case takeout.Stay:
 		l.why = append(l.why, why)
+		s.warnOfOpenSessions(l.member, "it still holds records")
 	case takeout.CheckLast:
 		l.lastCheck = true
 	case takeout.Return:
-		s.warnOfReset(l.member, "its share sessions are still open as it returns")
+		s.warnOfOpenSessions(l.member, "a position is not known to be stored, or the connection is in use")
 	}
 	return step == takeout.Stay || step == takeout.CheckLast
 }
@@ -72,6 +73,9 @@ func (r *responses) hideLeave(frame []byte, body int) ([]byte, error) {
 // confirmHeartbeat notes the pauses of a member whose heartbeat a broker has served. A member that is busy sends no fetch.
 func (s *Server) confirmHeartbeat(l *limited) {
 	l.confirmed = true
+	if l.asks {
+		s.positions.NoteQuestion(l.member.Principal, l.member.Group)
+	}
 	for _, limit := range l.why {
 		s.noteLimit(limit, l.member)
 	}
@@ -96,7 +100,7 @@ func (r *responses) followMember(frame []byte) {
 			s.paces.Rename(before, key)
 		}
 	default:
-		s.takeOuts.NoteInGroup(key)
+		s.takeOuts.NoteInGroup(key, func(rule fetchlimit.Limit) bool { return s.inForce(rule, key.Group) })
 		s.confirmHeartbeat(l)
 	}
 }
@@ -109,11 +113,11 @@ func (s *Server) sweepTakeOuts(now time.Time) {
 	}
 	for _, f := range elsewhere {
 		m := f.Member
-		if len(s.sessions.of(m.Key())) == 0 || !s.inForce(f.Limit, m.Group) || s.quiet(m.Group, "heartbeats elsewhere") {
+		if len(s.sessions.of(m.Key())) == 0 || s.quiet(m.Group, "heartbeats elsewhere") {
 			continue
 		}
 		s.log.Warn().Str("group", m.Group).Str("rule", f.Limit.Rule).Str("client_id", m.ClientID).Str("member", m.ID).
-			Msg("a rule pauses this member, but has matched no heartbeat of it here for 12 s. Unless another proxy takes it out, nobody reads its partitions, " +
-				"and either way a reset of the group's offsets may have no effect. Send all connections of a client to one replica, with one client id")
+			Msg("a rule has paused this member, but has matched no heartbeat of it here for 12 s. Unless another proxy takes it out, nobody reads its partitions, " +
+				"and either way a reset of the group's offsets has no effect. Send all connections of a client to one replica, with one client id")
 	}
 }

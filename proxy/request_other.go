@@ -39,7 +39,11 @@ func (r *requests) otherRequest(x exchange, frame []byte, body int) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	if err = r.enqueue(x); err != nil || instead != nil {
+	asks := instead == nil && r.wantsPositions(&x)
+	if asks {
+		x.limited.asks = true
+	}
+	if err = r.enqueue(x); err != nil || !asks {
 		return instead, err
 	}
 	return r.askPositions(&x, frame), nil

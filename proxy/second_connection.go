@@ -13,10 +13,10 @@ import (
 // isSpread reports whether the member of a request has leases on another connection to the same broker.
 func (x *exchange) isSpread() bool { return x.member != nil && x.holder != leases.Holder(x.member) }
 
-// abandon tells the leases of other connections that a request will get no answer. Their locks could not expire while they wait
-// for it.
+// abandon tells the leases that a request will get no answer. They may outlive its connection, and their locks could not expire
+// while they wait for it.
 func (x *exchange) abandon() {
-	if x.outcome != nil && x.isSpread() {
+	if x.outcome != nil && x.member != nil {
 		x.holder.Settle(x.outcome)
 	}
 }

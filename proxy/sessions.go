@@ -107,7 +107,7 @@ func (r *responses) noteSession() {
 func (c *conn) endLeases(why policy.LapseReason) {
 	s := c.srv
 	had, hadSession := s.sessions.end(c)
-	c.leases.EndExcept(why, func(principal, group, id string) bool {
+	c.leases.End(why, func(principal, group, id string) bool {
 		other := s.sessions.at(fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}, c.info.Upstream)
 		return other.conn != nil && other.opened.Before(c.closing)
 	})

@@ -35,7 +35,7 @@ func TestAgeAcrossRenewals(t *testing.T) {
 	want("renewed", 20*time.Minute)
 	*now = now.Add(time.Minute)
 	want("expired", 0)
-	c.End(policy.ConnectionClosed)
+	c.End(policy.ConnectionClosed, nil)
 	if got := s.Ages(); len(got) != 0 {
 		t.Errorf("after the end of the connection: %+v", got)
 	}
@@ -144,7 +144,7 @@ func TestAbsentMember(t *testing.T) {
 		if !c.atOnce {
 			*now = now.Add(time.Second)
 		}
-		connection.End(c.end)
+		connection.End(c.end, nil)
 		for range 60 {
 			*now = now.Add(5 * time.Second)
 			c.then(r)

@@ -63,7 +63,7 @@ func TestConnectionsAtOnce(t *testing.T) {
 		t.Errorf("%d bytes are kept with a limit of %d", bytes, limit)
 	}
 	for _, m := range members {
-		m.connection.End(policy.ConnectionClosed)
+		m.connection.End(policy.ConnectionClosed, nil)
 	}
 	if spans, bytes := s.Size(); spans != 0 || bytes != 0 || len(s.owners) != 0 || len(s.shared) != 0 {
 		t.Errorf("%d spans, %d bytes, %d owners and %d share partitions are left", spans, bytes, len(s.owners), len(s.shared))

@@ -154,15 +154,12 @@ func (m *Member) index(holds bool) {
 
 // End forgets everything that was delivered over the connection, because it is closed and brokers release what its
 // members held. why is the reason that observers are told.
-func (c *Connection) End(why policy.LapseReason) {
-	c.EndExcept(why, func(string, string, string) bool { return false })
-}
-
-// EndExcept is End, but for the members whose share session lives on over another connection. Their leases stay until they are
-// settled, or end otherwise. stays is called with the connection's lock.
-func (c *Connection) EndExcept(why policy.LapseReason, stays func(principal, group, member string) bool) {
+//
+// stays names the members whose share session lives on over another connection, and may be nil. Their leases stay until they are
+// settled, or end otherwise. It is called with the connection's lock.
+func (c *Connection) End(why policy.LapseReason, stays func(principal, group, member string) bool) {
 	c.visit(func(h *holding) {
-		if stays(h.owner.name, h.member.group, h.member.id) {
+		if stays != nil && stays(h.owner.name, h.member.group, h.member.id) {
 			return
 		}
 		if why == policy.ConnectionClosed {

@@ -34,7 +34,7 @@ func TestHeld(t *testing.T) {
 	want(0, nil, false)
 	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 5, Last: 9, Count: 2}}}))
 	want(5, []string{"g"}, true)
-	c.End(policy.ConnectionClosed)
+	c.End(policy.ConnectionClosed, nil)
 	want(0, nil, false)
 	m = c.Member([]byte("g"), []byte("m"))
 	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))

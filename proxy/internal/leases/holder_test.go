@@ -82,7 +82,7 @@ func TestHolderFollowsTheConnections(t *testing.T) {
 	if len(heldBy(acknowledging.Holder(bob), 0, 9)) > 0 {
 		t.Error("it still finds the lease after a login as another user")
 	}
-	acknowledging.connection.End(policy.ConnectionClosed)
+	acknowledging.connection.End(policy.ConnectionClosed, nil)
 	if !first.Holds() {
 		t.Error("the leases have ended with the connection that only acknowledges, want them to stay with the one that fetches")
 	}

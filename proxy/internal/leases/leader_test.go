@@ -40,7 +40,7 @@ func TestLeaderChange(t *testing.T) {
 		}
 		first := deliver("g", "first", 1, Range{7, 7, 5})
 		if *now = now.Add(c.after); c.group != "" {
-			deliver(c.group, "second", c.broker, c.next).connection.End(policy.ConnectionClosed)
+			deliver(c.group, "second", c.broker, c.next).connection.End(policy.ConnectionClosed, nil)
 		} else {
 			refused := accepts(*now, 7, 7)
 			refused.Reply.Partitions[0].ErrorCode = c.code
@@ -48,7 +48,7 @@ func TestLeaderChange(t *testing.T) {
 		}
 		*now = now.Add(40 * time.Second)
 		s.Sweep()
-		if first.connection.End(policy.ConnectionClosed); len(got) != 1 || got[0] != c.want || len(s.shared) != 0 {
+		if first.connection.End(policy.ConnectionClosed, nil); len(got) != 1 || got[0] != c.want || len(s.shared) != 0 {
 			t.Errorf("%s: reasons %v, want %v; %d share partitions are left", name, got, c.want, len(s.shared))
 		}
 	}

@@ -97,7 +97,7 @@ func TestStoreAgainstModel(t *testing.T) {
 				naive.end(o.Request.Received)
 			case 7:
 				if rnd.IntN(2) == 0 {
-					c.End(policy.ConnectionClosed)
+					c.End(policy.ConnectionClosed, nil)
 					naive.end(now)
 				}
 			}

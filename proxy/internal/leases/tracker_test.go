@@ -188,8 +188,8 @@ func TestPrincipalsDoNotAffectEachOther(t *testing.T) {
 	if spans, bytes := s.Size(); spans > maxSpans || bytes > 100<<10 {
 		t.Errorf("%d spans, %d bytes", spans, bytes)
 	}
-	honest.End(policy.ConnectionClosed)
-	greedy.End(policy.ConnectionClosed)
+	honest.End(policy.ConnectionClosed, nil)
+	greedy.End(policy.ConnectionClosed, nil)
 	if spans, bytes := s.Size(); spans != 0 || bytes != 0 || s.total.partitions.Load() != 0 || len(s.owners) != 0 {
 		t.Errorf("after the connections' ends: %d spans, %d bytes, %d partitions, %d owners", spans, bytes, s.total.partitions.Load(), len(s.owners))
 	}
@@ -209,11 +209,11 @@ func TestLeasesBelongToTheConnection(t *testing.T) {
 	}
 	finds(t, stranger, map[int64]bool{3: false})
 	stranger.Settle(accepts(now.Add(time.Second), 0, 9))
-	other.End(policy.ConnectionClosed)
+	other.End(policy.ConnectionClosed, nil)
 	if a := held(early, at, 3, 4); len(a) != 1 || a[0].First != 3 || a[0].Last != 4 {
 		t.Errorf("on its own: %v", a)
 	}
-	own.End(policy.ConnectionClosed)
+	own.End(policy.ConnectionClosed, nil)
 	if spans, _ := s.Size(); spans != 0 {
 		t.Errorf("%d spans after the connection's end", spans)
 	}
@@ -260,7 +260,7 @@ func TestLapses(t *testing.T) {
 	m.Deliver(answer(*now, Delivery{at, []Range{{20, 27, 3}}, nil}))
 	step("what was released comes again")
 	m.Settle(accepts(*now, 20, 27))
-	c.End(policy.ProxyStopped)
+	c.End(policy.ProxyStopped, nil)
 	step("the connection is closed", "g/m 3: 28 to 40, 3")
 }
 

@@ -21,7 +21,7 @@ const (
 // easing is for all members of a group, or for one.
 type easing struct {
 	limit      fetchlimit.Limit
-	paused     time.Time // the latest sign of the pause
+	used       time.Time // the latest sign of the pause, or the latest answer to a member that it caps
 	members    map[fetchlimit.MemberKey]eased
 	quietSince time.Time // the first of the answers that have shown no backlog; zero: the latest has shown one
 	lock       time.Duration
@@ -77,10 +77,10 @@ func (ms *Members) NotePause(key fetchlimit.MemberKey, limits []fetchlimit.Limit
 			continue
 		}
 		limit := fetchlimit.Limit{Reason: fetchlimit.Easing, Policy: l.Policy, Rule: l.Rule, FitLock: true, AllMembers: l.AllMembers, Member: scope}
-		ms.easings.Add(scope, &easing{limit: limit, paused: now})
+		ms.easings.Add(scope, &easing{limit: limit, used: now})
 	}
-	if !eases { // an easing of its own, in which it is given up, keeps that of its group from it
-		ms.easings.Add(key, &easing{paused: now, members: map[fetchlimit.MemberKey]eased{key: {fetched: now, givenUp: true}}})
+	if !eases && ms.easings.Contains(scopeOf(key, true)) { // an easing of its own, in which it is given up, keeps that one from it
+		ms.easings.Add(key, &easing{used: now, members: map[fetchlimit.MemberKey]eased{key: {fetched: now, givenUp: true}}})
 	}
 }
 
@@ -121,11 +121,17 @@ func (e *easing) note(key fetchlimit.MemberKey, state eased) {
 	}
 }
 
-func (e *easing) giveUp(key fetchlimit.MemberKey, now time.Time) {
+// giveUpIfStuck ends the easing of a member whose cap cannot rise, and reports whether it has done so now. The caller holds the lock.
+func (ms *Members) giveUpIfStuck(key fetchlimit.MemberKey, m *member, now time.Time) bool {
+	e := ms.easingOf(key)
+	if e == nil || !m.isStuckAtOne() || e.members[key].givenUp {
+		return false
+	}
 	e.note(key, eased{fetched: now, givenUp: true})
+	return e.members[key].givenUp
 }
 
-// NoteHeldBack notes that a rate or a quota has let a fetch take nothing. That is no sign that the backlog is gone.
+// NoteHeldBack notes that a rate has let a fetch take nothing. That is no sign that the backlog is gone.
 func (ms *Members) NoteHeldBack(key fetchlimit.MemberKey) {
 	if !ms.Any() {
 		return
@@ -143,6 +149,7 @@ func (ms *Members) noteBacklog(key fetchlimit.MemberKey, shown bool, lock time.D
 		return
 	}
 	e.note(key, eased{fetched: now})
+	e.used = now
 	e.lock = max(e.lock, lock)
 	switch {
 	case shown:
@@ -173,12 +180,22 @@ func (ms *Members) Eases(l fetchlimit.Limit) bool {
 	return false
 }
 
-// sweep forgets the members that have gone, and reports whether the easing is of no more use.
-func (e *easing) sweep(now time.Time) (over bool) {
-	begun := e.members != nil
-	maps.DeleteFunc(e.members, func(_ fetchlimit.MemberKey, m eased) bool { return now.Sub(m.fetched) > idleFor })
-	if begun {
-		return len(e.members) == 0
+// sweepEasings forgets the members that have gone, and the easings that cap nobody. The caller holds the lock.
+func (ms *Members) sweepEasings(now time.Time) {
+	for _, key := range ms.easings.Keys() {
+		e, _ := ms.easings.Peek(key)
+		maps.DeleteFunc(e.members, func(_ fetchlimit.MemberKey, m eased) bool { return now.Sub(m.fetched) > idleFor })
+		var over bool
+		switch {
+		case !e.limit.FitLock: // it only keeps the easing of its group from a member
+			over = len(e.members) == 0 || !ms.easings.Contains(scopeOf(key, true))
+		case e.members == nil:
+			over = now.Sub(e.used) > waitsFor
+		default:
+			over = now.Sub(e.used) > idleFor
+		}
+		if over {
+			ms.easings.Remove(key)
+		}
 	}
-	return now.Sub(e.paused) > waitsFor
 }

@@ -103,9 +103,9 @@ type Answer struct {
 	Throttled bool
 }
 
-// NoteAnswer measures an answer. It reports whether a quota has emptied it. The broker has then acquired records that the member
-// never gets.
-func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied bool) {
+// NoteAnswer measures an answer. It reports whether a quota has emptied it: the broker has then acquired records that the member
+// never gets. givenUp says that the member's easing has ended because its cap cannot rise.
+func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied, givenUp bool) {
 	delivery := newDelivery(a.Delivered, a.Cap) // without the lock, because it reads the headers of the batches
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -115,6 +115,7 @@ func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied bool)
 	if a.Lock > 0 {
 		m.lock = a.Lock
 	}
+	m.tick(m.lock, now)
 	emptied = a.Throttled && delivery.offsets == 0
 	switch {
 	case emptied:
@@ -128,8 +129,8 @@ func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied bool)
 	} else if !emptied {
 		b.full = time.Time{}
 	}
-	ms.noteBacklog(key, delivery.full || emptied || m.holdsFullAnswer(m.lock, now), m.lock, now)
-	return emptied
+	ms.noteBacklog(key, delivery.full || emptied || m.holdsFullAnswer(), m.lock, now)
+	return emptied, ms.giveUpIfStuck(key, m, now)
 }
 
 // find returns the state of a member and of one of its brokers, and creates them. The caller holds the lock.
@@ -147,34 +148,29 @@ func (ms *Members) find(key fetchlimit.MemberKey, upstream string) (*member, *br
 }
 
 // NoteAcknowledgements measures a request of a member. They are only claims, but the key has the principal, so a member can mislead
-// nobody else. Call it only if Any is true.
-func (ms *Members) NoteAcknowledgements(key fetchlimit.MemberKey, r *policy.Request) {
+// nobody else. Call it only if Any is true. The result is as for NoteAnswer.
+func (ms *Members) NoteAcknowledgements(key fetchlimit.MemberKey, r *policy.Request) (givenUp bool) {
 	ms.mu.Lock()
 	known := ms.all.Contains(key)
 	ms.mu.Unlock()
 	if !known {
-		return
+		return false
 	}
 	asked, _ := policy.Asked(r) // a request with too many pieces finishes nothing
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	m, known := ms.all.Get(key)
 	if !known {
-		return
+		return false
 	}
 	now := time.Now()
 	m.seen = now
-	finishedFull := m.acknowledge(asked, m.lock, now)
-	e := ms.easingOf(key)
-	if e == nil {
-		return
-	}
-	if finishedFull {
+	m.tick(m.lock, now)
+	finishedFull := m.acknowledge(asked, m.lock)
+	if e := ms.easingOf(key); e != nil && finishedFull {
 		e.quietSince = time.Time{}
 	}
-	if m.isStuckAtOne() {
-		e.giveUp(key, now)
-	}
+	return ms.giveUpIfStuck(key, m, now)
 }
 
 // Sweep forgets what is no longer used. Call it about once a second.
@@ -191,10 +187,6 @@ func (ms *Members) Sweep(now time.Time) {
 		}
 		ms.all.RemoveOldest()
 	}
-	for _, key := range ms.easings.Keys() {
-		if e, _ := ms.easings.Peek(key); e.sweep(now) {
-			ms.easings.Remove(key)
-		}
-	}
+	ms.sweepEasings(now)
 	ms.any.Store(ms.all.Len()+ms.easings.Len() > 0)
 }

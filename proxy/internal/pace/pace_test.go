@@ -169,6 +169,14 @@ func TestEasingGivesUpOnBulkWork(t *testing.T) {
 		if _, eased := peer.limit(); !eased {
 			t.Error("its peer is not eased, want it eased by its own pace")
 		}
+		for range 11 {
+			time.Sleep(time.Minute)
+			w.limit()
+			w.Sweep(time.Now())
+		}
+		if _, eased := peer.limit(); eased {
+			t.Error("a new member is eased long after the easing has capped anybody, want it over")
+		}
 	})
 }
 
@@ -214,7 +222,8 @@ func TestQuota(t *testing.T) {
 		for range 11 { // answers of 1,000 bytes
 			w.fetch(0, 1)
 		}
-		if !w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, Throttled: true}) || wait(0) != quotaWindow || wait(1) != 0 {
+		emptied, _ := w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, Throttled: true})
+		if !emptied || wait(0) != quotaWindow || wait(1) != 0 {
 			t.Errorf("after an empty answer with a throttle time, it waits %v at that broker, and %v at another; want %v and 0", wait(0), wait(1), quotaWindow)
 		}
 		time.Sleep(quotaWindow)
@@ -222,9 +231,10 @@ func TestQuota(t *testing.T) {
 		if want := 1333 * time.Millisecond; wait(0) != want {
 			t.Errorf("it waits %v after 1,000 bytes, want %v: three quarters of 1,000 a second", wait(0), want)
 		}
-		w.Forget(alice)
+		time.Sleep(budgetLasts)
+		w.fetch(0, 1)
 		if wait(0) != 0 {
-			t.Errorf("it waits %v after its cap has ended, want 0", wait(0))
+			t.Errorf("it waits %v ten minutes after the throttle, want 0", wait(0))
 		}
 	})
 }
@@ -252,5 +262,48 @@ func TestEverythingIsForgotten(t *testing.T) {
 	w.Sweep(time.Now().Add(waitsFor + time.Second))
 	if w.Any() {
 		t.Error("something is known after an hour without a request, want nothing")
+	}
+}
+
+// A client that fetches ahead gets its first records while the application still works on a batch from before the pause.
+func TestOlderBatchSaysNothingAboutThePace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		w.next = 500
+		ahead := w.fetch(0, 500)
+		time.Sleep(20 * time.Second)
+		w.acknowledge(leases.Delivery{Ranges: []leases.Range{{First: 0, Last: 499}}}, policy.Accept)
+		time.Sleep(60 * time.Millisecond)
+		w.acknowledge(ahead, policy.Accept)
+		if limit, _ := w.limit(); limit != 2 {
+			t.Errorf("the cap is %d after a job of 60 ms, want 2", limit)
+		}
+	})
+}
+
+func TestLostAnswersDoNotLowerTheCapForGood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		for broker := range int32(3) { // its connections close
+			w.fetch(broker, 500)
+		}
+		time.Sleep(5 * time.Minute)
+		var held time.Duration
+		for range 10 {
+			held = w.round(1, 700*time.Millisecond, 0)
+		}
+		if held < lock/3 {
+			t.Errorf("a round takes %v, want nearly half a lock", held)
+		}
+	})
+}
+
+func TestEasingGivesUpWithoutAcknowledgements(t *testing.T) {
+	w := pausedWorker(groupPause)
+	for range maxHeld + 1 {
+		w.fetch(0, 500)
+	}
+	if _, eased := w.limit(); eased {
+		t.Error("a member whose acknowledgements pass another proxy is still eased, want whole batches")
 	}
 }

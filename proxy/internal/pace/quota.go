@@ -13,6 +13,9 @@ const (
 	quotaWindow = 11 * time.Second
 	// quotaShare is the part of the rate that has met the quota which the member gets afterwards.
 	quotaShare = 0.75
+	// budgetLasts ends a budget that is far too low, as it is if other clients have used up a shared quota. One that was right
+	// then costs the records of one more fetch a delivery.
+	budgetLasts = 10 * time.Minute
 )
 
 // broker is what a member has had from one broker.
@@ -20,6 +23,7 @@ type broker struct {
 	full   time.Time // of its latest answer, if that has filled the cap; otherwise zero
 	next   time.Time // before which a fetch takes nothing
 	budget float64   // bytes a second; 0: no quota is known
+	since  time.Time // when that was set
 	recent []second  // of the last quotaWindow, oldest first
 }
 
@@ -38,7 +42,7 @@ func (b *broker) noteBytes(bytes int, now time.Time) {
 		b.recent = append(b.recent, second{start: now})
 	}
 	b.recent[len(b.recent)-1].bytes += bytes
-	if b.budget > 0 {
+	if b.budget > 0 && now.Sub(b.since) < budgetLasts {
 		seconds := min(float64(bytes)/b.budget, quotaWindow.Seconds())
 		b.next = now.Add(time.Duration(seconds * float64(time.Second)))
 	}
@@ -53,5 +57,6 @@ func (b *broker) noteThrottle(now time.Time) {
 	}
 	if bytes > 0 {
 		b.budget = quotaShare * float64(bytes) / quotaWindow.Seconds()
+		b.since = now
 	}
 }

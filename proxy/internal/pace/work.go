@@ -36,6 +36,7 @@ type work struct {
 	largest int64 // offsets of an answer that it has finished
 	singles int   // finished answers that had filled a cap of 1
 	fit     int32 // the cap; 0 until the first acknowledgement
+	unheard bool  // it has had more answers than anybody holds, as when its acknowledgements pass another proxy
 }
 
 // delivery is one answer. It counts offsets and not records, as the broker's limit does.
@@ -66,9 +67,16 @@ func isValid(r leases.Range) bool {
 	return 0 <= r.First && r.First <= r.Last && r.Last <= ranges.Max && r.Last-r.First < math.MaxInt32
 }
 
-// tick counts the time in which the member has held records.
-func (w *work) tick(now time.Time) {
-	if len(w.held) > 0 {
+// tick counts the time in which the member has held records, and drops the answers that it has abandoned. Call it before each
+// change.
+func (w *work) tick(lock time.Duration, now time.Time) {
+	before := len(w.held)
+	w.held = slices.DeleteFunc(w.held, func(d *delivery) bool { return now.Sub(d.at) > abandonedAfter*lock })
+	switch {
+	case len(w.held) < before: // neither that time nor those answers say anything about its work
+		w.unfaded = 0
+		w.most = len(w.held)
+	case before > 0:
 		w.unfaded += now.Sub(w.clock)
 	}
 	w.clock = now
@@ -76,8 +84,8 @@ func (w *work) tick(now time.Time) {
 
 // receive adds an answer. It replaces earlier deliveries of the same offsets.
 func (w *work) receive(d *delivery, partitions []leases.Delivery, now time.Time) {
-	w.tick(now)
 	d.at = now
+	w.unheard = w.unheard || len(w.held) >= maxHeld
 	if w.open == nil || len(w.held) >= maxHeld || w.runs() > maxRuns {
 		w.held = nil
 		w.open = map[policy.PartitionID]*ranges.Map[*delivery]{}
@@ -123,16 +131,25 @@ func take(open *ranges.Map[*delivery], first, last int64) (offsets int64) {
 }
 
 // acknowledge computes the cap anew. It reports whether the member has finished an answer that had filled its cap.
-func (w *work) acknowledge(asked []policy.Decided, lock time.Duration, now time.Time) (finishedFull bool) {
-	w.tick(now)
+func (w *work) acknowledge(asked []policy.Decided, lock time.Duration) (finishedFull bool) {
 	var done int64
+	older := false
 	for i := range asked {
 		open := w.open[policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}]
 		for _, piece := range asked[i].Pieces {
-			if open != nil && piece.Asked != policy.Renew {
-				done += take(open, piece.First, piece.Last)
+			if piece.Asked == policy.Renew {
+				continue
 			}
+			var known int64
+			if open != nil {
+				known = take(open, piece.First, piece.Last)
+			}
+			done += known
+			older = older || piece.Asked != policy.Gap && known <= piece.Last-piece.First
 		}
+	}
+	if older && w.largest == 0 { // it was busy with a batch from before the cap, and what it has fetched ahead has only waited
+		w.unfaded = 0
 	}
 	if done == 0 {
 		return false
@@ -148,7 +165,7 @@ func (w *work) acknowledge(asked []policy.Decided, lock time.Duration, now time.
 			w.singles++
 		}
 	}
-	w.held = slices.DeleteFunc(w.held, func(d *delivery) bool { return d.left <= 0 || now.Sub(d.at) > abandonedAfter*lock })
+	w.held = slices.DeleteFunc(w.held, func(d *delivery) bool { return d.left <= 0 })
 
 	// The acknowledgements for several brokers come in a burst. Fading after the first of them would overestimate the pace.
 	fade := math.Exp(-3 * w.unfaded.Seconds() / lock.Seconds())
@@ -163,10 +180,12 @@ func (w *work) acknowledge(asked []policy.Decided, lock time.Duration, now time.
 	return finishedFull
 }
 
-func (w *work) holdsFullAnswer(lock time.Duration, now time.Time) bool {
-	return slices.ContainsFunc(w.held, func(d *delivery) bool { return d.full && now.Sub(d.at) <= abandonedAfter*lock })
+func (w *work) holdsFullAnswer() bool {
+	return slices.ContainsFunc(w.held, func(d *delivery) bool { return d.full })
 }
 
 // isStuckAtOne reports whether the cap has had its chance to rise, and is still 1. A member that needs the same time for any
 // number of records looks like that, and would never work off its backlog.
-func (w *work) isStuckAtOne() bool { return w.fit == 1 && w.singles > w.most }
+func (w *work) isStuckAtOne() bool {
+	return w.fit == 1 && w.singles > w.most || w.fit == 0 && w.unheard
+}

@@ -26,6 +26,8 @@ const Version = 0
 const (
 	// keptFor is how long an answer counts. A paused group is asked about far more often.
 	keptFor = 2 * time.Minute
+	// answeredWithin is after how long clients give up a request by default, and with it its connection.
+	answeredWithin = 30 * time.Second
 	// maxPerPrincipal limits the groups whose answers are kept.
 	maxPerPrincipal = 1 << 10
 	// maxTopics and maxPartitions limit what a line of the audit log names.
@@ -99,25 +101,48 @@ type Groups struct {
 
 type kept struct {
 	Answer
-	at time.Time
+	at    time.Time // of the answer; zero: there is none yet
+	asked time.Time // of a question that is not answered; otherwise zero
 }
 
-// Note keeps an answer to a principal whom a broker has let use the group. It reports whether that changes what Of returns.
+// NoteQuestion notes a question of a principal whom a broker has let use the group.
+func (g *Groups) NoteQuestion(principal, group string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.makeRoom(principal, group) {
+		k := g.all[group][principal]
+		k.asked = time.Now()
+		g.all[group][principal] = k
+	}
+}
+
+// Awaited reports whether such a question may still get its answer.
+func (g *Groups) Awaited(principal, group string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.all[group][principal].asked) < answeredWithin
+}
+
+// Note keeps an answer to such a principal. It reports whether that changes what Of returns.
 func (g *Groups) Note(principal, group string, a Answer) (changed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if _, known := g.all[group][principal]; !known {
-		if g.counts[principal] >= maxPerPrincipal {
-			return false
-		}
-		g.makeRoom(principal, group)
+	if !g.makeRoom(principal, group) {
+		return false
 	}
 	before := g.of(group)
-	g.all[group][principal] = kept{a, time.Now()}
+	g.all[group][principal] = kept{Answer: a, at: time.Now()}
 	return !reflect.DeepEqual(before, g.of(group))
 }
 
-func (g *Groups) makeRoom(principal, group string) {
+// makeRoom reports whether the principal has an entry for the group, or may add one. The caller must then set it.
+func (g *Groups) makeRoom(principal, group string) bool {
+	if _, known := g.all[group][principal]; known {
+		return true
+	}
+	if g.counts[principal] >= maxPerPrincipal {
+		return false
+	}
 	if g.all == nil {
 		g.all = map[string]map[string]kept{}
 		g.counts = map[string]int{}
@@ -126,6 +151,7 @@ func (g *Groups) makeRoom(principal, group string) {
 		g.all[group] = map[string]kept{}
 	}
 	g.counts[principal]++
+	return true
 }
 
 // Latest returns the latest answer to a principal, if that is younger than an age.
@@ -144,12 +170,14 @@ func (g *Groups) Of(group string) *event.Positions {
 }
 
 func (g *Groups) of(group string) *event.Positions {
-	if len(g.all[group]) == 0 {
+	answers := slices.SortedFunc(maps.Values(g.all[group]), func(a, b kept) int { return a.at.Compare(b.at) })
+	answers = slices.DeleteFunc(answers, func(k kept) bool { return k.at.IsZero() })
+	if len(answers) == 0 {
 		return nil
 	}
 	p := new(event.Positions)
 	unstored := map[string][]int32{}
-	for _, k := range slices.SortedFunc(maps.Values(g.all[group]), func(a, b kept) int { return a.at.Compare(b.at) }) {
+	for _, k := range answers {
 		p.Unknown = p.Unknown || k.Err != nil
 		maps.Copy(unstored, k.Unstored)
 	}
@@ -175,7 +203,7 @@ func (g *Groups) Sweep(now time.Time) {
 	defer g.mu.Unlock()
 	for group, answers := range g.all {
 		for principal, k := range answers {
-			if now.Sub(k.at) > keptFor {
+			if now.Sub(k.at) > keptFor && now.Sub(k.asked) > answeredWithin {
 				delete(answers, principal)
 				g.counts[principal]--
 			}

@@ -42,3 +42,15 @@ func TestLargeGroupFitsInALine(t *testing.T) {
 		t.Errorf("%d bytes for %d partitions, want at most 1,600 for all %d", len(text), counted, topics*partitions)
 	}
 }
+
+func TestQuestionIsAwaitedUntilItsAnswer(t *testing.T) {
+	var g Groups
+	g.NoteQuestion("User:alice", "g")
+	if !g.Awaited("User:alice", "g") || g.Awaited("User:bob", "g") || g.Of("g") != nil {
+		t.Error("want only alice's question awaited, and nothing known of the group")
+	}
+	g.Note("User:alice", "g", Answer{})
+	if g.Awaited("User:alice", "g") {
+		t.Error("the question is awaited after its answer")
+	}
+}

@@ -45,7 +45,7 @@ type member struct {
 	left      bool // the broker has confirmed a leave
 	holds     bool // it is out only because it holds records
 	lastCheck bool // its rule has ended, and its last leave is under way
-	warned    bool // the log says that a reset would have no effect
+	warned    bool // the log says why its connections stay open
 
 	refused  time.Time // when it first got UNKNOWN_MEMBER_ID; zero: it is still out
 	over     Connection
@@ -196,10 +196,11 @@ func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (before f
 	return key, false
 }
 
-// NoteInGroup notes that a broker has served a heartbeat. A member that was out has then joined through another proxy.
-func (ms *Members) NoteInGroup(key fetchlimit.MemberKey) {
+// NoteInGroup notes that a broker has served a heartbeat that has passed unchanged. A member that was out has then joined through
+// another proxy. For any other, that is right only if the rule that has paused its fetches has ended.
+func (ms *Members) NoteInGroup(key fetchlimit.MemberKey, inForce func(rule fetchlimit.Limit) bool) {
 	ms.update(key, func(m *member) {
-		if m.left {
+		if m.left || !inForce(m.rule) {
 			ms.remove(m)
 		}
 	})

@@ -45,7 +45,7 @@ func TestWhoHasNotJoined(t *testing.T) {
 		"it joins":                           {func(ms *Members, _ *connection) { ms.NoteJoin(alice.Key(), new(connection)) }, 0},
 		"it joins with a new id":             {func(ms *Members, c *connection) { ms.NoteJoin(renamed, c) }, 0},
 		"a peer joins":                       {func(ms *Members, _ *connection) { ms.NoteJoin(renamed, new(connection)) }, 1},
-		"it has joined through another path": {func(ms *Members, _ *connection) { ms.NoteInGroup(alice.Key()) }, 0},
+		"it has joined through another path": {func(ms *Members, _ *connection) { ms.NoteInGroup(alice.Key(), nil) }, 0},
 		"its process ends":                   {func(_ *Members, c *connection) { c.closed = true }, 0},
 	} {
 		var ms Members
