@@ -279,19 +279,6 @@ func (r *kafkatsRig) drain(g *gateway.Gateway) {
 	r.awaitAll(len(r.produced))
 }
 
-func (r *kafkatsRig) metric(g *gateway.Gateway, name string) float64 {
-	sums, err := gateway.Sums(r.Context(), g.Admin)
-	noError(r, err)
-	return sums[name]
-}
-
-// awaitPausedRounds waits until rules have paused so many further fetches for each broker.
-func (r *kafkatsRig) awaitPausedRounds(rounds int) {
-	paused := func() float64 { return r.metric(r.proxy, `ackproxy_limited_fetches_total{reason="rule"}`) }
-	want := paused() + float64(rounds*len(r.cluster.Nodes))
-	testkit.Within(r, time.Minute, "paused fetches", func() bool { return paused() >= want })
-}
-
 // finish stops the member and the control when each has settled so many records.
 func (r *kafkatsRig) finish(records int) {
 	r.awaitAll(records)

@@ -116,7 +116,8 @@ func (r *rulesRig) latestGroup() (m *client.Client, accepted int) {
 	r.awaitAccepted(m, 1)
 	testkit.Eventually(r, "a stored position", func() bool {
 		all, _ := r.cluster.Admin().DescribeShareGroupOffsets(r.Context(), g)
-		return all[g].Offsets[r.topic][0].StartOffset == 1
+		first, named := all[g].Offsets[r.topic][0]
+		return named && first.StartOffset >= 0
 	})
 	return m, 1
 }
@@ -133,6 +134,7 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 	first, _ := r.latestGroup()
 	g, unstored := first.Group, r.topic+":1,2"
 	r.setRules(pauseAll)
+	r.awaitPausedRounds(1) // a fetch from before the rule would bring records
 	r.awaitLog(`"partitions":"` + unstored + `"`)
 	program, err := gateway.PlainProgram()
 	noError(t, err)
@@ -177,6 +179,9 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 	r.runFromManual(g, "--topic orders:1,2", since)
 	r.setRules("rules: []")
 	r.awaitAccepted(second, 31)
+	if strings.Contains(r.proxy.Logs(1000), "that may have had no effect") {
+		t.Error("the log doubts a reset that has worked")
+	}
 	if old := slices.ContainsFunc(acks(time.Time{}, second), func(e client.Event) bool { return e.Partition == 1 && e.Offset < 5 }); old {
 		t.Error("the reset has brought records from before the group, want only the skipped ones")
 	}
@@ -211,16 +216,18 @@ func takeOutWithoutPositions(t *testing.T, c *kafka.Cluster) {
 	r := newWideRulesRig(t, c, "rules: []", false, 3)
 	m, before := r.latestGroup()
 	r.setRules(takeAllOut)
-	r.awaitLog("a reset of the group's offsets may have no effect")
+	r.awaitPausedRounds(1)
+	r.awaitLog("a reset takes effect only if it includes those partitions")
 	r.produceTo(10, 0, 1, 2)
 	r.setRules("rules: []")
 	r.awaitAccepted(m, before+30)
+	r.awaitLog("that may have had no effect")
 	if strings.Contains(r.proxy.Logs(1000), "closes a connection") {
 		t.Error("the proxy has closed a connection, want none while a position is not stored")
 	}
 }
 
-// franz-go takes a new id as it joins, and drops what it has not acknowledged.
+// As franz-go joins, it drops what it has not acknowledged.
 func staysOutWhileItHolds(t *testing.T, c *kafka.Cluster) {
 	const records = 5
 	r := newRulesRig(t, c, "rules: []", false)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -168,4 +169,17 @@ func (r *rulesRig) hasMetric(line string) bool {
 	text, err := r.proxy.Metrics(r.Context())
 	noError(r, err)
 	return strings.Contains(text, "\nackproxy_"+line+"\n")
+}
+
+func (r *rulesRig) metric(g *gateway.Gateway, name string) float64 {
+	sums, err := gateway.Sums(r.Context(), g.Admin)
+	noError(r, err)
+	return sums[name]
+}
+
+// awaitPausedRounds waits until rules have paused so many further fetches for each broker.
+func (r *rulesRig) awaitPausedRounds(rounds int) {
+	paused := func() float64 { return r.metric(r.proxy, `ackproxy_limited_fetches_total{reason="rule"}`) }
+	want := paused() + float64(rounds*len(r.cluster.Nodes))
+	testkit.Within(r, time.Minute, "paused fetches", func() bool { return paused() >= want })
 }
