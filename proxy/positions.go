@@ -10,7 +10,8 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/positions"
 )
 
-// A broker keeps a group's positions in memory for as long as the group has a share session there. That has two effects:
+// A broker keeps a group's positions in memory until a connection closes that had a share session of the group, and no other session
+// is left. That has two effects:
 //
 //   - A paused group skips records if it loses its sessions while a position is not stored. The proxy can only warn of that.
 //   - A reset of the offsets has no effect while members that are out keep their sessions. So the proxy closes their connections, but
@@ -65,7 +66,7 @@ func (r *requests) wantsPositions(heartbeat *exchange) bool {
 
 // waitsForClose reports whether a member has share sessions that it no longer needs.
 func (s *Server) waitsForClose(key fetchlimit.MemberKey) bool {
-	return len(s.sessions.of(key)) > 0 && !s.leases.MemberHolds(key.Principal, key.Group, key.ID)
+	return len(s.sessions.connections(key)) > 0 && !s.leases.MemberHolds(key.Principal, key.Group, key.ID)
 }
 
 // learnPositions reads the answer to the question.
@@ -141,10 +142,9 @@ func (s *Server) warnOfOpenSessions(m fetchlimit.Member, why string) {
 	}
 }
 
-// closeSessions closes the idle connections on which a member that is out has its share sessions.
+// closeSessions closes the idle connections on which a member that is out has or had its share sessions.
 func (s *Server) closeSessions(m fetchlimit.Member) {
-	for _, open := range s.sessions.of(m.Key()) {
-		c := open.conn
+	for _, c := range s.sessions.connections(m.Key()) {
 		if c.sessionShared.Load() || c.holds() || !c.endWhenIdle(errTakenOut) {
 			continue
 		}

@@ -28,9 +28,11 @@ func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
 		heartbeat     int16 // the error in its answer
 		offsets       *kmsg.DescribeShareGroupOffsetsResponse
 		shared        bool // another member uses the connection, too
+		ended         bool // the member has closed its session, as Java does without partitions
 		closes, known bool
 	}{
 		"all positions are stored":   {offsets: offsetsOf(0, 0, 7), closes: true, known: true},
+		"the session has ended":      {offsets: offsetsOf(0, 0, 7), ended: true, closes: true, known: true},
 		"one is not":                 {offsets: offsetsOf(0, 5, -1), known: true},
 		"the answer has an error":    {offsets: offsetsOf(denied), known: true},
 		"the answer has no topic":    {offsets: offsetsOf(0), known: true},
@@ -44,6 +46,11 @@ func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
 			opens := fetchOf("g")
 			opens.ShareSessionEpoch = 0
 			r.exchange(opens, 1, kmsg.NewPtrShareFetchResponse())
+			if c.ended {
+				ends := fetchOf("g")
+				ends.ShareSessionEpoch = -1
+				r.exchange(ends, 1, kmsg.NewPtrShareFetchResponse())
+			}
 			if c.shared {
 				r.exchange(fetchOf("another"), 1, kmsg.NewPtrShareFetchResponse())
 			}

@@ -39,7 +39,7 @@ func (s *Server) keepsOut(l *limited) bool {
 		return false
 	}
 	key := l.member.Key()
-	step, why := s.takeOuts.Next(key, s.leases.MemberHolds(key.Principal, key.Group, key.ID), len(s.sessions.of(key)) > 0)
+	step, why := s.takeOuts.Next(key, s.leases.MemberHolds(key.Principal, key.Group, key.ID), len(s.sessions.connections(key)) > 0)
 	switch step {
 	case takeout.Stay:
 		l.why = append(l.why, why)
@@ -113,7 +113,7 @@ func (s *Server) sweepTakeOuts(now time.Time) {
 	}
 	for _, f := range elsewhere {
 		m := f.Member
-		if len(s.sessions.of(m.Key())) == 0 || s.quiet(m.Group, "heartbeats elsewhere") {
+		if len(s.sessions.connections(m.Key())) == 0 || s.quiet(m.Group, "heartbeats elsewhere") {
 			continue
 		}
 		s.log.Warn().Str("group", m.Group).Str("rule", f.Limit.Rule).Str("client_id", m.ClientID).Str("member", m.ID).

@@ -22,6 +22,7 @@ const (
 type easing struct {
 	limit      fetchlimit.Limit
 	used       time.Time // the latest sign of the pause, or the latest answer to a member that it caps
+	begun      bool      // it has capped a fetch; until then, answers belong to fetches from before the pause
 	members    map[fetchlimit.MemberKey]eased
 	quietSince time.Time // the first of the answers that have shown no backlog; zero: the latest has shown one
 	lock       time.Duration
@@ -109,6 +110,7 @@ func (e *easing) appliesTo(key fetchlimit.MemberKey, now time.Time) bool {
 		e.members[key] = eased{fetched: now, givenUp: true}
 		return false
 	}
+	e.begun = true
 	return true
 }
 
@@ -124,7 +126,7 @@ func (e *easing) note(key fetchlimit.MemberKey, state eased) {
 // giveUpIfStuck ends the easing of a member whose cap cannot rise, and reports whether it has done so now. The caller holds the lock.
 func (ms *Members) giveUpIfStuck(key fetchlimit.MemberKey, m *member, now time.Time) bool {
 	e := ms.easingOf(key)
-	if e == nil || !m.isStuckAtOne() || e.members[key].givenUp {
+	if e == nil || !e.begun || !m.isStuckAtOne() || e.members[key].givenUp {
 		return false
 	}
 	e.note(key, eased{fetched: now, givenUp: true})
@@ -145,7 +147,7 @@ func (ms *Members) NoteHeldBack(key fetchlimit.MemberKey) {
 // holds the lock.
 func (ms *Members) noteBacklog(key fetchlimit.MemberKey, shown bool, lock time.Duration, now time.Time) {
 	e := ms.easingOf(key)
-	if e == nil || e.members[key].givenUp {
+	if e == nil || !e.begun || e.members[key].givenUp {
 		return
 	}
 	e.note(key, eased{fetched: now})

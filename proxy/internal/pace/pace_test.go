@@ -307,3 +307,14 @@ func TestEasingGivesUpWithoutAcknowledgements(t *testing.T) {
 		t.Error("a member whose acknowledgements pass another proxy is still eased, want whole batches")
 	}
 }
+
+func TestAnswerFromBeforeAPauseBeginsNoEasing(t *testing.T) {
+	ms := new(Members)
+	ms.NotePause(alice, []fetchlimit.Limit{groupPause})
+	_, easing := ms.Inputs(alice, brokerName(0))
+	ms.NotePause(alice, []fetchlimit.Limit{groupPause})
+	ms.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, Lock: lock})
+	if ms.Eases(easing) {
+		t.Error("the easing is in force during the second pause, want it to wait for its end")
+	}
+}
