@@ -22,7 +22,7 @@ const (
 	longestYield = 200 * time.Millisecond
 	// shortPoll is how long an idle broker may keep the fetch of a capped member for which another broker has records. librdkafka
 	// asks its brokers in turns.
-	shortPoll = 10 * time.Millisecond
+	shortPoll = time.Millisecond
 )
 
 // UsualFetch is how many bytes the client libraries ask for by default.
@@ -51,7 +51,7 @@ type Pace struct {
 	Measured      bool          // the other fields are from its earlier fetches
 	Fit           int32         // offsets of one answer that fit its lock; 0: unknown
 	QuotaWait     time.Duration // until a quota lets it take records from this broker
-	MoreElsewhere bool          // it holds nothing, this broker has had too few records for it, and another enough
+	MoreElsewhere bool          // this broker has had too few records for it, and since then another enough
 }
 
 // Active reports whether there is any cause.

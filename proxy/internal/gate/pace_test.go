@@ -30,7 +30,7 @@ func TestWhatAPaceDoesToAFetch(t *testing.T) {
 		"a quota":                       {limits: []fetchlimit.Limit{five}, pace: throttled, pollMs: 500, wait: longestPausedWait, quota: true},
 		"a quota, with Accepts":         {limits: []fetchlimit.Limit{five}, pace: throttled, acknowledges: true, pollMs: 500, quota: true},
 		"a quota after the cap":         {pace: throttled, records: 500, pollMs: 500},
-		"another broker has records":    {limits: []fetchlimit.Limit{five}, pace: Pace{MoreElsewhere: true}, records: 5, pollMs: 10},
+		"another broker has records":    {limits: []fetchlimit.Limit{five}, pace: Pace{MoreElsewhere: true}, records: 5, pollMs: 1},
 		"the same, but without a limit": {pace: Pace{MoreElsewhere: true}, records: 500, pollMs: 500},
 	} {
 		d := Decide(Inputs{Limits: c.limits, Pace: c.pace}, Fetch{MaxRecords: 500, Acknowledges: c.acknowledges})

@@ -39,6 +39,8 @@ type member struct {
 	brokers map[string]*broker // by address
 	lock    time.Duration
 	seen    time.Time
+
+	fullAnswers int // from all brokers
 }
 
 // Any reports whether anything is known about any member. It takes no lock.
@@ -71,7 +73,7 @@ func (ms *Members) Inputs(key fetchlimit.MemberKey, upstream string) (p gate.Pac
 	p.Fit = m.fit
 	if b := m.brokers[upstream]; b != nil {
 		p.QuotaWait = max(0, b.next.Sub(now))
-		p.MoreElsewhere = len(m.held) == 0 && b.full.IsZero() && m.hasBacklog(now)
+		p.MoreElsewhere = b.fullAnswers < m.fullAnswers && b.full.IsZero() && m.hasBacklog(now)
 	}
 	return p, easing
 }
@@ -126,9 +128,11 @@ func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied, give
 	}
 	if delivery.full {
 		b.full = now
+		m.fullAnswers++
 	} else if !emptied {
 		b.full = time.Time{}
 	}
+	b.fullAnswers = m.fullAnswers
 	ms.noteBacklog(key, delivery.full || emptied || m.holdsFullAnswer(), m.lock, now)
 	return emptied, ms.giveUpIfStuck(key, m, now)
 }

@@ -246,13 +246,15 @@ func TestMoreElsewhere(t *testing.T) {
 		return p.MoreElsewhere
 	}
 	w.fetch(1, 0)
-	d := w.fetch(0, 500)
-	busy := more(1)
-	w.acknowledge(d, policy.Accept)
-	idle, own := more(1), more(0)
+	w.fetch(0, 500) // librdkafka may ask the next broker before the proxy has seen it acknowledge these
+	first, own := more(1), more(0)
+	w.fetch(1, 0)
+	again := more(1)
+	w.fetch(0, 500)
+	next := more(1)
 	w.fetch(0, 0)
-	if got, want := [...]bool{busy, idle, own, more(1)}, [...]bool{false, true, false, false}; got != want {
-		t.Errorf("while it works, when it is idle, at the broker with the backlog, and after that: %v, want %v", got, want)
+	if got, want := [...]bool{first, own, again, next, more(1)}, [...]bool{true, false, false, true, false}; got != want {
+		t.Errorf("after a full answer, at its broker, a second time, after the next one, and after the backlog: %v, want %v", got, want)
 	}
 }
 

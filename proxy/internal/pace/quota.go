@@ -25,6 +25,8 @@ type broker struct {
 	budget float64   // bytes a second; 0: no quota is known
 	since  time.Time // when that was set
 	recent []second  // of the last quotaWindow, oldest first
+
+	fullAnswers int // the member's, at this broker's latest answer
 }
 
 type second struct {
