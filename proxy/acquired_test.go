@@ -301,8 +301,8 @@ func TestDeliveriesEndWithTheConnection(t *testing.T) {
 			}
 			other.Close()
 			testkit.Eventually(t, "the other connection is gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 1 })
-			if spans, _ := s.leases.Size(); spans != 1 {
-				t.Errorf("%d spans after the end of a connection that opened nothing", spans)
+			if spans, _ := s.leases.Size(); spans != 2 {
+				t.Errorf("%d spans after the end of a connection that opened nothing, want both: the broker has released neither", spans)
 			}
 			opener.Close()
 			testkit.Eventually(t, "what was delivered is forgotten", func() bool { spans, _ := s.leases.Size(); return spans == 0 })

@@ -64,6 +64,12 @@ func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
 // IsPause reports whether a limit keeps all records from its members until its cause is over.
 func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
 
+// Positions and TopicPartitions say where a paused group has no stored position, in the form of the audit log.
+type (
+	Positions       = event.Positions
+	TopicPartitions = event.TopicPartitions
+)
+
 // NameUnstored returns the partitions without a stored position as Kafka's tools take them, as in "orders:1,2".
 func NameUnstored(p *event.Positions) string {
 	var topics []string

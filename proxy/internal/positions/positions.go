@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/policy/audit/event"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 )
 
 // Version is that of DescribeShareGroupOffsets which the proxy uses. Later ones only add the lag.
@@ -163,19 +163,19 @@ func (g *Groups) Latest(principal, group string, age time.Duration) (Answer, boo
 }
 
 // Of returns what is known about a group, for the audit log. The result is nil if no broker was asked.
-func (g *Groups) Of(group string) *event.Positions {
+func (g *Groups) Of(group string) *fetchlimit.Positions {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.of(group)
 }
 
-func (g *Groups) of(group string) *event.Positions {
+func (g *Groups) of(group string) *fetchlimit.Positions {
 	answers := slices.SortedFunc(maps.Values(g.all[group]), func(a, b kept) int { return a.at.Compare(b.at) })
 	answers = slices.DeleteFunc(answers, func(k kept) bool { return k.at.IsZero() })
 	if len(answers) == 0 {
 		return nil
 	}
-	p := new(event.Positions)
+	p := new(fetchlimit.Positions)
 	unstored := map[string][]int32{}
 	for _, k := range answers {
 		p.Unknown = p.Unknown || k.Err != nil
@@ -191,7 +191,7 @@ func (g *Groups) of(group string) *event.Positions {
 		room -= named
 		p.Omitted += len(partitions) - named
 		if named > 0 {
-			p.Unstored = append(p.Unstored, event.TopicPartitions{Topic: topic, Partitions: partitions[:named]})
+			p.Unstored = append(p.Unstored, fetchlimit.TopicPartitions{Topic: topic, Partitions: partitions[:named]})
 		}
 	}
 	return p
