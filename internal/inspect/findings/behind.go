@@ -89,6 +89,9 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	if a.Answer == OK && v.Options.Window > 0 && b.rose && b.lag-b.held-b.arrived[ledger.Age10s] >= enoughRecords {
 		a = notChecked("It has grown lately. Look again in a minute.")
 	}
+	if a.Answer == OK && b.contradictsLog(v, row) {
+		a = notChecked("The brokers count older records that the log shows as settled. After a reset of the offsets, it has had no effect yet: stop the members, and start them again.")
+	}
 	if a.Answer == OK && v.Brokers.Replication[t.Name].InDoubt {
 		a = notChecked("A partition has only one replica in sync. Grant DescribeConfigs on the topic, to see whether records get through.")
 	}
@@ -96,6 +99,14 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition"))
 	}
 	return a, found(findings...)
+}
+
+// contradictsLog reports whether the lag has old records although the log has settled all, and has long been quiet. Transaction
+// markers can look like that, too.
+func (b *backlog) contradictsLog(v *ledger.View, row *Topic) bool {
+	long := sharelag.Ages[ledger.Age30s]
+	settled := b.older[ledger.Age10s] == 0 && b.held == 0 && row.Balance.NoRecord == 0
+	return settled && b.logged && b.lag-b.arrived[ledger.Age30s] > int64(b.partitions) && b.now-b.lastDelivery(v) > long.Microseconds()
 }
 
 // addLag adds up the partitions, or says why that is not possible.

@@ -433,3 +433,15 @@ func TestGroupGoesOnBehindASilentProxy(t *testing.T) {
 		}
 	}
 }
+
+// The group was reset to its first record, and the broker goes on from its old position.
+func TestLagOfSettledRecordsIsNotOK(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	l.Member("pod-a").Deliver(1, 0, 9, 1).Ack(2, "accept")
+	l.Control("pod-a", 305, `"kind":"digest"`)
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(flow{backlog: 10, members: 1}.brokers())
+	if got := r.Topics[0].Checks[KeepsUp]; got != NotChecked || !strings.Contains(r.Topics[0].Reasons[KeepsUp], "reset") {
+		t.Errorf("keeps up is %s: %s; want it not checked, with a word about a reset", got, r.Topics[0].Reasons[KeepsUp])
+	}
+}
