@@ -25,9 +25,12 @@ type limited struct {
 	rate float64
 	cap  int32 // the most offsets that it can take, if the gate has capped it; otherwise 0
 
+	addsPartitions bool // to its share session
+
 	// of a heartbeat
 	epoch     int32 // as the client has sent it
 	lastCheck bool  // it is the last leave before the member returns
+	waits     bool  // a limit keeps records of its group waiting
 	asks      bool  // the question about the group's positions follows it
 	confirmed bool  // the broker has served it; only the response loop uses this
 }
@@ -48,13 +51,13 @@ func (r *requests) passGate(x *exchange, req *policy.Request, frame []byte, body
 	if !in.Active() {
 		return nil
 	}
-	l := &limited{member: r.limitedMember(req)}
+	l := &limited{member: r.limitedMember(req), addsPartitions: addsPartitions(req)}
 	asked := frames.MaxRecords(frame, body, x.version)
 	d := gate.Decide(in, gate.Fetch{
 		MaxRecords:     asked,
 		MaxWait:        time.Duration(x.maxWaitMs) * time.Millisecond,
 		Acknowledges:   concernsAcknowledgements(req),
-		AddsPartitions: addsPartitions(req),
+		AddsPartitions: l.addsPartitions,
 		Busy:           r.c.leases.Holds(),
 		Hasty:          rand.IntN(2) == 0,
 		Allowance:      func(rate float64) (int32, time.Duration) { return s.rates.Allowance(l.member.Key(), rate) },
@@ -221,8 +224,8 @@ func (r *responses) measure(l *limited, a *frames.Answer, bytes int) {
 }
 
 func (s *Server) logGivenUp(m fetchlimit.Member) {
-	s.log.Info().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).
-		Msg("ackproxy no longer eases a member, because its cap cannot rise above one record. If its jobs are slow, and it does not work in bulk, add a rule with fit_lock")
+	s.log.Warn().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).
+		Msg("ackproxy no longer eases a member, because its cap cannot rise above one record. Unless it works in bulk, its next batch may outlast the lock: add a rule with fit_lock")
 }
 
 // noteLimited logs and counts the limits of a fetch that the broker has served. delivered may be nil.
@@ -234,6 +237,9 @@ func (r *responses) noteLimited(l *limited, delivered *leases.Answer) {
 	}
 	if l.rate > 0 && records > 0 {
 		s.rates.Spend(l.member.Key(), l.rate, records)
+	}
+	if l.addsPartitions {
+		s.positions.Outdate(l.member.Principal, l.member.Group)
 	}
 	var counted []fetchlimit.Reason
 	for i, limit := range l.why {

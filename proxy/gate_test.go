@@ -30,6 +30,7 @@ func (oneRule) CountFetch(fetchlimit.Limit)   {}
 // gateRig is a proxy in front of a broker that answers as the test says.
 type gateRig struct {
 	*testing.T
+	log     heard
 	server  *Server
 	client  peer
 	asked   chan []byte
@@ -52,7 +53,7 @@ func newGateRig(t *testing.T, rule fetchlimit.Limit, members ...policy.Member) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.server, err = New(Config{Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Upstream: []string{broker}, Policies: chain, Log: zerolog.Nop(),
+	r.server, err = New(Config{Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Upstream: []string{broker}, Policies: chain, Log: zerolog.New(&r.log),
 		DialTimeout: testkit.Patience, HeaderTimeout: testkit.Patience})
 	if err != nil {
 		t.Fatal(err)

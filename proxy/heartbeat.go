@@ -34,9 +34,9 @@ func (r *requests) noteHeartbeat(frame []byte, version int16) {
 // readsHeartbeats reports whether a policy wants heartbeats, or a pause does.
 func (s *Server) readsHeartbeats() bool { return s.cfg.Policies.Asks(false) || s.followsMembers() }
 
-// followsMembers reports whether any member may be paused, or has not returned from a take-out.
+// followsMembers reports whether any member may be paused or slowed, or has not returned from a take-out.
 func (s *Server) followsMembers() bool {
-	return s.takeOuts.Any() || s.fetchLimits.HasPauses() || slices.ContainsFunc(s.hooks.Rules, fetchlimit.Rules.Pauses)
+	return s.takeOuts.Any() || s.fetchLimits.AnyWaits() || slices.ContainsFunc(s.hooks.Rules, fetchlimit.Rules.Pauses)
 }
 
 // heartbeat is the way of a ShareGroupHeartbeat that a policy or a pause wants.
@@ -57,6 +57,7 @@ func (r *requests) heartbeat(x *exchange, frame []byte, body int) error {
 	req := &policy.Request{GroupID: []byte(m.GroupID), MemberID: []byte(m.MemberID)}
 	pauses := slices.DeleteFunc(r.limitsOf(req), func(l fetchlimit.Limit) bool { return !l.IsPause() })
 	x.limited = &limited{member: r.limitedMember(req), why: pauses, epoch: m.MemberEpoch}
+	x.limited.waits = len(pauses) > 0 || s.fetchLimits.Waits(x.limited.member.Group)
 	x.need |= followed
 	r.removeMember(x, frame, body)
 	return nil

@@ -13,7 +13,7 @@ import (
 // A broker keeps a group's positions in memory until a connection closes that had a share session of the group, and no other session
 // is left. That has two effects:
 //
-//   - A paused group skips records if it loses its sessions while a position is not stored. The proxy can only warn of that.
+//   - A paused or slowed group skips records if it loses its sessions while a position is not stored. The proxy can only warn of that.
 //   - A reset of the offsets has no effect while members that are out keep their sessions. So the proxy closes their connections, but
 //     only if all positions are stored.
 //
@@ -52,7 +52,7 @@ func (r *requests) wantsPositions(heartbeat *exchange) bool {
 	switch {
 	case l.lastCheck:
 		return true
-	case len(l.why) == 0 || time.Since(r.askedPositions) < askWhileOut:
+	case !l.waits || time.Since(r.askedPositions) < askWhileOut:
 		return false
 	case s.positions.Awaited(m.Principal, m.Group): // a slow answer holds up the heartbeats behind it, so only one member waits
 		return false
@@ -66,7 +66,7 @@ func (r *requests) wantsPositions(heartbeat *exchange) bool {
 
 // waitsForClose reports whether a member has share sessions that it no longer needs.
 func (s *Server) waitsForClose(key fetchlimit.MemberKey) bool {
-	return len(s.sessions.connections(key)) > 0 && !s.leases.MemberHolds(key.Principal, key.Group, key.ID)
+	return s.sessions.has(key) && !s.leases.MemberHolds(key.Principal, key.Group, key.ID)
 }
 
 // learnPositions reads the answer to the question.
@@ -106,7 +106,7 @@ func (r *responses) noteUnasked() {
 	}
 }
 
-// notePositions warns if a paused group may skip records.
+// notePositions warns if a paused or slowed group may skip records.
 func (s *Server) notePositions(m fetchlimit.Member, answer positions.Answer) {
 	if !s.positions.Note(m.Principal, m.Group, answer) {
 		return
@@ -119,11 +119,11 @@ func (s *Server) notePositions(m fetchlimit.Member, answer positions.Answer) {
 	const risk = "If its share.auto.offset.reset is latest, the default, it skips the records that wait there when its members, ackproxy or a broker restart. " +
 		"Restart none of them until it has acknowledged records there, or first set share.auto.offset.reset to earliest, which also brings older records"
 	if len(known.Unstored) == 0 {
-		s.log.Warn().Err(answer.Err).Str("group", m.Group).Msg("ackproxy cannot tell whether a paused group has partitions without a stored position. " + risk)
+		s.log.Warn().Err(answer.Err).Str("group", m.Group).Msg("ackproxy cannot tell whether a paused or slowed group has partitions without a stored position. " + risk)
 		return
 	}
 	s.log.Warn().Str("group", m.Group).Str("partitions", fetchlimit.NameUnstored(known)).
-		Msg("a paused group has partitions without a stored position. " + risk)
+		Msg("a paused or slowed group has partitions without a stored position. " + risk)
 }
 
 // warnOfReset says, once for a take-out, why the connections of a member stay open.
@@ -144,8 +144,13 @@ func (s *Server) warnOfOpenSessions(m fetchlimit.Member, why string) {
 
 // closeSessions closes the idle connections on which a member that is out has or had its share sessions.
 func (s *Server) closeSessions(m fetchlimit.Member) {
-	for _, c := range s.sessions.connections(m.Key()) {
-		if c.sessionShared.Load() || c.holds() || !c.endWhenIdle(errTakenOut) {
+	connections := s.sessions.connections(m.Key())
+	isShared := func(c *conn) bool { return c.sessionShared.Load() }
+	if len(s.sessions.detachedAt(m.Key())) > 0 || slices.ContainsFunc(connections, isShared) {
+		s.warnOfReset(m, "other members share them, so stop the application for a reset")
+	}
+	for _, c := range connections {
+		if isShared(c) || c.holds() || !c.endWhenIdle(errTakenOut) {
 			continue
 		}
 		s.log.Info().Str("group", m.Group).Str("client_id", m.ClientID).Str("connection", c.info.ID).

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,14 +30,17 @@ func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
 		offsets       *kmsg.DescribeShareGroupOffsetsResponse
 		shared        bool // another member uses the connection, too
 		ended         bool // the member has closed its session, as Java does without partitions
+		detached      bool // and has opened a session there
 		closes, known bool
+		warns         bool // that a reset may have no effect
 	}{
 		"all positions are stored":   {offsets: offsetsOf(0, 0, 7), closes: true, known: true},
 		"the session has ended":      {offsets: offsetsOf(0, 0, 7), ended: true, closes: true, known: true},
-		"one is not":                 {offsets: offsetsOf(0, 5, -1), known: true},
-		"the answer has an error":    {offsets: offsetsOf(denied), known: true},
-		"the answer has no topic":    {offsets: offsetsOf(0), known: true},
-		"another member uses it":     {offsets: offsetsOf(0, 0, 7), shared: true, known: true},
+		"one is not":                 {offsets: offsetsOf(0, 5, -1), known: true, warns: true},
+		"the answer has an error":    {offsets: offsetsOf(denied), known: true, warns: true},
+		"the answer has no topic":    {offsets: offsetsOf(0), known: true, warns: true},
+		"another member uses it":     {offsets: offsetsOf(0, 0, 7), shared: true, known: true, warns: true},
+		"another has its session":    {offsets: offsetsOf(0, 0, 7), shared: true, detached: true, known: true, warns: true},
 		"the heartbeat gets refused": {heartbeat: denied, offsets: offsetsOf(0, 0, 7)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +56,11 @@ func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
 				r.exchange(ends, 1, kmsg.NewPtrShareFetchResponse())
 			}
 			if c.shared {
-				r.exchange(fetchOf("another"), 1, kmsg.NewPtrShareFetchResponse())
+				another := fetchOf("another")
+				if c.detached {
+					another.ShareSessionEpoch = 0
+				}
+				r.exchange(another, 1, kmsg.NewPtrShareFetchResponse())
 			}
 			fetching := r.server.connections()[0]
 			testkit.Eventually(t, "the end of its answers", func() bool { return fetching.pending.idle(false) })
@@ -70,6 +78,30 @@ func TestWhenTheConnectionOfAMemberThatIsOutCloses(t *testing.T) {
 			if closed, known := fetching.hasFailed(), r.server.positions.Of("g") != nil; closed != c.closes || known != c.known {
 				t.Errorf("the connection is closed: %v, and the answer counts: %v; want %v and %v", closed, known, c.closes, c.known)
 			}
+			if warned := strings.Contains(r.log.String(), "a member that is out open"); warned != c.warns {
+				t.Errorf("the log warns of a reset: %v, want %v", warned, c.warns)
+			}
 		})
+	}
+}
+
+// A rate lets records wait, as a pause does. A member may also bring a new topic into a pause.
+func TestWhenTheProxyAsksForPositions(t *testing.T) {
+	t.Parallel()
+	r := newGateRig(t, fetchlimit.Limit{Rate: 1e-6, AllMembers: true})
+	r.server.brokerAt(r.server.cfg.Upstream[0]).describesOffsets.Store(true)
+	r.server.rates.Spend(fetchlimit.MemberKey{Group: "g", ID: "m"}, 1e-6, 10)
+	fetching := r.client
+	for _, want := range []string{"orders:1", "orders:2"} {
+		adds := fetchOf("g")
+		adds.Topics = []kmsg.ShareFetchRequestTopic{{Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
+		r.client = fetching
+		r.exchange(adds, 1, kmsg.NewPtrShareFetchResponse())
+
+		r.client = dial(t, r.server)
+		r.exchange(&kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", MemberEpoch: 7}, 1, kmsg.NewPtrShareGroupHeartbeatResponse())
+		r.answers <- map[string]kmsg.Response{"orders:1": offsetsOf(0, 0, -1), "orders:2": offsetsOf(0, 0, 0, -1)}[want]
+		r.received(kmsg.NewPtrDescribeShareGroupOffsetsRequest())
+		testkit.Eventually(t, "a warning of "+want, func() bool { return strings.Contains(r.log.String(), want) })
 	}
 }

@@ -39,7 +39,7 @@ func (s *Server) keepsOut(l *limited) bool {
 		return false
 	}
 	key := l.member.Key()
-	step, why := s.takeOuts.Next(key, s.leases.MemberHolds(key.Principal, key.Group, key.ID), len(s.sessions.connections(key)) > 0)
+	step, why := s.takeOuts.Next(key, s.leases.MemberHolds(key.Principal, key.Group, key.ID), s.sessions.has(key))
 	switch step {
 	case takeout.Stay:
 		l.why = append(l.why, why)
@@ -47,7 +47,7 @@ func (s *Server) keepsOut(l *limited) bool {
 	case takeout.CheckLast:
 		l.lastCheck = true
 	case takeout.Return:
-		s.warnOfOpenSessions(l.member, "a position is not known to be stored, or the connection is in use")
+		s.warnOfOpenSessions(l.member, "a position is not known to be stored, or other members share its connection")
 	}
 	return step == takeout.Stay || step == takeout.CheckLast
 }
@@ -113,7 +113,7 @@ func (s *Server) sweepTakeOuts(now time.Time) {
 	}
 	for _, f := range elsewhere {
 		m := f.Member
-		if len(s.sessions.connections(m.Key())) == 0 || s.quiet(m.Group, "heartbeats elsewhere") {
+		if !s.sessions.has(m.Key()) || s.quiet(m.Group, "heartbeats elsewhere") {
 			continue
 		}
 		s.log.Warn().Str("group", m.Group).Str("rule", f.Limit.Rule).Str("client_id", m.ClientID).Str("member", m.ID).

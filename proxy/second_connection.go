@@ -61,7 +61,7 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 	if req.Principal.Name == "" && req.Principal.Source != "none" {
 		remedy = "ackproxy cannot join the connections of this client, because its login shows no name. "
 	}
-	const meanwhile = "With infer: true in dlq, a record gets its dead letter after its last delivery"
+	const meanwhile = "With infer: true in dlq, a record gets a dead letter after its last delivery, even if the client has accepted that one"
 	s.log.Warn().Str("client_id", cutName(req.ClientID)).Str("client", r.c.info.Client).Str("principal", req.Principal.Name).
 		Str("group", cutName(req.GroupID)).Msg(harm + remedy + meanwhile)
 }

@@ -174,3 +174,20 @@ func TestUnseenAcknowledgementsWarn(t *testing.T) {
 		}
 	}
 }
+
+// A broker releases only the records of the member that has opened the latest session of a connection.
+func TestLeasesOfAnEarlierMemberOutliveASharedConnection(t *testing.T) {
+	t.Parallel()
+	s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, 0))}}, nil)
+	shared := dial(t, s)
+	roundTrip(t, shared, fetchFor(1, 0, -1))
+	later := fetchOf("later")
+	later.ShareSessionEpoch = 0
+	roundTrip(t, shared, request(later, 1, 2))
+	shared.Close()
+	testkit.Eventually(t, "only the first member to hold its records", func() bool { return s.leases.Held().Records == 10 })
+	roundTrip(t, dial(t, s), shareAck(1, 1, 4))
+	if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseen); held != 6 || unseen != 0 {
+		t.Errorf("%d records are held, and %v requests unseen; want 6 and 0", held, unseen)
+	}
+}

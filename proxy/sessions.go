@@ -5,12 +5,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // A broker ties a share session to the connection that has opened it, and releases the member's records when that one closes. It
 // remembers only the latest session of a connection, and only the latest of a member. So does this file.
+
+// maxDetached limits the memory. Brokers allow 2,000 sessions by default.
+const maxDetached = 1 << 13
 
 // session is a share session that a broker has confirmed.
 type session struct {
@@ -26,6 +31,9 @@ type sessions struct {
 	mu       sync.Mutex
 	byConn   map[*conn]*session
 	byMember map[fetchlimit.MemberKey][]*session // one for each broker
+	// detached has the brokers at which another member has since opened a session over a member's connection. No close of a
+	// connection then ends the member's session, releases its records, or makes the broker forget the positions of its group.
+	detached *simplelru.LRU[fetchlimit.MemberKey, []string]
 }
 
 // open replaces the sessions that the connection and, at its broker, the member had.
@@ -35,8 +43,13 @@ func (s *sessions) open(c *conn, member fetchlimit.MemberKey) {
 	if s.byConn == nil {
 		s.byConn = map[*conn]*session{}
 		s.byMember = map[fetchlimit.MemberKey][]*session{}
+		s.detached, _ = simplelru.NewLRU[fetchlimit.MemberKey, []string](maxDetached, nil) // fails only for sizes below 1
 	}
-	s.remove(s.byConn[c])
+	if earlier := s.byConn[c]; earlier != nil {
+		s.remove(earlier)
+		s.setDetached(earlier.member, c.info.Upstream, true)
+	}
+	s.setDetached(member, c.info.Upstream, false)
 	s.remove(s.find(member, c.info.Upstream))
 	opened := &session{member: member, conn: c, opened: time.Now()}
 	s.byConn[c] = opened
@@ -85,7 +98,35 @@ func (s *sessions) connections(member fetchlimit.MemberKey) (all []*conn) {
 	return all
 }
 
-// find and remove need the lock.
+// detachedAt returns the brokers at which a member's session belongs to no connection.
+func (s *sessions) detachedAt(member fetchlimit.MemberKey) (upstreams []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.detached != nil {
+		upstreams, _ = s.detached.Get(member)
+	}
+	return slices.Clone(upstreams)
+}
+
+// has reports whether any broker keeps the positions of a member's group because of that member.
+func (s *sessions) has(member fetchlimit.MemberKey) bool {
+	return len(s.connections(member)) > 0 || len(s.detachedAt(member)) > 0
+}
+
+// setDetached, find and remove need the lock.
+func (s *sessions) setDetached(member fetchlimit.MemberKey, upstream string, detached bool) {
+	all, _ := s.detached.Peek(member)
+	all = slices.DeleteFunc(all, func(other string) bool { return other == upstream })
+	if detached {
+		all = append(all, upstream)
+	}
+	if len(all) == 0 {
+		s.detached.Remove(member)
+		return
+	}
+	s.detached.Add(member, all)
+}
+
 func (s *sessions) find(member fetchlimit.MemberKey, upstream string) *session {
 	for _, one := range s.byMember[member] {
 		if one.conn.info.Upstream == upstream {
@@ -116,14 +157,15 @@ func (r *responses) noteSession() {
 	}
 }
 
-// endLeases ends the leases that the broker releases with a connection. Those of a member stay if another connection had its
-// session before this one began to close. If it was opened later, the broker has probably seen the close first.
+// endLeases ends the leases that the broker releases with a connection. Those of a member stay if its session is detached, or if
+// another connection had it before this one began to close. If it was opened later, the broker has probably seen the close first.
 func (c *conn) endLeases(why policy.LapseReason) {
 	s := c.srv
 	had, hadSession := s.sessions.end(c)
 	c.leases.End(why, func(principal, group, id string) bool {
-		other, open := s.sessions.at(fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}, c.info.Upstream)
-		return open && other.opened.Before(c.closing)
+		member := fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}
+		other, open := s.sessions.at(member, c.info.Upstream)
+		return open && other.opened.Before(c.closing) || slices.Contains(s.sessions.detachedAt(member), c.info.Upstream)
 	})
 	if hadSession {
 		s.leases.EndSession(had.member.Group, had.member.ID, c.client.Load(), why, c.closing)

@@ -55,6 +55,7 @@ type Limit struct {
 	Until      time.Time // in UTC; zero: it does not expire
 	DryRun     bool
 	AllMembers bool // it applies to each member of its groups that uses this proxy
+	AnyMember  bool // it selects members, but only by *
 }
 
 // IsRate reports whether a limit is a rate in force. It counts as a limit only for fetches that find it used up. Otherwise a
@@ -63,6 +64,10 @@ func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
 
 // IsPause reports whether a limit keeps all records from its members until its cause is over.
 func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
+
+// KeepsWaiting reports whether a limit lets records wait that members could take. A partition may then go for long without the
+// acknowledgement that stores its position.
+func (l *Limit) KeepsWaiting() bool { return l.IsPause() || l.IsRate() || l.Reason == Easing }
 
 // Positions and TopicPartitions say where a paused group has no stored position, in the form of the audit log.
 type (

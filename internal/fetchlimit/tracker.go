@@ -41,16 +41,17 @@ type Tracker struct {
 	// InForce reports whether the cause of a limit still exists. It is not asked about brief limits.
 	InForce func(l Limit, group string) bool
 	Report  func(kind string, c *event.Control) // may be nil
-	// Positions returns what is known about the positions of a paused group, or nil. It must not call the Tracker, and may be nil.
+	// Positions returns what is known about the positions of a group whose records wait, or nil. It must not call the Tracker, and may be nil.
 	Positions func(group string) *event.Positions
 	Log       zerolog.Logger
 
-	pauses atomic.Int32 // how many of the limits in force
+	anyWaits atomic.Bool // waiting is not empty
 
 	mu       sync.Mutex
 	active   map[key]*period
-	begun    map[quota]int // how many of them count against each
-	warned   time.Time     // of a quota that is used up
+	begun    map[quota]int  // how many of them count against each
+	waiting  map[string]int // how many of them keep records waiting, by group
+	warned   time.Time      // of a quota that is used up
 	closed   bool
 	stop     chan struct{} // nil unless watch runs
 	watching sync.WaitGroup
@@ -98,15 +99,34 @@ func (t *Tracker) Note(l Limit, m Member) {
 	p.noteMember(event.LimitedMember{MemberID: shorten(m.ID), ClientID: shorten(m.ClientID)}, now)
 }
 
-// HasPauses reports whether any pause is in force. It takes no lock.
-func (t *Tracker) HasPauses() bool { return t.pauses.Load() > 0 }
+// AnyWaits reports whether a limit in force keeps the records of any group waiting. It takes no lock.
+func (t *Tracker) AnyWaits() bool { return t.anyWaits.Load() }
 
-// Repeat lets the pauses of a group be reported again, because its positions have changed.
+// Waits reports that for one group.
+func (t *Tracker) Waits(group string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.waiting[group] > 0
+}
+
+// countWaiting counts a period that begins or ends. The caller holds the lock.
+func (t *Tracker) countWaiting(p *period, change int) {
+	if !p.KeepsWaiting() {
+		return
+	}
+	t.waiting[p.group] += change
+	if t.waiting[p.group] == 0 {
+		delete(t.waiting, p.group)
+	}
+	t.anyWaits.Store(len(t.waiting) > 0)
+}
+
+// Repeat lets the limits that name the positions of a group be reported again, because those have changed.
 func (t *Tracker) Repeat(group string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.active {
-		p.outdated = p.outdated || p.group == group && p.IsPause()
+		p.outdated = p.outdated || p.group == group && p.KeepsWaiting()
 	}
 }
 
@@ -132,13 +152,12 @@ func (t *Tracker) begin(k key, q quota, now time.Time) *period {
 	if t.active == nil {
 		t.active = map[key]*period{}
 		t.begun = map[quota]int{}
+		t.waiting = map[string]int{}
 	}
 	p := &period{key: k, quota: q, from: now, members: map[event.LimitedMember]time.Time{}}
 	t.active[k] = p
 	t.begun[q]++
-	if q.pauses {
-		t.pauses.Add(1)
-	}
+	t.countWaiting(p, 1)
 	if t.stop == nil {
 		stop := make(chan struct{})
 		t.stop = stop
@@ -224,9 +243,7 @@ func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 	}
 	delete(t.active, p.key)
 	t.begun[p.quota]--
-	if p.quota.pauses {
-		t.pauses.Add(-1)
-	}
+	t.countWaiting(p, -1)
 	if t.begun[p.quota] == 0 {
 		delete(t.begun, p.quota)
 	}
@@ -256,7 +273,7 @@ func (t *Tracker) describe(p *period, kind string) event.Control {
 		Pause: p.Pause, Leave: p.Leave, MaxRecords: p.MaxRecords, FitLock: p.FitLock, RatePerMember: p.Rate, Until: p.Until, DryRun: p.DryRun,
 		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches,
 	}
-	if t.Positions != nil && p.IsPause() {
+	if t.Positions != nil && p.KeepsWaiting() {
 		limit.Positions = t.Positions(p.group)
 	}
 	members := slices.SortedFunc(maps.Keys(p.members), func(a, b event.LimitedMember) int {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/internal/match"
+	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -41,12 +42,17 @@ func (p *Policy) newFetchRules(r *Rule) []fetchRule {
 func (p *Policy) newFetchRule(r *Rule) fetchRule {
 	m := &r.Match
 	allMembers := m.ClientID == nil && m.Member == nil && m.Principal == nil && m.Source == nil
+	anyMember := !allMembers && fitsAll(m.ClientID) && fitsAll(m.Member) && m.Principal == nil && m.Source == nil
 	return fetchRule{Rule: r, Selector: m.selector(), limit: fetchlimit.Limit{
 		Reason: fetchlimit.ByRule, Policy: p.name, Rule: r.Name, Match: m.Short(),
 		Pause: r.Do.Pause, Leave: r.Do.Pause && (!allMembers || m.Proxy != nil),
 		NoEase: r.Do.Ease != nil && !*r.Do.Ease, FitLock: r.Do.FitLock, MaxRecords: r.Do.MaxRecords, Rate: float64(r.Do.RatePerMember),
-		Until: r.Until.UTC(), DryRun: p.IsDry(r), AllMembers: allMembers,
+		Until: r.Until.UTC(), DryRun: p.IsDry(r), AllMembers: allMembers, AnyMember: anyMember,
 	}}
+}
+
+func fitsAll(patterns []pattern.Pattern) bool {
+	return patterns == nil || slices.Contains(patterns, "*")
 }
 
 // Short is String for the audit log, whose lines have a limit.

@@ -96,7 +96,7 @@ func TestFetchLimits(t *testing.T) {
 - {name: dry, match: {group: billing, type: fetch, client_id: pod-a}, do: {pause: true}, dry_run: true}
 - {name: other-proxy, match: {group: billing, type: fetch, proxy: gateway}, do: {pause: true}}
 - {name: other-client, match: {group: billing, type: fetch, client_id: pod-b}, do: {max_records: 1}}
-- {name: other-group, match: {group: labels, type: fetch}, do: {pause: true}}
+- {name: other-group, match: {group: labels, type: fetch}, do: {pause: true}, until: 2000-01-01T00:02:00Z}
 - {name: elsewhere, match: {type: reject, proxy: gateway}, do: {delay: 1s}}
 - {name: retry, match: {type: reject, proxy: pod-a}, do: {change: release}, until: 2000-01-01T00:01:00Z}`
 	synctest.Test(t, func(t *testing.T) {

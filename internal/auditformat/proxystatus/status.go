@@ -31,6 +31,7 @@ type Status struct {
 	Rules          []RuleSet `json:"rules"`
 	Paused         []Pause   `json:"paused"`
 	PausedOmitted  int       `json:"paused_omitted,omitempty"` // pauses that did not fit in the line
+	Slowed         []Pause   `json:"slowed,omitempty"`         // the rates and easings of groups with partitions without a stored position
 	PluginsDown    []string  `json:"plugins_down"`
 	Failing        []string  `json:"failing,omitempty"` // policies that run, but whose decisions fail, or that handle no outcomes
 	Letters        []Letters `json:"letters"`
@@ -52,7 +53,7 @@ type Rule struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Pause says that members of a group get no records.
+// Pause says that members of a group get no records, or that they are slowed.
 type Pause struct {
 	Group      string `json:"group"`
 	Reason     string `json:"reason"` // as in a line of the kind limited
@@ -85,6 +86,8 @@ func (s *Status) Fit() {
 			}
 		}
 		switch {
+		case len(s.Slowed) > 0: // the lines of those limits have the same facts
+			s.Slowed = shorten(s.Slowed, new(int))
 		case longest != nil && size(longest.InForce) > size(s.Paused):
 			longest.InForce = shorten(longest.InForce, &longest.Omitted)
 		case len(s.Paused) > 0:

@@ -29,7 +29,7 @@ type FetchLimit struct {
 	NotOn          []string              `json:"not_on,omitempty"` // proxies that serve the group without it
 	Members        []event.LimitedMember `json:"members"`
 	MembersOmitted bool                  `json:"members_omitted,omitempty"`
-	Positions      *event.Positions      `json:"positions,omitempty"` // of a pause: as last reported
+	Positions      *event.Positions      `json:"positions,omitempty"` // as last reported
 
 	Text string `json:"text"`
 }

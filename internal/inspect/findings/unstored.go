@@ -35,18 +35,18 @@ func pauseDoubts(v *ledger.View, t *ledger.Topic) (reasons []string) {
 	}
 	since := ledger.TimeOf(risk.Since).UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z")
 	if risk.Skipped != nil {
-		reasons = append(reasons, fmt.Sprintf("After a pause, the group has begun behind %s in %s, where it had no stored position. Unless a log is missing, it has skipped them. "+
+		reasons = append(reasons, fmt.Sprintf("After a pause or a rate, the group has begun behind %s in %s, where it had no stored position. Unless a log is missing, it has skipped them. "+
 			"To bring them back, take all members out, and reset the offsets of just these partitions to %s. That also repeats the later records there.",
 			count(risk.Offsets, "offset"), partitions(risk.Skipped), since))
 	}
 	if risk.Undelivered != nil {
-		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused group had no stored position, and none has been delivered. "+
-			"If none comes after the pause, the group has skipped them: take all members out, and reset the offsets of just these partitions to %s.",
+		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused or slowed group had no stored position, and none has been delivered. "+
+			"If none comes afterwards, the group has skipped them: take all members out, and reset the offsets of just these partitions to %s.",
 			partitions(risk.Undelivered), since))
 	}
 	const toCheck = "A restart then makes it skip what waits there. To check that, run report with --upstream."
 	if risk.Unchecked != nil {
-		reasons = append(reasons, fmt.Sprintf("The group was paused without a stored position in %s. %s", partitions(risk.Unchecked), toCheck))
+		reasons = append(reasons, fmt.Sprintf("The group was paused or slowed without a stored position in %s. %s", partitions(risk.Unchecked), toCheck))
 	} else if risk.Unnamed {
 		reasons = append(reasons, "The group may have been paused without a stored position in some partitions. "+toCheck)
 	}

@@ -29,11 +29,11 @@ func (v *View) StartsAtEarliest(name string) bool {
 	return v.offsetReset(&Topic{Group: &group{Name: name}}) == "earliest"
 }
 
-// PauseRiskOf returns that for the pauses of the period.
+// PauseRiskOf returns that for the pauses of the period, and for the rates and easings whose lines name partitions.
 func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 	var pauses []*limitlog.Limit
 	for _, l := range v.LimitsByGroup[t.Group.Name] {
-		if l.Pause {
+		if l.Pause || len(l.Positions.Unstored) > 0 {
 			pauses = append(pauses, l)
 			risk.Since = Earliest(risk.Since, l.From)
 		}

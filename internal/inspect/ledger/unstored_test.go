@@ -57,3 +57,16 @@ func TestRecordsThatAPauseMayHaveCost(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsThatARateMayHaveCost(t *testing.T) {
+	for positions, want := range map[string]int64{namesPartition0: 2, allStored: 0, "": 0} {
+		l := atWorkFrom10()
+		m := l.Member("pod-a")
+		m.Limited(12, 20, event.ReasonRule, logtest.RateByRule+positions).End(20)
+		m.Deliver(25, 3, 3, 1).Ack(26, "accept")
+		v, _ := viewWithTimes(t, l, "latest", 4, 2, 12.1, 15, 24)
+		if got := v.PauseRiskOf(v.Topics()[0]).Offsets; got != want {
+			t.Errorf("with %q, %d offsets are skipped, want %d", positions, got, want)
+		}
+	}
+}

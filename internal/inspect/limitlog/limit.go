@@ -49,7 +49,7 @@ type Limit struct {
 	MembersOmitted bool
 	// NotOn has the proxies that have served the group without this limit: lately, if it is in force.
 	NotOn     []string
-	Positions Positions // of a pause
+	Positions Positions // of a pause, a rate or an easing
 }
 
 // Fleet is what a reader knows about the proxies.

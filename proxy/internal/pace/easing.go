@@ -72,12 +72,13 @@ func (ms *Members) NotePause(key fetchlimit.MemberKey, limits []fetchlimit.Limit
 	now := time.Now()
 	ms.easings.Remove(key)
 	for _, l := range pauses {
-		scope := scopeOf(key, l.AllMembers)
+		all := l.AllMembers || l.AnyMember // members that start after such a pause meet its backlog, too
+		scope := scopeOf(key, all)
 		if l.NoEase {
 			ms.easings.Remove(scope)
 			continue
 		}
-		limit := fetchlimit.Limit{Reason: fetchlimit.Easing, Policy: l.Policy, Rule: l.Rule, FitLock: true, AllMembers: l.AllMembers, Member: scope}
+		limit := fetchlimit.Limit{Reason: fetchlimit.Easing, Policy: l.Policy, Rule: l.Rule, FitLock: true, AllMembers: all, Member: scope}
 		ms.easings.Add(scope, &easing{limit: limit, used: now})
 	}
 	if !eases && ms.easings.Contains(scopeOf(key, true)) { // an easing of its own, in which it is given up, keeps that one from it

@@ -182,14 +182,16 @@ func TestEasingGivesUpOnBulkWork(t *testing.T) {
 
 func TestWhoIsEased(t *testing.T) {
 	without := func(l fetchlimit.Limit) fetchlimit.Limit { l.NoEase = true; return l }
-	dry := groupPause
+	dry, allOut := groupPause, takeOut
 	dry.DryRun = true
+	allOut.AnyMember = true
 	for name, c := range map[string]struct {
 		limits       []fetchlimit.Limit
 		member, peer bool
 	}{
 		"a pause of the group":      {[]fetchlimit.Limit{groupPause}, true, true},
 		"a take-out":                {[]fetchlimit.Limit{takeOut}, true, false},
+		"a take-out of all":         {[]fetchlimit.Limit{allOut}, true, true},
 		"ease: false":               {[]fetchlimit.Limit{without(groupPause)}, false, false},
 		"ease: false for a member":  {[]fetchlimit.Limit{groupPause, without(takeOut)}, false, true},
 		"a dry run":                 {[]fetchlimit.Limit{dry}, false, false},

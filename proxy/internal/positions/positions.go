@@ -101,8 +101,9 @@ type Groups struct {
 
 type kept struct {
 	Answer
-	at    time.Time // of the answer; zero: there is none yet
-	asked time.Time // of a question that is not answered; otherwise zero
+	at       time.Time // of the answer; zero: there is none yet
+	asked    time.Time // of a question that is not answered; otherwise zero
+	outdated bool      // a member has since fetched from partitions that the answer may lack
 }
 
 // NoteQuestion notes a question of a principal whom a broker has let use the group.
@@ -154,12 +155,22 @@ func (g *Groups) makeRoom(principal, group string) bool {
 	return true
 }
 
-// Latest returns the latest answer to a principal, if that is younger than an age.
+// Outdate notes that a member has added partitions to its share session.
+func (g *Groups) Outdate(principal, group string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if k, known := g.all[group][principal]; known {
+		k.outdated = true
+		g.all[group][principal] = k
+	}
+}
+
+// Latest returns the latest answer to a principal, if that is younger than an age, and not outdated.
 func (g *Groups) Latest(principal, group string, age time.Duration) (Answer, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	k, known := g.all[group][principal]
-	return k.Answer, known && time.Since(k.at) < age
+	return k.Answer, known && !k.outdated && time.Since(k.at) < age
 }
 
 // Of returns what is known about a group, for the audit log. The result is nil if no broker was asked.

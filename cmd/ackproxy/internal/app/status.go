@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -18,7 +17,8 @@ import (
 // status describes the proxy as it is now.
 func (a *App) status() *proxystatus.Status {
 	s := &proxystatus.Status{
-		Started: a.started, Ephemeral: a.config.State.Ephemeral, Policies: []string{}, Rules: []proxystatus.RuleSet{}, Paused: a.pauses.list(),
+		Started: a.started, Ephemeral: a.config.State.Ephemeral, Policies: []string{}, Rules: []proxystatus.RuleSet{},
+		Paused: a.pauses.list(), Slowed: a.pauses.listSlowed(),
 		PluginsDown: []string{}, Letters: []proxystatus.Letters{}, FoundLetters: a.found.withLetters, StrandedSpools: a.found.stranded,
 	}
 	for _, p := range a.config.Policies {
@@ -55,7 +55,7 @@ func (a *App) roster() roster.Roster {
 	return roster.OfItself(a.instance(), buildinfo.ReadVersion().Version, a.status(), linesWait, time.Now())
 }
 
-// pauseSet has the pauses in force, as the proxy reports them to the audit log. It is safe for concurrent use.
+// pauseSet has the pauses in force, and the other limits that name positions, as the proxy reports them to the audit log. It is safe for concurrent use.
 type pauseSet struct {
 	mu  sync.Mutex
 	all map[pausePeriod]proxystatus.Pause
@@ -69,27 +69,36 @@ type pausePeriod struct {
 
 // note takes each report about a limit.
 func (s *pauseSet) note(c *event.Control) {
-	if !limitlog.IsLasting(c) || !c.Limit.Pause || c.Limit.DryRun {
+	if !limitlog.IsLasting(c) || c.Limit.DryRun {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	period := pausePeriod{limitlog.TermsOf(c), c.From}
-	if c.Kind == event.KindLimitEnded {
+	l := c.Limit
+	unstored := l.Positions != nil && len(l.Positions.Unstored) > 0
+	if c.Kind == event.KindLimitEnded || !l.Pause && !unstored {
 		delete(s.all, period)
 		return
 	}
 	if s.all == nil {
 		s.all = map[pausePeriod]proxystatus.Pause{}
 	}
-	l := c.Limit
 	s.all[period] = proxystatus.Pause{Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, AllMembers: l.AllMembers, Positions: l.Positions}
 }
 
-func (s *pauseSet) list() []proxystatus.Pause {
+func (s *pauseSet) list() []proxystatus.Pause       { return s.sorted(true) }
+func (s *pauseSet) listSlowed() []proxystatus.Pause { return s.sorted(false) }
+
+func (s *pauseSet) sorted(pauses bool) []proxystatus.Pause {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := slices.AppendSeq([]proxystatus.Pause{}, maps.Values(s.all))
+	all := []proxystatus.Pause{}
+	for period, p := range s.all {
+		if period.Pause == pauses {
+			all = append(all, p)
+		}
+	}
 	slices.SortFunc(all, func(a, b proxystatus.Pause) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Rule, b.Rule))
 	})

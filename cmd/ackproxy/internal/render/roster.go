@@ -181,7 +181,8 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 		}
 	}
 	if p.Status != nil && p.State != roster.Stopped {
-		remarks = append(remarks, pauseRemarks(p.Status.Paused)...)
+		remarks = append(remarks, pauseRemarks("pauses", p.Status.Paused)...)
+		remarks = append(remarks, pauseRemarks("slows", p.Status.Slowed)...)
 	}
 	switch s := p.LastStatus; {
 	case p.State == roster.Stopped:
@@ -195,7 +196,7 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 }
 
 // pauseRemarks says what to do about the pauses that put records at risk, or do not end by themselves.
-func pauseRemarks(pauses []proxystatus.Pause) (remarks []string) {
+func pauseRemarks(verb string, pauses []proxystatus.Pause) (remarks []string) {
 	add := func(remark string) {
 		if !slices.Contains(remarks, remark) {
 			remarks = append(remarks, remark)
@@ -207,7 +208,7 @@ func pauseRemarks(pauses []proxystatus.Pause) (remarks []string) {
 			add("has a member of " + group + " that does not join again after its take-out; restart it. The proxy's log and report name it")
 		}
 		if unstored := findings.NameUnstored(p.Positions); unstored != "" {
-			add("pauses " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnstoredRemedy, "."))
+			add(verb + " " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnstoredRemedy, "."))
 		}
 	}
 	return remarks
