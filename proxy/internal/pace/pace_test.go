@@ -322,3 +322,20 @@ func TestAnswerFromBeforeAPauseBeginsNoEasing(t *testing.T) {
 		t.Error("the easing is in force during the second pause, want it to wait for its end")
 	}
 }
+
+func TestCapFallsAfterABatchOfSeveralLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		for range 8 {
+			d := w.fetch(0, 500)
+			time.Sleep(time.Second)
+			w.acknowledge(d, policy.Accept)
+		}
+		d := w.fetch(0, 500)
+		time.Sleep((abandonedAfter + 1) * lock)
+		w.acknowledge(d, policy.Accept)
+		if limit, _ := w.limit(); int64(limit) > size(d)/(abandonedAfter+1) {
+			t.Errorf("the cap is %d after %d records in four locks, want what fits in one", limit, size(d))
+		}
+	})
+}

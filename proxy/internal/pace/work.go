@@ -28,6 +28,8 @@ type work struct {
 	held []*delivery                                   // oldest first
 	open map[policy.PartitionID]*ranges.Map[*delivery] // their offsets that are not acknowledged
 
+	abandoned []*delivery // the latest that no longer count as held, oldest first
+
 	done, busy float64       // offsets and seconds; both fade within about a third of a lock
 	unfaded    time.Duration // in which it has held any since its latest acknowledgement
 	clock      time.Time     // up to which that is counted
@@ -70,13 +72,17 @@ func isValid(r leases.Range) bool {
 // tick counts the time in which the member has held records, and drops the answers that it has abandoned. Call it before each
 // change.
 func (w *work) tick(lock time.Duration, now time.Time) {
-	before := len(w.held)
-	w.held = slices.DeleteFunc(w.held, func(d *delivery) bool { return now.Sub(d.at) > abandonedAfter*lock })
+	old := 0
+	for old < len(w.held) && now.Sub(w.held[old].at) > abandonedAfter*lock {
+		old++
+	}
 	switch {
-	case len(w.held) < before: // neither that time nor those answers say anything about its work
+	case old > 0: // unless it acknowledges them after all, neither that time nor those answers say anything about its work
+		w.abandoned = w.held[:old:old]
+		w.held = w.held[old:]
 		w.unfaded = 0
 		w.most = len(w.held)
-	case before > 0:
+	case len(w.held) > 0:
 		w.unfaded += now.Sub(w.clock)
 	}
 	w.clock = now
@@ -134,6 +140,7 @@ func take(open *ranges.Map[*delivery], first, last int64) (offsets int64) {
 func (w *work) acknowledge(asked []policy.Decided, lock time.Duration) (finishedFull bool) {
 	var done int64
 	older := false
+	abandoned := w.leftAbandoned()
 	for i := range asked {
 		open := w.open[policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}]
 		for _, piece := range asked[i].Pieces {
@@ -150,6 +157,10 @@ func (w *work) acknowledge(asked []policy.Decided, lock time.Duration) (finished
 	}
 	if older && w.largest == 0 { // it was busy with a batch from before the cap, and what it has fetched ahead has only waited
 		w.unfaded = 0
+	}
+	if w.leftAbandoned() < abandoned { // it was only slow
+		w.unfaded = max(w.unfaded, w.clock.Sub(w.abandoned[0].at))
+		w.abandoned = nil
 	}
 	if done == 0 {
 		return false
@@ -178,6 +189,13 @@ func (w *work) acknowledge(asked []policy.Decided, lock time.Duration) (finished
 	fits := perSecond * lock.Seconds() / 2 / float64(max(w.most, 1))
 	w.fit = int32(max(1, min(fits, float64(2*w.largest), math.MaxInt32-1)))
 	return finishedFull
+}
+
+func (w *work) leftAbandoned() (offsets int64) {
+	for _, d := range w.abandoned {
+		offsets += d.left
+	}
+	return offsets
 }
 
 func (w *work) holdsFullAnswer() bool {
