@@ -89,14 +89,14 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	if a.Answer == OK && v.Options.Window > 0 && b.rose && b.lag-b.held-b.arrived[ledger.Age10s] >= enoughRecords {
 		a = notChecked("It has grown lately. Look again in a minute.")
 	}
-	if a.Answer == OK && b.contradictsLog(v, row) {
-		a = notChecked("The brokers count older records that the log shows as settled. After a reset of the offsets, it has had no effect yet: stop the members, and start them again.")
-	}
 	if a.Answer == OK && v.Brokers.Replication[t.Name].InDoubt {
 		a = notChecked("A partition has only one replica in sync. Grant DescribeConfigs on the topic, to see whether records get through.")
 	}
 	if a.Answer == OK && b.unstarted > 0 {
 		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition"))
+	}
+	if a.Answer == OK && b.contradictsLog(v, row) {
+		a = notChecked("The brokers count older records that the log shows as settled. If the group's offsets were reset, that takes effect only when its members restart.")
 	}
 	return a, found(findings...)
 }

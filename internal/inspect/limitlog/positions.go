@@ -65,11 +65,12 @@ func (p *Positions) join(other *Positions) {
 	}
 }
 
-// PauseStarts returns when the pauses of groups have begun, in no order.
+// PauseStarts returns when the pauses of groups have begun, and the other limits that name unstored positions, in no order.
 func (rs *Reports) PauseStarts() (all []int64) {
 	first := map[Terms]int64{} // the proxies of a group begin the same pause one after the other
-	for key := range rs.all {
-		if at, known := first[key.Terms]; key.Pause && !key.DryRun && (!known || key.from < at) {
+	for key, r := range rs.all {
+		risky := key.Pause && !key.DryRun || len(r.positions.Unstored) > 0
+		if at, known := first[key.Terms]; risky && (!known || key.from < at) {
 			first[key.Terms] = key.from
 		}
 	}
