@@ -117,7 +117,7 @@ func (s *Server) sweepTakeOuts(now time.Time) {
 			continue
 		}
 		s.log.Warn().Str("group", m.Group).Str("rule", f.Limit.Rule).Str("client_id", m.ClientID).Str("member", m.ID).
-			Msg("a rule has paused this member, but has matched no heartbeat of it here for 12 s. Unless another proxy takes it out, nobody reads its partitions, " +
+			Msg("a rule has paused this member, but has matched no heartbeat of it here for 16 s. Unless another proxy takes it out, nobody reads its partitions, " +
 				"and either way a reset of the group's offsets has no effect. Send all connections of a client to one replica, with one client id")
 	}
 }

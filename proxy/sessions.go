@@ -47,7 +47,8 @@ func (s *sessions) open(c *conn, member fetchlimit.MemberKey) {
 	}
 	if earlier := s.byConn[c]; earlier != nil {
 		s.remove(earlier)
-		s.setDetached(earlier.member, c.info.Upstream, true)
+		succeeded := earlier.closed && earlier.member.Group == member.Group // the close of the connection then frees the group
+		s.setDetached(earlier.member, c.info.Upstream, !succeeded)
 	}
 	s.setDetached(member, c.info.Upstream, false)
 	s.remove(s.find(member, c.info.Upstream))
@@ -165,7 +166,8 @@ func (c *conn) endLeases(why policy.LapseReason) {
 	c.leases.End(why, func(principal, group, id string) bool {
 		member := fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}
 		other, open := s.sessions.at(member, c.info.Upstream)
-		return open && other.opened.Before(c.closing) || slices.Contains(s.sessions.detachedAt(member), c.info.Upstream)
+		detached := slices.Contains(s.sessions.detachedAt(member), c.info.Upstream)
+		return open && other.opened.Before(c.closing) || detached && why == policy.ConnectionClosed // a broker that has stopped has no sessions
 	})
 	if hadSession {
 		s.leases.EndSession(had.member.Group, had.member.ID, c.client.Load(), why, c.closing)

@@ -166,7 +166,7 @@ func TestRates(t *testing.T) {
 	for _, rate := range []float64{0.1, 3, 1000} {
 		synctest.Test(t, func(t *testing.T) {
 			var rates Rates
-			member := Member{"User:a", "g", "m"}
+			member := Member{Principal: "User:a", Group: "g", ID: "m"}
 			var records, fetches int64
 			for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); {
 				allowed, wait := rates.Allowance(member, rate)
@@ -179,7 +179,7 @@ func TestRates(t *testing.T) {
 				t.Errorf("the rate %v gives %.2f records a second in %d fetches", rate, got, fetches)
 			}
 			rates.Spend(member, rate, 1e6)
-			if allowed, _ := rates.Allowance(Member{"User:b", "g", "m"}, rate); allowed == 0 {
+			if allowed, _ := rates.Allowance(Member{Principal: "User:b", Group: "g", ID: "m"}, rate); allowed == 0 {
 				t.Error("another principal with the same ids has no allowance, want its own")
 			}
 		})

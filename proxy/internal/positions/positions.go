@@ -113,6 +113,7 @@ func (g *Groups) NoteQuestion(principal, group string) {
 	if g.makeRoom(principal, group) {
 		k := g.all[group][principal]
 		k.asked = time.Now()
+		k.outdated = false
 		g.all[group][principal] = k
 	}
 }
@@ -132,7 +133,7 @@ func (g *Groups) Note(principal, group string, a Answer) (changed bool) {
 		return false
 	}
 	before := g.of(group)
-	g.all[group][principal] = kept{Answer: a, at: time.Now()}
+	g.all[group][principal] = kept{Answer: a, at: time.Now(), outdated: g.all[group][principal].outdated}
 	return !reflect.DeepEqual(before, g.of(group))
 }
 
@@ -157,10 +158,22 @@ func (g *Groups) makeRoom(principal, group string) bool {
 
 // Outdate notes that a member has added partitions to its share session.
 func (g *Groups) Outdate(principal, group string) {
+	g.update(principal, group, func(k *kept) { k.outdated = true })
+}
+
+// Abandon notes that a question will get no answer, and is due again.
+func (g *Groups) Abandon(principal, group string) {
+	g.update(principal, group, func(k *kept) {
+		k.asked = time.Time{}
+		k.outdated = true
+	})
+}
+
+func (g *Groups) update(principal, group string, change func(*kept)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if k, known := g.all[group][principal]; known {
-		k.outdated = true
+		change(&k)
 		g.all[group][principal] = k
 	}
 }

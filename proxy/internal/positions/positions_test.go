@@ -54,3 +54,27 @@ func TestQuestionIsAwaitedUntilItsAnswer(t *testing.T) {
 		t.Error("the question is awaited after its answer")
 	}
 }
+
+func TestWhenAQuestionIsDueAgain(t *testing.T) {
+	var g Groups
+	fresh := func() bool {
+		_, fresh := g.Latest("alice", "g", time.Minute)
+		return fresh
+	}
+	g.NoteQuestion("alice", "g")
+	g.Outdate("alice", "g")
+	g.Note("alice", "g", Answer{})
+	if fresh() {
+		t.Error("an answer is fresh although partitions were added after its question, want it outdated")
+	}
+	g.NoteQuestion("alice", "g")
+	g.Note("alice", "g", Answer{})
+	if !fresh() {
+		t.Error("the next answer is outdated, want it fresh")
+	}
+	g.NoteQuestion("alice", "g")
+	g.Abandon("alice", "g")
+	if g.Awaited("alice", "g") || fresh() {
+		t.Error("a question without an answer holds up the next, want that due")
+	}
+}

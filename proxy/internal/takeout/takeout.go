@@ -19,8 +19,8 @@ const (
 	sessionTimeout = time.Minute
 	// JoinWithin is how long a refused member may take to join. The libraries that do so need less than a second.
 	JoinWithin = 15 * time.Second
-	// heartbeatWithin covers two heartbeats at the default interval. A later warning would come after the reset that it is about.
-	heartbeatWithin = 12 * time.Second
+	// heartbeatWithin covers the longest interval between heartbeats that brokers allow by default.
+	heartbeatWithin = 16 * time.Second
 	// reportInterval keeps the line about a member that has not joined from looking abandoned.
 	reportInterval = time.Minute
 )
