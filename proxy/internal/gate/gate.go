@@ -21,7 +21,7 @@ const (
 	// longestYield lets other members get the records that a delayed fetch has released.
 	longestYield = 200 * time.Millisecond
 	// shortPoll is how long an idle broker may keep the fetch of a capped member for which another broker has records. librdkafka
-	// asks its brokers in turns.
+	// asks for its partitions in turns.
 	shortPoll = time.Millisecond
 )
 
@@ -51,7 +51,7 @@ type Pace struct {
 	Measured      bool          // the other fields are from its earlier fetches
 	Fit           int32         // offsets of one answer that fit its lock; 0: unknown
 	QuotaWait     time.Duration // until a quota lets it take records from this broker
-	MoreElsewhere bool          // this broker has had too few records for it, and since then another enough
+	MoreElsewhere bool          // this broker has had too few records for it, and another enough
 }
 
 // Active reports whether there is any cause.

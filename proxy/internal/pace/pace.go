@@ -39,8 +39,6 @@ type member struct {
 	brokers map[string]*broker // by address
 	lock    time.Duration
 	seen    time.Time
-
-	fullAnswers int // from all brokers
 }
 
 // Any reports whether anything is known about any member. It takes no lock.
@@ -73,9 +71,16 @@ func (ms *Members) Inputs(key fetchlimit.MemberKey, upstream string) (p gate.Pac
 	p.Fit = m.fit
 	if b := m.brokers[upstream]; b != nil {
 		p.QuotaWait = max(0, b.next.Sub(now))
-		p.MoreElsewhere = b.fullAnswers < m.fullAnswers && b.full.IsZero() && m.hasBacklog(now)
+		p.MoreElsewhere = m.mayHurry(b) && b.full.IsZero() && m.hasBacklog(now)
 	}
 	return p, easing
+}
+
+// mayHurry keeps a member from spinning on an idle broker while it works, or while the broker with the backlog hangs. librdkafka
+// asks a broker once for each partition, and may begin that before the proxy has seen its acknowledgements.
+func (m *member) mayHurry(b *broker) bool {
+	const mostPartitions = 100
+	return b.shortAnswers == 0 || len(m.held) == 0 && b.shortAnswers < mostPartitions
 }
 
 // hasBacklog reports whether a broker has filled the member's latest fetch, and may be asked again.
@@ -128,11 +133,13 @@ func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied, give
 	}
 	if delivery.full {
 		b.full = now
-		m.fullAnswers++
+		for _, each := range m.brokers {
+			each.shortAnswers = 0
+		}
 	} else if !emptied {
 		b.full = time.Time{}
+		b.shortAnswers++
 	}
-	b.fullAnswers = m.fullAnswers
 	ms.noteBacklog(key, delivery.full || emptied || m.holdsFullAnswer(), m.lock, now)
 	return emptied, ms.giveUpIfStuck(key, m, now)
 }

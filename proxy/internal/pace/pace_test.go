@@ -248,16 +248,27 @@ func TestMoreElsewhere(t *testing.T) {
 		return p.MoreElsewhere
 	}
 	w.fetch(1, 0)
-	w.fetch(0, 500) // librdkafka may ask the next broker before the proxy has seen it acknowledge these
-	first, own := more(1), more(0)
-	w.fetch(1, 0)
-	again := more(1)
-	w.fetch(0, 500)
-	next := more(1)
-	w.fetch(0, 0)
-	if got, want := [...]bool{first, own, again, next, more(1)}, [...]bool{true, false, false, true, false}; got != want {
-		t.Errorf("after a full answer, at its broker, a second time, after the next one, and after the backlog: %v, want %v", got, want)
+	check := func(when string, broker int32, want bool) {
+		t.Helper()
+		if got := more(broker); got != want {
+			t.Errorf("%s, the poll is short: %v, want %v", when, got, want)
+		}
 	}
+	d := w.fetch(0, 500)
+	check("after a full answer", 1, true)
+	check("at the broker with the backlog", 0, false)
+	w.fetch(1, 0)
+	check("a second time while it works", 1, false)
+	w.acknowledge(d, policy.Accept)
+	check("when it holds nothing", 1, true)
+	for range 100 {
+		w.fetch(1, 0)
+	}
+	check("while the other broker hangs", 1, false)
+	w.fetch(0, 500)
+	check("after the next full answer", 1, true)
+	w.fetch(0, 0)
+	check("after the backlog", 1, false)
 }
 
 func TestEverythingIsForgotten(t *testing.T) {

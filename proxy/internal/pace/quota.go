@@ -26,7 +26,7 @@ type broker struct {
 	since  time.Time // when that was set
 	recent []second  // of the last quotaWindow, oldest first
 
-	fullAnswers int // the member's, at this broker's latest answer
+	shortAnswers int // since any broker has last filled the cap
 }
 
 type second struct {
