@@ -88,7 +88,8 @@ func TestOlderReleaseReadsNewerLimits(t *testing.T) {
 	m.Limited(15, 20, event.ReasonNotRejoined, after+`"pause":true,"leave":true`)
 	m.Control(20, `"kind":"status","status":{"policies":[],"rules":[],"plugins_down":[],"letters":[],"paused":[`+
 		`{"group":"billing","reason":"rule","rule":"database-down","all_members":true,`+positions+`},`+
-		`{"group":"billing","reason":"not_rejoined","rule":"bad-pod","all_members":false}]}`)
+		`{"group":"billing","reason":"not_rejoined","rule":"bad-pod","all_members":false}],`+
+		`"slowed":[{"group":"labels","reason":"rule","rule":"go-slowly","all_members":true,`+positions+`}]}`)
 	dir := t.TempDir()
 	log := write(t, filepath.Join(dir, "audit.jsonl"), l.String())
 
@@ -114,7 +115,10 @@ func TestOlderReleaseReadsNewerLimits(t *testing.T) {
 		if !strings.Contains(status, "billing (rule database-down)") || !strings.Contains(status, "bad-pod") || strings.Contains(status, "orders:1,2") != want.knows {
 			t.Errorf("%s has the status %s; want both pauses, and the partitions: %v", program, status, want.knows)
 		}
-		if lines := output(t, dir, program, "tail", log); !strings.Contains(lines, "easing") || !strings.Contains(lines, "not rejoined") {
+		if strings.Contains(status, "slows labels") != want.knows {
+			t.Errorf("%s has the status %s; want the slowed group: %v", program, status, want.knows)
+		}
+		if lines := output(t, dir, program, "tail", "--until", "1s", log); !strings.Contains(lines, "easing") || !strings.Contains(lines, "not rejoined") {
 			t.Errorf("%s shows these lines, want each reason:\n%s", program, lines)
 		}
 	}
