@@ -122,3 +122,12 @@ func TestFetchLimits(t *testing.T) {
 		}
 	})
 }
+
+func TestTakeOutOfAnyMember(t *testing.T) {
+	for match, want := range map[string]bool{`member: "*"`: true, `client_id: "*"`: true, `client_id: "pod-*"`: false, `member: "*", client_id: pod-a`: false} {
+		r := newRig(t, `rules: [{name: out, match: {group: billing, type: fetch, `+match+`}, do: {pause: true}}]`, Options{})
+		if limits := r.rules.FetchLimits(nil, request("a", 1)); len(limits) != 1 || limits[0].AnyMember != want {
+			t.Errorf("%s gives the limits %+v, want one that is for any member: %v", match, limits, want)
+		}
+	}
+}

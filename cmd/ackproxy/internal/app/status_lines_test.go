@@ -64,3 +64,19 @@ func TestPauseThatReplacesAnother(t *testing.T) {
 		t.Errorf("paused after the end: %v", got)
 	}
 }
+
+func TestGroupIsSlowedOnlyWhileAPositionIsUnstored(t *testing.T) {
+	t.Parallel()
+	var set pauseSet
+	unstored := &event.Positions{Unstored: []event.TopicPartitions{{Topic: "orders", Partitions: []int32{1}}}}
+	for _, step := range []struct {
+		positions *event.Positions
+		want      int
+	}{{nil, 0}, {unstored, 1}, {new(event.Positions), 0}} {
+		limit := &event.FetchLimit{Group: "billing", Rule: "slowly", RatePerMember: 1, Positions: step.positions}
+		set.note(&event.Control{Kind: event.KindLimited, Reason: event.ReasonRule, Limit: limit})
+		if slowed, paused := len(set.listSlowed()), len(set.list()); slowed != step.want || paused != 0 {
+			t.Errorf("with the positions %v, %d groups are slowed, and %d paused; want %d and 0", step.positions, slowed, paused, step.want)
+		}
+	}
+}
