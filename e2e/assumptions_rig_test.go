@@ -97,6 +97,12 @@ func (r *rawRun) hangUp(c *attack.Conn) {
 	noError(r, errors.Join(err, c.Close()))
 }
 
+// addBystander opens another session of a group. With the last one, the broker drops the group's state, perhaps before it has
+// stored the delivery counts.
+func (r *rawRun) addBystander(g *rawGroup) {
+	r.send(r.dial("bystander"), r.outsider(g).fetch(0))
+}
+
 // newGroup creates a group whose locks last for so long. Rules look at the end of its name.
 func (r *rawRun) newGroup(suffix string, lock time.Duration) *rawGroup {
 	g := &rawGroup{name: r.prefix + "-" + suffix, history: recordHistory{}, held: map[int64]bool{}}

@@ -128,6 +128,7 @@ var unusualClients = []struct {
 		other := r.dial("worker")
 		r.send(c, m.fetch(4))
 		m.fetchRest(other)
+		r.addBystander(m.group)
 		r.hangUp(c) // the broker takes back the records of both connections
 		successor := r.join(other, m.group)
 		for again := 0; again < rawRecords; {
@@ -286,6 +287,7 @@ var unusualClients = []struct {
 		c, m := r.begin()
 		m.fetchRest(c)
 		r.send(c, m.acknowledge(offsets(0, 5)))
+		r.addBystander(m.group)
 		r.hangUp(c)
 		c = r.dial("worker")
 		successor := r.join(c, m.group)
