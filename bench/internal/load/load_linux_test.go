@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/bench/internal/frames"
 	"github.com/ackproxy/ackproxy/bench/internal/standin"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 // Roles of child processes, as in the benchmark. They need their own processes, because raw system calls block
@@ -78,13 +79,7 @@ func terminate(upstream string) error {
 // ended.
 func startBroker(t *testing.T) (addr string, complaints func() string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	l.Close()
-	return start(t, standinRole+"="+port)
+	return start(t, fmt.Sprint(standinRole, "=", testkit.Ports(t, 1)))
 }
 
 func start(t *testing.T, role string) (addr string, complaints func() string) {
