@@ -350,3 +350,27 @@ func TestCapFallsAfterABatchOfSeveralLocks(t *testing.T) {
 		}
 	})
 }
+
+// The first acknowledgement of a burst carries the time of all, so the cap dips for a moment.
+func TestDipOfTheCapDoesNotEndTheEasing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		var held []leases.Delivery // two answers of each broker, as franz-go holds them
+		for i := range int32(6) {
+			held = append(held, w.fetch(i%3, 500))
+		}
+		for round := range 30 {
+			for _, d := range held[:3] {
+				time.Sleep(time.Duration(size(d)) * 900 * time.Millisecond)
+			}
+			for _, d := range held[:3] {
+				w.acknowledge(d, policy.Accept)
+				held = append(held, w.fetch(d.Partition.Index, 500))
+			}
+			held = held[3:]
+			if _, eased := w.limit(); !eased {
+				t.Fatalf("the easing gives up in round %d, want it to go on for a member whose cap has risen", round)
+			}
+		}
+	})
+}

@@ -36,7 +36,7 @@ type work struct {
 
 	most    int   // answers that it has held at once
 	largest int64 // offsets of an answer that it has finished
-	singles int   // finished answers that had filled a cap of 1
+	singles int   // finished answers that had filled a cap of 1, since it last got a larger one
 	fit     int32 // the cap; 0 until the first acknowledgement
 	unheard bool  // it has had more answers than anybody holds, as when its acknowledgements pass another proxy
 }
@@ -91,6 +91,9 @@ func (w *work) tick(lock time.Duration, now time.Time) {
 // receive adds an answer. It replaces earlier deliveries of the same offsets.
 func (w *work) receive(d *delivery, partitions []leases.Delivery, now time.Time) {
 	d.at = now
+	if d.offsets > 1 { // its cap has risen, so a later dip to 1 is no sign of bulk work
+		w.singles = 0
+	}
 	w.unheard = w.unheard || len(w.held) >= maxHeld
 	if w.open == nil || len(w.held) >= maxHeld || w.runs() > maxRuns {
 		w.held = nil
