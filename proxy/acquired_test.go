@@ -92,9 +92,8 @@ func (b *deliveryBook) Delivered(d *policy.Delivery) {
 }
 
 // TestDeliveries delivers records to a share consumer. It compares what a policy finds for each acknowledged offset
-// with what the consumer got.
+// with what the consumer got. It runs alone, for the same reason as TestShareConsumer.
 func TestDeliveries(t *testing.T) {
-	t.Parallel()
 	for name, src := range sources {
 		for _, records := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " records ", records), func(t *testing.T) { deliveries(t, src, records) })

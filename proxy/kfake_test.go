@@ -128,8 +128,10 @@ func client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 
 // TestShareConsumer delivers records to share consumers through the proxy. It compares what they acknowledged with what
 // was observed.
+//
+// It runs alone. Under the race detector, the tests with large frames can hold up the process for seconds. franz-go gives up a
+// fetch that is 5 s late, and then drops the acknowledgements that it has not sent.
 func TestShareConsumer(t *testing.T) {
-	t.Parallel()
 	for name, src := range sources {
 		t.Run(name, func(t *testing.T) { shareConsumer(t, src) })
 	}
