@@ -89,3 +89,26 @@ func wideEncoding(b []byte) encoding.Encoding {
 	}
 	return nil
 }
+
+// Decode converts a saved text to UTF-8, and changes nothing else. The function converts back, so that an edit leaves all
+// other bytes as they were.
+func Decode(b []byte) (text []byte, encode func([]byte) []byte) {
+	var e encoding.Encoding
+	switch has := func(prefix string) bool { return bytes.HasPrefix(b, []byte(prefix)) }; {
+	case !Wide(b):
+		return b, func(text []byte) []byte { return text }
+	case has("\xff\xfe\x00\x00"):
+		e = utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)
+	case has("\x00\x00\xfe\xff"):
+		e = utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
+	case has("\xfe\xff"), has("\x00"):
+		e = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+	default:
+		e = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	}
+	text, _ = e.NewDecoder().Bytes(b) // both directions replace what they cannot read
+	return text, func(text []byte) []byte {
+		wide, _ := e.NewEncoder().Bytes(text)
+		return wide
+	}
+}

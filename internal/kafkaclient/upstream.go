@@ -62,3 +62,6 @@ func (u *Upstream) Address(id int32, advertised string) string {
 	}
 	return advertised
 }
+
+// IsUpstream reports whether Resolve has found this to be the cluster behind the proxy.
+func (c Cluster) IsUpstream() bool { return c.upstream != nil }

@@ -10,10 +10,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-const (
-	maxRules = 256     // each has its own metric series
-	maxFile  = 1 << 20 // bytes, as of a ConfigMap
-)
+const maxRules = 256 // each has its own metric series
+
+// MaxFile is the size of the largest file of rules, and of a ConfigMap.
+const MaxFile = 1 << 20
 
 // Config is the configuration of the policy.
 type Config struct {
@@ -45,9 +45,9 @@ func ReadFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if len(text) > maxFile {
-		return nil, fmt.Errorf("it is larger than %s", settings.FormatSize(maxFile))
+	text, err := io.ReadAll(io.LimitReader(f, MaxFile+1))
+	if len(text) > MaxFile {
+		return nil, fmt.Errorf("it is larger than %s", settings.FormatSize(MaxFile))
 	}
 	return text, err
 }

@@ -102,7 +102,7 @@ func TestReload(t *testing.T) {
 			{"rules: [", "l", 10 * time.Second, true, 2},
 			{"", "l", 10 * time.Second, true, 2},
 			{"missing", "l", 10 * time.Second, true, 2},
-			{strings.Repeat("#", maxFile+1), "l", 3 * time.Second, true, 2},
+			{strings.Repeat("#", MaxFile+1), "l", 3 * time.Second, true, 2},
 			{retry + "\n", "l", 10 * time.Second, false, 2},
 			{"rules:\n# none", "j", 10 * time.Second, false, 3},
 		} {

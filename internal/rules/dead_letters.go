@@ -23,7 +23,7 @@ func WarnOfLosses(rules []Rule, letters Letters, m *settings.Mistakes) {
 	for i := range rules {
 		r, key := &rules[i], keyOf(i)+".do.change"
 		switch {
-		case r.DryRun || r.expired():
+		case r.DryRun || r.Expired():
 		case r.Do.Change == "reject" && !letters.OnReject:
 			m.Warn(key, "the records that the rule "+r.Name+" rejects are lost: the broker gives them up, and no policy dlq writes their dead letters",
 				"add dlq for Rejects; if the proxy has it already, check with its configuration: -c FILE")

@@ -68,7 +68,7 @@ func (m *Match) Short() string {
 func (p *Policy) FetchLimits(to []fetchlimit.Limit, r *policy.Request) []fetchlimit.Limit {
 	all := p.set.Load().forFetches
 	for i := range all {
-		if rule := &all[i]; rule.MatchesMember(r) && !rule.expired() {
+		if rule := &all[i]; rule.MatchesMember(r) && !rule.Expired() {
 			to = append(to, rule.limit)
 		}
 	}
@@ -77,12 +77,12 @@ func (p *Policy) FetchLimits(to []fetchlimit.Limit, r *policy.Request) []fetchli
 
 // Pauses implements fetchlimit.Rules.
 func (p *Policy) Pauses() bool {
-	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit.IsPause() && !r.expired() })
+	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit.IsPause() && !r.Expired() })
 }
 
 // InForce implements fetchlimit.Rules.
 func (p *Policy) InForce(l fetchlimit.Limit) bool {
-	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit == l && !r.expired() })
+	return slices.ContainsFunc(p.set.Load().forFetches, func(r fetchRule) bool { return r.limit == l && !r.Expired() })
 }
 
 // CountFetch implements fetchlimit.Rules.
@@ -99,5 +99,5 @@ func fetchResult(dry bool) string {
 	return limited
 }
 
-// expired reports whether the time in until has come.
-func (r *Rule) expired() bool { return r.Until != nil && !time.Now().Before(r.Until.utc) }
+// Expired reports whether the time in until has come.
+func (r *Rule) Expired() bool { return r.Until != nil && !time.Now().Before(r.Until.utc) }

@@ -130,12 +130,12 @@ var (
 
 // ReadsRecords reports whether a present rule has a key or a header.
 func (p *Policy) ReadsRecords() bool {
-	return slices.ContainsFunc(p.set.Load().readRecords, func(r *Rule) bool { return !r.expired() })
+	return slices.ContainsFunc(p.set.Load().readRecords, func(r *Rule) bool { return !r.Expired() })
 }
 
 // Acts reports whether a present rule for acknowledgements is more than a dry run.
 func (p *Policy) Acts() bool {
-	return slices.ContainsFunc(p.set.Load().prepared, func(r prepared) bool { return !p.IsDry(r.Rule) && !r.expired() })
+	return slices.ContainsFunc(p.set.Load().prepared, func(r prepared) bool { return !p.IsDry(r.Rule) && !r.Expired() })
 }
 
 // Ignores reports whether no rule can match a request as the client has sent it, and Wants need not see it.

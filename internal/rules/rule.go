@@ -14,8 +14,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// maxName keeps the name of a rule whole in audit lines and labels, in bytes.
-const maxName = 64
+// MaxName keeps the name of a rule whole in audit lines and labels, in bytes.
+const MaxName = 64
+
+// maxNote leaves room in a line for the notes of many rules, in bytes.
+const maxNote = 200
 
 // Rule is a rule as it is written.
 type Rule struct {
@@ -24,6 +27,7 @@ type Rule struct {
 	Do     Do     `yaml:"do"`
 	Until  *Time  `yaml:"until" help:"the rule ends at this time, as in 2027-01-05T09:30:00Z; the zone is required"`
 	DryRun bool   `yaml:"dry_run" help:"change nothing, and say what the rule would have done; later rules still apply"`
+	Note   string `yaml:"note" help:"who has written the rule, and why; status, report and the audit log show it"`
 }
 
 // LimitsFetches reports whether the rule acts on deliveries, and not on acknowledgements.

@@ -39,8 +39,11 @@ type typeSet uint8
 func (s *typeSet) add(t uint8) { *s |= 1 << t }
 
 func newSet(file string, text []byte, rules []Rule) *Set {
-	return &Set{File: file, SHA256: fmt.Sprintf("%x", sha256.Sum256(text)), Rules: rules}
+	return &Set{File: file, SHA256: Checksum(text), Rules: rules}
 }
+
+// Checksum returns what a proxy states for a text of rules.
+func Checksum(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
 // prepare completes a set before it takes effect.
 func (p *Policy) prepare(s *Set) {
@@ -93,7 +96,7 @@ func (r *prepared) mayMatch(request *policy.Request, d *delivered) bool {
 	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) || d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
 		return false
 	}
-	if !r.MatchesMember(request) || r.Match.API != nil && !slices.Contains(r.Match.API, request.Carrier) || r.expired() {
+	if !r.MatchesMember(request) || r.Match.API != nil && !slices.Contains(r.Match.API, request.Carrier) || r.Expired() {
 		return false
 	}
 	for i := range d.acquired {

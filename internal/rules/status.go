@@ -11,9 +11,33 @@ func (p *Policy) Status() proxystatus.RuleSet {
 	status := proxystatus.RuleSet{Policy: p.name, SHA256: set.SHA256, Stale: p.broken.Load(), InForce: []proxystatus.Rule{}}
 	for i := range set.Rules {
 		r := &set.Rules[i]
-		if pattern.FitsAny(r.Match.Proxy, p.options.Instance) && !r.expired() {
-			status.InForce = append(status.InForce, proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r)})
+		if pattern.FitsAny(r.Match.Proxy, p.options.Instance) && !r.Expired() {
+			status.InForce = append(status.InForce, proxystatus.Rule{Name: r.Name, DryRun: p.IsDry(r), Note: r.Note})
 		}
 	}
 	return status
+}
+
+// File returns the absolute path of the file of rules, or "" if they are in the configuration.
+func (p *Policy) File() string {
+	if file := p.set.Load().File; file != "" {
+		return absolute(file)
+	}
+	return ""
+}
+
+// LimitsOn appends what the rules in force do to all members of a group that use this proxy.
+func (p *Policy) LimitsOn(to []proxystatus.Limit, group string) []proxystatus.Limit {
+	for _, r := range p.set.Load().forFetches {
+		switch l := &r.limit; {
+		case !l.AllMembers && !l.AnyMember, r.Expired(), !pattern.FitsAny(r.Match.Group, group):
+		case l.IsRate():
+			to = append(to, proxystatus.Rate)
+		case l.IsPause() && fitsAll(r.Match.Proxy):
+			to = append(to, proxystatus.Paused)
+		case l.IsPause():
+			to = append(to, proxystatus.TakeOut)
+		}
+	}
+	return to
 }

@@ -27,8 +27,12 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	switch {
 	case r.Name == "":
 		m.Add(key, "the rule has no name", "write one: the audit log names the rule of each change")
-	case len(r.Name) > maxName || strings.ContainsFunc(r.Name, unicode.IsControl):
-		m.Add(key+".name", "is too long, or has a control character", fmt.Sprintf("write one line of up to %d bytes", maxName))
+	case len(r.Name) > MaxName || strings.ContainsFunc(r.Name, unicode.IsControl):
+		m.Add(key+".name", "is too long, or has a control character", fmt.Sprintf("write one line of up to %d bytes", MaxName))
+	}
+	r.Note = strings.TrimSpace(r.Note) // a folded scalar ends with a line break
+	if len(r.Note) > maxNote || strings.ContainsFunc(r.Note, unicode.IsControl) {
+		m.Add(key+".note", "is too long, or has a control character", fmt.Sprintf("write one line of up to %d bytes", maxNote))
 	}
 	switch {
 	case len(r.Match.Type) == 0:

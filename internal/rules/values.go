@@ -39,6 +39,9 @@ func (r *Rate) UnmarshalText(b []byte) error {
 // Time is a time that was written with its zone. Proxies may run in other zones than the person who writes it.
 type Time struct{ utc time.Time }
 
+// Before reports whether t is the earlier time.
+func (t *Time) Before(other *Time) bool { return t.utc.Before(other.utc) }
+
 // UnmarshalText reads RFC 3339, also with a space in place of the T, without seconds, or with a zone as date(1) prints it.
 func (t *Time) UnmarshalText(b []byte) error {
 	text := strings.ToUpper(strings.TrimSpace(string(b)))

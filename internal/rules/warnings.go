@@ -48,7 +48,7 @@ func warn(r *Rule, earlier []Rule, m *settings.Mistakes, key string) {
 	if low, _ := selector.CountBounds(); low > highestLimit {
 		m.Warn(in+"delivery_count", fmt.Sprintf("the rule can never match: brokers deliver a record at most %d times", highestLimit), "write a lower count")
 	}
-	if r.expired() {
+	if r.Expired() {
 		m.Warn(key+".until", "has passed, so the rule "+r.Name+" has no effect", "remove the rule, or write a later time")
 	}
 	if r.LimitsFetches() { // all that match apply, so none shadows another
@@ -88,7 +88,7 @@ func shadowedBy(r *Rule, earlier []Rule) (names []string) {
 		}
 	}
 	for i := range earlier {
-		if earlier[i].DryRun || earlier[i].Until != nil || !earlier[i].Match.covers(&r.Match) {
+		if earlier[i].DryRun || earlier[i].Until != nil || !earlier[i].Match.Covers(&r.Match) {
 			continue
 		}
 		other := earlier[i].Match.selector()
@@ -104,8 +104,8 @@ func shadowedBy(r *Rule, earlier []Rule) (names []string) {
 	return names
 }
 
-// covers reports whether m certainly matches all that other does, apart from types and delivery counts.
-func (m *Match) covers(other *Match) bool {
+// Covers reports whether m certainly matches all that other does, apart from types and delivery counts.
+func (m *Match) Covers(other *Match) bool {
 	names := func(wide, narrow []pattern.Pattern) bool {
 		return slices.Contains(wide, pattern.All) || coversAll(wide, narrow, pattern.Pattern.Covers)
 	}
