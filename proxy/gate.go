@@ -265,7 +265,7 @@ func (r *responses) warnIfIneffective(l *fetchlimit.Limit, records int64) {
 	var problem string
 	switch {
 	case r.x.empty && records > 0:
-		problem = "this broker has delivered records to a fetch that asked for none, as the embedded broker does, so the rule cannot hold them back"
+		problem = "this broker has delivered records to a fetch that asked for none, so the rule cannot hold them back"
 	case !l.Pause && r.x.version < frames.RecordLimitVersion && !r.c.broker.recordLimit.Load():
 		problem = "this broker lacks the mode record_limit (Kafka 4.2), so the rule can limit only whole batches of the producer"
 	}

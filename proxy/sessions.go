@@ -34,6 +34,8 @@ type sessions struct {
 	// detached has the brokers at which another member has since opened a session over a member's connection. No close of a
 	// connection then ends the member's session, releases its records, or makes the broker forget the positions of its group.
 	detached *simplelru.LRU[fetchlimit.MemberKey, []string]
+	// former has the groups of sessions that have ended. A group whose members keep crashing is there all the same.
+	former *simplelru.LRU[string, formerGroup]
 }
 
 // open replaces the sessions that the connection and, at its broker, the member had.
@@ -44,6 +46,7 @@ func (s *sessions) open(c *conn, member fetchlimit.MemberKey) {
 		s.byConn = map[*conn]*session{}
 		s.byMember = map[fetchlimit.MemberKey][]*session{}
 		s.detached, _ = simplelru.NewLRU[fetchlimit.MemberKey, []string](maxDetached, nil) // fails only for sizes below 1
+		s.former, _ = simplelru.NewLRU[string, formerGroup](maxFormerGroups, nil)
 	}
 	if earlier := s.byConn[c]; earlier != nil {
 		s.remove(earlier)
@@ -141,6 +144,7 @@ func (s *sessions) remove(one *session) {
 	if one == nil {
 		return
 	}
+	s.former.Add(one.member.Group, formerGroup{time.Now(), one.conn.isRemote()})
 	delete(s.byConn, one.conn)
 	s.byMember[one.member] = slices.DeleteFunc(s.byMember[one.member], func(other *session) bool { return other == one })
 	if len(s.byMember[one.member]) == 0 {

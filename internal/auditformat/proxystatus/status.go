@@ -16,8 +16,8 @@ const Kind = "status"
 // maxBytes leaves room for the rest of a control line.
 const maxBytes = 5 << 10
 
-// Status is the condition of a proxy. It has names and numbers only: no conditions of rules, and no texts of errors, which
-// may quote a file.
+// Status is the condition of a proxy. It has names, numbers and the notes of rules: no conditions of rules, and no texts of
+// errors, which may quote a file.
 type Status struct {
 	Started   time.Time `json:"started"`
 	Stopping  bool      `json:"stopping,omitempty"`  // it is the last of its run
@@ -36,6 +36,9 @@ type Status struct {
 	Failing        []string  `json:"failing,omitempty"` // policies that run, but whose decisions fail, or that handle no outcomes
 	Letters        []Letters `json:"letters"`
 	StrandedSpools int       `json:"stranded_spools,omitempty"` // they had letters at the start, which no policy delivers
+
+	Groups        []Group `json:"groups,omitzero"`          // nil before 0.9.0; those with a limit come first
+	GroupsOmitted int     `json:"groups_omitted,omitempty"` // groups that did not fit in the line
 }
 
 // RuleSet describes the rules of one policy.
@@ -47,10 +50,19 @@ type RuleSet struct {
 	Omitted int    `json:"omitted,omitempty"` // rules in force that did not fit in the line
 }
 
+// RuleFile is an element of the answer to GET /rule-files. It is in no line.
+type RuleFile struct {
+	Policy string `json:"policy"`
+	File   string `json:"file,omitempty"` // an absolute path; empty if the rules are in the configuration
+	SHA256 string `json:"sha256"`
+	Stale  bool   `json:"stale"`
+}
+
 // Rule names a rule.
 type Rule struct {
 	Name   string `json:"name"`
 	DryRun bool   `json:"dry_run,omitempty"`
+	Note   string `json:"note,omitempty"`
 }
 
 // Pause says that members of a group get no records, or that they are slowed.
@@ -75,7 +87,7 @@ type Letters struct {
 	OldestRefused time.Time `json:"oldest_refused,omitzero"`
 }
 
-// Fit shortens the lists of rules and pauses until the status fits in a line, and counts what it leaves out.
+// Fit shortens the lists of groups, rules and pauses until the status fits in a line, and counts what it leaves out.
 func (s *Status) Fit() {
 	for size(s) > maxBytes {
 		var longest *RuleSet
@@ -86,8 +98,12 @@ func (s *Status) Fit() {
 			}
 		}
 		switch {
+		case len(s.Groups) > 0 && s.Groups[len(s.Groups)-1].Limit == "":
+			s.dropUnlimitedGroups()
 		case len(s.Slowed) > 0: // the lines of those limits have the same facts
 			s.Slowed = shorten(s.Slowed, new(int))
+		case len(s.Groups) > 0 && size(s.Groups) > maxBytes/2:
+			s.Groups = shorten(s.Groups, &s.GroupsOmitted)
 		case longest != nil && size(longest.InForce) > size(s.Paused):
 			longest.InForce = shorten(longest.InForce, &longest.Omitted)
 		case len(s.Paused) > 0:
@@ -109,29 +125,40 @@ func shorten[T any](list []T, omitted *int) []T {
 	return list[:keep]
 }
 
-// Equal reports whether two statuses say the same. The time of the oldest letter does not count: it is computed from an age.
-func (s *Status) Equal(other *Status) bool {
-	return s.equalBy(other, func(l *Letters) {})
+// Equal reports whether a status says nothing beyond an earlier one. The time of the oldest letter does not count: it is computed
+// from an age. Neither does a group that has gone.
+func (s *Status) Equal(earlier *Status) bool {
+	return s.equalBy(earlier, func(*Status) {})
 }
 
-// Resembles is Equal, except that it takes any number of letters above zero for the same.
-func (s *Status) Resembles(other *Status) bool {
-	return s.equalBy(other, func(l *Letters) {
-		l.Waiting = min(l.Waiting, 1)
-		l.Refused = min(l.Refused, 1)
+// Resembles is Equal, except that it takes any number of letters or of held records above zero for the same.
+func (s *Status) Resembles(earlier *Status) bool {
+	return s.equalBy(earlier, func(s *Status) {
+		for i := range s.Letters {
+			s.Letters[i].Waiting = min(s.Letters[i].Waiting, 1)
+			s.Letters[i].Refused = min(s.Letters[i].Refused, 1)
+		}
+		for i, g := range s.Groups {
+			if g.Held != nil && !g.Held.IsEmpty() {
+				s.Groups[i].Held = &Held{Records: 1}
+			}
+		}
 	})
 }
 
-func (s *Status) equalBy(other *Status, blur func(*Letters)) bool {
+func (s *Status) equalBy(earlier *Status, blur func(*Status)) bool {
+	isGone := func(g Group) bool { return s.Group(g.Name) == nil }
 	encode := func(s Status) []byte {
+		s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), isGone)
+		s.GroupsOmitted = min(s.GroupsOmitted, 1)
 		s.Letters = slices.Clone(s.Letters)
 		for i := range s.Letters {
 			s.Letters[i].Oldest = time.Time{}
 			s.Letters[i].OldestRefused = time.Time{}
-			blur(&s.Letters[i])
 		}
+		blur(&s)
 		encoded, _ := json.Marshal(s) // cannot fail
 		return encoded
 	}
-	return slices.Equal(encode(*s), encode(*other))
+	return slices.Equal(encode(*s), encode(*earlier))
 }

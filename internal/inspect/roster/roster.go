@@ -66,6 +66,15 @@ type Roster struct {
 	Unread  []string  `json:"unread,omitempty"` // what could not be read, so that proxies may be missing
 }
 
+// AddUnread adds those of the texts that are not empty.
+func (r *Roster) AddUnread(texts ...string) {
+	for _, text := range texts {
+		if text != "" {
+			r.Unread = append(r.Unread, text)
+		}
+	}
+}
+
 // Proxy is the latest run of a proxy.
 type Proxy struct {
 	Name     string    `json:"name"`
@@ -145,6 +154,10 @@ type View struct {
 func OfItself(name, release string, status *proxystatus.Status, linesWait bool, now time.Time) Roster {
 	now = now.UTC()
 	p := Proxy{Name: name, Release: release, State: Running, LastSeen: now, Status: status, StatedAt: now, Differs: []Difference{}}
+	for _, g := range status.Groups {
+		p.Groups = append(p.Groups, g.Name)
+	}
+	slices.Sort(p.Groups)
 	p.findConcerns()
 	if linesWait {
 		p.Concerns = append(p.Concerns, LinesWait)

@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -140,6 +141,9 @@ func (rs *Runs) AddLine(text []byte) {
 			r.status = s.Control.Status
 			r.statusSeq = line.Seq
 			r.statedAt = at
+			for _, g := range cmp.Or(r.status, &proxystatus.Status{}).Groups {
+				r.noteGroup(g.Name)
+			}
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"os"
 	"slices"
 	"time"
@@ -24,7 +25,8 @@ type Sinks struct {
 
 // Running is what can be read of the log of a running proxy.
 type Running struct {
-	Sinks Sinks // empty if the proxy does not tell
+	Sinks         Sinks // empty if the proxy does not tell
+	OnThisMachine bool
 
 	Recent      []byte    // the lines in its memory
 	First, Last time.Time // of those
@@ -36,7 +38,7 @@ type Running struct {
 
 // AskRunning asks the admin port that has this base URL, and looks for the proxy's files.
 func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
-	r := new(Running)
+	r := &Running{OnThisMachine: IsOnThisMachine(base)}
 	recent := Backlog(Admin(ctx, base, warn))
 	defer recent.Close()
 	err := Each(recent, func(b Batch) error {
@@ -72,15 +74,20 @@ func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
 	return r, nil
 }
 
+// IsOnThisMachine reports whether the base URL of an admin port has a loopback address.
+func IsOnThisMachine(base string) bool {
+	parsed, err := url.Parse(base)
+	if err != nil {
+		return false
+	}
+	address, _ := netip.ParseAddr(parsed.Hostname()) // a name gives an address that is no loopback
+	return parsed.Hostname() == "localhost" || address.IsLoopback()
+}
+
 // askSinks returns nothing for an older release, and for another machine, which must not choose files on this one.
 func askSinks(ctx context.Context, base string) (sinks Sinks) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/sinks", nil)
-	if err != nil {
-		return Sinks{}
-	}
-	host := request.URL.Hostname()
-	address, _ := netip.ParseAddr(host) // a name gives an address that is no loopback
-	if host != "localhost" && !address.IsLoopback() {
+	if err != nil || !IsOnThisMachine(base) {
 		return Sinks{}
 	}
 	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)

@@ -22,11 +22,13 @@ const (
 	minIdle = 500 * time.Millisecond
 )
 
-// absence is a member that has closed a connection with unacknowledged records, and has sent no share request since.
+// absence is a member whose connection has closed with unacknowledged records, and that has sent no share request since.
 type absence struct {
 	topic     codec.UUID
 	since     time.Time
 	heartbeat time.Time // the latest; zero: none since
+	clientID  string
+	cut       bool // the proxy or the broker has closed the connection, so its heartbeats do not count
 }
 
 // absences has them by principal. Its lock is taken last.
@@ -38,15 +40,19 @@ type absences struct {
 	all map[string]map[name]absence
 }
 
-// noteAbsence is for a holding whose client has closed the connection.
-func (h *holding) noteAbsence() {
+// noteAbsence is for a holding whose connection has closed.
+func (h *holding) noteAbsence(cut bool) {
 	t := h.member.connection.tracker
 	now := t.now()
 	held := slices.ContainsFunc(h.spans, func(s span) bool { return now.Sub(s.acquired) >= minIdle })
 	if !held && !h.expired.After(h.member.heard) {
 		return
 	}
-	t.absent.add(h.owner.name, h.member.name, absence{topic: h.partition.Topic, since: now})
+	what := absence{topic: h.partition.Topic, since: now, cut: cut}
+	if h.client != nil {
+		what.clientID = h.client.ClientID
+	}
+	t.absent.add(h.owner.name, h.member.name, what)
 }
 
 func (a *absences) add(principal string, member name, what absence) {
@@ -57,12 +63,14 @@ func (a *absences) add(principal string, member name, what absence) {
 		members = map[name]absence{}
 		a.all[principal] = members
 	}
-	if _, known := members[member]; known || len(members) >= maxAbsences {
+	if old, known := members[member]; known && (what.cut || !old.cut) || len(members) >= maxAbsences {
 		return
 	}
 	members[member] = what
 	a.added.Add(1)
-	a.any.Store(true)
+	if !what.cut {
+		a.any.Store(true)
+	}
 }
 
 // NoteRequest notes that the member has sent a share request. Only one goroutine may call it for a Member.
@@ -86,7 +94,7 @@ func (t *Tracker) NoteHeartbeat(principal, group, member string) {
 	a := &t.absent
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if found, ok := a.all[principal][name{group, member}]; ok {
+	if found, ok := a.all[principal][name{group, member}]; ok && !found.cut {
 		found.heartbeat = t.now()
 		a.all[principal][name{group, member}] = found
 	}
@@ -96,15 +104,18 @@ func (t *Tracker) NoteHeartbeat(principal, group, member string) {
 func (a *absences) sweep(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	followed := false
 	for principal, members := range a.all {
 		maps.DeleteFunc(members, func(_ name, found absence) bool {
-			return now.Sub(found.since) > sessionTimeout && now.Sub(found.heartbeat) > sessionTimeout
+			hasLeft := now.Sub(found.since) > sessionTimeout && now.Sub(found.heartbeat) > sessionTimeout
+			followed = followed || !hasLeft && !found.cut
+			return hasLeft
 		})
 		if len(members) == 0 {
 			delete(a.all, principal)
 		}
 	}
-	a.any.Store(len(a.all) > 0)
+	a.any.Store(followed)
 }
 
 // ages returns an age for each absent member that has sent a heartbeat, by principal.
@@ -120,4 +131,17 @@ func (a *absences) ages(now time.Time) map[string][]Age {
 		}
 	}
 	return ages
+}
+
+// clientIDs returns those of all absent members.
+func (a *absences) clientIDs() map[name]string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ids := map[name]string{}
+	for _, members := range a.all {
+		for member, found := range members {
+			ids[member] = found.clientID
+		}
+	}
+	return ids
 }

@@ -159,3 +159,31 @@ func TestAbsentMember(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberThatHasLostRecordsIsOverdue(t *testing.T) {
+	for name, lose := range map[string]func(c *Connection, m *Member, now *time.Time){
+		"its connection breaks": func(c *Connection, _ *Member, _ *time.Time) { c.End(policy.ConnectionClosed, nil) },
+		"its broker goes":       func(c *Connection, _ *Member, _ *time.Time) { c.End(policy.BrokerClosed, nil) },
+		"it finishes one record after the lock": func(_ *Connection, m *Member, now *time.Time) {
+			*now = now.Add(30 * time.Second)
+			m.Settle(accepts(*now, 0, 0))
+		},
+	} {
+		s := New(0, nil)
+		now := clock(s)
+		c := s.Connection()
+		m := c.Member([]byte("g"), []byte("m"))
+		m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
+		*now = now.Add(time.Second)
+		lose(c, m, now)
+		if got := s.Holds(); len(got) != 1 || !got[0].Overdue || got[0].Records != 0 {
+			t.Errorf("%s: got %+v, want an overdue member without records", name, got)
+		}
+		c.End(policy.ConnectionClosed, nil)
+		*now = now.Add(2 * sessionTimeout)
+		s.Sweep()
+		if got := s.Holds(); len(got) > 0 {
+			t.Errorf("%s: got %+v long after its end, want nothing", name, got)
+		}
+	}
+}

@@ -162,9 +162,7 @@ func (c *Connection) End(why policy.LapseReason, stays func(principal, group, me
 		if stays != nil && stays(h.owner.name, h.member.group, h.member.id) {
 			return
 		}
-		if why == policy.ConnectionClosed {
-			h.noteAbsence()
-		}
+		h.noteAbsence(why != policy.ConnectionClosed)
 		h.lapse(why, func(s *span) bool { return !s.lapsed })
 		h.forget()
 	})

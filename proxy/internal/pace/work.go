@@ -48,11 +48,12 @@ type delivery struct {
 	markers [][]int64 // of each partition; nobody works on them, and some clients acknowledge them late
 	left    int64     // offsets that are not acknowledged, without markers
 	free    int64     // markers, which count as done with the rest
-	full    bool      // it has filled its cap
+	limit   int32     // the cap of its fetch
+	full    bool      // it has filled that
 }
 
 func newDelivery(partitions []leases.Delivery, limit int32) *delivery {
-	d := new(delivery)
+	d := &delivery{limit: limit}
 	for _, p := range partitions {
 		d.markers = append(d.markers, batch.AppendMarkers(nil, p.Records))
 		for _, r := range p.Ranges {
@@ -91,7 +92,7 @@ func (w *work) tick(lock time.Duration, now time.Time) {
 // receive adds an answer. It replaces earlier deliveries of the same offsets.
 func (w *work) receive(d *delivery, partitions []leases.Delivery, now time.Time) {
 	d.at = now
-	if d.offsets > 1 { // its cap has risen, so a later dip to 1 is no sign of bulk work
+	if d.limit > 1 && d.offsets > 1 { // its cap has risen, so a later dip to 1 is no sign of bulk work
 		w.singles = 0
 	}
 	w.unheard = w.unheard || len(w.held) >= maxHeld

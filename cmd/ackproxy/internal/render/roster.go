@@ -181,6 +181,8 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 		}
 	}
 	if p.Status != nil && p.State != roster.Stopped {
+		remarks = append(remarks, noteRemarks(p.Status.Rules)...)
+		remarks = append(remarks, heldRemarks(p.Status.Groups)...)
 		remarks = append(remarks, pauseRemarks("pauses", p.Status.Paused)...)
 		remarks = append(remarks, pauseRemarks("slows", p.Status.Slowed)...)
 	}
@@ -191,6 +193,27 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 			rulesText(s.Rules), pausesText(s), pluginsText(s), lettersText(s.Letters, s.StrandedSpools, now)))
 	case p.Status == nil:
 		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 state none")
+	}
+	return remarks
+}
+
+func noteRemarks(sets []proxystatus.RuleSet) (remarks []string) {
+	for _, set := range sets {
+		for _, r := range set.InForce {
+			if r.Note != "" {
+				remarks = append(remarks, fmt.Sprintf("has the rule %s, with the note %q", term.Visible(r.Name), r.Note))
+			}
+		}
+	}
+	return remarks
+}
+
+// heldRemarks says what the members of paused groups have not finished.
+func heldRemarks(groups []proxystatus.Group) (remarks []string) {
+	for _, g := range groups {
+		if g.IsStopped() && g.Held != nil && g.Held.Records > 0 {
+			remarks = append(remarks, fmt.Sprintf("pauses %s, whose members still hold %s", term.Visible(g.Name), counted(int(g.Held.Records), "record", "records")))
+		}
 	}
 	return remarks
 }
