@@ -83,6 +83,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	whole := !v.OneProxy || g.Described && strangers(v, t, g) == nil
 	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.Asked
 	addRates(v, b, w, row)
+	row.LagTrend = b.trend()
 	a, findings := judgeBacklog(v, b)
 	a, findings = b.withoutLimited(v, a, findings)
 	// A page's log runs ahead of its survey. It shows the old backlog as settled, and not what has arrived since.
@@ -216,6 +217,19 @@ func (b *backlog) arrivalRateAt(age int) float64 {
 		length -= sharelag.Ages[age-1]
 	}
 	return float64(records) / length.Seconds()
+}
+
+// trend compares the latest rates. A batch that takes longer than they were measured for says nothing.
+func (b *backlog) trend() Trend {
+	switch {
+	case b.lag == 0, b.measuredFor == 0, b.measuredFor < b.longHold:
+		return NotKnown
+	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
+		return Falls
+	case b.arrivalRate > rateMargin*b.finishRate, b.arrivalRate > 0 && b.stalled:
+		return Grows
+	}
+	return Stays
 }
 
 // grows reports whether more arrives than is finished, and not only in one burst. If so, it returns that rate.

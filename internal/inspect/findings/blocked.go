@@ -54,7 +54,7 @@ func blocked(v *ledger.View) (found []Finding) {
 		})
 		s.peerIsIdle = idle[p.Topic]
 		if s.blocks() {
-			found = append(found, s.finding())
+			found = append(found, s.finding(v))
 		}
 	}
 	return found
@@ -158,7 +158,7 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 	})
 }
 
-func (s *stall) finding() Finding {
+func (s *stall) finding(v *ledger.View) Finding {
 	p, m := s.partition, s.Batch.Member
 	record := p.Record(s.First)
 	f := Finding{
@@ -199,7 +199,7 @@ func (s *stall) finding() Finding {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", Number(s.held)))
 	}
 	if s.Renewed {
-		suggestRule(&f, m.Origin)
+		s.suggest(v, &f)
 	}
 	return f
 }

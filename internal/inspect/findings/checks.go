@@ -136,6 +136,10 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 			accounts[i].Index, count(accounts[i].Broker.Log.End, "offset")))
 	}
 	reasons = append(reasons, pauseDoubts(v, t)...)
+	if i := slices.IndexFunc(accounts, func(c *ledger.Account) bool { return v.Unreached(c) > 0 }); i >= 0 && reasons == nil {
+		reasons = append(reasons, fmt.Sprintf("At least %s arrived in partition %d while the group was at work. These logs have no delivery there, and the group has no stored position. "+
+			"They still wait, unless a restart has made it skip them.", count(v.Unreached(accounts[i]), "offset"), accounts[i].Index))
+	}
 	unexplained := row.Balance.Unknown
 	explain := func(offsets int64, why string) {
 		if offsets > 0 {
@@ -185,7 +189,7 @@ func accounted(v *ledger.View, t *ledger.Topic, row *Topic, logHasGaps bool) ans
 	}
 	if bypassed > 0 {
 		reasons = append(reasons, fmt.Sprintf("At least %s arrived while the group was at work, and the deliveries in these logs begin behind them. "+
-			"A reset of the group's offsets does that, and so do members without a proxy: a later --since leaves them out. With share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
+			"A reset of the group's offsets does that, and so do members whose proxy is not in these logs: a later --since leaves them out. With share.auto.offset.reset=latest, a group skips what a partition has when it first reads that.", count(bypassed, "offset")))
 	}
 	if spooled > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s went to a proxy's disk, and no line says that it has passed them on. It loses them with that disk. Its log says why they wait, and --records spooled lists those of the period.",

@@ -44,7 +44,8 @@ func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 	if b.Passed {
 		f.addEvidence("Rejects have passed without a dead letter.")
 	}
-	f.Advice = "Mend the consumer, and until then pause the group with a rule."
+	f.Advice = "Mend the consumer."
+	suggestPause(v, t, &f)
 	return []Finding{f.withCause(CauseBreakerOpen, b.Deliveries.Records())}
 }
 

@@ -24,6 +24,7 @@ type FetchLimit struct {
 	Expires  time.Time      `json:"expires,omitzero"` // the until of the rule
 	Reported time.Time      `json:"reported"`         // the time of the latest line
 	Fetches  int64          `json:"fetches"`
+	Note     string         `json:"note,omitempty"` // of the rule
 
 	Proxies        []string              `json:"proxies"`
 	NotOn          []string              `json:"not_on,omitempty"` // proxies that serve the group without it
@@ -40,7 +41,7 @@ func DescribeLimit(l *limitlog.Limit, now time.Time) FetchLimit {
 	out := FetchLimit{
 		Terms: l.Terms, State: l.State, Since: ledger.TimeOf(l.From), Expires: ledger.TimeOf(l.Expires), Reported: ledger.TimeOf(l.Reported),
 		Fetches: l.Fetches, NotOn: l.NotOn, Members: []event.LimitedMember{}, MembersOmitted: l.MembersOmitted,
-		Positions: l.Positions.Latest,
+		Positions: l.Positions.Latest, Note: l.Note,
 	}
 	if l.State != limitlog.InForce {
 		out.Until = ledger.TimeOf(l.To)
@@ -107,7 +108,15 @@ func (l *FetchLimit) sentences(now time.Time) string {
 	if others := int64(len(l.NotOn)); others > 0 && !l.Leave {
 		text += fmt.Sprintf(" %s %s the group without it.", few(quoted(l.NotOn)), tense(during, verb(others, "serves", "serve"), "served"))
 	}
-	return text
+	return text + noteText(l.Note)
+}
+
+// noteText continues the sentences about a rule.
+func noteText(note string) string {
+	if note == "" {
+		return ""
+	}
+	return fmt.Sprintf(" Its note: %q.", note)
 }
 
 func (l *FetchLimit) actor() string {
@@ -183,7 +192,7 @@ func LimitAmounts(t *limitlog.Terms) string {
 	if t.Reason == event.ReasonQuota {
 		amounts = append(amounts, "about three quarters of the quota")
 	}
-	switch rate := strconv.FormatFloat(t.RatePerMember, 'g', -1, 64); {
+	switch rate := strconv.FormatFloat(t.RatePerMember, 'g', 6, 64); {
 	case t.RatePerMember == 1:
 		amounts = append(amounts, "1 record a second for each member")
 	case t.RatePerMember > 0:
@@ -269,10 +278,11 @@ func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*T
 			f.addEvidence("The member %s has the client id %s.", name(m.MemberID), name(m.ClientID))
 		}
 		f.Advice = "Restart " + verb(int64(len(l.Members)), "it", "them") + ". The client library does not join after UNKNOWN_MEMBER_ID, so it gets no records until then."
+		f.Urgent = l.Text + " " + f.Advice
 	case l.Reason == event.ReasonQuota:
 		f.Advice = "The records of each throttled fetch lose a delivery. A capped fetch carries a whole batch of the producer, so raise the cap or the quota."
 	case l.Reason == event.ReasonEasing:
-		f.Advice = "That keeps batches from outlasting the lock. For members that work in bulk, write ease: false beside the next pause."
+		f.Advice = "That keeps batches from outlasting the lock. For members that work in bulk, give the next pause --no-ease, or ease: false."
 	case l.ByPolicy():
 		f.Advice = "That keeps records from using up their deliveries. The proxy's log says what is wrong with the policy."
 	case len(l.NotOn) > 0 && !l.Leave:
@@ -281,6 +291,7 @@ func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*T
 	if unstored := NameUnstored(l.Positions); unstored != "" && !v.StartsAtEarliest(l.Group) {
 		f.addEvidence("The group %s.", unstored)
 		f.advise(UnstoredRemedy)
+		f.Urgent = fmt.Sprintf("The group %s, so a restart can skip records.", unstored)
 	}
 	return f.withCause(ledger.Cause(l.Reason), lag)
 }

@@ -108,7 +108,7 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 	if lockWasRaised(t, latest) {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("Since then, the lock has been raised to %s.", duration(t.Lock)))
 	} else if size > 0 {
-		suggestFetchRule(v, &f, remedy{name: "cap", maxRecords: size, effect: "make the batches that small, without a deploy."})
+		suggestCap(v, t, &f, size)
 	}
 	return f
 }

@@ -66,7 +66,7 @@ func (o *outlierSearch) run() {
 	var sets [][]deviation // of one suspect and time
 	for f := range ledger.FaultKinds {
 		for _, d := range o.deviations(f) {
-			d.Ongoing = d.Ongoing && !d.hasRecovered()
+			d.Ongoing = d.Ongoing && !d.hasRecovered() && !d.peersHaveFollowed()
 			if !o.isComparable(&d) {
 				continue
 			}
@@ -292,7 +292,11 @@ func (o *outlierSearch) finding(set []deviation) Finding {
 		}
 	}
 	f.Text = fmt.Sprintf("In %s, %s %s than its peers.", name(f.Topic), o.title(set[0].suspect), list(slices.Compact(verbs)))
-	suggestRemoval(v, &f, set[0].series)
+	if f.span.Ongoing && set[0].peersAreHeldUp(v) {
+		f.advise("Its peers now hold their batches far longer, too. So no take-out is suggested: look again when they have finished those.")
+	} else {
+		suggestRemoval(v, &f, set[0].series)
+	}
 	return f
 }
 
@@ -343,7 +347,7 @@ func (o *outlierSearch) largeBatches() {
 		f.span = spanOfEvents(o.view, o.topic, own.Samples[ledger.Slowness].First, latest.LastSeen, own.Batches)
 		f.Text = fmt.Sprintf("%s %s %s of the deliveries from %s, in far larger batches than its peers.", o.title(pod), tense(f.span, "takes", "took"), percent(share), name(f.Topic))
 		f.addEvidence("It takes %s at once and holds them for %s, its peers %s for %s.", count(size, "record"), duration(hold), Number(peerSize), duration(peerHold))
-		suggestFetchRule(o.view, &f, remedy{name: "cap", maxRecords: max(peerSize, 1), members: membersOf(series), effect: "make its batches as small as theirs."})
+		suggestFetchRules(o.view, &f, "make its batches as small as theirs.", fetchRule{name: "cap", maxRecords: max(peerSize, 1), members: membersOf(series)})
 		o.add(found(f))
 	}
 }

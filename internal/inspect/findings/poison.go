@@ -134,17 +134,24 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 	for _, c := range v.Accounts[t] {
 		accepted = max(accepted, c.LastAccept)
 	}
-	during, batches := ledger.Span{Ongoing: true}, int64(0)
+	during, batches, expired := ledger.Span{Ongoing: true}, int64(0), int64(0)
 	for b, end := range abandonedBatches(v, t, ledger.Span{To: v.End}) {
 		if end > accepted {
 			during = during.With(ledger.Span{From: max(b.Acquired, accepted), To: end})
 			batches++
+			if end >= b.Acquired+cmp.Or(b.Lock, ledger.DefaultLock) {
+				expired++
+			}
 		}
 	}
 	if batches < minFaultyBatches || during.Length() < ledger.Lasting || t.Work().Between(during.From, v.End+1).Late > 0 {
 		return result{}
 	}
 	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", count(batches, "batch"), name(t.Title()))
-	suggestPause(v, t, &f)
+	if 2*expired < batches { // the members crash
+		suggestPause(v, t, &f)
+	} else {
+		suggestForExpiry(v, t, &f, during)
+	}
 	return found(f)
 }

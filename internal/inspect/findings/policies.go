@@ -3,7 +3,6 @@ package findings
 import (
 	"cmp"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -21,11 +20,12 @@ var actionVerbs = map[string]string{
 
 // RuleNotes has a sentence for each thing that a rule has done in the topic.
 func (t *Topic) RuleNotes() []string {
-	return policyNotes(t.Group, t.Topic, slices.DeleteFunc(slices.Clone(t.Policies), func(c ledger.PolicyCount) bool { return c.Rule == "" }))
+	ofRules := slices.DeleteFunc(slices.Clone(t.Policies), func(c ledger.PolicyCount) bool { return c.Rule == "" })
+	return policyNotes(t.Group, t.Topic, ofRules, func(string, string) string { return "" }) // the page has the notes in its list of rules
 }
 
 // policyNotes has a sentence for each count.
-func policyNotes(group, topic string, counts []ledger.PolicyCount) (notes []string) {
+func policyNotes(group, topic string, counts []ledger.PolicyCount, noteOf func(policy, rule string) string) (notes []string) {
 	for _, c := range counts {
 		who := "Policy " + name(c.Policy)
 		if c.Rule != "" {
@@ -41,7 +41,7 @@ func policyNotes(group, topic string, counts []ledger.PolicyCount) (notes []stri
 		if c.Action == "failed" {
 			text += ", so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says why"
 		}
-		notes = append(notes, text+".")
+		notes = append(notes, text+"."+noteText(noteOf(c.Policy, c.Rule)))
 	}
 	return notes
 }
@@ -58,26 +58,6 @@ func settledRenewNotes(v *ledger.View) (notes []string) {
 		}
 	}
 	return notes
-}
-
-// suggestRule gives the finding about a renewed record the rule that would free its partition.
-func suggestRule(f *Finding, proxy *ledger.Stream) {
-	letter := "These lines do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
-	switch {
-	case proxy.DeadLetters:
-		letter = "Its proxy has the policy dlq, so a dead letter would follow."
-	case proxy.NamesPolicies:
-		letter = "Its proxy has no policy dlq for Rejects, so no dead letter would follow."
-	}
-	f.Advice += " Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " + letter +
-		" The work may still be under way, and the rule does not stop it. " + renewingMember
-	if f.Basis == Inferred {
-		f.Advice += " Keep dry_run until you know that other records wait because of this one."
-	}
-	group := strings.ReplaceAll(f.Group, "*", "?")                        // a pattern has no escape, and this matches the least
-	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record
-	f.Rule = fmt.Sprintf("{name: skip-%d-%d-%04x, match: {group: %q, topic: %q, partitions: [%[1]d], offsets: %[2]d, type: renew}, do: {change: reject}, dry_run: true}",
-		*f.Partition, *f.Offset, unique, group, f.Topic)
 }
 
 // Injection says that a rule has injected faults.

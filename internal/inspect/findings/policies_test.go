@@ -11,6 +11,21 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
+func blockedBesideAPeer(l *Log, group string) []Finding {
+	m, peer := l.Member("pod-a"), l.Member("pod-b")
+	m.Group, peer.Group = group, group
+	m.Deliver(1, 10, 10, 1).Renew(200)
+	peer.Deliver(2, 11, 2009, 1).Ack(3, "accept")
+	peer.Requests(130, 190, 100, EmptyFetches)
+	return ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Blocked)
+}
+
+func TestNameOfABlockedGroupBecomesNoPattern(t *testing.T) {
+	if found := blockedBesideAPeer(new(Log), "bill*"); len(found) != 1 || found[0].Rule != "" {
+		t.Errorf("got %+v, want one finding without a rule", found)
+	}
+}
+
 func TestRuleForABlockedPartition(t *testing.T) {
 	for start, want := range map[string]string{
 		`"kind":"start"`:               "do not show whether",
@@ -19,15 +34,12 @@ func TestRuleForABlockedPartition(t *testing.T) {
 	} {
 		var l Log
 		l.Control("pod-a", 0, start)
-		m := l.Member("pod-a")
-		m.Group = "a\"}, *\n#"
-		m.Deliver(1, 10, 10, 1).Renew(200)
-		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Blocked)
+		found := blockedBesideAPeer(&l, `a"}, #\`)
 		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || !strings.Contains(found[0].Advice, "may still be under way") {
 			t.Fatalf("%s: %+v", start, found)
 		}
 		read, mistakes := rulesfile.Parse([]byte("rules:\n- " + found[0].Rule))
-		if mistakes.Err() != nil || !read[0].DryRun || read[0].Match.String() != "group a\"}, ?\n#, topic orders, partition 0, offsets 10, type renew" {
+		if mistakes.Err() != nil || !read[0].DryRun || read[0].Match.String() != `group a"}, #\, topic orders, partition 0, offsets 10, type renew` {
 			t.Errorf("%s: %v", found[0].Rule, mistakes.Err())
 		}
 	}

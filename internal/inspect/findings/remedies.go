@@ -10,83 +10,100 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/release"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // This file writes the rules of the type fetch that would stop the harm of a finding. It adds no judgement of its own.
 
-// remedy is a rule for a finding.
-type remedy struct {
+// fetchRule is a rule for a finding. Without a cap, it is a pause.
+type fetchRule struct {
 	name       string
-	maxRecords int64            // 0 for a pause
+	maxRecords int64
+	fitLock    bool
 	members    []*ledger.Member // nil for the whole group
-	effect     string           // completes "The following rule would"
 }
 
-// suggestFetchRule gives a finding that goes on its rule, or says why there is none.
-func suggestFetchRule(v *ledger.View, f *Finding, r remedy) {
-	if !f.span.Ongoing || r.isInForce(v, f.Group) {
+func (r *fetchRule) isPause() bool { return r.maxRecords == 0 && !r.fitLock }
+
+// suggestFetchRules gives a finding that goes on its rules, or says why there are none. effect completes "The following would".
+func suggestFetchRules(v *ledger.View, f *Finding, effect string, all ...fetchRule) {
+	if !f.span.Ongoing || all[0].isInForce(v, f.Group) {
 		return
 	}
-	if old := v.ProxiesWithoutFetchRules(f.Group); len(old) > 0 {
+	if old := v.ProxiesWithout(release.FetchRules, f.Group); len(old) > 0 {
 		f.advise(fmt.Sprintf("From ackproxy 0.8.0 on, a rule can stop this. Upgrade %s first: an older proxy refuses the whole file.", few(quoted(old))))
 		return
 	}
-	match := key("group", f.Group) + ", type: fetch"
-	s, selects := selector{}, true
-	if r.members != nil {
-		s, selects = selectorOf(v, r.members)
-		match += ", " + s.keys
+	remedy := Remedy{Effect: "The following would " + effect}
+	for _, r := range all {
+		if r.isInForce(v, f.Group) {
+			continue
+		}
+		s, selects := selector{}, true
+		if r.members != nil {
+			s, selects = selectorOf(v, r.members)
+		}
+		if !selects || !isLiteral(f.Group) {
+			f.advise("No rule is suggested, because none is known to select just these members.")
+			return
+		}
+		remedy.Effect = strings.TrimSpace(remedy.Effect + " " + s.caveat)
+		remedy.Rules = append(remedy.Rules, r.yaml(f.Group, s))
+		if len(all) == 1 && r.isPause() && s.keys == key("proxy", s.proxy) { // the whole group has neither
+			remedy.Pause, remedy.Pod = true, s.proxy
+		}
 	}
-	if !selects || !isLiteral(f.Group) {
-		f.advise("No rule is suggested, because none is known to select just these members.")
-		return
-	}
-	do := "pause: true"
-	if r.maxRecords > 0 {
-		do = fmt.Sprint("max_records: ", r.maxRecords)
-	}
-	f.advise("The following rule would " + r.effect)
-	f.advise(s.caveat)
-	unique := uint16(crc32.ChecksumIEEE([]byte(match + do))) // a file may have the rules of several findings
-	f.Rule = fmt.Sprintf("{name: %s-%04x, match: {%s}, do: {%s}}", r.name, unique, match, do)
+	f.suggest(&remedy)
 }
 
-// isInForce reports whether a rule already does as much as the remedy.
-func (r *remedy) isInForce(v *ledger.View, group string) bool {
+func (f *Finding) suggest(r *Remedy) {
+	f.advise(r.Effect)
+	f.Remedy = r
+	f.Rule = r.Rules[0]
+}
+
+func (r *fetchRule) yaml(group string, s selector) string {
+	match := strings.TrimSuffix(key("group", group)+", type: fetch, "+s.keys, ", ")
+	do := "pause: true"
+	if r.fitLock {
+		do = "fit_lock: true"
+	} else if r.maxRecords > 0 {
+		do = fmt.Sprint("max_records: ", r.maxRecords)
+	}
+	unique := uint16(crc32.ChecksumIEEE([]byte(match + do))) // a file may have the rules of several findings
+	return fmt.Sprintf("{name: %s-%04x, match: {%s}, do: {%s}}", r.name, unique, match, do)
+}
+
+// isInForce reports whether a rule already does as much.
+func (r *fetchRule) isInForce(v *ledger.View, group string) bool {
 	return slices.ContainsFunc(v.LimitsByGroup[group], func(l *limitlog.Limit) bool {
-		asStrict := l.Pause && r.maxRecords == 0 || l.MaxRecords > 0 && int64(l.MaxRecords) <= r.maxRecords
+		asStrict := l.Pause && r.isPause() || l.FitLock && !r.isPause() && r.members == nil || l.MaxRecords > 0 && int64(l.MaxRecords) <= r.maxRecords
 		applies := l.CoversGroup() || slices.ContainsFunc(r.members, func(m *ledger.Member) bool { return v.Applies(l, m, v.Present()) })
 		return l.Reason == event.ReasonRule && l.State == limitlog.InForce && asStrict && applies
 	})
 }
 
 // suggestForFailure is for a time in which all work on a topic fails. A pause helps only where the members themselves
-// give up on the records. Locks that expire would do so again after it.
+// give up on the records.
 func suggestForFailure(v *ledger.View, w *ledger.Work, f *Finding, during ledger.Span) {
 	if all := w.Between(during.From, during.To); all.Released+all.Rejected > all.Expired {
 		suggestPause(v, w.Topic, f)
-		return
-	}
-	late := slices.DeleteFunc(slices.Clone(w.Topic.Late), func(b *ledger.LateBatch) bool {
-		return b.Acquired+b.Hold < during.From || lockWasRaised(w.Topic, b)
-	})
-	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
-		batches := int64(len(late))
-		effect := fmt.Sprintf("make the batches small enough for the lock, at the pace of %s that %s acknowledged after it.", count(batches, "batch"), verb(batches, "was", "were"))
-		suggestFetchRule(v, f, remedy{name: "cap", maxRecords: size, effect: effect})
+	} else {
+		suggestForExpiry(v, w.Topic, f, during)
 	}
 }
 
 func suggestPause(v *ledger.View, t *ledger.Topic, f *Finding) {
-	r := remedy{name: "pause", effect: "pause the group, so that no more records use up their deliveries. Remove it when the work can succeed again."}
+	r := fetchRule{name: "pause"}
+	effect := "pause the group, so that no more records use up their deliveries. End the pause when the work can succeed again."
 	if len(t.Group.Topics) > 1 {
-		r.effect += " It pauses the group's other topics, too."
+		effect += " It pauses the group's other topics, too."
 	}
 	if f.span.Ongoing && r.isInForce(v, f.Group) {
 		f.addEvidence("A rule has paused the group since, so the log cannot show whether the work would succeed now.")
 	}
-	suggestFetchRule(v, f, r)
+	suggestFetchRules(v, f, effect, r)
 }
 
 // allWorkFails reports whether almost nothing was accepted in a time, by any member.
@@ -103,16 +120,17 @@ func allWorkFails(w *ledger.Work, during ledger.Span) bool {
 
 // suggestRemoval is for a pod that stands out. Each of its topics needs a peer that can take over.
 func suggestRemoval(v *ledger.View, f *Finding, series []*ledger.Series) {
-	r := remedy{name: "take-out", members: membersOf(series), effect: "take it out of the group, so that its peers get its partitions."}
+	r := fetchRule{name: "take-out", members: membersOf(series)}
+	effect := "take it out of the group, so that its peers get its partitions."
 	if f.Or != "" {
-		r.effect += " If the trouble moves to the peer that takes over, it is in the records: remove the rule then."
+		effect += " If the trouble moves to the peer that takes over, it is in the records: end the take-out then."
 	}
 	if !f.span.Ongoing || r.isInForce(v, f.Group) {
 		return
 	}
 	unread := withoutReader(v, f.Group, topicsReadBy(v, r.members), r.members)
 	if len(unread) == 0 {
-		suggestFetchRule(v, f, r)
+		suggestFetchRules(v, f, effect, r)
 		return
 	}
 	f.advise(fmt.Sprintf("No rule to take it out is suggested, because no other member is known to read %s.", few(quoted(unread))))

@@ -89,7 +89,9 @@ type Finding struct {
 	Basis     Basis    `json:"basis"`
 	Evidence  []string `json:"evidence,omitempty"` // sentences
 	Advice    string   `json:"advice,omitempty"`
-	Rule      string   `json:"rule,omitempty"`       // that the advice speaks of, as one line of YAML
+	Rule      string   `json:"rule,omitempty"` // that the advice speaks of, as one line of YAML
+	Urgent    string   `json:"-"`              // of Limited: the part of the evidence and the advice that even a summary needs
+	Remedy    *Remedy  `json:"remedy,omitempty"`
 	EffectOf  Kind     `json:"effect_of,omitempty"`  // a finding in the topic that was under way when this one began
 	Error     string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
 	LimitedBy string   `json:"limited_by,omitempty"` // of Limited: the name of the rule, or else of the policy
@@ -124,6 +126,26 @@ type Finding struct {
 	questions []Question // that it answers, if that is not the one of its kind
 }
 
+// Remedy is what would stop the harm of a finding.
+type Remedy struct {
+	Effect string   `json:"effect"` // the sentences of the advice that are about it
+	Rules  []string `json:"rules"`  // each as one line of YAML; the first is Finding.Rule
+	// Pause says that "ackproxy pause" does the same: for the group, or for Pod if that is set.
+	Pause bool   `json:"pause,omitempty"`
+	Pod   string `json:"pod,omitempty"`
+}
+
+// Trend says where a lag is going.
+type Trend string
+
+// The trends.
+const (
+	Falls    Trend = "falls"
+	Stays    Trend = "stays"
+	Grows    Trend = "grows"
+	NotKnown Trend = ""
+)
+
 // Hold describes the times from a delivery to its Accept, Release or Reject, whatever the broker answered. A record
 // whose lock expired and that was never acknowledged counts with the length of its lock. Quantiles may be 2 % too high.
 type Hold struct {
@@ -154,6 +176,7 @@ type Topic struct {
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
+	LagTrend        Trend `json:"lag_trend,omitempty"`
 	LockMs          int64 `json:"lock_ms,omitempty"` // of the latest delivery
 	Hold            Hold  `json:"hold"`
 	// AcceptedAtDelivery has the records that were accepted at their first delivery, at their second, and so on.

@@ -143,7 +143,7 @@ func notes(v *ledger.View) []string {
 	}
 	var outage *ledger.SharedOutage // the latest without a finding
 	for _, t := range v.Topics() {
-		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts())...)
+		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts(), v.NoteOf)...)
 		for _, o := range v.Failures[t].Outages {
 			if o.Stalled.To == 0 && (outage == nil || o.From > outage.From) {
 				outage = &o

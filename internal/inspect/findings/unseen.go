@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -81,7 +82,7 @@ func strangers(v *ledger.View, t *ledger.Topic, g *sharelag.Group) []string {
 	var names []string
 	for _, m := range g.Members {
 		if !logged[m.ID] && len(m.Assigned[t.Name]) > 0 {
-			names = append(names, name(m.ClientID)+" at "+name(m.Host))
+			names = append(names, name(m.ClientID)+" at "+name(cmp.Or(m.Host, "an omitted address")))
 		}
 	}
 	if len(names) == 0 {

@@ -64,26 +64,40 @@ func (a *facts) Beginnings() []time.Time {
 
 func (v *View) offsetReset(t *Topic) string { return v.ConfigOf(t)[sharelag.OffsetReset] }
 
-// Bypassed counts the offsets before a partition's first delivery that are known to have arrived while the group was at work.
-func (v *View) Bypassed(c *Account) int64 {
-	if c.Lowest == 0 || !c.Broker.HasLag() || v.OneProxy {
-		return 0
-	}
+// atWorkFrom returns the time from which the records that arrive in a partition must reach the group in these logs.
+func (v *View) atWorkFrom(c *Account) int64 {
 	began := v.began[c.Topic.Group.Name]
 	from := began.startedUp // a new group with the reset "latest" skips what arrives while its partitions start one after the other
 	switch {
 	case v.offsetReset(c.Topic) == "earliest":
 		from = began.logged
-	case v.beginsLate(c):
+	case c.Lowest == 0, v.beginsLate(c):
 		from = began.delivered
 	}
-	from = max(from, v.From+Lasting, v.CompleteSince.UnixMicro())
-	first := v.Brokers.FirstSince(c.Broker, from)
+	return max(from, v.From+Lasting, v.CompleteSince.UnixMicro())
+}
+
+// Bypassed counts the offsets before a partition's first delivery that are known to have arrived while the group was at work.
+func (v *View) Bypassed(c *Account) int64 {
+	if c.Lowest == 0 || !c.Broker.HasLag() {
+		return 0
+	}
+	first := v.Brokers.FirstSince(c.Broker, v.atWorkFrom(c))
 	before := c.History.At(first, max(first, c.Lowest-2))
 	if first == c.Broker.Log.End || first >= c.Lowest-1 || before.Value.Highest > 0 {
 		return 0
 	}
 	return before.Size()
+}
+
+// Unreached counts the offsets that have arrived while the group was at work, in a partition without a delivery or a stored position.
+// The youngest do not count.
+func (v *View) Unreached(c *Account) int64 {
+	p := c.Broker
+	if c.Lowest > 0 || p == nil || p.Start >= 0 || p.Log == nil || p.Log.Arrived == nil {
+		return 0
+	}
+	return max(p.Log.End-p.Log.Arrived[0]-v.Brokers.FirstSince(p, v.atWorkFrom(c)), 0)
 }
 
 // beginsLate reports whether the first delivery of a partition is no part of its group's start: it is much later, or a member has left before it.

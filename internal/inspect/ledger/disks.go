@@ -33,24 +33,28 @@ func (d *disk) notePrevious(c *event.Control) {
 	}
 }
 
-// noteSpoolStatus keeps what a proxy says about all its spools.
-func (s *Stream) noteSpoolStatus(e *story.Event) {
-	at := e.At().UnixMicro()
-	if e.Control.Kind != proxystatus.Kind || at < s.statusAt {
-		return
-	}
+// noteStatus keeps what a proxy says about its rules and its spools.
+func (a *Ledger) noteStatus(e *story.Event, s *Stream) {
 	var line struct {
 		Control struct{ Status proxystatus.Status }
 	}
-	if json.Unmarshal(e.Line, &line) != nil {
+	if e.Control.Kind != proxystatus.Kind || json.Unmarshal(e.Line, &line) != nil {
 		return
 	}
-	s.statusAt = at
-	s.ephemeral = line.Control.Status.Ephemeral
-	s.foundLetters = line.Control.Status.FoundLetters
-	s.oldestLetter = oldestLetterIn(&line.Control.Status)
-	if s.oldestLetter == 0 {
-		s.letterGroups = nil
+	at := e.At().UnixMicro()
+	a.limitReports.AddStatus(s.ID, at, &line.Control.Status)
+	if at >= s.statusAt {
+		s.noteSpools(at, &line.Control.Status)
+	}
+}
+
+func (d *disk) noteSpools(at int64, status *proxystatus.Status) {
+	d.statusAt = at
+	d.ephemeral = status.Ephemeral
+	d.foundLetters = status.FoundLetters
+	d.oldestLetter = oldestLetterIn(status)
+	if d.oldestLetter == 0 {
+		d.letterGroups = nil
 	}
 }
 

@@ -142,3 +142,6 @@ func (v *View) addFetchLimits(table *timeline.Recorder, group string, boundaries
 		}
 	}
 }
+
+// NoteOf returns the note of a rule, or "".
+func (v *View) NoteOf(policy, rule string) string { return v.limitReports.NoteOf(policy, rule, v.End) }

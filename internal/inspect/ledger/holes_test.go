@@ -88,6 +88,10 @@ func TestFirstRecordsOfAPartitionAreSkipped(t *testing.T) {
 		if got := v.Bypassed(account); got != c.want {
 			t.Errorf("%s: %d offsets were skipped, want %d", name, got, c.want)
 		}
+		v.OneProxy = true
+		if got := v.Bypassed(account); got != c.want {
+			t.Errorf("%s, in the log of one proxy: %d offsets were skipped, want %d", name, got, c.want)
+		}
 	}
 }
 
@@ -100,5 +104,13 @@ func TestRecordsInAPartitionThatWasNeverRead(t *testing.T) {
 		if v, account := viewWithTimes(t, atWorkFrom10(), c.reset, -1, c.arrivedAt); v.HasUnread(account) != c.want {
 			t.Errorf("with %s and a record at %v, want HasUnread to be %t", c.reset, c.arrivedAt, c.want)
 		}
+	}
+}
+
+func TestRecordsThatHaveNotReachedAGroupAtWork(t *testing.T) {
+	const beforeTheGroup, whileAtWork, justNow = -50, 50, 78
+	v, account := viewWithTimes(t, atWorkFrom10(), "latest", -1, beforeTheGroup, whileAtWork, justNow)
+	if got := v.Unreached(account); got != 1 {
+		t.Errorf("%d offsets have not reached the group, want only the one that arrived while it was at work", got)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/release"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -157,7 +158,7 @@ func (a *Ledger) Add(e *story.Event) {
 		return
 	}
 	if !s.hasRelease && e.RecoveredFrom == "" {
-		s.release = releaseOf(e.Proxy.Version)
+		s.release = release.Of(e.Proxy.Version)
 		s.hasRelease = true
 	}
 	if e.Type != event.TypeControl {

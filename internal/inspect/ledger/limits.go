@@ -291,7 +291,7 @@ func (a *Ledger) forgetBefore(from int64) {
 	a.outcomes = slices.DeleteFunc(a.outcomes, func(o outcome) bool { return o.at < from })
 	a.Gaps = slices.DeleteFunc(a.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
 	maps.DeleteFunc(a.totals, func(key totalKey, _ *Total) bool { return key.period+a.periodWidth() <= from })
-	a.limitReports.Forget(from)
+	a.limitReports.Forget(from, func(id string) bool { return a.Streams[id] == nil || a.Streams[id].Stopped || a.Streams[id].Killed })
 	a.strays.forgetBefore(from)
 	maps.DeleteFunc(a.unanswered, func(_ string, all coverage.Unanswered) bool { return all[len(all)-1].To.UnixMicro() < from })
 	if a.Dropped.last < from {

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/release"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -224,7 +225,7 @@ func (a *Ledger) memberOf(e *story.Event) *Member {
 		m.NoAddress = e.Actor.AddressSource == "omitted"
 		m.FirstSeen = at
 		m.Software = strings.Clone(e.Actor.Claimed.Software)
-		origin.logsFetches = origin.logsFetches || releaseOf(e.Proxy.Version).logsFetches()
+		origin.logsFetches = origin.logsFetches || release.Of(e.Proxy.Version).Has(release.FetchLines)
 	}
 	m.FirstSeen = min(m.FirstSeen, at)
 	m.LastSeen = max(m.LastSeen, at)

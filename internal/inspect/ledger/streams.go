@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/release"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -47,7 +48,7 @@ type Stream struct {
 	firstRead int64 // of the lines about records, apart from those that were too old to be parsed
 	disk
 
-	release    release
+	release    release.Release
 	hasRelease bool // a line has told it
 
 	logsFetches   bool // also those without records
@@ -124,7 +125,7 @@ func (a *Ledger) control(e *story.Event, s *Stream) {
 	}
 	if s != nil {
 		s.noteControl(e)
-		s.noteSpoolStatus(e)
+		a.noteStatus(e, s)
 		s.notePrevious(e.Control)
 		a.noteFetchLimit(e)
 	}

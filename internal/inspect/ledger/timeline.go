@@ -247,7 +247,7 @@ func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []in
 	answered := v.Brokers.At.UnixMicro()
 	subject := c.subjectAt(-1)
 	if c.Broker.Lag != nil && to >= v.Asked {
-		table.Add(timeline.Key{Measure: timeline.Lag, Detail: "now", Of: subject}, to, *c.Broker.Lag)
+		table.Add(timeline.Key{Measure: timeline.Lag, Detail: timeline.LagNow, Of: subject}, to, *c.Broker.Lag)
 	}
 	for i, start := range boundaries[:len(boundaries)-1] {
 		at := min(boundaries[i+1], to)
@@ -266,6 +266,6 @@ func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []in
 		if n := sort.Search(len(c.progress), func(i int) bool { return c.progress[i].highestAt > at }); n > 0 {
 			delivered = c.progress[n-1].highestNew
 		}
-		table.Add(timeline.Key{Measure: timeline.Lag, Detail: "beyond the log", Of: subject}, start, max(end-delivered, 0))
+		table.Add(timeline.Key{Measure: timeline.Lag, Detail: timeline.LagBeyondLog, Of: subject}, start, max(end-delivered, 0))
 	}
 }

@@ -47,6 +47,7 @@ type Limit struct {
 	Fetches        int64
 	Parts          []Part
 	MembersOmitted bool
+	Note           string // of its rule
 	// NotOn has the proxies that have served the group without this limit: lately, if it is in force.
 	NotOn     []string
 	Positions Positions // of a pause, a rate or an easing
@@ -84,6 +85,13 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 	}
 	for _, l := range all {
 		l.findOtherProxies(f)
+		if l.Reason == event.ReasonRule {
+			l.Note = rs.NoteOf(l.Policy, l.Rule, l.To)
+		}
+		if l.Reason == event.ReasonRule && len(l.NotOn) > 0 {
+			having := rs.statedBy(l, all, f)
+			l.NotOn = slices.DeleteFunc(l.NotOn, func(proxy string) bool { return having[proxy] })
+		}
 	}
 	for _, l := range latest {
 		if l.wasLeftBehind(f) {

@@ -73,11 +73,11 @@ func TestWindowKeepsTheStartOfALimitThatLasts(t *testing.T) {
 	l.Member("b").Limited(100, 2000, event.ReasonRule, logtest.PauseByRule)
 	l.Member("b").Limited(100, 200, event.ReasonRule, logtest.CapByRule).End(200)
 	rs := reportsOf(l.Lines())
-	rs.Forget(logtest.Time(1400).UnixMicro())
+	rs.Forget(logtest.Time(1400).UnixMicro(), func(string) bool { return false })
 	if got, want := limitsAt(rs, 2000), "in_force 10-2000"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	rs.Forget(logtest.Time(3000).UnixMicro())
+	rs.Forget(logtest.Time(3000).UnixMicro(), func(string) bool { return false })
 	if len(rs.all) != 0 || rs.bytes != 0 {
 		t.Errorf("%d reports and %d bytes are left, want none", len(rs.all), rs.bytes)
 	}

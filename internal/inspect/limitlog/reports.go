@@ -105,6 +105,9 @@ type report struct {
 type Reports struct {
 	all   map[reportKey]*report
 	bytes int
+
+	stated      map[string]*statedRules // by stream
+	statedRules int
 }
 
 // Parse returns the event of a line if that is about a limit, and else nil. It does not parse the others.
@@ -205,7 +208,8 @@ func (rs *Reports) forget(key reportKey) {
 
 // Forget drops the limits of which no proxy has said anything since a time. Until then, it keeps the reports of proxies
 // that have stopped, because they tell since when the limit has lasted.
-func (rs *Reports) Forget(before int64) {
+func (rs *Reports) Forget(before int64, hasEnded func(stream string) bool) {
+	rs.forgetStated(before, hasEnded)
 	recent := map[Terms]bool{}
 	for key, r := range rs.all {
 		recent[key.Terms] = recent[key.Terms] || r.reported >= before

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -128,3 +129,28 @@ func labeller(keys []Key, topics map[string]string) func(Subject) string {
 
 // Is reports whether the row has a measure.
 func (r *Row) Is(m *Measure) bool { return r.measure == m }
+
+// Total adds up the rows of a count, or returns nil if there are none. Rows by pod and by partition have the same records, so
+// only one kind counts.
+func (s *Series) Total(m *Measure, detail string) []*int64 {
+	var rows []Row
+	for _, r := range s.Rows {
+		if r.measure == m && r.Detail == detail && (rows == nil || r.By == rows[0].By) {
+			rows = append(rows, r)
+		}
+	}
+	if rows == nil {
+		return nil
+	}
+	return combine(rows, total).Values
+}
+
+// ColumnsWith returns the columns with a value in the rows of a measure whose detail begins with a text.
+func (s *Series) ColumnsWith(m *Measure, prefix string) (columns []time.Time) {
+	for i, start := range s.Columns {
+		if slices.ContainsFunc(s.Rows, func(r Row) bool { return r.measure == m && r.Values[i] != nil && strings.HasPrefix(r.Detail, prefix) }) {
+			columns = append(columns, start)
+		}
+	}
+	return columns
+}

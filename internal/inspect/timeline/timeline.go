@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unique"
 )
 
@@ -63,6 +64,12 @@ var (
 	LongestAnswer = measure("longest answer, ms", maximum)
 	Throttled     = measure("throttled, ms", sum)
 	Proxy         = measure("proxy", sum)
+)
+
+// The details of Lag.
+const (
+	LagNow       = "now"            // as the brokers tell it
+	LagBeyondLog = "beyond the log" // the records behind the highest delivery
 )
 
 // The values of Subject.By.
@@ -128,14 +135,28 @@ type Recorder struct {
 	first, last int64
 }
 
-// WindowStep is the interval of a Recorder with a window.
-const WindowStep = 30 * second
+// A Recorder with a window has short intervals while its log is young.
+const (
+	youngStep  = 10 * second
+	windowStep = 30 * second
+)
+
+// WindowBoundaries returns all times at which a column of a Recorder with a window can begin, the latest first.
+func WindowBoundaries(now time.Time, window time.Duration) (all []time.Time) {
+	const short, long = youngStep * time.Microsecond, windowStep * time.Microsecond
+	for at := now.Truncate(short); now.Sub(at) <= window+2*long; at = at.Add(-short) {
+		if now.Sub(at) <= (fewestColumns+1)*long || at.Truncate(long).Equal(at) {
+			all = append(all, at)
+		}
+	}
+	return all
+}
 
 // New returns a Recorder. If window is not 0, it keeps only so much time.
 func New(budget *Budget, window int64) *Recorder {
 	r := &Recorder{rows: map[Key]*row{}, budget: budget, window: window, width: second}
 	if window > 0 {
-		r.width = WindowStep
+		r.width = youngStep
 	}
 	return r
 }
@@ -245,7 +266,7 @@ func (w *row) cellAt(m *Measure, start int64) *cell {
 func (r *Recorder) extend(at int64) {
 	r.first = min(cmp.Or(r.first, at), at)
 	r.last = max(r.last, at)
-	for r.window == 0 && (r.last-r.first)/fewestColumns >= wider(r.width) {
+	for (r.window == 0 || r.width < windowStep) && (r.last-r.first)/fewestColumns >= wider(r.width) {
 		r.width = wider(r.width)
 		r.rows = r.resampled(r.width)
 	}

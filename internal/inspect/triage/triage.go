@@ -47,12 +47,42 @@ type Group struct {
 	Timeline findings.Timeline `json:"timeline"`
 	Series   *timeline.Series  `json:"series,omitempty"` // for the caller to set
 
+	// Underlying is the trouble that a leading pause or limit would hide.
+	Underlying *Underlying `json:"underlying,omitempty"`
+	// LongWait is set if a record has waited for more than a minute. That is no finding.
+	LongWait *LongWait `json:"long_wait,omitempty"`
+
 	// Findings has indexes into the report's findings, the leading one first.
 	Findings []int `json:"-"`
 	// AlsoSteady has the kinds of the findings that go on at their usual rate, behind a more urgent one.
 	AlsoSteady []findings.Kind `json:"also_steady,omitempty"`
 	// Checks has the worst answers of its topics.
 	Checks map[findings.Question]findings.Answer `json:"checks"`
+}
+
+// Underlying is a finding that goes on beside a limit, or went on until shortly before it.
+type Underlying struct {
+	Kind    findings.Kind `json:"kind"`
+	Cause   string        `json:"cause,omitempty"`
+	Text    string        `json:"text"`
+	Ongoing bool          `json:"ongoing"`
+	Finding int           `json:"-"` // an index into the report's findings
+}
+
+// LongWait describes the topic of a group whose oldest record has waited longest.
+type LongWait struct {
+	Topic           string         `json:"topic"`
+	OldestWaitingMs int64          `json:"oldest_waiting_ms"`
+	Lag             *int64         `json:"lag,omitempty"`
+	LagTrend        findings.Trend `json:"lag_trend,omitempty"`
+}
+
+func longWaitOf(topics []findings.Topic) *LongWait {
+	t := slices.MaxFunc(topics, func(a, b findings.Topic) int { return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs) })
+	if t.OldestWaitingMs <= time.Minute.Milliseconds() {
+		return nil
+	}
+	return &LongWait{t.Topic, t.OldestWaitingMs, t.Lag, t.LagTrend}
 }
 
 // InTrouble reports whether the group has a finding.
@@ -71,7 +101,7 @@ func Groups(r *findings.Report) []Group {
 	}
 	rows := []Group{}
 	for name, own := range topics {
-		g := Group{Group: name, State: OK, Findings: found[name], Checks: findings.Worst(own)}
+		g := Group{Group: name, State: OK, Findings: found[name], Checks: findings.Worst(own), LongWait: longWaitOf(own)}
 		if slices.Contains(slices.Collect(maps.Values(g.Checks)), findings.NotChecked) {
 			g.State = NotChecked
 		}
@@ -102,11 +132,11 @@ func (g *Group) addFindings(r *findings.Report) {
 	g.State = state(g.Findings[0])
 	g.Kind = lead.Kind
 	g.Cause = causeOf(lead)
-	if lead.Or != "" {
-		g.Cause += " or " + lead.Or
-	}
 	g.Text = lead.Text
 	g.Since = lead.Since
+	if lead.Kind == findings.Limited {
+		g.findUnderlying(r)
+	}
 	for _, i := range g.Findings {
 		f := &r.Findings[i]
 		if state(i) != g.State {
@@ -124,6 +154,25 @@ func (g *Group) addFindings(r *findings.Report) {
 		g.Records = max(g.Records, f.Records)
 		if f.Kind != g.Kind && !slices.Contains(g.Also, f.Kind) {
 			g.Also = append(g.Also, f.Kind)
+		}
+	}
+}
+
+// findUnderlying looks back from the earliest limit, because a pause and its easing are two.
+func (g *Group) findUnderlying(r *findings.Report) {
+	const shortlyBefore = 10 * time.Minute
+	began := g.Since
+	for _, i := range g.Findings {
+		if f := &r.Findings[i]; f.Kind == findings.Limited && f.Since.Before(began) && began.Sub(f.Until) < time.Minute {
+			began = f.Since
+		}
+	}
+	for _, i := range slices.Sorted(slices.Values(g.Findings)) { // causes come before their effects
+		f := &r.Findings[i]
+		isTrouble := f.Kind != findings.Limited && f.Kind != findings.LogIncomplete && g.stateOf(f, r) != Steady
+		if isTrouble && (f.Ongoing || began.Sub(f.Until) < shortlyBefore) {
+			g.Underlying = &Underlying{f.Kind, causeOf(f), f.Text, f.Ongoing, i}
+			return
 		}
 	}
 }
@@ -166,6 +215,13 @@ func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
 
 // causeOf returns what tells a finding from others of its kind.
 func causeOf(f *findings.Finding) string {
+	if f.Or != "" {
+		return subjectOf(f) + " or " + f.Or
+	}
+	return subjectOf(f)
+}
+
+func subjectOf(f *findings.Finding) string {
 	switch {
 	case f.Error != "":
 		return f.Error

@@ -1,0 +1,129 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/release"
+)
+
+// This file chooses the cap that makes batches fit the lock.
+
+// batchTime is the size of a batch and its hold, or their means in an interval.
+type batchTime struct{ records, hold float64 }
+
+// holdsGrowWithBatch reports whether smaller batches are known to be done sooner. For work in bulk they are not, and fit_lock would
+// starve it.
+func holdsGrowWithBatch(v *ledger.View, t *ledger.Topic) bool {
+	var late, usual []batchTime
+	for _, b := range t.Late {
+		late = append(late, batchTime{float64(max(b.Records, 1)), float64(max(b.Hold, 1))})
+	}
+	for _, s := range v.Series[t] {
+		for i := range s.Cells {
+			if pace := &s.Cells[i].Samples[ledger.Slowness]; pace.Batches > 0 {
+				usual = append(usual, batchTime{pace.TimePerBatch() / pace.TimePerRecord(), pace.TimePerBatch()})
+			}
+		}
+	}
+	if grows, known := growth(late); known { // those are from the same time
+		return grows
+	}
+	grows, _ := growth(append(late, usual...))
+	return grows
+}
+
+// growth compares the largest batch with those that are far smaller. A hold includes the wait of its acknowledgement, so it may
+// grow as slowly as the root of the size.
+func growth(all []batchTime) (grows, known bool) {
+	const farSmaller = 3
+	if len(all) == 0 {
+		return false, false
+	}
+	largest := slices.MaxFunc(all, func(a, b batchTime) int { return cmp.Compare(a.records, b.records) })
+	var sizes, holds float64 // sums of the logarithms of the ratios
+	for _, b := range all {
+		if farSmaller*b.records <= largest.records {
+			sizes += math.Log(largest.records / b.records)
+			holds += math.Log(largest.hold / b.hold)
+		}
+	}
+	return sizes > 0 && holds >= sizes/2, sizes > 0
+}
+
+// capFor returns the rule for a topic whose members finish so many records within their lock.
+func capFor(v *ledger.View, t *ledger.Topic, records int64) fetchRule {
+	if holdsGrowWithBatch(v, t) && len(v.ProxiesWithout(release.Pacing, t.Group.Name)) == 0 {
+		return fetchRule{name: "fit", fitLock: true}
+	}
+	return fetchRule{name: "cap", maxRecords: records}
+}
+
+// suggestCap is for batches that outlast the lock.
+func suggestCap(v *ledger.View, t *ledger.Topic, f *Finding, records int64) {
+	ahead := ""
+	if records > 1 && slices.ContainsFunc(t.Late, fetchesAhead) {
+		records /= 2
+		ahead = " franz-go fetches the next batch while it works, so two must fit."
+	}
+	r := capFor(v, t, records)
+	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s", count(r.maxRecords, "record"), ahead)
+	if r.fitLock {
+		effect = "give each member only what it finishes in half a lock, without a deploy. The holds grow with the batches, so that fits this work."
+	}
+	suggestFetchRules(v, f, effect, r)
+}
+
+func fetchesAhead(b *ledger.LateBatch) bool { return strings.HasPrefix(b.Member.Software, "kgo") }
+
+// suggestForExpiry is for a time in which locks expire. A pause would only make the next batches larger.
+func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger.Span) {
+	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool {
+		return b.Acquired+b.Hold < during.From || lockWasRaised(t, b)
+	})
+	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
+		batches := int64(len(late))
+		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.", count(batches, "batch"), verb(batches, "was", "were"))
+		suggestCap(v, t, f, size)
+		return
+	}
+	expired := largestAbandoned(v, t, during)
+	earlier := t.Work().Between(0, during.From).Samples[ledger.Slowness]
+	needed := float64(expired) * earlier.TimePerRecord()
+	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
+	if len(late) == 0 && earlier.Batches >= minFaultyBatches && isLarger && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock)) {
+		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", count(expired, "record"), duration(int64(needed)))
+		suggestCap(v, t, f, recordsInLock(v, t, &earlier))
+	} else if f.span.Ongoing && len(late) == 0 {
+		f.advise("The members hang, or are still at work: only an acknowledgement can tell, so look again. A pause would make the next batches larger.")
+	}
+}
+
+// largestAbandoned returns the records of the largest batch that has ended without an acknowledgement since a time.
+func largestAbandoned(v *ledger.View, t *ledger.Topic, during ledger.Span) (largest int64) {
+	sizes := map[*ledger.Batch]int64{}
+	for _, c := range v.Accounts[t] {
+		for _, d := range v.Abandoned[c.Partition] {
+			if d.End >= during.From {
+				sizes[d.Batch] += d.Last - d.First + 1
+				largest = max(largest, sizes[d.Batch])
+			}
+		}
+	}
+	return largest
+}
+
+// recordsInLock returns a cap for a known pace. A member may hold two answers of each broker. Its usual batches fit in any case.
+func recordsInLock(v *ledger.View, t *ledger.Topic, pace *ledger.Sample) int64 {
+	brokers := 1
+	for _, s := range v.Series[t] {
+		brokers = max(brokers, len(s.Member.Routes))
+	}
+	fitting := float64(cmp.Or(t.Lock, ledger.DefaultLock)) / (headroom * pace.TimePerRecord() * float64(2*brokers))
+	const usualLimit = 500 // of the clients
+	return int64(min(max(fitting, pace.TimePerBatch()/pace.TimePerRecord(), 1), usualLimit))
+}
