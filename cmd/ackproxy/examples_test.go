@@ -30,6 +30,7 @@ import (
 var answersNo = map[string]*regexp.Regexp{
 	"plugins serve":       regexp.MustCompile("This binary is a plugin"),
 	"ackproxy explain":    regexp.MustCompile(`nothing is known|no match among|the log has no delivery`),
+	"--configmap":         regexp.MustCompile(`"kubectl": executable file not found`),
 	"ackproxy chaos test": regexp.MustCompile(`consumer`),
 }
 
@@ -62,6 +63,7 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 	for name, text := range map[string]string{
 		"ackproxy.yaml":   upstream + "policies:\n  - {name: dlq, builtin: dlq}\n" + clitest.PolicyLine("mine", plugin, sum, ""),
 		"rules.yaml":      "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
+		"in-force.yaml":   "rules: [{name: retry, match: {group: orders, type: reject}, do: {change: release}}]",
 		"reader.yaml":     upstream,
 		"mine.yaml":       "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
 		"deployment.yaml": "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
@@ -77,7 +79,7 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 	earlier := clitest.Start(t, "-c", config, "--state", w.dir, "--audit", "file:"+w.dir+"/audit.jsonl", "--audit", "kafka:ackproxy.audit")
 	earlier.Signal(os.Interrupt)
 	earlier.Wait()
-	w.admin = clitest.Start(t, "--upstream", w.broker, "--allow-chaos", "--audit", "none").Admin
+	w.admin = clitest.Start(t, "--upstream", w.broker, "--allow-chaos", "--audit", "none", "--rules", w.dir+"/in-force.yaml").Admin
 	return w
 }
 
@@ -90,7 +92,7 @@ var (
 // args returns the arguments of an example, with the paths and addresses of the test.
 func (w *exampleWorld) args(example string) (args []string) {
 	example = strings.NewReplacer("$(sha256sum /opt/mine | cut -c-64)", w.pluginSum, "/opt", w.dir, "/var/log/ackproxy", w.dir, "/var/lib/ackproxy", w.dir,
-		".jsonl*", ".jsonl", "--records 20000", "--records 200").Replace(exampleAddress.ReplaceAllString(example, w.broker))
+		"/etc/ackproxy/rules.yaml", w.dir+"/in-force.yaml", ".jsonl*", ".jsonl", "--records 20000", "--records 200").Replace(exampleAddress.ReplaceAllString(example, w.broker))
 	for _, word := range exampleWord.FindAllString(exampleCall.FindStringSubmatch(example)[1], -1) {
 		args = append(args, strings.Trim(word, `'"`))
 	}
@@ -134,6 +136,9 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 		args = append(args, "--admin", admin.URL+"/")
 	default:
 		args = append(args, "--admin", "http://"+w.admin+"/")
+	}
+	if c.Flags().Lookup("force") != nil && c.Flags().Lookup("configmap") != nil { // the proxy has no group
+		args = append(args, "--force")
 	}
 	var out strings.Builder
 	cmd := clitest.Command(t, args...)

@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/live"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/report"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/rules"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/status"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
@@ -47,6 +48,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 		Example: `  ackproxy demo --open
   ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
   ackproxy report
+  ackproxy pause payouts --for 30m
   ackproxy explain orders/3/1048`,
 		Version:       buildinfo.ReadVersion().Version,
 		SilenceUsage:  true,
@@ -61,6 +63,7 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 	}{
 		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), status.New(), validate.New(), inject.New()}},
 		{"records", "Find out what happened to records:", []*cobra.Command{report.New(), explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
+		{"incident", "End an incident:", []*cobra.Command{rules.NewPause(), rules.NewResume(), rules.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},
 		{"other", "Other commands:", []*cobra.Command{versioncmd.New(), completion.New()}},
 	} {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -22,6 +23,28 @@ const DefaultAdmin = "127.0.0.1:9464"
 // AddAdminFlag adds --admin.
 func AddAdminFlag(cmd *cobra.Command, admin *string) {
 	cmd.Flags().StringVar(admin, "admin", "", "admin `ADDR` of the running proxy (default "+DefaultAdmin+")")
+}
+
+// OwnAdminURL returns the base URL for a value of --admin. Without one, it is that of the proxy on this machine: a sidecar has
+// another port if its application uses the usual one.
+func OwnAdminURL(admin string) (string, error) {
+	base, err := settings.AdminURL(cmp.Or(admin, ownPort(os.Getenv("ACKPROXY_ADMIN_LISTEN"))))
+	if err != nil {
+		return "", Misused("--admin: %w", err)
+	}
+	return base, nil
+}
+
+// ownPort returns the address for a value of admin.listen.
+func ownPort(listen string) string {
+	host, port, err := net.SplitHostPort(listen)
+	switch {
+	case err != nil:
+		return DefaultAdmin
+	case host == "" || net.ParseIP(host).IsUnspecified():
+		return net.JoinHostPort("127.0.0.1", port)
+	}
+	return listen
 }
 
 // piped reports whether standard input is a pipe or a file, and not a terminal or /dev/null.

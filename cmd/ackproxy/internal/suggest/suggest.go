@@ -5,6 +5,7 @@ package suggest
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -13,12 +14,14 @@ import (
 var plainWord = regexp.MustCompile(`^[\w@%+:,./-]+$`)
 
 // Command returns the command line of ackproxy with these arguments.
-func Command(args ...string) string {
-	words := []string{"ackproxy"}
-	for _, arg := range args {
-		words = append(words, quote(arg))
+func Command(args ...string) string { return ThisProgram().Command(args...) }
+
+// Flag returns the words for a flag. A value that begins with a dash is joined to it.
+func Flag(name, value string) []string {
+	if strings.HasPrefix(value, "-") {
+		return []string{name + "=" + value}
 	}
-	return strings.Join(words, " ")
+	return []string{name, value}
 }
 
 func printable(r rune) bool { return r != utf8.RuneError && strconv.IsPrint(r) }
@@ -53,4 +56,12 @@ func Filter(key, text string) string {
 		pattern.WriteRune(r)
 	}
 	return key + "=" + pattern.String()
+}
+
+// Arguments returns arguments and then flags, unless an argument would pass for a flag. All then come behind --.
+func Arguments(arguments, flags []string) []string {
+	if slices.ContainsFunc(arguments, func(s string) bool { return strings.HasPrefix(s, "-") }) {
+		return slices.Concat(flags, []string{"--"}, arguments)
+	}
+	return slices.Concat(arguments, flags)
 }

@@ -17,15 +17,17 @@ func TestOnlyLocalUsersLearnThePath(t *testing.T) {
 	if _, body := p.Get("/sinks"); !strings.Contains(body, `/audit.jsonl"]}`) {
 		t.Errorf("no absolute path: %s", body)
 	}
-	request, _ := http.NewRequest(http.MethodGet, "http://"+p.Admin+"/sinks", nil)
-	request.Host = "other.example"
-	answer, err := http.DefaultClient.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusForbidden {
-		t.Error(answer.Status)
+	for _, path := range []string{"/sinks", "/rule-files"} {
+		request, _ := http.NewRequest(http.MethodGet, "http://"+p.Admin+path, nil)
+		request.Host = "other.example"
+		answer, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer.Body.Close()
+		if answer.StatusCode != http.StatusForbidden {
+			t.Errorf("%s answers %s, want 403", path, answer.Status)
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
@@ -253,11 +254,11 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 }
 
 func TestPortOfASidecar(t *testing.T) {
-	t.Parallel()
 	for listen, want := range map[string]string{
 		"": "127.0.0.1:9464", "none": "127.0.0.1:9464", ":9465": "127.0.0.1:9465", "0.0.0.0:80": "127.0.0.1:80", "[::1]:80": "[::1]:80",
 	} {
-		if got := ownPort(listen); got != want {
+		t.Setenv("ACKPROXY_ADMIN_LISTEN", listen)
+		if got, _ := cli.OwnAdminURL(""); got != "http://"+want {
 			t.Errorf("%q: got %s, want %s", listen, got, want)
 		}
 	}

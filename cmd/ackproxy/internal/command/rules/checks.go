@@ -1,0 +1,328 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/release"
+	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// check returns why the change must not be made, and warns of what it puts at risk.
+func (e *edit) check() error {
+	for _, gap := range e.first.gaps {
+		e.warnOfGap(gap)
+	}
+	for _, entry := range e.change.add {
+		if err := e.checkWords(entry); err != nil {
+			return err
+		}
+		if err := e.checkNames(entry.Match.Group, entry.Match.Proxy); err != nil {
+			return err
+		}
+		for _, text := range e.after.Warnings(entry.Name) {
+			e.out.warn("%s", text)
+		}
+		e.warnOfEarlierEnd(&entry.Rule)
+		e.warnOfTakeOut(&entry.Rule)
+		e.warnOfLosses(&entry.Rule)
+	}
+	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 {
+		return e.checkIdleResume(p)
+	}
+	for _, p := range e.first.proxies {
+		e.warnOfPositions(&p, e.change.remove)
+		e.warnOfWholeBatches(&p)
+	}
+	for _, r := range e.change.remove {
+		e.warnOfEndOfRate(r)
+	}
+	return nil
+}
+
+func (e *edit) warnOfGap(gap string) {
+	e.out.warn("%s. So the names, the releases and the effect are not checked there", gap)
+}
+
+// concerned returns the proxies that need the change. In a fleet, those of other applications may have a file with the same text.
+// So that text counts only for a proxy whose groups are not known, or if nothing else tells.
+func (e *edit) concerned(s survey) []proxy {
+	serves := func(p proxy) bool { return slices.ContainsFunc(p.groups, e.change.concerns) }
+	byGroup := slices.ContainsFunc(s.proxies, func(p proxy) bool { return serves(p) && !p.silent })
+	forAllGroups := slices.ContainsFunc(append(e.change.added(), e.change.remove...), func(r *rules.Rule) bool { return r.Match.Group == nil })
+	return slices.DeleteFunc(slices.Clone(s.proxies), func(p proxy) bool {
+		hasFile := p.hasChecksum(e.before.Checksum()) || p.hasChecksum(e.after.Checksum())
+		switch {
+		case p.chosen:
+			return false
+		case forAllGroups:
+			return !hasFile
+		case serves(p):
+			return false
+		}
+		return !hasFile || byGroup && p.status.GroupsOmitted == 0
+	})
+}
+
+// checkWords looks at each proxy that may read the file. One that refuses a word keeps its old rules, and does not start in a new pod.
+func (e *edit) checkWords(entry *ruleedit.Entry) error {
+	concerned := e.concerned(e.first)
+	for _, word := range entry.Words {
+		var refusing, alike, unknown []string
+		for _, p := range e.first.proxies {
+			reads := slices.ContainsFunc(concerned, func(c proxy) bool { return c.id == p.id })
+			switch r := release.Of(p.release); {
+			case r.Has(word.Since), !reads && !p.hasChecksum(e.before.Checksum()):
+			case !r.Lacks(word.Since) || p.silent:
+				unknown = append(unknown, p.name)
+			case reads:
+				refusing = append(refusing, fmt.Sprintf("%s (%s)", p.name, p.release))
+			default:
+				alike = append(alike, fmt.Sprintf("%s (%s)", p.name, p.release))
+			}
+		}
+		if refusing == nil && alike != nil && !e.force {
+			return fmt.Errorf("%s would refuse the whole file for %q. It has the same rules, but other groups (if it reads another file, add --force)", few(alike), word.Text)
+		}
+		if refusing != nil {
+			return fmt.Errorf("%s would refuse the whole file for %q (upgrade to %s first, or do without it)", few(refusing), word.Text, word.Since)
+		}
+		if unknown != nil {
+			e.out.warn("a release before %s refuses the whole file for %q, and it is not known whether %s runs one", word.Since, word.Text, few(unknown))
+			break
+		}
+	}
+	return nil
+}
+
+// checkNames refuses a group or a pod only if each proxy is known to lack it.
+func (e *edit) checkNames(groups, pods []pattern.Pattern) error {
+	if e.force || e.first.failed {
+		return nil
+	}
+	var knownGroups, knownPods []string
+	allPods := len(e.first.gaps) == 0 && len(e.first.proxies) > 0
+	allGroups := allPods
+	for _, p := range e.first.proxies {
+		knownGroups = append(knownGroups, p.groups...)
+		knownPods = append(knownPods, p.name)
+		allGroups = allGroups && (p.silent || p.status != nil && p.status.NamesAllGroups())
+	}
+	for _, group := range groups {
+		if err := e.checkName("no proxy has the group", group, knownGroups, allGroups); err != nil {
+			return err
+		}
+	}
+	for _, pod := range pods {
+		if err := e.checkName("no proxy has the name", pod, knownPods, allPods); err != nil {
+			return err
+		}
+		if err := e.checkPodsGroups(pod, groups); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const forceHint = "--force writes the rule all the same, and --from or --configmap asks a whole fleet"
+
+func (e *edit) checkName(problem string, name pattern.Pattern, known []string, complete bool) error {
+	if slices.ContainsFunc(known, name.Match) {
+		return nil
+	}
+	text := fmt.Sprintf("%s %s%s", problem, name, nearest(string(name), known))
+	if complete && ruleedit.CheckName(string(name)) == nil {
+		return fmt.Errorf("%s (%s)", text, forceHint)
+	}
+	e.out.warn("as far as is known, %s", text)
+	return nil
+}
+
+// checkPodsGroups refuses a pod that serves only other groups.
+func (e *edit) checkPodsGroups(pod pattern.Pattern, groups []pattern.Pattern) error {
+	var serving []string
+	refuses := false
+	for _, p := range e.first.proxies {
+		if slices.ContainsFunc(p.groups, func(group string) bool { return pattern.FitsAny(groups, group) }) {
+			serving = append(serving, p.name)
+		} else if p.name == string(pod) && p.status != nil && p.status.NamesAllGroups() {
+			refuses = groups != nil
+		}
+	}
+	if refuses && !slices.Contains(serving, string(pod)) {
+		return fmt.Errorf("%s has no member of that group%s (%s)", pod, nearest(string(pod), serving), forceHint)
+	}
+	return nil
+}
+
+// checkIdleResume tells a mistyped name from a pause that has already ended.
+func (e *edit) checkIdleResume(p *ruleedit.Pause) error {
+	var groups, pods []string
+	for i := range e.before.Rules {
+		if other, added := ruleedit.PauseOf(&e.before.Rules[i]); added {
+			groups = append(groups, other.Group)
+			if other.Group == p.Group && other.Pod != "" {
+				pods = append(pods, other.Pod)
+			}
+		}
+	}
+	isKnown := slices.ContainsFunc(e.first.proxies, func(known proxy) bool { return slices.Contains(known.groups, p.Group) })
+	switch {
+	case e.force:
+		return nil
+	case pods != nil:
+		return fmt.Errorf("%s is not taken out of %s%s", p.Pod, p.Group, nearest(p.Pod, pods))
+	case groups != nil && !isKnown && !slices.Contains(groups, p.Group):
+		return fmt.Errorf("ackproxy pause has not paused %s%s", p.Group, nearest(p.Group, groups))
+	}
+	return e.checkNames([]pattern.Pattern{pattern.Pattern(p.Group)}, nil)
+}
+
+// warnOfEarlierEnd is for a pause that replaces a longer one, which somebody else may rely on.
+func (e *edit) warnOfEarlierEnd(r *rules.Rule) {
+	old := e.before.Rule(r.Name)
+	if old == nil || !old.Do.Pause || old.Expired() || r.Until == nil {
+		return
+	}
+	if old.Until == nil || r.Until.Before(old.Until) {
+		e.out.warn("%s", strings.TrimSuffix("this replaces a pause that would have lasted longer: "+old.Note, ": "))
+	}
+}
+
+func (e *edit) warnOfTakeOut(r *rules.Rule) {
+	if !r.Do.Pause || r.DryRun || r.Match.Proxy == nil {
+		return
+	}
+	var groups []string
+	for _, p := range e.first.proxies {
+		if p.status == nil || !pattern.FitsAny(r.Match.Proxy, p.name) {
+			continue
+		}
+		for _, g := range p.status.Groups {
+			if !pattern.FitsAny(r.Match.Group, g.Name) {
+				continue
+			}
+			if !hasOtherMember(&g, &r.Match) {
+				groups = append(groups, g.Name)
+			}
+			if g.Remote {
+				e.out.warn("%s has members of %s from other machines. On a gateway, this selects all that use the replica, and those whose "+
+					"heartbeats pass another one keep their partitions. Select them by client_id or source, with ackproxy rules add", p.name, g.Name)
+			}
+		}
+	}
+	for _, group := range groups {
+		takesOver := func(p proxy) bool {
+			return !p.silent && slices.Contains(p.groups, group) && !pauses(rulesInForce(e.after), group, p.name)
+		}
+		if !slices.ContainsFunc(e.first.proxies, takesOver) {
+			e.out.warn("no other member of %s is known, so nobody may take over its partitions", group)
+		}
+	}
+}
+
+// hasOtherMember reports whether a proxy names a member that a rule does not select.
+func hasOtherMember(g *proxystatus.Group, m *rules.Match) bool {
+	return g.Held != nil && slices.ContainsFunc(g.Held.Holders, func(h proxystatus.Holder) bool {
+		return !pattern.FitsAny(m.ClientID, h.ClientID) || !pattern.FitsAny(m.Member, h.MemberID)
+	})
+}
+
+func rulesInForce(d *ruleedit.Document) (all []*rules.Rule) {
+	for i := range d.Rules {
+		if !d.Rules[i].Expired() {
+			all = append(all, &d.Rules[i])
+		}
+	}
+	return all
+}
+
+func (e *edit) warnOfLosses(r *rules.Rule) {
+	if r.Do.Change != "reject" || r.DryRun {
+		return
+	}
+	var without []string
+	for _, p := range e.concerned(e.first) {
+		if p.status == nil || len(p.status.Letters) == 0 {
+			without = append(without, p.name)
+		}
+	}
+	if without != nil {
+		e.out.warn("the records that the rule %s rejects are lost unless the policy dlq writes their dead letters, and %s states none", r.Name, few(without))
+	} else if len(e.concerned(e.first)) == 0 {
+		e.out.warn("the records that the rule %s rejects are lost unless the policy dlq writes their dead letters", r.Name)
+	}
+}
+
+// warnOfPositions names the partitions without a stored position that a proxy knows for the pauses of some rules.
+func (e *edit) warnOfPositions(p *proxy, of []*rules.Rule) {
+	if p.status == nil {
+		return
+	}
+	for _, pause := range p.status.Paused {
+		if unstored := findings.NameUnstored(pause.Positions); unstored != "" && pauses(of, pause.Group, p.name) {
+			e.out.warn("%s %s. %s", pause.Group, unstored, strings.TrimSuffix(findings.UnstoredRemedy, "."))
+		}
+	}
+}
+
+// warnOfWholeBatches is for the end of a pause on a release that does not ease.
+func (e *edit) warnOfWholeBatches(p *proxy) {
+	ends := func(pause proxystatus.Pause) bool { return pauses(e.change.remove, pause.Group, p.name) }
+	if p.status != nil && release.Of(p.release).Lacks(release.Pacing) && slices.ContainsFunc(p.status.Paused, ends) {
+		e.out.warn("%s does not ease members back, so their first batches may outlast the lock: a rule with max_records prevents that", p.release)
+	}
+}
+
+// warnOfEndOfRate is for the backlog of a rate, into which nobody is eased back.
+func (e *edit) warnOfEndOfRate(rate *rules.Rule) {
+	caps := func(r *rules.Rule) bool {
+		return (r.Do.FitLock || r.Do.MaxRecords > 0) && !r.DryRun && r.Match.Covers(&rate.Match)
+	}
+	if rate.Do.RatePerMember > 0 && !rate.DryRun && !slices.ContainsFunc(rulesInForce(e.after), caps) {
+		e.out.warn("without the rate of %s, its members take a backlog in whole batches, which may outlast the lock. A rule with fit_lock or max_records prevents that", rate.Name)
+	}
+}
+
+// warnOfOtherPauses names what keeps a resumed group paused: other rules of the file, and what proxies state besides.
+func (e *edit) warnOfOtherPauses() {
+	resumed := e.change.resumes
+	if resumed == nil {
+		return
+	}
+	note := func(name, format string, args ...any) {
+		if !slices.Contains(e.out.StillPausedBy, name) {
+			e.out.StillPausedBy = append(e.out.StillPausedBy, name)
+			e.out.warn(format, args...)
+		}
+	}
+	for _, r := range rulesInForce(e.after) {
+		onPod := resumed.Pod == "" || pattern.FitsAny(r.Match.Proxy, resumed.Pod)
+		if r.Do.Pause && !r.DryRun && pattern.FitsAny(r.Match.Group, resumed.Group) && onPod {
+			note(r.Name, "the rule %s still pauses %s: it matches %s. ackproxy rules remove ends it", r.Name, resumed.Group, r.Match.Short())
+		}
+	}
+	for _, p := range e.first.proxies {
+		if p.status == nil || resumed.Pod != "" && p.name != resumed.Pod {
+			continue
+		}
+		for _, pause := range p.status.Paused {
+			fromFile := func(set proxystatus.RuleSet) bool {
+				return set.Policy == pause.Policy && set.SHA256 == e.before.Checksum()
+			}
+			switch {
+			case pause.Group != resumed.Group:
+			case pause.Reason == event.ReasonRule && !p.has(fromFile) && e.before.Rule(pause.Rule) == nil:
+				note(pause.Rule, "the rule %s still pauses %s on %s, and is not in this file", pause.Rule, resumed.Group, p.name)
+			case pause.Rule == "":
+				note(pause.Policy, "%s still pauses %s, because its policy %s cannot decide: read its log", p.name, resumed.Group, pause.Policy)
+			}
+		}
+	}
+}

@@ -1,0 +1,264 @@
+package rules
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// standIn returns the row of a proxy that serves payouts, and has the rules of a text.
+func standIn(name, release string, text []byte) roster.Proxy {
+	set := proxystatus.RuleSet{Policy: "rules", SHA256: rules.Checksum(text)}
+	all, _ := rules.Parse(text)
+	for _, r := range all {
+		set.InForce = append(set.InForce, proxystatus.Rule{Name: r.Name})
+	}
+	status := &proxystatus.Status{Rules: []proxystatus.RuleSet{set}}
+	if release >= "0.9" {
+		status.Groups = []proxystatus.Group{{Name: "payouts"}}
+	}
+	if release >= "0.9" && strings.Contains(string(text), "pause:payouts") {
+		status.Groups[0] = proxystatus.Group{Name: "payouts", Limit: proxystatus.Paused, Held: &proxystatus.Held{}}
+		status.Paused = []proxystatus.Pause{{Group: "payouts", Rule: "pause:payouts", Positions: &event.Positions{}}}
+	}
+	return roster.Proxy{Name: name, Release: release, State: roster.Running, Groups: []string{"payouts"}, Status: status}
+}
+
+// serve answers the paths of an admin port with JSON, and returns the flag for it.
+func serve(t *testing.T, answers map[string]func() any) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if answer := answers[r.URL.Path]; answer == nil {
+			http.NotFound(w, r)
+		} else if err := json.NewEncoder(w).Encode(answer()); err != nil {
+			t.Log(err)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return "--admin=" + server.URL
+}
+
+const noRules = "rules: []\n"
+
+func TestChecksOfAFleet(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		args    []string
+		change  func(b *roster.Proxy, text []byte) // of the second of two proxies
+		status  int
+		want    string
+		written bool
+	}{
+		"all have it":      {[]string{"--wait"}, func(*roster.Proxy, []byte) {}, 0, "No member holds a record of the group on a, b.", true},
+		"0.8.0 and a note": {[]string{"--note", "x", "--force"}, olderRelease("0.8.0"), 1, `b (0.8.0) would refuse the whole file for "note"`, false},
+		"0.8.0, no easing": {[]string{"--no-ease"}, olderRelease("0.8.0"), 1, `for "ease"`, false},
+		"0.8.0":            {nil, olderRelease("0.8.0"), 0, "In force on a, b.", true},
+		"0.8.0 and --wait": {[]string{"--wait"}, olderRelease("0.8.0"), 1, "b does not tell what its members hold", true},
+		"0.7.0": {nil, func(b *roster.Proxy, _ []byte) { b.Release, b.Status = "0.7.0", nil },
+			1, `b (0.7.0) would refuse the whole file for "type: fetch"`, false},
+		"an unknown release": {[]string{"--note", "x"}, func(b *roster.Proxy, _ []byte) { b.Release = "dev" }, 0, "not known whether b runs one", true},
+		"one lags": {nil, func(b *roster.Proxy, _ []byte) { *b = standIn("b", "0.9.0", []byte(noRules)) },
+			1, "b still has the earlier rules", true},
+		"another application": {nil, func(b *roster.Proxy, _ []byte) {
+			*b = standIn("b", "0.9.0", []byte(noRules))
+			b.Groups, b.Status.Groups[0].Name = nil, "mail"
+		}, 0, "In force on a.", true},
+		"one is silent":             {nil, silence, 0, "not checked: b is gone", true},
+		"one is silent, and --wait": {[]string{"--wait"}, silence, 1, "b may still deliver, unless it is gone", true},
+		"one is known to be gone":   {[]string{"--wait", "--force"}, silence, 0, "No member holds a record of the group on a.", true},
+		"the pod is silent":         {[]string{"--pod", "b"}, silence, 0, "not known whether this is in force. The change has reached a.", true},
+		"0.8.0 with the same text":  {[]string{"--note", "x"}, otherApplication, 1, "if it reads another file, add --force", false},
+		"0.8.0 with another file":   {[]string{"--note", "x", "--force"}, otherApplication, 0, "In force on a.", true},
+		"one has no rules":          {nil, func(b *roster.Proxy, _ []byte) { b.Status.Rules = nil }, 1, "b has no file of rules", true},
+		"a wrong clock":             {nil, func(b *roster.Proxy, _ []byte) { b.Status.Rules[0].InForce = nil }, 1, "expired by its clock", true},
+		"a dry policy": {nil, func(b *roster.Proxy, _ []byte) {
+			b.Status.Rules[0].InForce = []proxystatus.Rule{{Name: "pause:payouts", DryRun: true}}
+		}, 1, "only as a dry run", true},
+		"a fetch is under way": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) { b.Status.Groups[0].Held = &proxystatus.Held{Fetches: 1} },
+			1, "may still deliver", true},
+		"a lock has expired": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) {
+			b.Status.Groups[0].Held = &proxystatus.Held{Holders: []proxystatus.Holder{{ClientID: "slow", Overdue: true}}}
+		}, 1, "may still work on them", true},
+		"a restart, and busy members": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) {
+			b.Status.Started, b.Status.Groups[0].Held = time.Now(), &proxystatus.Held{NoFetch: true}
+		}, 1, "b has only just started", true},
+		"a kill": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) { b.Status.Started, b.Kills = time.Now(), 1 }, 1, "b has only just started", true},
+		"unstored positions": {nil, func(b *roster.Proxy, _ []byte) {
+			b.Status.Paused = []proxystatus.Pause{{Group: "payouts", Positions: &event.Positions{Unstored: []event.TopicPartitions{{Topic: "orders", Partitions: []int32{1, 2}}}}}}
+		}, 0, "payouts has no stored position in orders:1,2", true},
+		"a gateway": {[]string{"--pod", "b"}, func(b *roster.Proxy, _ []byte) { b.Status.Groups[0].Remote = true }, 0, "from other machines", true},
+		"a pod of another group": {[]string{"--pod", "b"}, func(b *roster.Proxy, _ []byte) { b.Groups, b.Status.Groups[0].Name = nil, "mail" },
+			1, "b has no member of that group; the nearest name is a", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := rulesFile(t, noRules)
+			admin := serve(t, map[string]func() any{"/status": func() any {
+				text, _ := os.ReadFile(file)
+				b := standIn("b", "0.9.0", text)
+				c.change(&b, text)
+				return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{standIn("a", "0.9.0", text), b}}
+			}})
+			timeout := patiently
+			if c.status != 0 {
+				timeout = "--timeout=1ms"
+			}
+			execute(append([]string{"pause", "payouts", "--rules", file, admin, timeout}, c.args...)...).want(t, c.status, c.want)
+			if written := textOf(t, file) != noRules; written != c.written {
+				t.Errorf("the file was written: %v, want %v", written, c.written)
+			}
+		})
+	}
+}
+
+func silence(b *roster.Proxy, _ []byte) { b.State, b.Status = roster.Silent, nil }
+
+func otherApplication(b *roster.Proxy, _ []byte) {
+	*b = standIn("b", "0.8.0", []byte(noRules))
+	b.Groups = []string{"mail"}
+}
+
+func TestNoFalseDrain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		group  string
+		others func(look int, text []byte) (proxies []roster.Proxy, unread []string)
+		want   string
+	}{
+		"a part of the topic is not read": {"payouts", func(int, []byte) ([]roster.Proxy, []string) { return nil, []string{"partition 1 is offline"} },
+			"not all proxies have told what their members hold"},
+		"a proxy drops out": {"payouts", func(look int, text []byte) ([]roster.Proxy, []string) {
+			if look == 1 {
+				return []roster.Proxy{standIn("b", "0.9.0", text)}, nil
+			}
+			return nil, []string{"partition 1 is offline"}
+		}, "b no longer answers"},
+		"a proxy ends with held records": {"payouts", func(look int, text []byte) ([]roster.Proxy, []string) {
+			b := standIn("b", "0.9.0", text)
+			b.Status.Started = time.Unix(int64(min(look, 2)), 0)
+			if look == 1 {
+				b.Status.Groups[0].Held = &proxystatus.Held{Records: 5}
+			}
+			return []roster.Proxy{b}, nil
+		}, "b has ended while its members held records"},
+		"a mistyped group": {"payuots", func(int, []byte) ([]roster.Proxy, []string) {
+			var b roster.Proxy
+			otherApplication(&b, nil)
+			b.Status.Rules = nil
+			return []roster.Proxy{b}, nil
+		}, "no proxy is known to have that group"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := rulesFile(t, noRules)
+			var looks atomic.Int32
+			admin := serve(t, map[string]func() any{"/status": func() any {
+				text, _ := os.ReadFile(file)
+				others, unread := c.others(int(looks.Add(1)), text)
+				return roster.Roster{Basis: roster.FromHeartbeats, Proxies: append(others, standIn("a", "0.9.0", text)), Unread: unread}
+			}})
+			execute("pause", c.group, "--wait", "--rules", file, admin, "--timeout=1s").want(t, 1, c.want)
+		})
+	}
+}
+
+func TestProxyThatAnswersLateIsChecked(t *testing.T) {
+	t.Parallel()
+	var looks atomic.Int32
+	admin := serve(t, map[string]func() any{"/status": func() any {
+		if looks.Add(1) == 1 {
+			return "no roster"
+		}
+		return roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{standIn("a", "0.9.0", []byte(noRules))}}
+	}})
+	execute("pause", "payouts", "--rules", rulesFile(t, noRules), admin, "--timeout=1ms").want(t, 1, "a still has the earlier rules")
+}
+
+func olderRelease(release string) func(*roster.Proxy, []byte) {
+	return func(b *roster.Proxy, text []byte) { *b = standIn("b", release, text) }
+}
+
+func TestLaterEditOfSomebodyElse(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		later  func(string) string
+		status int
+		want   string
+	}{
+		"keeps the pause": {func(text string) string { return strings.TrimSuffix(text, "# more\n") + "# more\n" }, 0, "In force on a."},
+		"undoes it":       {func(string) string { return noRules }, 1, "another edit of the file has undone this change"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := rulesFile(t, noRules)
+			admin := serve(t, map[string]func() any{"/status": func() any {
+				text := []byte(c.later(textOf(t, file)))
+				if err := os.WriteFile(file, text, 0o600); err != nil {
+					t.Error(err)
+				}
+				return roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{standIn("a", "0.9.0", text)}}
+			}})
+			execute("pause", "payouts", "--rules", file, admin, patiently).want(t, c.status, c.want)
+		})
+	}
+}
+
+func TestPortCannotChooseTheFile(t *testing.T) {
+	t.Parallel()
+	const secret = "root:x:0:0\n"
+	other, valid := rulesFile(t, secret), rulesFile(t, noRules)
+	for want, named := range map[string][]proxystatus.RuleFile{
+		"which has no valid rules":      {{File: other, SHA256: rules.Checksum([]byte(secret)), Stale: true}},
+		"which does not have its rules": {{File: other, SHA256: rules.Checksum([]byte(secret))}},
+		"as if it ran in a container":   {{File: valid, SHA256: "0"}},
+		"which cannot be read here":     {{File: valid + ".new", SHA256: rules.Checksum(nil)}},
+		"has its rules inline":          {{Policy: "rules"}},
+		"several files":                 {{File: valid}, {File: other}},
+		"the proxy has no rules":        {},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			got := execute("pause", "payouts", "--force", serve(t, map[string]func() any{"/rule-files": func() any { return named }}))
+			got.want(t, 1, want)
+			if textOf(t, other) != secret || textOf(t, valid) != noRules || strings.Contains(got.text, "root:") {
+				t.Errorf("a file was changed or shown: %s", got.text)
+			}
+		})
+	}
+	execute("pause", "payouts", "--admin", "proxy.invalid:9464").want(t, 2, "not on this machine")
+}
+
+func TestTakeOutOfTheLastMemberWarns(t *testing.T) {
+	t.Parallel()
+	for clients, want := range map[string]bool{"bad": false, `"*"`: true} {
+		file := rulesFile(t, noRules)
+		admin := serve(t, map[string]func() any{"/status": func() any {
+			a := standIn("a", "0.9.0", []byte(noRules))
+			a.Status.Groups[0].Held = &proxystatus.Held{Holders: []proxystatus.Holder{{ClientID: "bad"}, {ClientID: "good"}}}
+			return roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{a}}
+		}})
+		rule := "{name: out, match: {group: payouts, type: fetch, proxy: a, client_id: " + clients + "}, do: {pause: true}}"
+		got := execute("rules", "add", rule, "--dry-run", "--rules", file, admin)
+		if warns := strings.Contains(got.text, "nobody may take over"); warns != want {
+			t.Errorf("for the clients %s, it says %s\nwant a warning: %v", clients, got.text, want)
+		}
+	}
+}
+
+func TestEndOfARateWarns(t *testing.T) {
+	t.Parallel()
+	const rate = "rules:\n- {name: slow, match: {group: labels, type: fetch}, do: {rate_per_member: 3}}\n"
+	const fit = "- {name: fit, match: {group: labels, type: fetch}, do: {fit_lock: true}}\n"
+	for text, want := range map[string]bool{rate: true, rate + fit: false} {
+		got := execute("rules", "remove", "slow", "--rules", rulesFile(t, text), serve(t, nil))
+		if warns := strings.Contains(got.text, "may outlast the lock"); warns != want {
+			t.Errorf("with\n%sit says %s\nwant a warning: %v", text, got.text, want)
+		}
+	}
+}

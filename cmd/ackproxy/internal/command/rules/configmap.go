@@ -1,0 +1,174 @@
+package rules
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+)
+
+const (
+	// rulesKey is where the sidecar and the gateway's chart expect the rules.
+	rulesKey = "rules.yaml"
+	// kubectlTime leaves room for a login in a browser.
+	kubectlTime = time.Minute
+	// maxConflicts limits how often an edit begins anew because somebody else has made one.
+	maxConflicts = 20
+)
+
+// configMapName also keeps both parts from passing for flags of kubectl.
+var configMapName = regexp.MustCompile(`^([a-z0-9][a-z0-9-]*)/([a-z0-9][a-z0-9.-]*)$`)
+
+// configMap is reached through the user's kubectl, which knows the cluster and the login.
+type configMap struct {
+	namespace, name, context string
+	warn                     func(format string, args ...any)
+}
+
+func newConfigMap(name, context string, warn func(string, ...any)) (*configMap, error) {
+	parts := configMapName.FindStringSubmatch(name)
+	if parts == nil {
+		return nil, cli.Misused("--configmap: write NAMESPACE/NAME, such as shop/ackproxy-rules")
+	}
+	return &configMap{namespace: parts[1], name: parts[2], context: context, warn: warn}, nil
+}
+
+func (m *configMap) String() string { return "ConfigMap " + m.namespace + "/" + m.name }
+
+func (m *configMap) kubectl(ctx context.Context, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, kubectlTime)
+	defer cancel()
+	global := []string{"--namespace=" + m.namespace}
+	if m.context != "" {
+		global = append(global, "--context="+m.context)
+	}
+	cmd := exec.CommandContext(ctx, "kubectl", append(global, args...)...)
+	cmd.WaitDelay = time.Second
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if err == nil {
+		return out, nil
+	}
+	lines := strings.Split(strings.TrimSpace(said.String()), "\n")
+	lines = lines[max(len(lines)-2, 0):] // earlier ones are those of its own retries
+	if ctx.Err() != nil {
+		err = errors.New("no answer in time")
+	}
+	return nil, fmt.Errorf("kubectl %s: %s", args[0], cmp.Or(strings.Join(lines, " "), err.Error()))
+}
+
+func (m *configMap) getJSON(ctx context.Context, into any, args ...string) error {
+	out, err := m.kubectl(ctx, slices.Concat([]string{"get"}, args, []string{"--output=json"})...)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(out, into)
+}
+
+type configMapObject struct {
+	Metadata struct {
+		ResourceVersion     string
+		Labels, Annotations map[string]string
+		OwnerReferences     []struct{ Kind string }
+		ManagedFields       []struct {
+			Manager  string
+			FieldsV1 map[string]json.RawMessage
+		}
+	}
+	Data map[string]string
+}
+
+// manager names a tool that also writes the ConfigMap, or returns "".
+func (c *configMapObject) manager() string {
+	meta := &c.Metadata
+	switch {
+	case meta.Annotations["argocd.argoproj.io/tracking-id"] != "", meta.Labels["argocd.argoproj.io/instance"] != "":
+		return "Argo CD"
+	case meta.Labels["kustomize.toolkit.fluxcd.io/name"] != "", meta.Labels["helm.toolkit.fluxcd.io/name"] != "":
+		return "Flux"
+	case meta.Annotations["meta.helm.sh/release-name"] != "":
+		return "Helm"
+	case meta.Labels["app.kubernetes.io/managed-by"] != "":
+		return meta.Labels["app.kubernetes.io/managed-by"]
+	case len(meta.OwnerReferences) > 0:
+		return meta.OwnerReferences[0].Kind
+	}
+	for _, fields := range meta.ManagedFields {
+		if fields.FieldsV1["f:data"] != nil && !strings.HasPrefix(fields.Manager, "kubectl") {
+			return fields.Manager
+		}
+	}
+	return ""
+}
+
+func (m *configMap) get(ctx context.Context) (c configMapObject, err error) {
+	if err := m.getJSON(ctx, &c, "configmap", m.name, "--show-managed-fields"); err != nil {
+		return c, err
+	}
+	if _, found := c.Data[rulesKey]; !found {
+		return c, fmt.Errorf("it has no key %s%s", rulesKey, nearest(rulesKey, slices.Sorted(maps.Keys(c.Data))))
+	}
+	if tool := c.manager(); tool != "" {
+		m.warn("%s manages the %s, and may undo this change or fail on it. Make the change there, too", tool, m)
+	}
+	return c, nil
+}
+
+func (m *configMap) read(ctx context.Context) ([]byte, error) {
+	c, err := m.get(ctx)
+	return []byte(c.Data[rulesKey]), err
+}
+
+// update relies on the API server, which refuses a patch for an earlier version.
+func (m *configMap) update(ctx context.Context, edit func([]byte) (*ruleedit.Document, error)) error {
+	var refused error
+	var refusedVersion, written string
+	for range maxConflicts {
+		c, err := m.get(ctx)
+		switch {
+		case err != nil:
+			return errors.Join(refused, err)
+		case refused != nil && c.Data[rulesKey] == written: // only the answer was lost
+			return nil
+		case refused != nil && c.Metadata.ResourceVersion == refusedVersion:
+			return refused
+		}
+		edited, err := edit([]byte(c.Data[rulesKey]))
+		if err != nil || string(edited.Bytes) == c.Data[rulesKey] {
+			return err
+		}
+		written, refusedVersion = string(edited.Bytes), c.Metadata.ResourceVersion
+		if refused = m.patch(ctx, refusedVersion, written); refused == nil {
+			return nil
+		}
+	}
+	return refused
+}
+
+// patch passes the text in a file, because it may be too long for an argument, and other users can read those.
+func (m *configMap) patch(ctx context.Context, version, text string) error {
+	draft, err := os.CreateTemp("", "ackproxy-patch-*.json")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(draft.Name())
+	patch := map[string]map[string]string{"metadata": {"resourceVersion": version}, "data": {rulesKey: text}}
+	if err := errors.Join(json.NewEncoder(draft).Encode(patch), draft.Close()); err != nil {
+		return err
+	}
+	_, err = m.kubectl(ctx, "patch", "configmap", m.name, "--type=merge", "--patch-file="+draft.Name())
+	return err
+}

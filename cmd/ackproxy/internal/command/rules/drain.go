@@ -1,0 +1,138 @@
+package rules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+)
+
+// This file is for --wait. A record that is no longer locked does not prove that the work on it has ended.
+
+const (
+	heldTime = 2 * time.Minute
+	// youngFor is how long members may still work on what an earlier run of a proxy has delivered. Brokers allow no longer lock by default.
+	youngFor = time.Minute
+)
+
+// noteHolding remembers the runs that have not been seen to finish, because a later run knows nothing of their records.
+func (w *watch) noteHolding(p proxy) {
+	earlier, held := w.holding[p.name]
+	if p.status == nil || held && !earlier.status.Started.Equal(p.status.Started) {
+		return
+	}
+	delete(w.holding, p.name)
+	for _, g := range p.status.Groups {
+		if g.Held != nil && !g.Held.IsEmpty() && pauses(w.change.added(), g.Name, p.name) {
+			w.holding[p.name] = p
+		}
+	}
+}
+
+// mayLackDeliveries reports whether members may still have records from before the start of a proxy.
+func (w *watch) mayLackDeliveries(p *proxy) bool {
+	age, groups := time.Since(p.status.Started), w.pausedGroups(p)
+	isBusy := func(g proxystatus.Group) bool { return g.Held != nil && g.Held.NoFetch }
+	return age < youngFor && (p.wasKilled || slices.ContainsFunc(groups, isBusy))
+}
+
+// holds completes "It" with why a proxy is not known to be drained, or returns "".
+func (w *watch) holds(p *proxy) string {
+	if !w.change.selects(p.name) {
+		return ""
+	}
+	if why := w.lacksRules(p); why != "" {
+		return why
+	}
+	for _, g := range w.pausedGroups(p) {
+		if g.Held != nil && !g.Held.IsEmpty() {
+			return describeHeld(g.Held)
+		}
+	}
+	if w.mayLackDeliveries(p) {
+		return "has only just started, and members may still have records from before"
+	}
+	return ""
+}
+
+func describeHeld(held *proxystatus.Held) string {
+	var holders []string
+	for _, h := range held.Holders {
+		if h.Records > 0 {
+			holders = append(holders, fmt.Sprintf("%d by the client %s (member %s), for %v", h.Records, h.ClientID, h.MemberID, time.Since(h.Since).Round(time.Second)))
+		} else if held.Records == 0 {
+			return fmt.Sprintf("has the client %s (member %s), which has lost records with their lock or its connection, and may still work on them", h.ClientID, h.MemberID)
+		}
+	}
+	if holders == nil {
+		return "has a fetch from before the pause at a broker, which may still deliver"
+	}
+	return fmt.Sprintf("has held records, %d in all: %s", held.Records, strings.Join(holders, "; "))
+}
+
+// cannotTell reports whether a proxy may have members that hold records, and does not say so.
+func (w *watch) cannotTell(p *proxy) bool {
+	return p.status == nil || !p.status.NamesAllGroups() && len(w.pausedGroups(p)) == 0
+}
+
+func (w *watch) awaitDrain() error {
+	w.out.Drained = new(false)
+	w.askTheRest()
+	holding := w.until(cmp.Or(w.timeout, heldTime), w.holds, func([]string) {})
+	var drained, unknown, silent []string
+	hasGroup := w.force
+	for _, p := range w.latest {
+		w.noteHeld(&p)
+		hasGroup = hasGroup || slices.ContainsFunc(p.groups, w.change.concerns)
+		switch why := w.holds(&p); {
+		case !w.change.selects(p.name):
+		case why != "" && w.answered[p.id]:
+			w.out.say("%s %s.", term.Visible(p.name), term.Visible(why))
+		case p.silent:
+			silent = append(silent, p.name)
+		case w.cannotTell(&p):
+			unknown = append(unknown, p.name)
+		default:
+			drained = append(drained, p.name)
+		}
+	}
+	const but = "the file has the pause, but "
+	switch {
+	case w.undone:
+		return errors.New("another edit of the file has ended the pause")
+	case w.change.hasExpired():
+		return errors.New("the pause has ended before the members were known to hold nothing (choose a longer --for)")
+	case holding != nil:
+		return fmt.Errorf(but+"records may still be held on %s (--timeout waits longer)", few(holding))
+	case unknown != nil:
+		return fmt.Errorf(but+"%s does not tell what its members hold: it gives no answer, or is older than 0.9.0", few(unknown))
+	case len(w.holding) > 0:
+		return fmt.Errorf(but+"%s has ended while its members held records, so they may still be at work", few(slices.Sorted(maps.Keys(w.holding))))
+	case silent != nil && !w.force:
+		return fmt.Errorf(but+"%s may still deliver, unless it is gone (if you know that it is, add --force)", few(silent))
+	case len(w.gaps) > 0:
+		return fmt.Errorf(but+"not all proxies have told what their members hold: %s", w.gaps[0])
+	case drained == nil:
+		return errors.New(but + "no proxy that it selects has told what its members hold (name them with --admin or --from)")
+	case !hasGroup:
+		return errors.New(but + "no proxy is known to have that group (check its name, or add --force)")
+	}
+	w.out.Drained = new(true)
+	w.out.say("No member holds a record of the group on %s.", few(drained))
+	return nil
+}
+
+// noteHeld adds to the result what a proxy says its members hold.
+func (w *watch) noteHeld(p *proxy) {
+	for _, g := range w.pausedGroups(p) {
+		if i := slices.IndexFunc(w.out.Proxies, func(r proxyResult) bool { return r.Name == p.name }); i >= 0 {
+			w.out.Proxies[i].Held = g.Held
+		}
+	}
+}

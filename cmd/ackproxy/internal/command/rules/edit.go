@@ -1,0 +1,252 @@
+package rules
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+)
+
+const sharedHelp = `The command only edits the file of rules, with your own rights, and keeps its comments and layout.
+The file is that of --rules, or rules.yaml in the ConfigMap of --configmap, or else that of the proxy
+on this machine (--admin). --configmap uses your kubectl, and asks the pods that mount it.
+
+It returns when the proxies have the change. It sees the proxy at --admin, all proxies of --from, or
+those pods. It refuses a name that no proxy has, and a word that a proxy's release would refuse. What
+it cannot check is a warning.
+
+Exit status:
+  0  the file has the change, and so has each proxy that could be asked
+  1  nothing was changed; or the file was, and a proxy lags or a time-out has passed
+  2  the command line is wrong`
+
+// checkTime is how long proxies that do not answer can delay a change. They are asked again afterwards.
+const checkTime = 15 * time.Second
+
+// options has the flags that all these commands share.
+type options struct {
+	file, configMap, context, admin string
+
+	from    *cli.From
+	dryRun  bool
+	force   bool
+	timeout time.Duration
+	format  cli.OutputFormat
+}
+
+func addFlags(cmd *cobra.Command) *options {
+	o := &options{from: cli.AddFromFlags(cmd)}
+	f := cmd.Flags()
+	f.StringVar(&o.file, "rules", "", "edit this `FILE` of rules")
+	f.StringVar(&o.configMap, "configmap", "", "edit the ConfigMap `NAMESPACE/NAME`")
+	f.StringVar(&o.context, "context", "", "`NAME` of kubectl's context, for --configmap")
+	f.BoolVar(&o.dryRun, "dry-run", false, "check and show the change, and do not make it")
+	f.DurationVar(&o.timeout, "timeout", 0, "wait for at most this `DURATION` (default 20s for the proxies, and 2m for held records)")
+	f.Lookup("from").Usage = "ask the proxies that write to the audit topic at `kafka://HOST:PORT/TOPIC`"
+	cli.AddAdminFlag(cmd, &o.admin)
+	o.format.Flag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("rules", "configmap")
+	return o
+}
+
+func (o *options) addForce(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.force, "force", false, "accept a group or a pod that no proxy has, and take a silent proxy for gone")
+}
+
+// sameTarget returns another command for the same file and the same proxies.
+func sameTarget(cmd *cobra.Command, command, arguments []string) string {
+	flags := cli.GivenFlags(cmd, "pod", "rules", "configmap", "context", "admin", "from", "config")
+	return suggest.Command(append(command, suggest.Arguments(arguments, flags)...)...)
+}
+
+// request is what a command wants.
+type request struct {
+	// plan is called again whenever the file turns out to have changed.
+	plan     func(*ruleedit.Document) (change, error)
+	drains   bool   // it waits until nothing is held
+	achieved string // a sentence for when the change is in force
+	undo     string // a command
+}
+
+// store is where a file of rules is kept.
+type store interface {
+	fmt.Stringer
+	read(context.Context) ([]byte, error)
+	// update replaces the file with the result of edit, which may be called several times. No other update comes in between.
+	update(ctx context.Context, edit func([]byte) (*ruleedit.Document, error)) error
+	// announce tells the proxies with these names, or all, that the file has changed, if they would notice that only late.
+	announce(ctx context.Context, names []string) error
+}
+
+// edit is one run of a command.
+type edit struct {
+	request
+	*options
+	ctx     context.Context
+	out     *output
+	store   store
+	observe observer
+
+	change        change
+	before, after *ruleedit.Document
+	first         survey // from before the change
+}
+
+func (o *options) run(cmd *cobra.Command, r request) error {
+	if err := o.checkFlags(cmd); err != nil {
+		return err
+	}
+	e := &edit{request: r, options: o, ctx: cli.ContextOf(cmd), out: newOutput(cmd, o)}
+	if cmd.Flags().Changed("from") {
+		topic, _, err := o.from.Open(cmd)
+		if err != nil {
+			return err
+		}
+		defer topic.Close()
+		e.observe = observeTopic(topic)
+	}
+	if err := e.open(cmd); err != nil {
+		return failed(err)
+	}
+	if err := e.write(); err != nil {
+		return failed(err)
+	}
+	var err error
+	if !o.dryRun {
+		err = e.await()
+	}
+	return errors.Join(failed(err), e.out.finish())
+}
+
+// failed ends a command with an error that may repeat text from anywhere.
+func failed(err error) error {
+	if _, isExit := errors.AsType[*cli.Exit](err); isExit {
+		return err
+	}
+	return cli.ReadFailed(err)
+}
+
+func (o *options) checkFlags(cmd *cobra.Command) error {
+	given := cmd.Flags().Changed
+	for _, name := range []string{"rules", "configmap", "context", "admin"} {
+		if given(name) && cmd.Flags().Lookup(name).Value.String() == "" { // as from a variable that is not set
+			return cli.Misused("--%s is empty", name)
+		}
+	}
+	switch {
+	case given("context") && !given("configmap"):
+		return cli.Misused("--context is for --configmap, which is missing")
+	case given("config") && !given("from"):
+		return cli.Misused("-c has the credentials for --from, which is missing (for the file of rules, write --rules FILE)")
+	case given("timeout") && o.timeout <= 0:
+		return cli.Misused("--timeout: write a duration such as 5m")
+	}
+	return nil
+}
+
+// open finds the file, and the proxies unless --from has named them.
+func (e *edit) open(cmd *cobra.Command) error {
+	base, err := cli.OwnAdminURL(e.admin)
+	if err != nil {
+		return err
+	}
+	atPort := observePort(base, cli.Warn(cmd))
+	if e.observe == nil && e.admin != "" {
+		e.observe = atPort
+	}
+	own := atPort
+	switch {
+	case e.configMap != "":
+		m, err := newConfigMap(e.configMap, e.context, e.out.warn)
+		if err != nil {
+			return err
+		}
+		e.store, own = m, m.observePods
+	case e.file != "":
+		f := &file{path: e.file}
+		e.store, own = f, f.observeIfItsReader(base, atPort)
+	default:
+		if e.store, err = fileOfProxy(e.ctx, base); err != nil {
+			return err
+		}
+	}
+	if e.observe == nil {
+		e.observe = own
+	}
+	e.out.File = e.store.String()
+	return nil
+}
+
+// prepare makes the change in memory.
+func (e *edit) prepare(text []byte) (after *ruleedit.Document, err error) {
+	if e.before, err = ruleedit.Parse(text); err != nil {
+		return nil, fmt.Errorf("mend it first: %w", err)
+	}
+	if e.change, err = e.plan(e.before); err != nil {
+		return nil, err
+	}
+	e.after, err = e.change.applyTo(e.before)
+	return e.after, err
+}
+
+// write checks the change, and makes it. Asking the proxies can take long, so the file is read again afterwards.
+func (e *edit) write() error {
+	text, err := e.store.read(e.ctx)
+	if err == nil {
+		_, err = e.prepare(text)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", e.store, err)
+	}
+	asking, cancel := context.WithTimeout(e.ctx, checkTime)
+	e.first = e.observe(asking, nil)
+	cancel()
+	if err := e.check(); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if !e.dryRun {
+		if err := e.store.update(e.ctx, e.prepare); err != nil {
+			return fmt.Errorf("%s: %w", e.store, err)
+		}
+	}
+	e.describeChange()
+	return nil
+}
+
+func (e *edit) describeChange() {
+	out := e.out
+	out.SHA256 = e.after.Checksum()
+	out.Diff = append(out.Diff, ruleedit.Diff(e.before, e.after)...)
+	for _, r := range e.before.Rules {
+		if e.after.Rule(r.Name) == nil {
+			out.Removed = append(out.Removed, r.Name)
+		}
+	}
+	for _, r := range e.after.Rules {
+		if old := e.before.Rule(r.Name); old == nil {
+			out.Added = append(out.Added, r.Name)
+		} else if !reflect.DeepEqual(*old, r) {
+			out.Replaced = append(out.Replaced, r.Name)
+		}
+	}
+	out.printChange()
+	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 {
+		out.say("It has no rule that ackproxy pause has added for %s.", term.Visible(p.Group+onPod(p.Pod)))
+	}
+	e.warnOfOtherPauses()
+}
+
+func onPod(pod string) string {
+	if pod == "" {
+		return ""
+	}
+	return " on " + pod
+}

@@ -1,0 +1,115 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// result is the output of -o json. Its lists are never nil.
+type result struct {
+	File     string   `json:"file"`
+	DryRun   bool     `json:"dry_run"`
+	Added    []string `json:"added"`
+	Replaced []string `json:"replaced"`
+	Removed  []string `json:"removed"`
+	Diff     []string `json:"diff"`
+	SHA256   string   `json:"sha256"`
+
+	InForce       bool          `json:"in_force"` // some proxy was asked, and none that was lags
+	Drained       *bool         `json:"drained,omitempty"`
+	Proxies       []proxyResult `json:"proxies"`
+	StillPausedBy []string      `json:"still_paused_by,omitempty"`
+	Warnings      []string      `json:"warnings"`
+}
+
+// The states of a proxyResult.
+const (
+	inForce    = "in_force"
+	lags       = "lags"
+	notChecked = "not_checked"
+)
+
+type proxyResult struct {
+	Name   string            `json:"name"`
+	State  string            `json:"state"`
+	Reason string            `json:"reason,omitempty"`
+	Held   *proxystatus.Held `json:"held,omitempty"` // with --wait
+}
+
+// output prints each step as it happens, or all as JSON at the end. Warnings always go to standard error at once.
+type output struct {
+	result
+	cmd  *cobra.Command
+	json bool
+}
+
+func newOutput(cmd *cobra.Command, o *options) *output {
+	empty := result{DryRun: o.dryRun, Added: []string{}, Replaced: []string{}, Removed: []string{}, Diff: []string{}, Proxies: []proxyResult{}, Warnings: []string{}}
+	return &output{result: empty, cmd: cmd, json: o.format == cli.FormatJSON}
+}
+
+func (o *output) say(format string, args ...any) {
+	if !o.json {
+		fmt.Fprintf(o.cmd.OutOrStdout(), format+"\n", args...)
+	}
+}
+
+func (o *output) warn(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	if !slices.Contains(o.Warnings, text) {
+		o.Warnings = append(o.Warnings, text)
+		o.cmd.PrintErrln("warning: " + term.Visible(text))
+	}
+}
+
+func (o *output) finish() error {
+	if !o.json {
+		return nil
+	}
+	return cli.WriteJSON(o.cmd.OutOrStdout(), o.result)
+}
+
+func (o *output) printChange() {
+	file := term.Visible(o.File)
+	switch {
+	case len(o.Diff) == 0:
+		o.say("%s needs no change.", file)
+	case o.DryRun:
+		o.say("This is a dry run. %s would change like this:", file)
+	default:
+		o.say("Changed %s:", file)
+	}
+	for _, line := range o.Diff {
+		o.say("%s", term.Visible(strings.ReplaceAll(line, "\t", "  ")))
+	}
+}
+
+// few names the first of some proxies or rules.
+func few(names []string) string {
+	const most = 5
+	var shown []string
+	for _, name := range names[:min(len(names), most)] {
+		shown = append(shown, term.Visible(name))
+	}
+	if more := len(names) - most; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), more)
+	}
+	return strings.Join(shown, ", ")
+}
+
+// nearest continues a sentence about a name that is not among the known ones.
+func nearest(name string, known []string) string {
+	if len(known) == 0 {
+		return ""
+	}
+	best, _ := settings.Closest(name, known)
+	return "; the nearest name is " + term.Visible(best)
+}

@@ -1,0 +1,137 @@
+package rules
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// shortestPause outlasts the time that a proxy needs to read its file.
+const shortestPause = 5 * time.Second
+
+// NewPause returns the command "pause".
+func NewPause() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "pause GROUP",
+		Short: "Give a share group no new records, or take a pod out of it",
+		Long: `Add a rule that pauses a share group. Its members get no new records, and finish those that they
+hold. No delivery is used up, and no client sees an error. "ackproxy resume" ends the pause, and so
+does --for. The members are then eased back, so that their batches fit the lock.
+
+With --pod, only the members behind that proxy are paused. They also leave the group, so that the
+others get their partitions. --all-out does that to all members, as a reset of the offsets needs.
+A second pause of a group, or of the same pod, replaces the first.
+
+` + sharedHelp,
+		Example: `  ackproxy pause payouts --for 30m
+  ackproxy pause payouts --wait --note 'Ops: the database is being upgraded' --configmap shop/ackproxy-rules
+  ackproxy pause thumbnails --pod thumbnails-7d9f-x2k4q --configmap shop/ackproxy-rules`,
+		Args: cobra.ExactArgs(1),
+	}
+	var p ruleedit.Pause
+	var length string
+	var wait bool
+	f := cmd.Flags()
+	f.StringVar(&length, "for", "", "end the pause after this `DURATION`, such as 30m (default: at ackproxy resume)")
+	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
+	f.StringVar(&p.Note, "note", "", "`TEXT` that says who has paused and why, for status, report and the audit log")
+	f.BoolVar(&p.NoEase, "no-ease", false, "let the members take whole batches as soon as the pause ends, as work in bulk needs")
+	f.StringVar(&p.Pod, "pod", "", "take out only the members of the sidecar with this `NAME`, as in ackproxy status")
+	f.BoolVar(&p.AllOut, "all-out", false, "take all members out of the group")
+	cmd.MarkFlagsMutuallyExclusive("pod", "all-out")
+	o := addFlags(cmd)
+	o.addForce(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		p.Group = args[0]
+		if err := checkNames(cmd, p.Group, p.Pod); err != nil {
+			return err
+		}
+		if cmd.Flags().Changed("for") {
+			d, err := settings.ParseDuration(length)
+			if err != nil || d < shortestPause {
+				return cli.Misused("--for: write a duration of at least %v, such as 30m or 2h", shortestPause)
+			}
+			p.Until = time.Now().Add(d).Round(time.Second)
+		}
+		entry, err := p.Entry()
+		if err != nil {
+			return cli.Misused("%s", term.Visible(err.Error()))
+		}
+		plan := func(d *ruleedit.Document) (change, error) {
+			if old := d.Rule(entry.Name); old != nil {
+				if _, added := ruleedit.PauseOf(old); !added {
+					return change{}, fmt.Errorf("its rule %s is not one that this command has added (rename it)", entry.Name)
+				}
+			}
+			return change{add: []*ruleedit.Entry{entry}}, nil
+		}
+		return o.run(cmd, request{plan: plan, drains: wait, achieved: describePause(&p), undo: sameTarget(cmd, []string{"resume"}, args)})
+	}
+	return cmd
+}
+
+func checkNames(cmd *cobra.Command, group, pod string) error {
+	if err := ruleedit.CheckName(group); err != nil {
+		return cli.Misused("the group %q: %w", group, err)
+	}
+	if err := ruleedit.CheckName(pod); err != nil && cmd.Flags().Changed("pod") {
+		return cli.Misused("--pod %q: %w", pod, err)
+	}
+	return nil
+}
+
+func describePause(p *ruleedit.Pause) string {
+	group := term.Visible(p.Group)
+	text := group + " is paused"
+	if p.Pod != "" {
+		text = fmt.Sprintf("The members of %s on %s get no records, and leave the group with their next heartbeat", group, term.Visible(p.Pod))
+	} else if p.AllOut {
+		text = fmt.Sprintf("The members of %s get no records, and leave the group with their next heartbeat", group)
+	}
+	if p.Until.IsZero() {
+		return text + "."
+	}
+	return text + ", until " + p.Until.Local().Format(time.DateTime+" MST") + "."
+}
+
+// NewResume returns the command "resume".
+func NewResume() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "resume GROUP",
+		Short: "End a pause, and let members that were taken out return",
+		Long: `Remove the rules that "ackproxy pause" has added for a share group: its pause, and the take-outs of
+its pods. Any other rule that still pauses the group stays, and is named.
+
+` + sharedHelp,
+		Example: `  ackproxy resume payouts
+  ackproxy resume thumbnails --pod thumbnails-7d9f-x2k4q --configmap shop/ackproxy-rules`,
+		Args: cobra.ExactArgs(1),
+	}
+	pod := cmd.Flags().String("pod", "", "end only the take-out of the sidecar with this `NAME`")
+	o := addFlags(cmd)
+	o.addForce(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := checkNames(cmd, args[0], *pod); err != nil {
+			return err
+		}
+		plan := func(d *ruleedit.Document) (change, error) { return planResume(d, args[0], *pod), nil }
+		return o.run(cmd, request{plan: plan})
+	}
+	return cmd
+}
+
+func planResume(d *ruleedit.Document, group, pod string) change {
+	c := change{resumes: &ruleedit.Pause{Group: group, Pod: pod}}
+	for i := range d.Rules {
+		if p, added := ruleedit.PauseOf(&d.Rules[i]); added && p.Group == group && (pod == "" || p.Pod == pod) {
+			c.remove = append(c.remove, &d.Rules[i])
+		}
+	}
+	return c
+}

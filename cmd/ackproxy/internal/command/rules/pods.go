@@ -1,0 +1,173 @@
+package rules
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+)
+
+const (
+	// podsAtOnce limits the processes of kubectl.
+	podsAtOnce = 8
+	// execTime limits the wait for one pod, whose node may be gone.
+	execTime = 10 * time.Second
+)
+
+type podObject struct {
+	Metadata struct{ Name string }
+	Spec     struct {
+		InitContainers, Containers []container
+		Volumes                    []struct {
+			Name      string
+			ConfigMap struct{ Name string }
+			Projected struct {
+				Sources []struct{ ConfigMap struct{ Name string } }
+			}
+		}
+	}
+	Status struct {
+		Phase                                    string
+		InitContainerStatuses, ContainerStatuses []struct {
+			Name  string
+			State struct{ Running *struct{} }
+		}
+	}
+}
+
+type container struct {
+	Name         string
+	VolumeMounts []struct{ Name, SubPath string }
+}
+
+// reader is the container of a pod that mounts the ConfigMap.
+type reader struct {
+	pod, container string
+	runs           bool
+	subPath        bool
+}
+
+func (p *podObject) volumesOf(configMap string) (names []string) {
+	for _, v := range p.Spec.Volumes {
+		has := v.ConfigMap.Name == configMap
+		for _, source := range v.Projected.Sources {
+			has = has || source.ConfigMap.Name == configMap
+		}
+		if has {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// readerOf prefers the container with the name that the charts and "ackproxy inject" give it.
+func (p *podObject) readerOf(configMap string) (r reader, found bool) {
+	volumes := p.volumesOf(configMap)
+	for _, c := range slices.Concat(p.Spec.Containers, p.Spec.InitContainers) {
+		for _, mount := range c.VolumeMounts {
+			if slices.Contains(volumes, mount.Name) && (!found || c.Name == "ackproxy") {
+				r, found = reader{pod: p.Metadata.Name, container: c.Name, subPath: mount.SubPath != ""}, true
+			}
+		}
+	}
+	for _, status := range slices.Concat(p.Status.ContainerStatuses, p.Status.InitContainerStatuses) {
+		r.runs = r.runs || status.Name == r.container && status.State.Running != nil
+	}
+	return r, found && p.Status.Phase != "Succeeded" && p.Status.Phase != "Failed"
+}
+
+func (m *configMap) readers(ctx context.Context) (all []reader, err error) {
+	var pods struct{ Items []podObject }
+	if err := m.getJSON(ctx, &pods, "pods"); err != nil {
+		return nil, err
+	}
+	for i := range pods.Items {
+		if r, found := pods.Items[i].readerOf(m.name); found {
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
+// announce changes an annotation of the pods, which makes their kubelets update the files at once.
+func (m *configMap) announce(ctx context.Context, names []string) error {
+	readers, err := m.readers(ctx)
+	if err != nil {
+		return fmt.Errorf("the pods cannot be annotated: %w", err)
+	}
+	var pods []string
+	for _, r := range readers {
+		if names == nil || slices.Contains(names, r.pod) {
+			pods = append(pods, r.pod)
+		}
+		if r.subPath {
+			m.warn("%s mounts the rules with subPath, so it gets no change until it restarts. Mount the whole ConfigMap", r.pod)
+		}
+	}
+	if pods == nil {
+		return nil
+	}
+	annotation := "rules-changed=" + time.Now().UTC().Format(time.RFC3339Nano)
+	if _, err := m.kubectl(ctx, slices.Concat([]string{"annotate", "pods"}, pods, []string{"--overwrite", annotation})...); err != nil {
+		return fmt.Errorf("not all pods were annotated: %w", err)
+	}
+	return nil
+}
+
+// observePods implements observer. A proxy that does not run now reads the file when it starts.
+func (m *configMap) observePods(ctx context.Context, settled map[string]proxy) survey {
+	readers, err := m.readers(ctx)
+	if err != nil {
+		return failedSurvey(err.Error())
+	}
+	readers = slices.DeleteFunc(readers, func(r reader) bool { return !r.runs })
+	s := survey{proxies: make([]proxy, len(readers))}
+	if len(readers) == 0 {
+		s.gaps = []string{"no running pod mounts the " + m.String()}
+	}
+	var asking sync.WaitGroup
+	running := make(chan struct{}, podsAtOnce)
+	for i, r := range readers {
+		if known, ok := settled[r.pod]; ok {
+			s.proxies[i] = known
+			continue
+		}
+		running <- struct{}{}
+		asking.Go(func() {
+			s.proxies[i] = m.ask(ctx, r)
+			<-running
+		})
+	}
+	asking.Wait()
+	return s
+}
+
+func (m *configMap) ask(ctx context.Context, r reader) proxy {
+	ctx, cancel := context.WithTimeout(ctx, execTime)
+	defer cancel()
+	run := func(command string, into any) error {
+		out, err := m.kubectl(ctx, "exec", r.pod, "--container="+r.container, "--", "/ackproxy", command, "--output=json")
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(out, into)
+	}
+	var found roster.Roster
+	err := run("status", &found)
+	s := surveyOf(found, err)
+	if len(s.proxies) == 1 {
+		s.proxies[0].id = r.pod
+		return s.proxies[0]
+	}
+	if err == nil {
+		err = errors.New("it names no proxy")
+	}
+	var build struct{ Version string }
+	_ = run("version", &build) // a release before 0.8.0 tells only that; without it, the release stays unknown
+	return proxy{id: r.pod, name: r.pod, release: build.Version, chosen: true, unknownWhy: fmt.Sprintf("cannot be asked (%v); --from needs no kubectl exec", err)}
+}

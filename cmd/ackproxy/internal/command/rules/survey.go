@@ -1,0 +1,104 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/proxies"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+)
+
+// proxy is what is known about one that runs, or may.
+type proxy struct {
+	id, name, release string
+	groups            []string
+	status            *proxystatus.Status // nil if it is not known
+	unknownWhy        string              // completes "It"
+	wasKilled         bool                // an earlier run was
+	silent            bool                // it may be gone
+	chosen            bool                // the user has named it, or it mounts the file
+}
+
+// has reports whether any rules of the proxy pass a test.
+func (p *proxy) has(test func(proxystatus.RuleSet) bool) bool {
+	return p.status != nil && slices.ContainsFunc(p.status.Rules, test)
+}
+
+func (p *proxy) hasChecksum(sum string) bool {
+	return p.has(func(set proxystatus.RuleSet) bool { return set.SHA256 == sum })
+}
+
+// survey has the proxies at one time.
+type survey struct {
+	proxies []proxy
+	gaps    []string // why there may be others
+	oneOnly bool     // it is the answer of one proxy, which knows no others
+	failed  bool     // nobody could be asked
+}
+
+func failedSurvey(why string) survey { return survey{gaps: []string{why}, failed: true} }
+
+// observer asks the proxies. It may reuse what settled has by id, instead of asking those again.
+type observer func(ctx context.Context, settled map[string]proxy) survey
+
+func surveyOf(r roster.Roster, err error) survey {
+	if err != nil {
+		return failedSurvey(err.Error())
+	}
+	s := survey{oneOnly: r.Basis == roster.FromProxy}
+	for _, text := range r.Unread {
+		s.gaps = append(s.gaps, "not read: "+text)
+	}
+	for _, row := range r.Proxies {
+		p := proxy{id: cmp.Or(row.Stream, row.Name), name: row.Name, release: row.Release, groups: row.Groups, status: row.Status}
+		p.wasKilled = row.Kills > 0
+		p.chosen = r.Basis != roster.FromHeartbeats
+		switch {
+		case row.State == roster.Stopped, row.State == roster.Killed:
+			continue
+		case row.State == roster.Silent, row.State == roster.Unknown:
+			p.unknownWhy = "is gone, or cannot reach the audit topic"
+			p.silent = true
+		case p.status == nil:
+			p.unknownWhy = "states no status, as before 0.8.0"
+		default:
+			for _, g := range p.status.Groups { // a roster keeps only so many
+				p.groups = append(p.groups, g.Name)
+			}
+		}
+		s.proxies = append(s.proxies, p)
+	}
+	return s
+}
+
+// portTime limits the wait for one answer of an admin port.
+const portTime = 5 * time.Second
+
+func observePort(base string, warn source.Warn) observer {
+	return func(ctx context.Context, _ map[string]proxy) survey {
+		ctx, cancel := context.WithTimeout(ctx, portTime)
+		defer cancel()
+		return surveyOf(proxies.FromPort(ctx, base, warn))
+	}
+}
+
+// observeTopic reads an hour of heartbeats only once, for the proxies that have fallen silent. It gives up in time for a pause
+// to be of use: the audit's cluster may be a part of the incident.
+func observeTopic(topic *kafkalog.Topic) observer {
+	const readTime = 15 * time.Second
+	began := time.Time{}
+	return func(ctx context.Context, _ map[string]proxy) survey {
+		period := time.Since(began) + time.Minute
+		if began.IsZero() {
+			began, period = time.Now(), roster.Remembered
+		}
+		ctx, cancel := context.WithTimeout(ctx, readTime)
+		defer cancel()
+		return surveyOf(proxies.FromTopic(ctx, topic, period))
+	}
+}

@@ -1,0 +1,277 @@
+package rules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/contexts"
+	"github.com/ackproxy/ackproxy/internal/pattern"
+)
+
+const (
+	rulesTime = 20 * time.Second
+	// unannouncedTime covers the kubelet's own period, if the pods cannot be annotated.
+	unannouncedTime = 2 * time.Minute
+	// positionsTime covers a heartbeat of a member, behind which a proxy asks for the positions, and the line that states them.
+	positionsTime = 8 * time.Second
+
+	lookInterval = 300 * time.Millisecond
+	// announceInterval is the time between two announcements. A kubelet can get the first one before the new ConfigMap.
+	announceInterval = 3 * time.Second
+)
+
+// watch follows the proxies after a change.
+type watch struct {
+	*edit
+	latest   []proxy          // those that are concerned
+	holding  map[string]proxy // by name: those that had held records at their latest answer
+	gaps     []string         // why there may be others
+	answered map[string]bool  // the ids of those that have had a status since the command began
+	accepted map[string]bool  // the checksums of the versions of the file that have the change
+	readAt   time.Time        // when the file was read for a later version
+	undone   bool             // it no longer has the change
+}
+
+func (e *edit) await() error {
+	w := &watch{edit: e, holding: map[string]proxy{}, answered: map[string]bool{}, accepted: map[string]bool{e.after.Checksum(): true}}
+	w.note(e.first)
+	if err := w.awaitRules(); err != nil {
+		return err
+	}
+	if e.undo != "" {
+		defer e.out.say("To end it: %s", e.undo)
+	}
+	w.awaitPositions()
+	if e.drains {
+		return w.awaitDrain()
+	}
+	return nil
+}
+
+// note keeps a survey. A proxy that is missing from it has ended only if it has answered before, and the survey is complete.
+func (w *watch) note(s survey) {
+	earlier := w.latest
+	w.latest = w.concerned(s)
+	w.gaps = s.gaps
+	isKept := func(p proxy) bool {
+		return slices.ContainsFunc(w.latest, func(kept proxy) bool { return kept.id == p.id })
+	}
+	for _, p := range s.proxies { // one that has been waited for stays so, whatever its rules are by now
+		if w.answered[p.id] && !isKept(p) {
+			w.latest = append(w.latest, p)
+		}
+	}
+	for _, p := range earlier {
+		if isKept(p) || len(s.gaps) == 0 && !p.silent {
+			continue
+		}
+		if !p.silent {
+			p.unknownWhy = "no longer answers: " + s.gaps[0]
+		}
+		p.status = nil
+		w.latest = append(w.latest, p)
+	}
+	for _, p := range w.latest {
+		w.answered[p.id] = w.answered[p.id] || p.status != nil
+		w.noteHolding(p)
+	}
+}
+
+// askTheRest gives the proxies that have not answered another chance.
+func (w *watch) askTheRest() {
+	settled := map[string]proxy{}
+	for _, p := range w.latest {
+		if w.answered[p.id] {
+			settled[p.id] = p
+		}
+	}
+	if len(settled) < len(w.latest) || len(w.gaps) > 0 {
+		w.note(w.observe(w.ctx, settled))
+	}
+}
+
+// until asks the proxies until none that has ever answered lacks anything, or the time is over. It returns those that do.
+// meanwhile gets their names after each look.
+func (w *watch) until(limit time.Duration, lacks func(*proxy) string, meanwhile func(names []string)) (lacking []string) {
+	for deadline := time.Now().Add(limit); ; {
+		settled := map[string]proxy{}
+		lacking = nil
+		for _, p := range w.latest {
+			if w.answered[p.id] && lacks(&p) != "" {
+				lacking = append(lacking, p.name)
+			} else {
+				settled[p.id] = p
+			}
+		}
+		if lacking == nil || w.undone || w.change.hasExpired() || time.Now().After(deadline) || contexts.Sleep(w.ctx, lookInterval) != nil {
+			return lacking
+		}
+		meanwhile(lacking)
+		w.note(w.observe(w.ctx, settled))
+	}
+}
+
+// accepts reports whether a version of the file has the change. Somebody else may have edited it since.
+func (w *watch) accepts(checksum string) bool {
+	if w.accepted[checksum] || time.Since(w.readAt) < announceInterval/2 {
+		return w.accepted[checksum]
+	}
+	w.readAt = time.Now()
+	text, err := w.store.read(w.ctx)
+	if err != nil {
+		return false
+	}
+	if later, err := ruleedit.Parse(text); err == nil {
+		w.undone = !w.change.holdsIn(later)
+		w.accepted[later.Checksum()] = !w.undone
+	}
+	return w.accepted[checksum]
+}
+
+// lacksRules completes "It" with why the change is not in force on a proxy, or returns "".
+func (w *watch) lacksRules(p *proxy) string {
+	if p.status == nil {
+		return p.unknownWhy
+	}
+	i := slices.IndexFunc(p.status.Rules, func(set proxystatus.RuleSet) bool { return w.accepts(set.SHA256) })
+	switch {
+	case len(p.status.Rules) == 0:
+		return "has no file of rules: start it with --rules, or give its pod the annotation ackproxy.io/rules"
+	case i < 0 && p.has(func(set proxystatus.RuleSet) bool { return set.Stale }):
+		return "cannot use its file of rules, and keeps earlier ones: its log has the reason"
+	case i < 0 && p.hasChecksum(w.before.Checksum()):
+		return "still has the earlier rules: the change has not reached it, or it reads another file"
+	case i < 0:
+		return "has other rules, so it may read another file"
+	}
+	set := p.status.Rules[i]
+	for _, e := range w.change.add {
+		at := slices.IndexFunc(set.InForce, func(r proxystatus.Rule) bool { return r.Name == e.Name })
+		switch {
+		case !pattern.FitsAny(e.Match.Proxy, p.name):
+		case at < 0 && set.Omitted == 0:
+			return "has the rule " + e.Name + ", which has expired by its clock"
+		case at >= 0 && set.InForce[at].DryRun && !e.DryRun:
+			return "has the rule " + e.Name + " only as a dry run, because of its configuration"
+		}
+	}
+	return ""
+}
+
+func (w *watch) awaitRules() error {
+	limit := rulesTime
+	announcedAt := time.Now()
+	if err := w.store.announce(w.ctx, nil); err != nil {
+		w.out.warn("%v. The pods can take 90 s to get the change", err)
+		limit = unannouncedTime
+	}
+	w.askTheRest()
+	began, told := time.Now(), false
+	lagging := w.until(cmp.Or(w.timeout, limit), w.lacksRules, func(names []string) {
+		if time.Since(announcedAt) >= announceInterval && limit == rulesTime {
+			_ = w.store.announce(w.ctx, names) // a proxy that lags for it is named in the end
+			announcedAt = time.Now()
+		}
+		if !told && time.Since(began) > 2*announceInterval {
+			w.out.say("Waiting for %s.", few(names))
+			told = true
+		}
+	})
+	having := w.describeProxies()
+	for _, gap := range w.gaps {
+		w.warnOfGap(gap)
+	}
+	switch {
+	case w.undone:
+		return errors.New("another edit of the file has undone this change")
+	case w.change.hasExpired():
+		return errors.New("the rule has expired")
+	case lagging != nil:
+		return fmt.Errorf("the file has the change, but it is not in force on %s", few(lagging))
+	case having == nil:
+		w.out.say("No proxy could be asked, so it is not known whether this is in force.")
+		return nil
+	case !slices.ContainsFunc(having, w.change.selects):
+		w.out.say("No proxy that the rule selects could be asked, so it is not known whether this is in force. The change has reached %s.", few(having))
+		return nil
+	}
+	w.out.InForce = true
+	w.out.say("%s", strings.TrimSpace(fmt.Sprintf("In force on %s. %s", few(having), w.achieved)))
+	if w.first.oneOnly && w.achieved != "" {
+		w.out.say("Only this proxy was asked. If the group has others, --from or --configmap asks them, too.")
+	}
+	for _, e := range w.change.add {
+		if e.DryRun {
+			w.out.say("The rule %s is a dry run, which changes nothing. Add it again without dry_run to let it act.", e.Name)
+		}
+	}
+	return nil
+}
+
+// describeProxies names each proxy that lacks the change, and returns the others.
+func (w *watch) describeProxies() (having []string) {
+	unchecked := map[string][]string{}
+	for _, p := range w.latest {
+		r := proxyResult{Name: p.name, State: inForce, Reason: w.lacksRules(&p)}
+		switch {
+		case r.Reason == "":
+			having = append(having, p.name)
+		case w.answered[p.id]:
+			r.State = lags
+			w.out.say("%s %s.", term.Visible(p.name), term.Visible(r.Reason))
+		default:
+			r.State = notChecked
+			unchecked[r.Reason] = append(unchecked[r.Reason], p.name)
+		}
+		w.out.Proxies = append(w.out.Proxies, r)
+	}
+	for _, r := range w.out.Proxies {
+		if names := unchecked[r.Reason]; r.State == notChecked {
+			w.out.warn("not checked: %s %s", few(names), r.Reason)
+		}
+	}
+	return having
+}
+
+// pausedGroups returns the groups of a proxy that the change has paused.
+func (w *watch) pausedGroups(p *proxy) (groups []proxystatus.Group) {
+	for _, g := range cmp.Or(p.status, &proxystatus.Status{}).Groups {
+		if g.IsStopped() && pauses(w.change.added(), g.Name, p.name) {
+			groups = append(groups, g)
+		}
+	}
+	return groups
+}
+
+// awaitPositions waits until some proxy has asked the brokers about each paused group that has members.
+func (w *watch) awaitPositions() {
+	isTold := func(group string) bool {
+		return slices.ContainsFunc(w.latest, func(p proxy) bool {
+			return p.status != nil && slices.ContainsFunc(p.status.Paused, func(pause proxystatus.Pause) bool { return pause.Group == group && pause.Positions != nil })
+		})
+	}
+	awaited := func(p *proxy) string {
+		for _, g := range cmp.Or(p.status, &proxystatus.Status{}).Groups {
+			if g.Held != nil && g.Held.Members > 0 && pauses(w.change.added(), g.Name, p.name) && !isTold(g.Name) {
+				return g.Name
+			}
+		}
+		return ""
+	}
+	w.until(min(cmp.Or(w.timeout, positionsTime), positionsTime), awaited, func([]string) {})
+	for _, p := range w.latest {
+		w.warnOfPositions(&p, w.change.added())
+		for _, group := range p.groups {
+			if pauses(w.change.added(), group, p.name) && !isTold(group) {
+				w.out.warn("it is not known whether %s has partitions without a stored position, in which a restart can skip records. ackproxy status and report name them", group)
+			}
+		}
+	}
+}

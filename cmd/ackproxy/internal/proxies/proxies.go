@@ -1,0 +1,121 @@
+// Package proxies reads the status of proxies: from an admin port, from an audit topic, or from lines.
+package proxies
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+)
+
+const (
+	// answerTime limits the wait for an admin port. People ask when a proxy may hang.
+	answerTime = 30 * time.Second
+	maxAnswer  = 256 << 20
+)
+
+// ErrNoRoute means that something answers at an address, but does not know the path, as an older release.
+var ErrNoRoute = errors.New("no such path")
+
+// NoAnswer is the error if nothing answers at an address.
+type NoAnswer struct {
+	Address string
+	Err     error
+}
+
+// Error implements error.
+func (e *NoAnswer) Error() string {
+	return fmt.Sprintf("no ackproxy answers at %s: %v", e.Address, e.Err)
+}
+
+// FromTopic reads the heartbeats and statuses of the last period. The error is kafkalog.ErrNoIndex if there are none to read.
+func FromTopic(ctx context.Context, topic *kafkalog.Topic, period time.Duration) (roster.Roster, error) {
+	var runs roster.Runs
+	signs, err := topic.ReadSigns(ctx, period, &runs)
+	if err != nil {
+		return roster.Roster{}, err
+	}
+	found := runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats, Deaf: signs.Offline != ""})
+	found.AddUnread(append(signs.Notes, signs.Offline)...)
+	return found, nil
+}
+
+// FromLines reads all of a log, because the last status of an idle proxy can be of any age. It closes the log.
+func FromLines(log source.Source, since time.Time) (roster.Roster, error) {
+	defer log.Close()
+	var runs roster.Runs
+	var damaged []string
+	err := source.Each(log, func(b source.Batch) error {
+		for line := range bytes.Lines(b.Lines) {
+			runs.AddLine(line)
+		}
+		if b.Damaged != "" {
+			damaged = append(damaged, "the rest of "+b.Damaged+", which is damaged")
+		}
+		return nil
+	})
+	if err != nil {
+		return roster.Roster{}, err
+	}
+	view := roster.View{Now: time.Now(), Since: since, Basis: roster.FromLines}
+	if newest := runs.Newest(); since.IsZero() && !newest.IsZero() {
+		view.Since = newest.Add(-roster.Remembered)
+		view.KeepsIdle = true
+	}
+	found := runs.Roster(view)
+	found.AddUnread(damaged...)
+	return found, nil
+}
+
+// FromPort asks the proxy or the fleet page with a base URL. An older release has no such path, but has its recent lines.
+func FromPort(ctx context.Context, base string, warn source.Warn) (found roster.Roster, err error) {
+	err = get(ctx, base+"/status", &found, func() bool { return found.Basis != "" })
+	if errors.Is(err, ErrNoRoute) {
+		return FromLines(source.Backlog(source.Admin(ctx, base, warn)), time.Time{})
+	}
+	return found, err
+}
+
+// RuleFiles asks a proxy on this machine where its rules are. The answer is only a claim.
+func RuleFiles(ctx context.Context, base string) (all []proxystatus.RuleFile, err error) {
+	err = get(ctx, base+"/rule-files", &all, func() bool { return all != nil })
+	return all, err
+}
+
+func get(ctx context.Context, url string, into any, isComplete func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // without a proxy from the environment
+	if err != nil {
+		return &NoAnswer{request.Host, err}
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode == http.StatusNotFound {
+		return ErrNoRoute
+	}
+	if answer.StatusCode != http.StatusOK {
+		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
+		return fmt.Errorf("%s answers %s: %s", request.Host, answer.Status, bytes.TrimSpace(said))
+	}
+	err = json.NewDecoder(io.LimitReader(answer.Body, maxAnswer)).Decode(into)
+	if err == nil && !isComplete() {
+		err = errors.New("it has other fields")
+	}
+	if err != nil {
+		return fmt.Errorf("the answer of %s is no status of ackproxy: %w (check --admin)", request.Host, err)
+	}
+	return nil
+}

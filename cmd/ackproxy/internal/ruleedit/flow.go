@@ -1,0 +1,129 @@
+package ruleedit
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// flow is a list in brackets, in YAML or JSON.
+type flow struct {
+	text  string
+	open  int // behind its [
+	items []flowItem
+}
+
+type flowItem struct {
+	start, end int
+	comma      int // behind it; 0 if it has none
+}
+
+// findFlow finds the ends of the items, which the parser does not tell.
+func findFlow(text string, items *yaml.Node) (f flow, found bool) {
+	at := offsetOf(text, items)
+	if at < 0 || !strings.Contains(text[at:], "[") {
+		return f, false
+	}
+	f = flow{text: text, open: at + strings.IndexByte(text[at:], '[') + 1}
+	depth, previous := 0, byte('[')
+	for at = f.open; at < len(text); at++ {
+		c, start := text[at], at
+		switch {
+		case isSpace(c):
+			continue
+		case c == '#' && isSpace(text[at-1]):
+			at = lineEnd(text, at)
+			continue
+		case depth == 0 && c == ']':
+			return f, len(f.items) == len(items.Content)
+		case depth == 0 && c == ',' && len(f.items) > 0:
+			f.items[len(f.items)-1].comma = at
+			previous = c
+			continue
+		case c == '[' || c == '{':
+			depth++
+		case c == ']' || c == '}':
+			depth--
+		case (c == '"' || c == '\'') && strings.IndexByte("[{,:", previous) >= 0:
+			at = closingQuote(text, at)
+		}
+		if len(f.items) == 0 || f.items[len(f.items)-1].comma > 0 {
+			f.items = append(f.items, flowItem{start: start})
+		}
+		f.items[len(f.items)-1].end = at + 1
+		previous = c
+	}
+	return f, false
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+
+func closingQuote(text string, open int) int {
+	quote := text[open]
+	for at := open + 1; at < len(text); at++ {
+		if quote == '"' && text[at] == '\\' || quote == '\'' && strings.HasPrefix(text[at:], "''") {
+			at++
+		} else if text[at] == quote {
+			return at
+		}
+	}
+	return len(text)
+}
+
+// hasOwnLines reports whether an item shares its lines with nothing but its comma and a comment.
+func (f flow) hasOwnLines(item flowItem) bool {
+	before := f.text[lineStart(f.text, item.start):item.start]
+	after := strings.TrimSpace(f.text[item.end:lineEnd(f.text, item.end)])
+	hasItsComma := item.comma == 0 || strings.HasPrefix(after, ",")
+	return strings.TrimSpace(before) == "" && hasItsComma && !hasContent(strings.TrimPrefix(after, ","))
+}
+
+func (f flow) spell(e *Entry) string {
+	if isJSON(f.text) {
+		return e.json()
+	}
+	return e.YAML()
+}
+
+func (f flow) replace(i int, e *Entry) string {
+	return f.text[:f.items[i].start] + f.spell(e) + f.text[f.items[i].end:]
+}
+
+func (f flow) with(e *Entry) string {
+	rule := f.spell(e)
+	if len(f.items) == 0 {
+		return f.text[:f.open] + rule + f.text[f.open:]
+	}
+	last := f.items[len(f.items)-1]
+	indent := indentOf(f.text[lineStart(f.text, last.start):])
+	switch {
+	case !f.hasOwnLines(last):
+		return f.text[:last.end] + ", " + rule + f.text[last.end:]
+	case last.comma > 0:
+		return withLineAfter(f.text, last.end, indent+rule+",")
+	}
+	return withLineAfter(f.text[:last.end]+","+f.text[last.end:], last.end, indent+rule)
+}
+
+func (f flow) without(i int) string {
+	item := f.items[i]
+	commaBefore := 0
+	if i > 0 {
+		commaBefore = f.items[i-1].comma
+	}
+	var text string
+	switch {
+	case f.hasOwnLines(item):
+		text = withoutLines(f.text, item.start, item.end)
+	case commaBefore > 0 && strings.Trim(f.text[commaBefore+1:item.start], " ") == "":
+		return f.text[:commaBefore] + f.text[item.end:]
+	case item.comma > 0:
+		return f.text[:item.start] + f.text[item.end:item.comma] + strings.TrimLeft(f.text[item.comma+1:], " ")
+	default:
+		text = f.text[:item.start] + f.text[item.end:]
+	}
+	if item.comma == 0 && commaBefore > 0 { // JSON allows none behind the last item
+		return text[:commaBefore] + text[commaBefore+1:]
+	}
+	return text
+}
