@@ -19,7 +19,7 @@ const (
 	freshFor = 30 * time.Second
 	// secondLookAfter is the time between two surveys, whose difference shows how fast a backlog drains.
 	secondLookAfter = 5 * time.Second
-	remedy          = " --upstream and --source set the brokers and the credentials."
+	accessHint      = " --upstream and --source set the brokers and the credentials."
 )
 
 // namesBrokers reports whether the user has named the cluster of the records for this command.
@@ -125,7 +125,7 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 	if latest.Err != nil {
 		note = "The brokers did not tell everything: " + term.Visible(latest.Err.Error()) + "."
 		if !failover.IsSilence(latest.Err) { // otherwise the login is not in question
-			note += remedy
+			note += accessHint
 		}
 	}
 	a.outside.NotAsked = note

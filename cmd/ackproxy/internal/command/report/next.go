@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
@@ -22,31 +23,32 @@ func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) str
 	switch {
 	case f.Kind == findings.Lost && f.Causes[findings.CauseNoPayload] == 0, f.Kind == findings.Repeated, f.Kind == findings.Unseen:
 		words = append(words, "report", "--records", string(f.Kind))
-		words = append(words, flag("--group", f.Group)...)
-		words = append(words, flag("--topic", f.Topic)...)
+		words = append(words, suggest.Flag("--group", f.Group)...)
+		words = append(words, suggest.Flag("--topic", f.Topic)...)
 		words = append(words, o.period(cmd, a)...)
 		words = append(words, cli.GivenFlags(cmd, "upstream", "source")...)
 	case f.Example != nil:
 		record := f.Example.String()
 		if strings.HasPrefix(record, "-") { // it would pass for a flag
 			words = append(words, "explain")
-			words = append(words, flag("--group", f.Group)...)
+			words = append(words, suggest.Flag("--group", f.Group)...)
 			return o.withLog(cmd, words, []string{record})
 		}
 		words = append(words, "explain", record)
-		words = append(words, flag("--group", f.Group)...)
+		words = append(words, suggest.Flag("--group", f.Group)...)
 	default:
 		return ""
 	}
 	return o.withLog(cmd, words, nil)
 }
 
-// flag returns the words for a flag. A value that begins with a dash is joined to it.
-func flag(name, value string) []string {
-	if strings.HasPrefix(value, "-") {
-		return []string{name + "=" + value}
+// target returns how the commands of remedies reach the same proxies.
+func (o *options) target(cmd *cobra.Command) remedy.Target {
+	names := []string{"admin", "rules", "configmap"}
+	if o.inTopic {
+		names = append(names, "from", "config")
 	}
-	return []string{name, value}
+	return remedy.Target{Program: suggest.ThisProgram(), Flags: cli.GivenFlags(cmd, names...)}
 }
 
 // period returns the flags for the same period. Where ages count from the clock, they become times.

@@ -29,10 +29,11 @@ func New() *cobra.Command {
 		Long: `Read an audit log and answer three questions for each group and topic: does every record reach a
 known end (accounted), does the work succeed as it did before (succeeds), and does the backlog
 drain (keeps up)? Each answer is ok, a finding, or not checked, with what that would take.
-The output begins with a row for each group in trouble, the most urgent first. Answers and findings
-follow for the worst three groups, or for that of --group. Each group in trouble, and that of
---group, has a timeline: counts over time, from which you can read the cause. Rows that look alike
-are merged, unless you add --all. --since and --until zoom in.
+The output begins with a row for each group in trouble, the most urgent first. Each then has its
+leading finding, and the command that would stop the harm, to paste. With --group or --all, or if only
+one group is in trouble, report also prints the answers, all findings, and a timeline: counts over
+time, from which you can read the cause. Its rows that look alike are merged, unless you add --all.
+--since and --until zoom in.
 
 Without a FILE, report reads the last hour of the audit files of the proxy on this machine. If it
 cannot, it has only that proxy's latest events, and its first line says so. Files may be in any
@@ -68,7 +69,10 @@ Exit status:
 	f.Var(&o.since, "since", "begin at this age or time")
 	f.Var(&o.until, "until", "end at this age or time")
 	f.StringVar(&o.records, "records", "", "instead, list the records of a `KIND`: repeated, lost, rejected, spooled or unseen")
-	f.BoolVar(&o.all, "all", false, "print all findings and rows, however many there are")
+	f.BoolVar(&o.all, "all", false, "print all groups in detail, with all findings and rows")
+	f.String("rules", "", "name this `FILE` of rules in the commands to paste; it is not read")
+	f.String("configmap", "", "likewise, name the ConfigMap `NAMESPACE/NAME`")
+	cmd.MarkFlagsMutuallyExclusive("rules", "configmap")
 	o.source = cli.AddSourceFlags(cmd, "the groups' topics")
 	cli.AddAdminFlag(cmd, &o.in.Admin)
 	o.from = cli.AddFromFlags(cmd)
@@ -175,7 +179,9 @@ type document struct {
 
 type finding struct {
 	findings.Finding
-	Next string `json:"next,omitempty"` // a command for a shell
+	Command string `json:"command,omitempty"`     // for a shell; it applies the remedy
+	End     string `json:"end_command,omitempty"` // likewise; it ends the rule of a limit
+	Next    string `json:"next,omitempty"`        // likewise; it tells more
 }
 
 // scope says what was read of a running proxy. It is empty for other logs.
@@ -198,13 +204,13 @@ func (o *options) printReport(cmd *cobra.Command, out *bufio.Writer, log *analys
 		d.Notes = append(d.Notes, lagNote)
 	}
 	for _, f := range d.Report.Findings {
-		d.Findings = append(d.Findings, finding{f, o.next(cmd, log, &f)})
+		d.Findings = append(d.Findings, finding{f, o.target(cmd).Fix(&f), o.target(cmd).End(&f), o.next(cmd, log, &f)})
 	}
 	if o.format == cli.FormatJSON {
 		return cli.WriteJSON(out, d)
 	}
 	p := o.newPrinter(cmd, out, d.Report)
-	p.limits(d.Limits)
+	p.limits(slices.DeleteFunc(slices.Clone(d.Limits), hasEnded))
 	for _, fault := range d.Injected {
 		p.paragraph(term.Alarm, "", "", fault.Text)
 	}

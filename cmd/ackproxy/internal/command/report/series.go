@@ -17,11 +17,12 @@ import (
 
 // addSeries gives groups their timelines.
 func (o *options) addSeries(cmd *cobra.Command, brokers *kgo.Client, log *analysis, groups []triage.Group) {
+	troubled := countTroubled(groups)
 	add := func() (times []time.Time) {
 		for i := range groups {
 			g := &groups[i]
-			doubtful := i < detailedGroups && g.Checks[findings.Succeeds] != findings.OK && log.lines > 0
-			if g.InTrouble() || doubtful || o.group != "" || o.all || o.format == cli.FormatJSON {
+			doubtful := len(groups) == 1 && g.Checks[findings.Succeeds] != findings.OK && log.lines > 0
+			if g.InTrouble() && troubled == 1 || doubtful || o.group != "" || o.all || o.format == cli.FormatJSON {
 				g.Series = log.Series(g.Group)
 				times = append(append(times, g.Series.Columns...), g.Series.Until)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
@@ -35,17 +36,23 @@ type printer struct {
 	width int
 	all   bool
 	now   time.Time
+	// knowsFile says that the commands find the file of rules by themselves, because the report is of the proxy on this machine.
+	knowsFile bool
 }
 
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
 	p := &printer{w: w, look: term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv), width: textWidth, all: o.all, now: r.To}
+	p.knowsFile = o.asksProxy(cmd) && (o.in.Admin == "" || o.in.Running != nil && o.in.Running.OnThisMachine)
+	p.knowsFile = p.knowsFile || cli.GivenFlags(cmd, "rules", "configmap") != nil
 	if columns := term.Columns(cmd.OutOrStdout()); columns > 0 {
 		p.width = min(max(columns-1, 40), textWidth)
 	}
 	return p
 }
 
-// limits prints how the proxies have paused or limited deliveries. All else must be read with that in mind.
+func hasEnded(l findings.FetchLimit) bool { return l.State == limitlog.Ended }
+
+// limits prints how the proxies have paused or limited deliveries. All else must be read with those in mind that last.
 func (p *printer) limits(all []findings.FetchLimit) {
 	shown := all
 	if !p.all {
@@ -76,12 +83,37 @@ func (p *printer) report(d *document, empty string) {
 	p.paragraph(style, "", "", headline)
 	p.load(d)
 	p.triage(d)
+	if !p.all && countTroubled(d.Groups) > 1 {
+		p.summaries(d)
+		return
+	}
+	p.endedLimits(d)
 	p.details(d)
-	if len(d.Notes) > 0 {
+	p.fileHint(d)
+	p.notes(d.Notes)
+}
+
+func (p *printer) endedLimits(d *document) {
+	if ended := slices.DeleteFunc(slices.Clone(d.Limits), func(l findings.FetchLimit) bool { return !hasEnded(l) }); len(ended) > 0 {
+		fmt.Fprintln(p.w)
+		p.limits(ended)
+	}
+}
+
+func (p *printer) notes(all []string) {
+	if len(all) > 0 {
 		fmt.Fprintln(p.w)
 	}
-	for _, note := range d.Notes {
+	for _, note := range all {
 		p.paragraph(term.Plain, "Note: ", "      ", note)
+	}
+}
+
+// fileHint says what the commands still need.
+func (p *printer) fileHint(d *document) {
+	if !p.knowsFile && slices.ContainsFunc(d.Findings, func(f finding) bool { return f.Command+f.End != "" }) {
+		fmt.Fprintln(p.w)
+		p.paragraph(term.Plain, "", "", "These commands edit the rules of the proxy on this machine. For others, add --configmap NAMESPACE/NAME or --rules FILE.")
 	}
 }
 
@@ -217,7 +249,8 @@ func (p *printer) label(kind findings.Kind) string {
 	return p.look.Paint(style, strings.ToUpper(words(kind)))
 }
 
-func (p *printer) finding(f *finding) {
+// heading prints the kind of a finding, and its sentence.
+func (p *printer) heading(f *finding) {
 	var about []string
 	if f.Group != "" {
 		about = append(about, "group "+term.Visible(f.Group))
@@ -236,17 +269,25 @@ func (p *printer) finding(f *finding) {
 	}
 	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, strings.Join(about, ", ")))
 	p.paragraph(term.Bold, indent, indent, f.Text)
+}
+
+func (p *printer) finding(f *finding) {
+	p.heading(f)
 	for _, evidence := range f.Evidence {
 		p.paragraph(term.Plain, indent+"- ", indent+"  ", evidence)
 	}
 	if f.Advice != "" {
 		p.paragraph(term.Plain, indent, indent, f.Advice)
 	}
-	if f.Rule != "" {
-		fmt.Fprintf(p.w, "%[1]srules:\n%[1]s- %[2]s\n", indent, p.look.Paint(term.Cyan, f.Rule))
-	}
-	if f.Next != "" { // on one line, so that it can be copied
-		fmt.Fprintf(p.w, "%sNext: %s\n", indent, p.look.Paint(term.Cyan, f.Next))
+	p.command("Fix", f.Command)
+	p.command("To lift the limit", f.End)
+	p.command("Next", f.Next)
+}
+
+// command prints a command on one line, so that it can be copied.
+func (p *printer) command(label, command string) {
+	if command != "" {
+		fmt.Fprintf(p.w, "%s%s: %s\n", indent, label, p.look.Paint(term.Cyan, command))
 	}
 }
 

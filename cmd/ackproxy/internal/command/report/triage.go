@@ -14,7 +14,7 @@ import (
 // detailedGroups is for how many groups the details are printed without --all.
 const detailedGroups = 3
 
-// triage prints a row for each group in trouble, and a line for the others. Only rows that have ended or are steady are left out.
+// triage prints a row for each group that is in trouble or lets records wait, and a line for the others. Only rows that have ended or are steady are left out.
 func (p *printer) triage(d *document) {
 	t := table{head: []string{"group", "state", "since", "records", "accepted", "failed", "findings"}}
 	t.names = len(t.head)
@@ -23,6 +23,8 @@ func (p *printer) triage(d *document) {
 	for _, g := range d.Groups {
 		name := term.Visible(g.Group)
 		switch {
+		case g.LongWait != nil && !g.InTrouble():
+			t.rows = append(t.rows, p.triageRow(&g))
 		case g.State == triage.OK:
 			healthy = append(healthy, name)
 		case !g.InTrouble():
@@ -88,19 +90,49 @@ func (p *printer) triageRow(g *triage.Group) []string {
 	if g.Records > 0 {
 		records = findings.Number(g.Records)
 	}
-	cause := words(g.Kind)
-	if g.Cause != "" {
-		cause += ": " + term.Visible(g.Cause)
-	}
-	for _, kind := range g.Also {
-		cause += "; " + words(kind)
-	}
-	for _, kind := range g.AlsoSteady {
-		cause += "; steady: " + words(kind)
-	}
 	accepted, failed := g.Timeline.Accepted[:], g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
-	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), cause}
+	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), causesText(g)}
+}
+
+// causesText begins with the trouble itself, and not with the limit that holds it back.
+func causesText(g *triage.Group) string {
+	named := func(kind findings.Kind, cause string) string {
+		return strings.TrimSuffix(words(kind)+": "+term.Visible(cause), ": ")
+	}
+	var parts []string
+	if u := g.Underlying; u != nil && u.Ongoing {
+		parts = append(parts, named(u.Kind, u.Cause))
+	} else if u != nil {
+		parts = append(parts, "earlier "+named(u.Kind, u.Cause))
+	}
+	if g.InTrouble() {
+		parts = append(parts, named(g.Kind, g.Cause))
+	}
+	for _, kind := range g.Also {
+		if g.Underlying == nil || kind != g.Underlying.Kind {
+			parts = append(parts, words(kind))
+		}
+	}
+	for _, kind := range g.AlsoSteady {
+		parts = append(parts, "steady: "+words(kind))
+	}
+	if w := g.LongWait; w != nil {
+		parts = append(parts, waitText(w))
+	}
+	return strings.Join(parts, "; ")
+}
+
+var trendWords = map[findings.Trend]string{
+	findings.Falls: "falling", findings.Stays: "not falling", findings.Grows: "growing", findings.NotKnown: "trend not known",
+}
+
+func waitText(w *triage.LongWait) string {
+	lag := "lag not known"
+	if w.Lag != nil {
+		lag = "lag " + findings.Number(*w.Lag) + ", " + trendWords[w.LagTrend]
+	}
+	return "a record has waited " + millis(float64(w.OldestWaitingMs)) + ", " + lag
 }
 
 // sparkline draws values up to top. Only zero is blank.
@@ -132,12 +164,7 @@ func (p *printer) details(d *document) {
 		p.findings(own)
 		p.series(&g)
 	}
-	for _, g := range d.Groups[len(shown):] {
-		p.series(&g)
-	}
-	p.findings(slices.DeleteFunc(slices.Clone(d.Findings), func(f finding) bool { // gaps that belong to no row
-		return slices.ContainsFunc(d.Groups, func(g triage.Group) bool { return g.Group == f.Group })
-	}))
+	p.findings(withoutRow(d))
 	if len(shown) < len(d.Groups) {
 		fmt.Fprintf(p.w, "\n--group NAME prints the details and the timeline of a group, and --all those of all %d.\n", len(d.Groups))
 	} else if len(d.Pods) > 0 {

@@ -37,7 +37,7 @@ func TestFirstScreenHasEveryGroupInTrouble(t *testing.T) {
 			t.Fatalf("row %d:\n%s", i, out)
 		}
 	}
-	if !strings.HasPrefix(rows[groups-healthy], "No finding") || rows[groups-healthy+1] != "" || strings.Count(out, "\nFAILING") != detailedGroups {
+	if !strings.HasPrefix(rows[groups-healthy], "No finding") || rows[groups-healthy+1] != "" || strings.Count(out, "\nFAILING") != groups-healthy {
 		t.Error(out)
 	}
 }
