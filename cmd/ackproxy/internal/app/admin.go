@@ -8,6 +8,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 )
 
@@ -40,13 +42,29 @@ func newAdminServer(ln net.Listener, a *App) *AdminServer {
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.GathererFunc(a.gather), promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	open := func(ctx context.Context) source.Source { return source.Follow(ctx, a.logs[0].to.Follow()) }
-	live.New(live.Config{Open: open, About: a.about, Notes: a.notes, Roster: a.roster}).Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
+	access := &live.Access{Options: a.ownAccess, Groups: a.confirmedGroups, OmitAddresses: !a.config.Audit.ClientAddresses}
+	target := remedy.Target{Program: a.options.Program, Flags: adminFlags(ln.Addr())}
+	page := live.New(live.Config{Open: open, About: a.about, Notes: a.notes, Roster: a.roster, Access: access, Target: target})
+	page.Routes(mux, a.config.Admin.ReadableFrom == config.Anywhere)
 	mux.HandleFunc("GET /sinks", onlyLocal(a.serveSinks))
+	mux.HandleFunc("GET /rule-files", onlyLocal(a.serveRuleFiles))
 	a.serveChaos(mux)
 	servePprof(mux)
 	server := NewHTTPServer(AcceptProxyHeaders(ln, a.config.Listen.ProxyProtocol.Prefixes()), mux)
 	server.http.ErrorLog = log.New(a.log.With().Str(zerolog.LevelFieldName, "warn").Logger(), "", 0) // the default waits for standard error
 	return server
+}
+
+// adminFlags returns what a command on this machine needs to find an admin port.
+func adminFlags(address net.Addr) []string {
+	at, err := netip.ParseAddrPort(address.String())
+	if err == nil && at.Addr().IsUnspecified() {
+		address = net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), at.Port()))
+	}
+	if address.String() == string(config.Defaults().Admin.Listen) {
+		return nil
+	}
+	return []string{"--admin", address.String()}
 }
 
 // onlyLocal lets only users of this machine call next, whatever admin.readable_from says.

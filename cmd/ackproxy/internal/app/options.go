@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/plugins/host"
 	"github.com/ackproxy/ackproxy/policy"
@@ -17,6 +18,7 @@ type Options struct {
 	Instance  string            // name of the proxy in the audit log; the host name if empty
 	Cluster   string            // name of the cluster on the live page; its addresses if empty
 	Admin     net.Listener      // used instead of admin.listen; the App closes it
+	Program   suggest.Program   // for the commands on the live page
 	Observers []policy.Observer // in addition to those of the configuration
 	Log       *LogQueue         // counts the lines that the log has dropped; may be nil
 	Guest     policy.Policy     // asked after the configured policies, about every share request; may be nil

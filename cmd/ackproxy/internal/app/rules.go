@@ -2,11 +2,13 @@ package app
 
 import (
 	"encoding/json"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/rules"
@@ -49,6 +51,17 @@ func (a *App) retriesCheck() retries.Check {
 	}
 }
 
+// serveRuleFiles tells a user of this machine which file a command has to edit.
+func (a *App) serveRuleFiles(w http.ResponseWriter, _ *http.Request) {
+	all := []proxystatus.RuleFile{}
+	for _, p := range a.rules {
+		status := p.Status()
+		all = append(all, proxystatus.RuleFile{Policy: p.Name(), File: p.File(), SHA256: status.SHA256, Stale: status.Stale})
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(all) // the caller has gone
+}
+
 // auditedRule is a rule in the audit log.
 type auditedRule struct {
 	Name   string `json:"name"`
@@ -56,6 +69,7 @@ type auditedRule struct {
 	Do     string `json:"do"`
 	DryRun bool   `json:"dry_run"`
 
+	Note  string    `json:"note,omitempty"`
 	Until time.Time `json:"until,omitzero"`
 	// Groups is absent if the rule is for all groups, or names too many for the line.
 	Groups []pattern.Pattern `json:"groups,omitempty"`
@@ -77,7 +91,7 @@ func (a *App) announceRules(p *rules.Policy, set *rules.Set) {
 	parts := [][]auditedRule{{}}
 	size := 0
 	for _, r := range set.Rules {
-		one := auditedRule{r.Name, r.Match.Short(), r.Do.String(), p.IsDry(&r), r.Until.UTC(), auditedGroups(r.Match.Group)}
+		one := auditedRule{r.Name, r.Match.Short(), r.Do.String(), p.IsDry(&r), r.Note, r.Until.UTC(), auditedGroups(r.Match.Group)}
 		encoded, _ := json.Marshal(one) // cannot fail
 		if size > 0 && size+len(encoded) > rulesInLine {
 			parts = append(parts, nil)

@@ -14,8 +14,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// status describes the proxy as it is now.
-func (a *App) status() *proxystatus.Status {
+// status describes the proxy as it is now. It has the held records of the groups that pass a test.
+func (a *App) status(withHeld func(*proxystatus.Group) bool) *proxystatus.Status {
 	s := &proxystatus.Status{
 		Started: a.started, Ephemeral: a.config.State.Ephemeral, Policies: []string{}, Rules: []proxystatus.RuleSet{},
 		Paused: a.pauses.list(), Slowed: a.pauses.listSlowed(),
@@ -30,6 +30,7 @@ func (a *App) status() *proxystatus.Status {
 	for _, p := range a.rules {
 		s.Rules = append(s.Rules, p.Status())
 	}
+	s.Groups = a.groups(withHeld) // after the rules, so that nothing that they have stopped can be missing
 	failing := a.server.FailingPolicies()
 	for _, p := range a.plugins {
 		if p.Ready() != nil {
@@ -52,7 +53,8 @@ func (a *App) status() *proxystatus.Status {
 // roster has this proxy alone, for its admin port.
 func (a *App) roster() roster.Roster {
 	linesWait := slices.ContainsFunc(a.logs, func(l *auditLog) bool { return l.to.Stalled() })
-	return roster.OfItself(a.instance(), buildinfo.ReadVersion().Version, a.status(), linesWait, time.Now())
+	status := a.status(func(*proxystatus.Group) bool { return true })
+	return roster.OfItself(a.instance(), buildinfo.ReadVersion().Version, status, linesWait, time.Now())
 }
 
 // pauseSet has the pauses in force, and the other limits that name positions, as the proxy reports them to the audit log. It is safe for concurrent use.

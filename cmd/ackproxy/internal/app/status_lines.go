@@ -18,7 +18,7 @@ const (
 	// After statusBurst lines, a status that keeps changing gets one each statusGap. Clients can cause changes.
 	statusBurst = 10
 	statusGap   = 10 * time.Second
-	// statusCounts is the time between two lines while only the numbers of letters change, at every look.
+	// statusCounts is the time between two lines while only the numbers of letters or of held records change, at every look.
 	statusCounts = 30 * time.Second
 	// statusRepeat is how often a log that grows gets the line again, because older files are rotated away. An idle log gets
 	// it only while letters wait: readers take its last line for the end of the traffic.
@@ -96,7 +96,7 @@ func (a *App) stateStatus() (end func()) {
 }
 
 func (a *App) fittingStatus() *proxystatus.Status {
-	status := a.status()
+	status := a.status((*proxystatus.Group).IsStopped) // what other groups hold changes all the time
 	status.Fit()
 	return status
 }

@@ -143,14 +143,14 @@ func replay(t *testing.T, name string, brokers func(*sharelag.Survey, string)) s
 		p := &Page{}
 		p.live = live.New(live.Config{
 			Open: func(ctx context.Context) source.Source { return &playback{noLog{ctx: ctx}, events} },
-			Sink: sinkPrefix, Brokers: p.lag.latest.Load,
+			Sink: sinkPrefix, Brokers: p.lag.Latest,
 		})
 		go p.Run(t.Context())
 		handler := p.Handler(false)
 		for end := events[len(events)-1].At().Add(30 * time.Second); time.Now().Before(end); {
 			<-time.After(30 * time.Second)
 			if brokers != nil {
-				p.lag.latest.Store(abandonedBacklog(events, brokers))
+				p.lag.Keep(abandonedBacklog(events, brokers))
 			}
 			handler.ServeHTTP(scrapes, httptest.NewRequest("GET", "/metrics", nil))
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,29 +12,23 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
-	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 const (
-	lagInterval    = 5 * time.Second
-	maxLagInterval = time.Minute
-	maxLagGroups   = 1000
-	// rateInterval is the time over which the difference of two answers gives the rates of a group.
-	rateInterval = 30 * time.Second
+	// topicsInterval is how long the topics of a report are kept, because a report is costly.
+	topicsInterval = 30 * time.Second
 	// lagPatience is how many answers in a row must have a problem before it is reported. A new cluster needs some time
 	// for its coordinators.
 	lagPatience = 3
 )
 
-// lagWatcher has the latest answer. It keeps no older lag, because a stale one would mislead an autoscaler.
+// lagWatcher asks the brokers about all selected groups.
 type lagWatcher struct {
-	latest atomic.Pointer[sharelag.Survey] // never changed
-	recent []*sharelag.Survey              // without their Earlier, oldest first; only refresh uses them
-
+	live.Lag
 	selected groupFilter
 
-	// Only refresh uses these. A report is costly, so its topics are kept for a while.
+	// Only refresh uses these.
 	report   func() *findings.Report // may be nil
 	logged   []findings.Topic
 	loggedAt time.Time
@@ -43,7 +36,7 @@ type lagWatcher struct {
 
 // partitions returns those of the latest answer that have a start offset.
 func (w *lagWatcher) partitions() (all []sharelag.Partition) {
-	survey := w.latest.Load()
+	survey := w.Latest()
 	if survey == nil {
 		return nil
 	}
@@ -55,7 +48,7 @@ func (w *lagWatcher) partitions() (all []sharelag.Partition) {
 
 // notes says on the page why the brokers have not answered.
 func (w *lagWatcher) notes() []live.Note {
-	survey := w.latest.Load()
+	survey := w.Latest()
 	if survey == nil || survey.Err == nil {
 		return nil
 	}
@@ -74,11 +67,10 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 			served = p.monitor.groups()
 		}
 		err := p.lag.refresh(ctx, source, served)
-		pause := lagInterval
+		pause := live.LagPause(0)
 		if err == nil {
 			failures = 0
-			// A cluster that needs long for its answer is asked less often.
-			pause = min(max(pause, 3*time.Since(began)), maxLagInterval)
+			pause = live.LagPause(time.Since(began))
 		} else {
 			failures++
 		}
@@ -111,41 +103,27 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	groups := slices.Concat(preferred, others)
 	var selectErr error
 	switch {
-	case len(groups) > maxLagGroups:
-		selectErr = fmt.Errorf("only %d of %d share groups are asked", maxLagGroups, len(groups))
-		groups = groups[:maxLagGroups]
+	case len(groups) > live.MaxLagGroups:
+		selectErr = fmt.Errorf("only %d of %d share groups are asked", live.MaxLagGroups, len(groups))
+		groups = groups[:live.MaxLagGroups]
 	case existing > 0 && len(listed) == 0:
 		selectErr = fmt.Errorf("--group matches none of their %d share groups", existing)
 	case len(preferred) == 0 && len(served) > 0:
 		selectErr = fmt.Errorf("the cluster does not have the group %q, or does not allow Describe on it", served[0])
 	}
 
-	survey := sharelag.Ask(ctx, source, groups...)
-	var columns []time.Time
-	const step = timeline.WindowStep * time.Microsecond
-	for age := time.Duration(0); age <= live.FindingsWindow+step; age += step {
-		columns = append(columns, survey.At.Truncate(step).Add(-age))
-	}
-	survey.AddHistory(ctx, source, columns, cmp.Or(w.latest.Load(), survey).History)
+	survey := w.Ask(ctx, source, groups)
 	if listErr == nil {
 		survey.AddEnds(ctx, source, w.topicsWithoutGroup(listed))
 	}
-	for len(w.recent) > 1 && survey.At.Sub(w.recent[1].At) >= rateInterval {
-		w.recent = slices.Delete(w.recent, 0, 1)
-	}
-	latest := *survey
-	if len(w.recent) > 0 {
-		latest.Follow(w.recent[0])
-	}
-	latest.Err = cmp.Or(listErr, survey.Err, selectErr)
-	w.recent = append(w.recent, survey)
-	w.latest.Store(&latest)
-	return latest.Err
+	survey.Err = cmp.Or(listErr, survey.Err, selectErr)
+	w.Keep(survey)
+	return survey.Err
 }
 
 // topicsWithoutGroup returns the topics that have had deliveries to a group that the brokers do not list.
 func (w *lagWatcher) topicsWithoutGroup(listed []string) (names []string) {
-	if w.report != nil && time.Since(w.loggedAt) > rateInterval {
+	if w.report != nil && time.Since(w.loggedAt) > topicsInterval {
 		w.logged = w.report().Topics
 		w.loggedAt = time.Now()
 	}

@@ -1,12 +1,16 @@
 package fleet
 
 import (
+	"cmp"
 	"maps"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/metriclabel"
 )
 
@@ -25,6 +29,8 @@ var (
 		"group", "topic", "partition")
 	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
 		"group", "topic", "partition")
+	heldBackDesc = describe("held_back", "1 while a pause or a rate holds back the deliveries to a share group, so that its lag says nothing about how many members it needs. Otherwise absent.",
+		"group")
 	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
 	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
@@ -40,7 +46,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (p *Page) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, findingsDesc, ongoingDesc, lostDesc, lettersDesc, checkDesc, blockedDesc} {
+	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, heldBackDesc, findingsDesc, ongoingDesc, lostDesc, lettersDesc, checkDesc, blockedDesc} {
 		out <- desc
 	}
 }
@@ -55,6 +61,7 @@ func (p *Page) Collect(out chan<- prometheus.Metric) {
 	if p.monitor == nil {
 		return
 	}
+	collectHeldBack(out, report.Limits, p.monitor.roster())
 	s, up := p.monitor.summary(), int64(0)
 	if s.Complete() {
 		up = 1
@@ -104,6 +111,30 @@ func (p *Page) collectLag(out chan<- prometheus.Metric) {
 	}
 	starts.collect(out, startDesc, 3)
 	lags.collect(out, shareLagDesc, 3)
+}
+
+// collectHeldBack asks the statuses, which know a rule before it has met a fetch, and the lines about limits, which also have
+// policies and 0.8.0. The take-out of a pod leaves the lag its meaning.
+func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
+	heldBack := gauges{}
+	add := func(group string) {
+		if len(heldBack) < maxSeries {
+			heldBack[labelValues{metriclabel.Of(group)}] = 1
+		}
+	}
+	for _, l := range limits {
+		if l.State == limitlog.InForce && l.Withholds() && l.AllMembers && !l.Leave {
+			add(l.Group)
+		}
+	}
+	for _, p := range fleet.Proxies {
+		for _, g := range cmp.Or(p.Status, &proxystatus.Status{}).Groups {
+			if g.Limit == proxystatus.Paused || g.Limit == proxystatus.Rate {
+				add(g.Name)
+			}
+		}
+	}
+	heldBack.collect(out, heldBackDesc, 1)
 }
 
 // maxSeries bounds the series of a metric whose labels come from the log.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
@@ -57,7 +58,7 @@ func NewBrokersPage() *Page {
 	p := &Page{}
 	p.live = live.New(live.Config{
 		Open:    func(ctx context.Context) source.Source { return &noLog{ctx: ctx} },
-		Brokers: p.lag.latest.Load,
+		Brokers: p.lag.Latest,
 		Notes:   p.lag.notes,
 		About: func() live.About {
 			return live.About{Cluster: "the brokers alone, without an audit topic" + p.groups.title, Version: buildinfo.ReadVersion().Version, Bootstrap: "HOST:PORT"}
@@ -84,7 +85,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
-		ProxyGone: p.monitor.isGone, Brokers: p.lag.latest.Load, Connected: func() bool { return p.monitor.summary().Complete() },
+		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.summary().Complete() },
 		Sink: sinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p
@@ -97,6 +98,9 @@ func (p *Page) about() live.About {
 	}
 	return live.About{Cluster: fmt.Sprintf("%s, %d %s%s", p.topic.Name, n, noun, p.groups.title), Version: buildinfo.ReadVersion().Version, Bootstrap: "PROXY:PORT"}
 }
+
+// SetTarget says how the commands of findings reach the proxies. Call it before Run.
+func (p *Page) SetTarget(t remedy.Target) { p.live.SetTarget(t) }
 
 // Run reads the topic until ctx is cancelled.
 func (p *Page) Run(ctx context.Context) error { return p.live.Run(ctx) }

@@ -18,13 +18,14 @@ type directoryView struct {
 type directoryRow struct {
 	Group string       `json:"group"`
 	State triage.State `json:"state"`
+	Limit string       `json:"limit,omitempty"` // in force, in a few words
 }
 
 // directory returns the groups that a search finds: all of those in trouble, the selected one, and the first of the others.
 func (m *model) directory(s *survey, q *query) directoryView {
 	found := m.searchGroups(s, strings.ToLower(q.filter))
 	v := directoryView{Total: len(found), Rows: []directoryRow{}}
-	calm := 0
+	calm, limits := 0, limitsInForce(m.analysis.latest)
 	add := func(g *triage.Group) {
 		matches := found[g.Group]
 		delete(found, g.Group)
@@ -36,7 +37,7 @@ func (m *model) directory(s *survey, q *query) directoryView {
 			calm++
 		}
 		if g.InTrouble() || g.Group == q.group || calm <= maxGroupRows {
-			v.Rows = append(v.Rows, directoryRow{g.Group, g.State})
+			v.Rows = append(v.Rows, directoryRow{g.Group, g.State, limits[g.Group]})
 		}
 	}
 	for i := range m.analysis.groups {

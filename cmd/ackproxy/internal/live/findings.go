@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
@@ -32,12 +34,12 @@ const (
 // analysis computes the findings of a model.
 type analysis struct {
 	analyzer *findings.Analyzer
-	latest   *findings.Report            // never changed, so readers may keep it
-	groups   []triage.Group              // of latest, the most urgent first
-	troubled []triage.Group              // those of them with a finding
-	series   map[string]*timeline.Series // of latest, for the groups that somebody has looked at
-	began    time.Time                   // earlier lines are a backlog, which reaches back further for some partitions than for others
-	asked    time.Time                   // when the brokers said what latest has
+	latest   *findings.Report      // never changed, so readers may keep it
+	groups   []triage.Group        // of latest, the most urgent first
+	troubled []triage.Group        // those of them with a finding
+	series   map[string]seriesView // of latest, for the groups that somebody has looked at
+	began    time.Time             // earlier lines are a backlog, which reaches back further for some partitions than for others
+	asked    time.Time             // when the brokers said what latest has
 	at       time.Time
 	took     time.Duration
 }
@@ -82,6 +84,10 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	}
 	if cfg.Brokers != nil {
 		outside.Brokers = cfg.Brokers()
+	} else if cfg.Access != nil {
+		outside.Brokers = f.model.brokers()
+	}
+	if cfg.Brokers != nil || outside.Brokers != nil {
 		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
 	}
 	// While lines are missing, the present is where they end. Otherwise every lock would seem to have expired.
@@ -104,7 +110,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	a.latest = a.analyzer.Snapshot(outside)
 	a.groups = triage.Groups(a.latest)
 	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
-	a.series = map[string]*timeline.Series{}
+	a.series = map[string]seriesView{}
 	if outside.Brokers != nil {
 		a.asked = outside.Brokers.At
 	}
@@ -113,20 +119,22 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	return a.latest
 }
 
-// seriesView is the timeline of a group. Both fields are empty if there is none.
+// seriesView is the timeline of a group. All fields are empty if there is none.
 type seriesView struct {
 	Group string `json:"group"`
 	*timeline.Series
+	Chart *chartView `json:"chart,omitempty"`
 }
 
 func (a *analysis) seriesOf(group string) seriesView {
 	if !a.hasGroup(group) {
 		return seriesView{}
 	}
-	if a.series[group] == nil {
-		a.series[group] = a.analyzer.Series(group).Merged()
+	if _, known := a.series[group]; !known {
+		series := a.analyzer.Series(group)
+		a.series[group] = seriesView{group, series.Merged(), chartOf(series, a.latest, group)}
 	}
-	return seriesView{group, a.series[group]}
+	return a.series[group]
 }
 
 func (a *analysis) hasGroup(name string) bool {
@@ -228,7 +236,7 @@ func (f *feed) unread(now time.Time, cfg *Config) string {
 
 // findingNotes returns the notes for the findings, in the order of the groups. Those of a chosen group come first. Only
 // findings that have ended are left out, unless there are very many.
-func (a *analysis) findingNotes(q *query) []Note {
+func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
 	all := a.latest.Findings
 	chosen := cmp.Or(q.group, q.filter)
 	var order []int
@@ -253,7 +261,7 @@ func (a *analysis) findingNotes(q *query) []Note {
 	var notes []Note
 	for _, i := range order {
 		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {
-			notes = append(notes, findingNote(&all[i]))
+			notes = append(notes, findingNote(&all[i], target))
 		}
 	}
 	if more := len(order) - len(notes); more > 0 {
@@ -262,11 +270,12 @@ func (a *analysis) findingNotes(q *query) []Note {
 	return notes
 }
 
-func findingNote(f *findings.Finding) Note {
+func findingNote(f *findings.Finding, target remedy.Target) Note {
 	n := Note{
-		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: strings.TrimSpace(f.Advice + " " + f.Rule),
+		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: adviceWithRules(f),
 		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
 		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
+		Command: target.Fix(f), EndCommand: target.End(f), Lead: firstSentence(f.Text), Explanation: f.Advice,
 	}
 	if _, ordered := f.Causes[event.ReasonRule]; ordered && f.Kind == findings.Limited {
 		n.Reason = event.ReasonRule
@@ -290,4 +299,23 @@ func (a *analysis) blocks(w *window) bool {
 		}
 	}
 	return false
+}
+
+func adviceWithRules(f *findings.Finding) string {
+	if f.Remedy == nil {
+		return f.Advice
+	}
+	return f.Advice + " " + strings.Join(f.Remedy.Rules, " ")
+}
+
+// firstSentence passes over the names in quotes, which can have anything.
+func firstSentence(text string) string {
+	for at := 0; at < len(text); at++ {
+		if name, err := strconv.QuotedPrefix(text[at:]); text[at] == '"' && err == nil {
+			at += len(name) - 1
+		} else if strings.HasPrefix(text[at:], ". ") {
+			return text[:at+1]
+		}
+	}
+	return text
 }

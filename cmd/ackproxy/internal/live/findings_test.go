@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
@@ -139,7 +140,7 @@ func TestGapShowsOnlyInTheGroupsOfItsProxy(t *testing.T) {
 	f := feedOf(t, l.Lines()...)
 	f.report(after(5), &Config{})
 	for group, want := range map[string]int{"mail": 1, "billing": 0} {
-		if got := f.model.analysis.findingNotes(&query{group: group}); len(got) != want {
+		if got := f.model.analysis.findingNotes(&query{group: group}, remedy.Target{}); len(got) != want {
 			t.Errorf("%s has the notes %+v, want %d", group, got, want)
 		}
 	}

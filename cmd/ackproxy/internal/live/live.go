@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
@@ -53,6 +54,10 @@ type Config struct {
 	ProxyGone func(stream string, heard time.Time) bool
 	// Brokers returns what the brokers have said last, or nil. It may be nil.
 	Brokers func() *sharelag.Survey
+	// Access replaces Brokers for a page that asks them itself. It may be nil.
+	Access *Access
+	// Target is for the commands of findings.
+	Target remedy.Target
 	// Connected reports whether new lines can arrive. Nil means that they always can.
 	Connected func() bool
 	// OnEvent sees each event that the model reads, and must not keep it. It may be nil.
@@ -65,7 +70,10 @@ type About struct {
 	Brokers int    `json:"brokers"`
 	Version string `json:"version"`
 
-	Bootstrap string `json:"bootstrap"` // address for clients
+	Bootstrap string `json:"bootstrap"`         // address for clients
+	Program   string `json:"program,omitempty"` // how a shell starts ackproxy, if not by that name
+
+	LacksFile bool `json:"lacks_file,omitempty"` // the commands of findings do not say where the rules are
 }
 
 // Live owns the model while somebody watches. Its methods are safe for concurrent use.
@@ -84,6 +92,9 @@ type Live struct {
 func New(cfg Config) *Live {
 	return &Live{cfg: cfg, returned: make(chan struct{}, 1), searching: make(chan struct{}, maxSearches)}
 }
+
+// SetTarget replaces Config.Target. Call it before anybody watches.
+func (l *Live) SetTarget(t remedy.Target) { l.cfg.Target = t }
 
 // feed is a model that reads the log.
 type feed struct {
@@ -110,6 +121,11 @@ func (l *Live) enter() *feed {
 		l.now.model.sink = l.cfg.Sink
 		l.now.model.proxyGone = l.cfg.ProxyGone
 		l.now.model.brokers = l.cfg.Brokers
+		if l.cfg.Access != nil {
+			lag := new(Lag)
+			l.now.model.brokers = lag.Latest
+			go l.watchLag(ctx, lag)
+		}
 		l.now.model.analysis = newAnalysis(l.cfg.Sink)
 		go l.follow(ctx, l.now, l.cfg.Open(ctx))
 	}

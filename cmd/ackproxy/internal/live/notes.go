@@ -3,6 +3,7 @@ package live
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -22,7 +23,7 @@ type Note struct {
 	Partition *int32   `json:"partition,omitempty"`
 	Offset    *int64   `json:"offset,omitempty"`
 
-	Client string `json:"client_id,omitempty"` // only lock_ending and findings
+	Client string `json:"client_id,omitempty"` // only lock_ending, anomaly and findings
 	Until  int64  `json:"until,omitempty"`
 
 	EndUnknown bool `json:"end_unknown,omitempty"` // of a finding: it may have gone on after Until
@@ -48,6 +49,11 @@ type Note struct {
 	Evidence []string       `json:"evidence,omitempty"`
 	Advice   string         `json:"advice,omitempty"`
 	Example  *ledger.Record `json:"example,omitempty"` // a click on the note opens it
+
+	Lead        string `json:"lead,omitempty"`        // the first sentence of Text
+	Explanation string `json:"explanation,omitempty"` // Advice without its rules
+	Command     string `json:"command,omitempty"`     // applies the advice
+	EndCommand  string `json:"end_command,omitempty"` // lifts a limit
 }
 
 // ChaosNote returns the note for a scenario that is armed until a time.
@@ -84,6 +90,9 @@ func (all notes) add(n Note, at time.Time) {
 			old.Groups = old.Groups[:maxNotes]
 		}
 		old.Error, old.Partition = n.Error, n.Partition
+		if old.Client != n.Client {
+			old.Client = ""
+		}
 	}
 	old.Times++
 	old.Time = at.UnixMilli()
@@ -92,7 +101,8 @@ func (all notes) add(n Note, at time.Time) {
 // ack adds notes for anomalies and failed policies.
 func (all notes) ack(e *story.Event, w *window) {
 	for _, a := range e.Anomalies {
-		all.add(Note{Kind: "anomaly", Anomaly: a, Group: w.group, Topic: w.topic, Partition: &w.partition}, e.At())
+		client := strings.Clone(*cmp.Or(e.Actor.Claimed.ClientID, new("")))
+		all.add(Note{Kind: "anomaly", Anomaly: a, Client: client, Group: w.group, Topic: w.topic, Partition: &w.partition}, e.At())
 	}
 	for i := range e.Policy {
 		if a := &e.Policy[i]; a.Action == "failed" {

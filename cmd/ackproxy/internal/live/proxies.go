@@ -34,7 +34,7 @@ func (c *Config) roster() roster.Roster {
 func proxiesViewOf(all roster.Roster, group string) proxiesView {
 	v := proxiesView{Columns: render.RosterColumns, Scope: []string{}}
 	all.Proxies = slices.DeleteFunc(slices.Clone(all.Proxies), func(p roster.Proxy) bool {
-		return group != "" && len(p.Groups) > 0 && !slices.Contains(p.Groups, group) && !p.NeedsLook()
+		return group != "" && all.Basis != roster.FromProxy && len(p.Groups) > 0 && !slices.Contains(p.Groups, group) && !p.NeedsLook()
 	})
 	for _, p := range all.Proxies {
 		if p.NeedsLook() {

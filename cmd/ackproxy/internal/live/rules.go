@@ -111,6 +111,9 @@ func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleLis
 				list.Others++
 				continue
 			}
+			if r.Note != "" {
+				known.text = strings.TrimSpace(known.text + " (" + r.Note + ")")
+			}
 			list.Rules = append(list.Rules, ruleView{term.Visible(r.Name), r.DryRun, term.Visible(known.text)})
 		}
 	}

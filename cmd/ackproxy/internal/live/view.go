@@ -198,19 +198,21 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 		given = append(m.chaosNotes(now), given...)
 	}
 	locks := slices.DeleteFunc(slices.Clone(s.locks), func(n Note) bool { return v.hides(n.Group) })
-	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectionNotes(&v.query), m.analysis.findingNotes(&v.query),
-		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.latest(now), m.analysis.ruleNotes(&v.query))
+	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectionNotes(&v.query), m.analysis.findingNotes(&v.query, cfg.Target),
+		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.latest(now), m.lagNotes(cfg), m.analysis.ruleNotes(&v.query))
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
 	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
 	groups := visible.groupsFor(v.filter, m.analysis.troubled...)
 	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool { return v.hides(t.Group) })
-	proxies := cfg.roster()
+	proxies, about := cfg.roster(), cfg.About()
+	about.Program = string(cfg.Target.Program)
+	about.LacksFile = cfg.Sink != "" && !slices.Contains(cfg.Target.Flags, "--rules")
 	summary := summaryOf(report, v.group, v.feed.unread(now, cfg) != "")
 	if summary.Lag != nil && !m.analysis.asked.IsZero() {
 		summary.LagAt = m.analysis.asked.UnixMilli()
 	}
 	for name, part := range map[string]any{
-		"proxy": cfg.About(), "windows": rows, "groups": groups, "checks": checksFor(topics, groups, v.filter), "series": m.analysis.seriesOf(v.groupOfSeries(m)),
+		"proxy": about, "windows": rows, "groups": groups, "checks": checksFor(topics, groups, v.filter), "series": m.analysis.seriesOf(v.groupOfSeries(m)),
 		"triage": append([]triage.Group{}, m.analysis.troubled...), "attention": append([]Note{}, notes...), "rates": v.rates(m, now),
 		"proxies": proxiesViewOf(proxies, v.group), "rules": m.rulesView(&proxies, v.group), "directory": m.directory(s, &v.query),
 		"summary": summary,

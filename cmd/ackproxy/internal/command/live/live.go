@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 
@@ -80,6 +81,7 @@ Exit status:
 			if err == nil {
 				defer topic.Close()
 				page = fleet.NewPage(topic, cli.Warn(cmd))
+				page.SetTarget(remedy.Target{Flags: cli.GivenFlags(cmd, "from", "config")})
 				subject = topic.Name
 			}
 		}

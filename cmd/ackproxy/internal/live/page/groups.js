@@ -13,9 +13,10 @@ import { short } from './names.js';
  * @property {string[]} [also_steady]
  * @property {string} [since]
  * @property {number} records
+ * @property {{ kind: string }} [underlying]
  * @property {{ accepted: number[], failed: number[] }} timeline
  */
-/** @typedef {{ group: string, state: string }} Row */
+/** @typedef {{ group: string, state: string, limit?: string }} Row */
 /** @typedef {{ total: number, matching: number, rows: Row[] }} Directory */
 
 /**
@@ -31,14 +32,29 @@ function drawTimeline(node, { accepted, failed }) {
   node.querySelector('.failed')?.setAttribute('d', failed.map((n, i) => `M${6 * i},${16 - height(accepted[i])}v-${height(n)}h5v${height(n)}Z`).join(''));
 }
 
+/** @type {Record<string, string>} */
+const TROUBLES = {
+  blocked: 'a partition is stuck', lost: 'records are lost', outlier: 'a member stands out', lock_too_short: 'the lock is too short',
+  repeated: 'records come twice', log_incomplete: 'the log has a gap', unseen: 'records bypass the log', failing: 'work fails', slow: 'work is slow',
+  behind: 'falls behind', poison: 'a record stops members', broker: 'the brokers refuse', limited: 'deliveries are limited',
+};
+/** @type {Record<string, string>} */
+const STATES = { ok: 'healthy', not_checked: 'no trouble seen', ended: 'earlier: ', steady: 'as usual: ', unknown: 'perhaps: ' };
+
+/** @type {(kind: string) => string} */
+const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
+
 /**
- * Returns the leading finding of a group with its cause, and the kinds of the others.
- * @param {Trouble} trouble
+ * Returns the trouble of a group in a few words. Beside a limit, that is the trouble behind it.
+ * @param {Row} row
+ * @param {Trouble | undefined} trouble
  * @returns {string}
  */
-function findingsOf({ kind, cause, also = [], also_steady = [] }) {
-  const [first, ...others] = [kind, ...also, ...also_steady.map(name => `steady: ${name}`)].map(name => name.replaceAll('_', ' '));
-  return [cause ? `${first}: ${cause}` : first, ...others].join('; ');
+function stateOf({ state, limit }, trouble) {
+  if (!trouble) return limit ? '' : STATES[state] ?? '';
+  if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + wordsFor(trouble.kind);
+  const kind = trouble.underlying?.kind ?? trouble.also?.find(other => other !== 'limited');
+  return kind ? wordsFor(kind) : '';
 }
 
 /**
@@ -48,19 +64,16 @@ function findingsOf({ kind, cause, also = [], also_steady = [] }) {
  * @param {Trouble | undefined} trouble
  * @returns {void}
  */
-function showGroup(node, { group, state }, trouble) {
-  fill(node, {
-    name: short(group, 9.5),
-    state: state.replace('_', ' '),
-    kind: trouble ? trouble.kind.replaceAll('_', ' ') + (trouble.also ? ` +${trouble.also.length}` : '') : '',
-    records: trouble?.records ? number(trouble.records) : '',
-  });
+function showGroup(node, row, trouble) {
+  const { group, state, limit = '' } = row, words = stateOf(row, trouble);
+  fill(node, { name: short(group, 9.5), limit, state: words });
   node.className = trouble ? state : 'calm';
   node.title = group;
   if (!trouble) return;
   const since = trouble.since ? `, since ${clock(Date.parse(trouble.since))}` : '';
   const records = trouble.records ? `, ${plural(trouble.records, 'record')}` : '';
-  node.title = `${group}: ${trouble.text}\n${findingsOf(trouble)}${records}${since}`;
+  const all = [trouble.kind, ...trouble.also ?? [], ...trouble.also_steady ?? []].map(wordsFor).join('; ');
+  node.title = `${group}: ${trouble.text}\n${all}${records}${since}`;
   drawTimeline(node, trouble.timeline);
 }
 

@@ -53,9 +53,11 @@ export function showRules({ lists = [], unknown = [] }, notes) {
   const own = notes.filter(note => RULE_NOTES.includes(note.kind));
   const limits = own.filter(note => note.kind === 'deliveries_limited' && !note.until);
   const past = own.filter(note => !limits.includes(note));
+  const isEmpty = (/** @type {RuleList} */ list) => !list.rules?.length && !list.omitted && !list.stale;
+  const none = lists.every(isEmpty) && !unknown.length && !limits.length;
+  fill($('rules-title'), { title: none ? 'No rules for this group' : 'Rules in force' });
   paragraphs('limits', limits.map(note => note.text));
   paragraphs('rules-unknown', unknown);
-  repeat($('rule-lists'), 't-rule-list', lists, showList);
+  repeat($('rule-lists'), 't-rule-list', none ? [] : lists, showList);
   paragraphs('rules-acted', past.map(note => note.text));
-  $('rules-acted-title')?.toggleAttribute('hidden', !past.length);
 }

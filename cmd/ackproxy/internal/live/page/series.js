@@ -1,9 +1,10 @@
-// The timeline of a group: the table of "ackproxy report", with a bar behind each number.
+// The timeline of a group: its chart, and the table of "ackproxy report", with a bar behind each number.
 import { $, clock, fill, number, repeat } from './dom.js';
+import { showChart } from './chart.js';
 import { short } from './names.js';
 
 /** @typedef {{ name: string, detail?: string, label?: string, values: (number | null)[] }} Row */
-/** @typedef {{ group: string, columns?: string[], step_ms?: number, rows?: Row[], context?: string[] }} Series */
+/** @typedef {import('./chart.js').Series & { group: string, rows?: Row[], context?: string[] }} Series */
 
 /** @type {(row: Row) => string} */
 const sectionOf = row => row.detail ? `${row.name}: ${row.detail}` : row.name;
@@ -33,11 +34,14 @@ function showRow(node, row, section) {
  * @param {Series} series
  * @returns {void}
  */
-export function showSeries({ group, columns = [], step_ms = 0, rows = [], context = [] }) {
+export function showSeries(series) {
+  const { columns = [], step_ms = 0, rows = [], context = [] } = series;
   const table = /** @type {HTMLElement} */ ($('series-table'));
   const showsLatest = table.scrollLeft + table.clientWidth >= table.scrollWidth - 1;
-  table.hidden = !rows.length;
-  fill($('series-head'), { of: rows.length ? `group ${short(group, 20)}, ${step_ms / 1000}\u00a0s a column` : 'nothing in the last 10 minutes' });
+  $('series-details')?.toggleAttribute('hidden', !rows.length);
+  $('series-empty')?.toggleAttribute('hidden', rows.length > 0);
+  fill($('series-head'), { title: `Records in each ${step_ms / 1000}\u00a0s` });
+  showChart(rows.length ? series : {});
   fill($('series-context'), { text: context.join(' ') });
   repeat($('series-columns'), 't-series-column', columns, (/** @type {HTMLElement} */ node, /** @type {string} */ at) => {
     const time = clock(Date.parse(at));

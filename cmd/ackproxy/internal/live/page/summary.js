@@ -18,6 +18,8 @@ import { short } from './names.js';
  */
 
 const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
+/** @type {Record<string, string>} */
+const ANSWERS = { ok: 'Yes', finding: 'No', not_checked: 'Not known' };
 
 /**
  * Returns what the number of the lag does not say.
@@ -63,7 +65,7 @@ export function showSummary(summary, members) {
   fields.name.title = summary.group;
   for (const question of QUESTIONS) {
     const answer = summary.checks?.[question] ?? 'not_checked';
-    fill($('summary'), { [question]: answer.replace('_', ' ') });
+    fill($('summary'), { [question]: ANSWERS[answer] });
     fields[question].className = answer;
     fields[question].parentNode.title = summary.reasons?.[question] ?? 'The group has had no delivery in the last 10 minutes.';
   }

@@ -1,0 +1,72 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/proxy"
+)
+
+// groups returns the confirmed groups, those with a limit first.
+func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
+	limited, others := []proxystatus.Group{}, []proxystatus.Group{}
+	held := map[string]*proxystatus.Held{}
+	for _, confirmed := range a.server.Groups() {
+		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.limitOn(confirmed.Name)}
+		if withHeld(&g) {
+			g.Held = &proxystatus.Held{Members: confirmed.Members, NoFetch: confirmed.HeartbeatsOnly}
+			held[g.Name] = g.Held
+		}
+		if g.Limit != "" {
+			limited = append(limited, g)
+		} else {
+			others = append(others, g)
+		}
+	}
+	if len(held) > 0 {
+		a.countHeld(held)
+	}
+	return append(limited, others...)
+}
+
+// limitOn returns the strictest limit of a group, or "".
+func (a *App) limitOn(group string) proxystatus.Limit {
+	var all []proxystatus.Limit
+	for _, p := range a.rules {
+		all = p.LimitsOn(all, group)
+	}
+	for _, limit := range []proxystatus.Limit{proxystatus.Paused, proxystatus.TakeOut, proxystatus.Rate} {
+		if slices.Contains(all, limit) {
+			return limit
+		}
+	}
+	return ""
+}
+
+func (a *App) countHeld(byGroup map[string]*proxystatus.Held) {
+	holders, fetches := a.server.Holders()
+	for group, held := range byGroup {
+		held.Fetches = fetches[group]
+	}
+	slices.SortFunc(holders, func(a, b proxy.Holder) int {
+		return cmp.Or(cmp.Compare(min(b.Records, 1), min(a.Records, 1)), a.Since.Compare(b.Since), strings.Compare(a.MemberID, b.MemberID))
+	})
+	for _, h := range holders {
+		held := byGroup[h.Group]
+		if held == nil {
+			continue
+		}
+		held.Records += h.Records
+		if len(held.Holders) < proxystatus.MaxHolders {
+			held.Holders = append(held.Holders, proxystatus.Holder{
+				MemberID: shortName(h.MemberID), ClientID: shortName(h.ClientID), Records: h.Records, Since: h.Since.UTC(), Overdue: h.Overdue,
+			})
+		}
+	}
+}
+
+// shortName keeps a name that a client has chosen from taking the room of a line.
+func shortName(name string) string { return fmt.Sprintf("%.100s", name) }

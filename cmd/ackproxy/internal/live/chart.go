@@ -1,0 +1,154 @@
+package live
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// maxBands limits the periods of a chart.
+const maxBands = 50
+
+// chartView has the sums of a timeline's rows, by column. A list is nil if the timeline has no such row.
+type chartView struct {
+	Accepted []*int64 `json:"accepted,omitempty"`
+	Released []*int64 `json:"released,omitempty"`
+	Rejected []*int64 `json:"rejected,omitempty"`
+	Waiting  []*int64 `json:"waiting,omitempty"` // not yet delivered at the end of the column, in the partitions for which that is known
+	LagNow   []*int64 `json:"lag_now,omitempty"` // only in the last column
+	Bands    []band   `json:"bands,omitempty"`   // the most important first
+}
+
+// band is the period of a limit, or one in which a rule has acted on acknowledgements. Its times are in milliseconds.
+type band struct {
+	Label string `json:"label"`
+	From  int64  `json:"from"`
+	To    int64  `json:"to,omitempty"` // 0 while it lasts
+	Limit bool   `json:"limit,omitempty"`
+}
+
+func chartOf(s *timeline.Series, r *findings.Report, group string) *chartView {
+	c := &chartView{
+		Accepted: s.Total(timeline.Accepted, ""), Released: s.Total(timeline.Released, ""), Rejected: s.Total(timeline.Rejected, ""),
+		Waiting: s.Total(timeline.Lag, timeline.LagBeyondLog), LagNow: s.Total(timeline.Lag, timeline.LagNow),
+	}
+	for i := range r.Limits {
+		if l := &r.Limits[i]; l.Group == group && !l.DryRun {
+			b := band{Label: limitLabel(l), From: l.Since.UnixMilli(), Limit: true}
+			if l.State != limitlog.InForce {
+				b.To = l.Until.UnixMilli()
+			}
+			c.Bands = append(c.Bands, b)
+		}
+	}
+	c.Bands = append(c.Bands, ruleBands(s, r, group)...)
+	c.Bands = c.Bands[:min(len(c.Bands), maxBands)]
+	return c
+}
+
+// ruleBands returns a band for each run of columns in which a rule has acted.
+func ruleBands(s *timeline.Series, r *findings.Report, group string) (bands []band) {
+	var rules []string
+	for i := range r.Topics {
+		for _, count := range r.Topics[i].Policies {
+			if r.Topics[i].Group != group || count.Rule == "" || count.DryRun || slices.Contains(rules, count.Rule) {
+				continue
+			}
+			rules = append(rules, count.Rule)
+			label := "Rule " + term.Visible(count.Rule) + " acts"
+			for _, start := range s.ColumnsWith(timeline.Policy, count.Policy+" "+count.Rule+" ") {
+				from := start.UnixMilli()
+				if last := len(bands) - 1; last >= 0 && bands[last].Label == label && bands[last].To == from {
+					bands[last].To += s.StepMs
+				} else {
+					bands = append(bands, band{Label: label, From: from, To: from + s.StepMs})
+				}
+			}
+		}
+	}
+	return bands
+}
+
+// limitKinds has a few words for what a limit does, the most severe first.
+var limitKinds = []struct {
+	words string
+	fits  func(*findings.FetchLimit) bool
+}{
+	{"paused", func(l *findings.FetchLimit) bool { return l.Pause && !l.Leave }},
+	{"taken out", func(l *findings.FetchLimit) bool { return l.Leave }},
+	{"slowed for a quota", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonQuota }},
+	{"slowed", func(l *findings.FetchLimit) bool { return l.RatePerMember > 0 }},
+	{"eased back", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonEasing }},
+	{"capped", func(*findings.FetchLimit) bool { return true }},
+}
+
+// kindOf returns an index into limitKinds.
+func kindOf(l *findings.FetchLimit) (i int) {
+	for !limitKinds[i].fits(l) {
+		i++
+	}
+	return i
+}
+
+// isForGroup reports whether a limit is known to be for all members. The log of one proxy shows that only for a pause: one that
+// selects a proxy is a take-out.
+func isForGroup(l *findings.FetchLimit) bool {
+	return l.AllMembers && len(l.NotOn) == 0 && (len(l.Proxies) > 1 || l.Pause && !l.Leave)
+}
+
+func limitLabel(l *findings.FetchLimit) string {
+	label := whomOf(l) + " " + limitKinds[kindOf(l)].words
+	if l.Reason == event.ReasonRule {
+		return label + " by a rule"
+	}
+	if l.ByPolicy() {
+		return label + ", because a policy fails"
+	}
+	return label
+}
+
+// whomOf names the members of a limit.
+func whomOf(l *findings.FetchLimit) string {
+	var clients []string
+	for _, m := range l.Members {
+		clients = append(clients, m.ClientID)
+	}
+	clients = slices.Compact(slices.Sorted(slices.Values(clients)))
+	switch {
+	case isForGroup(l):
+		return "Group"
+	case l.AllMembers && len(l.Proxies) == 1:
+		return "Members on " + term.Visible(l.Proxies[0])
+	case len(clients) == 1:
+		return term.Visible(cmp.Or(clients[0], "A member"))
+	case len(l.Members) > 1:
+		return fmt.Sprint(len(l.Members), " members")
+	}
+	return "Some members"
+}
+
+// limitsInForce returns the words for the most severe limit of each group.
+func limitsInForce(r *findings.Report) map[string]string {
+	words, kinds := map[string]string{}, map[string]int{}
+	for i := range r.Limits {
+		l := &r.Limits[i]
+		if worst, has := kinds[l.Group]; l.State != limitlog.InForce || l.DryRun || has && worst <= kindOf(l) {
+			continue
+		}
+		kinds[l.Group] = kindOf(l)
+		whom := ""
+		if !isForGroup(l) && len(l.Members) == 1 {
+			whom = "a member "
+		} else if !isForGroup(l) {
+			whom = "members "
+		}
+		words[l.Group] = whom + limitKinds[kindOf(l)].words
+	}
+	return words
+}

@@ -1,0 +1,29 @@
+package live
+
+import (
+	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+func TestLabelsOfLimits(t *testing.T) {
+	report := &findings.Report{}
+	for want, terms := range map[string]limitlog.Terms{
+		"Group paused by a rule":               {Pause: true, AllMembers: true},
+		"Members on pod-a taken out by a rule": {Pause: true, Leave: true, AllMembers: true},
+		"Members on pod-a slowed by a rule":    {RatePerMember: 3, AllMembers: true},
+		"worker-1 capped by a rule":            {MaxRecords: 5},
+	} {
+		terms.Group, terms.Reason = "billing", event.ReasonRule
+		l := findings.FetchLimit{Terms: terms, State: limitlog.InForce, Proxies: []string{"pod-a"}, Members: []event.LimitedMember{{ClientID: "worker-1"}}}
+		if got := limitLabel(&l); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		report.Limits = append(report.Limits, l)
+	}
+	if got := limitsInForce(report)["billing"]; got != "paused" {
+		t.Errorf("the list says %q, want the most severe limit: paused", got)
+	}
+}
