@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -36,15 +37,12 @@ dlq.demo. One member acknowledges records that another member holds, so that you
 refuse an acknowledgement. At the end, the demo compares what the members did with the audit log,
 record by record.
 
-Without --once, a rule changes the first Reject of each refund to a Release. The demo then prints the
-address of its live page and runs until Ctrl-C, when it settles the open records and prints a summary.
-A second Ctrl-C ends it at once. With --once, the same --seed gives the same acknowledgements.
+Without --once, the demo has two faults: one member soon fails most of its work, and a consumer crashes
+now and then. It prints the address of its live page, and the commands that find the faults and end them.
+It runs until Ctrl-C, when it ends any pause, settles the open records and prints a summary. A second
+Ctrl-C ends it at once. With --once, the same --seed gives the same acknowledgements.
 
-A demo without --once has two faults: one member releases far more records than the others, and a
-consumer crashes now and then. Run "ackproxy report" in another terminal to find them.
-
-The demo listens on this machine only. It writes nothing to disk, except temporary certificates
-with --tls.
+The demo listens on this machine only. Its rules and certificates are temporary files.
 
 Exit status:
   0  the audit log is right about every record, and no dead letter is missing
@@ -116,10 +114,8 @@ func runDemo(cmd *cobra.Command, format cli.OutputFormat, o Options) error {
 	if terminal, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(terminal) {
 		o.Screen = NewScreen(terminal, os.Getenv)
 	}
-	if o.Proxies > 1 && !o.Once && !o.TLS {
-		o.started = func(s *stage) {
-			cmd.PrintErrf("Audit topic: --from kafka://%s/%s\n", s.cluster.ListenAddrs()[0], auditTopic)
-		}
+	if !o.Once {
+		o.joined = func(s *stage) { cmd.PrintErrln(strings.Join(s.guide(&o), "\n")) }
 	}
 	ctx, stop, done := interrupts(cmd.Context())
 	defer done()

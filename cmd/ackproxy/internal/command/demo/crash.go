@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -36,7 +37,7 @@ func crashes(ctx context.Context, stop <-chan struct{}, s *stage, note func(stri
 // crash fetches until it holds records, and drops its connection. It sends its requests itself, because a client library
 // would close its session.
 func crash(ctx context.Context, stop <-chan struct{}, s *stage, memberID string) error {
-	cl, err := s.client(crashName)
+	cl, err := s.client(crashName + onPurpose)
 	if err != nil {
 		return err
 	}
@@ -59,6 +60,10 @@ func crash(ctx context.Context, stop <-chan struct{}, s *stage, memberID string)
 		resp, err := req.RequestWith(ctx, leader)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if errors.Is(err, kerr.ShareSessionNotFound) { // kgo has replaced a connection that was slow
+			req.ShareSessionEpoch = -1
+			continue
 		}
 		if err != nil || holdsRecords(resp) {
 			return err

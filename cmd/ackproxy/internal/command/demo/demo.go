@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 	"github.com/ackproxy/ackproxy/internal/contexts"
+	auditevent "github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // Limits of Options.
@@ -43,6 +45,7 @@ type Options struct {
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between func(comparison io.Writer) io.Writer
 	started func(*stage) // called once brokers and proxies run; may be nil
+	joined  func(*stage) // likewise, once the members have joined
 }
 
 // demo is one run of the demo.
@@ -69,6 +72,9 @@ func Run(ctx context.Context, stop <-chan struct{}, o Options) (Result, Report, 
 	d := &demo{Options: o, began: time.Now(), tally: newTally(), notes: notes{seen: map[string]bool{}}}
 	if err := d.start(ctx, stop); err != nil {
 		return Result{}, d.report(), errors.Join(err, d.end())
+	}
+	if o.joined != nil {
+		o.joined(d.stage)
 	}
 	err := errors.Join(d.play(ctx, stop), d.end())
 	r := d.tally.result()
@@ -127,13 +133,14 @@ func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 	d.leave = leave
 	d.work.Go(func() { d.mailbox.read(running, math.MaxInt64) })
 	for i := range d.Members {
-		m, err := newMember(d.stage, i+1, pattern{d.Seed}, d.late, d.notes.add)
+		var b behaviour
+		if !d.Once {
+			b.hurry = stop
+			b.faulty = i > 0 && i == d.Members-1
+		}
+		m, err := newMember(d.stage, i+1, pattern{seed: d.Seed, calm: !d.Once}, b, d.late, d.notes.add)
 		if err != nil {
 			return err
-		}
-		if !d.Once {
-			m.hurry = stop
-			m.faulty = i > 0 && i == d.Members-1
 		}
 		d.members = append(d.members, m)
 		d.work.Go(func() { m.run(running) })
@@ -215,8 +222,11 @@ func (n *notes) add(s string) {
 	}
 }
 
-// Write adds a line of the proxy's log.
+// Write adds a line of the proxy's log, unless it only says that a rule of the visitor acts.
 func (n *notes) Write(line []byte) (int, error) {
-	n.add("proxy: " + strings.TrimSpace(string(line)))
+	var entry struct{ Reason string }
+	if json.Unmarshal(line, &entry) != nil || entry.Reason != auditevent.ReasonRule {
+		n.add("proxy: " + strings.TrimSpace(string(line)))
+	}
 	return len(line), nil
 }

@@ -35,9 +35,9 @@ func expected(o Options) (c Types, late int64) {
 		in := all[n%int64(len(all))]
 		p := place{topic: in.name, partition: int32(n / int64(len(all)) % int64(in.partitions))}
 		for deliveries, settled := int32(1), false; !settled; deliveries++ {
-			status := pattern{o.Seed}.decide(p.topic, p.partition, offsets[p], deliveries)
+			status := pattern{seed: o.Seed}.decide(p.topic, p.partition, offsets[p], deliveries)
 			c.add(status.String(), 1)
-			if (pattern{o.Seed}).late(p.topic, p.partition, offsets[p], deliveries) {
+			if (pattern{seed: o.Seed}).late(p.topic, p.partition, offsets[p], deliveries) {
 				late++
 			}
 			settled = status != kgo.AckRelease

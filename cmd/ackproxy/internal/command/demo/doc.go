@@ -11,4 +11,5 @@
 // With Options.Once, what a member does with a record depends only on the seed, the record's position and its delivery
 // count. So the same seed gives the same acknowledgements, whichever member receives a record. A demo that runs on has two
 // faults for "ackproxy report" to find: its last member releases most records, and crash.go dies while it holds some.
+// Its rules are in a file (files.go), so that the commands of guide.go can change them.
 package demo

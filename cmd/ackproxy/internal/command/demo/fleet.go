@@ -38,7 +38,7 @@ type fleetReaders struct {
 	running  sync.WaitGroup
 }
 
-func readFleet(o Options, c config.Config, lines io.Writer) (*fleetReaders, error) {
+func (s *stage) readFleet(o Options, c config.Config, lines io.Writer) (*fleetReaders, error) {
 	topic, err := cli.OpenTopic(*fleetSink.Resolve(c.Upstream.Client()).Cluster, auditTopic)
 	if err != nil {
 		return nil, err
@@ -52,6 +52,8 @@ func readFleet(o Options, c config.Config, lines io.Writer) (*fleetReaders, erro
 	})
 	if o.Admin != nil {
 		page := fleet.NewPage(topic, quiet)
+		page.SetTarget(s.target(&o))
+		f.running.Go(func() { page.WatchLag(ctx, topic.Client().Client, quiet) })
 		f.server = app.NewHTTPServer(o.Admin, page.Handler(false))
 		f.running.Go(func() { _ = page.Run(ctx) }) // the other reader gets the same error
 		f.running.Go(func() { _ = f.server.Serve() })

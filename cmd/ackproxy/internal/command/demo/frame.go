@@ -175,6 +175,9 @@ func eventLine(e event, g glyphs) line {
 	l := line{text(fmt.Sprintf(" %-9s ", e.member)), {kindStyle(e.kind), fmt.Sprintf("%-7s ", e.kind)},
 		text(fmt.Sprintf("%-21s ", where)), {dim, g.Arrow + " "},
 		{verdictStyle(e.verdict), strings.TrimSpace(answer(e.verdict) + " " + e.errorName)}}
+	if e.member == lateName {
+		l = append(l, piece{cyan, " (on purpose)"})
+	}
 	if e.policy != "" {
 		l = append(l, piece{cyan, " (" + e.policy + ")"})
 	}

@@ -14,6 +14,12 @@ import (
 // lateName is the name and the member id of the latecomer.
 const lateName = "latecomer"
 
+// onPurpose ends the client ids of those that do something wrong, so that the page and the report say so.
+const onPurpose = "-on-purpose"
+
+// sessionTrust is how long an unused session is taken to be open. kgo closes an idle connection, which ends its session.
+const sessionTrust = 2 * time.Second
+
 // latecomer accepts records that another member holds, like a consumer whose lock has expired. The broker refuses that.
 // It sends its requests itself, because no client library does this on purpose.
 type latecomer struct {
@@ -23,12 +29,13 @@ type latecomer struct {
 
 	mu     sync.Mutex
 	epochs map[int32]int32 // epochs of its sessions, by broker
+	used   map[int32]time.Time
 }
 
 // newLatecomer returns a latecomer. It does not connect yet. The caller must close its client.
 func newLatecomer(s *stage, t *tally) (*latecomer, error) {
-	cl, err := s.client(lateName)
-	return &latecomer{cl: cl, stage: s, tally: t, epochs: map[int32]int32{}}, err
+	cl, err := s.client(lateName + onPurpose)
+	return &latecomer{cl: cl, stage: s, tally: t, epochs: map[int32]int32{}, used: map[int32]time.Time{}}, err
 }
 
 // accept accepts a record of another member.
@@ -38,7 +45,7 @@ func (l *latecomer) accept(r *kgo.Record) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	leader := l.stage.cluster.LeaderFor(r.Topic, r.Partition)
-	if l.epochs[leader] == 0 {
+	if time.Since(l.used[leader]) > sessionTrust {
 		if err := l.open(ctx, leader); err != nil {
 			return err
 		}
@@ -63,6 +70,7 @@ func (l *latecomer) accept(r *kgo.Record) error {
 		return fmt.Errorf("%s: %w", lateName, err)
 	}
 	l.epochs[leader]++
+	l.used[leader] = time.Now()
 	return nil
 }
 

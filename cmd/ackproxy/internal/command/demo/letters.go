@@ -18,7 +18,7 @@ const (
 	keptLetters = 10_000
 )
 
-// dlqPolicy returns the built-in dead-letter policy. It has no spool, because the demo writes nothing to disk. Its budget
+// dlqPolicy returns the built-in dead-letter policy. It has no spool, because the demo keeps nothing on disk. Its budget
 // is long enough for a busy machine.
 func dlqPolicy(brokers []string, k *keys) config.Policy {
 	cluster := map[string]any{"bootstrap": brokers}
@@ -26,7 +26,7 @@ func dlqPolicy(brokers []string, k *keys) config.Policy {
 		cluster["tls"] = map[string]string{"ca": k.ca()}
 	}
 	settings, _ := json.Marshal(map[string]any{
-		"cluster": cluster, "topic": dlqTopic, "on_failure": []string{"release", "withhold"}, "budget": "10s",
+		"cluster": cluster, "source": cluster, "topic": dlqTopic, "on_failure": []string{"release", "withhold"}, "budget": "10s",
 	})
 	return config.Policy{Name: dlqName, Builtin: "dlq", Config: settings}
 }

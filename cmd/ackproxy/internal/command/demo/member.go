@@ -2,7 +2,9 @@ package demo
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -18,7 +20,17 @@ const (
 	fetchWait = 100 * time.Millisecond
 	// sameWay is the maximum number of consecutive polls that acknowledge in the same way.
 	sameWay = 3
+
+	// The faulty member works well at first. Then each job takes so long that its partition falls behind.
+	faultAfter = 15 * time.Second
+	faultyJob  = 40 * time.Millisecond
 )
+
+// behaviour is how a member differs from those of --once.
+type behaviour struct {
+	hurry  <-chan struct{} // until this is closed, the member works slowly, so that there is something to see; may be nil
+	faulty bool            // after faultAfter, it releases most records that it gets
+}
 
 // member is one consumer of the share group. It acknowledges each record according to the pattern, and reports it to
 // the tally.
@@ -34,10 +46,8 @@ type member struct {
 	flush bool // whether to flush after a poll, which sends the acknowledgements with ShareAcknowledge; otherwise the next ShareFetch carries them
 	left  int  // polls until flush changes
 
-	hurry <-chan struct{} // until this is closed, the member works slowly, so that there is something to see; may be nil
-
-	faulty bool // it releases most records that it gets first
-	worked int  // number of polls
+	behaviour
+	began time.Time
 
 	mu   sync.Mutex
 	held map[place]bool // records that the client has fetched and the member has not polled yet
@@ -54,9 +64,9 @@ func placeOf(r *kgo.Record) place { return place{r.Topic, r.Partition, r.Offset}
 func memberName(number int) string { return fmt.Sprintf("member-%d", number) }
 
 // newMember joins the group. The caller must close the member.
-func newMember(s *stage, number int, p pattern, l *latecomer, note func(string)) (*member, error) {
+func newMember(s *stage, number int, p pattern, b behaviour, l *latecomer, note func(string)) (*member, error) {
 	name := memberName(number)
-	m := &member{name: name, pattern: p, rng: p.rng(number), tally: l.tally, late: l, note: note, held: map[place]bool{}}
+	m := &member{name: name, pattern: p, behaviour: b, began: time.Now(), rng: p.rng(number), tally: l.tally, late: l, note: note, held: map[place]bool{}}
 	var err error
 	m.cl, err = s.client(name, kgo.SeedBrokers(s.apps[(number-1)%len(s.apps)].Server().Addr()),
 		kgo.ConsumeTopics(topicNames...), kgo.ShareGroup(group), kgo.WithHooks(m), kgo.ShareAckCallback(m.answered),
@@ -85,7 +95,8 @@ func (m *member) OnFetchRecordUnbuffered(r *kgo.Record, polled bool) {
 // OnBrokerRead is called for each answer. A missing answer ends the connection and its session. Then the client drops
 // acknowledgements that it has not sent: kgo waits for a ShareFetch five seconds longer than the broker may take.
 func (m *member) OnBrokerRead(b kgo.BrokerMetadata, key int16, _ int, wait, read time.Duration, err error) {
-	if err != nil {
+	closedForTakeOut := m.hurry != nil && errors.Is(err, io.EOF) // a lost acknowledgement has a note of its own
+	if err != nil && !closedForTakeOut {
 		took := (wait + read).Round(time.Millisecond)
 		m.note(fmt.Sprintf("%s: no answer to %s from broker %d after %s: %v", m.name, kmsg.NameForKey(key), b.NodeID, took, err))
 	}
@@ -105,7 +116,7 @@ func (m *member) run(ctx context.Context) {
 	for {
 		fetches := m.cl.PollFetches(ctx)
 		if m.hurry != nil && fetches.NumRecords() > 0 {
-			m.work(ctx)
+			m.work(ctx, fetches.NumRecords())
 		}
 		fetches.EachRecord(m.settle)
 		if ctx.Err() != nil || fetches.IsClientClosed() {
@@ -121,12 +132,13 @@ func (m *member) run(ctx context.Context) {
 	}
 }
 
-// work simulates the time for processing records. The first member is sometimes much slower, so that its records block
-// the start offset.
-func (m *member) work(ctx context.Context) {
-	took := time.Duration(200+m.rng.IntN(2000)) * time.Millisecond
-	if m.worked++; m.name == memberName(1) && m.worked%16 == 0 { // never twice in a row, because the records that the client has fetched meanwhile are locked for only 30 s
-		took = time.Duration(20+m.rng.IntN(7)) * time.Second
+func (m *member) isFailing() bool { return m.faulty && time.Since(m.began) > faultAfter }
+
+// work simulates the time for processing records.
+func (m *member) work(ctx context.Context, records int) {
+	took := time.Duration(200+m.rng.IntN(1000)) * time.Millisecond
+	if m.isFailing() {
+		took = time.Duration(records) * faultyJob
 	}
 	ctx, cancel := context.WithTimeout(ctx, took)
 	defer cancel()
@@ -146,7 +158,7 @@ func (m *member) flushes() bool {
 
 func (m *member) settle(r *kgo.Record) {
 	status := m.pattern.decide(r.Topic, r.Partition, r.Offset, r.DeliveryCount())
-	if m.faulty && m.pattern.fails(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
+	if m.isFailing() && m.pattern.fails(r.Topic, r.Partition, r.Offset, r.DeliveryCount()) {
 		status = kgo.AckRelease
 	}
 	m.tally.delivered(1)

@@ -19,11 +19,6 @@ func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error
 	}
 	address := "http://" + ln.Addr().String() + "/"
 	cmd.PrintErrln("Live page: " + address)
-	report := "ackproxy report"
-	if ln.Addr().String() != cli.DefaultAdmin {
-		report += " --admin " + ln.Addr().String()
-	}
-	cmd.PrintErrln("This queue has faults. In another terminal, find them with: " + report)
 	o.Page, o.Admin = address, ln
 	if open {
 		if err := browse(address); err != nil {

@@ -7,34 +7,45 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// lastRelease is the highest delivery count at which a record is released. It is below the delivery limit of 5, so that
-// every record is accepted or rejected in the end.
-const lastRelease = 2
+// These are the highest delivery counts at which a record is released. They are below the delivery limit of 5, so that every
+// record is accepted or rejected in the end.
+const (
+	lastRelease = 2
+	lastFailure = 3
+)
 
 // pattern decides what members do. It depends only on the seed.
-type pattern struct{ seed uint64 }
+type pattern struct {
+	seed uint64
+	calm bool // little goes wrong, so that a fault stands out
+}
 
-// decide returns the acknowledgement for a record. For the first two deliveries, 72 of 100 records are accepted, 18
-// released and 10 rejected. Later deliveries are never released.
+// decide returns the acknowledgement for a record. For the first two deliveries, 18 of 100 records are released and 10 rejected,
+// or 3 and 2 if the pattern is calm. Later deliveries are never released.
 func (p pattern) decide(topic string, partition int32, offset int64, deliveries int32) kgo.AckStatus {
+	rejected, released := 10, 18
+	if p.calm {
+		rejected, released = 2, 3
+	}
 	switch n := p.draw(topic, partition, offset, deliveries); {
-	case n < 10:
+	case n < rejected:
 		return kgo.AckReject
-	case n < 28 && deliveries <= lastRelease:
+	case n < rejected+released && deliveries <= lastRelease:
 		return kgo.AckRelease
 	}
 	return kgo.AckAccept
 }
 
-// late reports whether the latecomer also accepts a record: one in 50, at its first delivery.
+// late reports whether the latecomer also accepts a record: one in 50, at its first delivery. In a calm pattern, those are only
+// of the first offsets.
 func (p pattern) late(topic string, partition int32, offset int64, deliveries int32) bool {
-	return deliveries == 1 && p.draw(topic, partition, offset, 0) < 2
+	const calmFrom = 100
+	return deliveries == 1 && (!p.calm || offset < calmFrom) && p.draw(topic, partition, offset, 0) < 2
 }
 
-// fails reports whether the faulty member releases a record that the others may not: two in three, at their first
-// delivery.
+// fails reports whether the faulty member releases a record that the others may not: nine in ten.
 func (p pattern) fails(topic string, partition int32, offset int64, deliveries int32) bool {
-	return deliveries == 1 && p.draw(topic, partition, offset, 0) >= 33
+	return deliveries <= lastFailure && p.draw(topic, partition, offset, -deliveries) >= 10
 }
 
 // draw returns a number below 100.

@@ -11,15 +11,15 @@ func TestPattern(t *testing.T) {
 	counts := map[kgo.AckStatus]int{}
 	other := 0
 	for offset := range int64(10_000) {
-		s := pattern{7}.decide("orders", 1, offset, 1)
+		s := pattern{seed: 7}.decide("orders", 1, offset, 1)
 		counts[s]++
-		if s != (pattern{7}).decide("orders", 1, offset, 1) {
+		if s != (pattern{seed: 7}).decide("orders", 1, offset, 1) {
 			t.Fatal("decides otherwise the second time")
 		}
-		if s != (pattern{8}).decide("orders", 1, offset, 1) {
+		if s != (pattern{seed: 8}).decide("orders", 1, offset, 1) {
 			other++
 		}
-		if last := (pattern{7}).decide("orders", 1, offset, lastRelease+1); last == kgo.AckRelease {
+		if last := (pattern{seed: 7}).decide("orders", 1, offset, lastRelease+1); last == kgo.AckRelease {
 			t.Fatalf("offset %d is released at the last", offset)
 		}
 	}

@@ -18,6 +18,8 @@ const (
 	checkEvery = 25 * time.Millisecond
 	// trimEvery is the interval for deleting settled records. The brokers are then asked in any case.
 	trimEvery = time.Second
+	// keptRecords is how many settled records stay in a partition. Their times tell the report what has arrived.
+	keptRecords = 10_000
 )
 
 // play produces records and waits until the brokers have settled all of them.
@@ -49,13 +51,20 @@ func (d *demo) watch(ctx context.Context, stop <-chan struct{}, all <-chan struc
 		over = stop
 	}
 	last, progress, trimmed := int64(-1), time.Now(), time.Now()
+	hasRules := !d.Once
 	for contexts.Sleep(ctx, checkEvery) == nil {
 		if err := d.producer.failure(); err != nil {
 			return err
 		}
+		if hasRules && ended(stop) { // a pause would keep the last records from being settled
+			hasRules = false
+			if err := d.stage.files.resetRules(); err != nil {
+				return err
+			}
+		}
 		settled, deliveries := d.tally.finished()
 		produced, ending := d.producer.produced.Load(), ended(over) && ended(all)
-		if deliveries != last || settled >= produced && !ending {
+		if hasRules || deliveries != last || settled >= produced && !ending {
 			last, progress = deliveries, time.Now()
 		}
 		if time.Since(progress) > stalled {
@@ -86,8 +95,8 @@ func ended(c <-chan struct{}) bool {
 	}
 }
 
-// settled asks the brokers whether all produced records are settled. through has the first unsettled offset of each
-// partition.
+// settled asks the brokers whether all produced records are settled. through has the offsets before which records
+// can be deleted.
 func (d *demo) settled(ctx context.Context) (all bool, through kadm.Offsets, err error) {
 	described, err := d.admin.DescribeShareGroupOffsets(ctx, group)
 	if err == nil {
@@ -105,15 +114,15 @@ func (d *demo) settled(ctx context.Context) (all bool, through kadm.Offsets, err
 			}
 			at, known := described[group].Offsets[t.name][p]
 			all = all && known && at.StartOffset >= end
-			if known && at.StartOffset > 0 {
-				through.AddOffset(t.name, p, at.StartOffset, -1)
+			if known && at.StartOffset > keptRecords {
+				through.AddOffset(t.name, p, at.StartOffset-keptRecords, -1)
 			}
 		}
 	}
 	return all, through, nil
 }
 
-// trim deletes the settled records, and old dead letters, so that a long demo does not use more and more memory.
+// trim deletes old settled records, and old dead letters, so that a long demo does not use more and more memory.
 func (d *demo) trim(ctx context.Context, through kadm.Offsets) error {
 	if old := d.tally.snapshot().letters - keptLetters; old > 0 {
 		through.AddOffset(dlqTopic, 0, old, -1)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/embedded"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/audit"
@@ -29,6 +30,9 @@ const Instance = render.DemoInstance
 // group is the share group of all members.
 const group = "demo"
 
+// recentLines is how many bytes of its log the proxy remembers. The report has no file to read, and the page may open late.
+const recentLines = 32 << 20
+
 // topic is a topic for the producer.
 type topic struct {
 	name       string
@@ -40,13 +44,15 @@ var topicNames = []string{"orders", "refunds"}
 
 // stage has everything that the clients use: brokers in this process, the proxy and its audit log.
 type stage struct {
-	keys    keys
-	cluster *kfake.Cluster
-	apps    []*app.App
-	fleet   *fleetReaders // nil with one proxy
-	server  *proxy.Server // of the first proxy
-	lookout *lookout
-	served  []<-chan error
+	keys     keys
+	files    files
+	tlsFlags []string // with which other commands trust the brokers
+	cluster  *kfake.Cluster
+	apps     []*app.App
+	fleet    *fleetReaders // nil with one proxy
+	server   *proxy.Server // of the first proxy
+	lookout  *lookout
+	served   []<-chan error
 }
 
 // newStage starts all parts. Audit lines go to lines, and the log of the proxy goes to log. On an error, it cleans up.
@@ -64,7 +70,7 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 		}
 	}
 	listen := func(string, string) (net.Listener, error) { return o.Ports.Listen() }
-	if s.cluster, err = kfake.NewCluster(kfake.NumBrokers(o.Brokers), kfake.ListenFn(listen), kfake.TLS(s.keys.brokers), kfake.BrokerConfigs(map[string]string{
+	if s.cluster, err = embedded.NewCluster(kfake.NumBrokers(o.Brokers), kfake.ListenFn(listen), kfake.TLS(s.keys.brokers), kfake.BrokerConfigs(map[string]string{
 		"group.share.heartbeat.interval.ms": "1000", // so that members get their partitions quickly
 	})); err != nil {
 		return s, fmt.Errorf("embedded brokers: %w", err)
@@ -74,7 +80,11 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 	s.keys.configure(&c)
 	c.Policies = []config.Policy{dlqPolicy(s.cluster.ListenAddrs(), &s.keys)}
 	if !o.Once { // scripts rely on the counts of a seed
-		c.Policies = slices.Insert(c.Policies, 0, retryPolicy)
+		if err := s.writeFiles(); err != nil {
+			return s, fmt.Errorf("temporary files: %w", err)
+		}
+		c.Policies = slices.Insert(c.Policies, 0, s.files.policy())
+		c.Memory.RecentLines = recentLines
 	}
 	if err := s.startProxies(o, c, lines, log); err != nil {
 		return s, err
@@ -86,8 +96,17 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 	return s, nil
 }
 
+func (s *stage) writeFiles() (err error) {
+	if s.files, err = newFiles(); err != nil || s.keys.dir == "" {
+		return err
+	}
+	path, err := s.files.writeTLSConfig(s.cluster.ListenAddrs()[0], s.keys.ca())
+	s.tlsFlags = []string{"-c", path}
+	return err
+}
+
 func (s *stage) startProxies(o Options, c config.Config, lines, log io.Writer) (err error) {
-	options := app.Options{Instance: Instance, Cluster: "demo", Admin: o.Admin}
+	options := app.Options{Instance: Instance, Cluster: "demo", Admin: o.Admin, Program: s.files.program}
 	brokers := map[int32]string{}
 	for id, address := range s.cluster.ListenAddrs() {
 		brokers[int32(id)] = address
@@ -109,7 +128,7 @@ func (s *stage) startProxies(o Options, c config.Config, lines, log io.Writer) (
 		}
 	}
 	if s.server = s.apps[0].Server(); o.Proxies > 1 {
-		s.fleet, err = readFleet(o, c, lines)
+		s.fleet, err = s.readFleet(o, c, lines)
 	}
 	return err
 }
@@ -171,8 +190,5 @@ func (s *stage) close() error {
 	if s.cluster != nil {
 		s.cluster.Close()
 	}
-	if s.keys.dir != "" {
-		errs = append(errs, os.RemoveAll(s.keys.dir))
-	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, os.RemoveAll(s.keys.dir), os.RemoveAll(s.files.dir))...) // either may be ""
 }

@@ -2,7 +2,9 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -150,8 +152,8 @@ func (t *tally) Write(lines []byte) (int, error) {
 // audited adds an audit line. The caller holds t.mu.
 func (t *tally) audited(e *audit.Event) {
 	member, ok := t.names[e.Actor.MemberID]
-	if !ok {
-		member = e.Actor.MemberID
+	if !ok { // one that was taken out may return with a new id
+		member = strings.TrimSuffix(*cmp.Or(e.Actor.Claimed.ClientID, &e.Actor.MemberID), onPurpose)
 	}
 	r := row{group: e.Target.Group, topic: e.Target.Topic, carrier: e.Request.Carrier, verdict: e.Verdict.State}
 	if (r.verdict == "accepted") == (member == lateName) {

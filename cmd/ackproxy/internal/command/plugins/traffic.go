@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/embedded"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -70,7 +71,7 @@ func startBroker(t *traffic) (b *broker, err error) {
 		opts = append(opts, kfake.EnableSASL(), kfake.Superuser("PLAIN", t.user(), password))
 	}
 	b = &broker{traffic: t}
-	if b.cluster, err = kfake.NewCluster(opts...); err != nil {
+	if b.cluster, err = embedded.NewCluster(opts...); err != nil {
 		return nil, err
 	}
 	b.cluster.SetGroupConfigs(t.group, map[string]string{"share.auto.offset.reset": "earliest"})

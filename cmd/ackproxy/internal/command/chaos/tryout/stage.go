@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/embedded"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/chaos"
@@ -49,7 +50,6 @@ type stage struct {
 	limit       int              // the group's delivery limit; 0 if the brokers do not tell
 	anyTopic    bool             // the topic may exist already
 	warn        func(string)     // may be nil
-	leaves      leaves
 	filled      time.Time
 	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
 }
@@ -118,7 +118,7 @@ func (s *stage) embed(o *Options) (err error) {
 		return mending{l, s.topicName}, err
 	}
 	s.fetchLimit.Store(int32(s.batch))
-	s.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.AllowAutoTopicCreation(), kfake.BrokerConfigs(map[string]string{
+	s.cluster, err = embedded.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.AllowAutoTopicCreation(), kfake.BrokerConfigs(map[string]string{
 		"group.share.heartbeat.interval.ms":   "1000",
 		lockSetting:                           strconv.FormatInt(s.Lock.Milliseconds(), 10),
 		"share.record.lock.sweep.interval.ms": "100",
@@ -129,11 +129,10 @@ func (s *stage) embed(o *Options) (err error) {
 	s.cluster.ControlKey(codec.KeyShareFetch, func(r kmsg.Request) (kmsg.Response, error, bool) {
 		s.cluster.KeepControl()
 		if fetch := r.(*kmsg.ShareFetchRequest); !fetch.IsRenewAck {
-			fetch.MaxRecords = min(max(fetch.MaxRecords, 1), s.fetchLimit.Load()) // this broker takes 0 for 500
+			fetch.MaxRecords = min(fetch.MaxRecords, s.fetchLimit.Load())
 		}
 		return nil, nil, false
 	})
-	s.cluster.ControlKey(codec.KeyShareGroupHeartbeat, s.deferLeave)
 	s.brokers = s.cluster.ListenAddrs()
 	return nil
 }

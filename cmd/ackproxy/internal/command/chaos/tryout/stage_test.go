@@ -51,10 +51,11 @@ func TestLeaveKeepsSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	member, broker := "a", s.client.Broker(0)
+	partition := []kmsg.ShareFetchRequestTopic{{TopicID: s.cluster.TopicInfo(s.Topic).TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
 	var last kmsg.Response
 	for _, request := range []kmsg.Request{
 		&kmsg.ShareGroupHeartbeatRequest{GroupID: s.Group, MemberID: member, SubscribedTopicNames: []string{s.Topic}},
-		&kmsg.ShareFetchRequest{GroupID: &s.Group, MemberID: &member},
+		&kmsg.ShareFetchRequest{GroupID: &s.Group, MemberID: &member, MaxRecords: 1, Topics: partition},
 		&kmsg.ShareGroupHeartbeatRequest{GroupID: s.Group, MemberID: member, MemberEpoch: leaveEpoch},
 		&kmsg.ShareAcknowledgeRequest{GroupID: &s.Group, MemberID: &member, ShareSessionEpoch: -1},
 	} {
