@@ -190,6 +190,10 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (35 minutes)
 	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches|FitTheLock|AtTheirEdges)' ./e2e
 
+.PHONY: advice
+advice: ## paste each kind of command that report suggests, and compare the outcome with a control group (6 minutes)
+	go test -tags rules -v -count 1 -timeout 60m -run TestAdvice ./e2e
+
 ##@ Long runs: injected faults
 chaos-table: ## find out what clients do after each error, and update e2e/reactions/README.md (3 minutes)
 	go run ./e2e/reactions/run -write e2e/reactions/README.md

@@ -292,29 +292,39 @@ func TestResetRecipes(t *testing.T) {
 	c := sharedCluster(t, threeBrokers)
 	page, err := os.ReadFile("../docs/rules.md")
 	noError(t, err)
-	rule := regexp.MustCompile(`(?s)   rules:\n +- name: all-out.*?true}\n`).FindString(string(page))
+	commands := regexp.MustCompile(`(?m)^   ackproxy (.*payouts.*)`).FindAllStringSubmatch(string(page), -1)
 	cases := map[string]func(*testing.T){}
 	for _, kind := range client.Kinds {
-		cases[string(kind)] = func(t *testing.T) { resetRecipes(t, c, kind, rule) }
+		cases[string(kind)] = func(t *testing.T) { resetRecipes(t, c, kind, commands[0][1], commands[1][1]) }
 	}
 	sideBySide(t, cases)
 }
 
-func resetRecipes(t *testing.T, c *kafka.Cluster, kind client.Kind, rule string) {
+func resetRecipes(t *testing.T, c *kafka.Cluster, kind client.Kind, takeOut, resume string) {
 	const each = 10 // records in each of three partitions, in each step
 	r := newWideRulesRig(t, c, "rules: []", false, 3)
 	g := group(t, c, "g", nil)
 	m := start(t, r.worker(kind, g, 0))
+	ackproxy := func(command string) {
+		args := append(strings.Fields(strings.ReplaceAll(command, "payouts", g)), "--admin", r.proxy.Admin)
+		program, err := gateway.PlainProgram()
+		noError(t, err)
+		if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {
+			t.Fatalf("ackproxy %s: %v\n%s", command, err, out)
+		}
+	}
 	reset := func(meanwhile func(), words, at string) (ended time.Time) {
 		r.awaitSettled(g)
-		r.setRules(strings.ReplaceAll(rule, "payouts", g))
+		ackproxy(takeOut)
 		r.awaitMembers(g, 0)
 		if state := r.runFromManual(g, "--describe --state", ""); !strings.Contains(state, "Empty") {
 			t.Fatalf("the group is not Empty:\n%s", state)
 		}
 		meanwhile()
 		r.runFromManual(g, words, at)
-		return r.setRules("rules: []") // without the manual's five seconds, which are for several proxies
+		ended = time.Now()
+		ackproxy(resume) // without the manual's five seconds, which are for several proxies
+		return ended
 	}
 	offsetsSince := func(since time.Time) (all []int64) {
 		for _, e := range acks(since, m) {

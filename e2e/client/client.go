@@ -57,6 +57,7 @@ type Spec struct {
 	Seed             int           // shifts the pattern
 	Rejects          int           // above 0: of each hundred records, this many are released first and rejected when they are redelivered; all others are accepted
 	Poison           int           // above 0: records whose offset is a multiple of this are always released
+	Hang             int           // Java only; above 0: it renews the records with this offset for ever
 	Failures         int           // percent of the deliveries that are rejected, at random
 	Outage           string        // all deliveries are rejected while this file exists
 	OutageEvery      int           // above 0: the outage concerns only offsets that are multiples of this
@@ -149,6 +150,9 @@ func (s Spec) args() []string {
 		"--rejects", strconv.Itoa(s.Rejects), "--work", strconv.FormatInt(s.Work.Milliseconds(), 10),
 		"--poison", strconv.Itoa(s.Poison)}
 	a = append(a, s.Security.args()...)
+	if s.Hang > 0 {
+		a = append(a, "--hang", strconv.Itoa(s.Hang))
+	}
 	if s.Failures > 0 || s.Outage != "" {
 		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage, "--outage-every", strconv.Itoa(max(s.OutageEvery, 1)))
 	}

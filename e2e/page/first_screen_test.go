@@ -41,14 +41,14 @@ func checkFirstScreen(t *testing.T, ctx context.Context, group, rules string, le
 	t.Helper()
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
 	for selector, want := range map[string]string{
-		"#group-title": group, "#notes": "redelivered", "#series": "group " + group, "#rules": rules,
-		"#lag": "Lag not known", "#dead-letters": fmt.Sprintf("New dead letters %d since", letters),
+		"#group-title": group, "#notes": "redelivered", "#series": "Records in each", "#rules": rules,
+		"#lag": "Lag", "#dead-letters": fmt.Sprintf("New dead letters %d since", letters),
 	} {
 		if got := onFirstScreen(t, ctx, selector); !strings.Contains(got, want) {
 			t.Errorf("%s says %q, want %q in it", selector, got, want)
 		}
 	}
-	shown := eval(t, ctx, chromedp.Evaluate[[]string](`[...document.querySelectorAll('#notes li, #rows tr, #member-rows tr')].map(e => e.item.group)`))
+	shown := eval(t, ctx, chromedp.Evaluate[[]string](`[...document.querySelectorAll('#notes > li, #rows tr, #member-rows tr')].map(e => e.item.group)`))
 	if shown = slices.Compact(shown); !slices.Equal(shown, []string{group}) {
 		t.Errorf("findings, partitions and members are of %q, want only %s", shown, group)
 	}
@@ -70,6 +70,58 @@ func checkFit(t *testing.T, ctx context.Context, name string) {
 		if *screenshots != "" {
 			must(t, os.WriteFile(filepath.Join(*screenshots, fmt.Sprint(name, "-", width, ".png")), eval(t, ctx, chromedp.FullScreenshot(100)), 0o644))
 		}
+	}
+}
+
+// cutText lists the lines of text that begin on the first screen, and that its edge or a part of the page cuts.
+const cutText = `{
+	const cut = [], texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT), range = new Range();
+	while (texts.nextNode()) {
+		const parent = texts.currentNode.parentElement;
+		if (!parent.checkVisibility() || parent.closest('.unseen')) continue;
+		range.selectNodeContents(texts.currentNode);
+		const frames = [new DOMRect(0, 0, innerWidth, innerHeight)];
+		for (let e = parent; e; e = e.parentElement) if (e.matches('svg') || getComputedStyle(e).overflow !== 'visible' && !e.closest('svg')) frames.push(e.getBoundingClientRect());
+		const isCut = line => line.top < innerHeight && frames.some(f => line.bottom > f.bottom + 1 || line.right > f.right + 1 || line.left < f.left - 1);
+		if ([...range.getClientRects()].some(isCut)) cut.push(texts.currentNode.textContent);
+	}
+	cut;
+}`
+
+func checkNothingIsCut(t *testing.T, ctx context.Context, name string) {
+	t.Helper()
+	for _, size := range [][2]int64{{1280, 720}, {1440, 900}} {
+		do(t, ctx, chromedp.EmulateViewport(size[0], size[1]))
+		eval(t, ctx, chromedp.Evaluate[bool](`new Promise(done => { scrollTo(0, 0); requestAnimationFrame(() => requestAnimationFrame(() => done(true))); })`, chromedp.EvalAwaitPromise))
+		if cut := eval(t, ctx, chromedp.Evaluate[[]string](cutText)); len(cut) > 0 {
+			t.Errorf("at %v, these texts are cut off, want none: %q", size, cut)
+		}
+		if *screenshots != "" {
+			must(t, os.WriteFile(filepath.Join(*screenshots, fmt.Sprint(name, "-first-", size[0], ".png")), eval(t, ctx, chromedp.CaptureScreenshot()), 0o644))
+		}
+	}
+}
+
+func TestTwentyFiveGroups(t *testing.T) {
+	testenv.Needs(t, "Chromium")
+	in := startIncident(t, slices.Concat(calmGroups, troubledGroups)...)
+	for _, group := range calmGroups {
+		in.work(group, 5, accept)
+	}
+	in.troubleAll()
+	in.pause("payouts", "database-down")
+	ctx := browser(t, in.address())
+	until[bool](t, ctx, listedGroups+`.length === 25 && document.querySelector('#groups li[title^=payouts]').textContent.includes('paused')`)
+	if got := onFirstScreen(t, ctx, "#groups li[title^=payouts] small"); got == "paused" {
+		t.Errorf("the paused group has only %q, want its trouble, too", got)
+	}
+	checkNothingIsCut(t, ctx, "many-groups")
+	do(t, ctx, chromedp.Click("nav .more"))
+	until[bool](t, ctx, `document.querySelector('#groups li:last-child').checkVisibility()`)
+
+	do(t, ctx, chromedp.Evaluate[chromedp.Void](`navigator.clipboard.writeText = async text => { window.copied = text; }; null`), chromedp.Click("#notes .command:not([hidden]) .copy"))
+	if got, want := until[string](t, ctx, `window.copied`), "ackproxy rules remove database-down --admin "+in.proxy.Admin; got != want {
+		t.Errorf("the button has copied %q, want %q", got, want)
 	}
 }
 
@@ -109,7 +161,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	t.Run("select another", func(t *testing.T) {
 		do(t, ctx, chromedp.Click(`#groups li[title^=labels] button`))
 		awaitGroup(t, ctx, "labels")
-		checkFirstScreen(t, ctx, "labels", "None for this group on gateway-0. Rules for other groups:", 4)
+		checkFirstScreen(t, ctx, "labels", "No rules for this group", 4)
 		if got := eval(t, ctx, chromedp.Evaluate[string](`document.querySelector('#limits').textContent`)); got != "" {
 			t.Errorf("the limits of labels are %q, want none", got)
 		}
@@ -164,10 +216,19 @@ func TestHostileGroupName(t *testing.T) {
 	until[bool](t, ctx, `document.querySelector('#blank').checkVisibility()`)
 	in.crash(group, 3)
 	until[bool](t, ctx, selectedGroup+`.startsWith('<img') && document.querySelector('#notes').textContent.includes('redelivered')`)
+	const label = "<img src=x> taken out"
+	shown := eval(t, ctx, chromedp.Evaluate[string](fmt.Sprintf(`import('/chart.js').then(({ showChart }) => {
+		showChart({ columns: [new Date(1e12).toISOString()], step_ms: 10_000, until: new Date(1e12 + 5000).toISOString(), chart: { bands: [{ label: %q, from: 1e12 }] } });
+		document.querySelector('#charts').dispatchEvent(new KeyboardEvent('keydown', { key: 'ArrowLeft' }));
+		return document.querySelector('#work-chart .label').textContent + '|' + document.querySelector('#chart-values').lastChild.textContent;
+	})`, label), chromedp.EvalAwaitPromise))
+	if shown != label+"|"+label {
+		t.Errorf("a band and its column show %q, want the text %q in both", shown, label)
+	}
 	if n := eval(t, ctx, chromedp.Evaluate[int](`document.images.length`)); n > 0 {
 		t.Errorf("the page has %d images, want the name as text", n)
 	}
-	for _, selector := range []string{"#notes li", "#series", "#rules", "#lag", "#dead-letters"} {
+	for _, selector := range []string{"#notes > li", "#series", "#rules", "#lag", "#dead-letters"} {
 		onFirstScreen(t, ctx, selector)
 	}
 	checkFit(t, ctx, "hostile")

@@ -23,6 +23,8 @@ import (
 // troubledGroups are those of an incident. The last one is the most urgent.
 var troubledGroups = []string{"billing", "exports", "invoices", "labels", "mail", "refunds", "search", "shipping", "thumbnails", "payouts"}
 
+var calmGroups = []string{healthyGroup, "archive", "avatars", "backups", "coupons", "crawler", "digests", "fraud", "geocode", "imports", "ledger", "pricing", "reviews", "sms", "webhooks"}
+
 const (
 	healthyGroup = "analytics"
 	retryRule    = "  - {name: retry-refunds, match: {group: refunds, type: reject, delivery_count: 1}, do: {change: release}}\n"

@@ -71,7 +71,7 @@ func TestFiftyMembers(t *testing.T) {
 	settle[7](attack.Rejects)
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](`{ const sort = document.querySelector('#member-sort'); sort.value = 'reject'; sort.dispatchEvent(new Event('change')); }`))
 	until[bool](t, ctx, names+`[0] === 'worker-7' && document.querySelector('#member-rows [data-f=reject]').textContent > 0`)
-	until[bool](t, ctx, `[...document.querySelectorAll('#notes li')].some(e => e.item.kind === 'lost' && e.textContent.includes('dead letter'))`)
+	until[bool](t, ctx, `[...document.querySelectorAll('#notes > li')].some(e => e.item.kind === 'lost' && e.textContent.includes('dead letter'))`)
 
 	for _, width := range []int64{1440, 1000, 400} {
 		do(t, ctx, chromedp.EmulateViewport(width, 900))

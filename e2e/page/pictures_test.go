@@ -5,6 +5,8 @@ package page
 import (
 	"context"
 	"os"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,47 +15,56 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 )
 
-// TestPictures takes the pictures of the manual: from the demo, and from an incident with ten groups.
+// TestPictures takes the pictures of the manual: from the demo, and from an incident with 25 groups.
 func TestPictures(t *testing.T) {
 	program, err := gateway.PlainProgram()
 	must(t, err)
-	one, fleet := demo(t, program), demo(t, program, "--proxies", "3")
-	// A proxy remembers few lines, so its page must be open from the start to have a long timeline.
-	pages := map[string]context.Context{"live": browser(t, one), "fleet": browser(t, fleet)}
-	t.Run("live-groups", pictureOfIncident)
-	for _, picture := range []struct {
-		name, page, scheme string
-		height             int64
-		onlyRecords        bool
-	}{
-		{"live", "live", "light", 1200, false}, {"live-dark", "live", "dark", 640, true}, {"fleet", "fleet", "light", 840, false},
-	} {
-		t.Run(picture.name, func(t *testing.T) {
-			ctx := pages[picture.page]
-			do(t, ctx, chromedp.EmulateViewport(1440, picture.height))
-			setScheme(t, ctx, picture.scheme)
-			const ready = `document.querySelectorAll('#series-columns > *').length >= 7 && document.querySelector('#groups li:not(.calm)') !== null`
-			_, err = chromedp.Run(ctx, chromedp.Poll[bool](ready, chromedp.WithPollingTimeout(5*time.Minute), chromedp.WithPollingInterval(time.Second)))
-			must(t, err)
-			do(t, ctx, chromedp.Evaluate[chromedp.Void](`document.querySelector('#notes button:enabled').click()`))
-			time.Sleep(2 * time.Second) // until then, the story may be that of the record before
-			until[bool](t, ctx, `document.querySelectorAll('#story li').length > 2`)
-			if !picture.onlyRecords {
-				do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
-			}
-			savePicture(t, ctx, picture.name)
-		})
+	installed := t.TempDir()
+	must(t, os.Symlink(program, installed+"/ackproxy"))
+	t.Setenv("PATH", installed+":"+os.Getenv("PATH"))
+	var all sync.WaitGroup
+	defer all.Wait()
+	for name, take := range map[string]func(*testing.T){"live": pictureOfDemo, "fleet": pictureOfFleet, "live-groups": pictureOfIncident} {
+		all.Go(func() { t.Run(name, take) })
 	}
 }
 
-// pictureOfIncident lets the groups work for three minutes, so that the timeline has something to show.
+// pictureOfDemo shows the bad member, its take-out and the recovery.
+func pictureOfDemo(t *testing.T) {
+	v, began := startTour(t), time.Now()
+	ctx := browser(t, v.address)
+	setScheme(t, ctx, "light")
+	do(t, ctx, chromedp.EmulateViewport(1440, 760))
+	time.Sleep(time.Until(began.Add(65 * time.Second)))
+	v.fix()
+	time.Sleep(time.Until(began.Add(125 * time.Second))) // later, the columns get wider
+	savePicture(t, ctx, "live")
+
+	setScheme(t, ctx, "dark")
+	do(t, ctx, chromedp.EmulateViewport(1440, 640), chromedp.Evaluate[chromedp.Void](`document.querySelector('#notes .place:not([hidden])').click()`))
+	time.Sleep(2 * time.Second) // until then, the story may be that of the record before
+	until[bool](t, ctx, `document.querySelectorAll('#story li').length > 1`)
+	savePicture(t, ctx, "live-dark")
+}
+
+func pictureOfFleet(t *testing.T) {
+	ctx := browser(t, startTour(t, "--proxies", "3").address)
+	setScheme(t, ctx, "light")
+	do(t, ctx, chromedp.EmulateViewport(1440, 800))
+	time.Sleep(90 * time.Second)
+	savePicture(t, ctx, "fleet")
+}
+
+// pictureOfIncident lets the groups work for two minutes, so that the timeline has something to show.
 func pictureOfIncident(t *testing.T) {
-	in := startIncident(t, append([]string{healthyGroup}, troubledGroups...)...)
+	in := startIncident(t, slices.Concat(calmGroups, troubledGroups)...)
 	ctx := browser(t, in.address())
 	setScheme(t, ctx, "light")
-	const rounds = 18
+	const rounds = 12
 	for round := range rounds {
-		in.work(healthyGroup, 10, accept)
+		for i, group := range calmGroups {
+			in.work(group, 8+(round+i)%5, accept)
+		}
 		for i, group := range troubledGroups {
 			in.work(group, 8+(round+i)%5, accept)
 			if round > rounds-2-i {
@@ -67,8 +78,13 @@ func pictureOfIncident(t *testing.T) {
 	until[bool](t, ctx, listedGroups+`[0] === 'payouts'`)
 	do(t, ctx, chromedp.Reload())
 	awaitGroup(t, ctx, "payouts")
-	until[bool](t, ctx, `document.querySelector('#groups-title').textContent.includes('10 of 11 in trouble')`)
+	until[bool](t, ctx, `document.querySelector('#groups-title').textContent.includes('10 of 25 in trouble')`)
 	savePicture(t, ctx, "live-groups")
+	do(t, ctx, chromedp.SendKeys("#filter", healthyGroup+"\r"))
+	awaitGroup(t, ctx, healthyGroup)
+	do(t, ctx, chromedp.EmulateViewport(1440, 560))
+	time.Sleep(2 * time.Second)
+	savePicture(t, ctx, "live-healthy")
 }
 
 func savePicture(t *testing.T, ctx context.Context, name string) {

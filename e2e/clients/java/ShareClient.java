@@ -166,12 +166,13 @@ public class ShareClient {
     /**
      * The pattern at a record's first delivery: one record in ten is released, and one is rejected. Below offset 100, one in ten is renewed
      * and then accepted. With --rejects N, N of a hundred records are released at first, and rejected when they come again. With --work, all
-     * records are accepted. With --poison N, every Nth record is released at each delivery.
+     * records are accepted. With --poison N, every Nth record is released at each delivery. With --hang N, the record N is renewed for ever.
      */
     AcknowledgeType choose(ConsumerRecord<byte[], byte[]> r) {
         if (Math.random() * 100 < Integer.parseInt(args.getOrDefault("failures", "0"))) return AcknowledgeType.REJECT;
         if (!args.getOrDefault("outage", "").isEmpty() && r.offset() % Integer.parseInt(args.get("outage-every")) == 0
             && new java.io.File(args.get("outage")).exists()) return AcknowledgeType.REJECT;
+        if (r.offset() == Long.parseLong(args.getOrDefault("hang", "-1"))) return AcknowledgeType.RENEW;
         if (poison > 0 && r.offset() % poison == 0) return AcknowledgeType.RELEASE;
         if (work > 0) return AcknowledgeType.ACCEPT;
         int delivery = r.deliveryCount().orElse((short) 1);

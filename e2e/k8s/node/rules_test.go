@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -78,9 +79,10 @@ func TestPauseInPods(t *testing.T) {
 	c, dir := setup{brokers: 1}.start(t)
 	page, err := os.ReadFile(root + "/docs/rules.md")
 	check(t, err)
-	_, recipe, _ := strings.Cut(string(page), "## In Kubernetes")
-	_, recipe, _ = strings.Cut(recipe, "```sh\n")
-	recipe, _, _ = strings.Cut(recipe, "```")
+	_, section, _ := strings.Cut(string(page), "## In Kubernetes")
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
+	recipe := blocks[0][1]
+	pause, resume, _ := strings.Cut(blocks[1][1], "\n")
 	apply := func(rules string) {
 		check(t, os.WriteFile(dir+"/rules.yaml", []byte(rules), 0o600))
 		script(t, dir, recipe)
@@ -88,12 +90,13 @@ func TestPauseInPods(t *testing.T) {
 	apply("rules: []")
 	script(t, dir, `kubectl get deployment billing -o json |
 		jq '.spec.template.metadata.annotations = {"ackproxy.io/rules": "configmap/ackproxy-rules", "ackproxy.io/ca": "configmap/billing-ca"}' |
-		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.8.0 | kubectl replace -f -`)
+		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.9.0 | kubectl replace -f -`)
 	wantSidecars(t, dir, "ackproxy ackproxy")
+	count := func(text string) int {
+		return strings.Count(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1"), text)
+	}
 	await := func(text string, times int) {
-		testkit.Within(t, 4*time.Minute, text+" in both sidecars", func() bool {
-			return strings.Count(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1"), text) >= times
-		})
+		testkit.Within(t, 4*time.Minute, text+" in both sidecars", func() bool { return count(text) >= times })
 	}
 	check(t, c.Produce(t.Context(), "orders", partitions, 10))
 	await(`"type":"share.ack"`, 2)
@@ -101,15 +104,24 @@ func TestPauseInPods(t *testing.T) {
 
 	for round := 1; round <= 3; round++ {
 		began := time.Now()
-		apply("rules: [{name: database-down, match: {group: billing, type: fetch}, do: {pause: true}}]")
-		await(`"kind":"limited","reason":"rule"`, 2*round)
+		t.Log(script(t, dir, pause+" 2>&1"))
 		took := time.Since(began)
-		t.Logf("both pods are paused after %v", took.Round(100*time.Millisecond))
-		if took > 10*time.Second {
-			t.Errorf("the pause has taken %v, want 10 s at most", took)
+		t.Logf("both pods are paused and hold nothing after %v", took.Round(100*time.Millisecond))
+		if took > 15*time.Second {
+			t.Errorf("the pause has taken %v, want 15 s at most", took)
 		}
-		apply("rules: []")
-		await(`"kind":"limit_ended","reason":"rule"`, 2*round)
+		await(`"kind":"limited","reason":"rule"`, 2*round)
+		deliveries := count(`"type":"share.acquire"`)
+		check(t, c.Produce(t.Context(), "orders", partitions, 10))
+		time.Sleep(3 * time.Second) // for a delivery that must not come
+		if more := count(`"type":"share.acquire"`) - deliveries; more > 0 {
+			t.Errorf("%d deliveries during the pause, want none", more)
+		}
+		t.Log(script(t, dir, resume))
+		await(`"type":"share.acquire"`, deliveries+1)
+		if text := run(t, "", "kubectl", "get", "configmap", "ackproxy-rules", "-o", `jsonpath={.data.rules\.yaml}`); text != "rules: []" {
+			t.Errorf("the ConfigMap has %q, want it as before", text)
+		}
 	}
 	if after := run(t, "", "kubectl", "get", "pods", "-o", "jsonpath={..containerID}"); after != before {
 		t.Errorf("the containers were %s, and are %s", before, after)
