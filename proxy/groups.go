@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 )
 
 const (
@@ -21,36 +22,33 @@ type formerGroup struct {
 	remote bool
 }
 
-// Group is a share group that a broker has confirmed.
-type Group struct {
-	Name    string
-	Members int  // with a share session now
-	Remote  bool // a member has come from another machine
-	// HeartbeatsOnly says that it is limited, and that no member has fetched yet.
-	HeartbeatsOnly bool
+// census implements proxyhook.Census.
+type census struct{ *Server }
+
+func init() {
+	proxyhook.CensusOf = func(server any) proxyhook.Census { return census{server.(*Server)} }
 }
 
-// Groups returns the groups that have had a share session through this proxy within an hour, or are limited, by their names.
-func (s *Server) Groups() []Group {
+func (s census) Groups() []proxyhook.Group {
 	all := s.sessions.groups()
 	s.fetchLimits.Each(func(_ fetchlimit.Limit, name string) {
 		if _, known := all[name]; !known {
-			all[name] = Group{Name: name, HeartbeatsOnly: true}
+			all[name] = proxyhook.Group{Name: name, HeartbeatsOnly: true}
 		}
 	})
-	return slices.SortedFunc(maps.Values(all), func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(maps.Values(all), func(a, b proxyhook.Group) int { return strings.Compare(a.Name, b.Name) })
 }
 
-func (s *sessions) groups() map[string]Group {
+func (s *sessions) groups() map[string]proxyhook.Group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := map[string]Group{}
+	all := map[string]proxyhook.Group{}
 	if s.former == nil {
 		return all
 	}
 	for _, name := range s.former.Keys() {
 		if former, _ := s.former.Peek(name); time.Since(former.ended) < formerFor {
-			all[name] = Group{Name: name, Remote: former.remote}
+			all[name] = proxyhook.Group{Name: name, Remote: former.remote}
 		}
 	}
 	for member, sessions := range s.byMember {
@@ -70,25 +68,10 @@ func (c *conn) isRemote() bool {
 	return err == nil && !address.Addr().Unmap().IsLoopback()
 }
 
-// Holder is a member that holds records, or may still work on some.
-type Holder struct {
-	Group, MemberID, ClientID string
-
-	Records int64
-	Since   time.Time // the delivery of the oldest of those
-	// Overdue says that it has lost records with their lock or its connection, and may still be at work on them.
-	Overdue bool
-}
-
-// Holders returns who holds records, and by group how many fetches are at a broker and may still deliver. A record that such a
-// fetch delivers during the call is in at least one of the results.
-func (s *Server) Holders() (holders []Holder, fetches map[string]int) {
+func (s census) Holders() (holders []proxyhook.Holder, fetches map[string]int) {
 	fetches = map[string]int{}
 	for _, c := range s.connections() {
 		c.pending.countTaking(fetches)
 	}
-	for _, h := range s.leases.Holds() {
-		holders = append(holders, Holder(h))
-	}
-	return holders, fetches
+	return s.leases.Holds(), fetches
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -19,11 +20,11 @@ func TestOnlyConfirmedGroupsAreListed(t *testing.T) {
 		q.ShareSessionEpoch = 0
 		r.exchange(q, 2, &kmsg.ShareFetchResponse{ErrorCode: code})
 	}
-	if got, want := r.server.Groups(), []Group{{Name: "confirmed", Members: 1}}; !slices.Equal(got, want) {
+	if got, want := (census{r.server}).Groups(), []proxyhook.Group{{Name: "confirmed", Members: 1}}; !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	r.client.Close()
-	testkit.Eventually(t, "the group without its member", func() bool { return slices.Equal(r.server.Groups(), []Group{{Name: "confirmed"}}) })
+	testkit.Eventually(t, "the group without its member", func() bool { return slices.Equal(census{r.server}.Groups(), []proxyhook.Group{{Name: "confirmed"}}) })
 }
 
 func TestRecordIsOnItsWayOrHeld(t *testing.T) {
@@ -34,7 +35,7 @@ func TestRecordIsOnItsWayOrHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.received(q)
-	if holders, fetches := r.server.Holders(); len(holders) != 0 || fetches["g"] != 1 {
+	if holders, fetches := (census{r.server}).Holders(); len(holders) != 0 || fetches["g"] != 1 {
 		t.Errorf("during the fetch: %+v and %v, want only that fetch", holders, fetches)
 	}
 	delivery := kmsg.NewShareFetchResponseTopicPartition()
@@ -42,7 +43,7 @@ func TestRecordIsOnItsWayOrHeld(t *testing.T) {
 	r.answers <- &kmsg.ShareFetchResponse{Version: 2, AcquisitionLockTimeoutMillis: 600_000,
 		Topics: []kmsg.ShareFetchResponseTopic{{Partitions: []kmsg.ShareFetchResponseTopicPartition{delivery}}}}
 	testkit.Eventually(t, "three held records, and no fetch", func() bool {
-		holders, fetches := r.server.Holders()
+		holders, fetches := (census{r.server}).Holders()
 		if len(holders)+fetches["g"] == 0 {
 			t.Fatal("the records are neither on their way nor held")
 		}

@@ -63,5 +63,5 @@ func (u *Upstream) Address(id int32, advertised string) string {
 	return advertised
 }
 
-// IsUpstream reports whether Resolve has found this to be the cluster behind the proxy.
-func (c Cluster) IsUpstream() bool { return c.upstream != nil }
+// IsUpstream reports whether Resolve has found a cluster to be the one behind the proxy.
+func IsUpstream(c Cluster) bool { return c.upstream != nil }

@@ -5,22 +5,14 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 )
 
-// Hold is what a member holds over all its connections.
-type Hold struct {
-	Group, MemberID, ClientID string
-
-	Records int64
-	Since   time.Time // the delivery of the oldest of those
-	// Overdue says that it has lost records with their lock or its connection, and may still be at work on them.
-	Overdue bool
-}
-
 // Holds returns the members that hold records, or are overdue.
-func (t *Tracker) Holds() []Hold {
+func (t *Tracker) Holds() []proxyhook.Holder {
 	now := t.now()
-	holds := map[name]Hold{}
+	holds := map[name]proxyhook.Holder{}
 	heard, expired := map[name]time.Time{}, map[name]time.Time{}
 	unfinished := map[name]bool{}
 	t.visit(func(h *holding) {
@@ -44,11 +36,11 @@ func (t *Tracker) Holds() []Hold {
 		holds[member] = hold
 	})
 	for member, clientID := range t.absent.clientIDs() {
-		hold := cmp.Or(holds[member], Hold{Group: member.group, MemberID: member.id, ClientID: clientID})
+		hold := cmp.Or(holds[member], proxyhook.Holder{Group: member.group, MemberID: member.id, ClientID: clientID})
 		hold.Overdue = true
 		holds[member] = hold
 	}
-	return slices.DeleteFunc(slices.Collect(maps.Values(holds)), func(h Hold) bool { return h.Records == 0 && !h.Overdue })
+	return slices.DeleteFunc(slices.Collect(maps.Values(holds)), func(h proxyhook.Holder) bool { return h.Records == 0 && !h.Overdue })
 }
 
 func later(a, b time.Time) time.Time {

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
@@ -37,7 +38,7 @@ func (a *App) ownCluster() *kafkaclient.Cluster {
 		}
 	}
 	for _, c := range clusters {
-		if c = c.Resolve(upstream); c.IsUpstream() {
+		if c = c.Resolve(upstream); kafkaclient.IsUpstream(c) {
 			return &c
 		}
 	}
@@ -45,7 +46,7 @@ func (a *App) ownCluster() *kafkaclient.Cluster {
 }
 
 func (a *App) confirmedGroups() (names []string) {
-	for _, g := range a.server.Groups() {
+	for _, g := range proxyhook.CensusOf(a.server).Groups() {
 		names = append(names, g.Name)
 	}
 	return names

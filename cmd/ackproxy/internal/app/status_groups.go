@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
-	"github.com/ackproxy/ackproxy/proxy"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 )
 
 // groups returns the confirmed groups, those with a limit first.
 func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
 	limited, others := []proxystatus.Group{}, []proxystatus.Group{}
 	held := map[string]*proxystatus.Held{}
-	for _, confirmed := range a.server.Groups() {
+	for _, confirmed := range proxyhook.CensusOf(a.server).Groups() {
 		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.limitOn(confirmed.Name)}
 		if withHeld(&g) {
 			g.Held = &proxystatus.Held{Members: confirmed.Members, NoFetch: confirmed.HeartbeatsOnly}
@@ -47,11 +47,11 @@ func (a *App) limitOn(group string) proxystatus.Limit {
 }
 
 func (a *App) countHeld(byGroup map[string]*proxystatus.Held) {
-	holders, fetches := a.server.Holders()
+	holders, fetches := proxyhook.CensusOf(a.server).Holders()
 	for group, held := range byGroup {
 		held.Fetches = fetches[group]
 	}
-	slices.SortFunc(holders, func(a, b proxy.Holder) int {
+	slices.SortFunc(holders, func(a, b proxyhook.Holder) int {
 		return cmp.Or(cmp.Compare(min(b.Records, 1), min(a.Records, 1)), a.Since.Compare(b.Since), strings.Compare(a.MemberID, b.MemberID))
 	})
 	for _, h := range holders {
