@@ -35,7 +35,7 @@ func TestAdvice(t *testing.T) {
 
 // pauseAndRepair follows the advice to pause, repairs the cause after a while, and compares the records that are lost.
 func (r *adviceRig) pauseAndRepair(stop func() int, repair func()) {
-	paused := r.follow(r.advice("", "ackproxy pause " + r.treated))
+	paused := r.follow(r.advice("", "ackproxy pause "+r.treated))
 	stop()
 	const records = 60
 	for range records / 10 {

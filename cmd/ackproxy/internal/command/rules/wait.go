@@ -100,7 +100,7 @@ func (w *watch) askTheRest() {
 // until asks the proxies until none that has ever answered lacks anything, or the time is over. It returns those that do.
 // meanwhile gets their names after each look.
 func (w *watch) until(limit time.Duration, lacks func(*proxy) string, meanwhile func(names []string)) (lacking []string) {
-	for deadline := time.Now().Add(limit); ; {
+	for deadline, hasLooked := time.Now().Add(limit), false; ; hasLooked = true {
 		settled := map[string]proxy{}
 		lacking = nil
 		for _, p := range w.latest {
@@ -110,7 +110,7 @@ func (w *watch) until(limit time.Duration, lacks func(*proxy) string, meanwhile 
 				settled[p.id] = p
 			}
 		}
-		if lacking == nil || w.undone || w.change.hasExpired() || time.Now().After(deadline) || contexts.Sleep(w.ctx, lookInterval) != nil {
+		if lacking == nil || w.undone || w.change.hasExpired() || hasLooked && time.Now().After(deadline) || contexts.Sleep(w.ctx, lookInterval) != nil {
 			return lacking
 		}
 		meanwhile(lacking)
