@@ -33,14 +33,19 @@ var questionOf = map[Kind]Question{
 	Broker: Succeeds, Poison: Succeeds, Failing: Succeeds, Outlier: Succeeds, LockTooShort: Succeeds, Slow: Succeeds, Repeated: Succeeds,
 }
 
+// Questions returns those that a finding answers.
+func (f *Finding) Questions() []Question {
+	if f.questions == nil {
+		return []Question{questionOf[f.Kind]}
+	}
+	return f.questions
+}
+
 // check sets the answers of a row.
 func check(v *ledger.View, t *ledger.Topic, row *Topic, r result, keepsUp answer) {
 	kinds := map[Question][]string{}
 	for _, f := range slices.SortedFunc(slices.Values(r.findings), compareFindings) {
-		if f.questions == nil {
-			f.questions = []Question{questionOf[f.Kind]}
-		}
-		for _, q := range f.questions {
+		for _, q := range f.Questions() {
 			kinds[q] = slices.Compact(append(kinds[q], string(f.Kind)))
 		}
 	}

@@ -263,7 +263,8 @@ func (o *outlierSearch) title(s suspect) string {
 func (o *outlierSearch) finding(set []deviation) Finding {
 	v, f := o.view, o.about(set[0].suspect)
 	present := slices.ContainsFunc(set[0].series, func(s *ledger.Series) bool {
-		return !v.IsGone(s.Member) && !v.IsUnlisted(s.Member) || v.End-s.Member.LastSeen < ledger.Minute
+		isAtWork := !v.IsGone(s.Member) && !v.IsUnlisted(s.Member) || v.End-s.Member.LastSeen < ledger.Minute
+		return isAtWork && !isTakenOut(v, s.Member)
 	})
 	for _, d := range set {
 		f.span = f.span.With(ledger.Span{From: d.own.First, To: d.To, Ongoing: d.Ongoing && present})

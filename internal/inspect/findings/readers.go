@@ -87,3 +87,9 @@ func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) 
 	}
 	return extended
 }
+
+// isTakenOut reports whether a take-out that has met a member is still in force.
+func isTakenOut(v *ledger.View, m *ledger.Member) bool {
+	keepsOut := func(l *limitlog.Limit) bool { return l.Leave && !l.DryRun && l.State == limitlog.InForce }
+	return slices.ContainsFunc(v.LimitsOn(m, ledger.Span{From: m.LastSeen, Ongoing: true}), keepsOut)
+}

@@ -113,3 +113,14 @@ func TestOutlierWhosePeersHaveStopped(t *testing.T) {
 		}
 	}
 }
+
+func TestTakeOutEndsTheOutlier(t *testing.T) {
+	t.Parallel()
+	for pod, goesOn := range map[string]bool{"pod-0": false, "pod-1": true} {
+		l := badPod(func(int, *Consumer) {})
+		l.Member(pod).Limited(100, 100, event.ReasonRule, PodByRule)
+		if found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Outlier); len(found) != 1 || found[0].Ongoing != goesOn {
+			t.Errorf("with %s taken out: got %+v, want one outlier that goes on: %v", pod, found, goesOn)
+		}
+	}
+}

@@ -13,6 +13,9 @@ import (
 type summaryView struct {
 	checksView // its Lag is that of the topics whose lag is known
 
+	// Ongoing has the kinds of the findings that go on, for each question that has any.
+	Ongoing map[findings.Question][]findings.Kind `json:"ongoing,omitempty"`
+
 	TopicsWithoutLag     int   `json:"topics_without_lag,omitempty"`
 	PartitionsWithoutLag int   `json:"partitions_without_lag,omitempty"` // in the other topics
 	LagAt                int64 `json:"lag_at,omitempty"`                 // when the brokers told it, in milliseconds
@@ -29,7 +32,7 @@ func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
 	if len(topics) == 0 {
 		return summaryView{checksView: checksView{Group: group}}
 	}
-	v := summaryView{checksView: checksOf(topics)}
+	v := summaryView{checksView: checksOf(topics), Ongoing: ongoingKinds(r, group)}
 	var lag, letters int64
 	for _, t := range topics {
 		letters += t.DeadLettered
@@ -50,6 +53,19 @@ func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
 		v.Incomplete = incomplete
 	}
 	return v
+}
+
+func ongoingKinds(r *findings.Report, group string) map[findings.Question][]findings.Kind {
+	kinds := map[findings.Question][]findings.Kind{}
+	for i := range r.Findings {
+		f := &r.Findings[i]
+		for _, q := range f.Questions() {
+			if (f.Ongoing || f.EndUnknown) && f.Concerns(group) && !slices.Contains(kinds[q], f.Kind) {
+				kinds[q] = append(kinds[q], f.Kind)
+			}
+		}
+	}
+	return kinds
 }
 
 // countedSince returns from when a report has the totals of its topics. A full window forgets them only in steps.

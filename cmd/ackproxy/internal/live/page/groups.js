@@ -13,7 +13,7 @@ import { short } from './names.js';
  * @property {string[]} [also_steady]
  * @property {string} [since]
  * @property {number} records
- * @property {{ kind: string }} [underlying]
+ * @property {{ kind: string, ongoing: boolean }} [underlying]
  * @property {{ accepted: number[], failed: number[] }} timeline
  */
 /** @typedef {{ group: string, state: string, limit?: string }} Row */
@@ -34,7 +34,7 @@ function drawTimeline(node, { accepted, failed }) {
 
 /** @type {Record<string, string>} */
 const TROUBLES = {
-  blocked: 'a partition is stuck', lost: 'records are lost', outlier: 'a member stands out', lock_too_short: 'the lock is too short',
+  blocked: 'a partition is stuck', lost: 'records are lost', outlier: 'a bad member', lock_too_short: 'the lock is too short',
   repeated: 'records come twice', log_incomplete: 'the log has a gap', unseen: 'records bypass the log', failing: 'work fails', slow: 'work is slow',
   behind: 'falls behind', poison: 'a record stops members', broker: 'the brokers refuse', limited: 'deliveries are limited',
 };
@@ -54,7 +54,7 @@ function stateOf({ state, limit }, trouble) {
   if (!trouble) return limit ? '' : STATES[state] ?? '';
   if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + wordsFor(trouble.kind);
   const kind = trouble.underlying?.kind ?? trouble.also?.find(other => other !== 'limited');
-  return kind ? wordsFor(kind) : '';
+  return kind ? (trouble.underlying?.ongoing === false ? STATES.ended : '') + wordsFor(kind) : '';
 }
 
 /**

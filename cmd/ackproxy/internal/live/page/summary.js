@@ -7,6 +7,7 @@ import { short } from './names.js';
  * @property {string} group
  * @property {Record<string, string> | null} checks
  * @property {Record<string, string> | null} reasons
+ * @property {Record<string, string[]>} [ongoing] the kinds of findings that go on
  * @property {number} [lag] of the topics for which it is known
  * @property {number} [topics_without_lag]
  * @property {number} [partitions_without_lag]
@@ -20,6 +21,20 @@ import { short } from './names.js';
 const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
 /** @type {Record<string, string>} */
 const ANSWERS = { ok: 'Yes', finding: 'No', not_checked: 'Not known' };
+
+/**
+ * Returns the words for an answer, and its class. Trouble that has ended is no plain "No", and neither is a limit. But what was
+ * lost stays so.
+ * @param {Summary} summary
+ * @param {string} question
+ * @returns {[string, string]}
+ */
+function answerTo({ checks, ongoing = {} }, question) {
+  const answer = checks?.[question] ?? 'not_checked', kinds = ongoing[question] ?? [];
+  if (answer !== 'finding' || question === 'accounted') return [ANSWERS[answer], answer];
+  if (!kinds.length) return ['Trouble earlier', ''];
+  return kinds.every(kind => kind === 'limited') ? ['Under a limit', ''] : [ANSWERS[answer], answer];
+}
 
 /**
  * Returns what the number of the lag does not say.
@@ -64,9 +79,9 @@ export function showSummary(summary, members) {
   });
   fields.name.title = summary.group;
   for (const question of QUESTIONS) {
-    const answer = summary.checks?.[question] ?? 'not_checked';
-    fill($('summary'), { [question]: ANSWERS[answer] });
-    fields[question].className = answer;
+    const [words, className] = answerTo(summary, question);
+    fill($('summary'), { [question]: words });
+    fields[question].className = className;
     fields[question].parentNode.title = summary.reasons?.[question] ?? 'The group has had no delivery in the last 10 minutes.';
   }
 }
