@@ -91,6 +91,9 @@ func TestChecksOfAFleet(t *testing.T) {
 		"a restart, and busy members": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) {
 			b.Status.Started, b.Status.Groups[0].Held = time.Now(), &proxystatus.Held{NoFetch: true}
 		}, 1, "b has only just started", true},
+		"a restart, and no heartbeat yet": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) {
+			b.Status.Started, b.Status.Groups = time.Now(), []proxystatus.Group{{Name: "mail"}}
+		}, 1, "b has only just started", true},
 		"a kill": {[]string{"--wait"}, func(b *roster.Proxy, _ []byte) { b.Status.Started, b.Kills = time.Now(), 1 }, 1, "b has only just started", true},
 		"unstored positions": {nil, func(b *roster.Proxy, _ []byte) {
 			b.Status.Paused = []proxystatus.Pause{{Group: "payouts", Positions: &event.Positions{Unstored: []event.TopicPartitions{{Topic: "orders", Partitions: []int32{1, 2}}}}}}

@@ -39,7 +39,8 @@ func (w *watch) noteHolding(p proxy) {
 func (w *watch) mayLackDeliveries(p *proxy) bool {
 	age, groups := time.Since(p.status.Started), w.pausedGroups(p)
 	isBusy := func(g proxystatus.Group) bool { return g.Held != nil && g.Held.NoFetch }
-	return age < youngFor && (p.wasKilled || slices.ContainsFunc(groups, isBusy))
+	awaitsHeartbeat := len(groups) == 0 && time.Since(w.inForceAt) < positionsTime // only that shows a busy member
+	return age < youngFor && (p.wasKilled || awaitsHeartbeat || slices.ContainsFunc(groups, isBusy))
 }
 
 // holds completes "It" with why a proxy is not known to be drained, or returns "".

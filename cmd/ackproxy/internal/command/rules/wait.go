@@ -30,13 +30,14 @@ const (
 // watch follows the proxies after a change.
 type watch struct {
 	*edit
-	latest   []proxy          // those that are concerned
-	holding  map[string]proxy // by name: those that had held records at their latest answer
-	gaps     []string         // why there may be others
-	answered map[string]bool  // the ids of those that have had a status since the command began
-	accepted map[string]bool  // the checksums of the versions of the file that have the change
-	readAt   time.Time        // when the file was read for a later version
-	undone   bool             // it no longer has the change
+	latest    []proxy          // those that are concerned
+	holding   map[string]proxy // by name: those that had held records at their latest answer
+	gaps      []string         // why there may be others
+	answered  map[string]bool  // the ids of those that have had a status since the command began
+	accepted  map[string]bool  // the checksums of the versions of the file that have the change
+	readAt    time.Time        // when the file was read for a later version
+	inForceAt time.Time
+	undone    bool // it no longer has the change
 }
 
 func (e *edit) await() error {
@@ -45,6 +46,7 @@ func (e *edit) await() error {
 	if err := w.awaitRules(); err != nil {
 		return err
 	}
+	w.inForceAt = time.Now()
 	if e.undo != "" {
 		defer e.out.say("To end it: %s", e.undo)
 	}
