@@ -25,10 +25,6 @@ type formerGroup struct {
 // census implements proxyhook.Census.
 type census struct{ *Server }
 
-func init() {
-	proxyhook.CensusOf = func(server any) proxyhook.Census { return census{server.(*Server)} }
-}
-
 func (s census) Groups() []proxyhook.Group {
 	all := s.sessions.groups()
 	s.fetchLimits.Each(func(_ fetchlimit.Limit, name string) {

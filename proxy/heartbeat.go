@@ -36,7 +36,7 @@ func (s *Server) readsHeartbeats() bool { return s.cfg.Policies.Asks(false) || s
 
 // followsMembers reports whether any member may be paused or slowed, or has not returned from a take-out.
 func (s *Server) followsMembers() bool {
-	return s.takeOuts.Any() || s.fetchLimits.AnyWaits() || slices.ContainsFunc(s.hooks.Rules, fetchlimit.Rules.Pauses)
+	return s.takeOuts.Any() || s.fetchLimits.AnyWaits() || slices.ContainsFunc(s.cfg.Wiring.Rules, fetchlimit.Rules.Pauses)
 }
 
 // heartbeat is the way of a ShareGroupHeartbeat that a policy or a pause wants.

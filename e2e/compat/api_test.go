@@ -102,7 +102,9 @@ func TestTypesCanBeNamed(t *testing.T) {
 			continue
 		}
 		for _, member := range members(object.Type()) {
-			need(where+"."+member.Name(), member.Type())
+			if member.Name() != "Wiring" { // its type is internal so that only this module can fill it
+				need(where+"."+member.Name(), member.Type())
+			}
 		}
 	}
 }

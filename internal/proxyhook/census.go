@@ -11,9 +11,6 @@ type Census interface {
 	Holders() (holders []Holder, fetches map[string]int)
 }
 
-// CensusOf returns that of a *proxy.Server. Package proxy sets it, because a method would be exported to other modules.
-var CensusOf func(server any) Census
-
 // Group is a share group that a broker has confirmed.
 type Group struct {
 	Name    string

@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
@@ -46,7 +45,7 @@ func (a *App) ownCluster() *kafkaclient.Cluster {
 }
 
 func (a *App) confirmedGroups() (names []string) {
-	for _, g := range proxyhook.CensusOf(a.server).Groups() {
+	for _, g := range a.census.Groups() {
 		names = append(names, g.Name)
 	}
 	return names

@@ -14,7 +14,7 @@ import (
 func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group {
 	limited, others := []proxystatus.Group{}, []proxystatus.Group{}
 	held := map[string]*proxystatus.Held{}
-	for _, confirmed := range proxyhook.CensusOf(a.server).Groups() {
+	for _, confirmed := range a.census.Groups() {
 		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.limitOn(confirmed.Name)}
 		if withHeld(&g) {
 			g.Held = &proxystatus.Held{Members: confirmed.Members, NoFetch: confirmed.HeartbeatsOnly}
@@ -47,7 +47,7 @@ func (a *App) limitOn(group string) proxystatus.Limit {
 }
 
 func (a *App) countHeld(byGroup map[string]*proxystatus.Held) {
-	holders, fetches := proxyhook.CensusOf(a.server).Holders()
+	holders, fetches := a.census.Holders()
 	for group, held := range byGroup {
 		held.Fetches = fetches[group]
 	}

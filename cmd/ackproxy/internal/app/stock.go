@@ -124,7 +124,7 @@ func serveAudit(sent []byte) (policy.Observer, error) {
 	if err != nil {
 		return nil, err
 	}
-	server.Log = auditor
+	server.Log = stock.LocalLog{Auditor: auditor}
 	server.Limits = a.limits
 	server.Metrics = a.Metrics
 	return servedLog{audit.Further{Auditor: auditor}, server}, server.Start()
