@@ -7,7 +7,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
-	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -26,25 +25,76 @@ func (a *Ledger) acknowledge(e *story.Event) {
 		a.noteAlreadySettled(e)
 		return
 	}
-	notHeld := slices.Contains(e.Anomalies, "ack_not_held")
-	// A proxy forgets a delivery some time after its end. The broker's error then proves that the sender has rights.
-	tooLate := e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil && *e.Verdict.ErrorCode == invalidRecordState
-	if notHeld && e.Verdict.State == event.VerdictAccepted && e.Ack.DeliveryOmitted == 0 && e.Request.Carrier != event.CarrierTransaction {
-		a.addStrays(e)
+	if e.Verdict.State == event.VerdictAccepted {
+		a.noteUnseenDeliveries(e)
 	}
-	if len(e.Ack.Delivery) == 0 {
-		if !notHeld && e.Verdict.State == event.VerdictAccepted {
-			a.noteBlind(e)
-		}
-		confirmed := tooLate || e.Verdict.State == event.VerdictAccepted
-		if !confirmed || a.members[memberKeyOf(e)] == nil || a.partitions[keyOf(&e.Target)] == nil {
-			return
-		}
+	if len(e.Ack.Delivery) == 0 && !a.isFromKnownHolder(e) {
+		return
 	}
 	p, m := a.subjectOf(e)
 	if m == nil {
 		return
 	}
+	a.noteAckLine(e, m, p)
+	in := openBatch{ledger: a}
+	defer in.change(nil)
+	for first, last := range e.AckedRanges() {
+		named, isNamed := event.Find(e.Ack.Delivery, first)
+		if !isNamed || !validDelivery(&named) || named.Acquired.IsZero() {
+			a.acknowledgeLatest(e, &in, m, p, first, last)
+			continue
+		}
+		b := m.batchAt(named.Acquired.UnixMicro())
+		in.change(b)
+		if b.Lock == 0 {
+			b.noteLock(p.Topic, lockOf(e, &named))
+		}
+		a.eachNamed(e, b, p, &named, first, last, func(d *part) { a.applyAck(e, b, d) })
+	}
+}
+
+// openBatch is the batch that a line is changing. It is tidied when the line goes on to another one.
+type openBatch struct {
+	ledger *Ledger
+	batch  *Batch
+}
+
+func (o *openBatch) change(next *Batch) {
+	if o.batch != nil && o.batch != next {
+		o.ledger.tidy(o.batch)
+	}
+	o.batch = next
+}
+
+// isNotHeld reports whether the proxy knew no delivery for some offsets of an acknowledgement.
+func isNotHeld(e *story.Event) bool { return slices.Contains(e.Anomalies, "ack_not_held") }
+
+func isTooLate(e *story.Event) bool {
+	return e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil && *e.Verdict.ErrorCode == invalidRecordState
+}
+
+// provesRights reports whether the broker's answer shows that the sender may acknowledge in this partition.
+func provesRights(e *story.Event) bool {
+	return e.Verdict.State == event.VerdictAccepted || isTooLate(e)
+}
+
+// isFromKnownHolder is for an acknowledgement that names no delivery, because a proxy forgets one some time after its end.
+func (a *Ledger) isFromKnownHolder(e *story.Event) bool {
+	return provesRights(e) && a.members[memberKeyOf(e)] != nil && a.partitions[keyOf(&e.Target)] != nil
+}
+
+// noteUnseenDeliveries takes an acknowledgement that the broker has accepted, if its proxy has not seen all of its deliveries.
+func (a *Ledger) noteUnseenDeliveries(e *story.Event) {
+	switch notHeld := isNotHeld(e); {
+	case notHeld && e.Ack.DeliveryOmitted == 0 && e.Request.Carrier != event.CarrierTransaction:
+		a.addStrays(e)
+	case !notHeld && len(e.Ack.Delivery) == 0:
+		a.noteBlind(e)
+	}
+}
+
+// noteAckLine notes what a line says apart from single records.
+func (a *Ledger) noteAckLine(e *story.Event, m *Member, p *Partition) {
 	if coverage.IsAcksOnly(e.Stream.ID) {
 		p.Topic.AcksOnly = true
 	}
@@ -57,50 +107,32 @@ func (a *Ledger) acknowledge(e *story.Event) {
 	if len(e.DeadLetters) > 0 && !m.Origin.NamesPolicies {
 		m.Origin.DeadLetters = true
 	}
-	var current *Batch // is tidied when the line goes on to another one
-	use := func(b *Batch) {
-		if current != nil && current != b {
-			a.tidy(current)
-		}
-		current = b
+}
+
+// acknowledgeLatest applies a range whose line does not say when it was delivered, to the member's latest deliveries of it.
+func (a *Ledger) acknowledgeLatest(e *story.Event, in *openBatch, m *Member, p *Partition, first, last int64) {
+	named, isNamed := event.Find(e.Ack.Delivery, first)
+	held := isNamed || e.Ack.DeliveryOmitted > 0
+	if asked, _ := e.Ack.Types(first); !held && isFinal(asked) && provesRights(e) {
+		a.noteSecondAck(m, p, first, last)
 	}
-	cuts := a.cutsOf(e)
-	for i := 0; i+1 < len(cuts); i++ {
-		first, last := cuts[i], cuts[i+1]-1
-		asked, _ := e.Ack.Types(first)
-		if asked == "" {
-			continue
-		}
-		named, isNamed := event.Find(e.Ack.Delivery, first)
-		if isNamed && validDelivery(&named) && !named.Acquired.IsZero() {
-			use(m.batchAt(named.Acquired.UnixMicro()))
-			if current.Lock == 0 {
-				current.noteLock(p.Topic, lockOf(e, &named))
-			}
-			a.eachNamed(e, current, p, &named, first, last, func(d *part) { a.applyAck(e, current, d) })
-			continue
-		}
-		held := isNamed || e.Ack.DeliveryOmitted > 0
-		if !held && isFinal(asked) && (tooLate || e.Verdict.State == event.VerdictAccepted) {
-			a.noteSecondAck(m, p, first, last)
-		}
-		for first <= last && (held || tooLate) {
-			b, end := m.latestWith(p, countOf(&named), first, last)
-			if b != nil {
-				use(b)
-				var d *part
-				d, end = a.cut(b, p, first, end)
-				// While a member holds a record, the proxy knows that.
-				if held || d.lease.Status().Ended {
-					a.applyAck(e, b, d)
-				}
-			} else if !notHeld && e.Ack.DeliveryOmitted > 0 {
-				a.countUnknownDelivery(e, m, &part{partition: p, first: first, last: end})
-			}
-			first = end + 1
-		}
+	if !held && !isTooLate(e) {
+		return
 	}
-	use(nil)
+	for first <= last {
+		b, end := m.latestWith(p, countOf(&named), first, last)
+		if b != nil {
+			in.change(b)
+			var d *part
+			d, end = a.cut(b, p, first, end)
+			if held || d.lease.Status().Ended { // while a member holds a record, the proxy knows that
+				a.applyAck(e, b, d)
+			}
+		} else if e.Ack.DeliveryOmitted > 0 && !isNotHeld(e) {
+			a.countUnknownDelivery(e, m, &part{partition: p, first: first, last: end})
+		}
+		first = end + 1
+	}
 }
 
 // lockOf returns the length of a lock for a delivery whose own line is missing.
@@ -113,34 +145,6 @@ func lockOf(e *story.Event, named *event.Delivery) int64 {
 		return int64(*lock) * 1000
 	}
 	return 0
-}
-
-// cutsOf returns the boundaries of all ranges of an acknowledgement, in ascending order. Between two of them, the line
-// says the same about all offsets.
-func (a *Ledger) cutsOf(e *story.Event) []int64 {
-	cuts := a.cuts[:0]
-	add := func(first, last event.Offset) {
-		if 0 <= first && first <= last {
-			cuts = append(cuts, int64(first), min(int64(last), ranges.Max)+1)
-		}
-	}
-	for i := range e.Ack.Asked {
-		add(e.Ack.Asked[i].First, e.Ack.Asked[i].Last)
-	}
-	for i := range e.Ack.Forwarded.Ranges {
-		add(e.Ack.Forwarded.Ranges[i].First, e.Ack.Forwarded.Ranges[i].Last)
-	}
-	for i := range e.Ack.Delivery {
-		add(e.Ack.Delivery[i].First, e.Ack.Delivery[i].Last)
-	}
-	for i := range e.DeadLetters {
-		for _, r := range e.DeadLetters[i].Ranges {
-			add(r.First, r.Last)
-		}
-	}
-	slices.Sort(cuts)
-	a.cuts = slices.Compact(cuts)
-	return a.cuts
 }
 
 // latestWith returns the latest batch that has an offset, or nil, and up to which offset that answer holds. A count

@@ -201,60 +201,74 @@ func (a *Ledger) acquire(e *story.Event) {
 	b := m.batchAt(e.At().UnixMicro())
 	b.noteLock(p.Topic, e.Lease.LockTimeoutMs*1000)
 	p.Topic.announced = true
-	if delay := e.Lease.ThrottleMs * 1000; delay > 0 {
-		if b.records == 0 {
-			a.recordFor(p, timeline.Key{Measure: timeline.Throttled, Of: m.Subject}, b.Acquired, e.Lease.ThrottleMs)
-		}
-		a.count(m, &part{partition: p}, b.Acquired, func(c *Cell) {
-			c.throttled += int64(e.Lease.Records)
-			if b.records == 0 { // each partition of the answer states it
-				c.ThrottleTime += delay
-			}
-		})
-	}
 	if e.Lease.LimitSource == event.LimitFromBroker {
 		p.Topic.limitKnown = true
 	}
+	if e.Lease.ThrottleMs > 0 {
+		a.countThrottling(e, b, p)
+	}
 	for i := range e.Lease.Ranges {
-		r := &e.Lease.Ranges[i]
-		if !validDelivery(r) {
-			continue
-		}
-		if r.Count == 1 {
-			first := int64(r.First) + 1
-			p.logBegins = Earliest(p.logBegins, first)
-			a.count(m, &part{partition: p}, b.Acquired, func(c *Cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.Acquired}) })
-		}
-		for records := range p.markers.Within(int64(r.First), int64(r.Last)) {
-			if records.Value && r.Count > 1 {
-				p.noteRedeliveredMarker(b, records.First, int64(r.Count))
-			}
-			for first := records.First; first <= records.Last && !records.Value; {
-				d, end := a.cut(b, p, first, records.Last)
-				if d == nil && e.RecoveredFrom != "" {
-					// After a crash, a line can be written again under a new number.
-					known := p.History.At(first, end)
-					end = known.Last
-					if known.Value.has(countOf(r)) {
-						first = end + 1
-						continue
-					}
-				}
-				if d == nil {
-					d = a.deliver(b, part{partition: p, count: countOf(r)}, first, end)
-				}
-				d.lease.Apply(e, first)
-				if d.is(unannounced) { // it is no marker after all, so an expiry counts now
-					d.flags &^= unannounced
-					status := d.lease.Status()
-					a.countEnd(b, d, &status, status.Changed)
-				}
-				first = end + 1
-			}
+		if r := &e.Lease.Ranges[i]; validDelivery(r) {
+			a.acquireRange(e, b, p, r)
 		}
 	}
 	a.applyWaitingStrays(b, p)
 	a.tidy(b)
+}
+
+// countThrottling is for a delivery that a quota has delayed, before its records are added to their batch.
+func (a *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
+	firstOfAnswer := b.records == 0 // each partition of the answer states the same delay
+	if firstOfAnswer {
+		a.recordFor(p, timeline.Key{Measure: timeline.Throttled, Of: b.Member.Subject}, b.Acquired, e.Lease.ThrottleMs)
+	}
+	a.count(b.Member, &part{partition: p}, b.Acquired, func(c *Cell) {
+		c.throttled += int64(e.Lease.Records)
+		if firstOfAnswer {
+			c.ThrottleTime += e.Lease.ThrottleMs * 1000
+		}
+	})
+}
+
+// acquireRange applies one range of a share.acquire line. Its markers are no records.
+func (a *Ledger) acquireRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
+	if r.Count == 1 {
+		first := int64(r.First) + 1
+		p.logBegins = Earliest(p.logBegins, first)
+		a.count(b.Member, &part{partition: p}, b.Acquired, func(c *Cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.Acquired}) })
+	}
+	for offsets := range p.markers.Within(int64(r.First), int64(r.Last)) {
+		isMarker := offsets.Value
+		if !isMarker {
+			a.acquireRecords(e, b, part{partition: p, count: countOf(r)}, offsets.First, offsets.Last)
+		} else if r.Count > 1 {
+			p.noteRedeliveredMarker(b, offsets.First, int64(r.Count))
+		}
+	}
+}
+
+// acquireRecords adds the parts that the batch lacks. It has those of which a later line was read first.
+func (a *Ledger) acquireRecords(e *story.Event, b *Batch, like part, first, last int64) {
+	for end := first - 1; end < last; first = end + 1 {
+		var d *part
+		d, end = a.cut(b, like.partition, first, last)
+		if d == nil && e.RecoveredFrom != "" { // after a crash, a line can be written again under a new number
+			known := like.partition.History.At(first, end)
+			end = known.Last
+			if known.Value.has(like.count) {
+				continue
+			}
+		}
+		if d == nil {
+			d = a.deliver(b, like, first, end)
+		}
+		d.lease.Apply(e, first)
+		if d.is(unannounced) { // it is no marker after all, so an expiry counts now
+			d.flags &^= unannounced
+			status := d.lease.Status()
+			a.countEnd(b, d, &status, status.Changed)
+		}
+	}
 }
 
 // subjectOf returns the partition and the member of a line. The member is nil if the line does not count.

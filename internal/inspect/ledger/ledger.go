@@ -75,7 +75,6 @@ type Outside struct {
 // Ledger sums up the lines of an audit log. Only one goroutine may use it at a time.
 type Ledger struct {
 	facts
-	cuts   []int64 // scratch space of acknowledge
 	strays strays
 }
 

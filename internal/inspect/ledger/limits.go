@@ -63,71 +63,98 @@ func (p *Partition) marks() int { return p.markers.Len() + p.ends.Len() + p.rele
 // enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each line on average.
 func (a *Ledger) enforceLimits() {
 	if a.Used.Cells > a.Limits.Cells {
-		all := map[*int64][]*Series{}
-		for _, m := range a.members {
-			for _, s := range m.Series {
-				all[&s.Topic.Width] = append(all[&s.Topic.Width], s)
-			}
-		}
-		a.widenLargest(all, &a.Used.Cells, &a.Limits.Cells)
+		a.widenLargest(a.seriesOfMembers(), &a.Used.Cells, &a.Limits.Cells)
 	}
 	if a.Used.TotalCells > a.Limits.TotalCells {
-		all := map[*int64][]*Series{}
-		for _, g := range a.GroupsByName {
-			for _, t := range g.Topics {
-				all[&t.TotalWidth] = []*Series{&t.Total}
-			}
-		}
-		a.widenLargest(all, &a.Used.TotalCells, &a.Limits.TotalCells)
+		a.widenLargest(a.seriesOfTopics(), &a.Used.TotalCells, &a.Limits.TotalCells)
 	}
 	if a.Used.Parts > a.Limits.Parts || len(a.outcomes) > a.Limits.Outcomes {
 		a.total(a.Used.Parts/2, len(a.outcomes)/2)
 	}
 	if a.Used.Runs > a.Limits.Runs {
-		a.total(a.Used.Parts, len(a.outcomes)) // while their histories are there
-		average := a.Used.Runs / len(a.partitions)
-		for _, p := range a.partitions {
-			if p.History.Len() < max(average, 1) {
-				continue
-			}
-			a.Used.Runs -= p.History.Len()
-			p.forgottenBelow = max(p.forgottenBelow, p.History.DropLowerHalf())
-			a.Used.Runs += p.History.Len()
-		}
+		a.shortenHistories()
 	}
 	if a.Used.Marks > a.Limits.Marks {
-		a.total(a.Used.Parts, len(a.outcomes))
-		average := a.Used.Marks / len(a.partitions)
-		a.Used.Marks = 0
-		for _, p := range a.partitions {
-			if p.markers.Len() >= average/2 {
-				p.unmarkedBelow = max(p.unmarkedBelow, p.markers.DropLowerHalf())
-			}
-			if p.ends.Len() >= average/2 {
-				p.unmarkedBelow = max(p.unmarkedBelow, p.ends.DropLowerHalf())
-			}
-			if p.released.Len() >= average/2 {
-				p.released.DropLowerHalf()
-			}
-			a.Used.Marks += p.marks()
-		}
+		a.shortenMarks()
 	}
 	if a.Used.Bursts > a.Limits.Bursts+2*len(a.partitions) {
-		average := a.Used.Bursts / len(a.partitions)
-		a.Used.Bursts = 0
-		for _, p := range a.partitions {
-			if len(p.bursts) >= average {
-				p.forgetShortPauses()
-			}
-			a.Used.Bursts += len(p.bursts)
-		}
+		a.joinBursts()
 	}
 	if a.Used.Numbers > a.Limits.Numbers {
-		a.Used.Numbers = 0
-		for _, s := range a.Streams {
-			s.read.DropLowerHalf()
-			a.Used.Numbers += s.read.Len()
+		a.shortenLineNumbers()
+	}
+}
+
+// seriesOfMembers and seriesOfTopics return series by the width that they share.
+func (a *Ledger) seriesOfMembers() map[*int64][]*Series {
+	all := map[*int64][]*Series{}
+	for _, m := range a.members {
+		for _, s := range m.Series {
+			all[&s.Topic.Width] = append(all[&s.Topic.Width], s)
 		}
+	}
+	return all
+}
+
+func (a *Ledger) seriesOfTopics() map[*int64][]*Series {
+	all := map[*int64][]*Series{}
+	for _, g := range a.GroupsByName {
+		for _, t := range g.Topics {
+			all[&t.TotalWidth] = []*Series{&t.Total}
+		}
+	}
+	return all
+}
+
+// shortenHistories forgets the lower half of each history that is longer than the average.
+func (a *Ledger) shortenHistories() {
+	a.total(a.Used.Parts, len(a.outcomes)) // while their histories are there
+	average := a.Used.Runs / len(a.partitions)
+	for _, p := range a.partitions {
+		if p.History.Len() < max(average, 1) {
+			continue
+		}
+		a.Used.Runs -= p.History.Len()
+		p.forgottenBelow = max(p.forgottenBelow, p.History.DropLowerHalf())
+		a.Used.Runs += p.History.Len()
+	}
+}
+
+// shortenMarks does the same for markers, letters and releases.
+func (a *Ledger) shortenMarks() {
+	a.total(a.Used.Parts, len(a.outcomes))
+	average := a.Used.Marks / len(a.partitions)
+	a.Used.Marks = 0
+	for _, p := range a.partitions {
+		if p.markers.Len() >= average/2 {
+			p.unmarkedBelow = max(p.unmarkedBelow, p.markers.DropLowerHalf())
+		}
+		if p.ends.Len() >= average/2 {
+			p.unmarkedBelow = max(p.unmarkedBelow, p.ends.DropLowerHalf())
+		}
+		if p.released.Len() >= average/2 {
+			p.released.DropLowerHalf()
+		}
+		a.Used.Marks += p.marks()
+	}
+}
+
+func (a *Ledger) joinBursts() {
+	average := a.Used.Bursts / len(a.partitions)
+	a.Used.Bursts = 0
+	for _, p := range a.partitions {
+		if len(p.bursts) >= average {
+			p.forgetShortPauses()
+		}
+		a.Used.Bursts += len(p.bursts)
+	}
+}
+
+func (a *Ledger) shortenLineNumbers() {
+	a.Used.Numbers = 0
+	for _, s := range a.Streams {
+		s.read.DropLowerHalf()
+		a.Used.Numbers += s.read.Len()
 	}
 }
 

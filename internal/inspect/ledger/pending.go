@@ -310,11 +310,11 @@ func (v *View) hasMembers(t *Topic) bool {
 	return slices.ContainsFunc(v.ByGroup[t.Group.Name], func(m *Member) bool { return m.WorksOn(t) && !v.IsGone(m) })
 }
 
-// TopicsWithoutGroup returns the names of the topics whose groups a survey lacks. Forgot needs their ends.
-func (a *Ledger) TopicsWithoutGroup(s *sharelag.Survey) (names []string) {
+// TopicsWithoutGroup returns the names of the topics whose groups the brokers lack. Forgot needs their ends.
+func (a *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []string) {
 	for _, g := range a.GroupsByName {
 		for _, t := range g.Topics {
-			if t.Name != "" && s.Lacks(g.Name) {
+			if t.Name != "" && lacks(g.Name) {
 				names = append(names, t.Name)
 			}
 		}

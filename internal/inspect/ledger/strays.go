@@ -54,9 +54,7 @@ type strays struct {
 
 // addStrays takes the ranges of an accepted acknowledgement for which its proxy knew no delivery.
 func (a *Ledger) addStrays(e *story.Event) {
-	cuts := a.cutsOf(e)
-	for i := 0; i+1 < len(cuts); i++ {
-		first, last := cuts[i], cuts[i+1]-1
+	for first, last := range e.AckedRanges() {
 		_, named := event.Find(e.Ack.Delivery, first)
 		what := strayAction{closesSession: e.Request.ClosesSession}
 		what.asked, what.sent = e.Ack.Types(first)

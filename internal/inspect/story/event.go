@@ -3,9 +3,12 @@ package story
 import (
 	"cmp"
 	"fmt"
+	"iter"
+	"slices"
 
 	"github.com/segmentio/encoding/json"
 
+	"github.com/ackproxy/ackproxy/internal/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -27,3 +30,40 @@ func Parse(line []byte) (*Event, error) {
 
 // Origin returns the stream of the process that saw the event.
 func (e *Event) Origin() string { return cmp.Or(e.RecoveredFrom, e.Stream.ID) }
+
+// AckedRanges returns the offsets of an acknowledgement in ascending ranges. The line says the same about all offsets of one.
+func (e *Event) AckedRanges() iter.Seq2[int64, int64] {
+	return func(yield func(first, last int64) bool) {
+		cuts := e.appendCuts(make([]int64, 0, 32))
+		for i := 0; i+1 < len(cuts); i++ {
+			if asked, _ := e.Ack.Types(cuts[i]); asked != "" && !yield(cuts[i], cuts[i+1]-1) {
+				return
+			}
+		}
+	}
+}
+
+// appendCuts appends the boundaries of all ranges of an acknowledgement, and sorts them.
+func (e *Event) appendCuts(cuts []int64) []int64 {
+	add := func(first, last event.Offset) {
+		if 0 <= first && first <= last {
+			cuts = append(cuts, int64(first), min(int64(last), ranges.Max)+1)
+		}
+	}
+	for i := range e.Ack.Asked {
+		add(e.Ack.Asked[i].First, e.Ack.Asked[i].Last)
+	}
+	for i := range e.Ack.Forwarded.Ranges {
+		add(e.Ack.Forwarded.Ranges[i].First, e.Ack.Forwarded.Ranges[i].Last)
+	}
+	for i := range e.Ack.Delivery {
+		add(e.Ack.Delivery[i].First, e.Ack.Delivery[i].Last)
+	}
+	for i := range e.DeadLetters {
+		for _, r := range e.DeadLetters[i].Ranges {
+			add(r.First, r.Last)
+		}
+	}
+	slices.Sort(cuts)
+	return slices.Compact(cuts)
+}

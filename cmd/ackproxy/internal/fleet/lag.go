@@ -10,14 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 const (
-	// topicsInterval is how long the topics of a report are kept, because a report is costly.
-	topicsInterval = 30 * time.Second
 	// lagPatience is how many answers in a row must have a problem before it is reported. A new cluster needs some time
 	// for its coordinators.
 	lagPatience = 3
@@ -27,11 +24,7 @@ const (
 type lagWatcher struct {
 	live.Lag
 	selected groupFilter
-
-	// Only refresh uses these.
-	report   func() *findings.Report // may be nil
-	logged   []findings.Topic
-	loggedAt time.Time
+	logged   *live.Live // may be nil
 }
 
 // partitions returns those of the latest answer that have a start offset.
@@ -58,7 +51,7 @@ func (w *lagWatcher) notes() []live.Note {
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups
 // without members, which no proxy sees, so that an autoscaler can start their first member.
 func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.Warn) {
-	p.lag.report = p.live.Report
+	p.lag.logged = p.live
 	failures := 0
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -113,24 +106,11 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	}
 
 	survey := w.Ask(ctx, source, groups)
-	if listErr == nil {
-		survey.AddEnds(ctx, source, w.topicsWithoutGroup(listed))
+	if listErr == nil && w.logged != nil {
+		unlisted := func(group string) bool { return !slices.Contains(listed, group) }
+		survey.AddEnds(ctx, source, w.logged.TopicsWithoutGroup(unlisted))
 	}
 	survey.Err = cmp.Or(listErr, survey.Err, selectErr)
 	w.Keep(survey)
 	return survey.Err
-}
-
-// topicsWithoutGroup returns the topics that have had deliveries to a group that the brokers do not list.
-func (w *lagWatcher) topicsWithoutGroup(listed []string) (names []string) {
-	if w.report != nil && time.Since(w.loggedAt) > topicsInterval {
-		w.logged = w.report().Topics
-		w.loggedAt = time.Now()
-	}
-	for _, t := range w.logged {
-		if !t.LastDelivery.IsZero() && !slices.Contains(listed, t.Group) {
-			names = append(names, t.Topic)
-		}
-	}
-	return names
 }

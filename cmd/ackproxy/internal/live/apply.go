@@ -2,7 +2,6 @@ package live
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -84,41 +83,14 @@ func (m *model) deadLetter(w *window, e *story.Event, by *member) {
 	}
 }
 
-// ack applies an acknowledgement to a window. Between two boundaries of its ranges, all offsets are treated alike.
+// ack applies an acknowledgement to a window.
 func (m *model) ack(w *window, e *story.Event, by *member) {
 	w.lock = cmp.Or(w.lock, int64(e.Ack.LockTimeoutMs)) // the delivery of a renewed record may be long ago
 	m.notes.ack(e, w)
-	cuts := cutsOf(e)
-	for i := 0; i+1 < len(cuts); i++ {
-		if asked, sent := e.Ack.Types(cuts[i]); asked != "" {
-			m.answered(w, e, by, sent, m.apply(w, e, by, story.Latest.Acknowledge, cuts[i], cuts[i+1]-1))
-		}
+	for first, last := range e.AckedRanges() {
+		_, sent := e.Ack.Types(first)
+		m.answered(w, e, by, sent, m.apply(w, e, by, story.Latest.Acknowledge, first, last))
 	}
-}
-
-// cutsOf returns the boundaries of all ranges of an acknowledgement, in ascending order.
-func cutsOf(e *story.Event) (cuts []int64) {
-	add := func(first, last event.Offset) {
-		if first >= 0 && last < maxOffset {
-			cuts = append(cuts, int64(first), int64(last)+1)
-		}
-	}
-	for _, r := range e.Ack.Asked {
-		add(r.First, r.Last)
-	}
-	for _, r := range e.Ack.Forwarded.Ranges {
-		add(r.First, r.Last)
-	}
-	for _, r := range e.Ack.Delivery {
-		add(r.First, r.Last)
-	}
-	for i := range e.DeadLetters {
-		for _, r := range e.DeadLetters[i].Ranges {
-			add(r.First, r.Last)
-		}
-	}
-	slices.Sort(cuts)
-	return slices.Compact(cuts)
 }
 
 // answered counts acknowledged records.

@@ -62,6 +62,19 @@ func (l *Live) Report() *findings.Report {
 	return f.report(time.Now(), &l.cfg)
 }
 
+// TopicsWithoutGroup is that of the ledger of the last minutes.
+func (l *Live) TopicsWithoutGroup(lacks func(group string) bool) []string {
+	l.mu.Lock()
+	f := l.now
+	l.mu.Unlock()
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.model.analysis.analyzer.TopicsWithoutGroup(lacks)
+}
+
 // refreshFindings computes the findings if nobody has asked for them for a long time.
 func (f *feed) refreshFindings(cfg *Config) {
 	f.mu.Lock()

@@ -116,7 +116,7 @@ func (o *options) askBrokers(cmd *cobra.Command, brokers *kgo.Client, a *analysi
 		latest.AddHistory(cli.ContextOf(cmd), brokers, a.Beginnings(), nil)
 	}
 	if latest.Err == nil || latest.Answered() {
-		latest.AddEnds(cli.ContextOf(cmd), brokers, a.TopicsWithoutGroup(latest))
+		latest.AddEnds(cli.ContextOf(cmd), brokers, a.TopicsWithoutGroup(latest.Lacks))
 	}
 	if latest.Answered() && o.records == "" {
 		latest.AddWaits(cli.ContextOf(cmd), brokers)
