@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
@@ -143,7 +144,7 @@ func replay(t *testing.T, name string, brokers func(*sharelag.Survey, string)) s
 		p := &Page{}
 		p.live = live.New(live.Config{
 			Open: func(ctx context.Context) source.Source { return &playback{noLog{ctx: ctx}, events} },
-			Sink: sinkPrefix, Brokers: p.lag.Latest,
+			Sink: roster.TopicSink, Brokers: p.lag.Latest,
 		})
 		go p.Run(t.Context())
 		handler := p.Handler(false)

@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/render"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -73,7 +74,7 @@ func (s *Search) ConfirmSilent(ctx context.Context) error {
 
 func (s *Search) describeLog() {
 	found := s.Found
-	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: sinkPrefix, Lacks: s.Offline()}
+	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: roster.TopicSink, Lacks: s.Offline()}
 	for _, id := range found.Streams {
 		log.Streams = append(log.Streams, story.Stream{ID: id, From: found.Begin, To: found.End})
 	}
@@ -138,9 +139,6 @@ func (s *Search) Silent() (lacks []coverage.Gap) {
 	}
 	return lacks
 }
-
-// sinkPrefix begins the names of the sinks whose gaps count. The topic is left open, because a mirror has another name.
-const sinkPrefix = "kafka:"
 
 func lackOf(s kafkalog.Silent) coverage.Gap {
 	return coverage.Silence(s.Stream, s.Heard, s.Groups)

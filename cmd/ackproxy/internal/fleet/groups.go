@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
@@ -25,10 +24,7 @@ func (p *Page) SelectGroups(title string, matches func(group string) bool) {
 
 func (f groupFilter) excludes(group string) bool { return f.matches != nil && !f.matches(group) }
 
-// excludesProxy takes the groups in a heartbeat. A proxy that names none may have too many to name.
-func (f groupFilter) excludesProxy(groups []string) bool {
-	return f.matches != nil && len(groups) > 0 && !slices.ContainsFunc(groups, f.matches)
-}
+func (f groupFilter) selects(group string) bool { return !f.excludes(group) }
 
 // excludesLine parses only a line about a limit. Lines about the log itself stay, because they report its gaps.
 func (f groupFilter) excludesLine(text []byte) bool {

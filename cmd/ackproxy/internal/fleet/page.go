@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
@@ -86,7 +87,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
 		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.summary().Complete() },
-		Sink: sinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
+		Sink: roster.TopicSink, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p
 }

@@ -1,9 +1,10 @@
 package kafkalog
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,12 +26,13 @@ func TestSignsGoByTheBrokersClock(t *testing.T) {
 			var runs roster.Runs
 			signs, err := r.topic.ReadSigns(r.ctx, time.Hour, &runs)
 			r.check(err)
-			var got bytes.Buffer
+			var got []string
 			for _, p := range runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats}).Proxies {
-				fmt.Fprintf(&got, "%s %q %v; ", p.Name, p.Release, signs.Now.Sub(p.LastSeen).Round(10*time.Minute))
+				got = append(got, fmt.Sprintf("%s of release %q, seen %v ago", p.Name, p.Release, signs.Now.Sub(p.LastSeen).Round(10*time.Minute)))
 			}
-			if want := `pod-b "" 30m0s; pod-a "0.7.0" 0s; `; got.String() != want {
-				t.Errorf("the brokers are %v behind: got %s want %s", behind, &got, want)
+			want := []string{`pod-b of release "", seen 30m0s ago`, `pod-a of release "0.7.0", seen 0s ago`}
+			if !slices.Equal(got, want) {
+				t.Errorf("with the brokers' clock %v behind, the proxies are\n%s\nwant\n%s", behind, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 		})
 	}

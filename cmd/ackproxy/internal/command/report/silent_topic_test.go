@@ -67,6 +67,7 @@ func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) str
 func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 	t.Parallel()
 	billing, mail := []string{"billing"}, []string{"mail"}
+	const stop = `{"v":1,"type":"audit.control","id":"01","stream":{"id":"pod-a/1","seq":2},"time":{"event":"2026-01-15T09:00:00.000000Z"},"control":{"kind":"stop"}}`
 	for name, c := range map[string]struct {
 		last audittopic.Entry
 		at   float64
@@ -77,7 +78,7 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 		"twenty minutes before":   {audittopic.Entry{Groups: billing}, 0, findings.NotChecked},
 		"after it":                {audittopic.Entry{Groups: billing}, 1450, findings.OK},
 		"it has stopped":          {audittopic.Entry{Groups: billing, Stopped: true}, 0, findings.OK},
-		"only a line says so":     {audittopic.Entry{Groups: billing, Line: []byte(`{"control":{"kind":"stop"}}`)}, 0, findings.OK},
+		"only a line says so":     {audittopic.Entry{Groups: billing, Line: []byte(stop)}, 0, findings.OK},
 		"it serves another group": {audittopic.Entry{Groups: mail}, 0, findings.OK},
 	} {
 		t.Run(name, func(t *testing.T) {

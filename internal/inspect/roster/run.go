@@ -1,0 +1,141 @@
+package roster
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+)
+
+// maxGroups bounds the groups of a run, because whoever can write the log can invent names.
+const maxGroups = 64
+
+// Run is what is known about one process of a proxy. Its exported times are the brokers', and zero if not known.
+type Run struct {
+	Stream    string
+	Heartbeat time.Time // its latest
+	Heard     time.Time // its latest heartbeat, or other entry that it has written to the index itself
+	Replaced  time.Time // the first heartbeat of the run that has taken over its journal
+	Stopped   bool
+	Killed    bool // a later run has found one of its logs cut off
+
+	recovered   bool // a later run has sent its last lines to the audit topic
+	release     string
+	first, last time.Time // of its lines
+	unheardAt   time.Time // when Forget first found it without a sign of life
+
+	groups        []string
+	groupsOmitted bool // for maxGroups
+	namesGroups   bool // its latest heartbeat does
+
+	status    *proxystatus.Status
+	statusSeq uint64
+	statedAt  time.Time
+}
+
+// Ended reports whether the audit topic has all the lines that the run will ever have. One that was killed may have left some
+// on its disk.
+func (r *Run) Ended() bool { return r.Stopped || r.recovered }
+
+// Silent reports whether the run has not ended, and a later heartbeat should have come by now. If nothing was heard of it, it has
+// just begun, or its heartbeats were not read. Then the time of one of its lines counts, unless that is zero.
+func (r *Run) Silent(now, line time.Time) bool {
+	last := cmp.Or(r.Heard, line)
+	return !r.Ended() && !last.IsZero() && now.Sub(last) > audittopic.SilentAfter
+}
+
+// Hear notes an entry of the index that the run has written itself.
+func (r *Run) Hear(stored time.Time) {
+	if stored.After(r.Heard) {
+		r.Heard = stored
+	}
+}
+
+// AddGroup notes a group that a broker has confirmed to the run. Heartbeats name only those that have had deliveries.
+func (r *Run) AddGroup(group string) {
+	switch {
+	case slices.Contains(r.groups, group):
+	case len(r.groups) < maxGroups:
+		r.groups = append(r.groups, group)
+	default:
+		r.groupsOmitted = true
+	}
+}
+
+// KnownGroups returns the sorted groups that the run is known to serve.
+func (r *Run) KnownGroups() []string { return slices.Sorted(slices.Values(r.groups)) }
+
+// Groups is KnownGroups, or nil if the run may serve any other, too.
+func (r *Run) Groups() []string {
+	listed := r.namesGroups || r.Heartbeat.IsZero() && r.status != nil && r.status.NamesAllGroups()
+	if !listed || r.groupsOmitted {
+		return nil
+	}
+	return r.KnownGroups()
+}
+
+// MayServe reports whether the run may serve a group that matches.
+func (r *Run) MayServe(matches func(group string) bool) bool {
+	groups := r.Groups()
+	return groups == nil || slices.ContainsFunc(groups, matches)
+}
+
+// seen returns the last sign of life. A line does not count beside a heartbeat, because a later run may have sent it.
+func (r *Run) seen() time.Time { return cmp.Or(r.Heard, r.last) }
+
+func (r *Run) began() time.Time {
+	if r.status != nil {
+		return r.status.Started
+	}
+	return r.first
+}
+
+func (r *Run) noteLine(at time.Time) {
+	if r.first.IsZero() || at.Before(r.first) {
+		r.first = at
+	}
+	if at.After(r.last) {
+		r.last = at
+	}
+}
+
+func (r *Run) noteStatus(s *proxystatus.Status, seq uint64, at time.Time) {
+	if seq <= r.statusSeq {
+		return
+	}
+	r.status = s
+	r.statusSeq = seq
+	r.statedAt = at
+	if s == nil {
+		return
+	}
+	for _, g := range s.Groups {
+		r.AddGroup(g.Name)
+	}
+	for _, p := range s.Paused { // releases before 0.9.0 state only these
+		r.AddGroup(p.Group)
+	}
+}
+
+func (r *Run) noteHeartbeat(e audittopic.Entry, stored time.Time) {
+	r.Hear(stored)
+	r.first = cmp.Or(r.first, stored)
+	r.Stopped = r.Stopped || e.Stopped
+	for _, group := range e.Groups {
+		r.AddGroup(group)
+	}
+	if !stored.Before(r.Heartbeat) {
+		r.Heartbeat = stored
+		r.namesGroups = len(e.Groups) > 0
+	}
+}
+
+func (r *Run) noteReplaced(stored time.Time) {
+	r.Killed = true
+	r.recovered = true
+	if r.Replaced.IsZero() || stored.Before(r.Replaced) {
+		r.Replaced = stored
+	}
+}
