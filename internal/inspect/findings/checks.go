@@ -27,12 +27,6 @@ func notChecked(format string, args ...any) answer {
 
 var partlyOffline = notChecked("A part of the audit topic cannot be read: see log_incomplete.")
 
-// questionOf has the question that each kind answers. A gap in the log answers none, and only casts doubt.
-var questionOf = map[Kind]Question{
-	Lost: Accounted, Unseen: Accounted, Blocked: KeepsUp, Behind: KeepsUp, Limited: KeepsUp,
-	Broker: Succeeds, Poison: Succeeds, Failing: Succeeds, Outlier: Succeeds, LockTooShort: Succeeds, Slow: Succeeds, Repeated: Succeeds,
-}
-
 // Questions returns those that a finding answers.
 func (f *Finding) Questions() []Question {
 	if f.questions == nil {
@@ -50,7 +44,8 @@ func check(v *ledger.View, t *ledger.Topic, row *Topic, r result, keepsUp answer
 		}
 	}
 	r.doubts = append(r.doubts, longHold(v, t, row)...)
-	answers := map[Question]answer{Accounted: accounted(v, t, row, kinds[""] != nil), Succeeds: succeeds(v, t, row, r), KeepsUp: keepsUp}
+	hasGaps := slices.ContainsFunc(r.findings, func(f Finding) bool { return f.Kind == LogIncomplete })
+	answers := map[Question]answer{Accounted: accounted(v, t, row, hasGaps), Succeeds: succeeds(v, t, row, r), KeepsUp: keepsUp}
 	numbers := map[Question]string{Accounted: balanceText(row.Balance), Succeeds: outcomes(row)}
 	if row.Lag != nil {
 		numbers[KeepsUp] = fmt.Sprintf("The lag is %s.", Number(*row.Lag))

@@ -26,8 +26,27 @@ const (
 	Limited       Kind = "limited"        // the proxies pause or limit the deliveries, for a rule or a policy
 )
 
+// kindTable has all kinds of findings, causes before their effects, each with the question that it answers.
+var kindTable = []struct {
+	kind    Kind
+	answers Question
+}{
+	{Limited, KeepsUp}, {Broker, Succeeds}, {Blocked, KeepsUp}, {Poison, Succeeds}, {Failing, Succeeds}, {Outlier, Succeeds},
+	{LockTooShort, Succeeds}, {Slow, Succeeds}, {Behind, KeepsUp}, {Unseen, Accounted}, {Lost, Accounted}, {Repeated, Succeeds},
+	{LogIncomplete, ""}, // it only casts doubt
+}
+
 // Kinds has all kinds of findings, causes before their effects.
-var Kinds = []Kind{Limited, Broker, Blocked, Poison, Failing, Outlier, LockTooShort, Slow, Behind, Unseen, Lost, Repeated, LogIncomplete}
+var Kinds, questionOf = indexKinds()
+
+func indexKinds() (all []Kind, questions map[Kind]Question) {
+	questions = map[Kind]Question{}
+	for _, row := range kindTable {
+		all = append(all, row.kind)
+		questions[row.kind] = row.answers
+	}
+	return all, questions
+}
 
 // Question is what a report asks about each topic of each group.
 type Question string
