@@ -15,8 +15,8 @@ import (
 
 // A delay stops the member's whole connection. While all its work fails, that costs nothing. Otherwise good records wait, and a
 // record that always fails would cost them a delay in each of its deliveries. At first the two look alike: a run of records fails
-// without an Accept. So a member that also accepts has three accounts for delays, by the evidence for an outage. Records that
-// always fail can empty the first two, and still leave the third for an outage. Only a long run needs none.
+// without an Accept. So a member has three accounts for delays, by the evidence for an outage. Records that always fail can
+// empty the first two, and still leave the third for an outage. Only a long run needs none.
 const (
 	noRun = iota // the request is about no record of the present run
 	oneRecord
@@ -30,15 +30,11 @@ var refillShare = [accounts]float64{noRun: 0.025, oneRecord: 0.025, several: 0.0
 const (
 	// smallBudget is the size of the account noRun while few records fail. The others have what one record needs to survive.
 	smallBudget = time.Second
-	// fullBudget applies if so many fail that a part of the work may be down, if the member has too few records to tell,
-	// or if it has had nothing to do.
+	// fullBudget applies if so many fail that a part of the work may be down, or if the member has too few records to tell.
 	fullBudget   = maxDelay
 	manyFailures = 0.04
-	longIdle     = 500 * time.Millisecond
 	// roundTrip is the part of a wait for records that is not idle time.
 	roundTrip = 200 * time.Millisecond
-	// shortestDelay keeps an account from being spent in pieces that help no record.
-	shortestDelay = 250 * time.Millisecond
 
 	// longRun is how many first deliveries must fail in a row for delays without a limit. They keep an outage from burning a backlog.
 	longRun = 10
@@ -101,7 +97,6 @@ type budget struct {
 	updated   time.Time
 	busyUntil time.Time // its latest request, or the end of its latest delay
 
-	accepts       bool    // it has accepted a record
 	first, failed float64 // its recent first deliveries, and those of them that have failed
 	spent         [accounts]time.Duration
 
@@ -118,8 +113,6 @@ type run struct {
 	records []recordID // the first longRun of them
 	lost    bool       // since the first of them, a record has failed in its last delivery
 
-	idle       time.Duration
-	spent      [accounts]time.Duration
 	sinceFirst time.Duration // the delays since the latest first delivery that has failed
 }
 
@@ -204,7 +197,6 @@ func (b *budget) advance(r *policy.Request) {
 	}
 	idle := max(0, delivered.Sub(b.busyUntil)-roundTrip)
 	elapsed := max(0, r.Received.Sub(b.updated))
-	b.run.idle += idle
 	for i, share := range refillShare {
 		b.spent[i] = max(0, b.spent[i]-idle-time.Duration(float64(elapsed)*share))
 	}
@@ -220,16 +212,10 @@ func (b *budget) advance(r *policy.Request) {
 
 // endRun is for an Accept. recovered says that a record was accepted that had failed before.
 func (b *budget) endRun(recovered bool) {
-	switch r := &b.run; {
-	case !recovered && r.length >= longRun:
-		b.badRun = max(b.badRun, r.length)
+	if !recovered && b.run.length >= longRun {
+		b.badRun = max(b.badRun, b.run.length)
 		b.badRunAt = b.updated
-	case recovered && !r.lost && r.length > 1: // an outage was bridged, and the next may come soon
-		for i := range b.spent {
-			b.spent[i] = max(0, b.spent[i]-r.spent[i])
-		}
 	}
-	b.accepts = true
 	b.run = run{records: b.run.records[:0]}
 }
 
@@ -251,7 +237,7 @@ type grant struct {
 // fullestAccount returns the most that a request can get from one account. whole is what one record needs to survive.
 func (b *budget) fullestAccount(r *policy.Request, whole time.Duration, other otherWork) grant {
 	size := smallBudget
-	if b.run.idle >= longIdle || b.first < 2*sampleSize || b.failed >= manyFailures*(b.first+sampleSize) {
+	if b.first < 2*sampleSize || b.failed >= manyFailures*(b.first+sampleSize) {
 		size = fullBudget
 	}
 	best := grant{size - b.spent[noRun], noRun}
@@ -283,11 +269,8 @@ func (b *budget) allow(r *policy.Request, do *Do, count int16, other otherWork) 
 	if other.sameBatch && b.run.length < longRun {
 		return grant{}
 	}
-	var g grant
-	onlyFails := !b.accepts && b.run.length != 1 // a budget begins with a failure, so one record says nothing yet
-	if onlyFails || b.hasLongRun() {
-		g = grant{maxDelay, accounts}
-	} else {
+	g := grant{maxDelay, accounts}
+	if !b.hasLongRun() {
 		g = b.fullestAccount(r, do.delaysUpTo(max(count, policy.DefaultDeliveryLimit-1)), other)
 	}
 	// Brokers deliver records one by one when they near their limit, and each would be delayed anew. Once records are being lost
@@ -298,10 +281,7 @@ func (b *budget) allow(r *policy.Request, do *Do, count int16, other otherWork) 
 	if !other.since.IsZero() {
 		g.delay = min(g.delay, maxDelay-b.delayedSince(other.since))
 	}
-	if g.delay < min(shortestDelay, do.Delay) {
-		g.delay = 0
-	}
-	g.delay = min(g.delay+b.running(r.Received), do.delayAt(count))
+	g.delay = min(max(g.delay, 0)+b.running(r.Received), do.delayAt(count))
 	return g
 }
 
@@ -331,7 +311,6 @@ func (b *budget) spend(r *policy.Request, g grant) {
 	}
 	if g.account < accounts {
 		b.spent[g.account] += added
-		b.run.spent[g.account] += added
 	}
 	b.run.sinceFirst += added
 	end := r.Received.Add(delay)

@@ -1,9 +1,11 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,9 +17,11 @@ import (
 // queue is one partition with one member. Like Kafka, it offers the lowest offsets first, and the last two deliveries alone.
 type queue struct {
 	*rig
-	perSecond int  // at which records arrive; 0: all are there
-	batch     int  // records a fetch
-	each      bool // a request for each record
+	partition int32
+	limit     int16 // of deliveries; 0: the default
+	perSecond int   // at which records arrive; 0: all are there
+	batch     int   // records a fetch
+	each      bool  // a request for each record
 	fails     func(offset int, at time.Duration) bool
 
 	began    time.Time
@@ -29,6 +33,8 @@ type queue struct {
 }
 
 const workTime, roundTripTime = time.Millisecond, 5 * time.Millisecond
+
+func (q *queue) deliveryLimit() int16 { return cmp.Or(q.limit, policy.DefaultDeliveryLimit) }
 
 func (q *queue) run(records int) {
 	q.began = time.Now()
@@ -48,7 +54,7 @@ func (q *queue) run(records int) {
 
 func (q *queue) fetch() (held holder) {
 	n := min(len(q.waiting), q.batch)
-	if isolated := slices.IndexFunc(q.waiting[:n], func(offset int) bool { return q.counts[offset] >= 3 }); isolated >= 0 {
+	if isolated := slices.IndexFunc(q.waiting[:n], func(offset int) bool { return q.counts[offset] >= q.deliveryLimit()-2 }); isolated >= 0 {
 		n = max(isolated, 1)
 	}
 	now := time.Now()
@@ -73,8 +79,22 @@ func (q *queue) work(held holder) {
 	}
 }
 
+// heldIn has the leases of a holder in another partition.
+type heldIn struct {
+	holder
+	partition int32
+}
+
+func (h heldIn) Leases(yield func(string, policy.PartitionID, policy.Acquisition) bool) {
+	h.holder.Leases(func(group string, _ policy.PartitionID, a policy.Acquisition) bool {
+		return yield(group, policy.PartitionID{Index: h.partition}, a)
+	})
+}
+
+func (h heldIn) Everywhere() policy.Leases { return h }
+
 func (q *queue) acknowledge(done, held holder) {
-	var partition codec.AckPartition
+	partition := codec.AckPartition{PartitionIndex: q.partition}
 	var again []int
 	for _, a := range done {
 		ack := policy.Release
@@ -83,7 +103,7 @@ func (q *queue) acknowledge(done, held holder) {
 			ack = policy.Accept
 			q.accepted++
 			q.took = time.Since(q.began)
-		case a.DeliveryCount == policy.DefaultDeliveryLimit:
+		case a.DeliveryCount == q.deliveryLimit():
 			q.lost++
 		default:
 			again = append(again, int(a.First))
@@ -92,7 +112,7 @@ func (q *queue) acknowledge(done, held holder) {
 	}
 	var topic codec.AckTopic
 	topic.Partitions.Append(partition)
-	r := &policy.Request{GroupID: []byte("billing"), SessionEpoch: 1, Held: []policy.Held{{Acquired: done}}, Records: held, Received: time.Now()}
+	r := &policy.Request{GroupID: []byte("billing"), SessionEpoch: 1, Held: []policy.Held{{Partition: q.partition, Acquired: done}}, Records: heldIn{held, q.partition}, Received: time.Now()}
 	r.Topics.Append(topic)
 	name := func(codec.UUID) (string, bool) { return "orders", true }
 	if !q.chain.Ignores(r, name) {
@@ -112,7 +132,7 @@ const (
 // simulate runs a queue, and returns it with the time that its good records have taken.
 func simulate(t *testing.T, rules string, q queue, records int) (queue, time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		q.rig = newRig(t, rules, Options{})
+		q.rig = newRig(t, rules, Options{Limit: limit(int(q.deliveryLimit()), policy.LimitFromBroker)})
 		q.run(records)
 	})
 	return q, q.took
@@ -194,6 +214,17 @@ func TestOutagesAreSurvived(t *testing.T) {
 	}
 }
 
+func TestHigherLimitSurvivesALongerOutage(t *testing.T) {
+	t.Parallel()
+	for perSecond, records := range map[int]int{0: 5000, 1: 40, 30: 1200} {
+		q := queue{batch: 500, perSecond: perSecond, limit: 10}
+		q.fails = func(_ int, at time.Duration) bool { return at > 2*time.Second && at < 27*time.Second }
+		if q, _ = simulate(t, doubleRule, q, records); q.lost > 0 {
+			t.Errorf("%d records a second: an outage of 25 s loses %d records, want none", perSecond, q.lost)
+		}
+	}
+}
+
 func TestOutageAfterBadRecords(t *testing.T) {
 	t.Parallel()
 	for name, q := range shapes {
@@ -262,4 +293,23 @@ func TestLastDeliveryIsNotDelayed(t *testing.T) {
 	if got := fmt.Sprint(r.decide(request("l", 5)).Disturbs(), r.decide(request("l", 4)).Disturbs()); got != "false true" {
 		t.Errorf("delays of the last delivery and the one before: %s, want false true", got)
 	}
+}
+
+// The member has a connection to each of three brokers. Their delays run side by side, and must be paid only once.
+func TestOutageOnSeveralBrokers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		shared := newRig(t, delayRule, Options{})
+		var brokers sync.WaitGroup
+		for partition := range int32(3) {
+			brokers.Go(func() {
+				q := queue{rig: shared, partition: partition, batch: 500}
+				q.fails = func(_ int, at time.Duration) bool { return at < 3900*time.Millisecond }
+				if q.run(1); q.lost > 0 {
+					t.Errorf("partition %d loses its record in an outage of 3.9 s, want it to survive", partition)
+				}
+			})
+		}
+		brokers.Wait()
+	})
 }
