@@ -23,7 +23,17 @@ const (
 	maxConfirmed    = 1 << 14
 )
 
-// flood limits the lines that a client without rights can cause: those of requests without any effect.
+// flood limits the lines that a client without rights can cause: those of requests without any effect. A record is in one of
+// three tiers:
+//
+//	tier      the request                                       pays from the rate   beyond the rate, or with a full queue
+//	relevant  may have had an effect, or its connection has     no                   lines, or a gap
+//	          received or settled records
+//	doubtful  got no answer, and the brokers may serve it       yes                  lines, or a gap
+//	harmless  was refused at once, or got no answer and has     yes                  counted as suppressed
+//	          no login where the brokers need one
+//
+// The doubtful pay so that the harmless get fewer lines beside them.
 type flood struct {
 	mu sync.Mutex
 	// confirmed has the connections that have received or settled records. Their refused requests tell of expired locks.
@@ -39,6 +49,14 @@ type flood struct {
 	noted               uint64
 	reported            time.Time
 }
+
+type tier uint8
+
+const (
+	relevant tier = iota
+	doubtful
+	harmless
+)
 
 func newFlood() *flood {
 	confirmed, _ := simplelru.NewLRU[string, struct{}](maxConfirmed, nil) // the size is valid
@@ -98,36 +116,49 @@ func (f *flood) effect(r *record.Record, joined *join.Result) join.Effect {
 	return effect
 }
 
+func (s *Sequencer) tierOf(r *record.Record, joined *join.Result) tier {
+	switch effect := s.flood.effect(r, joined); {
+	case effect == join.Possible:
+		return relevant
+	case effect == join.Impossible, s.cfg.RequiresLogin != nil && s.cfg.RequiresLogin():
+		return harmless
+	}
+	return doubtful
+}
+
+// pay takes the size of a record's lines from the rate of its client, and reports whether that had room.
+func (f *flood) pay(r *record.Record, size int, now time.Time) bool {
+	switch {
+	case !hasLogin(r):
+		return f.anonymous.Take(r.Actor.Conn.ID, size, now)
+	case r.Kind == record.KindRequests: // a count spans connections
+		return f.loggedIn.Take(r.Actor.Principal.Name, size, now)
+	}
+	return f.loggedIn.Take(r.Actor.Conn.ID, size, now)
+}
+
 // exceedsRate reports whether a record gets no lines, and counts its events if so.
 func (s *Sequencer) exceedsRate(r *record.Record, joined *join.Result) bool {
-	if r.Origin != "" {
+	if r.Origin != "" { // it is from the journal of an earlier run
 		return false
 	}
 	s.flood.confirm(r, joined)
-	effect := s.flood.effect(r, joined)
-	if effect == join.Possible {
+	tier := s.tierOf(r, joined)
+	if tier == relevant {
 		return false
-	}
-	rate := s.flood.anonymous
-	if hasLogin(r) {
-		rate = s.flood.loggedIn
-	}
-	payer := r.Actor.Conn.ID
-	if r.Kind == record.KindRequests && hasLogin(r) { // a count spans connections
-		payer = r.Actor.Principal.Name
 	}
 	trial := s.spare.Get().(*converter) // the stream's own formatter would use up ids
 	defer s.spare.Put(trial)
 	lines := trial.formatter.Format(r, joined, 1)
-	if len(lines.Text) == 0 || rate.Take(payer, len(lines.Text), s.cfg.Line.Now()) || !s.isHarmless(effect) {
+	if len(lines.Text) == 0 {
+		return false
+	}
+	paid := s.flood.pay(r, len(lines.Text), s.cfg.Line.Now())
+	if paid || tier == doubtful {
 		return false
 	}
 	s.countSuppressed(r, &lines.Tally)
 	return true
-}
-
-func (s *Sequencer) isHarmless(effect join.Effect) bool {
-	return effect == join.Impossible || effect == join.IfServed && s.cfg.RequiresLogin != nil && s.cfg.RequiresLogin()
 }
 
 // Suppress counts a record that finds the queue full, if it had no effect, and reports whether it did. A gap would cast
@@ -136,7 +167,7 @@ func (s *Sequencer) Suppress(data []byte) bool {
 	c := s.spare.Get().(*converter)
 	defer s.spare.Put(c)
 	r, joined, err := c.read(data)
-	if err != nil || !s.isHarmless(s.flood.effect(r, joined)) {
+	if err != nil || s.tierOf(r, joined) != harmless {
 		return false
 	}
 	s.cfg.Meter.Count(r, joined)
