@@ -20,7 +20,7 @@ type exampleChange struct{ name, file, old, new, want string }
 const (
 	javaConsumer = "src/main/java/Consumer.java"
 	javaTest     = "src/test/java/AcknowledgementTest.java"
-	springTest   = "src/test/java/example/BillingTest.java"
+	springTest   = "src/test/java/BillingTest.java"
 )
 
 var exampleChanges = map[string][]exampleChange{
@@ -104,8 +104,10 @@ func TestChaosServeExamples(t *testing.T) {
 }
 
 func (c exampleChange) copyOf(t *testing.T, example string) string {
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "example")
 	noError(t, os.CopyFS(dir, os.DirFS(example)))
+	const extension = "consumer-java/src/test/java" // the Spring example finds it beside its own directory
+	noError(t, os.CopyFS(filepath.Join(dir, "..", extension), os.DirFS("../examples/"+extension)))
 	noError(t, os.RemoveAll(filepath.Join(dir, "target")))
 	if c.file != "" {
 		file := filepath.Join(dir, c.file)

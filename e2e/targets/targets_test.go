@@ -117,10 +117,12 @@ func TestScriptsParse(t *testing.T) {
 func TestSpringExampleCompiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(root+"/examples/consumer-spring")); err != nil {
-		t.Fatal(err)
+	for _, example := range []string{"/consumer-spring", "/consumer-java"} { // the second has the JUnit extension
+		if err := os.CopyFS(dir+example, os.DirFS(root+"/examples"+example)); err != nil {
+			t.Fatal(err)
+		}
 	}
-	run(t, "mvn", "-q", "-B", "-ntp", "-f", dir+"/pom.xml", "compile")
+	run(t, "mvn", "-q", "-B", "-ntp", "-f", dir+"/consumer-spring/pom.xml", "test-compile")
 }
 
 func TestQuickTargets(t *testing.T) {

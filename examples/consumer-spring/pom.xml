@@ -31,6 +31,25 @@
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-maven-plugin</artifactId>
       </plugin>
+      <!-- This finds the JUnit extension. In your own project, copy Ackproxy.java instead. -->
+      <plugin>
+        <artifactId>maven-compiler-plugin</artifactId>
+        <executions>
+          <execution>
+            <id>default-testCompile</id>
+            <configuration>
+              <compileSourceRoots>
+                <root>${project.basedir}/src/test/java</root>
+                <root>${project.basedir}/../consumer-java/src/test/java</root>
+              </compileSourceRoots>
+              <testExcludes>
+                <exclude>AcknowledgementTest.java</exclude>
+                <exclude>SurvivesTest.java</exclude>
+              </testExcludes>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
     </plugins>
   </build>
 </project>

@@ -1,7 +1,6 @@
-package example;
-
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
+import example.Billing;
 import java.util.Map;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -18,7 +17,7 @@ import org.springframework.kafka.core.KafkaAdmin;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
 
-@SpringBootTest
+@SpringBootTest(classes = {Billing.class, BillingTest.Topics.class})
 class BillingTest {
     @RegisterExtension static final Ackproxy ackproxy = new Ackproxy("purchases", "billing");
 
