@@ -41,13 +41,12 @@ Signals:
 Exit status:
   0  stopped after a drain, or by a signal during the start
   1  could not start or go on, or stopped by a second signal
-  2  the configuration is wrong
-
-` + cli.EnvironmentTitle + "\n" + cli.EnvironmentHelp(),
+  2  the configuration is wrong`,
 		Example: `  ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
   ackproxy run -c ackproxy.yaml --audit file:/var/log/ackproxy/audit.jsonl --audit-keep 1GiB --admin none`,
 		Args: cobra.NoArgs,
 	}
+	cmd.SetUsageTemplate(cmd.UsageTemplate() + "\n" + cli.EnvironmentTitle + "\n" + cli.EnvironmentHelp()) // after the flags
 	file := cli.AddConfigFlag(cmd)
 	cli.AddSettingFlags(cmd)
 	faults := addChaosFlags(cmd)
