@@ -63,6 +63,7 @@ var faults = []fault{
 	{name: "new-rules", help: "the file of rules changes", start: (*rig).changeRules, lasts: 5 * time.Second},
 	{name: "pause", help: "a rule pauses the proxied groups", start: (*rig).pauseMembers, lasts: 40 * time.Second, measure: onPurpose},
 	{name: "rate", help: "a rule limits their members to a quarter of the records", start: (*rig).limitRate, lasts: 40 * time.Second, measure: onPurpose},
+	{name: "fit-lock", help: "a rule fits their batches to the lock", start: (*rig).fitLock, lasts: 40 * time.Second},
 	{name: "upgrade", help: "the proxies restart in turn, with the program under test", start: (*rig).upgrade, measure: againstNothing},
 	{name: "burst", help: "the worker rejects 30 records at once, and nobody may be paged", start: (*rig).rejectBurst, lasts: 200 * time.Second},
 	{name: "spool-lost", help: "its pod is replaced while dead letters wait in the spool", start: (*rig).loseSpool,

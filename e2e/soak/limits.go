@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"time"
 )
 
@@ -27,6 +28,13 @@ func (r *rig) limitRate(context.Context, int) (undo, error) {
 		least = int(perSecond * span.Seconds() / 2)
 		most = proxies*int(perSecond*(span+savedUp).Seconds()) + brokers // a fetch can be under way at each broker
 		return least, most
+	})
+}
+
+// fitLock caps each proxied member by its pace. Its end fails if one got less than half of what is produced.
+func (r *rig) fitLock(context.Context, int) (undo, error) {
+	return r.limitFetches("{fit_lock: true}", func(_ *member, span time.Duration) (least, most int) {
+		return int(r.rate * span.Seconds() / 2), math.MaxInt
 	})
 }
 

@@ -18,7 +18,7 @@ import (
 var allFaults = []string{
 	"none", "silent:1+proxy-restart", "silent:2", "silent:3", "frozen:3", "killed:2", "moved:1", "blip:3", "rolling-restart", "min-isr:1", "quota",
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill", "new-rules",
-	"pause", "rate",
+	"pause", "rate", "fit-lock",
 	"burst", "spool-lost", "hang", "no-start", "brokers-down",
 	"silent:2+proxy-restart", "silent:3+proxy-kill", "nat-idle+frozen:3", "nat-idle-45s+frozen:3", "packet-loss+killed:2", "dns+blip:3",
 	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
