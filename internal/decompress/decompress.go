@@ -48,9 +48,6 @@ func New(limit int) *Bounded {
 	}}}
 }
 
-// Limit returns the maximum size in bytes.
-func (b *Bounded) Limit() int { return b.limit }
-
 // Records returns the decompressed records of a batch. If the batch is not compressed, the result is p itself, without
 // a limit. The error wraps ErrTooLarge, or says why p is corrupt.
 func (b *Bounded) Records(p []byte, codec int16) (records []byte, err error) {
