@@ -26,12 +26,12 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 	r.decide(r.request(5, release(1, 1), reject(2, 2)))
 	r.letters("dlq.orders", 2)
 	if n := value(r.policy.metrics.lostWithout); n != 0 {
-		t.Errorf("%v are lost while a late acknowledgement can come", n)
+		t.Errorf("%v records count as lost without a letter, want none while a late acknowledgement can come", n)
 	}
 	r.policy.tasks.End() // ends the wait
 	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
 	if n := value(r.policy.metrics.lostWithout); n != 2 {
-		t.Errorf("%v are lost", n)
+		t.Errorf("%v records count as lost without a letter, want the 2 that got no late acknowledgement", n)
 	}
 }
 
@@ -68,6 +68,6 @@ func TestLateLetterIsNoLoss(t *testing.T) {
 	r.policy.tasks.End() // ends the wait
 	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
 	if n := value(r.policy.metrics.lostWithout); n != 1 {
-		t.Errorf("%v are lost", n)
+		t.Errorf("%v records count as lost without a letter, want only the 1 whose letter has not arrived late", n)
 	}
 }
