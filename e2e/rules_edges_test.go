@@ -192,9 +192,9 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 	})
 }
 
-// runFromManual runs the command of docs/rules.md that has some words, for a group and a time, and returns what it prints.
+// runFromManual runs the command of docs/deliveries.md that has some words, for a group and a time, and returns what it prints.
 func (r *rulesRig) runFromManual(group, words, at string) string {
-	page, err := os.ReadFile("../docs/rules.md")
+	page, err := os.ReadFile("../docs/deliveries.md")
 	noError(r, err)
 	line := regexp.MustCompile(`kafka-share-groups\.sh (.*` + words + `.*)`).FindSubmatch(page)
 	if line == nil {
@@ -290,7 +290,7 @@ func neverRejoins(t *testing.T, c *kafka.Cluster) {
 func TestResetRecipes(t *testing.T) {
 	testenv.BeforeRelease(t, "Kafka's tools")
 	c := sharedCluster(t, threeBrokers)
-	page, err := os.ReadFile("../docs/rules.md")
+	page, err := os.ReadFile("../docs/deliveries.md")
 	noError(t, err)
 	commands := regexp.MustCompile(`(?m)^   ackproxy (.*payouts.*)`).FindAllStringSubmatch(string(page), -1)
 	cases := map[string]func(*testing.T){}

@@ -81,3 +81,20 @@ func TestLinks(t *testing.T) {
 		t.Errorf("only %d links were found", followed)
 	}
 }
+
+// Runbooks and bookmarks of users have these.
+func TestReleasedAnchorsOfRules(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/rules.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	anchors := anchorsOf(string(page))
+	for name := range strings.FieldsSeq(`what-a-rule-matches change-acknowledgements releases-that-no-application-has-asked-for
+		settle-a-record-at-its-renew survive-a-short-outage limits-of-a-delay pause-or-limit-deliveries take-members-out
+		what-a-cap-or-a-rate-costs dry-runs change-the-rules in-kubernetes`) {
+		if !anchors[name] {
+			t.Errorf("docs/rules.md has no heading for #%s, want it to stay for the links to a release's manual", name)
+		}
+	}
+}

@@ -30,6 +30,7 @@ const (
 )
 
 // backoff has the length of a pause, by the number of pauses since the policy last worked. It is the shortest unless probes fail.
+// A new record loses its fifth delivery in the fourth trial at the earliest, so the manual promises the sums: 80 s and 130 s.
 var backoff = [...]struct{ shortest, longest time.Duration }{
 	{250 * time.Millisecond, 10 * time.Second},
 	{4 * time.Second, 20 * time.Second},
