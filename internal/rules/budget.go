@@ -15,8 +15,8 @@ import (
 
 // A delay stops the member's whole connection. While all its work fails, that costs nothing. Otherwise good records wait, and a
 // record that always fails would cost them a delay in each of its deliveries. At first the two look alike: a run of records fails
-// without an Accept. So a member has three accounts for delays, by the evidence for an outage. Records that always fail can
-// empty the first two, and still leave the third for an outage. Only a long run needs none.
+// without an Accept. So a member that also accepts has three accounts for delays, by the evidence for an outage. Records that
+// always fail can empty the first two, and still leave the third for an outage. Only a long run needs none.
 const (
 	noRun = iota // the request is about no record of the present run
 	oneRecord
@@ -97,6 +97,7 @@ type budget struct {
 	updated   time.Time
 	busyUntil time.Time // its latest request, or the end of its latest delay
 
+	accepts       bool    // it has accepted a record
 	first, failed float64 // its recent first deliveries, and those of them that have failed
 	spent         [accounts]time.Duration
 
@@ -113,6 +114,7 @@ type run struct {
 	records []recordID // the first longRun of them
 	lost    bool       // since the first of them, a record has failed in its last delivery
 
+	spent      [accounts]time.Duration
 	sinceFirst time.Duration // the delays since the latest first delivery that has failed
 }
 
@@ -212,10 +214,16 @@ func (b *budget) advance(r *policy.Request) {
 
 // endRun is for an Accept. recovered says that a record was accepted that had failed before.
 func (b *budget) endRun(recovered bool) {
-	if !recovered && b.run.length >= longRun {
-		b.badRun = max(b.badRun, b.run.length)
+	switch r := &b.run; {
+	case !recovered && r.length >= longRun:
+		b.badRun = max(b.badRun, r.length)
 		b.badRunAt = b.updated
+	case recovered && !r.lost && r.length > 1: // an outage was bridged, and the next may come soon
+		for i := range b.spent {
+			b.spent[i] = max(0, b.spent[i]-r.spent[i])
+		}
 	}
+	b.accepts = true
 	b.run = run{records: b.run.records[:0]}
 }
 
@@ -269,8 +277,11 @@ func (b *budget) allow(r *policy.Request, do *Do, count int16, other otherWork) 
 	if other.sameBatch && b.run.length < longRun {
 		return grant{}
 	}
-	g := grant{maxDelay, accounts}
-	if !b.hasLongRun() {
+	var g grant
+	onlyFails := !b.accepts && b.run.length != 1 // a budget begins with a failure, so one record says nothing yet
+	if onlyFails || b.hasLongRun() {
+		g = grant{maxDelay, accounts}
+	} else {
 		g = b.fullestAccount(r, do.delaysUpTo(max(count, policy.DefaultDeliveryLimit-1)), other)
 	}
 	// Brokers deliver records one by one when they near their limit, and each would be delayed anew. Once records are being lost
@@ -311,6 +322,7 @@ func (b *budget) spend(r *policy.Request, g grant) {
 	}
 	if g.account < accounts {
 		b.spent[g.account] += added
+		b.run.spent[g.account] += added
 	}
 	b.run.sinceFirst += added
 	end := r.Received.Add(delay)

@@ -214,6 +214,28 @@ func TestOutagesAreSurvived(t *testing.T) {
 	}
 }
 
+// What a bridged outage has spent returns, so the next may follow at once.
+func TestServiceThatFlaps(t *testing.T) {
+	t.Parallel()
+	for _, each := range []bool{false, true} {
+		q := queue{batch: 500, perSecond: 5, each: each}
+		q.fails = func(_ int, at time.Duration) bool { return at%(4*time.Second) > 2*time.Second }
+		if q, _ = simulate(t, delayRule, q, 200); q.lost > 0 {
+			t.Errorf("commit of each %v: outages of 2 s in every 4 s lose %d records, want none", each, q.lost)
+		}
+	}
+}
+
+// The member takes one record at a time, and has never accepted one. So it has no good work that a delay could hold up.
+func TestMemberStartsDuringALongOutage(t *testing.T) {
+	t.Parallel()
+	q := queue{batch: 1, perSecond: 5}
+	q.fails = func(_ int, at time.Duration) bool { return at < 30*time.Second }
+	if q, _ = simulate(t, doubleRule, q, 150); q.lost > 2 {
+		t.Errorf("an outage of 30 s loses %d records, want 2 at most: one for each 11 s", q.lost)
+	}
+}
+
 func TestHigherLimitSurvivesALongerOutage(t *testing.T) {
 	t.Parallel()
 	for perSecond, records := range map[int]int{0: 5000, 1: 40, 30: 1200} {
