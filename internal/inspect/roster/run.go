@@ -13,18 +13,21 @@ import (
 const maxGroups = 64
 
 // Run is what is known about one process of a proxy. Its exported times are the brokers', and zero if not known.
+//
+// A run either stops, or is killed, which only the next run can tell. That one writes a start line, sends the journal that it has
+// found, and then names the killed run in its heartbeats.
 type Run struct {
 	Stream    string
 	Heartbeat time.Time // its latest
 	Heard     time.Time // its latest heartbeat, or other entry that it has written to the index itself
-	Replaced  time.Time // the first heartbeat of the run that has taken over its journal
+	Replaced  time.Time // the first heartbeat that names it as killed
 	Stopped   bool
 	Killed    bool // a later run has found one of its logs cut off
 
-	recovered   bool // a later run has sent its last lines to the audit topic
+	takenOver   bool // a later run has its journal for the audit topic
 	release     string
 	first, last time.Time // of its lines
-	unheardAt   time.Time // when Forget first found it without a sign of life
+	unheardAt   time.Time // when Forget first found it without a time of the brokers
 
 	groups        []string
 	groupsOmitted bool // for maxGroups
@@ -35,9 +38,11 @@ type Run struct {
 	statedAt  time.Time
 }
 
-// Ended reports whether the audit topic has all the lines that the run will ever have. One that was killed may have left some
-// on its disk.
-func (r *Run) Ended() bool { return r.Stopped || r.recovered }
+// Ended reports whether the run writes no more, and no lines for the audit topic are left behind on its disk.
+func (r *Run) Ended() bool { return r.Stopped || r.takenOver }
+
+// AwaitsRecovery reports whether the run was killed, and no heartbeat has promised yet that its journal is in the audit topic.
+func (r *Run) AwaitsRecovery() bool { return r.Killed && !r.Stopped && r.Replaced.IsZero() }
 
 // Silent reports whether the run has not ended, and a later heartbeat should have come by now. If nothing was heard of it, it has
 // just begun, or its heartbeats were not read. Then the time of one of its lines counts, unless that is zero.
@@ -134,7 +139,7 @@ func (r *Run) noteHeartbeat(e audittopic.Entry, stored time.Time) {
 
 func (r *Run) noteReplaced(stored time.Time) {
 	r.Killed = true
-	r.recovered = true
+	r.takenOver = true
 	if r.Replaced.IsZero() || stored.Before(r.Replaced) {
 		r.Replaced = stored
 	}

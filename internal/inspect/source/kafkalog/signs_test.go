@@ -44,3 +44,18 @@ func TestSignsWithoutIndex(t *testing.T) {
 		t.Errorf("got %v, want ErrNoIndex", err)
 	}
 }
+
+// The next run crashes before its first heartbeat, so nothing promises that it has sent the journal.
+func TestKilledRunWhoseSuccessorNeverBeats(t *testing.T) {
+	const start = `{"v":1,"kind":"control","stream":"pod-a/2","line":{"v":1,"type":"audit.control","id":"01","stream":{"id":"pod-a/2","seq":1},` +
+		`"time":{"event":"2026-01-15T09:00:00.000000Z"},"control":{"kind":"start","previous":[{"sink":"kafka:audit","ended":"cut_off","stream":"pod-a/1"}]}}}`
+	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+	r.put("audit.index", 1, 10*time.Minute, `{"v":1,"kind":"heartbeat","stream":"pod-a/1"}`)
+	r.put("audit.index", 0, 5*time.Minute, start)
+	r.beat(0)
+	read, err := r.topic.Lines(r.ctx, time.Now().Add(-time.Hour), time.Time{}, func([]byte) {})
+	r.check(err)
+	if len(read.Silent) != 1 || read.Silent[0].Stream != "pod-a/1" {
+		t.Errorf("the silent runs are %v, want pod-a/1", read.Silent)
+	}
+}
