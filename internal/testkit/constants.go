@@ -33,17 +33,27 @@ func Constants(t testing.TB, dir, typeName string) (values []string) {
 	return values
 }
 
+// constantsOf takes all strings of a block that names the type, because one without a type can be used as that type, too.
 func constantsOf(file *ast.File, typeName string) (values []string) {
-	for node := range ast.Preorder(file) {
-		spec, isSpec := node.(*ast.ValueSpec)
-		if !isSpec || len(spec.Values) != 1 {
+	for _, declaration := range file.Decls {
+		block, isBlock := declaration.(*ast.GenDecl)
+		if !isBlock || block.Tok != token.CONST {
 			continue
 		}
-		name, _ := spec.Type.(*ast.Ident)
-		literal, _ := spec.Values[0].(*ast.BasicLit)
-		if name != nil && name.Name == typeName && literal != nil {
-			value, _ := strconv.Unquote(literal.Value)
-			values = append(values, value)
+		var texts []string
+		namesType := false
+		for node := range ast.Preorder(block) {
+			switch node := node.(type) {
+			case *ast.Ident:
+				namesType = namesType || node.Name == typeName
+			case *ast.BasicLit:
+				if text, err := strconv.Unquote(node.Value); err == nil {
+					texts = append(texts, text)
+				}
+			}
+		}
+		if namesType {
+			values = append(values, texts...)
 		}
 	}
 	return values
