@@ -18,7 +18,7 @@ import (
 var allFaults = []string{
 	"none", "silent:1+proxy-restart", "silent:2", "silent:3", "frozen:3", "killed:2", "moved:1", "blip:3", "rolling-restart", "min-isr:1", "quota",
 	"packet-loss", "nat-idle", "nat-reset", "dns", "replica-lost", "proxy-kill", "deploy", "scale-to-zero", "backfill", "new-rules",
-	"pause", "rate", "fit-lock",
+	"pause", "pause+backfill", "rate", "fit-lock", "fit-lock+backfill",
 	"burst", "spool-lost", "hang", "no-start", "brokers-down",
 	"silent:2+proxy-restart", "silent:3+proxy-kill", "nat-idle+frozen:3", "nat-idle-45s+frozen:3", "packet-loss+killed:2", "dns+blip:3",
 	"frozen:1", "frozen:2", "killed:1", "killed:3", "moved:2", "blip:1", "min-isr:3", "silent:1", "blip:2", "moved:3",
@@ -136,11 +136,14 @@ func (o *outage) enter(name string, m measure) {
 func (o *outage) last() *period { return &o.periods[len(o.periods)-1] }
 
 func (r *rig) inject(ctx context.Context, o *outage, f injection) error {
-	name := f.label
+	name, measure := f.label, f.measure
 	if len(o.periods) > 0 {
 		name = o.last().name + "+" + name
+		if o.last().measure == onPurpose { // the members are still stopped
+			measure = onPurpose
+		}
 	}
-	o.enter(name, f.measure)
+	o.enter(name, measure)
 	o.faults = append(o.faults, occurrence{injection: f, from: time.Now()})
 	end, err := f.start(r, ctx, f.broker)
 	if end != nil {
