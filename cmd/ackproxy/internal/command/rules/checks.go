@@ -200,6 +200,7 @@ func (e *edit) warnOfTakeOut(r *rules.Rule) {
 		return
 	}
 	var groups []string
+	several := map[string]bool{} // members, whose client ids are not all known
 	for _, p := range e.first.proxies {
 		if p.status == nil || !pattern.FitsAny(r.Match.Proxy, p.name) {
 			continue
@@ -210,6 +211,7 @@ func (e *edit) warnOfTakeOut(r *rules.Rule) {
 			}
 			if !hasOtherMember(&g, &r.Match) {
 				groups = append(groups, g.Name)
+				several[g.Name] = g.Held != nil && g.Held.Members > max(len(g.Held.Holders), 1)
 			}
 			if g.Remote {
 				e.out.warn("%s has members of %s from other machines. On a gateway, this selects all that use the replica, and those whose "+
@@ -221,17 +223,27 @@ func (e *edit) warnOfTakeOut(r *rules.Rule) {
 		takesOver := func(p proxy) bool {
 			return !p.silent && slices.Contains(p.groups, group) && !pauses(rulesInForce(e.after), group, p.name)
 		}
-		if !slices.ContainsFunc(e.first.proxies, takesOver) {
+		switch {
+		case slices.ContainsFunc(e.first.proxies, takesOver):
+		case several[group] && r.Match.ClientID != nil:
+			e.out.warn("%s has several members. The others take over the partitions, unless all have this client id", group)
+		default:
 			e.out.warn("no other member of %s is known, so nobody may take over its partitions", group)
 		}
 	}
 }
 
-// hasOtherMember reports whether a proxy names a member that a rule does not select.
+// hasOtherMember reports whether a proxy is known to have a member that a rule does not select. It names only those that hold
+// records at that moment, and counts the others.
 func hasOtherMember(g *proxystatus.Group, m *rules.Match) bool {
-	return g.Held != nil && slices.ContainsFunc(g.Held.Holders, func(h proxystatus.Holder) bool {
+	if g.Held == nil {
+		return false
+	}
+	isOther := func(h proxystatus.Holder) bool {
 		return !pattern.FitsAny(m.ClientID, h.ClientID) || !pattern.FitsAny(m.Member, h.MemberID)
-	})
+	}
+	oneMember := len(m.Member) == 1 && !strings.ContainsAny(string(m.Member[0]), "*?")
+	return slices.ContainsFunc(g.Held.Holders, isOther) || oneMember && g.Held.Members > 1
 }
 
 func rulesInForce(d *ruleedit.Document) (all []*rules.Rule) {

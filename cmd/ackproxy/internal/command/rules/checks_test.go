@@ -254,6 +254,23 @@ func TestTakeOutOfTheLastMemberWarns(t *testing.T) {
 	}
 }
 
+// Members that hold no record at that moment are only counted.
+func TestTakeOutBesideIdleMembers(t *testing.T) {
+	t.Parallel()
+	for selection, want := range map[string]string{"member: m1": "", "client_id: c1": "unless all have this client id", `member: "*"`: "nobody may take over"} {
+		admin := serve(t, map[string]func() any{"/status": func() any {
+			a := standIn("a", "0.9.0", []byte(noRules))
+			a.Status.Groups[0].Held = &proxystatus.Held{Members: 3}
+			return roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{a}}
+		}})
+		rule := "{name: out, match: {group: payouts, type: fetch, proxy: a, " + selection + "}, do: {pause: true}}"
+		got := execute("rules", "add", rule, "--dry-run", "--rules", rulesFile(t, noRules), admin).text
+		if !strings.Contains(got, want) || want == "" && strings.Contains(got, "take over") {
+			t.Errorf("for %s, it says %s\nwant the warning %q", selection, got, want)
+		}
+	}
+}
+
 func TestEndOfARateWarns(t *testing.T) {
 	t.Parallel()
 	const rate = "rules:\n- {name: slow, match: {group: labels, type: fetch}, do: {rate_per_member: 3}}\n"
