@@ -13,6 +13,12 @@ import (
 // Rules is the name of the built-in policy, and of the setting that adds it.
 const Rules = "rules"
 
+// RulesFrom returns the policy for a file of rules.
+func RulesFrom(path string) Policy {
+	settings, _ := json.Marshal(map[string]string{"file": path}) // cannot fail
+	return Policy{Name: Rules, Builtin: Rules, Config: settings}
+}
+
 // HasDeadLetters reports whether a policy writes dead letters.
 func (c *Config) HasDeadLetters() bool { return slices.ContainsFunc(c.Policies, isDLQ) }
 
@@ -108,8 +114,6 @@ func (l *loader) addRules() {
 	if at < 0 {
 		at = len(c.Policies)
 	}
-	p := Policy{Name: Rules, Builtin: Rules}
-	p.Config, _ = json.Marshal(map[string]string{"file": c.Rules}) // cannot fail
-	c.Policies = slices.Insert(c.Policies, at, p)
+	c.Policies = slices.Insert(c.Policies, at, RulesFrom(c.Rules))
 	l.report.Policies = slices.Insert(l.report.Policies, at, Rules)
 }

@@ -41,7 +41,7 @@ Exit status:
 
 func newChaosServeCmd() *cobra.Command {
 	var upstream []string
-	var lock string
+	var lock, rules string
 	var untilStdinCloses bool
 	traffic := chaos.Traffic{Partitions: 1}
 	cmd := &cobra.Command{
@@ -57,6 +57,7 @@ func newChaosServeCmd() *cobra.Command {
 	f.StringVar(&traffic.Group, "group", "orders", "the consumer joins the share group `NAME`")
 	f.StringSliceVar(&upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one")
 	f.StringVar(&lock, "lock", "5s", "the embedded broker locks a delivered record for this `TIME`")
+	f.StringVar(&rules, "rules", "", "YAML `FILE` with rules for acknowledgements and deliveries")
 	cli.AddListenFlags(cmd, "127.0.0.1:0", "0")
 	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves no process behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -87,7 +88,7 @@ func newChaosServeCmd() *cobra.Command {
 				stop()
 			}()
 		}
-		err = tryout.Serve(ctx, tryout.Service{Traffic: traffic, Upstream: brokers, Listen: listen, Warn: warner(cmd)}, cmd.OutOrStdout())
+		err = tryout.Serve(ctx, tryout.Service{Traffic: traffic, Upstream: brokers, Listen: listen, Rules: rules, Warn: warner(cmd)}, cmd.OutOrStdout())
 		if err != nil && ctx.Err() == nil {
 			return cli.Failed(err)
 		}

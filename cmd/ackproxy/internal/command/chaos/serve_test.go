@@ -123,6 +123,23 @@ func TestServeEnds(t *testing.T) {
 	}
 }
 
+func TestServeCanBePaused(t *testing.T) {
+	t.Parallel()
+	rules := clitest.ConfigFile(t, "rules: [{name: stop, match: {group: orders, type: fetch}, do: {pause: true}}]")
+	p, _ := serve(t, "--rules", rules)
+	produce(t, connect(p))
+	consume(p)
+	const record = "/explain?group=orders&topic=orders&partition=0&offset=0"
+	awaitText(p, "/metrics", `\nackproxy_rule_fetches_total\S* ([3-9]|\d\d)`)
+	if _, story := p.Get(record); strings.Contains(story, `"state":"accepted"`) {
+		t.Errorf("the record was accepted during the pause, want it to wait: %s", story)
+	}
+	if err := os.WriteFile(rules, []byte("rules: []"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	awaitText(p, record, `"state":"accepted"`)
+}
+
 func TestServeMistakes(t *testing.T) {
 	for args, says := range map[string]string{"--topic a/b": "--topic", "--group=": "--group", "--lock 0s": "--lock", "--lock 9s --upstream 127.0.0.1:1": "embedded",
 		"--listen 19092": "--listen", "--advertise 0.0.0.0": "--advertise", "--advertise host:9092": "without port", "--broker-ports x": "--broker-ports"} {

@@ -1,14 +1,12 @@
 package demo
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 )
 
@@ -42,11 +40,6 @@ func (f *files) resetRules() error {
 		return err
 	}
 	return os.Rename(next, f.rules())
-}
-
-func (f *files) policy() config.Policy {
-	settings, _ := json.Marshal(map[string]string{"file": f.rules()}) // cannot fail
-	return config.Policy{Name: config.Rules, Builtin: config.Rules, Config: settings}
 }
 
 // findProgram makes a link with a short path, unless PATH has this very program. After "go run", it has none, or an older one.

@@ -42,7 +42,7 @@ func (s *stage) guide(o *Options) (lines []string) {
 	return append(lines,
 		"Rules: "+s.files.rules(),
 		"",
-		fault+". In another terminal, find it:",
+		fault+". After 20 s, find it in another terminal:",
 		"  "+t.Program.Command(report...),
 		`Paste the command behind "Fix:", and watch the page. Then try:`,
 		"  "+t.Program.Command(append([]string{"pause", group}, t.Flags...)...),

@@ -83,7 +83,7 @@ func newStage(o Options, lines, log io.Writer) (s *stage, err error) {
 		if err := s.writeFiles(); err != nil {
 			return s, fmt.Errorf("temporary files: %w", err)
 		}
-		c.Policies = slices.Insert(c.Policies, 0, s.files.policy())
+		c.Policies = slices.Insert(c.Policies, 0, config.RulesFrom(s.files.rules()))
 		c.Memory.RecentLines = recentLines
 	}
 	if err := s.startProxies(o, c, lines, log); err != nil {

@@ -23,6 +23,7 @@ type Service struct {
 	Traffic  chaos.Traffic
 	Upstream []string      // Kafka brokers; empty means an embedded broker
 	Listen   config.Listen // only for clients: the embedded broker and the admin port stay on 127.0.0.1
+	Rules    string        // the path of a file; empty means none
 	Warn     func(string)
 }
 
@@ -44,6 +45,9 @@ func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
 	c := app.Embedded(s.brokers, io.Discard)
 	c.Listen = service.Listen
 	c.Chaos.Allowed = true
+	if service.Rules != "" {
+		c.Policies = append(c.Policies, config.RulesFrom(service.Rules))
+	}
 	c.Drain.Timeout = time.Second // a test may have left its consumer running
 	a, err := app.New(ctx, c, zerolog.Nop(), app.Options{Admin: admin, ForTests: true})
 	if err != nil {
