@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -185,6 +186,21 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	t.Run("axe with nothing in flight", func(t *testing.T) {
 		until[bool](t, ctx, `document.querySelector('#blocker').textContent.includes('Nothing is in flight')`)
 		axe(t, ctx)
+	})
+	t.Run("a group without findings says what is not known", func(t *testing.T) {
+		const all, noLag = `checks: { accounted: 'ok', succeeds: 'ok', keeps_up: 'ok' }, lag: 0`,
+			`checks: { accounted: 'ok', succeeds: 'ok', keeps_up: 'not_checked' }, reasons: { keeps_up: 'Add --upstream.' }`
+		for summary, want := range map[string]string{
+			all:                                   `^Nothing stands out\|$`,
+			all + `, begins_late: true, since: 1`: `^Nothing stands out since \d.*\|This page begins at \d.*ackproxy report`,
+			noLag + `, last_delivery: 99_000`:     `^No findings, but not all is known\|Add --upstream`,
+			noLag + `, last_delivery: 1`:          `^No delivery since \d.*idle or stuck\|Add --upstream`,
+		} {
+			script := `import('/summary.js').then(m => m.titleWithoutNotes({` + summary + `}, 100_000) + '|' + m.notCovered({` + summary + `}, false))`
+			if got := eval(t, ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise)); !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("for %s, the page says %q, want a match for %s", summary, got, want)
+			}
+		}
 	})
 	t.Run("what only a fleet knows", func(t *testing.T) {
 		do(t, ctx, chromedp.EmulateViewport(1440, 900))

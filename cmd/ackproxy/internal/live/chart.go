@@ -22,6 +22,7 @@ type chartView struct {
 	Rejected []*int64 `json:"rejected,omitempty"`
 	Waiting  []*int64 `json:"waiting,omitempty"` // not yet delivered at the end of the column, in the partitions for which that is known
 	LagNow   []*int64 `json:"lag_now,omitempty"` // only in the last column
+	LagAt    int64    `json:"lag_at,omitempty"`  // when the brokers told that, in milliseconds
 	Bands    []band   `json:"bands,omitempty"`   // the most important first
 }
 
@@ -31,6 +32,7 @@ type band struct {
 	From  int64  `json:"from"`
 	To    int64  `json:"to,omitempty"` // 0 while it lasts
 	Limit bool   `json:"limit,omitempty"`
+	Pause bool   `json:"pause,omitempty"` // its members get no records
 }
 
 func chartOf(s *timeline.Series, r *findings.Report, group string) *chartView {
@@ -40,7 +42,7 @@ func chartOf(s *timeline.Series, r *findings.Report, group string) *chartView {
 	}
 	for i := range r.Limits {
 		if l := &r.Limits[i]; l.Group == group && !l.DryRun {
-			b := band{Label: limitLabel(l), From: l.Since.UnixMilli(), Limit: true}
+			b := band{Label: limitLabel(l), From: l.Since.UnixMilli(), Limit: true, Pause: l.Pause}
 			if l.State != limitlog.InForce {
 				b.To = l.Until.UnixMilli()
 			}

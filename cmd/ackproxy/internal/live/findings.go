@@ -40,12 +40,18 @@ type analysis struct {
 	series   map[string]seriesView // of latest, for the groups that somebody has looked at
 	began    time.Time             // earlier lines are a backlog, which reaches back further for some partitions than for others
 	asked    time.Time             // when the brokers said what latest has
+	first    uint64                // the number of its first line; a proxy keeps only its latest lines for the page
 	at       time.Time
 	took     time.Duration
 }
 
 func newAnalysis(sink string) analysis {
 	return analysis{analyzer: findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
+}
+
+// beginsLate reports whether a report lacks the start of its window, although the log has lines from before.
+func (a *analysis) beginsLate(r *findings.Report, now time.Time) bool {
+	return a.first > 1 && now.Sub(r.From) < FindingsWindow
 }
 
 // Report returns what "ackproxy report" would say about the last minutes. It is empty unless Run is
@@ -99,6 +105,9 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 		outside.Brokers = cfg.Brokers()
 	} else if cfg.Access != nil {
 		outside.Brokers = f.model.brokers()
+		if outside.Brokers == nil && f.lag.asks.Load() {
+			outside.NotAsked = "The brokers have not answered yet."
+		}
 	}
 	if cfg.Brokers != nil || outside.Brokers != nil {
 		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
@@ -145,7 +154,9 @@ func (a *analysis) seriesOf(group string) seriesView {
 	}
 	if _, known := a.series[group]; !known {
 		series := a.analyzer.Series(group)
-		a.series[group] = seriesView{group, series.Merged(), chartOf(series, a.latest, group)}
+		chart := chartOf(series, a.latest, group)
+		chart.LagAt = max(a.asked.UnixMilli(), 0)
+		a.series[group] = seriesView{group, series.Merged(), chart}
 	}
 	return a.series[group]
 }

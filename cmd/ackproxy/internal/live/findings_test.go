@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/sharelag"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
@@ -171,5 +172,27 @@ func TestNewLettersAreThoseSinceTheStatedTime(t *testing.T) {
 	}
 	if *summary.DeadLetters != want {
 		t.Errorf("the page says %d letters since %d, want %d", *summary.DeadLetters, summary.Since, want)
+	}
+}
+
+// A proxy keeps only its latest lines for a page that opens later, so a loss before those is not in the answers.
+func TestPageSaysThatItBeginsLate(t *testing.T) {
+	l := new(logtest.Log)
+	l.Member("pod-a").Requests(0, 20, 40, logtest.EmptyFetches)
+	for _, c := range []struct {
+		firstNumber uint64
+		at          float64
+		want        bool
+	}{{1, 60, false}, {500, 60, true}, {500, 700, false}} {
+		e, err := story.Parse([]byte(l.Lines()[0]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		e.Stream.Seq = c.firstNumber
+		f := feedOf(t)
+		f.read(source.Batch{CaughtUp: true}, []*story.Event{e}, false)
+		if got := f.model.analysis.beginsLate(&findings.Report{From: after(0)}, after(c.at)); got != c.want {
+			t.Errorf("%v s after a first line with the number %d: it begins late: %v, want %v", c.at, c.firstNumber, got, c.want)
+		}
 	}
 }

@@ -28,6 +28,7 @@ const (
 type Lag struct {
 	latest atomic.Pointer[sharelag.Survey] // never changed
 	recent []*sharelag.Survey              // without their Earlier, oldest first
+	asks   atomic.Bool                     // an answer will come
 }
 
 // Latest returns the answer, or nil. It is safe for concurrent use.
@@ -77,6 +78,7 @@ func (l *Live) watchLag(ctx context.Context, lag *Lag) {
 		return
 	}
 	defer brokers.Close()
+	lag.asks.Store(true)
 	backOff := lagInterval
 	for pause := time.Duration(0); contexts.Sleep(ctx, pause) == nil; {
 		pause = time.Second

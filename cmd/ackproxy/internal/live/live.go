@@ -10,6 +10,7 @@ package live
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"runtime"
 	"slices"
@@ -104,6 +105,8 @@ type feed struct {
 	over   chan struct{} // closed at the end of the log
 	err    error         // why the log ended; valid once over is closed
 
+	lag Lag // if the proxy has access of its own to the brokers
+
 	behindSince time.Time // since when lines are waiting; zero if none are
 	missedAt    time.Time // when lines were last gone before they could be read
 	stop        context.CancelFunc
@@ -122,9 +125,8 @@ func (l *Live) enter() *feed {
 		l.now.model.proxyGone = l.cfg.ProxyGone
 		l.now.model.brokers = l.cfg.Brokers
 		if l.cfg.Access != nil {
-			lag := new(Lag)
-			l.now.model.brokers = lag.Latest
-			go l.watchLag(ctx, lag)
+			l.now.model.brokers = l.now.lag.Latest
+			go l.watchLag(ctx, &l.now.lag)
 		}
 		l.now.model.analysis = newAnalysis(l.cfg.Sink)
 		go l.follow(ctx, l.now, l.cfg.Open(ctx))
@@ -271,6 +273,7 @@ func (f *feed) read(b source.Batch, events []*story.Event, paused bool) {
 		}
 	}
 	for _, e := range events {
+		f.model.analysis.first = cmp.Or(f.model.analysis.first, e.Stream.Seq)
 		f.model.add(e)
 	}
 	switch {

@@ -24,6 +24,10 @@ type summaryView struct {
 	DeadLetters *int64 `json:"dead_letters,omitempty"` // nil if that is not known
 	Since       int64  `json:"since,omitempty"`        // from when they are counted, in milliseconds
 	Incomplete  bool   `json:"incomplete,omitempty"`   // the page lacks lines, so there may be more
+
+	LastDelivery int64 `json:"last_delivery,omitempty"` // in milliseconds
+	// BeginsLate says that the log has lines from before Since that the answers would cover, and that the page has not read.
+	BeginsLate bool `json:"begins_late,omitempty"`
 }
 
 // summaryOf returns the summary of a group. It has only the name if the report does not know the group.
@@ -36,6 +40,7 @@ func summaryOf(r *findings.Report, group string, incomplete bool) summaryView {
 	var lag, letters int64
 	for _, t := range topics {
 		letters += t.DeadLettered
+		v.LastDelivery = max(v.LastDelivery, t.LastDelivery.UnixMilli())
 		v.OldestWaitingMs = max(v.OldestWaitingMs, t.OldestWaitingMs)
 		if t.Lag == nil {
 			v.TopicsWithoutLag++

@@ -208,6 +208,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	about.Program = string(cfg.Target.Program)
 	about.LacksFile = cfg.Sink != "" && !slices.Contains(cfg.Target.Flags, "--rules")
 	summary := summaryOf(report, v.group, v.feed.unread(now, cfg) != "")
+	summary.BeginsLate = summary.Since > 0 && m.analysis.beginsLate(report, now)
 	if summary.Lag != nil && !m.analysis.asked.IsZero() {
 		summary.LagAt = m.analysis.asked.UnixMilli()
 	}

@@ -4,14 +4,16 @@ import { short } from './names.js';
 
 /**
  * @typedef {(number | null)[]} Values
- * @typedef {{ label: string, from: number, to?: number, limit?: boolean }} Band
- * @typedef {{ accepted?: Values, released?: Values, rejected?: Values, waiting?: Values, lag_now?: Values, bands?: Band[] }} Sums
+ * @typedef {{ label: string, from: number, to?: number, limit?: boolean, pause?: boolean }} Band
+ * @typedef {{ accepted?: Values, released?: Values, rejected?: Values, waiting?: Values, lag_now?: Values, lag_at?: number, bands?: Band[] }} Sums
  * @typedef {{ columns?: string[], step_ms?: number, until?: string, chart?: Sums }} Series
  * @typedef {Sums & { starts: number[], step: number, until: number }} Data
  * @typedef {{ x: (ms: number) => number, y: (n: number) => number, right: number, top: number, bottom: number, rem: number }} Frame
  */
 
 const OUTCOMES = /** @type {const} */ (['accepted', 'released', 'rejected']);
+/** Where the bar of each outcome begins in its column, and how wide it is. */
+const BARS = { accepted: [0.04, 0.92], released: [0.14, 0.42], rejected: [0.6, 0.26] };
 const FEWEST_COLUMNS = 6, MOST_LANES = 4;
 
 /** @type {Data | undefined} */
@@ -62,8 +64,8 @@ function drawFrame(svg, { starts, step, until, bands = [] }, most, lanes) {
   const x = (/** @type {number} */ ms) => left + Math.max(0, ms - starts[0]) / (columns * step) * (right - left);
   const y = (/** @type {number} */ n) => bottom - n / values[values.length - 1] * (bottom - top);
   svg.replaceChildren();
-  for (const { from, to = until } of bands.filter(band => band.limit)) {
-    svg.append(shape('rect', { class: 'period', x: x(from), y: top, width: Math.max(x(to) - x(from), 0), height: bottom - top }));
+  for (const { from, to = until, pause } of bands.filter(band => band.limit)) {
+    svg.append(shape('rect', { class: pause ? 'period pause' : 'period', x: x(from), y: top, width: Math.max(x(to) - x(from), 0), height: bottom - top }));
     svg.append(shape('line', { class: 'edge', x1: x(from), x2: x(from), y1: top - 0.3 * rem, y2: bottom }));
   }
   for (const n of values) {
@@ -114,7 +116,8 @@ function drawBands(svg, { x, right, rem }, lanes, until) {
 }
 
 /**
- * Draws a bar for each outcome and column. Those of a column that is still filling are pale.
+ * Draws a bar for each outcome and column. That of the Accepts is as wide as its column, because they can be from any time in it,
+ * and the failures stand in front. Those of a column that is still filling are pale.
  * @param {Element} svg
  * @param {Frame} frame
  * @param {Data} of
@@ -122,33 +125,38 @@ function drawBands(svg, { x, right, rem }, lanes, until) {
  */
 function drawBars(svg, { x, y, bottom }, of) {
   of.starts.forEach((start, column) => {
-    const room = (x(start + of.step) - x(start)) / (OUTCOMES.length + 0.8);
-    OUTCOMES.forEach((name, i) => {
-      const n = of[name]?.[column] ?? 0, height = n && Math.max(bottom - y(n), 1.5);
-      const state = start + of.step > of.until ? ' filling' : '';
-      svg.append(shape('rect', { class: name + state, x: x(start) + (i + 0.4) * room, y: bottom - height, width: room - 1, height }));
-    });
+    const room = x(Math.min(start + of.step, of.until)) - x(start), state = start + of.step > of.until ? ' filling' : '';
+    for (const name of OUTCOMES) {
+      const n = of[name]?.[column] ?? 0, height = n && Math.max(bottom - y(n), 1.5), [left, width] = BARS[name];
+      svg.append(shape('rect', { class: name + state, x: x(start) + left * room, y: bottom - height, width: Math.max(width * room, 1), height }));
+    }
   });
 }
 
 /**
- * Draws the lag as a line through the ends of the columns, and the brokers' own count as a ring.
+ * Draws the lag as a line through the ends of the columns, and the brokers' own count as a ring. The line is a lower bound. So it
+ * leads on to the ring, and is left out if it has found nothing of what the brokers count.
  * @param {Element} svg
  * @param {Frame} frame
  * @param {Data} of
  * @returns {void}
  */
-function drawLag(svg, { x, y, top, bottom, right }, { starts, step, until, waiting = [], lag_now = [] }) {
-  let path = '';
-  waiting.forEach((n, column) => {
+function drawLag(svg, { x, y, top, bottom, right }, { starts, step, until, waiting = [], lag_now = [], lag_at = until }) {
+  const now = lag_now.at(-1) ?? null, points = now && !largest(waiting) ? [] : waiting;
+  let path = '', last = '';
+  points.forEach((n, column) => {
     if (n === null) return;
     const cx = x(Math.min(starts[column] + step, until));
-    path += `${column && waiting[column - 1] !== null ? 'L' : 'M'}${cx},${y(n)}`;
+    last = `${cx},${y(n)}`;
+    path += (column && points[column - 1] !== null ? 'L' : 'M') + last;
     svg.append(shape('circle', { class: 'waiting', cx, cy: y(n), r: 2.5 }));
   });
   if (path) svg.append(shape('path', { class: 'waiting', d: path }));
-  const now = lag_now.at(-1) ?? null;
-  if (now !== null) svg.append(shape('circle', { class: 'lag-now', cx: x(until), cy: y(now), r: 4.5 }));
+  if (now !== null) {
+    const cx = x(Math.min(lag_at, until));
+    if (last) svg.append(shape('path', { class: 'onward', d: `M${last}L${cx},${y(now)}` }));
+    svg.append(shape('circle', { class: 'lag-now', cx, cy: y(now), r: 4.5 }));
+  }
   if (!path && now === null) svg.append(shape('text', { class: 'time', x: (x(0) + right) / 2, y: (top + bottom) / 2 }, 'The lag is not known'));
 }
 

@@ -39,7 +39,7 @@ const TROUBLES = {
   behind: 'falls behind', poison: 'a record stops members', broker: 'the brokers refuse', limited: 'deliveries are limited',
 };
 /** @type {Record<string, string>} */
-const STATES = { ok: 'healthy', not_checked: 'no trouble seen', ended: 'earlier: ', steady: 'as usual: ', unknown: 'perhaps: ' };
+const STATES = { ok: 'healthy', not_checked: 'not fully checked', ended: 'earlier: ', steady: 'as usual: ', unknown: 'perhaps: ' };
 
 /** @type {(kind: string) => string} */
 const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');

@@ -16,6 +16,8 @@ import { short } from './names.js';
  * @property {number} [dead_letters]
  * @property {number} [since] from when they are counted
  * @property {boolean} [incomplete] the page lacks lines
+ * @property {number} [last_delivery]
+ * @property {boolean} [begins_late] the log has lines from before since
  */
 
 const QUESTIONS = ['accounted', 'succeeds', 'keeps_up'];
@@ -29,11 +31,40 @@ const ANSWERS = { ok: 'Yes', finding: 'No', not_checked: 'Not known' };
  * @param {string} question
  * @returns {[string, string]}
  */
-function answerTo({ checks, ongoing = {} }, question) {
+function answerTo({ checks, ongoing = {}, begins_late, since = 0 }, question) {
   const answer = checks?.[question] ?? 'not_checked', kinds = ongoing[question] ?? [];
+  if (answer === 'ok' && question === 'accounted' && begins_late) return [`Since ${clock(since)}`, answer];
   if (answer !== 'finding' || question === 'accounted') return [ANSWERS[answer], answer];
   if (!kinds.length) return ['Trouble earlier', ''];
+  if (kinds.every(kind => kind === 'repeated')) return ['With repeats', ''];
   return kinds.every(kind => kind === 'limited') ? ['Under a limit', ''] : [ANSWERS[answer], answer];
+}
+
+/** Without the lag, a group that has had no delivery for so long may be idle or stuck. */
+const LONG_WITHOUT_DELIVERY_MS = 30_000;
+
+/**
+ * Returns the title for a group without findings. It says that nothing stands out only if all questions have an answer.
+ * @param {Summary} summary
+ * @param {number} now
+ * @returns {string}
+ */
+export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, since = 0 }, now) {
+  if (lag === undefined && last_delivery && now - last_delivery > LONG_WITHOUT_DELIVERY_MS) return `No delivery since ${clock(last_delivery)}: idle or stuck`;
+  if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but not all is known';
+  return begins_late ? `Nothing stands out since ${clock(since)}` : 'Nothing stands out';
+}
+
+/**
+ * Returns what the findings do not cover. Beside findings, it has room only for the time.
+ * @param {Summary} summary
+ * @param {boolean} hasFindings
+ * @returns {string}
+ */
+export function notCovered({ checks, reasons, begins_late, since = 0 }, hasFindings) {
+  const open = hasFindings ? [] : QUESTIONS.filter(question => checks?.[question] === 'not_checked').map(question => reasons?.[question] ?? '');
+  if (begins_late) open.push(`This page begins at ${clock(since)}. For the time before, run ackproxy report.`);
+  return [...new Set(open)].join(' ');
 }
 
 /**
