@@ -49,6 +49,14 @@ func serve(t *testing.T, answers map[string]func() any) string {
 
 const noRules = "rules: []\n"
 
+func silentStranger(rules string) func(*roster.Proxy, []byte) {
+	return func(b *roster.Proxy, _ []byte) {
+		*b = standIn("b", "0.9.0", []byte(rules))
+		b.Status.Groups[0].Name = "mail"
+		b.Groups, b.State, b.LastStatus, b.Status = []string{"mail"}, roster.Silent, b.Status, nil
+	}
+}
+
 func TestChecksOfAFleet(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -72,14 +80,16 @@ func TestChecksOfAFleet(t *testing.T) {
 			*b = standIn("b", "0.9.0", []byte(noRules))
 			b.Groups, b.Status.Groups[0].Name = nil, "mail"
 		}, 0, "In force on a.", true},
-		"one is silent":             {nil, silence, 0, "not checked: b is gone", true},
-		"one is silent, and --wait": {[]string{"--wait"}, silence, 1, "b may still deliver, unless it is gone", true},
-		"one is known to be gone":   {[]string{"--wait", "--force"}, silence, 0, "No member holds a record of the group on a.", true},
-		"the pod is silent":         {[]string{"--pod", "b"}, silence, 0, "not known whether this is in force. The change has reached a.", true},
-		"0.8.0 with the same text":  {[]string{"--note", "x"}, otherApplication, 1, "if it reads another file, add --force", false},
-		"0.8.0 with another file":   {[]string{"--note", "x", "--force"}, otherApplication, 0, "In force on a.", true},
-		"one has no rules":          {nil, func(b *roster.Proxy, _ []byte) { b.Status.Rules = nil }, 1, "b has no file of rules", true},
-		"a wrong clock":             {nil, func(b *roster.Proxy, _ []byte) { b.Status.Rules[0].InForce = nil }, 1, "expired by its clock", true},
+		"one is silent":                       {nil, silence, 0, "not checked: b is gone", true},
+		"one is silent, and --wait":           {[]string{"--wait"}, silence, 1, "b may still deliver, unless it is gone", true},
+		"a silent one had only another group": {[]string{"--wait"}, silentStranger(noRules), 1, "b may still deliver, unless it is gone", true},
+		"and other rules":                     {[]string{"--wait"}, silentStranger("rules: [] # mail"), 0, "not checked: b, silent and with other rules", true},
+		"one is known to be gone":             {[]string{"--wait", "--force"}, silence, 0, "No member holds a record of the group on a.", true},
+		"the pod is silent":                   {[]string{"--pod", "b"}, silence, 0, "not known whether this is in force. The change has reached a.", true},
+		"0.8.0 with the same text":            {[]string{"--note", "x"}, otherApplication, 1, "if it reads another file, add --force", false},
+		"0.8.0 with another file":             {[]string{"--note", "x", "--force"}, otherApplication, 0, "In force on a.", true},
+		"one has no rules":                    {nil, func(b *roster.Proxy, _ []byte) { b.Status.Rules = nil }, 1, "b has no file of rules", true},
+		"a wrong clock":                       {nil, func(b *roster.Proxy, _ []byte) { b.Status.Rules[0].InForce = nil }, 1, "expired by its clock", true},
 		"a dry policy": {nil, func(b *roster.Proxy, _ []byte) {
 			b.Status.Rules[0].InForce = []proxystatus.Rule{{Name: "pause:payouts", DryRun: true}}
 		}, 1, "only as a dry run", true},

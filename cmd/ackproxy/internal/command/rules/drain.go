@@ -82,6 +82,26 @@ func (w *watch) cannotTell(p *proxy) bool {
 	return p.status == nil || !p.status.NamesAllGroups() && len(w.pausedGroups(p)) == 0
 }
 
+// silentStrangers is about the silent proxies that are not known to serve the group. Any of them may have got a member of it since.
+// It returns those that have had this file of rules, and warns of the others.
+func (w *watch) silentStrangers() (withFile []string) {
+	var others []string
+	for _, p := range w.first.proxies {
+		if !p.silent || !w.change.selects(p.name) || slices.ContainsFunc(w.latest, func(known proxy) bool { return known.id == p.id }) {
+			continue
+		}
+		if last := (proxy{status: p.lastStatus}); last.hasChecksum(w.before.Checksum()) {
+			withFile = append(withFile, p.name)
+		} else {
+			others = append(others, p.name)
+		}
+	}
+	if others != nil {
+		w.out.warn("not checked: %s, silent and with other rules. A member that has begun to use it since can still get records", few(others))
+	}
+	return withFile
+}
+
 func (w *watch) awaitDrain() error {
 	w.out.Drained = new(false)
 	w.askTheRest()
@@ -103,6 +123,7 @@ func (w *watch) awaitDrain() error {
 			drained = append(drained, p.name)
 		}
 	}
+	silent = append(silent, w.silentStrangers()...)
 	const but = "the file has the pause, but "
 	switch {
 	case w.undone:

@@ -18,6 +18,7 @@ type proxy struct {
 	id, name, release string
 	groups            []string
 	status            *proxystatus.Status // nil if it is not known
+	lastStatus        *proxystatus.Status // of one that is silent
 	unknownWhy        string              // completes "It"
 	wasKilled         bool                // an earlier run was
 	silent            bool                // it may be gone
@@ -64,6 +65,7 @@ func surveyOf(r roster.Roster, err error) survey {
 		case row.State == roster.Silent, row.State == roster.Unknown:
 			p.unknownWhy = "is gone, or cannot reach the audit topic"
 			p.silent = true
+			p.lastStatus = row.LastStatus
 		case p.status == nil:
 			p.unknownWhy = "states no status, as before 0.8.0"
 		default:
