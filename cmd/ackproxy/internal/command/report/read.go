@@ -3,6 +3,7 @@ package report
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
@@ -345,7 +347,10 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if !read.End.IsZero() || len(read.Silent) > 0 {
 		a.outside.Silent = map[string]time.Time{}
 	}
-	a.noteSilent(&read)
+	if others := a.noteSilent(&read); others != nil {
+		cli.Warn(cmd)(fmt.Sprintf("silent, and not known to serve this group: %s. The answers lack what it has begun to do there since",
+			term.Visible(strings.Join(others[:min(len(others), 5)], ", "))))
+	}
 	return a, nil
 }
 
@@ -361,14 +366,17 @@ func silentAt(until time.Time, killed []kafkalog.Killed) (silent []kafkalog.Sile
 }
 
 // noteSilent passes on the silent proxies that may concern the selected group. A heartbeat names only the groups that have had
-// deliveries in its run, and not those that were paused or idle. The proxy's lines show these.
-func (a *analysis) noteSilent(read *kafkalog.Coverage) {
+// deliveries in its run, and not those that were paused or idle. The proxy's lines show these. It returns the other silent proxies.
+func (a *analysis) noteSilent(read *kafkalog.Coverage) (others []string) {
 	group := a.selection.group
 	a.outside.SilentGroups = map[string][]string{}
 	for _, s := range slices.Concat(read.Silent, silentAt(a.until, read.Killed)) {
 		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.MayHaveServed(coverage.ProxyOf(s.Stream), group) {
 			a.outside.Silent[s.Stream] = s.Heard
 			a.outside.SilentGroups[s.Stream] = s.Groups
+		} else {
+			others = append(others, coverage.ProxyOf(s.Stream))
 		}
 	}
+	return others
 }

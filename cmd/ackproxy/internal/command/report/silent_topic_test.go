@@ -107,3 +107,13 @@ func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
 		t.Errorf("want the name of the silent proxy in:\n%s%s", r.Out, r.Err)
 	}
 }
+
+// A member of the group may have begun to use it after its last heartbeat.
+func TestSilentProxyOfAnotherGroupIsNamed(t *testing.T) {
+	t.Parallel()
+	r := clitest.Reading("", "report", "--group", "billing", "--from", topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 1300),
+		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
+	if want := "not known to serve this group: pod-a"; !strings.Contains(r.Err, want) {
+		t.Errorf("the warnings are %q, want %q in them", r.Err, want)
+	}
+}
