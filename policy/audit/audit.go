@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
@@ -27,6 +28,8 @@ const giveUpWithin = 400 * time.Millisecond
 
 // Auditor writes the audit log. Its methods are safe for concurrent use. Its fields do not change after New.
 type Auditor struct {
+	backlog
+
 	id           string // of the stream
 	now          func() time.Time
 	lookup       *record.Lookup
@@ -52,6 +55,8 @@ var (
 	_ policy.LeaseObserver  = (*Auditor)(nil)
 	_ policy.IntentObserver = (*Auditor)(nil)
 )
+
+type backlog = proxyhook.Backlog
 
 // Stats counts events. If there is at most one sink, the number of observed events is Written + Held + Dropped + the
 // events in the queue + those that "suppressed" lines count.
@@ -88,6 +93,7 @@ func build(cfg Config, s seams) (*Auditor, error) {
 		reporter: newReporter(cfg.OnError), done: make(chan struct{}),
 		unsent: unsentCopy{closing: make(chan struct{}), ended: make(chan struct{})},
 	}
+	a.backlog = proxyhook.NewBacklog(func() bool { return a.Stats().QueuedBytes > 0 || a.stream.HasBacklog() })
 	if cfg.AcksOnly {
 		a.id += auditline.AcksOnly
 	}

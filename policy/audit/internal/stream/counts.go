@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -73,6 +74,13 @@ func (c *counts) refresh() (s Stats) {
 
 // Stats returns the current counts. Any goroutine may call it.
 func (s *Stream) Stats() Stats { return s.counts.refresh() }
+
+// HasBacklog reports whether lines wait in the backlog of a sink, also such that are no events. Any goroutine may call it.
+func (s *Stream) HasBacklog() bool {
+	s.counts.mu.Lock()
+	defer s.counts.mu.Unlock()
+	return slices.ContainsFunc(s.counts.cursors, func(c *Cursor) bool { return c.backlogBytes.Load() > 0 })
+}
 
 // Dropped counts lost events. Any goroutine may call it.
 func (s *Stream) Dropped(events uint64) {

@@ -41,6 +41,7 @@ type Cursor struct {
 
 	// These are written with mu, and may be read without it.
 	waitingEvents atomic.Uint64
+	backlogBytes  atomic.Int64
 	memoryBytes   atomic.Int64
 	failing       atomic.Bool
 
@@ -270,6 +271,7 @@ func (c *Cursor) publishSizes() {
 	if !c.cfg.Remote {
 		backlog -= c.memoryBytes.Load()
 	}
+	c.backlogBytes.Store(backlog)
 	c.cfg.BacklogBytes.Set(float64(backlog))
 	if c.waiting == 0 { // an idle sequencer does not return the room
 		c.cfg.Fill.Set(0)
