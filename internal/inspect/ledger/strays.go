@@ -40,6 +40,7 @@ type stray struct {
 
 // strayAction is what a stray does.
 type strayAction struct {
+	stream        string // that has its line
 	asked, sent   string
 	policy, cause string // of the change from one to the other
 	closesSession bool
@@ -56,7 +57,7 @@ type strays struct {
 func (a *Ledger) addStrays(e *story.Event) {
 	for first, last := range e.AckedRanges() {
 		_, named := event.Find(e.Ack.Delivery, first)
-		what := strayAction{closesSession: e.Request.ClosesSession}
+		what := strayAction{stream: e.Origin(), closesSession: e.Request.ClosesSession}
 		what.asked, what.sent = e.Ack.Types(first)
 		if named || what.sent == "" {
 			continue
@@ -160,13 +161,15 @@ func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
 func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
 	status := d.lease.Status()
 	at := max(s.at, b.Acquired)
-	if status.Moved && at < status.Changed+skew { // a Release comes before its redelivery, whatever the clocks say
+	// A Release comes before its redelivery, whatever the clocks of two proxies say.
+	what := s.what.Value()
+	if status.Moved && what.sent == event.AckRelease && what.stream != b.Member.Origin.ID && at < status.Changed+skew {
 		at = min(at, status.Changed-1)
 	}
 	if at > status.Until || status.Ended && at >= status.Changed {
 		return false
 	}
-	if s.what.Value().sent != event.AckRenew {
+	if what.sent != event.AckRenew {
 		a.uncountLapse(b, d, &status)
 	}
 	a.applyAck(s.event(b, d, &status, at), b, d)

@@ -116,3 +116,20 @@ func TestOnlyTheHoldersAcceptedAcknowledgementCounts(t *testing.T) {
 		})
 	}
 }
+
+// The member gets its records again as their lock expires, and answers both deliveries. The second answer is no stray in time.
+func TestSecondAnswerAtTheSameProxyStaysLate(t *testing.T) {
+	for _, answer := range []string{event.AckAccept, event.AckRelease} {
+		l := new(logtest.Log)
+		m := l.Member("pod-a")
+		first := m.Deliver(10, 0, 0, 1)
+		first.Lapse(first.Until, event.ReasonRedelivered)
+		m.Deliver(first.Until, 0, 0, 2).Ack(first.Until+1, answer, logtest.Accepted)
+		m.Claim(first.Until+2, 0, 0, answer, logtest.Accepted)
+		inEachOrder(t, l, func(t *testing.T, v *View) {
+			if total := totalOf(v); total.Accepted+total.Released != 1 || total.Expired != 1 {
+				t.Errorf("the counts are %+v, want one %s, and one expired lock", total.Counts, answer)
+			}
+		})
+	}
+}
