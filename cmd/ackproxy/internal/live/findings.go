@@ -57,28 +57,15 @@ func (a *analysis) beginsLate(r *findings.Report, now time.Time) bool {
 // Report returns what "ackproxy report" would say about the last minutes. It is empty unless Run is
 // running or somebody watches. The caller must not change the result.
 func (l *Live) Report() *findings.Report {
-	l.mu.Lock()
-	f := l.now
-	l.mu.Unlock()
-	if f == nil {
-		return &findings.Report{}
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.report(time.Now(), &l.cfg)
+	report := &findings.Report{}
+	l.withFeed(func(f *feed) { report = f.report(time.Now(), &l.cfg) })
+	return report
 }
 
 // TopicsWithoutGroup is that of the ledger of the last minutes.
-func (l *Live) TopicsWithoutGroup(lacks func(group string) bool) []string {
-	l.mu.Lock()
-	f := l.now
-	l.mu.Unlock()
-	if f == nil {
-		return nil
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.model.analysis.analyzer.TopicsWithoutGroup(lacks)
+func (l *Live) TopicsWithoutGroup(lacks func(group string) bool) (topics []string) {
+	l.withFeed(func(f *feed) { topics = f.model.analysis.analyzer.TopicsWithoutGroup(lacks) })
+	return topics
 }
 
 // refreshFindings computes the findings if nobody has asked for them for a long time.

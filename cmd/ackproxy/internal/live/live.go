@@ -150,20 +150,27 @@ func (l *Live) leave() {
 	}
 }
 
-// Number returns the number of a member on the page, or nil.
-func (l *Live) Number(group, member string) *int {
+// withFeed calls use with the lock of the current feed, if there is one.
+func (l *Live) withFeed(use func(*feed)) {
 	l.mu.Lock()
 	f := l.now
 	l.mu.Unlock()
 	if f == nil {
-		return nil
+		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if m, ok := f.model.members.Peek(memberKey{group, member}); ok {
-		return &m.n
-	}
-	return nil
+	use(f)
+}
+
+// Number returns the number of a member on the page, or nil.
+func (l *Live) Number(group, member string) (number *int) {
+	l.withFeed(func(f *feed) {
+		if m, ok := f.model.members.Peek(memberKey{group, member}); ok {
+			number = &m.n
+		}
+	})
+	return number
 }
 
 // Run reads the log even without viewers, until it ends or ctx is cancelled. It returns the error of the log.
