@@ -58,7 +58,7 @@ type Outside struct {
 	// Silent has the streams whose heartbeats have stopped, with the time of the last one. It is nil if there are no
 	// heartbeats to go by.
 	Silent map[string]time.Time
-	// SilentGroups has the groups that the last heartbeat of such a stream names.
+	// SilentGroups has the groups that the heartbeats of such a stream name, and those of its replicas.
 	SilentGroups map[string][]string
 	// OneProxy says that the lines are those of one proxy, of which the group may have several.
 	OneProxy bool

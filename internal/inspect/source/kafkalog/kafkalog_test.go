@@ -156,6 +156,23 @@ func TestSilentProxies(t *testing.T) {
 	}
 }
 
+// A member of the record's group may have moved to it after its last heartbeat.
+func TestSilentReplicaMayHaveHadTheRecord(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+	beat := func(ago time.Duration, name, groups string) {
+		r.put("audit.index", 1, ago, `{"v":1,"kind":"heartbeat","stream":"`+name+`/1","groups":[`+groups+`]}`)
+	}
+	beat(time.Minute, "replica", `"mail"`)
+	beat(time.Minute, "stranger", `"payouts"`)
+	r.put("audit", 0, time.Minute, string(r.proxy.Settle(nil, 7, 7, 1, "release")))
+	beat(0, "alive", `"mail","`+r.proxy.Group+`"`)
+	found, err := r.topic.Find(r.ctx, source.Record{Topic: "orders", Offset: 7}, r.proxy.Group)
+	r.check(err)
+	if len(found.Silent) != 1 || found.Silent[0].Stream != "replica/1" {
+		t.Errorf("the silent runs are %v, want only replica/1", found.Silent)
+	}
+}
+
 func TestLinesNameKilledRuns(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
 	r.put("audit.index", 1, 3*time.Minute, `{"v":1,"kind":"heartbeat","stream":"pod-a/1"}`)

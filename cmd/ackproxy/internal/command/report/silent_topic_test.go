@@ -18,7 +18,7 @@ import (
 )
 
 // topicWithLastHeartbeat returns the address of an audit topic. In it, billing works well through pod-b from the time 900 to 1500,
-// and the heartbeats of pod-a end with last, at a time. If last has a line, a copy of that follows in the index.
+// which also serves payouts. The heartbeats of pod-a end with last, at a time. If last has a line, a copy of that follows in the index.
 func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) string {
 	t.Helper()
 	const index = "audit" + audittopic.IndexSuffix
@@ -49,7 +49,7 @@ func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) str
 	line := last.Line
 	last.Line = nil
 	for now := 0.0; now < 2000; now += 10 {
-		write(audittopic.KindHeartbeat, audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing"}}, now)
+		write(audittopic.KindHeartbeat, audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing", "payouts"}}, now)
 		if now == at {
 			write(audittopic.KindHeartbeat, last, now)
 		}
@@ -73,13 +73,14 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 		at   float64
 		want findings.Answer
 	}{
-		"in the period":           {audittopic.Entry{Groups: billing}, 1300, findings.NotChecked},
-		"just before it":          {audittopic.Entry{Groups: billing}, 1190, findings.NotChecked},
-		"twenty minutes before":   {audittopic.Entry{Groups: billing}, 0, findings.NotChecked},
-		"after it":                {audittopic.Entry{Groups: billing}, 1450, findings.OK},
-		"it has stopped":          {audittopic.Entry{Groups: billing, Stopped: true}, 0, findings.OK},
-		"only a line says so":     {audittopic.Entry{Groups: billing, Line: []byte(stop)}, 0, findings.OK},
-		"it serves another group": {audittopic.Entry{Groups: mail}, 0, findings.OK},
+		"in the period":            {audittopic.Entry{Groups: billing}, 1300, findings.NotChecked},
+		"just before it":           {audittopic.Entry{Groups: billing}, 1190, findings.NotChecked},
+		"twenty minutes before":    {audittopic.Entry{Groups: billing}, 0, findings.NotChecked},
+		"after it":                 {audittopic.Entry{Groups: billing}, 1450, findings.OK},
+		"it has stopped":           {audittopic.Entry{Groups: billing, Stopped: true}, 0, findings.OK},
+		"only a line says so":      {audittopic.Entry{Groups: billing, Line: []byte(stop)}, 0, findings.OK},
+		"it is a replica of pod-b": {audittopic.Entry{Groups: []string{"payouts"}}, 1190, findings.NotChecked},
+		"it serves another group":  {audittopic.Entry{Groups: mail}, 0, findings.OK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := []string{"report", "-o", "json", "--from", topicWithLastHeartbeat(t, c.last, c.at),
