@@ -59,23 +59,6 @@ func Read(ctx context.Context, client *kgo.Client, groups ...string) ([]Partitio
 	return partitions, result.err()
 }
 
-func describeOffsets(ctx context.Context, client *kgo.Client, groups []string) *answers {
-	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	for _, group := range slices.Compact(slices.Sorted(slices.Values(groups))) {
-		// Without a list of topics, the broker describes all that the group has.
-		request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group})
-	}
-
-	result := &answers{}
-	for _, shard := range client.RequestSharded(ctx, request) {
-		result.addShard(shard)
-	}
-	slices.SortFunc(result.partitions, func(a, b Partition) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return result
-}
-
 // answers collects the answers of all coordinators.
 type answers struct {
 	partitions []Partition
