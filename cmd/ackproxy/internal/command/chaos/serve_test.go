@@ -31,8 +31,13 @@ import (
 // serve starts "chaos serve", and returns it with its standard input.
 func serve(t *testing.T, args ...string) (*clitest.Instance, io.Closer) {
 	t.Helper()
+	return serveWith(t, os.Stderr, args...)
+}
+
+func serveWith(t *testing.T, stderr *os.File, args ...string) (*clitest.Instance, io.Closer) {
+	t.Helper()
 	cmd := clitest.Command(t, append([]string{"chaos", "serve", "--until-stdin-closes"}, args...)...)
-	cmd.Stderr = os.Stderr
+	cmd.Stderr = stderr
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
@@ -138,6 +143,25 @@ func TestServeCanBePaused(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitText(p, record, `"state":"accepted"`)
+}
+
+func TestServeWarnsOfABadEdit(t *testing.T) {
+	t.Parallel()
+	rules := clitest.ConfigFile(t, "rules: []")
+	said := clitest.ConfigFile(t, "")
+	stderr, err := os.OpenFile(said, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stderr.Close()
+	serveWith(t, stderr, "--rules", rules)
+	if err := os.WriteFile(rules, []byte("rules: [{name: stop, mtach: {}}]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "a warning that names the mistake", func() bool {
+		text, _ := os.ReadFile(said)
+		return strings.Contains(string(text), "warning: the file of rules cannot be used") && strings.Contains(string(text), "mtach")
+	})
 }
 
 func TestServeMistakes(t *testing.T) {

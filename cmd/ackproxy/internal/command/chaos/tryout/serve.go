@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"os/signal"
+	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -45,11 +46,14 @@ func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
 	c := app.Embedded(s.brokers, io.Discard)
 	c.Listen = service.Listen
 	c.Chaos.Allowed = true
-	if service.Rules != "" {
+	log := zerolog.Nop()
+	if service.Rules != "" { // an edit that cannot be used must not pass unnoticed
+		lines := zerolog.ConsoleWriter{Out: warnings(service.Warn), NoColor: true, PartsOrder: []string{zerolog.MessageFieldName}}
+		log = zerolog.New(lines).Level(zerolog.WarnLevel)
 		c.Policies = append(c.Policies, config.RulesFrom(service.Rules))
 	}
 	c.Drain.Timeout = time.Second // a test may have left its consumer running
-	a, err := app.New(ctx, c, zerolog.Nop(), app.Options{Admin: admin, ForTests: true})
+	a, err := app.New(ctx, c, log, app.Options{Admin: admin, ForTests: true})
 	if err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
@@ -70,4 +74,12 @@ func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
 		}
 	}
 	return err
+}
+
+// warnings passes on each line of a log.
+type warnings func(string)
+
+func (warn warnings) Write(line []byte) (int, error) {
+	warn(strings.TrimSpace(string(line)))
+	return len(line), nil
 }
