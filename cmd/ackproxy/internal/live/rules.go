@@ -166,15 +166,4 @@ func proxiesInLog(r *findings.Report, group string) map[string]bool {
 }
 
 // someProxies names the first proxies, and counts the others.
-func someProxies(names []string) string {
-	const most = 3
-	var shown []string
-	for _, name := range names[:min(len(names), most)] {
-		shown = append(shown, term.Visible(name))
-	}
-	text := strings.Join(shown, ", ")
-	if more := len(names) - most; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
+func someProxies(names []string) string { return term.Few(names, 3) }

@@ -47,6 +47,19 @@ func Visible(text string) string {
 // controls matches characters that control a terminal or are invisible, and that JSON does not escape.
 var controls = regexp.MustCompile(`[\x7f-\x{9f}\x{200b}-\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
 
+// Few lists the first of some names, as Visible does, and counts the others.
+func Few(names []string, most int) string {
+	var shown []string
+	for _, name := range names[:min(len(names), most)] {
+		shown = append(shown, Visible(name))
+	}
+	text := strings.Join(shown, ", ")
+	if more := len(names) - most; more > 0 {
+		return fmt.Sprintf("%s and %d more", text, more)
+	}
+	return text
+}
+
 // WriteJSON writes v as one line of JSON, without HTML escapes.
 func WriteJSON(w io.Writer, v any) error {
 	var line bytes.Buffer

@@ -93,17 +93,7 @@ func (o *output) printChange() {
 }
 
 // few names the first of some proxies or rules.
-func few(names []string) string {
-	const most = 5
-	var shown []string
-	for _, name := range names[:min(len(names), most)] {
-		shown = append(shown, term.Visible(name))
-	}
-	if more := len(names) - most; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), more)
-	}
-	return strings.Join(shown, ", ")
-}
+func few(names []string) string { return term.Few(names, 5) }
 
 // nearest continues a sentence about a name that is not among the known ones.
 func nearest(name string, known []string) string {

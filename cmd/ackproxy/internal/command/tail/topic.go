@@ -2,7 +2,6 @@ package tail
 
 import (
 	"bytes"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -168,12 +167,7 @@ func (m *topicMatcher) leftOut() string {
 	if len(m.undecided) == 0 || len(m.wanted) == idLength && !m.foundName() {
 		return ""
 	}
-	const shown = 3
-	ids := slices.Sorted(maps.Keys(m.undecided))
-	list := term.Visible(strings.Join(ids[:min(len(ids), shown)], ", "))
-	if len(ids) > shown {
-		list += fmt.Sprintf(" and %d more", len(ids)-shown)
-	}
+	list := term.Few(slices.Sorted(maps.Keys(m.undecided)), 3)
 	return "left out lines that have only the id of their topic (" + list + "); to see them, write --topic=ID"
 }
 
