@@ -51,9 +51,12 @@ func (a Aspect) valueOf(p *Proxy) (value []string, known bool) {
 // podName matches what Kubernetes appends to the name of a workload, and the number of a host. Its random parts have no vowels.
 var podName = regexp.MustCompile(`^(.+?)(?:(?:-[b-df-hj-np-tv-xz0-9]{6,10})?-[b-df-hj-np-tv-xz0-9]{5}|-\d+)$`)
 
-// workloadOf returns what a name has in common with those of its replicas, or "" if it does not look like a replica's.
-func workloadOf(name string) string {
-	if parts := podName.FindStringSubmatch(name); parts != nil {
+// address matches the name of a host that is made of its address, as on EC2. It says nothing about what runs there.
+var address = regexp.MustCompile(`(-\d{1,3}){4}$`)
+
+// WorkloadOf returns what a name has in common with those of its replicas, or "" if it does not look like a replica's.
+func WorkloadOf(name string) string {
+	if parts := podName.FindStringSubmatch(name); parts != nil && !address.MatchString(name) {
 		return parts[1]
 	}
 	return ""
@@ -79,7 +82,7 @@ func (c *cohort) isPeerOf(other *cohort) bool {
 func groupsByWorkload(all []Proxy) map[string][]string {
 	groups := map[string][]string{}
 	for _, p := range all {
-		workload := workloadOf(p.Name)
+		workload := WorkloadOf(p.Name)
 		for _, group := range p.Groups {
 			known := groups[workload]
 			if workload != "" && len(known) < maxGroups && !slices.Contains(known, group) {
@@ -99,7 +102,7 @@ func comparePeers(all []Proxy) {
 		if p.State != Running && p.State != NoEnd {
 			continue
 		}
-		workload := workloadOf(p.Name)
+		workload := WorkloadOf(p.Name)
 		groups := p.Groups
 		if len(groups) == 0 {
 			groups = inherited[workload]

@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -15,6 +16,9 @@ type Replicas struct {
 	// groups has those of all runs with a trait. It is built at the first question, since most fleets have no silent run.
 	groups map[trait]map[string]bool
 }
+
+// maxBorrowed keeps invented names from making each answer as large as the log.
+const maxBorrowed = 16 * maxGroups
 
 // trait is what replicas have in common. One of its fields is set.
 type trait struct{ workload, group string }
@@ -33,7 +37,7 @@ func (x *Replicas) Groups(silent *Run) []string {
 	}
 	borrowed := map[string]bool{}
 	for _, t := range silent.traits() {
-		addBounded(borrowed, slices.Sorted(maps.Keys(x.groups[t])))
+		addBounded(borrowed, maps.Keys(x.groups[t]))
 	}
 	all := slices.AppendSeq(own, maps.Keys(borrowed))
 	slices.Sort(all)
@@ -52,26 +56,33 @@ func (x *Replicas) collect() {
 			if x.groups[t] == nil {
 				x.groups[t] = map[string]bool{}
 			}
-			addBounded(x.groups[t], r.groups)
+			addBounded(x.groups[t], slices.Values(r.groups))
 		}
 	}
 }
 
-// addBounded keeps invented names from making each answer as large as the log.
-func addBounded(set map[string]bool, groups []string) {
-	for _, group := range groups {
-		if len(set) >= 4*maxGroups {
+func addBounded(set map[string]bool, groups iter.Seq[string]) {
+	for group := range groups {
+		if len(set) >= maxBorrowed {
 			return
 		}
 		set[group] = true
 	}
 }
 
-func (r *Run) traits() (all []trait) {
-	if workload := workloadOf(coverage.ProxyOf(r.Stream)); workload != "" {
+// AreReplicas reports whether two proxies are, by their names and groups.
+func AreReplicas(a, b *Proxy) bool {
+	theirs := traitsOf(b.Name, b.Groups)
+	return slices.ContainsFunc(traitsOf(a.Name, a.Groups), func(t trait) bool { return slices.Contains(theirs, t) })
+}
+
+func (r *Run) traits() []trait { return traitsOf(coverage.ProxyOf(r.Stream), r.groups) }
+
+func traitsOf(name string, groups []string) (all []trait) {
+	if workload := WorkloadOf(name); workload != "" {
 		all = append(all, trait{workload: workload})
 	}
-	for _, group := range r.groups {
+	for _, group := range groups {
 		all = append(all, trait{group: group})
 	}
 	return all

@@ -35,3 +35,17 @@ func TestSilentRunMayHaveTheGroupsOfItsReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesOfReplicas(t *testing.T) {
+	t.Parallel()
+	for names, want := range map[[2]string]bool{
+		{"gateway-0", "gateway-1"}:       true,
+		{"gateway-0", "billing-0"}:       false,
+		{"ip-10-0-1-23", "ip-10-0-1-87"}: false,
+		{"edge", "core"}:                 false,
+	} {
+		if got := AreReplicas(&Proxy{Name: names[0]}, &Proxy{Name: names[1]}); got != want {
+			t.Errorf("%q are replicas: %v, want %v", names, got, want)
+		}
+	}
+}

@@ -86,7 +86,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 			return Stories(ctx, topic, record, group, quiet)
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
-		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.summary().Complete() },
+		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.reading().Complete() },
 		Sink: roster.TopicSink, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p
@@ -114,7 +114,7 @@ func (p *Page) Handler(anywhere bool) http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if p.monitor != nil && !p.monitor.connected() && !p.awaitsFirstProxy(r.Context()) {
+		if p.monitor != nil && !p.monitor.reading().Connected && !p.awaitsFirstProxy(r.Context()) {
 			http.Error(w, "waiting for the audit topic", http.StatusServiceUnavailable)
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -170,6 +171,19 @@ func TestSilentReplicaMayHaveHadTheRecord(t *testing.T) {
 	r.check(err)
 	if len(found.Silent) != 1 || found.Silent[0].Stream != "replica/1" {
 		t.Errorf("the silent runs are %v, want only replica/1", found.Silent)
+	}
+}
+
+func TestSilentRunHasTheGroupsThatALargeReplicaOnlyStates(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+	r.put("audit.index", 1, 10*time.Minute, `{"v":1,"kind":"heartbeat","stream":"gateway-0/1","groups":["mail"]}`)
+	r.put("audit.index", 1, 0, `{"v":1,"kind":"status","stream":"gateway-1/1","line":{"v":1,"type":"audit.control","id":"01",`+
+		`"stream":{"id":"gateway-1/1","seq":2},"time":{"event":"2026-01-15T09:00:00.000000Z"},"control":{"kind":"status","status":{"groups":[{"name":"billing"}]}}}}`)
+	r.put("audit.index", 1, 0, `{"v":1,"kind":"heartbeat","stream":"gateway-1/1"}`)
+	read, err := r.topic.Lines(r.ctx, time.Now().Add(-time.Hour), time.Time{}, func([]byte) {})
+	r.check(err)
+	if want := []string{"billing", "mail"}; len(read.Silent) != 1 || !slices.Equal(read.Silent[0].Groups, want) {
+		t.Errorf("the silent runs are %v, want gateway-0/1 with the groups %q", read.Silent, want)
 	}
 }
 

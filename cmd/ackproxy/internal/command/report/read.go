@@ -3,7 +3,6 @@ package report
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -344,12 +343,14 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	if read.Expired.After(a.since) {
 		a.outside.Lacks = append(a.outside.Lacks, coverage.ExpiredLines(read.Expired))
 	}
+	if read.RunsErr != nil {
+		a.outside.Unread = "Silent proxies may not be noticed: " + read.RunsErr.Error() + ". Choose a shorter time."
+	}
 	if !read.End.IsZero() || len(read.Silent) > 0 {
 		a.outside.Silent = map[string]time.Time{}
 	}
 	if others := a.noteSilent(&read); others != nil {
-		cli.Warn(cmd)(fmt.Sprintf("silent, and not known to serve this group: %s. The answers lack what it has begun to do there since",
-			term.Visible(strings.Join(others[:min(len(others), 5)], ", "))))
+		cli.Warn(cmd)("silent, and not known to serve this group: " + term.Few(others, 5) + ". The answers lack what the group has begun to do there since")
 	}
 	return a, nil
 }
@@ -378,5 +379,6 @@ func (a *analysis) noteSilent(read *kafkalog.Coverage) (others []string) {
 			others = append(others, coverage.ProxyOf(s.Stream))
 		}
 	}
-	return others
+	slices.Sort(others)
+	return slices.Compact(others)
 }
