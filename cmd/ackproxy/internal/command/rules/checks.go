@@ -211,7 +211,7 @@ func (e *edit) warnOfTakeOut(r *rules.Rule) {
 			}
 			if !hasOtherMember(&g, &r.Match) {
 				groups = append(groups, g.Name)
-				several[g.Name] = g.Held != nil && g.Held.Members > max(len(g.Held.Holders), 1)
+				several[g.Name] = several[g.Name] || g.Held != nil && g.Held.Members > max(len(g.Held.Holders), 1)
 			}
 			if g.Remote {
 				e.out.warn("%s has members of %s from other machines. On a gateway, this selects all that use the replica, and those whose "+

@@ -83,7 +83,7 @@ func TestChecksOfAFleet(t *testing.T) {
 		"one is silent":                       {nil, silence, 0, "not checked: b is gone", true},
 		"one is silent, and --wait":           {[]string{"--wait"}, silence, 1, "b may still deliver, unless it is gone", true},
 		"a silent one had only another group": {[]string{"--wait"}, silentStranger(noRules), 1, "b may still deliver, unless it is gone", true},
-		"and other rules":                     {[]string{"--wait"}, silentStranger("rules: [] # mail"), 0, "not checked: b, silent and with other rules", true},
+		"and other rules":                     {[]string{"--wait"}, silentStranger("rules: [] # mail"), 0, "not checked: b, silent and with other groups", true},
 		"one is known to be gone":             {[]string{"--wait", "--force"}, silence, 0, "No member holds a record of the group on a.", true},
 		"the pod is silent":                   {[]string{"--pod", "b"}, silence, 0, "not known whether this is in force. The change has reached a.", true},
 		"0.8.0 with the same text":            {[]string{"--note", "x"}, otherApplication, 1, "if it reads another file, add --force", false},
@@ -128,6 +128,41 @@ func TestChecksOfAFleet(t *testing.T) {
 			if written := textOf(t, file) != noRules; written != c.written {
 				t.Errorf("the file was written: %v, want %v", written, c.written)
 			}
+		})
+	}
+}
+
+func TestWaitBesideASilentProxyOfOtherGroups(t *testing.T) {
+	t.Parallel()
+	const older = "rules: [] # before an edit"
+	for name, c := range map[string]struct {
+		name, rules string
+		groups      []string
+		fromLook    int // at which it is silent
+		status      int
+	}{
+		"a replica by its name":    {"gateway-1", older, []string{"mail"}, 1, 1},
+		"a replica by a group":     {"edge", older, []string{"orders"}, 1, 1},
+		"no group is known":        {"edge", older, nil, 1, 1},
+		"it falls silent later":    {"gateway-1", older, []string{"mail"}, 2, 1},
+		"a pod of another program": {"mail-7d9f8b6c5-x2k4q", noRules, []string{"mail"}, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := rulesFile(t, noRules)
+			var looks atomic.Int32
+			admin := serve(t, map[string]func() any{"/status": func() any {
+				text, _ := os.ReadFile(file)
+				a := standIn("gateway-0", "0.9.0", text)
+				a.Groups = append(a.Groups, "orders")
+				b := standIn(c.name, "0.9.0", []byte(c.rules))
+				b.Groups, b.Status.Groups = c.groups, nil
+				if int(looks.Add(1)) >= c.fromLook {
+					b.State, b.LastStatus, b.Status = roster.Silent, b.Status, nil
+				}
+				return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{a, b}}
+			}})
+			want := map[int]string{0: "not checked: " + c.name, 1: c.name + " may still deliver"}[c.status]
+			execute("pause", "payouts", "--rules", file, admin, patiently, "--wait").want(t, c.status, want)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 )
 
 // This file is for --wait. A record that is no longer locked does not prove that the work on it has ended.
@@ -83,23 +84,30 @@ func (w *watch) cannotTell(p *proxy) bool {
 }
 
 // silentStrangers is about the silent proxies that are not known to serve the group. Any of them may have got a member of it since.
-// It returns those that have had this file of rules, and warns of the others.
-func (w *watch) silentStrangers() (withFile []string) {
+// It returns those for which that is likely, and warns of the others.
+func (w *watch) silentStrangers() (likely []string) {
 	var others []string
-	for _, p := range w.first.proxies {
-		if !p.silent || !w.change.selects(p.name) || slices.ContainsFunc(w.latest, func(known proxy) bool { return known.id == p.id }) {
-			continue
-		}
-		if last := (proxy{status: p.lastStatus}); last.hasChecksum(w.before.Checksum()) {
-			withFile = append(withFile, p.name)
-		} else {
+	for _, id := range slices.Sorted(maps.Keys(w.silent)) {
+		p := w.silent[id]
+		switch {
+		case !w.change.selects(p.name), slices.ContainsFunc(w.latest, func(known proxy) bool { return known.id == id }):
+		case len(p.groups) == 0, slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareFile(&p):
+			likely = append(likely, p.name)
+		default:
 			others = append(others, p.name)
 		}
 	}
 	if others != nil {
-		w.out.warn("not checked: %s, silent and with other rules. A member that has begun to use it since can still get records", few(others))
+		w.out.warn("not checked: %s, silent and with other groups. A member that has begun to use it since can still get records", few(others))
 	}
-	return withFile
+	return likely
+}
+
+// mayShareFile reports whether a silent proxy has had the same rules. That says nothing about a pod of another workload,
+// because all applications begin with an empty file.
+func (w *watch) mayShareFile(p *proxy) bool {
+	last := proxy{status: p.lastStatus}
+	return last.hasChecksum(w.before.Checksum()) && roster.WorkloadOf(p.name) == ""
 }
 
 func (w *watch) awaitDrain() error {

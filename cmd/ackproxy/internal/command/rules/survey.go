@@ -34,6 +34,10 @@ func (p *proxy) hasChecksum(sum string) bool {
 	return p.has(func(set proxystatus.RuleSet) bool { return set.SHA256 == sum })
 }
 
+func (p *proxy) isReplicaOf(other proxy) bool {
+	return roster.AreReplicas(&roster.Proxy{Name: p.name, Groups: p.groups}, &roster.Proxy{Name: other.name, Groups: other.groups})
+}
+
 // survey has the proxies at one time.
 type survey struct {
 	proxies []proxy

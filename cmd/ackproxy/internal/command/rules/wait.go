@@ -32,6 +32,7 @@ type watch struct {
 	*edit
 	latest    []proxy          // those that are concerned
 	holding   map[string]proxy // by name: those that had held records at their latest answer
+	silent    map[string]proxy // by id: all that were silent when they were last listed
 	gaps      []string         // why there may be others
 	answered  map[string]bool  // the ids of those that have had a status since the command began
 	accepted  map[string]bool  // the checksums of the versions of the file that have the change
@@ -41,7 +42,7 @@ type watch struct {
 }
 
 func (e *edit) await() error {
-	w := &watch{edit: e, holding: map[string]proxy{}, answered: map[string]bool{}, accepted: map[string]bool{e.after.Checksum(): true}}
+	w := &watch{edit: e, holding: map[string]proxy{}, silent: map[string]proxy{}, answered: map[string]bool{}, accepted: map[string]bool{e.after.Checksum(): true}}
 	w.note(e.first)
 	if err := w.awaitRules(); err != nil {
 		return err
@@ -65,9 +66,14 @@ func (w *watch) note(s survey) {
 	isKept := func(p proxy) bool {
 		return slices.ContainsFunc(w.latest, func(kept proxy) bool { return kept.id == p.id })
 	}
-	for _, p := range s.proxies { // one that has been waited for stays so, whatever its rules are by now
-		if w.answered[p.id] && !isKept(p) {
+	for _, p := range s.proxies {
+		if w.answered[p.id] && !isKept(p) { // one that has been waited for stays so, whatever its rules are by now
 			w.latest = append(w.latest, p)
+		}
+		if p.silent {
+			w.silent[p.id] = p
+		} else {
+			delete(w.silent, p.id)
 		}
 	}
 	for _, p := range earlier {
