@@ -97,7 +97,7 @@ type budget struct {
 	updated   time.Time
 	busyUntil time.Time // its latest request, or the end of its latest delay
 
-	accepts       bool    // it has accepted a record
+	accepts       bool    // it has accepted a record since its first failure
 	first, failed float64 // its recent first deliveries, and those of them that have failed
 	spent         [accounts]time.Duration
 
