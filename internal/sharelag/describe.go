@@ -12,13 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupsAtOnce is for how many groups a coordinator is asked at a time. A broker reads their state through the queue in which
+// GroupsAtOnce is for how many groups a coordinator is asked at a time. A broker reads their state through the queue in which
 // it also writes acknowledgements, and goes on when the asker has given up. A few questions for hundreds of groups stall all share groups.
-const groupsAtOnce = 32
+const GroupsAtOnce = 32
 
 // describeOffsets is Read with the partitions that have no start offset, and without their logs.
 func describeOffsets(ctx context.Context, client *kgo.Client, groups []string) *answers {
-	lists := byCoordinator(ctx, client, slices.Compact(slices.Sorted(slices.Values(groups))))
+	lists := byCoordinator(ctx, client, withoutRepeats(groups))
 	shards := make([][]kgo.ResponseShard, len(lists))
 	var asking sync.WaitGroup
 	for i, list := range lists {
@@ -36,9 +36,21 @@ func describeOffsets(ctx context.Context, client *kgo.Client, groups []string) *
 	return result
 }
 
+// withoutRepeats keeps the order: if the time runs out, the caller's first groups have their answers.
+func withoutRepeats(groups []string) (distinct []string) {
+	seen := map[string]bool{}
+	for _, group := range groups {
+		if !seen[group] {
+			seen[group] = true
+			distinct = append(distinct, group)
+		}
+	}
+	return distinct
+}
+
 // byCoordinator splits many groups, so that a coordinator which does not answer holds up only its own.
 func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (lists [][]string) {
-	if len(groups) <= groupsAtOnce {
+	if len(groups) <= GroupsAtOnce {
 		return [][]string{groups}
 	}
 	request := kmsg.NewPtrFindCoordinatorRequest()
@@ -65,7 +77,7 @@ func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (li
 // askInTurn asks for a few groups at a time. When a question gets no answer, the remaining groups fail with it.
 func askInTurn(ctx context.Context, client *kgo.Client, groups []string) (shards []kgo.ResponseShard) {
 	var unanswered error
-	for some := range slices.Chunk(groups, groupsAtOnce) {
+	for some := range slices.Chunk(groups, GroupsAtOnce) {
 		request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 		for _, group := range some {
 			// Without a list of topics, the broker describes all that the group has.
@@ -75,12 +87,30 @@ func askInTurn(ctx context.Context, client *kgo.Client, groups []string) (shards
 			shards = append(shards, kgo.ResponseShard{Req: request, Err: unanswered})
 			continue
 		}
-		for _, shard := range client.RequestSharded(ctx, request) {
-			shards = append(shards, shard)
-			if _, refused := errors.AsType[*kerr.Error](shard.Err); !refused {
-				unanswered = cmp.Or(unanswered, shard.Err)
-			}
-		}
+		turn := client.RequestSharded(ctx, request)
+		shards = append(shards, turn...)
+		unanswered = whyUnanswered(turn)
 	}
 	return shards
+}
+
+// whyUnanswered returns nil if any group of a question has an answer, or a refusal that is about itself.
+func whyUnanswered(shards []kgo.ResponseShard) (why error) {
+	var errs []error
+	for _, shard := range shards {
+		if shard.Err != nil {
+			errs = append(errs, shard.Err)
+			continue
+		}
+		for _, group := range shard.Resp.(*kmsg.DescribeShareGroupOffsetsResponse).Groups {
+			errs = append(errs, kerr.ErrorForCode(group.ErrorCode))
+		}
+	}
+	for _, err := range errs {
+		if code, isCode := errors.AsType[*kerr.Error](err); err == nil || isCode && !code.Retriable {
+			return nil
+		}
+		why = err
+	}
+	return why
 }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,5 +54,45 @@ func TestManyGroupsAreAskedForInTurn(t *testing.T) {
 	}
 	if want := len(groups) - 64; len(result.failures) != want || !errors.Is(result.err(), context.Canceled) {
 		t.Errorf("%d groups have failed with %v, want %d as cancelled", len(result.failures), result.err(), want)
+	}
+}
+
+func TestCoordinatorWithoutAnswersFailsOnlyItsGroups(t *testing.T) {
+	t.Parallel()
+	for refusal, wantQuestions := range map[*kerr.Error]int{kerr.CoordinatorLoadInProgress: 1, kerr.GroupAuthorizationFailed: 3} {
+		cluster := testkit.Broker(t, kfake.NumBrokers(2))
+		byNode := map[int32][]string{}
+		for i := 0; len(byNode[0]) < 96 || len(byNode[1]) < 96; i++ {
+			group := fmt.Sprint("group-", i)
+			node := cluster.CoordinatorFor(group)
+			byNode[node] = append(byNode[node], group)
+		}
+		var questions [2]atomic.Int32
+		cluster.ControlKey(kmsg.DescribeShareGroupOffsets.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			cluster.KeepControl()
+			node := cluster.CurrentNode()
+			questions[node].Add(1)
+			response := r.ResponseKind().(*kmsg.DescribeShareGroupOffsetsResponse)
+			for _, asked := range r.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
+				group := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: asked.GroupID}
+				if node == 0 {
+					group.ErrorCode = refusal.Code
+				}
+				response.Groups = append(response.Groups, group)
+			}
+			return response, nil, true
+		})
+		client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RequestRetries(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		result := describeOffsets(t.Context(), client, slices.Concat(byNode[0][:96], byNode[1][:96]))
+		client.Close()
+		if got := [2]int{int(questions[0].Load()), int(questions[1].Load())}; got != [2]int{wantQuestions, 3} {
+			t.Errorf("%s: the two brokers got %v questions, want %d and 3", refusal.Message, got, wantQuestions)
+		}
+		if len(result.failures) != 96 || !errors.Is(result.err(), refusal) {
+			t.Errorf("%s: %d groups have failed with %v, want the 96 of one broker", refusal.Message, len(result.failures), result.err())
+		}
 	}
 }
