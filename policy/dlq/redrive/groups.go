@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/sharelag"
 )
 
 // bystanders finds the groups that receive a returned record although they did not reject it.
@@ -150,18 +152,23 @@ func (r *run) addSharePositions(ctx context.Context, readers map[string][]string
 		}
 		topics = append(topics, t)
 	}
-	q := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	for _, name := range groups {
-		q.Groups = append(q.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name, Topics: topics})
-	}
-	answer, err := q.RequestWith(ctx, r.client)
-	if err != nil {
-		return err
+	var described []kmsg.DescribeShareGroupOffsetsResponseGroup
+	for some := range slices.Chunk(groups, sharelag.GroupsAtOnce) {
+		q := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+		for _, name := range some {
+			q.Groups = append(q.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name, Topics: topics})
+		}
+		answer, err := q.RequestWith(ctx, r.client)
+		if err != nil {
+			return err
+		}
+		described = append(described, answer.Groups...)
 	}
 	started := func(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) bool {
 		return p.ErrorCode == 0 && p.StartOffset >= 0
 	}
-	for _, g := range answer.Groups {
+	var err error
+	for _, g := range described {
 		err = errors.Join(err, kerr.ErrorForCode(g.ErrorCode))
 		for _, t := range g.Topics {
 			if slices.ContainsFunc(t.Partitions, started) {
