@@ -61,9 +61,11 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 		}
 		err := p.lag.refresh(ctx, source, served)
 		pause := live.LagPause(0)
+		if err == nil || p.lag.Latest().Answered() { // brokers that are down are not burdened, and should be missed only briefly
+			pause = live.LagPause(time.Since(began))
+		}
 		if err == nil {
 			failures = 0
-			pause = live.LagPause(time.Since(began))
 		} else {
 			failures++
 		}
