@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -134,35 +135,46 @@ func TestChecksOfAFleet(t *testing.T) {
 
 func TestWaitBesideASilentProxyOfOtherGroups(t *testing.T) {
 	t.Parallel()
-	const older = "rules: [] # before an edit"
+	const (
+		older = "rules: [] # before an edit"
+		retry = "rules: [{name: retry, match: {group: mail, type: reject}, do: {change: release}}]\n"
+	)
+	mail := []string{"mail"}
 	for name, c := range map[string]struct {
-		name, rules string
-		groups      []string
-		fromLook    int // at which it is silent
-		status      int
+		name, itsRules, file string
+		groups               []string
+		stated               proxystatus.Status
+		silentFrom           int // which look
+		wantsOK              bool
 	}{
-		"a replica by its name":    {"gateway-1", older, []string{"mail"}, 1, 1},
-		"a replica by a group":     {"edge", older, []string{"orders"}, 1, 1},
-		"no group is known":        {"edge", older, nil, 1, 1},
-		"it falls silent later":    {"gateway-1", older, []string{"mail"}, 2, 1},
-		"a pod of another program": {"mail-7d9f8b6c5-x2k4q", noRules, []string{"mail"}, 1, 0},
+		"a replica by its name":         {name: "gateway-1", itsRules: older, groups: mail},
+		"a replica by a group":          {name: "edge", itsRules: older, groups: []string{"orders"}},
+		"no group is known":             {name: "edge", itsRules: older},
+		"not all groups are known":      {name: "edge", itsRules: older, groups: mail, stated: proxystatus.Status{GroupsOmitted: 1}},
+		"only its status has the group": {name: "edge", itsRules: older, groups: mail, stated: proxystatus.Status{Groups: []proxystatus.Group{{Name: "payouts"}}}},
+		"it falls silent later":         {name: "gateway-1", itsRules: older, groups: mail, silentFrom: 2},
+		"a pod with the same rules":     {name: "west-1", itsRules: retry, file: retry, groups: mail},
+		"a pod with an empty file, too": {name: "mail-7d9f8b6c5-x2k4q", itsRules: noRules, groups: mail, wantsOK: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := rulesFile(t, noRules)
+			file := rulesFile(t, cmp.Or(c.file, noRules))
 			var looks atomic.Int32
 			admin := serve(t, map[string]func() any{"/status": func() any {
 				text, _ := os.ReadFile(file)
 				a := standIn("gateway-0", "0.9.0", text)
 				a.Groups = append(a.Groups, "orders")
-				b := standIn(c.name, "0.9.0", []byte(c.rules))
-				b.Groups, b.Status.Groups = c.groups, nil
-				if int(looks.Add(1)) >= c.fromLook {
+				b := standIn(c.name, "0.9.0", []byte(c.itsRules))
+				b.Groups, b.Status.Groups, b.Status.GroupsOmitted = c.groups, c.stated.Groups, c.stated.GroupsOmitted
+				if int(looks.Add(1)) >= c.silentFrom {
 					b.State, b.LastStatus, b.Status = roster.Silent, b.Status, nil
 				}
 				return roster.Roster{Basis: roster.FromHeartbeats, Proxies: []roster.Proxy{a, b}}
 			}})
-			want := map[int]string{0: "not checked: " + c.name, 1: c.name + " may still deliver"}[c.status]
-			execute("pause", "payouts", "--rules", file, admin, patiently, "--wait").want(t, c.status, want)
+			if c.wantsOK {
+				execute("pause", "payouts", "--rules", file, admin, patiently, "--wait").want(t, 0, "not checked: "+c.name)
+			} else {
+				execute("pause", "payouts", "--rules", file, admin, "--timeout=1ms", "--wait").want(t, 1, c.name+" may still deliver")
+			}
 		})
 	}
 }

@@ -91,7 +91,7 @@ func (w *watch) silentStrangers() (likely []string) {
 		p := w.silent[id]
 		switch {
 		case !w.change.selects(p.name), slices.ContainsFunc(w.latest, func(known proxy) bool { return known.id == id }):
-		case len(p.groups) == 0, slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareFile(&p):
+		case p.mayHaveAnyGroup(), slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareFile(&p):
 			likely = append(likely, p.name)
 		default:
 			others = append(others, p.name)
@@ -103,11 +103,11 @@ func (w *watch) silentStrangers() (likely []string) {
 	return likely
 }
 
-// mayShareFile reports whether a silent proxy has had the same rules. That says nothing about a pod of another workload,
-// because all applications begin with an empty file.
+// mayShareFile reports whether a silent proxy has had the same rules. An empty file says nothing about a pod of another
+// workload, because all applications begin with one.
 func (w *watch) mayShareFile(p *proxy) bool {
 	last := proxy{status: p.lastStatus}
-	return last.hasChecksum(w.before.Checksum()) && roster.WorkloadOf(p.name) == ""
+	return last.hasChecksum(w.before.Checksum()) && (len(w.before.Rules) > 0 || roster.WorkloadOf(p.name) == "")
 }
 
 func (w *watch) awaitDrain() error {

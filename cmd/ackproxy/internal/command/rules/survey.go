@@ -34,6 +34,11 @@ func (p *proxy) hasChecksum(sum string) bool {
 	return p.has(func(set proxystatus.RuleSet) bool { return set.SHA256 == sum })
 }
 
+// mayHaveAnyGroup is for a silent proxy.
+func (p *proxy) mayHaveAnyGroup() bool {
+	return len(p.groups) == 0 || p.lastStatus != nil && p.lastStatus.GroupsOmitted > 0
+}
+
 func (p *proxy) isReplicaOf(other proxy) bool {
 	return roster.AreReplicas(&roster.Proxy{Name: p.name, Groups: p.groups}, &roster.Proxy{Name: other.name, Groups: other.groups})
 }
@@ -72,10 +77,9 @@ func surveyOf(r roster.Roster, err error) survey {
 			p.lastStatus = row.LastStatus
 		case p.status == nil:
 			p.unknownWhy = "states no status, as before 0.8.0"
-		default:
-			for _, g := range p.status.Groups { // a roster keeps only so many
-				p.groups = append(p.groups, g.Name)
-			}
+		}
+		for _, g := range cmp.Or(p.status, p.lastStatus, &proxystatus.Status{}).Groups { // a roster keeps only so many
+			p.groups = append(p.groups, g.Name)
 		}
 		s.proxies = append(s.proxies, p)
 	}
