@@ -39,6 +39,9 @@ func (x *Replicas) Groups(silent *Run) []string {
 	for _, t := range silent.traits() {
 		addBounded(borrowed, maps.Keys(x.groups[t]))
 	}
+	if len(borrowed) == maxBorrowed {
+		return nil
+	}
 	all := slices.AppendSeq(own, maps.Keys(borrowed))
 	slices.Sort(all)
 	return slices.Compact(all)
@@ -46,7 +49,8 @@ func (x *Replicas) Groups(silent *Run) []string {
 
 // MayServe is Run.MayServe for a silent run.
 func (x *Replicas) MayServe(silent *Run, matches func(group string) bool) bool {
-	return silent.MayServe(matches) || slices.ContainsFunc(x.Groups(silent), matches)
+	groups := x.Groups(silent)
+	return groups == nil || slices.ContainsFunc(groups, matches)
 }
 
 func (x *Replicas) collect() {
