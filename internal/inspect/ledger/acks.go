@@ -80,7 +80,7 @@ func provesRights(e *story.Event) bool {
 
 // isFromKnownHolder is for an acknowledgement that names no delivery, because a proxy forgets one some time after its end.
 func (a *Ledger) isFromKnownHolder(e *story.Event) bool {
-	return provesRights(e) && a.members[memberKeyOf(e)] != nil && a.partitions[keyOf(&e.Target)] != nil
+	return provesRights(e) && a.findMember(memberKeyOf(e)) != nil && a.partitions[keyOf(&e.Target)] != nil
 }
 
 // noteUnseenDeliveries takes an acknowledgement that the broker has accepted, if its proxy has not seen all of its deliveries.

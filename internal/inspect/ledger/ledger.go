@@ -176,7 +176,7 @@ func (a *Ledger) Add(e *story.Event) {
 	case e.Type == event.TypeRequests:
 		a.addRequests(e, s)
 	case e.Type == event.TypePolicyAction:
-		a.notePolicies(e, a.members[memberKeyOf(e)], nil)
+		a.notePolicies(e, a.findMember(memberKeyOf(e)), nil)
 	case e.Type == event.TypeAcquire:
 		a.acquire(e)
 	case e.Type == event.TypeAck:

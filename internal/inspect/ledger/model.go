@@ -201,11 +201,24 @@ func memberKeyOf(e *story.Event) memberKey {
 	return key
 }
 
+// findMember returns a member that is known, or nil. One whose connections have different client ids keeps the first.
+func (a *Ledger) findMember(key memberKey) *Member {
+	if m := a.members[key]; m != nil || key.ID == "" {
+		return m
+	}
+	for _, m := range a.strays.receivers[memberName{key.Group, key.ID}] {
+		if m.stream == key.stream && m.Principal == key.Principal {
+			return m
+		}
+	}
+	return nil
+}
+
 // memberOf returns the member of a line, or nil if there are far too many. Beyond the limit, the new members of a client
 // share one entry, and beyond one and a half times the limit, those of a proxy do.
 func (a *Ledger) memberOf(e *story.Event) *Member {
 	key := memberKeyOf(e)
-	m := a.members[key]
+	m := a.findMember(key)
 	if m == nil && len(a.members) >= a.Limits.Members {
 		key.ID = Others
 		m = a.members[key]
@@ -255,7 +268,7 @@ func (a *Ledger) noteClose(e *story.Event) {
 		return
 	}
 	key, at := memberKeyOf(e), e.At().UnixMicro()
-	if m := a.members[key]; m != nil {
+	if m := a.findMember(key); m != nil {
 		m.ClosedAt = max(m.ClosedAt, at)
 		return
 	}

@@ -105,7 +105,7 @@ type settledRenew struct {
 }
 
 func (a *Ledger) noteAlreadySettled(e *story.Event) {
-	m, p := a.members[memberKeyOf(e)], a.partitions[keyOf(&e.Target)]
+	m, p := a.findMember(memberKeyOf(e)), a.partitions[keyOf(&e.Target)]
 	if m == nil || p == nil {
 		return
 	}

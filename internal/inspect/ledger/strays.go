@@ -19,9 +19,7 @@ import (
 const (
 	// maxStrays limits those that wait for their delivery. Without the other log, they wait in vain.
 	maxStrays = 1 << 18
-	// searchedStrays limits the strays that a delivery is compared with, and the batches that a stray is.
-	searchedStrays = 1024
-	skew           = int64(story.MaxSkew / 1000)
+	skew      = int64(story.MaxSkew / 1000)
 )
 
 // memberName is what a broker knows a member by.
@@ -55,6 +53,7 @@ type strays struct {
 
 // addStrays takes the ranges of an accepted acknowledgement for which its proxy knew no delivery.
 func (a *Ledger) addStrays(e *story.Event) {
+	var rest []stray
 	for first, last := range e.AckedRanges() {
 		_, named := event.Find(e.Ack.Delivery, first)
 		what := strayAction{stream: e.Origin(), closesSession: e.Request.ClosesSession}
@@ -66,19 +65,16 @@ func (a *Ledger) addStrays(e *story.Event) {
 			what.policy = change.Name
 			what.cause, _ = change.Facts()
 		}
-		a.addStray(strayKey{keyOf(&e.Target), e.Actor.MemberID}, stray{e.At().UnixMicro(), first, last, unique.Make(what)})
+		rest = append(rest, stray{e.At().UnixMicro(), first, last, unique.Make(what)})
 	}
-}
-
-func (a *Ledger) addStray(key strayKey, s stray) {
-	rest := []stray{s}
+	key := strayKey{keyOf(&e.Target), e.Actor.MemberID}
 	if p := a.partitions[key.partitionKey]; p != nil {
 		for _, m := range a.strays.receivers[memberName{key.group, key.memberID}] {
 			rest = a.applyToMember(m, p, rest)
 		}
 	}
 	if len(rest) > 0 && a.strays.count >= maxStrays {
-		a.Dropped.add(s.at, &a.Dropped.Lines, 1)
+		a.Dropped.add(rest[0].at, &a.Dropped.Lines, 1)
 		return
 	}
 	for _, s := range rest {
@@ -86,18 +82,25 @@ func (a *Ledger) addStray(key strayKey, s stray) {
 	}
 }
 
-// applyToMember applies parts of one stray to the deliveries that have been read, and returns what is left of them.
+// applyToMember applies the strays of one line to the deliveries that have been read, and returns what is left of them.
+// Limits.Parts bounds the search.
 func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	if len(rest) == 0 {
 		return nil
 	}
-	at := rest[0].at
+	line := rest[0]
+	for _, s := range rest {
+		line.first, line.last = min(line.first, s.first), max(line.last, s.last)
+	}
 	const renewals = 4 // a batch may be held for longer than one lock
-	from, _ := m.findBatch(at - renewals*p.Topic.Lock)
+	from, _ := m.findBatch(line.at - renewals*p.Topic.Lock)
 	var changed []*Batch
-	for _, b := range m.batches[from:min(from+searchedStrays, len(m.batches))] {
-		if len(rest) == 0 || b.Acquired > at+skew {
+	for _, b := range m.batches[from:] {
+		if len(rest) == 0 || b.Acquired > line.at+skew {
 			break
+		}
+		if !b.awaits(p, line) {
+			continue
 		}
 		var left []stray
 		for _, s := range rest {
@@ -112,16 +115,19 @@ func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	return rest
 }
 
-// applyWaitingStrays applies the strays that were read before their delivery.
+// applyWaitingStrays applies the strays that were read before their delivery. maxStrays bounds the search.
 func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
 	if a.strays.count == 0 {
 		return
 	}
 	key := strayKey{partitionKey{p.Topic.Group.Name, p.Topic.ID, p.Index}, b.Member.ID}
 	all := a.strays.waiting[key]
-	isOpen := func(d part) bool { return d.partition == p && !d.is(acked|finished) }
-	i := firstStrayFrom(all, b.Acquired-skew)
-	for searched := 0; i < len(all) && searched < searchedStrays && slices.ContainsFunc(b.parts, isOpen); searched++ {
+	until := b.awaitsUntil(p)
+	for i := firstStrayFrom(all, b.Acquired-skew); i < len(all) && all[i].at <= until; {
+		if !b.awaits(p, all[i]) {
+			i++
+			continue
+		}
 		rest := a.applyStray(b, p, all[i])
 		a.strays.count += len(rest) - 1
 		if len(rest) == 0 { // moving the few before it is cheaper than moving all after it
@@ -131,6 +137,7 @@ func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
 			all = slices.Replace(all, i, i+1, rest...)
 		}
 		i += len(rest)
+		until = b.awaitsUntil(p)
 	}
 	if len(all) == 0 {
 		delete(a.strays.waiting, key)
@@ -139,12 +146,30 @@ func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
 	}
 }
 
+// awaits reports whether the batch has a record of a stray that has no acknowledgement yet.
+func (b *Batch) awaits(p *Partition, s stray) bool {
+	for i := range b.parts {
+		d := &b.parts[i]
+		if d.partition == p && d.first <= s.last && s.first <= d.last && !d.is(acked|finished) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsUntil returns the end of the last lock on a record that has no acknowledgement yet, or 0.
+func (b *Batch) awaitsUntil(p *Partition) (until int64) {
+	for i := range b.parts {
+		if d := &b.parts[i]; d.partition == p && !d.is(acked|finished) {
+			until = max(until, d.lease.Status().Until)
+		}
+	}
+	return until
+}
+
 // applyStray applies a stray to the parts of a batch that their member held at its time, and returns what is left of it.
 func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
-	overlaps := func(d part) bool {
-		return d.partition == p && d.first <= s.last && s.first <= d.last && !d.is(acked|finished)
-	}
-	if !slices.ContainsFunc(b.parts, overlaps) {
+	if !b.awaits(p, s) {
 		return []stray{s}
 	}
 	for first := s.first; first <= s.last; {

@@ -133,3 +133,36 @@ func TestSecondAnswerAtTheSameProxyStaysLate(t *testing.T) {
 		})
 	}
 }
+
+// Deliveries that nobody acknowledges, and acknowledgements that wait for later deliveries, must not hide the right ones.
+func TestStraysOfABusyMember(t *testing.T) {
+	const unanswered, answered = 1100, 1100
+	l := new(logtest.Log)
+	fetching, acknowledging := overTwoProxies(l)
+	for offset := range int64(unanswered) {
+		fetching.Deliver(10+float64(offset)/1000, 2*offset, 2*offset, 1)
+	}
+	const first = 2 * unanswered
+	fetching.Deliver(14, first, first+answered-1, 1).Expire()
+	for offset := range int64(answered) {
+		acknowledging.Claim(15+float64(offset)/1000, first+offset, first+offset, event.AckAccept, logtest.Accepted)
+	}
+	inEachOrder(t, l, func(t *testing.T, v *View) {
+		if total := totalOf(v); total.Accepted != answered {
+			t.Errorf("the counts are %+v, want %d Accepts", total.Counts, answered)
+		}
+	})
+}
+
+func TestMemberWithAClientIDForEachConnection(t *testing.T) {
+	l := new(logtest.Log)
+	fetching := l.Member("pod-a")
+	delivery := fetching.Deliver(10, 0, 9, 1)
+	delivery.Client = "acknowledger"
+	delivery.Ack(11, event.AckAccept, logtest.Accepted)
+	inEachOrder(t, l, func(t *testing.T, v *View) {
+		if got, want := totalOf(v).Counts, (Counts{Delivered: 10, Accepted: 10}); got != want {
+			t.Errorf("the counts are %+v, want %+v", got, want)
+		}
+	})
+}
