@@ -59,9 +59,9 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 		if p.monitor != nil {
 			served = p.monitor.groups()
 		}
-		err := p.lag.refresh(ctx, source, served)
+		reached, err := p.lag.refresh(ctx, source, served)
 		pause := live.LagPause(0)
-		if err == nil || p.lag.Latest().Answered() { // brokers that are down are not burdened, and should be missed only briefly
+		if reached { // brokers that are down are not burdened, and should be missed only briefly
 			pause = live.LagPause(time.Since(began))
 		}
 		if err == nil {
@@ -80,8 +80,8 @@ func (p *Page) WatchLag(ctx context.Context, source *kgo.Client, warn source.War
 }
 
 // refresh replaces the answer. served has the sorted groups that the proxies serve, which come first if there are too
-// many.
-func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []string) error {
+// many. reached is true if the brokers have answered any question.
+func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []string) (reached bool, err error) {
 	listed, listErr := sharelag.Groups(ctx, source)
 	existing := len(listed)
 	listed = slices.DeleteFunc(listed, w.selected.excludes)
@@ -114,5 +114,5 @@ func (w *lagWatcher) refresh(ctx context.Context, source *kgo.Client, served []s
 	}
 	survey.Err = cmp.Or(listErr, survey.Err, selectErr)
 	w.Keep(survey)
-	return survey.Err
+	return listErr == nil || survey.Answered(), survey.Err
 }

@@ -51,7 +51,7 @@ func TestLagMetrics(t *testing.T) {
 	produce(7)
 
 	p := NewPage(nil, nil)
-	err := p.lag.refresh(ctx, source, nil)
+	_, err := p.lag.refresh(ctx, source, nil)
 	for _, want := range []string{
 		`ackproxy_fleet_share_lag_records{group="billing",partition="0",topic="orders"} 7`,
 		`ackproxy_fleet_share_start_offset{group="billing",partition="0",topic="orders"} 1`,
@@ -60,12 +60,12 @@ func TestLagMetrics(t *testing.T) {
 			t.Errorf("%v, and no %s in\n%s", err, want, text)
 		}
 	}
-	if err := p.lag.refresh(ctx, source, []string{"elsewhere"}); err == nil || !strings.Contains(err.Error(), "elsewhere") {
+	if _, err := p.lag.refresh(ctx, source, []string{"elsewhere"}); err == nil || !strings.Contains(err.Error(), "elsewhere") {
 		t.Errorf("with a group of another cluster: %v", err)
 	}
 
 	cluster.Close()
-	err = p.lag.refresh(ctx, source, nil)
+	_, err = p.lag.refresh(ctx, source, nil)
 	if text := metricsOf(p); err == nil || strings.Contains(text, "ackproxy_fleet_share_") {
 		t.Errorf("without the cluster: %v\n%s", err, text)
 	}
