@@ -113,7 +113,11 @@ func (s *Server) sweepTakeOuts(now time.Time) {
 	}
 	for _, f := range elsewhere {
 		m := f.Member
-		if !s.sessions.has(m.Key()) || s.quiet(m.Group, "heartbeats elsewhere") {
+		if !s.sessions.has(m.Key()) {
+			continue
+		}
+		s.fetchLimits.NoteLeaveUnseen(f.Limit, m.Group)
+		if s.quiet(m.Group, "heartbeats elsewhere") {
 			continue
 		}
 		s.log.Warn().Str("group", m.Group).Str("rule", f.Limit.Rule).Str("client_id", m.ClientID).Str("member", m.ID).

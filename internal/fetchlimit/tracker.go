@@ -71,14 +71,15 @@ type quota struct {
 // period is the time in which a limit is in force for a group.
 type period struct {
 	key
-	quota      quota
-	from, last time.Time // of the first and the latest fetch
-	fetches    int64
-	members    map[event.LimitedMember]time.Time // with their latest fetch
-	omitted    time.Time                         // the latest fetch of a member without room in members
-	reported   time.Time                         // zero: never
-	newMember  bool                              // since then
-	outdated   bool                              // the positions have changed since then
+	quota       quota
+	from, last  time.Time // of the first and the latest fetch
+	fetches     int64
+	members     map[event.LimitedMember]time.Time // with their latest fetch
+	omitted     time.Time                         // the latest fetch of a member without room in members
+	reported    time.Time                         // zero: never
+	newMember   bool                              // since then
+	outdated    bool                              // the positions or leaveUnseen have changed since then
+	leaveUnseen bool
 }
 
 // Note records that a limit has met a request of a member. It returns at once.
@@ -97,6 +98,16 @@ func (t *Tracker) Note(l Limit, m Member) {
 	p.last = now
 	p.fetches++
 	p.noteMember(event.LimitedMember{MemberID: shorten(m.ID), ClientID: shorten(m.ClientID)}, now)
+}
+
+// NoteLeaveUnseen records that a limit has paused a member of a group, but has met no heartbeat of it.
+func (t *Tracker) NoteLeaveUnseen(l Limit, group string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.active[key{l, group}]; p != nil && !p.leaveUnseen {
+		p.leaveUnseen = true
+		p.outdated = true
+	}
 }
 
 // AnyWaits reports whether a limit in force keeps the records of any group waiting. It takes no lock.
@@ -271,7 +282,7 @@ func (t *Tracker) describe(p *period, kind string) event.Control {
 	limit := &event.FetchLimit{
 		Group: p.group, Policy: p.Policy, Rule: p.Rule, Match: p.Match,
 		Pause: p.Pause, Leave: p.Leave, MaxRecords: p.MaxRecords, FitLock: p.FitLock, RatePerMember: p.Rate, Until: p.Until, DryRun: p.DryRun,
-		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches,
+		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches, LeaveUnseen: p.leaveUnseen,
 	}
 	if t.Positions != nil && p.KeepsWaiting() {
 		limit.Positions = t.Positions(p.group)

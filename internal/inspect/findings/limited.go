@@ -30,7 +30,8 @@ type FetchLimit struct {
 	NotOn          []string              `json:"not_on,omitempty"` // proxies that serve the group without it
 	Members        []event.LimitedMember `json:"members"`
 	MembersOmitted bool                  `json:"members_omitted,omitempty"`
-	Positions      *event.Positions      `json:"positions,omitempty"` // as last reported
+	LeaveUnseen    bool                  `json:"leave_unseen,omitempty"` // a proxy has not seen some member leave
+	Positions      *event.Positions      `json:"positions,omitempty"`    // as last reported
 
 	Text string `json:"text"`
 }
@@ -41,7 +42,7 @@ func DescribeLimit(l *limitlog.Limit, now time.Time) FetchLimit {
 	out := FetchLimit{
 		Terms: l.Terms, State: l.State, Since: ledger.TimeOf(l.From), Expires: ledger.TimeOf(l.Expires), Reported: ledger.TimeOf(l.Reported),
 		Fetches: l.Fetches, NotOn: l.NotOn, Members: []event.LimitedMember{}, MembersOmitted: l.MembersOmitted,
-		Positions: l.Positions.Latest, Note: l.Note,
+		Positions: l.Positions.Latest, Note: l.Note, LeaveUnseen: l.LeaveUnseen,
 	}
 	if l.State != limitlog.InForce {
 		out.Until = ledger.TimeOf(l.To)
@@ -102,7 +103,10 @@ func (l *FetchLimit) sentences(now time.Time) string {
 		text += fmt.Sprintf(" since %s, %s.", since, limitEnds[l.Reason])
 	}
 	during := ledger.Span{Ongoing: l.State == limitlog.InForce}
-	if l.Leave && !l.DryRun {
+	switch {
+	case l.LeaveUnseen:
+		text += " A proxy has not seen all of them leave the group, so they may have kept partitions that nobody reads."
+	case l.Leave && !l.DryRun:
 		text += " " + tense(during, "They are out of the group.", "They were out of the group meanwhile.")
 	}
 	if others := int64(len(l.NotOn)); others > 0 && !l.Leave {
@@ -279,6 +283,8 @@ func limitFinding(v *ledger.View, l *FetchLimit, during ledger.Span, topics []*T
 		}
 		f.Advice = "Restart " + verb(int64(len(l.Members)), "it", "them") + ". The client library does not join after UNKNOWN_MEMBER_ID, so it gets no records until then."
 		f.Urgent = l.Text + " " + f.Advice
+	case l.LeaveUnseen:
+		f.Advice = "The rule must also match their heartbeats. Send all connections of a client to one replica, with one client id."
 	case l.Reason == event.ReasonQuota:
 		f.Advice = "The records of each throttled fetch lose a delivery. A capped fetch carries a whole batch of the producer, so raise the cap or the quota."
 	case l.Reason == event.ReasonEasing:

@@ -47,6 +47,7 @@ type Limit struct {
 	Fetches        int64
 	Parts          []Part
 	MembersOmitted bool
+	LeaveUnseen    bool
 	Note           string // of its rule
 	// NotOn has the proxies that have served the group without this limit: lately, if it is in force.
 	NotOn     []string
@@ -140,6 +141,7 @@ func (l *Limit) add(p Part, r *report) {
 	l.Reported = max(l.Reported, r.reported)
 	l.Fetches += r.fetches
 	l.MembersOmitted = l.MembersOmitted || r.omitted
+	l.LeaveUnseen = l.LeaveUnseen || r.leaveUnseen
 	l.Positions.join(&r.positions)
 }
 

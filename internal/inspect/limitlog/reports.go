@@ -98,7 +98,8 @@ type report struct {
 	omitted  bool
 	bytes    int
 
-	positions Positions
+	leaveUnseen bool
+	positions   Positions
 }
 
 // Reports collects the lines about limits. The zero value has none.
@@ -145,6 +146,7 @@ func (rs *Reports) Add(e *event.Event) {
 	r.reported = max(r.reported, at)
 	r.fetches = max(r.fetches, c.Limit.Fetches)
 	r.omitted = r.omitted || c.Limit.MembersOmitted
+	r.leaveUnseen = r.leaveUnseen || c.Limit.LeaveUnseen
 	if c.Kind == event.KindLimitEnded {
 		r.to = max(cmp.Or(c.To, e.At()).UnixMicro(), key.from)
 		r.atStop = c.Limit.AtStop

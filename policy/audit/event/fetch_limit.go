@@ -21,6 +21,7 @@ type FetchLimit struct {
 	AllMembers     bool  `json:"all_members"`               // it applies to each member of the group that uses this proxy
 	MembersOmitted bool  `json:"members_omitted,omitempty"` // it has met more members than Control.Members names
 	Fetches        int64 `json:"fetches"`                   // that it has met since Control.From
+	LeaveUnseen    bool  `json:"leave_unseen,omitempty"`    // with Leave: the proxy has waited in vain for a heartbeat of some member
 	AtStop         bool  `json:"at_stop,omitempty"`         // it has ended only because the proxy has stopped
 
 	Positions *Positions `json:"positions,omitempty"` // of a pause, once the proxy has asked a broker

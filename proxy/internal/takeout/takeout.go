@@ -193,6 +193,12 @@ func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (before f
 			return m.Key(), true
 		}
 	}
+	for _, m := range ms.all {
+		if m.over != nil && !m.over.IsOpen() && m.Group == key.Group && m.Principal == key.Principal {
+			ms.remove(m) // this may be the same client over a new connection, or its successor
+			break
+		}
+	}
 	return key, false
 }
 
@@ -241,7 +247,9 @@ func (ms *Members) Sweep(now time.Time) (notJoined, elsewhere []Finding) {
 			if silent > sessionTimeout {
 				ms.remove(m)
 			}
-		case !m.over.IsOpen(): // its process has ended, unless it sends the next heartbeat over a new connection
+		// Its process has ended, unless it sends the next heartbeat over a new connection. A client that gives up may also
+		// close its connection, so each is named once.
+		case !m.over.IsOpen() && !m.reported.IsZero():
 			if silent > JoinWithin {
 				ms.remove(m)
 			}

@@ -46,7 +46,11 @@ func TestWhoHasNotJoined(t *testing.T) {
 		"it joins with a new id":             {func(ms *Members, c *connection) { ms.NoteJoin(renamed, c) }, 0},
 		"a peer joins":                       {func(ms *Members, _ *connection) { ms.NoteJoin(renamed, new(connection)) }, 1},
 		"it has joined through another path": {func(ms *Members, _ *connection) { ms.NoteInGroup(alice.Key(), nil) }, 0},
-		"its process ends":                   {func(_ *Members, c *connection) { c.closed = true }, 0},
+		"it closes its connection":           {func(_ *Members, c *connection) { c.closed = true }, 1},
+		"it joins with a new id and a new connection": {func(ms *Members, c *connection) {
+			c.closed = true
+			ms.NoteJoin(renamed, new(connection))
+		}, 0},
 	} {
 		var ms Members
 		over := new(connection)
@@ -60,6 +64,10 @@ func TestWhoHasNotJoined(t *testing.T) {
 		}
 		if len(late) > 0 && (late[0].Member != alice || !ms.InForce(late[0].Limit)) {
 			t.Errorf("%s: %+v, want the member with a limit in force", name, late[0])
+		}
+		over.closed = true
+		if again, _ := ms.Sweep(time.Now().Add(time.Hour)); len(again) > 0 || ms.Any() {
+			t.Errorf("%s: %d members are named after their process has ended, want all forgotten", name, len(again))
 		}
 	}
 }
