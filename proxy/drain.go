@@ -121,9 +121,17 @@ func (s *Server) connections() []*conn {
 // holds reports whether any member holds records.
 func (s *Server) holds() bool { return slices.ContainsFunc(s.connections(), (*conn).holds) }
 
-// holds reports whether a member holds records that came over this connection, or may still receive some. If the broker
-// is gone, it has already taken them back.
-func (c *conn) holds() bool { return !c.pending.isClosed() && (c.pending.takes() || c.leases.Holds()) }
+// holds reports whether a member holds records that came over this connection or in its session, or may still receive some.
+// If the broker is gone, it has already taken them back.
+func (c *conn) holds() bool {
+	return !c.pending.isClosed() && (c.pending.takes() || c.leases.Holds() || c.sessionHolds())
+}
+
+// sessionHolds covers the records of a connection that has fetched in this one's session, and may have closed since.
+func (c *conn) sessionHolds() bool {
+	own, ok := c.srv.sessions.of(c)
+	return ok && c.srv.leases.SessionHolds(own.member.Group, own.member.ID, c.client.Load())
+}
 
 // part closes the connections that owe no answers and hold no records. It leaves connections alone whose frames pass
 // unread, because their state is unknown.
@@ -138,7 +146,7 @@ func (s *Server) part() {
 		case c.emptied.IsZero():
 			c.emptied = time.Now()
 		}
-		if c.emptied.IsZero() || c.client.Load() != nil && time.Since(c.emptied) < lastChance {
+		if c.emptied.IsZero() || c.opensSessions.Load() && time.Since(c.emptied) < lastChance {
 			continue
 		}
 		c.late.Store(true) // otherwise a client could prolong the drain by always sending another request
@@ -182,6 +190,10 @@ func (r *requests) endSession(x *exchange, req *policy.Request, frame []byte, bo
 		return nil
 	}
 	if concernsAcknowledgements(req) || r.c.holds() || r.c.leases.Serves() {
+		return nil
+	}
+	// Otherwise the member would fetch through another replica, and acknowledge through this one. part closes the other first.
+	if x.member != nil && x.member.IsServedElsewhere() {
 		return nil
 	}
 	r.left = true

@@ -4,6 +4,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
@@ -33,6 +35,16 @@ func firstAcknowledged(req *policy.Request) (at policy.PartitionID, offset int64
 	return at, 0, false
 }
 
+// carriedOver is how long a client that has connected again may still acknowledge what it got before. It is the longest lock
+// that brokers allow by default.
+const carriedOver = time.Minute
+
+// mayBeUnseen reports whether a request is worth a look for that. The usual clients fetch over the same connection, and hold the
+// records, which costs them no further lock.
+func (r *requests) mayBeUnseen(req *policy.Request) bool {
+	return r.firstSession.IsZero() || len(req.Held) == 0 && req.Received.Sub(r.firstSession) > carriedOver
+}
+
 // isUnseen reports whether a request acknowledges a record that its member has not received through this proxy.
 func isUnseen(holder leases.Holder, req *policy.Request) bool {
 	at, offset, ok := firstAcknowledged(req)
@@ -56,14 +68,33 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 	}
 	const harm = "a client acknowledges records that it has not received through this proxy, so no rule matches them, " +
 		"and dlq releases their Rejects without a dead letter. "
-	remedy := "If its connections pass different replicas, give the balancer affinity by client address " +
-		"(in the chart: service.sessionAffinity: ClientIP). All its connections must also have the same login. "
+	remedy := "If its connections pass different replicas, let the balancer remember a replica for each client address " +
+		"(in the chart: service.sessionAffinity: ClientIP), and restart the client. A hash of the address splits a client when a replica returns. All its connections must also have the same login. "
 	if req.Principal.Name == "" && req.Principal.Source != "none" {
 		remedy = "ackproxy cannot join the connections of this client, because its login shows no name. "
 	}
 	const meanwhile = "With infer: true in dlq, a record gets a dead letter after its last delivery, even if the client has accepted that one"
 	s.log.Warn().Str("client_id", cutName(req.ClientID)).Str("client", r.c.info.Client).Str("principal", req.Principal.Name).
 		Str("group", cutName(req.GroupID)).Msg(harm + remedy + meanwhile)
+}
+
+// warnOfOvertaking is for an answer with an error. A broker needs the requests of a session in order, and the proxy keeps that
+// only within a connection.
+func (r *responses) warnOfOvertaking(code int16) {
+	s, x := r.c.srv, &r.x
+	if code != kerr.InvalidShareSessionEpoch.Code && code != kerr.ShareSessionNotFound.Code || !s.cfg.Policies.Asks(true) {
+		return
+	}
+	if !x.isSpread() && !x.member.IsServedElsewhere() {
+		return
+	}
+	group := r.c.memberKey(x.member).Group
+	if s.quiet(r.c.info.Client, "overtaking in "+group) {
+		return
+	}
+	s.log.Warn().Str("client_id", cutName(r.c.knownClientID())).Str("client", r.c.info.Client).Str("group", group).Int16("error_code", code).
+		Msg("the broker has refused a request of a session that uses several connections, so records can come again. A policy may have held an acknowledgement meanwhile. " +
+			"The client must await the answer to that before it uses or closes its other connection")
 }
 
 // markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first one,
@@ -74,15 +105,16 @@ func markSiblings(all []*conn) {
 		host, id, upstream string
 	}
 	clients := make([]client, len(all))
-	holding := map[client]bool{}
+	holding, holdingOver := map[client]bool{}, map[*leases.Connection]bool{}
 	for i, c := range all {
 		host, _, _ := net.SplitHostPort(c.info.Client)
 		clients[i] = client{*c.principal.Load(), host, string(c.knownClientID()), c.info.Upstream}
 		if c.holds() {
 			holding[clients[i]] = true
+			holdingOver[c.leases] = true
 		}
 	}
 	for i, c := range all {
-		c.sibling.Store(holding[clients[i]] || c.leases.Serves())
+		c.sibling.Store(holding[clients[i]] || c.leases.Serves() || c.leases.ServesAny(holdingOver))
 	}
 }

@@ -19,7 +19,11 @@ import (
 // deliversTen is a broker that delivers offsets 0 to 9 for a ShareFetch that opens a session, and answers each ShareAcknowledge
 // with a code.
 func deliversTen(lockMs int32, code int16) func(peer) {
-	return answering(func(f []byte) []byte {
+	return answering(answerWithTen(lockMs, code))
+}
+
+func answerWithTen(lockMs int32, code int16) func([]byte) []byte {
+	return func(f []byte) []byte {
 		switch key, id := int16(f[5]), idOf(f, false); key {
 		case codec.KeyShareFetch:
 			part := kmsg.NewShareFetchResponseTopicPartition()
@@ -33,7 +37,7 @@ func deliversTen(lockMs int32, code int16) func(peer) {
 			return shareAckReply(id, code)
 		}
 		return echo(f)
-	})
+	}
 }
 
 func roundTrip(t *testing.T, c peer, request []byte) {
@@ -151,9 +155,9 @@ func TestUnseenAcknowledgementsWarn(t *testing.T) {
 		fetches bool // over the same connection
 		want    float64
 	}{
-		"the broker accepts them":                  {0, false, 2},
-		"the broker refuses them":                  {kerr.GroupAuthorizationFailed.Code, false, 0},
-		"the session was opened on the connection": {0, true, 0},
+		"the broker accepts them":                       {0, false, 2},
+		"the broker refuses them":                       {kerr.GroupAuthorizationFailed.Code, false, 0},
+		"a session has just opened over the connection": {0, true, 0},
 	} {
 		log := new(heard)
 		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, c.code))}, Observers: []policy.Observer{new(recorder)},
@@ -189,5 +193,168 @@ func TestLeasesOfAnEarlierMemberOutliveASharedConnection(t *testing.T) {
 	roundTrip(t, dial(t, s), shareAck(1, 1, 4))
 	if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseen); held != 6 || unseen != 0 {
 		t.Errorf("%d records are held, and %v requests unseen; want 6 and 0", held, unseen)
+	}
+}
+
+func TestUnseenAcknowledgementsLongAfterASessionHasOpened(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for name, c := range map[string]struct {
+		firstSession time.Time
+		held         []policy.Held
+		want         bool
+	}{
+		"no session":                   {time.Time{}, nil, true},
+		"a new session":                {now.Add(-time.Second), nil, false},
+		"an old session":               {now.Add(-2 * carriedOver), nil, true},
+		"an old one that holds leases": {now.Add(-2 * carriedOver), make([]policy.Held, 1), false},
+	} {
+		r := &requests{firstSession: c.firstSession}
+		if got := r.mayBeUnseen(&policy.Request{Received: now, Held: c.held}); got != c.want {
+			t.Errorf("%s: the request is suspected: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// A broker moves a session when the fetch arrives, and may answer that much later.
+func TestLeasesWhileTheirSessionMoves(t *testing.T) {
+	t.Parallel()
+	answer := func(code int16) func(broker, client peer) {
+		return func(broker, client peer) {
+			broker.Write(reply(&kmsg.ShareFetchResponse{Version: 1, ErrorCode: code}, 2))
+			readFrame(client)
+		}
+	}
+	for name, c := range map[string]struct {
+		then func(broker, client peer)
+		want int64
+	}{
+		"the broker confirms it": {answer(0), 10},
+		"the broker refuses it":  {answer(kerr.GroupAuthorizationFailed.Code), 0},
+		"the broker hangs up":    {func(broker, _ peer) { broker.Close() }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			parked := make(chan peer, 1)
+			upstream := script(t, func(broker peer) {
+				answering(func(f []byte) []byte {
+					if int16(f[5]) == codec.KeyShareFetch && idOf(f, false) == 2 {
+						parked <- broker
+						return nil
+					}
+					return answerWithTen(60_000, 0)(f)
+				})(broker)
+			})
+			s := start(t, Config{Upstream: []string{upstream}}, nil)
+			old, moved := dial(t, s), dial(t, s)
+			roundTrip(t, old, fetchFor(1, 0, -1))
+			if _, err := moved.Write(fetchFor(2, 0, -1)); err != nil {
+				t.Fatal(err)
+			}
+			broker := <-parked
+			old.Close()
+			testkit.Eventually(t, "the end of the old connection", func() bool { return len(s.connections()) == 1 })
+			c.then(broker, moved)
+			testkit.EventuallyAll(t, func(a *testkit.Attempt) {
+				if held := s.leases.Held().Records; int64(held) != c.want {
+					a.Errorf("%d records are held, want %d", held, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestDrainWaitsForRecordsOfAClosedConnection(t *testing.T) {
+	t.Parallel()
+	for _, successors := range []bool{false, true} {
+		deliver := answerWithTen(120_000, 0)
+		upstream := script(t, answering(func(f []byte) []byte {
+			if int16(f[5]) == codec.KeyShareFetch && idOf(f, false) == 1 {
+				return reply(&kmsg.ShareFetchResponse{Version: 1}, 1)
+			}
+			return deliver(f)
+		}))
+		s := start(t, Config{Upstream: []string{upstream}, DrainTimeout: testkit.Patience, Successors: successors}, nil)
+		owner, fetcher := dial(t, s), dial(t, s)
+		roundTrip(t, owner, fetchFor(1, 0, -1))
+		roundTrip(t, fetcher, fetchFor(2, 1, -1))
+		fetcher.Close()
+		testkit.Eventually(t, "the end of the fetching connection", func() bool { return len(s.connections()) == 1 })
+		if !s.holds() {
+			t.Fatal("the drain would not wait, want it to wait for the records of the session")
+		}
+		stopped := stopping(t.Context(), s)
+		roundTrip(t, owner, shareAck(3, 2, 10))
+		if err := <-stopped; err != nil {
+			t.Errorf("%v, want a drain that ends with the acknowledgement", err)
+		}
+	}
+}
+
+// A member that fetches through the next replica must not acknowledge through this one.
+func TestDrainClosesTheAcknowledgingConnectionFirst(t *testing.T) {
+	t.Parallel()
+	deliver := answerWithTen(120_000, 0)
+	upstream := script(t, answering(func(f []byte) []byte {
+		if id := idOf(f, false); int16(f[5]) == codec.KeyShareFetch && id > 1 {
+			return reply(&kmsg.ShareFetchResponse{Version: 1}, id)
+		}
+		return deliver(f)
+	}))
+	s := start(t, Config{Upstream: []string{upstream}, DrainTimeout: testkit.Patience, Successors: true}, nil)
+	fetching, acknowledging := dial(t, s), dial(t, s)
+	roundTrip(t, fetching, fetchFor(1, 0, -1))
+	roundTrip(t, acknowledging, shareAck(1, 1, 1))
+	stopped := stopping(t.Context(), s)
+	testkit.Eventually(t, "the last stage of the drain", func() bool { return s.stage.Load() == parting })
+	roundTrip(t, acknowledging, shareAck(2, 2, 10))
+	isServed := func(c peer, request []byte) bool {
+		_, _ = c.Write(request) // the read tells of a close
+		_, err := readFrame(c)
+		return err == nil
+	}
+	for epoch := int32(3); isServed(fetching, fetchFor(epoch, epoch, -1)); epoch++ {
+	}
+	if isServed(acknowledging, shareAck(3, 1, 1)) {
+		t.Error("the second connection outlasts that of the fetches, want it closed before")
+	}
+	if err := <-stopped; err != nil {
+		t.Errorf("%v, want a clean drain", err)
+	}
+}
+
+func TestRefusalInASessionWithTwoConnectionsWarns(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		code   int16
+		second bool
+		want   int
+	}{
+		"out of order":   {kerr.InvalidShareSessionEpoch.Code, true, 1},
+		"session closed": {kerr.ShareSessionNotFound.Code, true, 1},
+		"another error":  {kerr.GroupAuthorizationFailed.Code, true, 0},
+		"one connection": {kerr.InvalidShareSessionEpoch.Code, false, 0},
+	} {
+		deliver := answerWithTen(60_000, 0)
+		upstream := script(t, answering(func(f []byte) []byte {
+			if int16(f[5]) == codec.KeyShareFetch && idOf(f, false) == 3 {
+				return reply(&kmsg.ShareFetchResponse{Version: 1, ErrorCode: c.code}, 3)
+			}
+			return deliver(f)
+		}))
+		log := new(heard)
+		chain := chainOf(t, policy.FailForward, &looker{seen: map[string]string{}})
+		s := start(t, Config{Upstream: []string{upstream}, Policies: chain, Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
+		fetching := dial(t, s)
+		acknowledging := fetching
+		if c.second {
+			acknowledging = dial(t, s)
+		}
+		roundTrip(t, fetching, fetchFor(1, 0, -1))
+		roundTrip(t, acknowledging, shareAck(2, 1, 4))
+		roundTrip(t, fetching, fetchFor(3, 2, -1))
+		if got := strings.Count(log.String(), "several connections"); got != c.want {
+			t.Errorf("%s: %d warnings, want %d:\n%s", name, got, c.want, log)
+		}
 	}
 }

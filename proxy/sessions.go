@@ -21,7 +21,7 @@ const maxDetached = 1 << 13
 type session struct {
 	member fetchlimit.MemberKey
 	conn   *conn
-	opened time.Time
+	opened time.Time // when the member asked for it
 	// closed: the member has ended it. The broker still keeps the group's positions until the connection closes.
 	closed bool
 }
@@ -39,7 +39,7 @@ type sessions struct {
 }
 
 // open replaces the sessions that the connection and, at its broker, the member had.
-func (s *sessions) open(c *conn, member fetchlimit.MemberKey) {
+func (s *sessions) open(c *conn, member fetchlimit.MemberKey, asked time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byConn == nil {
@@ -55,7 +55,7 @@ func (s *sessions) open(c *conn, member fetchlimit.MemberKey) {
 	}
 	s.setDetached(member, c.info.Upstream, false)
 	s.remove(s.find(member, c.info.Upstream))
-	opened := &session{member: member, conn: c, opened: time.Now()}
+	opened := &session{member: member, conn: c, opened: asked}
 	s.byConn[c] = opened
 	s.byMember[member] = append(s.byMember[member], opened)
 }
@@ -76,6 +76,13 @@ func (s *sessions) end(c *conn) (had session, ok bool) {
 	one := s.byConn[c]
 	s.remove(one)
 	return ifOpen(one)
+}
+
+// of returns the open session of a connection.
+func (s *sessions) of(c *conn) (open session, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return ifOpen(s.byConn[c])
 }
 
 // at returns the open session of a member at a broker.
@@ -156,24 +163,42 @@ func (s *sessions) remove(one *session) {
 func (r *responses) noteSession() {
 	s, member := r.c.srv, r.c.memberKey(r.x.member)
 	if r.x.opensSession {
-		s.sessions.open(r.c, member)
+		s.sessions.open(r.c, member, s.openings.began(r.c))
 	} else {
 		s.sessions.close(member, r.c.info.Upstream)
 	}
 }
 
-// endLeases ends the leases that the broker releases with a connection. Those of a member stay if its session is detached, or if
-// another connection had it before this one began to close. If it was opened later, the broker has probably seen the close first.
+// endLeases ends the leases that the broker releases with a connection. If its session is moving to another one, that waits for
+// the broker's answer there.
 func (c *conn) endLeases(why policy.LapseReason) {
 	s := c.srv
+	s.openings.end(c)
 	had, hadSession := s.sessions.end(c)
+	if !hadSession {
+		c.endOwnLeases(why)
+		return
+	}
+	s.openings.after(had.member, c, func() {
+		c.endOwnLeases(why)
+		if !c.isSessionElsewhere(had.member) {
+			s.leases.EndSession(had.member.Group, had.member.ID, c.client.Load(), why, c.closing)
+		}
+	})
+}
+
+// endOwnLeases ends those that a closed connection has delivered. A member keeps them if its session is elsewhere, or detached.
+func (c *conn) endOwnLeases(why policy.LapseReason) {
 	c.leases.End(why, func(principal, group, id string) bool {
 		member := fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}
-		other, open := s.sessions.at(member, c.info.Upstream)
-		detached := slices.Contains(s.sessions.detachedAt(member), c.info.Upstream)
-		return open && other.opened.Before(c.closing) || detached && why == policy.ConnectionClosed // a broker that has stopped has no sessions
+		detached := slices.Contains(c.srv.sessions.detachedAt(member), c.info.Upstream)
+		return c.isSessionElsewhere(member) || detached && why == policy.ConnectionClosed // a broker that has stopped has no sessions
 	})
-	if hadSession {
-		s.leases.EndSession(had.member.Group, had.member.ID, c.client.Load(), why, c.closing)
-	}
+}
+
+// isSessionElsewhere reports whether another connection had a member's session before this one began to close. If it was opened
+// later, the broker has probably seen the close first.
+func (c *conn) isSessionElsewhere(member fetchlimit.MemberKey) bool {
+	other, open := c.srv.sessions.at(member, c.info.Upstream)
+	return open && other.opened.Before(c.closing)
 }

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // Held sums up what members hold.
@@ -59,6 +61,11 @@ func (t *Tracker) MemberHolds(principal, group, member string) (holds bool) {
 		c.mu.Unlock()
 	}
 	return holds
+}
+
+// SessionHolds reports whether a member holds anything that a client has got from its broker, over any connection.
+func (t *Tracker) SessionHolds(group, member string, client *policy.Client) bool {
+	return slices.ContainsFunc(t.membersLike(name{group, member}, client), (*Member).Holds)
 }
 
 // Holds reports whether the member holds anything that was delivered over its connection.

@@ -86,6 +86,9 @@ func (c *Connection) memberLike(n name, client *policy.Client) *Member {
 
 // serve notes that the connection carries requests for these members of other connections.
 func (c *Connection) serve(others []*Member) {
+	for _, m := range others {
+		m.servedBy.Store(c)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	served := slices.DeleteFunc(slices.Clone(c.served), func(m *Member) bool { return slices.Contains(others, m) })
@@ -101,6 +104,24 @@ func (c *Connection) servedMembers() []*Member {
 
 // Serves reports whether the connection has carried requests for a member that still holds records over another one.
 func (c *Connection) Serves() bool { return slices.ContainsFunc(c.servedMembers(), (*Member).Holds) }
+
+// ServesAny reports whether it has carried requests for a member of one of these connections.
+func (c *Connection) ServesAny(others map[*Connection]bool) bool {
+	return slices.ContainsFunc(c.servedMembers(), func(m *Member) bool { return others[m.connection] })
+}
+
+// IsServedElsewhere reports whether another connection that is still open has carried a request for the member.
+func (m *Member) IsServedElsewhere() bool {
+	m.connection.mu.Lock()
+	other := m.current().servedBy.Load()
+	m.connection.mu.Unlock()
+	if other == nil {
+		return false
+	}
+	other.mu.Lock()
+	defer other.mu.Unlock()
+	return !other.ended
+}
 
 // MayHaveReceived reports whether the member has got this offset, or a later one, over its connection. Unlike a lease, that is
 // known for as long as the connection lasts.

@@ -2,6 +2,7 @@ package leases
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -20,6 +21,8 @@ type Member struct {
 
 	absencesSeen uint64      // absences.added, when it last ended its own absence; only NoteRequest uses it
 	found        foundHolder // only Holder uses it
+
+	servedBy atomic.Pointer[Connection] // the latest other connection that has carried a request for it
 
 	// A member with one partition needs no further allocation.
 	first holding // used only once, because others may still refer to it after it is forgotten
