@@ -107,6 +107,7 @@ func TestPlantedBugs(t *testing.T) {
 					t.Errorf("%s lacks %q", b.scenario, b.check)
 				}
 			})
+			verdict := t // the output of a subtest that passes is not shown
 			eachSeed(t, func(t *testing.T, seed string) {
 				results := b.try(t, b.scenario+seed)
 				if b.check == "" {
@@ -115,7 +116,7 @@ func TestPlantedBugs(t *testing.T) {
 				if results[0].OK == (b.check == "") && results[0].has(b.check) {
 					r.right.Add(1)
 				} else {
-					t.Logf("%+v", results[0])
+					verdict.Logf("%+v", results[0])
 				}
 			})
 			if !*all {
