@@ -85,7 +85,7 @@ func TestKillBeforePrinting(t *testing.T) {
 func TestGarbledOutput(t *testing.T) {
 	for line, excused := range map[string]bool{"\x1b[0ma-1\n": true, "\x1b[32ma-1\x1b[0m\n": false, "a-1\n": false} {
 		test := &trial{direct: true, schedule: schedule{terminations: 1}, printed: newPrintedKeys(newIDSet([]Record{{ID: "a-1"}}, false), nil)}
-		test.printed.add([]byte(line), false)
+		test.printed.add(outputLine{text: []byte(line)}, false)
 		if got := test.garbledAtSIGTERM([]*entry{{}}); (got != "") != excused || test.garbledAtSIGTERM([]*entry{{}, {}}) != "" {
 			t.Errorf("%q: %q", line, got)
 		}

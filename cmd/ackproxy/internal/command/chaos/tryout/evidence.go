@@ -138,7 +138,8 @@ func (t *trial) collect(ctx context.Context) (e evidence, err error) {
 // runShell runs a command of the user to its end. It gets the brokers' own address, so no fault strikes it.
 func (t *trial) runShell(ctx context.Context, command string, stdout func([]byte)) error {
 	stderr, brokers := &tail{}, strings.Join(t.stage.brokers, ",")
-	p, err := startProcess(shell(t.expand(command, brokers, 0, ShellQuote)), environment(brokers), stdout, stderr.add)
+	p, err := startProcess(shell(t.expand(command, brokers, 0, ShellQuote)), environment(brokers),
+		func(line outputLine) { stdout(line.text) }, func(line outputLine) { stderr.add(line.text) })
 	if err != nil {
 		return err
 	}

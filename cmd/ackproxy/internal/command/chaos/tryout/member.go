@@ -130,7 +130,7 @@ func (m *member) start() (*instance, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m.fault = nil
-	p, err := startProcess(command, environment(address), func(line []byte) { m.print(line, false) }, func(line []byte) { m.print(line, true) })
+	p, err := startProcess(command, environment(address), func(line outputLine) { m.print(line, false) }, func(line outputLine) { m.print(line, true) })
 	if err != nil {
 		return nil, err
 	}
@@ -163,9 +163,9 @@ func (m *member) supervise(ctx context.Context, p *instance) error {
 	}
 }
 
-func (m *member) print(line []byte, stderr bool) {
-	t := m.trial
-	if t.printed.add(line, stderr) {
+func (m *member) print(output outputLine, stderr bool) {
+	t, line := m.trial, output.text
+	if t.printed.add(output, stderr) {
 		m.printedKey()
 	}
 	t.outputMu.Lock()

@@ -23,11 +23,12 @@ const (
 
 // keyLine is a printed line that names a record.
 type keyLine struct {
-	id    string
-	at    time.Time
-	text  string   // without colours, and shortened; empty for a bare key
-	words []string // sorted; without those that have a digit, because times, ids and threads differ from line to line
-	lead  []string // those of the words that come before the id
+	id        string
+	at        time.Time // when it was read
+	notBefore time.Time // see outputLine
+	text      string    // without colours, and shortened; empty for a bare key
+	words     []string  // sorted; without those that have a digit, because times, ids and threads differ from line to line
+	lead      []string  // those of the words that come before the id
 }
 
 // printedKeys collects the lines of the consumer's output that name a record.
@@ -68,7 +69,8 @@ func newKeyLine(line []byte, id string, exact bool) keyLine {
 }
 
 // add reports whether a line counts as evidence so far.
-func (p *printedKeys) add(raw []byte, stderr bool) bool {
+func (p *printedKeys) add(output outputLine, stderr bool) bool {
+	raw := output.text
 	line := plainText(raw)
 	id, exact := p.ids.find(line)
 	p.mu.Lock()
@@ -96,7 +98,9 @@ func (p *printedKeys) add(raw []byte, stderr bool) bool {
 		kind = bareKey
 	}
 	if len(p.lines[kind]) < mostLines {
-		p.lines[kind] = append(p.lines[kind], newKeyLine(line, id, exact))
+		key := newKeyLine(line, id, exact)
+		key.notBefore = output.notBefore
+		p.lines[kind] = append(p.lines[kind], key)
 	}
 	return kind == p.bestKind()
 }

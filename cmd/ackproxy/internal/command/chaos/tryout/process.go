@@ -1,9 +1,7 @@
 package tryout
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"sync"
@@ -25,10 +23,10 @@ type process struct {
 }
 
 // startProcess starts a command with further environment variables. stdout and stderr get its output line by line.
-func startProcess(command, env []string, stdout, stderr func(line []byte)) (*process, error) {
+func startProcess(command, env []string, stdout, stderr func(outputLine)) (*process, error) {
 	p := &process{cmd: exec.Command(command[0], command[1:]...), started: time.Now(), exited: make(chan struct{})}
 	var ends [2]*os.File
-	for i, each := range []func([]byte){stdout, stderr} {
+	for i, each := range []func(outputLine){stdout, stderr} {
 		r, w, err := os.Pipe()
 		if err != nil {
 			return nil, err
@@ -36,7 +34,7 @@ func startProcess(command, env []string, stdout, stderr func(line []byte)) (*pro
 		defer w.Close()
 		ends[i], p.pipes = w, append(p.pipes, r)
 		p.readers.Go(func() {
-			readLines(r, func(line []byte) {
+			readLines(r, func(line outputLine) {
 				p.printed.Add(1)
 				each(line)
 			})
@@ -52,22 +50,6 @@ func startProcess(command, env []string, stdout, stderr func(line []byte)) (*pro
 		close(p.exited)
 	}()
 	return p, nil
-}
-
-const maxLine = 64 << 10
-
-// readLines reads and closes a pipe. A very long line arrives in parts.
-func readLines(pipe *os.File, each func([]byte)) {
-	defer pipe.Close()
-	for lines := bufio.NewReaderSize(pipe, maxLine); ; {
-		line, err := lines.ReadSlice('\n')
-		if len(line) > 0 {
-			each(line)
-		}
-		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-			return
-		}
-	}
 }
 
 // wait reports whether the program and its children end in time. A shell or "go run" ends before its child does.

@@ -57,7 +57,7 @@ func TestRecordChecks(t *testing.T) {
 		b.startsAt(0, 2)
 		for stderr, text := range map[bool]string{false: c.stdout, true: c.stderr} {
 			for line := range strings.SplitSeq(text, ",") {
-				printed.add([]byte(line+"\n"), stderr)
+				printed.add(outputLine{text: []byte(line + "\n")}, stderr)
 			}
 		}
 		r.checkRecords(b.entries, ids, printed.evidence(), chaos.Expect{Rejected: c.mayReject}, "")

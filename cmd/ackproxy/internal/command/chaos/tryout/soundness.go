@@ -177,7 +177,7 @@ func (t *trial) keysComeInBlocks(lines []keyLine) bool {
 		if i > 0 && line.at.Sub(lines[i-1].at) > together {
 			block = 0
 		}
-		if line.at.Sub(settled[line.id]) > late {
+		if line.notBefore.Sub(settled[line.id]) > late {
 			block++
 		}
 		if block > 3*t.stage.batch {

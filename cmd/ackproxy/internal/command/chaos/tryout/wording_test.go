@@ -20,9 +20,9 @@ func TestWording(t *testing.T) {
 	} {
 		printed := newPrintedKeys(newIDSet([]Record{{ID: "a-1"}}, false), nil)
 		for range 9 {
-			printed.add(fmt.Appendf(nil, c.usual, "a-1"), false)
+			printed.add(outputLine{text: fmt.Appendf(nil, c.usual, "a-1")}, false)
 		}
-		printed.add(fmt.Appendf(nil, c.other, "a-1"), false)
+		printed.add(outputLine{text: fmt.Appendf(nil, c.other, "a-1")}, false)
 		lines, _ := printed.best()
 		if w := newWording(lines); !w.reportsWork(lines[0]) || w.reportsWork(lines[9]) != c.work {
 			t.Errorf("%+v: %+v", c, w)
