@@ -185,6 +185,7 @@ func (r *faultRig) compare(c chaos.Code) {
 
 // TestChaosJavaProducer arms a running proxy. Java's producer reports the injected error of each API.
 func TestChaosJavaProducer(t *testing.T) {
+	testenv.BeforeRelease(t, "a Java producer")
 	r := &faultRig{T: t, cluster: sharedCluster(t, oneBroker)}
 	_, err := r.cluster.CreateTopic(t.Context(), "faults-java", 1)
 	r.check(err)

@@ -13,6 +13,7 @@ import (
 // before the dead letter is durable, in the topic or in the spool. "make crash" does this more often, and on a real
 // broker.
 func TestKilledBetweenLetterAndReject(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	if gateway.Direct() {
 		t.Fatal("there is nothing to kill without ackproxy")

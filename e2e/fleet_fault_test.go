@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -129,6 +130,7 @@ func topicLines(t *testing.T, c *kafka.Cluster, topic string) (lines []string) {
 
 // TestFleetOutage: the audit topic is on a second cluster, with logins and permissions, which is killed for a while.
 func TestFleetOutage(t *testing.T) {
+	testenv.BeforeRelease(t, "a second cluster for the audit") // policy/audit has outages of the embedded broker
 	c := sharedCluster(t, oneBroker)
 	outage, err := time.ParseDuration(cmp.Or(os.Getenv("E2E_FLEET_OUTAGE"), "1s"))
 	second, err2 := kafka.Boot(t.Context(), kafka.Options{Version: kafka.Versions[0], Nodes: 1, Users: "writer,reader", Patience: 15 * time.Second})

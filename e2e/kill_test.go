@@ -5,11 +5,13 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestBrokerKilled kills a broker under load and starts it again. The clients continue through the proxy without help
 // and settle every record. The audit has every acknowledgement that succeeded for a client.
 func TestBrokerKilled(t *testing.T) {
+	testenv.BeforeRelease(t, "another restart of a broker") // TestAuditTruth kills brokers, too
 	c := exclusiveCluster(t, failingBrokers)
 	g := proxy(t, c, gateway.Options{})
 	l := startLoad(t, c, g, client.ExplicitSync)

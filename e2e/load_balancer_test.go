@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/e2e/ledger"
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -134,6 +135,7 @@ func (b *balanced) replace(t *testing.T, i int, meanwhile func()) {
 // TestLoadBalancer replaces both replicas twice under load. Leaders move only the second time, because Kafka itself
 // redelivers records when they do.
 func TestLoadBalancer(t *testing.T) {
+	testenv.BeforeRelease(t, "HAProxy, and two rolling restarts") // TestRestart drains under load
 	c := sharedCluster(t, threeBrokers)
 	b := startBalanced(t, c)
 	l := b.startLoad(t, c)

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -12,12 +11,10 @@ import (
 
 // TestOlderBrokers runs TestClients on the older releases that have share groups.
 func TestOlderBrokers(t *testing.T) {
+	testenv.BeforeRelease(t, "older versions of Kafka")
 	t.Parallel()
 	for _, v := range kafka.Versions[1:] {
 		t.Run(v, func(t *testing.T) {
-			if v != slices.Min(kafka.Versions) {
-				testenv.BeforeRelease(t, "the versions of Kafka between the oldest and the newest")
-			}
 			c := sharedCluster(t, kafka.Options{Version: v, Nodes: 1, Patience: time.Minute})
 			kinds := client.Kinds
 			if v < "4.2" {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // as returns a piece that no policy has changed.
@@ -135,6 +136,7 @@ func TestAskedBound(t *testing.T) {
 
 // After Asked has returned, entries that were replaced or are malformed take no memory.
 func TestAskedFreesMemory(t *testing.T) {
+	testenv.Bulk(t)
 	many := batch(0, 99_999)
 	for i := range 100_000 {
 		many.Types = append(many.Types, byte(1+i%2))

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -175,6 +176,7 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 // TestHostileDeliveries: an answer passes unchanged, whatever deliveries it claims, and the tracker keeps only a
 // limited part of them.
 func TestHostileDeliveries(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	const ranges = 1 << 20
 	r := kmsg.NewPtrShareFetchResponse()

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/topology"
@@ -241,6 +242,7 @@ func TestAdvertisedLate(t *testing.T) {
 // No upstream address reaches the client, whatever is in the connection's table. The table may be older than the list
 // of known brokers.
 func TestAdvertisedDoesNotLeak(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	leaky := &topology.Advertised{Tables: []policy.Table{{Host: "b{id}" + upstreamHosts, PortBase: 31280, Nodes: map[int32]policy.Endpoint{}}}}
 	leaky.Tables[0].Nodes[1] = policy.Endpoint{Host: "B3" + strings.ToUpper(upstreamHosts), Port: 31283}

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
@@ -68,6 +69,7 @@ func heapAtRest(t *testing.T) (inUse int64) {
 // max_buffered limits the memory for unanswered requests. A client that sends many large ones has to wait, and finally
 // gets all its answers. Other clients are served in the meantime.
 func TestUnansweredRequestsAreBounded(t *testing.T) {
+	testenv.Bulk(t)
 	const bound, n = 16 << 20, 20
 	decides := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }})
 	withholds := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {

@@ -56,7 +56,7 @@ func Direct() bool { return os.Getenv("E2E_DIRECT") != "" }
 
 // The program is built once for each test binary.
 var (
-	build      = sync.OnceValues(func() (string, error) { return compile(race) })
+	build      = sync.OnceValues(func() (string, error) { return compile(testenv.Race) })
 	buildPlain = sync.OnceValues(func() (string, error) { return compile(false) })
 )
 

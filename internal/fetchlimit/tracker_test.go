@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -99,6 +100,7 @@ func TestStopIsNoEndOfTheCause(t *testing.T) {
 }
 
 func TestOnePrincipalCannotFillTheLog(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
@@ -124,6 +126,7 @@ func TestOnePrincipalCannotFillTheLog(t *testing.T) {
 }
 
 func TestCapsHideNoPause(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()

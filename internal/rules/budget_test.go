@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -147,6 +148,7 @@ var shapes = map[string]queue{
 }
 
 func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	for name, q := range shapes {
 		for _, place := range []int{25, 49} { // also at the end of each batch
@@ -163,6 +165,7 @@ func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
 
 // Each tenth upload of 20 records is bad. The first looks like an outage, and the next few may be one.
 func TestRunsOfBadRecordsCostLittle(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	const once = 20 * time.Second
 	for _, q := range []queue{{batch: 10}, {batch: 500}, {batch: 500, each: true}, {batch: 500, perSecond: 200}} {
@@ -202,6 +205,7 @@ func TestBadRecordsDoNotHoldUpTheirBatch(t *testing.T) {
 }
 
 func TestOutagesAreSurvived(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	for i, perSecond := range []int{1, 30, 200, 1, 30, 200} {
 		for rules, length := range map[string]time.Duration{delayRule: 2900 * time.Millisecond, doubleRule: 9900 * time.Millisecond} {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/sdk"
 	"github.com/ackproxy/ackproxy/policy"
@@ -235,6 +236,7 @@ func TestObserverOnly(t *testing.T) {
 
 // The queue counts the memory of decisions, because each byte of a request can become a piece.
 func TestDecisionsCountInTheQueue(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	q := newOutcomes()
 	for range 1 << 10 {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/plugins/internal/wire"
 	policyv1 "github.com/ackproxy/ackproxy/plugins/pluginpb/ackproxy/policy/v1"
@@ -119,6 +120,7 @@ func TestRecordsGoToAPlugin(t *testing.T) {
 
 // TestRecordsOfOneDecisionAreBounded checks the size limit: further records are missing, and the decision continues.
 func TestRecordsOfOneDecisionAreBounded(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	p := start(t, spec(t, "records", nil))
 	s := shelf{}

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // The run with addresses shows that the test looks in the right places.
 func TestOmitAddresses(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	host, _, _ := strings.Cut(testConn().Client, ":")
 	for _, cfg := range []Config{{StateDir: t.TempDir()}, {StateDir: t.TempDir(), OmitAddresses: true}, {OmitAddresses: true}} {

@@ -123,6 +123,7 @@ func TestOnlySinkBlocks(t *testing.T) {
 // Whatever ends a run while a sink is blocked, that sink gets each line from the next run, or its count. The other sink
 // gets nothing twice.
 func TestBlockedAtTheEnd(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name    string

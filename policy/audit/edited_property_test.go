@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
@@ -111,6 +112,7 @@ func short(plain string) string {
 // it. The numbers of records add up, the number of events is the same as for lost events, and the parts of each event
 // are numbered.
 func TestEditsCover(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4))
 	most := 0

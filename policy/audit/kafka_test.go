@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -110,6 +111,7 @@ func TestKafkaOutage(t *testing.T) {
 // While Kafka is down, a connection that floods loses only its own lines, and only in the topic. The lines of others can
 // still be verified there.
 func TestFloodDuringAnOutage(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	for name, confirm := range map[string]func(*policy.Outcome) *policy.Outcome{
 		"without deliveries": claimed,

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -146,6 +147,7 @@ func TestManyRanges(t *testing.T) {
 // TestMostTypes: the longest list of types that codec accepts costs no more than its lines, whether or not the batch is
 // valid.
 func TestMostTypes(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	const n = 200_000
 	types := make([]int8, n)

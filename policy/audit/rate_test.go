@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
 // A backlog holds many times its size, across a kill, and leaves nothing behind.
 func TestLongOutage(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	s, down := fakeCluster(t)
 	down.Store(true)
@@ -96,6 +98,7 @@ func TestMaxTotal(t *testing.T) {
 
 // Only requests that cannot have had an effect are limited, over however many connections they come.
 func TestRateOfAFlood(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	const requests, partitions = 700, 8
 	refusedWith := func(code int16) func(*policy.Outcome) { return func(o *policy.Outcome) { o.Reply.ErrorCode = code } }

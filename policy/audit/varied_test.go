@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -150,6 +151,7 @@ func (v variety) tell(a *Auditor) {
 // TestLinesOfTheRelease: varied events have the same lines as in 603c00e, byte for byte, with and without a journal. That
 // release has computed the hashes with this test. With -update, the test also leaves the lines in the temporary directory.
 func TestLinesOfTheRelease(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	path := filepath.Join("testdata", "varied.sha256")
 	want, _ := os.ReadFile(path)

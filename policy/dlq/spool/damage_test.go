@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 const entryHead = frameHead + markerSize + timeSize
@@ -108,6 +110,7 @@ func TestDamagedLength(t *testing.T) {
 // TestFlipAnyByte changes any single byte, in the last segment and in an earlier one. All other entries are delivered,
 // the segment is kept, and the damage is reported.
 func TestFlipAnyByte(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	texts := []string{"first", "", "a longer one, with \x00 in it", strings.Repeat("x", 40), "\x00\x00\x00\x00", "last"}
 	whole, starts := image(texts...)
@@ -147,6 +150,7 @@ func TestFlipAnyByte(t *testing.T) {
 // TestTornIsQuiet cuts off the last write at any byte, with or without zero bytes after it, as when a machine stops.
 // That is not reported as damage, unless the header is gone from a longer file.
 func TestTornIsQuiet(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	whole, starts := image("first", "", strings.Repeat("second ", 20))
 	for cut := 0; cut <= len(whole); cut++ {

@@ -10,10 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testenv"
 )
 
 // TestDamageAnywhere damages a section of any size, anywhere in a segment. All other entries are delivered.
 func TestDamageAnywhere(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	random := rand.NewChaCha8([32]byte{1})
 	var texts []string

@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestStatusLinesInAnHour(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	waiting := func(n int) proxystatus.Status {
 		return proxystatus.Status{Letters: []proxystatus.Letters{{Waiting: n, Oldest: time.Now()}}}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
@@ -19,6 +20,7 @@ import (
 
 // Each row's command selects exactly its dead letters, whatever their groups and messages contain.
 func TestRowsByMessage(t *testing.T) {
+	testenv.Bulk(t)
 	broker := clitest.Cluster(t, kfake.SeedTopics(1, "orders", "dlq.orders"))
 	rows := []struct {
 		letters        int

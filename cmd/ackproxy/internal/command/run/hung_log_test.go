@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
@@ -69,6 +70,7 @@ func awaitText(t *testing.T, from io.Reader, text string) {
 }
 
 func TestHungReaderOfTheLog(t *testing.T) {
+	testenv.Bulk(t)
 	t.Parallel()
 	for name, signals := range map[string][]os.Signal{"stop": {syscall.SIGTERM}, "second signal": {syscall.SIGTERM, syscall.SIGINT}, "recovery": nil} {
 		t.Run(name, func(t *testing.T) {

@@ -11,10 +11,12 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestReadersWithoutPersonalData(t *testing.T) {
+	testenv.Bulk(t)
 	inBothForms(t, func(t *testing.T, as form) {
 		own, further := filepath.Join(t.TempDir(), "own.jsonl"), filepath.Join(t.TempDir(), "copy.jsonl")
 		file := clitest.ConfigFile(t, fmt.Sprintf("audit: {client_addresses: false}\npolicies: [{name: copy, %s, config: {sinks: [{type: file, path: %q}]}}, "+
