@@ -93,8 +93,8 @@ func (r *responses) warnOfOvertaking(code int16) {
 		return
 	}
 	s.log.Warn().Str("client_id", cutName(r.c.knownClientID())).Str("client", r.c.info.Client).Str("group", group).Int16("error_code", code).
-		Msg("the broker has refused a request of a session that uses several connections, so records can come again. A policy may have held an acknowledgement meanwhile. " +
-			"The client must await the answer to that before it uses or closes its other connection")
+		Msg("the broker has refused a request of a session that uses several connections, so records can come again. Unless a connection has broken, " +
+			"the request has overtaken an acknowledgement that a policy held. The client must await the answer to that before it uses or closes its other connection")
 }
 
 // markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first one,

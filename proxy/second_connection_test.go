@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -355,6 +357,42 @@ func TestRefusalInASessionWithTwoConnectionsWarns(t *testing.T) {
 		roundTrip(t, fetching, fetchFor(3, 2, -1))
 		if got := strings.Count(log.String(), "several connections"); got != c.want {
 			t.Errorf("%s: %d warnings, want %d:\n%s", name, got, c.want, log)
+		}
+	}
+}
+
+// givenBackWatcher is a policy that notes whether a rule would take the acknowledged records for given back by a library.
+type givenBackWatcher struct{ atomic.Bool }
+
+func (*givenBackWatcher) Name() string          { return "watcher" }
+func (*givenBackWatcher) Traits() policy.Traits { return policy.Traits{Records: true} }
+
+func (w *givenBackWatcher) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
+	for _, p := range r.Partitions {
+		left := r.Records.(proxyhook.SessionTracker).LeftSession(policy.PartitionID{Topic: p.TopicID, Index: p.Index})
+		w.Store(left.After(p.Acquired[0].Acquired))
+	}
+	return policy.Verdict{}, nil
+}
+
+func TestRecordsOfAWarmUpMayBeGivenBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		epoch, waitMs int32
+		want          bool
+	}{
+		"it opens the session, and does not wait": {0, 0, true},
+		"it opens the session, and waits":         {0, 500, false},
+		"a later fetch that does not wait":        {1, 0, false},
+	} {
+		givenBack := new(givenBackWatcher)
+		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, 0))}, Policies: chainOf(t, policy.FailForward, givenBack)}, nil)
+		fetch := fetchOf("g")
+		fetch.ShareSessionEpoch, fetch.MaxWaitMillis = c.epoch, c.waitMs
+		roundTrip(t, dial(t, s), request(fetch, 1, 1))
+		roundTrip(t, dial(t, s), shareAck(2, 2, 4))
+		if got := givenBack.Load(); got != c.want {
+			t.Errorf("%s: the records count as given back: %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ type holding struct {
 	used      uint64    // number of the latest delivery, from owner.uses
 	forgotten bool
 
-	leftSession time.Time // when the member last took the partition out of its share session
+	leftSession time.Time // when the member last took the partition out of its share session, or just after a warm-up
 
 	settled []policy.Piece // see settled_early.go; sorted, and without overlaps with each other or with spans
 

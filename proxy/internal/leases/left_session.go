@@ -26,6 +26,7 @@ func (m *Member) NoteLeftSession(topics codec.Array[codec.ForgottenTopic]) {
 }
 
 // LeftSession returns when the member last took a partition out of its share session while it held records of it, or zero.
+// The end of a warm-up counts as that, too: see Answer.WarmUp.
 func (m *Member) LeftSession(at policy.PartitionID) time.Time {
 	m.connection.mu.Lock()
 	defer m.connection.mu.Unlock()

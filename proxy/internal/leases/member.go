@@ -43,6 +43,7 @@ type Answer struct {
 	Client     *policy.Client // the client that got the answer
 	At         time.Time      // when it arrived, with a monotonic reading
 	Lock       time.Duration
+	WarmUp     bool // the fetch has opened a session without waiting, so a library may give its records back unseen
 	Partitions []Delivery
 	ranges     []Range // the ranges of all partitions
 	spans      []span  // working memory of Deliver
@@ -70,7 +71,7 @@ func (a *Answer) Reset(client *policy.Client, at time.Time) {
 	if cap(a.ranges) > keepRanges || cap(a.Partitions) > keepRanges {
 		*a = Answer{}
 	}
-	a.Client, a.At, a.Lock = client, at, 0
+	a.Client, a.At, a.Lock, a.WarmUp = client, at, 0, false
 	a.Partitions, a.ranges, a.spans = a.Partitions[:0], a.ranges[:0], a.spans[:0]
 }
 
@@ -143,6 +144,9 @@ func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Ans
 	proof, doubtful := h.shared.noteLeader(spans, a)
 	if doubtful {
 		proof.void(h)
+	}
+	if a.WarmUp {
+		h.leftSession = a.At.Add(time.Nanosecond)
 	}
 	h.client = a.Client
 	h.member.noteClient(a.Client)
