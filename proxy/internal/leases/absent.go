@@ -2,12 +2,13 @@ package leases
 
 import (
 	"maps"
-	"slices"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/policy"
 )
 
 // A client library can close an idle connection while its application hangs. The leases end then, but the member stays in its
@@ -17,18 +18,22 @@ const (
 	maxAbsences = 1 << 10 // of one principal
 	// sessionTimeout is the longest time between two heartbeats that brokers allow by default.
 	sessionTimeout = time.Minute
-	// minIdle leaves out the late answer to a fetch that its client has given up. That client may go on through another
-	// replica of a gateway, and send only its heartbeats through this one.
+	// minIdle keeps the late answer to a fetch that its client has given up from looking like a hang. That client may go on
+	// through another replica of a gateway, and send only its heartbeats through this one.
 	minIdle = 500 * time.Millisecond
 )
 
-// absence is a member whose connection has closed with unacknowledged records, and that has sent no share request since.
+// absence is a member whose connection has closed with unacknowledged records, and that has neither fetched since, nor
+// acknowledged them all. It may still work on them.
 type absence struct {
 	topic     codec.UUID
-	since     time.Time
+	since     time.Time // the close, or its latest acknowledgement
 	heartbeat time.Time // the latest; zero: none since
 	clientID  string
-	cut       bool // the proxy or the broker has closed the connection, so its heartbeats do not count
+	records   int64 // that it has yet to acknowledge
+	// excused: it is not known to hang, so its heartbeats do not count. The proxy or the broker has closed the connection, the
+	// records may not have arrived, or it has acknowledged some.
+	excused bool
 }
 
 // absences has them by principal. Its lock is taken last.
@@ -44,11 +49,18 @@ type absences struct {
 func (h *holding) noteAbsence(cut bool) {
 	t := h.member.connection.tracker
 	now := t.now()
-	held := slices.ContainsFunc(h.spans, func(s span) bool { return now.Sub(s.acquired) >= minIdle })
-	if !held && !h.expired.After(h.member.heard) {
+	what := absence{topic: h.partition.Topic, since: now}
+	hangs := h.expired.After(h.member.heard)
+	for i := range h.spans {
+		if s := &h.spans[i]; !s.refused {
+			what.records += s.last - s.first + 1
+			hangs = hangs || now.Sub(s.acquired) >= minIdle
+		}
+	}
+	if !hangs && what.records == 0 {
 		return
 	}
-	what := absence{topic: h.partition.Topic, since: now, cut: cut}
+	what.excused = cut || !hangs
 	if h.client != nil {
 		what.clientID = h.client.ClientID
 	}
@@ -63,27 +75,56 @@ func (a *absences) add(principal string, member name, what absence) {
 		members = map[name]absence{}
 		a.all[principal] = members
 	}
-	if old, known := members[member]; known && (what.cut || !old.cut) || len(members) >= maxAbsences {
+	old, known := members[member]
+	if !known && len(members) >= maxAbsences {
 		return
 	}
+	records := old.records + what.records
+	if known && (what.excused || !old.excused) {
+		what = old
+	}
+	what.records = records
 	members[member] = what
 	a.added.Add(1)
-	if !what.cut {
+	if !what.excused {
 		a.any.Store(true)
 	}
 }
 
 // NoteRequest notes that the member has sent a share request. Only one goroutine may call it for a Member.
-func (m *Member) NoteRequest(principal string) {
+func (m *Member) NoteRequest(principal string, r *policy.Request) {
 	a := &m.connection.tracker.absent
 	added := a.added.Load()
 	if m.absencesSeen == added {
 		return
 	}
-	m.absencesSeen = added
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	found, known := a.all[principal][m.name]
+	if known && r.Carrier != policy.ShareFetch && !r.ClosesSession() {
+		found.records -= finishedBy(r)
+		if found.records > 0 { // some clients acknowledge each record when its work is done
+			found.since, found.heartbeat, found.excused = m.connection.tracker.now(), time.Time{}, true
+			a.all[principal][m.name] = found
+			return
+		}
+	}
 	delete(a.all[principal], m.name)
+	m.absencesSeen = added
+}
+
+// finishedBy returns the number of offsets that a request acknowledges, apart from renewals.
+func finishedBy(r *policy.Request) (records int64) {
+	b := askedBuffers.Get().(*askedBuffer)
+	defer askedBuffers.Put(b)
+	for _, partition := range b.read(r) {
+		for _, p := range partition.Pieces {
+			if p.Forwarded != policy.Renew {
+				records += min(p.Last-p.First, math.MaxInt32) + 1
+			}
+		}
+	}
+	return records
 }
 
 // NeedsHeartbeats reports whether NoteHeartbeat can have an effect.
@@ -94,7 +135,7 @@ func (t *Tracker) NoteHeartbeat(principal, group, member string) {
 	a := &t.absent
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if found, ok := a.all[principal][name{group, member}]; ok && !found.cut {
+	if found, ok := a.all[principal][name{group, member}]; ok && !found.excused {
 		found.heartbeat = t.now()
 		a.all[principal][name{group, member}] = found
 	}
@@ -108,7 +149,7 @@ func (a *absences) sweep(now time.Time) {
 	for principal, members := range a.all {
 		maps.DeleteFunc(members, func(_ name, found absence) bool {
 			hasLeft := now.Sub(found.since) > sessionTimeout && now.Sub(found.heartbeat) > sessionTimeout
-			followed = followed || !hasLeft && !found.cut
+			followed = followed || !hasLeft && !found.excused
 			return hasLeft
 		})
 		if len(members) == 0 {

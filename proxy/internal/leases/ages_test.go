@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -96,6 +98,8 @@ func TestUnansweredExpiry(t *testing.T) {
 	}
 }
 
+var aFetch = &policy.Request{Carrier: policy.ShareFetch}
+
 // A member that closes its connection with records is absent while it sends heartbeats, and nothing else.
 func TestAbsentMember(t *testing.T) {
 	type rig struct {
@@ -117,16 +121,16 @@ func TestAbsentMember(t *testing.T) {
 		"it had given up the fetch": {end: policy.ConnectionClosed, atOnce: true, then: heartbeat},
 		"the broker has closed":     {end: policy.BrokerClosed, then: heartbeat},
 		"it connects again": {end: policy.ConnectionClosed, then: func(r rig) {
-			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest(r.principal)
+			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest(r.principal, aFetch)
 			heartbeat(r)
 		}},
 		"it fetches from another broker": {end: policy.ConnectionClosed, then: func(r rig) {
-			r.other.NoteRequest(r.principal)
+			r.other.NoteRequest(r.principal, aFetch)
 			heartbeat(r)
 		}},
 		"a stranger sends its heartbeats": {end: policy.ConnectionClosed, then: func(r rig) { r.NoteHeartbeat("User:mallory", "g", "m") }},
 		"a stranger fetches in its name": {end: policy.ConnectionClosed, want: 5 * time.Minute, then: func(r rig) {
-			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest("User:mallory")
+			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest("User:mallory", aFetch)
 			heartbeat(r)
 		}},
 	} {
@@ -134,7 +138,7 @@ func TestAbsentMember(t *testing.T) {
 		now := clock(s)
 		delivered := answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}})
 		r := rig{s, s.Connection().Member([]byte("g"), []byte("m")), delivered.Client.Principal.Name}
-		r.other.NoteRequest(r.principal)
+		r.other.NoteRequest(r.principal, aFetch)
 		connection := s.Connection()
 		m := connection.Member([]byte("g"), []byte("m"))
 		m.Deliver(delivered)
@@ -184,6 +188,58 @@ func TestMemberThatHasLostRecordsIsOverdue(t *testing.T) {
 		s.Sweep()
 		if got := s.Holds(); len(got) > 0 {
 			t.Errorf("%s: got %+v long after its end, want nothing", name, got)
+		}
+	}
+}
+
+func TestMemberIsOverdueUntilItsWorkIsOver(t *testing.T) {
+	acknowledging := func(kind int8, first, last int64) *policy.Request {
+		partition := codec.AckPartition{PartitionIndex: at.Index}
+		partition.Batches.Append(codec.AckBatch{FirstOffset: first, LastOffset: last, Types: []byte{byte(kind)}})
+		topic := codec.AckTopic{TopicID: at.Topic}
+		topic.Partitions.Append(partition)
+		r := &policy.Request{Carrier: policy.ShareAcknowledge, SessionEpoch: 1}
+		r.Topics.Append(topic)
+		return r
+	}
+	for name, c := range map[string]struct {
+		sends []*policy.Request
+		want  int
+	}{
+		"nothing":             {nil, 1},
+		"one Accept":          {[]*policy.Request{acknowledging(policy.Accept, 0, 0)}, 1},
+		"a Renew of all":      {[]*policy.Request{acknowledging(policy.Renew, 0, 9)}, 1},
+		"all Accepts in turn": {[]*policy.Request{acknowledging(policy.Accept, 0, 0), acknowledging(policy.Accept, 1, 9)}, 0},
+		"a fetch":             {[]*policy.Request{acknowledging(policy.Accept, 0, 0), aFetch}, 0},
+	} {
+		s := New(0, nil)
+		now := clock(s)
+		cut := s.Connection()
+		delivered := answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}})
+		cut.Member([]byte("g"), []byte("m")).Deliver(delivered)
+		cut.End(policy.ConnectionClosed, nil) // at once
+		m := s.Connection().Member([]byte("g"), []byte("m"))
+		for _, r := range c.sends {
+			m.NoteRequest(delivered.Client.Principal.Name, r)
+		}
+		if got := s.Holds(); len(got) != c.want {
+			t.Errorf("after %s: got %+v, want %d overdue members", name, got, c.want)
+		}
+	}
+}
+
+func TestRefusedAcknowledgementsEndTheWork(t *testing.T) {
+	s := New(0, nil)
+	now := clock(s)
+	m := s.Connection().Member([]byte("g"), []byte("m"))
+	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 1, Count: 1}}}))
+	*now = now.Add(31 * time.Second)
+	for offset, want := range []int{1, 0} {
+		late := accepts(*now, int64(offset), int64(offset))
+		late.Reply.Partitions[0].ErrorCode = kerr.InvalidRecordState.Code
+		m.Settle(late)
+		if got := s.Holds(); len(got) != want {
+			t.Errorf("after the late Accept of offset %d: got %+v, want %d overdue members", offset, got, want)
 		}
 	}
 }

@@ -177,6 +177,9 @@ func (c *Connection) End(why policy.LapseReason, stays func(principal, group, me
 func (t *Tracker) EndSession(group, member string, client *policy.Client, why policy.LapseReason, at time.Time) {
 	for _, m := range t.membersLike(name{group, member}, client) {
 		m.connection.mu.Lock()
+		for _, h := range m.current().holdings {
+			h.noteAbsence(true)
+		}
 		m.current().release(why, at)
 		m.connection.unlock()
 	}

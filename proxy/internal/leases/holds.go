@@ -28,7 +28,7 @@ func (t *Tracker) Holds() []proxyhook.Holder {
 			if s := &h.spans[i]; s.locked(now) {
 				hold.Records += s.last - s.first + 1
 				hold.Since = sooner(hold.Since, s.acquired)
-			} else if !s.void && !now.Before(s.until) {
+			} else if !s.void && !s.refused && !now.Before(s.until) {
 				unfinished[member] = true
 			}
 		}

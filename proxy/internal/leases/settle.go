@@ -60,8 +60,18 @@ func (m *Member) Settle(o *policy.Outcome) {
 		if h != nil && h.mark == mark {
 			h.noteSettled(d.Pieces, r.Received)
 			h.taken(d.Pieces, r.Received, lock)
+		} else if h != nil {
+			h.noteRefused(d.Pieces, r.Received)
 		}
 	}
+}
+
+// noteRefused notes the acknowledgements that the broker has refused after their locks. The leases stay, for a dead letter.
+func (h *holding) noteRefused(pieces []policy.Piece, received time.Time) {
+	h.change(pieces, func(s *span, by offsets) bool {
+		s.refused = s.refused || by.kind != policy.Renew && !s.locked(received)
+		return true
+	})
 }
 
 // Presume notes the acknowledgements of a request whose answer nobody reads. It assumes that the broker accepts all of

@@ -269,7 +269,11 @@ func TestLapses(t *testing.T) {
 func TestLapsesWaitForAnswers(t *testing.T) {
 	for code, want := range map[int16]int{0: 5, 121: 10} {
 		told := 0
-		s := New(0, func(l *policy.Lapse) { told += int(l.Acquired[0].Last - l.Acquired[0].First + 1) })
+		s := New(0, func(l *policy.Lapse) {
+			for _, a := range l.Acquired {
+				told += int(a.Last - a.First + 1)
+			}
+		})
 		now := clock(s)
 		m := s.Connection().Member([]byte("g"), []byte("m"))
 		m.Deliver(answer(*now, Delivery{at, []Range{{0, 9, 1}}, nil}))
