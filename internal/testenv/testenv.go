@@ -38,15 +38,6 @@ func BeforeRelease(t testing.TB, needs string) {
 	}
 }
 
-// Bulk marks a test of "make test" that is about amounts, such as a flood or a limit of memory. The race detector makes it
-// many times slower, and other tests run the same goroutines. So a quick run has it only without the detector.
-func Bulk(t testing.TB) {
-	t.Helper()
-	if Race {
-		BeforeRelease(t, "minutes with the race detector")
-	}
-}
-
 // Rounds returns how often a test repeats something: all times, or fewer under -short and in a quick run.
 func Rounds(all, fewer int) int {
 	if testing.Short() || Quick() {
