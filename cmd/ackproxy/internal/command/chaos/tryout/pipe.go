@@ -7,11 +7,7 @@ import (
 	"time"
 )
 
-const (
-	maxLine = 64 << 10
-	// pipeLook is the time between two looks at an empty pipe.
-	pipeLook = 5 * time.Millisecond
-)
+const maxLine = 64 << 10
 
 // outputLine is a line that a process has printed.
 type outputLine struct {
@@ -39,20 +35,4 @@ func readLines(file *os.File, each func(outputLine)) {
 type watchedPipe struct {
 	file    *os.File
 	emptyAt time.Time
-}
-
-// Read implements io.Reader.
-func (p *watchedPipe) Read(into []byte) (int, error) {
-	for {
-		began := time.Now()
-		hasDeadline := p.file.SetReadDeadline(began.Add(pipeLook)) == nil
-		n, err := p.file.Read(into)
-		if !hasDeadline { // as on Windows
-			p.emptyAt = time.Now()
-		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			return n, err
-		}
-		p.emptyAt = began
-	}
 }

@@ -2,29 +2,9 @@ package tryout
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"time"
 )
-
-// A busy machine can hold up the reader. That is no sign of a buffer in the consumer.
-func TestLateReaderKnowsThatItIsLate(t *testing.T) {
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	fmt.Fprintln(w, "first")
-	var printed time.Time
-	readLines(r, func(line outputLine) {
-		if printed.IsZero() {
-			fmt.Fprintln(w, "second")
-			printed = time.Now()
-			w.Close()
-		} else if line.notBefore.After(printed) && r.SetReadDeadline(time.Time{}) == nil {
-			t.Errorf("the line counts as printed after %v, want no later than %v", line.notBefore, printed)
-		}
-	})
-}
 
 func TestKeysComeInBlocks(t *testing.T) {
 	settled := time.Now()
