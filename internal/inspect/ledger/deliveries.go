@@ -148,6 +148,7 @@ func (a *Ledger) addPart(b *Batch, like part, first, last int64) *part {
 	like.first = first
 	like.last = last
 	b.parts = append(b.parts, like)
+	b.Member.noteReceived(like.partition, last)
 	a.Used.Parts++
 	return &b.parts[len(b.parts)-1]
 }

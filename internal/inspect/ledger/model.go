@@ -124,8 +124,9 @@ type Member struct {
 	fetchedFrom int32
 	Routes      []route
 
-	batches []*Batch  // that still have parts, by the time of their delivery
-	Series  []*Series // one for each partition, by its serial
+	batches []*Batch      // that still have parts, by the time of their delivery
+	Series  []*Series     // one for each partition, by its serial
+	highest map[int]int64 // the highest offset that it has received, by the serial of its partition
 
 	SettledRenew *settledRenew // nil unless it still works on a record that a policy has settled
 

@@ -83,7 +83,6 @@ func (a *Ledger) addStrays(e *story.Event) {
 }
 
 // applyToMember applies the strays of one line to the deliveries that have been read, and returns what is left of them.
-// Limits.Parts bounds the search.
 func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	if len(rest) == 0 {
 		return nil
@@ -91,6 +90,9 @@ func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	line := rest[0]
 	for _, s := range rest {
 		line.first, line.last = min(line.first, s.first), max(line.last, s.last)
+	}
+	if highest, received := m.highest[p.serial]; !received || line.first > highest {
+		return rest // without the other log, this spares a search of all its batches
 	}
 	const renewals = 4 // a batch may be held for longer than one lock
 	from, _ := m.findBatch(line.at - renewals*p.Topic.Lock)
@@ -144,6 +146,13 @@ func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
 	} else {
 		a.strays.waiting[key] = all
 	}
+}
+
+func (m *Member) noteReceived(p *Partition, offset int64) {
+	if m.highest == nil {
+		m.highest = map[int]int64{}
+	}
+	m.highest[p.serial] = max(m.highest[p.serial], offset)
 }
 
 // awaits reports whether the batch has a record of a stray that has no acknowledgement yet.
