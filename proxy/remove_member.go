@@ -63,6 +63,7 @@ func (r *responses) hideLeave(frame []byte, body int) ([]byte, error) {
 	s.confirmHeartbeat(l)
 	if i := slices.IndexFunc(l.why, takesOut); i >= 0 {
 		s.takeOuts.NoteLeave(l.member, l.why[i])
+		s.fetchLimits.NoteLeave(l.why[i], l.member, true)
 	}
 	if l.epoch == frames.LeaveEpoch {
 		s.takeOuts.Forget(l.member.Key())
@@ -116,7 +117,7 @@ func (s *Server) sweepTakeOuts(now time.Time) {
 		if !s.sessions.has(m.Key()) {
 			continue
 		}
-		s.fetchLimits.NoteLeaveUnseen(f.Limit, m.Group)
+		s.fetchLimits.NoteLeave(f.Limit, m, false)
 		if s.quiet(m.Group, "heartbeats elsewhere") {
 			continue
 		}

@@ -79,7 +79,7 @@ type period struct {
 	reported    time.Time                         // zero: never
 	newMember   bool                              // since then
 	outdated    bool                              // the positions or leaveUnseen have changed since then
-	leaveUnseen bool
+	leaveUnseen map[string]bool                   // by member id; at most maxMembers
 }
 
 // Note records that a limit has met a request of a member. It returns at once.
@@ -100,14 +100,21 @@ func (t *Tracker) Note(l Limit, m Member) {
 	p.noteMember(event.LimitedMember{MemberID: shorten(m.ID), ClientID: shorten(m.ClientID)}, now)
 }
 
-// NoteLeaveUnseen records that a limit has paused a member of a group, but has met no heartbeat of it.
-func (t *Tracker) NoteLeaveUnseen(l Limit, group string) {
+// NoteLeave records whether a member that a limit has paused was seen to leave its group.
+func (t *Tracker) NoteLeave(l Limit, m Member, seen bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p := t.active[key{l, group}]; p != nil && !p.leaveUnseen {
-		p.leaveUnseen = true
-		p.outdated = true
+	p := t.active[key{l, m.Group}]
+	if p == nil {
+		return
 	}
+	before := len(p.leaveUnseen) > 0
+	if seen {
+		delete(p.leaveUnseen, shorten(m.ID))
+	} else if len(p.leaveUnseen) < maxMembers {
+		p.leaveUnseen[shorten(m.ID)] = true
+	}
+	p.outdated = p.outdated || before != (len(p.leaveUnseen) > 0)
 }
 
 // AnyWaits reports whether a limit in force keeps the records of any group waiting. It takes no lock.
@@ -165,7 +172,7 @@ func (t *Tracker) begin(k key, q quota, now time.Time) *period {
 		t.begun = map[quota]int{}
 		t.waiting = map[string]int{}
 	}
-	p := &period{key: k, quota: q, from: now, members: map[event.LimitedMember]time.Time{}}
+	p := &period{key: k, quota: q, from: now, members: map[event.LimitedMember]time.Time{}, leaveUnseen: map[string]bool{}}
 	t.active[k] = p
 	t.begun[q]++
 	t.countWaiting(p, 1)
@@ -282,7 +289,7 @@ func (t *Tracker) describe(p *period, kind string) event.Control {
 	limit := &event.FetchLimit{
 		Group: p.group, Policy: p.Policy, Rule: p.Rule, Match: p.Match,
 		Pause: p.Pause, Leave: p.Leave, MaxRecords: p.MaxRecords, FitLock: p.FitLock, RatePerMember: p.Rate, Until: p.Until, DryRun: p.DryRun,
-		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches, LeaveUnseen: p.leaveUnseen,
+		AllMembers: p.AllMembers, MembersOmitted: p.last.Sub(p.omitted) < repeatInterval, Fetches: p.fetches, LeaveUnseen: len(p.leaveUnseen) > 0,
 	}
 	if t.Positions != nil && p.KeepsWaiting() {
 		limit.Positions = t.Positions(p.group)

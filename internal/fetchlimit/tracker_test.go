@@ -143,3 +143,24 @@ func TestCapsHideNoPause(t *testing.T) {
 		}
 	})
 }
+
+func TestLinesSayWhileALeaveIsUnseen(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, m := newRig(), Member{Group: "g", ID: "a"}
+		r.Note(pause, m)
+		for _, seen := range []bool{false, true} {
+			time.Sleep(10 * time.Second)
+			r.NoteLeave(pause, m, seen)
+		}
+		time.Sleep(10 * time.Second)
+		r.Close()
+		var got []bool
+		for _, c := range r.lines {
+			got = append(got, c.Limit.LeaveUnseen)
+		}
+		if want := []bool{false, true, false, false}; !slices.Equal(got, want) {
+			t.Errorf("the lines have leave_unseen %v, want %v", got, want)
+		}
+	})
+}

@@ -61,6 +61,12 @@ func TestLimitExplainsABacklog(t *testing.T) {
 			want: "limited:rule", text: "out of the group"},
 		"its heartbeats do not match": {write: func(a Consumer) { a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`) }, noMembers: true,
 			want: "limited:rule", text: "has not seen all of them leave"},
+		"its heartbeats pass another replica": {write: func(a Consumer) {
+			a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`)
+			b := a.Member("pod-b")
+			b.ID = a.ID
+			b.Limited(100, 300, rule, PodByRule)
+		}, noMembers: true, want: "limited:rule", text: "They are out of the group"},
 		"one is taken out, and the other has stopped": {write: func(a Consumer) {
 			a.Member("pod-b").Limited(90, 300, rule, PodByRule)
 			a.Close(101, Accepted)

@@ -31,11 +31,12 @@ var stateOrder = []State{InForce, Unknown, Ended}
 
 // Part is a limit on one run of a proxy.
 type Part struct {
-	Proxy    string
-	From, To int64 // To is the present while it is in force
-	State    State
-	Members  map[string]string // client ids by member id, of those that it has met
-	atStop   bool              // its proxy has stopped cleanly while it was in force
+	Proxy       string
+	From, To    int64 // To is the present while it is in force
+	State       State
+	Members     map[string]string // client ids by member id, of those that it has met
+	atStop      bool              // its proxy has stopped cleanly while it was in force
+	leaveUnseen bool
 }
 
 // Limit is a time in which some proxies had the same terms for a group.
@@ -86,6 +87,7 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 	}
 	for _, l := range all {
 		l.findOtherProxies(f)
+		l.LeaveUnseen = l.hasUnseenLeave()
 		if l.Reason == event.ReasonRule {
 			l.Note = rs.NoteOf(l.Policy, l.Rule, l.To)
 		}
@@ -104,7 +106,7 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 }
 
 func (r *report) part(key reportKey, f Fleet) Part {
-	p := Part{Proxy: coverage.ProxyOf(key.stream), From: key.from, To: r.to, State: Ended, Members: r.members}
+	p := Part{Proxy: coverage.ProxyOf(key.stream), From: key.from, To: r.to, State: Ended, Members: r.members, leaveUnseen: r.leaveUnseen}
 	switch {
 	case r.atStop:
 		p.State = Unknown
@@ -132,6 +134,25 @@ func (l *Limit) goesOnAt(at int64) bool {
 	return at <= l.To || l.State == InForce || l.State == Unknown && at-l.To <= RepeatedWithin.Microseconds()
 }
 
+// hasUnseenLeave reports whether a proxy has missed the heartbeats of a member that no other proxy has taken out.
+func (l *Limit) hasUnseenLeave() bool {
+	for _, p := range l.Parts {
+		if !p.leaveUnseen {
+			continue
+		}
+		for id := range p.Members {
+			hasTakenOut := func(other Part) bool {
+				_, met := other.Members[id]
+				return met && !other.leaveUnseen && other.From <= p.To && p.From <= other.To
+			}
+			if !slices.ContainsFunc(l.Parts, hasTakenOut) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (l *Limit) add(p Part, r *report) {
 	if p.State == InForce || l.State != InForce && p.To >= l.To {
 		l.State = p.State
@@ -141,7 +162,6 @@ func (l *Limit) add(p Part, r *report) {
 	l.Reported = max(l.Reported, r.reported)
 	l.Fetches += r.fetches
 	l.MembersOmitted = l.MembersOmitted || r.omitted
-	l.LeaveUnseen = l.LeaveUnseen || r.leaveUnseen
 	l.Positions.join(&r.positions)
 }
 

@@ -146,7 +146,9 @@ func (rs *Reports) Add(e *event.Event) {
 	r.reported = max(r.reported, at)
 	r.fetches = max(r.fetches, c.Limit.Fetches)
 	r.omitted = r.omitted || c.Limit.MembersOmitted
-	r.leaveUnseen = r.leaveUnseen || c.Limit.LeaveUnseen
+	if at == r.reported {
+		r.leaveUnseen = c.Limit.LeaveUnseen
+	}
 	if c.Kind == event.KindLimitEnded {
 		r.to = max(cmp.Or(c.To, e.At()).UnixMicro(), key.from)
 		r.atStop = c.Limit.AtStop
