@@ -2,7 +2,6 @@ package leases
 
 import (
 	"maps"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +29,7 @@ type absence struct {
 	since     time.Time // the close, or its latest acknowledgement
 	heartbeat time.Time // the latest; zero: none since
 	clientID  string
-	records   int64 // that it has yet to acknowledge
+	lost      lostRecords // that it has yet to acknowledge
 	// excused: it is not known to hang, so its heartbeats do not count. The proxy or the broker has closed the connection, the
 	// records may not have arrived, or it has acknowledged some.
 	excused bool
@@ -53,11 +52,11 @@ func (h *holding) noteAbsence(cut bool) {
 	hangs := h.expired.After(h.member.heard)
 	for i := range h.spans {
 		if s := &h.spans[i]; !s.refused {
-			what.records += s.last - s.first + 1
+			what.lost.add(lostRange{h.partition, s.first, s.last})
 			hangs = hangs || now.Sub(s.acquired) >= minIdle
 		}
 	}
-	if !hangs && what.records == 0 {
+	if !hangs && what.lost.isEmpty() {
 		return
 	}
 	what.excused = cut || !hangs
@@ -79,11 +78,13 @@ func (a *absences) add(principal string, member name, what absence) {
 	if !known && len(members) >= maxAbsences {
 		return
 	}
-	records := old.records + what.records
+	lost := old.lost
+	lost.add(what.lost.ranges...)
+	lost.unlisted = lost.unlisted || what.lost.unlisted
 	if known && (what.excused || !old.excused) {
 		what = old
 	}
-	what.records = records
+	what.lost = lost
 	members[member] = what
 	a.added.Add(1)
 	if !what.excused {
@@ -102,8 +103,8 @@ func (m *Member) NoteRequest(principal string, r *policy.Request) {
 	defer a.mu.Unlock()
 	found, known := a.all[principal][m.name]
 	if known && r.Carrier != policy.ShareFetch && !r.ClosesSession() {
-		found.records -= finishedBy(r)
-		if found.records > 0 { // some clients acknowledge each record when its work is done
+		found.lost.finish(r)
+		if !found.lost.isEmpty() { // some clients acknowledge each record when its work is done
 			found.since, found.heartbeat, found.excused = m.connection.tracker.now(), time.Time{}, true
 			a.all[principal][m.name] = found
 			return
@@ -111,20 +112,6 @@ func (m *Member) NoteRequest(principal string, r *policy.Request) {
 	}
 	delete(a.all[principal], m.name)
 	m.absencesSeen = added
-}
-
-// finishedBy returns the number of offsets that a request acknowledges, apart from renewals.
-func finishedBy(r *policy.Request) (records int64) {
-	b := askedBuffers.Get().(*askedBuffer)
-	defer askedBuffers.Put(b)
-	for _, partition := range b.read(r) {
-		for _, p := range partition.Pieces {
-			if p.Forwarded != policy.Renew {
-				records += min(p.Last-p.First, math.MaxInt32) + 1
-			}
-		}
-	}
-	return records
 }
 
 // NeedsHeartbeats reports whether NoteHeartbeat can have an effect.

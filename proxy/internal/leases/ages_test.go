@@ -210,6 +210,8 @@ func TestMemberIsOverdueUntilItsWorkIsOver(t *testing.T) {
 		"one Accept":          {[]*policy.Request{acknowledging(policy.Accept, 0, 0)}, 1},
 		"a Renew of all":      {[]*policy.Request{acknowledging(policy.Renew, 0, 9)}, 1},
 		"all Accepts in turn": {[]*policy.Request{acknowledging(policy.Accept, 0, 0), acknowledging(policy.Accept, 1, 9)}, 0},
+		"other offsets":       {[]*policy.Request{acknowledging(policy.Accept, 10, 99)}, 1},
+		"the same twice":      {[]*policy.Request{acknowledging(policy.Accept, 2, 7), acknowledging(policy.Accept, 2, 7)}, 1},
 		"a fetch":             {[]*policy.Request{acknowledging(policy.Accept, 0, 0), aFetch}, 0},
 	} {
 		s := New(0, nil)
