@@ -146,7 +146,7 @@ func (s *Server) part() {
 		case c.emptied.IsZero():
 			c.emptied = time.Now()
 		}
-		if c.emptied.IsZero() || c.opensSessions.Load() && time.Since(c.emptied) < lastChance {
+		if c.emptied.IsZero() || c.leases.Fetches() && time.Since(c.emptied) < lastChance {
 			continue
 		}
 		c.late.Store(true) // otherwise a client could prolong the drain by always sending another request
@@ -193,7 +193,7 @@ func (r *requests) endSession(x *exchange, req *policy.Request, frame []byte, bo
 		return nil
 	}
 	// Otherwise the member would fetch through another replica, and acknowledge through this one. part closes the other first.
-	if x.member != nil && x.member.IsServedElsewhere() {
+	if x.acknowledgesElsewhere() {
 		return nil
 	}
 	r.left = true

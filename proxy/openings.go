@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -8,10 +9,12 @@ import (
 )
 
 // A broker moves a share session to a connection when the fetch that opens it arrives, and may hold that fetch for seconds. If the
-// member's old connection closes meanwhile, only the answer tells whether the broker has released its records.
+// member's old connection closes meanwhile, its leases wait for the answer. If the broker has seen the close first after all, they
+// last until their locks end. That is safer than ending them early, which would cost their Rejects the dead letters.
 
 // opening is a fetch that opens a session, and has no answer yet.
 type opening struct {
+	conn    *conn
 	key     openingKey
 	began   time.Time
 	waiting []func()
@@ -22,56 +25,56 @@ type openingKey struct {
 	upstream string
 }
 
-// openings has the latest of each connection. The zero value is ready, and is safe for concurrent use.
+// openings has those of all connections. The zero value is ready, and is safe for concurrent use.
 type openings struct {
 	mu       sync.Mutex
-	byConn   map[*conn]*opening
-	byMember map[openingKey]*opening
+	byConn   map[*conn][]*opening
+	byMember map[openingKey]*opening // the latest
 }
 
 // begin notes such a fetch before it is forwarded.
-func (all *openings) begin(c *conn, member fetchlimit.MemberKey) {
-	all.end(c)
+func (all *openings) begin(c *conn, member fetchlimit.MemberKey) *opening {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byConn == nil {
-		all.byConn = map[*conn]*opening{}
+		all.byConn = map[*conn][]*opening{}
 		all.byMember = map[openingKey]*opening{}
 	}
-	one := &opening{key: openingKey{member, c.info.Upstream}, began: time.Now()}
-	all.byConn[c] = one
+	one := &opening{conn: c, key: openingKey{member, c.info.Upstream}, began: time.Now()}
+	all.byConn[c] = append(all.byConn[c], one)
 	all.byMember[one.key] = one
+	return one
 }
 
-// began returns when the connection sent it, or else the present.
-func (all *openings) began(c *conn) time.Time {
+// end is for its answer. It also ends the earlier ones of its connection, whose answers could not be read.
+func (all *openings) end(one *opening) { all.endUpTo(one.conn, one) }
+
+// endAll is for a connection that gets no more answers.
+func (all *openings) endAll(c *conn) { all.endUpTo(c, nil) }
+
+func (all *openings) endUpTo(c *conn, last *opening) {
+	var waiting []func()
 	all.mu.Lock()
-	defer all.mu.Unlock()
-	if one := all.byConn[c]; one != nil {
-		return one.began
+	open := all.byConn[c]
+	ended := len(open)
+	if last != nil {
+		ended = slices.Index(open, last) + 1
 	}
-	return time.Now()
-}
-
-// end is for its answer, and for the end of its connection. It calls what has waited.
-func (all *openings) end(c *conn) {
-	for _, then := range all.remove(c) {
+	for _, one := range open[:ended] {
+		waiting = append(waiting, one.waiting...)
+		if all.byMember[one.key] == one {
+			delete(all.byMember, one.key)
+		}
+	}
+	if ended == len(open) {
+		delete(all.byConn, c)
+	} else {
+		all.byConn[c] = open[ended:]
+	}
+	all.mu.Unlock()
+	for _, then := range waiting {
 		then()
 	}
-}
-
-func (all *openings) remove(c *conn) (waiting []func()) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	one := all.byConn[c]
-	if one == nil {
-		return nil
-	}
-	delete(all.byConn, c)
-	if all.byMember[one.key] == one {
-		delete(all.byMember, one.key)
-	}
-	return one.waiting
 }
 
 // after calls then at the end of the fetch that a member has sent before one of its connections began to close. Without such a

@@ -15,6 +15,15 @@ import (
 // isSpread reports whether the member of a request has leases on another connection to the same broker.
 func (x *exchange) isSpread() bool { return x.member != nil && x.holder != leases.Holder(x.member) }
 
+// acknowledgesElsewhere reports whether the member of a request has an open connection that it uses only to acknowledge.
+func (x *exchange) acknowledgesElsewhere() bool {
+	if x.member == nil {
+		return false
+	}
+	other := x.member.ServedBy()
+	return other != nil && !other.Fetches()
+}
+
 // abandon tells the leases that a request will get no answer. They may outlive its connection, and their locks could not expire
 // while they wait for it.
 func (x *exchange) abandon() {
@@ -85,7 +94,7 @@ func (r *responses) warnOfOvertaking(code int16) {
 	if code != kerr.InvalidShareSessionEpoch.Code && code != kerr.ShareSessionNotFound.Code || !s.cfg.Policies.Asks(true) {
 		return
 	}
-	if !x.isSpread() && !x.member.IsServedElsewhere() {
+	if !x.isSpread() && x.member.ServedBy() == nil {
 		return
 	}
 	group := r.c.memberKey(x.member).Group

@@ -163,7 +163,7 @@ func (s *sessions) remove(one *session) {
 func (r *responses) noteSession() {
 	s, member := r.c.srv, r.c.memberKey(r.x.member)
 	if r.x.opensSession {
-		s.sessions.open(r.c, member, s.openings.began(r.c))
+		s.sessions.open(r.c, member, r.x.opening.began)
 	} else {
 		s.sessions.close(member, r.c.info.Upstream)
 	}
@@ -173,7 +173,7 @@ func (r *responses) noteSession() {
 // the broker's answer there.
 func (c *conn) endLeases(why policy.LapseReason) {
 	s := c.srv
-	s.openings.end(c)
+	s.openings.endAll(c)
 	had, hadSession := s.sessions.end(c)
 	if !hadSession {
 		c.endOwnLeases(why)

@@ -3,6 +3,7 @@ package leases
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -12,6 +13,7 @@ import (
 // Connection holds the leases of one client connection, for all members that use it.
 type Connection struct {
 	tracker *Tracker
+	fetches atomic.Bool // the client has sent a ShareFetch over it
 
 	// mu guards the rest, and the members with their holdings and blobs.
 	mu      sync.Mutex

@@ -110,17 +110,30 @@ func (c *Connection) ServesAny(others map[*Connection]bool) bool {
 	return slices.ContainsFunc(c.servedMembers(), func(m *Member) bool { return others[m.connection] })
 }
 
-// IsServedElsewhere reports whether another connection that is still open has carried a request for the member.
-func (m *Member) IsServedElsewhere() bool {
+// NoteFetch notes that the client has sent a ShareFetch over the connection.
+func (c *Connection) NoteFetch() {
+	if !c.fetches.Load() { // a store would cost each fetch more
+		c.fetches.Store(true)
+	}
+}
+
+// Fetches reports whether it has done so.
+func (c *Connection) Fetches() bool { return c.fetches.Load() }
+
+// ServedBy returns the latest other connection that has carried a request for the member, or nil if that has closed.
+func (m *Member) ServedBy() *Connection {
 	m.connection.mu.Lock()
 	other := m.current().servedBy.Load()
 	m.connection.mu.Unlock()
 	if other == nil {
-		return false
+		return nil
 	}
 	other.mu.Lock()
 	defer other.mu.Unlock()
-	return !other.ended
+	if other.ended {
+		return nil
+	}
+	return other
 }
 
 // MayHaveReceived reports whether the member has got this offset, or a later one, over its connection. Unlike a lease, that is
