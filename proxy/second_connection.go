@@ -77,7 +77,7 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 	}
 	const harm = "a client acknowledges records that it has not received through this proxy, so no rule matches them, " +
 		"and dlq releases their Rejects without a dead letter. "
-	remedy := "If its connections pass different replicas, let the balancer remember a replica for each client address " +
+	remedy := "If its connections pass different replicas, give the balancer affinity that remembers a replica for each client address " +
 		"(in the chart: service.sessionAffinity: ClientIP), and restart the client. A hash of the address splits a client when a replica returns. All its connections must also have the same login. "
 	if req.Principal.Name == "" && req.Principal.Source != "none" {
 		remedy = "ackproxy cannot join the connections of this client, because its login shows no name. "
