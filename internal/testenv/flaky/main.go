@@ -30,6 +30,10 @@ func main() {
 		log.Fatal("-jobs must be at least 1, and -busy and -rounds at least 0")
 	}
 
+	if flags := os.Getenv("TESTFLAGS"); flags != "" && flags != "-count=1" { // no run comes from the cache anyway
+		log.Fatal("flaky takes no TESTFLAGS: FLAKY=-h lists its options, and make test or make test-race repeats a test with -count")
+	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := s.run(ctx, flag.Args(), os.Getenv("ONLY"))
 	stop()

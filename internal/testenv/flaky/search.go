@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -46,7 +47,7 @@ func (s *search) settingOf(round int) setting {
 	return all[round%len(all)]
 }
 
-// run searches the packages, or the tests in only. It returns an error if a test has failed, or if none has run.
+// run searches the packages, or the tests in only. It returns an error if a test has failed, or if a package has not run.
 func (s *search) run(ctx context.Context, packages []string, only string) (err error) {
 	began := time.Now()
 	s.end = began.Add(s.length)
@@ -78,6 +79,9 @@ func (s *search) run(ctx context.Context, packages []string, only string) (err e
 		return errors.New("tests have failed")
 	case s.runs == 0:
 		return errors.New("no test has run")
+	}
+	if left := slices.DeleteFunc(suites, func(one *suite) bool { return one.hasRun }); len(left) > 0 {
+		return fmt.Errorf("the time has ended before these have run: %v. Raise -time, or choose fewer with ONLY", left)
 	}
 	return nil
 }
@@ -140,6 +144,9 @@ func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
 	seed := rand.Int32()
 	cmd := exec.CommandContext(ctx, one.program, "-test.short", "-test.paniconexit0", "-test.run="+one.pattern(),
 		fmt.Sprint("-test.shuffle=", seed), fmt.Sprint("-test.timeout=", longestRun))
+	// Only verbose output tells a test that has passed from one that was skipped.
+	checksSelection := one.chosen && !one.hasRun
+	cmd.Args = append(cmd.Args, fmt.Sprint("-test.v=", checksSelection))
 	cmd.Dir = one.dir
 	// A test that starts make must not inherit the selection.
 	cmd.Env = append(cmd.Environ(), fmt.Sprint("GOMAXPROCS=", with.threads), "ONLY=", "TESTFLAGS=", "MAKEFLAGS=")
@@ -150,9 +157,10 @@ func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
 		return nil // the test was killed, which says nothing about it
 	case cmd.ProcessState == nil:
 		return fmt.Errorf("%v has not run: %w", one, err)
-	case one.test != "" && strings.Contains(string(output), "testing: warning: no tests to run"):
-		return fmt.Errorf("ONLY: %v selects no test", one)
+	case checksSelection && err == nil && !one.hasPassedIn(output):
+		return fmt.Errorf("ONLY: %v selects no test that runs in \"make test\"", one)
 	}
+	one.hasRun = true
 
 	var failed []string
 	for _, match := range failedTest.FindAllSubmatch(output, -1) {

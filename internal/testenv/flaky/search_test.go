@@ -19,9 +19,12 @@ func searchModule(t *testing.T, s *search, only string, packages ...string) (str
 		"go.mod": {Data: []byte("module example.com/m\ngo 1.26\n")},
 		"threads/a_test.go": {Data: []byte(`package a; import ("runtime"; "testing")
 			func TestGood(t *testing.T) { go func() {}() }
+			func TestSkips(t *testing.T) { t.Skip() }
 			func TestThreads(t *testing.T) { if runtime.GOMAXPROCS(0) == 1 { t.Error("one thread") } }`)},
 		"plain/a_test.go":  {Data: []byte(`package a; import "testing"; func TestPlain(t *testing.T) { t.Fail() }`)},
 		"panics/a_test.go": {Data: []byte(`package a; import "testing"; func TestPanic(*testing.T) { go panic("early"); select {} }`)},
+		"exits/a_test.go":  {Data: []byte(`package a; import "testing"; func TestMain(*testing.M) {}; func TestA(*testing.T) {}`)},
+		"slow/a_test.go":   {Data: []byte(`package a; import ("testing"; "time"); func TestSlow(*testing.T) { time.Sleep(time.Second) }`)},
 		"broken/a_test.go": {Data: []byte("package a; var _ = nowhere")},
 	})
 	if err != nil {
@@ -59,9 +62,12 @@ func TestNamesWhatFails(t *testing.T) {
 
 func TestResultOfSelection(t *testing.T) {
 	for only, want := range map[string]string{
-		"threads:TestGood":    "",
-		"threads:TestMissing": "selects no test",
-		"broken":              "undefined: nowhere",
+		"threads:TestGood":         "",
+		"threads:TestMissing":      "selects no test",
+		"threads:TestGood/missing": "selects no test",
+		"threads:TestSkips":        "selects no test",
+		"exits":                    "selects no test",
+		"broken":                   "undefined: nowhere",
 	} {
 		out, err := searchModule(t, &search{length: 10 * testkit.Patience, rounds: 2}, only)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -74,5 +80,12 @@ func TestEndsInTime(t *testing.T) {
 	out, err := searchModule(t, &search{length: -time.Second}, "threads")
 	if err == nil || !strings.Contains(err.Error(), "no test has run") {
 		t.Errorf("the error is %v, want no run after the end of the time\n%s", err, out)
+	}
+}
+
+func TestNamesWhatHasNotRun(t *testing.T) {
+	out, err := searchModule(t, &search{length: time.Second}, "slow plain")
+	if err == nil || !strings.Contains(err.Error(), "[plain]") && !strings.Contains(err.Error(), "no test has run") { // a busy machine may begin neither
+		t.Errorf("the error is %v, want it to name the package for which no time was left\n%s", err, out)
 	}
 }

@@ -22,6 +22,8 @@ type suite struct {
 	dir     string // relative to the module, as in $ONLY
 	test    string // the only test to run; "" stands for all
 	program string // the test binary, once it is compiled
+	chosen  bool   // $ONLY names it
+	hasRun  bool
 }
 
 // String returns the suite as a word of $ONLY.
@@ -53,11 +55,20 @@ func (s *suite) pattern() string {
 	return "^" + strings.ReplaceAll(regexp.QuoteMeta(s.test), "/", "$/^") + "$"
 }
 
+// hasPassedIn reports whether verbose output shows that its test has passed, or without one, any test.
+func (s *suite) hasPassedIn(output []byte) bool {
+	line := "--- PASS: "
+	if s.test != "" {
+		line += s.test + " "
+	}
+	return bytes.Contains(output, []byte(line))
+}
+
 // chosenSuites returns a suite for each word of $ONLY.
 func chosenSuites(only string) (all []*suite) {
 	for word := range strings.FieldsSeq(only) {
 		dir, test, _ := strings.Cut(word, ":")
-		all = append(all, &suite{dir: path.Clean(dir), test: test})
+		all = append(all, &suite{dir: path.Clean(dir), test: test, chosen: true})
 	}
 	return all
 }
