@@ -67,7 +67,7 @@ flaky: ## repeat the tests of make test for 30 minutes, to find those that fail 
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:
-	go test -vet=off -count 1 -run Allocations ./proxy
+	@ONLY= $(RUNTESTS) -count 1 -run Allocations ./proxy
 
 # Unlike "go build", this links no program.
 compile:

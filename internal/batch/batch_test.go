@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/decompress"
+	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -182,6 +183,7 @@ func TestOpen(t *testing.T) {
 
 // TestUnreadable checks that the error is the same for each request.
 func TestUnreadable(t *testing.T) {
+	testenv.Bulk(t)
 	plain := codecs["none"].compress
 	change := func(at int, to ...byte) []byte {
 		p := encode(0, 0, plain, some(0)...)
