@@ -216,16 +216,17 @@ func TestPoliciesCutAnswers(t *testing.T) {
 func TestWhileAPolicyWaits(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
-		wait := func(ctx context.Context, _ *policy.Request) (policy.Verdict, error) {
-			<-ctx.Done()
-			return policy.Verdict{}, ctx.Err()
+		// Each subtest has its own, because a policy can still be called after its server has stopped.
+		waiting := func(t *testing.T) (chain *policy.Chain, asked chan struct{}) {
+			asked = make(chan struct{}, 1)
+			return chainOf(t, policy.FailForward, fixed{waits: true, budget: time.Hour, decide: func(ctx context.Context, _ *policy.Request) (policy.Verdict, error) {
+				asked <- struct{}{}
+				<-ctx.Done()
+				return policy.Verdict{}, ctx.Err()
+			}}), asked
 		}
-		asked := make(chan struct{}, 10)
-		chain := chainOf(t, policy.FailForward, fixed{waits: true, budget: time.Hour, decide: func(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-			asked <- struct{}{}
-			return wait(ctx, r)
-		}})
 		t.Run("what came before", func(t *testing.T) {
+			chain, _ := waiting(t)
 			c := dial(t, start(t, Config{Upstream: []string{script(t, answering(echo))}, Policies: chain}, src))
 			c.Write(append(opaque(1, 10), shareAck(2, 1, 1)...))
 			if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
@@ -233,13 +234,11 @@ func TestWhileAPolicyWaits(t *testing.T) {
 			}
 		})
 		t.Run("reset", func(t *testing.T) {
+			chain, asked := waiting(t)
 			ended := make(chan struct{})
 			seen := &recorder{}
 			s := start(t, Config{Upstream: []string{script(t, func(c peer) { io.Copy(io.Discard, c); close(ended) })}, Policies: chain,
 				Observers: []policy.Observer{seen}}, src)
-			for len(asked) > 0 {
-				<-asked
-			}
 			c := dial(t, s)
 			c.Write(shareAck(2, 1, 1))
 			<-asked
@@ -263,6 +262,7 @@ func TestWhileAPolicyWaits(t *testing.T) {
 			}
 		})
 		t.Run("the broker ends", func(t *testing.T) {
+			chain, _ := waiting(t)
 			s := start(t, Config{Upstream: []string{script(t, func(c peer) { c.CloseWrite(); io.Copy(io.Discard, c) })}, Policies: chain}, src)
 			c := dial(t, s)
 			c.Write(shareAck(2, 1, 1))
