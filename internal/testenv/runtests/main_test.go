@@ -37,6 +37,9 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 	}
 	t.Chdir(dir)
 	t.Setenv("TESTFLAGS", strings.Join(flags, " "))
+	for _, name := range repeatedVariables { // the run of this test may have them
+		t.Setenv(name, "")
+	}
 	var out strings.Builder
 	r := newReport(&out, "test")
 	err := run(r, append([]string{"-vet=off", "./a", "./b", "./c"}, flags...), only)
@@ -148,4 +151,18 @@ func TestRepeatsTheSameOrder(t *testing.T) {
 	_, rest, _ := strings.Cut(out, "-test.shuffle ")
 	seed, _, _ := strings.Cut(rest, "\n")
 	wantTexts(t, out, "ONLY='a:TestFail a:TestPass' TESTFLAGS='-shuffle="+seed+"'")
+}
+
+func TestCountsEachRunThatFails(t *testing.T) {
+	out, _ := inModule(t, "a:TestFail a:TestPass", "-count=3")
+	wantTexts(t, out, "3 passed, 3 failed")
+}
+
+func TestRepeatsWithTheSameEnvironment(t *testing.T) {
+	t.Setenv("TESTFLAGS", "")
+	t.Setenv("GOMAXPROCS", "1")
+	t.Setenv("QUICK", "1")
+	r := newReport(io.Discard, "test")
+	r.repeat[testName{"a", "TestFail"}] = true
+	wantTexts(t, r.repeatCommand(), "make test ONLY='a:TestFail' GOMAXPROCS='1' QUICK='1'")
 }

@@ -56,6 +56,7 @@ type report struct {
 	open         map[testName]bool // started, and neither passed nor skipped
 	passed       []event
 	failed       map[testName]bool
+	failedRuns   map[testName]int  // more than 1 under -count
 	messages     []string          // the first lines of each test that has failed
 	finished     map[string]bool   // packages that have come to the end of their tests
 	repeat       map[testName]bool // what has failed, or could not run because of a failure
@@ -65,7 +66,7 @@ func newReport(out io.Writer, target string) *report {
 	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{},
 		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{},
 		started: map[string]bool{}, selected: map[string][]string{}, needsTool: map[testName]bool{},
-		failed: map[testName]bool{}, finished: map[string]bool{}, repeat: map[testName]bool{}}
+		failed: map[testName]bool{}, failedRuns: map[testName]int{}, finished: map[string]bool{}, repeat: map[testName]bool{}}
 }
 
 func (r *report) add(e event) {
@@ -148,6 +149,9 @@ func (r *report) fail(e event) {
 		r.noteFailure(e, output)
 		r.failed[e.name()] = true
 		r.repeat[e.name()] = true
+		if e.Test == e.name().Test { // a subtest also fails its parent
+			r.failedRuns[e.name()]++
+		}
 		return
 	}
 	for _, line := range r.output[e.Package] {
@@ -245,11 +249,18 @@ func (r *report) summarize() {
 		fmt.Fprintf(r.out, "%5.0fs %s\n", e.Elapsed, e.name())
 	}
 
-	fmt.Fprintf(r.out, "\n%s: %d passed, %d failed\n", r.target, len(r.passed), len(r.failed))
+	failures := 0
+	for name := range r.failed {
+		failures += max(1, r.failedRuns[name]) // a test that has panicked has no result
+	}
+	fmt.Fprintf(r.out, "\n%s: %d passed, %d failed\n", r.target, len(r.passed), failures)
 	if len(r.failed) > 0 {
 		fmt.Fprintf(r.out, "To repeat only what failed:\n  %s\n", r.repeatCommand())
 	}
 }
+
+// repeatedVariables change how tests run, so a failure can depend on them. Make exports those on its command line.
+var repeatedVariables = []string{"GOMAXPROCS", "QUICK"}
 
 func (r *report) repeatCommand() string {
 	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
@@ -257,6 +268,11 @@ func (r *report) repeatCommand() string {
 	if flags := os.Getenv("TESTFLAGS"); flags != "" { // a failure can depend on them, as on -count
 		flags = strings.ReplaceAll(flags, "-shuffle=on", "-shuffle="+cmp.Or(r.seed, "on"))
 		command += " TESTFLAGS=" + quote(strings.ReplaceAll(flags, "$", "$$"))
+	}
+	for _, name := range repeatedVariables {
+		if value := os.Getenv(name); value != "" {
+			command += " " + name + "=" + quote(value)
+		}
 	}
 	return command
 }
