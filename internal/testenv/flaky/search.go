@@ -162,12 +162,14 @@ func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
 	}
 	one.hasRun = true
 
-	var failed []string
+	var failed, selection []string
 	for _, match := range failedTest.FindAllSubmatch(output, -1) {
 		failed = append(failed, string(match[1]))
+		selection = append(selection, one.dir+":"+string(match[1]))
 	}
 	if len(failed) == 0 && err != nil { // a time-out, or a panic in another goroutine
 		failed = []string{fmt.Sprintf("the whole package (%v)", err)}
+		selection = []string{one.String()}
 	}
 
 	s.mu.Lock()
@@ -177,6 +179,8 @@ func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
 		// The command runs the whole suite, because the cause may be a test that came before.
 		failure := fmt.Sprintf("FAIL %s: %s, with seed %d, %v\n  GOMAXPROCS=%d make test ONLY=%v TESTFLAGS=-shuffle=%d\n",
 			one.dir, strings.Join(failed, ", "), seed, with, with.threads, one, seed)
+		// One more run seldom shows what has failed by chance.
+		failure += fmt.Sprintf("  if that passes: make flaky ONLY='%s' FLAKY='-time 5m'\n", strings.Join(selection, " "))
 		s.failures = append(s.failures, failure)
 		fmt.Fprintf(s.out, "%s%s", output, failure)
 	}

@@ -48,6 +48,8 @@ func TestNamesWhatFails(t *testing.T) {
 		`4 runs in \w+, of which 3 failed`,
 		`one thread`,
 		`FAIL panics: the whole package \(exit status 2\)`,
+		`if that passes: make flaky ONLY='panics' `,
+		`if that passes: make flaky ONLY='threads:TestThreads' `,
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("no %q in:\n%s", want, out)
