@@ -26,8 +26,9 @@ func Needs(t testing.TB, tool string) {
 	Track(t)
 }
 
-// Quick reports whether this run guards only a merge: $QUICK is set. It still has real Kafka and all other tools.
-func Quick() bool { return os.Getenv("QUICK") != "" }
+// Quick reports whether this run guards only a merge: $QUICK is 1. It still has real Kafka and all other tools.
+// Any other value runs all tests, so that QUICK=0 or QUICK=no leaves nothing out.
+func Quick() bool { return os.Getenv("QUICK") == "1" }
 
 // BeforeRelease leaves a slow test out of a quick run, and says what it needs. A test is no candidate if only it shows
 // that traffic or stored data are safe.

@@ -40,3 +40,12 @@ func TestCacheNoticesBrokenProgram(t *testing.T) {
 	write("internal/lib/lib.go", `package lib; func Run() { panic("broken") }`)
 	expect("--- FAIL: TestRun")
 }
+
+func TestOnlyOneMakesARunQuick(t *testing.T) {
+	for value, want := range map[string]bool{"1": true, "": false, "0": false, "no": false} {
+		t.Setenv("QUICK", value)
+		if got := Quick(); got != want {
+			t.Errorf("QUICK=%s: Quick() = %v, want %v", value, got, want)
+		}
+	}
+}
