@@ -1,19 +1,12 @@
 package rules
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 
-	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
 const maxRules = 256 // each has its own metric series
-
-// MaxFile is the size of the largest file of rules, and of a ConfigMap.
-const MaxFile = 1 << 20
 
 // Config is the configuration of the policy.
 type Config struct {
@@ -33,23 +26,6 @@ func ParseConfig(text []byte) (*Config, *settings.Mistakes) {
 	}
 	check(c.Rules, m)
 	return c, m
-}
-
-// ReadFile returns the text of a file of rules.
-func ReadFile(path string) ([]byte, error) {
-	f, _, err := files.Open(path)
-	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, failed.Err // callers name the path
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, MaxFile+1))
-	if len(text) > MaxFile {
-		return nil, fmt.Errorf("it is larger than %s", settings.FormatSize(MaxFile))
-	}
-	return text, err
 }
 
 // Parse reads the text of a file of rules. The rules are usable only if there are no mistakes.

@@ -1,0 +1,51 @@
+package rules
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/settings"
+)
+
+// MaxFile is the size of the largest file of rules, and of a ConfigMap.
+const MaxFile = 1 << 20
+
+const mostReads = 100
+
+var errChanging = errors.New("another program keeps writing it")
+
+// ReadFile returns the text of a file of rules.
+func ReadFile(path string) ([]byte, error) {
+	f, _, err := files.Open(path)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, failed.Err // callers name the path
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readUnchanged(f)
+}
+
+// readUnchanged reads until it gets the same text twice. Commands such as pause write the file in place, so one read can have
+// the beginning of the old text and the end of the new one. A lock would let any reader of the file hold up a proxy.
+func readUnchanged(f io.ReaderAt) ([]byte, error) {
+	var before []byte
+	for i := range mostReads {
+		text, err := io.ReadAll(io.NewSectionReader(f, 0, MaxFile+1))
+		switch {
+		case err != nil:
+			return nil, err
+		case len(text) > MaxFile:
+			return nil, fmt.Errorf("it is larger than %s", settings.FormatSize(MaxFile))
+		case i > 0 && bytes.Equal(text, before):
+			return text, nil
+		}
+		before = text
+	}
+	return nil, errChanging
+}
