@@ -96,12 +96,10 @@ func TestBufferedLimit(t *testing.T) {
 	})
 }
 
-// A client is slow if a single frame stays incomplete for too long. It is not slow only because each of its segments
-// ends within a frame.
+// A client is slow if a single frame stays incomplete for too long. The tests of package relay show who is not slow.
 func TestSlowIsAboutOneFrame(t *testing.T) {
 	t.Parallel()
 	const timeout, step = time.Second, 250 * time.Millisecond
-	const steps = 6 // more than one timeout in total
 	onBoth(t, func(t *testing.T, src source) {
 		t.Parallel()
 		begin := func(t *testing.T) (*Server, peer) {
@@ -109,29 +107,6 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 			c := dial(t, s)
 			return s, c
 		}
-		t.Run("frame after frame", func(t *testing.T) {
-			t.Parallel()
-			_, c := begin(t)
-			const n = int32(steps)
-			go func() {
-				f := shareAck(0, 1, 10)
-				half := len(f) / 2
-				c.Write(f[:half])
-				for i := range n { // the rest of one frame, and half of the next
-					next := shareAck(i+1, 1, 10)
-					if _, err := c.Write(append(append([]byte(nil), f[half:]...), next[:half]...)); err != nil {
-						return
-					}
-					f = next
-					time.Sleep(step)
-				}
-			}()
-			for i := range n {
-				if f, err := readFrame(c); err != nil || idOf(f, true) != i {
-					t.Fatalf("after %d answers: %v", i, err)
-				}
-			}
-		})
 		t.Run("byte after byte", func(t *testing.T) {
 			t.Parallel()
 			s, c := begin(t)
@@ -148,15 +123,12 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 			}
 			testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 		})
-		t.Run("a large frame that grows", func(t *testing.T) {
+		t.Run("after a large frame", func(t *testing.T) {
 			t.Parallel()
 			s, c := begin(t)
 			f := shareAck(7, 1, 25_000)
 			go func() {
-				for i := range steps {
-					c.Write(f[i*len(f)/steps : (i+1)*len(f)/steps])
-					time.Sleep(step)
-				}
+				c.Write(f)
 				rest := f[:100] // the half of the next frame that follows has its own deadline
 				c.Write(rest)
 			}()

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -164,6 +165,7 @@ type endless struct {
 }
 
 func (e *endless) Read(p []byte) (int, error) {
+	time.Sleep(time.Millisecond) // lets the fake clock go on
 	if e.late.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
@@ -196,12 +198,14 @@ func (e *endless) SetReadDeadline(t time.Time) error {
 // A direction whose reads are always full never parks. It must not count as slow.
 func TestSaturatedIsNotSlow(t *testing.T) {
 	t.Parallel()
-	const timeout = 50 * time.Millisecond
-	src := &endless{frame: filled(1, 1000), until: time.Now().Add(4 * timeout)}
-	c, _ := newTestConn(src, sink{write: io.Discard.Write}, timeout)
-	if err := c.Up.Run(); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 50 * time.Millisecond
+		src := &endless{frame: filled(1, 1000), until: time.Now().Add(4 * timeout)}
+		c, _ := newTestConn(src, sink{write: io.Discard.Write}, timeout)
+		if err := c.Up.Run(); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // Answers that arrive at the same time, and do not fit together, must not take the room of a smaller one that does.
