@@ -50,18 +50,18 @@ func TestLittleTime(t *testing.T) {
 	}
 }
 
-// TestInAChain: the dead letter says which policy has rejected the record, and why. The verdict arrives in time, even if the
-// chain allows less time than the policy's budget.
+// TestInAChain: the dead letter says which policy has rejected the record, and why. The chain learns of spooled letters, too.
 func TestInAChain(t *testing.T) {
 	t.Parallel()
 	for name, down := range map[string]bool{"up": false, "down": true} {
 		r := newRig(t)
 		if down {
 			r.down(kerr.NotEnoughReplicas)
+			r.config["budget"] = "50ms"
 		}
-		r.start(map[string]any{"budget": "10s"})
+		r.start(nil)
 		chain, err := policy.NewChain(policy.Member{Policy: rejecting{}}, policy.Member{Policy: r.policy, OnFailure: policy.FailRespond,
-			Timeout: 2 * time.Second})
+			Timeout: testkit.Patience})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -331,7 +331,6 @@ func TestFullSpool(t *testing.T) {
 	r := newRig(t)
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"spool": map[string]any{"max_bytes": "1MiB"}, "budget": "50ms"})
-	r.limit = time.Second
 	r.keep(3)
 	for o := range int64(3) {
 		one := r.kept[o]
@@ -341,6 +340,7 @@ func TestFullSpool(t *testing.T) {
 	if v := r.decide(r.request(5, reject(0, 0))); len(v.Edits) != 0 || !hasSpooled(v, 1) {
 		t.Fatalf("the first: verdict %+v", v)
 	}
+	r.limit = time.Second // the second waits for its end
 	v := r.decide(r.request(5, reject(1, 1)))
 	if len(v.Edits) != 1 || v.Edits[0].Action != policy.Withhold || !strings.Contains(v.Edits[0].Reason, spool.ErrFull.Error()) {
 		t.Errorf("the second: verdict %+v", v)

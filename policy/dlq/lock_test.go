@@ -92,16 +92,18 @@ func TestExpiredLock(t *testing.T) {
 // for others.
 func TestLastDeliveryBeforeTheLock(t *testing.T) {
 	t.Parallel()
-	for _, count := range []int16{1, 5} {
+	// Both outages end after the lock, and within the budget. A busy machine must not wait out the first by accident.
+	for count, outage := range map[int16]time.Duration{1: patientBudget / 2, 5: 500 * time.Millisecond} {
 		r := newRig(t)
 		up := r.down(kerr.NotEnoughReplicas)
-		r.start(map[string]any{"budget": "10s", "on_failure": []string{"release", "withhold"}})
+		r.start(map[string]any{"on_failure": []string{"release", "withhold"}})
 		r.keep(1)
 		q := r.request(count, reject(0, 0))
 		q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(400 * time.Millisecond)
-		time.AfterFunc(500*time.Millisecond, up)
+		end := time.AfterFunc(outage, up)
 		if v := r.decide(q); hasProduced(v, 1) != (count == 5) {
 			t.Errorf("delivery %d: verdict %+v", count, v)
 		}
+		end.Stop()
 	}
 }

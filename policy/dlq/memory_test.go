@@ -106,11 +106,11 @@ func TestNoRoomInTime(t *testing.T) {
 	}{"spooled": {true, "1 spooled"}, "nowhere": {false, "1 released"}} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			r.limit = time.Second
 			r.start(map[string]any{"budget": "50ms"})
 			r.keep(1)
 			fill(t, r.policy.room)
 			if !c.late {
+				r.limit = time.Second // the decision waits for its end
 				fill(t, r.policy.late)
 			}
 			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(results(v), c.want) {
