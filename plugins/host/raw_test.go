@@ -97,10 +97,18 @@ func TestInvalidAnswers(t *testing.T) {
 		t.Errorf("%+v, %v", v, err)
 	}
 	testkit.Eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
-	if _, err := decide(p, "other id", 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
+	ctx, giveUp := context.WithCancel(t.Context()) // a deadline could pass before the question is sent
+	defer giveUp()
+	unanswered := make(chan error, 1)
+	go func() {
+		_, err := p.Decide(ctx, request("other id"))
+		unanswered <- err
+	}()
 	testkit.Eventually(t, "others are counted", func() bool { return p.Stats().Unknown == 1001 })
+	giveUp()
+	if err := <-unanswered; !errors.Is(err, context.Canceled) {
+		t.Errorf("the question has ended with %v, want it to wait until it is cancelled", err)
+	}
 	if v, err := decide(p, "g", testkit.Patience); err != nil || v.Reason != "g" {
 		t.Errorf("afterwards: %+v, %v", v, err)
 	}
