@@ -20,6 +20,8 @@ func searchModule(t *testing.T, s *search, only string, packages ...string) (str
 		"threads/a_test.go": {Data: []byte(`package a; import ("runtime"; "testing")
 			func TestGood(t *testing.T) { go func() {}() }
 			func TestSkips(t *testing.T) { t.Skip() }
+			func TestHollow(t *testing.T) { t.Run("case", TestSkips) }
+			func TestCases(t *testing.T) { t.Run("left", TestSkips); t.Run("good", TestGood) }
 			func TestThreads(t *testing.T) { if runtime.GOMAXPROCS(0) == 1 { t.Error("one thread") } }`)},
 		"plain/a_test.go":  {Data: []byte(`package a; import "testing"; func TestPlain(t *testing.T) { t.Fail() }`)},
 		"panics/a_test.go": {Data: []byte(`package a; import "testing"; func TestPanic(*testing.T) { go panic("early"); select {} }`)},
@@ -68,6 +70,9 @@ func TestResultOfSelection(t *testing.T) {
 		"threads:TestMissing":      "selects no test",
 		"threads:TestGood/missing": "selects no test",
 		"threads:TestSkips":        "selects no test",
+		"threads:TestHollow":       "selects no test",
+		"threads:TestCases":        "",
+		"threads:TestCases/good":   "",
 		"exits":                    "selects no test",
 		"broken":                   "undefined: nowhere",
 	} {

@@ -55,13 +55,18 @@ func (s *suite) pattern() string {
 	return "^" + strings.ReplaceAll(regexp.QuoteMeta(s.test), "/", "$/^") + "$"
 }
 
-// hasPassedIn reports whether verbose output shows that its test has passed, or without one, any test.
+var testResult = regexp.MustCompile(`(?m)^ *--- (PASS|SKIP): (\S+) `)
+
+// hasPassedIn reports whether verbose output shows that its test has checked something, or without one, any test. Go lets a
+// test pass whose subtests were all skipped, so only tests without subtests count.
 func (s *suite) hasPassedIn(output []byte) bool {
-	line := "--- PASS: "
-	if s.test != "" {
-		line += s.test + " "
-	}
-	return bytes.Contains(output, []byte(line))
+	results := testResult.FindAllStringSubmatch(string(output), -1)
+	return slices.ContainsFunc(results, func(result []string) bool {
+		name := result[2] + "/"
+		isChosen := s.test == "" || strings.HasPrefix(name, s.test+"/")
+		isSubtest := func(other []string) bool { return strings.HasPrefix(other[2], name) }
+		return result[1] == "PASS" && isChosen && !slices.ContainsFunc(results, isSubtest)
+	})
 }
 
 // chosenSuites returns a suite for each word of $ONLY.
