@@ -120,7 +120,7 @@ func checkRan(r *report, pkg string, tests []string, anyRan bool) error {
 			err = fmt.Errorf("ONLY: %s has skipped itself", name)
 		}
 		if r.needsTool[event{Package: pkg, Test: test}.name()] {
-			err = fmt.Errorf("ONLY: %s was left out; this runs it: make test-race ONLY='%[1]s'", name)
+			err = fmt.Errorf("ONLY: %s was left out; this runs it: make test-race ONLY='%[1]s' QUICK=0", name)
 		}
 		fmt.Fprintln(r.out, err)
 		errs = append(errs, err)
