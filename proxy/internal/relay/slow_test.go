@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,8 +29,10 @@ func TestSteadyIsNotSlow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				src, peer := net.Pipe()
+				var sender sync.WaitGroup
+				defer sender.Wait()
 				defer src.Close()
-				go func() {
+				sender.Go(func() {
 					defer peer.Close()
 					for _, piece := range pieces {
 						if _, err := peer.Write(piece); err != nil {
@@ -37,7 +40,7 @@ func TestSteadyIsNotSlow(t *testing.T) {
 						}
 						time.Sleep(timeout - time.Millisecond)
 					}
-				}()
+				})
 				var got bytes.Buffer
 				c, _ := newTestConn(src, sink{write: got.Write}, timeout)
 				err := c.Up.Run()
