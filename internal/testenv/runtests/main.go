@@ -37,10 +37,17 @@ func main() {
 	}
 }
 
+var testFilter = regexp.MustCompile(`(^| )--?(test\.)?(run|skip)=\S+`)
+
 // run runs all packages in args, or the tests in only.
 func run(r *report, args []string, only string) error {
 	r.verbose = slices.Contains(args, "-v")
-	r.repeatAll = slices.ContainsFunc(args, func(arg string) bool { return arg == "-failfast" || strings.HasPrefix(arg, "-shuffle") })
+	r.repeatAll = slices.ContainsFunc(args, changesOrder)
+	if filter := testFilter.FindString(os.Getenv("GOFLAGS")); filter != "" {
+		err := fmt.Errorf("GOFLAGS has %s, which would hide tests; remove it, and choose tests with ONLY", strings.TrimSpace(filter))
+		fmt.Fprintln(r.out, err)
+		return err
+	}
 	var err error
 	if only == "" {
 		err = goTest(r, args)

@@ -26,6 +26,11 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 			func TestExit(t *testing.T) { t.Log("last words"); os.Exit(3) }`)},
 		"b/b_test.go": {Data: []byte("package b; var _ = nowhere")},
 		"e/e_test.go": {Data: []byte(`package e; import "testing"; func TestMain(*testing.M) {}`)},
+		"f/f_test.go": {Data: []byte(`package f; import ("syscall"; "testing")
+			var dirty bool
+			func TestVictim(t *testing.T) { if dirty { t.Fail() } }
+			func TestPolluter(*testing.T) { dirty = true }
+			func TestLeaves(*testing.T) { syscall.Exit(0) }`)},
 		"d/d_test.go": {Data: []byte(`package d; import ("os"; "testing")
 			func TestMain(m *testing.M) { m.Run(); os.Exit(0) }
 			var runs int
@@ -37,14 +42,20 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 	}
 	t.Chdir(dir)
 	t.Setenv("TESTFLAGS", strings.Join(flags, " "))
-	for _, name := range repeatedVariables { // the run of this test may have them
-		t.Setenv(name, "")
-	}
+	clearVariables(t)
 	var out strings.Builder
 	r := newReport(&out, "test")
 	err := run(r, append([]string{"-vet=off", "./a", "./b", "./c"}, flags...), only)
 	r.summarize()
 	return out.String(), err
+}
+
+// clearVariables removes those that the run of this test has.
+func clearVariables(t *testing.T) {
+	for _, variable := range variables() {
+		name, _, _ := strings.Cut(variable, "=")
+		t.Setenv(name, "")
+	}
 }
 
 func wantTexts(t *testing.T, out string, texts ...string) {
@@ -158,11 +169,38 @@ func TestCountsEachRunThatFails(t *testing.T) {
 	wantTexts(t, out, "3 passed, 3 failed")
 }
 
-func TestRepeatsWithTheSameEnvironment(t *testing.T) {
-	t.Setenv("TESTFLAGS", "")
-	t.Setenv("GOMAXPROCS", "1")
-	t.Setenv("QUICK", "1")
-	r := newReport(io.Discard, "test")
-	r.repeat[testName{"a", "TestFail"}] = true
-	wantTexts(t, r.repeatCommand(), "make test ONLY='a:TestFail' GOMAXPROCS='1' QUICK='1'")
+func TestNamesTheVariablesOfTheRun(t *testing.T) {
+	clearVariables(t)
+	for name, value := range map[string]string{"TESTFLAGS": "", "GOMAXPROCS": "1", "QUICK": "1", "E2E_DIRECT": "1", "E2E_CACHE": "cache"} {
+		t.Setenv(name, value)
+	}
+	var out strings.Builder
+	r := newReport(&out, "test")
+	r.fail(event{Package: "a", Test: "TestFail"})
+	r.summarize()
+	const set = "E2E_DIRECT='1' GOMAXPROCS='1' QUICK='1'\n"
+	wantTexts(t, out.String(), "1 failed, with "+set, "make test ONLY='a:TestFail' "+set)
+}
+
+func TestExitWithZeroFails(t *testing.T) {
+	out, err := inModule(t, "f")
+	if err == nil {
+		t.Error("no error")
+	}
+	wantTexts(t, out, "f has exited before its tests have ended", "2 passed, 1 failed", "make test ONLY='f'\n")
+}
+
+// With -count, a test also runs after the later ones.
+func TestRepeatsTheTestThatLeavesState(t *testing.T) {
+	out, _ := inModule(t, "f:TestVictim f:TestPolluter", "-count=2")
+	wantTexts(t, out, "make test ONLY='f:TestPolluter f:TestVictim' TESTFLAGS='-count=2'\n")
+}
+
+func TestFilterInGOFLAGSFails(t *testing.T) {
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -run=TestPass")
+	out, err := inModule(t, "a")
+	if err == nil {
+		t.Error("no error")
+	}
+	wantTexts(t, out, "GOFLAGS has -run=TestPass")
 }

@@ -84,7 +84,7 @@ func (r *report) add(e event) {
 			r.needsTool[e.name()] = true
 			r.needsTool[testName{Package: e.name().Package}] = true
 		}
-		if e.Test == "" && e.Output == "FAIL\n" {
+		if e.Test == "" && (e.Output == "PASS\n" || e.Output == "FAIL\n") {
 			r.finished[e.Package] = true
 		}
 		if e.Output != "PASS\n" && !strings.HasPrefix(e.Output, "=== ") {
@@ -99,12 +99,10 @@ func (r *report) add(e event) {
 
 // pass takes a test or package that has passed or was skipped.
 func (r *report) pass(e event) {
-	if e.Test == "" && e.Action == "pass" {
-		r.printOutput(e.Package)
-		if !r.started[e.Package] {
-			fmt.Fprintf(r.out, "%s has run no test: its TestMain must call m.Run\n", e.name())
-			r.fail(e)
-		}
+	// If a process exits with 0 during a test, Go gives the result of the package to that test.
+	isOwnResult := func(line event) bool { return line.Test == e.Test && strings.Contains(line.Output, "--- PASS: ") }
+	if e.Action == "pass" && (e.Test == "" || !slices.ContainsFunc(r.output[e.Package], isOwnResult)) {
+		r.passPackage(event{Package: e.Package})
 		return
 	}
 	output := r.takeOutput(e)
@@ -122,6 +120,19 @@ func (r *report) pass(e event) {
 	delete(r.open, e.name())
 	if ran {
 		r.passed = append(r.passed, e)
+	}
+}
+
+// passPackage takes a package whose process has exited with 0.
+func (r *report) passPackage(e event) {
+	r.printOutput(e.Package)
+	switch {
+	case !r.started[e.Package]:
+		fmt.Fprintf(r.out, "%s has run no test: its TestMain must call m.Run\n", e.name())
+		r.fail(e)
+	case !r.finished[e.Package]:
+		fmt.Fprintf(r.out, "%s has exited before its tests have ended\n", e.name())
+		r.fail(e)
 	}
 }
 
@@ -253,28 +264,14 @@ func (r *report) summarize() {
 	for name := range r.failed {
 		failures += max(1, r.failedRuns[name]) // a test that has panicked has no result
 	}
-	fmt.Fprintf(r.out, "\n%s: %d passed, %d failed\n", r.target, len(r.passed), failures)
+	fmt.Fprintf(r.out, "\n%s: %d passed, %d failed", r.target, len(r.passed), failures)
+	if set := variables(); len(set) > 0 { // one may be left over from an earlier run, such as E2E_DIRECT
+		fmt.Fprint(r.out, ", with ", strings.Join(set, " "))
+	}
+	fmt.Fprintln(r.out)
 	if len(r.failed) > 0 {
 		fmt.Fprintf(r.out, "To repeat only what failed:\n  %s\n", r.repeatCommand())
 	}
-}
-
-// repeatedVariables change how tests run, so a failure can depend on them. Make exports those on its command line.
-var repeatedVariables = []string{"GOMAXPROCS", "QUICK"}
-
-func (r *report) repeatCommand() string {
-	quote := func(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
-	command := "make " + r.target + " ONLY=" + quote(strings.Join(sortedNames(r.repeat), " "))
-	if flags := os.Getenv("TESTFLAGS"); flags != "" { // a failure can depend on them, as on -count
-		flags = strings.ReplaceAll(flags, "-shuffle=on", "-shuffle="+cmp.Or(r.seed, "on"))
-		command += " TESTFLAGS=" + quote(strings.ReplaceAll(flags, "$", "$$"))
-	}
-	for _, name := range repeatedVariables {
-		if value := os.Getenv(name); value != "" {
-			command += " " + name + "=" + quote(value)
-		}
-	}
-	return command
 }
 
 // appendResults adds a line for each test, and for each name to repeat: pass, fail or repeat, seconds, name, target.
