@@ -49,6 +49,9 @@ func (s *search) settingOf(round int) setting {
 
 // run searches the packages, or the tests in only. It returns an error if a test has failed, or if a package has not run.
 func (s *search) run(ctx context.Context, packages []string, only string) (err error) {
+	if i := slices.IndexFunc(packages, func(arg string) bool { return !strings.HasPrefix(arg, "./") }); i >= 0 {
+		return fmt.Errorf("%q is neither an option nor a package; FLAKY=-h lists the options", packages[i])
+	}
 	began := time.Now()
 	s.end = began.Add(s.length)
 	suites := chosenSuites(only)
@@ -70,7 +73,8 @@ func (s *search) run(ctx context.Context, packages []string, only string) (err e
 		s.runRound(ctx, abort, suites, with)
 	}
 
-	fmt.Fprintf(s.out, "\n%d runs in %v, of which %d failed.\n", s.runs, time.Since(began).Round(time.Second), len(s.failures))
+	fmt.Fprintln(s.out, "\nTests that need Kafka or another tool are left out. To repeat one: make test-tools ONLY=e2e:TestClients TESTFLAGS=-count=10")
+	fmt.Fprintf(s.out, "%d runs in %v, of which %d failed.\n", s.runs, time.Since(began).Round(time.Second), len(s.failures))
 	fmt.Fprint(s.out, strings.Join(s.failures, ""))
 	switch {
 	case ctx.Err() != nil:
@@ -134,7 +138,10 @@ func keepBusy(n int) (stop func()) {
 	}
 }
 
-var failedTest = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
+var (
+	failedTest = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
+	lastLine   = regexp.MustCompile(`(?m)PASS$`)
+)
 
 // runSuite runs a suite once, and notes the result. A test that fails is no error.
 func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
@@ -157,6 +164,8 @@ func (s *search) runSuite(ctx context.Context, one *suite, with setting) error {
 		return nil // the test was killed, which says nothing about it
 	case cmd.ProcessState == nil:
 		return fmt.Errorf("%v has not run: %w", one, err)
+	case err == nil && !lastLine.Match(output):
+		err = errors.New("it has exited before its tests have ended")
 	case checksSelection && err == nil && !one.hasPassedIn(output):
 		return fmt.Errorf("ONLY: %v selects no test that runs in \"make test\"", one)
 	}

@@ -27,6 +27,8 @@ func searchModule(t *testing.T, s *search, only string, packages ...string) (str
 		"panics/a_test.go": {Data: []byte(`package a; import "testing"; func TestPanic(*testing.T) { go panic("early"); select {} }`)},
 		"exits/a_test.go":  {Data: []byte(`package a; import "testing"; func TestMain(*testing.M) {}; func TestA(*testing.T) {}`)},
 		"slow/a_test.go":   {Data: []byte(`package a; import ("testing"; "time"); func TestSlow(*testing.T) { time.Sleep(time.Second) }`)},
+		"leaves/a_test.go": {Data: []byte(`package a; import ("syscall"; "testing"); func TestA(*testing.T) {}; func TestB(*testing.T) { syscall.Exit(0) }`)},
+		"none/a.go":        {Data: []byte("package a")},
 		"broken/a_test.go": {Data: []byte("package a; var _ = nowhere")},
 	})
 	if err != nil {
@@ -73,7 +75,9 @@ func TestResultOfSelection(t *testing.T) {
 		"threads:TestHollow":       "selects no test",
 		"threads:TestCases":        "",
 		"threads:TestCases/good":   "",
-		"exits":                    "selects no test",
+		"exits":                    "tests have failed",
+		"leaves":                   "tests have failed",
+		"none":                     "none has no tests",
 		"broken":                   "undefined: nowhere",
 	} {
 		out, err := searchModule(t, &search{length: 10 * testkit.Patience, rounds: 2}, only)
@@ -94,5 +98,12 @@ func TestNamesWhatHasNotRun(t *testing.T) {
 	out, err := searchModule(t, &search{length: time.Second}, "slow plain")
 	if err == nil || !strings.Contains(err.Error(), "[plain]") && !strings.Contains(err.Error(), "no test has run") { // a busy machine may begin neither
 		t.Errorf("the error is %v, want it to name the package for which no time was left\n%s", err, out)
+	}
+}
+
+func TestOptionWithoutDash(t *testing.T) {
+	_, err := searchModule(t, &search{length: time.Second}, "threads", "rounds", "1", "./threads")
+	if err == nil || !strings.Contains(err.Error(), `"rounds" is neither`) {
+		t.Errorf("the error is %v, want it to name the word", err)
 	}
 }

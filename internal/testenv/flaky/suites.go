@@ -43,6 +43,9 @@ func (s *suite) compile(ctx context.Context, parent string) error {
 	if err != nil {
 		return fmt.Errorf("compiling %s: %w\n%s", s.dir, err, out)
 	}
+	if _, err := os.Stat(program); err != nil {
+		return fmt.Errorf("%s has no tests", s.dir)
+	}
 	s.program = program
 	return nil
 }
