@@ -101,7 +101,7 @@ func TestAuditor(t *testing.T) {
 
 // testExport follows docs/auditor.md, while three proxies run.
 func (r *auditCluster) testExport(t *testing.T) {
-	length := time.Duration(fleetSize(t, "E2E_AUDITOR_SECONDS", 2)) * time.Second
+	length := time.Duration(number(t, "E2E_AUDITOR_SECONDS", 2)) * time.Second
 	_, err := r.CreateTopic(t.Context(), "orders", 3)
 	noError(t, err, r.ShareGroup(t.Context(), "billing", nil))
 	var members []*client.Client

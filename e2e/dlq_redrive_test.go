@@ -28,8 +28,8 @@ func number(t *testing.T, name string, otherwise int) int {
 		return otherwise
 	}
 	n, err := strconv.Atoi(s)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
+	if err != nil || n < 1 {
+		t.Fatalf("%s is %q, want a whole number of at least 1", name, s)
 	}
 	return n
 }

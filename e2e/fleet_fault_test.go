@@ -27,7 +27,7 @@ import (
 func TestFleetKills(t *testing.T) {
 	c := sharedCluster(t, oneBroker)
 	pod := proxy(t, c, gateway.Options{Args: []string{"--audit", "kafka:" + t.Name() + ".audit"}})
-	stop, kills := steadyTraffic(t, c, 1), fleetSize(t, "E2E_FLEET_KILLS", 3)
+	stop, kills := steadyTraffic(t, c, 1), number(t, "E2E_FLEET_KILLS", 3)
 	var members []*client.Client
 	for _, kind := range client.Kinds {
 		g := group(t, c, string(kind), map[string]string{"share.delivery.count.limit": "10"})

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -29,12 +27,6 @@ func noError(t testing.TB, errs ...error) {
 	if t.Helper(); errors.Join(errs...) != nil {
 		t.Fatal(errors.Join(errs...))
 	}
-}
-
-func fleetSize(t testing.TB, variable string, usual int) int {
-	n, err := strconv.Atoi(cmp.Or(os.Getenv(variable), strconv.Itoa(usual)))
-	noError(t, err)
-	return n
 }
 
 // fleetCommand runs ackproxy to its end.
@@ -158,10 +150,10 @@ func TestFleetPodDies(t *testing.T) {
 		members = append(members, start(t, client.Spec{Kind: kind, Bootstrap: pods[i].Bootstrap(), Topic: t.Name(), Group: g, ID: string(kind), Mode: client.Explicit, Rejects: 15, Poison: 23}))
 	}
 	testkit.Within(t, time.Minute, "heartbeats", func() bool { return metric(`ackproxy_fleet_proxies{state="alive"}`) == 3 })
-	awaitProgress(t, fleetSize(t, "E2E_FLEET_RECORDS", 180)/6, members...)
+	awaitProgress(t, number(t, "E2E_FLEET_RECORDS", 180)/6, members...)
 	killed := time.Now()
 	noError(t, pods[2].Kill(), members[2].Kill(), os.RemoveAll(pods[2].Dir+"/state"), os.Remove(pods[2].Audit))
-	awaitProgress(t, fleetSize(t, "E2E_FLEET_RECORDS", 180)/6, members[:2]...)
+	awaitProgress(t, number(t, "E2E_FLEET_RECORDS", 180)/6, members[:2]...)
 	records := stop()
 	awaitSettled(t, c, g)
 	noError(t, members[0].Stop(), members[1].Stop(), pods[0].Stop(), pods[1].Stop())

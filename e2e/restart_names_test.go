@@ -73,7 +73,7 @@ func takeLines(t *testing.T, g *gateway.Gateway) (lines []*audit.Event) {
 // "make topic-names" restarts more often.
 func TestNamesAfterRestarts(t *testing.T) {
 	c := namesCluster(t)
-	restarts := fleetSize(t, "E2E_NAMES_RESTARTS", 2)
+	restarts := number(t, "E2E_NAMES_RESTARTS", 2)
 	name, _ := topic(t, c)
 	var producing sync.WaitGroup
 	t.Cleanup(producing.Wait)

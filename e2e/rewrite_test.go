@@ -28,10 +28,7 @@ const (
 //   - The broker's state matches a model: accepted records never come again, withheld ones come again after the share
 //     session is closed.
 func TestRewriteCases(t *testing.T) {
-	cases, err := strconv.Atoi(cmp.Or(os.Getenv("E2E_REWRITE_CASES"), "1000"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	cases := number(t, "E2E_REWRITE_CASES", 1000)
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("E2E_REWRITE_SEED"), "1"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
