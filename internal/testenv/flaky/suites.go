@@ -58,7 +58,7 @@ func (s *suite) pattern() string {
 	return "^" + strings.ReplaceAll(regexp.QuoteMeta(s.test), "/", "$/^") + "$"
 }
 
-var testResult = regexp.MustCompile(`(?m)^ *--- (PASS|SKIP): (\S+) `)
+var testResult = regexp.MustCompile(`--- (PASS|SKIP): (\S+) `)
 
 // hasPassedIn reports whether verbose output shows that its test has checked something, or without one, any test. Go lets a
 // test pass whose subtests were all skipped, so only tests without subtests count.

@@ -37,12 +37,12 @@ func main() {
 	}
 }
 
-var testFilter = regexp.MustCompile(`(^| )--?(test\.)?(run|skip)=\S+`)
+var testFilter = regexp.MustCompile(`(^|[\s'"])--?(test\.)?(run|skip)=\S+`)
 
 // run runs all packages in args, or the tests in only.
 func run(r *report, args []string, only string) error {
 	r.verbose = slices.Contains(args, "-v")
-	r.repeatAll = slices.ContainsFunc(args, changesOrder)
+	r.repeatAll = changesOrder(args)
 	if filter := testFilter.FindString(os.Getenv("GOFLAGS")); filter != "" {
 		err := fmt.Errorf("GOFLAGS has %s, which would hide tests; remove it, and choose tests with ONLY", strings.TrimSpace(filter))
 		fmt.Fprintln(r.out, err)
@@ -158,6 +158,7 @@ func goTest(r *report, args []string) error {
 		var e event
 		err := decoder.Decode(&e)
 		if err == io.EOF {
+			r.endRun()
 			return cmd.Wait()
 		}
 		if err != nil {

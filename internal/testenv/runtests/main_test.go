@@ -15,7 +15,7 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
-		"c/c.go": {Data: []byte("package c")},
+		"c/c.go": {Data: []byte("package c; func F() { F() }")},
 		"go.mod": {Data: []byte("module github.com/ackproxy/ackproxy\ngo 1.26\n")},
 		"a/a_test.go": {Data: []byte(`package a; import ("os"; "testing")
 			func TestPass(t *testing.T) { t.Log("noise") }
@@ -31,6 +31,12 @@ func inModule(t *testing.T, only string, flags ...string) (string, error) {
 			func TestVictim(t *testing.T) { if dirty { t.Fail() } }
 			func TestPolluter(*testing.T) { dirty = true }
 			func TestLeaves(*testing.T) { syscall.Exit(0) }`)},
+		"g/g_test.go": {Data: []byte(`package g; import ("syscall"; "testing")
+			func TestLeaves(t *testing.T) {
+				ended := make(chan bool)
+				t.Run("first", func(t *testing.T) { t.Parallel(); t.Cleanup(func() { close(ended) }) })
+				t.Run("second", func(t *testing.T) { t.Parallel(); <-ended; syscall.Exit(0) })
+			}`)},
 		"d/d_test.go": {Data: []byte(`package d; import ("os"; "testing")
 			func TestMain(m *testing.M) { m.Run(); os.Exit(0) }
 			var runs int
@@ -183,17 +189,24 @@ func TestNamesTheVariablesOfTheRun(t *testing.T) {
 }
 
 func TestExitWithZeroFails(t *testing.T) {
-	out, err := inModule(t, "f")
-	if err == nil {
-		t.Error("no error")
+	for _, pkg := range []string{"f", "g"} {
+		out, err := inModule(t, pkg, "-parallel=2")
+		if err == nil {
+			t.Errorf("%s: no error", pkg)
+		}
+		wantTexts(t, out, pkg+" has exited before its tests have ended", " 1 failed", "make test ONLY='"+pkg+"' ")
 	}
-	wantTexts(t, out, "f has exited before its tests have ended", "2 passed, 1 failed", "make test ONLY='f'\n")
+}
+
+func TestCoverageOfAPackageWithoutTests(t *testing.T) {
+	out, _ := inModule(t, "c", "-cover")
+	wantTexts(t, out, "coverage: 0.0%", "0 passed, 0 failed")
 }
 
 // With -count, a test also runs after the later ones.
 func TestRepeatsTheTestThatLeavesState(t *testing.T) {
-	out, _ := inModule(t, "f:TestVictim f:TestPolluter", "-count=2")
-	wantTexts(t, out, "make test ONLY='f:TestPolluter f:TestVictim' TESTFLAGS='-count=2'\n")
+	out, _ := inModule(t, "f:TestVictim f:TestPolluter", "-count", "2")
+	wantTexts(t, out, "make test ONLY='f:TestPolluter f:TestVictim' TESTFLAGS='-count 2'\n")
 }
 
 func TestFilterInGOFLAGSFails(t *testing.T) {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,9 +18,11 @@ func (r *report) repeatCommand() string {
 	return strings.Join(append(words, variables()...), " ") // make exports the variables on its command line
 }
 
-// changesOrder reports whether a flag of "go test" changes which tests run before or after a failure.
-func changesOrder(flag string) bool {
-	return flag == "-failfast" || strings.HasPrefix(flag, "-shuffle") || strings.HasPrefix(flag, "-count=") && flag != "-count=1"
+var orderFlag = regexp.MustCompile(`(^| )--?(failfast|shuffle|count[= ]([2-9]|1\d))`)
+
+// changesOrder reports whether the flags of "go test" change which tests run before or after a failure.
+func changesOrder(args []string) bool {
+	return orderFlag.MatchString(strings.Join(args, " "))
 }
 
 // variables returns the environment variables that change what tests check, as arguments of make.

@@ -45,6 +45,7 @@ type report struct {
 	repeatAll bool
 	seed      string          // of -shuffle, in the last package that has failed
 	started   map[string]bool // packages whose TestMain has called m.Run
+	running   map[string]bool // packages without a result
 
 	output    map[string][]event // by package; without the tests that have passed or were skipped
 	leftOut   map[string]int     // tests by what they need
@@ -65,7 +66,7 @@ type report struct {
 func newReport(out io.Writer, target string) *report {
 	return &report{out: out, target: target, output: map[string][]event{}, leftOut: map[string]int{},
 		ran: map[testName]bool{}, skipped: map[testName]bool{}, subtestRan: map[testName]bool{}, open: map[testName]bool{},
-		started: map[string]bool{}, selected: map[string][]string{}, needsTool: map[testName]bool{},
+		started: map[string]bool{}, running: map[string]bool{}, selected: map[string][]string{}, needsTool: map[testName]bool{},
 		failed: map[testName]bool{}, failedRuns: map[testName]int{}, finished: map[string]bool{}, repeat: map[testName]bool{}}
 }
 
@@ -73,7 +74,12 @@ func (r *report) add(e event) {
 	if e.Test != "" || e.Output == "PASS\n" {
 		r.started[e.Package] = true
 	}
+	if e.Test == "" && slices.Contains([]string{"pass", "skip", "fail"}, e.Action) {
+		delete(r.running, e.Package)
+	}
 	switch e.Action {
+	case "start":
+		r.running[e.Package] = true
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
 	case "run":
@@ -99,10 +105,8 @@ func (r *report) add(e event) {
 
 // pass takes a test or package that has passed or was skipped.
 func (r *report) pass(e event) {
-	// If a process exits with 0 during a test, Go gives the result of the package to that test.
-	isOwnResult := func(line event) bool { return line.Test == e.Test && strings.Contains(line.Output, "--- PASS: ") }
-	if e.Action == "pass" && (e.Test == "" || !slices.ContainsFunc(r.output[e.Package], isOwnResult)) {
-		r.passPackage(event{Package: e.Package})
+	if e.Test == "" && e.Action == "pass" {
+		r.passPackage(e)
 		return
 	}
 	output := r.takeOutput(e)
@@ -125,8 +129,11 @@ func (r *report) pass(e event) {
 
 // passPackage takes a package whose process has exited with 0.
 func (r *report) passPackage(e event) {
+	isResult := func(line event) bool { return strings.Contains(line.Output, "ok  \t") }
+	hasTests := slices.ContainsFunc(r.output[e.Package], isResult) // under -cover, a package without tests passes, too
 	r.printOutput(e.Package)
 	switch {
+	case !hasTests && !r.started[e.Package]:
 	case !r.started[e.Package]:
 		fmt.Fprintf(r.out, "%s has run no test: its TestMain must call m.Run\n", e.name())
 		r.fail(e)
@@ -134,6 +141,14 @@ func (r *report) passPackage(e event) {
 		fmt.Fprintf(r.out, "%s has exited before its tests have ended\n", e.name())
 		r.fail(e)
 	}
+}
+
+// endRun takes the packages without a result. If a process exits with 0 during a test, Go gives its result to a test.
+func (r *report) endRun() {
+	for _, pkg := range slices.Sorted(maps.Keys(r.running)) {
+		r.passPackage(event{Package: pkg})
+	}
+	clear(r.running)
 }
 
 // noteResult reports whether a test has run. Go lets a test pass whose subtests were all skipped, but it has checked nothing.
