@@ -145,8 +145,12 @@ func TestFetchFailsForNow(t *testing.T) {
 			r.fill(1, kgo.NoCompression())
 			r.start(map[string]any{"source": r.address()})
 			breakSource(r)
+			began := time.Now()
 			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "the record cannot be fetched again now") {
 				t.Errorf("verdict %+v", v)
+			}
+			if took := time.Since(began); took >= patientBudget {
+				t.Errorf("the decision took %v, its whole budget; want it to end with the chain's deadline of %v", took, r.limit)
 			}
 			if !r.notices.has("rejected records will be delivered again, as orders/1/0") {
 				t.Error("no notice")
