@@ -97,7 +97,7 @@ func TestInvalidAnswers(t *testing.T) {
 		t.Errorf("%+v, %v", v, err)
 	}
 	testkit.Eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
-	ctx, giveUp := context.WithCancel(t.Context()) // a deadline could pass before the question is sent
+	ctx, giveUp := context.WithTimeout(t.Context(), testkit.Patience) // without a deadline, it would get the short default budget
 	defer giveUp()
 	unanswered := make(chan error, 1)
 	go func() {
