@@ -34,6 +34,7 @@ type link struct {
 
 // Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
 func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
+	began := time.Now()
 	discard := func(late link) { late.Close() }
 	choices := t.choices(r)
 	probe := len(slices.Concat(choices...)) > 1
@@ -58,7 +59,7 @@ func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr 
 		}
 		l, err = t.dialBroker(t.ctx, <-hungUp, who, false)
 	}
-	r.noteDial(err)
+	r.dials.note(began, err)
 	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
 		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
 	}

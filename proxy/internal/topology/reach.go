@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/certs"
@@ -21,13 +22,31 @@ type Reachability struct {
 	Since       time.Time // when an unreachable bootstrap route last answered, or the latest dial of another has failed
 }
 
-func (r *Route) noteDial(err error) {
+// dials has the results of the dials for the clients of a route.
+type dials struct {
+	mu        sync.Mutex
+	succeeded time.Time
+	failed    time.Time // zero if the latest did not
+}
+
+// note takes the result of a dial. Dials end in any order, so a failure counts only if none has succeeded since it began.
+func (d *dials) note(began time.Time, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch {
 	case err == nil:
-		r.failed.Store(nil)
-	case !errors.Is(err, certs.ErrIdentity): // that is about the client
-		r.failed.Store(new(time.Now()))
+		d.succeeded = time.Now()
+		d.failed = time.Time{}
+	case errors.Is(err, certs.ErrIdentity): // that is about the client
+	case !d.succeeded.After(began):
+		d.failed = time.Now()
 	}
+}
+
+func (d *dials) lastFailure() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.failed
 }
 
 // Reachability returns that of the bootstrap route, and of the route to each known broker.
@@ -45,9 +64,9 @@ func (t *Topology) Reachability() []Reachability {
 			continue
 		}
 		broker := Reachability{Route: route.Name, Upstream: addr}
-		if failed := route.failed.Load(); failed != nil {
-			broker.Since = *failed
-			broker.Unreachable = time.Since(*failed) < failureLasts
+		if failed := route.dials.lastFailure(); !failed.IsZero() {
+			broker.Since = failed
+			broker.Unreachable = time.Since(failed) < failureLasts
 		}
 		all = append(all, broker)
 	}

@@ -2,8 +2,6 @@ package topology
 
 import (
 	"strconv"
-	"sync/atomic"
-	"time"
 
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -17,7 +15,7 @@ type Route struct {
 	Node       int32
 	Advertised policy.Endpoint // the address that clients are told
 
-	failed atomic.Pointer[time.Time] // when the latest dial for a client failed; nil if it did not
+	dials dials
 }
 
 // mode defines how clients reach the broker that they want.
