@@ -35,7 +35,7 @@ func releases(t *testing.T) (all []release) {
 
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	for _, r := range releases(t) {
-		t.Run(string(r), func(t *testing.T) { test(t, r) })
+		r.run(t, test)
 	}
 }
 
@@ -45,12 +45,22 @@ func eachReleaseWith(t *testing.T, sample string, test func(*testing.T, release)
 	for _, r := range releases(t) {
 		if _, err := os.Stat(r.sample(sample)); err == nil || *record == string(r) {
 			found = true
-			t.Run(string(r), func(t *testing.T) { test(t, r) })
+			r.run(t, test)
 		}
 	}
 	if !found {
 		t.Fatal("no release has the sample ", sample)
 	}
+}
+
+// run runs a test for the release. Its build comes first, because on a busy machine it can outlast the test's time-outs.
+func (r release) run(t *testing.T, test func(*testing.T, release)) {
+	t.Run(string(r), func(t *testing.T) {
+		if r.isBuilt(t) && !testing.Short() {
+			r.program(t)
+		}
+		test(t, r)
+	})
 }
 
 // sample returns the path of a file that is stored for the release.

@@ -45,10 +45,12 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	broker := testkit.Broker(t, kfake.SeedTopics(1, sourceTopic))
 	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // the rig may wait for the build of a release
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // the rig may wait for the build of a program
 	t.Cleanup(cancel)
 	r := &rig{t: t, ctx: ctx, dir: t.TempDir(), cluster: broker, broker: broker.ListenAddrs()[0], reasons: testkit.UnusedAddress(t)}
-	r.policies = fmt.Sprintf("[{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}, reasons: {listen: %q}}}]", r.broker, r.reasons)
+	// The stored letters grow older each day, and a spool with old letters takes no more.
+	const policies = "[{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}, reasons: {listen: %q}, spool: {max_age: 876000h}}}]"
+	r.policies = fmt.Sprintf(policies, r.broker, r.reasons)
 	r.client = r.connect(r.broker)
 	return r
 }
