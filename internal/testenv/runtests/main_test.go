@@ -189,12 +189,12 @@ func TestNamesTheVariablesOfTheRun(t *testing.T) {
 }
 
 func TestExitWithZeroFails(t *testing.T) {
-	for _, pkg := range []string{"f", "g"} {
+	for pkg, counts := range map[string]string{"f": "2 passed, 1 failed", "g": "0 passed, 1 failed"} {
 		out, err := inModule(t, pkg, "-parallel=2")
 		if err == nil {
 			t.Errorf("%s: no error", pkg)
 		}
-		wantTexts(t, out, pkg+" has exited before its tests have ended", " 1 failed", "make test ONLY='"+pkg+"' ")
+		wantTexts(t, out, pkg+" has exited before its tests have ended", counts, "make test ONLY='"+pkg+"' ")
 	}
 }
 

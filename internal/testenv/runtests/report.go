@@ -109,6 +109,10 @@ func (r *report) pass(e event) {
 		r.passPackage(e)
 		return
 	}
+	isOwnResult := func(line event) bool { return line.Test == e.Test && strings.Contains(line.Output, "--- PASS: ") }
+	if e.Action == "pass" && !slices.ContainsFunc(r.output[e.Package], isOwnResult) {
+		return // the result of a process that has exited during the test; endRun takes it
+	}
 	output := r.takeOutput(e)
 	if r.verbose {
 		fmt.Fprint(r.out, output)
