@@ -61,7 +61,7 @@ func (t *Time) UnmarshalText(b []byte) error {
 			return settings.Bad("add Z for UTC, or an offset such as +01:00", "the time %s has no zone", b)
 		}
 	}
-	return settings.Bad("write date, time and zone, as in 2027-01-05T09:30:00Z", "%q is not a time", b)
+	return settings.Bad("write date, time and zone, as in 2099-01-05T09:30:00Z", "%q is not a time", b)
 }
 
 // UTC returns the time. It is zero for nil.
