@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-0.10.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-0.10.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-0.10.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-0.10.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-0.10.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: 986622581047afb294a2848b143ff4ba7cca1b0b99473c7ae0e73dbb167bcb77
+        checksum/config: c366f3f3e18ba1bc9070d16ac8ba7d59003b1997639d542f72da3087011ff734
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.9.0
-        helm.sh/chart: ackproxy-0.9.0
+        app.kubernetes.io/version: 0.10.0
+        helm.sh/chart: ackproxy-0.10.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.9.0
+          image: ghcr.io/ackproxy/ackproxy:0.10.0
           imagePullPolicy: IfNotPresent
           args:
             - run

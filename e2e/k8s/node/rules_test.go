@@ -90,7 +90,7 @@ func TestPauseInPods(t *testing.T) {
 	apply("rules: []")
 	script(t, dir, `kubectl get deployment billing -o json |
 		jq '.spec.template.metadata.annotations = {"ackproxy.io/rules": "configmap/ackproxy-rules", "ackproxy.io/ca": "configmap/billing-ca"}' |
-		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.9.0 | kubectl replace -f -`)
+		jq 'del(.metadata.resourceVersion)' | ackproxy inject -f - --image registry.example.com/ackproxy:0.10.0 | kubectl replace -f -`)
 	wantSidecars(t, dir, "ackproxy ackproxy")
 	count := func(text string) int {
 		return strings.Count(run(t, "", "kubectl", "logs", "-l", "app=billing", "-c", "ackproxy", "--tail=-1"), text)

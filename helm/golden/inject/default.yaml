@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
@@ -31,7 +31,7 @@ spec:
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
           "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("5s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
-          "image": dyn("ghcr.io/ackproxy/ackproxy:0.9.0"),
+          "image": dyn("ghcr.io/ackproxy/ackproxy:0.10.0"),
           "imagePullPolicy": dyn("IfNotPresent"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
@@ -312,8 +312,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -332,8 +332,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -355,8 +355,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -452,8 +452,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -474,8 +474,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -498,8 +498,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -520,8 +520,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -544,8 +544,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -566,8 +566,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -590,8 +590,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
 spec:
   policyName: ackproxy-label
   validationActions: [Warn]

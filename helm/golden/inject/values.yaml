@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   selector:
@@ -30,8 +30,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   replicas: 1
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -416,8 +416,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -437,8 +437,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -461,8 +461,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -559,8 +559,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -582,8 +582,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -607,8 +607,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -630,8 +630,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -655,8 +655,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -678,8 +678,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -703,8 +703,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
 spec:
   policyName: ackproxy-label
@@ -725,8 +725,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.9.0
-    helm.sh/chart: ackproxy-inject-0.9.0
+    app.kubernetes.io/version: 0.10.0
+    helm.sh/chart: ackproxy-inject-0.10.0
     team: kafka
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
