@@ -3,9 +3,6 @@
 package relay
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"net"
 	"time"
 )
@@ -27,11 +24,6 @@ func (h *Half) copyThrough(n int) error {
 		return err
 	}
 	return h.copyBlocking(n)
-}
-
-// SpeaksTLS is not supported here: it could not look at the first byte without consuming it.
-func SpeaksTLS(context.Context, net.Conn) (bool, error) {
-	return false, fmt.Errorf("listen.tls.optional: %w on this system", errors.ErrUnsupported)
 }
 
 // wasReset cannot tell on this system. The end of the connection is noticed after the wait.
