@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -475,9 +476,11 @@ func TestHalfClosedClientsGetDelayedAnswers(t *testing.T) {
 	})
 }
 
-// seesResets reports whether the proxy can notice a reset by the client. That works only if it knows that the
-// connection is TCP.
-func seesResets(t *testing.T) bool { return !strings.Contains(t.Name(), "net.Conn") }
+// seesResets reports whether the proxy can notice a reset by the client during a wait. That works only on Linux, and only if the
+// proxy knows that the connection is TCP.
+func seesResets(t *testing.T) bool {
+	return runtime.GOOS == "linux" && !strings.Contains(t.Name(), "net.Conn")
+}
 
 // open returns the number of connections.
 func (s *Server) open() int {

@@ -83,10 +83,15 @@ func TestNotKafka(t *testing.T) {
 	})
 }
 
-// The log has one line for each peer: two for two clients, and one for the broker behind both.
+// The log has one line for each peer: one for each client host, and one for the broker behind both.
 func TestNotKafkaPeers(t *testing.T) {
 	t.Parallel()
-	for from, want := range map[relay.Side]int{relay.Client: 2, relay.Broker: 1} {
+	hosts := []string{"127.0.0.1", testkit.LoopbackHost("127.0.0.2"), "127.0.0.1"}
+	clients := 2
+	if hosts[1] == hosts[0] {
+		clients = 1
+	}
+	for from, want := range map[relay.Side]int{relay.Client: clients, relay.Broker: 1} {
 		log := new(heard)
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) {
 			readFrame(c)
@@ -96,7 +101,7 @@ func TestNotKafkaPeers(t *testing.T) {
 		if from == relay.Client {
 			first = []byte("GET / HTTP/1.1\r\n")
 		}
-		for _, host := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.2"} {
+		for _, host := range hosts {
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(host)}}
 			c, err := d.Dial("tcp", s.Addr())
 			if err != nil {

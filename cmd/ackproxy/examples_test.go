@@ -75,8 +75,13 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 	} {
 		testkit.WriteProgram(t, filepath.Join(w.dir, name), []byte(text))
 	}
-	config := clitest.ConfigFile(t, upstream+"policies: [{name: dlq, builtin: dlq}]\naudit: {digest: {key_file: "+w.dir+"/audit.key}}")
+	config := clitest.ConfigFile(t, upstream+"drain: {grace_period: 1m}\npolicies: [{name: dlq, builtin: dlq}]\naudit: {digest: {key_file: "+w.dir+"/audit.key}}")
 	earlier := clitest.Start(t, "-c", config, "--state", w.dir, "--audit", "file:"+w.dir+"/audit.jsonl", "--audit", "kafka:ackproxy.audit")
+	testkit.Eventually(t, "the proxy's events in the audit topic and its index", func() bool {
+		from := "kafka://" + w.broker + "/ackproxy.audit"
+		export, _ := clitest.Command(t, "audit", "export", "--from", from).Output()
+		return strings.Contains(string(export), `"kind":"start"`) && clitest.Command(t, "status", "--from", from).Run() == nil
+	})
 	earlier.Signal(os.Interrupt)
 	earlier.Wait()
 	w.admin = clitest.Start(t, "--upstream", w.broker, "--allow-chaos", "--audit", "none", "--rules", w.dir+"/in-force.yaml").Admin

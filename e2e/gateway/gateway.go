@@ -22,8 +22,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
-// Host is the address of gateways. No broker uses it, so a leaked broker address is visible.
-const Host = "127.0.0.2"
+// Host is the address of gateways. On Linux no broker uses it, so a leaked broker address is visible.
+var Host = testkit.LoopbackHost("127.0.0.2")
 
 // drain is the time that a gateway has to shut down. It is longer than the gateway's own limit.
 const drain = 45 * time.Second

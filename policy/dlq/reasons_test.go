@@ -9,11 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 func TestReasons(t *testing.T) {
 	t.Parallel()
-	socket := filepath.Join(t.TempDir(), "reasons.sock")
+	socket := filepath.Join(testkit.ShortTempDir(t), "reasons.sock")
 	client := &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix",
 			socket)
@@ -66,7 +68,7 @@ func TestReasons(t *testing.T) {
 // TestReasonsSocket: a socket that another process listens to stays, and an abandoned one is replaced.
 func TestReasonsSocket(t *testing.T) {
 	t.Parallel()
-	socket := filepath.Join(t.TempDir(), "reasons.sock")
+	socket := filepath.Join(testkit.ShortTempDir(t), "reasons.sock")
 	first, err := newReasons(&Reasons{Listen: socket, Keep: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,9 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -34,6 +36,9 @@ type Instance struct {
 	ended   chan struct{}
 	Address string // address of the listener bootstrap
 	Admin   string
+
+	mu      sync.Mutex
+	plugins []int // process ids, from the log
 }
 
 // Start runs ackproxy on free ports and waits until it serves.
@@ -66,6 +71,7 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 			if json.Unmarshal(s.Bytes(), &line) != nil {
 				line["raw"] = s.Text()
 			}
+			p.notePlugin(line)
 			p.log <- line
 		}
 	}()
@@ -75,6 +81,28 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 		p.Admin = p.Line("listener", "admin")["address"].(string)
 	}
 	return p
+}
+
+func (p *Instance) notePlugin(line map[string]any) {
+	pid, err := strconv.Atoi(fmt.Sprint(line["pid"]))
+	if err != nil || line["message"] != "plugin runs" {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.plugins = append(p.plugins, pid)
+}
+
+// PluginPIDs waits until n plugin processes have started, and returns the ids of all that have.
+func (p *Instance) PluginPIDs(n int) (pids []int) {
+	p.T.Helper()
+	testkit.Eventually(p.T, fmt.Sprint(n, " plugins to start"), func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		pids = slices.Clone(p.plugins)
+		return len(pids) >= n
+	})
+	return pids
 }
 
 // Line waits for a log line whose field contains value.

@@ -11,8 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -124,36 +122,4 @@ func PluginFile(t *testing.T) (path, sum string) {
 // PolicyLine returns an entry of policies for a plugin.
 func PolicyLine(name, path, sum, more string) string {
 	return fmt.Sprintf("  - {name: %s, plugin: {path: %s, sha256: %q, args: [%s]}%s}\n", name, path, sum, PluginArg, more)
-}
-
-// Children returns the child processes of a process. It works only on Linux.
-func Children(t *testing.T, parent int) (pids []int) {
-	t.Helper()
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux lists a process's children in /proc")
-	}
-	files, err := filepath.Glob("/proc/[0-9]*/stat")
-	if err != nil || len(files) == 0 {
-		t.Fatal("no process in /proc: ", err)
-	}
-	for _, f := range files {
-		if _, fields, ok := Stat(f); ok && fields[1] == strconv.Itoa(parent) {
-			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f)))
-			if err != nil {
-				t.Fatal(err)
-			}
-			pids = append(pids, pid)
-		}
-	}
-	return pids
-}
-
-// Stat reads the name of a process, and the fields after it: state and parent.
-func Stat(file string) (name string, fields []string, ok bool) {
-	text, err := os.ReadFile(file)
-	i := strings.LastIndexByte(string(text), ')')
-	if err != nil || i < 0 {
-		return "", nil, false
-	}
-	return string(text[:i]), strings.Fields(string(text[i+1:])), true
 }

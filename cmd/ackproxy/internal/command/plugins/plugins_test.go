@@ -142,21 +142,16 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 				}
 			}
 		})
-		pids := clitest.Children(t, p.Cmd.Process.Pid)
+		pids := p.PluginPIDs(2)
 		if len(pids) != 2 {
 			t.Fatalf("children %v", pids)
 		}
 		p.Signal(s)
 		p.Wait()
 		for _, pid := range pids {
-			testkit.Eventually(t, fmt.Sprintf("plugin %d to end after %v", pid, s), func() bool { return !alive(pid) })
+			testkit.Eventually(t, fmt.Sprintf("plugin %d to end after %v", pid, s), func() bool { return testkit.HasExited(pid) })
 		}
 	}
-}
-
-func alive(pid int) bool {
-	_, fields, ok := clitest.Stat(fmt.Sprintf("/proc/%d/stat", pid))
-	return ok && fields[0] != "Z" // a zombie only waits for its parent
 }
 
 // A signal during the start does not wait for a slow plugin.

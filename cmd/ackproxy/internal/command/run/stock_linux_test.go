@@ -19,7 +19,7 @@ func TestStockLogSaysWhatItMissed(t *testing.T) {
 	file := clitest.ConfigFile(t, fmt.Sprintf("drain: {grace_period: 10m}\npolicies: [{name: copy, plugin: {stock: audit}, config: {sinks: [{type: file, path: %q}]}}]", log))
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
 	p.AwaitPlugins()
-	plugin := clitest.Children(t, p.Cmd.Process.Pid)[0]
+	plugin := p.PluginPIDs(1)[0]
 	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestStockDLQDelaysOnlyItsOwnRequests(t *testing.T) {
 	file := clitest.ConfigFile(t, "policies: [{name: letters, plugin: {stock: dlq}}]")
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
 	p.AwaitPlugins()
-	plugin := clitest.Children(t, p.Cmd.Process.Pid)[0]
+	plugin := p.PluginPIDs(1)[0]
 	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}

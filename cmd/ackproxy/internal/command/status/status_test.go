@@ -189,12 +189,12 @@ func TestPluginThatIsDown(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
+	plugin, err := os.FindProcess(proxy.PluginPIDs(1)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	plugin.Kill()
 	testkit.Eventually(t, "the log to name the plugin that is down", func() bool {
-		for _, pid := range clitest.Children(t, proxy.Cmd.Process.Pid) {
-			if plugin, err := os.FindProcess(pid); err == nil {
-				plugin.Kill()
-			}
-		}
 		out, _ := ask("", log)
 		return strings.Contains(out, " mine ! ")
 	})

@@ -8,7 +8,7 @@ import (
 
 // TestWatchSockets: a watch finds a peer of this process.
 func TestWatchSockets(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.9:0")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
