@@ -36,3 +36,17 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
+
+  # README's two commands. This job has never run: macOS has only been imitated on Linux.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: go run ./cmd/ackproxy demo --once
+      - run: make test
