@@ -86,6 +86,10 @@ test-dist: ## run ackproxy from the packages that make dist has built, and from 
 test-cel: ## check that the injection chart and ackproxy inject agree, without a cluster
 	go test -C helm/celtest -gcflags='k8s.io/...=-l -dwarf=false' -vet=off -count 1 -timeout 45m .
 
+.PHONY: test-opensearch
+test-opensearch: ## store, search and export audit events in both formats with a real OpenSearch; needs a JDK, Maven, curl and jq
+	go test -vet=off -tags opensearch -count 1 -timeout 20m -v -run TestOpenSearch ./policy/audit
+
 test-targets: ## check that the make targets in the docs exist and select their tests, and run the quick ones once
 	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets
 
@@ -99,7 +103,7 @@ gofmt:
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go' | grep -vxFe "$$(git ls-files -d)")) && test -z "$$out" || { echo "not formatted; run: gofmt -w" $$out; exit 1; }
 
 vet:
-	go vet -tags dist,k8s,logins,machine,pictures,playground,rules,targets ./...
+	go vet -tags dist,k8s,logins,machine,opensearch,pictures,playground,rules,targets ./...
 	go vet -tags nochaos ./cmd/ackproxy
 	go vet -C packaging/image .
 

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -67,6 +68,9 @@ type Config struct {
 	// full. It is called at most every 10 seconds for each of these, one call at a time, and delays nothing. What concerns
 	// a sink is a *SinkError.
 	OnError func(error)
+
+	// Wiring is for the program ackproxy. Other modules leave it empty.
+	Wiring wiring.Audit
 }
 
 func (c *Config) fill() {

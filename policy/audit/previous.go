@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/line"
@@ -15,7 +16,8 @@ const tailSize = 2 * line.MaxLine
 // noteLastLine notes the last whole line of a text, and returns it. It returns nil if that is no audit line.
 func (o *output) noteLastLine(text []byte) *Event {
 	whole := text[:max(bytes.LastIndexByte(text, '\n'), 0)]
-	e, err := ParseLine(whole[bytes.LastIndexByte(whole, '\n')+1:])
+	last := whole[bytes.LastIndexByte(whole, '\n')+1:]
+	e, err := ParseLine(envelope.Original(last)) // the previous run may have had either format
 	if err != nil || e.Stream.ID == "" {
 		return nil
 	}

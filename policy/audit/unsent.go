@@ -12,6 +12,7 @@ import (
 
 // unsentCopy is the state of CopyUnsent.
 type unsentCopy struct {
+	inEnvelopes    bool
 	begin          sync.Once
 	running        sync.WaitGroup
 	closing, ended chan struct{} // closed after the last line, and after the sinks
@@ -28,7 +29,7 @@ func (a *Auditor) CopyUnsent(stdout io.Writer) {
 				continue
 			}
 			c.running.Go(func() {
-				err := kafka.CopyUnsent(stdout, o.cursor, c.closing, c.ended)
+				err := kafka.CopyUnsent(stdout, c.inEnvelopes, o.cursor, c.closing, c.ended)
 				if err != nil {
 					a.reporter.report(&SinkError{o.config.Name, fmt.Errorf("unsent lines cannot be copied: %w", err)})
 				}

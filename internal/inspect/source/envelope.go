@@ -77,7 +77,8 @@ func (u *unwrapper) value(dst, value []byte, level int) []byte {
 // envelope reads an object: a collector's record, or an audit line that a pipeline has written again.
 func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 	members, before := membersOf(object), u.found
-	if members["level"] != nil && members["time"] != nil { // the program's own log, which repeats what plugins print
+	isEnvelope := members["ackproxy"] != nil || members["ackproxy.type"] != nil // a collector may add a level and a time to it
+	if members["level"] != nil && members["time"] != nil && !isEnvelope {       // the program's own log, which repeats what plugins print
 		delete(members, "message")
 	}
 	if string(members["MESSAGE"]) == "null" {

@@ -4,11 +4,15 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 )
 
 // EachNumbered calls visit for every line of a file's bytes, with its number and without its line end. Unlike a Source it
@@ -30,11 +34,37 @@ func (s *Snapshot) SortByAge() {
 	firstID := map[*File]string{}
 	for _, f := range s.Files {
 		head := f.head()
+		if at := bytes.Index(head, envelopeStart); at >= 0 && !bytes.Contains(head[:at], lineStart) {
+			head, _ = envelope.Unwrap(head[at:])
+		}
 		if at := bytes.Index(head, lineStart); at >= 0 {
 			firstID[f] = string(auditline.Scan(head[at:]).ID)
 		}
 	}
 	slices.SortStableFunc(s.Files, func(a, b *File) int { return cmp.Compare(firstID[a], firstID[b]) })
+}
+
+var searchHit = regexp.MustCompile(`"_(index|source)"\s*:`)
+
+// IsIndexExport reports whether a file has documents of OpenSearch or Elasticsearch. Those come in any order, and a shipper may
+// have sent one twice.
+func (f *File) IsIndexExport() bool {
+	head := f.head()
+	return !bytes.HasPrefix(head, linePrefix) && searchHit.Match(head)
+}
+
+// unwrapTorn returns the beginning of the event in an envelope that is cut off. It returns any other text as it is.
+func unwrapTorn(text []byte) []byte {
+	object := text[max(bytes.IndexByte(text, '{'), 0):]
+	line, _ := envelope.Unwrap(object)
+	if line == nil {
+		return text
+	}
+	err := json.NewDecoder(bytes.NewReader(object)).Decode(new(json.RawMessage))
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
+		return text
+	}
+	return bytes.TrimSuffix(line, []byte("}")) // also if only search fields are missing, because the writer counts it as unwritten
 }
 
 // LooksLikeLine reports whether a text that cannot be read as an audit line seems to have been one.
@@ -67,18 +97,18 @@ func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64
 			found = u.append(found[:0], line)
 		}
 		if opening != nil && (u.abandoned > abandoned || err == io.EOF && u.depth > 0) {
-			visit(opening, int64(first))
+			visit(unwrapTorn(opening), int64(first))
 		}
 		for one := range bytes.Lines(found) {
 			visit(one[:len(one)-1], number)
 		}
 		switch begins := u.first == int(number); {
-		case u.depth > 0 && begins && err == nil:
+		case u.depth > 0 && begins && (err == nil || err == bufio.ErrBufferFull):
 			opening = bytes.Clone(line)
 		case u.depth > 0 && !begins:
 		default:
 			if opening = nil; len(found) == 0 && len(bytes.Trim(line, "[] ")) > 0 {
-				visit(line, number)
+				visit(unwrapTorn(line), number)
 			}
 		}
 		if err == bufio.ErrBufferFull {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 )
 
 // A plain file is sampled in steps. A binary search would miss lines in logs that somebody has joined.
@@ -61,7 +62,7 @@ func (f *File) sampleAt(offset int64, buf []byte) sample {
 	}
 	s := sample{start: offset + int64(first), seqs: map[string]uint64{}}
 	for text := range bytes.Lines(buf[first : bytes.LastIndexByte(buf[:n], '\n')+1]) {
-		line := auditline.Scan(text)
+		line := auditline.Scan(envelope.Original(text))
 		at, ok := line.Written()
 		if !ok && LooksLikeLine(text) {
 			return sample{}

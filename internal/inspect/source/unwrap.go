@@ -2,18 +2,21 @@ package source
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"regexp"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 var (
-	linePrefix  = []byte(event.Prefix)
-	lineStart   = []byte(auditline.Start)
-	objectStart = regexp.MustCompile(`\{\s*("|$)`)
+	linePrefix    = []byte(event.Prefix)
+	lineStart     = []byte(auditline.Start)
+	envelopeStart = []byte(envelope.Start)
+	objectStart   = regexp.MustCompile(`\{\s*("|$)`)
 	// ourType matches the type of an audit line, however it is quoted. It is used to count lines, never to read them.
 	ourType = regexp.MustCompile(`type[\\"']*\s*(:|=>?)\s*[\\"']*(share\.|audit\.control|policy\.action|admin\.request)`)
 	// ourStart matches a line that is cut off before its type.
@@ -47,12 +50,14 @@ func (u *unwrapper) append(dst, line []byte) []byte {
 	if !u.inLine {
 		line = trimZeros(line)
 	}
-	if at := bytes.IndexByte(line, '{'); at >= 0 && !u.inLine && u.depth == 0 && untouched(line[at:]) {
-		u.line++
-		return u.emit(dst, line[at:])
+	if at := bytes.IndexByte(line, '{'); at >= 0 && !u.inLine && u.depth == 0 {
+		if original := envelope.Original(line[at:]); untouched(original) {
+			u.line++
+			return u.emit(dst, original)
+		}
 	}
-	for !u.inLine && bytes.HasPrefix(line, linePrefix) { // after a crash, the next process continues a line that is cut off
-		next := 1 + bytes.Index(line[1:], lineStart)
+	for !u.inLine {
+		next := continuation(line)
 		if next == 0 {
 			break
 		}
@@ -64,6 +69,26 @@ func (u *unwrapper) append(dst, line []byte) []byte {
 		u.abandon()
 	}
 	return dst
+}
+
+// continuation returns where a second event begins in a line, or 0. After a crash, the next process continues a line that is
+// cut off. Each of the two can have either format.
+func continuation(line []byte) int {
+	if len(line) == 0 {
+		return 0
+	}
+	next := 1 + bytes.Index(line[1:], lineStart)
+	if wrapped := 1 + bytes.Index(line[1:], envelopeStart); wrapped > 0 && (next == 0 || wrapped < next) {
+		next = wrapped
+	}
+	if next == 0 || bytes.HasPrefix(line, linePrefix) {
+		return next
+	}
+	beginsEnvelope := bytes.HasPrefix(envelopeStart, line[:min(next, len(envelopeStart))])
+	if beginsEnvelope && !json.Valid(bytes.TrimRight(line, ",] ")) { // a collector's record can begin alike
+		return next
+	}
+	return 0
 }
 
 // appendPart is like append, for a part of a line whose end is still to come.

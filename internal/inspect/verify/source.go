@@ -55,7 +55,7 @@ func OpenFiles(names []string, stdin io.Reader, warn source.Warn) (*Files, error
 		log := logs[f.Log]
 		log.Rotated = log.Rotated || f.Name != f.Log
 		// Standard input may be several files in any order, or the dump of a topic.
-		s.inputs[f] = &Input{Log: log, Prefix: f.Title() + ":", Ordered: f.Name != "-"}
+		s.inputs[f] = &Input{Log: log, Prefix: f.Title() + ":", Ordered: f.Name != "-" && !f.IsIndexExport()}
 		s.Total.Add(f.Size())
 	}
 	return s, nil

@@ -48,6 +48,11 @@ func (l *loader) checkAuditStorage(sinks []audit.Sink, paths []string) {
 		const path = "audit.journal.intents"
 		l.add(l.around(path), path, "required needs a journal, but state.dir is empty", "set state.dir, or write best_effort")
 	}
+	usesStdout := c.Audit.PrintsUnsent() || slices.ContainsFunc(sinks, func(s audit.Sink) bool { return s.Type == audit.Stdout })
+	if c.Audit.UsesEnvelope() && c.Audit.hasSink(audit.File) && !usesStdout {
+		const path = "audit.format"
+		l.warn(l.around(path), path, "envelope applies only to standard output, and files keep the original format", "add the sink stdout, or remove audit.format")
+	}
 	for i, s := range sinks {
 		if s.Cluster != nil && !l.failed("upstream") {
 			_, err := s.Resolve(c.Upstream.Client()).Cluster.Options("")
@@ -65,6 +70,9 @@ func (a *Audit) hasSink(typ string) bool {
 
 // PrintsUnsent reports whether standard output gets the lines that cannot be sent at a stop, and no others.
 func (a *Audit) PrintsUnsent() bool { return a.Stdout == stdoutUnsent && !a.hasSink(audit.Stdout) }
+
+// UsesEnvelope reports whether standard output gets each audit event in an envelope.
+func (a *Audit) UsesEnvelope() bool { return a.Format == "envelope" }
 
 // dropDefaultSink applies audit.stdout. Without a topic, the default sink stays, or there would be no log.
 func (l *loader) dropDefaultSink() {

@@ -120,6 +120,7 @@ type Audit struct {
 
 	ExtraSink string        `yaml:"extra_sink" help:"one more sink, for an environment variable: as in --audit, or an entry of sinks on one line"`
 	Stdout    string        `yaml:"stdout" default:"all" one:"all,unsent" help:"which lines standard output gets beside a kafka sink, unless sinks names stdout: unsent replaces the default sink, and prints only the lines that cannot be sent when ackproxy stops"`
+	Format    string        `yaml:"format" default:"original" one:"original,envelope" help:"format of audit events on standard output: envelope is safe in a search index that other applications share. Files and topics always get the original"`
 	Instance  string        `yaml:"instance" expand:"text" help:"name of this proxy in the audit log; the default is the name of the host or pod"`
 	Journal   audit.Journal `yaml:"journal"`
 	Digest    audit.Digest  `yaml:"digest"`

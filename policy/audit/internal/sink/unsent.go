@@ -16,10 +16,10 @@ const (
 
 // CopyUnsent writes the lines that the sink is late with to w, each once, while the sink goes on trying. closing is closed
 // when lines linger no more. After ended is closed, it writes all that still wait, and returns.
-func (k *Kafka) CopyUnsent(w io.Writer, cursor *stream.Cursor, closing, ended <-chan struct{}) error {
+func (k *Kafka) CopyUnsent(w io.Writer, inEnvelopes bool, cursor *stream.Cursor, closing, ended <-chan struct{}) error {
 	tick := time.NewTicker(copyEvery)
 	defer tick.Stop()
-	out := lineWriter{piecewise: true} // the program's own log may share the pipe
+	out := newFormatWriter(lineWriter{piecewise: true}, inEnvelopes) // the program's own log may share the pipe
 	buf := make([]byte, WriteSize)
 	var position int64
 	var closedAt time.Time

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 
@@ -47,15 +48,15 @@ func (w *lineWriter) writeTo(to io.Writer, lines []byte) (int, error) {
 // writer is a sink that can neither be read back nor opened again.
 type writer struct {
 	to      io.Writer
-	lines   lineWriter
+	lines   formatWriter
 	release func()
 }
 
 // Writer returns a sink that writes to w, and never closes it.
-func Writer(w io.Writer) Sink { return &writer{to: w, release: func() {}} }
+func Writer(w io.Writer) Sink { return &writer{to: w, lines: new(lineWriter), release: func() {}} }
 
 // Stdout returns the sink for standard output. If through is not nil, the lines go there instead.
-func Stdout(through io.Writer) (Sink, error) {
+func Stdout(through io.Writer, inEnvelopes bool) (Sink, error) {
 	info, err := os.Stdout.Stat()
 	if err != nil {
 		return nil, err
@@ -65,10 +66,12 @@ func Stdout(through io.Writer) (Sink, error) {
 		return nil, err
 	}
 	w := &writer{to: through, release: sync.OnceFunc(release)}
+	var out lineWriter
 	if through == nil {
 		w.to = os.Stdout
-		w.lines.piecewise = mayHang(info)
+		out.piecewise = mayHang(info)
 	}
+	w.lines = newFormatWriter(out, inEnvelopes)
 	return w, nil
 }
 
@@ -89,7 +92,7 @@ func StdoutTail() []byte {
 		return nil
 	}
 	defer f.Close()
-	return (&openFile{File: f}).tail(tailSize)
+	return (&openFile{File: f}).tail(2 * envelope.MaxSize) // a whole line and an incomplete one, in either format
 }
 
 func (w *writer) write(lines []byte) (int, error) { return w.lines.writeTo(w.to, lines) }

@@ -4,6 +4,7 @@ defaultAnnotations: {ackproxy.io/ca: secret/kafka-ca}
 audit:
   topic: ackproxy.audit
   stdout: unsent
+  format: envelope
   secret: audit-writer
   cluster: {sasl: {mechanism: SCRAM-SHA-512, username: audit-writer}}
 deadLetters:
