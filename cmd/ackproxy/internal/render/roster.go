@@ -77,7 +77,7 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
 		{term.Visible(name), p.NeedsLook()},
 		{term.Visible(cmp.Or(p.Release, notKnown)), differs(roster.Release)},
-		{stateText(p), has(roster.NotHeard, roster.WasKilled, roster.LinesWait)},
+		{stateText(p), has(roster.NotHeard, roster.NoBroker, roster.WasKilled, roster.LinesWait)},
 		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotHeard)},
 		{rules, has(roster.RulesStale) || differs(roster.Rules)},
 		{paused, has(roster.GroupsPaused)},
@@ -88,6 +88,9 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 
 func stateText(p *roster.Proxy) string {
 	text := term.Visible(words(string(p.State)))
+	if slices.Contains(p.Concerns, roster.NoBroker) {
+		text += ", no broker"
+	}
 	if p.Restarts > 0 {
 		text += ", " + counted(p.Restarts, "restart", "restarts")
 	}
@@ -247,6 +250,8 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	switch {
 	case c == roster.NotHeard:
 		return unheard[p.State]
+	case c == roster.NoBroker:
+		return "reaches no broker for its clients; its log and status --check have the reason"
 	case c == roster.WasKilled:
 		return "has had " + counted(p.Kills, "run", "runs") + " that ended without a stop"
 	case c == roster.LinesWait:

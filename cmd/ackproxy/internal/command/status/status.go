@@ -15,6 +15,7 @@ import (
 func New() *cobra.Command {
 	var format cli.OutputFormat
 	var admin string
+	var check bool
 	var since cli.Since
 	cmd := &cobra.Command{
 		Use:   "status [FILE...]",
@@ -31,22 +32,30 @@ Without a log, status asks the admin port on this machine: that of a proxy, or o
 In a pod, ACKPROXY_ADMIN_LISTEN says which that is.
 With FILE, - or piped input, it reads audit lines, which do not show whether a proxy still runs.
 
+--check is a health check for an image without a shell: it asks the admin port only whether the
+proxy is ready, as /readyz does.
+
 ` + cli.FromHelp + `
 
 Exit status:
-  0  the rows were printed, with or without a !
-  1  nothing could be read, or no proxy was found
+  0  the rows were printed, with or without a !; with --check, the proxy is ready
+  1  nothing could be read, or no proxy was found; with --check, the proxy is not ready
   2  the command line is wrong`,
 		Example: `  ackproxy status
+  ackproxy status --check
   ackproxy status --from kafka://localhost:9092/ackproxy.audit
   ackproxy status --from kafka:ackproxy.audit -c reader.yaml --since 1d -o json
   ackproxy status /var/log/ackproxy/audit.jsonl*`,
 	}
 	cmd.Flags().Var(&since, "since", "show the proxies with a sign of life from this age or time on (default: the last hour of the log)")
+	cmd.Flags().BoolVar(&check, "check", false, "print no table, and exit with 1 unless the proxy is ready")
 	cli.AddAdminFlag(cmd, &admin)
 	from := cli.AddFromFlags(cmd)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if check {
+			return checkReady(cmd, args, admin, format)
+		}
 		in := cli.LogInput{Files: args, Admin: admin}
 		inTopic, err := from.Given(cmd, in)
 		if err != nil {

@@ -1,0 +1,64 @@
+package status
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+func TestProxyWithoutABroker(t *testing.T) {
+	t.Parallel()
+	log := filepath.Join(t.TempDir(), "audit.jsonl")
+	p := clitest.Start(t, "--upstream", clitest.HangsUp(t), "--audit", "file:"+log)
+	await(t, []string{"--admin", p.Admin}, `running, no broker !`, `reaches no broker`)
+	await(t, []string{log, "-o", "json"}, `"concerns":\["no_broker"\]`)
+}
+
+func TestCheck(t *testing.T) {
+	t.Parallel()
+	ready := clitest.Start(t, "--upstream", clitest.Cluster(t))
+	ready.Answers("/readyz", http.StatusOK)
+	notReady := clitest.Start(t, "--upstream", clitest.HangsUp(t))
+	application := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }))
+	defer application.Close()
+	for _, c := range []struct {
+		args   []string
+		status int
+		text   string
+	}{
+		{[]string{"--admin", ready.Admin}, 0, "ready"},
+		{[]string{"--admin", ready.Admin, "-o", "json"}, 0, `{"ready":true}`},
+		{[]string{"--admin", notReady.Admin}, 1, "no upstream reached"},
+		{[]string{"--admin", notReady.Admin, "-o", "json"}, 1, `{"ready":false,"reason":`},
+		{[]string{"--admin", testkit.UnusedAddress(t)}, 1, "no ackproxy answers"},
+		{[]string{"--admin", application.URL}, 1, "check --admin"},
+		{[]string{"--admin", ready.Admin, "audit.jsonl"}, 2, "leave out files"},
+	} {
+		out, status := ask("", append(c.args, "--check")...)
+		if status != c.status || !strings.Contains(out, c.text) {
+			t.Errorf("%q: got status %d and %q, want %d and %q", c.args, status, out, c.status, c.text)
+		}
+	}
+}
+
+func TestStatusFromEnvelopes(t *testing.T) {
+	t.Parallel()
+	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "-c", clitest.ConfigFile(t, "audit: {format: envelope, instance: wrapped}"))
+	p.Answers("/readyz", http.StatusOK)
+	p.Signal(os.Interrupt)
+	log, err := io.ReadAll(p.Out)
+	if err != nil || !strings.HasPrefix(string(log), envelope.Start) {
+		t.Fatalf("want envelopes on standard output, got error %v and %s", err, log)
+	}
+	if out, _ := ask(string(log), "-"); !strings.Contains(out, "wrapped") || !strings.Contains(out, "stopped") {
+		t.Errorf("want a stopped proxy, got\n%s", out)
+	}
+}
