@@ -146,6 +146,9 @@ audit:
   # which lines standard output gets beside a kafka sink, unless sinks names stdout: unsent replaces the default
   # sink, and prints only the lines that cannot be sent when ackproxy stops (all, unsent)
   stdout: all
+  # format of audit events on standard output: envelope is safe in a search index that other applications share.
+  # Files and topics always get the original
+  format: original
   # name of this proxy in the audit log; the default is the name of the host or pod
   instance: ""
   journal:

@@ -41,6 +41,7 @@
 - audit.delivery_limit
 - audit.extra_sink
 - audit.stdout
+- audit.format
 - audit.instance
 - audit.journal.max_bytes
 - audit.journal.intents

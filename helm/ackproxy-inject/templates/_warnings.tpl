@@ -12,12 +12,12 @@
 - name: warnings
   expression: >-
     (variables.upstream == '' && (variables.given == [] ? variables.sourcesByContainer.exists(s, s != variables.sourcesByContainer[0])
-      : variables.given.size() < variables.clients.size() || variables.literals.size() < variables.given.size() && variables.given.exists(e, e != variables.given[0]))
+      : variables.given.size() < variables.withVariable.size() || variables.literals.size() < variables.given.size() && variables.given.exists(e, e != variables.given[0]))
       ? ['containers may get ' + variables.variable + ' from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which'] : [])
     + (!variables.hosts && (object.spec.?initContainers.orValue([]).exists(c, c.?env.orValue([]).exists(e, e.name == variables.variable))
-      || variables.brokers != [] && object.spec.containers.exists(c, (c.?command.orValue([]) + c.?args.orValue([])).exists(a, a.contains(variables.brokers[0]))
-        || c.?env.orValue([]).exists(e, e.name != variables.variable && e.?value.orValue('').contains(variables.brokers[0]))))
-      ? ['an init container, an argument or another variable has the address of Kafka, and goes round the sidecar. In a container, write $(' + variables.variable + ') there'] : [])
+      || variables.inArgumentOrInit)
+      ? ['an init container or an argument has the address of Kafka, and goes round the sidecar. In a container, write $(' + variables.variable + ') there'] : [])
+    + variables.variableWarnings
     + (variables.protocol == '' && variables.clients.exists(c, c.?env.orValue([]).exists(e, e.name in variables.protocolNames)
       ? c.env.exists(e, e.name in variables.protocolNames && (!has(e.value) || e.value.contains('$(')))
       : !variables.servesTLS && (variables.upstreamTLS || c.?envFrom.orValue([]).exists(f, variables.protocolVariable.startsWith(f.?prefix.orValue('')))))
@@ -36,6 +36,6 @@
       && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || {{ include "inject.exceeds" (list "variables.limits[n]" "variables.requests[n]") }})
       ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
     + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
-      'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'rules', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
+      'marked-safe-to-evict', 'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'rules', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
       .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
 {{- end }}

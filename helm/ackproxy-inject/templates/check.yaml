@@ -14,6 +14,7 @@ spec:
   variables:
     {{- include "inject.said" . | nindent 4 }}
     {{- include "inject.quantities" . | nindent 4 }}
+    {{- include "inject.likelyNames" . | nindent 4 }}
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
       expression: "object.spec.?initContainers.orValue([]).filter(c, c.name == 'ackproxy' && c.?ports.orValue([]).exists(p, p.?name.orValue('') == 'ackproxy-admin'))"
     - name: kafka
@@ -26,7 +27,9 @@ spec:
     - expression: "!variables.labelled || !object.spec.?hostNetwork.orValue(false)"
       message: "ackproxy: this pod uses the network of its node, so the sidecar would take ports of the node. Remove hostNetwork, or the label ackproxy.io/inject"
     - expression: "variables.sidecar == [] || variables.kafka != [] || variables.own[?'ackproxy.io/config'].orValue('').contains('upstream:')"
-      messageExpression: "'ackproxy: the address of Kafka is missing. Set ' + variables.variable + ' in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace'"
+      messageExpression: >-
+        variables.likelyNames != [] ? 'ackproxy: ' + variables.variable + ' is missing, but ' + {{ include "inject.selectionHint" "variables.likelyNames" }}
+        : 'ackproxy: the address of Kafka is missing. Set ' + variables.variable + ' in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace'
     - expression: "!variables.kafka.exists(e, e.?value.orValue('').contains('$('))"
       messageExpression: "'ackproxy: ' + variables.variable + ' refers to other variables, which the sidecar does not have. Set the annotation ackproxy.io/upstream'"
     - expression: >-
@@ -39,12 +42,12 @@ spec:
       message: "ackproxy: ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application"
     - expression: "variables.protocol.matches('(?i)^((sasl[_-]?)?(ssl|plaintext))?$')"
       message: "ackproxy: ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application"
-    - expression: "variables.said[?'ackproxy.io/ca'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
-      message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
-    - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
-      message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
-    - expression: "variables.said[?'ackproxy.io/rules'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
-      message: "ackproxy: ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml"
+    - expression: "variables.said[?'ackproxy.io/ca'].orValue('').matches('^((secret|configmap)/[^/]+(/[.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*)?)?$')"
+      message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt. For another key, append /KEY"
+    - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt|(/[.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*){2})?)?$')"
+      message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key. For other keys, write secret/NAME/CERTIFICATE/PRIVATE_KEY"
+    - expression: "variables.said[?'ackproxy.io/rules'].orValue('').matches('^((secret|configmap)/[^/]+(/[.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*)?)?$')"
+      message: "ackproxy: ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml. For another key, append /KEY"
     - expression: >-
         !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
         && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))

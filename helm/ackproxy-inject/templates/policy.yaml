@@ -2,6 +2,7 @@
 {{- include "inject.checkOwnResources" . }}
 {{- if include "inject.byLabel" . }}
 {{- $withoutTLS := ".replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')" }}
+{{- $safeToEvict := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
 # Adds ackproxy to pods as a native sidecar. The API server applies this policy; no webhook runs.
 #   pod label ackproxy.io/inject: "true"          this pod
 #   namespace label ackproxy.io/inject: "true"    all pods there that name Kafka, except those with the label "false"
@@ -36,10 +37,20 @@ spec:
     {{- include "inject.settings" . | nindent 4 }}
     {{- include "inject.resources" . | nindent 4 }}
     {{- include "inject.warnings" . | nindent 4 }}
+    - name: skipped
+      expression: "!variables.labelled && variables.upstream == '' && variables.given == []"
+    # Any other emptyDir keeps the cluster autoscaler from removing the node. With dlq, ours can hold the only copy of a dead letter
+    - name: safeVolumes
+      expression: "string(variables.own[?'{{ $safeToEvict }}'].orValue(''))"
     - name: annotations # to add to the pod
       expression: >-
-        ('ackproxy.io/config' in variables.own || variables.config == '' ? [] : [['config', variables.config]])
-        + (variables.warnings == [] ? [] : [['warnings', variables.warnings.join('; ')]])
+        variables.skipped ? (variables.candidates == [] ? []
+          : [['ackproxy.io/warnings', 'no sidecar was added, but ' + {{ include "inject.selectionHint" "variables.candidates" }}]]) :
+        ('ackproxy.io/config' in variables.own || variables.config == '' ? [] : [['ackproxy.io/config', variables.config]])
+        + (variables.warnings == [] ? [] : [['ackproxy.io/warnings', variables.warnings.join('; ')]])
+        + (variables.policies.contains('dlq') || 'ackproxy-state' in variables.safeVolumes.split(',') ? [] : [
+          ['{{ $safeToEvict }}', (variables.safeVolumes == '' ? '' : variables.safeVolumes + ',') + 'ackproxy-state'],
+          ['ackproxy.io/marked-safe-to-evict', 'true']])
   # This must be a single patch: if one mutation adds an empty list, the next one does not see it. Parts of the pod are moved with "copy", because not every
   # version of Kubernetes can convert a part of an object to a JSON value. New variables of the application come first, because $(NAME) sees only the
   # entries before it.
@@ -47,7 +58,7 @@ spec:
     - patchType: JSONPatch
       jsonPatch:
         expression: >-
-          !variables.labelled && variables.upstream == '' && variables.given == [] ? [] :
+          (variables.skipped ? [] :
           (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
           + (has(object.spec.volumes) ? [] : [JSONPatch{op: 'add', path: '/spec/volumes', value: []}])
           + [
@@ -80,6 +91,8 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-',
               value: {'name': dyn('ackproxy-pod'), 'mountPath': dyn('/etc/hosts'), 'subPath': dyn('hosts'), 'readOnly': dyn(true)}}])
           + (variables.hosts ? [] : variables.places.map(p, JSONPatch{op: 'replace', path: p, value: {'name': variables.variable, 'value': variables.address}}))
+          + object.spec.containers.transformList(i, c, c.name in variables.springContainers, c.env.transformList(j, e, e.name == variables.spring,
+              JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j), value: {'name': variables.spring, 'value': variables.address}})).flatten()
           + object.spec.containers.transformList(i, c, c.name in variables.clientNames,
               c.?env.orValue([]).transformList(j, e, e.name in variables.protocolNames && (variables.protocol != '' || has(e.value) && !e.value.contains('$(')),
                 JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j),
@@ -88,8 +101,8 @@ spec:
               + ((variables.protocol == '' || c.?env.orValue([]).exists(e, e.name in variables.protocolNames) ? []
                   : [{'name': string(variables.protocolVariable), 'value': variables.protocol{{ $withoutTLS }}}])
                 + (variables.hosts || c.?env.orValue([]).exists(e, e.name == variables.variable) ? [] : [{'name': string(variables.variable), 'value': string(variables.address)}]))
-                .map(e, JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/0', value: e})).flatten()
+                .map(e, JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/0', value: e})).flatten())
           + (variables.annotations == [] || has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
-          + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1' + a[0], value: a[1]})
+          + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/' + a[0].replace('/', '~1'), value: a[1]})
 {{- include "inject.bindings" (dict "root" . "kind" "MutatingAdmissionPolicy" "name" "ackproxy-inject" "spec" dict) }}
 {{- end }}

@@ -87,10 +87,55 @@ spec:
         variables.kafka.findAll(r'[^,\s/]+:[0-9]+')
     - name: sourcesByContainer # the entries of envFrom that may have the address
       expression: "object.spec.containers.map(c, c.?envFrom.orValue([]).filter(f, variables.variable.startsWith(f.?prefix.orValue('')))).filter(s, s != [])"
-    - name: clients # containers that may use Kafka
+    - name: likelyNames
+      expression: >-
+        object.spec.containers.map(c, c.?env.orValue([]).filter(e, e.name != variables.variable
+        && !e.?value.orValue('').startsWith('http') && !e.?value.orValue('').startsWith('$(')
+        && (e.name.matches('(?i)(bootstrap.?servers?|kafka.*(brokers?|broker.?list|bootstrap|servers?|hosts?|urls?|addr(ess)?))$')
+          || e.?value.orValue('').contains(':9092') && e.value.matches(r'^[\w.-]+:9092(,|$)'))).map(e, string(e.name))).flatten().distinct().sort()
+    - name: spring # overrides the configuration files of Spring Boot, and so every variable that those refer to
+      expression: "'SPRING_KAFKA_BOOTSTRAP_SERVERS'"
+    - name: knownBrokers # that the sidecar stands in for
+      expression: >-
+        (variables.literals + [string(variables.said[?'set.ackproxy.io/upstream.bootstrap'].orValue(variables.upstream != '' ? variables.upstream
+        : ""))]).join(' ').lowerAscii().findAll(r'(\[[\w:]+\]|[\w.-]+):[0-9]+').distinct()
+    - name: copies # [container, variable] for each other variable with those brokers, or that is written as the selected one is
+      expression: >-
+        variables.hosts || variables.given == [] && variables.knownBrokers == [] ? [] : object.spec.containers.map(c, c.?env.orValue([]).filter(e, e.name != variables.variable
+        && (has(e.valueFrom) ? variables.given.exists(g, has(g.valueFrom) && g.valueFrom == e.valueFrom)
+          : has(e.value) && e.value != '' && (variables.given.exists(g, g.?value.orValue('') == e.value)
+            || e.value.contains(':') && sets.intersects(e.value.lowerAscii().findAll(r'(\[[\w:]+\]|[\w.-]+):[0-9]+'), variables.knownBrokers))))
+        .map(e, [string(c.name), string(e.name)])).flatten()
+    - name: springContainers # their variable for Spring is redirected
+      expression: "variables.copies.filter(p, p[1] == variables.spring).map(p, string(p[0]))"
+    - name: springValues # of the other containers
+      expression: >-
+        variables.hosts || variables.variable == variables.spring ? [] : object.spec.containers.filter(c, !(c.name in variables.springContainers))
+        .map(c, c.?env.orValue([]).filter(e, e.name == variables.spring).map(e, string(e.?value.orValue('')))).flatten().filter(v, v != '$(' + variables.variable + ')')
+    - name: springElsewhere # those of them that name other brokers
+      expression: >-
+        variables.springValues.filter(v, variables.knownBrokers != [] && v.lowerAscii().findAll(r'(\[[\w:]+\]|[\w.-]+):[0-9]+') != [])
+    - name: bypassing
+      expression: "variables.copies.map(p, string(p[1])).filter(n, n != variables.spring).distinct().sort()"
+    - name: candidates # for ackproxy.io/variable
+      expression: >-
+        variables.hosts || variables.given != [] || variables.springContainers != [] ? [] : variables.knownBrokers == [] ? variables.likelyNames : variables.bypassing
+    - name: inArgumentOrInit # an argument, or a variable of an init container, has those brokers
+      expression: >-
+        (object.spec.containers.map(c, c.?command.orValue([]) + c.?args.orValue([])) + object.spec.?initContainers.orValue([]).map(c, c.?env.orValue([]).map(e, e.?value.orValue(''))))
+        .flatten().exists(t, t.contains(':') && sets.intersects(t.lowerAscii().findAll(r'(\[[\w:]+\]|[\w.-]+):[0-9]+'), variables.knownBrokers))
+    - name: variableWarnings
+      expression: >-
+        (variables.candidates != [] ? ['the address of Kafka seems to be in ' + variables.candidates.join(', ') + '. To use the sidecar, set the annotation ackproxy.io/variable: ' + variables.candidates[0]]
+          : variables.bypassing != [] ? ['the address of Kafka is also in ' + variables.bypassing.join(', ') + ', which bypasses the sidecar. In env, write $(' + variables.variable + ') in its place'] : [])
+        + (size(variables.springValues) > size(variables.springElsewhere) && !(variables.spring in variables.candidates)
+          ? [variables.spring + ' cannot be compared with ' + variables.variable + ', so Spring may bypass the sidecar. If both name the same brokers, set it to $(' + variables.variable + ') in env'] : [])
+    - name: withVariable # containers that may have the variable
       expression: >-
         object.spec.containers.filter(c, variables.hosts || variables.given == [] || c.?env.orValue([]).exists(e, e.name == variables.variable)
-        || c.?envFrom.orValue([]).exists(f, variables.variable.startsWith(f.?prefix.orValue(''))))
+        || c.?envFrom.orValue([]).exists(f, variables.variable.startsWith(f.?prefix.orValue('')))).map(c, string(c.name))
+    - name: clients # containers that may use Kafka
+      expression: "object.spec.containers.filter(c, c.name in variables.withVariable || c.name in variables.springContainers)"
     - name: clientNames
       expression: "variables.clients.map(c, string(c.name))"
     - name: servesTLS # the user has given the sidecar a certificate, so the application may keep its TLS
@@ -98,12 +143,15 @@ spec:
         false || 'set.ackproxy.io/listen.tls.cert' in variables.said || variables.config.matches(r'(?m)^listen:.*(\n([ #].*)?)*\btls:')
     - name: protocolVariable
       expression: "string(variables.said[?'ackproxy.io/protocol-variable'].orValue('KAFKA_SECURITY_PROTOCOL'))"
+    - name: springPrefixes
+      expression: "['SPRINGKAFKA', 'SPRINGKAFKAPROPERTIES']"
     # The name of the protocol's variable begins like that of the address. The protocol of another cluster must stay, or the application would send its
     # password there in plain text
     - name: usualNames
       expression: >-
         [variables.variable.upperAscii().replace('_', '').replace('.', '').split('BOOTSTRAP')[0].split('BROKER')[0]].map(s, s == '' ? 'KAFKA' : s)
-        .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'])[0].map(s, s + 'SECURITYPROTOCOL')
+        .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'] + (variables.springContainers == [] ? [] : variables.springPrefixes))[0]
+        .filter(s, variables.springElsewhere == [] || !(s in variables.springPrefixes)).map(s, s + 'SECURITYPROTOCOL')
     - name: protocolNames
       expression: >-
         'ackproxy.io/protocol-variable' in variables.said || variables.servesTLS && variables.protocol != '' ? [variables.protocolVariable] : variables.servesTLS ? []
@@ -113,18 +161,20 @@ spec:
         variables.clients.map(c, c.?env.orValue([]).filter(e, has(e.value) && size(e.value) < 9 && e.value.matches('(?i)^(sasl[_-]?)?ssl$')).map(e, string(e.name))).flatten()
     - name: speaksTLS
       expression: "variables.protocol != '' ? variables.protocol.matches('(?i)ssl$') : variables.tlsNames.exists(n, n in variables.protocolNames)"
-    - name: ca # [secret or configmap, its name]
+    - name: ca # [secret or configmap, its name], and perhaps the key
       expression: "variables.said[?'ackproxy.io/ca'].orValue('').split('/')"
-    - name: cert # [secret, its name], and perhaps the file
+    - name: cert # [secret, its name], and perhaps one key or two
       expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').split('/')"
-    - name: certFile
-      expression: "'/secrets/client/' + (variables.cert.size() > 2 && variables.cert[2].endsWith('.crt') ? variables.cert[2].substring(0, size(variables.cert[2]) - 4) : 'tls')"
+    - name: certStem
+      expression: "variables.cert.size() > 2 && variables.cert[2].endsWith('.crt') ? variables.cert[2].substring(0, size(variables.cert[2]) - 4) : 'tls'"
+    - name: certFiles # the certificate and its private key
+      expression: "(variables.cert.size() == 4 ? [variables.cert[2], variables.cert[3]] : [variables.certStem + '.crt', variables.certStem + '.key']).map(f, '/secrets/client/' + f)"
     - name: rules # as ca
       expression: "variables.said[?'ackproxy.io/rules'].orValue('').split('/')"
     - name: mounts # [directory in /secrets, secret or configmap, its name]
       expression: >-
-        (variables.ca.size() != 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])
-        + (variables.rules.size() != 2 ? [] : [['rules'] + variables.rules])
+        (variables.ca.size() < 2 ? [] : [['kafka'] + variables.ca]) + (variables.cert.size() < 2 ? [] : [['client'] + variables.cert])
+        + (variables.rules.size() < 2 ? [] : [['rules'] + variables.rules])
     - name: pullSecrets
       expression: >-
         ('' + variables.said[?'ackproxy.io/image-pull-secrets'].orValue('')).findAll(r'[^,\s]+').distinct()
@@ -137,10 +187,10 @@ spec:
         + (variables.upstream == '' ? [] : [['UPSTREAM_BOOTSTRAP', string(variables.upstream)]])
         + [7, 6, 5, 4, 3, 2, 1, 0].filter(n, !(9464 + n in variables.taken)).map(n, ['ADMIN_LISTEN', ":" + string(9464 + n)])
         + [7, 6, 5, 4, 3, 2, 1, 0].filter(n, !(19092 + n in variables.taken)).map(n, ['LISTEN_BOOTSTRAP', "127.0.0.1:" + string(19092 + n)])
-        + (variables.ca.size() == 2 || variables.cert.size() >= 2 || variables.speaksTLS ? [['UPSTREAM_TLS_ENABLED', 'true']] : [])
-        + (variables.ca.size() != 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/ca.crt']])
-        + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFile + '.crt'], ['UPSTREAM_TLS_KEY', variables.certFile + '.key']])
-        + (variables.rules.size() != 2 ? [] : [['RULES', '/secrets/rules/rules.yaml']])
+        + (variables.ca.size() >= 2 || variables.cert.size() >= 2 || variables.speaksTLS ? [['UPSTREAM_TLS_ENABLED', 'true']] : [])
+        + (variables.ca.size() < 2 ? [] : [['UPSTREAM_TLS_CA', '/secrets/kafka/' + variables.ca[?2].orValue('ca.crt')]])
+        + (variables.cert.size() < 2 ? [] : [['UPSTREAM_TLS_CERT', variables.certFiles[0]], ['UPSTREAM_TLS_KEY', variables.certFiles[1]]])
+        + (variables.rules.size() < 2 ? [] : [['RULES', '/secrets/rules/' + variables.rules[?2].orValue('rules.yaml')]])
         + (variables.hosts ? variables.brokers.map(b, ['LISTEN_BOOTSTRAP', '127.0.0.1' + b.substring(b.lastIndexOf(':'))]) : [])
         + [['DRAIN_GRACE_PERIOD', string(object.spec.?terminationGracePeriodSeconds.orValue(30)) + 's']]
         + variables.said.map(k, k).filter(k, k.startsWith('set.ackproxy.io/')).sort().map(k, [k.substring(16).replace('.', '_').upperAscii(), string(variables.said[k])])
@@ -223,12 +273,12 @@ spec:
     - name: warnings
       expression: >-
         (variables.upstream == '' && (variables.given == [] ? variables.sourcesByContainer.exists(s, s != variables.sourcesByContainer[0])
-          : variables.given.size() < variables.clients.size() || variables.literals.size() < variables.given.size() && variables.given.exists(e, e != variables.given[0]))
+          : variables.given.size() < variables.withVariable.size() || variables.literals.size() < variables.given.size() && variables.given.exists(e, e != variables.given[0]))
           ? ['containers may get ' + variables.variable + ' from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which'] : [])
         + (!variables.hosts && (object.spec.?initContainers.orValue([]).exists(c, c.?env.orValue([]).exists(e, e.name == variables.variable))
-          || variables.brokers != [] && object.spec.containers.exists(c, (c.?command.orValue([]) + c.?args.orValue([])).exists(a, a.contains(variables.brokers[0]))
-            || c.?env.orValue([]).exists(e, e.name != variables.variable && e.?value.orValue('').contains(variables.brokers[0]))))
-          ? ['an init container, an argument or another variable has the address of Kafka, and goes round the sidecar. In a container, write $(' + variables.variable + ') there'] : [])
+          || variables.inArgumentOrInit)
+          ? ['an init container or an argument has the address of Kafka, and goes round the sidecar. In a container, write $(' + variables.variable + ') there'] : [])
+        + variables.variableWarnings
         + (variables.protocol == '' && variables.clients.exists(c, c.?env.orValue([]).exists(e, e.name in variables.protocolNames)
           ? c.env.exists(e, e.name in variables.protocolNames && (!has(e.value) || e.value.contains('$(')))
           : !variables.servesTLS && (variables.upstreamTLS || c.?envFrom.orValue([]).exists(f, variables.protocolVariable.startsWith(f.?prefix.orValue('')))))
@@ -247,12 +297,22 @@ spec:
           && ['cpu', 'memory'].exists(n, variables.limits[n] == '' || (isQuantity(variables.limits[n]) && isQuantity(variables.requests[n]) && quantity(variables.limits[n]).isGreaterThan(quantity(variables.requests[n]))))
           ? ['the sidecar makes this Guaranteed pod Burstable. To keep the class, set ackproxy.io/cpu-request and cpu-limit to one value, and memory-request and memory-limit to one value'] : [])
         + variables.said.map(k, k).filter(k, k.startsWith('ackproxy.io/') && !(k.substring(12) in ['ca', 'client-cert', 'config', 'cpu-limit', 'cpu-request', 'hosts', 'image', 'image-pull-secrets',
-          'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'rules', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
+          'marked-safe-to-evict', 'memory-limit', 'memory-request', 'original-env', 'protocol', 'protocol-variable', 'rules', 'sidecar-hosts', 'upstream', 'variable', 'warnings']))
           .sort().map(k, 'the annotation ' + k + ' is not known, and has no effect. Check its spelling')
+    - name: skipped
+      expression: "!variables.labelled && variables.upstream == '' && variables.given == []"
+    # Any other emptyDir keeps the cluster autoscaler from removing the node. With dlq, ours can hold the only copy of a dead letter
+    - name: safeVolumes
+      expression: "string(variables.own[?'cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes'].orValue(''))"
     - name: annotations # to add to the pod
       expression: >-
-        ('ackproxy.io/config' in variables.own || variables.config == '' ? [] : [['config', variables.config]])
-        + (variables.warnings == [] ? [] : [['warnings', variables.warnings.join('; ')]])
+        variables.skipped ? (variables.candidates == [] ? []
+          : [['ackproxy.io/warnings', 'no sidecar was added, but ' + 'the address of Kafka seems to be in ' + variables.candidates.join(', ') + '. To use the sidecar, set the annotation ackproxy.io/variable: ' + variables.candidates[0]]]) :
+        ('ackproxy.io/config' in variables.own || variables.config == '' ? [] : [['ackproxy.io/config', variables.config]])
+        + (variables.warnings == [] ? [] : [['ackproxy.io/warnings', variables.warnings.join('; ')]])
+        + (variables.policies.contains('dlq') || 'ackproxy-state' in variables.safeVolumes.split(',') ? [] : [
+          ['cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes', (variables.safeVolumes == '' ? '' : variables.safeVolumes + ',') + 'ackproxy-state'],
+          ['ackproxy.io/marked-safe-to-evict', 'true']])
   # This must be a single patch: if one mutation adds an empty list, the next one does not see it. Parts of the pod are moved with "copy", because not every
   # version of Kubernetes can convert a part of an object to a JSON value. New variables of the application come first, because $(NAME) sees only the
   # entries before it.
@@ -260,7 +320,7 @@ spec:
     - patchType: JSONPatch
       jsonPatch:
         expression: >-
-          !variables.labelled && variables.upstream == '' && variables.given == [] ? [] :
+          (variables.skipped ? [] :
           (has(object.spec.initContainers) ? [] : [JSONPatch{op: 'add', path: '/spec/initContainers', value: []}])
           + (has(object.spec.volumes) ? [] : [JSONPatch{op: 'add', path: '/spec/volumes', value: []}])
           + [
@@ -291,6 +351,8 @@ spec:
             JSONPatch{op: 'add', path: '/spec/initContainers/0/volumeMounts/-',
               value: {'name': dyn('ackproxy-pod'), 'mountPath': dyn('/etc/hosts'), 'subPath': dyn('hosts'), 'readOnly': dyn(true)}}])
           + (variables.hosts ? [] : variables.places.map(p, JSONPatch{op: 'replace', path: p, value: {'name': variables.variable, 'value': variables.address}}))
+          + object.spec.containers.transformList(i, c, c.name in variables.springContainers, c.env.transformList(j, e, e.name == variables.spring,
+              JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j), value: {'name': variables.spring, 'value': variables.address}})).flatten()
           + object.spec.containers.transformList(i, c, c.name in variables.clientNames,
               c.?env.orValue([]).transformList(j, e, e.name in variables.protocolNames && (variables.protocol != '' || has(e.value) && !e.value.contains('$(')),
                 JSONPatch{op: 'replace', path: '/spec/containers/' + string(i) + '/env/' + string(j),
@@ -299,9 +361,9 @@ spec:
               + ((variables.protocol == '' || c.?env.orValue([]).exists(e, e.name in variables.protocolNames) ? []
                   : [{'name': string(variables.protocolVariable), 'value': variables.protocol.replace('SSL', 'PLAINTEXT').replace('ssl', 'plaintext').replace('Ssl', 'Plaintext')}])
                 + (variables.hosts || c.?env.orValue([]).exists(e, e.name == variables.variable) ? [] : [{'name': string(variables.variable), 'value': string(variables.address)}]))
-                .map(e, JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/0', value: e})).flatten()
+                .map(e, JSONPatch{op: 'add', path: '/spec/containers/' + string(i) + '/env/0', value: e})).flatten())
           + (variables.annotations == [] || has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}])
-          + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/ackproxy.io~1' + a[0], value: a[1]})
+          + variables.annotations.map(a, JSONPatch{op: 'add', path: '/metadata/annotations/' + a[0].replace('/', '~1'), value: a[1]})
 ---
 # Source: ackproxy-inject/templates/policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -388,6 +450,12 @@ spec:
         ['cpu-request', 'cpu-limit', 'memory-request', 'memory-limit'].transformMapEntry(i, k, {k:
           variables.said[?('ackproxy.io/' + k)].orValue('') == 'none' || variables.said[?('ackproxy.io/' + k)].orValue('').matches(r'^[0-9]{1,12}([.][0-9]{1,3})?(m|k|[MGT]|[KMGT]i)?$')
           ? string(variables.said['ackproxy.io/' + k]) : ''})
+    - name: likelyNames
+      expression: >-
+        object.spec.containers.map(c, c.?env.orValue([]).filter(e, e.name != variables.variable
+        && !e.?value.orValue('').startsWith('http') && !e.?value.orValue('').startsWith('$(')
+        && (e.name.matches('(?i)(bootstrap.?servers?|kafka.*(brokers?|broker.?list|bootstrap|servers?|hosts?|urls?|addr(ess)?))$')
+          || e.?value.orValue('').contains(':9092') && e.value.matches(r'^[\w.-]+:9092(,|$)'))).map(e, string(e.name))).flatten().distinct().sort()
     - name: sidecar # made by ackproxy-inject. Sidecars that users wrote by hand are not checked
       expression: "object.spec.?initContainers.orValue([]).filter(c, c.name == 'ackproxy' && c.?ports.orValue([]).exists(p, p.?name.orValue('') == 'ackproxy-admin'))"
     - name: kafka
@@ -400,7 +468,9 @@ spec:
     - expression: "!variables.labelled || !object.spec.?hostNetwork.orValue(false)"
       message: "ackproxy: this pod uses the network of its node, so the sidecar would take ports of the node. Remove hostNetwork, or the label ackproxy.io/inject"
     - expression: "variables.sidecar == [] || variables.kafka != [] || variables.own[?'ackproxy.io/config'].orValue('').contains('upstream:')"
-      messageExpression: "'ackproxy: the address of Kafka is missing. Set ' + variables.variable + ' in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace'"
+      messageExpression: >-
+        variables.likelyNames != [] ? 'ackproxy: ' + variables.variable + ' is missing, but ' + 'the address of Kafka seems to be in ' + variables.likelyNames.join(', ') + '. To use the sidecar, set the annotation ackproxy.io/variable: ' + variables.likelyNames[0]
+        : 'ackproxy: the address of Kafka is missing. Set ' + variables.variable + ' in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace'
     - expression: "!variables.kafka.exists(e, e.?value.orValue('').contains('$('))"
       messageExpression: "'ackproxy: ' + variables.variable + ' refers to other variables, which the sidecar does not have. Set the annotation ackproxy.io/upstream'"
     - expression: >-
@@ -413,12 +483,12 @@ spec:
       message: "ackproxy: ackproxy.io/hosts needs the annotation ackproxy.io/upstream, with the same address as in the configuration of the application"
     - expression: "variables.protocol.matches('(?i)^((sasl[_-]?)?(ssl|plaintext))?$')"
       message: "ackproxy: ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application"
-    - expression: "variables.said[?'ackproxy.io/ca'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
-      message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt"
-    - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt)?)?$')"
-      message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key"
-    - expression: "variables.said[?'ackproxy.io/rules'].orValue('').matches('^((secret|configmap)/[^/]+)?$')"
-      message: "ackproxy: ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml"
+    - expression: "variables.said[?'ackproxy.io/ca'].orValue('').matches('^((secret|configmap)/[^/]+(/[.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*)?)?$')"
+      message: "ackproxy: ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt. For another key, append /KEY"
+    - expression: "variables.said[?'ackproxy.io/client-cert'].orValue('').matches('^(secret/[^/]+(/[^/]+[.]crt|(/[.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*){2})?)?$')"
+      message: "ackproxy: ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key. For other keys, write secret/NAME/CERTIFICATE/PRIVATE_KEY"
+    - expression: "variables.said[?'ackproxy.io/rules'].orValue('').matches('^((secret|configmap)/[^/]+(/[.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*)?)?$')"
+      message: "ackproxy: ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml. For another key, append /KEY"
     - expression: >-
         !variables.sidecar.exists(c, c.env.exists(e, e.name in ['ACKPROXY_ADMIN_LISTEN', 'ACKPROXY_LISTEN_BOOTSTRAP']
         && variables.taken.exists(n, e.?value.orValue('').endsWith(':' + string(n)))))

@@ -20,8 +20,11 @@ var (
 // in the chart. addresses are those that the application had.
 func (p *pod) check(addresses []string) error {
 	upstream, taken := last(p.upstreams()), p.declaredPorts()
+	lacksAddress := upstream == nil && !strings.Contains(p.said("config"), "upstream:")
 	switch {
-	case upstream == nil && !strings.Contains(p.said("config"), "upstream:"):
+	case lacksAddress && p.others.candidates != nil:
+		return errors.New(p.variable + " is missing, but " + p.others.selectionHint())
+	case lacksAddress:
 		return fmt.Errorf("the address of Kafka is missing. Set %s in the container of the application, or the annotation ackproxy.io/upstream on the pod or its namespace", p.variable)
 	case strings.Contains(text(upstream, "value"), "$("):
 		return fmt.Errorf("%s refers to other variables, which the sidecar does not have. Set the annotation ackproxy.io/upstream", p.variable)
@@ -34,11 +37,11 @@ func (p *pod) check(addresses []string) error {
 	case !protocolForm.MatchString(p.said("protocol")):
 		return errors.New("ackproxy.io/protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, in the spelling of the application")
 	case p.said("ca") != "" && !caForm.MatchString(p.said("ca")):
-		return errors.New("ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt")
+		return errors.New("ackproxy.io/ca must be secret/NAME or configmap/NAME, with the CA of the brokers as ca.crt. For another key, append /KEY")
 	case p.said("client-cert") != "" && !clientCertForm.MatchString(p.said("client-cert")):
-		return errors.New("ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key")
+		return errors.New("ackproxy.io/client-cert must be secret/NAME for tls.crt and tls.key, or secret/NAME/user.crt for user.crt and user.key. For other keys, write secret/NAME/CERTIFICATE/PRIVATE_KEY")
 	case p.said("rules") != "" && !caForm.MatchString(p.said("rules")):
-		return errors.New("ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml")
+		return errors.New("ackproxy.io/rules must be configmap/NAME or secret/NAME, with the rules as rules.yaml. For another key, append /KEY")
 	case slices.Contains(taken, port(p.setting(adminVariable))), slices.Contains(taken, port(p.setting(listenVariable))):
 		return errors.New("the application declares a port that the sidecar is told to use. Change set.ackproxy.io/admin.listen or set.ackproxy.io/listen.bootstrap")
 	}
@@ -72,7 +75,8 @@ func (p *pod) warnings() (all []string) {
 	warn(p.upstream == "" && p.severalOrigins(),
 		"containers may get "+p.variable+" from different places, and all of them now use one cluster. Set ackproxy.io/upstream to say which")
 	warn(!p.hosts && p.bypassed(),
-		"an init container, an argument or another variable has the address of Kafka, and goes round the sidecar. In a container, write $("+p.variable+") there")
+		"an init container or an argument has the address of Kafka, and goes round the sidecar. In a container, write $("+p.variable+") there")
+	all = append(all, p.others.warnings(p.variable)...)
 	warn(slices.ContainsFunc(p.clients, p.hidesProtocol),
 		"the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable")
 	warn(!p.servesTLS() && slices.ContainsFunc(p.clients, p.keepsTLS),
@@ -97,7 +101,7 @@ func (p *pod) warnings() (all []string) {
 
 // annotationNames are the annotations that may follow ackproxy.io/.
 var annotationNames = []string{
-	"ca", "client-cert", "config", "cpu-limit", "cpu-request", "hosts", "image", "image-pull-secrets",
+	"ca", "client-cert", "config", "cpu-limit", "cpu-request", "hosts", "image", "image-pull-secrets", "marked-safe-to-evict",
 	"memory-limit", "memory-request", "original-env", "protocol", "protocol-variable", "rules", "sidecar-hosts", "upstream", "variable", "warnings",
 }
 
@@ -116,23 +120,35 @@ func (p *pod) severalOrigins() bool {
 	return hidden && len(origins) > 1
 }
 
-// bypassed reports whether the pod has Kafka's address in a place that the injection does not change.
+// bypassed reports whether the pod has Kafka's address in an argument or an init container, which the injection does not change.
 func (p *pod) bypassed() bool {
 	var texts []any
 	for _, c := range p.containers {
 		texts = append(texts, c["command"], c["args"])
-		for _, e := range objects(c["env"]) {
-			if text(e, "name") != p.variable {
-				texts = append(texts, e["value"])
-			}
+	}
+	for _, c := range objects(p.spec["initContainers"]) {
+		if p.entry(c) != nil {
+			return true
+		}
+		if text(c, "name") == "ackproxy" {
+			continue
+		}
+		for _, v := range p.environment(c) {
+			texts = append(texts, v.value)
 		}
 	}
-	upstream := brokers(p.setting(upstreamVariable))
-	return upstream != nil && strings.Contains(fmt.Sprintln(texts...), upstream[0]) ||
-		slices.ContainsFunc(objects(p.spec["initContainers"]), func(c object) bool { return p.entry(c) != nil })
+	return namesAny(fmt.Sprintln(texts...), p.others.brokers)
 }
 
 func (p *pod) keepsTLS(c object) bool {
+	if p.redirectsSpring(c) { // its protocol may be in a Secret, or not be the one in ackproxy.io/protocol-variable
+		changed := p.protocols(c)
+		for name, v := range p.environment(c) {
+			if v.entry == nil && tlsProtocol.MatchString(v.value) && changed[name] == "" {
+				return true
+			}
+		}
+	}
 	return slices.ContainsFunc(objects(c["env"]), func(e object) bool {
 		return tlsProtocol.MatchString(text(e, "value")) && !p.isProtocol(text(e, "name"))
 	})

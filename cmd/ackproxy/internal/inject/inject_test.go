@@ -136,8 +136,8 @@ func TestWorkloads(t *testing.T) {
 }
 
 func TestNewAnnotationsOnAnInjectedManifest(t *testing.T) {
-	injected := string(mustInject(t, "kind: Pod\nspec: "+podSpec).Manifest)
-	r := mustInject(t, injected+`metadata: {annotations: {ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "policies: [{name: a, builtin: dlq}]"}}`)
+	injected := string(mustInject(t, "kind: Pod\nmetadata: {annotations: {a: b}}\nspec: "+podSpec).Manifest)
+	r := mustInject(t, strings.Replace(injected, "a: b", `ackproxy.io/image: "new:2", set.ackproxy.io/listen.bootstrap: "127.0.0.1:1", ackproxy.io/config: "policies: [{name: a, builtin: dlq}]"`, 1))
 	contains(t, describe(t, r.Manifest), `"image":"new:2"`, "app KAFKA_BOOTSTRAP_SERVERS=127.0.0.1:1", "ACKPROXY_UPSTREAM_BOOTSTRAP=kafka:9092", "1088Mi")
 	if n := strings.Count(string(r.Manifest), "restartPolicy"); n != 1 {
 		t.Errorf("%d sidecars", n)

@@ -29,7 +29,7 @@ func Manifest(manifest []byte, options Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	v := visitor{options: options, configMaps: map[objectName]object{}}
+	v := visitor{options: options, sources: map[sourceName]*dataSource{}}
 	for _, d := range documents {
 		v.collect(d.value)
 	}
@@ -54,6 +54,8 @@ func Manifest(manifest []byte, options Options) (Result, error) {
 
 type objectName struct{ namespace, name string }
 
+type sourceName struct{ kind, namespace, name string }
+
 func nameOf(o object) objectName {
 	return objectName{text(child(o, "metadata"), "namespace"), text(child(o, "metadata"), "name")}
 }
@@ -61,15 +63,15 @@ func nameOf(o object) objectName {
 // visitor finds the pods of a manifest.
 type visitor struct {
 	Result
-	options    Options
-	configMaps map[objectName]object
-	line       int // of the current document
+	options Options
+	sources map[sourceName]*dataSource
+	line    int // of the current document
 }
 
 func (v *visitor) collect(value any) {
 	o, _ := value.(object)
-	if text(o, "kind") == "ConfigMap" {
-		v.configMaps[nameOf(o)] = o
+	if kind := text(o, "kind"); kind == "ConfigMap" || kind == "Secret" {
+		v.sources[sourceName{kind, nameOf(o).namespace, nameOf(o).name}] = newDataSource(o)
 	}
 	for _, item := range objects(o["items"]) {
 		v.collect(item)
@@ -112,7 +114,7 @@ func (v *visitor) place(owner object) string {
 func (v *visitor) inject(template, owner object) error {
 	before := clone(template)
 	v.options.namespace = nameOf(owner).namespace
-	p := newPod(template, v.options, func(name string) object { return v.configMaps[objectName{nameOf(owner).namespace, name}] })
+	p := newPod(template, v.options, func(kind, name string) *dataSource { return v.sources[sourceName{kind, nameOf(owner).namespace, name}] })
 	if namespace := nameOf(owner).namespace; v.options.Values.excludes(namespace) && p.label != "false" {
 		v.Warnings = append(v.Warnings, v.place(owner)+"no sidecar was added, because "+namespace+" is in excludedNamespaces")
 		return nil

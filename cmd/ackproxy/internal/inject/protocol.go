@@ -30,6 +30,14 @@ func (p *pod) isProtocol(name string) bool {
 	if !ok {
 		return false
 	}
+	if prefix == "SPRINGKAFKA" || prefix == "SPRINGKAFKAPROPERTIES" {
+		switch {
+		case p.others.springElsewhere:
+			return false
+		case p.others.springContainers != nil:
+			return !p.servesTLS()
+		}
+	}
 	stem, _, _ := strings.Cut(letters.Replace(strings.ToUpper(p.variable)), "BOOTSTRAP")
 	stem, _, _ = strings.Cut(stem, "BROKER")
 	stem = cmp.Or(stem, "KAFKA")

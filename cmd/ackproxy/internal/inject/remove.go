@@ -47,6 +47,7 @@ func (p *pod) remove() (warnings []string) {
 			drop(p.spec, "volumes", hasName(name))
 		}
 	}
+	p.unmarkSafeToEvict()
 	p.record(nil)
 	return warnings
 }
@@ -124,17 +125,9 @@ func (p *pod) remember(original object) {
 
 // record writes originalAnnotation, or removes it if there is nothing to note.
 func (p *pod) record(variables object) {
-	if len(variables) > 0 {
-		ensure(ensure(p.template, "metadata"), "annotations")[originalAnnotation] = toJSON(variables)
+	if len(variables) == 0 {
+		p.annotate(originalAnnotation, "")
 		return
 	}
-	metadata := child(p.template, "metadata")
-	annotations := child(metadata, "annotations")
-	if annotations[originalAnnotation] == nil {
-		return
-	}
-	delete(annotations, originalAnnotation)
-	if len(annotations) == 0 {
-		delete(metadata, "annotations")
-	}
+	p.annotate(originalAnnotation, toJSON(variables))
 }

@@ -60,6 +60,7 @@ func (p *pod) addSidecar() {
 	}
 	last(named(p.sidecar["ports"], adminPortName))["containerPort"] = json.Number(strconv.Itoa(port(p.setting(adminVariable))))
 	p.sizeVolume()
+	p.markSafeToEvict()
 }
 
 // describePod tells the sidecar how long it has after SIGTERM, and whether its files end with the pod. Users may have
@@ -128,9 +129,12 @@ func (p *pod) avoidPorts() {
 	}
 }
 
+// keyForm matches a key of a Secret or a ConfigMap. None leads out of its directory.
+const keyForm = `([.]?[A-Za-z0-9_-][A-Za-z0-9_.-]*)`
+
 var (
-	caForm         = regexp.MustCompile(`^(secret|configmap)/([^/]+)$`)
-	clientCertForm = regexp.MustCompile(`^secret/([^/]+)(?:/([^/]+)[.]crt)?$`)
+	caForm         = regexp.MustCompile(`^(secret|configmap)/([^/]+)(?:/` + keyForm + `)?$`)
+	clientCertForm = regexp.MustCompile(`^secret/([^/]+)(?:/([^/]+)[.]crt|/` + keyForm + `/` + keyForm + `)?$`)
 	tlsScheme      = regexp.MustCompile(`(?i)(ssl|tls)[^,\s]*://`)
 )
 
@@ -140,13 +144,13 @@ func (p *pod) addTLS() {
 		p.set(tlsVariable, "true")
 	}
 	if ca != nil {
-		p.set("ACKPROXY_UPSTREAM_TLS_CA", "/secrets/kafka/ca.crt")
+		p.set("ACKPROXY_UPSTREAM_TLS_CA", "/secrets/kafka/"+cmp.Or(ca[3], "ca.crt"))
 		p.mount("kafka", ca[1], ca[2])
 	}
 	if cert != nil {
-		file := "/secrets/client/" + cmp.Or(cert[2], "tls")
-		p.set("ACKPROXY_UPSTREAM_TLS_CERT", file+".crt")
-		p.set("ACKPROXY_UPSTREAM_TLS_KEY", file+".key")
+		stem := cmp.Or(cert[2], "tls")
+		p.set("ACKPROXY_UPSTREAM_TLS_CERT", "/secrets/client/"+cmp.Or(cert[3], stem+".crt"))
+		p.set("ACKPROXY_UPSTREAM_TLS_KEY", "/secrets/client/"+cmp.Or(cert[4], stem+".key"))
 		p.mount("client", "secret", cert[1])
 	}
 }
@@ -154,7 +158,7 @@ func (p *pod) addTLS() {
 // addRules mounts the whole ConfigMap, because the kubelet does not update a file that is mounted by itself.
 func (p *pod) addRules() {
 	if from := caForm.FindStringSubmatch(p.said("rules")); from != nil {
-		p.set("ACKPROXY_RULES", "/secrets/rules/rules.yaml")
+		p.set("ACKPROXY_RULES", "/secrets/rules/"+cmp.Or(from[3], "rules.yaml"))
 		p.mount("rules", from[1], from[2])
 	}
 }

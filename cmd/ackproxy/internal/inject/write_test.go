@@ -59,6 +59,8 @@ func TestOnlyAdditions(t *testing.T) {
 		got := mustMean(t, out)
 		spec := child(got, "spec")
 		delete(spec, "initContainers")
+		contains(t, toJSON(got["metadata"]), toJSON(object{"annotations": object{safeToEvict: stateVolume, markedAnnotation: "true"}}))
+		delete(got, "metadata")
 		spec["volumes"] = spec["volumes"].([]any)[:len(objects(spec["volumes"]))-len(objects(defaults()["volumes"]))]
 		address := objects(objects(spec["containers"])[0]["env"])[0]
 		contains(t, text(address, "value"), "127.0.0.1:19092")
