@@ -215,7 +215,7 @@ chaos-tools: ## run the examples, quick and slow, under Maven, Gradle, uv, npm a
 	go test -v -count 1 -timeout 240m ./e2e/chaos -run 'TestLaunchers|TestDaemon' -tools -runs $(RUNS)
 
 chaos-spring: build ## run the Spring example through all scenarios (4 minutes)
-	cd examples/consumer-spring && mvn -q package -DskipTests && ../../bin/ackproxy chaos test all --strict --allow-duplicates \
+	cd examples/consumer-spring && mvn -q package -DskipTests && ../../bin/ackproxy chaos test all ../damaged-segment.yaml --strict --allow-duplicates \
 	  --topic purchases --group billing --records purchases.jsonl --evidence-topic invoices -- java -jar target/billing.jar
 
 ##@ Long runs: dead letters and disks

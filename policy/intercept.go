@@ -9,6 +9,9 @@ import (
 // Interceptor is a guest (see Chain.Invite) that also decides about requests outside share groups, such as Produce. Its
 // methods are called on the request loop and must not wait. Observers get an Outcome of the kind GroupRequest for each
 // request that it interferes with.
+//
+// It may also want ShareFetch. It is then asked after Decide, with the whole request, and with the partitions of the share
+// session as targets. Only Rules and the codes in Errors count: each fails the fetch of a partition, and not its acknowledgements.
 type Interceptor interface {
 	Policy
 	// Intercepts reports whether it wants requests with this API key. They are then held in memory as a whole.

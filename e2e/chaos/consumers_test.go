@@ -230,3 +230,17 @@ func TestExamples(t *testing.T) {
 		})
 	}
 }
+
+func TestExamplesSurviveAFetchError(t *testing.T) {
+	t.Parallel()
+	scenario, err := filepath.Abs("../../examples/damaged-segment.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, example := range map[string]func(*testing.T) []string{"go": goExample, "python": pythonExample, "java": javaExample} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			passes(t, try(t, "--strict", append([]string{scenario, "--"}, example(t)...)...))
+		})
+	}
+}

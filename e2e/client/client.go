@@ -65,6 +65,7 @@ type Spec struct {
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
 	PollWork         time.Duration // time spent on each poll with records, however many those are
 	Renew            bool
+	PollErrors       bool          // it reports the errors of polls as poll_error, and goes on; not for Kafkats
 	Defaults         bool          // the library keeps its own time-outs, back-off and prefetching
 	RecordLimit      bool          // a fetch returns exactly MaxPoll records, not whole batches; not for Python
 	Interval         time.Duration // producer only: pause between batches
@@ -76,7 +77,7 @@ type Spec struct {
 
 // Event is a line that a client prints.
 type Event struct {
-	Event string    // poll, ack, result, commit, nodes, ready, error, closed
+	Event string    // poll, poll_error, ack, result, commit, nodes, ready, error, closed
 	At    time.Time `json:"-"` // when the line was read
 
 	Topic         string
@@ -158,6 +159,9 @@ func (s Spec) args() []string {
 	}
 	if s.PollWork > 0 {
 		a = append(a, "--poll-work", strconv.FormatInt(s.PollWork.Milliseconds(), 10))
+	}
+	if s.PollErrors {
+		a = append(a, "--poll-errors", "report")
 	}
 	if s.Defaults {
 		a = append(a, "--settings", "default")

@@ -32,7 +32,7 @@ func main() {
 	defer stop()
 	refused := &failures{partitions: map[string]bool{}}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(*bootstrap), kgo.ConsumeTopics(*topic), kgo.ShareGroup(*group), kgo.ShareMaxRecords(10),
-		kgo.ShareMaxRecordsStrict(), kgo.ShareAckCallback(refused.note))
+		kgo.ShareMaxRecordsStrict(), kgo.KeepRetryableFetchErrors(), kgo.ShareAckCallback(refused.note))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -50,7 +50,13 @@ func main() {
 func consume(ctx context.Context, cl *kgo.Client, work time.Duration, forgetful bool) {
 	done := map[string]bool{}
 	for ctx.Err() == nil {
-		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+		fetches := cl.PollFetches(ctx)
+		fetches.EachError(func(topic string, partition int32, err error) {
+			if ctx.Err() == nil { // the other partitions still have records, so go on
+				fmt.Fprintf(os.Stderr, "fetch from %s/%d: %v\n", topic, partition, err)
+			}
+		})
+		fetches.EachRecord(func(r *kgo.Record) {
 			if key := string(r.Key); !done[key] || forgetful {
 				time.Sleep(work)
 				fmt.Println(key) // the work is done

@@ -10,7 +10,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from confluent_kafka import ShareConsumer
+from confluent_kafka import KafkaError, KafkaException, Message, ShareConsumer
 
 
 def main(bootstrap, careless=False):
@@ -27,7 +27,7 @@ def consume(bootstrap: str, name: str, work: Callable[[str], None], until: Calla
     consumer.subscribe([name])
     done = set()  # a real consumer saves this in its database, in the same transaction as its work
     while not until():
-        records = [m for m in consumer.poll(0.2) if not m.error()]
+        records = poll(consumer)
         if careless:
             trust(consumer, records, work)
             continue
@@ -38,6 +38,18 @@ def consume(bootstrap: str, name: str, work: Callable[[str], None], until: Calla
                 done.add(m.key())
             consumer.acknowledge(m)
     consumer.close()
+
+
+def poll(consumer: ShareConsumer) -> list[Message]:
+    """Polls, and goes on when a broker cannot read a partition, because the others still have records."""
+    try:
+        return [m for m in consumer.poll(0.2) if not m.error()]
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.INVALID_MSG:  # librdkafka's name for CORRUPT_MESSAGE
+            raise
+        print(error, file=sys.stderr)
+        time.sleep(0.1)
+        return []
 
 
 def trust(consumer, records, work):

@@ -37,7 +37,7 @@ func (e *errorCode) UnmarshalText(b []byte) error {
 		code = int16(n)
 		name = errorName(code)
 	} else if !ok {
-		var known []string
+		known := slices.Clone(fetchErrors)
 		for _, c := range Codes() {
 			known = append(known, c.Name)
 		}
@@ -155,6 +155,8 @@ func illegalForShare(e errorCode, api API, phase Phase, whole bool) (problem, hi
 		at = heartbeat
 	}
 	switch {
+	case i < 0 && api != ShareGroupHeartbeat && isFetchError(e):
+		return e.name + " is an error for the fetch of a partition, not for acknowledgements or a whole request", "write fetch_error, or one of " + choices(api, at)
 	case i < 0 || api != ShareGroupHeartbeat && legal[i].where == heartbeat || at == heartbeat && legal[i].where&heartbeat == 0:
 		return fmt.Sprintf("brokers never answer %s to %s: %s", e.name, api, about(e.code)), "write one of " + choices(api, at)
 	case legal[i].where&fetchOnly != 0 && api != ShareFetch:

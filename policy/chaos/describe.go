@@ -23,7 +23,7 @@ func (r *Rule) hits() string {
 	}
 	words = append(words, m.selector().Words()...)
 
-	fault := cmp.Or(r.Do.Error.name, r.Do.TopLevelError.name, strings.Join(r.Do.faults(), ""), "delay")
+	fault := cmp.Or(r.Do.Error.name, r.Do.TopLevelError.name, r.Do.FetchError.name, strings.Join(r.Do.faults(), ""), "delay")
 	if r.Phase == OnResponse {
 		fault += " after the broker has applied the request"
 	}

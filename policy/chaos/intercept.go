@@ -13,6 +13,9 @@ var _ policy.Interceptor = (*Policy)(nil)
 
 // Intercepts implements policy.Interceptor. Only APIs that a rule names are held and decoded.
 func (p *Policy) Intercepts(key int16) bool {
+	if key == codec.KeyShareFetch {
+		return p.failsFetches
+	}
 	return codec.Known(key) && slices.Contains(p.apis, otherAPIs+API(key))
 }
 
@@ -24,16 +27,10 @@ func (p *Policy) Intercept(r *policy.Request, targets []policy.Target) policy.In
 	if p.over.Load() {
 		return policy.Interception{}
 	}
-	protected := s.protectedConnection()
-	for i := range p.rules {
-		switch a := &p.rules[i]; {
-		case !slices.Contains(a.Match.API, s.api), a.misses(otherClient, !a.Match.selector().MatchesClient(r)):
-		case a.misses(isProtected, protected):
-		case a.Do.Error.name != "":
-			s.eachTarget(a)
-		default:
-			s.allTargets(a)
-		}
+	if r.APIKey == codec.KeyShareFetch {
+		s.failFetches()
+	} else {
+		s.applyRules()
 	}
 	if p.dry {
 		return policy.Interception{}
@@ -43,12 +40,27 @@ func (p *Policy) Intercept(r *policy.Request, targets []policy.Target) policy.In
 		Reason: v.Reason, Rules: v.Rules}
 }
 
-// interception builds the verdict for one request outside share groups.
+// interception builds the verdict for one request outside share groups, or for the fetch in a ShareFetch.
 type interception struct {
 	strike
 	api     API
 	targets []policy.Target
 	errors  map[int]policy.TargetError
+}
+
+// applyRules applies the rules for an API outside share groups.
+func (s *interception) applyRules() {
+	protected := s.protectedConnection()
+	for i := range s.policy.rules {
+		switch a := &s.policy.rules[i]; {
+		case !slices.Contains(a.Match.API, s.api), a.misses(otherClient, !a.Match.selector().MatchesClient(s.request)):
+		case a.misses(isProtected, protected):
+		case a.Do.Error.name != "":
+			s.eachTarget(a)
+		default:
+			s.allTargets(a)
+		}
+	}
 }
 
 // protectedConnection reports whether the connection belongs to a protected client, or holds protected records.
@@ -116,5 +128,5 @@ func (s *interception) failTarget(a *armed, i int) {
 	if s.errors == nil {
 		s.errors = map[int]policy.TargetError{}
 	}
-	s.errors[i] = policy.TargetError{Code: cmp.Or(a.Do.Error, a.Do.TopLevelError).code, Message: a.message(), Withhold: a.Phase == OnRequest}
+	s.errors[i] = policy.TargetError{Code: cmp.Or(a.Do.Error, a.Do.TopLevelError, a.Do.FetchError).code, Message: a.message(), Withhold: a.Phase == OnRequest}
 }

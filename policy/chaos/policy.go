@@ -17,16 +17,17 @@ const Name = "chaos"
 // Policy injects faults by the rules of a scenario. It runs as the guest of a chain, so it sees every share request,
 // after all other policies.
 type Policy struct {
-	protect   []Protect
-	apis      []API // that the rules name
-	limits    Limits
-	dry       bool
-	topicName func(codec.UUID) (string, bool)
-	fault     func(Fault)
-	began     time.Time // when the scenario was armed, with a monotonic reading
-	now       func() time.Time
-	over      atomic.Bool // no more faults, even if requests still ask the policy
-	done      chan struct{}
+	protect      []Protect
+	apis         []API // that the rules name
+	failsFetches bool  // a rule has fetch_error
+	limits       Limits
+	dry          bool
+	topicName    func(codec.UUID) (string, bool)
+	fault        func(Fault)
+	began        time.Time // when the scenario was armed, with a monotonic reading
+	now          func() time.Time
+	over         atomic.Bool // no more faults, even if requests still ask the policy
+	done         chan struct{}
 
 	mu    sync.Mutex
 	rules []armed
@@ -59,6 +60,7 @@ func New(s *Scenario, o Options) *Policy {
 	for i := range s.Rules {
 		p.rules = append(p.rules, armed{Rule: &s.Rules[i], description: s.Rules[i].hits(), seed: uint64(s.Seed)})
 		p.apis = append(p.apis, s.Rules[i].Match.API...)
+		p.failsFetches = p.failsFetches || s.Rules[i].failsFetches()
 	}
 	p.done = make(chan struct{})
 	p.began = p.now()
@@ -84,7 +86,7 @@ func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, e
 	s := strike{policy: p, request: r, since: p.now().Sub(p.began)}
 	for i := range p.rules {
 		a := &p.rules[i]
-		if !a.covers(r) || a.misses(isProtected, s.protected()) {
+		if a.failsFetches() || !a.covers(r) || a.misses(isProtected, s.protected()) {
 			continue
 		}
 		if a.Do.Error.name != "" {

@@ -94,6 +94,7 @@ type When struct {
 type Do struct {
 	Error         errorCode     `yaml:"error" help:"name of the error for the acknowledgements of a partition; with other APIs, for a partition, topic or group"`
 	TopLevelError errorCode     `yaml:"top_level_error" help:"name of the error for the whole request"`
+	FetchError    errorCode     `yaml:"fetch_error" help:"name of the error for the fetch of a partition, in a ShareFetch; its acknowledgements keep their results"`
 	Delay         time.Duration `yaml:"delay" min:"0s" max:"1m" help:"hold the request or its answer, and everything after it on the connection; at most half of the remaining lock time"`
 	Jitter        time.Duration `yaml:"jitter" min:"0s" max:"1m" help:"add a random time up to this"`
 	Disconnect    bool          `yaml:"disconnect" help:"close the connection before the request is forwarded, or instead of the answer"`
@@ -110,7 +111,7 @@ func (d *Do) faults() (all []string) {
 		is   bool
 	}{
 		{"error", d.Error.name != ""}, {"top_level_error", d.TopLevelError.name != ""}, {"disconnect", d.Disconnect}, {"hold", d.Hold > 0},
-		{"cut", d.Cut > 0}, {"no_answer", d.NoAnswer > 0},
+		{"cut", d.Cut > 0}, {"no_answer", d.NoAnswer > 0}, {"fetch_error", d.FetchError.name != ""},
 	} {
 		if f.is {
 			all = append(all, f.name)
@@ -145,9 +146,12 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	faults := d.faults()
 	switch {
 	case len(faults) == 0 && d.Delay == 0:
-		m.Add(key, "the rule does nothing", "write do: {error: INVALID_RECORD_STATE}; or top_level_error, delay, disconnect, hold, cut, no_answer")
+		m.Add(key, "the rule does nothing", "write do: {error: INVALID_RECORD_STATE}; or top_level_error, fetch_error, delay, disconnect, hold, cut, no_answer")
 	case len(faults) > 1:
 		m.Add(do, "there is more than one fault: "+strings.Join(faults, ", "), "keep one; delay goes with an error")
+	case r.failsFetches():
+		r.validateFetchError(m, key)
+		return
 	case d.Delay > 0 && len(faults) > 0 && d.Error.name == "" && d.TopLevelError.name == "":
 		m.Add(do+".delay", "a delay does not go with "+faults[0], "remove one of them")
 	case d.Hold > 0 && r.Phase != OnRequest:

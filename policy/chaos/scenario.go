@@ -75,7 +75,11 @@ func (s *Scenario) Warnings() (all []string) {
 		r := &s.Rules[i]
 		for _, api := range r.Match.apis() {
 			e := cmp.Or(r.Do.Error, r.Do.TopLevelError)
-			if problem, _ := illegal(e, api, r.Phase, r.Do.Error.name == ""); r.Do.Force && problem != "" {
+			problem, _ := illegal(e, api, r.Phase, r.Do.Error.name == "")
+			if r.failsFetches() {
+				problem = illegalForFetch(r.Do.FetchError)
+			}
+			if r.Do.Force && problem != "" {
 				all = append(all, fmt.Sprintf("the rule %s forces an error: %s", r.Name, problem))
 				break
 			}

@@ -123,7 +123,7 @@ public class ShareClient {
         try {
             while (!stop && (count == 0 || settled.size() < count)) {
                 imply();
-                ConsumerRecords<byte[], byte[]> records = consumer.poll(Duration.ofMillis(500));
+                ConsumerRecords<byte[], byte[]> records = poll();
                 view();
                 if (!records.isEmpty()) OUT.println("{\"event\":\"poll\"}");
                 OUT.flush();
@@ -141,6 +141,16 @@ public class ShareClient {
             consumer.close(Duration.ofSeconds(20));
             OUT.println("{\"event\":\"closed\",\"settled\":" + settled.size() + "}");
             OUT.flush();
+        }
+    }
+
+    ConsumerRecords<byte[], byte[]> poll() {
+        try {
+            return consumer.poll(Duration.ofMillis(500));
+        } catch (RuntimeException e) {
+            if (!args.containsKey("poll-errors")) throw e;
+            OUT.println("{\"event\":\"poll_error\",\"error\":" + quote(e.toString()) + "}");
+            return ConsumerRecords.empty();
         }
     }
 

@@ -26,7 +26,7 @@ type args struct {
 	count, seed, maxPoll, size, rejects, work, poison int
 	renew                                             bool
 	interval                                          time.Duration // producer only: pause between batches
-	settings                                          string
+	settings, pollErrors                              string
 	failures, outageEvery, pollWork                   int
 	outage                                            string
 	security
@@ -40,6 +40,7 @@ func main() {
 	flag.StringVar(&a.clientID, "client-id", "", "client id")
 	flag.StringVar(&a.mode, "mode", "", "implicit, implicit-sync, explicit, explicit-sync or produce")
 	flag.StringVar(&a.acquire, "acquire", "", "record_limit bounds a fetch to max-poll records")
+	flag.StringVar(&a.pollErrors, "poll-errors", "", "report prints the errors of polls")
 	flag.StringVar(&a.settings, "settings", "", "default leaves time-outs, back-off and prefetching as the library has them")
 	flag.IntVar(&a.count, "count", 0, "records to settle, or to produce; 0 goes on until SIGTERM")
 	flag.IntVar(&a.seed, "seed", 0, "shifts the pattern")

@@ -49,6 +49,9 @@ func share(ctx context.Context, a args) error {
 			// acknowledge the records of a late answer before the application sees them.
 			kgo.MaxConcurrentFetches(0))
 	}
+	if a.pollErrors == "report" {
+		o = append(o, kgo.KeepRetryableFetchErrors())
+	}
 	if a.acquire == "record_limit" {
 		o = append(o, kgo.ShareMaxRecordsStrict())
 	}
@@ -74,7 +77,13 @@ func (m *member) done() bool {
 func (m *member) poll(ctx context.Context) []*kgo.Record {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	return m.cl.PollFetches(ctx).Records()
+	fetches := m.cl.PollFetches(ctx)
+	for _, e := range fetches.Errors() {
+		if m.pollErrors == "report" && e.Topic != "" { // the end of ctx has no topic
+			say("poll_error", fields{"error": fmt.Sprintf("%s/%d: %v", e.Topic, e.Partition, e.Err)})
+		}
+	}
+	return fetches.Records()
 }
 
 func (m *member) handle(records []*kgo.Record) {

@@ -11,7 +11,7 @@ import signal
 import sys
 import time
 
-from confluent_kafka import AcknowledgeType, ShareConsumer
+from confluent_kafka import AcknowledgeType, KafkaException, Message, ShareConsumer
 
 TYPES = {"accept": AcknowledgeType.ACCEPT, "release": AcknowledgeType.RELEASE, "reject": AcknowledgeType.REJECT}
 
@@ -68,7 +68,7 @@ class Client:
         try:
             while not self.stop and (self.args.count == 0 or len(self.settled) < self.args.count):
                 self.imply()
-                records = [m for m in self.consumer.poll(0.5) if not self.failed(m)]
+                records = [m for m in self.poll() if not self.failed(m)]
                 if records:
                     say("poll")
                 sys.stdout.flush()
@@ -88,6 +88,15 @@ class Client:
             self.consumer.close()
             say("closed", settled=len(self.settled))
             sys.stdout.flush()
+
+    def poll(self) -> list[Message]:
+        try:
+            return list(self.consumer.poll(0.5))
+        except KafkaException as error:
+            if not self.args.poll_errors:
+                raise
+            say("poll_error", error=str(error))
+            return []
 
     def terminate(self, *_):
         self.stop = True
@@ -165,7 +174,7 @@ def main():
     for name in ("rejects", "work", "poll-work", "poison", "failures"):
         p.add_argument("--" + name, default=0, type=int)
     p.add_argument("--outage-every", default=1, type=int)
-    for name in ("ca", "cert", "mechanism", "user", "password", "settings", "outage"):
+    for name in ("ca", "cert", "mechanism", "user", "password", "settings", "outage", "poll-errors"):
         p.add_argument("--" + name, default="")
     Client(p.parse_args()).run()
 

@@ -190,7 +190,7 @@ rules:
 rules:
 - name: a
   match: {group: g}
-#> 2:3: rules[0]: the rule does nothing (write do: {error: INVALID_RECORD_STATE}; or top_level_error, delay, disconnect, hold, cut, no_answer)
+#> 2:3: rules[0]: the rule does nothing (write do: {error: INVALID_RECORD_STATE}; or top_level_error, fetch_error, delay, disconnect, hold, cut, no_answer)
 ---
 rules:
 - name: a
@@ -226,7 +226,7 @@ rules:
 - name: a
   match: {group: g}
   do: {accept: true}
-#> 4:8: rules[0].do.accept: unknown key (the nearest known key is rules[0].do.cut, the keys here are error, top_level_error, delay, jitter, disconnect, hold, cut, no_answer, force)
+#> 4:8: rules[0].do.accept: unknown key (the nearest known key is rules[0].do.cut, the keys here are error, top_level_error, fetch_error, delay, jitter, disconnect, hold, cut, no_answer, force)
 ---
 rules:
 - name: a

@@ -22,6 +22,8 @@ type Merge struct {
 	top     *policy.ReplyEdit          // nil: the top-level error stays as it is
 	rows    []answered                 // first the partitions that the request acknowledges, in its order; then others that a policy has named
 	index   map[policy.PartitionID]int // positions in rows
+
+	fetchErrors *Merge // its rows are errors of the fetch itself; may be nil
 }
 
 // answered is the answer of the proxy for one partition.
@@ -82,7 +84,7 @@ func (m *Merge) Size() int {
 	if m == nil {
 		return 0
 	}
-	return len(m.rows) * (int(unsafe.Sizeof(answered{})) + 64) // 64 for the entry in index
+	return len(m.rows)*(int(unsafe.Sizeof(answered{}))+64) + m.fetchErrors.Size() // 64 for the entry in index
 }
 
 // Apply returns the answer to send instead of frame, or nil to send the original. body is the offset of the answer's
@@ -116,10 +118,13 @@ func (m *Merge) Apply(frame []byte, body int, version int16) ([]byte, error) {
 	return sized(write(append(make([]byte, 0, len(frame)+256), frame[:body]...), version)), nil
 }
 
-// shareFetch edits a decoded answer, and reports whether anything changed. It never touches the records or the error of
-// the fetch itself.
+// shareFetch edits a decoded answer, and reports whether anything changed. It never touches the records.
 func (m *Merge) shareFetch(a *codec.ShareFetchResponse) (changed bool) {
-	return mergeAnswer(m, &a.ErrorCode, &a.ErrorMessage, &a.Responses, fetchRows)
+	changed = mergeAnswer(m, &a.ErrorCode, &a.ErrorMessage, &a.Responses, fetchRows)
+	if m.fetchErrors != nil && mergeAnswer(m.fetchErrors, &a.ErrorCode, &a.ErrorMessage, &a.Responses, fetchErrorRows) {
+		return true
+	}
+	return changed
 }
 
 func (m *Merge) shareAcknowledge(a *codec.ShareAcknowledgeResponse) (changed bool) {

@@ -42,6 +42,8 @@ type Inputs struct {
 	Delay time.Duration
 	// Undelivered says that the client will get no records from the answer.
 	Undelivered bool
+	// FailsPartitions says that the cause of Undelivered concerns only some partitions. The others must get their start offsets.
+	FailsPartitions bool
 	// AnswerMemory is the budget for answers in bytes, if a policy changes this one. It is then held whole.
 	AnswerMemory int64
 }
@@ -137,7 +139,7 @@ func Decide(in Inputs, f Fetch) Decision {
 	case in.Pace.MoreElsewhere:
 		d.MaxWait = shortPoll
 	}
-	d.initializes = d.Records == 0 && f.AddsPartitions // the causes below do not last
+	d.initializes = (d.Records == 0 || in.FailsPartitions) && f.AddsPartitions // the causes below do not last
 	if in.Draining {
 		d.takeNothing(fetchlimit.Drain)
 		wait = drainWait

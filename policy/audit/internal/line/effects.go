@@ -145,3 +145,9 @@ func (b *buffer) failures(d *policy.Decision) {
 		b.raw("}")
 	}
 }
+
+// interferes reports whether policies have done something to a request without acknowledgements. Of a failed fetch, the decision
+// has only the rule. d may be nil.
+func interferes(d *policy.Decision) bool {
+	return d != nil && (d.Disturbs() || !d.Gone && len(d.Rules) > 0)
+}

@@ -46,7 +46,7 @@ public class Consumer {
             consumer.subscribe(List.of(name));
             Set<String> done = new HashSet<>(); // a real consumer saves this in its database, in the same transaction as its work
             while (!until.call()) {
-                ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(200));
+                ConsumerRecords<String, String> records = poll(consumer);
                 if (careless) {
                     trust(consumer, records, work);
                     continue;
@@ -59,6 +59,19 @@ public class Consumer {
                     consumer.acknowledge(r);
                 }
             }
+        }
+    }
+
+    /** Polls, and goes on when a broker cannot read a partition, because the others still have records. */
+    static ConsumerRecords<String, String> poll(KafkaShareConsumer<String, String> consumer) throws InterruptedException {
+        try {
+            return consumer.poll(Duration.ofMillis(200));
+        } catch (KafkaException e) {
+            // The client has no class for CORRUPT_MESSAGE, and other errors may be fatal.
+            if (!String.valueOf(e.getMessage()).contains("corrupt message")) throw e;
+            System.err.println(e.getMessage());
+            Thread.sleep(100);
+            return ConsumerRecords.empty();
         }
     }
 

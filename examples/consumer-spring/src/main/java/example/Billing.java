@@ -3,14 +3,12 @@ package example;
 import java.util.Map;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
-import org.apache.kafka.common.serialization.StringDeserializer;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.config.ShareKafkaListenerContainerFactory;
-import org.springframework.kafka.core.DefaultShareConsumerFactory;
 import org.springframework.kafka.core.KafkaTemplate;
 import tools.jackson.databind.json.JsonMapper;
 
@@ -33,8 +31,7 @@ public class Billing {
 
     @Bean
     static ShareKafkaListenerContainerFactory<String, String> queue(@Value("${spring.kafka.bootstrap-servers}") String brokers) {
-        var factory = new ShareKafkaListenerContainerFactory<>(new DefaultShareConsumerFactory<String, String>(
-                Map.of("bootstrap.servers", brokers), StringDeserializer::new, StringDeserializer::new));
+        var factory = new ShareKafkaListenerContainerFactory<>(new SurvivingConsumerFactory(Map.of("bootstrap.servers", brokers)));
         // By default Spring rejects a record after any exception, even if only the invoice could not be sent.
         factory.setShareConsumerRecordRecoverer((record, error) -> AcknowledgeType.RELEASE);
         return factory;
