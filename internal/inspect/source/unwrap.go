@@ -19,6 +19,8 @@ var (
 	objectStart   = regexp.MustCompile(`\{\s*("|$)`)
 	// ourType matches the type of an audit line, however it is quoted. It is used to count lines, never to read them.
 	ourType = regexp.MustCompile(`type[\\"']*\s*(:|=>?)\s*[\\"']*(share\.|audit\.control|policy\.action|admin\.request)`)
+	// searchType matches the place where an envelope repeats that type.
+	searchType = regexp.MustCompile(`ackproxy[\\"]*:\{[\\"]*type`)
 	// ourStart matches a line that is cut off before its type.
 	ourStart = regexp.MustCompile(`^\{\s*"(v"\s*:\s*1(\s*,[^}]*)?$|(ack|actor|control)"\s*:\s*\{\s*"(asked|address|kind)")`)
 )
@@ -186,6 +188,7 @@ func (u *unwrapper) abandon() {
 // skip counts the audit lines in a text that cannot be read.
 func (u *unwrapper) skip(text []byte, line int) {
 	if n := len(ourType.FindAllIndex(text, -1)); n > 0 || ourStart.Match(text) {
+		n -= len(searchType.FindAllIndex(text, -1))
 		u.count(max(1, n), line)
 	}
 }
