@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
@@ -141,21 +139,13 @@ func TestRulesAtTheirEdges(t *testing.T) {
 func capUnderQuota(t *testing.T, c *kafka.Cluster) {
 	const records, most = 200, 5
 	r := newRulesRig(t, c, fmt.Sprintf(`rules: [{name: cap, match: {group: "*", type: fetch}, do: {max_records: %d}}]`, most), false)
-	cl := r.producer(kgo.ManualFlushing(), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for range records {
-		cl.Produce(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte{'x'}, 900_000/records)), nil)
-	}
-	noError(t, cl.Flush(t.Context()))
+	r.produceLargeBatch(records)
 	var specs []client.Spec
 	for _, kind := range client.Kinds {
 		for _, name := range []string{string(kind), string(kind) + "-direct"} {
 			spec := r.worker(kind, group(t, c, name, map[string]string{"share.record.lock.duration.ms": "5000"}), 0)
 			spec.ID = spec.Group
-			quota := kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &spec.ID}},
-				Ops: []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 1 << 20}}}
-			answers, err := c.Admin().AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{quota})
-			noError(t, err)
-			noError(t, answers[0].Err)
+			r.setByteQuota(spec.ID, 1<<20)
 			specs = append(specs, spec)
 		}
 	}

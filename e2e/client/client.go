@@ -60,6 +60,7 @@ type Spec struct {
 	Hang             int           // Java only; above 0: it renews the records with this offset for ever
 	Failures         int           // percent of the deliveries that are rejected, at random
 	Outage           string        // all deliveries are rejected while this file exists
+	FailFast         bool          // no time is spent on a record during the outage
 	OutageEvery      int           // above 0: the outage concerns only offsets that are multiples of this
 	MaxPoll          int           // maximum number of records in a poll; 0: 100
 	Work             time.Duration // time spent on each record, in whole milliseconds; above 0, all records are accepted
@@ -156,6 +157,9 @@ func (s Spec) args() []string {
 	}
 	if s.Failures > 0 || s.Outage != "" {
 		a = append(a, "--failures", strconv.Itoa(s.Failures), "--outage", s.Outage, "--outage-every", strconv.Itoa(max(s.OutageEvery, 1)))
+	}
+	if s.FailFast {
+		a = append(a, "--fail-fast", "1")
 	}
 	if s.PollWork > 0 {
 		a = append(a, "--poll-work", strconv.FormatInt(s.PollWork.Milliseconds(), 10))

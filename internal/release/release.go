@@ -18,6 +18,7 @@ var (
 	FetchLines = Release{minor: 7, early: true} // logs the fetches that bring no records
 	FetchRules = Release{minor: 8}              // accepts rules with the type fetch, and states a status
 	Pacing     = Release{minor: 9}              // accepts fit_lock, ease and note, eases after a pause, and states its groups
+	SlowStart  = Release{minor: 10}             // reads the record of ended rules, and applies slow start after a rate limit
 )
 
 // Of reads a version such as 0.8.0 or v0.9.0-rc1.

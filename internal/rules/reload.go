@@ -71,7 +71,8 @@ func (p *Policy) Watch(announce func(*Set)) {
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	p.watching.Go(func() {
-		var previous, handled snapshot
+		type snapshots struct{ rules, ended snapshot }
+		var previous, handled snapshots
 		for {
 			select {
 			case <-ctx.Done():
@@ -79,9 +80,9 @@ func (p *Policy) Watch(announce func(*Set)) {
 			case <-time.After(pollInterval):
 			}
 			// Half of a file can be valid, and lack a dry_run. So a text counts only when it was read twice in a row.
-			now := read(set.File)
+			now := snapshots{read(set.File), readEnded(set.File)}
 			if now == previous && now != handled {
-				p.reload(now, announce)
+				p.reload(now.rules, now.ended, announce)
 				handled = now
 			}
 			previous = now
@@ -89,7 +90,7 @@ func (p *Policy) Watch(announce func(*Set)) {
 	})
 }
 
-func (p *Policy) reload(file snapshot, announce func(*Set)) {
+func (p *Policy) reload(file, ended snapshot, announce func(*Set)) {
 	log := &p.options.Log
 	letters := &p.options.Letters
 	if p.options.DryRun {
@@ -105,8 +106,12 @@ func (p *Policy) reload(file snapshot, announce func(*Set)) {
 			log.Warn().Msg(warning.Error())
 		}
 		announce(set)
+		p.endedFile = ended
 		p.use(set)
 		p.saveLastGood(file)
+	case ended != p.endedFile:
+		p.endedFile = ended
+		p.use(set)
 	case wasBroken:
 		log.Info().Msg("the file of rules can be used again, and has the rules that are in force")
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/match"
@@ -23,6 +24,9 @@ type Set struct {
 	readRecords []*Rule    // those with a key or a header
 	delays      bool
 	forFetches  []fetchRule
+	ended       []fetchRule // removed pauses and rate limits; limit.Until is their end
+
+	lastRecordedEnd time.Time // in the record of ended rules
 }
 
 // prepared is a rule with what each request needs of it.

@@ -9,6 +9,7 @@ import (
 func (p *Policy) Status() proxystatus.RuleSet {
 	set := p.set.Load()
 	status := proxystatus.RuleSet{Policy: p.name, SHA256: set.SHA256, Stale: p.broken.Load(), InForce: []proxystatus.Rule{}}
+	status.LastRecordedEnd = set.lastRecordedEnd
 	for i := range set.Rules {
 		r := &set.Rules[i]
 		if pattern.FitsAny(r.Match.Proxy, p.options.Instance) && !r.Expired() {

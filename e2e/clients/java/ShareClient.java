@@ -129,7 +129,8 @@ public class ShareClient {
                 OUT.flush();
                 if (!records.isEmpty() && args.containsKey("poll-work")) Thread.sleep(Long.parseLong(args.get("poll-work")));
                 for (ConsumerRecord<byte[], byte[]> r : records) {
-                    if (work > 0) Thread.sleep(work);
+                    boolean failsFast = args.containsKey("fail-fast") && new java.io.File(args.get("outage")).exists();
+                    if (work > 0 && !failsFast) Thread.sleep(work);
                     if (explicit) acknowledge(r);
                     else implied.add(r);
                     if (args.get("mode").endsWith("each")) commit();

@@ -27,7 +27,7 @@ type args struct {
 	renew                                             bool
 	interval                                          time.Duration // producer only: pause between batches
 	settings, pollErrors                              string
-	failures, outageEvery, pollWork                   int
+	failures, outageEvery, pollWork, failFast         int
 	outage                                            string
 	security
 }
@@ -52,6 +52,7 @@ func main() {
 	flag.IntVar(&a.poison, "poison", 0, "every record whose offset is a multiple of it is released whenever it comes")
 	flag.IntVar(&a.failures, "failures", 0, "percent of the deliveries that are rejected, at random")
 	flag.StringVar(&a.outage, "outage", "", "all deliveries are rejected while this file exists")
+	flag.IntVar(&a.failFast, "fail-fast", 0, "1 spends no time on a record during the outage")
 	flag.IntVar(&a.outageEvery, "outage-every", 1, "the outage concerns only offsets that are multiples of this")
 	flag.DurationVar(&a.interval, "interval", 0, "of a producer, between batches of ten")
 	flag.IntVar(&a.size, "size", 0, "of a producer, bytes of each record in every tenth batch")

@@ -98,7 +98,9 @@ func (m *member) handle(records []*kgo.Record) {
 	say("poll", fields{})
 	time.Sleep(time.Duration(m.pollWork) * time.Millisecond)
 	for range records {
-		time.Sleep(time.Duration(m.work) * time.Millisecond)
+		if m.failFast == 0 || !m.inOutage() {
+			time.Sleep(time.Duration(m.work) * time.Millisecond)
+		}
 	}
 	explicit, sync := strings.HasPrefix(m.mode, "explicit"), strings.HasSuffix(m.mode, "sync")
 	if explicit {
@@ -118,6 +120,11 @@ func (m *member) handle(records []*kgo.Record) {
 	}
 }
 
+func (m *member) inOutage() bool {
+	_, err := os.Stat(m.outage)
+	return err == nil
+}
+
 // awaitsResult reports whether the partition of any record has a batch without a result.
 func (m *member) awaitsResult(records []*kgo.Record) bool {
 	m.mu.Lock()
@@ -130,7 +137,7 @@ func (m *member) acknowledge(records []*kgo.Record) {
 	final, renew := map[*kgo.Record]kgo.AckStatus{}, map[*kgo.Record]kgo.AckStatus{}
 	for _, r := range records {
 		final[r] = kgo.AckAccept
-		if _, err := os.Stat(m.outage); err == nil && r.Offset%int64(m.outageEvery) == 0 || rand.IntN(100) < m.failures {
+		if m.inOutage() && r.Offset%int64(m.outageEvery) == 0 || rand.IntN(100) < m.failures {
 			final[r] = kgo.AckReject
 			continue
 		}

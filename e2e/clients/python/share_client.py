@@ -75,7 +75,8 @@ class Client:
                 if records and self.args.poll_work:
                     time.sleep(self.args.poll_work / 1000)
                 for m in records:
-                    if self.args.work:  # sleep only if there is work: a sleep of 0 also gives up the processor
+                    fails_fast = self.args.fail_fast and os.path.exists(self.args.outage)
+                    if self.args.work and not fails_fast:  # a sleep of 0 also gives up the processor
                         time.sleep(self.args.work / 1000)
                     if self.explicit:
                         self.acknowledge(m)
@@ -171,7 +172,7 @@ def main():
         p.add_argument("--" + name, required=True)
     for name in ("count", "seed", "max-poll"):
         p.add_argument("--" + name, required=True, type=int)
-    for name in ("rejects", "work", "poll-work", "poison", "failures"):
+    for name in ("rejects", "work", "poll-work", "poison", "failures", "fail-fast"):
         p.add_argument("--" + name, default=0, type=int)
     p.add_argument("--outage-every", default=1, type=int)
     for name in ("ca", "cert", "mechanism", "user", "password", "settings", "outage", "poll-errors"):

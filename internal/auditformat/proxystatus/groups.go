@@ -21,6 +21,14 @@ type Group struct {
 	Remote bool   `json:"remote,omitempty"` // a member has come from another machine, as to a gateway
 	Limit  Limit  `json:"limit,omitempty"`
 	Held   *Held  `json:"held,omitempty"` // a line has it only while the group is stopped
+
+	SlowStart *SlowStart `json:"slow_start,omitempty"`
+}
+
+// SlowStart says that a pause or a rate limit of a group has ended recently.
+type SlowStart struct {
+	Rule  string    `json:"rule"`
+	Until time.Time `json:"until"`
 }
 
 // IsStopped reports whether the members of this proxy get no new records.

@@ -52,6 +52,7 @@ type Inputs struct {
 type Pace struct {
 	Measured      bool          // the other fields are from its earlier fetches
 	Fit           int32         // offsets of one answer that fit its lock; 0: unknown
+	WholeBatches  bool          // a whole batch of the producer fits its lock
 	QuotaWait     time.Duration // until a quota lets it take records from this broker
 	MoreElsewhere bool          // this broker has had too few records for it, and another enough
 }
@@ -98,9 +99,13 @@ func Decide(in Inputs, f Fetch) Decision {
 	}
 	d := Decision{Records: Unlimited}
 	var wait time.Duration
+	// Even a limit that is never reached costs bytes, because the mode record_limit splits the batches of the producer.
+	isNeedless := func(l *fetchlimit.Limit) bool {
+		return l.Reason == fetchlimit.Easing && in.Pace.WholeBatches && in.Pace.Fit >= f.MaxRecords
+	}
 	for _, l := range in.Limits {
 		switch {
-		case l.DryRun:
+		case l.DryRun, isNeedless(&l):
 			continue
 		case l.Pause:
 			d.Records = 0
@@ -126,6 +131,9 @@ func Decide(in Inputs, f Fetch) Decision {
 		}
 	}
 	for _, l := range in.Limits {
+		if isNeedless(&l) {
+			continue
+		}
 		if !l.IsRate() || usedUp && l.Rate == d.Rate {
 			d.Why = append(d.Why, l)
 		}

@@ -55,3 +55,14 @@ func TestOnlyTheWaitForARateIsHalved(t *testing.T) {
 		t.Errorf("the answer waits %v for a rate, and %v for a pause; want 200ms and 400ms", rate, pause)
 	}
 }
+
+func TestSlowStartLeavesAFastMemberAlone(t *testing.T) {
+	t.Parallel()
+	limits := []fetchlimit.Limit{{Reason: fetchlimit.Easing, FitLock: true}}
+	for pace, want := range map[Pace]int32{{Fit: 600, WholeBatches: true}: Unlimited, {Fit: 600}: 600, {Fit: 64, WholeBatches: true}: 64} {
+		d := Decide(Inputs{Limits: limits, Pace: pace}, Fetch{MaxRecords: 500})
+		if d.Records != want || (d.Why == nil) != (want == Unlimited) {
+			t.Errorf("%+v: %d records because of %v, want %d, and a reason only for a limit", pace, d.Records, d.Why, want)
+		}
+	}
+}

@@ -20,11 +20,12 @@ const (
 
 // broker is what a member has had from one broker.
 type broker struct {
-	full   time.Time // of its latest answer, if that has filled the cap; otherwise zero
-	next   time.Time // before which a fetch takes nothing
-	budget float64   // bytes a second; 0: no quota is known
-	since  time.Time // when that was set
-	recent []second  // of the last quotaWindow, oldest first
+	full      time.Time // of its latest answer, if that has filled the cap; otherwise zero
+	fullSince time.Time // the first of the full responses in a row
+	next      time.Time // before which a fetch takes nothing
+	budget    float64   // bytes a second; 0: no quota is known
+	since     time.Time // when that was set
+	recent    []second  // of the last quotaWindow, oldest first
 
 	shortAnswers int // since any broker has last filled the cap
 }

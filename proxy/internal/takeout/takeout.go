@@ -179,18 +179,18 @@ func (ms *Members) NoteRefusal(key fetchlimit.MemberKey, over Connection) {
 	})
 }
 
-// NoteJoin notes that a broker has let a member join. If that has taken a new id, the result is who it was before.
-func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (before fetchlimit.MemberKey, renamed bool) {
+// NoteJoin notes that a broker has let a member join. If that has taken a new id, the result is the rule that had taken it out.
+func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (rule fetchlimit.Limit, renamed bool) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	if m := ms.all[key]; m != nil {
 		ms.remove(m)
-		return key, false
+		return rule, false
 	}
 	for _, m := range ms.all {
 		if m.over == over && m.Group == key.Group && m.Principal == key.Principal {
 			ms.remove(m)
-			return m.Key(), true
+			return m.rule, true
 		}
 	}
 	for _, m := range ms.all {
@@ -199,7 +199,7 @@ func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (before f
 			break
 		}
 	}
-	return key, false
+	return rule, false
 }
 
 // NoteInGroup notes that a broker has served a heartbeat that has passed unchanged. A member that was out has then joined through

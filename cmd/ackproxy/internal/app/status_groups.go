@@ -16,6 +16,11 @@ func (a *App) groups(withHeld func(*proxystatus.Group) bool) []proxystatus.Group
 	held := map[string]*proxystatus.Held{}
 	for _, confirmed := range a.census.Groups() {
 		g := proxystatus.Group{Name: confirmed.Name, Remote: confirmed.Remote, Limit: a.limitOn(confirmed.Name)}
+		for _, p := range a.rules {
+			if g.SlowStart == nil && !g.IsStopped() {
+				g.SlowStart = p.SlowStartOf(g.Name)
+			}
+		}
 		if withHeld(&g) {
 			g.Held = &proxystatus.Held{Members: confirmed.Members, NoFetch: confirmed.HeartbeatsOnly}
 			held[g.Name] = g.Held

@@ -188,6 +188,7 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 		remarks = append(remarks, heldRemarks(p.Status.Groups)...)
 		remarks = append(remarks, pauseRemarks("pauses", p.Status.Paused)...)
 		remarks = append(remarks, pauseRemarks("slows", p.Status.Slowed)...)
+		remarks = append(remarks, slowStartRemarks(p.Status.Groups, now)...)
 	}
 	switch s := p.LastStatus; {
 	case p.State == roster.Stopped:
@@ -216,6 +217,16 @@ func heldRemarks(groups []proxystatus.Group) (remarks []string) {
 	for _, g := range groups {
 		if g.IsStopped() && g.Held != nil && g.Held.Records > 0 {
 			remarks = append(remarks, fmt.Sprintf("pauses %s, whose members still hold %s", term.Visible(g.Name), counted(int(g.Held.Records), "record", "records")))
+		}
+	}
+	return remarks
+}
+
+func slowStartRemarks(groups []proxystatus.Group, now time.Time) (remarks []string) {
+	for _, g := range groups {
+		if s := g.SlowStart; s != nil && s.Until.After(now) {
+			remarks = append(remarks, fmt.Sprintf("applies slow start to %s for another %s, after the rule %s; resume --no-ease ends it",
+				term.Visible(g.Name), roughAge(s.Until.Sub(now)), term.Visible(s.Rule)))
 		}
 	}
 	return remarks

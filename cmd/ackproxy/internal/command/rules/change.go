@@ -13,6 +13,7 @@ type change struct {
 	add     []*ruleedit.Entry // each replaces a rule with its name
 	remove  []*rules.Rule
 	resumes *ruleedit.Pause // it should no longer be paused, whether or not there is a rule to remove
+	noEase  *rules.Rule     // for the record of ended rules, where it ends slow start
 }
 
 // applyTo also removes the pauses that have expired.

@@ -80,10 +80,20 @@ type request struct {
 type store interface {
 	fmt.Stringer
 	read(context.Context) ([]byte, error)
-	// update replaces the file with the result of edit, which may be called several times. No other update comes in between.
-	update(ctx context.Context, edit func([]byte) (*ruleedit.Document, error)) error
+	// update replaces the file and its record of ended rules with the results of the editor, which may be called several times.
+	// No other update comes in between.
+	update(ctx context.Context, e editor) error
 	// announce tells the proxies with these names, or all, that the file has changed, if they would notice that only late.
 	announce(ctx context.Context, names []string) error
+}
+
+// editor makes the new contents of a store.
+type editor interface {
+	prepare(rulesFile []byte) (*ruleedit.Document, error)
+	// recordEnded returns the record of ended rules for the prepared change, or nil if it stays as it is.
+	recordEnded(record []byte) []byte
+	// recordFailed says why the store changes the rules file without that record.
+	recordFailed(error)
 }
 
 // edit is one run of a command.
@@ -97,7 +107,9 @@ type edit struct {
 
 	change        change
 	before, after *ruleedit.Document
-	first         survey // from before the change
+	first         survey             // from before the change
+	ended         *ruleedit.Document // the record of ended rules, if the command has written it
+	notRecorded   error
 }
 
 func (o *options) run(cmd *cobra.Command, r request) error {
@@ -213,12 +225,12 @@ func (e *edit) write() error {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	if !e.dryRun {
-		if err := e.store.update(e.ctx, e.prepare); err != nil {
+		if err := e.store.update(e.ctx, e); err != nil {
 			return fmt.Errorf("%s: %w", e.store, err)
 		}
 	}
 	e.describeChange()
-	return nil
+	return e.checkRecorded()
 }
 
 func (e *edit) describeChange() {
@@ -238,7 +250,7 @@ func (e *edit) describeChange() {
 		}
 	}
 	out.printChange()
-	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 {
+	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 && e.change.noEase == nil {
 		out.say("It has no rule that ackproxy pause has added for %s.", term.Visible(p.Group+onPod(p.Pod)))
 	}
 	e.warnOfOtherPauses()

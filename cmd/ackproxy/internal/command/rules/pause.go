@@ -22,7 +22,7 @@ func NewPause() *cobra.Command {
 		Short: "Give a share group no new records, or take a pod out of it",
 		Long: `Add a rule that pauses a share group. Its members get no new records, and finish those that they
 hold. No delivery is used up, and no client sees an error. "ackproxy resume" ends the pause, and so
-does --for. The members are then eased back, so that their batches fit the lock.
+does --for. For an hour after that, slow start fits their batches to the lock.
 
 With --pod, only the members behind that proxy are paused. They also leave the group, so that the
 others get their partitions. --all-out does that to all members, as a reset of the offsets needs.
@@ -41,7 +41,7 @@ A second pause of a group, or of the same pod, replaces the first.
 	f.StringVar(&length, "for", "", "end the pause after this `DURATION`, such as 30m (default: at ackproxy resume)")
 	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
 	f.StringVar(&p.Note, "note", "", "`TEXT` that says who has paused and why, for status, report and the audit log")
-	f.BoolVar(&p.NoEase, "no-ease", false, "let the members take whole batches as soon as the pause ends, as work in bulk needs")
+	f.BoolVar(&p.NoEase, "no-ease", false, "apply no slow start when the pause ends, as bulk work needs")
 	f.StringVar(&p.Pod, "pod", "", "take out only the members of the sidecar with this `NAME`, as in ackproxy status")
 	f.BoolVar(&p.AllOut, "all-out", false, "take all members out of the group")
 	cmd.MarkFlagsMutuallyExclusive("pod", "all-out")
@@ -108,19 +108,34 @@ func NewResume() *cobra.Command {
 		Long: `Remove the rules that "ackproxy pause" has added for a share group: its pause, and the take-outs of
 its pods. Any other rule that still pauses the group stays, and is named.
 
+For the next hour, slow start gives each member only what it finishes in half a lock duration. Proxies
+that start later learn that from a second file, which is named like the rules file plus ".ended".
+
 ` + sharedHelp,
 		Example: `  ackproxy resume payouts
   ackproxy resume thumbnails --pod thumbnails-7d9f-x2k4q --configmap shop/ackproxy-rules`,
 		Args: cobra.ExactArgs(1),
 	}
 	pod := cmd.Flags().String("pod", "", "end only the take-out of the sidecar with this `NAME`")
+	noEase := cmd.Flags().Bool("no-ease", false, "apply no slow start, or end the one that follows an earlier pause or rate limit")
 	o := addFlags(cmd)
 	o.addForce(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := checkNames(cmd, args[0], *pod); err != nil {
 			return err
 		}
-		plan := func(d *ruleedit.Document) (change, error) { return planResume(d, args[0], *pod), nil }
+		plan := func(d *ruleedit.Document) (change, error) {
+			c := planResume(d, args[0], *pod)
+			if !*noEase {
+				return c, nil
+			}
+			entry, err := (&ruleedit.Pause{Group: args[0], Pod: *pod, NoEase: true}).Entry()
+			if err != nil {
+				return c, err
+			}
+			c.noEase = &entry.Rule
+			return c, nil
+		}
 		return o.run(cmd, request{plan: plan})
 	}
 	return cmd

@@ -1,0 +1,13 @@
+package batch
+
+// Largest returns how many offsets the largest record batch in p spans.
+func Largest(p []byte) (offsets int64) {
+	for len(p) > 0 {
+		_, rest, h, ok := next(p)
+		if ok {
+			offsets = max(offsets, h.last-h.first+1)
+		}
+		p = rest
+	}
+	return offsets
+}

@@ -1,0 +1,145 @@
+package rules
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+const (
+	// SlowStartDuration is how long slow start follows a pause or a rate limit.
+	SlowStartDuration = time.Hour
+	// EndedSuffix turns the name of a rules file into that of its record of ended rules. Commands keep the pauses and rate limits
+	// that they remove there, for proxies that start later. It has the format of a rules file, but its rules are never enforced.
+	EndedSuffix = ".ended"
+	// MaxEnded is how many rules that record can have.
+	MaxEnded = maxRules
+)
+
+// EndedPath returns the path of the record of ended rules. A proxy and a command may reach the rules file by different links.
+func EndedPath(rulesFile string) string {
+	if target, err := filepath.EvalSymlinks(rulesFile); err == nil {
+		return target + EndedSuffix
+	}
+	return rulesFile + EndedSuffix
+}
+
+// BuildsBacklog reports whether a rule is a pause or a rate limit.
+func (r *Rule) BuildsBacklog() bool { return !r.DryRun && (r.Do.Pause || r.Do.RatePerMember > 0) }
+
+// IsRecentEnd reports whether slow start still follows a rule that has ended at some time. That time may lie ahead, because it
+// comes from the clock of another machine.
+func IsRecentEnd(ended time.Time) bool { return time.Since(ended) < SlowStartDuration }
+
+// readEnded returns the zero value if there is no record of ended rules.
+func readEnded(rulesFile string) snapshot {
+	path := EndedPath(rulesFile)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return snapshot{}
+	}
+	return read(path)
+}
+
+// parseEnded returns no rules for a broken record, because that must not keep the rules file from taking effect.
+func (p *Policy) parseEnded(file snapshot) []Rule {
+	if file == (snapshot{}) {
+		return nil
+	}
+	record, _, err := file.parse(nil)
+	if err != nil {
+		p.options.Log.Warn().Err(err).Msg("the record of ended rules cannot be used, so slow start follows only the rules that this proxy has seen: " +
+			"give it the owner and mode of the rules file, or delete it")
+		return nil
+	}
+	return record.Rules
+}
+
+// collectEnded gives a prepared set the pauses and rate limits that have left the rules file. old is nil at the start.
+func (p *Policy) collectEnded(set, old *Set, recorded []Rule) {
+	if old == nil {
+		old = new(Set)
+	}
+	ended := slices.Clone(old.ended) // they outlast the record, which a deployment tool may delete
+	record := &Set{Rules: recorded}
+	p.prepare(record)
+	newlyRecorded := map[string]bool{}
+	for _, r := range record.forFetches {
+		if IsRecentEnd(r.limit.Until) && !hasLimit(ended, r.limit) {
+			ended = append(ended, r)
+			newlyRecorded[r.Name] = true
+		}
+	}
+	now := time.Now().UTC()
+	for _, r := range old.forFetches {
+		if newlyRecorded[r.Name] || hasLimit(set.forFetches, r.limit) {
+			continue
+		}
+		if !r.Expired() {
+			r.limit.Until = now
+		}
+		ended = append(ended, r)
+	}
+	ended = slices.DeleteFunc(ended, func(r fetchRule) bool { return !r.limit.KeepsWaiting() || !IsRecentEnd(r.limit.Until) })
+	set.ended = ended[max(0, len(ended)-2*MaxEnded):]
+	set.lastRecordedEnd = LastEnd(recorded)
+}
+
+// LastEnd returns the latest until of some rules, or the zero time.
+func LastEnd(rules []Rule) (last time.Time) {
+	for i := range rules {
+		if until := rules[i].Until.UTC(); until.After(last) {
+			last = until
+		}
+	}
+	return last
+}
+
+func hasLimit(rules []fetchRule, l fetchlimit.Limit) bool {
+	return slices.ContainsFunc(rules, func(r fetchRule) bool { return r.limit == l })
+}
+
+// slowStart returns what follows from the matching rule that has ended last, or the zero value.
+func (s *Set) slowStart(matches func(*fetchRule) bool) (latest fetchlimit.Limit) {
+	consider := func(r *fetchRule) {
+		if !IsRecentEnd(r.limit.Until) || !matches(r) {
+			return
+		}
+		if limit := r.limit.SlowStart(r.limit.Until); limit.Supersedes(&latest) {
+			latest = limit
+		}
+	}
+	for i := range s.ended {
+		consider(&s.ended[i])
+	}
+	for i := range s.forFetches {
+		if r := &s.forFetches[i]; r.limit.KeepsWaiting() && r.Expired() {
+			consider(r)
+		}
+	}
+	return latest
+}
+
+// SlowStart implements fetchlimit.Rules.
+func (p *Policy) SlowStart(request *policy.Request) fetchlimit.Limit {
+	return p.set.Load().slowStart(func(r *fetchRule) bool { return r.MatchesMember(request) })
+}
+
+// SlowStartOf returns the slow start of any members of a group, or nil.
+func (p *Policy) SlowStartOf(group string) *proxystatus.SlowStart {
+	limit := p.set.Load().slowStart(func(r *fetchRule) bool {
+		exemptsOnlySome := r.limit.NoEase && !r.limit.AllMembers && !r.limit.AnyMember
+		return pattern.FitsAny(r.Match.Group, group) && !exemptsOnlySome
+	})
+	if !limit.FitLock {
+		return nil
+	}
+	return &proxystatus.SlowStart{Rule: limit.Rule, Until: limit.Ended.Add(SlowStartDuration).Truncate(time.Second)}
+}

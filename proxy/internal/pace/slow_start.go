@@ -1,0 +1,168 @@
+package pace
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+)
+
+// The rules say who is in slow start. A response has no end offset, and brokers also send short responses in the middle of a
+// backlog, so no response ends slow start. Signs of a backlog decide only whether the audit log states it, whether it outlasts the
+// time that the rules give it, and how fast a batch size limit may rise.
+
+// slowStart is the state of one member.
+type slowStart struct {
+	limit     fetchlimit.Limit // the zero value: there is no slow start
+	limitedAt time.Time        // when the member last held a response that had filled its limit
+	began     time.Time
+	caughtUp  bool // it has been without such a response for a while
+	givenUp   bool // its limit cannot rise, so it gets whole batches
+}
+
+func (s *slowStart) applies() bool { return s.limit.FitLock && !s.givenUp }
+
+// backlog is a slow start that holds records back.
+type backlog struct {
+	limit fetchlimit.Limit
+	until time.Time // unless there is another sign of it
+}
+
+// SlowStart returns the slow start of a member, or the zero value. byRules is what the rules say.
+func (ms *Members) SlowStart(key fetchlimit.MemberKey, byRules fetchlimit.Limit) fetchlimit.Limit {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	group := fetchlimit.MemberKey{Group: key.Group}
+	limit := byRules
+	limit.Member = key
+	if limit.AllMembers {
+		limit.Member = group
+	}
+	switch {
+	case byRules.NoEase:
+		delete(ms.backlogs, key)
+		delete(ms.backlogs, limit.Member)
+		limit = fetchlimit.Limit{}
+	case byRules.FitLock:
+	case ms.backlogs[key].limit.FitLock:
+		limit = ms.backlogs[key].limit
+	default:
+		limit = ms.backlogs[group].limit
+	}
+	if ms.all == nil {
+		return limit
+	}
+	if m, known := ms.all.Peek(key); known {
+		m.setSlowStart(limit)
+		if m.slowStart.givenUp {
+			return fetchlimit.Limit{}
+		}
+	}
+	return limit
+}
+
+func (m *member) setSlowStart(limit fetchlimit.Limit) {
+	if m.slowStart.limit != limit {
+		m.slowStart = slowStart{limit: limit, began: time.Now()}
+	}
+}
+
+// NotePause lets a member start anew if a rule pauses it. The broker has confirmed its request.
+func (ms *Members) NotePause(key fetchlimit.MemberKey, limits []fetchlimit.Limit) {
+	i := slices.IndexFunc(limits, func(l fetchlimit.Limit) bool { return l.Reason == fetchlimit.ByRule && l.IsPause() })
+	if i < 0 || !ms.Any() {
+		return
+	}
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	delete(ms.backlogs, key)
+	if limits[i].AllMembers || limits[i].AnyMember {
+		delete(ms.backlogs, fetchlimit.MemberKey{Group: key.Group})
+	}
+	if m, known := ms.all.Peek(key); known {
+		m.work = work{}
+		m.slowStart = slowStart{}
+	}
+}
+
+// NoteNewID applies slow start to a member that returns from a take-out under a new id, which the rule may not match.
+func (ms *Members) NoteNewID(key fetchlimit.MemberKey, takeOut fetchlimit.Limit) {
+	now := time.Now()
+	limit := takeOut.SlowStart(now)
+	if limit.NoEase || limit.AllMembers {
+		return
+	}
+	limit.Member = key
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.begin()
+	ms.keepBacklog(limit, now.Add(usualLock))
+}
+
+// keepBacklog notes a sign of a backlog. The caller holds the lock.
+func (ms *Members) keepBacklog(limit fetchlimit.Limit, until time.Time) {
+	if _, known := ms.backlogs[limit.Member]; known || len(ms.backlogs) < maxMembers {
+		ms.backlogs[limit.Member] = backlog{limit, until}
+	}
+}
+
+// advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The result says
+// whether slow start gives up on the member now. The caller holds the lock.
+func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (givenUp bool) {
+	s := &m.slowStart
+	if !s.applies() {
+		return false
+	}
+	quietTime := m.lock / 6
+	switch {
+	case limited || m.holdsFullAnswer():
+		s.limitedAt = now
+		// The first responses of any new member fill its limit, so those alone show no backlog.
+		justEnded := now.Sub(s.limit.Ended) < m.lock
+		if justEnded || ms.backlogs[s.limit.Member].limit == s.limit || m.longestFullRun() >= m.lock/3 {
+			ms.keepBacklog(s.limit, now.Add(m.lock))
+		}
+	case now.Sub(s.began) >= quietTime && now.Sub(s.limitedAt) >= quietTime:
+		s.caughtUp = true
+	}
+	s.givenUp = m.isStuckAtOne()
+	return s.givenUp
+}
+
+// longestFullRun returns for how long a broker has filled each fetch of the member.
+func (m *member) longestFullRun() (longest time.Duration) {
+	for _, b := range m.brokers {
+		if !b.full.IsZero() {
+			longest = max(longest, b.full.Sub(b.fullSince))
+		}
+	}
+	return longest
+}
+
+// mayCauseThrottle is false for a slow start whose limit is not reached, because it then costs no bytes.
+func (m *member) mayCauseThrottle(now time.Time) bool {
+	return !m.slowStart.applies() || now.Sub(m.slowStart.limitedAt) < 2*quotaWindow
+}
+
+// batchSize returns the member's batch size limit, and whether it also finishes whole batches of the producer in time.
+func (m *member) batchSize() (limit int32, wholeBatches bool) {
+	const (
+		mostHeldPerBroker  = 2   // responses, with franz-go; light traffic does not show that
+		mostExtrapolated   = 16  // times the records that were measured
+		usualProducerBatch = 500 // later batches may be larger than those so far
+	)
+	held := max(m.most, mostHeldPerBroker*len(m.brokers))
+	extrapolated := batchLimit(m.perSecond(), m.lock, held, mostExtrapolated*m.succeeded)
+	limit = m.fit
+	if m.slowStart.caughtUp { // doubling up to each burst of live traffic would cost time and bytes
+		limit = max(limit, m.proven, extrapolated)
+	}
+	return limit, int64(max(limit, extrapolated)) >= max(m.producerBatch, usualProducerBatch)
+}
+
+// HoldsBack reports whether a slow start has held records back within the last lock duration.
+func (ms *Members) HoldsBack(l fetchlimit.Limit) bool {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return ms.backlogs[l.Member].limit == l
+}

@@ -1,0 +1,162 @@
+package pace
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+const slowJob = 700 * time.Millisecond
+
+// trickle gives the member one record per second.
+func (w *worker) trickle(length, job time.Duration) {
+	for range length / time.Second {
+		d := w.fetch(0, 1)
+		time.Sleep(job)
+		w.acknowledge(d, policy.Accept)
+		time.Sleep(time.Second - job)
+		w.Sweep(time.Now())
+	}
+}
+
+func (w *worker) wantBatchesWithinLock(t *testing.T, brokers int32) {
+	t.Helper()
+	for round := range 10 {
+		held := w.round(brokers, slowJob, 0)
+		if _, applies := w.limit(); held > 2*lock/3 || !applies {
+			t.Fatalf("round %d takes %v, and slow start applies: %v; want about half a lock duration, and true", round, held, applies)
+		}
+	}
+}
+
+func TestShortResponsesDoNotEndSlowStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		w.fetch(1, 0)
+		w.fetch(2, 0)
+		w.trickle(3*lock, slowJob)
+		w.wantBatchesWithinLock(t, 3)
+	})
+}
+
+func TestFailuresDoNotRaiseTheBatchSize(t *testing.T) {
+	for _, failure := range []int8{policy.Release, policy.Reject} {
+		for _, failsAfter := range []time.Duration{time.Millisecond, 10 * time.Second} {
+			for _, goodRounds := range []int{0, 8} {
+				synctest.Test(t, func(t *testing.T) {
+					w := pausedWorker(groupPause)
+					for range goodRounds {
+						w.round(3, slowJob, 0)
+					}
+					before, _ := w.limit()
+					for range 1000 {
+						d := w.fetch(0, 500)
+						time.Sleep(failsAfter)
+						w.acknowledge(d, failure)
+					}
+					if after, applies := w.limit(); after > before || !applies {
+						t.Fatalf("after failures of %v, the limit is %d, and slow start applies: %v; want at most %d, and true", failsAfter, after, applies, before)
+					}
+					w.wantBatchesWithinLock(t, 3)
+				})
+			}
+		}
+	}
+}
+
+func TestFailuresDoNotHideTheTimeOfTheWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		for range 10 {
+			failed, done := w.fetch(0, 500), w.fetch(1, 500)
+			time.Sleep(time.Duration(size(done)) * slowJob)
+			w.acknowledge(failed, policy.Release)
+			w.acknowledge(done, policy.Accept)
+		}
+		w.wantBatchesWithinLock(t, 2)
+	})
+}
+
+func TestRenewingMemberIsNotHeldAtOneRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		d := w.fetch(0, 500)
+		w.acknowledge(d, policy.Renew)
+		if _, applies := w.limit(); !applies {
+			t.Error("an immediate Renew ends slow start, want it to go on: the job may be short")
+		}
+		time.Sleep(lock / 2)
+		w.acknowledge(d, policy.Renew)
+		time.Sleep(10 * lock)
+		w.acknowledge(d, policy.Accept)
+		if _, applies := w.limit(); applies {
+			t.Error("a member that renews a long job is still limited, want whole batches")
+		}
+	})
+}
+
+func TestBacklogProlongsSlowStart(t *testing.T) {
+	noEase := groupPause
+	noEase.NoEase = true
+	for name, end := range map[string]func(*worker){
+		"the backlog is gone": func(w *worker) { w.trickle(lock+2*time.Second, time.Millisecond) },
+		"resume --no-ease":    func(w *worker) { w.byRules = noEase.SlowStart(time.Now()) },
+		"another pause, and a late response": func(w *worker) {
+			limit := w.SlowStart(alice, w.byRules)
+			w.NotePause(alice, []fetchlimit.Limit{groupPause})
+			w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, SlowStart: limit, Throttled: true})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := pausedWorker(groupPause)
+			w.round(1, slowJob, 0)
+			w.byRules = fetchlimit.Limit{} // the hour is over
+			w.wantBatchesWithinLock(t, 1)
+			limit := w.SlowStart(fetchlimit.MemberKey{Group: "g", ID: "new"}, w.byRules)
+			if !limit.FitLock || !w.HoldsBack(limit) {
+				t.Errorf("a new member has the limit %+v, want slow start while the backlog lasts", limit)
+			}
+			end(w)
+			if _, applies := w.limit(); applies || w.HoldsBack(limit) {
+				t.Errorf("%s: slow start goes on, want it ended", name)
+			}
+		})
+	}
+}
+
+func TestSlowStartWithoutBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		time.Sleep(10 * time.Minute)
+		limit := w.SlowStart(alice, w.byRules)
+		w.trickle(2*time.Second, time.Millisecond)
+		if w.HoldsBack(limit) {
+			t.Error("the first records of a new member count as a backlog, want no audit event")
+		}
+		w.trickle(2*lock, time.Millisecond)
+		if p := w.Inputs(alice, brokerName(0)); p.Fit < 500 || !p.WholeBatches {
+			t.Errorf("a fast member has %+v, want whole batches", p)
+		}
+		if emptied, _ := w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 400, Throttled: true}); emptied {
+			t.Error("a limit that is not reached is blamed for a throttle, want the member left alone")
+		}
+		late := worker{Members: w.Members, key: fetchlimit.MemberKey{Group: "g", ID: "late"}, byRules: w.byRules}
+		late.wantBatchesWithinLock(t, 1)
+		if !w.HoldsBack(limit) {
+			t.Error("a lasting backlog is not reported, want an audit event")
+		}
+	})
+}
+
+func TestSlowStartFollowsANewID(t *testing.T) {
+	ms := new(Members)
+	ms.NoteNewID(alice, takeOut)
+	own := ms.SlowStart(alice, fetchlimit.Limit{})
+	peer := ms.SlowStart(fetchlimit.MemberKey{Group: "g", ID: "peer"}, fetchlimit.Limit{})
+	if !own.FitLock || peer.FitLock {
+		t.Errorf("the member has %+v, and its peer %+v; want slow start only for the member", own, peer)
+	}
+}
