@@ -23,12 +23,13 @@ type lease struct {
 	limit    int16
 	flags    flags // those of its facts that hold for the whole delivery
 
-	state     State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
-	cause     Cause
-	answered  bool // the broker has applied an acknowledgement that ends the delivery
-	ended     bool // the member no longer holds the record
-	overtaken bool // see markOvertaken
-	inDoubt   bool // an acknowledgement may have settled the record
+	state       State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
+	cause       Cause
+	answered    bool // the broker has applied an acknowledgement that ends the delivery
+	ended       bool // the member no longer holds the record
+	overtaken   bool // see markOvertaken
+	renewedLate bool // the proxy then logs a longer lock, which the broker has not granted
+	inDoubt     bool // an acknowledgement may have settled the record
 }
 
 func newLease(f *fact) *lease {
@@ -46,7 +47,9 @@ func (l *lease) apply(f *fact) (late bool) {
 	if f.unconfirmed() {
 		return l.ended
 	}
-	l.until = max(l.until, f.until)
+	if !l.renewedLate {
+		l.until = max(l.until, f.until)
+	}
 	if f.limit > 0 && !l.is(atLimit) {
 		l.limit, l.flags = f.limit, l.flags&^(limitKnown|limitSet)|f.flags&(limitKnown|limitSet)
 	}
@@ -78,6 +81,7 @@ func (l *lease) acknowledge(f *fact) (late bool) {
 		l.flags |= lockExpired
 	}
 	late = l.ended || overdue
+	l.renewedLate = l.renewedLate || late && f.kind == kindRenew && f.is(noError)
 	if !late {
 		l.flags |= f.flags & comesAgain
 		l.changed = f.at
