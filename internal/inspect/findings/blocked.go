@@ -52,7 +52,7 @@ func blocked(v *ledger.View) (found []Finding) {
 		s.othersQuiet = len(v.Accounts[p.Topic]) > 1 && !slices.ContainsFunc(v.Accounts[p.Topic], func(c *ledger.Account) bool {
 			return c.Partition != p && (held[c.Partition] != nil || c.Advanced > max(p.Advanced, s.since)+s.lock)
 		})
-		s.peerIsIdle = idle[p.Topic]
+		s.peerIsIdle = idle[p.Topic] || s.peerHasFinishedWork(v)
 		if s.blocks() {
 			found = append(found, s.finding(v))
 		}
@@ -79,7 +79,7 @@ type stall struct {
 	waiting int64 // by its answer
 
 	othersQuiet bool // the other partitions of the topic have stopped, too, and hold nothing
-	peerIsIdle  bool
+	peerIsIdle  bool // at some time in the stall
 }
 
 func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
@@ -155,6 +155,15 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 	}
 	return slices.ContainsFunc(v.Members, func(m *ledger.Member) bool {
 		return !busy[m] && !v.IsGone(m) && m.WorksOn(t) && !isWithheld(v, m, v.Present())
+	})
+}
+
+// peerHasFinishedWork reports whether another member has been ready for more records during the stall. It may hold some just now.
+func (s *stall) peerHasFinishedWork(v *ledger.View) bool {
+	during := ledger.Span{From: max(s.partition.Advanced, s.since) + s.lock, Ongoing: true}
+	return slices.ContainsFunc(v.Series[s.partition.Topic], func(peer *ledger.Series) bool {
+		m := peer.Member
+		return m.ID != s.Batch.Member.ID && peer.During(during).Batches > 0 && !v.IsGone(m) && !isWithheld(v, m, v.Present())
 	})
 }
 

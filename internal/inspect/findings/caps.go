@@ -13,6 +13,9 @@ import (
 
 // This file chooses the cap that makes batches fit the lock.
 
+// farSmaller is the ratio from which on two batches differ clearly in size.
+const farSmaller = 3
+
 // batchTime is the size of a batch and its hold, or their means in an interval.
 type batchTime struct{ records, hold float64 }
 
@@ -20,7 +23,7 @@ type batchTime struct{ records, hold float64 }
 // starve it.
 func holdsGrowWithBatch(v *ledger.View, t *ledger.Topic) bool {
 	var late, usual []batchTime
-	for _, b := range t.Late {
+	for _, b := range withoutBystanders(t.Late) {
 		late = append(late, batchTime{float64(max(b.Records, 1)), float64(max(b.Hold, 1))})
 	}
 	for _, s := range v.Series[t] {
@@ -33,14 +36,20 @@ func holdsGrowWithBatch(v *ledger.View, t *ledger.Topic) bool {
 	if grows, known := growth(late); known { // those are from the same time
 		return grows
 	}
-	grows, _ := growth(append(late, usual...))
+	if grows, known := growth(append(late, usual...)); grows || known && len(late) > 0 {
+		return grows
+	}
+	if unfinished := unfinishedBatches(v, t); len(unfinished) > 0 {
+		largest := slices.MaxFunc(unfinished, func(a, b expiredBatch) int { return cmp.Compare(a.records, b.records) })
+		usual = append(usual, batchTime{float64(largest.records), float64(largest.lock)}) // it takes at least that long
+	}
+	grows, _ := growth(usual)
 	return grows
 }
 
 // growth compares the largest batch with those that are far smaller. A hold includes the wait of its acknowledgement, so it may
 // grow as slowly as the root of the size.
 func growth(all []batchTime) (grows, known bool) {
-	const farSmaller = 3
 	if len(all) == 0 {
 		return false, false
 	}

@@ -78,6 +78,7 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 		a.topicsOf[row.Group] = append(a.topicsOf[row.Group], t)
 	}
 	r.Findings = inOrder(r.Findings, v.End)
+	noteMissingRulesFiles(v, r.Findings)
 	r.Checks = Worst(r.Topics)
 	if r.Checks[Accounted] == OK && len(v.GapsByProxy) > 0 { // a group that has no row may lack its lines
 		r.Checks[Accounted] = NotChecked

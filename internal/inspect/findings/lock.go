@@ -131,7 +131,7 @@ func lockLimitAdvice(lock time.Duration) string {
 // enoughBatchSize returns how many records each of some batches would have finished within its lock. That may be none.
 func enoughBatchSize(late []*ledger.LateBatch) int64 {
 	size := int64(math.MaxInt64)
-	for _, b := range late {
+	for _, b := range withoutBystanders(late) {
 		size = min(size, int64(float64(b.Records)*float64(b.Lock)/(float64(b.Hold)*headroom)))
 	}
 	return size

@@ -11,7 +11,7 @@ import (
 
 // poisoned finds the records that nobody has acknowledged in several deliveries, while others succeeded. It also counts
 // those deliveries by member.
-func poisoned(v *ledger.View, t *ledger.Topic) (all []Finding, deliveries map[*ledger.Member]int64) {
+func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, deliveries map[*ledger.Member]int64) {
 	deliveries = map[*ledger.Member]int64{}
 	const most = 60 // more than that is an outage, and each costs a pass over the deliveries
 	for _, c := range v.Accounts[t] {
@@ -22,7 +22,7 @@ func poisoned(v *ledger.View, t *ledger.Topic) (all []Finding, deliveries map[*l
 			first, last := own[0].Batch, own[len(own)-1]
 			around := ledger.Span{From: first.Acquired, To: last.End + 2*ledger.Minute} // time for other records to succeed
 			others := int64(len(abandonedBatches(v, t, around)) - len(own))
-			if !recordStandsOut(v, t, own, around, others) {
+			if floodsExplain(floods, own) || !recordStandsOut(v, t, own, around, others) {
 				continue
 			}
 			for _, d := range own {

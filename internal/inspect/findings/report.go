@@ -102,19 +102,21 @@ type Report struct {
 // Finding is something that is wrong. Fields that do not apply, or that have several values, are left out. In the
 // sentences, names with invisible characters are quoted.
 type Finding struct {
-	Kind      Kind     `json:"kind"`
-	Group     string   `json:"group"` // empty for a gap in the log that may concern several
-	Text      string   `json:"text"`  // one sentence
-	Basis     Basis    `json:"basis"`
-	Evidence  []string `json:"evidence,omitempty"` // sentences
-	Advice    string   `json:"advice,omitempty"`
-	Rule      string   `json:"rule,omitempty"` // that the advice speaks of, as one line of YAML
-	Urgent    string   `json:"-"`              // of Limited: the part of the evidence and the advice that even a summary needs
-	Remedy    *Remedy  `json:"remedy,omitempty"`
-	EffectOf  Kind     `json:"effect_of,omitempty"`  // a finding in the topic that was under way when this one began
-	Error     string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
-	LimitedBy string   `json:"limited_by,omitempty"` // of Limited: the name of the rule, or else of the policy
-	Ongoing   bool     `json:"ongoing"`              // nothing shows that it has ended
+	Kind     Kind     `json:"kind"`
+	Group    string   `json:"group"` // empty for a gap in the log that may concern several
+	Text     string   `json:"text"`  // one sentence
+	Basis    Basis    `json:"basis"`
+	Evidence []string `json:"evidence,omitempty"` // sentences
+	Advice   string   `json:"advice,omitempty"`
+	Rule     string   `json:"rule,omitempty"` // that the advice speaks of, as one line of YAML
+	Urgent   string   `json:"-"`              // of Limited: the part of the evidence and the advice that even a summary needs
+	Remedy   *Remedy  `json:"remedy,omitempty"`
+	// NoRulesFile has the proxies of the group on which no command can add or remove a rule.
+	NoRulesFile []string `json:"no_rules_file,omitempty"`
+	EffectOf    Kind     `json:"effect_of,omitempty"`  // a finding in the topic that was under way when this one began
+	Error       string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
+	LimitedBy   string   `json:"limited_by,omitempty"` // of Limited: the name of the rule, or else of the policy
+	Ongoing     bool     `json:"ongoing"`              // nothing shows that it has ended
 	// EndUnknown says of Limited that its proxies no longer report it, and have not reported its end. It lasted at least to Until.
 	EndUnknown bool `json:"end_unknown,omitempty"`
 

@@ -20,7 +20,7 @@ func TestWhatFollowsAPause(t *testing.T) {
 		want          []string
 	}{
 		"an easing": {event.ReasonEasing, member + `"fit_lock":true`, OK,
-			[]string{"After the pause by rule bad-pod", "half a lock", "until the backlog is gone", "ease: false"}},
+			[]string{"After the end of rule bad-pod", "half a lock", "until the backlog is gone", "ease: false"}},
 		"a quota": {event.ReasonQuota, `"all_members":false`, OK, []string{"A quota has throttled", "raise the cap or the quota"}},
 		"a member that holds records": {event.ReasonHoldsRecords, member + `"pause":true,"leave":true`, OK,
 			[]string{"After the take-out by rule bad-pod", "until they hold no records"}},

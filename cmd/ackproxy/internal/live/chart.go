@@ -86,7 +86,7 @@ var limitKinds = []struct {
 	{"taken out", func(l *findings.FetchLimit) bool { return l.Leave }},
 	{"slowed for a quota", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonQuota }},
 	{"slowed", func(l *findings.FetchLimit) bool { return l.RatePerMember > 0 }},
-	{"eased back", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonEasing }},
+	{"slow start", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonEasing }},
 	{"capped", func(*findings.FetchLimit) bool { return true }},
 }
 

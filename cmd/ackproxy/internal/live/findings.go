@@ -286,7 +286,7 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: adviceWithRules(f),
 		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
 		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
-		Command: target.Fix(f), EndCommand: target.End(f), Lead: firstSentence(f.Text), Explanation: f.Advice,
+		Needs: remedy.Needs(f), Command: target.Fix(f), EndCommand: target.End(f), Lead: firstSentence(f.Text), Explanation: f.Advice,
 	}
 	if _, ordered := f.Causes[event.ReasonRule]; ordered && f.Kind == findings.Limited {
 		n.Reason = event.ReasonRule

@@ -54,6 +54,7 @@ type Note struct {
 	Explanation string `json:"explanation,omitempty"` // Advice without its rules
 	Command     string `json:"command,omitempty"`     // applies the advice
 	EndCommand  string `json:"end_command,omitempty"` // lifts a limit
+	Needs       string `json:"needs,omitempty"`       // what is missing before those commands can work
 }
 
 // ChaosNote returns the note for a scenario that is armed until a time.

@@ -4,6 +4,7 @@ package remedy
 import (
 	"slices"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -26,6 +27,15 @@ func (t Target) Fix(f *findings.Finding) string {
 		return t.Program.Command(slices.Concat([]string{"rules", "add"}, r.Rules, t.Flags)...)
 	}
 	return t.command([]string{"pause"}, f.Group, r.Pod)
+}
+
+// Needs says what is missing before the commands of a finding can work, or returns "".
+func Needs(f *findings.Finding) string {
+	if len(f.NoRulesFile) == 0 {
+		return ""
+	}
+	return "This command needs a rules file, which is missing on " + term.Few(f.NoRulesFile, 3) +
+		`. Write "rules: []" or the inline rules into a file, and restart with --rules FILE; a pod needs the annotation ackproxy.io/rules.`
 }
 
 // End returns the command that ends the rule of a limit in force, or nothing.

@@ -42,6 +42,23 @@ func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) str
 	return o.withLog(cmd, words, nil)
 }
 
+// deadLetterNote names the command for the dead letters of the period, or returns "".
+func deadLetterNote(r *findings.Report) string {
+	var records int64
+	groups := map[string]bool{}
+	for _, t := range r.Topics {
+		if t.Balance.DeadLetter > 0 {
+			records += t.Balance.DeadLetter
+			groups[t.Group] = true
+		}
+	}
+	if records == 0 {
+		return ""
+	}
+	return fmt.Sprintf("ackproxy dlq inspect shows the %s of %s. Give it -c FILE or --bootstrap HOST:PORT.",
+		plural(records, "new dead letter", "new dead letters"), some(groups))
+}
+
 // target returns how the commands of remedies reach the same proxies.
 func (o *options) target(cmd *cobra.Command) remedy.Target {
 	names := []string{"admin", "rules", "configmap"}

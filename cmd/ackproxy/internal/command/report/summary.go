@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -45,7 +44,6 @@ func (p *printer) summaries(d *document) {
 			ended = append(ended, l.Text)
 		}
 	}
-	p.fileHint(d)
 	fmt.Fprintln(p.w)
 	omitted := p.some("Gap: ", gaps) + p.some("Ended: ", ended) + p.some("Note: ", d.Notes)
 	more := ""
@@ -80,7 +78,7 @@ func (p *printer) summary(g *triage.Group, all []finding) {
 	}
 	if fix.Command != "" {
 		p.paragraph(term.Plain, indent, indent, fix.Remedy.Effect)
-		p.command("Fix", fix.Command)
+		p.editCommand("Fix", fix.Command, fix)
 	} else if lead.Advice != "" {
 		p.paragraph(term.Plain, indent, indent, lead.Advice)
 	}
@@ -93,12 +91,11 @@ func (p *printer) summary(g *triage.Group, all []finding) {
 	if fix.Command != "" {
 		return
 	}
-	end := ""
 	for _, i := range g.Findings {
-		end = cmp.Or(end, all[i].End)
+		if f := &all[i]; f.End != "" {
+			p.editCommand("To lift the limit, once its cause is gone", f.End, f)
+			return
+		}
 	}
-	p.command("To lift the limit, once its cause is gone", end)
-	if end == "" {
-		p.command("Next", lead.Next)
-	}
+	p.command("Next", lead.Next)
 }

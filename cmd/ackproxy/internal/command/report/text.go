@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
@@ -89,7 +90,6 @@ func (p *printer) report(d *document, empty string) {
 	}
 	p.endedLimits(d)
 	p.details(d)
-	p.fileHint(d)
 	p.notes(d.Notes)
 }
 
@@ -109,12 +109,18 @@ func (p *printer) notes(all []string) {
 	}
 }
 
-// fileHint says what the commands still need.
-func (p *printer) fileHint(d *document) {
-	if !p.knowsFile && slices.ContainsFunc(d.Findings, func(f finding) bool { return f.Command+f.End != "" }) {
-		fmt.Fprintln(p.w)
-		p.paragraph(term.Plain, "", "", "These commands edit the rules of the proxy on this machine. For others, add --configmap NAMESPACE/NAME or --rules FILE.")
+// editCommand prints a command of a finding that edits the rules, after what it still needs.
+func (p *printer) editCommand(label, command string, f *finding) {
+	if command == "" {
+		return
 	}
+	if !p.knowsFile {
+		p.paragraph(term.Plain, indent, indent, "Unless the proxy runs on this machine, add --configmap NAMESPACE/NAME or --rules FILE.")
+	}
+	if needs := remedy.Needs(&f.Finding); needs != "" {
+		p.paragraph(term.Alarm, indent, indent, needs)
+	}
+	p.command(label, command)
 }
 
 // deliveringProxies returns the proxies of the report's deliveries. Without any, it returns all whose logs were read.
@@ -279,8 +285,8 @@ func (p *printer) finding(f *finding) {
 	if f.Advice != "" {
 		p.paragraph(term.Plain, indent, indent, f.Advice)
 	}
-	p.command("Fix", f.Command)
-	p.command("To lift the limit", f.End)
+	p.editCommand("Fix", f.Command, f)
+	p.editCommand("To lift the limit", f.End, f)
 	p.command("Next", f.Next)
 }
 

@@ -1,0 +1,47 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// outageWithDeadLetters rejects all records from the time 100 on.
+func outageWithDeadLetters() *logtest.Log {
+	l := &logtest.Log{Version: "0.9.0"}
+	for i := range int64(200) {
+		at := float64(i)
+		if d := l.Member("pod-a").Deliver(at, 5*i, 5*i+4, 1); i < 100 {
+			d.Ack(at+0.1, "accept")
+		} else {
+			d.Ack(at+0.1, "reject", logtest.Accepted, d.Letters())
+		}
+	}
+	return l
+}
+
+func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
+	for control, want := range map[string]string{
+		`"kind":"status","status":{"rules":[]}`: "ackproxy.io/rules.",
+		`"kind":"rules","file":""`:              "ackproxy.io/rules.",
+		`"kind":"rules","file":"rules.yaml"`:    "add --configmap NAMESPACE/NAME or --rules FILE.",
+	} {
+		l := outageWithDeadLetters()
+		l.Control("pod-a", 0, control)
+		if out := clitest.Reading(l.String(), "report", "-").Out; !strings.Contains(out, want+"\n  Fix: ackproxy pause billing") {
+			t.Errorf("with %s, want %q just before the command:\n%s", control, want, out)
+		}
+	}
+}
+
+func TestNewDeadLettersAreNamedBesideAFinding(t *testing.T) {
+	const want = "ackproxy dlq inspect shows the 500 new dead letters of billing."
+	if out := clitest.Reading(outageWithDeadLetters().String(), "report", "-").Out; !strings.Contains(out, want) {
+		t.Errorf("want %q in:\n%s", want, out)
+	}
+	if out := clitest.Reading(healthy().String(), "report", "-").Out; strings.Contains(out, "dlq inspect") {
+		t.Errorf("want no dlq inspect without dead letters:\n%s", out)
+	}
+}

@@ -1,0 +1,146 @@
+package findings
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+)
+
+// A backlog can give a member minutes of work at once. Until it acknowledges, it looks as if it hung on a record. This file tells
+// the two apart by the pace that the work has had.
+
+// expiredBatch is a batch that has outlasted its lock.
+type expiredBatch struct {
+	member         *ledger.Member
+	acquired, lock int64
+	records        int64
+	finished       int64 // its late acknowledgement; 0: there was none
+}
+
+// unfinishedBatches returns the expired batches that have had no acknowledgement.
+func unfinishedBatches(v *ledger.View, t *ledger.Topic) (all []expiredBatch) {
+	index := map[*ledger.Batch]int{}
+	for _, c := range v.Accounts[t] {
+		for _, d := range v.Abandoned[c.Partition] {
+			if d.Cause != ledger.CauseLockExpired {
+				continue
+			}
+			if _, known := index[d.Batch]; !known {
+				index[d.Batch] = len(all)
+				all = append(all, expiredBatch{member: d.Batch.Member, acquired: d.Batch.Acquired, lock: cmp.Or(d.Batch.Lock, ledger.DefaultLock)})
+			}
+			all[index[d.Batch]].records += d.Last - d.First + 1
+		}
+	}
+	return all
+}
+
+// flood is a run of expired batches that one member works through without a break. At the earlier pace, it outlasts the lock.
+type flood struct {
+	ledger.Span               // up to when the member should be done
+	member                    *ledger.Member
+	pace                      ledger.Sample
+	lock                      int64
+	batches, records, largest int64
+}
+
+func (f *flood) add(b expiredBatch) {
+	f.batches++
+	f.records += b.records
+	f.largest = max(f.largest, b.records)
+	if b.finished > 0 {
+		f.To = max(f.To, b.finished)
+	} else {
+		f.To += int64(float64(b.records) * f.pace.TimePerRecord())
+	}
+}
+
+// needed is the time that the records take at the earlier pace.
+func (f *flood) needed() int64 { return int64(float64(f.records) * f.pace.TimePerRecord()) }
+
+// findFloods returns the floods of a topic, the oldest first.
+func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
+	batches := unfinishedBatches(v, t)
+	for _, b := range t.Late {
+		batches = append(batches, expiredBatch{b.Member, b.Acquired, b.Lock, b.Records, b.Acquired + b.Hold})
+	}
+	slices.SortStableFunc(batches, func(a, b expiredBatch) int { return cmp.Compare(a.acquired, b.acquired) })
+	const most = 1000 // each can cost a pass over the intervals
+	latest := map[*ledger.Member]*flood{}
+	for _, b := range batches[max(0, len(batches)-most):] {
+		f := latest[b.member]
+		if f == nil || b.acquired > f.To {
+			pace := t.Work().Between(0, b.acquired).Samples[ledger.Slowness]
+			if pace.Batches < minFaultyBatches {
+				continue
+			}
+			f = &flood{Span: ledger.Span{From: b.acquired, To: b.acquired}, member: b.member, pace: pace, lock: b.lock}
+			latest[b.member] = f
+			all = append(all, f)
+		}
+		f.add(b)
+	}
+	return slices.DeleteFunc(all, func(f *flood) bool {
+		usualSize := f.pace.TimePerBatch() / f.pace.TimePerRecord()
+		return float64(f.largest) <= 2*usualSize || f.needed() <= f.lock
+	})
+}
+
+// floodsExplain reports whether each of some deliveries has expired while its member was busy with a flood.
+func floodsExplain(floods []*flood, deliveries []ledger.Abandoned) bool {
+	for _, d := range deliveries {
+		covers := func(f *flood) bool {
+			return f.member == d.Batch.Member && f.From <= d.Batch.Acquired && d.Batch.Acquired <= f.To
+		}
+		if d.Cause != ledger.CauseLockExpired || !slices.ContainsFunc(floods, covers) {
+			return false
+		}
+	}
+	return true
+}
+
+// withFloods makes sure that the findings of a topic name floods that go on, and suggest a batch size limit for them.
+func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Finding) []Finding {
+	var latest *flood
+	var batches int64
+	during := ledger.Span{Ongoing: true}
+	for _, f := range floods {
+		if f.To+f.lock >= v.End && f.lock >= t.Lock && !v.IsGone(f.member) {
+			latest = f
+			batches += f.batches
+			during = during.With(ledger.Span{From: f.From, To: v.End})
+		}
+	}
+	isHandled := func(f Finding) bool {
+		return f.span.Ongoing && (f.Kind == Poison || f.Kind != Outlier && f.Remedy != nil)
+	}
+	if batches < 2 || slices.ContainsFunc(found, isHandled) { // a single batch may have met a pause of its process
+		return found
+	}
+	i := slices.IndexFunc(found, func(f Finding) bool { return f.Kind == LockTooShort })
+	if i < 0 {
+		f := about(LockTooShort, t, during, "A backlog of %s comes in batches that take longer than the lock of %s.", name(t.Title()), duration(latest.lock))
+		f.Basis = Inferred
+		f.LockMs = latest.lock / 1000
+		f.Records = latest.largest
+		i = len(found)
+		found = append(found, f)
+	}
+	f := &found[i]
+	f.span.Ongoing = true
+	f.addEvidence("%s has got %s, which take %s at the earlier pace.", titleOf(latest.member.Client.ClientKey), count(latest.records, "record"), duration(latest.needed()))
+	suggestCap(v, t, f, recordsInLock(v, t, &latest.pace))
+	return found
+}
+
+// withoutBystanders leaves out the small batches that were late because their member worked on a far larger one. franz-go fetches
+// those ahead, and they say nothing about the size that fits the lock.
+func withoutBystanders(late []*ledger.LateBatch) []*ledger.LateBatch {
+	return slices.DeleteFunc(slices.Clone(late), func(small *ledger.LateBatch) bool {
+		return slices.ContainsFunc(late, func(large *ledger.LateBatch) bool {
+			overlaps := small.Acquired < large.Acquired+large.Hold && large.Acquired < small.Acquired+small.Hold
+			return large.Member == small.Member && overlaps && large.Records >= farSmaller*max(small.Records, 1)
+		})
+	})
+}

@@ -1,0 +1,38 @@
+package ledger
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+)
+
+// rulesSource is what a run of a proxy has said about where its rules are. That cannot change without a restart.
+type rulesSource struct{ noRules, inlineRules, rulesFile bool }
+
+func (s *rulesSource) noteRuleSets(sets []proxystatus.RuleSet) {
+	s.noRules = sets != nil && len(sets) == 0
+}
+
+func (s *rulesSource) noteRules(e *story.Event) {
+	var line struct{ Control struct{ File *string } }
+	switch err := json.Unmarshal(e.Line, &line); {
+	case err != nil, line.Control.File == nil:
+	case *line.Control.File == "":
+		s.inlineRules = true
+	default:
+		s.rulesFile = true
+	}
+}
+
+// ProxiesWithoutRulesFile returns the running proxies of a group that are known to have no rules file.
+func (v *View) ProxiesWithoutRulesFile(group string) (proxies []string) {
+	for proxy, s := range v.latestRuns(group) {
+		if s != nil && !v.hasEnded(s) && (s.noRules || s.inlineRules) && !s.rulesFile {
+			proxies = append(proxies, proxy)
+		}
+	}
+	slices.Sort(proxies)
+	return proxies
+}
