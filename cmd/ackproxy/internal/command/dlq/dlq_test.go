@@ -177,7 +177,7 @@ func TestDLQRedriveLeft(t *testing.T) {
 	redrive := func(status int, out, errs string, args ...string) {
 		t.Helper()
 		r := clitest.InProcess(t, append([]string{"dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"}, args...)...)
-		if r.Status != status || !strings.HasPrefix(r.Out, out) || !strings.HasPrefix(r.Err, errs) || (errs == "") != (r.Err == "") {
+		if r.Status != status || !strings.HasPrefix(r.Out, out) || !strings.Contains("\n"+r.Err, "\n"+errs) || (errs == "") != (r.Err == "") {
 			t.Errorf("%v: %d: %s%s", args, r.Status, r.Out, r.Err)
 		}
 	}

@@ -54,7 +54,7 @@ func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
 
 // printCommands prints for each row the command that comes next.
 func (i *inspection) printCommands(out io.Writer, rows []redrive.Row) {
-	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Without --dry-run, redrive returns them.")
+	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Run the dry run first: it says how to return them safely.")
 	for _, row := range rows[:min(len(rows), maxCommands)] {
 		if row.Mixed {
 			continue
