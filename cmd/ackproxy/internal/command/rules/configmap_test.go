@@ -1,16 +1,20 @@
 package rules
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
 const standInPods = `{"items": [
@@ -30,8 +34,20 @@ func standInKubectl(args []string) int {
 	var err error
 	switch {
 	case strings.HasPrefix(command, "--namespace=shop get configmap rules "):
+		if read("login") != nil {
+			fmt.Fprintln(os.Stderr, loginPrompt)
+			awaitInKubectl(func() bool { return read("login") == nil })
+		}
 		metadata := map[string]any{"resourceVersion": rules.Checksum(text), "annotations": map[string]string{"meta.helm.sh/release-name": "r"}}
-		err = json.NewEncoder(os.Stdout).Encode(map[string]any{"metadata": metadata, "data": map[string]string{rulesKey: string(text)}})
+		err = json.NewEncoder(os.Stdout).Encode(map[string]any{"metadata": metadata, "data": map[string]string{rulesKey: string(text), endedKey: string(read(endedKey))}})
+	case strings.HasPrefix(command, "--namespace=shop get pods ") && read("pods") != nil:
+		fmt.Printf("%s", read("pods"))
+	case strings.HasPrefix(command, "--namespace=shop annotate pods many-"):
+		err = os.WriteFile(path("annotated-"+args[3]), []byte(command), 0o600)
+		awaitInKubectl(func() bool { // a second process
+			calls, _ := filepath.Glob(path("annotated-*"))
+			return len(calls) > 1
+		})
 	case strings.HasPrefix(command, "--namespace=shop get pods "):
 		fmt.Print(standInPods)
 	case strings.HasPrefix(command, "--namespace=shop patch configmap rules ") && !strings.HasPrefix(string(text), "#"):
@@ -40,8 +56,14 @@ func standInKubectl(args []string) int {
 	case strings.HasPrefix(command, "--namespace=shop patch configmap rules "):
 		var patch struct{ Metadata, Data map[string]string }
 		written, _ := os.ReadFile(strings.TrimPrefix(args[len(args)-1], "--patch-file="))
-		if err = json.Unmarshal(written, &patch); err == nil && patch.Metadata["resourceVersion"] == rules.Checksum(text) {
-			err = os.WriteFile(path("rules.yaml"), []byte(patch.Data[rulesKey]), 0o600)
+		err = json.Unmarshal(written, &patch)
+		if len(patch.Data) > 1 && read("one-key") != nil {
+			err = fmt.Errorf("denied by a policy")
+		}
+		for key, value := range patch.Data {
+			if err == nil && patch.Metadata["resourceVersion"] == rules.Checksum(text) {
+				err = os.WriteFile(path(key), []byte(value), 0o600)
+			}
 		}
 	case strings.HasPrefix(command, "--namespace=shop annotate pods pod-a "):
 		err = os.WriteFile(path("mounted"), text, 0o600)
@@ -57,24 +79,108 @@ func standInKubectl(args []string) int {
 	return 0
 }
 
-func TestConfigMap(t *testing.T) {
-	t.Parallel()
-	file := rulesFile(t, noRules)
-	dir := filepath.Dir(file)
+const loginPrompt = "To sign in, enter the code ABCD"
+
+func awaitInKubectl(done func() bool) {
+	for deadline := time.Now().Add(testkit.Patience); !done(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			os.Exit(1)
+		}
+	}
+}
+
+// mockCluster is the directory of standInKubectl.
+type mockCluster struct {
+	*testing.T
+	dir string
+}
+
+func newMockCluster(t *testing.T) mockCluster {
+	dir := filepath.Dir(rulesFile(t, noRules))
 	program, _ := os.Executable()
 	if err := os.Symlink(program, filepath.Join(dir, "kubectl")); err != nil {
 		t.Fatal(err)
 	}
-	run := func(args ...string) outcome {
-		cmd := clitest.Command(t, append(args, patiently)...)
-		cmd.Env = append(cmd.Env, "PATH="+dir, "KUBECONFIG="+dir)
-		text, _ := cmd.CombinedOutput()
-		return outcome{cmd.ProcessState.ExitCode(), string(text)}
+	return mockCluster{t, dir}
+}
+
+func (c mockCluster) write(name, text string) {
+	if err := os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o600); err != nil {
+		c.Fatal(err)
 	}
+}
+
+func (c mockCluster) command(args ...string) *exec.Cmd {
+	cmd := clitest.Command(c.T, append(args, patiently)...)
+	cmd.Env = append(cmd.Env, "PATH="+c.dir, "KUBECONFIG="+c.dir)
+	return cmd
+}
+
+func (c mockCluster) run(args ...string) outcome {
+	cmd := c.command(args...)
+	text, _ := cmd.CombinedOutput()
+	return outcome{cmd.ProcessState.ExitCode(), string(text)}
+}
+
+func TestLoginPromptIsShown(t *testing.T) {
+	t.Parallel()
+	c := newMockCluster(t)
+	c.write("login", "needed")
+	cmd := c.command("pause", "payouts", "--configmap", "shop/rules", "--dry-run")
+	stderr, _ := cmd.StderrPipe()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	first, _ := bufio.NewReader(stderr).ReadString('\n')
+	if err := os.Remove(filepath.Join(c.dir, "login")); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); err != nil || first != loginPrompt+"\n" {
+		t.Errorf("got %q and %v, want the prompt while kubectl waits, and then success", first, err)
+	}
+}
+
+func TestManyPodsAreAnnotatedInParallel(t *testing.T) {
+	t.Parallel()
+	const pods = 350
+	const spec = `"spec": {"volumes": [{"name": "v", "configMap": {"name": "rules"}}], "containers": [{"volumeMounts": [{"name": "v"}]}]}`
+	items := []string{`{"metadata": {"name": "many-old", "deletionTimestamp": "2020-01-01T00:00:00Z"}, ` + spec + "}"}
+	for i := range pods {
+		items = append(items, fmt.Sprintf(`{"metadata": {"name": "many-%d"}, %s}`, i, spec))
+	}
+	c := newMockCluster(t)
+	c.write("pods", `{"items": [`+strings.Join(items, ",")+"]}")
+	got := c.run("pause", "payouts", "--configmap", "shop/rules")
+	got.want(t, 0, "terminating pods keep their earlier rules until they have stopped: many-old")
+	annotated := 0
+	calls, _ := filepath.Glob(filepath.Join(c.dir, "annotated-*"))
+	for _, call := range calls {
+		annotated += strings.Count(textOf(t, call), "many-")
+	}
+	if annotated != pods || strings.Contains(got.text, "not all pods") {
+		t.Errorf("%d pods were annotated, want %d, by processes that overlap:\n%s", annotated, pods, got.text)
+	}
+}
+
+func TestConfigMapThatRefusesTheRecord(t *testing.T) {
+	t.Parallel()
+	c := newMockCluster(t)
+	c.write("one-key", "only")
+	c.run("pause", "payouts", "--configmap", "shop/rules").want(t, 0)
+	c.run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "cannot be recorded (kubectl patch: denied by a policy)", "In force on pod-a.")
+}
+
+func TestConfigMap(t *testing.T) {
+	t.Parallel()
+	c := newMockCluster(t)
+	file, run := filepath.Join(c.dir, rulesKey), c.run
 	run("pause", "payouts", "--wait", "--configmap", "shop/rules").want(t, 0, "warning: Helm manages the ConfigMap shop/rules", "No member holds a record of the group on pod-a.")
 	run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "In force on pod-a.")
 	if got, want := textOf(t, file), "# somebody else\n"+noRules; got != want {
 		t.Errorf("the ConfigMap has %q, want %q", got, want)
+	}
+	if got := textOf(t, file+rules.EndedSuffix); !strings.Contains(got, "pause:payouts") {
+		t.Errorf("the key %s has %q, want the ended pause", endedKey, got)
 	}
 	run("pause", "payouts", "--configmap", "shop/missing").want(t, 1, "ConfigMap shop/missing: kubectl get: not found")
 }

@@ -177,7 +177,7 @@ func (e *edit) open(cmd *cobra.Command) error {
 	own := atPort
 	switch {
 	case e.configMap != "":
-		m, err := newConfigMap(e.configMap, e.context, e.out.warn)
+		m, err := newConfigMap(e.configMap, e.context, e.out.warn, cmd.ErrOrStderr())
 		if err != nil {
 			return err
 		}
