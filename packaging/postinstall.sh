@@ -16,6 +16,12 @@ if [ -e "$config.keep-audit-files" ]; then
   rm "$config.keep-audit-files"
 fi
 
+# Commands edit the rules file, and users may already have one. So the package does not own it.
+rules=${config%/*}/rules.yaml
+if [ ! -e "$rules" ] && [ ! -L "$rules" ]; then
+  (umask 022 && mkdir -p "${rules%/*}" && echo 'rules: []' >"$rules")
+fi
+
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
 fi

@@ -90,3 +90,17 @@ func TestRetentionOfTheDeb(t *testing.T) {
 		})
 	}
 }
+
+func TestRulesFileOfTheDeb(t *testing.T) {
+	const rulesFile, own = "/etc/ackproxy/rules.yaml", "rules: [] # ours\n"
+	m, deb := newMachine(t), artifact(t, "*_ARCH.deb")
+	_, config := m.install(deb)
+	if rules := run(t, m.root, "cat", m.root+rulesFile); !strings.Contains(config, "\nrules: "+rulesFile) || !strings.HasPrefix(rules, "rules: []") {
+		t.Errorf("a new installation has the rules %q, want an empty list that the configuration names:\n%s", rules, config)
+	}
+	write(t, m.root+rulesFile, own)
+	m.install(deb)
+	if rules := run(t, m.root, "cat", m.root+rulesFile); !strings.Contains(rules, "# ours") {
+		t.Errorf("after an upgrade, the rules are %q, want %q", rules, own)
+	}
+}

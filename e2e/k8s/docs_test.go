@@ -56,6 +56,7 @@ func TestDocs(t *testing.T) {
 		run(t, "", "kubectl delete --ignore-not-found -f examples/kubernetes/orders.yaml")
 		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca audit-writer dlq-writer")
 		run(t, "", "kubectl delete secret --ignore-not-found audit-reader --namespace ackproxy")
+		run(t, "", "kubectl delete configmap --ignore-not-found ackproxy-rules")
 		run(t, "", "kubectl label namespace default ackproxy.io/inject-")
 		run(t, "", "kubectl annotate namespace default ackproxy.io/ca- ackproxy.io/protocol-variable- ackproxy.io/config-")
 		run(t, "", "helm uninstall inject --namespace ackproxy --ignore-not-found")

@@ -218,7 +218,7 @@ func recipe(t *testing.T) {
 	run(t, "", "kubectl", "run", "early", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=true")
 	run(t, "", "kubectl", "run", "misspelled", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=True")
 	t.Cleanup(func() {
-		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/kafka-ca", "--cascade=foreground", "--timeout", "120s")
+		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/kafka-ca", "configmap/ackproxy-rules", "--cascade=foreground", "--timeout", "120s")
 		run(t, "", "helm", "uninstall", "inject", "--namespace", "ackproxy", "--wait", "--cascade", "foreground")
 	})
 	paste(t, dir, "helm upgrade --install")

@@ -1,0 +1,21 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Without a rules file, the command that report prints in an incident needs a restart.
+func TestEachFirstSetupHasARulesFile(t *testing.T) {
+	t.Parallel()
+	firstRun := regexp.MustCompile(`(?ms)\A.*?^(ackproxy run |helm upgrade |docker run ).*?^` + "```")
+	for page, want := range map[string]string{
+		"README.md": "--rules", "docs/sidecar.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
+		"docs/dead-letters.md": "--rules", "docs/docker.md": "ACKPROXY_RULES", "docs/kubernetes.md": "ackproxy.io/rules",
+	} {
+		if setup := firstRun.FindString(readFromRoot(t, page)); !strings.Contains(setup, "rules: []") || !strings.Contains(setup, want) {
+			t.Errorf("%s: want its first setup to create a rules file, and to name it with %s", page, want)
+		}
+	}
+}
