@@ -143,6 +143,7 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestAlerts ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRulesInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPauseInPods ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRolloutAfterResume ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
 
@@ -191,8 +192,8 @@ withhold: ## withhold random acknowledgements for SECONDS (600), and compare the
 	go run ./e2e/run withhold -seconds $(SECONDS)
 
 .PHONY: rules
-rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (35 minutes)
-	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches|FitTheLock|AtTheirEdges)' ./e2e
+rules: ## measure with each client what rules save, cost, pause and limit, beside groups without a proxy (45 minutes)
+	go test -tags rules -v -count 1 -timeout 90m -run 'TestRules(Table|PartialOutage|Rate|CommitEach|CleanStop|ForFetches|FitTheLock|SlowStart|AtTheirEdges)' ./e2e
 
 .PHONY: advice
 advice: ## paste each kind of command that report suggests, and compare the outcome with a control group (6 minutes)

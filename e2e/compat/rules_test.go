@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 const (
 	withoutFetchRules release = "0075d1fb" // 0.7.0 has rules, but none for fetches
 	withoutEasing     release = "ea168f14" // 0.8.0
+	withoutEndedRules release = "977c9831" // 0.9.0
 )
 
 // newerRules has, for a release, a rule with each word that the next one has added.
@@ -33,6 +35,7 @@ var newerRules = map[release][]string{
 		"- {name: x, match: {group: g, type: fetch}, do: {fit_lock: true}}",
 		"- {name: x, match: {group: g, type: fetch}, do: {pause: true, ease: false}}",
 	},
+	withoutEndedRules: {"- {name: x, match: {group: g, type: fetch}, do: {rate_per_member: 3, ease: false}}"},
 }
 
 // The manual says what those releases do with the newer words.
@@ -69,6 +72,40 @@ func refusesNewerRules(t *testing.T, old string, rules []string) {
 	if err := g.Restart(rig.ctx); err == nil {
 		t.Error("the release starts with a newer word in its rules, want it refused")
 	}
+}
+
+// 0.9.0 starts beside the record of ended rules, takes nothing from it, and its commands leave it alone.
+func TestOlderReleaseIgnoresEndedRules(t *testing.T) {
+	t.Parallel()
+	testenv.Needs(t, "builds of the releases")
+	const original = "# ours\nrules: []\n"
+	old := withoutEndedRules.program(t)
+	rig := newRig(t)
+	file := write(t, filepath.Join(rig.dir, "rules.yaml"), original)
+	g := rig.start(old, "--rules", file)
+	pauseAndResume := func(program string) (resumed, record string) {
+		output(t, rig.dir, program, "pause", "billing", "--force", "--admin", g.Admin, "--timeout=1m")
+		resumed = output(t, rig.dir, program, "resume", "billing", "--admin", g.Admin, "--timeout=1m", "-o", "json")
+		if rules, _ := os.ReadFile(file); string(rules) != original {
+			t.Errorf("%s leaves the rules %q, want %q", program, rules, original)
+		}
+		text, err := os.ReadFile(file + ".ended")
+		check(t, err)
+		return resumed, string(text)
+	}
+	resumed, record := pauseAndResume(current(t))
+	if !strings.Contains(resumed, "applies no slow start") {
+		t.Errorf("want a warning about the older proxy: %s", resumed)
+	}
+	check(t, g.Stop())
+	check(t, g.Restart(rig.ctx))
+	if status := output(t, rig.dir, current(t), "status", "--admin", g.Admin, "-o", "json"); !strings.Contains(status, `"stale":false,"in_force":[]}`) {
+		t.Errorf("want no rule, and no sign of the record: %s", status)
+	}
+	if _, after := pauseAndResume(old); after != record {
+		t.Errorf("the older commands leave the record %q, want %q", after, record)
+	}
+	check(t, g.Stop())
 }
 
 // 0.8.0 reads a log with the newer reasons and fields. It names the pause, and leaves out the rest.
