@@ -47,8 +47,8 @@ func deadLetterNote(r *findings.Report) string {
 	var records int64
 	groups := map[string]bool{}
 	for _, t := range r.Topics {
-		if t.Balance.DeadLetter > 0 {
-			records += t.Balance.DeadLetter
+		if t.DeadLettered > 0 {
+			records += t.DeadLettered
 			groups[t.Group] = true
 		}
 	}
