@@ -79,6 +79,7 @@ var errorPlaces = []struct{ match, phase, key string }{
 	{"api: Produce", "request", "error"},
 	{"api: Produce", "response", "error"},
 	{"api: Metadata", "request", "error"},
+	{"api: ShareFetch", "request", "fetch_error"}, // last, so that an error with only a topic still goes to Produce
 }
 
 // UseError replaces Error and Phase with a scenario, which has the error at the first place where brokers send it. It
