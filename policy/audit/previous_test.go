@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -108,5 +109,23 @@ func TestWrittenIsOnDisk(t *testing.T) {
 	stop(t, a)
 	if n, waits := written(), metric(t, reg, "ackproxy_audit_queue_bytes", "audit"); n != 101 || waits != 0 || len(d.lines()) != 101 {
 		t.Errorf("%v events written, %v bytes wait, and there are %d lines", n, waits, len(d.lines()))
+	}
+}
+
+// TestPreviousOnStdout is not parallel, because only one log of a process can have standard output.
+func TestPreviousOnStdout(t *testing.T) {
+	var out buffer
+	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Stdout, W: &out}}, Digest: Digest{Every: time.Minute}}
+	first := opened(t, cfg)
+	stop(t, first)
+	linesOfFirst := len(out.lines())
+	stop(t, opened(t, cfg))
+	e, err := ParseLine([]byte(out.lines()[linesOfFirst]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := Previous{Sink: Stdout, Ended: Stopped, Stream: first.id, Seq: uint64(linesOfFirst)}
+	if got := e.Control.Previous; len(got) != 1 || got[0] != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

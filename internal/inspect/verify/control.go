@@ -136,13 +136,7 @@ func (v *Verifier) link(r *run) {
 // findOlder sets run.older. Rotation removes the oldest file first. So if a log has one writer at a time, and has lines of
 // an older run, no line of a later run can have expired.
 func (v *Verifier) findOlder() {
-	byLog := map[*Log][]*run{}
-	for _, r := range v.runs {
-		if r.lines > 0 && !r.log().Topic {
-			byLog[r.log()] = append(byLog[r.log()], r)
-		}
-	}
-	for _, runs := range byLog {
+	for _, runs := range v.runsByWriter() {
 		slices.SortStableFunc(runs, func(a, b *run) int {
 			return cmp.Or(cmp.Compare(a.first.written, b.first.written), cmp.Compare(a.last.written, b.last.written))
 		})
@@ -157,4 +151,30 @@ func (v *Verifier) findOlder() {
 			}
 		}
 	}
+}
+
+// writer is a log, or the part of it that one instance has written.
+type writer struct {
+	log      *Log
+	instance string
+}
+
+// runsByWriter groups the runs outside topics. A log collector mixes the standard output of many instances, so there
+// each instance has a group of its own.
+func (v *Verifier) runsByWriter() map[writer][]*run {
+	runs := slices.DeleteFunc(slices.Clone(v.runs), func(r *run) bool { return r.lines == 0 || r.log().Topic })
+	hasStdout, isSink := map[*Log]bool{}, map[*Log]bool{}
+	for _, r := range runs {
+		hasStdout[r.log()] = hasStdout[r.log()] || r.mayRepeat()
+		isSink[r.log()] = isSink[r.log()] || r.native()
+	}
+	groups := map[writer][]*run{}
+	for _, r := range runs {
+		w := writer{log: r.log()}
+		if hasStdout[w.log] && !isSink[w.log] {
+			w.instance = r.instance()
+		}
+		groups[w] = append(groups[w], r)
+	}
+	return groups
 }

@@ -61,3 +61,15 @@ func TestTornEnvelope(t *testing.T) {
 	}
 	judged(t, "ok", save(t, slices.Concat(lines[:at], []string{lines[at][:400]}, wrapped[at:])))
 }
+
+func TestLostRunAmongOtherPods(t *testing.T) {
+	f := newFleet(t)
+	other := stopped(workHours(f.start("other", "stdout", hour(0), nil), 1, 12))
+	first := stopped(workHours(f.start("billing", "stdout", hour(0), nil), 1, 3))
+	second := stopped(workHours(f.start("billing", "stdout", hour(4), first), 5, 7))
+	third := stopped(workHours(f.start("billing", "stdout", hour(8), second), 9, 11))
+	export := func(lines []string) string { return save(t, searchResponse(inEnvelopes(lines))) }
+	judged(t, "ok", export(linesOf(other, first, second, third)))
+	judged(t, "ok", export(linesOf(other, second, third))) // as after the index's retention
+	judged(t, "missing", export(linesOf(other, first, third)))
+}
