@@ -54,4 +54,6 @@
       : variables.bypassing != [] ? ['the address of Kafka is also in ' + variables.bypassing.join(', ') + ', which bypasses the sidecar. In env, write $(' + variables.variable + ') in its place'] : [])
     + (size(variables.springValues) > size(variables.springElsewhere) && !(variables.spring in variables.candidates)
       ? [variables.spring + ' cannot be compared with ' + variables.variable + ', so Spring may bypass the sidecar. If both name the same brokers, set it to $(' + variables.variable + ') in env'] : [])
+    + (variables.springElsewhere != []
+      ? [variables.spring + ' has another address than ' + variables.variable + ', so Spring bypasses the sidecar. If both name the same cluster, set it to $(' + variables.variable + ') in env'] : [])
 {{- end }}

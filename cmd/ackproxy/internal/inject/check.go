@@ -77,6 +77,7 @@ func (p *pod) warnings() (all []string) {
 	warn(!p.hosts && p.bypassed(),
 		"an init container or an argument has the address of Kafka, and goes round the sidecar. In a container, write $("+p.variable+") there")
 	all = append(all, p.others.warnings(p.variable)...)
+	all = append(all, p.mountedFileWarnings()...)
 	warn(slices.ContainsFunc(p.clients, p.hidesProtocol),
 		"the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable")
 	warn(!p.servesTLS() && slices.ContainsFunc(p.clients, p.keepsTLS),

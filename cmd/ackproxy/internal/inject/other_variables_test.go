@@ -30,7 +30,7 @@ func TestOtherVariablesInConfigMapsAndSecrets(t *testing.T) {
 		{"envFrom: [{configMapRef: {name: both}}, {secretRef: {name: tls}}]", true, "SASL_SSL was not changed"},
 		{"envFrom: [" + kafka + ", {prefix: SPRING_, configMapRef: {name: kafka}}]", true, ""},
 		{"envFrom: [" + kafka + "], env: [{name: " + springVariable + ", valueFrom: {secretKeyRef: {name: secret, key: SERVERS}}}]", true, ""},
-		{"envFrom: [" + kafka + ", {configMapRef: {name: other}}]", false, ""},
+		{"envFrom: [" + kafka + ", {configMapRef: {name: other}}]", false, "so Spring bypasses the sidecar"},
 		{"envFrom: [{configMapRef: {name: both}}, {secretRef: {name: unseen}}]", false, "also in " + springVariable},
 		{"envFrom: [" + kafka + ", {prefix: MY_, secretRef: {name: secret}}]", false, "also in MY_SERVERS"},
 		{"envFrom: [" + kafka + ", {configMapRef: {name: other}}], env: [{name: JOINED, value: '$(HOST):1'}]", false, "also in JOINED"},
