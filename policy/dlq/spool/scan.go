@@ -48,8 +48,33 @@ func scan(path string, m marker, last bool, each func(e Entry, at int64)) (found
 	return scanFile(file, info.Size(), m, last, each)
 }
 
-// scanFile is like scan, for the first size bytes of an open file.
-func scanFile(file io.ReaderAt, size int64, m marker, last bool, each func(e Entry, at int64)) (found scanned, err error) {
+// scanFile is like scan, for the first size bytes of an open file. It fails if any read has failed: bytes that were not read
+// prove neither damage nor a torn write, and callers discard both.
+func scanFile(file io.ReaderAt, size int64, m marker, last bool, each func(e Entry, at int64)) (scanned, error) {
+	checked := &checkedReader{file: file}
+	found, err := scanSegment(checked, size, m, last, each)
+	if checked.err != nil {
+		return scanned{}, checked.err
+	}
+	return found, err
+}
+
+// checkedReader remembers the first read error.
+type checkedReader struct {
+	file io.ReaderAt
+	err  error
+}
+
+// ReadAt implements io.ReaderAt.
+func (r *checkedReader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := r.file.ReadAt(p, offset)
+	if r.err == nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
+}
+
+func scanSegment(file io.ReaderAt, size int64, m marker, last bool, each func(e Entry, at int64)) (found scanned, err error) {
 	s := &scanner{r: file, size: size, marker: m}
 	at := int64(len(magic))
 	if !s.head() {
@@ -76,7 +101,7 @@ func scanFile(file io.ReaderAt, size int64, m marker, last bool, each func(e Ent
 	}
 }
 
-// scanner searches a segment for entries.
+// scanner searches a segment for entries. Its results count only if scanFile has seen no read error.
 type scanner struct {
 	r      io.ReaderAt
 	size   int64
