@@ -28,23 +28,33 @@ type ClientOptions struct {
 
 // Client is the client side of TLS. It always verifies the server.
 type Client struct {
-	options ClientOptions
-	store   store
+	options   ClientOptions
+	onlyTLS13 bool
+	store     store
 }
 
 // NewClient reads the files. All of them must be valid. It returns joined *Error.
-func NewClient(options ClientOptions) (*Client, error) { return newClient(options, time.Now) }
+func NewClient(options ClientOptions) (*Client, error) { return NewClientWith(options, Extras{}) }
 
-func newClient(o ClientOptions, now func() time.Time) (*Client, error) {
+// NewClientWith is like NewClient, with the settings of a properties file.
+func NewClientWith(options ClientOptions, extras Extras) (*Client, error) {
+	return newClient(options, extras, time.Now)
+}
+
+func newClient(o ClientOptions, extras Extras, now func() time.Time) (*Client, error) {
 	if (o.Cert == "") != (o.Key == "") {
 		return nil, &Error{Key: "cert", Problem: "cert and key belong together", Hint: "set both or neither"}
 	}
 	if info, err := os.Stat(o.Principals); o.Principals != "" && (err != nil || !info.IsDir()) {
 		return nil, &Error{Key: "principals", Problem: o.Principals + " is not a directory", Hint: "it needs a directory for each principal, with tls.crt and tls.key"}
 	}
-	c := &Client{options: o}
+	c := &Client{options: o, onlyTLS13: extras.OnlyTLS13}
 	c.store = store{build: build, tell: o.Tell, now: now, every: lookEvery,
-		files: sources{cert: source{key: "cert", path: o.Cert}, key: source{key: "key", path: o.Key}, ca: source{key: "ca", path: o.CA}}}
+		files: sources{
+			cert: source{key: "cert", path: o.Cert, secrets: extras.Cert},
+			key:  source{key: "key", path: o.Key, secrets: extras.Key},
+			ca:   source{key: "ca", path: o.CA, secrets: extras.CA},
+		}}
 	if wrong := c.store.open(); wrong != nil {
 		return nil, errors.Join(wrong...)
 	}
@@ -83,6 +93,9 @@ func (c *Client) OnlyPrincipals() bool { return c.options.Cert == "" && c.option
 func (c *Client) Config(host string) *tls.Config {
 	config := c.store.newest().config.Clone()
 	config.ServerName = cmp.Or(c.options.ServerName, host)
+	if c.onlyTLS13 {
+		config.MinVersion = tls.VersionTLS13
+	}
 	if c.options.CA != "" && config.ServerName != "" {
 		config.InsecureSkipVerify = true // VerifyConnection replaces the check
 		config.VerifyConnection = verifyServer(config.RootCAs, config.ServerName)

@@ -12,6 +12,7 @@ import (
 // source is a file that a setting names.
 type source struct {
 	key, path string // path is empty if there is no file
+	secrets   Secrets
 	data      []byte
 	err       error // why the file cannot be read
 }
@@ -51,8 +52,7 @@ func (s *sources) read() stamp {
 		before := s.stamp()
 		for _, file := range s.all() {
 			if file.path != "" {
-				file.data, file.err = files.Read(file.path)
-				file.data = normalizePEM(file.data)
+				file.data, file.err = file.readPEM(file == &s.ca)
 			}
 		}
 		if before.equal(s.stamp()) {
@@ -60,6 +60,17 @@ func (s *sources) read() stamp {
 		}
 	}
 	return stamp{}
+}
+
+func (f *source) readPEM(isTrustStore bool) (data []byte, err error) {
+	if f.secrets.Inline != "" {
+		return f.secrets.toPEM([]byte(f.secrets.Inline), isTrustStore)
+	}
+	data, err = files.Read(f.path)
+	if err != nil {
+		return nil, err
+	}
+	return f.secrets.toPEM(data, isTrustStore)
 }
 
 var pemBoundary = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
