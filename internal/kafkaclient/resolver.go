@@ -35,6 +35,7 @@ type resolver struct {
 	seeds    []string
 	opts     []kgo.Opt // for a client that does not use the resolver
 	connect  connectFunc
+	refusals *diagnoser
 	monitor  *failover.Monitor
 	latest   atomic.Pointer[listing]
 }
@@ -47,8 +48,8 @@ type listing struct {
 	cluster failover.Cluster
 }
 
-func newResolver(up *Upstream, seeds []string, opts []kgo.Opt, connect connectFunc) *resolver {
-	r := &resolver{upstream: up, seeds: seeds, opts: slices.Clip(opts)}
+func newResolver(up *Upstream, seeds []string, opts []kgo.Opt, connect connectFunc, refusals *diagnoser) *resolver {
+	r := &resolver{upstream: up, seeds: seeds, opts: slices.Clip(opts), refusals: refusals}
 	r.connect = func(ctx context.Context, address string) (net.Conn, error) {
 		if !slices.Contains(seeds, address) {
 			return connect(ctx, address)
@@ -114,6 +115,9 @@ func (r *resolver) remember(l *listing) {
 // findBroker returns the address of a broker that has just answered.
 func (r *resolver) findBroker(ctx context.Context) (string, error) {
 	l, err := r.refresh(ctx)
+	if explained, ok := errors.AsType[*SecurityError](err); ok {
+		return "", explained
+	}
 	if refused, ok := errors.AsType[*refusal](err); ok {
 		return refused.address, nil // the library explains a refusal best if it gets that itself
 	}
@@ -208,9 +212,12 @@ func (r *resolver) ask(ctx context.Context, address string) (*listing, error) {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s has not answered: %w", address, ctx.Err())
 	case dialErr != nil:
+		if explained := r.refusals.fromError(address, dialErr); explained != nil {
+			return nil, explained
+		}
 		return nil, dialErr
 	}
-	return nil, &refusal{err, address}
+	return nil, &refusal{r.refusals.explain(ctx, address, err), address}
 }
 
 func (r *resolver) listingOf(from string, answer *kmsg.MetadataResponse) *listing {

@@ -2,13 +2,17 @@ package kafkaclient
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient/clientprops"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -27,6 +31,8 @@ type SASL struct {
 	Audience         string `yaml:"audience" help:"audience to ask token_url for"`
 	Extensions       string `yaml:"extensions" help:"OAUTHBEARER: SASL extensions, as in logicalCluster=lkc-1,identityPoolId=pool-1"`
 	AWSRegion        string `yaml:"aws_region" expand:"text" help:"OAUTHBEARER: authenticate to Amazon MSK in this region with IAM, with the AWS credentials of the pod or machine"`
+
+	properties *clientprops.File // has the password, instead of PasswordFile; may be nil
 }
 
 const oauthBearer = "OAUTHBEARER"
@@ -71,13 +77,9 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	if s.Mechanism == oauthBearer {
 		return s.oauth()
 	}
-	readPassword, err := secretFile("password", s.PasswordFile)
+	auth, err := s.passwordSource()
 	if err != nil {
 		return nil, err
-	}
-	auth := func(ctx context.Context) (scram.Auth, error) {
-		password, err := readPassword(ctx)
-		return scram.Auth{User: s.Username, Pass: password}, err
 	}
 	switch s.Mechanism {
 	case "SCRAM-SHA-256":
@@ -86,9 +88,44 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 		return scram.Sha512(auth), nil
 	}
 	return plain.Plain(func(ctx context.Context) (plain.Auth, error) {
-		password, err := readPassword(ctx)
-		return plain.Auth{User: s.Username, Pass: password}, err
+		current, err := auth(ctx)
+		return plain.Auth{User: current.User, Pass: current.Pass}, err
 	}), nil
+}
+
+// passwordSource returns a function that gives the current username and password.
+func (s *SASL) passwordSource() (func(context.Context) (scram.Auth, error), error) {
+	if s.properties != nil {
+		return passwordInProperties(s.properties), nil
+	}
+	readPassword, err := secretFile("password", s.PasswordFile)
+	return func(ctx context.Context) (scram.Auth, error) {
+		password, err := readPassword(ctx)
+		return scram.Auth{User: s.Username, Pass: password}, err
+	}, err
+}
+
+// passwordInProperties reads a properties file again for each authentication, so that a new password needs no restart. The last
+// credentials serve while the file is unreadable or broken, or describes another cluster, protocol or mechanism.
+func passwordInProperties(loaded *clientprops.File) func(context.Context) (scram.Auth, error) {
+	credentialOf := func(s *clientprops.SASL) credential[scram.Auth] {
+		return credential[scram.Auth]{value: scram.Auth{User: s.Username, Pass: s.Password, IsToken: s.IsToken}, expires: time.Now().Add(forever)}
+	}
+	reread := func(context.Context) (none credential[scram.Auth], err error) {
+		data, err := files.Read(loaded.Path)
+		if err != nil {
+			return none, err
+		}
+		current, mistakes, _ := clientprops.Parse(loaded.Path, data, clientprops.Overrides{CA: true, Certificate: true, ServerName: true})
+		sameCluster := slices.Equal(current.Bootstrap, loaded.Bootstrap) || SharesAddress(current.Bootstrap, loaded.Bootstrap)
+		sameProtocol := (current.TLS == nil) == (loaded.TLS == nil) && current.SASL != nil && current.SASL.Mechanism == loaded.SASL.Mechanism
+		if len(mistakes) > 0 || !sameCluster || !sameProtocol {
+			return none, errors.New("the file no longer describes this connection")
+		}
+		return credentialOf(current.SASL), nil
+	}
+	cache := &credentialCache[scram.Auth]{fetch: reread, cached: credentialOf(loaded.SASL)}
+	return cache.get
 }
 
 func unreadableSecret(name string, err error) error {

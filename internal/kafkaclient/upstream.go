@@ -1,6 +1,7 @@
 package kafkaclient
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,27 +13,39 @@ type Upstream struct {
 	Nodes       map[int32]string // addresses that replace those that brokers advertise
 	HostPattern string           // the same for all other brokers, with {id} for the node id
 	TLS         *TLS             // nil: plain text
+
+	defaults []Defaults
 }
 
 // Resolve returns the cluster with what it takes from the upstream, which may be nil. Without a bootstrap, the cluster
 // is the upstream, and has its TLS unless it has its own. A cluster that shares a bootstrap address with the upstream
 // finds and checks the brokers as the proxy does, but never borrows its certificate.
+//
+// A cluster also inherits the settings of kafka_client, but only if it shares an address with them.
 func (c Cluster) Resolve(up *Upstream) Cluster {
 	if up == nil {
 		return c
 	}
+	borrowsTLS := len(c.Bootstrap) == 0 && c.TLS == nil
 	if len(c.Bootstrap) == 0 {
-		if c.Bootstrap = up.Bootstrap; c.TLS == nil {
-			c.TLS = up.TLS
-		}
+		c.Bootstrap = up.Bootstrap
 	}
 	seeds, _, _ := c.Seeds() // Options reports the error
-	if !slices.ContainsFunc(seeds, up.hasSeed) {
+	defaults := up.defaultsFor(seeds)
+	if defaults != nil {
+		c = c.inherit(defaults)
+	} else if len(up.defaults) > 0 {
+		c.defaultsBelongTo = strings.Join(up.defaults[0].Bootstrap, ",")
+	}
+	if borrowsTLS {
+		c.TLS = c.TLS.or(up.TLS)
+	}
+	if !up.has(seeds) {
 		return c
 	}
 	c.upstream = up
-	if c.TLS == nil && up.TLS != nil { // that address does not speak plain text
-		c.TLS = &TLS{CA: up.TLS.CA}
+	if c.TLS == nil { // if the upstream uses TLS, that address does not speak plain text
+		c.TLS = up.TLS.trustOnly()
 	}
 	if c.TLS != nil && c.TLS.ServerName == "" && up.TLS != nil {
 		c.TLS = new(*c.TLS)
@@ -41,8 +54,9 @@ func (c Cluster) Resolve(up *Upstream) Cluster {
 	return c
 }
 
-func (u *Upstream) hasSeed(address string) bool {
-	return slices.ContainsFunc(u.Bootstrap, func(seed string) bool { return strings.EqualFold(seed, address) })
+// has reports whether one of some addresses is a configured address of the upstream.
+func (u *Upstream) has(addresses []string) bool {
+	return SharesAddress(u.Bootstrap, addresses) || SharesAddress(slices.Collect(maps.Values(u.Nodes)), addresses)
 }
 
 func (u *Upstream) overridesAddresses() bool {

@@ -1,0 +1,95 @@
+package clientprops
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const (
+	head = "bootstrap.servers=a:1, SASL_SSL://b:2\nsecurity.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n"
+	jaas = "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"u\" "
+)
+
+func TestPasswords(t *testing.T) {
+	for text, want := range map[string]string{
+		jaas + `password="p";`:                          "p",
+		jaas + "\\\n   password='p \"q\"' ; ":           `p "q"`,
+		jaas + "\\\r\n\tpassword=\"p\";\r\n":            "p",
+		jaas + `password=bare-word_1;`:                  "bare-word_1",
+		jaas + `/* old */ password="a//b;#c=d"; // ok`:  "a//b;#c=d",
+		jaas + `password="${HOME}";`:                    "${HOME}",
+		jaas + `password="a\\\\b\\"c\\101";`:            `a\b"cA`,
+		jaas + `password="a\qb";`:                       "aqb",
+		jaas + `password="\u00e4";`:                     "ä",
+		jaas + "password=\"\xe4\";":                     "ä",
+		jaas + `password="ä";`:                          "Ã¤",
+		"# comment \\\n" + jaas + `password="p";`:       "p",
+		jaas + "password=old;\n" + jaas + "password=p;": "p",
+		"sasl.username=u\nsasl.password=a\\n\"ä#${x} ":  `a\n"ä#${x}`,
+		"sasl.password = p\\\nsasl.username=u":          `p\`,
+		"client.id=\\u12\n" + jaas + "password=p;":      "p",
+	} {
+		file, mistakes, _ := Parse("f", []byte(head+text), Overrides{})
+		if len(mistakes) > 0 {
+			t.Errorf("%q: %v, want no mistake", text, mistakes[0])
+			continue
+		}
+		if *file.SASL != (SASL{Mechanism: "PLAIN", Username: "u", Password: want}) || !slices.Equal(file.Bootstrap, []string{"a:1", "b:2"}) {
+			t.Errorf("%q: %+v at %v, want the password %q at a:1 and b:2", text, file.SASL, file.Bootstrap, want)
+		}
+	}
+}
+
+func TestMistakes(t *testing.T) {
+	const good = head + jaas + "password=\"SECRET\";\n"
+	for line, c := range map[string]struct {
+		want     string
+		solvedBy Overrides
+	}{
+		"sasl.mechanism=GSSAPI":                                    {"kafka_client: {sasl:", Overrides{SASL: true}},
+		"sasl.mechanism=OAUTHBEARER":                               {"token_url", Overrides{SASL: true}},
+		"sasl.mechanism=AWS_MSK_IAM":                               {"aws_region", Overrides{SASL: true}},
+		"sasl.login.class=a.B":                                     {"Java class", Overrides{SASL: true}},
+		"ssl.endpoint.identification.algorithm=":                   {"server_name", Overrides{ServerName: true}},
+		"enable.ssl.certificate.verification=false":                {"tls: {ca:", Overrides{CA: true}},
+		"ssl.keystore.type=PKCS11":                                 {"tls: {cert:", Overrides{Certificate: true}},
+		"ssl.crl.location=crl.pem":                                 {want: "does not support"},
+		"ssl.enabled.protocols=TLSv1":                              {want: "TLS 1.2"},
+		"ssl.key.location=key.pem":                                 {want: "belong together"},
+		"security.protocol=SECRET":                                 {want: "SASL_SSL"},
+		"bootstrap.servers=u:SECRET@a":                             {want: "HOST:PORT"},
+		jaas + "\npassword=\"SECRET\";":                            {want: "backslash"},
+		jaas + `password="a"SECRET";`:                              {want: "quote"},
+		jaas + `password="\uSECRET";`:                              {want: "hexadecimal"},
+		jaas + ";":                                                 {want: "password"},
+		jaas + "password=\"${env:SECRET}\";\nconfig.providers=env": {want: "config provider"},
+	} {
+		_, mistakes, _ := Parse("f", []byte(good+line), Overrides{})
+		if len(mistakes) != 1 {
+			t.Errorf("%q: %v, want one mistake", line, mistakes)
+			continue
+		}
+		m := mistakes[0]
+		text := fmt.Sprint(m.Key, m.Problem, m.Hint)
+		if m.Line != 5 || !strings.Contains(text, c.want) || strings.Contains(text, "SECRET") {
+			t.Errorf("%q: line %d: %s, want line 5, %q and no secret", line, m.Line, text, c.want)
+		}
+		_, mistakes, _ = Parse("f", []byte(good+line), c.solvedBy)
+		if c.solvedBy != (Overrides{}) && len(mistakes) > 0 {
+			t.Errorf("%q with the advised YAML: %v, want no mistake", line, mistakes[0])
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte(head + jaas + "\\\n password=\"p\\\\1\";"))
+	f.Add([]byte(head + "sasl.username=u\nsasl.password=p"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		file, mistakes, _ := Parse("f", data, Overrides{CA: true, Certificate: true})
+		if len(mistakes) == 0 && file.SASL != nil && (file.SASL.Username == "" || file.SASL.Password == "") {
+			t.Errorf("accepted %+v, want a mistake for incomplete credentials", file.SASL)
+		}
+	})
+}

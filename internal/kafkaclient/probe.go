@@ -1,0 +1,64 @@
+package kafkaclient
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// RoundTrip sends one request without a client library, and returns the body of the response. The response must have the old
+// header, which has only a correlation id. Responses to ApiVersions and SaslHandshake always have it.
+func RoundTrip(conn net.Conn, clientID string, request kmsg.Request) ([]byte, error) {
+	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, request, 1)); err != nil {
+		return nil, err
+	}
+	var head [8]byte
+	if _, err := io.ReadFull(conn, head[:]); err != nil {
+		return nil, err
+	}
+	size := int64(binary.BigEndian.Uint32(head[:])) - 4
+	if id := binary.BigEndian.Uint32(head[4:]); id != 1 || size < 2 {
+		return nil, fmt.Errorf("it answers %q", head)
+	}
+	body, err := io.ReadAll(io.LimitReader(conn, size))
+	if err == nil && int64(len(body)) < size {
+		err = io.ErrUnexpectedEOF
+	}
+	return body, err
+}
+
+// Mechanisms returns the SASL mechanisms of the broker behind a new connection, or an error if it requires none. An unknown
+// mechanism in the request makes the broker list its own.
+func Mechanisms(conn net.Conn, clientID string) ([]string, error) {
+	q := kmsg.NewPtrSASLHandshakeRequest()
+	q.Version, q.Mechanism = 1, "ACKPROXY-ASKS"
+	body, err := RoundTrip(conn, clientID, q)
+	if err != nil {
+		return nil, err
+	}
+	response := q.ResponseKind().(*kmsg.SASLHandshakeResponse)
+	if err := response.ReadFrom(body); err != nil {
+		return nil, err
+	}
+	if response.ErrorCode != kerr.UnsupportedSaslMechanism.Code {
+		return nil, fmt.Errorf("SaslHandshake is answered with %w", kerr.ErrorForCode(response.ErrorCode))
+	}
+	return response.SupportedMechanisms, nil
+}
+
+// SpeaksTLS reports whether a TLS server listens at an address, even if it refuses us.
+func SpeaksTLS(ctx context.Context, address string) bool {
+	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} // safe, because nothing is sent
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return isAlert(err)
+	}
+	conn.Close()
+	return true
+}
