@@ -190,12 +190,12 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 	}
 }
 
-// source finds out whether settings and records can be read. It cannot check groups, because only clients know their
-// names.
+// source finds out whether settings and records can be read.
 func (k *checker) source(ctx context.Context) {
 	if err := groups.CheckAccess(ctx, k.client); err != nil {
-		k.add("source", "the brokers' settings cannot be read: "+notices.Cause(err), "allow DescribeConfigs on the cluster")
+		k.add("source", "the brokers' settings cannot be read: "+notices.Cause(err)+assumedLimit, "allow DescribeConfigs on the cluster")
 	}
+	k.groupSettings(ctx)
 	all, err := k.topics(ctx)
 	if err != nil {
 		k.add("source", "topics: "+notices.Cause(err), "")
@@ -216,6 +216,16 @@ func (k *checker) source(ctx context.Context) {
 		k.add("source", "there is no permission to read any topic", "allow READ on the topics of the share groups")
 	case len(refused) > 0:
 		k.note("source", "there is no permission to read "+few(refused))
+	}
+}
+
+const assumedLimit = "; the delivery limit is then assumed, and with a lower one, released records get no dead letter"
+
+// groupSettings tries a made-up group, because only clients know the real names. Those may have ACLs of their own, so a refusal is a note.
+func (k *checker) groupSettings(ctx context.Context) {
+	_, err := kafkaclient.Configs(ctx, k.client, kmsg.ConfigResourceTypeGroupConfig, "ackproxy-validate")
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		k.note("source", "not all groups' settings can be read"+assumedLimit+" (allow DescribeConfigs on each of your share groups)")
 	}
 }
 

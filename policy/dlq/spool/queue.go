@@ -146,12 +146,12 @@ func (q *Queue) enqueue(entries []io.WriterTo, written func(), at time.Time, bou
 		frames[i].label = q.store.label(e)
 		size += frames[i].size
 	}
+	limit := q.store.ageLimit()
 	if err := q.store.reserve(size, bounded); err != nil {
 		return nil, err
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	limit := q.store.options.MaxAge
 	switch {
 	case q.closed:
 		q.store.free(size)

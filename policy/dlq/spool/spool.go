@@ -48,6 +48,7 @@ import (
 type Options struct {
 	MaxBytes     int64            // total size of all segments; Write refuses to exceed it, but Move does not
 	MaxAge       time.Duration    // greatest age of the oldest entry in a queue; an older one makes the queue refuse new entries; 0: no limit
+	MaxAgeAbove  int64            // MaxAge applies only while the segments have more bytes than this; 0: always
 	SegmentBytes int64            // size at which a new segment is started; 0: 16 MiB
 	Now          func() time.Time // nil: time.Now
 	// Aside is the suffix of names of queues that are not delivered. Their entries were moved there from other queues,
@@ -295,6 +296,16 @@ func (s *Store) reserve(n int64, bounded bool) error {
 	}
 	s.bytes += n
 	return nil
+}
+
+// ageLimit returns the MaxAge that applies now, or 0.
+func (s *Store) ageLimit() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.bytes <= s.options.MaxAgeAbove {
+		return 0
+	}
+	return s.options.MaxAge
 }
 
 // use claims n bytes that are on disk already.
