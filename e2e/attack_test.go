@@ -72,6 +72,8 @@ func TestAttack(t *testing.T) {
 	} {
 		t.Run(one.gain, func(t *testing.T) { one.run(t, newAttackRig(t, c, one.settings, one.letters)) })
 	}
+	t.Run("borrows the credentials of kafka_client", func(t *testing.T) { attackBorrowedCredentials(t, c) })
+	t.Run("learns the password as a second cluster", func(t *testing.T) { attackSecondCluster(t, c) })
 	t.Run("holds sockets for ever", func(t *testing.T) { attackSockets(t, sockets) }) // takes a minute, as long as all other cases together
 }
 

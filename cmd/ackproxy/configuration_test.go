@@ -41,7 +41,8 @@ type sharedSection struct {
 var sharedSections = []sharedSection{
 	{"An audit sink", "Each entry of `sinks` in the policy `audit` has the same keys.", audit.Sink{}, []string{"audit.sinks[]", "sinks[]"}},
 	{"A cluster", "These keys say how ackproxy itself connects and authenticates. They are the same below `cluster` of a Kafka sink, and below\n" +
-		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. The file of `--source` has them without `cluster.`.", kafkaclient.Cluster{},
+		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. The file of `--source` has them without `cluster.`.\n" +
+		"`kafka_client` has the same `tls` and `sasl`, and is [their default](credentials.md).", kafkaclient.Cluster{},
 		[]string{"cluster", "clusters.NAME", "source"}},
 }
 
@@ -100,7 +101,10 @@ func withoutSharedSections(t *testing.T, keys []settings.Key) []settings.Key {
 // settingsTable returns a table of the settings of a struct.
 func settingsTable(t *testing.T, of any) string {
 	t.Helper()
-	return keysTable(t, withoutSharedSections(t, settings.Keys(of)))
+	keys := slices.DeleteFunc(settings.Keys(of), func(k settings.Key) bool { // the section "A cluster" has them
+		return strings.HasPrefix(k.Name, "kafka_client.tls.") || strings.HasPrefix(k.Name, "kafka_client.sasl.")
+	})
+	return keysTable(t, withoutSharedSections(t, keys))
 }
 
 func keysTable(t *testing.T, keys []settings.Key) string {

@@ -61,17 +61,18 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 	upstream, mine := "upstream: {bootstrap: "+w.broker+"}\n", "#!/bin/sh\nexec "+plugin+" "+clitest.PluginArg
 	w.pluginSum = fmt.Sprintf("%x", sha256.Sum256([]byte(mine)))
 	for name, text := range map[string]string{
-		"ackproxy.yaml":   upstream + "policies:\n  - {name: dlq, builtin: dlq}\n" + clitest.PolicyLine("mine", plugin, sum, ""),
-		"rules.yaml":      "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
-		"in-force.yaml":   "rules: [{name: retry, match: {group: orders, type: reject}, do: {change: release}}]",
-		"reader.yaml":     upstream,
-		"mine.yaml":       "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
-		"deployment.yaml": "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
-		"values.yaml":     "audit: {topic: ackproxy.audit}",
-		"answer.bin":      "\x00\x00\x00\x13" + strings.Repeat("\x00", 16) + "\x01\x01\x00",
-		"audit.pub":       string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: publicDER})),
-		"audit.key":       string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER})),
-		"mine":            mine, "my-consumer": "#!/bin/sh\nexit 3", "java": "#!/bin/sh\nexit 3", "xdg-open": "#!/bin/sh\n", "open": "#!/bin/sh\n",
+		"ackproxy.yaml":     upstream + "policies:\n  - {name: dlq, builtin: dlq}\n" + clitest.PolicyLine("mine", plugin, sum, ""),
+		"rules.yaml":        "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
+		"in-force.yaml":     "rules: [{name: retry, match: {group: orders, type: reject}, do: {change: release}}]",
+		"client.properties": "bootstrap.servers=" + w.broker,
+		"reader.yaml":       upstream,
+		"mine.yaml":         "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
+		"deployment.yaml":   "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
+		"values.yaml":       "audit: {topic: ackproxy.audit}",
+		"answer.bin":        "\x00\x00\x00\x13" + strings.Repeat("\x00", 16) + "\x01\x01\x00",
+		"audit.pub":         string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: publicDER})),
+		"audit.key":         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER})),
+		"mine":              mine, "my-consumer": "#!/bin/sh\nexit 3", "java": "#!/bin/sh\nexit 3", "xdg-open": "#!/bin/sh\n", "open": "#!/bin/sh\n",
 	} {
 		testkit.WriteProgram(t, filepath.Join(w.dir, name), []byte(text))
 	}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,13 +31,15 @@ const drain = 45 * time.Second
 
 // Options say how to run a gateway.
 type Options struct {
-	Upstream  string // brokers, host:port, separated by commas
+	Upstream  string // brokers, host:port, separated by commas; "": Args name them
 	Advertise string // host that clients get; "": Host
 	Brokers   int    // number of brokers; their ids are 1 to this
 	Dir       string // directory for its files; the caller keeps it
 	Program   string // path of ackproxy; "": built from the checkout
 	Args      []string
 	Env       []string // added to the environment of the test
+
+	MayBeUnready bool // Start waits only until the gateway listens
 }
 
 // Gateway is a running ackproxy. The caller must call Stop or Kill.
@@ -129,8 +132,11 @@ func (g *Gateway) Restart(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	args := append([]string{"run", "--listen", g.listen(), "--upstream", g.Upstream, "--advertise", g.Advertise, "--broker-ports", fmt.Sprint(g.Port + 1),
+	args := append([]string{"run", "--listen", g.listen(), "--advertise", g.Advertise, "--broker-ports", fmt.Sprint(g.Port + 1),
 		"--audit", "file:" + g.Audit, "--admin", g.Admin, "--state", filepath.Join(g.Dir, "state")}, g.Args...)
+	if g.Upstream != "" {
+		args = slices.Insert(args, 1, "--upstream", g.Upstream)
+	}
 	if g.log, err = os.OpenFile(g.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err != nil {
 		return err
 	}
@@ -172,8 +178,12 @@ func (g *Gateway) Logs(lines int) string { return kafka.Tail(g.logPath(), lines)
 func (g *Gateway) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	return g.Until(ctx, "/readyz of "+g.Admin, func(ctx context.Context) bool {
-		_, err := get(ctx, g.Admin, "/readyz")
+	route := "/readyz"
+	if g.MayBeUnready {
+		route = "/livez"
+	}
+	return g.Until(ctx, route+" of "+g.Admin, func(ctx context.Context) bool {
+		_, err := get(ctx, g.Admin, route)
 		return err == nil
 	})
 }

@@ -31,7 +31,7 @@ func TestPageUsesOnlyAnAccessToTheUpstream(t *testing.T) {
 		a := &App{config: Embedded([]string{"kafka:9092"}, nil)}
 		a.config.Policies, a.config.Audit.Sinks = c.policies, c.sinks
 		got := "no access"
-		if cluster := a.ownCluster(); cluster != nil {
+		if cluster := a.config.UpstreamAccess(); cluster != nil {
 			got = cmp.Or(cluster.SASL, &kafkaclient.SASL{Username: "no login"}).Username
 		}
 		if got != c.want {

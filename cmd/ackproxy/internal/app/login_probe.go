@@ -2,12 +2,11 @@ package app
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
@@ -42,8 +41,7 @@ func (p *loginProbe) requiresLogin() bool {
 	return p.required
 }
 
-// ask offers a mechanism that does not exist, which a listener with SASL refuses as such. Some other brokers do so without
-// requiring a login, so a request without one must also fail.
+// ask sends a request without credentials.
 func (p *loginProbe) ask() (required bool) {
 	cluster := kafkaclient.Cluster{}.Resolve(p.upstream)
 	options, err := cluster.Options("ackproxy-audit")
@@ -55,24 +53,9 @@ func (p *loginProbe) ask() (required bool) {
 		return false
 	}
 	defer client.Close()
-	for _, broker := range client.SeedBrokers() {
-		request := kmsg.NewPtrSASLHandshakeRequest()
-		request.Mechanism = "ACKPROXY-PROBE"
-		ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-		answer, err := request.RequestWith(ctx, broker)
-		defer cancel()
-		if err != nil {
-			continue
-		}
-		if answer.ErrorCode != kerr.UnsupportedSaslMechanism.Code {
-			return false
-		}
-		for range 2 { // the first may meet the connection that the refusal has closed
-			if _, err := broker.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}); err == nil {
-				return false
-			}
-		}
-		return ctx.Err() == nil
-	}
-	return false
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	_, err = kafkaclient.Metadata(ctx, client.SeedBrokers()[0])
+	refused, ok := errors.AsType[*kafkaclient.SecurityError](err)
+	return ok && refused.NeedsSASL
 }

@@ -47,6 +47,7 @@ func AddSettingFlags(cmd *cobra.Command) {
 	for _, f := range settingFlags {
 		cmd.Flags().Var(&textValue{kind: f.value}, f.name, f.usage+" (default "+defaults[f.path]+")")
 	}
+	AddKafkaFlags(cmd)
 	AddRulesFlag(cmd)
 	cmd.Flags().StringArray("audit", nil, "write the audit log to `SINK`: stdout, file:PATH, kafka:TOPIC or none; may be repeated (default stdout)")
 	cmd.Flags().String("audit-keep", "", "compress old audit files, and delete the oldest to stay below `SIZE`, such as 1GiB (default: keep all)")
@@ -73,6 +74,11 @@ func Sources(cmd *cobra.Command, file string, builtins map[string]config.Builtin
 			s.Flags = append(s.Flags, config.Flag{Name: "--" + f.name, Path: f.path, Value: flag.Value.String()})
 		}
 	}
+	kafka, err := kafkaFlags(cmd)
+	if err != nil {
+		return s, err
+	}
+	s.Flags = append(s.Flags, kafka...)
 	if flag := cmd.Flags().Lookup(config.Rules); flag != nil && flag.Changed {
 		s.Flags = append(s.Flags, config.Flag{Name: "--rules", Path: config.Rules, Value: flag.Value.String()})
 	}
@@ -110,16 +116,22 @@ func PrintWarnings(w io.Writer, r config.Report) {
 // of the settings. A command may load its file several times, and gets each warning once.
 func PrintSyntaxWarnings(cmd *cobra.Command, warnings []config.Problem) {
 	for _, w := range warnings {
-		text := "warning: " + term.Visible(w.String())
-		if w.Key != settings.SyntaxKey || cmd.Annotations[text] != "" {
-			continue
+		if w.Key == settings.SyntaxKey {
+			warnOnce(cmd, w.String())
 		}
-		if cmd.Annotations == nil {
-			cmd.Annotations = map[string]string{}
-		}
-		cmd.Annotations[text] = "printed"
-		cmd.PrintErrln(text)
 	}
+}
+
+func warnOnce(cmd *cobra.Command, warning string) {
+	text := "warning: " + term.Visible(warning)
+	if cmd.Annotations[text] != "" {
+		return
+	}
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[text] = "printed"
+	cmd.PrintErrln(text)
 }
 
 // OfPlugin matches the keys of plugin files.

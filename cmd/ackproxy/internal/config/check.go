@@ -30,7 +30,6 @@ func (l *loader) check() {
 		o, path := l.at("protocol.oauth_principal_claim")
 		l.add(o, path, fmt.Sprintf("%q is not the name of a claim", claim), "write one name, such as sub or preferred_username")
 	}
-	l.applySchemes()
 	l.checkAddresses()
 	l.checkGateway()
 	l.checkTLS()

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
@@ -13,17 +14,18 @@ import (
 // Config has all settings. Package settings explains the tags. A setting with a single value also has an environment
 // variable: ACKPROXY_ and the path in capitals.
 type Config struct {
-	Listen   Listen   `yaml:"listen"`
-	Upstream Upstream `yaml:"upstream"`
-	Protocol Protocol `yaml:"protocol"`
-	Policies []Policy `yaml:"policies" default:"" help:"policies that decide about acknowledgements, in this order"`
-	Audit    Audit    `yaml:"audit"`
-	Admin    Admin    `yaml:"admin"`
-	State    State    `yaml:"state"`
-	Drain    Drain    `yaml:"drain"`
-	Log      Log      `yaml:"log"`
-	Chaos    Chaos    `yaml:"-"`
-	Memory   Memory   `yaml:"-"`
+	Listen      Listen      `yaml:"listen"`
+	Upstream    Upstream    `yaml:"upstream"`
+	KafkaClient KafkaClient `yaml:"kafka_client"`
+	Protocol    Protocol    `yaml:"protocol"`
+	Policies    []Policy    `yaml:"policies" default:"" help:"policies that decide about acknowledgements, in this order"`
+	Audit       Audit       `yaml:"audit"`
+	Admin       Admin       `yaml:"admin"`
+	State       State       `yaml:"state"`
+	Drain       Drain       `yaml:"drain"`
+	Log         Log         `yaml:"log"`
+	Chaos       Chaos       `yaml:"-"`
+	Memory      Memory      `yaml:"-"`
 
 	Rules       string `yaml:"rules" expand:"path" help:"file of rules that change or delay acknowledgements, or limit deliveries; it adds the policy rules, before dlq"`
 	ExtraPolicy string `yaml:"extra_policy" help:"one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is left out if policies has the same builtin, which inherits its payload"`
@@ -61,6 +63,9 @@ type Upstream struct {
 	HostPattern Pattern                     `yaml:"host_pattern" expand:"text" default:"" help:"address of all other brokers, as in kafka-{id}:9092; in mode ports, the port of a broker opens once an answer names the broker"`
 	DialTimeout time.Duration               `yaml:"dial_timeout" default:"5s" min:"1ms" help:"how long a connection to a broker may take; a broker that answers nothing for so long counts as unreachable"`
 	TLS         UpstreamTLS                 `yaml:"tls"`
+
+	ClientDefaults []kafkaclient.Defaults `yaml:"-"` // from kafka_client; never for a client's connection
+	Replaced       bool                   `yaml:"-"` // a reader's --upstream names another cluster than its configuration
 }
 
 // Protocol has limits, and settings for unknown parts of the protocol.

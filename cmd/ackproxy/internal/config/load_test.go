@@ -63,7 +63,7 @@ func TestProblems(t *testing.T) {
 			"c.yaml:2:3: listen.bootstrp: unknown key (the nearest known key is listen.bootstrap)"},
 		{"unknown section", "lisen: {}\n", "c.yaml:1:1: lisen: unknown key (the nearest known key is listen)"},
 		{"key of another section", "broker_ports: {base: 5}\nmax_frame: 1KiB\n", strings.Join([]string{
-			"c.yaml:1:1: broker_ports: unknown key (the nearest known key is protocol, the keys here are listen, upstream, protocol, policies, audit, admin, state, drain, log, rules, extra_policy)",
+			"c.yaml:1:1: broker_ports: unknown key (the nearest known key is protocol, the keys here are listen, upstream, kafka_client, protocol, policies, audit, admin, state, drain, log, rules, extra_policy)",
 			"c.yaml:2:1: max_frame: unknown key (the nearest known key is protocol.max_frame)"}, "\n")},
 		{"duplicate key", "drain: {timeout: 1s}\nlog: {level: warn}\ndrain: {timeout: 2s}\n",
 			"c.yaml:3:1: drain: the key is written twice (keep one, the first is in line 1)"},
@@ -157,10 +157,10 @@ func TestProblems(t *testing.T) {
 		{"alias", "upstream: {bootstrap: [&k \"kafka:9092\"], nodes: {1: *k, 2: *z}}\n",
 			"c.yaml:1:60: YAML: not valid YAML: unknown anchor 'z' referenced (define the anchor before its alias, or write text that begins with * in quotes)"},
 		{"merge", "x: &a {level: warn}\nlog: {<<: *a}\n", strings.Join([]string{
-			"c.yaml:1:1: x: unknown key (the nearest known key is log, the keys here are listen, upstream, protocol, policies, audit, admin, state, drain, log, rules, extra_policy)",
+			"c.yaml:1:1: x: unknown key (the nearest known key is log, the keys here are listen, upstream, kafka_client, protocol, policies, audit, admin, state, drain, log, rules, extra_policy)",
 			"c.yaml:2:7: log.<<: merge keys are not supported (write the keys themselves)"}, "\n")},
 		{"not a mapping", "hello\n",
-			"c.yaml:1:1: the file: is text where keys are expected (write listen, upstream, protocol, policies, audit, admin, state, drain, log, rules, extra_policy below it)"},
+			"c.yaml:1:1: the file: is text where keys are expected (write listen, upstream, kafka_client, protocol, policies, audit, admin, state, drain, log, rules, extra_policy below it)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, r := load(t, c.text, Sources{Builtins: builtins})

@@ -47,7 +47,7 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 		}
 	}
 	fmt.Fprintf(w, "\nTo repeat this test:\n  %s\n", r.Repeat)
-	if len(c.Upstream) > 0 {
+	if c.Upstream != nil {
 		fmt.Fprintf(w, "Delete the topic %s first.\n", r.scenario.Traffic.Topic)
 	}
 	return nil

@@ -40,7 +40,6 @@ Exit status:
   2  the command line is wrong`
 
 func newChaosServeCmd() *cobra.Command {
-	var upstream []string
 	var lock, rules string
 	var untilStdinCloses bool
 	traffic := chaos.Traffic{Partitions: 1}
@@ -55,13 +54,14 @@ func newChaosServeCmd() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&traffic.Topic, "topic", "orders", "the consumer reads the topic `NAME`")
 	f.StringVar(&traffic.Group, "group", "orders", "the consumer joins the share group `NAME`")
-	f.StringSliceVar(&upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one")
+	cli.AddKafkaFlags(cmd)
+	f.StringSlice("upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one")
 	f.StringVar(&lock, "lock", "5s", "the embedded broker locks a delivered record for this `TIME`")
 	f.StringVar(&rules, "rules", "", "YAML `FILE` with rules for acknowledgements and deliveries")
 	cli.AddListenFlags(cmd, "127.0.0.1:0", "0")
 	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves no process behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		brokers, err := plaintextBrokers(upstream)
+		brokers, err := cli.UpstreamOfFlags(cmd)
 		if err != nil {
 			return err
 		}

@@ -53,7 +53,6 @@ type testCommand struct {
 	tryout.Options
 	cmd                                    *cobra.Command
 	format                                 cli.OutputFormat
-	upstream                               []string
 	seed                                   int
 	records, topic, group, log, junit      string
 	pattern                                string
@@ -88,7 +87,8 @@ func newChaosTestCmd() *cobra.Command {
 	f.StringVar(&c.EvidenceCommand, "evidence-command", "", "shell `COMMAND` that prints the keys of the processed records, one a line")
 	f.StringVar(&c.pattern, "evidence-pattern", "", "count only the lines or output records that match `REGEXP`, as in 'processed'")
 	f.StringVar(&c.SetupCommand, "setup-command", "", "shell `COMMAND` to run before each scenario, for example to empty a table")
-	f.StringSliceVar(&c.upstream, "upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
+	cli.AddKafkaFlags(c.cmd)
+	f.StringSlice("upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
 	f.StringVar(&c.Compression, "compression", "none", "compress the records with `CODEC`: none, gzip, snappy, lz4 or zstd")
 	f.Var(&c.Ports, "ports", portrange.Usage)
 	f.IntVar(&c.seed, "seed", 0, "use the seed `N` instead of the scenario's")
@@ -142,8 +142,12 @@ func (c *testCommand) checkFlags() (err error) {
 	if _, known := tryout.Compressions[c.Compression]; !known && c.Compression != "" {
 		return cli.Misused("--compression: write none, gzip, snappy, lz4 or zstd")
 	}
+	c.Upstream, err = cli.UpstreamOfFlags(c.cmd)
+	if err != nil {
+		return err
+	}
 	ports := 2 * c.Members // each member's proxy has a bootstrap port, and one for each broker
-	if len(c.upstream) == 0 {
+	if c.Upstream == nil {
 		ports++
 	}
 	if err := c.Ports.Require(ports); err != nil {
@@ -155,26 +159,7 @@ func (c *testCommand) checkFlags() (err error) {
 			return cli.Misused("%q is not the name of a topic: %s", name, topicHint)
 		}
 	}
-	c.Upstream, err = plaintextBrokers(c.upstream)
-	return err
-}
-
-// plaintextBrokers returns the addresses in --upstream.
-func plaintextBrokers(upstream []string) (addresses []string, err error) {
-	if len(upstream) == 0 {
-		return nil, nil
-	}
-	brokers, err := settings.ParseBrokers(upstream...)
-	if err != nil {
-		return nil, cli.Misused("--upstream: %w", err)
-	}
-	for _, b := range brokers {
-		if b.TLS() || b.SASL() {
-			return nil, cli.Misused("--upstream: the test uses neither TLS nor SASL: name a PLAINTEXT listener")
-		}
-		addresses = append(addresses, b.Addr())
-	}
-	return addresses, nil
+	return nil
 }
 
 func (c *testCommand) readPattern() (err error) {

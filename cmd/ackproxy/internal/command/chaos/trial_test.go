@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"errors"
 	"os"
 	"reflect"
 	"strings"
@@ -46,9 +47,17 @@ func TestScenarioEncodings(t *testing.T) {
 }
 
 func TestUpstreamForms(t *testing.T) {
-	c := &testCommand{upstream: []string{"PLAINTEXT://a:1", " b:2", ""}, Options: tryout.Options{Members: 1}}
-	if err := c.checkFlags(); err != nil || strings.Join(c.Upstream, ",") != "a:1,b:2" {
-		t.Errorf("%v, %v", c.Upstream, err)
+	for _, args := range [][]string{
+		{"--upstream=PLAINTEXT://a:1", "--upstream= b:2,"},
+		{"--bootstrap-server=a:1,b:2"},
+		{"--command-config", clitest.ConfigFile(t, "bootstrap.servers=a:1,b:2")},
+	} {
+		cmd, _, _ := New().Find([]string{"test"})
+		c := &testCommand{cmd: cmd, Options: tryout.Options{Members: 1}}
+		err := errors.Join(cmd.ParseFlags(args), c.checkFlags())
+		if err != nil || strings.Join(c.Upstream.Client().Bootstrap, ",") != "a:1,b:2" {
+			t.Errorf("%q: %v, %v, want a:1 and b:2", args, c.Upstream, err)
+		}
 	}
 }
 
@@ -68,15 +77,15 @@ func TestWrongInputStartsNothing(t *testing.T) {
 		"--records=" + clitest.ConfigFile(t, ""):                 "there is no record",
 		clitest.ConfigFile(t, "process:\n- {name: a, do: stop}"): ":2:17: process[0].do",
 		clitest.ConfigFile(t, strings.Repeat("#", 17<<20)):       "MiB",
-		"--ports=1-2":                            "3 ports are needed",
-		"--ports=9-1":                            "the first and the last port",
-		"--compression=zip":                      "write none, gzip",
-		"--evidence-pattern=[done":               "--evidence-pattern: error parsing",
-		"--members=0":                            "write 1 to",
-		"--topic=a b":                            "not the name of a topic",
-		"--evidence-topic=orders":                "the input is no evidence",
-		"--upstream=SSL://" + clitest.HangsUp(t): "neither TLS nor SASL",
-		"--junit=.":                              "--junit",
+		"--ports=1-2":              "3 ports are needed",
+		"--ports=9-1":              "the first and the last port",
+		"--compression=zip":        "write none, gzip",
+		"--evidence-pattern=[done": "--evidence-pattern: error parsing",
+		"--members=0":              "write 1 to",
+		"--topic=a b":              "not the name of a topic",
+		"--evidence-topic=orders":  "the input is no evidence",
+		"--command-config=missing": "the file cannot be read",
+		"--junit=.":                "--junit",
 	} {
 		r := clitest.InProcess(t, "chaos", "test", "lost-replies", arg, "--", "touch", "started")
 		if _, err := os.Stat("started"); err == nil || r.Status != 2 || !strings.Contains(r.Err, want) {

@@ -22,6 +22,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/dlq"
@@ -46,21 +47,21 @@ came from.` + clusterHelp,
 
 const clusterHelp = `
 
-The dead letters are looked for at --bootstrap, or in the cluster of the policy dlq in -c. If -c has
-no such policy, as in a reader's file, they are looked for where "ackproxy explain" looks for records.`
+The dead letters are looked for at --bootstrap-server, or in the cluster of the policy dlq in -c.
+Without such a policy, as with only --command-config, they are looked for where
+"ackproxy explain" looks for records.`
 
 // dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, or a reader's.
 type dlqFlags struct {
-	from         *cli.From
-	file, source *string
-	policy       string
-	cluster      string
-	bootstrap    []string
+	from      *cli.From
+	source    *string
+	policy    string
+	cluster   string
+	bootstrap []string
 }
 
 func (f *dlqFlags) add(cmd *cobra.Command) {
 	f.from = cli.AddFromFlags(cmd)
-	f.file = f.from.File
 	f.source = cli.AddSourceFlags(cmd, "the dead letters")
 	cmd.Flags().Lookup("from").Usage = "without a policy, use the cluster of the audit topic at `kafka://HOST:PORT/TOPIC`"
 	cmd.Flags().StringVar(&f.policy, "policy", "", "`NAME` of the dlq policy, if the configuration has several")
@@ -78,7 +79,7 @@ type dlqPlace struct {
 func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 	if len(f.bootstrap) > 0 {
 		if cli.NamesCluster(cmd) || f.policy != "" || f.cluster != "" {
-			return dlqPlace{}, cli.Misused("--bootstrap and a configuration cannot be used together")
+			return dlqPlace{}, cli.Misused("--bootstrap and a configuration cannot be used together (write --bootstrap-server)")
 		}
 		opts, err := (&dlq.Cluster{Bootstrap: f.bootstrap}).Options()
 		if err != nil {
@@ -110,6 +111,7 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 			return dlqPlace{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
 		}
 	}
+	cluster = dlq.Cluster(cli.Redirect(cmd, c, kafkaclient.Cluster(cluster), ""))
 	opts, err := cluster.Options()
 	if err != nil {
 		return dlqPlace{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.Below(key, err)))
@@ -142,7 +144,7 @@ func (f *dlqFlags) readersPlace(cmd *cobra.Command) (dlqPlace, error) {
 
 // suggestion returns a dlq command for the same cluster as that of cmd.
 func suggestion(cmd *cobra.Command, name string, args ...string) string {
-	cluster := cli.GivenFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
+	cluster := cli.ConnectionFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
 	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)
 }
 
@@ -152,20 +154,7 @@ var ofFile = regexp.MustCompile(`^policies\[[0-9]+\]\.config\.(cluster|clusters\
 // load reads the configuration and refuses the same mistakes as "ackproxy run", except files that are missing on this
 // machine: plugins are not started here, and the files of the chosen cluster are checked later.
 func (f *dlqFlags) load(cmd *cobra.Command) (c config.Config, err error) {
-	s, err := cli.Sources(cmd, *f.file, app.Builtins())
-	if err != nil {
-		return c, err
-	}
-	s.SkipRules = true
-	c, report := config.Load(s)
-	cli.PrintSyntaxWarnings(cmd, report.Warnings)
-	for _, p := range report.Problems {
-		if !cli.OfPlugin.MatchString(p.Key) && !ofFile.MatchString(p.Key) {
-			cmd.PrintErrln(p)
-			err = &cli.Exit{Status: cli.StatusUsage}
-		}
-	}
-	return c, err
+	return f.from.Load(cmd, app.Builtins(), func(p config.Problem) bool { return cli.OfPlugin.MatchString(p.Key) || ofFile.MatchString(p.Key) })
 }
 
 // find returns the chosen dead-letter policy.
@@ -184,7 +173,7 @@ func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(names) == 0:
-		return nil, cli.Misused("the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap ADDR)")
+		return nil, cli.Misused("the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap-server ADDR)")
 	case len(found) == 0:
 		return nil, cli.Misused("--policy: there is no policy %q (write one of %s)", f.policy, strings.Join(names, ", "))
 	}

@@ -38,7 +38,7 @@ topic with your credentials, and shows the key and the story of each record that
 
 For a group of the partition that has no delivery of the record, explain says why: for example, that
 it waits behind a blocked offset. The log tells a part of that. The brokers tell more, and name
-further groups, if a search, -c, --from, --upstream or --source says where they are.
+further groups, if a search, -c, --from, --bootstrap-server or --command-config says where they are.
 
 TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
 TZ=UTC to see UTC.

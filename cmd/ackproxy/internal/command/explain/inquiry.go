@@ -52,7 +52,7 @@ func (x *inquiry) connect(topic string) (err error) {
 		return err
 	}
 	hasUpstream := !slices.Equal(x.config.Upstream.Bootstrap, config.Defaults().Upstream.Bootstrap)
-	x.sourceNamed = hasUpstream || x.cmd.Flags().Changed("upstream") || *x.sourceFile != ""
+	x.sourceNamed = hasUpstream || cli.NamesBrokers(x.cmd)
 	x.records, err = cli.OpenTopic(x.cluster, topic)
 	return err
 }
@@ -99,11 +99,11 @@ func (x *inquiry) sourceOf(ctx context.Context, a *answer) *sourceTopic {
 func (x *inquiry) sourceHint(topic string) error {
 	switch {
 	case x.records == nil:
-		return errors.New("the brokers of the record can tell more: name them with --upstream or --source")
+		return errors.New("the brokers of the record can tell more: name them with --bootstrap-server or --command-config")
 	case errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition):
 		return fmt.Errorf("the brokers have no topic %s (if it is on another cluster, name that with --upstream)", term.Visible(topic))
 	case errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--source sets the credentials)", term.Visible(topic))
+		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--command-config sets the credentials)", term.Visible(topic))
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (x *inquiry) letterCluster(ctx context.Context, s *story.Story) []string {
 		}
 	}
 	if len(policies) > 0 {
-		flags := cli.GivenFlags(x.cmd, "config", "upstream")
+		flags := cli.ConnectionFlags(x.cmd, "config", "upstream")
 		if len(policies) > 1 && slices.Contains(policies, s.Letter.Policy) {
 			flags = append(flags, "--policy", s.Letter.Policy)
 		}
@@ -137,7 +137,7 @@ func (x *inquiry) letterCluster(ctx context.Context, s *story.Story) []string {
 		}
 	}
 	if x.cmd.Flags().Changed("config") || *x.sourceFile != "" || x.cluster.TLS != nil || x.cluster.SASL != nil {
-		return cli.GivenFlags(x.cmd, "config", "from", "upstream", "source")
+		return cli.ConnectionFlags(x.cmd, "config", "from", "upstream", "source")
 	}
 	return []string{"--bootstrap", strings.Join(x.cluster.Bootstrap, ",")}
 }

@@ -64,7 +64,7 @@ Exit status:
 	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
 	groups := cmd.Flags().StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if from.URL == "" && !cmd.Flags().Changed("upstream") && !cmd.Flags().Changed("source") {
+		if from.URL == "" && !cli.NamesBrokers(cmd) {
 			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for what the brokers alone know; " +
 				"a single proxy serves its page on its admin port)")
 		}
@@ -81,7 +81,7 @@ Exit status:
 			if err == nil {
 				defer topic.Close()
 				page = fleet.NewPage(topic, cli.Warn(cmd))
-				page.SetTarget(remedy.Target{Flags: cli.GivenFlags(cmd, "from", "config")})
+				page.SetTarget(remedy.Target{Flags: cli.ConnectionFlags(cmd, "from", "config")})
 				subject = topic.Name
 			}
 		}

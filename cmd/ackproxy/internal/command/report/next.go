@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -63,7 +64,7 @@ func deadLetterNote(r *findings.Report) string {
 func (o *options) target(cmd *cobra.Command) remedy.Target {
 	names := []string{"admin", "rules", "configmap"}
 	if o.inTopic {
-		names = append(names, "from", "config")
+		names = append(names, "from", "config", config.BootstrapServerFlag, config.CommandConfigFlag)
 	}
 	return remedy.Target{Program: suggest.ThisProgram(), Flags: cli.GivenFlags(cmd, names...)}
 }
@@ -96,6 +97,7 @@ func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string 
 	case o.in.Admin != "":
 		words = append(words, "--admin", o.in.Admin)
 	}
+	words = append(words, cli.ConnectionFlags(cmd)...)
 	arguments = append(arguments, o.in.Files...)
 	if slices.ContainsFunc(arguments, func(s string) bool { return len(s) > 1 && s[0] == '-' }) {
 		words = append(words, "--")

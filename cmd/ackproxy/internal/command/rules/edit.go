@@ -63,7 +63,7 @@ func (o *options) addForce(cmd *cobra.Command) {
 
 // sameTarget returns another command for the same file and the same proxies.
 func sameTarget(cmd *cobra.Command, command, arguments []string) string {
-	flags := cli.GivenFlags(cmd, "pod", "rules", "configmap", "context", "admin", "from", "config")
+	flags := cli.ConnectionFlags(cmd, "pod", "rules", "configmap", "context", "admin", "from", "config")
 	return suggest.Command(append(command, suggest.Arguments(arguments, flags)...)...)
 }
 
@@ -158,6 +158,8 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 		return cli.Misused("--context is for --configmap, which is missing")
 	case given("config") && !given("from"):
 		return cli.Misused("-c has the credentials for --from, which is missing (for the file of rules, write --rules FILE)")
+	case cli.UsesKafkaFlags(cmd) && !given("from"):
+		return cli.ErrKafkaFlagsNeedFrom
 	case given("timeout") && o.timeout <= 0:
 		return cli.Misused("--timeout: write a duration such as 5m")
 	}

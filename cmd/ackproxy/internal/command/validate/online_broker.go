@@ -4,13 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/binary"
-	"errors"
-	"fmt"
-	"io"
 	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
@@ -30,7 +28,8 @@ type askedBroker struct {
 // asker opens connections to brokers, with the same settings as the proxy.
 type asker struct {
 	timeout time.Duration
-	tls     *certs.Client // nil if brokers do not use TLS
+	tls     *certs.Client        // nil if brokers do not use TLS
+	own     *kafkaclient.Cluster // ackproxy's own access to these brokers; may be nil
 }
 
 func (a asker) dial(ctx context.Context, address string) (b askedBroker, err error) {
@@ -89,25 +88,10 @@ func dialAny(ctx context.Context, list string) error {
 	return err
 }
 
-// ask sends a request and returns the body of the answer. The answer must have the old header, which has only a
-// correlation id. Answers to ApiVersions always have it.
+const clientID = "ackproxy-validate"
+
 func (b askedBroker) ask(q kmsg.Request) ([]byte, error) {
-	if _, err := b.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("ackproxy-validate")).AppendRequest(nil, q, 1)); err != nil {
-		return nil, err
-	}
-	var head [8]byte
-	if _, err := io.ReadFull(b, head[:]); err != nil {
-		return nil, err
-	}
-	size := int64(binary.BigEndian.Uint32(head[:])) - 4
-	if id := binary.BigEndian.Uint32(head[4:]); id != 1 || size < 2 {
-		return nil, fmt.Errorf("it answers %q", head)
-	}
-	body, err := io.ReadAll(io.LimitReader(b, size))
-	if err == nil && int64(len(body)) < size {
-		err = io.ErrUnexpectedEOF
-	}
-	return body, err
+	return kafkaclient.RoundTrip(b, clientID, q)
 }
 
 // versions asks for the versions and features of a broker. Brokers before Kafka 3.9 do not know version 4 of the
@@ -140,38 +124,35 @@ func (b askedBroker) metadata() (*kmsg.MetadataResponse, error) {
 	return answer, answer.ReadFrom(body)
 }
 
-// mechanisms returns the SASL mechanisms of a broker, or an error if it requires none. An unknown mechanism in the
-// request makes the broker list its own.
+// mechanisms returns the SASL mechanisms of a broker, or an error if it requires none.
 func (a asker) mechanisms(ctx context.Context, address string) ([]string, error) {
 	b, err := a.dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	defer b.Close()
-	q := kmsg.NewPtrSASLHandshakeRequest()
-	q.Version, q.Mechanism = 1, "ACKPROXY-ASKS"
-	body, err := b.ask(q)
+	return kafkaclient.Mechanisms(b, clientID)
+}
+
+func (a asker) speaksTLS(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	return kafkaclient.SpeaksTLS(ctx, address)
+}
+
+// ownMetadata asks one broker with ackproxy's own credentials.
+func (a asker) ownMetadata(ctx context.Context, address string) (*kmsg.MetadataResponse, error) {
+	cluster := kafkaclient.Cluster{Bootstrap: []string{address}, TLS: a.own.TLS, SASL: a.own.SASL}
+	options, err := cluster.Options(clientID)
 	if err != nil {
 		return nil, err
 	}
-	answer := q.ResponseKind().(*kmsg.SASLHandshakeResponse)
-	if err := answer.ReadFrom(body); err != nil {
+	client, err := kgo.NewClient(options...)
+	if err != nil {
 		return nil, err
 	}
-	if answer.ErrorCode != kerr.UnsupportedSaslMechanism.Code {
-		return nil, fmt.Errorf("SaslHandshake is answered with %w", kerr.ErrorForCode(answer.ErrorCode))
-	}
-	return answer.SupportedMechanisms, nil
-}
-
-// speaksTLS reports whether a TLS server listens at an address, even if it refuses us.
-func (a asker) speaksTLS(ctx context.Context, address string) bool {
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: a.timeout}, Config: &tls.Config{InsecureSkipVerify: true}} // safe, because nothing is sent
-	c, err := d.DialContext(ctx, "tcp", address)
-	if err == nil {
-		c.Close()
-		return true
-	}
-	var alert *net.OpError
-	return errors.As(err, &alert) && alert.Op == "remote error"
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, readerTime)
+	defer cancel()
+	return kafkaclient.Metadata(ctx, client.SeedBrokers()[0])
 }

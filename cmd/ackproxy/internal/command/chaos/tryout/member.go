@@ -51,7 +51,7 @@ var _ policy.LeaseObserver = (*member)(nil)
 
 // serve starts the member's proxy. After a success, the caller must call close.
 func (m *member) serve(ctx context.Context) (err error) {
-	c, s, name := app.Embedded(m.trial.stage.brokers, &m.audit), m.trial.stage, "chaos"
+	c, s, name := m.trial.stage.proxyConfig(&m.audit), m.trial.stage, "chaos"
 	c.Drain.Timeout = time.Second // a killed consumer may have left connections
 	if m.trial.Members > 1 {
 		name = fmt.Sprintf("chaos-%d", m.number)

@@ -22,9 +22,9 @@ import (
 // Service describes what Serve starts.
 type Service struct {
 	Traffic  chaos.Traffic
-	Upstream []string      // Kafka brokers; empty means an embedded broker
-	Listen   config.Listen // only for clients: the embedded broker and the admin port stay on 127.0.0.1
-	Rules    string        // the path of a file; empty means none
+	Upstream *config.Upstream // Kafka brokers; nil means an embedded broker
+	Listen   config.Listen    // only for clients: the embedded broker and the admin port stay on 127.0.0.1
+	Rules    string           // the path of a file; empty means none
 	Warn     func(string)
 }
 
@@ -43,7 +43,7 @@ func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	c := app.Embedded(s.brokers, io.Discard)
+	c := s.proxyConfig(io.Discard)
 	c.Listen = service.Listen
 	c.Chaos.Allowed = true
 	log := zerolog.Nop()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"slices"
@@ -18,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/embedded"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
@@ -40,7 +43,8 @@ type stage struct {
 	chaos.Traffic
 	cluster     *kfake.Cluster // nil with --upstream
 	brokers     []string
-	client      *kgo.Client // connects directly to the brokers
+	upstream    config.Upstream // zero for the embedded broker
+	client      *kgo.Client     // connects directly to the brokers
 	admin       *kadm.Client
 	topicID     codec.UUID       // zero until the test has created the topic
 	nodes       map[int32]string // the addresses of all brokers by node id; only with a range of ports
@@ -61,8 +65,10 @@ func (s *stage) open(ctx context.Context, o *Options, records int) (err error) {
 		batches = max(batches, batchesPerStrike*faults)
 	}
 	s.batch = max(1, records/batches/o.Members)
-	s.brokers = o.Upstream
-	if len(s.brokers) == 0 {
+	if o.Upstream != nil {
+		s.upstream = *o.Upstream
+		s.brokers = s.upstream.Client().Bootstrap
+	} else {
 		if err := s.embed(o); err != nil {
 			return fmt.Errorf("embedded broker: %w", err)
 		}
@@ -338,8 +344,16 @@ func deliveryLimit(ctx context.Context, cl *kgo.Client, group string) int {
 	return 0
 }
 
+// proxyConfig returns the settings of a proxy for these brokers. The consumer authenticates with its own credentials.
+func (s *stage) proxyConfig(audit io.Writer) config.Config {
+	c := app.Embedded(s.brokers, audit)
+	c.Upstream.TLS = s.upstream.TLS
+	return c
+}
+
 func (s *stage) newClient(more ...kgo.Opt) (*kgo.Client, error) {
-	options, err := (&kafkaclient.Cluster{Bootstrap: s.brokers}).Options("ackproxy-chaos")
+	cluster := kafkaclient.Cluster{Bootstrap: s.brokers}.Resolve(s.upstream.Client())
+	options, err := cluster.Options("ackproxy-chaos")
 	if err != nil {
 		return nil, err
 	}

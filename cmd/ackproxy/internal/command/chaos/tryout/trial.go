@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/contexts"
@@ -22,20 +23,20 @@ import (
 type Options struct {
 	Scenario        *chaos.Scenario
 	Command         []string
-	Members         int            // processes of the consumer, at least 1
-	Records         []Record       // nil: generated ones
-	OutputTopics    []string       // further topics to create
-	EvidenceTopic   string         // has the keys of finished records; may be empty
-	EvidenceCommand string         // for the shell; prints the keys of finished records; may be empty
-	EvidencePattern *regexp.Regexp // only lines and output records that match it are evidence; may be nil
-	SetupCommand    string         // for the shell; runs before the consumer starts; may be empty
-	Strict          bool           // what was not checked fails the test
-	Upstream        []string       // Kafka brokers; empty means an embedded broker
-	DeleteTopic     bool           // delete the topic that the test has created, so that another test can follow
-	Output          io.Writer      // receives the output of the consumer; may be nil
-	Warn            func(string)   // is told what a new topic lacks; may be nil
-	Compression     string         // of the records: a key of Compressions; empty means none
-	FixedLock       bool           // keep the lock of the scenario, even if the consumer is too slow for it
+	Members         int              // processes of the consumer, at least 1
+	Records         []Record         // nil: generated ones
+	OutputTopics    []string         // further topics to create
+	EvidenceTopic   string           // has the keys of finished records; may be empty
+	EvidenceCommand string           // for the shell; prints the keys of finished records; may be empty
+	EvidencePattern *regexp.Regexp   // only lines and output records that match it are evidence; may be nil
+	SetupCommand    string           // for the shell; runs before the consumer starts; may be empty
+	Strict          bool             // what was not checked fails the test
+	Upstream        *config.Upstream // Kafka brokers; nil means an embedded broker
+	DeleteTopic     bool             // delete the topic that the test has created, so that another test can follow
+	Output          io.Writer        // receives the output of the consumer; may be nil
+	Warn            func(string)     // is told what a new topic lacks; may be nil
+	Compression     string           // of the records: a key of Compressions; empty means none
+	FixedLock       bool             // keep the lock of the scenario, even if the consumer is too slow for it
 	Ports           portrange.Range
 	Baselines       Baselines // shared by all tests of one consumer; may be nil
 }

@@ -1,0 +1,43 @@
+package config
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/audit"
+	"github.com/ackproxy/ackproxy/policy/dlq"
+)
+
+// UpstreamAccess returns the settings with which ackproxy itself reaches the upstream, or nil if it has no connection of its own
+// there. It prefers settings with credentials. Settings for another cluster do not count, so their credentials go nowhere else.
+func (c *Config) UpstreamAccess() *kafkaclient.Cluster {
+	clusters := slices.DeleteFunc(c.ownClusters(), func(one kafkaclient.Cluster) bool { return !kafkaclient.IsUpstream(one) })
+	if len(clusters) == 0 {
+		return nil
+	}
+	return &clusters[max(0, slices.IndexFunc(clusters, kafkaclient.HasCredentials))]
+}
+
+// ownClusters returns the settings of ackproxy's own connections: kafka_client, then the DLQ policies, then the Kafka sinks.
+func (c *Config) ownClusters() (all []kafkaclient.Cluster) {
+	upstream := c.Upstream.Client()
+	if kafkaclient.HasDefaults(upstream, upstream.Bootstrap) {
+		all = append(all, kafkaclient.Cluster{}.Resolve(upstream))
+	}
+	for _, p := range c.Policies {
+		if p.Origin() != "dlq" {
+			continue
+		}
+		parsed, _ := dlq.ParseWithUpstream(p.Config, upstream) // a policy with mistakes has no addresses
+		if parsed.Source != nil {
+			all = append(all, kafkaclient.Cluster(*parsed.Source))
+		}
+		all = append(all, kafkaclient.Cluster(parsed.Cluster))
+	}
+	for _, s := range c.Audit.Sinks {
+		if s.Type == audit.Kafka {
+			all = append(all, *s.Resolve(upstream).Cluster)
+		}
+	}
+	return all
+}
