@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"cmp"
+	"crypto"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -112,15 +113,18 @@ func (s Secrets) fromPKCS12(data []byte, isTrustStore bool) (text []byte, err er
 		}
 		return text, nil
 	}
-	key, leaf, others, err := pkcs12.DecodeChain(data, s.StorePassword)
+	key, first, others, err := pkcs12.DecodeChain(data, s.StorePassword)
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return nil, errStorePassword
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w; convert the store to PEM with openssl pkcs12 -nodes -in STORE -out NEW.pem", err)
 	}
-	text = appendCertificate(text, leaf.Raw)
-	for _, cert := range others {
+	all := append([]*x509.Certificate{first}, others...)
+	if !isTrustStore {
+		all = chainOf(key, all)
+	}
+	for _, cert := range all {
 		text = appendCertificate(text, cert.Raw)
 	}
 	if isTrustStore {
@@ -133,13 +137,23 @@ func (s Secrets) fromPKCS12(data []byte, isTrustStore bool) (text []byte, err er
 	return append(text, pem.EncodeToMemory(block)...), nil
 }
 
-// appendCertificate skips a repeated certificate. A key store often has its CA twice: in the chain, and as a trusted entry.
-func appendCertificate(text, der []byte) []byte {
-	block := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	if bytes.Contains(text, block) {
-		return text
+// chainOf returns the certificate of a key, followed by its issuers. A store has them in any order, and among trusted certificates.
+func chainOf(key any, all []*x509.Certificate) (chain []*x509.Certificate) {
+	signer, isSigner := key.(crypto.Signer)
+	next := slices.IndexFunc(all, func(cert *x509.Certificate) bool {
+		public, canCompare := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
+		return isSigner && canCompare && public.Equal(signer.Public())
+	})
+	for next >= 0 && !slices.ContainsFunc(chain, all[next].Equal) {
+		issued := all[next]
+		chain = append(chain, issued)
+		next = slices.IndexFunc(all, func(cert *x509.Certificate) bool { return issued.CheckSignatureFrom(cert) == nil })
 	}
-	return append(text, block...)
+	return chain
+}
+
+func appendCertificate(text, der []byte) []byte {
+	return append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 }
 
 func keyBlock(key any) (*pem.Block, error) {

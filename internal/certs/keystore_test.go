@@ -28,7 +28,7 @@ func TestKeyStores(t *testing.T) {
 	chain := []keystore.Certificate{{Type: "X.509", Content: pair.Leaf.Raw}}
 	store.SetPrivateKeyEntry("alice", keystore.PrivateKeyEntry{PrivateKey: block.Bytes, CertificateChain: chain}, []byte("for-key"))
 	store.Store(&jks, []byte("for-store"))
-	p12, _ := pkcs12.Modern.Encode(key, pair.Leaf, []*x509.Certificate{ca.Leaf}, "for-store")
+	p12, _ := pkcs12.Modern.Encode(key, ca.Leaf, []*x509.Certificate{pair.Leaf}, "for-store") // keytool can put the CA first
 	encrypted, _ := pkcs8.MarshalPrivateKey(key, []byte("for-key"), nil)
 	encrypted = append(pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: encrypted}), pair.Cert...)
 
