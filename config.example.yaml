@@ -84,6 +84,49 @@ upstream:
     # see the certificate of the client's principal
     principals: ""
 
+kafka_client:
+  # properties file of a Java or librdkafka client, with the TLS settings and credentials for ackproxy's own
+  # connections; its brokers and trust store are also the defaults for upstream
+  properties: ""
+  # TLS for ackproxy's own connections, with the keys of a cluster's tls; overrides the properties file
+  tls: {}
+    # PEM file with the CAs to trust; the default is the system's
+    ca: {}
+    # PEM file with the client certificate, and its intermediates
+    cert: {}
+    # PEM file with the private key of cert
+    key: {}
+    # name to expect in the brokers' certificates, if it differs from the host
+    server_name: {}
+  # SASL credentials for ackproxy's own connections, with the keys of a cluster's sasl; overrides the properties
+  # file
+  sasl: {}
+    # SASL mechanism (PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER)
+    mechanism: {}
+    # name of the user
+    username: {}
+    # file with the password; it is read again for each authentication
+    password_file: {}
+    # OAUTHBEARER: file with the token; it is read again for each authentication
+    token_file: {}
+    # OAUTHBEARER: get tokens from this endpoint, with client credentials
+    token_url: {}
+    # PEM file with the CAs to trust for token_url; the default is the system's
+    token_ca: {}
+    # client id for token_url
+    client_id: {}
+    # file with the client secret for token_url; it is read again for each token
+    client_secret_file: {}
+    # scopes to ask token_url for, separated by spaces
+    scope: {}
+    # audience to ask token_url for
+    audience: {}
+    # OAUTHBEARER: SASL extensions, as in logicalCluster=lkc-1,identityPoolId=pool-1
+    extensions: {}
+    # OAUTHBEARER: authenticate to Amazon MSK in this region with IAM, with the AWS credentials of the pod or
+    # machine
+    aws_region: {}
+
 protocol:
   # largest request or response
   max_frame: 100MiB

@@ -125,7 +125,7 @@ func TestOneSetOfCredentials(t *testing.T) {
 	})
 
 	from := " --from kafka:" + auditTopic + flag
-	f.command("status"+from, 0, "dlq")
+	f.command("status"+from, 0, "running")
 	f.command("explain "+f.topic+" --contains 4711"+from, 0, "User:alice", f.dlq, "--command-config")
 	if out := f.command("report"+from, 0, name); strings.Contains(out, "set the brokers and the credentials") {
 		t.Errorf("want report to reach the brokers:\n%s", out)

@@ -26,6 +26,7 @@
 - upstream.tls.key
 - upstream.tls.server_name
 - upstream.tls.principals
+- kafka_client.properties
 - protocol.max_frame
 - protocol.max_in_flight
 - protocol.max_buffered
