@@ -89,43 +89,10 @@ kafka_client:
   # connections; its brokers and trust store are also the defaults for upstream
   properties: ""
   # TLS for ackproxy's own connections, with the keys of a cluster's tls; overrides the properties file
-  tls: {}
-    # PEM file with the CAs to trust; the default is the system's
-    ca: {}
-    # PEM file with the client certificate, and its intermediates
-    cert: {}
-    # PEM file with the private key of cert
-    key: {}
-    # name to expect in the brokers' certificates, if it differs from the host
-    server_name: {}
+  # tls: {ca: /etc/ackproxy/ca.crt}
   # SASL credentials for ackproxy's own connections, with the keys of a cluster's sasl; overrides the properties
   # file
-  sasl: {}
-    # SASL mechanism (PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER)
-    mechanism: {}
-    # name of the user
-    username: {}
-    # file with the password; it is read again for each authentication
-    password_file: {}
-    # OAUTHBEARER: file with the token; it is read again for each authentication
-    token_file: {}
-    # OAUTHBEARER: get tokens from this endpoint, with client credentials
-    token_url: {}
-    # PEM file with the CAs to trust for token_url; the default is the system's
-    token_ca: {}
-    # client id for token_url
-    client_id: {}
-    # file with the client secret for token_url; it is read again for each token
-    client_secret_file: {}
-    # scopes to ask token_url for, separated by spaces
-    scope: {}
-    # audience to ask token_url for
-    audience: {}
-    # OAUTHBEARER: SASL extensions, as in logicalCluster=lkc-1,identityPoolId=pool-1
-    extensions: {}
-    # OAUTHBEARER: authenticate to Amazon MSK in this region with IAM, with the AWS credentials of the pod or
-    # machine
-    aws_region: {}
+  # sasl: {mechanism: SCRAM-SHA-512, username: ackproxy, password_file: /etc/ackproxy/password}
 
 protocol:
   # largest request or response

@@ -45,6 +45,17 @@ var exampleLists = map[string]string{
 // followMemoryLimit has the settings that stand in comments, because they follow a memory limit only if they are not set.
 var followMemoryLimit = []string{"protocol.max_buffered", "protocol.keep_records"}
 
+// optionalSections has examples of the sections that stand in comments, because even an empty one has an effect.
+var optionalSections = map[string]string{
+	"kafka_client.tls":  "{ca: /etc/ackproxy/ca.crt}",
+	"kafka_client.sasl": "{mechanism: SCRAM-SHA-512, username: ackproxy, password_file: /etc/ackproxy/password}",
+}
+
+func isInOptionalSection(k settings.Key) bool {
+	parent := k.Name[:max(0, strings.LastIndexByte(k.Name, '.'))]
+	return optionalSections[parent] != ""
+}
+
 // TestExamplePage compares config.example.yaml with the program.
 func TestExamplePage(t *testing.T) {
 	t.Parallel()
@@ -52,7 +63,7 @@ func TestExamplePage(t *testing.T) {
 	b.WriteString(exampleIntro)
 	var previous []string
 	for _, k := range settings.Keys(config.Config{}) {
-		if strings.Contains(k.Name, "[]") {
+		if strings.Contains(k.Name, "[]") || isInOptionalSection(k) {
 			continue
 		}
 		path := strings.Split(k.Name, ".")
@@ -71,7 +82,7 @@ func TestExamplePage(t *testing.T) {
 
 		indent := strings.Repeat("  ", depth)
 		b.WriteString(yamlComment(indent, exampleHelp(k)))
-		if slices.Contains(followMemoryLimit, k.Name) {
+		if slices.Contains(followMemoryLimit, k.Name) || optionalSections[k.Name] != "" {
 			indent += "# "
 		}
 		fmt.Fprintf(&b, "%s%s:%s\n", indent, path[depth], exampleValue(k))
@@ -94,6 +105,8 @@ func exampleValue(k settings.Key) string {
 	switch {
 	case exampleLists[k.Name] != "":
 		return exampleLists[k.Name]
+	case optionalSections[k.Name] != "":
+		return " " + optionalSections[k.Name]
 	case k.List:
 		return " [" + k.Default + "]"
 	case !k.Plain:

@@ -101,9 +101,7 @@ func withoutSharedSections(t *testing.T, keys []settings.Key) []settings.Key {
 // settingsTable returns a table of the settings of a struct.
 func settingsTable(t *testing.T, of any) string {
 	t.Helper()
-	keys := slices.DeleteFunc(settings.Keys(of), func(k settings.Key) bool { // the section "A cluster" has them
-		return strings.HasPrefix(k.Name, "kafka_client.tls.") || strings.HasPrefix(k.Name, "kafka_client.sasl.")
-	})
+	keys := slices.DeleteFunc(settings.Keys(of), isInOptionalSection) // the section "A cluster" has these keys
 	return keysTable(t, withoutSharedSections(t, keys))
 }
 
