@@ -277,6 +277,7 @@ long-outage: ## refuse dead letters for OUTAGE (10m), with the manual's settings
 memory-limit: ## work off a backlog of large records in cgroups of 64 and 128 MiB, with dead letters; needs root (5 minutes)
 	go run ./e2e/memorylimit
 	go run ./e2e/memorylimit -run gzip -limits 512
+	go run ./e2e/memorylimit -metadata
 
 ##@ Long runs: traffic and rules
 .PHONY: soak

@@ -25,14 +25,15 @@ import (
 )
 
 var (
-	limits  = flag.String("limits", "64,128", "memory limits in MiB, separated by commas")
-	records = flag.Int("records", 600, "records in the backlog")
-	size    = flag.Int("size", 900_000, "bytes of each record")
-	brokers = flag.Int("brokers", 1, "number of brokers")
-	stock   = flag.Bool("stock", false, "run dlq as a stock plugin")
-	only    = flag.String("run", "", "regular expression that selects scenarios")
-	outage  = flag.Int("outage", 0, "instead, deliver so many records in 64 MiB while the audit topic is away")
-	parent  = flag.String("parent", defaultParent(), "cgroup in which to create the cgroups")
+	limits   = flag.String("limits", "64,128", "memory limits in MiB, separated by commas")
+	records  = flag.Int("records", 600, "records in the backlog")
+	size     = flag.Int("size", 900_000, "bytes of each record")
+	brokers  = flag.Int("brokers", 1, "number of brokers")
+	stock    = flag.Bool("stock", false, "run dlq as a stock plugin")
+	only     = flag.String("run", "", "regular expression that selects scenarios")
+	outage   = flag.Int("outage", 0, "instead, deliver so many records in 64 MiB while the audit topic is away")
+	metadata = flag.Bool("metadata", false, "instead, forward Metadata responses of 9 MiB in 64 MiB")
+	parent   = flag.String("parent", defaultParent(), "cgroup in which to create the cgroups")
 )
 
 func main() {
@@ -58,6 +59,9 @@ func runAll(ctx context.Context, dir string) error {
 	program, err := build(ctx, dir)
 	if err != nil {
 		return err
+	}
+	if *metadata {
+		return runMetadata(ctx, program, dir)
 	}
 	if *outage > 0 {
 		return runOutage(ctx, program, dir)
