@@ -83,6 +83,11 @@ func (h *headline) describeQueue(q *steadyQueue, rate int) string {
 		h.budgets = append(h.budgets, cpu,
 			report.Budget{What: name + ": added µs, " + r.Name, Workload: name, Metric: report.P50, Peer: r.Name, Against: peer.DirectName, Difference: true})
 	}
+	for _, setup := range []peer.Setup{peer.Audit, peer.Fleet} {
+		for _, variant := range h.builds(setup) {
+			h.budgets = append(h.budgets, ratio(name, report.CPURecord, "ackproxy"+setup.Suffix(), variant))
+		}
+	}
 	return name
 }
 
@@ -91,7 +96,11 @@ func (h *headline) queueContenders() ([]*peer.Peer, error) {
 	if err != nil {
 		return nil, err
 	}
-	contenders := h.needed([]report.Budget{{Peer: audited, Against: "haproxy"}, {Peer: peer.DirectName}})
+	rows := []report.Budget{{Peer: audited, Against: "haproxy"}, {Peer: peer.DirectName}}
+	for _, variant := range h.builds(peer.Audit) {
+		rows = append(rows, report.Budget{Peer: variant})
+	}
+	contenders := h.needed(rows)
 	for _, build := range append([][2]string{{"ackproxy", h.ackproxy}}, h.variants...) {
 		p, err := peer.Ackproxy(build[0], build[1], peer.Fleet, "-c", policy)
 		if err != nil {

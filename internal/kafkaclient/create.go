@@ -218,13 +218,32 @@ var ErrUnavailable = errors.New("it cannot be written now")
 
 // CheckAvailable returns ErrUnavailable if the brokers say that a partition of a topic takes no records now.
 func CheckAvailable(ctx context.Context, client *kgo.Client, topic string) error {
-	found, err := Topic(ctx, client, topic)
+	partitions, minInSync, err := describeReplicas(ctx, client, topic)
 	if err != nil {
 		return err
 	}
+	return availability(partitions, minInSync)
+}
+
+// CheckAnyAvailable returns ErrUnavailable if the brokers say that no partition of a topic takes records, and otherwise nil.
+func CheckAnyAvailable(ctx context.Context, client *kgo.Client, topic string) error {
+	partitions, minInSync, _ := describeReplicas(ctx, client, topic) // without a response there is no evidence
+	for one := range slices.Chunk(partitions, 1) {
+		if availability(one, minInSync) == nil {
+			return nil
+		}
+	}
+	return availability(partitions, minInSync)
+}
+
+func describeReplicas(ctx context.Context, client *kgo.Client, topic string) (partitions []kmsg.MetadataResponseTopicPartition, minInSync int, err error) {
+	found, err := Topic(ctx, client, topic)
+	if err != nil {
+		return nil, 0, err
+	}
 	configs, _ := Configs(ctx, client, kmsg.ConfigResourceTypeTopic, topic, "min.insync.replicas") // optional
-	needed, _ := strconv.Atoi(configs["min.insync.replicas"])
-	return availability(found.Partitions, needed)
+	minInSync, _ = strconv.Atoi(configs["min.insync.replicas"])
+	return found.Partitions, minInSync, nil
 }
 
 func availability(partitions []kmsg.MetadataResponseTopicPartition, minInSync int) error {

@@ -50,7 +50,8 @@ type diagnosis struct {
 }
 
 // explain returns a *SecurityError for the failed first request to an address, or the same error if there is no evidence.
-func (d *diagnoser) explain(ctx context.Context, address string, err error) error {
+// During a lasting failure, an earlier diagnosis serves for longer.
+func (d *diagnoser) explain(ctx context.Context, address string, err error, lasting bool) error {
 	if found := d.fromError(address, err); found != nil {
 		return found
 	}
@@ -60,7 +61,7 @@ func (d *diagnoser) explain(ctx context.Context, address string, err error) erro
 	d.mu.Lock()
 	last := d.probed[address]
 	d.mu.Unlock()
-	if time.Since(last.at) > diagnosisLasts {
+	if age := time.Since(last.at); age > 10*diagnosisLasts || age > diagnosisLasts && !lasting {
 		last = diagnosis{at: time.Now(), found: d.probe(ctx, address)}
 		d.mu.Lock()
 		d.probed[address] = last

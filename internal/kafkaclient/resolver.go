@@ -31,13 +31,14 @@ const (
 // resolver chooses where a client connects. It leads anyBroker to a broker that answers, and advertised addresses to those
 // of the Upstream. The client library gives a dialer only the address, so the resolver asks the cluster which node has it.
 type resolver struct {
-	upstream *Upstream // may be nil
-	seeds    []string
-	opts     []kgo.Opt // for a client that does not use the resolver
-	connect  connectFunc
-	refusals *diagnoser
-	monitor  *failover.Monitor
-	latest   atomic.Pointer[listing]
+	upstream   *Upstream // may be nil
+	seeds      []string
+	opts       []kgo.Opt // for a client that does not use the resolver
+	connect    connectFunc
+	refusals   *diagnoser
+	reconnects *reconnects // may be nil
+	monitor    *failover.Monitor
+	latest     atomic.Pointer[listing]
 }
 
 // listing is one broker's answer to Metadata.
@@ -51,7 +52,7 @@ type listing struct {
 func newResolver(up *Upstream, seeds []string, opts []kgo.Opt, connect connectFunc, refusals *diagnoser) *resolver {
 	r := &resolver{upstream: up, seeds: seeds, opts: slices.Clip(opts), refusals: refusals}
 	r.connect = func(ctx context.Context, address string) (net.Conn, error) {
-		if !slices.Contains(seeds, address) {
+		if !slices.Contains(seeds, address) || r.keepsFailing(address) {
 			return connect(ctx, address)
 		}
 		return failover.DialBalanced(ctx, dialTimeout, func(ctx context.Context) (net.Conn, error) { return connect(ctx, address) })
@@ -61,7 +62,18 @@ func newResolver(up *Upstream, seeds []string, opts []kgo.Opt, connect connectFu
 	return r
 }
 
+// keepsFailing reports whether an address, or all bootstrap addresses, have failed for a while. An attempt then makes as few connections
+// as it can: no redials behind a balancer, and no probes.
+func (r *resolver) keepsFailing(address string) bool {
+	_, this := r.reconnects.lasting(address)
+	_, all := r.reconnects.lasting(anyBroker)
+	return this || all
+}
+
 func (r *resolver) dial(ctx context.Context, _, address string) (conn net.Conn, err error) {
+	if err := r.reconnects.check(address); err != nil {
+		return nil, err
+	}
 	switch {
 	case address == anyBroker:
 		address, err = r.findBroker(ctx)
@@ -114,7 +126,16 @@ func (r *resolver) remember(l *listing) {
 
 // findBroker returns the address of a broker that has just answered.
 func (r *resolver) findBroker(ctx context.Context) (string, error) {
+	last, lasts := r.reconnects.lasting(anyBroker)
+	if refused, ok := errors.AsType[*refusal](last.err); lasts && ok && refusesCredentials(refused) {
+		if _, err := r.ask(ctx, refused.address); refusesCredentials(err) { // the other brokers would only say the same
+			return "", err
+		}
+	}
 	l, err := r.refresh(ctx)
+	if refused, ok := errors.AsType[*refusal](err); ok && (lasts || refusesCredentials(refused)) {
+		return "", refused
+	}
 	if explained, ok := errors.AsType[*SecurityError](err); ok {
 		return "", explained
 	}
@@ -217,7 +238,7 @@ func (r *resolver) ask(ctx context.Context, address string) (*listing, error) {
 		}
 		return nil, dialErr
 	}
-	return nil, &refusal{r.refusals.explain(ctx, address, err), address}
+	return nil, &refusal{r.refusals.explain(ctx, address, err, r.keepsFailing(address)), address}
 }
 
 func (r *resolver) listingOf(from string, answer *kmsg.MetadataResponse) *listing {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/backoff"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
@@ -77,17 +78,19 @@ func (s Sink) topics() audittopic.Topics {
 	return topics
 }
 
-func (s Sink) clientOptions() ([]kgo.Opt, error) {
+// clientOptions returns options with a backoff, unless urgency is nil.
+func (s Sink) clientOptions(urgency *backoff.Urgency) ([]kgo.Opt, error) {
 	if s.Cluster == nil || len(s.Cluster.Bootstrap) == 0 {
 		return nil, errors.New("no brokers are known (set cluster.bootstrap)")
 	}
-	return s.Cluster.Options("ackproxy-audit")
+	cluster := kafkaclient.WithBackoff(*s.Cluster, urgency)
+	return cluster.Options("ackproxy-audit")
 }
 
 // CheckOnline asks the cluster of a Kafka sink whether the sink could write. It returns what is wrong, and what could
 // not be checked. It changes nothing.
 func (s Sink) CheckOnline(ctx context.Context) (problems, notes []string) {
-	options, err := s.clientOptions()
+	options, err := s.clientOptions(nil)
 	if err != nil {
 		return []string{err.Error()}, nil
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/contexts"
+	"github.com/ackproxy/ackproxy/internal/backoff"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
@@ -58,13 +58,15 @@ func Explain(err error, operation, topic string) error {
 
 // ensure describes a topic, and creates it first if it is missing.
 func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string, warn func(string)) (*kmsg.MetadataResponseTopic, error) {
+	var retry backoff.Backoff
 	for created := false; ; created = true {
 		found, err := kafkaclient.Topic(ctx, client, topic)
 		if !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.LeaderNotAvailable) {
 			return found, Explain(err, "Write", topic)
 		}
 		if created {
-			err = contexts.Sleep(ctx, 100*time.Millisecond) // brokers learn of a new topic a little later
+			retry.Fail()
+			err = retry.Wait(ctx) // brokers learn of a new topic a little later
 		} else {
 			err = t.create(ctx, client, topic, false, warn)
 		}

@@ -2,12 +2,16 @@ package app
 
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/backoff"
+	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 )
 
 // ownAccess returns the options for ackproxy's own access to the upstream, or nil.
 func (a *App) ownAccess() (options []kgo.Opt) {
 	if c := a.config.UpstreamAccess(); c != nil {
-		options, _ = c.Options("ackproxy-page") // its owner reports the error
+		cluster := kafkaclient.WithBackoff(*c, new(backoff.Urgency))
+		options, _ = cluster.Options("ackproxy-page") // its owner reports the error
 	}
 	return options
 }

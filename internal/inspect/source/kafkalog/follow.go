@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/backoff"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafkaread"
@@ -129,12 +130,12 @@ func (f *follower) Close() error {
 
 func (f *follower) run(ctx context.Context) error {
 	s, err := f.topic.snapshot(ctx, f.topic.Name)
+	retry := backoff.Backoff{Min: time.Second}
 	for err != nil && f.Wait && ctx.Err() == nil {
 		f.warn(err.Error() + "; trying again")
-		select {
-		case <-time.After(time.Second):
+		retry.Fail()
+		if retry.Wait(ctx) == nil {
 			s, err = f.topic.snapshot(ctx, f.topic.Name)
-		case <-ctx.Done():
 		}
 	}
 	if err != nil {

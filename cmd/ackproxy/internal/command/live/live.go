@@ -126,6 +126,7 @@ func openSource(cmd *cobra.Command, from *cli.From, file string) (*kgo.Client, e
 	if err != nil {
 		return nil, err
 	}
+	cluster = from.WithBackoff(cluster)
 	options, err := cluster.Options("ackproxy-reader")
 	if err != nil {
 		return nil, cli.Misused("the cluster for the lag: %w", err)
