@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/backoff"
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 )
 
@@ -24,7 +25,9 @@ import (
 const Version = 0
 
 const (
-	// keptFor is how long an answer counts. A paused group is asked about far more often.
+	// While a start offset is not stored, acknowledgements may store it. The interval between requests doubles while nothing changes.
+	firstInterval, longestInterval = 30 * time.Second, 4 * time.Minute
+	// keptFor is how long a response counts after the group's last heartbeat under a pause or a rate limit.
 	keptFor = 2 * time.Minute
 	// answeredWithin is after how long clients give up a request by default, and with it its connection.
 	answeredWithin = 30 * time.Second
@@ -104,6 +107,10 @@ type kept struct {
 	at       time.Time // of the answer; zero: there is none yet
 	asked    time.Time // of a question that is not answered; otherwise zero
 	outdated bool      // a member has since fetched from partitions that the answer may lack
+
+	needed   time.Time     // when Due last relied on the response
+	interval time.Duration // without jitter
+	repeatAt time.Time
 }
 
 // NoteQuestion notes a question of a principal whom a broker has let use the group.
@@ -133,7 +140,12 @@ func (g *Groups) Note(principal, group string, a Answer) (changed bool) {
 		return false
 	}
 	before := g.of(group)
-	g.all[group][principal] = kept{Answer: a, at: time.Now(), outdated: g.all[group][principal].outdated}
+	now, previous := time.Now(), g.all[group][principal]
+	interval := firstInterval
+	if reflect.DeepEqual(previous.Unstored, a.Unstored) {
+		interval = min(max(2*previous.interval, firstInterval), longestInterval)
+	}
+	g.all[group][principal] = kept{Answer: a, at: now, outdated: previous.outdated, needed: now, interval: interval, repeatAt: now.Add(backoff.Jitter(interval))}
 	return !reflect.DeepEqual(before, g.of(group))
 }
 
@@ -186,6 +198,20 @@ func (g *Groups) Latest(principal, group string, age time.Duration) (Answer, boo
 	return k.Answer, known && !k.outdated && time.Since(k.at) < age
 }
 
+// Due reports whether to ask again, at a heartbeat of a paused or slowed group. A stored start offset stays stored, so once all
+// are, only new partitions or a later pause make a request due.
+func (g *Groups) Due(principal, group string) bool {
+	due := true
+	g.update(principal, group, func(k *kept) {
+		if k.outdated || time.Since(k.needed) > firstInterval {
+			return
+		}
+		k.needed = time.Now()
+		due = !k.AllStored() && k.needed.After(k.repeatAt)
+	})
+	return due
+}
+
 // Of returns what is known about a group, for the audit log. The result is nil if no broker was asked.
 func (g *Groups) Of(group string) *fetchlimit.Positions {
 	g.mu.Lock()
@@ -227,7 +253,7 @@ func (g *Groups) Sweep(now time.Time) {
 	defer g.mu.Unlock()
 	for group, answers := range g.all {
 		for principal, k := range answers {
-			if now.Sub(k.at) > keptFor && now.Sub(k.asked) > answeredWithin {
+			if now.Sub(k.needed) > keptFor && now.Sub(k.asked) > answeredWithin {
 				delete(answers, principal)
 				g.counts[principal]--
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -76,5 +77,40 @@ func TestWhenAQuestionIsDueAgain(t *testing.T) {
 	g.Abandon("alice", "g")
 	if g.Awaited("alice", "g") || fresh() {
 		t.Error("a question without an answer holds up the next, want that due")
+	}
+}
+
+func TestRequestsOfManyPausedSidecars(t *testing.T) {
+	const sidecars, heartbeat = 100, 5 * time.Second
+	for name, c := range map[string]struct {
+		unstored    []int32
+		least, most int // for each sidecar, in half an hour
+	}{"all stored": {nil, 1, 1}, "one not stored": {[]int32{1}, 8, 13}} {
+		synctest.Test(t, func(t *testing.T) {
+			var proxies [sidecars]Groups
+			total := 0
+			for round := range 30 * time.Minute / heartbeat {
+				requests := 0
+				for i := range proxies {
+					proxies[i].Sweep(time.Now())
+					if proxies[i].Due("alice", "g") {
+						requests++
+						proxies[i].Note("alice", "g", Answer{Unstored: map[string][]int32{"orders": c.unstored}})
+					}
+				}
+				if round > 0 && requests > sidecars*4/5 {
+					t.Errorf("%s: %d sidecars ask in round %d, want them out of step", name, requests, round)
+				}
+				total += requests
+				time.Sleep(heartbeat)
+			}
+			if total < c.least*sidecars || total > c.most*sidecars {
+				t.Errorf("%s: %d requests, want %d to %d for each of %d sidecars", name, total, c.least, c.most, sidecars)
+			}
+			time.Sleep(time.Minute)
+			if !proxies[0].Due("alice", "g") {
+				t.Errorf("%s: no request at a later pause, want one", name)
+			}
+		})
 	}
 }
