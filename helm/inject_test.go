@@ -209,7 +209,7 @@ audit: {topic: a, cluster: {bootstrap: ["k:1"], sasl: {mechanism: OAUTHBEARER, a
 // TestLiveSource: the page gets live.source as a file that ackproxy can read, with a Secret that only the source needs.
 func TestLiveSource(t *testing.T) {
 	out, diag, err := injected(t, "--show-only", "templates/live.yaml", "--set",
-		"audit.topic=a,audit.cluster.bootstrap={audit:9092},live.enabled=true,live.secret=reader,live.source.bootstrap={kafka:9092},"+
+		"audit.topic=a,audit.cluster.bootstrap={audit:9092},live.enabled=true,live.secret=reader,live.groups={billing,orders-*},live.source.bootstrap={kafka:9092},"+
 			"live.source.sasl.mechanism=PLAIN,live.source.sasl.username=u,live.source.sasl.password_file=/secrets/audit/source")
 	var deployment struct {
 		Spec struct {
@@ -226,7 +226,7 @@ func TestLiveSource(t *testing.T) {
 	if mistakes.Err() != nil || source.SASL == nil || len(source.Bootstrap) != 1 {
 		t.Errorf("%+v, %v", source, mistakes.Err())
 	}
-	for _, want := range []string{"--source, /etc/ackproxy-live/source.yaml", "mountPath: /etc/ackproxy-live", `secretName: "reader"`} {
+	for _, want := range []string{`"--group=billing", "--group=orders-*"`, "--source, /etc/ackproxy-live/source.yaml", "mountPath: /etc/ackproxy-live", `secretName: "reader"`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %s in\n%s", want, out)
 		}

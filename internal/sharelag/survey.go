@@ -34,7 +34,30 @@ type Survey struct {
 	Others  map[string]*Group
 	// Ends has the partitions of the topics whose groups the brokers lack. See AddEnds.
 	Ends []Partition
+
+	older map[string]*Survey // see WithOlder
 }
+
+// WithOlder returns a copy that also has some groups from older surveys, by the name of the group.
+func (s *Survey) WithOlder(older map[string]*Survey) *Survey {
+	all := *s
+	all.older = maps.Clone(older)
+	all.Groups = maps.Clone(s.Groups)
+	all.Topics = map[string]Config{}
+	all.Replication = map[string]Replication{}
+	for group, survey := range older {
+		all.Groups[group] = survey.Groups[group]
+	}
+	byAge := slices.SortedFunc(maps.Values(older), func(a, b *Survey) int { return a.At.Compare(b.At) })
+	for _, survey := range append(byAge, s) {
+		maps.Copy(all.Topics, survey.Topics)
+		maps.Copy(all.Replication, survey.Replication)
+	}
+	return &all
+}
+
+// Of returns the survey that has asked about a group. Only its At and Earlier give the group's rates.
+func (s *Survey) Of(group string) *Survey { return cmp.Or(s.older[group], s) }
 
 // Group is a share group.
 type Group struct {

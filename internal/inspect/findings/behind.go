@@ -169,7 +169,8 @@ func (b *backlog) uncommitted(c *ledger.Account) int64 {
 // addRates measures how fast records arrive and are finished.
 func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 	b.arrivalRate = b.arrivalRateAt(ledger.Age10s)
-	if earlier := v.Brokers.Earlier; earlier != nil {
+	survey := v.Brokers.Of(b.topic.Group.Name)
+	if earlier := survey.Earlier; earlier != nil {
 		var arrived, finished int64
 		for _, c := range v.Accounts[b.topic] {
 			now, then := c.Broker, earlier.Partition(b.topic.Group.Name, b.topic.ID, c.Index)
@@ -178,12 +179,12 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 				finished += now.Log.End - then.Log.End - (*now.Lag + now.Deleted - *then.Lag - then.Deleted)
 			}
 		}
-		if seconds := v.Brokers.At.Sub(earlier.At).Seconds(); seconds >= 1 {
+		if seconds := survey.At.Sub(earlier.At).Seconds(); seconds >= 1 {
 			b.arrivalRate = max(b.arrivalRate, float64(arrived)/seconds) // timestamps may be backdated
 			b.finishRate = float64(max(finished, 0)) / seconds
-			b.measuredFor = v.Brokers.At.Sub(earlier.At)
+			b.measuredFor = survey.At.Sub(earlier.At)
 			b.rose = arrived > finished
-			b.stalled = finished <= 0 && v.Brokers.At.UnixMicro()-b.lastDelivery(v) > usualFactor*int64(row.Hold.P90Ms*1000)
+			b.stalled = finished <= 0 && survey.At.UnixMicro()-b.lastDelivery(v) > usualFactor*int64(row.Hold.P90Ms*1000)
 		}
 	}
 	if !b.logged {

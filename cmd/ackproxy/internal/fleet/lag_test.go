@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -68,5 +69,35 @@ func TestLagMetrics(t *testing.T) {
 	_, err = p.lag.refresh(ctx, source, nil)
 	if text := metricsOf(p); err == nil || strings.Contains(text, "ackproxy_fleet_share_") {
 		t.Errorf("without the cluster: %v\n%s", err, text)
+	}
+}
+
+func TestGroupsOfOtherTeamsTakeTurns(t *testing.T) {
+	const others = 200
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
+	groups := []string{"ours"}
+	for i := range others {
+		groups = append(groups, fmt.Sprint("other-", i))
+	}
+	testkit.JoinShareGroups(t, cluster, "orders", groups...)
+	asked := testkit.CountLagRequests(cluster)
+	source, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer source.Close()
+	p := NewPage(nil, nil)
+	p.lag.takesTurns = true
+	served := []string{"ours"}
+	for round := range others/othersPerRound + 1 {
+		if _, err := p.lag.refresh(t.Context(), source, served); err != nil {
+			t.Fatal(err)
+		}
+		served = nil // our group has stopped
+		survey, want := p.lag.Latest(), round*othersPerRound
+		if asked("other-") != want || len(survey.Groups) != 1+want || survey.Groups["ours"] == nil || survey.Of("ours") != survey {
+			t.Fatalf("round %d: %d others asked for, %d groups known, want %d others, and ours fresh", round, asked("other-"), len(survey.Groups), want)
+		}
+		p.lag.others.askNext(t.Context(), source, p.lag.inTurn)
 	}
 }

@@ -42,7 +42,10 @@ func (l *Lag) Ask(ctx context.Context, brokers *kgo.Client, groups []string) *sh
 }
 
 // Keep makes an answer the latest.
-func (l *Lag) Keep(survey *sharelag.Survey) {
+func (l *Lag) Keep(survey *sharelag.Survey) { l.KeepWithOlder(survey, nil) }
+
+// KeepWithOlder is like Keep, and adds the groups that are asked about less often.
+func (l *Lag) KeepWithOlder(survey *sharelag.Survey, older map[string]*sharelag.Survey) {
 	for len(l.recent) > 1 && survey.At.Sub(l.recent[1].At) >= rateInterval {
 		l.recent = slices.Delete(l.recent, 0, 1)
 	}
@@ -51,7 +54,7 @@ func (l *Lag) Keep(survey *sharelag.Survey) {
 		latest.Follow(l.recent[0])
 	}
 	l.recent = append(l.recent, survey)
-	l.latest.Store(&latest)
+	l.latest.Store(latest.WithOlder(older))
 }
 
 // LagPause returns how long to wait after an answer. A cluster that needs long for it is asked less often.

@@ -59,3 +59,22 @@ func TestKilledRunWhoseSuccessorNeverBeats(t *testing.T) {
 		t.Errorf("the silent runs are %v, want pod-a/1", read.Silent)
 	}
 }
+
+func TestSignsAreReadOnce(t *testing.T) {
+	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
+	for pod := range 300 {
+		r.put("audit.index", 1, 0, fmt.Sprintf(`{"v":1,"kind":"heartbeat","stream":"pod-%d/1"}`, pod))
+	}
+	var runs roster.Runs
+	signs, err := r.topic.ReadSigns(r.ctx, time.Hour, &runs)
+	r.check(err)
+	first := r.topic.BytesRead.Swap(0)
+
+	r.put("audit.index", 1, 0, `{"v":1,"kind":"heartbeat","stream":"new/1"}`)
+	signs, err = r.topic.ReadSignsAfter(r.ctx, signs, time.Hour, &runs)
+	r.check(err)
+	proxies := runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats}).Proxies
+	if second := r.topic.BytesRead.Load(); second > first/5 || len(proxies) != 301 {
+		t.Errorf("read %d bytes after %d, and found %d proxies, want only the new heartbeat read, and 301", second, first, len(proxies))
+	}
+}

@@ -156,3 +156,25 @@ func TestDeletedRecordIsNotRedelivered(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsOfOtherTopicsAreSkipped(t *testing.T) {
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders", "clicks"))
+	testkit.JoinShareGroups(t, cluster, "orders", "shipping")
+	testkit.JoinShareGroups(t, cluster, "clicks", "other-1", "other-2")
+	asked := testkit.CountLagRequests(cluster)
+	p := logtest.Sidecar("a").In("g")
+	p.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted)
+	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), audittopic.ID(cluster.TopicInfo("orders").TopicID))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	r := clitest.Reading(log, "explain", "orders/0/0", "-", "--upstream", cluster.ListenAddrs()[0])
+	if asked("shipping") != 1 || asked("other-") != 0 {
+		t.Errorf("asked for %d groups of the topic and %d others, want 1 and 0: %+v", asked("shipping"), asked("other-"), r)
+	}
+}

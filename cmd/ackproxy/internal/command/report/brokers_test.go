@@ -79,3 +79,28 @@ func TestUnseenRecordsAreListed(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestGroupsOfOtherTeams(t *testing.T) {
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders", "audit", "audit.index"))
+	testkit.JoinShareGroups(t, cluster, "orders", "stopped", "other-1", "other-2")
+	asked := testkit.CountLagRequests(cluster)
+	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	const heartbeat = `{"v":1,"kind":"heartbeat","stream":"pod/1","groups":["stopped"],"stopped":true}`
+	yesterday := &kgo.Record{Topic: "audit.index", Value: []byte(heartbeat), Timestamp: time.Now().Add(-24 * time.Hour)}
+	if err := producer.ProduceSync(t.Context(), yesterday).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	from := "--from=kafka://" + cluster.ListenAddrs()[0] + "/audit"
+	r := clitest.Reading("", "report", from)
+	if asked("stopped") != 1 || asked("other-") != 0 || !strings.Contains(r.Out, "Not checked: 2 share groups") {
+		t.Errorf("asked for %d stopped and %d other groups, want 1 and 0, and a line about the others: %+v", asked("stopped"), asked("other-"), r)
+	}
+	clitest.Reading("", "report", from, "-o", "json")
+	if asked("other-") != 2 {
+		t.Errorf("JSON has asked for %d other groups, want both", asked("other-"))
+	}
+}
