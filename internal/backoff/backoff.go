@@ -31,17 +31,35 @@ var exiting atomic.Bool
 // HurryAll is Hurry for every Urgency, because the process has been told to exit.
 func HurryAll() { exiting.Store(true) }
 
+// Exiting reports whether HurryAll was called.
+func Exiting() bool { return exiting.Load() }
+
 // Urgency shortens the delays of the Backoffs of one owner. The zero value is ready, and is safe for concurrent use. A nil Urgency
 // ignores Demand and Hurry.
 type Urgency struct {
-	demanded atomic.Pointer[time.Time]
+	Parent *Urgency // its demands and its hurry apply here too; may be nil
+
+	demanded atomic.Pointer[time.Time] // until when
 	hurried  atomic.Bool
 }
 
 // Demand makes each waiting retry due, but no sooner than a second after its last failure.
-func (u *Urgency) Demand() {
-	if u != nil {
-		u.demanded.Store(new(time.Now()))
+func (u *Urgency) Demand() { u.demandUntil(time.Now()) }
+
+// DemandDuring is like Demand, and also applies to failures before the deadline of ctx.
+func (u *Urgency) DemandDuring(ctx context.Context) {
+	u.Demand()
+	if deadline, ok := ctx.Deadline(); ok {
+		u.demandUntil(deadline)
+	}
+}
+
+func (u *Urgency) demandUntil(end time.Time) {
+	for u != nil {
+		before := u.demanded.Load()
+		if before != nil && before.After(end) || u.demanded.CompareAndSwap(before, &end) {
+			return
+		}
 	}
 }
 
@@ -53,14 +71,16 @@ func (u *Urgency) Hurry() {
 }
 
 // Hurried reports whether the owner or the process is shutting down.
-func (u *Urgency) Hurried() bool { return exiting.Load() || u != nil && u.hurried.Load() }
+func (u *Urgency) Hurried() bool {
+	return Exiting() || u != nil && (u.hurried.Load() || u.Parent.Hurried())
+}
 
 func (u *Urgency) demandedSince(t time.Time) bool {
 	if u == nil {
 		return false
 	}
 	demanded := u.demanded.Load()
-	return demanded != nil && !demanded.Before(t)
+	return demanded != nil && !demanded.Before(t) || u.Parent.demandedSince(t)
 }
 
 // Backoff says when to retry one operation. The zero value is ready, and is safe for concurrent use.

@@ -1,6 +1,7 @@
 package backoff
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +14,14 @@ func TestAttemptsPerMinute(t *testing.T) {
 	}{
 		"in the background":    {func(*Urgency) {}, 2, 3},
 		"with constant demand": {(*Urgency).Demand, 60, 60},
-		"during a shutdown":    {(*Urgency).Hurry, 120, 120},
+		"during the budget of one record": {func(u *Urgency) {
+			if u.demanded.Load() == nil {
+				budget, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+				defer cancel()
+				u.DemandDuring(budget)
+			}
+		}, 13, 14},
+		"during a shutdown": {(*Urgency).Hurry, 120, 120},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := Backoff{Urgency: new(Urgency)}

@@ -225,9 +225,14 @@ func CheckAvailable(ctx context.Context, client *kgo.Client, topic string) error
 	return availability(partitions, minInSync)
 }
 
-// CheckAnyAvailable returns ErrUnavailable if the brokers say that no partition of a topic takes records, and otherwise nil.
-func CheckAnyAvailable(ctx context.Context, client *kgo.Client, topic string) error {
+// CheckAnyAvailable returns ErrUnavailable if the brokers say that none of some partitions takes records, and otherwise nil.
+// The indexes count modulo the number of partitions.
+func CheckAnyAvailable(ctx context.Context, client *kgo.Client, topic string, indexes []int32) error {
 	partitions, minInSync, _ := describeReplicas(ctx, client, topic) // without a response there is no evidence
+	count := int32(len(partitions))
+	partitions = slices.DeleteFunc(partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+		return !slices.ContainsFunc(indexes, func(index int32) bool { return index%count == p.Partition })
+	})
 	for one := range slices.Chunk(partitions, 1) {
 		if availability(one, minInSync) == nil {
 			return nil

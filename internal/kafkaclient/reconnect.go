@@ -1,6 +1,7 @@
 package kafkaclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -32,6 +33,9 @@ func (e BackoffError) Unwrap() error { return e.error }
 // lastingDelay is the backoff from which a failure counts as lasting. Until then, the client library's own retries apply.
 const lastingDelay = 2 * time.Second
 
+// forgetFailure ends the backoff of an address that is no longer dialled, as when the client has recovered through another.
+const forgetFailure = 10 * backoff.Max
+
 // reconnects limits the connections to addresses that keep refusing. It sits in the dialer, because the client library retries in
 // goroutines of its own, whose delays nothing could cut short. A nil reconnects limits nothing.
 type reconnects struct {
@@ -45,6 +49,7 @@ type reconnects struct {
 
 type failure struct {
 	err   error
+	at    time.Time
 	retry *backoff.Backoff
 }
 
@@ -60,6 +65,10 @@ func (r *reconnects) lasting(address string) (failure, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f, fails := r.failing[address]
+	if fails && time.Since(f.at) > forgetFailure {
+		delete(r.failing, address)
+		return failure{}, false
+	}
 	return f, fails && f.retry.Delay() >= lastingDelay
 }
 
@@ -110,7 +119,7 @@ func (r *reconnects) fail(broker kgo.BrokerMetadata, err error) {
 		retry = &backoff.Backoff{Urgency: r.urgency}
 	}
 	retry.Fail()
-	r.failing[addressOf(broker)] = failure{err, retry}
+	r.failing[addressOf(broker)] = failure{err, time.Now(), retry}
 }
 
 // succeed ends a failure of the kind that the success disproves. An old connection still works after a password has changed.
@@ -125,7 +134,7 @@ func (r *reconnects) succeed(broker kgo.BrokerMetadata, authenticated bool) {
 		return
 	}
 	if f.retry.Delay() >= lastingDelay { // the owner's other retries have waited for this
-		r.urgency.Demand()
+		cmp.Or(r.urgency.Parent, r.urgency).Demand()
 	}
 	f.retry.Reset()
 	delete(r.failing, addressOf(broker))

@@ -21,6 +21,7 @@ type unsentCopy struct {
 // CopyUnsent makes the log write those lines to stdout that a Kafka sink is late with, from now until Close returns. Call it
 // when a process begins to stop whose disk will be deleted. The sink still tries to send them. CopyUnsent does not wait.
 func (a *Auditor) CopyUnsent(stdout io.Writer) {
+	a.sequencer.PrepareExit()
 	c := &a.unsent
 	c.begin.Do(func() {
 		for _, o := range a.outputs {

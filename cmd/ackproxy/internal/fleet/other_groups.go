@@ -18,13 +18,21 @@ const othersPerRound = 8
 // otherGroups has the latest survey of each group that is asked about in turn.
 type otherGroups map[string]*sharelag.Survey
 
-// keepOnly forgets all groups but these.
-func (o otherGroups) keepOnly(groups []string) {
-	maps.DeleteFunc(o, func(group string, _ *sharelag.Survey) bool { return !slices.Contains(groups, group) })
+// of returns the surveys of some groups. Those of unlisted groups stay for a while, because one listing may have failed.
+func (o otherGroups) of(groups []string) map[string]*sharelag.Survey {
+	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
+	maps.DeleteFunc(o, func(_ string, survey *sharelag.Survey) bool { return time.Since(survey.At) > maxAge })
+	known := map[string]*sharelag.Survey{}
+	for _, group := range groups {
+		if o[group] != nil {
+			known[group] = o[group]
+		}
+	}
+	return known
 }
 
 // askNext surveys the groups whose lag is oldest.
-func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []string) {
+func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []string) error {
 	askedAt := func(group string) (at time.Time) {
 		if o[group] != nil {
 			return o[group].At
@@ -42,4 +50,5 @@ func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []s
 		}
 		o[group] = &latest
 	}
+	return survey.Err
 }
