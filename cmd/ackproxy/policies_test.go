@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
@@ -85,17 +86,21 @@ func TestBuiltinProblems(t *testing.T) {
 func TestNoPayloads(t *testing.T) {
 	const warning = "policies[0].config: protocol.keep_records is 0 and there is no source, so dead letters will have no payload " +
 		"(set keep_records or source)\n"
+	assumedLimits := func(place string) string {
+		return "warning: " + place + ": policies[0].config.source: is missing, and cluster shares no address with the upstream. " + config.AssumedLimits +
+			" (write source: {} for the upstream, with sasl if that needs it, or set kafka_client)\n"
+	}
 	for source, want := range map[string]string{"": warning, ", source: {bootstrap: [\"k:1\"]}": ""} {
 		file := clitest.ConfigFile(t, "protocol: {keep_records: 0}\npolicies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}"+source+"}}]\n")
 		if want != "" {
-			want = "warning: " + file + ":2:47: " + want
+			want = assumedLimits(file+":2:47") + "warning: " + file + ":2:47: " + want
 		}
 		if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != want || r.Out != file+": ok\n" {
 			t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
 		}
 	}
 	file := clitest.ConfigFile(t, "policies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}}}]\n")
-	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != "" {
+	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 0 || r.Err != assumedLimits(file+":1:47") {
 		t.Errorf("status %d, %s%s", r.Status, r.Out, r.Err)
 	}
 }

@@ -65,7 +65,7 @@ type Upstream struct {
 	TLS         UpstreamTLS                 `yaml:"tls"`
 
 	ClientDefaults []kafkaclient.Defaults `yaml:"-"` // from kafka_client; never for a client's connection
-	Replaced       bool                   `yaml:"-"` // a reader's --upstream names another cluster than its configuration
+	Replaced       bool                   `yaml:"-"` // a reader's flags name another cluster than its configuration
 }
 
 // Protocol has limits, and settings for unknown parts of the protocol.

@@ -103,7 +103,7 @@ func (x *inquiry) sourceHint(topic string) error {
 	case errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition):
 		return fmt.Errorf("the brokers have no topic %s (if it is on another cluster, name that with --upstream)", term.Visible(topic))
 	case errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--command-config sets the credentials)", term.Visible(topic))
+		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--command-config sets the credentials, or --source if the audit topic is on another cluster)", term.Visible(topic))
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 	case kafkalog.IsMissing(err):
 		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)", topic.Name)
 	case err != nil && (topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota) || errors.Is(err, kerr.TopicAuthorizationFailed)):
-		err = fmt.Errorf("%w (--bootstrap-server and --command-config set the brokers and the credentials for this topic)", err)
+		err = fmt.Errorf("%w (--bootstrap-server and --command-config set the brokers and the credentials for this topic; if the audit topic is on another cluster, use --source)", err)
 	case err != nil:
 	case result.found == 0 && result.Offline != "":
 		err = errors.New("no record matches in the other partitions")
