@@ -89,7 +89,8 @@ func TestCheckPermissions(t *testing.T) {
 		{"blind", "blind", "cluster: " + kafkaclient.ExplainProduce(kerr.ClusterAuthorizationFailed).Error(), "source: read permission not checked, because there is no topic yet, or the user cannot see any; " +
 			"topic: dlq.{topic}: write permission not checked, because no such topic exists yet, or the user cannot see it, " +
 			"and ackproxy does not create it without the setting create" + noHistory},
-		{"writer", "looker", "source: the brokers' settings cannot be read: CLUSTER_AUTHORIZATION_FAILED (allow DescribeConfigs on the cluster); " +
+		{"writer", "looker", "source: the brokers' settings cannot be read: CLUSTER_AUTHORIZATION_FAILED; " +
+			"the delivery limit is then assumed, and with a lower one, released records get no dead letter (allow DescribeConfigs on the cluster); " +
 			"source: there is no permission to read any topic (allow READ on the topics of the share groups)", noConfigs + noHistory},
 	} {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "source": as(c.source)})

@@ -75,12 +75,25 @@ func StartAs(t *testing.T, as *syscall.SysProcAttr, args ...string) *Instance {
 			p.log <- line
 		}
 	}()
-	t.Cleanup(func() { cmd.Process.Kill(); p.Out.Close(); p.Wait() })
+	t.Cleanup(p.kill)
 	p.Address = p.Line("listener", "bootstrap")["address"].(string)
 	if !slices.Contains(args, "--admin") {
 		p.Admin = p.Line("listener", "admin")["address"].(string)
 	}
 	return p
+}
+
+// kill also waits for the plugins. Outside Linux they outlive the proxy for a moment, and may still write into the test's directories.
+func (p *Instance) kill() {
+	p.Cmd.Process.Kill()
+	p.Out.Close()
+	p.Wait()
+	if p.Cmd.SysProcAttr != nil {
+		return // the process ids may be those of another namespace
+	}
+	for _, pid := range p.PluginPIDs(0) {
+		testkit.Eventually(p.T, "the plugins to exit", func() bool { return testkit.HasExited(pid) })
+	}
 }
 
 func (p *Instance) notePlugin(line map[string]any) {
