@@ -50,7 +50,7 @@ const (
 	scramModule     = "org.apache.kafka.common.security.scram.ScramLoginModule"
 )
 
-// addUser adds a SCRAM user with awkwardPassword. It may use all names with the prefix of the test, and those of ackproxy itself.
+// addUser adds a SCRAM user with awkwardPassword. It may use all names with the prefix of the test, and ackproxy's own names.
 func (f *dlqFixture) addUser() {
 	user := kadm.UpsertSCRAM{User: f.topic, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: awkwardPassword}
 	done, err := f.cluster.Admin().AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{user})

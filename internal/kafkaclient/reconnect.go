@@ -80,7 +80,7 @@ func (r *reconnects) check(address string) error {
 	return nil
 }
 
-// OnBrokerConnect implements kgo.HookBrokerConnect. The error includes that of the authentication.
+// OnBrokerConnect implements kgo.HookBrokerConnect. The error also covers authentication.
 func (r *reconnects) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	if err == nil {
 		r.succeed(broker, true)

@@ -17,7 +17,7 @@ import (
 const (
 	// SlowStartDuration is how long slow start follows a pause or a rate limit.
 	SlowStartDuration = time.Hour
-	// EndedSuffix turns the name of a rules file into that of its record of ended rules. Commands keep the pauses and rate limits
+	// EndedSuffix turns the name of a rules file into the name of its record of ended rules. Commands keep the pauses and rate limits
 	// that they remove there, for proxies that start later. It has the format of a rules file, but its rules are never enforced.
 	EndedSuffix = ".ended"
 	// MaxEnded is how many rules that record can have.

@@ -89,7 +89,7 @@ func (p *Instance) kill() {
 	p.Out.Close()
 	p.Wait()
 	if p.Cmd.SysProcAttr != nil {
-		return // the process ids may be those of another namespace
+		return // the process ids may belong to another namespace
 	}
 	for _, pid := range p.PluginPIDs(0) {
 		testkit.Eventually(p.T, "the plugins to exit", func() bool { return testkit.HasExited(pid) })

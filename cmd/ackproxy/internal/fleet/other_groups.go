@@ -18,7 +18,7 @@ const othersPerRound = 8
 // otherGroups has the latest survey of each group that is asked about in turn.
 type otherGroups map[string]*sharelag.Survey
 
-// of returns the surveys of some groups. Those of unlisted groups stay for a while, because one listing may have failed.
+// of returns the surveys of some groups. Surveys of unlisted groups stay for a while, because one listing may have failed.
 func (o otherGroups) of(groups []string) map[string]*sharelag.Survey {
 	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
 	maps.DeleteFunc(o, func(_ string, survey *sharelag.Survey) bool { return time.Since(survey.At) > maxAge })

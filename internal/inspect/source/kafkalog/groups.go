@@ -11,7 +11,7 @@ import (
 // The index of many proxies is too large to read, so LoggedGroups reads one fetch at each of so many places in a partition.
 const heartbeatSamples, spanSamples = 64, 4
 
-// LoggedGroups returns those of some groups that the index names, at any time within its retention. In a large index, it can miss
+// LoggedGroups returns the given groups that the index names, at any time within its retention. In a large index, it can miss
 // a group whose proxies ran only briefly.
 func (t *Topic) LoggedGroups(ctx context.Context, candidates []string) ([]string, error) {
 	index, err := t.snapshot(ctx, t.Name+audittopic.IndexSuffix)

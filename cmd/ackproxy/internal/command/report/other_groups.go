@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 )
 
-// withoutOtherGroups returns those of the cluster's groups that the text report is about, and remembers the rest. On a shared
+// withoutOtherGroups returns the groups that the text report is about, and remembers the rest. On a shared
 // cluster, those belong to other teams. inReport has the groups with events in the report's period. The index also knows the groups
 // that stopped before it. Without that evidence, no group is left out.
 func (o *options) withoutOtherGroups(cmd *cobra.Command, listed, inReport []string) []string {
