@@ -46,6 +46,9 @@ func (h *headline) steadyQueue(ctx context.Context) error {
 	if err := h.openQueue(ctx, q); err != nil {
 		return err
 	}
+	if err := h.measureWithoutClients(ctx, q); err != nil {
+		return err
+	}
 	const warmRate = 500
 	if _, err := q.run(ctx, warmRate, 1+int(warmRate*h.peerWarm.Seconds())); err != nil {
 		return err
@@ -83,12 +86,40 @@ func (h *headline) describeQueue(q *steadyQueue, rate int) string {
 		h.budgets = append(h.budgets, cpu,
 			report.Budget{What: name + ": added µs, " + r.Name, Workload: name, Metric: report.P50, Peer: r.Name, Against: peer.DirectName, Difference: true})
 	}
+	h.compareWithVariants(name, report.CPURecord)
+	return name
+}
+
+func (h *headline) compareWithVariants(workload string, metric report.Metric) {
 	for _, setup := range []peer.Setup{peer.Audit, peer.Fleet} {
 		for _, variant := range h.builds(setup) {
-			h.budgets = append(h.budgets, ratio(name, report.CPURecord, "ackproxy"+setup.Suffix(), variant))
+			h.budgets = append(h.budgets, ratio(workload, metric, "ackproxy"+setup.Suffix(), variant))
 		}
 	}
-	return name
+}
+
+// measureWithoutClients must run before the first member connects.
+func (h *headline) measureWithoutClients(ctx context.Context, q *steadyQueue) error {
+	const name = "no-clients"
+	h.report.Workloads = append(h.report.Workloads, report.Workload{Name: name,
+		Title: fmt.Sprintf("Kafka %s: no client is connected", kafkaVersion), Show: []report.Metric{report.CPUSecond}})
+	h.compareWithVariants(name, report.CPUSecond)
+	for round := range h.rounds {
+		h.say.now("%s, round %d", name, round+1)
+		before, beforeErr := q.cpuTimes()
+		time.Sleep(queueSeconds * time.Second)
+		after, afterErr := q.cpuTimes()
+		if err := errors.Join(beforeErr, afterErr, ctx.Err()); err != nil {
+			return err
+		}
+		for i, r := range q.via {
+			if r.Audited {
+				perSecond := (after[i] - before[i]) / queueSeconds
+				h.report.Cell(r.Name, name).Add(round, map[report.Metric]float64{report.CPUSecond: float64(perSecond.Microseconds())})
+			}
+		}
+	}
+	return nil
 }
 
 func (h *headline) queueContenders() ([]*peer.Peer, error) {

@@ -89,6 +89,7 @@ const (
 	PerFetch   Metric = "records_fetch"
 	AuditLines Metric = "audit_written"
 
+	CPUSecond   Metric = "cpu_us_s"
 	CPURecord   Metric = "cpu_us_record"
 	LinesRecord Metric = "lines_record"
 	BytesRecord Metric = "bytes_record" // in the audit file, or in the audit topic and its index
@@ -102,6 +103,7 @@ var metricFacts = map[Metric]struct {
 	Requests: {"req/s", 0}, Records: {"records/s", 0}, P50: {"p50 µs", 0}, P99: {"p99 µs", 0}, Bandwidth: {"MB/s", 0},
 	CPURecord: {"CPU µs/record", 0}, LinesRecord: {"lines/record", 2}, BytesRecord: {"bytes/record", 0},
 	CPURequest: {"CPU µs/req", 1},
+	CPUSecond:  {"CPU µs/s", 0},
 	CPUProxy:   {"proxy CPU %", 1}, CPULoad: {"gen. CPU %", 0}, CPUBroker: {"broker CPU %", 0},
 	RSS: {"RSS MiB", 1}, PerConn: {"KiB/conn", 1}, Idle: {"idle conns", 0}, PerFetch: {"records/fetch", 0},
 }
