@@ -69,6 +69,7 @@ func (c *Config) targets(cluster string) map[string]string {
 type checker struct {
 	config       *Config
 	sizes        map[string]int64 // largest batch of each source topic
+	sources      []string         // the topics that share groups may read
 	client       *kgo.Client
 	wrong, notes []error
 }
@@ -150,7 +151,12 @@ func (k *checker) template(ctx context.Context, key, template string) {
 		}
 	}
 	if k.config.Create != nil {
-		k.creatable(ctx, key, template, strings.NewReplacer("{topic}", "ackproxy-validate", "{group}", "ackproxy-validate").Replace(template))
+		example := strings.NewReplacer(topicPlace, "ackproxy-validate", groupPlace, "ackproxy-validate").Replace(template)
+		denied := k.creatable(ctx, key, template, example)
+		if denied && len(found) == 0 && k.deniesCreateForSources(ctx, template) {
+			k.add(key, template+": the user sees no such topic, and may not create one for any source topic", "allow Write and Create on these topics")
+			return
+		}
 	}
 	k.keeps(ctx, key, template, found...)
 	switch {
@@ -165,9 +171,31 @@ func (k *checker) template(ctx context.Context, key, template string) {
 	}
 }
 
+// deniesCreateForSources tries the real names of a template, because each topic may have its own ACL. It returns false if they are unknown.
+func (k *checker) deniesCreateForSources(ctx context.Context, template string) bool {
+	if len(k.sources) == 0 || strings.Contains(template, groupPlace) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.ValidateOnly = true
+	for _, source := range k.sources {
+		topic := strings.ReplaceAll(template, topicPlace, source)
+		request.Topics = append(request.Topics, kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: 1, ReplicationFactor: -1})
+	}
+	response, err := request.RequestWith(ctx, k.client)
+	if err != nil || len(response.Topics) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(response.Topics, func(t kmsg.CreateTopicsResponseTopic) bool {
+		return t.ErrorCode != kerr.TopicAuthorizationFailed.Code
+	})
+}
+
 // creatable asks the broker whether a topic could be created. For a template, topic is an example. The broker reports
 // missing permissions and unsuitable settings. Nothing is created.
-func (k *checker) creatable(ctx context.Context, key, name, topic string) {
+func (k *checker) creatable(ctx context.Context, key, name, topic string) (denied bool) {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	made, err := k.config.newTopic(topic).Create(ctx, k.client, true)
@@ -175,7 +203,7 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 		k.note(key, strings.Replace(made.Fallback, topic, name, 1))
 	}
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-		return
+		return false
 	}
 	text := name + ": it could not be created: " + notices.Cause(err)
 	switch {
@@ -188,6 +216,7 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) {
 	default: // each topic may have its own permissions
 		k.note(key, text+", tested with the topic "+topic)
 	}
+	return errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
 // source finds out whether settings and records can be read.

@@ -71,6 +71,7 @@ func TestCheckPermissions(t *testing.T) {
 		kfake.User("PLAIN", "maker", "p", topic("dlq.", prefixed, kmsg.ACLOperationWrite), topic("dlq.", prefixed, kmsg.ACLOperationCreate)),
 		kfake.User("PLAIN", "half", "p", topic("dlq.", prefixed, kmsg.ACLOperationDescribe), topic("dlq.a", literal, kmsg.ACLOperationWrite),
 			topic("dlq.a", literal, kmsg.ACLOperationRead), settings),
+		kfake.User("PLAIN", "narrow", "p", topic("dlq.x.orders", literal, kmsg.ACLOperationWrite), topic("dlq.x.orders", literal, kmsg.ACLOperationCreate)),
 		kfake.User("PLAIN", "blind", "p", settings),
 		kfake.User("PLAIN", "looker", "p", topic("orders", literal, kmsg.ACLOperationDescribe)))
 	password := filepath.Join(t.TempDir(), "password")
@@ -109,6 +110,15 @@ func TestCheckPermissions(t *testing.T) {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "topic": c.topic, "create": map[string]any{}})
 		if text(wrong) != c.wrong || text(notes) != c.notes+noHistory {
 			t.Errorf("%s, %s: %s\nnotes %s", c.writer, c.topic, text(wrong), text(notes))
+		}
+	}
+	for writer, want := range map[string]string{
+		"narrow": "",
+		"writer": "topic: dlq.x.{topic}: the user sees no such topic, and may not create one for any source topic (allow Write and Create on these topics)",
+	} {
+		wrong, _ := checked(t, map[string]any{"cluster": as(writer), "source": as("root"), "topic": "dlq.x.{topic}", "create": map[string]any{}})
+		if text(wrong) != want {
+			t.Errorf("%s, before the first DLQ topic exists: got the problems %q, want %q", writer, text(wrong), want)
 		}
 	}
 }

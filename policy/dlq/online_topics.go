@@ -41,6 +41,7 @@ func (k *checker) sourceSizes(ctx context.Context, topics []kmsg.MetadataRespons
 			names = append(names, *t.Topic)
 		}
 	}
+	k.sources = names
 	k.sizes = map[string]int64{}
 	for name, configs := range k.configs(ctx, names...) {
 		if k.sizes[name], _ = strconv.ParseInt(configs[keyMaxMessage], 10, 64); k.sizes[name] > k.config.MaxRecord {
