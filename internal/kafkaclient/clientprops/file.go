@@ -129,10 +129,12 @@ func (r *reader) protocol() (usesTLS, usesSASL bool) {
 	case "SASL_SSL":
 		return true, true
 	case "SSL":
+		r.warnOfUnusedSASL("SSL")
 		return true, false
 	case "SASL_PLAINTEXT":
 		return false, true
 	case "PLAINTEXT":
+		r.warnOfUnusedSASL("PLAINTEXT")
 	case "":
 		if key := r.firstSet(keyJAAS, "sasl.username", "ssl.truststore.location", "ssl.ca.location", "ssl.keystore.location"); key != "" {
 			r.warn(key, "has no effect, because security.protocol is missing", "add security.protocol=SASL_SSL, SSL or SASL_PLAINTEXT")
@@ -141,4 +143,10 @@ func (r *reader) protocol() (usesTLS, usesSASL bool) {
 		r.fail(keyProtocol, "is not a security protocol", "write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, without quotes or a comment")
 	}
 	return false, false
+}
+
+func (r *reader) warnOfUnusedSASL(protocol string) {
+	if key := r.firstSet(keyJAAS, "sasl.username"); key != "" {
+		r.warn(key, "has no effect, because security.protocol is "+protocol, "to authenticate with it, write security.protocol=SASL_"+protocol)
+	}
 }

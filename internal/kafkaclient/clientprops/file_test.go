@@ -93,3 +93,13 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestUnusedCredentialsGetAWarning(t *testing.T) {
+	for protocol, want := range map[string]int{"": 1, "PLAINTEXT": 1, "SSL": 1, "SASL_SSL": 0} {
+		text := "security.protocol=" + protocol + "\nsasl.mechanisms=PLAIN\nsasl.username=u\nsasl.password=p\n"
+		_, _, warnings := Parse("client.properties", []byte(text), Overrides{})
+		if len(warnings) != want {
+			t.Errorf("security.protocol=%s: got the warnings %v, want %d", protocol, warnings, want)
+		}
+	}
+}

@@ -56,7 +56,7 @@ func deadLetterNote(r *findings.Report) string {
 	if records == 0 {
 		return ""
 	}
-	return fmt.Sprintf("ackproxy dlq inspect shows the %s of %s. Give it -c FILE or --bootstrap-server HOST:PORT.",
+	return fmt.Sprintf("ackproxy dlq inspect shows the %s of %s. Give it -c FILE, --command-config FILE or --bootstrap-server HOST:PORT.",
 		plural(records, "new dead letter", "new dead letters"), some(groups))
 }
 
