@@ -145,3 +145,19 @@ func TestProxyAcceptsSuggestedFetchRules(t *testing.T) {
 		}
 	}
 }
+
+// A log without healthy work gets the pause, so a little healthy work must not take it away.
+func TestOutageSoonAfterTheStartSuggestsAPause(t *testing.T) {
+	t.Parallel()
+	l := &Log{Version: "0.9.0"}
+	for i, pod := range []string{"pod-a", "pod-b"} {
+		m, w := l.Member(pod), newTraffic(1)
+		m.Partition = i
+		w.work(m, 0, 1, 1, 5, 0)
+		w.work(m, 10, 35, 1, 10, 1)
+	}
+	r := expect(t, l, ledger.Options{}, ledger.Outside{}, "failing")
+	if len(r.Findings) == 0 || !strings.Contains(fmt.Sprint(r.Findings[0].Remedy), "pause: true") {
+		t.Errorf("the findings are %+v, want one that suggests a pause", r.Findings)
+	}
+}
