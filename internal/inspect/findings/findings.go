@@ -77,6 +77,7 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 		r.Topics = append(r.Topics, *row)
 		a.topicsOf[row.Group] = append(a.topicsOf[row.Group], t)
 	}
+	r.Findings = withoutHarmlessSafeguards(r.Findings)
 	r.Findings = inOrder(r.Findings, v.End)
 	noteMissingRulesFiles(v, r.Findings)
 	r.Checks = Worst(r.Topics)

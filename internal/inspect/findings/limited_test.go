@@ -44,6 +44,8 @@ func TestLimitExplainsABacklog(t *testing.T) {
 			want: "behind:not_fetching", text: "Rule database-down, in a dry run, would pause group billing"},
 		"a drain": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonDrain, PauseForDLQ) }, want: "behind:not_fetching"},
 		"a cap":   {write: func(a Consumer) { a.Limited(100, 300, rule, CapByRule) }, want: "limited:rule behind:not_fetching", text: "to 5 records a fetch"},
+		"fit_lock": {write: func(a Consumer) { a.Limited(100, 300, rule, fitLockByRule) },
+			want: "limited:rule behind:not_fetching"},
 		"another group": {write: func(a Consumer) { a.In("mail").Limited(100, 300, rule, PauseByRule) },
 			want: "limited:rule behind:not_fetching"},
 		"just lifted": {write: func(a Consumer) { a.Limited(100, 295, rule, PauseByRule).End(295) }, want: "limited:rule", text: "within the last minute"},
@@ -391,5 +393,19 @@ func TestLimitsExcuseNoOtherStall(t *testing.T) {
 		if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); causes(r) != "limited:rule slow:stalled" {
 			t.Errorf("%s: got %q, want the limit and the stall, in\n%+v", name, causes(r), r.Findings)
 		}
+	}
+}
+
+const fitLockByRule = `"policy":"rules","rule":"fit","fit_lock":true,"all_members":true`
+
+func TestStandingFitLockIsNoFinding(t *testing.T) {
+	t.Parallel()
+	l := new(Log)
+	m := l.Member("pod-a")
+	newTraffic(1).work(m, 0, 100, 1, 5, 0)
+	m.Limited(0, 100, event.ReasonRule, fitLockByRule)
+	r := expect(t, l, ledger.Options{}, ledger.Outside{}, "")
+	if len(r.Limits) != 1 || r.Checks[KeepsUp] != NotChecked {
+		t.Errorf("the report has %d limits, and keeps_up is %s; want 1, and not_checked without brokers", len(r.Limits), r.Checks[KeepsUp])
 	}
 }

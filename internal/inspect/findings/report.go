@@ -144,6 +144,7 @@ type Finding struct {
 	topicID   string   // if set, it tells the topic from others with its name
 	groups    []string // if set, it concerns only these
 	span      ledger.Span
+	safeguard bool       // of Limited: the rule has only fit_lock
 	questions []Question // that it answers, if that is not the one of its kind
 }
 
