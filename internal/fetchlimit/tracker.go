@@ -316,7 +316,7 @@ var beginnings = map[Reason]struct {
 	level   zerolog.Level
 	message string
 }{
-	Easing:       {zerolog.InfoLevel, "a pause or a rate limit has ended, and slow start limits each fetch of the backlog to what fits the lock"},
+	Easing:       {zerolog.InfoLevel, "a pause or a limit has ended, and slow start limits each fetch of the backlog to what fits the lock"},
 	HoldsRecords: {zerolog.InfoLevel, "a take-out has ended, but the member stays out until it holds no records: it might drop their acknowledgements as it joins"},
 	NotRejoined: {zerolog.WarnLevel, "a take-out has ended, but the member does not join its group again, and gets no records. Restart it: " +
 		"its client library must join after the error UNKNOWN_MEMBER_ID"},

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// SlowStartDuration is how long slow start follows a pause or a rate limit.
+	// SlowStartDuration is how long slow start follows a rule for fetches.
 	SlowStartDuration = time.Hour
-	// EndedSuffix turns the name of a rules file into the name of its record of ended rules. Commands keep the pauses and rate limits
+	// EndedSuffix turns the name of a rules file into the name of its record of ended rules. Commands keep the pauses and limits
 	// that they remove there, for proxies that start later. It has the format of a rules file, but its rules are never enforced.
 	EndedSuffix = ".ended"
 	// MaxEnded is how many rules that record can have.
@@ -32,8 +32,8 @@ func EndedPath(rulesFile string) string {
 	return rulesFile + EndedSuffix
 }
 
-// BuildsBacklog reports whether a rule is a pause or a rate limit.
-func (r *Rule) BuildsBacklog() bool { return !r.DryRun && (r.Do.Pause || r.Do.RatePerMember > 0) }
+// HoldsBacklog reports whether a rule can keep a backlog from its members, which its end would let through at once.
+func (r *Rule) HoldsBacklog() bool { return !r.DryRun && r.LimitsFetches() }
 
 // IsRecentEnd reports whether slow start still follows a rule that has ended at some time. That time may lie ahead, because it
 // comes from the clock of another machine.
@@ -62,7 +62,7 @@ func (p *Policy) parseEnded(file snapshot) []Rule {
 	return record.Rules
 }
 
-// collectEnded gives a prepared set the pauses and rate limits that have left the rules file. old is nil at the start.
+// collectEnded gives a prepared set the pauses and limits that have left the rules file. old is nil at the start.
 func (p *Policy) collectEnded(set, old *Set, recorded []Rule) {
 	if old == nil {
 		old = new(Set)
@@ -87,7 +87,7 @@ func (p *Policy) collectEnded(set, old *Set, recorded []Rule) {
 		}
 		ended = append(ended, r)
 	}
-	ended = slices.DeleteFunc(ended, func(r fetchRule) bool { return !r.limit.KeepsWaiting() || !IsRecentEnd(r.limit.Until) })
+	ended = slices.DeleteFunc(ended, func(r fetchRule) bool { return r.limit.DryRun || !IsRecentEnd(r.limit.Until) })
 	set.ended = ended[max(0, len(ended)-2*MaxEnded):]
 	set.lastRecordedEnd = LastEnd(recorded)
 }
@@ -120,7 +120,7 @@ func (s *Set) slowStart(matches func(*fetchRule) bool) (latest fetchlimit.Limit)
 		consider(&s.ended[i])
 	}
 	for i := range s.forFetches {
-		if r := &s.forFetches[i]; r.limit.KeepsWaiting() && r.Expired() {
+		if r := &s.forFetches[i]; !r.limit.DryRun && r.Expired() {
 			consider(r)
 		}
 	}

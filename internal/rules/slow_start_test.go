@@ -39,7 +39,9 @@ func TestWhoHasSlowStart(t *testing.T) {
 		"ease: false at the same time": {[]files{{pause + ago, noEase + ago}}, false},
 		"a record without a time":      {[]files{{ended: pause}}, false},
 		"a dry run":                    {[]files{{rules: pause + ", dry_run: true"}, {}}, false},
-		"max_records":                  {[]files{{rules: billing + "do: {max_records: 5}"}, {}}, false},
+		"max_records":                  {[]files{{rules: billing + "do: {max_records: 5}"}, {}}, true},
+		"an expired fit_lock":          {[]files{{rules: billing + "do: {fit_lock: true}" + ago}}, true},
+		"a cap with ease: false":       {[]files{{rules: billing + "do: {max_records: 5, ease: false}"}, {}}, false},
 		"another group":                {[]files{{ended: strings.Replace(pause, "billing", "mail", 1) + ago}}, false},
 		"another pod":                  {[]files{{ended: strings.Replace(pause, "fetch", "fetch, proxy: other", 1) + ago}}, false},
 	} {

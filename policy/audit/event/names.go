@@ -82,7 +82,7 @@ const (
 	ReasonDelay        = "delay"         // a policy has delayed the fetch
 	ReasonUndelivered  = "undelivered"   // the client will not get the answer
 	ReasonMemory       = "memory"        // the answer must fit in protocol.max_buffered
-	ReasonEasing       = "easing"        // slow start: a pause or a rate limit has ended, and its members get what fits their locks
+	ReasonEasing       = "easing"        // slow start: a pause or a limit has ended, and its members get what fits their locks
 	ReasonQuota        = "quota"         // a broker has throttled a fetch that was capped
 	ReasonHoldsRecords = "holds_records" // the take-out of a rule has ended, and the member stays out until it holds nothing
 	ReasonNotRejoined  = "not_rejoined"  // the take-out of a rule has ended, and the member's client does not join again

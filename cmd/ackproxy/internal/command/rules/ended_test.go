@@ -58,8 +58,8 @@ func TestRecordOfEndedRules(t *testing.T) {
 	for i := range got {
 		got[i].Until = nil
 	}
-	if !reflect.DeepEqual(got, want[:2]) {
-		t.Errorf("the record has %+v (%v), want %+v", got, mistakes.Err(), want[:2])
+	if !reflect.DeepEqual(got, want[:3]) {
+		t.Errorf("the record has %+v (%v), want %+v", got, mistakes.Err(), want[:3])
 	}
 	own, _ := os.Stat(file)
 	record, _ := os.Lstat(file + rules.EndedSuffix)

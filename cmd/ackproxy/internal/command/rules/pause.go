@@ -117,7 +117,7 @@ that start later learn that from a second file, which is named like the rules fi
 		Args: cobra.ExactArgs(1),
 	}
 	pod := cmd.Flags().String("pod", "", "end only the take-out of the sidecar with this `NAME`")
-	noEase := cmd.Flags().Bool("no-ease", false, "apply no slow start, or end the one that follows an earlier pause or rate limit")
+	noEase := cmd.Flags().Bool("no-ease", false, "apply no slow start, or end the one that follows an earlier pause or limit")
 	o := addFlags(cmd)
 	o.addForce(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
