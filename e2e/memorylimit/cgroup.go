@@ -65,7 +65,7 @@ func (c *cgroup) remove() error { return os.Remove(c.dir) }
 func (c *cgroup) wrap(program, dir string) (string, error) {
 	script := filepath.Join(dir, "in-cgroup")
 	text := fmt.Sprintf("#!/bin/sh -e\necho $$ > %[1]q\ndd if=%[2]q of=%[3]q bs=1M conv=fsync status=none\nchmod +x %[3]q\nexec %[3]q \"$@\"\n",
-		filepath.Join(c.dir, "cgroup.procs"), program, filepath.Join(dir, "ackproxy"))
+		filepath.Join(c.dir, "cgroup.procs"), program, filepath.Join(dir, "ackproxy-copy"))
 	return script, os.WriteFile(script, []byte(text), 0o700)
 }
 
