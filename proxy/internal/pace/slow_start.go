@@ -119,7 +119,9 @@ func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (giv
 		s.limitedAt = now
 		// The first responses of any new member fill its limit, so those alone show no backlog.
 		justEnded := now.Sub(s.limit.Ended) < m.lock
-		if justEnded || ms.backlogs[s.limit.Member].limit == s.limit || m.longestFullRun() >= m.lock/3 {
+		lasts := ms.backlogs[s.limit.Member].limit == s.limit || m.longestFullRun() >= m.lock/3
+		asksForSingles := m.largest == 1 && m.fit > 1 // any record fills such a fetch
+		if justEnded || (lasts && !asksForSingles) {
 			ms.keepBacklog(s.limit, now.Add(m.lock))
 		}
 	case now.Sub(s.began) >= quietTime && now.Sub(s.limitedAt) >= quietTime:

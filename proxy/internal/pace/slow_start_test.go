@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
 
 const slowJob = 700 * time.Millisecond
@@ -159,4 +160,37 @@ func TestSlowStartFollowsANewID(t *testing.T) {
 	if !own.FitLock || peer.FitLock {
 		t.Errorf("the member has %+v, and its peer %+v; want slow start only for the member", own, peer)
 	}
+}
+
+// The first job may wait for a database that is not back yet, or for a cold JVM.
+func TestSlowFirstJobDoesNotEndSlowStart(t *testing.T) {
+	for _, brokers := range []int32{1, 3} {
+		for _, stall := range []time.Duration{3, 4, 5, 6, 10, 20, 26} {
+			synctest.Test(t, func(t *testing.T) {
+				t.Logf("%d brokers, and a stall of %v", brokers, stall*time.Second)
+				w := pausedWorker(groupPause)
+				w.round(brokers, slowJob, stall*time.Second)
+				w.wantBatchesWithinLock(t, brokers)
+			})
+		}
+	}
+}
+
+// With max.poll.records=1, each response with a record is full.
+func TestMemberThatAsksForSingleRecordsHasNoBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		limit := w.SlowStart(alice, w.byRules)
+		for offset := range int64(3 * lock / time.Second) {
+			d := leases.Delivery{Ranges: []leases.Range{{First: offset, Last: offset, Count: 1}}}
+			w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, SlowStart: limit, Delivered: []leases.Delivery{d}, Lock: lock})
+			time.Sleep(slowJob)
+			w.acknowledge(d, policy.Accept)
+			time.Sleep(time.Second - slowJob)
+			w.Sweep(time.Now())
+		}
+		if w.HoldsBack(limit) {
+			t.Error("slow start reports a backlog, want none: the member's own limit is lower")
+		}
+	})
 }
