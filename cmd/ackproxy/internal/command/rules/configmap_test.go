@@ -17,6 +17,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )
 
+const endedKey = rulesKey + rules.EndedSuffix
+
 const standInPods = `{"items": [
  {"metadata": {"name": "pod-a"}, "status": {"phase": "Running", "initContainerStatuses": [{"name": "ackproxy", "state": {"running": {}}}]},
   "spec": {"volumes": [{"name": "v", "configMap": {"name": "rules"}}], "initContainers": [{"name": "ackproxy", "volumeMounts": [{"name": "v"}]}]}},
@@ -39,7 +41,7 @@ func standInKubectl(args []string) int {
 			awaitInKubectl(func() bool { return read("login") == nil })
 		}
 		metadata := map[string]any{"resourceVersion": rules.Checksum(text), "annotations": map[string]string{"meta.helm.sh/release-name": "r"}}
-		err = json.NewEncoder(os.Stdout).Encode(map[string]any{"metadata": metadata, "data": map[string]string{rulesKey: string(text), endedKey: string(read(endedKey))}})
+		err = json.NewEncoder(os.Stdout).Encode(map[string]any{"metadata": metadata, "data": map[string]string{rulesKey: string(text), endedKey: string(read(endedKey)), "team.yaml": string(read("team.yaml"))}})
 	case strings.HasPrefix(command, "--namespace=shop get pods ") && read("pods") != nil:
 		fmt.Printf("%s", read("pods"))
 	case strings.HasPrefix(command, "--namespace=shop annotate pods many-"):
@@ -183,4 +185,17 @@ func TestConfigMap(t *testing.T) {
 		t.Errorf("the key %s has %q, want the ended pause", endedKey, got)
 	}
 	run("pause", "payouts", "--configmap", "shop/missing").want(t, 1, "ConfigMap shop/missing: kubectl get: not found")
+}
+
+func TestConfigMapWithAnotherKey(t *testing.T) {
+	t.Parallel()
+	c := newMockCluster(t)
+	c.write("team.yaml", noRules)
+	c.write("pods", `{"items": []}`)
+	paused := c.run("pause", "payouts", "--configmap", "shop/rules/team.yaml")
+	c.run("resume", "payouts", "--configmap", "shop/rules/team.yaml")
+	if got := textOf(t, filepath.Join(c.dir, "team.yaml"+rules.EndedSuffix)); !strings.Contains(got, "pause:payouts") {
+		t.Errorf("the record of team.yaml has %q, want the ended pause:\n%s", got, paused.text)
+	}
+	c.run("pause", "payouts", "--configmap", "shop/rules/other").want(t, 1, "it has no key other")
 }

@@ -46,7 +46,7 @@ func addFlags(cmd *cobra.Command) *options {
 	o := &options{from: cli.AddFromFlags(cmd)}
 	f := cmd.Flags()
 	f.StringVar(&o.file, "rules", "", "edit this `FILE` of rules")
-	f.StringVar(&o.configMap, "configmap", "", "edit the ConfigMap `NAMESPACE/NAME`")
+	f.StringVar(&o.configMap, "configmap", "", "edit the ConfigMap `NAMESPACE/NAME`; append /KEY unless the key is rules.yaml")
 	f.StringVar(&o.context, "context", "", "`NAME` of kubectl's context, for --configmap")
 	f.BoolVar(&o.dryRun, "dry-run", false, "check and show the change, and do not make it")
 	f.DurationVar(&o.timeout, "timeout", 0, "wait for at most this `DURATION` (default 20s for the proxies, and 2m for held records)")
