@@ -12,7 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
-	"github.com/ackproxy/ackproxy/proxy/internal/gate"
+	"github.com/ackproxy/ackproxy/proxy/internal/flow/gate"
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
 
