@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/pattern"
@@ -179,10 +180,12 @@ func (s *Switch) fault(f Fault) {
 
 // Register registers the metrics of the switch.
 func (s *Switch) Register(r prometheus.Registerer) error {
-	s.faults = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_chaos_faults_total", Help: "Injected faults."}, []string{"rule", "action"})
-	left := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_chaos_armed_seconds",
+	metrics := prometheus.NewRegistry()
+	add := promauto.With(metrics)
+	s.faults = add.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_chaos_faults_total", Help: "Injected faults."}, []string{"rule", "action"})
+	add.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_chaos_armed_seconds",
 		Help: "Time until fault injection ends, or 0 if it is off."}, func() float64 { return s.Status().Left.Seconds() })
-	return errors.Join(r.Register(s.faults), r.Register(left))
+	return r.Register(metrics)
 }
 
 // Narrow limits rules that name no group or no topic to the given groups and topics.

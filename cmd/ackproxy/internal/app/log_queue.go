@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
@@ -84,9 +85,9 @@ func (q *LogQueue) Close() {
 	}
 }
 
-// droppedMetric also works for a nil queue, which drops nothing.
-func (q *LogQueue) droppedMetric() prometheus.Collector {
-	return prometheus.NewCounterFunc(prometheus.CounterOpts{
+// addDroppedMetric also works for a nil queue, which drops nothing.
+func (q *LogQueue) addDroppedMetric(add promauto.Factory) {
+	add.NewCounterFunc(prometheus.CounterOpts{
 		Name: "ackproxy_log_lines_dropped_total",
 		Help: "Lines of ackproxy's own log that standard error did not take. The audit log is not affected.",
 	}, func() float64 {

@@ -14,8 +14,13 @@ import (
 	"github.com/ackproxy/ackproxy/internal/metriclabel"
 )
 
+// descriptions has every result of describe.
+var descriptions []*prometheus.Desc
+
 func describe(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("ackproxy_fleet_"+name, help+" Only from ackproxy live.", labels, nil)
+	desc := prometheus.NewDesc("ackproxy_fleet_"+name, help+" Only from ackproxy live.", labels, nil)
+	descriptions = append(descriptions, desc)
+	return desc
 }
 
 var (
@@ -46,7 +51,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (p *Page) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{proxiesDesc, orphanedDesc, recordsDesc, lagDesc, upDesc, shareLagDesc, startDesc, heldBackDesc, findingsDesc, ongoingDesc, lostDesc, lettersDesc, checkDesc, blockedDesc} {
+	for _, desc := range descriptions {
 		out <- desc
 	}
 }
