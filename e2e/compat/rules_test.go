@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	versions "github.com/ackproxy/ackproxy/internal/release"
+	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -22,47 +24,47 @@ const (
 	withoutEndedRules release = "977c9831" // 0.9.0
 )
 
-// newerRules has, for a release, a rule with each word that the next one has added.
-var newerRules = map[release][]string{
-	withoutFetchRules: {
-		"- {name: x, match: {group: g, type: fetch}, do: {pause: true}}",
-		"- {name: x, match: {group: g, type: fetch}, do: {max_records: 5}}",
-		"- {name: x, match: {group: g, type: fetch}, do: {rate_per_member: 3}}",
-		"- {name: x, match: {type: release, proxy: pod-a}, do: {delay: 1s}}",
-		"- {name: x, match: {type: release}, do: {delay: 1s}, until: 2999-01-01T00:00:00Z}",
-	},
-	withoutEasing: {
-		"- {name: x, match: {group: g, type: fetch}, do: {fit_lock: true}}",
-		"- {name: x, match: {group: g, type: fetch}, do: {pause: true, ease: false}}",
-	},
-	withoutEndedRules: {"- {name: x, match: {group: g, type: fetch}, do: {rate_per_member: 3, ease: false}}"},
+var releasesWithRules = map[release]string{withoutFetchRules: "0.7.0", withoutEasing: "0.8.0", withoutEndedRules: "0.9.0"}
+
+// Commands rely on these releases when they refuse to write a key for an older proxy.
+func TestFirstReleaseOfEachRuleKey(t *testing.T) {
+	t.Parallel()
+	testenv.Needs(t, "builds of the releases")
+	for r, number := range releasesWithRules {
+		t.Run(string(r), func(t *testing.T) {
+			old, dir := r.program(t), t.TempDir()
+			version := versions.Of(number)
+			for _, key := range rules.Keys() {
+				nested := strings.ReplaceAll(key.Path, ".", ": {") + ": x" + strings.Repeat("}", strings.Count(key.Path, "."))
+				file := write(t, filepath.Join(dir, "rules.yaml"), "rules: [{"+nested+"}]")
+				text, _ := exec.CommandContext(t.Context(), old, "validate", "--rules", file).CombinedOutput() // the rule is incomplete
+				known := !strings.Contains(string(text), "unknown key")
+				if known != version.Has(key.Since) {
+					t.Errorf("%s knows the key %s: %v, want it known since %s:\n%s", version, key.Path, known, key.Since, text)
+				}
+			}
+		})
+	}
 }
 
-// The manual says what those releases do with the newer words.
+// The manual says what these releases do with a rule that they cannot read.
 func TestOlderReleaseRefusesNewerRules(t *testing.T) {
 	t.Parallel()
 	testenv.Needs(t, "builds of the releases")
-	for r, rules := range newerRules {
-		t.Run(string(r), func(t *testing.T) { refusesNewerRules(t, r.program(t), rules) })
+	for r := range releasesWithRules {
+		t.Run(string(r), func(t *testing.T) { refusesNewerRule(t, r.program(t)) })
 	}
 }
 
-func refusesNewerRules(t *testing.T, old string, rules []string) {
+func refusesNewerRule(t *testing.T, old string) {
+	const retry = "rules:\n- {name: retry, match: {type: reject}, do: {change: release}}\n"
+	const newer = "- {name: x, match: {group: g, type: fetch}, do: {rate_per_member: 3, ease: false}}"
 	rig := newRig(t)
 	file := filepath.Join(rig.dir, "rules.yaml")
-	const retry = "rules:\n- {name: retry, match: {type: reject}, do: {change: release}}\n"
-	for _, rule := range rules {
-		write(t, file, retry+rule)
-		output(t, rig.dir, current(t), "validate", "--rules", file)
-		if exec.CommandContext(t.Context(), old, "validate", "--rules", file).Run() == nil {
-			t.Errorf("the release takes the rule %s, want it refused", rule)
-		}
-	}
-
 	write(t, file, retry)
 	check(t, rig.start(current(t), "--rules", file).Stop()) // it leaves its last good rules
 	g := rig.start(old, "--rules", file)
-	write(t, file, retry+rules[0])
+	write(t, file, retry+newer)
 	check(t, g.Until(rig.ctx, "stale rules", func(ctx context.Context) bool {
 		metrics, _ := g.Metrics(ctx)
 		return strings.Contains(metrics, `ackproxy_rules_stale{policy="rules"} 1`) && strings.Contains(metrics, `rule="retry"`)

@@ -16,8 +16,9 @@ type Release struct {
 // The first releases with some features.
 var (
 	FetchLines = Release{minor: 7, early: true} // logs the fetches that bring no records
+	Rules      = Release{minor: 7}              // reads a rules file
 	FetchRules = Release{minor: 8}              // accepts rules with the type fetch, and states a status
-	Pacing     = Release{minor: 9}              // accepts fit_lock, ease and note, eases after a pause, and states its groups
+	Pacing     = Release{minor: 9}              // applies slow start after a pause, and states its groups
 	SlowStart  = Release{minor: 10}             // reads the record of ended rules, and applies slow start after a rate limit
 )
 
@@ -31,18 +32,19 @@ func Of(version string) (r Release) {
 	return r
 }
 
-func (r Release) compare(other Release) int {
+// Compare orders releases by their numbers, as cmp.Compare does.
+func (r Release) Compare(other Release) int {
 	return cmp.Or(cmp.Compare(r.major, other.major), cmp.Compare(r.minor, other.minor))
 }
 
 // Has reports whether the release is known to have a feature.
 func (r Release) Has(feature Release) bool {
-	order := r.compare(feature)
+	order := r.Compare(feature)
 	return order > 0 || order == 0 && (!r.early || feature.early)
 }
 
 // Lacks reports whether it is known not to have it. An unknown version or an early build may neither have nor lack it.
-func (r Release) Lacks(feature Release) bool { return r != Release{} && r.compare(feature) < 0 }
+func (r Release) Lacks(feature Release) bool { return r != Release{} && r.Compare(feature) < 0 }
 
 // String returns the first version of the release.
 func (r Release) String() string { return fmt.Sprintf("%d.%d.0", r.major, r.minor) }

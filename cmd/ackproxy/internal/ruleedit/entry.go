@@ -16,8 +16,8 @@ import (
 // Entry is a valid rule that can be added to a document.
 type Entry struct {
 	rules.Rule
-	Words []rules.Word
-	node  *yaml.Node
+	Requirements []rules.Requirement
+	node         *yaml.Node
 }
 
 // ParseEntry reads one rule in YAML or JSON, also with the dash or the key rules that it has in a file.
@@ -46,7 +46,7 @@ func ParseEntry(text string) (*Entry, error) {
 		return nil, errors.New(strings.Join(problems, "; "))
 	}
 	e.Rule = read[0]
-	e.Words = e.Rule.Words(func(path string) bool { return m.Written(key + "." + path) })
+	e.Requirements = e.Rule.Requirements(func(path string) bool { return m.Written(key + "." + path) })
 	return e, nil
 }
 
