@@ -47,7 +47,7 @@ var (
 // recipes returns the commands of each target.
 func recipes(t *testing.T) map[string]string {
 	all := map[string]string{}
-	for _, m := range rule.FindAllStringSubmatch(read(t, root+"/Makefile"), -1) {
+	for _, m := range rule.FindAllStringSubmatch(read(t, root+"/Makefile")+read(t, root+"/e2e/long-runs.mk"), -1) {
 		all[m[1]] += m[2]
 	}
 	return all
@@ -130,6 +130,7 @@ func TestQuickTargets(t *testing.T) {
 	bin := t.TempDir()
 	for command, want := range map[string]string{
 		"help":                 "test-all",
+		"help-all":             "memory-limit",
 		"build":                "",
 		"install GOBIN=" + bin: "",
 		"plugin-kill RUNS=1":   "kills=1 unanswered=0 lost=0",
