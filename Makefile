@@ -1,11 +1,11 @@
 # make help lists the everyday targets, and make help-all every target with a ## comment, in the section of the ##@ line above it.
-RELEASE   := $(shell sed -n 's/^const Release = "\(.*\)"$$/\1/p' cmd/ackproxy/internal/buildinfo/buildinfo.go)
+RELEASE   := $(shell sed -n 's/^const Release = "\(.*\)"$$/\1/p' cmd/ackproxy/internal/cli/buildinfo/buildinfo.go)
 VERSION   ?= $(RELEASE)
 COMMIT    ?= $(shell git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null || echo unknown)
 LDFLAGS   := -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 FUZZTIME  ?= 30s
 # "make vet" has all checks of the vet in "go test".
-RUNTESTS   = go run ./internal/testenv/runtests $@ -vet=off
+RUNTESTS   = go run ./internal/testkit/testenv/runtests $@ -vet=off
 # all packages; the slow ones start first, so that none runs alone at the end
 PACKAGES  := ./e2e ./proxy ./e2e/chaos ./e2e/compat ./plugins/host ./...
 UNITS      = $(shell go list ./... | grep -v '/e2e')
@@ -81,7 +81,7 @@ test-race: ## run all tests with the race detector, real Kafka and real clients;
 	@GORACE="$(RACE_OPTIONS) $$GORACE" $(RUNTESTS) -race -p $(JOBS) -timeout 45m $(PACKAGES) $(TESTFLAGS)
 
 flaky: ## repeat the tests of make test for 30 minutes, to find those that fail by chance; takes ONLY, and FLAKY=-h lists the options
-	@go run ./internal/testenv/flaky $(FLAKY) $(PACKAGES)
+	@go run ./internal/testkit/testenv/flaky $(FLAKY) $(PACKAGES)
 
 # The race detector empties pools at random, so allocations are counted without it.
 test-allocations:

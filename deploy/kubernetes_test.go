@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/runbook"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestRunbooksHavePodForms keeps the page in the shape from which "make k8s-pods" takes and runs the commands.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // The shapes of clusters that several tests use. Their patience keeps a busy machine from looking like a failed broker.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/crash"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestKilledBetweenLetterAndReject kills the program while it writes dead letters. The broker never gets a Reject

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/client"
 	"github.com/ackproxy/ackproxy/e2e/gateway"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestBrokerKilled kills a broker under load and starts it again. The clients continue through the proxy without help

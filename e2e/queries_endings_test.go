@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
-	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // endings writes a log in which each proxy has one way for a delivery of three records to end, and returns its folder.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/client"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // question is a section of docs/queries.md: a query, and below it an answer of which the columns must be right.

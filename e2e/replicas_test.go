@@ -6,8 +6,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestTopicOfAStartingCluster has a broker that is set up for a cluster of three, and is still alone.

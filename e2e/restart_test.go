@@ -6,7 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/restart"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestRestart restarts ackproxy under load. No member gets a record twice, and no acknowledgement fails. "make restart"

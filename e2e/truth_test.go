@@ -5,7 +5,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/gateway"
 	"github.com/ackproxy/ackproxy/e2e/truth"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestAuditTruth is a short run of "make audit-truth". It kills, stops and freezes brokers, the proxy and members of

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // as returns a piece that no policy has changed.

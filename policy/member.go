@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/chainhook"
+	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
 )
 
 // maxLate limits the calls of one policy that go on after their deadline. Otherwise a policy that ignores its context

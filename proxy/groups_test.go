@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/fetchlimit"
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/wiring"
+	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 )
 
 func TestOnlyConfirmedGroupsAreListed(t *testing.T) {
@@ -20,11 +20,11 @@ func TestOnlyConfirmedGroupsAreListed(t *testing.T) {
 		q.ShareSessionEpoch = 0
 		r.exchange(q, 2, &kmsg.ShareFetchResponse{ErrorCode: code})
 	}
-	if got, want := (census{r.server}).Groups(), []proxyhook.Group{{Name: "confirmed", Members: 1}}; !slices.Equal(got, want) {
+	if got, want := (census{r.server}).Groups(), []wiring.Group{{Name: "confirmed", Members: 1}}; !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	r.client.Close()
-	testkit.Eventually(t, "the group without its member", func() bool { return slices.Equal(census{r.server}.Groups(), []proxyhook.Group{{Name: "confirmed"}}) })
+	testkit.Eventually(t, "the group without its member", func() bool { return slices.Equal(census{r.server}.Groups(), []wiring.Group{{Name: "confirmed"}}) })
 }
 
 func TestRecordIsOnItsWayOrHeld(t *testing.T) {

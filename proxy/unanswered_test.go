@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/internal/requestcount"
+	"github.com/ackproxy/ackproxy/internal/wiring/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/buildinfo"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/audit"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/completion"

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 const modulePath = "github.com/ackproxy/ackproxy/"
@@ -115,8 +115,8 @@ func (s *source) noteReads(f *ast.FuncDecl, read map[string]bool) {
 
 func (s *source) testContexts(t *testing.T) {
 	allowed := []string{
-		"internal/kafkaclient/oauth.go", // the library takes its HTTP client in that way
-		"internal/failover/health.go",   // it traces a lookup through the dialers of its callers, as httptrace does
+		"internal/kafka/kafkaclient/oauth.go", // the library takes its HTTP client in that way
+		"internal/kafka/failover/health.go",   // it traces a lookup through the dialers of its callers, as httptrace does
 	}
 	for name, object := range s.info.Uses {
 		if f, isFunc := object.(*types.Func); !isFunc || f.FullName() != "context.WithValue" {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
 // ownVersion matches the places where a file names the version of this checkout: in an image, a package, a chart or a

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestExportedNames compares the exported Go names with their list. A released name stays for good, so each new one is a

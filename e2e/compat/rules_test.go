@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
-	versions "github.com/ackproxy/ackproxy/internal/release"
 	"github.com/ackproxy/ackproxy/internal/rules"
-	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
+	versions "github.com/ackproxy/ackproxy/internal/util/release"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestMetricNames compares metrics.txt with the reference, which another test keeps equal to the program. The reference

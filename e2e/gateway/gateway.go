@@ -19,8 +19,8 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
-	"github.com/ackproxy/ackproxy/internal/testenv"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // Host is the address of gateways. On Linux no broker uses it, so a leaked broker address is visible.

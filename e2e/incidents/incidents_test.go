@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestIncidents is one seed of "make incidents", on the embedded broker.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"regexp"
 
-	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // source is a file that a setting names.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
-	"github.com/ackproxy/ackproxy/internal/files/filestest"
+	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
 // connect returns why a client that trusts the bundle refuses a server, or "".

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/match"
-	"github.com/ackproxy/ackproxy/internal/retries"
+	"github.com/ackproxy/ackproxy/internal/rules/match"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -61,9 +61,9 @@ func (p *Policy) noteEnded(old *Set) {
 	p.ended = p.ended[max(0, len(p.ended)-maxRules):]
 }
 
-// MayHaveRetried is a retries.Check. The Rejects may have come from any member, through any proxy, in any delivery. So only
+// MayHaveRetried is a wiring.RetryCheck. The Rejects may have come from any member, through any proxy, in any delivery. So only
 // the keys about the group and the record count.
-func (p *Policy) MayHaveRetried(record retries.Record) bool {
+func (p *Policy) MayHaveRetried(record wiring.RetryRecord) bool {
 	all := p.set.Load().Rules
 	for i := range all {
 		if p.mayHaveRetried(&all[i], record) {
@@ -78,7 +78,7 @@ func (p *Policy) MayHaveRetried(record retries.Record) bool {
 	})
 }
 
-func (p *Policy) mayHaveRetried(r *Rule, record retries.Record) bool {
+func (p *Policy) mayHaveRetried(r *Rule, record wiring.RetryRecord) bool {
 	if !r.retries() || p.IsDry(r) || r.Until != nil && time.Since(r.Until.utc) > retriedAfterEnd {
 		return false
 	}

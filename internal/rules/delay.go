@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -61,7 +61,7 @@ func longestDelay(r *policy.Request) (longest time.Duration, other otherWork) {
 		}
 		return true
 	}
-	if member, ok := r.Records.(proxyhook.LeaseHolder); ok {
+	if member, ok := r.Records.(wiring.LeaseHolder); ok {
 		member.Leases(protect)
 		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
 	}

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 

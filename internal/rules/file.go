@@ -7,8 +7,8 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/ackproxy/ackproxy/internal/files"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // MaxFile is the size of the largest file of rules, and of a ConfigMap.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ackproxy/ackproxy/internal/retries"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -111,7 +111,7 @@ func TestRetriesOutlastTheirRule(t *testing.T) {
 		r.rules.Watch(func(*Set) {})
 		defer r.rules.Close()
 		retried := func() (all string) {
-			for _, record := range []retries.Record{{Group: "billing"}, {Group: "billing", Offset: 1}, {Group: "billing", Offset: 5}, {Group: "labels"}} {
+			for _, record := range []wiring.RetryRecord{{Group: "billing"}, {Group: "billing", Offset: 1}, {Group: "billing", Offset: 5}, {Group: "labels"}} {
 				record.Read = func() *policy.Record {
 					content, err := holder{}.Record(record.TopicID, 0, record.Offset)
 					if err != nil {

@@ -3,7 +3,7 @@ package rules
 import (
 	"sort"
 
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -16,7 +16,7 @@ func isGivenBack(r *policy.Request, s span) bool {
 	if r.ClosesSession() {
 		return true
 	}
-	member, ok := r.Records.(proxyhook.SessionTracker)
+	member, ok := r.Records.(wiring.SessionTracker)
 	if !ok {
 		return false
 	}

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/ackproxy/ackproxy/internal/release"
+	"github.com/ackproxy/ackproxy/internal/util/release"
 )
 
 // Key is a key of a rule.

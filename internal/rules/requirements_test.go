@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/release"
+	"github.com/ackproxy/ackproxy/internal/util/release"
 )
 
 // e2e/compat checks the stated releases against their binaries.

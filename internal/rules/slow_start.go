@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
-	"github.com/ackproxy/ackproxy/internal/fetchlimit"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
+	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

@@ -2,7 +2,7 @@ package rules
 
 import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // Status names the rules that are in force on this proxy now.

@@ -9,8 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ackproxy/ackproxy/internal/files"
-	"github.com/ackproxy/ackproxy/internal/yamltree"
+	"github.com/ackproxy/ackproxy/internal/settings/yamltree"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // Place is a position in a text. Lines and columns count from 1. The zero value means no position.

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/requestcount"
+	"github.com/ackproxy/ackproxy/internal/wiring/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

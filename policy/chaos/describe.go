@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ackproxy/ackproxy/internal/match"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/rules/match"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // hits says which requests a rule strikes, and with what.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/chainhook"
+	"github.com/ackproxy/ackproxy/internal/wiring/chainhook"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/match"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/rules/match"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // Rule is one kind of fault: whom it strikes, when, and what happens.

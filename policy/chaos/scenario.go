@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // Scenario is a file of rules. Process, Traffic and Expect are used only by a trial, which starts the consumer.

@@ -1,8 +1,8 @@
 package chaos
 
 import (
-	"github.com/ackproxy/ackproxy/internal/match"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/rules/match"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // These aliases let other modules name the types in a Rule. UnmarshalText sets the ranges, ErrorCode and Network.

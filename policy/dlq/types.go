@@ -1,9 +1,9 @@
 package dlq
 
 import (
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // These aliases let other modules name the types in Config.

@@ -1,7 +1,7 @@
 package endpoints
 
 import (
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

@@ -1,8 +1,8 @@
 package endpoints
 
 import (
-	"github.com/ackproxy/ackproxy/internal/pattern"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // These aliases let other modules name the types in a Rule.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
 // This file answers whether the backlog of a topic drains. A large lag alone says nothing: a nightly batch has one, too.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
-	"github.com/ackproxy/ackproxy/internal/release"
+	"github.com/ackproxy/ackproxy/internal/util/release"
 )
 
 // This file chooses the cap that makes batches fit the lock.

@@ -16,8 +16,8 @@ func TestEachKindIsInEachPlace(t *testing.T) {
 			t.Errorf("the kind %s answers no question: give it a row in kindTable, in internal/inspect/findings/report.go", name)
 		}
 		for path, want := range map[string]string{
-			"docs/reference/report.md":                  "\n### .*`" + name + "`",
-			"cmd/ackproxy/internal/live/page/groups.js": " " + name + ": '",
+			"docs/reference/report.md":                       "\n### .*`" + name + "`",
+			"cmd/ackproxy/internal/view/live/page/groups.js": " " + name + ": '",
 		} {
 			if text, err := os.ReadFile("../../../" + path); err != nil || !regexp.MustCompile(want).Match(text) {
 				t.Errorf("%s has no words for the kind %s: want a match for %q (%v)", path, name, want, err)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
 // stalls returns a finding for the pauses in which no fetch was answered, and a remark on the longest of the others.

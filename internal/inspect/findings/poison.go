@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
-	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
 // poisoned finds the records that nobody has acknowledged in several deliveries, while others succeeded. It also counts

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
 // This file tells who is left to read a topic when members are taken out of their group.

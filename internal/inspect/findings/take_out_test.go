@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"

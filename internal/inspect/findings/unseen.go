@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
 // holeDoubts says, for the kinds that are unknown, why they are, and what it would take.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
 // This file tells the offsets that a group has skipped from those that it had settled before its logs begin. Neither has a line,

@@ -3,7 +3,7 @@ package ledger
 import (
 	"slices"
 
-	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
 // A client fetches while its application works. So when a lock expires, the slow member often receives the records again

@@ -6,8 +6,8 @@ import (
 	"sort"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
-	"github.com/ackproxy/ackproxy/internal/ranges"
-	"github.com/ackproxy/ackproxy/internal/sharelag"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
 // This file keeps the times in which a partition had deliveries, and a member had answers to its fetches. The cells cannot

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 const (

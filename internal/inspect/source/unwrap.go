@@ -8,7 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
-	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
-	"github.com/ackproxy/ackproxy/internal/files/filestest"
+	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
 // writtenLines returns lines of every type, as the audit writes them.

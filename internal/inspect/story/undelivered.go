@@ -6,7 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
-	"github.com/ackproxy/ackproxy/internal/ranges"
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
 // Reason says why the log has no delivery of a record to a group.

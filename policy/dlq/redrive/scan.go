@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
 const fetchBytes = 256 << 10 // small, because dead letters unpack to fifty times their size

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 const entryHead = frameHead + markerSize + timeSize

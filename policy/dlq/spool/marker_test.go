@@ -11,7 +11,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // TestDamageAnywhere damages a section of any size, anywhere in a segment. All other entries are delivered.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/files"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 // openQueue opens the directory of a queue, and creates it if necessary. It cuts off an incomplete entry that a crash

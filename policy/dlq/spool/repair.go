@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/dirlock"
+	"github.com/ackproxy/ackproxy/internal/util/dirlock"
 )
 
 // retryAfter is how long writes do not repeat a repair that has failed. A repair can copy many bytes before it fails.

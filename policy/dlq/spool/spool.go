@@ -41,7 +41,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/dirlock"
+	"github.com/ackproxy/ackproxy/internal/util/dirlock"
 )
 
 // Options limit a Store.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/apiversions"
+	"github.com/ackproxy/ackproxy/internal/kafka/apiversions"
 )
 
 // ReadVersions reads the answer to an ApiVersions request of the given version. The Version of the result says which

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 )
 
 // Holds returns the members that hold records, or are overdue.
-func (t *Tracker) Holds() []proxyhook.Holder {
+func (t *Tracker) Holds() []wiring.Holder {
 	now := t.now()
-	holds := map[name]proxyhook.Holder{}
+	holds := map[name]wiring.Holder{}
 	heard, expired := map[name]time.Time{}, map[name]time.Time{}
 	unfinished := map[name]bool{}
 	t.visit(func(h *holding) {
@@ -36,11 +36,11 @@ func (t *Tracker) Holds() []proxyhook.Holder {
 		holds[member] = hold
 	})
 	for member, clientID := range t.absent.clientIDs() {
-		hold := cmp.Or(holds[member], proxyhook.Holder{Group: member.group, MemberID: member.id, ClientID: clientID})
+		hold := cmp.Or(holds[member], wiring.Holder{Group: member.group, MemberID: member.id, ClientID: clientID})
 		hold.Overdue = true
 		holds[member] = hold
 	}
-	return slices.DeleteFunc(slices.Collect(maps.Values(holds)), func(h proxyhook.Holder) bool { return h.Records == 0 && !h.Overdue })
+	return slices.DeleteFunc(slices.Collect(maps.Values(holds)), func(h wiring.Holder) bool { return h.Records == 0 && !h.Overdue })
 }
 
 func later(a, b time.Time) time.Time {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/internal/kafka/batch"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/internal/kafka/batch"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/failover"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

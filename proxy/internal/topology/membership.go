@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/failover"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
 )
 
 // forgetAfter is for how long the port of a broker that the cluster no longer lists still leads to its address. Metadata

@@ -3,8 +3,8 @@ package app
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/internal/backoff"
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/util/backoff"
 )
 
 // ownAccess returns the options for ackproxy's own access to the upstream, or nil.

@@ -5,7 +5,7 @@ package app
 import (
 	"net/http"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/live"
 )
 
 // The build tag nochaos leaves out fault injection.

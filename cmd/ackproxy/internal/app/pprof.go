@@ -5,7 +5,7 @@ import (
 	"net/http/pprof"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/live"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/live"
 )
 
 // servePprof registers Go's profiles for users of this machine. It leaves out cmdline, because other containers of a

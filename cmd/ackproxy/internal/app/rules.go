@@ -9,10 +9,10 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
-	"github.com/ackproxy/ackproxy/internal/pattern"
-	"github.com/ackproxy/ackproxy/internal/retries"
 	"github.com/ackproxy/ackproxy/internal/rules"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy/audit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -41,12 +41,12 @@ func openRules(d dependencies, name string, config []byte) (opened, error) {
 
 // retriesCheck returns the check whether a rule may have retried a record, or nil if the proxy has no rules. Rules come before
 // dlq, so all are open by now.
-func (a *App) retriesCheck() retries.Check {
+func (a *App) retriesCheck() wiring.RetryCheck {
 	all := slices.Clone(a.rules)
 	if len(all) == 0 {
 		return nil
 	}
-	return func(r retries.Record) bool {
+	return func(r wiring.RetryRecord) bool {
 		return slices.ContainsFunc(all, func(p *rules.Policy) bool { return p.MayHaveRetried(r) })
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
-	"github.com/ackproxy/ackproxy/internal/proxyhook"
+	"github.com/ackproxy/ackproxy/internal/wiring"
 )
 
 // groups returns the confirmed groups, those with a limit first.
@@ -56,7 +56,7 @@ func (a *App) countHeld(byGroup map[string]*proxystatus.Held) {
 	for group, held := range byGroup {
 		held.Fetches = fetches[group]
 	}
-	slices.SortFunc(holders, func(a, b proxyhook.Holder) int {
+	slices.SortFunc(holders, func(a, b wiring.Holder) int {
 		return cmp.Or(cmp.Compare(min(b.Records, 1), min(a.Records, 1)), a.Since.Compare(b.Since), strings.Compare(a.MemberID, b.MemberID))
 	})
 	for _, h := range holders {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
-	_ "github.com/ackproxy/ackproxy/internal/testenv" // hides the user's configuration
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	_ "github.com/ackproxy/ackproxy/internal/testkit/testenv" // hides the user's configuration
 )
 
 // Each case says as which user, and at which address, a reader connects to the audit topic and to the records.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/files/filestest"
+	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
 func TestFormsOfAFile(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v4"
 	kubernetes "sigs.k8s.io/yaml"
 
-	"github.com/ackproxy/ackproxy/internal/files"
-	"github.com/ackproxy/ackproxy/internal/yamltree"
+	"github.com/ackproxy/ackproxy/internal/settings/yamltree"
+	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ackproxy/ackproxy/internal/yamltree"
+	"github.com/ackproxy/ackproxy/internal/settings/yamltree"
 )
 
 // write returns the document with a new value. Unchanged nodes keep their comments, order and style. The result is read

@@ -10,7 +10,7 @@ import (
 
 	kubernetes "sigs.k8s.io/yaml"
 
-	"github.com/ackproxy/ackproxy/internal/files/filestest"
+	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
 func mustMean(t *testing.T, manifest []byte) (o object) {

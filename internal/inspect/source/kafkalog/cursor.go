@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
-	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
 const fetchBytes = kafkaread.DefaultMaxBytes

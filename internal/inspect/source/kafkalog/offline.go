@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/kafkaread"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
 // Readers leave out the partitions that have no working leader, and say so. Proxies write their lines in order, so they

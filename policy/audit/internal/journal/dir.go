@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ackproxy/ackproxy/internal/dirlock"
+	"github.com/ackproxy/ackproxy/internal/util/dirlock"
 )
 
 const (

@@ -3,7 +3,7 @@ package meter
 import (
 	"testing"
 
-	"github.com/ackproxy/ackproxy/internal/metriclabel"
+	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
 )
 
 // TestLabels: labels contain no control characters. Two names with the same label share their series until both are

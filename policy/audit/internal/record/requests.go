@@ -3,7 +3,7 @@ package record
 import (
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/requestcount"
+	"github.com/ackproxy/ackproxy/internal/wiring/requestcount"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

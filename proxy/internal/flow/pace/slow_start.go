@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 )
 
 // The rules say who is in slow start. A response has no end offset, and brokers also send short responses in the middle of a

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/backoff"
-	"github.com/ackproxy/ackproxy/internal/fetchlimit"
+	"github.com/ackproxy/ackproxy/internal/util/backoff"
+	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 )
 
 // Version is that of DescribeShareGroupOffsets which the proxy uses. Later ones only add the lag.

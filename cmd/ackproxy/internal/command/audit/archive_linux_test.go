@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
 // TestKeepAYear runs the script of the manual for three days of a proxy that restarts once.

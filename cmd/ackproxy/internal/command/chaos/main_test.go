@@ -3,7 +3,7 @@ package chaos
 import (
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
-	"github.com/ackproxy/ackproxy/internal/files/filestest"
+	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
 func TestRecordsFile(t *testing.T) {

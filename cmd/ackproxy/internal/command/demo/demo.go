@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
-	"github.com/ackproxy/ackproxy/internal/contexts"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/portrange"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	auditevent "github.com/ackproxy/ackproxy/policy/audit/event"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 )
 
 const firstRules = `# The demo reads this file again whenever it changes.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 )
 
 // This file says what a visitor can type.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
 )
 
 func TestDryRunPrintsARuleAgainstTheFlood(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/internal/spoolrequest"
+	"github.com/ackproxy/ackproxy/internal/wiring/spoolrequest"
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
 func TestInject(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/fleet"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/remedy"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/fleet"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/embedded"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/embedded"
 	"github.com/ackproxy/ackproxy/policy"
 )
 

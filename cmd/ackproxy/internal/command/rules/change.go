@@ -3,9 +3,9 @@ package rules
 import (
 	"slices"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
-	"github.com/ackproxy/ackproxy/internal/pattern"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
 	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
 // change is what a command does to a document.

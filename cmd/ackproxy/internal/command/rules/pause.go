@@ -8,7 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/ruleedit"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
 func statusAfter(t *testing.T, address, header, request string) int {

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
-	"github.com/ackproxy/ackproxy/internal/testenv"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
 // withHungReader starts a proxy whose standard output and error go to one full pipe. It has dropped lines of its log.

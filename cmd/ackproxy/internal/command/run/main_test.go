@@ -3,7 +3,7 @@ package run
 import (
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/audit"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/decode"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/dlq"

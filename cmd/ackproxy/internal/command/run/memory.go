@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/internal/batch"
+	"github.com/ackproxy/ackproxy/internal/kafka/batch"
 )
 
 // limitMemory applies the limits that concern the whole process, and says which budgets were lowered.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/proxies"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/proxies"
 )
 
 // readiness is the output of --check as JSON.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 	"github.com/ackproxy/ackproxy/internal/testkit"
 )

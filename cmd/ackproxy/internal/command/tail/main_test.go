@@ -3,7 +3,7 @@ package tail
 import (
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, New) }

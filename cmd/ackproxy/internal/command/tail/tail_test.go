@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 )
 
 func TestTailText(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/buildinfo"
 	"github.com/ackproxy/ackproxy/internal/certs"
-	"github.com/ackproxy/ackproxy/internal/failover"
-	"github.com/ackproxy/ackproxy/internal/kafkaclient"
+	"github.com/ackproxy/ackproxy/internal/kafka/failover"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
 // askedBroker is a connection without a login. A broker that requires SASL answers one ApiVersions and one

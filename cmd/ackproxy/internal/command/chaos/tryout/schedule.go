@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/contexts"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 

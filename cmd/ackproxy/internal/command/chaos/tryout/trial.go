@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/portrange"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/portrange"
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/contexts"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 

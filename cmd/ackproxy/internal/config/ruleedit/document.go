@@ -1,0 +1,253 @@
+// Package ruleedit adds rules to the text of a user's file, and removes them. All other bytes stay, so a rule that is added and
+// removed again leaves no trace. Each edit is checked with the proxy's own parser.
+package ruleedit
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ackproxy/ackproxy/internal/rules"
+	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/settings/yamltree"
+	"github.com/ackproxy/ackproxy/internal/util/files"
+)
+
+// maxValues limits the nodes of a text. The parser of rules has refused a larger one before.
+const maxValues = 1 << 20
+
+var errLayout = errors.New("its layout cannot be edited without changing other rules (write it as plain YAML with one list below rules:, or edit it by hand)")
+
+// Document is a valid file of rules. It never changes.
+type Document struct {
+	Bytes    []byte
+	Rules    []rules.Rule
+	warnings []*settings.Mistake
+}
+
+// Mistakes is the error for a text that is no valid file of rules.
+type Mistakes []*settings.Mistake
+
+// Error names each mistake with its place.
+func (all Mistakes) Error() string {
+	var lines []string
+	for _, m := range all {
+		lines = append(lines, fmt.Sprintf("line %d, column %d: %s", max(m.Line, 1), max(m.Column, 1), m.Error()))
+	}
+	return strings.Join(lines, "; ")
+}
+
+// Parse reads a file as a proxy does.
+func Parse(text []byte) (*Document, error) {
+	if len(text) > rules.MaxFile {
+		return nil, fmt.Errorf("a file of rules holds at most %s", settings.FormatSize(rules.MaxFile))
+	}
+	all, m := rules.Parse(text)
+	if len(m.All) > 0 {
+		return nil, Mistakes(m.All)
+	}
+	return &Document{text, all, m.Warnings}, nil
+}
+
+// Checksum returns what a proxy states once it has these rules.
+func (d *Document) Checksum() string { return rules.Checksum(d.Bytes) }
+
+func (d *Document) index(name string) int {
+	return slices.IndexFunc(d.Rules, func(r rules.Rule) bool { return r.Name == name })
+}
+
+// Rule returns the rule with a name, or nil.
+func (d *Document) Rule(name string) *rules.Rule {
+	if i := d.index(name); i >= 0 {
+		return &d.Rules[i]
+	}
+	return nil
+}
+
+// Has reports whether the document has just this rule.
+func (d *Document) Has(e *Entry) bool { return reflect.DeepEqual(d.Rule(e.Name), &e.Rule) }
+
+// Warnings returns what can have no effect in a rule, or more than is meant.
+func (d *Document) Warnings(name string) (texts []string) {
+	key := fmt.Sprintf("rules[%d]", d.index(name))
+	for _, w := range d.warnings {
+		if strings.HasPrefix(w.Key, key) {
+			texts = append(texts, name+strings.TrimPrefix(w.Error(), key))
+		}
+	}
+	return texts
+}
+
+// With returns the document with a further rule at its end.
+func (d *Document) With(e *Entry) (*Document, error) {
+	return d.edit(append(slices.Clone(d.Rules), e.Rule), func(l list) string { return l.with(e) })
+}
+
+// Without returns the document without a rule that it has.
+func (d *Document) Without(name string) (*Document, error) {
+	i := d.index(name)
+	return d.edit(slices.Delete(slices.Clone(d.Rules), i, i+1), func(l list) string { return l.without(i) })
+}
+
+// Replace returns the document with a rule in the place of the one with its name.
+func (d *Document) Replace(e *Entry) (*Document, error) {
+	i := d.index(e.Name)
+	return d.edit(slices.Replace(slices.Clone(d.Rules), i, i+1, e.Rule), func(l list) string { return l.replace(i, e) })
+}
+
+// list is the list of rules in a text. Its methods return the whole new text.
+type list interface {
+	with(*Entry) string
+	replace(i int, e *Entry) string
+	without(i int) string
+}
+
+func (d *Document) edit(want []rules.Rule, change func(list) string) (*Document, error) {
+	text, encode := decode(d.Bytes)
+	l, found := findList(text, len(d.Rules))
+	if !found || !bytes.Equal(encode(text), d.Bytes) {
+		return nil, errLayout
+	}
+	edited, err := Parse(encode(change(l)))
+	if err != nil {
+		return nil, fmt.Errorf("the result would not be valid: %w", err)
+	}
+	if len(want)+len(edited.Rules) > 0 && !reflect.DeepEqual(want, edited.Rules) {
+		return nil, errLayout
+	}
+	return edited, nil
+}
+
+// decode returns a text in UTF-8 in which each line ends with \n, and the way back.
+func decode(b []byte) (text string, encode func(string) []byte) {
+	utf8, widen := files.Decode(b)
+	text = string(utf8)
+	lineEnd := "\n"
+	if !strings.Contains(text, "\n") && strings.Contains(text, "\r") {
+		lineEnd = "\r"
+	} else if ends := strings.Count(text, "\r\n"); ends > 0 && ends == strings.Count(text, "\n") {
+		lineEnd = "\r\n"
+	}
+	return strings.ReplaceAll(text, lineEnd, "\n"), func(text string) []byte {
+		return widen([]byte(strings.ReplaceAll(text, "\n", lineEnd)))
+	}
+}
+
+// findList finds a list of so many rules.
+func findList(text string, length int) (l list, found bool) {
+	root, err := parseNode(text)
+	if err != nil || root.Kind != yaml.MappingNode || len(root.Content) != 2 {
+		return nil, false
+	}
+	key, items := root.Content[0], root.Content[1]
+	isNull := items.Tag == "!!null"
+	if items.Kind != yaml.SequenceNode && !isNull || len(items.Content) != length {
+		return nil, false
+	}
+	inBraces := root.Style&yaml.FlowStyle != 0 || isJSON(text)
+	if block, found := findBlock(text, key, items); found && !inBraces {
+		return block, true
+	}
+	if isNull {
+		return nil, false
+	}
+	return findFlow(text, items)
+}
+
+func isJSON(text string) bool { return json.Valid([]byte(strings.TrimPrefix(text, byteOrderMark))) }
+
+func parseNode(text string) (*yaml.Node, error) {
+	documents, _, err := yamltree.Parse(files.Text([]byte(text)), yamltree.NewBudget(maxValues))
+	if err != nil {
+		return nil, err
+	}
+	if len(documents) != 1 {
+		return nil, errors.New("it is empty, or has several documents")
+	}
+	return documents[0].Content[0], nil
+}
+
+const byteOrderMark = "\ufeff"
+
+// offsetOf returns where a node begins, or -1.
+func offsetOf(text string, n *yaml.Node) int {
+	lines := strings.SplitAfterN(text, "\n", n.Line+1)
+	if n.Line < 1 || len(lines) < n.Line {
+		return -1
+	}
+	line := strings.TrimPrefix(lines[n.Line-1], byteOrderMark)
+	start := len(strings.Join(lines[:n.Line], "")) - len(line)
+	column := 1
+	for at := range line {
+		if column == n.Column {
+			return start + at
+		}
+		column++
+	}
+	return -1
+}
+
+// lineStart and lineEnd return the bounds of the line with an offset, without its line break.
+func lineStart(text string, at int) int { return strings.LastIndexByte(text[:at], '\n') + 1 }
+
+func lineEnd(text string, at int) int {
+	if length := strings.IndexByte(text[at:], '\n'); length >= 0 {
+		return at + length
+	}
+	return len(text)
+}
+
+// withLineAfter inserts a line behind the one with an offset.
+func withLineAfter(text string, at int, line string) string {
+	end := lineEnd(text, at)
+	return text[:end] + "\n" + line + text[end:]
+}
+
+// withoutLines removes the lines with two offsets, and those between. They are not the first of the text.
+func withoutLines(text string, first, last int) string {
+	return text[:max(lineStart(text, first)-1, 0)] + text[lineEnd(text, last):]
+}
+
+func indentOf(line string) string { return line[:len(line)-len(strings.TrimLeft(line, " \t"))] }
+
+// hasContent reports whether a line is more than space and a comment.
+func hasContent(line string) bool {
+	line = strings.TrimSpace(strings.TrimPrefix(line, byteOrderMark))
+	return line != "" && line[0] != '#'
+}
+
+// Padded returns the document's bytes with spaces at their end, so that they have a length. That changes no rule.
+func (d *Document) Padded(length int) []byte {
+	_, encode := decode(d.Bytes)
+	space := encode(" ")
+	return append(slices.Clone(d.Bytes), bytes.Repeat(space, max(length-len(d.Bytes), 0)/len(space))...)
+}
+
+// Diff returns the lines that only one of two documents has, with - or + before them.
+func Diff(before, after *Document) (lines []string) {
+	split := func(d *Document) []string { return strings.Split(string(files.Text(d.Bytes)), "\n") }
+	old, edited := split(before), split(after)
+	for len(old) > 0 && len(edited) > 0 && old[0] == edited[0] {
+		old, edited = old[1:], edited[1:]
+	}
+	for len(old) > 0 && len(edited) > 0 && old[len(old)-1] == edited[len(edited)-1] {
+		old, edited = old[:len(old)-1], edited[:len(edited)-1]
+	}
+	for _, line := range old {
+		if len(edited) > 0 && edited[0] == line {
+			edited = edited[1:]
+		} else {
+			lines = append(lines, "-"+line)
+		}
+	}
+	for _, line := range edited {
+		lines = append(lines, "+"+line)
+	}
+	return lines
+}

@@ -1,0 +1,218 @@
+package fleet
+
+import (
+	"cmp"
+	"maps"
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/util/metriclabel"
+)
+
+// descriptions has every result of describe.
+var descriptions []*prometheus.Desc
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	desc := prometheus.NewDesc("ackproxy_fleet_"+name, help+" Only from ackproxy live.", labels, nil)
+	descriptions = append(descriptions, desc)
+	return desc
+}
+
+var (
+	proxiesDesc  = describe("proxies", "Proxies that send heartbeats (alive), or that fell silent within the last hour without a stop (silent).", "state")
+	orphanedDesc = describe("orphaned_records", "Records that were on their last delivery when their proxy crashed or fell silent, within the last hour.")
+	recordsDesc  = describe("records_total", "Records of the audit topic that were read, or skipped as foreign, newer or conflict.", "result")
+	lagDesc      = describe("lag_records", "Records of the audit topic that are not read yet.")
+	upDesc       = describe("topic_up", "1 while all partitions of the audit topic can be read.")
+
+	shareLagDesc = describe("share_lag_records", "Records of a partition that a share group has not settled, including those that members hold. Absent while that is unknown.",
+		"group", "topic", "partition")
+	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
+		"group", "topic", "partition")
+	heldBackDesc = describe("held_back", "1 while a pause or a rate holds back the deliveries to a share group, so that its lag says nothing about how many members it needs. Otherwise absent.",
+		"group")
+	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
+		"kind", "group", "topic", "proxy")
+	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
+		"kind", "group", "topic", "proxy", "cause")
+	lostDesc = describe("lost_records", "Records that were lost in the last ten minutes, by the cause in ackproxy report. Absent if there are none.",
+		"group", "topic", "proxy", "cause")
+	lettersDesc = describe("dead_lettered_records", "Records that got a dead letter in the last ten minutes. Absent if there are none.", "group", "topic")
+	checkDesc   = describe("check", "1 for the answer of ackproxy report to a question (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
+		"group", "topic", "question", "answer")
+	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
+		"group", "topic", "partition", "proxy")
+)
+
+// Describe implements prometheus.Collector.
+func (p *Page) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range descriptions {
+		out <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (p *Page) Collect(out chan<- prometheus.Metric) {
+	p.collectLag(out)
+	report := p.live.Report()
+	collectFindings(out, report.Findings)
+	collectLosses(out, report)
+	collectChecks(out, report.Topics)
+	if p.monitor == nil {
+		return
+	}
+	collectHeldBack(out, report.Limits, p.monitor.roster())
+	s, up := p.monitor.summary(), int64(0)
+	if s.Complete() {
+		up = 1
+	}
+	gauge := func(d *prometheus.Desc, n int64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)
+	}
+	gauge(proxiesDesc, s.alive, "alive")
+	gauge(proxiesDesc, int64(len(s.silent)), "silent")
+	gauge(orphanedDesc, s.orphaned)
+	gauge(lagDesc, s.Lag)
+	gauge(upDesc, up)
+	for result, n := range map[string]int64{"read": s.lines, "foreign": s.Foreign, "newer": s.Newer, "conflict": s.Conflicts} {
+		out <- prometheus.MustNewConstMetric(recordsDesc, prometheus.CounterValue, float64(n), result)
+	}
+}
+
+// gauges has the series of one metric by their label values. Different names can have the same label, and a registry
+// refuses a series that comes twice.
+type gauges map[labelValues]float64
+
+type labelValues [5]string
+
+func (g gauges) collect(out chan<- prometheus.Metric, desc *prometheus.Desc, labels int) {
+	for values, value := range g {
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, values[:labels]...)
+	}
+}
+
+// optionalLabel returns the label for a name, and leaves an absent name empty.
+func optionalLabel(name string) string {
+	if name == "" {
+		return ""
+	}
+	return metriclabel.Of(name)
+}
+
+func (p *Page) collectLag(out chan<- prometheus.Metric) {
+	starts := gauges{}
+	lags := gauges{}
+	for _, share := range p.lag.partitions() {
+		labels := labelValues{metriclabel.Of(share.Group), metriclabel.Of(share.Topic), strconv.Itoa(int(share.Partition))}
+		starts[labels] = float64(share.Start)
+		if share.Lag != nil {
+			lags[labels] += float64(*share.Lag)
+		}
+	}
+	starts.collect(out, startDesc, 3)
+	lags.collect(out, shareLagDesc, 3)
+}
+
+// collectHeldBack asks the statuses, which know a rule before it has met a fetch, and the lines about limits, which also have
+// policies and 0.8.0. The take-out of a pod leaves the lag its meaning.
+func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit, fleet roster.Roster) {
+	heldBack := gauges{}
+	add := func(group string) {
+		if len(heldBack) < maxSeries {
+			heldBack[labelValues{metriclabel.Of(group)}] = 1
+		}
+	}
+	for _, l := range limits {
+		if l.State == limitlog.InForce && l.Withholds() && l.AllMembers && !l.Leave {
+			add(l.Group)
+		}
+	}
+	for _, p := range fleet.Proxies {
+		for _, g := range cmp.Or(p.Status, &proxystatus.Status{}).Groups {
+			if g.Limit == proxystatus.Paused || g.Limit == proxystatus.Rate {
+				add(g.Name)
+			}
+		}
+	}
+	heldBack.collect(out, heldBackDesc, 1)
+}
+
+// maxSeries bounds the series of a metric whose labels come from the log.
+const maxSeries = 1000
+
+func collectChecks(out chan<- prometheus.Metric, topics []findings.Topic) {
+	checks := gauges{}
+	for _, t := range topics[:min(len(topics), maxSeries)] {
+		for question, answer := range t.Checks {
+			checks[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic), string(question), string(answer)}] = 1
+		}
+	}
+	checks.collect(out, checkDesc, 4)
+}
+
+func collectFindings(out chan<- prometheus.Metric, found []findings.Finding) {
+	counts := gauges{}
+	blocked := gauges{}
+	for _, kind := range findings.Kinds {
+		counts[labelValues{string(kind)}] = 0 // so that a sum by kind is 0 and not absent
+	}
+	ongoing := maps.Clone(counts)
+	for _, f := range found {
+		labels := labelValues{string(f.Kind), optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy)}
+		if _, known := counts[labels]; !known && len(counts) >= maxSeries {
+			labels = labelValues{string(f.Kind)}
+		}
+		counts[labels]++
+		if f.Ongoing {
+			labels[4] = causeLabel(&f)
+			ongoing[labels]++
+		}
+		if f.Kind == findings.Blocked && f.Ongoing && len(blocked) < maxSeries {
+			place := labelValues{metriclabel.Of(f.Group), metriclabel.Of(f.Topic), strconv.Itoa(int(*f.Partition)), metriclabel.Of(f.Proxy)}
+			blocked[place] = float64(f.AgeMs) / 1000
+		}
+	}
+	counts.collect(out, findingsDesc, 4)
+	ongoing.collect(out, ongoingDesc, 5)
+	blocked.collect(out, blockedDesc, 4)
+}
+
+// causeLabel leaves out the causes of single records, of which one finding can have many.
+func causeLabel(f *findings.Finding) string {
+	if f.Kind == findings.Broker || f.Kind == findings.Behind || f.Kind == findings.Limited {
+		for cause := range f.Causes { // it has one
+			return string(cause)
+		}
+	}
+	return ""
+}
+
+func collectLosses(out chan<- prometheus.Metric, report *findings.Report) {
+	lost := gauges{}
+	for _, f := range report.Findings {
+		if f.Kind != findings.Lost || f.Causes[findings.CauseNoPayload] > 0 { // those have a letter, and an alert of their own
+			continue
+		}
+		for cause, records := range f.Causes {
+			labels := labelValues{optionalLabel(f.Group), optionalLabel(f.Topic), optionalLabel(f.Proxy), string(cause)}
+			if len(lost) >= maxSeries {
+				labels = labelValues{3: string(cause)}
+			}
+			lost[labels] += float64(records)
+		}
+	}
+	lost.collect(out, lostDesc, 4)
+
+	letters := gauges{}
+	for _, t := range report.Topics {
+		if t.DeadLettered > 0 && len(letters) < maxSeries {
+			letters[labelValues{metriclabel.Of(t.Group), metriclabel.Of(t.Topic)}] += float64(t.DeadLettered)
+		}
+	}
+	letters.collect(out, lettersDesc, 2)
+}

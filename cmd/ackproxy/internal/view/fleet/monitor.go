@@ -1,0 +1,276 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/live"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+const (
+	maxHeld  = 100_000
+	maxNotes = 10 // of each kind
+	// staleAfter is the age of a status from which the follower counts as cut off. It waits for a broker then.
+	staleAfter = 5 * time.Second
+)
+
+// monitor watches for what no proxy can report itself. It is safe for concurrent use.
+type monitor struct {
+	selected groupFilter
+
+	mu     sync.Mutex
+	skew   time.Duration // the brokers' clock minus ours, by the latest heartbeat
+	runs   roster.Runs
+	held   map[partition]map[int64]holder // records on their last delivery
+	nHeld  int
+	lines  int64
+	status kafkalog.Status
+	swept  time.Time
+	beats  bool // a heartbeat of any proxy was seen, so the index can be read
+
+	proxies fleetRoster
+
+	reported time.Time // when the status was set
+	impaired time.Time // when the follower last could not read all of the topic
+}
+
+type partition struct {
+	group, topicID string
+	index          int32
+}
+
+type holder struct {
+	run   *roster.Run
+	since time.Time // by the brokers' clock
+	topic string
+	count int
+}
+
+func newMonitor() *monitor {
+	return &monitor{held: map[partition]map[int64]holder{}}
+}
+
+func (m *monitor) now() time.Time { return time.Now().Add(m.skew) }
+
+// isGone reports whether the proxy that wrote a stream has ended or fallen silent. line is the time of a line of it.
+func (m *monitor) isGone(stream string, line time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.runs.Find(stream)
+	return r.Ended() || m.beats && m.isSilent(r, line)
+}
+
+// isSilent is Run.Silent, if the heartbeats could be read. After an outage of the topic, proxies need time to return.
+func (m *monitor) isSilent(r *roster.Run, line time.Time) bool {
+	return m.hasListened() && r.Silent(m.reported.Add(m.skew), line)
+}
+
+func (m *monitor) hasListened() bool {
+	return m.currentStatus().Complete() && m.reported.Sub(m.impaired) > audittopic.SilentAfter
+}
+
+func (m *monitor) currentStatus() kafkalog.Status {
+	s := m.status
+	s.Connected = s.Connected && time.Since(m.reported) < staleAfter
+	return s
+}
+
+// reading says how well the audit topic can be read.
+func (m *monitor) reading() kafkalog.Status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.currentStatus()
+}
+
+// groups returns the sorted groups that the proxies are known to serve.
+func (m *monitor) groups() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var all []string
+	for r := range m.runs.All() {
+		all = append(all, r.KnownGroups()...)
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), m.selected.excludes)
+}
+
+func (m *monitor) setStatus(s kafkalog.Status) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.reported.IsZero() && !m.currentStatus().Complete() {
+		m.impaired = time.Now()
+	}
+	m.status = s
+	m.reported = time.Now()
+	if time.Since(m.swept) < time.Minute {
+		return
+	}
+	m.swept = time.Now()
+	m.runs.Forget(m.now())
+	for p := range m.held {
+		m.release(p, 0, 1<<63-1, func(h holder) bool { return !m.runs.Has(h.run) })
+	}
+}
+
+func (m *monitor) event(e *story.Event) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lines++
+	if group := confirmedGroup(e); group != "" { // lines of groups that are not selected do not get here
+		m.runs.Of(e.Stream.ID).AddGroup(group)
+	}
+	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
+	own := func(h holder) bool { return h.run.Stream == e.Stream.ID }
+	switch {
+	case e.Control != nil:
+		m.runs.AddLine(e.Line)
+	case e.Type == event.TypeAcquire:
+		for _, r := range e.Lease.Ranges {
+			if r.Count > 1 {
+				m.acquire(e, p, r)
+			}
+		}
+	case e.Type == event.TypeAck && e.Verdict.State == "accepted":
+		for _, r := range e.Ack.Asked {
+			if r.Type != "renew" && !r.Superseded {
+				m.release(p, r.First, r.Last, own)
+			}
+		}
+	default: // the proxy has seen the lease end, and reports that itself
+		for _, r := range e.Lease.Ranges {
+			m.release(p, r.First, r.Last, own)
+		}
+	}
+}
+
+// confirmedGroup returns the group of a line, if that shows that the broker has confirmed it. A heartbeat names a group only
+// some seconds after its first delivery, and never one that is idle or paused.
+func confirmedGroup(e *story.Event) string {
+	switch {
+	case e.Type == event.TypeAcquire:
+		return e.Target.Group
+	case e.Control != nil && e.Control.Limit != nil:
+		return e.Control.Limit.Group
+	case e.Requests != nil && (e.Requests.ErrorCode == 0 || e.Requests.Confirmed):
+		return e.Target.Group
+	}
+	return ""
+}
+
+func (m *monitor) acquire(e *story.Event, p partition, r event.Delivery) {
+	m.release(p, r.First, r.Last, func(h holder) bool { return h.count <= r.Count })
+	if e.Lease.DeliveryLimit == 0 || r.Count < e.Lease.DeliveryLimit {
+		return
+	}
+	for offset := r.First; 0 <= offset && offset <= r.Last && m.nHeld < maxHeld; offset++ {
+		if m.held[p] == nil {
+			m.held[p] = map[int64]holder{}
+		}
+		if _, later := m.held[p][int64(offset)]; !later {
+			m.held[p][int64(offset)] = holder{m.runs.Of(e.Stream.ID), m.now(), cmp.Or(e.Target.Topic, p.topicID), r.Count}
+			m.nHeld++
+		}
+	}
+}
+
+func (m *monitor) release(p partition, first, last event.Offset, ended func(holder) bool) {
+	held := m.held[p]
+	before := len(held)
+	maps.DeleteFunc(held, func(offset int64, h holder) bool { return int64(first) <= offset && offset <= int64(last) && ended(h) })
+	if m.nHeld -= before - len(held); before > 0 && len(held) == 0 {
+		delete(m.held, p)
+	}
+}
+
+// summary is the state of the fleet.
+type summary struct {
+	kafkalog.Status
+	lines, alive, orphaned int64
+	silent, orphans        []live.Note
+	lacks                  []coverage.Gap
+	runsErr                error // why silent proxies may be missing
+}
+
+func (m *monitor) summary() summary {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s, now := summary{Status: m.currentStatus(), lines: m.lines, runsErr: m.runs.Err()}, m.now()
+	silent := func(r *roster.Run) bool { return m.isSilent(r, time.Time{}) }
+	if s.Offline != "" {
+		s.lacks = append(s.lacks, coverage.OfflineLines(s.Offline, now))
+	}
+	replicas := m.runs.Replicas()
+	for r := range m.runs.All() {
+		switch {
+		case r.Ended() || r.Heartbeat.IsZero():
+		case silent(r) && replicas.MayServe(r, m.selected.selects):
+			lack := coverage.Silence(r.Stream, r.Heartbeat, replicas.Groups(r))
+			lack.To = r.Heartbeat.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines
+			s.lacks = append(s.lacks, lack)
+			proxy := coverage.ProxyOf(r.Stream)
+			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: proxy, Time: r.Heartbeat.UnixMilli(),
+				Text: fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", proxy)})
+		case r.MayServe(m.selected.selects):
+			s.alive++
+		}
+	}
+	for p, held := range m.held {
+		var orphans []int64
+		for offset, h := range held {
+			if !h.run.Stopped && (h.run.Ended() || silent(h.run)) {
+				orphans = append(orphans, offset)
+			}
+		}
+		if n := int64(len(orphans)); n > 0 {
+			first := slices.Min(orphans)
+			s.orphaned, s.orphans = s.orphaned+n, append(s.orphans, orphanNote(p, first, n, held[first]))
+		}
+	}
+	return s
+}
+
+func orphanNote(p partition, offset, records int64, h holder) live.Note {
+	more := ""
+	if records > 1 {
+		more = fmt.Sprintf(" and %d more", records-1)
+	}
+	proxy := coverage.ProxyOf(h.run.Stream)
+	return live.Note{
+		Kind: "last_delivery_orphaned", Proxy: proxy, Time: cmp.Or(h.run.Heartbeat, h.since).UnixMilli(),
+		Group: p.group, Topic: h.topic, Partition: &p.index, Offset: &offset, Records: records,
+		Text: fmt.Sprintf("%s/%d/%d%s may be lost without a dead letter: the log of %s ends during the last delivery", h.topic, p.index, offset, more, proxy),
+	}
+}
+
+func (m *monitor) notes() (all []live.Note) {
+	s := m.summary()
+	if !s.Connected {
+		all = append(all, live.Note{Kind: "topic_unreadable", Text: "This page is not up to date: it waits for the audit topic"})
+	}
+	if s.runsErr != nil {
+		all = append(all, live.Note{Kind: "topic_skipped", Text: "Silent proxies may not be noticed: " + s.runsErr.Error()})
+	}
+	// A finding names a silent proxy at first. The alert about it lasts longer, and sends its reader to this page.
+	covered := time.Now().Add(-live.FindingsWindow).UnixMilli()
+	longSilent := slices.DeleteFunc(s.silent, func(n live.Note) bool { return n.Time >= covered })
+	for _, notes := range [][]live.Note{s.orphans, longSilent} {
+		slices.SortFunc(notes, func(a, b live.Note) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Text, b.Text)) })
+		if all = append(all, notes[:min(len(notes), maxNotes)]...); len(notes) > maxNotes {
+			all = append(all, live.Note{Kind: notes[0].Kind, Text: fmt.Sprintf("There are %d more like these", len(notes)-maxNotes)})
+		}
+	}
+	for _, text := range s.Notes() {
+		all = append(all, live.Note{Kind: "topic_skipped", Text: "Audit topic: " + text})
+	}
+	return all
+}

@@ -1,0 +1,54 @@
+package fleet
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+)
+
+// othersPerRound is how many groups outside the audit log a round asks about. A shared cluster can have hundreds, and each costs the
+// brokers a read of its state.
+const othersPerRound = 8
+
+// otherGroups has the latest survey of each group that is asked about in turn.
+type otherGroups map[string]*sharelag.Survey
+
+// of returns the surveys of some groups. Surveys of unlisted groups stay for a while, because one listing may have failed.
+func (o otherGroups) of(groups []string) map[string]*sharelag.Survey {
+	const maxAge = 15 * time.Minute // longer than the turns of live.MaxLagGroups groups take
+	maps.DeleteFunc(o, func(_ string, survey *sharelag.Survey) bool { return time.Since(survey.At) > maxAge })
+	known := map[string]*sharelag.Survey{}
+	for _, group := range groups {
+		if o[group] != nil {
+			known[group] = o[group]
+		}
+	}
+	return known
+}
+
+// askNext surveys the groups whose lag is oldest.
+func (o otherGroups) askNext(ctx context.Context, source *kgo.Client, groups []string) error {
+	askedAt := func(group string) (at time.Time) {
+		if o[group] != nil {
+			return o[group].At
+		}
+		return at
+	}
+	groups = slices.SortedStableFunc(slices.Values(groups), func(a, b string) int { return askedAt(a).Compare(askedAt(b)) })
+	groups = groups[:min(len(groups), othersPerRound)]
+	survey := sharelag.Ask(ctx, source, groups...)
+	for _, group := range groups {
+		latest := *survey
+		if o[group] != nil {
+			latest.Earlier = new(*o[group])
+			latest.Earlier.Earlier = nil
+		}
+		o[group] = &latest
+	}
+	return survey.Err
+}

@@ -1,0 +1,131 @@
+// Package fleet answers for all proxies that write to one audit topic: the story of a record, the live page, and
+// metrics about proxies that are gone.
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/buildinfo"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/live"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/inspect/source"
+	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+)
+
+// pageBacklog is how many old records of each partition the page begins with.
+const pageBacklog = 10_000
+
+// Page is the live page of a fleet. It is also the collector of the fleet's metrics.
+type Page struct {
+	topic   *kafkalog.Topic
+	live    *live.Live
+	monitor *monitor // nil without a topic
+	lag     lagWatcher
+	groups  groupFilter
+}
+
+// noLog is the log of a page without an audit topic. It never has a line.
+type noLog struct {
+	ctx   context.Context
+	begun bool
+}
+
+// Next implements source.Source.
+func (l *noLog) Next() (source.Batch, error) {
+	if l.begun {
+		<-l.ctx.Done()
+	}
+	l.begun = true
+	return source.Batch{CaughtUp: true}, l.ctx.Err()
+}
+
+// Close implements source.Source.
+func (*noLog) Close() error { return nil }
+
+// NewBrokersPage returns a page with what the brokers alone know. It shows nothing before Run and WatchLag are called.
+func NewBrokersPage() *Page {
+	p := &Page{}
+	p.live = live.New(live.Config{
+		Open:    func(ctx context.Context) source.Source { return &noLog{ctx: ctx} },
+		Brokers: p.lag.Latest,
+		Notes:   p.lag.notes,
+		About: func() live.About {
+			return live.About{Cluster: "the brokers alone, without an audit topic" + p.groups.title, Version: buildinfo.ReadVersion().Version, Bootstrap: "HOST:PORT"}
+		},
+	})
+	return p
+}
+
+// NewPage returns the page for a topic. It shows nothing before Run is called.
+func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
+	p := &Page{topic: topic, monitor: newMonitor()}
+	quiet := func(string) {} // the page's own reader reports the same
+	p.live = live.New(live.Config{
+		Open: func(ctx context.Context) source.Source {
+			return topic.Follow(ctx, kafkalog.FollowOptions{
+				Backlog: pageBacklog, Exclude: p.groups.excludesLine, Wait: true, Warn: warn,
+				Heartbeat: p.monitor.entry, ProxyStatus: p.monitor.entry, Status: p.monitor.setStatus,
+			})
+		},
+		Events: func(ctx context.Context) source.Source {
+			return topic.Follow(ctx, kafkalog.FollowOptions{Backlog: kafkalog.RecentRecords, Exclude: p.groups.excludesLine, Warn: quiet})
+		},
+		Stories: func(ctx context.Context, record source.Record, group string) ([]*story.Story, error) {
+			return Stories(ctx, topic, record, group, quiet)
+		},
+		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
+		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.reading().Complete() },
+		Sink: roster.TopicSink, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
+	})
+	return p
+}
+
+func (p *Page) about() live.About {
+	n, noun := p.monitor.summary().alive, "proxies"
+	if n == 1 {
+		noun = "proxy"
+	}
+	return live.About{Cluster: fmt.Sprintf("%s, %d %s%s", p.topic.Name, n, noun, p.groups.title), Version: buildinfo.ReadVersion().Version, Bootstrap: "PROXY:PORT"}
+}
+
+// SetTarget says how the commands of findings reach the proxies. Call it before Run.
+func (p *Page) SetTarget(t remedy.Target) { p.live.SetTarget(t) }
+
+// Run reads the topic until ctx is cancelled.
+func (p *Page) Run(ctx context.Context) error { return p.live.Run(ctx) }
+
+// Handler serves the paths of an admin port. Unless anywhere is set, only users of this machine may read the log.
+func (p *Page) Handler(anywhere bool) http.Handler {
+	metrics := prometheus.NewRegistry()
+	metrics.MustRegister(p, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if p.monitor != nil && !p.monitor.reading().Connected && !p.awaitsFirstProxy(r.Context()) {
+			http.Error(w, "waiting for the audit topic", http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	p.live.Routes(mux, anywhere)
+	return mux
+}
+
+// awaitsFirstProxy reports whether the brokers accept the page's login, and say that the topic does not exist yet.
+func (p *Page) awaitsFirstProxy(ctx context.Context) bool {
+	_, err := kafkaclient.Topic(ctx, p.topic.Client().Client, p.topic.Name)
+	return errors.Is(err, kerr.UnknownTopicOrPartition)
+}

@@ -1,0 +1,332 @@
+package live
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
+	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// FindingsWindow is the time that findings cover. A record that is still held counts however old it is.
+const FindingsWindow = remembered
+
+const (
+	// Findings are computed at most this often, and so that they take a tenth of the time at most.
+	findingsInterval = time.Second
+	// The analyzer forgets old lines only when it computes findings, so that happens this often even if nobody asks.
+	maxFindingsInterval = time.Minute
+
+	maxFindingNotes = 20
+	maxOngoingNotes = 200
+)
+
+// analysis computes the findings of a model.
+type analysis struct {
+	analyzer *findings.Analyzer
+	latest   *findings.Report      // never changed, so readers may keep it
+	groups   []triage.Group        // of latest, the most urgent first
+	troubled []triage.Group        // those of them with a finding
+	series   map[string]seriesView // of latest, for the groups that somebody has looked at
+	began    time.Time             // earlier lines are a backlog, which reaches back further for some partitions than for others
+	asked    time.Time             // when the brokers said what latest has
+	first    uint64                // the number of its first line; a proxy keeps only its latest lines for the page
+	at       time.Time
+	took     time.Duration
+}
+
+func newAnalysis(sink string) analysis {
+	return analysis{analyzer: findings.New(ledger.Options{Window: FindingsWindow, Sink: sink}), latest: &findings.Report{}, began: time.Now()}
+}
+
+// beginsLate reports whether a report lacks the start of its window, although the log has lines from before.
+func (a *analysis) beginsLate(r *findings.Report, now time.Time) bool {
+	return a.first > 1 && now.Sub(r.From) < FindingsWindow
+}
+
+// Report returns what "ackproxy report" would say about the last minutes. It is empty unless Run is
+// running or somebody watches. The caller must not change the result.
+func (l *Live) Report() *findings.Report {
+	report := &findings.Report{}
+	l.withFeed(func(f *feed) { report = f.report(time.Now(), &l.cfg) })
+	return report
+}
+
+// TopicsWithoutGroup is that of the ledger of the last minutes.
+func (l *Live) TopicsWithoutGroup(lacks func(group string) bool) (topics []string) {
+	l.withFeed(func(f *feed) { topics = f.model.analysis.analyzer.TopicsWithoutGroup(lacks) })
+	return topics
+}
+
+// refreshFindings computes the findings if nobody has asked for them for a long time.
+func (f *feed) refreshFindings(cfg *Config) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	a := &f.model.analysis
+	if time.Since(cmp.Or(a.at, a.began)) > maxFindingsInterval {
+		f.report(time.Now(), cfg)
+	}
+}
+
+// report returns the current report. The caller holds f.mu.
+func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
+	a := &f.model.analysis
+	if now.Sub(a.at) < max(findingsInterval, 10*a.took) {
+		return a.latest
+	}
+	outside := ledger.Outside{
+		Silent: map[string]time.Time{}, SilentGroups: map[string][]string{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
+		NotAsked: "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
+	}
+	if cfg.Brokers != nil {
+		outside.Brokers = cfg.Brokers()
+	} else if cfg.Access != nil {
+		outside.Brokers = f.model.brokers()
+		if outside.Brokers == nil && f.lag.asks.Load() {
+			outside.NotAsked = "The brokers have not answered yet."
+		}
+	}
+	if cfg.Brokers != nil || outside.Brokers != nil {
+		outside.NotAsked = "The brokers have not listed the group. This needs the cluster of the records, and Describe on the group."
+	}
+	// While lines are missing, the present is where they end. Otherwise every lock would seem to have expired.
+	if f.behind(now) == 0 && (cfg.Connected == nil || cfg.Connected()) {
+		outside.Now = now
+	}
+	outside.Unread = f.unread(now, cfg)
+	f.model.forgetIdle()
+	if cfg.Lacks != nil {
+		for _, gap := range cfg.Lacks() {
+			if gap.Kind == coverage.Offline {
+				outside.Lacks = append(outside.Lacks, gap)
+			} else {
+				outside.Silent[gap.Stream] = gap.From
+				outside.SilentGroups[gap.Stream] = gap.Groups
+			}
+		}
+	}
+	began := time.Now()
+	a.latest = a.analyzer.Snapshot(outside)
+	a.groups = triage.Groups(a.latest)
+	a.troubled = slices.DeleteFunc(slices.Clone(a.groups), func(g triage.Group) bool { return !g.InTrouble() })
+	a.series = map[string]seriesView{}
+	if outside.Brokers != nil {
+		a.asked = outside.Brokers.At
+	}
+	a.at = now
+	a.took = time.Since(began)
+	return a.latest
+}
+
+// seriesView is the timeline of a group. All fields are empty if there is none.
+type seriesView struct {
+	Group string `json:"group"`
+	*timeline.Series
+	Chart *chartView `json:"chart,omitempty"`
+}
+
+func (a *analysis) seriesOf(group string) seriesView {
+	if !a.hasGroup(group) {
+		return seriesView{}
+	}
+	if _, known := a.series[group]; !known {
+		series := a.analyzer.Series(group)
+		chart := chartOf(series, a.latest, group)
+		chart.LagAt = max(a.asked.UnixMilli(), 0)
+		a.series[group] = seriesView{group, series.Merged(), chart}
+	}
+	return a.series[group]
+}
+
+func (a *analysis) hasGroup(name string) bool {
+	return slices.ContainsFunc(a.latest.Topics, func(t findings.Topic) bool { return t.Group == name })
+}
+
+// injectionNotes returns a note for each rule that has injected faults.
+func (a *analysis) injectionNotes(q *query) (notes []Note) {
+	for _, one := range a.latest.Injected {
+		if q.group == "" || len(one.Groups) == 0 || slices.Contains(one.Groups, q.group) {
+			notes = append(notes, Note{Kind: "faults_injected", Text: one.Text, Time: one.Until.UnixMilli()})
+		}
+	}
+	return notes[:min(len(notes), maxFindingNotes)]
+}
+
+// limitNotes returns the notes about limits on deliveries that come before all findings.
+func (a *analysis) limitNotes(q *query) (notes []Note) {
+	const most = 5
+	for _, l := range a.latest.Limits {
+		if q.hides(l.Group) {
+			continue
+		}
+		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group}
+		if !l.Until.IsZero() {
+			n.Until = l.Until.UnixMilli()
+		}
+		notes = append(notes, n)
+	}
+	return q.firstOf(notes, most, "pauses and limits")
+}
+
+// spoolNotes says that dead letters of the chosen group wait, unless a finding does.
+func (a *analysis) spoolNotes(q *query) (notes []Note) {
+	saysSo := func(f findings.Finding) bool {
+		_, ofLetters := f.Causes[findings.CauseDeadLetterTopic]
+		return ofLetters && f.Ongoing && f.Group == q.group
+	}
+	if slices.ContainsFunc(a.latest.Findings, saysSo) {
+		return nil
+	}
+	for i := range a.latest.Topics {
+		if t := &a.latest.Topics[i]; t.Group == q.group && t.Spooled > 0 {
+			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.", term.Visible(t.Topic), findings.Number(t.Spooled))
+			notes = append(notes, Note{Kind: "letters_spooled", Text: text, Group: t.Group})
+		}
+	}
+	return notes
+}
+
+// ruleNotes names the rules that have acted on acknowledgements.
+func (a *analysis) ruleNotes(q *query) (notes []Note) {
+	for i := range a.latest.Topics {
+		t := &a.latest.Topics[i]
+		if q.hides(t.Group) {
+			continue
+		}
+		for _, text := range t.RuleNotes() {
+			notes = append(notes, Note{Kind: "rule_acted", Text: text, Group: t.Group})
+		}
+	}
+	return q.firstOf(notes, maxFindingNotes, "actions of rules")
+}
+
+// firstOf replaces the notes beyond a number with one that counts them.
+func (q *query) firstOf(notes []Note, most int, what string) []Note {
+	if len(notes) <= most {
+		return notes
+	}
+	// The page takes a limit without an end for one in force, so the count has an end only if all that it stands for have one.
+	earliest := slices.MinFunc(notes[most:], func(a, b Note) int { return cmp.Compare(a.Until, b.Until) })
+	return append(notes[:most], Note{Kind: earliest.Kind, Until: earliest.Until, Text: q.leftOut(what, len(notes)-most) + "."})
+}
+
+// leftOut says where to find the notes that have no room.
+func (q *query) leftOut(what string, more int) string {
+	if q.group == "" {
+		return fmt.Sprintf("Choose a group to see its %s: %d more", what, more)
+	}
+	return fmt.Sprintf("ackproxy report has the other %s of this group: %d more", what, more)
+}
+
+// unread says why the model lacks lines that the log has, or nothing.
+func (f *feed) unread(now time.Time, cfg *Config) string {
+	advice := "ackproxy report reads all lines."
+	if cfg.Sink != "" {
+		advice = "If that lasts, divide the groups among several of them, with ackproxy live --group."
+	}
+	switch behind := f.behind(now); {
+	case cfg.Connected != nil && !cfg.Connected():
+		return "This page is not up to date with the audit topic."
+	case behind > 0:
+		return fmt.Sprintf("This page is %d s behind the log. %s", behind, advice)
+	case now.Sub(f.missedAt) < FindingsWindow:
+		return "This page has missed lines of the log. " + advice
+	}
+	return ""
+}
+
+// findingNotes returns the notes for the findings, in the order of the groups. Those of a chosen group come first. Only
+// findings that have ended are left out, unless there are very many.
+func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
+	all := a.latest.Findings
+	chosen := cmp.Or(q.group, q.filter)
+	var order []int
+	for _, g := range a.troubled {
+		if g.Group == chosen {
+			order = slices.Concat(g.Findings, order)
+		} else {
+			order = append(order, g.Findings...)
+		}
+	}
+	for i := range all {
+		if all[i].Kind == findings.LogIncomplete && !slices.Contains(order, i) { // it belongs to no group
+			order = append(order, i)
+		}
+	}
+	if q.group != "" {
+		order = slices.DeleteFunc(order, func(i int) bool { return !all[i].Concerns(q.group) })
+		hasEnded := func(i int) bool { return !all[i].Ongoing }
+		goesOn := func(i int) bool { return all[i].Ongoing }
+		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), hasEnded), slices.DeleteFunc(order, goesOn))
+	}
+	var notes []Note
+	for _, i := range order {
+		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {
+			notes = append(notes, findingNote(&all[i], target))
+		}
+	}
+	if more := len(order) - len(notes); more > 0 {
+		notes = append(notes, Note{Kind: "more_findings", Text: q.leftOut("findings", more)})
+	}
+	return notes
+}
+
+func findingNote(f *findings.Finding, target remedy.Target) Note {
+	n := Note{
+		Kind: string(f.Kind), Text: f.Text, Basis: f.Basis, Evidence: f.Evidence, Advice: adviceWithRules(f),
+		Group: f.Group, Topic: f.Topic, Partition: f.Partition, Offset: f.Offset,
+		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
+		Needs: remedy.Needs(f), Command: target.Fix(f), EndCommand: target.End(f), Lead: firstSentence(f.Text), Explanation: f.Advice,
+	}
+	if _, ordered := f.Causes[event.ReasonRule]; ordered && f.Kind == findings.Limited {
+		n.Reason = event.ReasonRule
+	}
+	if !f.Since.IsZero() {
+		n.Since = f.Since.UnixMilli()
+	}
+	if !f.Until.IsZero() {
+		n.Until = f.Until.UnixMilli()
+		n.EndUnknown = f.EndUnknown
+	}
+	return n
+}
+
+// blocks reports whether the latest findings say that a window is blocked.
+func (a *analysis) blocks(w *window) bool {
+	for i := range a.latest.Findings {
+		f := &a.latest.Findings[i]
+		if f.Kind == findings.Blocked && f.Ongoing && *f.Partition == w.partition && f.Topic == w.topic && f.Group == w.group {
+			return true
+		}
+	}
+	return false
+}
+
+func adviceWithRules(f *findings.Finding) string {
+	if f.Remedy == nil {
+		return f.Advice
+	}
+	return f.Advice + " " + strings.Join(f.Remedy.Rules, " ")
+}
+
+// firstSentence passes over the names in quotes, which can have anything.
+func firstSentence(text string) string {
+	for at := 0; at < len(text); at++ {
+		if name, err := strconv.QuotedPrefix(text[at:]); text[at] == '"' && err == nil {
+			at += len(name) - 1
+		} else if strings.HasPrefix(text[at:], ". ") {
+			return text[:at+1]
+		}
+	}
+	return text
+}

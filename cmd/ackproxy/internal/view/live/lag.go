@@ -1,0 +1,128 @@
+package live
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
+)
+
+const (
+	// MaxLagGroups is for how many groups the brokers are asked.
+	MaxLagGroups = 1000
+
+	lagInterval    = 5 * time.Second
+	maxLagInterval = time.Minute
+	// rateInterval is the time over which the difference of two answers gives the rates of a group.
+	rateInterval = 30 * time.Second
+)
+
+// Lag has the brokers' latest answer. It keeps no older lag, because a stale one would mislead an autoscaler.
+type Lag struct {
+	latest atomic.Pointer[sharelag.Survey] // never changed
+	recent []*sharelag.Survey              // without their Earlier, oldest first
+	asks   atomic.Bool                     // an answer will come
+}
+
+// Latest returns the answer, or nil. It is safe for concurrent use.
+func (l *Lag) Latest() *sharelag.Survey { return l.latest.Load() }
+
+// Ask returns a new answer, with the history that the timeline needs.
+func (l *Lag) Ask(ctx context.Context, brokers *kgo.Client, groups []string) *sharelag.Survey {
+	survey := sharelag.Ask(ctx, brokers, groups...)
+	survey.AddHistory(ctx, brokers, timeline.WindowBoundaries(survey.At, FindingsWindow), cmp.Or(l.Latest(), survey).History)
+	return survey
+}
+
+// Keep makes an answer the latest.
+func (l *Lag) Keep(survey *sharelag.Survey) { l.KeepWithOlder(survey, nil) }
+
+// KeepWithOlder is like Keep, and adds the groups that are asked about less often.
+func (l *Lag) KeepWithOlder(survey *sharelag.Survey, older map[string]*sharelag.Survey) {
+	for len(l.recent) > 1 && survey.At.Sub(l.recent[1].At) >= rateInterval {
+		l.recent = slices.Delete(l.recent, 0, 1)
+	}
+	latest := *survey
+	if len(l.recent) > 0 {
+		latest.Follow(l.recent[0])
+	}
+	l.recent = append(l.recent, survey)
+	l.latest.Store(latest.WithOlder(older))
+}
+
+// LagPause returns how long to wait after an answer. A cluster that needs long for it is asked less often.
+func LagPause(took time.Duration) time.Duration { return min(max(lagInterval, 3*took), maxLagInterval) }
+
+// Access lets the page of one proxy ask the brokers.
+type Access struct {
+	// Options returns those of a client, and nil if the proxy has no access of its own.
+	Options func() []kgo.Opt
+	// Groups returns those that a broker has confirmed.
+	Groups func() []string
+	// OmitAddresses keeps the hosts of members off the page, as they are kept out of the log.
+	OmitAddresses bool
+}
+
+// watchLag asks the brokers while somebody watches, until ctx is cancelled.
+func (l *Live) watchLag(ctx context.Context, lag *Lag) {
+	options := l.cfg.Access.Options()
+	if options == nil {
+		return
+	}
+	brokers, err := kgo.NewClient(options...)
+	if err != nil { // the part of the proxy that has these settings reports that
+		return
+	}
+	defer brokers.Close()
+	lag.asks.Store(true)
+	backOff := lagInterval
+	for pause := time.Duration(0); contexts.Sleep(ctx, pause) == nil; {
+		pause = time.Second
+		groups := l.cfg.Access.Groups()
+		if len(groups) == 0 {
+			lag.latest.Store(nil)
+		}
+		if l.viewerCount() == 0 || len(groups) == 0 {
+			continue
+		}
+		began := time.Now()
+		survey := lag.Ask(ctx, brokers, groups[:min(len(groups), MaxLagGroups)])
+		if l.cfg.Access.OmitAddresses {
+			omitAddresses(survey)
+		}
+		lag.Keep(survey)
+		if survey.Err == nil {
+			backOff = lagInterval
+		} else { // its login may be one for writing only, and each refusal is a line in the brokers' log
+			backOff = min(2*backOff, maxLagInterval)
+		}
+		pause = max(backOff, LagPause(time.Since(began)))
+	}
+}
+
+// lagNotes says why the page of one proxy lacks some lag.
+func (m *model) lagNotes(cfg *Config) []Note {
+	if cfg.Access == nil {
+		return nil
+	}
+	survey := m.brokers()
+	if survey == nil || survey.Err == nil {
+		return nil
+	}
+	return []Note{{Kind: "lag_unreadable", Text: "With this proxy's own login, the brokers did not tell everything: " + survey.Err.Error()}}
+}
+
+func omitAddresses(s *sharelag.Survey) {
+	for _, g := range s.Groups {
+		for i := range g.Members {
+			g.Members[i].Host = ""
+		}
+	}
+}

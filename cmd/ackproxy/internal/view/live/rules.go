@@ -1,0 +1,169 @@
+package live
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
+)
+
+const (
+	maxDescribedRules = 4096
+	maxRuleLists      = 20 // of a group
+)
+
+// ruleKey identifies a rule by the checksum of its set, which is the same on all proxies that have it.
+type ruleKey struct{ sha256, name string }
+
+// ruleText is what the log says about a rule.
+type ruleText struct {
+	text   string            // what it matches and does
+	groups []pattern.Pattern // nil if it may match any
+}
+
+// describeRules keeps what a control line of the kind "rules" says about each. Only a status says that they are in force.
+func (m *model) describeRules(line []byte) {
+	var announced struct {
+		Control struct {
+			SHA256 string
+			Rules  []struct {
+				Name, Match, Do string
+				Groups          []pattern.Pattern
+			}
+		}
+	}
+	if json.Unmarshal(line, &announced) != nil {
+		return
+	}
+	for _, r := range announced.Control.Rules {
+		m.ruleTexts.Add(ruleKey{announced.Control.SHA256, r.Name}, ruleText{r.Match + ": " + r.Do, r.Groups})
+	}
+}
+
+// rulesView says which rules the proxies of a group have in force. It never has both lists empty.
+type rulesView struct {
+	Lists   []ruleList `json:"lists,omitempty"`
+	Unknown []string   `json:"unknown,omitempty"` // sentences
+}
+
+// ruleList has the rules of some proxies. They have stated that they have none if it has no Rules, and counts no others.
+type ruleList struct {
+	Proxies string     `json:"proxies"`
+	Rules   []ruleView `json:"rules,omitempty"`
+	Omitted int        `json:"omitted,omitempty"`
+	Others  int        `json:"others,omitempty"` // they match only other groups
+	Stale   bool       `json:"stale,omitempty"`
+}
+
+type ruleView struct {
+	Name   string `json:"name"`
+	DryRun bool   `json:"dry_run,omitempty"`
+	Text   string `json:"text,omitempty"` // what it matches and does, if the page has read that line
+}
+
+// rulesView returns the rules of the proxies that serve a group.
+func (m *model) rulesView(all *roster.Roster, group string) rulesView {
+	var v rulesView
+	stated, unknown := statusesFor(all, m.analysis.latest, group)
+	var keys []string
+	lists, proxies := map[string]ruleList{}, map[string][]string{}
+	for _, p := range stated {
+		key := fmt.Sprintf("%#v", p.Status.Rules)
+		if proxies[key] == nil {
+			keys = append(keys, key)
+			lists[key] = m.ruleList(p.Status.Rules, group)
+		}
+		proxies[key] = append(proxies[key], p.Name)
+	}
+	for _, key := range keys[:min(len(keys), maxRuleLists)] {
+		list := lists[key]
+		list.Proxies = someProxies(proxies[key])
+		v.Lists = append(v.Lists, list)
+	}
+	if more := len(keys) - maxRuleLists; more > 0 {
+		v.Unknown = append(v.Unknown, fmt.Sprintf("ackproxy status shows the other sets of rules: %d more.", more))
+	}
+	if len(unknown) > 0 {
+		v.Unknown = append(v.Unknown, "Not known for "+someProxies(unknown)+": no current status.")
+	}
+	if len(stated)+len(unknown) == 0 {
+		v.Unknown = append(v.Unknown, "Not known: no running proxy is known to serve this group.")
+	}
+	for _, text := range all.Unread {
+		v.Unknown = append(v.Unknown, "Not read: "+term.Visible(text)+".")
+	}
+	return v
+}
+
+func (m *model) ruleList(sets []proxystatus.RuleSet, group string) (list ruleList) {
+	for _, set := range sets {
+		list.Omitted += set.Omitted
+		list.Stale = list.Stale || set.Stale
+		for _, r := range set.InForce {
+			known, _ := m.ruleTexts.Get(ruleKey{set.SHA256, r.Name})
+			if group != "" && known.groups != nil && !pattern.FitsAny(known.groups, group) {
+				list.Others++
+				continue
+			}
+			if r.Note != "" {
+				known.text = strings.TrimSpace(known.text + " (" + r.Note + ")")
+			}
+			list.Rules = append(list.Rules, ruleView{term.Visible(r.Name), r.DryRun, term.Visible(known.text)})
+		}
+	}
+	return list
+}
+
+// statusesFor returns the proxies of a group that have a current status, and the names of those that may run without one.
+func statusesFor(all *roster.Roster, r *findings.Report, group string) (stated []*roster.Proxy, unknown []string) {
+	logged := proxiesInLog(r, group)
+	listed := map[string]bool{}
+	for i := range all.Proxies {
+		p := &all.Proxies[i]
+		listed[p.Name] = true
+		serves := all.Basis == roster.FromProxy || logged[p.Name] || slices.Contains(p.Groups, group)
+		switch {
+		case !serves, p.State == roster.Stopped:
+		case p.Status == nil:
+			unknown = append(unknown, p.Name)
+		default:
+			stated = append(stated, p)
+		}
+	}
+	for name := range logged {
+		if !listed[name] && all.Basis != roster.FromProxy {
+			unknown = append(unknown, name)
+		}
+	}
+	slices.Sort(unknown)
+	slices.SortStableFunc(stated, func(a, b *roster.Proxy) int { return strings.Compare(a.Name, b.Name) })
+	return stated, slices.Compact(unknown)
+}
+
+// proxiesInLog returns the proxies that have served or limited a group. A roster lacks a group that was paused from the start.
+func proxiesInLog(r *findings.Report, group string) map[string]bool {
+	names := map[string]bool{}
+	for i := range r.Pods {
+		if r.Pods[i].Group == group {
+			names[r.Pods[i].Proxy] = true
+		}
+	}
+	for i := range r.Limits {
+		if r.Limits[i].Group != group {
+			continue
+		}
+		for _, name := range r.Limits[i].Proxies {
+			names[name] = true
+		}
+	}
+	return names
+}
+
+// someProxies names the first proxies, and counts the others.
+func someProxies(names []string) string { return term.Few(names, 3) }

@@ -1,0 +1,61 @@
+// Package remedy writes the commands that apply what a finding advises, for the report and the live page.
+package remedy
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// Target says how commands reach the proxies of a finding, and their file of rules.
+type Target struct {
+	Program suggest.Program
+	Flags   []string
+}
+
+// Fix returns the command that applies the remedy of a finding, or nothing.
+func (t Target) Fix(f *findings.Finding) string {
+	r := f.Remedy
+	switch {
+	case r == nil:
+		return ""
+	case !r.Pause:
+		return t.Program.Command(slices.Concat([]string{"rules", "add"}, r.Rules, t.Flags)...)
+	}
+	return t.command([]string{"pause"}, f.Group, r.Pod)
+}
+
+// Needs says what is missing before the commands of a finding can work, or returns "".
+func Needs(f *findings.Finding) string {
+	if len(f.NoRulesFile) == 0 {
+		return ""
+	}
+	return "This command needs a rules file, which is missing on " + term.Few(f.NoRulesFile, 3) +
+		`. Write "rules: []" or the inline rules into a file, and restart with --rules FILE; a pod needs the annotation ackproxy.io/rules.`
+}
+
+// End returns the command that ends the rule of a limit in force, or nothing.
+func (t Target) End(f *findings.Finding) string {
+	if _, byRule := f.Causes[event.ReasonRule]; f.Kind != findings.Limited || !f.Ongoing || !byRule {
+		return ""
+	}
+	switch f.LimitedBy {
+	case (&ruleedit.Pause{Group: f.Group}).Name():
+		return t.command([]string{"resume"}, f.Group, "")
+	case (&ruleedit.Pause{Group: f.Group, Pod: f.Proxy}).Name():
+		return t.command([]string{"resume"}, f.Group, f.Proxy)
+	}
+	return t.command([]string{"rules", "remove"}, f.LimitedBy, "")
+}
+
+func (t Target) command(name []string, argument, pod string) string {
+	flags := t.Flags
+	if pod != "" {
+		flags = append(suggest.Flag("--pod", pod), flags...)
+	}
+	return t.Program.Command(append(name, suggest.Arguments([]string{argument}, flags)...)...)
+}

@@ -1,0 +1,36 @@
+package render
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+)
+
+// On a terminal, each event has one line with the most important facts. Without colour, there are no escape codes.
+func TestTailOnTerminals(t *testing.T) {
+	for _, color := range []bool{true, false} {
+		var out bytes.Buffer
+		w := &eventWriter{w: &out, look: term.Look{Color: color, Glyphs: term.ASCII}, columns: 80, group: true}
+		if n, err := io.WriteString(w, clitest.Trouble(t)); err != nil || n != len(clitest.Trouble(t)) {
+			t.Fatal(n, err)
+		}
+		if strings.Contains(out.String(), "\x1b") != color || !strings.Contains(out.String(), "INVALID_RECORD_STATE") || strings.Contains(out.String(), "30.6 s") {
+			t.Errorf("colour %v:\n%s", color, &out)
+		}
+	}
+}
+
+func TestEventsOfAFleetNameTheirProxy(t *testing.T) {
+	pod, out := logtest.Sidecar("pod-1"), new(bytes.Buffer)
+	pod.Deliver(1, 0, 0, 1)
+	w := NewEventWriter(out, true)
+	w.Proxy = true
+	if _, err := io.WriteString(w, pod.Written()[0]); err != nil || !strings.HasSuffix(out.String(), "group g, proxy pod-1\n") {
+		t.Error(err, out)
+	}
+}

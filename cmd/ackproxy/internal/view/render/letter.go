@@ -1,0 +1,52 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
+)
+
+// PrintStory writes a story as text. cluster has the flags with which "ackproxy dlq" reaches its dead letter. If they are
+// nil, the command names the broker that the proxy has used.
+func PrintStory(w io.Writer, s *story.Story, cluster []string) error {
+	t := &teller{of: s, look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w), cluster: cluster}
+	_, err := io.WriteString(w, t.story())
+	return err
+}
+
+// letterCommand writes the command that finds the dead letter of the story.
+func (t *teller) letterCommand() {
+	s, r := t.of, &t.of.Record
+	args := t.cluster
+	if args == nil {
+		args = []string{"-c", "FILE"}
+		if i := slices.IndexFunc(s.Events, func(e *story.Event) bool { return e.Target.Upstream != "" }); i >= 0 {
+			args = []string{"--bootstrap", s.Events[i].Target.Upstream}
+		}
+	}
+	args = slices.Concat([]string{"dlq", "inspect"}, args)
+	if s.Letter.Topic != "" {
+		args = append(args, "--topic", s.Letter.Topic)
+	}
+	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
+	t.text.WriteString("This command finds it:\n  " + suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
+	if t.cluster == nil && !isDemo(s) {
+		t.sentence(0, term.Plain, "", "If the brokers need authentication, or the policy writes to another cluster, give it the proxy's configuration with -c instead.")
+	}
+	if s.Letter.State == event.LetterSpooled {
+		t.sentence(0, term.Plain, "", "Until it has left the spool, only the proxy's machine has it.")
+	}
+}
+
+// isDemo reports whether a story is from "ackproxy demo", which has no configuration file.
+func isDemo(s *story.Story) bool {
+	proxy := s.Events[0].Proxy.Instance
+	return proxy == DemoInstance || strings.HasPrefix(proxy, DemoInstance+"-pod-")
+}

@@ -1,0 +1,235 @@
+// Package batch reads single records from the record batches of a fetch answer (message format v2, KIP-98). It copies
+// only useful batches, and decompresses a batch only when one of its records is requested.
+//
+// It trusts nothing in a batch: it checks all lengths, and decompresses a large batch in parts.
+package batch
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"iter"
+	"math"
+	"slices"
+	"sync"
+	"weak"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/decompress"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+// ErrNone means that a batch has no record at this offset, because compaction removed it.
+var ErrNone = errors.New("its batch has no record at this offset")
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Layout of a batch: the sizes of its fixed parts, and the positions of the fields that are used.
+const (
+	prefixSize  = 12 // base offset and length; the length does not include them
+	headerSize  = 61
+	atMagic     = 16
+	atCRC       = 17
+	atCovered   = 21 // the checksum covers everything from here
+	atLastDelta = 23
+	atFirstTime = 27
+	atMaxTime   = 35
+	atCount     = 57
+)
+
+// Attributes of a batch.
+const (
+	compressionMask = 7
+	appendTimeBit   = 1 << 3
+	transactional   = 1 << 4
+	controlBit      = 1 << 5
+)
+
+// header has the parts of a batch that are needed without its records.
+type header struct {
+	first, last int64
+	attributes  int16
+}
+
+// next splits the first batch off p. A batch that is cut off is the end of p: brokers send those. ok is false for other
+// formats than v2.
+func next(p []byte) (raw, rest []byte, h header, ok bool) {
+	if len(p) < headerSize {
+		return nil, nil, h, false
+	}
+	size := int64(int32(binary.BigEndian.Uint32(p[8:]))) + prefixSize
+	if size <= atMagic || size > int64(len(p)) {
+		return nil, nil, h, false
+	}
+	raw, rest = p[:size:size], p[size:]
+	if raw[atMagic] != 2 || size < headerSize {
+		return raw, rest, h, false
+	}
+	h.first = int64(binary.BigEndian.Uint64(raw))
+	h.attributes = int16(binary.BigEndian.Uint16(raw[atCovered:]))
+	delta := int64(int32(binary.BigEndian.Uint32(raw[atLastDelta:])))
+	if h.first < 0 || delta < 0 || h.first > math.MaxInt64-delta {
+		return raw, rest, h, false
+	}
+	h.last = h.first + delta
+	return raw, rest, h, true
+}
+
+// Keep copies the batches of p for which wanted returns true. It leaves out batches without usable records: older
+// formats than v2, control batches, and a batch that is cut off. The result is appended to the slice that empty
+// returns. empty is called once, with the total size in bytes.
+func Keep(p []byte, wanted func(first, last int64) bool, empty func(size int) []byte) []byte {
+	size := 0
+	each(p, wanted, func(raw []byte) { size += len(raw) })
+	if size == 0 {
+		return nil
+	}
+	kept := empty(size)
+	each(p, wanted, func(raw []byte) { kept = append(kept, raw...) })
+	return kept
+}
+
+// each calls do for each batch that Keep keeps.
+func each(p []byte, wanted func(first, last int64) bool, do func(raw []byte)) {
+	for len(p) > 0 {
+		raw, rest, h, ok := next(p)
+		if ok && h.attributes&controlBit == 0 && wanted(h.first, h.last) {
+			do(raw)
+		}
+		p = rest
+	}
+}
+
+// Dense yields the ranges of offsets, both ends included, in which every offset has a record. It reads only headers, so
+// a batch with any gap yields nothing.
+func Dense(p []byte) iter.Seq2[int64, int64] {
+	return func(yield func(first, last int64) bool) {
+		first, end := int64(0), int64(-1) // current range; end is exclusive
+		for len(p) > 0 {
+			raw, rest, h, ok := next(p)
+			p = rest
+			if !ok || h.attributes&controlBit != 0 || int64(int32(binary.BigEndian.Uint32(raw[atCount:]))) != h.last-h.first+1 {
+				continue
+			}
+			if h.first != end {
+				if first < end && !yield(first, end-1) {
+					return
+				}
+				first = h.first
+			}
+			end = h.last + 1
+		}
+		if first < end {
+			yield(first, end-1)
+		}
+	}
+}
+
+// Set is a list of batches. It is safe for concurrent use.
+type Set struct{ batches []*lazy }
+
+// lazy is a batch whose records are read on the first request.
+type lazy struct {
+	header
+	raw []byte
+
+	mu    sync.Mutex
+	open  *opened              // nil before the first request, or if the batch is not worth the memory
+	spare weak.Pointer[opened] // used in that case, because the next request often comes before the garbage collector
+	err   error                // why the batch cannot be read; permanent
+	large bool                 // it is read in parts, of which spare has the latest
+
+	parts *Parts // guarded by large.mu; nil if it has none now
+}
+
+// Open returns the batches of p. The caller must not change p afterwards. Batches that are out of order are left out,
+// and so are those that Keep leaves out.
+func Open(p []byte) *Set {
+	s := new(Set)
+	for len(p) > 0 {
+		raw, rest, h, ok := next(p)
+		if n := len(s.batches); ok && h.attributes&controlBit == 0 && (n == 0 || s.batches[n-1].last < h.first) {
+			s.batches = append(s.batches, &lazy{header: h, raw: raw})
+		}
+		p = rest
+	}
+	return s
+}
+
+// Last returns the last offset of the last batch, or false if there are no batches.
+func (s *Set) Last() (int64, bool) {
+	if n := len(s.batches); n > 0 {
+		return s.batches[n-1].last, true
+	}
+	return 0, false
+}
+
+// Record returns the record at an offset. The error is policy.ErrNotKept if no batch has the offset. It wraps ErrNone
+// if the record does not exist, and otherwise says why the batch cannot be read. worth decides whether to keep the
+// decompressed batch, which needs this many bytes in addition to the batch itself. The result points into these bytes.
+func (s *Set) Record(offset int64, worth func(bytes int) bool) (policy.Record, error) {
+	i, _ := slices.BinarySearchFunc(s.batches, offset, func(b *lazy, at int64) int {
+		if b.last < at {
+			return -1
+		}
+		return 1
+	})
+	if i == len(s.batches) || s.batches[i].first > offset {
+		return policy.Record{}, policy.ErrNotKept
+	}
+	b := s.batches[i]
+	o, err := b.opened(offset-b.first, worth)
+	if err != nil {
+		return policy.Record{}, fmt.Errorf("record batch at offset %d: %w", b.first, err)
+	}
+	r, err := o.record(int32(offset - b.first))
+	if err != nil {
+		return policy.Record{}, fmt.Errorf("record at offset %d: %w", offset, err)
+	}
+	b.complete(&r, offset)
+	return r, nil
+}
+
+// opened returns the records of the batch, and keeps them if worth agrees. Of a large batch, it returns the part with
+// a relative offset.
+func (b *lazy) opened(delta int64, worth func(int) bool) (*opened, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.open != nil || b.err != nil {
+		return b.open, b.err
+	}
+	o := b.spare.Value()
+	if o != nil && o.from <= delta && delta <= o.to {
+		return o, nil
+	}
+	var err error
+	if !b.large {
+		o, err = open(b.raw, b.header)
+		b.large = errors.Is(err, decompress.ErrTooLarge)
+	}
+	if b.large {
+		o, err = large.part(b, delta)
+		b.spare = weak.Make(o)
+		return o, err
+	}
+	if err != nil {
+		b.err = err
+		return nil, err
+	}
+	if worth(o.size(b.raw)) {
+		b.open = o
+	} else {
+		b.spare = weak.Make(o)
+	}
+	return o, nil
+}
+
+// complete sets the fields that the record shares with its batch. Before, r.Timestamp is relative to the batch.
+func (b *lazy) complete(r *policy.Record, offset int64) {
+	r.Offset, r.Transactional = offset, b.attributes&transactional != 0
+	if r.AppendTime = b.attributes&appendTimeBit != 0; r.AppendTime {
+		r.Timestamp = int64(binary.BigEndian.Uint64(b.raw[atMaxTime:]))
+		return
+	}
+	r.Timestamp += int64(binary.BigEndian.Uint64(b.raw[atFirstTime:]))
+}

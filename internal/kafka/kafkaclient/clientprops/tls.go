@@ -1,0 +1,149 @@
+package clientprops
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/util/files"
+)
+
+// TLS has the trust store, and the client certificate with its key.
+type TLS struct {
+	CA, Cert, Key Store
+	OnlyTLS13     bool
+}
+
+// Store is a file with certificates or a key, or PEM text in the properties file. The zero value means none.
+type Store struct {
+	Path    string
+	Secrets certs.Secrets
+
+	Property string // the key that names the store
+	Line     int
+}
+
+const (
+	trustYAML       = "write kafka_client: {tls: {ca: CA.pem}} in the YAML configuration"
+	certificateYAML = "write kafka_client: {tls: {cert: CERT.pem, key: KEY.pem}} in the YAML configuration"
+)
+
+func (r *reader) tls() *TLS {
+	r.checkVerification()
+	t := &TLS{OnlyTLS13: r.onlyTLS13()}
+	if !r.overrides.CA {
+		t.CA = r.trustStore()
+	}
+	if !r.overrides.Certificate {
+		t.Cert, t.Key = r.keyStore()
+	}
+	return t
+}
+
+// checkVerification refuses settings with which ackproxy would verify a broker differently than the file's own client does.
+func (r *reader) checkVerification() {
+	const hostCheck, certificateCheck = "ssl.endpoint.identification.algorithm", "enable.ssl.certificate.verification"
+	if algorithm, set := r.properties[hostCheck]; set && !strings.EqualFold(algorithm.value, "https") && !r.overrides.ServerName {
+		r.fail(hostCheck, "ackproxy always verifies the brokers' host names",
+			"remove the line, or write kafka_client: {tls: {server_name: NAME}} in the YAML configuration, with a name from the brokers' certificates")
+	}
+	if slices.Contains([]string{"false", "f", "0"}, strings.ToLower(r.get(certificateCheck))) && !r.overrides.CA {
+		r.fail(certificateCheck, "ackproxy always verifies the brokers' certificates", "remove the line, or "+trustYAML)
+	}
+	for _, key := range []string{"ssl.crl.location", "ssl.cipher.suites", "ssl.curves.list", "ssl.sigalgs.list",
+		"ssl.engine.factory.class", "ssl.engine.location", "ssl.provider", "ssl.providers", "security.providers"} {
+		if r.get(key) != "" {
+			r.fail(key, "ackproxy does not support this setting", "to connect without it, remove the line, or leave the file out and "+trustYAML)
+		}
+	}
+}
+
+func (r *reader) onlyTLS13() bool {
+	const key = "ssl.enabled.protocols"
+	versions := r.get(key)
+	if versions == "" || strings.Contains(versions, "TLSv1.2") {
+		return false
+	}
+	if !strings.Contains(versions, "TLSv1.3") {
+		r.fail(key, "ackproxy supports only TLS 1.2 and 1.3", "add TLSv1.2, or leave the file out and "+trustYAML)
+	}
+	return true
+}
+
+func (r *reader) trustStore() Store {
+	r.checkStoreType("ssl.truststore.type", trustYAML)
+	store := r.store("ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem", "ssl.ca.location")
+	if store.Property == "ssl.ca.location" {
+		if r.get(store.Property) == "probe" { // librdkafka's word for the system's CAs
+			return Store{}
+		}
+		store.Secrets.Inline = readDirectory(store.Path)
+	}
+	store.Secrets.StorePassword = r.get("ssl.truststore.password")
+	return store
+}
+
+// readDirectory returns the content of all files in a directory of CA certificates, or "" for any other path.
+func readDirectory(path string) string {
+	entries, _ := os.ReadDir(path)
+	var all strings.Builder
+	for _, entry := range entries {
+		text, _ := files.ReadText(filepath.Join(path, entry.Name())) // OpenSSL also skips what it cannot read
+		all.Write(text)
+	}
+	return all.String()
+}
+
+func (r *reader) keyStore() (cert, key Store) {
+	r.checkStoreType("ssl.keystore.type", certificateYAML)
+	cert = r.store("ssl.keystore.certificate.chain", "ssl.keystore.location", "ssl.certificate.pem", "ssl.certificate.location")
+	key = r.store("ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem", "ssl.key.location")
+	if (cert.Path == "") != (key.Path == "") {
+		r.fail(cmp.Or(cert.Property, key.Property), "a client certificate and its key belong together", "set both or neither")
+	}
+	for _, store := range []*Store{&cert, &key} {
+		store.Secrets.StorePassword = r.get("ssl.keystore.password")
+		store.Secrets.KeyPassword = r.get("ssl.key.password")
+	}
+	return cert, key
+}
+
+func (r *reader) checkStoreType(key, hint string) {
+	if !slices.Contains([]string{"", "JKS", "PKCS12", "PEM"}, strings.ToUpper(r.get(key))) {
+		r.fail(key, "ackproxy reads only JKS, PKCS12 and PEM", hint)
+	}
+}
+
+// store returns the store of the first key that is set.
+func (r *reader) store(keys ...string) Store {
+	key := r.firstSet(keys...)
+	if key == "" {
+		return Store{}
+	}
+	value := r.get(key)
+	store := Store{Property: key, Line: r.properties[key].line}
+	if strings.HasSuffix(key, ".location") && !strings.Contains(value, "-----BEGIN") { // messages repeat a path, so a key is never one
+		store.Path = r.locate(value)
+		return store
+	}
+	store.Path = r.path
+	store.Secrets.Inline = strings.ReplaceAll(value, `\n`, "\n")
+	return store
+}
+
+// locate looks for a relative path in the working directory, as Kafka's tools do, and then beside the properties file.
+func (r *reader) locate(path string) string {
+	beside := filepath.Join(filepath.Dir(r.path), path)
+	if !filepath.IsAbs(path) && !exists(path) && exists(beside) {
+		return beside
+	}
+	return path
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
