@@ -24,7 +24,7 @@ type Set struct {
 	readRecords []*Rule    // those with a key or a header
 	delays      bool
 	forFetches  []fetchRule
-	ended       []fetchRule // removed pauses and rate limits; limit.Until is their end
+	ended       []fetchRule // removed pauses and limits; limit.Until is their end
 
 	lastRecordedEnd time.Time // in the record of ended rules
 }

@@ -79,7 +79,7 @@ func (p *Policy) collectEnded(set, old *Set, recorded []Rule) {
 	}
 	now := time.Now().UTC()
 	for _, r := range old.forFetches {
-		if newlyRecorded[r.Name] || hasLimit(set.forFetches, r.limit) {
+		if newlyRecorded[r.Name] || hasLimit(set.forFetches, r.limit) || set.editsCap(&r) {
 			continue
 		}
 		if !r.Expired() {
@@ -100,6 +100,14 @@ func LastEnd(rules []Rule) (last time.Time) {
 		}
 	}
 	return last
+}
+
+// editsCap reports whether the set has a new version of a batch size limit. That is no end: slow start would override the user's choice.
+func (s *Set) editsCap(old *fetchRule) bool {
+	if old.limit.KeepsWaiting() {
+		return false
+	}
+	return slices.ContainsFunc(s.forFetches, func(r fetchRule) bool { return r.Name == old.Name && !r.limit.DryRun })
 }
 
 func hasLimit(rules []fetchRule, l fetchlimit.Limit) bool {

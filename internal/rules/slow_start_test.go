@@ -74,6 +74,22 @@ func TestWhoHasSlowStart(t *testing.T) {
 	}
 }
 
+func TestEditedCapStartsNoSlowStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "rules.yaml")
+		writeRule(t, path, "match: {group: billing, type: fetch}, do: {max_records: 5}")
+		r := newRig(t, fmt.Sprintf("file: %q", path), Options{})
+		r.rules.Watch(func(*Set) {})
+		writeRule(t, path, "match: {group: billing, type: fetch}, do: {max_records: 9}")
+		time.Sleep(3 * pollInterval)
+		r.rules.Close()
+		limits := r.rules.FetchLimits(nil, request("a", 1))
+		if slowStart := r.rules.SlowStartOf("billing"); len(limits) != 1 || limits[0].MaxRecords != 9 || slowStart != nil {
+			t.Errorf("the limits are %+v, and slow start is %+v; want only the new cap", limits, slowStart)
+		}
+	})
+}
+
 func writeRule(t *testing.T, path, rule string) {
 	if rule != "" {
 		rule = "{name: x, " + rule + "}"

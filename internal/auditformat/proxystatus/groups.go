@@ -25,7 +25,7 @@ type Group struct {
 	SlowStart *SlowStart `json:"slow_start,omitempty"`
 }
 
-// SlowStart says that a pause or a rate limit of a group has ended recently.
+// SlowStart says that a pause or a limit of a group has ended recently.
 type SlowStart struct {
 	Rule  string    `json:"rule"`
 	Until time.Time `json:"until"`

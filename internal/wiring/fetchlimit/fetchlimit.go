@@ -105,7 +105,7 @@ func NameUnstored(p *event.Positions) string {
 type Rules interface {
 	// FetchLimits appends the limits for the member that has sent a request. It reads only who that is.
 	FetchLimits(to []Limit, r *policy.Request) []Limit
-	// SlowStart returns what follows from the member's latest pause or rate limit, if that has ended recently. Otherwise it
+	// SlowStart returns what follows from the member's latest pause or limit, if that has ended recently. Otherwise it
 	// returns the zero value.
 	SlowStart(r *policy.Request) Limit
 	// Pauses reports whether any rule may pause members.

@@ -64,6 +64,7 @@ func (ms *Members) SlowStart(key fetchlimit.MemberKey, byRules fetchlimit.Limit)
 func (m *member) setSlowStart(limit fetchlimit.Limit) {
 	if m.slowStart.limit != limit {
 		m.slowStart = slowStart{limit: limit, began: time.Now()}
+		m.singles = 0 // a cap before it may have allowed nothing else
 	}
 }
 
@@ -120,7 +121,7 @@ func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (giv
 		// The first responses of any new member fill its limit, so those alone show no backlog.
 		justEnded := now.Sub(s.limit.Ended) < m.lock
 		lasts := ms.backlogs[s.limit.Member].limit == s.limit || m.longestFullRun() >= m.lock/3
-		asksForSingles := m.largest == 1 && m.fit > 1 // any record fills such a fetch
+		asksForSingles := m.lastLimit == 1 && m.fit > 1 // any record fills such a fetch
 		if justEnded || (lasts && !asksForSingles) {
 			ms.keepBacklog(s.limit, now.Add(m.lock))
 		}

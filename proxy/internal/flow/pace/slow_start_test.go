@@ -194,3 +194,21 @@ func TestMemberThatAsksForSingleRecordsHasNoBacklog(t *testing.T) {
 		}
 	})
 }
+
+func TestOneQuickJobKeepsTheMeasuredPace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &worker{Members: new(Members), key: alice} // as under fit_lock
+		for range 5 {
+			w.round(1, 20*time.Second, 0)
+		}
+		w.round(1, time.Second, 0)
+		if limit, _ := w.limit(); limit != 1 {
+			t.Errorf("the limit is %d, want 1: two usual jobs outlast the lock", limit)
+		}
+		w.byRules = groupPause.SlowStart(time.Now())
+		w.fetch(0, 0)
+		if _, applies := w.limit(); !applies {
+			t.Error("slow start gives up at its first response, want it to count only its own responses")
+		}
+	})
+}
