@@ -55,7 +55,7 @@ func TestEachKeyIsComparedWithEarlierRules(t *testing.T) {
 	eachMatchKey(t, func(t *testing.T, key string, values [2]string) {
 		one, other := parseRule(ruleWith("reject", key, values[0])), parseRule(ruleWith("reject", key, values[1]))
 		if shadowedBy(&other, []Rule{one}) != nil {
-			t.Errorf(`Match.covers ignores %s, so users are told that a good rule "can never match"`, key)
+			t.Errorf(`Match.Covers ignores %s, so users are told that a good rule "can never match"`, key)
 		}
 	})
 }
@@ -80,6 +80,9 @@ func TestEachKeySelects(t *testing.T) {
 
 		sparesMember := func(value string) bool {
 			config := ruleWith("fetch", key, value)
+			if key != "group" { // a rule for fetches is invalid without one
+				config = strings.Replace(config, "type: fetch", "type: fetch, group: billing", 1)
+			}
 			return !isValid(config) || newRig(t, config, Options{}).rules.FetchLimits(nil, &policy.Request{GroupID: []byte("billing")}) == nil
 		}
 		if !slices.ContainsFunc(values[:], sparesMember) {
