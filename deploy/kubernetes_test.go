@@ -20,16 +20,20 @@ func TestRunbooksHavePodForms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	allowed := regexp.MustCompile(`^(kubectl (logs|get|describe|exec -n ackproxy deploy/ackproxy-live -- /ackproxy) |deploy/kubernetes/[\w-]+\.sh )`)
+	allowed := regexp.MustCompile(`^(proxy_log |ackproxy (status|report|tail|validate|dlq|pause|resume|rules)\b|kubectl (logs|get|describe|exec -n ackproxy deploy/ackproxy-live -- /ackproxy) |deploy/kubernetes/[\w-]+\.sh )`)
 	commands := 0
-	for _, r := range runbook.Parse(string(page)) {
-		if r.PodForms < r.OnHost {
-			t.Errorf("%s has %d blocks for a machine and %d for pods, want one for pods after each", r.Name, r.OnHost, r.PodForms)
+	setup, runbooks := runbook.Parse(string(page))
+	if !strings.Contains(setup, "proxy_log()") || !strings.Contains(setup, "ackproxy()") {
+		t.Errorf("want a shell setup that defines proxy_log and ackproxy, got %q", setup)
+	}
+	for _, r := range runbooks {
+		if r.KubernetesOnly < r.HostOnly {
+			t.Errorf("%s has %d blocks for a machine and %d for pods, want one for pods after each", r.Name, r.HostOnly, r.KubernetesOnly)
 		}
-		for _, command := range r.InPods {
+		for _, command := range r.Commands {
 			commands++
 			if !allowed.MatchString(command) {
-				t.Errorf("%s: want kubectl or a script of this directory, got %s", r.Name, command)
+				t.Errorf("%s: want a function of the shell setup, kubectl, or a script of this directory, got %s", r.Name, command)
 			}
 		}
 	}

@@ -26,13 +26,13 @@ tests:
 
 func TestScalingQueryHasNoResultUnderAPause(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/fleet.md")
+	page, err := os.ReadFile("../docs/alerts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	query := regexp.MustCompile(`(?s)query: \|\n(.*?)\n +threshold`).FindSubmatch(page)
 	if query == nil {
-		t.Fatal("docs/fleet.md has no query for KEDA")
+		t.Fatal("docs/alerts.md has no query for KEDA")
 	}
 	file := filepath.Join(t.TempDir(), "cases.yaml")
 	if err := os.WriteFile(file, fmt.Appendf(nil, scalingCases, query[1]), 0o600); err != nil {

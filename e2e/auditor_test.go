@@ -99,7 +99,7 @@ func TestAuditor(t *testing.T) {
 	t.Run("retention", r.testRetention)
 }
 
-// testExport follows docs/auditor.md, while three proxies run.
+// testExport follows docs/fleet.md, while three proxies run.
 func (r *auditCluster) testExport(t *testing.T) {
 	length := time.Duration(number(t, "E2E_AUDITOR_SECONDS", 2)) * time.Second
 	_, err := r.CreateTopic(t.Context(), "orders", 3)

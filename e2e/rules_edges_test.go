@@ -192,10 +192,13 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 	})
 }
 
-// runFromManual runs the command of docs/deliveries.md that has some words, for a group and a time, and returns what it prints.
+// runFromManual runs the documented command that has some words, for a group and a time, and returns what it prints.
 func (r *rulesRig) runFromManual(group, words, at string) string {
-	page, err := os.ReadFile("../docs/deliveries.md")
+	guide, err := os.ReadFile("../docs/pause.md")
 	noError(r, err)
+	reference, err := os.ReadFile("../docs/reference/flow-control.md")
+	noError(r, err)
+	page := slices.Concat(guide, reference)
 	line := regexp.MustCompile(`kafka-share-groups\.sh (.*` + words + `.*)`).FindSubmatch(page)
 	if line == nil {
 		r.Fatalf("the manual has no command with %q", words)
@@ -290,7 +293,7 @@ func neverRejoins(t *testing.T, c *kafka.Cluster) {
 func TestResetRecipes(t *testing.T) {
 	testenv.BeforeRelease(t, "Kafka's tools")
 	c := sharedCluster(t, threeBrokers)
-	page, err := os.ReadFile("../docs/deliveries.md")
+	page, err := os.ReadFile("../docs/pause.md")
 	noError(t, err)
 	commands := regexp.MustCompile(`(?m)^   ackproxy (.*payouts.*)`).FindAllStringSubmatch(string(page), -1)
 	cases := map[string]func(*testing.T){}

@@ -228,7 +228,7 @@ func TestKillWhileALetterAwaitsConfirmation(t *testing.T) {
 	}
 }
 
-// The steps of "Take ackproxy out of the path" in docs/restarts.md.
+// The steps of "Bypass or remove ackproxy" in docs/restarts.md.
 func TestGaugesAfterClientsHaveLeft(t *testing.T) {
 	q := newQueue(t, kfake.SeedTopics(1, "dlq.orders"))
 	outage := q.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "dlq.orders", Err: kerr.TopicAuthorizationFailed, Count: -1})

@@ -11,11 +11,25 @@ func TestEachFirstSetupHasARulesFile(t *testing.T) {
 	t.Parallel()
 	firstRun := regexp.MustCompile(`(?ms)\A.*?^(ackproxy run |helm upgrade |docker run ).*?^` + "```")
 	for page, want := range map[string]string{
-		"README.md": "--rules", "docs/sidecar.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
-		"docs/dead-letters.md": "--rules", "docs/docker.md": "ACKPROXY_RULES", "docs/kubernetes.md": "ackproxy.io/rules",
+		"README.md": "--rules", "docs/install.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
+		"docs/dead-letters.md": "--rules", "docs/tls.md": "--rules", "docs/policies.md": "--rules", "docs/kubernetes.md": "ackproxy.io/rules",
 	} {
 		if setup := firstRun.FindString(readFromRoot(t, page)); !strings.Contains(setup, "rules: []") || !strings.Contains(setup, want) {
 			t.Errorf("%s: want its first setup to create a rules file, and to name it with %s", page, want)
+		}
+	}
+}
+
+func TestEachContainerHasARulesFile(t *testing.T) {
+	t.Parallel()
+	pages := readFromRoot(t, "docs/install.md") + readFromRoot(t, "docs/gateway.md")
+	commands := regexp.MustCompile("(?ms)^docker run .*?^```").FindAllString(pages, -1)
+	if len(commands) == 0 {
+		t.Fatal("want docker run commands in the guides, got none")
+	}
+	for _, command := range commands {
+		if !strings.Contains(command, "ACKPROXY_RULES") {
+			t.Errorf("want ACKPROXY_RULES in\n%s", command)
 		}
 	}
 }

@@ -13,6 +13,7 @@ var (
 	fence   = regexp.MustCompile("(?ms)^```.*?^```$")
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	links   = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	alias   = regexp.MustCompile(`<a id="([^"]+)">`)
 	dropped = regexp.MustCompile(`[^\p{L}\p{N}\-_ ]`)
 )
 
@@ -22,11 +23,14 @@ func anchor(heading string) string {
 	return strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(strings.TrimSpace(text)), ""), " ", "-")
 }
 
-// anchorsOf returns the anchors of a page's headings.
+// anchorsOf returns the anchors of a page's headings, and the aliases that keep the links to a renamed heading working.
 func anchorsOf(page string) map[string]bool {
 	anchors := map[string]bool{}
 	for _, h := range heading.FindAllStringSubmatch(fence.ReplaceAllString(page, ""), -1) {
 		anchors[anchor(h[1])] = true
+	}
+	for _, match := range alias.FindAllStringSubmatch(page, -1) {
+		anchors[match[1]] = true
 	}
 	return anchors
 }
@@ -82,19 +86,39 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// Runbooks and bookmarks of users have these.
-func TestReleasedAnchorsOfRules(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../docs/rules.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	anchors := anchorsOf(string(page))
-	for name := range strings.FieldsSeq(`what-a-rule-matches change-acknowledgements releases-that-no-application-has-asked-for
+// releasedLinks has the pages and anchors to which released charts, binaries and examples link, or the runbooks of users.
+// The tests in deploy check the anchors of the alerts.
+var releasedLinks = map[string]string{
+	"chaos.md":                   "inject-an-error-from-a-test run-it-in-ci with-its-own-records",
+	"dead-letters.md":            "",
+	"fleet.md":                   "",
+	"gateway.md":                 "client-addresses one-port",
+	"install.md":                 "build-the-image",
+	"kubernetes.md":              "when-a-pod-is-deleted",
+	"policies.md":                "act-on-the-brokers-answer in-python",
+	"queries.md":                 "",
+	"restarts.md":                "",
+	"sizing.md":                  "memory",
+	"tls.md":                     "authentication whose-identity-brokers-see",
+	"reference/audit.md":         "",
+	"reference/audit-storage.md": "",
+	"reference/configuration.md": "",
+	"reference/endpoints.md":     "",
+	"reference/policies.md":      "plugin-protocol stock-plugins",
+	"reference/spool.md":         "",
+	"rules.md": `what-a-rule-matches change-acknowledgements releases-that-no-application-has-asked-for
 		settle-a-record-at-its-renew survive-a-short-outage limits-of-a-delay pause-or-limit-deliveries take-members-out
-		what-a-cap-or-a-rate-costs dry-runs change-the-rules in-kubernetes`) {
-		if !anchors[name] {
-			t.Errorf("docs/rules.md has no heading for #%s, want it to stay for the links to a release's manual", name)
+		what-a-cap-or-a-rate-costs dry-runs change-the-rules in-kubernetes`,
+}
+
+func TestReleasedLinks(t *testing.T) {
+	t.Parallel()
+	for page, names := range releasedLinks {
+		anchors := anchorsOf(readFromRoot(t, "docs/"+page))
+		for name := range strings.FieldsSeq(names) {
+			if !anchors[name] {
+				t.Errorf("docs/%s lacks #%s, want a heading or an <a id> for the links of earlier releases", page, name)
+			}
 		}
 	}
 }

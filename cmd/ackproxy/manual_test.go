@@ -58,7 +58,7 @@ func programFiles(t *testing.T) []string {
 }
 
 var (
-	releaseTable = regexp.MustCompile(`(?m)^\| release \| commit \|.*\n(?:\|.*\n)+`)
+	releaseTable = regexp.MustCompile(`(?m)^\| Release \| Commit \|.*\n(?:\|.*\n)+`)
 	// hexWord matches what may be a commit: git prints 7 to 12 digits, or all 40.
 	hexWord = regexp.MustCompile(`\b(?:[0-9a-f]{40}|[0-9a-f]{7,12})\b`)
 )

@@ -21,7 +21,7 @@ listener.name.tls.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.securit
 allow.everyone.if.no.acl.found=false
 super.users=User:ANONYMOUS;User:billing`
 
-// addUsers creates the users of the recipe, with the ACLs of docs/permissions.md. It writes their passwords into dir, and billing as a chart, a
+// addUsers creates the users of the recipe, with the ACLs of docs/tls.md. It writes their passwords into dir, and billing as a chart, a
 // manifest and a kustomization.
 func addUsers(t *testing.T, c *kafka.Cluster, dir string) {
 	t.Helper()

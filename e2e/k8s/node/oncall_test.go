@@ -200,10 +200,11 @@ var runbookFinds = map[string]string{
 	"DeadLetterSpoolUnusable":    `spool`,
 	"RejectsWithoutDeadLetter":   `reject +orders/\d`,
 	"ShareRecordsUnseen":         `(?m)^default/bypasses$`,
-	"ShareWorkFails":             `billing`,
+	"ShareWorkFails":             `(?s)pause:billing.*resumed`,
+	"ShareGroupTooSlow":          `fit_lock`,
 }
 
-// runbooks runs each command as the page has it, with only the names of the pod filled in.
+// runbooks runs each command as the page has it, with only the names of the pod and its ConfigMap filled in.
 func (o *onCall) runbooks(t *testing.T) {
 	const everyPartSucceeds = `set -o pipefail
 grep() { command grep "$@" || [ $? = 1 ]; }
@@ -211,17 +212,19 @@ grep() { command grep "$@" || [ $? = 1 ]; }
 	page, err := os.ReadFile(root + "/docs/alerts.md")
 	check(t, err)
 	outputs := map[string]string{} // many runbooks have the same command
-	for _, r := range runbook.Parse(string(page)) {
+	setup, runbooks := runbook.Parse(string(page))
+	setup = strings.Replace(setup, "ackproxy-rules", "billing", 1)
+	for _, r := range runbooks {
 		pod, named := o.pods[r.Name]
 		if !named {
 			pod = o.pods[""]
 		}
 		t.Run(r.Name, func(t *testing.T) {
 			all := ""
-			for _, command := range r.InPods {
-				command = strings.NewReplacer("NAMESPACE", "default", "POD", pod).Replace(command)
+			for _, command := range r.Commands {
+				command = "POD=" + pod + "; " + command
 				if _, done := outputs[command]; !done {
-					outputs[command] = o.output(t, everyPartSucceeds+command)
+					outputs[command] = o.output(t, everyPartSucceeds+setup+command)
 					t.Logf("$ %s\n%.1500s", command, outputs[command])
 				}
 				all += outputs[command]

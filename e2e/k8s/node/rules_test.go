@@ -72,7 +72,7 @@ func TestRulesInPods(t *testing.T) {
 	}
 }
 
-// TestPauseInPods pauses a group with the commands of docs/rules.md.
+// TestPauseInPods pauses a group with the commands of docs/rules.md and docs/pause.md.
 func TestPauseInPods(t *testing.T) {
 	t.Setenv("KUBERNETES_VERSION", "1.34.3")
 	node(t)
@@ -82,7 +82,7 @@ func TestPauseInPods(t *testing.T) {
 	_, section, _ := strings.Cut(string(page), "## In Kubernetes")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	recipe := blocks[0][1]
-	pause, resume, _ := strings.Cut(blocks[1][1], "\n")
+	pause, resume, _ := strings.Cut(blockOf(t, "/docs/pause.md", "--configmap"), "\n")
 	apply := func(rules string) {
 		check(t, os.WriteFile(dir+"/rules.yaml", []byte(rules), 0o600))
 		script(t, dir, recipe)

@@ -1,4 +1,4 @@
-// Package runbook extracts the commands for pods from docs/alerts.md.
+// Package runbook extracts the commands for Kubernetes from docs/alerts.md.
 package runbook
 
 import (
@@ -6,36 +6,55 @@ import (
 	"strings"
 )
 
-// Runbook is a section of the page.
+// Runbook is the section of one alert.
 type Runbook struct {
-	Name     string
-	OnHost   int      // blocks that run ackproxy or a tool of its machine
-	PodForms int      // blocks for pods
-	InPods   []string // their commands, without comments
+	Name           string
+	HostOnly       int      // blocks that are only for a host
+	KubernetesOnly int      // blocks that are only for Kubernetes
+	Commands       []string // all commands that run in Kubernetes, without comments
 }
 
-var (
-	block    = regexp.MustCompile("(?ms)(^In pods:\n\n)?^```sh\n(.*?)^```$")
-	comment  = regexp.MustCompile(`(?m) +# .*$`)
-	ownTools = regexp.MustCompile(`^kafka-[\w-]+\.sh `) // they run anywhere
+const (
+	onHost       = "On a host"
+	inKubernetes = "In Kubernetes"
 )
 
-// Parse returns the sections of the page, in their order.
-func Parse(page string) (all []Runbook) {
-	for _, section := range strings.Split(page, "\n## ")[1:] {
-		var r Runbook
-		r.Name, _, _ = strings.Cut(section, "\n")
-		for _, found := range block.FindAllStringSubmatch(section, -1) {
-			commands := strings.ReplaceAll(comment.ReplaceAllString(found[2], ""), "|\n ", "|")
-			switch {
-			case found[1] != "":
-				r.PodForms++
-				r.InPods = append(r.InPods, strings.Split(strings.TrimSpace(commands), "\n")...)
-			case !ownTools.MatchString(commands):
-				r.OnHost++
-			}
+var (
+	block      = regexp.MustCompile("(?ms)(?:^(" + onHost + "|" + inKubernetes + "):\n\n)?^```sh\n(.*?)^```$")
+	comment    = regexp.MustCompile(`(?m) +# .*$`)
+	kafkaTools = regexp.MustCompile(`^kafka-[\w-]+\.sh `) // they run anywhere
+)
+
+// Parse returns the shell setup for Kubernetes, and the runbooks that follow it.
+func Parse(page string) (setup string, runbooks []Runbook) {
+	_, page, _ = strings.Cut(page, "\n## Run the commands\n")
+	sections := strings.Split(page, "\n## ")
+	for _, match := range block.FindAllStringSubmatch(sections[0], -1) {
+		if match[1] == inKubernetes {
+			setup = match[2]
 		}
-		all = append(all, r)
 	}
-	return all
+	for _, section := range sections[1:] {
+		runbooks = append(runbooks, parseSection(section))
+	}
+	return setup, runbooks
+}
+
+func parseSection(section string) Runbook {
+	var r Runbook
+	r.Name, _, _ = strings.Cut(section, "\n")
+	for _, match := range block.FindAllStringSubmatch(section, -1) {
+		switch match[1] {
+		case onHost:
+			r.HostOnly++
+			continue
+		case inKubernetes:
+			r.KubernetesOnly++
+		}
+		commands := strings.TrimSpace(comment.ReplaceAllString(match[2], ""))
+		if !kafkaTools.MatchString(commands) {
+			r.Commands = append(r.Commands, strings.Split(commands, "\n")...)
+		}
+	}
+	return r
 }
