@@ -11,7 +11,7 @@ func TestEachFirstSetupHasARulesFile(t *testing.T) {
 	t.Parallel()
 	firstRun := regexp.MustCompile(`(?ms)\A.*?^(ackproxy run |helm upgrade |docker run ).*?^` + "```")
 	for page, want := range map[string]string{
-		"README.md": "--rules", "docs/install.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
+		"README.md": "--rules", "docs/sidecar.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
 		"docs/dead-letters.md": "--rules", "docs/tls.md": "--rules", "docs/policies.md": "--rules", "docs/kubernetes.md": "ackproxy.io/rules",
 	} {
 		if setup := firstRun.FindString(readFromRoot(t, page)); !strings.Contains(setup, "rules: []") || !strings.Contains(setup, want) {
@@ -22,7 +22,7 @@ func TestEachFirstSetupHasARulesFile(t *testing.T) {
 
 func TestEachContainerHasARulesFile(t *testing.T) {
 	t.Parallel()
-	pages := readFromRoot(t, "docs/install.md") + readFromRoot(t, "docs/gateway.md")
+	pages := readFromRoot(t, "docs/sidecar.md") + readFromRoot(t, "docs/gateway.md")
 	commands := regexp.MustCompile("(?ms)^docker run .*?^```").FindAllString(pages, -1)
 	if len(commands) == 0 {
 		t.Fatal("want docker run commands in the guides, got none")

@@ -98,6 +98,7 @@ var releasedLinks = map[string]string{
 	"policies.md":                "act-on-the-brokers-answer in-python",
 	"queries.md":                 "",
 	"restarts.md":                "",
+	"sidecar.md":                 "memory",
 	"sizing.md":                  "memory",
 	"tls.md":                     "authentication whose-identity-brokers-see",
 	"reference/audit.md":         "",

@@ -73,7 +73,7 @@ func commitsIn(text string) []string {
 // TestNoCommitInManual checks that releases are called by their numbers. One table says which commits they are.
 func TestNoCommitInManual(t *testing.T) {
 	t.Parallel()
-	table := releaseTable.FindString(readFromRoot(t, "docs/compatibility.md"))
+	table := releaseTable.FindString(readFromRoot(t, "docs/reference/compatibility.md"))
 	released := commitsIn(table)
 	samples, err := os.ReadDir("../../e2e/compat/testdata")
 	if err != nil || len(released) == 0 {
@@ -86,7 +86,7 @@ func TestNoCommitInManual(t *testing.T) {
 	}
 	for _, file := range append(manualPages(t), shippedFiles(t)...) {
 		text := readFromRoot(t, file)
-		if file == "docs/compatibility.md" {
+		if file == "docs/reference/compatibility.md" {
 			text = strings.Replace(text, table, "", 1)
 		}
 		for _, commit := range commitsIn(text) {

@@ -30,7 +30,7 @@ func TestOneVersion(t *testing.T) {
 		}
 	}
 	for _, file := range append(manualPages(t), versionedFiles...) {
-		if file == "CHANGELOG.md" || file == "docs/compatibility.md" { // they are about earlier releases, too
+		if file == "CHANGELOG.md" || file == "docs/reference/compatibility.md" { // they are about earlier releases, too
 			continue
 		}
 		text := readFromRoot(t, file)
@@ -58,7 +58,7 @@ func TestVersionOfBuildsAndRelease(t *testing.T) {
 	if first := regexp.MustCompile(`(?m)^## (\S+)`).FindStringSubmatch(readFromRoot(t, "CHANGELOG.md")); first[1] != buildinfo.Release {
 		t.Errorf("the changelog begins with %s", first[1])
 	}
-	if !strings.Contains(readFromRoot(t, "docs/compatibility.md"), "\n| "+buildinfo.Release+" |") {
-		t.Errorf("the table of releases in docs/compatibility.md lacks %s", buildinfo.Release)
+	if !strings.Contains(readFromRoot(t, "docs/reference/compatibility.md"), "\n| "+buildinfo.Release+" |") {
+		t.Errorf("the table of releases in docs/reference/compatibility.md lacks %s", buildinfo.Release)
 	}
 }

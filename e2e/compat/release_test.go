@@ -1,4 +1,4 @@
-// Package compat holds the checkout against each release. docs/compatibility.md states the promise.
+// Package compat holds the checkout against each release. docs/reference/compatibility.md states the promise.
 //
 // Each directory in testdata is a release, named by its commit. The tests build the release from the git history.
 package compat
@@ -68,13 +68,13 @@ func (r release) sample(name string) string { return filepath.Join("testdata", s
 
 // newest returns the last release in the table of releases.
 func newest(t *testing.T) release {
-	rows := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]+)` \\|$").FindAllStringSubmatch(read(t, root(t), "docs/compatibility.md"), -1)
+	rows := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]+)` \\|$").FindAllStringSubmatch(read(t, root(t), "docs/reference/compatibility.md"), -1)
 	var listed []release
 	for _, row := range rows {
 		listed = append(listed, release(row[1]))
 	}
 	if stored := releases(t); !slices.Equal(slices.Sorted(slices.Values(listed)), stored) {
-		t.Fatalf("docs/compatibility.md lists the releases %v, want those in testdata: %v", listed, stored)
+		t.Fatalf("docs/reference/compatibility.md lists the releases %v, want those in testdata: %v", listed, stored)
 	}
 	return listed[len(listed)-1]
 }

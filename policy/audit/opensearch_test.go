@@ -25,7 +25,7 @@ func shipped(envelopes []string) (documents []string) {
 	return documents
 }
 
-// guide runs the commands of docs/log-shippers.md in a temporary directory.
+// guide runs the commands of docs/reference/log-shippers.md in a temporary directory.
 type guide struct {
 	dir  string
 	env  []string
@@ -37,7 +37,7 @@ func newGuide(t *testing.T, url string) *guide {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile("../../docs/log-shippers.md")
+	text, err := os.ReadFile("../../docs/reference/log-shippers.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 // Package envelope is the format of audit events for a search index that other applications share. Such an index gives each
 // field name one type, and refuses documents that differ. So an envelope has only two fields: "message" has the original
-// event as text, and "ackproxy" has the search fields. docs/log-shippers.md describes them.
+// event as text, and "ackproxy" has the search fields. docs/reference/log-shippers.md describes them.
 package envelope
 
 import (

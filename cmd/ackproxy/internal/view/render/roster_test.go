@@ -48,7 +48,7 @@ func TestEachConcernHasAReason(t *testing.T) {
 	t.Parallel()
 	// The marked cell of these names the groups, the plugins or the letters.
 	speakForThemselves := []roster.Concern{roster.GroupsPaused, roster.PluginsDown, roster.LettersWait, roster.LettersRefused}
-	manual, err := os.ReadFile("../../../../../docs/status.md")
+	manual, err := os.ReadFile("../../../../../docs/reference/status.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestEachConcernHasAReason(t *testing.T) {
 			t.Errorf("the concern %s marks no column: name it in one of the cells of a row, in cmd/ackproxy/internal/view/render/roster.go", name)
 		}
 		if !strings.Contains(string(manual), "`"+name+"`") {
-			t.Errorf("docs/status.md does not list the concern %s", name)
+			t.Errorf("docs/reference/status.md does not list the concern %s", name)
 		}
 	}
 }
