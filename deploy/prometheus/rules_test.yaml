@@ -40,7 +40,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'ackproxy does not start or answer in i'
+              summary: 'ackproxy does not start or respond in i'
               action: 'Its clients cannot reach Kafka, and the application beside a sidecar does not start. Read its last log lines, and the events of its pod.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxydown
   - name: AckproxyDown is quiet
@@ -84,8 +84,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'The audit log has lost lines of i'
-              action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
+              summary: 'The audit log has lost events from i'
+              action: 'Check the disk of the audit log, and the audit topic. A gap event has the reason, unless the pod was deleted with its unsent events.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
   - name: AckproxyAuditEventsLost is quiet
     interval: 1m
@@ -110,7 +110,7 @@ tests:
           - exp_labels: {severity: ticket, policy: p, done: forward}
             exp_annotations:
               summary: 'The policy p keeps failing'
-              action: 'Read the error in the audit log. ackproxy does this with the acknowledgements instead: forward.'
+              action: 'Read the error in the audit log. ackproxy applies on_failure to the acknowledgements instead: forward.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicyfails
   - name: AckproxyPolicyFails is quiet
     interval: 1m
@@ -135,7 +135,7 @@ tests:
           - exp_labels: {severity: page, policy: p}
             exp_annotations:
               summary: 'Every decision of the policy p fails'
-              action: 'Acknowledgements pass undecided, or deliveries are paused, as on_failure says. Read the error in the audit log.'
+              action: 'Depending on on_failure, acknowledgements bypass the policy or deliveries are paused. Read the error in the audit log.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicydecidesnothing
   - name: AckproxyPolicyDecidesNothing is quiet
     interval: 30s
@@ -180,8 +180,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, namespace: shop, policy: rules}
             exp_annotations:
-              summary: 'The file of the policy rules is broken or missing in shop'
-              action: 'The earlier rules stay in force, but new pods will not start. The log of ackproxy names the mistake.'
+              summary: 'The rules file of the policy rules is broken or missing in shop'
+              action: 'The previous rules stay active, but new pods will not start. The log of ackproxy names the mistake.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulesstale
   - name: AckproxyRulesStale is quiet
     interval: 1m
@@ -288,7 +288,7 @@ tests:
           - exp_labels: {severity: ticket, group: g, topic: t}
             exp_annotations:
               summary: 'Brokers refuse 10% of the acknowledgements of g for t'
-              action: 'Consumers probably answer after their locks have expired, and records are processed twice. Fetch fewer records at once, or increase the lock time of the group.'
+              action: 'Consumers probably acknowledge after their locks have expired, and records are processed twice. Limit the batch size with a fit_lock rule, or increase the lock duration of the group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
   - name: ShareGroupTooSlow is quiet
     interval: 1m
@@ -331,7 +331,7 @@ tests:
           - exp_labels: {severity: ticket, instance: i, policy: p}
             exp_annotations:
               summary: '2 dead letters of the policy p on i cannot be written to any topic'
-              action: 'Run ackproxy dlq inspect on the spool, to see which letters, and why. Usually they are too large for their topic.'
+              action: 'Run ackproxy dlq inspect on the spool, to see which dead letters were refused, and why. Usually they are too large for their topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
   - name: DeadLettersRefused is quiet
     interval: 1m
@@ -416,7 +416,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Rejected records have no dead letter in i'
-              action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
+              action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without a dlq policy.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
   - name: RejectsWithoutDeadLetter is quiet
     interval: 1m
@@ -437,8 +437,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Records have used up their deliveries without a dead letter in i'
-              action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
+              summary: 'Records have reached the delivery limit without a dead letter in i'
+              action: 'ackproxy report --records lost lists the records: read them from their source topic. A dlq policy with infer: true keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
   - name: RecordsGivenUpWithoutDeadLetter is quiet
     interval: 1m
@@ -459,7 +459,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'The audit topic cannot be written by i'
-              action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
+              action: 'Run ackproxy validate --online, and repair what it names. Audit events wait on the disk until it is full, so do not delete the pods.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
   - name: AckproxyAuditTopicUnreachable fires sooner for a journal that fills quickly
     interval: 1m
@@ -475,7 +475,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'The audit topic cannot be written by busy'
-              action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
+              action: 'Run ackproxy validate --online, and repair what it names. Audit events wait on the disk until it is full, so do not delete the pods.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
   - name: One pod cannot write its topics, and another reaches no broker
     interval: 1m
@@ -493,7 +493,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'The audit topic cannot be written by denied'
-              action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
+              action: 'Run ackproxy validate --online, and repair what it names. Audit events wait on the disk until it is full, so do not delete the pods.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
       - alertname: DeadLetterTopicUnreachable
         eval_time: 5m
@@ -563,8 +563,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, state: silent}
             exp_annotations:
-              summary: 'The fleet page i misses a proxy'
-              action: 'The page names it. Find out whether its pod is gone or cannot reach the audit topic.'
+              summary: 'The web UI i gets no heartbeats from a proxy'
+              action: 'The web UI names the proxy. Find out whether its pod is gone or cannot reach the audit topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfellsilent
   - name: AckproxyFellSilent is quiet
     interval: 1m
@@ -584,8 +584,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'A proxy has died during the last delivery of records, which may be lost. See i'
-              action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
+              summary: 'A proxy has died during the last delivery attempt of records, which may be lost. See i'
+              action: 'The web UI lists the records. Check whether they were processed, and produce them again if not.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
   - name: LastDeliveryDiedWithProxy is quiet
     interval: 1m
@@ -605,8 +605,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i}
             exp_annotations:
-              summary: 'The fleet page i is down, or cannot read the audit topic'
-              action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, nobody notices failing work or silent proxies.'
+              summary: 'The web UI i is down, or cannot read the audit topic'
+              action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, no alert reports failing consumers or silent proxies.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
   - name: AckproxyFleetPageCannotRead is quiet
     interval: 1m
@@ -672,8 +672,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
             exp_annotations:
-              summary: 'A consumer of billing behind i got records of orders, and does not answer'
-              action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
+              summary: 'A consumer of billing behind i got records of orders, and does not acknowledge them'
+              action: 'The last lease_lapsed event of this proxy names the consumer. Take a thread dump of it, and restart it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
   - name: ShareConsumerHangs fires if the lock expired before the first scrape
     interval: 1m
@@ -686,8 +686,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
             exp_annotations:
-              summary: 'A consumer of billing behind i got records of orders, and does not answer'
-              action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
+              summary: 'A consumer of billing behind i got records of orders, and does not acknowledge them'
+              action: 'The last lease_lapsed event of this proxy names the consumer. Take a thread dump of it, and restart it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
   - name: ShareConsumerHangs is quiet for a consumer that answers late, or leaves
     interval: 1m
@@ -724,7 +724,7 @@ tests:
           - exp_labels: {severity: ticket, instance: i, group: billing, topic: orders}
             exp_annotations:
               summary: 'A consumer of billing behind i has held a record of orders for 40m 0s'
-              action: 'It keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
+              action: 'The consumer keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordheldlong
   - name: ShareRecordHeldLong is quiet for long jobs that finish
     interval: 1m
@@ -748,8 +748,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, group: billing, topic: orders}
             exp_annotations:
-              summary: '10% of the records of orders take billing more than 80 % of the lock'
-              action: 'If they get a little slower, records are processed twice. Fetch fewer records at once, renew the locks, or increase the lock time of the group.'
+              summary: '10% of the records of orders take billing more than 80% of the lock duration'
+              action: 'If the consumers get a little slower, records are processed twice. Limit the batch size with a fit_lock rule, renew the locks, or increase the lock duration of the group.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
   - name: ShareWorkNearsLock is quiet for one slow batch
     interval: 1m
@@ -786,7 +786,7 @@ tests:
           - exp_labels: {severity: page, group: billing, topic: orders}
             exp_annotations:
               summary: 'A held record has blocked a partition of orders in billing for 10m 0s'
-              action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
+              action: 'The web UI names the record and its holder. If you restart that consumer, the record goes to another consumer.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
   - name: SharePartitionBlocked is quiet if the record is settled soon
     interval: 1m
@@ -943,7 +943,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, namespace: shop}
             exp_annotations:
-              summary: 'ackproxy does not start or answer in shop/app-1 shop/app-2'
+              summary: 'ackproxy does not start or respond in shop/app-1 shop/app-2'
               action: 'Its clients cannot reach Kafka, and the application beside a sidecar does not start. Read its last log lines, and the events of its pod.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxydown
       - alertname: AckproxyDown
@@ -954,8 +954,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: ackproxy/ackproxy-sidecars, instance: "10.0.0.99:9464", namespace: ackproxy, pod: ackproxy-live-1}
             exp_annotations:
-              summary: 'The fleet page ackproxy/ackproxy-live-1 is down, or cannot read the audit topic'
-              action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, nobody notices failing work or silent proxies.'
+              summary: 'The web UI ackproxy/ackproxy-live-1 is down, or cannot read the audit topic'
+              action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, no alert reports failing consumers or silent proxies.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
     promql_expr_test:
       - expr: count by (alertname) (last_over_time(ALERTS{severity="page", alertstate="firing"}[1h]))
@@ -1063,8 +1063,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'The audit log has lost lines of shop/app-1'
-              action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
+              summary: 'The audit log has lost events from shop/app-1'
+              action: 'Check the disk of the audit log, and the audit topic. A gap event has the reason, unless the pod was deleted with its unsent events.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
       - alertname: AckproxyAuditEventsLost
         eval_time: 14m
@@ -1118,23 +1118,23 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Rejected records have no dead letter in group=with-dlq'
-              action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
+              action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without a dlq policy.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
       - alertname: RecordsGivenUpWithoutDeadLetter
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'Records have used up their deliveries without a dead letter in group=crashes'
-              action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
+              summary: 'Records have reached the delivery limit without a dead letter in group=crashes'
+              action: 'ackproxy report --records lost lists the records: read them from their source topic. A dlq policy with infer: true keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: 'A proxy has died during the last delivery of records, which may be lost. See group=killed'
-              action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
+              summary: 'A proxy has died during the last delivery attempt of records, which may be lost. See group=killed'
+              action: 'The web UI lists the records. Check whether they were processed, and produce them again if not.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 12m
@@ -1168,8 +1168,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: ackproxy/ackproxy-sidecars, instance: "10.0.0.1:9464", namespace: shop, pod: app-1, group: billing, topic: orders}
             exp_annotations:
-              summary: 'A consumer of billing behind shop/app-1 got records of orders, and does not answer'
-              action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
+              summary: 'A consumer of billing behind shop/app-1 got records of orders, and does not acknowledge them'
+              action: 'The last lease_lapsed event of this proxy names the consumer. Take a thread dump of it, and restart it.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
       - alertname: ShareConsumerHangs
         eval_time: 8m

@@ -14,7 +14,7 @@ brokers:
 config:
   listen:
     mode: ports # or sni: one port for all brokers
-    # sni: {} # domain, and the port that clients are told; default: service.port, or 443 with a tlsRoute
+    # sni: {} # domain, and the port that is advertised to clients; default: service.port, or 443 with a tlsRoute
     # proxy_protocol: {} # trusted_networks
     # limits: {} # max_connections, max_connections_per_address, max_connections_per_principal, new_connections_per_second
     advertise: "" # the host that clients connect to; default: the name of the Service, NAME.NAMESPACE.svc
@@ -28,7 +28,7 @@ config:
     host_pattern: "" # address of all brokers that are not in nodes, for example kafka-{id}.kafka:9092
     tls: {} # enabled, ca, cert, key, server_name, principals; mount the files with secretMounts
   protocol: {} # max_frame, max_in_flight, max_buffered, keep_records, header_timeout, unknown_apis, sasl_v0, txn_share_acknowledge
-  policies: [] # ackproxy asks them in this order
+  policies: [] # ackproxy applies the policies in this order
   audit:
     # format: envelope # if pod logs go to OpenSearch or Elasticsearch: docs/reference/log-shippers.md
     sinks:
@@ -51,7 +51,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: [] # [{name: …}]
 
-# Names of the objects. If you change them later, the release gets a new volume claim, and dead letters that wait on disk stay in the old one.
+# Names of the objects. If you change them later, the release gets a new volume claim, and spooled dead letters stay in the old claim.
 nameOverride: ""
 fullnameOverride: ""
 commonLabels: {} # for all objects and pods, but not for selectors
@@ -74,16 +74,16 @@ serviceAccount:
   name: ""
   annotations: {}
 
-# The state directory: known broker addresses, and dead letters that are not written yet (the spool of a policy dlq).
+# The state directory: known broker addresses, and dead letters that are not written yet (the spool of a dlq policy).
 # Without persistence it is deleted with the pod.
 state:
-  sizeLimit: "" # of the emptyDir, if persistence is off; includes audit files in it. Default: 64Mi, plus the spool of each policy dlq
+  sizeLimit: "" # of the emptyDir, if persistence is off; includes audit files in it. Default: 64Mi, plus the spool of each dlq policy
   persistence:
     enabled: false
     # true: a StatefulSet with a claim for each replica. false: a Deployment with one pod and one claim.
-    # auto: true once there were several replicas. Set it yourself if you use helm template, as Argo CD does.
+    # auto: switches to true with the second replica, and stays true. Set it yourself if you use helm template, as Argo CD does.
     perReplica: auto
-    drainedClaims: [] # claims without waiting dead letters, which an upgrade may leave without a pod
+    drainedClaims: [] # claims without spooled dead letters, which an upgrade may leave without a pod
     existingClaim: "" # only for a single pod
     keep: true # keep the claim after helm uninstall, because it can contain the only copy of dead letters
     # You cannot change these two later, except to a larger size if the storage class allows it.
@@ -98,11 +98,11 @@ podDisruptionBudget:
   minAvailable: ""
   maxUnavailable: ""
 
-# A certificate for clients from cert-manager, in the Secret NAME-tls. It turns on TLS.
+# A certificate for clients from cert-manager, in the Secret NAME-tls. It enables TLS.
 certificate:
   enabled: false
   issuerRef: {} # name, kind, group
-  extraDnsNames: [] # beside the name that clients are told
+  extraDnsNames: [] # in addition to the advertised host name
 
 # A route of the Gateway API, for the mode sni. The Gateway's listener needs the TLS mode Passthrough.
 tlsRoute:
@@ -110,13 +110,13 @@ tlsRoute:
   apiVersion: gateway.networking.k8s.io/v1
   parentRefs: [] # [{name: …, namespace: …, sectionName: …}]
 
-# For the Prometheus operator. labels are those by which your Prometheus selects the objects.
+# For the Prometheus operator. Set labels so that your Prometheus selects the objects.
 podMonitor:
   enabled: false
   labels: {}
-  interval: "" # default: that of Prometheus
+  interval: "" # default: Prometheus's scrape interval
 prometheusRule:
-  enabled: false # the rules cover every ackproxy that Prometheus sees, so one release needs them
+  enabled: false # the rules cover every ackproxy that Prometheus sees, so enable them in only one release
   labels: {}
 
 networkPolicy:
@@ -133,7 +133,7 @@ resources:
     cpu: 100m
     memory: 64Mi
   limits:
-    memory: 512Mi # ackproxy fits its memory to this: see the table in docs/sizing.md
+    memory: 512Mi # ackproxy sizes its buffers to this limit: see the table in docs/sizing.md
 
 # A pod is ready when it can reach a broker. If Kafka is down, pods are not ready, but they are not restarted.
 startupProbe:

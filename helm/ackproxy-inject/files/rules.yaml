@@ -156,7 +156,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            ackproxy does not start or answer in
+            ackproxy does not start or respond in
             {{- range $i, $_ := printf "count by (name) (ackproxy:fault{alert='AckproxyDown', namespace=%q})" $labels.namespace | query | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
           action: 'Its clients cannot reach Kafka, and the application beside a sidecar does not start. Read its last log lines, and the events of its pod.'
@@ -206,10 +206,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            The audit log has lost lines of
+            The audit log has lost events from
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='AckproxyAuditEventsLost'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'Check the disk of the audit log, and the audit topic. A gap line has the reason, unless the pod was deleted with its unsent lines.'
+          action: 'Check the disk of the audit log, and the audit topic. A gap event has the reason, unless the pod was deleted with its unsent events.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyauditeventslost
       - alert: AckproxyPolicyFails
         expr: |
@@ -221,7 +221,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The policy {{ $labels.policy }} keeps failing{{ with $labels.namespace }} in {{ . }}{{ end }}'
-          action: 'Read the error in the audit log. ackproxy does this with the acknowledgements instead: {{ $labels.done }}.'
+          action: 'Read the error in the audit log. ackproxy applies on_failure to the acknowledgements instead: {{ $labels.done }}.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicyfails
       - alert: AckproxyPolicyDecidesNothing
         expr: |
@@ -234,7 +234,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'Every decision of the policy {{ $labels.policy }} fails{{ with $labels.namespace }} in {{ . }}{{ end }}'
-          action: 'Acknowledgements pass undecided, or deliveries are paused, as on_failure says. Read the error in the audit log.'
+          action: 'Depending on on_failure, acknowledgements bypass the policy or deliveries are paused. Read the error in the audit log.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxypolicydecidesnothing
       - alert: AckproxyPolicyPausesGroup
         expr: count by (namespace) (max_over_time(ackproxy_paused_groups[2m]) > 0)
@@ -249,8 +249,8 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: 'The file of the policy {{ $labels.policy }} is broken or missing{{ with $labels.namespace }} in {{ . }}{{ end }}'
-          action: 'The earlier rules stay in force, but new pods will not start. The log of ackproxy names the mistake.'
+          summary: 'The rules file of the policy {{ $labels.policy }} is broken or missing{{ with $labels.namespace }} in {{ . }}{{ end }}'
+          action: 'The previous rules stay active, but new pods will not start. The log of ackproxy names the mistake.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyrulesstale
       - alert: AckproxyRulePausesGroup
         # The window bridges restarts of the proxies.
@@ -306,7 +306,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Brokers refuse {{ $value | humanizePercentage }} of the acknowledgements of {{ $labels.group }} for {{ $labels.topic }}'
-          action: 'Consumers probably answer after their locks have expired, and records are processed twice. Fetch fewer records at once, or increase the lock time of the group.'
+          action: 'Consumers probably acknowledge after their locks have expired, and records are processed twice. Limit the batch size with a fit_lock rule, or increase the lock duration of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharegrouptooslow
       - alert: ShareConsumerHangs
         # The count of expired locks leaves out transaction markers, which some clients let expire.
@@ -320,8 +320,8 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: 'A consumer of {{ $labels.group }} behind {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} got records of {{ $labels.topic }}, and does not answer'
-          action: 'The last lease_lapsed line of this proxy names the consumer. Take a thread dump of it, and restart it.'
+          summary: 'A consumer of {{ $labels.group }} behind {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} got records of {{ $labels.topic }}, and does not acknowledge them'
+          action: 'The last lease_lapsed event of this proxy names the consumer. Take a thread dump of it, and restart it.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareconsumerhangs
       - alert: ShareRecordHeldLong
         expr: ackproxy_share_oldest_held_seconds > 1800
@@ -329,7 +329,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'A consumer of {{ $labels.group }} behind {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} has held a record of {{ $labels.topic }} for {{ $value | humanizeDuration }}'
-          action: 'It keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
+          action: 'The consumer keeps renewing the lock. Run ackproxy report to find the record. If your jobs take this long, raise the threshold of the alert.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharerecordheldlong
       - alert: ShareWorkNearsLock
         expr: |
@@ -339,8 +339,8 @@ groups:
         for: 20m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the records of {{ $labels.topic }} take {{ $labels.group }} more than 80 % of the lock'
-          action: 'If they get a little slower, records are processed twice. Fetch fewer records at once, renew the locks, or increase the lock time of the group.'
+          summary: '{{ $value | humanizePercentage }} of the records of {{ $labels.topic }} take {{ $labels.group }} more than 80% of the lock duration'
+          action: 'If the consumers get a little slower, records are processed twice. Limit the batch size with a fit_lock rule, renew the locks, or increase the lock duration of the group.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#shareworknearslock
       - alert: SharePartitionBlocked
         # While the fleet page cannot read, it does not know what goes on.
@@ -349,7 +349,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'A held record has blocked a partition of {{ $labels.topic }} in {{ $labels.group }} for {{ $value | humanizeDuration }}'
-          action: 'The fleet page names the record and its holder. If you restart that consumer, the record goes to another one.'
+          action: 'The web UI names the record and its holder. If you restart that consumer, the record goes to another consumer.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#sharepartitionblocked
       - alert: ShareWorkFails
         expr: |
@@ -416,7 +416,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value }} dead letters of the policy {{ $labels.policy }} on {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} cannot be written to any topic'
-          action: 'Run ackproxy dlq inspect on the spool, to see which letters, and why. Usually they are too large for their topic.'
+          action: 'Run ackproxy dlq inspect on the spool, to see which dead letters were refused, and why. Usually they are too large for their topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadlettersrefused
       - alert: DeadLettersWithoutPolicy
         expr: ackproxy_dlq_stranded_spools > 0
@@ -462,7 +462,7 @@ groups:
             Rejected records have no dead letter in
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='RejectsWithoutDeadLetter'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without the policy dlq.'
+          action: 'Repair the dead-letter topic: ackproxy validate --online checks it. If it works, look for a pod without a dlq policy.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#rejectswithoutdeadletter
       - alert: RecordsGivenUpWithoutDeadLetter
         expr: count (count by (name) (ackproxy:fault{alert="RecordsGivenUpWithoutDeadLetter"}))
@@ -470,10 +470,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            Records have used up their deliveries without a dead letter in
+            Records have reached the delivery limit without a dead letter in
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='RecordsGivenUpWithoutDeadLetter'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'ackproxy report --records lost names them: read them from their source topic. The policy dlq with infer: true keeps such records.'
+          action: 'ackproxy report --records lost lists the records: read them from their source topic. A dlq policy with infer: true keeps such records.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alert: ShareRecordsLost
         expr: count (count by (name) (ackproxy:fault{alert="ShareRecordsLost"}))
@@ -495,7 +495,7 @@ groups:
             The audit topic cannot be written by
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='AckproxyAuditTopicUnreachable'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'Run ackproxy validate --online, and repair what it names. Lines wait on the disk until it is full, so do not delete the pods.'
+          action: 'Run ackproxy validate --online, and repair what it names. Audit events wait on the disk until it is full, so do not delete the pods.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyaudittopicunreachable
       - alert: AckproxyJournalFails
         expr: increase(ackproxy_audit_intent_failures_total[10m]) > 0
@@ -510,8 +510,8 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: 'The fleet page {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} misses a proxy'
-          action: 'The page names it. Find out whether its pod is gone or cannot reach the audit topic.'
+          summary: 'The web UI {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} gets no heartbeats from a proxy'
+          action: 'The web UI names the proxy. Find out whether its pod is gone or cannot reach the audit topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfellsilent
       - alert: LastDeliveryDiedWithProxy
         expr: count (count by (name) (ackproxy:fault{alert="LastDeliveryDiedWithProxy"}))
@@ -519,10 +519,10 @@ groups:
         labels: {severity: page}
         annotations:
           summary: >-
-            A proxy has died during the last delivery of records, which may be lost. See
+            A proxy has died during the last delivery attempt of records, which may be lost. See
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='LastDeliveryDiedWithProxy'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'The fleet page names them. Check whether they were processed, and produce them again if not.'
+          action: 'The web UI lists the records. Check whether they were processed, and produce them again if not.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
       - alert: AckproxyFleetPageCannotRead
         expr: |
@@ -534,6 +534,6 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'The fleet page {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is down, or cannot read the audit topic'
-          action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, nobody notices failing work or silent proxies.'
+          summary: 'The web UI {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is down, or cannot read the audit topic'
+          action: 'Read the cause on its standard error, and repair the connection, the credentials or the topic. Until then, no alert reports failing consumers or silent proxies.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#ackproxyfleetpagecannotread
