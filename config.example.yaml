@@ -1,5 +1,5 @@
 # The settings of ackproxy, with their defaults. Your own file needs only the settings that you change.
-# This file is generated from the program: run "make docs" to update it.
+# This file is generated from the source: run "make docs" to update it.
 # docs/reference/configuration.md also has the keys of sinks, plugins and the built-in policies.
 #
 # Check a file:  ackproxy validate -c FILE
@@ -11,10 +11,10 @@ listen:
   # how clients reach the brokers. ports: each broker has its own port; sni: each has its own name, on one port with
   # TLS
   mode: ports
-  # address that clients connect to first; the ports for the brokers use the same host
+  # address for the clients' bootstrap.servers; the ports for the brokers use the same host
   bootstrap: 127.0.0.1:19092
-  # host name or IP address, without a port, under which clients reach the proxy; if it is not set and bootstrap
-  # names a single host, that host
+  # host name or IP address that the proxy advertises to clients, without a port; if it is not set and bootstrap
+  # names a single host, that host is used
   advertise: 127.0.0.1
   broker_ports:
     # broker N has the port base + N; brokers beyond port 65535 are left out; 0 takes free ports, which differ at
@@ -23,14 +23,14 @@ listen:
     # ports by broker id, for ids that are too large for base, as in {100001: 19101}
     nodes: {}
   tls:
-    # PEM file with the certificate for clients, and its intermediates; setting it turns on TLS
+    # PEM file with the certificate for clients, and its intermediates; setting it enables TLS
     cert: ""
     # PEM file with the private key of cert
     key: ""
     # PEM file with the CAs that sign client certificates
     client_ca: ""
-    # client certificates: none does not ask, want checks those that clients show, require refuses clients without
-    # one
+    # client certificates: none does not request one, want verifies a certificate if the client presents one,
+    # require also refuses clients without one
     client_auth: none
     # PEM file with lists of revoked certificates
     crl: ""
@@ -40,13 +40,14 @@ listen:
     # also accept connections without TLS on the same port, for a migration
     optional: false
   sni:
-    # for mode sni: clients start at bootstrap.DOMAIN, and are told broker-ID.DOMAIN
+    # for mode sni: clients bootstrap from bootstrap.DOMAIN, and brokers are advertised as broker-ID.DOMAIN
     domain: ""
-    # for mode sni: port that clients are told, such as that of a load balancer; 0 means that of listen.bootstrap
+    # for mode sni: port that is advertised to clients, such as the load balancer's port; 0 means the port of
+    # listen.bootstrap
     port: 0
   proxy_protocol:
     # networks of load balancers, as in 10.0.0.0/24; their connections must begin with a PROXY protocol header (v1
-    # or v2), and no others may
+    # or v2), which is refused from other networks
     trusted_networks: []
   limits:
     # open connections of all clients; 0 means no limit
@@ -55,18 +56,18 @@ listen:
     max_connections_per_address: 0
     # open connections of one user, by mTLS or SASL; 0 means no limit
     max_connections_per_principal: 0
-    # new connections of all clients in a second; 0 means no limit
+    # new connections per second, for all clients together; 0 means no limit
     new_connections_per_second: 0
 
 upstream:
-  # Kafka brokers to connect to first; one that answers is enough
+  # bootstrap servers of the Kafka cluster; one reachable broker is enough
   bootstrap: [localhost:9092]
   # addresses of brokers by node id; their ports are open from the start
   nodes: {}
-  # address of all other brokers, as in kafka-{id}:9092; in mode ports, the port of a broker opens once an answer
+  # address of all other brokers, as in kafka-{id}:9092; in mode ports, the port of a broker opens once a response
   # names the broker
   host_pattern: ""
-  # how long a connection to a broker may take; a broker that answers nothing for so long counts as unreachable
+  # timeout for connecting to a broker; a broker that sends no response for this long counts as unreachable
   dial_timeout: 5s
   tls:
     # connect to the brokers with TLS
@@ -97,20 +98,20 @@ kafka_client:
 protocol:
   # largest request or response
   max_frame: 100MiB
-  # unanswered requests for each connection; the proxy reads no more until one is answered
+  # maximum in-flight requests per connection; at the limit, the proxy waits for a response before it reads more
   max_in_flight: 1024
-  # memory for all connections together: requests and responses that are held whole, and unanswered
-  # acknowledgements. If not set, it shrinks to fit a memory limit
+  # total memory for buffered requests and responses, and for acknowledgements that await a response. If not set, it
+  # shrinks to fit a memory limit
   # max_buffered: 256MiB
-  # memory for delivered records that policies need, as dead letters do, for all connections together. If not set,
-  # it shrinks to fit a memory limit
+  # total memory for delivered records that policies need, for example for dead letters. If not set, it shrinks to
+  # fit a memory limit
   # keep_records: 64MiB
   # time limit for receiving a message once it has begun; large messages get this time for every 64KiB
   header_timeout: 10s
   # pass APIs that this version does not know, or hide them from clients
   unknown_apis: pass
-  # for SaslHandshake v0. known: allow only mechanisms that the proxy can follow; relay: pass all others too,
-  # without an audit
+  # for SaslHandshake v0. known: allow only mechanisms that the proxy can decode; relay: also forward other
+  # mechanisms, without auditing these connections
   sasl_v0: known
   # claim of an OAuth token that names the user; the same as the brokers' sasl.oauthbearer.sub.claim.name
   oauth_principal_claim: sub
@@ -151,10 +152,10 @@ audit:
   delivery_limit: 5
   # share.delivery.count.limit by group, for when no dlq policy can read it from the brokers
   delivery_limits: {}
-  # one more sink, for an environment variable: as in --audit, or an entry of sinks on one line
+  # an additional sink, for use in an environment variable: a value as for --audit, or an entry of sinks on one line
   extra_sink: ""
-  # which lines standard output gets beside a kafka sink, unless sinks names stdout: unsent replaces the default
-  # sink, and prints only the lines that cannot be sent when ackproxy stops (all, unsent)
+  # which audit events go to standard output when there is a kafka sink, and sinks does not list stdout: unsent
+  # replaces the default sink, and prints only the events that could not be sent at shutdown (all, unsent)
   stdout: all
   # format of audit events on standard output: envelope is safe in a search index that other applications share.
   # Files and topics always get the original
@@ -162,41 +163,44 @@ audit:
   # name of this proxy in the audit log; the default is the name of the host or pod
   instance: ""
   journal:
-    # size of the journal in state.dir: a quarter for intents, the rest for lines that wait for a sink
+    # size of the journal in state.dir: a quarter for write-ahead entries (intents), the rest for the backlogs of
+    # the sinks
     max_bytes: 32MiB
-    # journal each acknowledgement before the broker gets it, so that it has a line after a crash; if that fails,
-    # best_effort forwards it and required withholds it (best_effort, required, off)
+    # write each acknowledgement to the journal before forwarding it, so that it is logged even after a crash; if
+    # the write fails, best_effort forwards the acknowledgement and required withholds it (best_effort, required,
+    # off)
     intents: best_effort
   digest:
-    # longest time until a line is covered by a digest, for ackproxy audit verify; 0s writes no digests
+    # longest time until an audit event is covered by a digest, for ackproxy audit verify; 0s writes no digests
     every: 1m
     # PEM file with an Ed25519 private key that signs the digests; it is read at the start
     key_file: ""
 
 admin:
-  # address of the live page, /livez, /readyz, /metrics and /events; none turns them off
+  # address of the web UI, /livez, /readyz, /metrics and /events; none disables them
   listen: 127.0.0.1:9464
-  # who can read the live page and /events: loopback means users of this machine, anywhere means everyone who
-  # reaches the port. /livez, /readyz and /metrics always answer everyone; /debug/pprof/ and /chaos only users of
-  # this machine
+  # who can read the web UI and /events: loopback means users of this machine, anywhere means everyone who reaches
+  # the port. /livez, /readyz and /metrics are always open to everyone, and /debug/pprof/ and /chaos only to users
+  # of this machine
   readable_from: loopback
 
 state:
-  # directory for known broker addresses, the audit journal, and dead letters that wait; "" keeps the addresses in
-  # memory, and no dead letter can wait
+  # directory for known broker addresses, the audit journal and spooled dead letters; "" keeps the addresses in
+  # memory, and disables the journal and the spool
   dir: ./ackproxy-state
-  # the directory is deleted with the pod, as an emptyDir is; ackproxy then reports what remains there at a stop as
-  # lost
+  # whether the directory is deleted with the pod, like an emptyDir; ackproxy then reports data that remains there
+  # at shutdown as lost
   ephemeral: false
 
 drain:
-  # after SIGTERM, how long members may take to finish their records; set it a little longer than their locks
+  # how long a graceful shutdown waits for members to finish their records; set it a little longer than the lock
+  # duration
   timeout: 35s
   # with several replicas: how long readiness fails before the drain begins, so that new clients go to the other
   # replicas
   delay: 0s
-  # time from SIGTERM until ackproxy is killed; it then tries for so long to send its last audit lines and spooled
-  # dead letters. 0s: not known
+  # time from SIGTERM until ackproxy is killed; ackproxy uses this time to send its last audit events and spooled
+  # dead letters. 0s means unknown
   grace_period: 0s
 
 log:
@@ -205,9 +209,10 @@ log:
   # format of log lines; auto means text on a terminal and JSON elsewhere (auto, text, json)
   format: auto
 
-# file of rules that change or delay acknowledgements, or limit deliveries; it adds the policy rules, before dlq
+# rules file, whose rules change or delay acknowledgements, or limit deliveries; it adds a policy named rules,
+# before dlq
 rules: ""
 
-# one more policy, for an environment variable: an entry of policies on one line, or none. It comes last, and is
-# left out if policies has the same builtin, which inherits its payload
+# an additional policy, for use in an environment variable: an entry of policies on one line, or none. It runs last.
+# If policies already has the same builtin, that policy runs instead, and inherits the payload setting
 extra_policy: ""

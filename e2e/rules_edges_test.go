@@ -179,7 +179,7 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 	r.runFromManual(g, "--topic orders:1,2", since)
 	r.setRules("rules: []")
 	r.awaitAccepted(second, 31)
-	if strings.Contains(r.proxy.Logs(1000), "that may have had no effect") {
+	if strings.Contains(r.proxy.Logs(1000), "the reset may have had no effect") {
 		t.Error("the log doubts a reset that has worked")
 	}
 	if old := slices.ContainsFunc(acks(time.Time{}, second), func(e client.Event) bool { return e.Partition == 1 && e.Offset < 5 }); old {

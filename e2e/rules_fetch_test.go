@@ -312,7 +312,7 @@ func olderLimits(t *testing.T, c *kafka.Cluster, recordLimit bool) {
 			t.Errorf("%d records at %v, want none before %v, and then 3 at most", e.Lease.Records, e.At(), capped)
 		}
 	}
-	if warned := strings.Contains(r.proxy.Logs(100), "only whole batches"); warned == recordLimit {
+	if warned := strings.Contains(r.proxy.Logs(100), "only whole producer batches"); warned == recordLimit {
 		t.Errorf("a warning about whole batches: %v, want %v", warned, !recordLimit)
 	}
 }

@@ -14,7 +14,7 @@ var ageDesc = prometheus.NewDesc("ackproxy_share_oldest_held_seconds",
 	"Time since the delivery of the oldest record that a member holds, across Renews, or 0 if none is held.", []string{"group", "topic"}, nil)
 
 var unansweredDesc = prometheus.NewDesc("ackproxy_share_unanswered_seconds",
-	"Time since a lock expired whose member is still connected and has acknowledged nothing since, or 0.", []string{"group", "topic"}, nil)
+	"Time since a lock expired, if the member is still connected and has acknowledged nothing since; otherwise 0.", []string{"group", "topic"}, nil)
 
 var absentDesc = prometheus.NewDesc("ackproxy_share_absent_seconds",
 	"Time since a member closed a connection with unacknowledged records, if it has sent only heartbeats since, or 0.", []string{"group", "topic"}, nil)

@@ -73,7 +73,7 @@ func (d *drainWatch) check(c *conn) error {
 		silence = min(silence, d.ran)
 	}
 	if silence >= d.timeout {
-		return fmt.Errorf("%w: the %s has not answered TCP on it for %v", errGivenUp, side, silence.Round(time.Second))
+		return fmt.Errorf("%w: the %s has not responded at the TCP level for %v", errGivenUp, side, silence.Round(time.Second))
 	}
 
 	// The kernel of a frozen broker still answers TCP.
@@ -84,7 +84,7 @@ func (d *drainWatch) check(c *conn) error {
 	earlier := max(0, c.link.BrokerQuiet()-time.Since(w.since))
 	overdue := earlier + watched - time.Duration(w.maxWaitMs)*time.Millisecond
 	if overdue >= patience && c.broker.health.SilentFor(patience) {
-		return fmt.Errorf("%w: an answer on it is %v overdue, and the broker answers no probe", errGivenUp, overdue.Round(longestLook))
+		return fmt.Errorf("%w: a response on it is %v overdue, and the broker does not respond to probes", errGivenUp, overdue.Round(longestLook))
 	}
 	return nil
 }

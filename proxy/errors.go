@@ -15,13 +15,13 @@ import (
 // Protocol errors. Each one closes the connection, is counted by its reason, and names the rule that was broken.
 var (
 	errTooLarge  = errors.New("frame larger than the limit")
-	errOutOfStep = errors.New("answer does not match a request")
-	errUnread    = errors.New("cannot read an answer that may contain broker addresses")
+	errOutOfStep = errors.New("response does not match a request")
+	errUnread    = errors.New("cannot read a response that may contain broker addresses")
 	errVersion   = errors.New("request uses a version that was not offered")
 	errSASL      = errors.New("SaslHandshake v0 with an unknown mechanism (protocol.sasl_v0)")
 	errPolicy    = errors.New("closed by a policy")
 	errParted    = errors.New("closed for the shutdown: the connection was idle")
-	errTakenOut  = errors.New("closed because its member is out of its group")
+	errTakenOut  = errors.New("closed because its member was removed from the group")
 	errGivenUp   = errors.New("ackproxy has cut the connection in order to stop")
 	errDrained   = errors.New("still open at the end of the drain (drain.timeout, or a second signal)")
 )

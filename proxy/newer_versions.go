@@ -22,13 +22,13 @@ func isLimited(key int16) bool {
 func costOfNewer(key int16) string {
 	switch key {
 	case codec.KeyApiVersions:
-		return "it reads only the fields that older versions have, too"
+		return "it reads only the fields that also exist in older versions"
 	case codec.KeySASLHandshake, codec.KeySASLAuthenticate:
 		return "the client's principal may be unknown"
 	case codec.KeyShareGroupHeartbeat, codec.KeyInitProducerID, codec.KeyEndTxn:
 		return "policies and faults skip these requests"
 	case codec.KeyAddRaftVoter:
-		return "the audit log does not have the answers to these requests"
+		return "the audit log does not have the responses to these requests"
 	}
 	return ""
 }

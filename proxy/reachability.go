@@ -16,7 +16,7 @@ type Outage struct {
 }
 
 var unreachableDesc = prometheus.NewDesc("ackproxy_upstream_unreachable",
-	"1 for the bootstrap listener while no broker answers, and for a broker that a client could not reach within the last minute, nor since.",
+	"1 for the bootstrap listener while no broker responds. Also 1 for a broker that a client failed to reach within the last minute, and that has not been reached since.",
 	[]string{"listener", "upstream"}, nil)
 
 // routeCollector names the brokers that cannot be reached. Their addresses come from the settings and from the cluster.

@@ -78,11 +78,11 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 	const harm = "a client acknowledges records that it has not received through this proxy, so no rule matches them, " +
 		"and dlq releases their Rejects without a dead letter. "
 	remedy := "If its connections pass different replicas, give the balancer affinity that remembers a replica for each client address " +
-		"(in the chart: service.sessionAffinity: ClientIP), and restart the client. A hash of the address splits a client when a replica returns. All its connections must also have the same login. "
+		"(in the chart: service.sessionAffinity: ClientIP), and restart the client. A hash of the address splits a client when a replica returns. All its connections must also have the same principal. "
 	if req.Principal.Name == "" && req.Principal.Source != "none" {
-		remedy = "ackproxy cannot join the connections of this client, because its login shows no name. "
+		remedy = "ackproxy cannot match this client's connections to each other, because its authentication mechanism hides the principal. "
 	}
-	const meanwhile = "With infer: true in dlq, a record gets a dead letter after its last delivery, even if the client has accepted that one"
+	const meanwhile = "With infer: true in dlq, a record gets a dead letter after its last delivery attempt, even if the client accepted the record on that attempt"
 	s.log.Warn().Str("client_id", cutName(req.ClientID)).Str("client", r.c.info.Client).Str("principal", req.Principal.Name).
 		Str("group", cutName(req.GroupID)).Msg(harm + remedy + meanwhile)
 }
@@ -102,8 +102,8 @@ func (r *responses) warnOfOvertaking(code int16) {
 		return
 	}
 	s.log.Warn().Str("client_id", cutName(r.c.knownClientID())).Str("client", r.c.info.Client).Str("group", group).Int16("error_code", code).
-		Msg("the broker has refused a request of a session that uses several connections, so records can come again. Unless a connection has broken, " +
-			"the request has overtaken an acknowledgement that a policy held. The client must await the answer to that before it uses or closes its other connection")
+		Msg("the broker has refused a request of a session that uses several connections, so records may be redelivered. Unless a connection has broken, " +
+			"the request has overtaken an acknowledgement that a policy held. The client must await the response to an acknowledgement before it uses or closes its other connection")
 }
 
 // markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first one,

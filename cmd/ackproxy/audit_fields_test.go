@@ -17,7 +17,7 @@ func TestAuditPage(t *testing.T) {
 	t.Parallel()
 	types := parseEventTypes(t)
 	var b strings.Builder
-	b.WriteString("| field | meaning |\n|---|---|\n")
+	b.WriteString("| Field | Meaning |\n|---|---|\n")
 	for _, f := range types.fields(types["Event"]) {
 		if f.meaning != "" || len(f.members) == 0 {
 			b.WriteString(f.row(t, ""))

@@ -135,7 +135,7 @@ func TestWithoutChaos(t *testing.T) {
 
 // otherErrorsTable lists the errors of the APIs outside share groups.
 func otherErrorsTable() string {
-	text := "\n| other API | in both phases | only `request` | only `response` |\n|---|---|---|---|\n"
+	text := "\n| Other API | In both phases | Only `request` | Only `response` |\n|---|---|---|---|\n"
 	codes := chaos.Codes()
 	for _, api := range []chaos.API{chaos.Produce, chaos.Metadata, chaos.FindCoordinator, chaos.InitProducerID, chaos.EndTxn} {
 		var cells [3][]string
@@ -159,7 +159,7 @@ func TestChaosPage(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(settingsTable(t, chaos.Scenario{}) + "\n## Errors\n\n" +
 		"The table shows the phases in which you can use each error. `top_level_error` fails a whole request.\n\n" +
-		"| error | `error` | `top_level_error` | `top_level_error` of a heartbeat |\n|---|---|---|---|\n")
+		"| Error | `error` | `top_level_error` | `top_level_error` of a heartbeat |\n|---|---|---|---|\n")
 	places := map[bool]map[string][]string{false: {}, true: {}}
 	beats := map[string]string{}
 	var names []string
@@ -191,7 +191,7 @@ func TestChaosPage(t *testing.T) {
 // TestScenariosPage compares the list of scenarios in the guide with the built-in ones.
 func TestScenariosPage(t *testing.T) {
 	t.Parallel()
-	table := "| scenario | what happens |\n|---|---|\n"
+	table := "| Scenario | What happens |\n|---|---|\n"
 	for _, name := range chaos.Presets() {
 		text, _ := chaos.Preset(name)
 		var scenario struct{ About string }

@@ -12,7 +12,7 @@ import (
 )
 
 const exampleIntro = `# The settings of ackproxy, with their defaults. Your own file needs only the settings that you change.
-# This file is generated from the program: run "make docs" to update it.
+# This file is generated from the source: run "make docs" to update it.
 # docs/reference/configuration.md also has the keys of sinks, plugins and the built-in policies.
 #
 # Check a file:  ackproxy validate -c FILE

@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "rewrite the pages of the docs that are 
 
 const configurationIntro = `# Configuration
 
-Every setting, with its default. This page is generated from the program: run ` + "`make docs`" + ` to update it.
+Every setting, with its default. This page is generated from the source: run ` + "`make docs`" + ` to update it.
 
 [config.example.yaml](../../config.example.yaml) is a file with the defaults of the first table. ` + "`ackproxy validate -c FILE`" + ` checks your file.
 
@@ -41,8 +41,8 @@ type sharedSection struct {
 var sharedSections = []sharedSection{
 	{"An audit sink", "Each entry of `sinks` in the policy `audit` has the same keys.", audit.Sink{}, []string{"audit.sinks[]", "sinks[]"}},
 	{"A cluster", "These keys say how ackproxy itself connects and authenticates. They are the same below `cluster` of a Kafka sink, and below\n" +
-		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. The file of `--source` has them without `cluster.`.\n" +
-		"`kafka_client` has the same `tls` and `sasl`, and is [their default](credentials.md).", kafkaclient.Cluster{},
+		"`cluster`, `source` and `clusters.NAME` of the policy `dlq`. A `--source` file has the same keys without the prefix `cluster.`.\n" +
+		"`kafka_client` has the same `tls` and `sasl` keys, and supplies [their defaults](credentials.md).", kafkaclient.Cluster{},
 		[]string{"cluster", "clusters.NAME", "source"}},
 }
 
@@ -108,7 +108,7 @@ func settingsTable(t *testing.T, of any) string {
 func keysTable(t *testing.T, keys []settings.Key) string {
 	t.Helper()
 	var b strings.Builder
-	b.WriteString("| key | default | values | meaning |\n|---|---|---|---|\n")
+	b.WriteString("| Key | Default | Values | Meaning |\n|---|---|---|---|\n")
 	for _, k := range keys {
 		if k.Help == "" {
 			t.Errorf("%s has no help", k.Name)

@@ -45,7 +45,7 @@ func TestExitStatuses(t *testing.T) {
 		{"run -c missing.yaml", 2, "", "missing.yaml: the file cannot be read"},
 		{"run --config=", 2, "", "-c: the name of the file is empty"},
 		{"run --listen nowhere", 2, "", "flags: --listen:"},
-		{"run --audit none --audit stdout", 2, "", "flags: --audit: none stands beside other sinks"},
+		{"run --audit none --audit stdout", 2, "", "flags: --audit: none cannot be combined with other sinks"},
 		{"run --audit kafka", 2, "", "the kafka sink has no topic"},
 		{"tail --type take", 2, "", "--type take: write accept, release"},
 		{"tail --verdict no", 2, "", "--verdict no: write accepted"},

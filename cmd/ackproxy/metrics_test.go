@@ -42,28 +42,28 @@ func withAll(t *testing.T, upstream string) string {
 const metricsIntro = `# Metrics
 
 Prometheus reads the metrics of ackproxy from ` + "`http://127.0.0.1:9464/metrics`" + `. The setting ` + "`admin.listen`" + ` changes the address.
-The table lists all metrics of ackproxy. Those of policies, plugins and injected faults exist only if you use them. The usual metrics of Go programs (` + "`go_*`, `process_*`" + `) are there too.
+The table lists all metrics of ackproxy. The metrics for policies, plugins and fault injection exist only if you use these features. The standard Go metrics (` + "`go_*`, `process_*`" + `) are there too.
 
-- [Alerts](../alerts.md) are ready to use, and each has instructions.
+- [Alerts](../alerts.md) are ready to use, and each alert has a runbook.
 - [deploy/grafana](../../deploy/grafana) has dashboards for share groups, dead letters and the proxy itself.
 
-` + "`make docs`" + ` writes this page from the program.
+` + "`make docs`" + ` writes this page from the source.
 
 ## Hold times and locks
 
-Hold times, redeliveries, expired locks and ages count only records that a broker has delivered over the connection that
-mentions them, each once for a delivery. They need no audit sink.
+A *hold time* is the time from a record's delivery to its acknowledgement. The metrics for hold times, redeliveries, expired locks and ages count only records that a broker has delivered over the connection that
+refers to them. Each record counts once per delivery. These metrics need no audit sink.
 
-- A record that is never acknowledged has no hold time, and counts as expired. So does one that is acknowledged more than a
-  minute after its lock. ` + "`ackproxy report`" + ` includes both in its hold times.
+- A record that is never acknowledged has no hold time, and counts as expired. So does a record that is acknowledged more than a
+  minute after its lock expired. ` + "`ackproxy report`" + ` includes both in its hold times.
 - If a slow member gets its own expired records again, its acknowledgement counts as late. Its hold time counts from the new
-  delivery, as for the broker.
+  delivery, as the broker's lock does.
 - Transaction markers do not count, as far as the proxy [sees them](audit.md#deliveries-and-locks). Only the age of the
   oldest held record includes a marker, until the client reports it or its lock ends.
 
 ## All metrics
 
-| metric | labels | meaning |
+| Metric | Labels | Meaning |
 |---|---|---|
 `
 

@@ -76,7 +76,7 @@ func TestBuiltinProblems(t *testing.T) {
 		}
 	}
 	file = clitest.ConfigFile(t, "policies: [{name: more, builtin: audit, config: {sinks: [{type: stdout}]}}]\n")
-	want = file + ":1:58: policies[0].config.sinks[0]: two sinks write to stdout (give each a place of its own)\n"
+	want = file + ":1:58: policies[0].config.sinks[0]: two sinks write to stdout (give each sink its own destination)\n"
 	if r := clitest.InProcess(t, "validate", "-c", file); r.Status != 2 || r.Out != want {
 		t.Errorf("status %d\n%s\nwant\n%s", r.Status, r.Out, want)
 	}
@@ -88,7 +88,7 @@ func TestNoPayloads(t *testing.T) {
 		"(set keep_records or source)\n"
 	assumedLimits := func(place string) string {
 		return "warning: " + place + ": policies[0].config.source: is missing, and cluster shares no address with the upstream. " + config.AssumedLimits +
-			" (write source: {} for the upstream, with sasl if that needs it, or set kafka_client)\n"
+			" (write source: {} for the upstream, with sasl if the upstream requires it, or set kafka_client)\n"
 	}
 	for source, want := range map[string]string{"": warning, ", source: {bootstrap: [\"k:1\"]}": ""} {
 		file := clitest.ConfigFile(t, "protocol: {keep_records: 0}\npolicies: [{name: dead, builtin: dlq, config: {cluster: {bootstrap: [\"k:1\"]}"+source+"}}]\n")

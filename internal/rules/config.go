@@ -11,7 +11,7 @@ const maxRules = 256 // each has its own metric series
 // Config is the configuration of the policy.
 type Config struct {
 	File  string `yaml:"file" expand:"path" help:"YAML file with the key rules; it is read again when it changes"`
-	Rules []Rule `yaml:"rules" default:"" help:"the rules, here or in the file; the first that matches a record decides, and all that match a fetch apply"`
+	Rules []Rule `yaml:"rules" default:"" help:"the rules, here or in the file; the first rule that matches a record decides, and all rules that match a fetch apply"`
 }
 
 // ParseConfig reads the configuration, but not its file. The result is usable only if there are no mistakes.

@@ -112,7 +112,7 @@ func TestReload(t *testing.T) {
 				t.Errorf("%.30q: %s, broken %v, %d sets", step.text, got, r.rules.broken.Load(), len(sets))
 			}
 		}
-		if n := r.log.count("the earlier rules stay in force"); n != 4 {
+		if n := r.log.count("the previous rules stay active"); n != 4 {
 			t.Errorf("%d warnings for 4 unusable files", n)
 		}
 	})

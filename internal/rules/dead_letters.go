@@ -25,10 +25,10 @@ func WarnOfLosses(rules []Rule, letters Letters, m *settings.Mistakes) {
 		switch {
 		case r.DryRun || r.Expired():
 		case r.Do.Change == "reject" && !letters.OnReject:
-			m.Warn(key, "the records that the rule "+r.Name+" rejects are lost: the broker gives them up, and no policy dlq writes their dead letters",
+			m.Warn(key, "the records that the rule "+r.Name+" rejects are lost: the broker archives them, and no dlq policy writes their dead letters",
 				"add dlq for Rejects; if the proxy has it already, check with its configuration: -c FILE")
 		case r.retries() && letters.OnReject && letters.ToInfer != "":
-			m.Warn(key, "a record that the rule "+r.Name+" retries is lost without a dead letter if its member dies in the last delivery",
+			m.Warn(key, "a record that the rule "+r.Name+" retries is lost without a dead letter if its member dies during the last delivery attempt",
 				letters.ToInfer)
 		}
 	}

@@ -18,7 +18,7 @@ func TestMistakesInRulesForFetches(t *testing.T) {
 	for rule, want := range map[string]string{
 		`match: {type: fetch}, do: {pause: true}`:                       "has no group",
 		`match: {group: [], type: fetch}, do: {pause: true}`:            "has no group",
-		`match: {group: g, type: [fetch, reject]}, do: {pause: true}`:   "beside another type",
+		`match: {group: g, type: [fetch, reject]}, do: {pause: true}`:   "combined with another type",
 		fetch + `, topic: t}, do: {pause: true}`:                        "one limit for all its topics",
 		fetch + `, partitions: 0}, do: {pause: true}`:                   "cannot select records",
 		fetch + `, offsets: 1}, do: {pause: true}`:                      "cannot select records",

@@ -16,7 +16,7 @@ const MaxFile = 1 << 20
 
 const mostReads = 100
 
-var errChanging = errors.New("another program keeps writing it")
+var errChanging = errors.New("another process keeps writing it")
 
 // ReadFile returns the text of a file of rules.
 func ReadFile(path string) ([]byte, error) {

@@ -100,7 +100,7 @@ func (p *Policy) reload(file, ended snapshot, announce func(*Set)) {
 	wasBroken := p.broken.Swap(err != nil)
 	switch {
 	case err != nil:
-		log.Warn().Err(err).Msg("the file of rules cannot be used: the earlier rules stay in force, and a proxy that has never had them will not start")
+		log.Warn().Err(err).Msg("the file of rules cannot be used: the previous rules stay active, but a proxy without a saved copy of them will not start")
 	case set.SHA256 != p.set.Load().SHA256:
 		for _, warning := range warnings {
 			log.Warn().Msg(warning.Error())
@@ -113,7 +113,7 @@ func (p *Policy) reload(file, ended snapshot, announce func(*Set)) {
 		p.endedFile = ended
 		p.use(set)
 	case wasBroken:
-		log.Info().Msg("the file of rules can be used again, and has the rules that are in force")
+		log.Info().Msg("the file of rules can be used again, and contains the active rules")
 	}
 }
 

@@ -16,7 +16,7 @@ type Rate float64
 
 // UnmarshalText reads 3, 0.5 or 1/60.
 func (r *Rate) UnmarshalText(b []byte) error {
-	const hint = "write records a second, such as 3, 0.5 or 1/60"
+	const hint = "write records per second, such as 3, 0.5 or 1/60"
 	top, bottom, fraction := strings.Cut(string(b), "/")
 	if !fraction {
 		bottom = "1"

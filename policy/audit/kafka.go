@@ -31,8 +31,8 @@ type (
 // Create says how a Kafka sink creates its topics. Zero values mean the defaults.
 type Create struct {
 	Partitions        int32         `yaml:"partitions" default:"12" min:"1" max:"10000" help:"partitions of the topic; the index gets two more"`
-	ReplicationFactor int16         `yaml:"replication_factor" min:"-1" max:"32767" help:"replicas of each partition; 0 or -1 takes the brokers' default. If not set, at least 3, or one on each broker of a smaller cluster"`
-	Retention         time.Duration `yaml:"retention" default:"7d" min:"1m" help:"how long Kafka keeps the lines; the index is kept one day longer"`
+	ReplicationFactor int16         `yaml:"replication_factor" min:"-1" max:"32767" help:"replication factor; 0 or -1 uses the brokers' default. If not set, at least 3, or one replica per broker in a smaller cluster"`
+	Retention         time.Duration `yaml:"retention" default:"7d" min:"1m" help:"how long Kafka keeps the audit events; the index is kept one day longer"`
 }
 
 // noteWritten tells what the user has written under create from what was left out.

@@ -15,7 +15,7 @@ const reportEvery = 10 * time.Second
 
 // ErrHandled matches an error for Config.OnError that the log has dealt with, such as a file that somebody has removed.
 // Lines are still being written.
-var ErrHandled = errors.New("the audit log goes on")
+var ErrHandled = errors.New("the audit log continues")
 
 type handled struct{ error }
 

@@ -15,7 +15,7 @@ import (
 // file:PATH, kafka:TOPIC or none.
 type Sink struct {
 	Type string    `yaml:"type" one:"stdout,file,kafka" help:"where to write: standard output, a file or a Kafka topic"`
-	Path string    `yaml:"path" expand:"path" help:"path of the file, for type file; lines are appended, and a new file gets mode 0640"`
+	Path string    `yaml:"path" expand:"path" help:"path of the file, for type file; events are appended, and a new file gets mode 0640"`
 	W    io.Writer // for the type Writer, in tests and in the demo; gets whole lines, in one call at a time, and is never closed
 
 	Rotate *Rotate `yaml:"rotate" help:"for type file: rotate, compress and expire the file; {} takes the defaults"`
@@ -23,8 +23,8 @@ type Sink struct {
 	Topic        string        `yaml:"topic" expand:"text" help:"the topic, for type kafka; its index is TOPIC.index"`
 	Cluster      *Cluster      `yaml:"cluster" help:"for type kafka: the cluster and the credentials; the default is the upstream cluster"`
 	Create       *Create       `yaml:"create" help:"for type kafka: how topics that are missing are created"`
-	Linger       time.Duration `yaml:"linger" help:"for type kafka: how long lines are collected before they are sent, at most 3s; 1s if not set"`
-	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last lines when it stops; if not set, the rest of drain.grace_period, or 5s without one. If state.dir keeps the lines, those 5s count from the start of a send that hangs, and end once the brokers say that the topic cannot be written"`
+	Linger       time.Duration `yaml:"linger" help:"for type kafka: how long events are batched before they are sent, at most 3s; 1s if not set"`
+	FlushTimeout time.Duration `yaml:"flush_timeout" help:"for type kafka: how long ackproxy tries to send the last events at shutdown. The default is the rest of drain.grace_period, or 5s if that is not set. If the events are safe in state.dir, the 5s count from the start of a hanging send, and end early once the brokers report that the topic cannot be written"`
 
 	defaultRetention bool // the user has not chosen Create.Retention, so a cluster may refuse it
 }
@@ -105,9 +105,9 @@ func CheckSinks(sinks []Sink) error {
 		switch {
 		case err != nil:
 		case s.Type == None && len(sinks) > 1:
-			err = settings.Bad("give none alone, or leave it out", "none stands beside other sinks")
+			err = settings.Bad("give none alone, or leave it out", "none cannot be combined with other sinks")
 		case s.Type != Writer && taken[s.String()]:
-			err = settings.Bad("give each a place of its own", "two sinks write to %s", s)
+			err = settings.Bad("give each sink its own destination", "two sinks write to %s", s)
 		}
 		if taken[s.String()] = true; err != nil {
 			wrong = append(wrong, settings.Below(fmt.Sprintf("[%d]", i), err))

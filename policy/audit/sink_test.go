@@ -338,7 +338,7 @@ func TestDiskFull(t *testing.T) {
 		t.Fatalf("reports: %v; want the full disk, at most %d reminders, and the recovery", reports, reminders)
 	}
 	recovery := reports[len(reports)-1]
-	if !errors.Is(recovery, ErrHandled) || !strings.Contains(recovery.Error(), fmt.Sprintf("works again, and no line waits (%d events lost", lost)) {
+	if !errors.Is(recovery, ErrHandled) || !strings.Contains(recovery.Error(), fmt.Sprintf("works again, and its backlog is empty (%d events lost", lost)) {
 		t.Errorf("the recovery: %v", recovery)
 	}
 }

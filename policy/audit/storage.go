@@ -61,7 +61,7 @@ func openStorage(cfg Config, r *reporter) (*storage, error) {
 	if s.required {
 		return nil, fmt.Errorf("audit journal: %w", err)
 	}
-	s.report(fmt.Errorf("%w; the log goes on without a journal, so a crash loses its last lines", err))
+	s.report(fmt.Errorf("%w; the audit log continues without a journal, so a crash loses its last events", err))
 	return &storage{broken: mode != IntentsOff, leftovers: new(journal.Leftovers), report: s.report}, nil
 }
 
@@ -97,7 +97,7 @@ func (s *storage) open(dir *journal.Dir, cfg Config) (err error) {
 	if _, newer := errors.AsType[*journal.VersionError](err); newer || err != nil && s.required {
 		return err
 	} else if err != nil { // a full disk may have room later
-		s.report(fmt.Errorf("%w; the log goes on without a journal until that is repaired, so a crash loses its last lines", err))
+		s.report(fmt.Errorf("%w; the audit log continues without a journal until that is repaired, so a crash loses its last events", err))
 	}
 	s.leftovers, err = dir.Leftovers()
 	if err == nil && !off && cfg.Digest.Every > 0 {
@@ -120,7 +120,7 @@ func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now 
 		return j, fmt.Errorf("audit journal: %w", err)
 	}
 	if err != nil && s.dir.IsOpen() { // otherwise open has reported it
-		s.report(fmt.Errorf("%w; until that is repaired, a crash loses the last lines", err))
+		s.report(fmt.Errorf("%w; until that is repaired, a crash loses the last audit events", err))
 	}
 	return j, nil
 }

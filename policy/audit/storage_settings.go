@@ -12,11 +12,11 @@ import (
 // Rotate says when a file sink starts a new file, and how long it keeps the old ones.
 type Rotate struct {
 	MaxBytes int64         `yaml:"max_bytes" default:"100MiB" help:"start a new file at this size; 0: never"`
-	Every    time.Duration `yaml:"every" default:"1d" help:"start a new file with the first line of each such period, in UTC; 0s: never"`
+	Every    time.Duration `yaml:"every" default:"1d" help:"start a new file with the first event of each such period, in UTC; 0s: never"`
 	MaxAge   time.Duration `yaml:"max_age" default:"0s" help:"remove old files after this time, rounded up to whole days; 0s keeps them"`
-	MaxFiles int           `yaml:"max_files" default:"0" min:"0" help:"keep at most so many old files; 0 keeps all"`
-	Compress string        `yaml:"compress" default:"zstd" one:"zstd,gzip,none" help:"how old files are compressed; the newest stays plain, for log shippers"`
-	MaxTotal int64         `yaml:"max_total" default:"0" help:"remove the oldest files so that all together stay below this size, at least 1MiB; a file then has at most an eighth of it; 0 keeps all"`
+	MaxFiles int           `yaml:"max_files" default:"0" min:"0" help:"keep at most this many old files; 0 keeps all"`
+	Compress string        `yaml:"compress" default:"zstd" one:"zstd,gzip,none" help:"how old files are compressed; the newest stays uncompressed, for log shippers"`
+	MaxTotal int64         `yaml:"max_total" default:"0" help:"delete the oldest files to keep the total size below this limit, which must be at least 1MiB; each file is then limited to an eighth of the total; 0 keeps all files"`
 }
 
 // The values of Journal.Intents.
@@ -28,13 +28,13 @@ const (
 
 // Journal has the settings of the journal. Zero values mean the defaults.
 type Journal struct {
-	MaxBytes int64  `yaml:"max_bytes" default:"32MiB" min:"1MiB" help:"size of the journal in state.dir: a quarter for intents, the rest for lines that wait for a sink"`
-	Intents  string `yaml:"intents" default:"best_effort" one:"best_effort,required,off" help:"journal each acknowledgement before the broker gets it, so that it has a line after a crash; if that fails, best_effort forwards it and required withholds it"`
+	MaxBytes int64  `yaml:"max_bytes" default:"32MiB" min:"1MiB" help:"size of the journal in state.dir: a quarter for write-ahead entries (intents), the rest for the backlogs of the sinks"`
+	Intents  string `yaml:"intents" default:"best_effort" one:"best_effort,required,off" help:"write each acknowledgement to the journal before forwarding it, so that it is logged even after a crash; if the write fails, best_effort forwards the acknowledgement and required withholds it"`
 }
 
 // Digest has the settings for digests. The zero value writes none.
 type Digest struct {
-	Every   time.Duration `yaml:"every" default:"1m" help:"longest time until a line is covered by a digest, for ackproxy audit verify; 0s writes no digests"`
+	Every   time.Duration `yaml:"every" default:"1m" help:"longest time until an audit event is covered by a digest, for ackproxy audit verify; 0s writes no digests"`
 	KeyFile string        `yaml:"key_file" expand:"path" help:"PEM file with an Ed25519 private key that signs the digests; it is read at the start"`
 }
 

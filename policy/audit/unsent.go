@@ -32,7 +32,7 @@ func (a *Auditor) CopyUnsent(stdout io.Writer) {
 			c.running.Go(func() {
 				err := kafka.CopyUnsent(stdout, c.inEnvelopes, o.cursor, c.closing, c.ended)
 				if err != nil {
-					a.reporter.report(&SinkError{o.config.Name, fmt.Errorf("unsent lines cannot be copied: %w", err)})
+					a.reporter.report(&SinkError{o.config.Name, fmt.Errorf("unsent audit events cannot be copied: %w", err)})
 				}
 				o.copied.Store(err == nil)
 			})

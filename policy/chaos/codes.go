@@ -117,9 +117,9 @@ func impossible(e errorCode, api API, phase Phase, whole bool) (problem, hint st
 	case api == ShareGroupHeartbeat && !whole:
 		return "a heartbeat has no acknowledgements", "write top_level_error instead of error"
 	case api == ShareGroupHeartbeat && phase == OnRequest:
-		return "a heartbeat that the broker never sees has no answer", "write phase: response, or do: {disconnect: true}"
+		return "a heartbeat that the broker never sees has no response", "write phase: response, or do: {disconnect: true}"
 	case !api.share() && !known:
-		return "ackproxy cannot put an error into an answer to " + api.String(), "write delay or disconnect"
+		return "ackproxy cannot put an error into a response to " + api.String(), "write delay or disconnect"
 	case e.name == t.success:
 		return "a rule cannot fake success, and clients take " + e.name + " for success", "write another error"
 	}
@@ -137,9 +137,9 @@ func illegal(e errorCode, api API, phase Phase, whole bool) (problem, hint strin
 	case t.sends(e, phase):
 		return "", ""
 	case t.sends(e, other):
-		return fmt.Sprintf("brokers answer %s to %s only in the phase %s", e.name, api, other), fmt.Sprintf("write phase: %s, or one of %s", other, possible)
+		return fmt.Sprintf("brokers return %s for %s only in the phase %s", e.name, api, other), fmt.Sprintf("write phase: %s, or one of %s", other, possible)
 	default:
-		return fmt.Sprintf("brokers are not known to answer %s to %s", e.name, api), "write one of " + possible
+		return fmt.Sprintf("brokers are not known to return %s for %s", e.name, api), "write one of " + possible
 	}
 }
 
@@ -158,9 +158,9 @@ func illegalForShare(e errorCode, api API, phase Phase, whole bool) (problem, hi
 	case i < 0 && api != ShareGroupHeartbeat && isFetchError(e):
 		return e.name + " is an error for the fetch of a partition, not for acknowledgements or a whole request", "write fetch_error, or one of " + choices(api, at)
 	case i < 0 || api != ShareGroupHeartbeat && legal[i].where == heartbeat || at == heartbeat && legal[i].where&heartbeat == 0:
-		return fmt.Sprintf("brokers never answer %s to %s: %s", e.name, api, about(e.code)), "write one of " + choices(api, at)
+		return fmt.Sprintf("brokers never return %s for %s: %s", e.name, api, about(e.code)), "write one of " + choices(api, at)
 	case legal[i].where&fetchOnly != 0 && api != ShareFetch:
-		return e.name + " is only an answer to ShareFetch, which opens sessions", "write match: {api: ShareFetch}"
+		return e.name + " is returned only for ShareFetch, which opens sessions", "write match: {api: ShareFetch}"
 	case legal[i].where&at != 0:
 		return "", ""
 	case legal[i].where&place(phase, !whole) != 0 && whole:
@@ -168,7 +168,7 @@ func illegalForShare(e errorCode, api API, phase Phase, whole bool) (problem, hi
 	case legal[i].where&place(phase, !whole) != 0:
 		return e.name + " is an error for a whole request, not for a partition", "write top_level_error instead of error"
 	case phase == OnResponse:
-		return "a broker that answers " + e.name + " has not applied the request", "write phase: request, or one of " + choices(api, at)
+		return "a broker that returns " + e.name + " has not applied the request", "write phase: request, or one of " + choices(api, at)
 	}
 	return e.name + " means that the broker failed while it handled the request", "write phase: response, or one of " + choices(api, at)
 }

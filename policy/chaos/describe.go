@@ -35,7 +35,7 @@ func (s *Scenario) idleRules(proxy Protect) (warnings []string) {
 	for i := range s.Rules {
 		r := &s.Rules[i]
 		if slices.Equal(r.Match.API, []API{ShareGroupHeartbeat}) && r.Match.Topic != nil { // from Narrow
-			warnings = append(warnings, fmt.Sprintf("the rule %s hits nothing, because a heartbeat has no topic", r.Name))
+			warnings = append(warnings, fmt.Sprintf("the rule %s can inject no fault, because a heartbeat has no topic", r.Name))
 			continue
 		}
 		for _, kind := range []struct {
@@ -54,7 +54,7 @@ func (s *Scenario) idleRules(proxy Protect) (warnings []string) {
 				return !slices.ContainsFunc(kind.protected, func(p pattern.Pattern) bool { return p.Match(string(target)) })
 			}
 			if !slices.ContainsFunc(targets, open) {
-				warnings = append(warnings, fmt.Sprintf("the rule %s hits nothing, because the %s %s is protected", r.Name, kind.name, match.List(targets, " and ")))
+				warnings = append(warnings, fmt.Sprintf("the rule %s can inject no fault, because the %s %s is protected", r.Name, kind.name, match.List(targets, " and ")))
 				break
 			}
 		}

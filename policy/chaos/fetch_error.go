@@ -46,7 +46,7 @@ func (r *Rule) validateFetchError(m *settings.Mistakes, key string) {
 	case match.Offsets != nil || match.Type != nil || match.DeliveryCount != nil:
 		m.Add(key+".match", "a fetch names no records", "remove offsets, type and delivery_count")
 	case r.Do.Delay > 0 || r.Do.Jitter > 0:
-		m.Add(key+".do", "a delay does not go with fetch_error", "write a second rule for the delay")
+		m.Add(key+".do", "a delay cannot be combined with fetch_error", "write a second rule for the delay")
 	case problem != "" && !r.Do.Force:
 		m.Add(key+".do.fetch_error", problem, "write one of "+strings.Join(fetchErrors, ", ")+"; force: true allows it anyway")
 	}

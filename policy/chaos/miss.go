@@ -21,7 +21,7 @@ var missTexts = [...]string{
 	otherClient:       "requests came only from other groups or clients",
 	noAcknowledgement: "the consumer has sent requests, but no acknowledgement, since the rule was armed",
 	otherTarget:       "no request had the topic, partition, offset, type or other content that the rule names",
-	earlierRule:       "an earlier rule has struck the requests",
+	earlierRule:       "an earlier rule has already injected a fault into the requests",
 	isProtected:       "the requests concerned a protected group, topic or principal",
 	otherDelivery:     "the records were not known to be at their first delivery, or at the one in match.delivery_count",
 	holdsOthers:       "the consumer held records that are protected, or not at their first delivery or the one in match.delivery_count",

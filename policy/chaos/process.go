@@ -9,11 +9,11 @@ import (
 // ProcessFault is a fault of a consumer's process. Only a trial has such faults, because it starts the process.
 type ProcessFault struct {
 	Name  string        `yaml:"name" help:"name of the fault in the result"`
-	Do    ProcessAction `yaml:"do" default:"kill" one:"kill,terminate,freeze" help:"SIGKILL or SIGTERM, then a new start; or SIGSTOP until the locks have expired"`
-	After ProcessEvent  `yaml:"after" default:"delivery" one:"delivery,acknowledgement,work" help:"while the consumer holds a batch; when the broker has applied an Accept, before the consumer gets the answer; or at a seeded moment of the work on a record"`
+	Do    ProcessAction `yaml:"do" default:"kill" one:"kill,terminate,freeze" help:"kill and terminate: SIGKILL or SIGTERM, then a restart; freeze: SIGSTOP until the locks have expired"`
+	After ProcessEvent  `yaml:"after" default:"delivery" one:"delivery,acknowledgement,work" help:"when the fault is injected. delivery: while the consumer holds a batch; acknowledgement: after the broker has applied an Accept, before the consumer gets the response; work: at a seeded moment while the consumer processes a record"`
 	Nth   int           `yaml:"nth" default:"1" min:"1" help:"the nth such event since the previous fault"`
 	Grace time.Duration `yaml:"grace" default:"30s" min:"1ms" max:"10m" help:"how long the consumer may take to stop after terminate"`
-	Times int           `yaml:"times" default:"1" min:"1" max:"100" help:"how often the fault strikes; with after: work, the moments are spread over the work on a record"`
+	Times int           `yaml:"times" default:"1" min:"1" max:"100" help:"how many times the fault is injected; with after: work, the moments are spread over the processing of a record"`
 }
 
 // ProcessAction is what happens to a process.

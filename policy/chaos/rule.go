@@ -15,7 +15,7 @@ type Rule struct {
 	Name  string `yaml:"name" help:"name of the rule in the audit log"`
 	Match Match  `yaml:"match"`
 	When  When   `yaml:"when"`
-	Phase Phase  `yaml:"phase" default:"request" one:"request,response" help:"request: the broker never sees the request; response: the broker applies the request, and the client gets another answer"`
+	Phase Phase  `yaml:"phase" default:"request" one:"request,response" help:"request: the broker never sees the request; response: the broker applies the request, and the client gets a different response"`
 	Do    Do     `yaml:"do"`
 }
 
@@ -34,18 +34,18 @@ func (p Phase) String() string { return [...]string{"request", "response"}[p] }
 // Match selects what a rule strikes. Fields that are not set match everything. If a field has several values, one of
 // them must match.
 type Match struct {
-	API              []API             `yaml:"api" single:"ok" help:"Kafka's names, as in ShareGroupHeartbeat or Produce; the default is ShareFetch and ShareAcknowledge; most acknowledgements are part of a ShareFetch"`
+	API              []API             `yaml:"api" single:"ok" help:"Kafka API names, as in ShareGroupHeartbeat or Produce; the default is ShareFetch and ShareAcknowledge; most acknowledgements are part of a ShareFetch"`
 	Acknowledgements presence          `yaml:"acknowledgements" default:"any" one:"any,some,none" help:"requests with acknowledgements (some), without (none), or both (any)"`
 	Group            []pattern.Pattern `yaml:"group" single:"ok" help:"share groups; * matches any text"`
 	Topic            []pattern.Pattern `yaml:"topic" single:"ok" help:"names or ids of topics"`
-	Partitions       []int32           `yaml:"partitions" single:"ok" min:"0" help:"as in [0, 2]"`
-	Offsets          *match.Offsets    `yaml:"offsets" help:"as in 1000..2000, both included"`
+	Partitions       []int32           `yaml:"partitions" single:"ok" min:"0" help:"partitions, as in [0, 2]"`
+	Offsets          *match.Offsets    `yaml:"offsets" help:"offsets, as in 1000..2000; a range includes both ends"`
 	Type             []match.Type      `yaml:"type" single:"ok" one:"gap,accept,release,reject,renew" help:"types of acknowledgement"`
 	ClientID         []pattern.Pattern `yaml:"client_id" single:"ok" help:"client ids"`
 	Member           []pattern.Pattern `yaml:"member" single:"ok" help:"member ids"`
-	Principal        []pattern.Pattern `yaml:"principal" single:"ok" help:"as in User:alice"`
+	Principal        []pattern.Pattern `yaml:"principal" single:"ok" help:"authenticated users, as in User:alice"`
 	Source           []pattern.Network `yaml:"source" single:"ok" help:"IP addresses and networks of the client"`
-	DeliveryCount    *match.Counts     `yaml:"delivery_count" help:"2, 1..3 or any; the default is 1, because a record that fails again and again reaches its delivery limit"`
+	DeliveryCount    *match.Counts     `yaml:"delivery_count" help:"delivery attempts, as in 2, 1..3 or any; the default is 1, because a record that keeps failing reaches its delivery limit"`
 	Everything       bool              `yaml:"everything" help:"must be true in a rule that names no group, topic or client, because it affects everyone"`
 }
 
@@ -85,8 +85,8 @@ type When struct {
 	Nth         int     `yaml:"nth" min:"1" help:"only the nth time"`
 	Every       int     `yaml:"every" min:"1" help:"every nth time"`
 	First       int     `yaml:"first" min:"1" help:"the first n times"`
-	Probability chance  `yaml:"probability" help:"as in 0.05"`
-	Between     *period `yaml:"between" help:"as in 10s..5m, counted from the start of the scenario"`
+	Probability chance  `yaml:"probability" help:"probability of a fault, as in 0.05"`
+	Between     *period `yaml:"between" help:"time window, as in 10s..5m, counted from the start of the scenario"`
 	Times       int     `yaml:"times" min:"1" help:"at most this many faults"`
 }
 
@@ -95,11 +95,11 @@ type Do struct {
 	Error         errorCode     `yaml:"error" help:"name of the error for the acknowledgements of a partition; with other APIs, for a partition, topic or group"`
 	TopLevelError errorCode     `yaml:"top_level_error" help:"name of the error for the whole request"`
 	FetchError    errorCode     `yaml:"fetch_error" help:"name of the error for the fetch of a partition, in a ShareFetch; its acknowledgements keep their results"`
-	Delay         time.Duration `yaml:"delay" min:"0s" max:"1m" help:"hold the request or its answer, and everything after it on the connection; at most half of the remaining lock time"`
-	Jitter        time.Duration `yaml:"jitter" min:"0s" max:"1m" help:"add a random time up to this"`
-	Disconnect    bool          `yaml:"disconnect" help:"close the connection before the request is forwarded, or instead of the answer"`
+	Delay         time.Duration `yaml:"delay" min:"0s" max:"1m" help:"delay the request or its response, and everything after it on the connection; at most half of the remaining lock time"`
+	Jitter        time.Duration `yaml:"jitter" min:"0s" max:"1m" help:"add a random delay of up to this duration"`
+	Disconnect    bool          `yaml:"disconnect" help:"close the connection before the request is forwarded, or instead of sending the response"`
 	Hold          time.Duration `yaml:"hold" min:"1ms" max:"1m" help:"hold the request until this long after the locks of its records have expired"`
-	Cut           int           `yaml:"cut" min:"1" help:"close the connection after this many bytes of the answer"`
+	Cut           int           `yaml:"cut" min:"1" help:"close the connection after this many bytes of the response"`
 	NoAnswer      time.Duration `yaml:"no_answer" min:"1ms" max:"5m" help:"send nothing for this long, then close the connection"`
 	Force         bool          `yaml:"force" help:"allow an error that brokers do not send here, with a warning"`
 }
@@ -153,13 +153,13 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 		r.validateFetchError(m, key)
 		return
 	case d.Delay > 0 && len(faults) > 0 && d.Error.name == "" && d.TopLevelError.name == "":
-		m.Add(do+".delay", "a delay does not go with "+faults[0], "remove one of them")
+		m.Add(do+".delay", "a delay cannot be combined with "+faults[0], "remove one of them")
 	case d.Hold > 0 && r.Phase != OnRequest:
-		m.Add(do+".hold", "holding an answer has no effect on locks", "write phase: request")
+		m.Add(do+".hold", "holding a response has no effect on locks", "write phase: request")
 	case d.Hold > 0 && r.Match.Acknowledgements == none:
 		m.Add(do+".hold", "there is no lock to wait for", "write match: {acknowledgements: some}")
 	case (d.Cut > 0 || d.NoAnswer > 0) && r.Phase != OnResponse:
-		m.Add(do+"."+faults[0], "works only on answers", "write phase: response")
+		m.Add(do+"."+faults[0], "works only on responses", "write phase: response")
 	case d.Force && d.Error.name == "" && d.TopLevelError.name == "":
 		m.Add(do+".force", "there is no error to force", "remove it, or write error or top_level_error")
 	case d.Jitter > 0 && d.Delay == 0:

@@ -43,7 +43,7 @@ type Expect struct {
 	Duplicates int           `yaml:"duplicates" default:"-1" min:"-1" help:"how many records the consumer may process again; -1 means any number"`
 	Recovered  time.Duration `yaml:"recovered" default:"30s" min:"1ms" help:"everything must be settled this long after the last fault"`
 	Stall      time.Duration `yaml:"stall" default:"20s" min:"1ms" help:"longest time without progress while records are left"`
-	Rejected   int           `yaml:"rejected" default:"0" min:"-1" help:"how many records may be rejected or given up, besides poison records; -1 means any number"`
+	Rejected   int           `yaml:"rejected" default:"0" min:"-1" help:"how many records may be rejected or archived, besides poison records; -1 means any number"`
 }
 
 // maxRules limits the rules of a scenario, because each rule has its own metric series.

@@ -66,7 +66,7 @@ func (b *breakers) update(group string, one *breaker, now time.Time, n int) (ope
 func (b *breakers) tell(group string, open bool) {
 	text := "closed"
 	if open {
-		text = fmt.Sprintf("opened, because the group rejects more than %d records a second. Its rejects ", b.config.Rate)
+		text = fmt.Sprintf("opened, because the group rejects more than %d records per second. Its rejects ", b.config.Rate)
 		if b.config.Pass {
 			text += "pass without dead letters"
 		} else {

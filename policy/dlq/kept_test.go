@@ -42,7 +42,7 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 					t.Errorf("want one dead letter without payload, got %+v", v)
 				}
 			}
-			testkit.Eventually(t, "a notice", func() bool { return r.notices.has("without payload, as for orders/1/0") })
+			testkit.Eventually(t, "a notice", func() bool { return r.notices.has("without payload, for example for orders/1/0") })
 			if counts := r.policy.metrics.payloads; value(counts[letter.Unavailable]) != 1 || value(counts[letter.Full]) != 0 {
 				t.Errorf("%v unavailable, %v full", value(counts[letter.Unavailable]), value(counts[letter.Full]))
 			}

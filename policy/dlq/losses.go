@@ -46,6 +46,6 @@ func (p *Policy) countLoss(l loss) {
 	}
 	p.metrics.lostWithout.Add(lost)
 	if lost > 0 {
-		p.notices.Say("the broker has given up records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)
+		p.notices.Say("the broker has archived records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)
 	}
 }

@@ -208,7 +208,7 @@ func (k *checker) creatable(ctx context.Context, key, name, topic string) (denie
 	text := name + ": it could not be created: " + notices.Cause(err)
 	switch {
 	case ctx.Err() != nil:
-		k.add(key, name+": the controller has not answered whether it could be created", "if a broker has just failed, try again in a minute")
+		k.add(key, name+": the controller has not confirmed whether it could be created", "if a broker has just failed, try again in a minute")
 	case !errors.Is(err, kerr.TopicAuthorizationFailed):
 		k.add(key, text, "")
 	case name == topic:

@@ -152,7 +152,7 @@ func TestFetchFailsForNow(t *testing.T) {
 			if took := time.Since(began); took >= patientBudget {
 				t.Errorf("the decision took %v, its whole budget; want it to end with the chain's deadline of %v", took, r.limit)
 			}
-			if !r.notices.has("rejected records will be delivered again, as orders/1/0") {
+			if !r.notices.has("rejected records will be delivered again, for example orders/1/0") {
 				t.Error("no notice")
 			}
 		})

@@ -79,7 +79,7 @@ type risk struct {
 func (c *Config) risks(configs map[string]string) (all []risk) {
 	cleanup := configs["cleanup.policy"]
 	if strings.Contains(cleanup, "compact") {
-		all = append(all, risk{"cleanup.policy=" + cleanup + " keeps only the last dead letter of each key, and refuses those without a key",
+		all = append(all, risk{"cleanup.policy=" + cleanup + " keeps only the last dead letter of each key, and refuses dead letters without a key",
 			"set cleanup.policy=delete", true})
 	}
 	if configs["unclean.leader.election.enable"] == "true" {

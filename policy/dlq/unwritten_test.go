@@ -21,7 +21,7 @@ func TestLogSaysWhatBecomesOfRejects(t *testing.T) {
 	for _, want := range []string{
 		"dead letters cannot be written (UNKNOWN_TOPIC_OR_PARTITION), so rejected records are released",
 		"are withheld, which also holds up other records",
-		"the broker has given up records that have no dead letter",
+		"the broker has archived records that have no dead letter",
 	} {
 		testkit.Eventually(t, want, func() bool { return r.notices.has(want) })
 	}

@@ -104,7 +104,7 @@ func causeOf(err error) policy.Cause {
 
 // unwrittenEffects says what each choice of on_failure means for the operator.
 var unwrittenEffects = map[fate]string{
-	released:  "rejected records are released, and use up their deliveries",
+	released:  "rejected records are released, and lose their delivery attempts",
 	renewed:   "records that a policy would settle are renewed, and may block their partitions",
 	withheld:  "acknowledgements of their partitions are withheld, which also holds up other records",
 	forwarded: "rejected records are lost",

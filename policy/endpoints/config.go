@@ -33,7 +33,7 @@ type Rule struct {
 // Match selects the clients that a rule applies to. Fields that are not set match every client. If a field has several
 // values, one of them must match.
 type Match struct {
-	Principal []pattern.Pattern `yaml:"principal" single:"ok" help:"who has authenticated with SASL or mTLS, as in User:alice; \"\" matches unauthenticated clients"`
+	Principal []pattern.Pattern `yaml:"principal" single:"ok" help:"user authenticated with SASL or mTLS, as in User:alice; \"\" matches unauthenticated clients"`
 	Listener  []pattern.Pattern `yaml:"listener" single:"ok" help:"the proxy's listener that the client uses: bootstrap, or broker-2 for broker 2"`
 	Client    []pattern.Network `yaml:"client" single:"ok" help:"IP addresses and networks of the client"`
 	ClientID  []pattern.Pattern `yaml:"client_id" single:"ok" help:"client id"`

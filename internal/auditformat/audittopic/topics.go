@@ -30,7 +30,7 @@ var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,243}$`)
 // CheckName returns an error if Kafka would refuse the name of the log topic or of its index.
 func CheckName(topic string) error {
 	if !topicName.MatchString(topic) || topic == "." || topic == ".." {
-		return fmt.Errorf("%.60q is no topic name: it needs 1 to 243 letters, digits, dots, dashes or underscores", topic)
+		return fmt.Errorf("%.60q is not a valid topic name: it needs 1 to 243 letters, digits, dots, dashes or underscores", topic)
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func checkMessageSize(ctx context.Context, client *kgo.Client, topic string) (pr
 	switch {
 	case err != nil: // a user without DescribeConfigs cannot tell
 	case limit < smallestBatch:
-		problems = append(problems, fmt.Sprintf("the topic %s has max.message.bytes=%d, so it may refuse lines, which are then lost (set it to %d or more)", topic, limit, largestBatch))
+		problems = append(problems, fmt.Sprintf("the topic %s has max.message.bytes=%d, so it may refuse audit events, which are then lost (set it to %d or more)", topic, limit, largestBatch))
 	case limit < largestBatch:
 		notes = append(notes, fmt.Sprintf("the topic %s has max.message.bytes=%d, so a backlog is sent slowly, in small batches (set it to %d or more)", topic, limit, largestBatch))
 	}

@@ -187,7 +187,7 @@ func (t NewTopic) fallback(tooFew bool, expected int16, configs map[string]*stri
 	if lacks == nil {
 		return ""
 	}
-	return fmt.Sprintf("the topic %s is created without %s, because the cluster answers %v", t.Name, strings.Join(lacks, ", "), why)
+	return fmt.Sprintf("the topic %s is created without %s, because the cluster responded with %v", t.Name, strings.Join(lacks, ", "), why)
 }
 
 // ReplicaRisk says how the death of one broker would take a topic, or returns "". configs has the topic's settings, and may

@@ -316,12 +316,12 @@ var beginnings = map[Reason]struct {
 	level   zerolog.Level
 	message string
 }{
-	Easing:       {zerolog.InfoLevel, "a pause or a limit has ended, and slow start limits each fetch of the backlog to what fits the lock"},
-	HoldsRecords: {zerolog.InfoLevel, "a take-out has ended, but the member stays out until it holds no records: it might drop their acknowledgements as it joins"},
-	NotRejoined: {zerolog.WarnLevel, "a take-out has ended, but the member does not join its group again, and gets no records. Restart it: " +
+	Easing:       {zerolog.InfoLevel, "a pause or a limit has ended, and slow start limits the batch size so that the backlog is processed within the lock duration"},
+	HoldsRecords: {zerolog.InfoLevel, "a member removal has ended, but the member stays out of the group until it holds no records, because it might drop their acknowledgements when it rejoins"},
+	NotRejoined: {zerolog.WarnLevel, "a member removal has ended, but the member has not rejoined its group, and gets no records. Restart it: " +
 		"its client library must join after the error UNKNOWN_MEMBER_ID"},
-	Quota: {zerolog.WarnLevel, "a quota has throttled a capped fetch, whose records lose a delivery and wait for their lock. ackproxy now slows the member " +
-		"to about three quarters of the quota. Each fetch carries a whole batch of the producer, so raise the cap or the quota"},
+	Quota: {zerolog.WarnLevel, "a quota has throttled a fetch with a batch size limit, so its records lose a delivery attempt and wait for their locks to expire. ackproxy now slows the member " +
+		"to about three quarters of the quota. Each fetch transfers a whole producer batch, so raise the batch size limit or the quota"},
 }
 
 // log tells the operator of the limits that last. Failed policies and drains have log lines of their own.

@@ -15,18 +15,18 @@ import (
 type Event struct {
 	V      int    `json:"v"`    // the version of the format
 	Type   string `json:"type"` // the type of the event
-	ID     string `json:"id"`   // the id of the event; its lines share it
+	ID     string `json:"id"`   // the id of the event, shared by all of its lines
 	Stream struct {
-		ID          string `json:"id"`  // names the run of the proxy that wrote the line
-		Seq         uint64 `json:"seq"` // numbers the lines of that run
+		ID          string `json:"id"`  // identifies the run (one process, from start to exit) that wrote the line
+		Seq         uint64 `json:"seq"` // the sequence number of the line within that run
 		Part, Parts int    // set if an event needs several lines
 	} `json:"stream"`
 	Time struct {
 		Request time.Time  `json:"request"` // when ackproxy read the request
-		Reply   *time.Time `json:"reply"`   // when it saw the answer
-		LostAt  *time.Time `json:"lost_at"` // when it stopped waiting for the answer
+		Reply   *time.Time `json:"reply"`   // when ackproxy saw the response
+		LostAt  *time.Time `json:"lost_at"` // when ackproxy stopped waiting for the response
 		Event   *time.Time `json:"event"`   // the time of an event without a request
-		TookMs  *float64   `json:"took_ms"` // from the request to the answer
+		TookMs  *float64   `json:"took_ms"` // the time from the request to the response
 	} `json:"time"`
 	Proxy struct {
 		Instance, Version, Listener string // the proxy's name and release, and the listener that the client used
@@ -40,13 +40,13 @@ type Event struct {
 	Policy    []Action  `json:"policy"` // what policies did
 	Control   *Control  `json:"control"`
 	Requests  *Requests `json:"requests"`
-	Note      string    `json:"note"`      // a remark in words
+	Note      string    `json:"note"`      // a human-readable remark
 	Anomalies []string  `json:"anomalies"` // what looks wrong
 
 	// DeadLetters names the records of the partition that have dead letters. It is nil if no policy has named any in the
 	// whole request, and in logs from before the field existed. Use DeadLetter to read both kinds of log.
 	DeadLetters   []DeadLetters `json:"dead_letters"`   // the records that have dead letters
-	RecoveredFrom string        `json:"recovered_from"` // the killed run for which this run wrote the line
+	RecoveredFrom string        `json:"recovered_from"` // the killed run from whose journal this event was recovered
 }
 
 // Actor says who acknowledged.
@@ -79,8 +79,8 @@ type Target struct {
 type Request struct {
 	API           string `json:"api"`            // the name of the Kafka request
 	Carrier       string `json:"carrier"`        // "share_fetch", "share_acknowledge" or "txn_share_acknowledge"
-	APIKey        int16  `json:"api_key"`        // the number of the API
-	APIVersion    int16  `json:"api_version"`    // its version
+	APIKey        int16  `json:"api_key"`        // the API key
+	APIVersion    int16  `json:"api_version"`    // the API version
 	CorrelationID int32  `json:"correlation_id"` // identifies the request on its connection
 	Connection    string `json:"connection"`     // identifies the connection
 	SessionEpoch  *int32 `json:"session_epoch"`  // the epoch of the share session
@@ -93,20 +93,20 @@ type Request struct {
 		Field  string `json:"field"`
 	} `json:"problem"` // what is malformed
 	FrameBytes  int    `json:"frame_bytes"`  // the size of the request
-	FrameSHA256 string `json:"frame_sha256"` // its hash, if it is summarised or cannot be decoded
+	FrameSHA256 string `json:"frame_sha256"` // the hash of the request, if it is summarised or cannot be decoded
 }
 
 // Requests counts the requests of one client that got the same answer, from From to the time of the event. Without an
 // error, they are fetches that brought no records. An error concerns a partition only if Target.TopicID is set.
 type Requests struct {
 	API          string    `json:"api"`           // "ShareFetch", "ShareGroupHeartbeat" or "FindCoordinator"
-	From         time.Time `json:"from"`          // when the first of the answers came
-	Count        int64     `json:"count"`         // the number of answers
+	From         time.Time `json:"from"`          // when the first response arrived
+	Count        int64     `json:"count"`         // the number of responses
 	ErrorCode    int16     `json:"error_code"`    // the broker's error; absent for fetches without records
-	ErrorName    string    `json:"error_name"`    // its name, or "null" for an unknown code
-	ErrorMessage string    `json:"error_message"` // the text of the first, if it has one
+	ErrorName    string    `json:"error_name"`    // the name of the error, or "null" for an unknown code
+	ErrorMessage string    `json:"error_message"` // the error message of the first response, if any
 	Confirmed    bool      `json:"confirmed"`     // whether the broker has shown that the client may use the group
-	LongestMs    float64   `json:"longest_ms"`    // the longest time from a request to its answer
+	LongestMs    float64   `json:"longest_ms"`    // the longest time from a request to its response
 }
 
 // Ack says what was asked, and what of it was forwarded to the broker.
@@ -118,7 +118,7 @@ type Ack struct {
 	LockTimeoutMs int32     `json:"lock_timeout_ms"` // how long the broker locks records
 
 	Delivery        []Delivery `json:"delivery"`         // up to four known deliveries of these records
-	DeliveryOmitted int        `json:"delivery_omitted"` // counts the others
+	DeliveryOmitted int        `json:"delivery_omitted"` // the number of further deliveries that are not listed
 	Limit
 
 	Partitions  int               `json:"partitions"` // in "share.summary": the number of partitions
@@ -143,7 +143,7 @@ type Lease struct {
 
 // Limit is the delivery limit of the group, as the proxy knew it. Lines about first deliveries do not have it.
 type Limit struct {
-	DeliveryLimit int    `json:"delivery_limit"` // the group's limit, from the second delivery on
+	DeliveryLimit int    `json:"delivery_limit"` // the group's delivery limit, from the second delivery on
 	LimitSource   string `json:"limit_source"`   // "broker", "configured" or "assumed"
 }
 
@@ -230,13 +230,13 @@ type Range struct {
 // Verdict is the broker's answer. If the acknowledgement was not forwarded (state not_sent), it is what the client was
 // told.
 type Verdict struct {
-	State        string  `json:"state"`         // the broker's answer: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
-	Scope        string  `json:"scope"`         // "partition", or "request" if the broker refused all of it
-	AnsweredBy   string  `json:"answered_by"`   // "broker", "proxy", or "null" without an answer
+	State        string  `json:"state"`         // the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
+	Scope        string  `json:"scope"`         // "partition", or "request" if the broker refused the whole request
+	AnsweredBy   string  `json:"answered_by"`   // "broker", "proxy", or "null" if there was no response
 	ErrorCode    *int16  `json:"error_code"`    // the broker's error, or what the client got if nothing was sent
-	ErrorName    string  `json:"error_name"`    // its name
-	ErrorMessage *string `json:"error_message"` // its text
-	Reason       string  `json:"reason"`        // why the answer is not known, or why nothing was sent
+	ErrorName    string  `json:"error_name"`    // the name of the error
+	ErrorMessage *string `json:"error_message"` // the error message
+	Reason       string  `json:"reason"`        // why the response is not known, or why nothing was sent
 }
 
 // MayBeApplied reports whether the broker may have applied the acknowledgement. That is so if the broker accepted it,
@@ -255,32 +255,32 @@ func (v *Verdict) MayBeApplied() bool {
 
 // Control is the "control" object of an audit.control event. The fields after Lines are set in gap events only.
 type Control struct {
-	Kind            string            `json:"kind"`             // what the line reports
+	Kind            string            `json:"kind"`             // what the event reports
 	Previous        []Previous        `json:"previous"`         // in "start": how the earlier log of each sink ended
 	Policies        []Policy          `json:"policies"`         // in "start": the policies, in their order
 	RequestErrors   bool              `json:"request_errors"`   // in "start": the run counts errors in "share.requests"
-	EmptyFetches    bool              `json:"empty_fetches"`    // in "start": it also counts fetches without records
-	Reason          string            `json:"reason"`           // the cause, as of a "gap"
-	Sink            string            `json:"sink"`             // the sink that lacks the lines
+	EmptyFetches    bool              `json:"empty_fetches"`    // in "start": the run also counts fetches without records
+	Reason          string            `json:"reason"`           // the cause, for example of a "gap"
+	Sink            string            `json:"sink"`             // the sink that lacks the events
 	Connection      string            `json:"connection"`       // in "coverage": the connection that could not be read
 	Outcomes        uint64            `json:"outcomes"`         // in "missed": requests that did not reach the log
 	Scenario        string            `json:"scenario"`         // in "chaos_armed": the scenario
 	DryRun          bool              `json:"dry_run"`          // in "chaos_armed": whether it is a dry run
-	ForMs           int64             `json:"for_ms"`           // in "chaos_armed": for how long
+	ForMs           int64             `json:"for_ms"`           // in "chaos_armed": how long faults are injected
 	Lines           uint64            `json:"lines"`            // in "skipped": lines that a slow reader missed
 	Lost            map[string]uint64 `json:"lost"`             // in "gap": lost events by type
-	FirstSeq        uint64            `json:"first_seq"`        // the number of the first lost line
-	LastSeq         uint64            `json:"last_seq"`         // that of the last
+	FirstSeq        uint64            `json:"first_seq"`        // the sequence number of the first lost line
+	LastSeq         uint64            `json:"last_seq"`         // the sequence number of the last lost line
 	From            time.Time         `json:"from"`             // the time of the first lost event, or the start of an outage or a limit
-	To              time.Time         `json:"to"`               // that of the last, or the end of a limit
+	To              time.Time         `json:"to"`               // the time of the last lost event, or the end of a limit
 	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
-	GroupsTruncated bool              `json:"groups_truncated"` // whether there are more
+	GroupsTruncated bool              `json:"groups_truncated"` // whether more groups have lost events
 	Detail          string            `json:"detail"`           // what was wrong with the sink, the address that is unreachable, or the names of the "rules"
 
-	Limit   *FetchLimit     `json:"limit"`   // in "limited" and "limit_ended": what the fetches of a group may take
-	Members []LimitedMember `json:"members"` // there, too: up to 16 members that the limit has met within a minute
+	Limit   *FetchLimit     `json:"limit"`   // in "limited" and "limit_ended": the limit on the group's fetches
+	Members []LimitedMember `json:"members"` // in "limited" and "limit_ended": up to 16 members that the limit has applied to within a minute
 
-	Fetches *UnansweredFetches `json:"fetches"` // in "unanswered": fetches that may have taken records between "from" and "to"
+	Fetches *UnansweredFetches `json:"fetches"` // in "unanswered": fetches that may have acquired records between "from" and "to"
 }
 
 // UnansweredFetches counts fetches whose answer the proxy has not seen. Each may have used up a delivery of any waiting record.

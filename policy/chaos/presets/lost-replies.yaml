@@ -1,6 +1,6 @@
-# The broker applies acknowledgements, but the consumer gets an error or no answer. The records do not come
+# The broker applies acknowledgements, but the consumer gets an error or no response. The records do not come
 # again. A consumer that waits for them, or undoes its work, loses them.
-about: the broker applies acknowledgements, but the consumer gets an error or no answer
+about: the broker applies acknowledgements, but the consumer gets an error or no response
 rules:
   - name: told-otherwise
     match: {acknowledgements: some}

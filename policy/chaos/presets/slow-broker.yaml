@@ -1,6 +1,6 @@
 # Requests and answers take longer. ackproxy never delays a request for more than half of the time that is
 # left on its records' locks.
-about: requests and answers take longer
+about: requests and responses take longer
 rules:
   - name: slow-to-take
     match: {acknowledgements: some}

@@ -192,7 +192,7 @@ func TestInterruptedWhileTheCommitHasNoAnswer(t *testing.T) {
 		answer.ErrorCode = kerr.CoordinatorNotAvailable.Code
 		return answer, nil, true
 	})
-	if r, err := Run(ctx, Options{Client: opts, Topic: "dlq.orders"}); r.Done || !strings.Contains(fmt.Sprint(err), "may have returned") {
+	if r, err := Run(ctx, Options{Client: opts, Topic: "dlq.orders"}); r.Done || !strings.Contains(fmt.Sprint(err), "may have been replayed") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -79,7 +79,7 @@ func (r *run) adoptLegacyPositions(ctx context.Context, positions positions) err
 	}
 	err := r.client.ProduceSync(ctx, unsaved...).FirstErr()
 	if err = errors.Join(err, r.client.EndTransaction(context.WithoutCancel(ctx), kgo.TransactionEndTry(err == nil))); err != nil {
-		return fmt.Errorf("save the position in %s: %w", history.Topic, err)
+		return fmt.Errorf("save the offsets in %s: %w", history.Topic, err)
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (r *run) markCopies(ctx context.Context, target string, since time.Time) er
 		}, r.Scanning)
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		r.warn("an earlier redrive with other flags kept no history, so its records may be returned again: allow Read on the topic " + target)
+		r.warn("an earlier redrive with other flags kept no history, so its records may be replayed again: allow Read on the topic " + target)
 		return nil
 	}
 	return err

@@ -56,13 +56,13 @@ func (r *run) openHistory(ctx context.Context) error {
 		denied = kerr.TopicAuthorizationFailed
 	}
 	if r.historyDenied = denied != nil; r.historyDenied {
-		r.warn(fmt.Sprintf("only the position remembers what is returned, so a run with other flags, or after the position has expired, "+
-			"returns records again: allow Read, Write and Create on the topic %s (%v)", history.Topic, denied))
+		r.warn(fmt.Sprintf("only the committed offsets record what was replayed, so a run with other flags, or after these offsets have expired, "+
+			"replays records again: allow Read, Write and Create on the topic %s (%v)", history.Topic, denied))
 		return nil
 	}
 	configs, _ := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, history.Topic) // only for the warning
 	if cleanup := configs["cleanup.policy"]; cleanup != "" && !strings.Contains(cleanup, "compact") {
-		r.warn("the topic " + history.Topic + " forgets what was returned when its retention ends: set cleanup.policy=compact")
+		r.warn("the topic " + history.Topic + " forgets what was replayed when its retention ends: set cleanup.policy=compact")
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 	t.probed = map[int32]requestSizes{}
 	configs, err := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		r.warn("if " + name + " is compacted, returned records can replace newer values: allow DescribeConfigs on that topic to prevent it")
+		r.warn("if " + name + " is compacted, replayed records can replace newer values: allow DescribeConfigs on that topic to prevent it")
 	} else if err != nil {
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}

@@ -147,7 +147,7 @@ func (e *Edit) Apply(frame []byte, body int) ([]byte, error) {
 	}
 	edited := encode(frame[:body], e.fail(m))
 	if edited == nil {
-		return nil, errors.New("a field of the answer is too long")
+		return nil, errors.New("a field of the response is too long")
 	}
 	return edited, nil
 }

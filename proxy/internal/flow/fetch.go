@@ -226,7 +226,7 @@ func (c *Controller) warnIfIneffective(l *fetchlimit.Limit, f *Fetch, resp *Fetc
 	case f.Empty && records > 0:
 		problem = "this broker has delivered records to a fetch that asked for none, so the rule cannot hold them back"
 	case !l.Pause && resp.Version < frames.RecordLimitVersion && !resp.Broker.RecordLimit:
-		problem = "this broker lacks the mode record_limit (Kafka 4.2), so the rule can limit only whole batches of the producer"
+		problem = "this broker lacks the mode record_limit (Kafka 4.2), so the rule can limit only whole producer batches"
 	}
 	if problem != "" && !c.cfg.Quiet(resp.Broker.Addr, problem) {
 		c.cfg.Log.Warn().Str("rule", l.Rule).Str("upstream", resp.Broker.Addr).Msg(problem)

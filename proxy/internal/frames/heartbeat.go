@@ -14,7 +14,7 @@ func (m *Merge) failHeartbeat(frame []byte, body int, version int16) ([]byte, er
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
 	a.SetVersion(version)
 	if err := a.ReadFrom(frame[body:]); err != nil || !bytes.Equal(a.AppendTo(nil), frame[body:]) {
-		return nil, fmt.Errorf("merge the answer to a heartbeat: it does not read as one: %w", err)
+		return nil, fmt.Errorf("merge a heartbeat response: it cannot be decoded: %w", err)
 	}
 	if a.ErrorCode != 0 || m.top == nil {
 		return nil, nil

@@ -32,7 +32,7 @@ func LeaveGroup(frame []byte, body int) bool {
 func HideLeave(frame []byte, body int, version int16, member string, epoch int32) ([]byte, error) {
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
 	if err := readStrict(a, version, frame[body:]); err != nil {
-		return nil, fmt.Errorf("read the answer to a heartbeat: %w", err)
+		return nil, fmt.Errorf("read the response to a heartbeat: %w", err)
 	}
 	if a.ErrorCode != 0 && a.ErrorCode != kerr.UnknownMemberID.Code && a.ErrorCode != kerr.GroupIDNotFound.Code {
 		return nil, nil

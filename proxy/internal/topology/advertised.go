@@ -144,7 +144,7 @@ func (t *Topology) saveNodes() {
 	if !t.nodes.unsaved.Swap(true) {
 		t.cfg.Work.Go(func() {
 			if err := t.nodes.save(); err != nil {
-				t.cfg.Log.Error().Err(err).Msg("cannot write the state file: after a restart, new brokers are unknown until an answer names them")
+				t.cfg.Log.Error().Err(err).Msg("cannot write the state file: after a restart, new brokers are unknown until a response names them")
 			}
 		})
 	}

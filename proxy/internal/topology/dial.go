@@ -160,7 +160,7 @@ func (t *Topology) pingNow(ctx context.Context, addr string) error {
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return fmt.Errorf("%s does not answer a probe: %w", addr, ctx.Err())
+		return fmt.Errorf("%s does not respond to a probe: %w", addr, ctx.Err())
 	case failover.IsHangUp(err):
 		return fmt.Errorf("%s %w: %w", addr, errHangsUp, err)
 	}
@@ -213,7 +213,7 @@ func handshakeError(addr string, err error) error {
 
 func (t *Topology) logHealth(addr string, unreachable bool) {
 	if unreachable {
-		t.cfg.Log.Warn().Str("upstream", addr).Msg("a broker is silent: new connections to it are refused at once, until it answers a probe")
+		t.cfg.Log.Warn().Str("upstream", addr).Msg("a broker is silent: new connections to it are refused at once, until it responds to a probe")
 	} else {
 		t.cfg.Log.Info().Str("upstream", addr).Msg("the broker is no longer silent")
 	}

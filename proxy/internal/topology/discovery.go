@@ -56,9 +56,9 @@ func (d *discovery) route(id int32) (*Route, error) {
 	case t.answersMetadata.Load():
 		return nil, errors.New("the cluster does not list this broker")
 	case t.cfg.HostPattern == "":
-		return nil, errors.New("no answer has named this broker yet (set upstream.host_pattern or upstream.nodes)")
+		return nil, errors.New("no Metadata response has named this broker yet (set upstream.host_pattern or upstream.nodes)")
 	case t.listed.Load() != nil && !idInHostName(t.cfg.HostPattern):
-		return nil, errors.New("no answer has named this broker yet")
+		return nil, errors.New("no Metadata response has named this broker yet")
 	}
 	return d.byPattern(id)
 }

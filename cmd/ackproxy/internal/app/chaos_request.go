@@ -114,7 +114,7 @@ func (r *ArmRequest) UseError() (warnings []string, err error) {
 			problem = fmt.Sprintf("%s (%s)", m.All[0].Problem, m.All[0].Hint)
 		default:
 			if !fitsAcknowledgement {
-				warnings = []string{fmt.Sprintf("brokers never answer an acknowledgement with %s, so it goes to %s", r.Error, apis[0])}
+				warnings = []string{fmt.Sprintf("brokers never return %s for an acknowledgement, so it is injected into %s", r.Error, apis[0])}
 			}
 			r.Name = cmp.Or(r.Name, "error "+strings.ToUpper(r.Error))
 			r.Scenario = text

@@ -104,7 +104,7 @@ func (a *App) armChaos(w http.ResponseWriter, r *http.Request, times *atomic.Int
 		return
 	}
 	if a.draining.Load() {
-		http.Error(w, "ackproxy stops, and takes no new faults", http.StatusConflict)
+		http.Error(w, "ackproxy is shutting down, and accepts no new faults", http.StatusConflict)
 		return
 	}
 	before := a.chaos.Status()
@@ -150,7 +150,7 @@ func (a *App) awaitFault(w http.ResponseWriter, r *http.Request) {
 		case !s.Armed && (s.Rules == nil || r.FormValue("scenario") != "latest"): // the faults may be those of an earlier test
 			http.Error(w, strings.TrimSuffix("nothing is armed: "+s.Ended, ": "), http.StatusConflict)
 		case s.DryRun:
-			http.Error(w, "nothing struck: the scenario is armed as a dry run", http.StatusConflict)
+			http.Error(w, "no fault was injected: the scenario is a dry run", http.StatusConflict)
 		case missing == "":
 			writeStatus(w, s)
 		case s.Armed && time.Now().Before(deadline):
@@ -169,10 +169,10 @@ func missingFaults(rules []chaos.Count, only string) string {
 	if only != "" && !slices.ContainsFunc(rules, func(c chaos.Count) bool { return c.Rule == only }) {
 		return "the scenario has no such rule"
 	}
-	title, reasons := "nothing struck", ""
+	title, reasons := "no fault was injected", ""
 	for _, c := range rules {
 		if c.Struck > 0 {
-			title = "not every rule struck in full"
+			title = "not every fault was injected in full"
 		}
 		if c.Struck <= c.Shortened && cmp.Or(only, c.Rule) == c.Rule {
 			why := cmp.Or(c.WhyNone, "each delay was cut to half of the remaining lock (use a longer lock, as with --lock, or the fault hold)")

@@ -22,7 +22,7 @@ func warnEndpoints(p *config.Policy, c *config.Config) error {
 	for i, r := range parsed.Rules {
 		if dependsOnListener(r.Match.Listener) {
 			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d].match.listener", i),
-				Problem: "a client asks for addresses on all listeners, and loses those of this rule on the others", Hint: "remove listener, and match by client, principal or client_id"})
+				Problem: "a client requests metadata on all listeners, and the other listeners do not give it this rule's addresses", Hint: "remove listener, and match by client, principal or client_id"})
 		}
 		if c.Listen.Mode == config.ModeSNI {
 			all = append(all, &policy.ConfigError{Key: fmt.Sprintf("rules[%d]", i), Problem: "the mode sni refuses every name but broker-ID." + string(c.Listen.SNI.Domain),

@@ -89,7 +89,7 @@ func (q *LogQueue) Close() {
 func (q *LogQueue) addDroppedMetric(add promauto.Factory) {
 	add.NewCounterFunc(prometheus.CounterOpts{
 		Name: "ackproxy_log_lines_dropped_total",
-		Help: "Lines of ackproxy's own log that standard error did not take. The audit log is not affected.",
+		Help: "Lines of ackproxy's own log that were dropped because standard error was blocked. The audit log is not affected.",
 	}, func() float64 {
 		if q == nil {
 			return 0

@@ -52,11 +52,11 @@ func (a *App) Announce() {
 			Msg(fmt.Sprintf("listening on %s for %s", l.Addr, leadsTo(l.Name)))
 	}
 	if sni := a.config.Listen.ProxySNI(); sni != nil {
-		a.log.Info().Msg(fmt.Sprintf("all brokers share this port: clients start at %s, and are told broker-ID.%s", sni.BootstrapHost(), sni.Domain))
+		a.log.Info().Msg(fmt.Sprintf("all brokers share this port: clients bootstrap from %s, and brokers are advertised as broker-ID.%s", sni.BootstrapHost(), sni.Domain))
 	}
 	if a.admin != nil {
 		a.log.Info().Str("listener", "admin").Str("address", a.admin.listener.Addr().String()).Str("events_for", a.config.Admin.ReadableFrom).
-			Msg("listening for the live page, /livez, /readyz, /metrics and /events")
+			Msg("listening for the web UI, /livez, /readyz, /metrics and /events")
 	}
 	if t := a.config.Upstream.TLS; t.Enabled {
 		a.log.Info().Msg("connections to brokers use TLS; brokers see " + identity(&t))
@@ -67,7 +67,7 @@ func (a *App) Announce() {
 	a.announceHistory()
 	c := coverage(a.config)
 	a.log.Info().Str("audited", c.audited).Str("armed", c.armed).Str("hidden", c.hidden).Str("passed", c.passed).
-		Str("version", buildinfo.ReadVersion().Version).Msg("what is audited, armed, hidden and passed")
+		Str("version", buildinfo.ReadVersion().Version).Msg("Kafka APIs that this proxy audits, hides from clients or forwards unchanged")
 }
 
 // reportWaitingLetters names the spools that a stop leaves behind. A replica that is scaled down does not come back.
@@ -106,14 +106,14 @@ func coverage(c config.Config) seen {
 	txn := c.Protocol.TxnShareAcknowledge
 	name := fmt.Sprintf("TxnShareAcknowledge as key %d", txn.APIKey)
 	s := seen{
-		audited: "ShareFetch, ShareAcknowledge, AddRaftVoter, and TxnShareAcknowledge if armed; to " + sinkNames(c.Audit.Sinks),
-		passed:  "everything else unchanged, except broker addresses in answers",
+		audited: "ShareFetch, ShareAcknowledge, AddRaftVoter, and TxnShareAcknowledge if enabled; to " + sinkNames(c.Audit.Sinks),
+		passed:  "everything else unchanged, except broker addresses in responses",
 	}
 	switch txn.Arm {
 	case "always":
 		s.armed = name + ", always (for tests only)"
 	case "never":
-		s.armed = "nothing: TxnShareAcknowledge is never armed"
+		s.armed = "nothing: TxnShareAcknowledge is disabled"
 	default:
 		s.armed = name + ", if a broker lists the key and has share.version 3 or later"
 	}
@@ -133,7 +133,7 @@ func hiddenKeys(c config.Config) string {
 		keys = append(keys, "key 95")
 	}
 	if int16(txn.APIKey) != codec.KeyAddRaftVoter && txn.Arm != "always" {
-		keys = append(keys, fmt.Sprintf("key %d unless armed", txn.APIKey))
+		keys = append(keys, fmt.Sprintf("key %d unless enabled", txn.APIKey))
 	}
 	if c.Protocol.UnknownAPIs == config.UnknownHide {
 		keys = append(keys, "other APIs that this version does not know")

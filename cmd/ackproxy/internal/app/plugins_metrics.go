@@ -17,8 +17,8 @@ var (
 	pluginFailed   = pluginDesc("failed_starts_total", "Starts after which the plugin's process did not become healthy.")
 	pluginAnswers  = pluginDesc("answers_total", "Decisions of the plugin: in time, late, or for an unknown request.", "result")
 	pluginOutcomes = pluginDesc("outcomes_total", "Outcomes that the plugin received (taken) or missed (dropped).", "result")
-	pluginErrors   = pluginDesc("failed_outcomes_total", "Outcomes that the plugin received and could not handle, as after an exception in Python.")
-	pluginQueued   = pluginDesc("queued_outcomes", "Outcomes that wait for the plugin.")
+	pluginErrors   = pluginDesc("failed_outcomes_total", "Outcomes that the plugin received and could not handle, for example after an exception in Python.")
+	pluginQueued   = pluginDesc("queued_outcomes", "Outcomes queued for the plugin.")
 )
 
 // Describe implements prometheus.Collector.

@@ -57,9 +57,9 @@ func (a *App) announceHistory() {
 		switch {
 		case s.Type != audit.File:
 		case r == nil || r.MaxTotal == 0 && r.MaxFiles == 0 && r.MaxAge == 0:
-			a.log.Info().Str("path", s.Path).Msg("ackproxy deletes nothing of this audit log: --audit-keep 1GiB limits it, by deleting the oldest lines")
+			a.log.Info().Str("path", s.Path).Msg("this audit log has no size limit: --audit-keep 1GiB limits it by deleting the oldest events")
 		case r.MaxTotal > 0 && r.Compress != "none":
-			a.log.Info().Str("path", s.Path).Msg(fmt.Sprintf("the audit log keeps at most %s: about %.2f million records if they come one by one",
+			a.log.Info().Str("path", s.Path).Msg(fmt.Sprintf("the audit log keeps at most %s: about %.2f million records if they are delivered one at a time",
 				settings.FormatSize(r.MaxTotal), float64(r.MaxTotal)/keptBytesPerRecord/1e6))
 		}
 	}

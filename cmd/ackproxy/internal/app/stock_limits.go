@@ -27,7 +27,7 @@ var stockLimits = []stockLimit{
 	}, "a plugin cannot write to standard output"},
 	{"audit", "intents: required", false, func(_ *config.Policy, c *config.Config) bool {
 		return c.Audit.Journal.Intents == audit.IntentsRequired
-	}, "a plugin learns of an acknowledgement only after the broker, so a kill can lose its line"},
+	}, "a plugin learns of an acknowledgement only after the broker, so a kill can lose the audit event"},
 	{"dlq", "infer: true", true, func(p *config.Policy, c *config.Config) bool {
 		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // checkDLQ reports the mistakes
 		return parsed.Infer

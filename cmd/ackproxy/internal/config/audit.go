@@ -88,7 +88,7 @@ func (l *loader) limitAuditFiles(size string) {
 	flag := origin{file: FromFlags, key: "--audit-keep"}
 	total, err := settings.ParseInt(reflect.TypeFor[int64](), size)
 	if err != nil || total < 1<<20 {
-		l.add(flag, "", fmt.Sprintf("%q is no size of 1MiB or more", size), "write a size such as 500MiB or 1GiB")
+		l.add(flag, "", fmt.Sprintf("%q is not a size of 1MiB or more", size), "write a size such as 500MiB or 1GiB")
 		return
 	}
 	a := &l.config.Audit

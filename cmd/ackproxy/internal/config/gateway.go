@@ -17,13 +17,13 @@ const ModeSNI = "sni"
 
 // SNI has the names of the mode sni.
 type SNI struct {
-	Domain Domain `yaml:"domain" expand:"text" default:"" help:"for mode sni: clients start at bootstrap.DOMAIN, and are told broker-ID.DOMAIN"`
-	Port   int    `yaml:"port" default:"0" min:"0" max:"65535" help:"for mode sni: port that clients are told, such as that of a load balancer; 0 means that of listen.bootstrap"`
+	Domain Domain `yaml:"domain" expand:"text" default:"" help:"for mode sni: clients bootstrap from bootstrap.DOMAIN, and brokers are advertised as broker-ID.DOMAIN"`
+	Port   int    `yaml:"port" default:"0" min:"0" max:"65535" help:"for mode sni: port that is advertised to clients, such as the load balancer's port; 0 means the port of listen.bootstrap"`
 }
 
 // ProxyProtocol says who may name a client's address.
 type ProxyProtocol struct {
-	TrustedNetworks []Network `yaml:"trusted_networks" expand:"text" single:"ok" default:"" help:"networks of load balancers, as in 10.0.0.0/24; their connections must begin with a PROXY protocol header (v1 or v2), and no others may"`
+	TrustedNetworks []Network `yaml:"trusted_networks" expand:"text" single:"ok" default:"" help:"networks of load balancers, as in 10.0.0.0/24; their connections must begin with a PROXY protocol header (v1 or v2), which is refused from other networks"`
 }
 
 // Prefixes returns the networks for package proxy.
@@ -39,7 +39,7 @@ type Limits struct {
 	Total        int `yaml:"max_connections" default:"0" min:"0" help:"open connections of all clients; 0 means no limit"`
 	PerAddress   int `yaml:"max_connections_per_address" default:"0" min:"0" help:"open connections from one IP address; 0 means no limit"`
 	PerPrincipal int `yaml:"max_connections_per_principal" default:"0" min:"0" help:"open connections of one user, by mTLS or SASL; 0 means no limit"`
-	PerSecond    int `yaml:"new_connections_per_second" default:"0" min:"0" help:"new connections of all clients in a second; 0 means no limit"`
+	PerSecond    int `yaml:"new_connections_per_second" default:"0" min:"0" help:"new connections per second, for all clients together; 0 means no limit"`
 }
 
 // Network is an IP network in CIDR notation.

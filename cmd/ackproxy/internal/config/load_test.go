@@ -99,7 +99,7 @@ func TestProblems(t *testing.T) {
 			"c.yaml:9:12: policies[0].config.sinks[1].path: is a number where text is expected (write it in quotes: \"7\")",
 			"c.yaml:10:5: policies[1].config: the audit log has no sink (write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}])",
 			"c.yaml:10:40: policies[1].timeout: audit makes no decisions (remove the key)",
-			"c.yaml:11:48: policies[2].config.sinks[0]: two sinks write to file:$DIR/y (give each a place of its own)",
+			"c.yaml:11:48: policies[2].config.sinks[0]: two sinks write to file:$DIR/y (give each sink its own destination)",
 			"c.yaml:12:39: policies[3].plugin: the policy has both builtin and plugin (keep one of them)",
 			"c.yaml:12:60: policies[3].config.<<: merge keys are not supported (write the keys themselves)",
 			"c.yaml:12:70: policies[3].config.x: YAML tags are not supported (write the value without !y)",
@@ -149,7 +149,7 @@ func TestProblems(t *testing.T) {
 		{"sinks", "audit:\n  sinks:\n    - {type: file}\n    - {path: /x}\n    - {type: file, path: a/../b}\n    - {type: file, path: b}\n    - {type: stdout, path: b}\n", strings.Join([]string{
 			"c.yaml:3:7: audit.sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})",
 			"c.yaml:4:7: audit.sinks[1]: the sink has no type (write {type: stdout} or {type: file, path: …})",
-			"c.yaml:6:7: audit.sinks[3]: two sinks write to file:$DIR/b (give each a place of its own)",
+			"c.yaml:6:7: audit.sinks[3]: two sinks write to file:$DIR/b (give each sink its own destination)",
 			"c.yaml:7:7: audit.sinks[4]: stdout has no path (write {type: stdout}, or {type: file, path: …})"}, "\n")},
 		{"syntax", "listen: {mode: ports\nadmin: 1\n", "c.yaml:2:6: YAML: not valid YAML: did not find expected ',' or '}' (the value begins in line 1)"},
 		{"tab", "listen:\n\tmode: ports\n", "c.yaml:2:1: YAML: not valid YAML: found character that cannot start any token (indent with spaces, not with tabs)"},
@@ -210,7 +210,7 @@ func TestEnvironmentAndFlagProblems(t *testing.T) {
 		"flags: --audit: the file sink has no path (write stdout, file:PATH, kafka:TOPIC or none)",
 		"flags: --audit: the kafka sink has no topic (write stdout, file:PATH, kafka:TOPIC or none)",
 		`flags: --audit: "jsonl" is not a value of this setting (write stdout, file:PATH, kafka:TOPIC or none)`,
-		"flags: --audit: none stands beside other sinks (give none alone, or leave it out)",
+		"flags: --audit: none cannot be combined with other sinks (give none alone, or leave it out)",
 	}, "\n")
 	if got := strings.Join(lines(r.Problems), "\n"); got != want {
 		t.Errorf("problems:\n%s\nwant:\n%s", got, want)

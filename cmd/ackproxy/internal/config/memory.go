@@ -229,5 +229,5 @@ func (l *loader) warnOfMemory(b *budgets, limit MemoryLimit, need int64) {
 	}
 	problem := fmt.Sprintf("%s has room for budgets of %d MiB, but they are %d MiB together, so ackproxy may be killed under load: %s",
 		limit, limit.forBudgets()>>20, (need+1<<20-1)>>20, strings.Join(names, ", "))
-	l.warn(l.around(largest.path), largest.path, problem, "remove these settings, and they follow the limit; or lower them, or raise the limit")
+	l.warn(l.around(largest.path), largest.path, problem, "remove these settings so that they adapt to the memory limit, or lower them, or raise the limit")
 }

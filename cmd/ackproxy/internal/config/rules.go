@@ -89,7 +89,7 @@ func (l *loader) checkRulesFile(p Policy, file, path string) {
 	case err == nil:
 		l.report.Warnings = append(l.report.Warnings, l.report.Problems[before:]...)
 		l.report.Problems = l.report.Problems[:before]
-		l.warn(l.around(path), path, file+" cannot be used, so its last good rules from state.dir are in force", "correct the file")
+		l.warn(l.around(path), path, file+" cannot be used, so its last good rules from state.dir are active", "correct the file")
 	case !errors.Is(err, fs.ErrNotExist):
 		l.warn(l.around(path), path, "the last good rules cannot be used either: "+err.Error(), "correct "+file)
 	}

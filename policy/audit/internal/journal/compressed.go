@@ -64,7 +64,7 @@ func (b *Backlog) Compress() (bool, error) {
 	compressed, err := b.compressedCopy(b.segments[i])
 	if err != nil {
 		b.compressFailed = true
-		return false, fmt.Errorf("%s cannot be compressed, so fewer lines fit: %w", b.segments[i].path(), err)
+		return false, fmt.Errorf("%s cannot be compressed, so fewer audit events fit: %w", b.segments[i].path(), err)
 	}
 	b.remove(i)
 	b.insert(i, compressed)

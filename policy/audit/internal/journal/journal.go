@@ -404,7 +404,7 @@ func (j *Journal) Check() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := j.createFile(); err != nil {
-		return fmt.Errorf("%w; until that is repaired, a crash loses the last lines", err)
+		return fmt.Errorf("%w; until that is repaired, a crash loses the last audit events", err)
 	}
 	if why != nil {
 		r.dir.report(fmt.Errorf("%w; the journal was written again from memory", why))

@@ -62,7 +62,7 @@ func (d *Dir) parseRecords(content []byte, l *Leftovers) error {
 	case len(content) >= headerSize && bytes.HasPrefix(content, []byte(magicPrefix)):
 		return fmt.Errorf("%s is from a newer release and is left untouched (run that release, or move the directory away)", d.Path(recordsName))
 	default:
-		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last lines before it may be lost", d.Path(recordsName)))
+		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last audit events before it may be lost", d.Path(recordsName)))
 		settled = math.MaxUint64 // most records with a line are long over
 		l.Stream = "unknown"
 	}

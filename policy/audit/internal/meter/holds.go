@@ -42,9 +42,9 @@ type holdSeries struct {
 func newHoldVecs(r *Registry) holdVecs {
 	return holdVecs{
 		seconds: register(r, newHistogramVec("ackproxy_share_hold_seconds",
-			"Histogram of records by the time from their delivery to their first Accept, Release or Reject, whatever the broker answered.", holdBounds)),
+			"Histogram of hold times: the time from a record's delivery to its first Accept, Release or Reject, regardless of the broker's response.", holdBounds)),
 		lockUsed: register(r, newHistogramVec("ackproxy_share_lock_used_ratio",
-			"Histogram of the same records by the part of their lock that had passed. After a Renew, that is the new lock.", lockUsedBounds)),
+			"Histogram of the fraction of the lock duration that had passed at a record's first Accept, Release or Reject. After a Renew, it refers to the renewed lock.", lockUsedBounds)),
 		redeliveries: r.Counter("ackproxy_share_redeliveries_total", "Records that were delivered with a delivery count above 1.", "group", "topic"),
 		expired:      r.Counter("ackproxy_share_expired_locks_total", "Records whose lock expired before their member acknowledged them.", "group", "topic"),
 		late:         r.Counter("ackproxy_share_late_acks_total", "Records whose lock expired, and that their member acknowledged afterwards.", "group", "topic"),

@@ -49,11 +49,11 @@ type editSeries [len(join.EditNames)]prometheus.Counter
 // them. maxSeries must be positive. The caller must call Close.
 func New(r *Registry, maxSeries int, policies *policy.Chain, lookup *record.Lookup) *Meter {
 	m := &Meter{groups: make(map[string]*groupSeries), edits: make(map[string]*editSeries), lookup: lookup, counted: newCountedDeliveries()}
-	m.acksVec = r.Counter("ackproxy_share_acks_total", "Acknowledged records, by type of acknowledgement and the broker's answer.",
+	m.acksVec = r.Counter("ackproxy_share_acks_total", "Acknowledged records, by type of acknowledgement and the broker's response.",
 		"group", "topic", "type", "carrier", "verdict")
-	m.failuresVec = r.Counter("ackproxy_share_ack_errors_total", "Refused acknowledgements, one for each partition of a request, by error.",
+	m.failuresVec = r.Counter("ackproxy_share_ack_errors_total", "Refused acknowledgements, counted once per partition of a request, by error.",
 		"group", "topic", "error")
-	m.anomaliesVec = r.Counter("ackproxy_share_anomalies_total", "Unexpected requests and answers.", "group", "kind")
+	m.anomaliesVec = r.Counter("ackproxy_share_anomalies_total", "Unexpected requests and responses.", "group", "kind")
 	m.editsVec = r.Counter("ackproxy_policy_edits_total", "Records whose acknowledgement a policy changed or withheld.", "policy", "action")
 	m.holdVecs = newHoldVecs(r)
 	m.requests = newRequestErrors(r, maxSeries)

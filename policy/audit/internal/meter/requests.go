@@ -21,7 +21,7 @@ type requestErrors struct {
 
 func newRequestErrors(r *Registry, maxSeries int) requestErrors {
 	vec := r.Counter("ackproxy_share_request_errors_total",
-		"Errors of the brokers for ShareFetch (one for each partition), ShareGroupHeartbeat and FindCoordinator. They are added every 10 seconds.", "group", "api", "error")
+		"Broker errors for ShareFetch (one per partition), ShareGroupHeartbeat and FindCoordinator. Updated every 10 seconds.", "group", "api", "error")
 	vec.WithLabelValues(metriclabel.Unconfirmed, codec.Name(codec.KeyFindCoordinator), kerr.GroupAuthorizationFailed.Message)
 	recent, _ := simplelru.NewLRU(maxSeries, func(labels [3]string, _ struct{}) { vec.DeleteLabelValues(labels[:]...) }) // the size is valid
 	return requestErrors{vec, recent}

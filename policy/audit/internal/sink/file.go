@@ -68,7 +68,7 @@ func OpenFile(path string, rotation *Rotation, report func(error)) (*File, error
 	}
 	f := &File{path: path, report: report, open: open}
 	if open.shared {
-		report(errors.New("another process writes the same file; both go on, and their lines are mixed"))
+		report(errors.New("another process writes the same file; both continue, and their audit events are interleaved"))
 	}
 	if rotation == nil {
 		return f, nil
@@ -285,11 +285,11 @@ func (f *File) follow() (fs.FileInfo, error) {
 	}
 	if err := f.switchFile(own); err != nil {
 		f.missingSince = time.Now()
-		f.report(fmt.Errorf("cannot be reopened, lines still go to the old file: %w", err))
+		f.report(fmt.Errorf("cannot be reopened, so audit events still go to the old file: %w", err))
 		return own, nil
 	}
 	if missing && !asked {
-		f.report(errors.New("the file was renamed, so lines now go to a new one (send SIGHUP after renaming it)"))
+		f.report(errors.New("the file was renamed, so audit events now go to a new file (send SIGHUP after renaming it)"))
 	}
 	return f.open.info, nil
 }
@@ -303,7 +303,7 @@ func (f *File) replaceRemoved(removed fs.FileInfo) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the file was removed, and cannot be created again: %w", err)
 	}
-	f.report(fmt.Errorf("the file was removed or replaced, with its %d bytes; lines now go to the new one", removed.Size()))
+	f.report(fmt.Errorf("the file was removed or replaced, with its %d bytes; audit events now go to the new file", removed.Size()))
 	return f.open.info, nil
 }
 
@@ -339,7 +339,7 @@ func (f *File) rotate(own fs.FileInfo, n int) {
 		return
 	}
 	if err := f.switchFile(own); err != nil {
-		f.report(fmt.Errorf("a new file cannot be created, so lines still go to the rotated one: %w", err))
+		f.report(fmt.Errorf("a new file cannot be created, so audit events still go to the rotated file: %w", err))
 	}
 }
 

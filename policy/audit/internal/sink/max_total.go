@@ -73,7 +73,7 @@ func (r *rotator) announce(excess []oldFile, keep int64) {
 		}
 	}
 	if r.isUnusual(size) {
-		r.report(fmt.Errorf("the log is larger than rotate.max_total or --audit-keep allows, so ackproxy will now delete its oldest lines: about %.1f MiB on disk, in %s and older files",
+		r.report(fmt.Errorf("the log is larger than rotate.max_total or --audit-keep allows, so ackproxy will now delete its oldest events: about %.1f MiB on disk, in %s and older files",
 			float64(size)/(1<<20), filepath.Base(excess[0].path)))
 	}
 }

@@ -8,7 +8,7 @@ func pinned(path string) string {
 	switch {
 	case unix.Statx(unix.AT_FDCWD, path, 0, 0, &stat) != nil:
 	case stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0:
-		return "it is mounted by itself"
+		return "the file itself is a mount point"
 	case stat.Attributes&unix.STATX_ATTR_APPEND != 0:
 		return "it has the attribute append-only"
 	}

@@ -118,7 +118,7 @@ func (r *rotator) rename(own fs.FileInfo, n int) bool {
 		return true
 	}
 	r.failed = time.Now()
-	r.report(fmt.Errorf("the file cannot be rotated, and goes on growing: %w (give it a directory that ackproxy may write, or remove rotate)", err))
+	r.report(fmt.Errorf("the file cannot be rotated, and keeps growing: %w (give it a directory that ackproxy may write, or remove rotate)", err))
 	return false
 }
 

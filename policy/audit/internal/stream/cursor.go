@@ -296,20 +296,20 @@ func (c *Cursor) unwritten(copied bool) error {
 	var errs []error
 	stored := c.waiting - c.memoryBytes.Load()
 	if copied && c.waiting > 0 {
-		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and were copied to standard output", c.waiting))
+		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and were copied to standard output", c.waiting))
 	} else if stored > 0 && c.cfg.Backlog.Durable() && c.cfg.Ephemeral {
-		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with the pod, unless only this container restarts", stored))
+		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and are lost with the pod, unless only this container restarts", stored))
 	} else if stored > 0 && c.cfg.Backlog.Durable() {
-		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and wait in %s for the next start", stored, c.cfg.Backlog.Path()))
+		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and wait in %s for the next start", stored, c.cfg.Backlog.Path()))
 	} else if stored > 0 {
-		errs = append(errs, fmt.Errorf("%d bytes of lines were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
+		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
 	}
 	lost := c.atRisk()
 	noted := c.stream.cfg.Journal.Keeps(c.loss.note)
 	if lost.Events() > 0 && noted && c.cfg.Ephemeral {
-		errs = append(errs, fmt.Errorf("%d events not written; they get a gap line only if this container restarts in the same pod", lost.Events()))
+		errs = append(errs, fmt.Errorf("%d events not written; a gap event reports them only if this container restarts in the same pod", lost.Events()))
 	} else if lost.Events() > 0 && noted {
-		errs = append(errs, fmt.Errorf("%d events not written; the next start writes a gap line for them", lost.Events()))
+		errs = append(errs, fmt.Errorf("%d events not written; the next start writes a gap event for them", lost.Events()))
 	} else if lost.Events() > 0 {
 		errs = append(errs, fmt.Errorf("%d events not written, and lost because there is no journal that can be written", lost.Events()))
 	}

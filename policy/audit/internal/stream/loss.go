@@ -163,7 +163,7 @@ func (c *Cursor) report(err error) {
 func (c *Cursor) reportRecovery() {
 	if h := &c.health; h.troubled && c.waiting == 0 && c.cfg.Recovered != nil {
 		h.troubled = false
-		c.cfg.Recovered(fmt.Errorf("it works again, and no line waits (%d events lost in this run)", h.lost))
+		c.cfg.Recovered(fmt.Errorf("it works again, and its backlog is empty (%d events lost in this run)", h.lost))
 	}
 }
 

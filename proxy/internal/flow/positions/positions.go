@@ -56,7 +56,7 @@ var ErrNotOffered = errors.New("the broker does not offer " + codec.Name(codec.K
 func Read(body []byte) Answer {
 	m := kmsg.DescribeShareGroupOffsetsResponse{Version: Version}
 	if err := m.ReadFrom(body); err != nil {
-		return Answer{Err: fmt.Errorf("read the answer: %w", err)}
+		return Answer{Err: fmt.Errorf("read the response: %w", err)}
 	}
 	a := Answer{Unstored: map[string][]int32{}}
 	for _, group := range m.Groups {

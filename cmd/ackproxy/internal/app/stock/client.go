@@ -112,7 +112,7 @@ func within(ctx context.Context, f func() error) error {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the plugin has not answered: %w", context.Cause(ctx))
+		return fmt.Errorf("the plugin has not responded: %w", context.Cause(ctx))
 	}
 }
 

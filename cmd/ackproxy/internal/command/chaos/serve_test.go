@@ -207,7 +207,7 @@ func TestErrorHitsAcknowledgement(t *testing.T) {
 			expect(p, "/chaos", `{"error": "`+code.Name+`", "times": 1}`, 200, "")
 			expect(p, "/chaos/struck?wait=1ms", "", 409, "no such request has come")
 			consume(p)
-			awaitText(p, "/chaos/struck", "nothing struck\n.*but no acknowledgement")
+			awaitText(p, "/chaos/struck", "no fault was injected\n.*but no acknowledgement")
 			produce(t, connect(p))
 			expect(p, "/chaos/struck?wait=1m", "", 200, `"struck":1`)
 			awaitText(p, "/events", `"name":"chaos","action":"withhold".*"rules":\["error"\]`)

@@ -45,7 +45,7 @@ func TestStopSendsRefusedLettersLast(t *testing.T) {
 		auditUp := failProduce(k, "audit", kerr.NotEnoughReplicas)
 		p, raise := withRefusedLetter(t, as, k)
 		p.Signal(syscall.SIGTERM)
-		p.Line("message", "still sending audit lines or dead letters")
+		p.Line("message", "still sending audit events or dead letters")
 		raise()
 		auditUp()
 		p.Line("message", "has now taken 1 of the dead letters that it had refused")

@@ -39,7 +39,7 @@ func withHungReader(t *testing.T) (p *clitest.Instance, output *os.File) {
 		output.Close()
 	})
 	output.SetReadDeadline(time.Now().Add(10 * clitest.Patience))
-	awaitText(t, output, "what is audited")
+	awaitText(t, output, "Kafka APIs that this proxy audits")
 
 	dropped := regexp.MustCompile(`(?m)^ackproxy_log_lines_dropped_total [1-9]`)
 	testkit.Within(t, 10*clitest.Patience, "dropped lines", func() bool {

@@ -25,7 +25,7 @@ func TestRun(t *testing.T) {
 	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit, "--state", "st")
-	l := p.Line("message", "audited, armed, hidden and passed")
+	l := p.Line("message", "audits, hides from clients or forwards unchanged")
 	for field, want := range map[string]string{"audited": "file:" + audit, "armed": "key 80", "hidden": "key 95", "passed": "everything else"} {
 		if s, _ := l[field].(string); !strings.Contains(s, want) {
 			t.Errorf("%s is %q, want %q in it", field, s, want)
@@ -266,7 +266,7 @@ func TestRunSources(t *testing.T) {
 	var log []string
 	for s := bufio.NewScanner(errs); s.Scan(); {
 		log = append(log, s.Text())
-		if strings.Contains(s.Text(), "armed, hidden and passed") {
+		if strings.Contains(s.Text(), "audits, hides from clients or forwards unchanged") {
 			cmd.Process.Signal(syscall.SIGTERM)
 		}
 	}

@@ -49,7 +49,7 @@ func CheckName(name string) error {
 	case name == "":
 		return errors.New("the name is empty")
 	case !utf8.ValidString(name):
-		return errors.New("the name is no UTF-8")
+		return errors.New("the name is not valid UTF-8")
 	case strings.ContainsAny(name, "*?"):
 		return errors.New("a rule would take the * or ? in this name for a wildcard, and could select others (for a pattern, use ackproxy rules add)")
 	}
