@@ -103,7 +103,7 @@ func TestShareLag(t *testing.T) {
 func olderLag(t *testing.T, c *kafka.Cluster) {
 	s := newStuckGroup(t, c)
 	s.await(t, c.Client(), func(p sharelag.Partition) bool {
-		if c.Version < "4.2" {
+		if !kafka.AtLeast(c.Version, "4.2.0") {
 			return p.Start == 4 && p.Lag == nil
 		}
 		return p.Start == 4 && p.Lag != nil && *p.Lag == 41

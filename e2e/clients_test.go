@@ -39,8 +39,8 @@ func matrix(t *testing.T, c *kafka.Cluster, kinds []client.Kind, modes []string)
 		for _, kind := range kinds {
 			now = append(now, start(t, client.Spec{
 				Kind: kind, Bootstrap: g.Bootstrap(), Topic: name, Group: group(t, c, string(kind)+"-"+mode, nil), ID: string(kind) + "-" + mode,
-				Mode: mode, Count: partitions * perPartition, Seed: i, Renew: c.Version >= "4.2", // in older releases the whole request fails
-				RecordLimit: mode == client.ExplicitSync && c.Version >= "4.2",
+				Mode: mode, Count: partitions * perPartition, Seed: i, Renew: kafka.AtLeast(c.Version, "4.2.0"), // in older releases the whole request fails
+				RecordLimit: mode == client.ExplicitSync && kafka.AtLeast(c.Version, "4.2.0"),
 			}))
 		}
 		for _, one := range now {

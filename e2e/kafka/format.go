@@ -17,7 +17,7 @@ func (n *Node) format(ctx context.Context) error {
 		return n.formatByHand()
 	}
 	args := []string{"kafka.tools.StorageTool", "format", "-t", n.cluster.ID, "-c", n.properties()}
-	if n.cluster.Version < "4.2" {
+	if !AtLeast(n.cluster.Version, "4.2.0") {
 		args = append(args, "--feature", "share.version=1") // off by default in these releases
 	}
 	return Run(ctx, "java", n.java(args...)...)

@@ -93,7 +93,7 @@ func (n *Node) configure(voters string) error {
 		"ID":   n.ID, "Voters": voters, "Dir": n.dir, "Replicas": n.cluster.Options.Nodes, "RelayHost": n.cluster.relayHost(), "RelayedAt": cmp.Or(n.cluster.Host, "127.0.0.1"),
 		"Host": n.host(), "Internal": n.base, "Client": n.base + 1, "Relayed": n.base + 2, "Controller": n.base + 3,
 		"Patience": cmp.Or(n.cluster.Patience, 3*time.Second).Milliseconds(),
-		"From42":   n.cluster.Version >= "4.2", "From43": n.cluster.Version >= "4.3",
+		"From42":   AtLeast(n.cluster.Version, "4.2.0"), "From43": AtLeast(n.cluster.Version, "4.3.0"),
 	})
 }
 
