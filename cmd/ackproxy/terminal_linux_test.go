@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -51,5 +52,22 @@ func TestRunInTerminal(t *testing.T) {
 	cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestReportInTerminal(t *testing.T) {
+	t.Parallel()
+	for flag, wantTimeline := range map[string]bool{"--full=false": false, "--full": true, "--all": true} {
+		end, tty := terminal(t)
+		cmd := clitest.Command(t, "report", flag, clitest.Path("cmd/ackproxy/testdata/trouble.jsonl"))
+		cmd.Stdout = tty
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		tty.Close()
+		out, _ := io.ReadAll(end) // a closed terminal ends with EIO
+		if err := cmd.Wait(); err != nil || strings.Contains(string(out), "Timeline of") != wantTimeline {
+			t.Errorf("%s: error %v, want none, and timeline = %t:\n%s", flag, err, wantTimeline, out)
+		}
 	}
 }

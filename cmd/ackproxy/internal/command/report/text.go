@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -28,6 +29,8 @@ const (
 	// shownLimits is how many limits come before the headline without --all.
 	shownLimits = 5
 	indent      = "  "
+
+	rulesFileHint = "Unless the proxy runs on this machine, add --configmap NAMESPACE/NAME or --rules FILE."
 )
 
 // printer writes a report for a person.
@@ -39,14 +42,19 @@ type printer struct {
 	now   time.Time
 	// knowsFile says that the commands find the file of rules by themselves, because the report is of the proxy on this machine.
 	knowsFile bool
+	oneScreen bool // see screen.go
 }
 
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
 	p := &printer{w: w, look: term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv), width: textWidth, all: o.all, now: r.To}
 	p.knowsFile = o.asksProxy(cmd) && (o.in.Admin == "" || o.in.Running != nil && o.in.Running.OnThisMachine)
 	p.knowsFile = p.knowsFile || cli.GivenFlags(cmd, "rules", "configmap") != nil
+	p.oneScreen = term.IsTerminal(cmd.OutOrStdout()) && !o.full && !o.all && o.records == ""
+	if p.oneScreen {
+		p.width = screenColumns - 1
+	}
 	if columns := term.Columns(cmd.OutOrStdout()); columns > 0 {
-		p.width = min(max(columns-1, 40), textWidth)
+		p.width = min(max(columns-1, 40), p.width)
 	}
 	return p
 }
@@ -71,8 +79,35 @@ func (p *printer) limits(all []findings.FetchLimit) {
 	}
 }
 
-// report prints the document. empty is the sentence for one without records.
-func (p *printer) report(d *document, empty string) {
+func (p *printer) injected(faults []findings.Injection) {
+	for i, fault := range faults {
+		if p.oneScreen && i == shownBeside {
+			p.paragraph(term.Alarm, "", "", "Faults were injected by "+plural(int64(len(faults)-i), "more chaos rule", "more chaos rules")+".")
+			return
+		}
+		p.paragraph(term.Alarm, "", "", fault.Text)
+	}
+}
+
+// scope prints what was read of a running proxy. A command at its end stays on one line, so that it can be copied.
+func (p *printer) scope(text string) {
+	if text == "" {
+		return
+	}
+	if !p.oneScreen {
+		fmt.Fprintln(p.w, text)
+		return
+	}
+	command := suggest.Command("report")
+	sentence, arguments, hasCommand := strings.Cut(text, " "+command)
+	p.paragraph(term.Plain, "", "", sentence)
+	if hasCommand {
+		fmt.Fprintln(p.w, indent+command+arguments)
+	}
+}
+
+// verdict prints the headline and the load. empty is the headline for a document without records.
+func (p *printer) verdict(d *document, empty string) {
 	headline, style := p.headline(d)
 	if len(d.Topics) == 0 {
 		headline = empty
@@ -83,6 +118,10 @@ func (p *printer) report(d *document, empty string) {
 	}
 	p.paragraph(style, "", "", headline)
 	p.load(d)
+}
+
+func (p *printer) report(d *document, empty string) {
+	p.verdict(d, empty)
 	p.triage(d)
 	if !p.all && countTroubled(d.Groups) > 1 {
 		p.summaries(d)
@@ -115,7 +154,7 @@ func (p *printer) editCommand(label, command string, f *finding) {
 		return
 	}
 	if !p.knowsFile {
-		p.paragraph(term.Plain, indent, indent, "Unless the proxy runs on this machine, add --configmap NAMESPACE/NAME or --rules FILE.")
+		p.paragraph(term.Plain, indent, indent, rulesFileHint)
 	}
 	if needs := remedy.Needs(&f.Finding); needs != "" {
 		p.paragraph(term.Alarm, indent, indent, needs)
@@ -185,7 +224,8 @@ func (p *printer) answers(topics []findings.Topic) {
 		if t.Deleted {
 			title += " (deleted)"
 		}
-		fmt.Fprintf(p.w, "\n%s\n", p.look.Paint(term.Bold, title))
+		fmt.Fprintln(p.w)
+		p.paragraph(term.Bold, "", "", title)
 		for _, q := range findings.Questions {
 			answer := fmt.Sprintf("%-13s", words(t.Checks[q]))
 			question := fmt.Sprintf("%s%-11s", indent, words(q))
@@ -255,8 +295,8 @@ func (p *printer) label(kind findings.Kind) string {
 	return p.look.Paint(style, strings.ToUpper(words(kind)))
 }
 
-// heading prints the kind of a finding, and its sentence.
-func (p *printer) heading(f *finding) {
+// about returns the group, period and basis of a finding.
+func (p *printer) about(f *finding) string {
 	var about []string
 	if f.Group != "" {
 		about = append(about, "group "+term.Visible(f.Group))
@@ -273,7 +313,12 @@ func (p *printer) heading(f *finding) {
 	if f.EffectOf != "" {
 		about = append(about, "began during "+strings.ToUpper(words(f.EffectOf)))
 	}
-	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, strings.Join(about, ", ")))
+	return strings.Join(about, ", ")
+}
+
+// heading prints the kind of a finding, and its sentence.
+func (p *printer) heading(f *finding) {
+	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, p.about(f)))
 	p.paragraph(term.Bold, indent, indent, f.Text)
 }
 
@@ -297,9 +342,15 @@ func (p *printer) command(label, command string) {
 	}
 }
 
-// paragraph prints text in lines of the printer's width. first is as wide as later. A number stays with the word after it.
+// paragraph prints text in lines of the printer's width. A number stays with the word after it.
 func (p *printer) paragraph(style term.Style, first, later, text string) {
 	prefix, line := first, ""
+	room := p.width - len(colourCodes.ReplaceAllString(first, ""))
+	flush := func() {
+		fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
+		prefix, line = later, ""
+		room = p.width - len(later)
+	}
 	words := strings.Split(text, " ")
 	for i := 0; i < len(words); i++ {
 		word := words[i]
@@ -307,15 +358,18 @@ func (p *printer) paragraph(style term.Style, first, later, text string) {
 			i++
 			word += " " + words[i]
 		}
-		if line != "" && len(later)+utf8.RuneCountInString(line+" "+word) > p.width {
-			fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
-			prefix = later
-			line = ""
+		if line != "" && utf8.RuneCountInString(line+" "+word) > room {
+			flush()
+		}
+		for p.oneScreen && utf8.RuneCountInString(word) > room {
+			runes := []rune(word)
+			line, word = string(runes[:room]), string(runes[room:])
+			flush()
 		}
 		if line != "" {
 			line += " "
 		}
 		line += word
 	}
-	fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
+	flush()
 }

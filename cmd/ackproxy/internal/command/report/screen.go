@@ -1,0 +1,304 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+)
+
+// This file fits a report on one screen. It drops details first, then notes, then the least urgent findings. The verdict
+// and the reasons to doubt it always stay.
+
+const (
+	screenRows    = 38 // leaves two of 40 rows for the command and the next prompt
+	screenColumns = 120
+	// gapRows is the room for gaps on a crowded screen. Further gaps are merged into one sentence.
+	gapRows = 8
+)
+
+// layout selects what a screen shows.
+type layout struct {
+	checks, evidence bool
+	mergeGaps        bool
+	findings, notes  int
+}
+
+// screen is the content of a report for a terminal.
+type screen struct {
+	*document
+	empty    string   // the headline if there are no records
+	warnings string   // already formatted
+	doubts   []string // about what was not read or asked
+
+	ranked  []*finding // most urgent first, without gaps
+	gaps    []*finding
+	remarks []string // notes, and limits that no finding states
+}
+
+func (p *printer) screen(s *screen) {
+	s.collect()
+	l := layout{checks: true, evidence: true, findings: min(len(s.ranked), screenRows), notes: min(len(s.remarks), screenRows)}
+	for {
+		text := p.capture(func(p *printer) { p.screenWith(s, l) })
+		if p.rows(text) <= screenRows || !l.shrink() {
+			fmt.Fprint(p.w, text)
+			return
+		}
+	}
+}
+
+// shrink drops the least important part, and reports whether there was one.
+func (l *layout) shrink() bool {
+	switch {
+	case l.notes > shownBeside:
+		l.notes--
+	case l.checks:
+		l.checks = false
+	case l.evidence:
+		l.evidence = false
+	case l.notes > 0:
+		l.notes--
+	case !l.mergeGaps:
+		l.mergeGaps = true
+	case l.findings > 1:
+		l.findings--
+	default:
+		return false
+	}
+	return true
+}
+
+func (p *printer) capture(write func(*printer)) string {
+	var text strings.Builder
+	buffered := *p
+	buffered.w = &text
+	write(&buffered)
+	return text.String()
+}
+
+var colourCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
+
+// rows includes the rows into which the terminal wraps a long command.
+func (p *printer) rows(text string) (n int) {
+	for line := range strings.Lines(colourCodes.ReplaceAllString(text, "")) {
+		width := utf8.RuneCountInString(strings.TrimSuffix(line, "\n"))
+		n += 1 + max(width-1, 0)/(p.width+1)
+	}
+	return n
+}
+
+// collect ranks the essential findings of every group before the remaining findings of any group.
+func (s *screen) collect() {
+	added := map[int]bool{}
+	stated := map[string]bool{}
+	add := func(i int) {
+		if added[i] {
+			return
+		}
+		added[i] = true
+		f := &s.Findings[i]
+		stated[f.Text] = true
+		if f.Kind == findings.LogIncomplete {
+			s.gaps = append(s.gaps, f)
+		} else {
+			s.ranked = append(s.ranked, f)
+		}
+	}
+	for _, g := range s.Groups {
+		hasFix := false
+		for rank, i := range g.Findings {
+			f := &s.Findings[i]
+			isCause := g.Underlying != nil && g.Underlying.Finding == i
+			if rank == 0 || isCause || f.Urgent != "" || f.Command != "" && !hasFix {
+				add(i)
+			}
+			hasFix = hasFix || f.Command != ""
+		}
+	}
+	for i := range s.Findings {
+		add(i)
+	}
+	for _, l := range s.Limits {
+		if !stated[l.Text] {
+			s.remarks = append(s.remarks, l.Text)
+		}
+	}
+	for _, note := range s.Notes {
+		if !slices.Contains(s.doubts, note) {
+			s.remarks = append(s.remarks, note)
+		}
+	}
+}
+
+func (p *printer) screenWith(s *screen, l layout) {
+	fmt.Fprint(p.w, s.warnings)
+	p.verdict(s.document, s.empty)
+	p.groupStates(s.Groups)
+	if l.checks {
+		p.answers(s.Topics)
+	}
+	if !l.checks || len(s.Topics) > shownAnswers {
+		p.uncheckedTopics(s.Topics)
+	}
+	p.gaps(s.gaps, l)
+	for _, doubt := range s.doubts {
+		if doubt != "" {
+			p.paragraph(term.Yellow, "", "", doubt)
+		}
+	}
+	shown := s.ranked[:l.findings]
+	printed := map[string]bool{}
+	for i, f := range shown {
+		if i == 0 || l.evidence {
+			fmt.Fprintln(p.w)
+		}
+		p.screenFinding(f, l, printed)
+	}
+	fmt.Fprintln(p.w)
+	if !p.knowsFile && slices.ContainsFunc(shown, func(f *finding) bool { return f.Command != "" || f.End != "" }) {
+		p.paragraph(term.Plain, "", "", rulesFileHint)
+	}
+	for _, note := range s.remarks[:l.notes] {
+		p.paragraph(term.Plain, "Note: ", "      ", note)
+	}
+	p.omissions(s, l)
+}
+
+func (p *printer) groupStates(groups []triage.Group) {
+	if len(groups) < 2 {
+		return
+	}
+	var troubled, waiting, healthy []string
+	for _, g := range groups {
+		switch name := term.Visible(g.Group); {
+		case g.InTrouble():
+			troubled = append(troubled, name)
+		case g.LongWait != nil:
+			waiting = append(waiting, name)
+		case g.State == triage.OK:
+			healthy = append(healthy, name)
+		}
+	}
+	p.groupLine(term.Plain, "Groups with findings", troubled)
+	p.groupLine(term.Yellow, "Records have waited long", waiting)
+	p.groupLine(term.Green, "All ok", healthy)
+}
+
+// uncheckedTopics names each check that could not run, with its groups, and with the reason if they share one.
+func (p *printer) uncheckedTopics(topics []findings.Topic) {
+	for _, q := range findings.Questions {
+		groups, reasons := map[string]bool{}, map[string]bool{}
+		reason := ""
+		for i := range topics {
+			if t := &topics[i]; t.Checks[q] == findings.NotChecked {
+				groups[t.Group] = true
+				reason = t.Reasons[q]
+				reasons[reason] = true
+			}
+		}
+		if len(reasons) > 1 {
+			reason = fmt.Sprintf("--all prints the %d reasons.", len(reasons))
+		}
+		if len(groups) > 0 {
+			names := term.Few(slices.Sorted(maps.Keys(groups)), 3)
+			p.paragraph(term.Yellow, "", indent, fmt.Sprintf("Not checked (%s): %s. %s", words(q), names, reason))
+		}
+	}
+}
+
+func (p *printer) gaps(gaps []*finding, l layout) {
+	used := 0
+	for i, f := range gaps {
+		text := p.capture(func(p *printer) { p.screenFinding(f, l, map[string]bool{}) })
+		used += p.rows(text)
+		if l.mergeGaps && used > gapRows && i > 0 {
+			var proxies []string
+			for _, other := range gaps[i:] {
+				proxies = append(proxies, cmp.Or(other.Proxy, "(no proxy named)"))
+			}
+			more := plural(int64(len(proxies)), "more gap", "more gaps")
+			p.paragraph(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.Few(proxies, 10)))
+			return
+		}
+		fmt.Fprint(p.w, text)
+	}
+}
+
+// screenFinding leaves out the commands and advice that are in printed, and adds its own.
+func (p *printer) screenFinding(f *finding, l layout, printed map[string]bool) {
+	isNew := func(text string) bool {
+		seen := printed[text]
+		printed[text] = true
+		return text != "" && !seen
+	}
+	label := p.label(f.Kind) + "  "
+	advice := f.Advice
+	if l.evidence {
+		p.paragraph(term.Dim, label, indent, p.about(f))
+		p.paragraph(term.Bold, indent, indent, f.Text)
+		for _, evidence := range f.Evidence {
+			p.paragraph(term.Plain, indent+"- ", indent+"  ", evidence)
+		}
+	} else {
+		p.paragraph(term.Plain, label, indent, p.about(f)+": "+f.Text)
+		advice = strings.TrimPrefix(f.Urgent, f.Text+" ")
+		if f.Remedy != nil {
+			advice = f.Remedy.Effect
+		}
+	}
+	if printed[f.Command] && f.Remedy != nil {
+		advice = strings.TrimSpace(strings.Replace(advice, f.Remedy.Effect, "", 1) + " The fix above also covers this finding.")
+	}
+	if advice != "" {
+		p.paragraph(term.Plain, indent, indent, advice)
+	}
+	if needs := remedy.Needs(&f.Finding); f.Command+f.End != "" && isNew(needs) {
+		p.paragraph(term.Alarm, indent, indent, needs)
+	}
+	if isNew(f.Command) {
+		p.command("Fix", f.Command)
+	}
+	if isNew(f.End) {
+		p.command("To lift the limit", f.End)
+	}
+	if l.evidence && isNew(f.Next) {
+		p.command("Next", f.Next)
+	}
+}
+
+// omissions counts what the screen lacks, and says how to get it.
+func (p *printer) omissions(s *screen, l layout) {
+	byKind := map[findings.Kind]int{}
+	for _, f := range s.ranked[l.findings:] {
+		byKind[f.Kind]++
+	}
+	var kinds, parts []string
+	for _, kind := range findings.Kinds {
+		if n := byKind[kind]; n > 0 {
+			kinds = append(kinds, fmt.Sprintf("%d %s", n, words(kind)))
+		}
+	}
+	if n := len(s.ranked) - l.findings; n > 0 {
+		parts = append(parts, plural(int64(n), "finding", "findings")+" ("+strings.Join(kinds, ", ")+")")
+	}
+	if n := len(s.remarks) - l.notes; n > 0 {
+		parts = append(parts, plural(int64(n), "note", "notes"))
+	}
+	if len(parts) > 0 {
+		p.paragraph(term.Bold, "", "", "Not shown: "+strings.Join(parts, " and ")+". --all prints everything.")
+	}
+	if len(s.Groups) > 1 {
+		p.paragraph(term.Plain, "", "", "Add --group NAME --full for the details, timeline and tables of a group.")
+	} else if len(s.Topics) > 0 {
+		p.paragraph(term.Plain, "", "", "Add --full for the details, timeline and tables.")
+	}
+}
