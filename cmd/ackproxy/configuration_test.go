@@ -28,7 +28,7 @@ Every setting, with its default. This page is generated from the source: run ` +
 - In a key, ` + "`[]`" + ` stands for each entry of a list, and ` + "`NAME`" + ` for a name that you choose.
 - Durations have the units ms, s, m, h and d, as in ` + "`1m30s`" + `. Sizes are numbers of bytes, or have the units KiB, MiB and GiB.
 - Most settings can also be environment variables: ` + "`listen.bootstrap` is `ACKPROXY_LISTEN_BOOTSTRAP`" + `.
-  ` + "`ackproxy run -h`" + ` lists them all.
+  ` + "`ackproxy help environment`" + ` lists them all.
 `
 
 // sharedSection is a section that occurs in several places. The page prints its keys once, and links there.

@@ -73,15 +73,8 @@ Clients connect to ackproxy as if it were a broker, and need no changes.`,
 			root.AddCommand(c)
 		}
 	}
-	root.SetHelpCommandGroupID("other")
-	root.InitDefaultHelpCmd()
-	for _, c := range root.Commands() {
-		if c.Name() == "help" {
-			c.Short = "Show the help of a command"
-			c.Long = `Show the help of a command. "ackproxy COMMAND -h" does the same.`
-			c.Example = "  ackproxy help run"
-		}
-	}
+	setUpHelp(root)
+	addGuessHints(root)
 	return root
 }
 

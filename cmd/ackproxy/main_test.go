@@ -22,8 +22,9 @@ func TestExitStatuses(t *testing.T) {
 	}{
 		{"", 0, "Usage:", ""},
 		{"-h", 0, "Examples:", ""},
-		{"help run", 0, "ACKPROXY_LISTEN_BROKER_PORTS_BASE", ""},
-		{"run -h", 0, "ACKPROXY_PROTOCOL_TXN_SHARE_ACKNOWLEDGE_API_KEY", ""},
+		{"help environment", 0, "ACKPROXY_LISTEN_BROKER_PORTS_BASE", ""},
+		{"run -h", 0, "ackproxy help environment", ""},
+		{"help environment", 0, "ACKPROXY_PROTOCOL_TXN_SHARE_ACKNOWLEDGE_API_KEY", ""},
 		{"version", 0, "kafka schema 4.4", ""},
 		{"--version", 0, "ackproxy version", ""},
 		{"version -o yaml", 2, "", `write text or json`},

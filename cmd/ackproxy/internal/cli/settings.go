@@ -94,7 +94,7 @@ func Sources(cmd *cobra.Command, file string, builtins map[string]config.Builtin
 // EnvironmentTitle is the first line of a list of variables in a help text.
 const EnvironmentTitle = "Environment variables, with their settings and defaults (an empty variable counts as not set):"
 
-// EnvironmentHelp lists the variable of each setting for run -h.
+// EnvironmentHelp lists the variable of each setting for "help environment".
 func EnvironmentHelp() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
