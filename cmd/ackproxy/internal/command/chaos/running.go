@@ -166,21 +166,25 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 func printChaos(w io.Writer, s *chaos.Status, justArmed bool) {
 	switch left := (time.Duration(s.LeftMs) * time.Millisecond).Round(time.Second); {
 	case s.Armed && s.DryRun:
-		fmt.Fprintf(w, "%s is armed for %s, as a dry run.\n", term.Visible(s.Name), left)
+		fmt.Fprintf(w, "Dry run: counting faults without injecting them. Scenario %q is armed for %s.\n", s.Name, left)
 	case s.Armed:
-		fmt.Fprintf(w, "%s is armed for %s.\n", term.Visible(s.Name), left)
+		fmt.Fprintf(w, "Fault injection is on. Scenario %q is armed for %s.\n", s.Name, left)
 	case s.Name != "":
-		fmt.Fprintf(w, "Nothing is armed. %s has ended: %s.\n", term.Visible(s.Name), term.Visible(s.Ended))
+		fmt.Fprintf(w, "Nothing is armed. Scenario %q has ended: %s.\n", s.Name, term.Visible(s.Ended))
 	default:
 		fmt.Fprintln(w, "Nothing is armed.")
 	}
 	for _, r := range s.Rules {
-		fmt.Fprintf(w, "  %s: %d faults in %d matches, %d more prevented by a limit\n", term.Visible(r.Rule), r.Struck, r.Matched, r.Spared)
+		if justArmed {
+			fmt.Fprintf(w, "  Rule %q is ready.\n", r.Rule)
+		} else {
+			fmt.Fprintf(w, "  Rule %q: %d faults in %d matches, %d more prevented by a limit\n", r.Rule, r.Struck, r.Matched, r.Spared)
+		}
 		if r.Hits != "" { // earlier releases do not say
 			fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))
 		}
 		if r.WhyNone != "" && !justArmed {
-			fmt.Fprintf(w, "    nothing struck: %s\n", term.Visible(r.WhyNone))
+			fmt.Fprintf(w, "    no fault injected: %s\n", term.Visible(r.WhyNone))
 		}
 	}
 }
