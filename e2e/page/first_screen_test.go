@@ -135,7 +135,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	ctx := browser(t, in.address())
 	until[bool](t, ctx, `!!document.querySelector('#story code') && !!document.querySelector('#series-rows *')`)
 
-	const rulesOfPayouts = "they match: database-down group payouts, type fetch: pause Rules for other groups:"
+	const rulesOfPayouts = "until the rule is removed. Details and how to remove it Rules for other groups:"
 	t.Run("first screen", func(t *testing.T) {
 		checkFirstScreen(t, ctx, "payouts", rulesOfPayouts, 10)
 		if got, want := onFirstScreen(t, ctx, "#limits"), "Rule database-down has paused group payouts"; !strings.Contains(got, want) {

@@ -123,7 +123,9 @@ func TestTour(t *testing.T) {
 			if 2*after > before {
 				t.Error("want at most half the Releases after the fix")
 			}
-			checkChart(t, browser(t, v.address))
+			page := browser(t, v.address)
+			checkRuleIsInformation(t, page)
+			checkChart(t, page)
 
 			v.paste(v.pause + " --wait")
 			paused := v.await("a backlog", func(now totals) bool { return now.Lag > low.Lag+300 }) // by then, the log has the last Accepts
@@ -138,6 +140,15 @@ func TestTour(t *testing.T) {
 				t.Errorf("Ctrl-C in a pause: %v, want the status 0 and no error of a session\n%s", err, v.printed())
 			}
 		})
+	}
+}
+
+// checkRuleIsInformation checks that the demo's fix is stated once, and not as a problem.
+func checkRuleIsInformation(t *testing.T, ctx context.Context) {
+	until[bool](t, ctx, `!!document.querySelector('#limits code')?.textContent && document.querySelector('#proxies-marked').hidden`)
+	rule := strings.Fields(eval(t, ctx, chromedp.Evaluate[string](`document.querySelector('#limits p').textContent`)))[1]
+	if text := eval(t, ctx, chromedp.Evaluate[string](`document.querySelector('#first').innerText`)); strings.Count(text, rule) != 1 {
+		t.Errorf("want the rule %s once on the first screen, got\n%s", rule, text)
 	}
 }
 

@@ -170,6 +170,9 @@ func (a *analysis) limitNotes(q *query) (notes []Note) {
 			continue
 		}
 		n := Note{Kind: "deliveries_limited", Text: l.Text, Group: l.Group}
+		if l.Reason == event.ReasonRule {
+			n.Rule = l.Rule
+		}
 		if !l.Until.IsZero() {
 			n.Until = l.Until.UnixMilli()
 		}
@@ -288,8 +291,10 @@ func findingNote(f *findings.Finding, target remedy.Target) Note {
 		Proxy: f.Proxy, Client: f.ClientID, Records: f.Records, Example: f.Example,
 		Needs: remedy.Needs(f), Command: target.Fix(f), EndCommand: target.End(f), Lead: firstSentence(f.Text), Explanation: f.Advice,
 	}
-	if _, ordered := f.Causes[event.ReasonRule]; ordered && f.Kind == findings.Limited {
-		n.Reason = event.ReasonRule
+	for _, reason := range []ledger.Cause{event.ReasonRule, event.ReasonEasing} {
+		if _, deliberate := f.Causes[reason]; deliberate && f.Kind == findings.Limited {
+			n.Reason = string(reason)
+		}
 	}
 	if !f.Since.IsZero() {
 		n.Since = f.Since.UnixMilli()

@@ -41,6 +41,7 @@ type Note struct {
 	Scenario string `json:"scenario,omitempty"` // only chaos_armed, with Until
 	DryRun   bool   `json:"dry_run,omitempty"`
 	Proxy    string `json:"proxy,omitempty"`
+	Rule     string `json:"rule,omitempty"` // that limits the deliveries
 	Text     string `json:"text,omitempty"` // the sentence for a kind that the page does not know
 
 	// The fields below are set for findings only. Their kinds are those of package findings, and they have Text.

@@ -48,8 +48,9 @@ func (m *model) describeRules(line []byte) {
 
 // rulesView says which rules the proxies of a group have in force. It never has both lists empty.
 type rulesView struct {
-	Lists   []ruleList `json:"lists,omitempty"`
-	Unknown []string   `json:"unknown,omitempty"` // sentences
+	Lists     []ruleList `json:"lists,omitempty"`
+	Unknown   []string   `json:"unknown,omitempty"` // sentences
+	LoneProxy bool       `json:"lone_proxy,omitempty"`
 }
 
 // ruleList has the rules of some proxies. They have stated that they have none if it has no Rules, and counts no others.
@@ -69,7 +70,7 @@ type ruleView struct {
 
 // rulesView returns the rules of the proxies that serve a group.
 func (m *model) rulesView(all *roster.Roster, group string) rulesView {
-	var v rulesView
+	v := rulesView{LoneProxy: all.Basis == roster.FromProxy}
 	stated, unknown := statusesFor(all, m.analysis.latest, group)
 	var keys []string
 	lists, proxies := map[string]ruleList{}, map[string][]string{}

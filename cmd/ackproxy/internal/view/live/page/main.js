@@ -69,7 +69,7 @@ function showPanels() {
   const otherGroups = state.triage.filter(one => one.state === 'ongoing' && one.group !== query.group).length;
   panels.notes(state.attention, now(), otherGroups, state.proxy.lacks_file, state.summary);
   showSummary(state.summary, state.groups);
-  showRules(state.rules, state.attention);
+  showRules(state.rules, state.attention, state.proxy.lacks_file);
   showSeries(state.series);
   panels.rates(state.rates);
   showMembers(state.groups, state.attention, query.filter, $('member-sort').value);

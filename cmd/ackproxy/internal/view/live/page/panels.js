@@ -1,7 +1,7 @@
 // The panels around the open window: problems, rates, and the list of windows.
 import { $, ago, clock, fill, number, plural, repeat, seconds } from './dom.js';
 import { short } from './names.js';
-import { RULE_NOTES } from './rules.js';
+import { belongsToRules, whereToRun } from './rules.js';
 import { oldest, scale, strip } from './window.js';
 import { notCovered, titleWithoutNotes } from './summary.js';
 
@@ -33,7 +33,7 @@ function sentence(note, now) {
 
 /** Shows the problems of the selected group and of the proxies. The title of the tab also counts the other groups whose trouble goes on. */
 export function notes(all, now, otherGroups, lacksFile, summary) {
-  const items = all.filter(item => !RULE_NOTES.includes(item.kind));
+  const items = all.filter(item => !belongsToRules(item, all));
   const urgent = items.filter(item => sentence(item, now)[0]).length + otherGroups;
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
   document.title = urgent ? `(${urgent}) ackproxy` : 'ackproxy';
@@ -62,7 +62,7 @@ function showNote(node, note, text, time, lacksFile) {
   const evidence = [rest, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
   const unfolds = evidence.length > 0 || Boolean(note.explanation || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
-  const purpose = (note.command ? 'To stop the harm' : 'To remove that rule') + (lacksFile ? ', with --configmap NAMESPACE/NAME or --rules FILE added' : ', on the machine of the proxy');
+  const purpose = (note.command ? 'To stop the harm' : 'To remove that rule') + whereToRun(lacksFile);
   const needs = note.needs ? `${note.needs} ` : '';
   const details = node.querySelector('details'), identity = `${note.kind} ${note.topic} ${note.client_id} ${note.since}`;
   if (node.identity !== identity) details.open = false;

@@ -1,15 +1,47 @@
 // The rules of the selected group: its limits, what its proxies have in force, and what has acted on it.
-import { $, fill, h, number, repeat } from './dom.js';
+import { $, copy, fill, h, number, repeat } from './dom.js';
 
 /**
  * @typedef {{ name: string, dry_run?: boolean, text?: string }} Rule
  * @typedef {{ proxies: string, rules?: Rule[], omitted?: number, others?: number, stale?: boolean }} RuleList
- * @typedef {{ lists?: RuleList[], unknown?: string[] }} Rules
- * @typedef {{ kind: string, text: string, until?: number }} Note `until` is set for a limit that is not known to last.
+ * @typedef {{ lists?: RuleList[], unknown?: string[], lone_proxy?: boolean }} Rules
+ * @typedef {{ kind: string, text: string, until?: number, end_unknown?: boolean, rule?: string, reason?: string, explanation?: string,
+ *   evidence?: string[], needs?: string, end_command?: string }} Note `until` is set for a limit that is not known to last.
  */
 
 /** The kinds of notes that this panel shows. */
-export const RULE_NOTES = ['deliveries_limited', 'rule_acted'];
+const RULE_NOTES = ['deliveries_limited', 'rule_acted'];
+
+/**
+ * Tells whether this panel shows a note. The finding about a deliberate rule is information, unless it comes with a warning.
+ * @param {Note} note
+ * @param {Note[]} all
+ * @returns {boolean}
+ */
+export function belongsToRules(note, all) {
+  const deliberate = note.kind === 'limited' && note.reason === 'rule' && !note.explanation && !note.end_unknown;
+  return RULE_NOTES.includes(note.kind) || deliberate && all.some(other => other.kind === 'deliveries_limited' && other.text === note.text);
+}
+
+/**
+ * Shows an active limit. Its details and the command that removes it unfold.
+ * @param {HTMLElement} node
+ * @param {Note} note
+ * @param {string} where how the command finds the rules file
+ * @returns {void}
+ */
+function showLimit(node, { text, evidence = [], needs = '', end_command = '' }, where) {
+  const { fields } = fill(node, { text, evidence: [...evidence, needs, `To remove the rule${where}:`].join(' '), command: end_command });
+  node.querySelector('details').hidden = !end_command;
+  node.querySelector('button').onclick = event => copy(fields.command, event.target);
+}
+
+/**
+ * Completes the sentence before a command that edits the rules file.
+ * @param {boolean} lacksFile
+ * @returns {string}
+ */
+export const whereToRun = lacksFile => lacksFile ? ', with --configmap NAMESPACE/NAME or --rules FILE added' : ', on the machine of the proxy';
 
 /**
  * Shows sentences as paragraphs. Unchanged text stays, so that the user can copy it.
@@ -26,19 +58,24 @@ function paragraphs(id, texts) {
  * Shows the rules that some proxies have stated.
  * @param {HTMLElement} node
  * @param {RuleList} list
+ * @param {boolean} loneProxy
+ * @param {Set<string | undefined>} stated the rules that a limit already describes
  * @returns {void}
  */
-function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = false }) {
+function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = false }, loneProxy, stated) {
+  const unstated = rules.filter(rule => !stated.has(rule.name));
   const remarks = [];
   if (omitted) remarks.push(`The status has no room for the names of ${number(omitted)} more.`);
   if (stale) remarks.push('The file is broken or missing, so these are earlier rules.');
   const none = others ? `None for this group on ${proxies}.` : `None on ${proxies}.`;
+  const title = rules.length || omitted ? `On ${proxies}, for the groups that they match:` : none;
+  const allStated = rules.length > 0 && !unstated.length && !omitted && !stale;
   fill(node, {
-    proxies: rules.length || omitted ? `On ${proxies}, for the groups that they match:` : none,
+    proxies: loneProxy || allStated ? '' : title,
     remarks: remarks.join(' '),
     others: others ? `Rules for other groups: ${number(others)}.` : '',
   });
-  repeat(node.querySelector('ul'), 't-rule', rules, (/** @type {HTMLElement} */ item, /** @type {Rule} */ rule) => {
+  repeat(node.querySelector('ul'), 't-rule', unstated, (/** @type {HTMLElement} */ item, /** @type {Rule} */ rule) => {
     fill(item, { name: rule.dry_run ? `${rule.name} (dry run)` : rule.name, text: rule.text ?? '' });
   });
 }
@@ -47,17 +84,21 @@ function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = 
  * Shows the panel.
  * @param {Rules} rules
  * @param {Note[]} notes
+ * @param {boolean} [lacksFile]
  * @returns {void}
  */
-export function showRules({ lists = [], unknown = [] }, notes) {
+export function showRules({ lists = [], unknown = [], lone_proxy = false }, notes, lacksFile = false) {
+  const findingOf = (/** @type {Note} */ note) => notes.find(other => other.kind === 'limited' && other.text === note.text) ?? note;
+  const shownHere = (/** @type {Note[]} */ some) => some.map(findingOf).filter(note => belongsToRules(note, notes));
   const own = notes.filter(note => RULE_NOTES.includes(note.kind));
   const limits = own.filter(note => note.kind === 'deliveries_limited' && !note.until);
   const past = own.filter(note => !limits.includes(note));
   const isEmpty = (/** @type {RuleList} */ list) => !list.rules?.length && !list.omitted && !list.stale;
   const none = lists.every(isEmpty) && !unknown.length && !limits.length;
   fill($('rules-title'), { title: none ? 'No rules for this group' : 'Rules in force' });
-  paragraphs('limits', limits.map(note => note.text));
+  const stated = new Set(limits.filter(note => belongsToRules(findingOf(note), notes)).map(note => note.rule));
+  repeat($('limits'), 't-limit', shownHere(limits), (node, note) => showLimit(node, note, whereToRun(lacksFile)));
   paragraphs('rules-unknown', unknown);
-  repeat($('rule-lists'), 't-rule-list', none ? [] : lists, showList);
-  paragraphs('rules-acted', past.map(note => note.text));
+  repeat($('rule-lists'), 't-rule-list', none ? [] : lists, (node, list) => showList(node, list, lone_proxy, stated));
+  paragraphs('rules-acted', shownHere(past).map(note => note.text));
 }

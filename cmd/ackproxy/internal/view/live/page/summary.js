@@ -49,7 +49,8 @@ const LONG_WITHOUT_DELIVERY_MS = 30_000;
  * @param {number} now
  * @returns {string}
  */
-export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, since = 0 }, now) {
+export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0 }, now) {
+  if (ongoing.keeps_up?.includes('limited')) return 'No findings apart from the active rules';
   if (lag === undefined && last_delivery && now - last_delivery > LONG_WITHOUT_DELIVERY_MS) return `No delivery since ${clock(last_delivery)}: idle or stuck`;
   if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but not all is known';
   return begins_late ? `Nothing stands out since ${clock(since)}` : 'Nothing stands out';
