@@ -55,7 +55,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	b.longHold = time.Duration(row.Hold.P90Ms) * time.Millisecond
 	b.titles = map[string]string{}
 	for _, s := range w.Series {
-		b.titles[s.Member.ID] = titleOf(s.Member.Client.ClientKey)
+		b.titles[s.Member.ID] = titleOf(v, s.Member.Client.ClientKey)
 	}
 	for _, m := range g.Members {
 		if slices.Contains(m.Subscribed, t.Name) {

@@ -177,11 +177,11 @@ func (s *stall) finding(v *ledger.View) Finding {
 		span: ledger.Span{From: s.since, To: s.since + s.age, Ongoing: s.Until == 0}, AgeMs: s.age / 1000, LockMs: s.lock / 1000,
 		Advice: "Find out why the member does not finish this record. A restart uses up one of its deliveries.",
 	}
-	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.", name(record.String()), titleOf(m.Client.ClientKey), duration(s.age))
+	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
 
 	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
 	if s.Until > 0 {
-		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.", name(record.String()), titleOf(m.Client.ClientKey), duration(s.age))
+		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
 		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
 		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
 			duration(s.lock), duration(s.now-s.Until))

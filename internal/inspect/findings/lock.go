@@ -97,7 +97,7 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 
 	by := count(int64(len(clients)), "pod")
 	if len(clients) == 1 {
-		by = titleOf(latest.Member.Client.ClientKey)
+		by = titleOf(v, latest.Member.Client.ClientKey)
 	}
 	f.Evidence = []string{
 		fmt.Sprintf("%s of %s, with %s, %s acknowledged after the lock had expired, by %s.",

@@ -15,7 +15,7 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 	slices.SortStableFunc(pauses, func(a, b ledger.Pause) int { return cmp.Compare(b.Length(), a.Length()) })
 	for _, p := range pauses {
 		text := fmt.Sprintf("Partition %d of %s had no delivery for %s, from %s%s.", p.Partition.Index, name(t.Title()), duration(p.Length()), clock(p.From), tense(p.Span, " to the end", ""))
-		member := titleOf(p.Member.Client.ClientKey)
+		member := titleOf(v, p.Member.Client.ClientKey)
 		switch {
 		case p.Length() < ledger.Lasting && (p.Fetched || p.Closed || p.Ongoing):
 			continue
@@ -58,7 +58,7 @@ func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
 		}
 		record := p.Partition.Record(m.Offset)
 		f := about(Blocked, t, p.Span, "The transaction marker %s %s its partition: %s %s not acknowledge it.",
-			name(record.String()), tense(p.Span, "blocks", "blocked"), titleOf(m.Client), tense(p.Span, "does", "did"))
+			name(record.String()), tense(p.Span, "blocks", "blocked"), titleOf(v, m.Client), tense(p.Span, "does", "did"))
 		f.Example, f.Partition, f.Offset = record, &record.Partition, &record.Offset
 		f.Proxy, f.ClientID = m.Client.Proxy, m.Client.ID
 		f.AgeMs = (p.To - m.From) / 1000

@@ -28,7 +28,7 @@ func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, 
 			for _, d := range own {
 				deliveries[d.Batch.Member]++
 			}
-			f := poisonFinding(c, records, own, spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
+			f := poisonFinding(v, c, records, own, spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
 			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.", count(max(others, 0), "batch"))
 			if c.GivenUp.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End-last.End < ledger.Minute
@@ -106,7 +106,7 @@ func recordStandsOut(v *ledger.View, t *ledger.Topic, own []ledger.Abandoned, ar
 	return others <= 0 || all.Samples[ledger.Slowness].Batches > others
 }
 
-func poisonFinding(c *ledger.Account, records ranges.Run[int], deliveries []ledger.Abandoned, during ledger.Span) Finding {
+func poisonFinding(v *ledger.View, c *ledger.Account, records ranges.Run[int], deliveries []ledger.Abandoned, during ledger.Span) Finding {
 	record := c.Record(records.First)
 	subject := name(record.String())
 	if records.Size() > 1 {
@@ -121,7 +121,7 @@ func poisonFinding(c *ledger.Account, records ranges.Run[int], deliveries []ledg
 	}
 	var ends []string
 	for _, d := range deliveries {
-		ends = append(ends, fmt.Sprintf("%s (%s after %s)", titleOf(d.Batch.Member.Client.ClientKey), d.Cause, duration(d.End-d.Batch.Acquired)))
+		ends = append(ends, fmt.Sprintf("%s (%s after %s)", titleOf(v, d.Batch.Member.Client.ClientKey), d.Cause, duration(d.End-d.Batch.Acquired)))
 	}
 	f.addEvidence("They went to %s.", few(ends))
 	f.Advice = "The members' own logs tell whether a record had a part in that."

@@ -54,7 +54,7 @@ func settledRenewNotes(v *ledger.View) (notes []string) {
 		r := m.SettledRenew
 		if r != nil && r.At > max(m.ClosedAt, m.Origin.Last-r.Partition.Topic.Lock) && !m.Origin.Stopped && !m.Origin.Killed {
 			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
-				name(m.Group), titleOf(m.Client.ClientKey), name(r.Partition.Record(r.Offset).String()), renewingMember))
+				name(m.Group), titleOf(v, m.Client.ClientKey), name(r.Partition.Record(r.Offset).String()), renewingMember))
 		}
 	}
 	return notes

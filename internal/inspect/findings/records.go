@@ -82,7 +82,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		if who := actors(t); who != "" {
 			text = strings.Replace(text, "a policy", "the policy "+who, 1)
 		}
-		f.addEvidence("%s: %s (held by %s).", count(f.Causes[cause], "record"), text, holders(causes[cause]))
+		f.addEvidence("%s: %s (held by %s).", count(f.Causes[cause], "record"), text, holders(v, causes[cause]))
 		if latest := byCause[cause].Latest; f.Example == nil && cause != ledger.CauseSessionClosed {
 			f.Example = latest.Partition.Record(latest.Offset)
 		}
@@ -143,10 +143,10 @@ func only(set map[string]bool) string {
 }
 
 // holders names the clients with the most records.
-func holders(clients map[*ledger.Client]*ledger.Total) string {
+func holders(v *ledger.View, clients map[*ledger.Client]*ledger.Total) string {
 	const named = 2
 	all := slices.SortedFunc(maps.Keys(clients), func(a, b *ledger.Client) int {
-		return cmp.Or(cmp.Compare(clients[b].Records, clients[a].Records), strings.Compare(titleOf(a.ClientKey), titleOf(b.ClientKey)))
+		return cmp.Or(cmp.Compare(clients[b].Records, clients[a].Records), strings.Compare(titleOf(v, a.ClientKey), titleOf(v, b.ClientKey)))
 	})
 	var names []string
 	for i, c := range all[:min(len(all), named)] {
@@ -154,7 +154,7 @@ func holders(clients map[*ledger.Client]*ledger.Total) string {
 			names = append(names, "on "+name(c.Proxy))
 			continue
 		}
-		names = append(names, titleOf(c.ClientKey))
+		names = append(names, titleOf(v, c.ClientKey))
 	}
 	if len(all) > named {
 		names = append(names, count(int64(len(all)-named), "other"))

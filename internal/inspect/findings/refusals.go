@@ -52,7 +52,7 @@ func refusedRequests(v *ledger.View) (all []Finding) {
 				f.span = ledger.Span{From: r.Run.From, To: r.Run.To, Ongoing: v.End-r.Run.To < ledger.Lasting}
 			}
 			if r.Own && f.span.To > v.From {
-				f.Evidence = []string{senders(r)}
+				f.Evidence = []string{senders(v, r)}
 				all = append(all, f.withCause(CauseRefused, 0))
 			}
 		}
@@ -78,10 +78,10 @@ func errorText(errorName, message string) string {
 	return fmt.Sprintf("%s (%.300q)", name(errorName), message)
 }
 
-func senders(r *ledger.Refusals) string {
+func senders(v *ledger.View, r *ledger.Refusals) string {
 	var clients []string
 	for c := range r.Clients {
-		clients = append(clients, titleOf(c))
+		clients = append(clients, titleOf(v, c))
 	}
 	slices.Sort(clients)
 	text := "Among the senders: " + list(clients)
@@ -107,7 +107,7 @@ func claimedRefusals(v *ledger.View) (notes []string) {
 				return append(notes, "Other clients were refused, too: --group NAME shows those of a group.")
 			}
 			notes = append(notes, fmt.Sprintf("For group %s, from %s to %s: %s %s Nothing confirms that they belong to the group.",
-				name(group), clock(r.From), clock(r.To), refusalText(r), senders(r)))
+				name(group), clock(r.From), clock(r.To), refusalText(r), senders(v, r)))
 		}
 	}
 	return notes

@@ -97,6 +97,8 @@ type Report struct {
 	Topics   []Topic             `json:"topics"`
 	Pods     []Pod               `json:"pods"`
 	Members  []Member            `json:"members"`
+
+	LoneProxy bool `json:"-"` // only one proxy is known, so sentences need not name it
 }
 
 // Finding is something that is wrong. Fields that do not apply, or that have several values, are left out. In the

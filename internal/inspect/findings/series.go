@@ -30,7 +30,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 	clients := sets{}
 	for _, m := range v.ByGroup[group] {
 		if m.LastSeen >= v.From {
-			clients.add(visible(strings.TrimSpace(cmp.Or(m.Software, "unknown software")+" "+m.Principal)), titleOf(m.Client.ClientKey))
+			clients.add(visible(strings.TrimSpace(cmp.Or(m.Software, "unknown software")+" "+m.Principal)), titleOf(v, m.Client.ClientKey))
 		}
 	}
 	say("Clients: %s.", clients.phrases())

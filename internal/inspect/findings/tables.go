@@ -20,6 +20,7 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 			r.Proxies = append(r.Proxies, coverage.ProxyOf(s.ID))
 		}
 	}
+	r.LoneProxy = v.LoneProxy
 	slices.Sort(r.Proxies)
 	r.Proxies = slices.Compact(r.Proxies)
 

@@ -120,9 +120,12 @@ func few(phrases []string) string {
 }
 
 // titleOf names a client in a sentence.
-func titleOf(c ledger.ClientKey) string {
+func titleOf(v *ledger.View, c ledger.ClientKey) string {
 	if c.ID == "" {
 		return name(c.Proxy)
+	}
+	if v.LoneProxy {
+		return name(c.ID)
 	}
 	return name(c.ID) + " on " + name(c.Proxy)
 }

@@ -169,7 +169,7 @@ func TestConfigMapThatRefusesTheRecord(t *testing.T) {
 	c := newMockCluster(t)
 	c.write("one-key", "only")
 	c.run("pause", "payouts", "--configmap", "shop/rules").want(t, 0)
-	c.run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "cannot be recorded (kubectl patch: denied by a policy)", "In force on pod-a.")
+	c.run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "cannot be recorded (kubectl patch: denied by a policy)", "Group payouts is resumed.")
 }
 
 func TestConfigMap(t *testing.T) {
@@ -177,7 +177,7 @@ func TestConfigMap(t *testing.T) {
 	c := newMockCluster(t)
 	file, run := filepath.Join(c.dir, rulesKey), c.run
 	run("pause", "payouts", "--wait", "--configmap", "shop/rules").want(t, 0, "warning: Helm manages the ConfigMap shop/rules", "No member holds a record of the group on pod-a.")
-	run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "In force on pod-a.")
+	run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "Group payouts is resumed.")
 	if got, want := textOf(t, file), "# somebody else\n"+noRules; got != want {
 		t.Errorf("the ConfigMap has %q, want %q", got, want)
 	}

@@ -154,7 +154,11 @@ func (w *watch) awaitDrain() error {
 		return errors.New(but + "no proxy is known to have that group (check its name, or add --force)")
 	}
 	w.out.Drained = new(true)
-	w.out.say("No member holds a record of the group on %s.", few(drained))
+	if w.hasLoneProxy() {
+		w.out.say("No member holds a record of the group on this proxy.")
+	} else {
+		w.out.say("No member holds a record of the group on %s.", few(drained))
+	}
 	return nil
 }
 

@@ -88,7 +88,7 @@ func checkNames(cmd *cobra.Command, group, pod string) error {
 
 func describePause(p *ruleedit.Pause) string {
 	group := term.Visible(p.Group)
-	text := group + " is paused"
+	text := "Group " + group + " is paused"
 	if p.Pod != "" {
 		text = fmt.Sprintf("The members of %s on %s get no records, and leave the group with their next heartbeat", group, term.Visible(p.Pod))
 	} else if p.AllOut {

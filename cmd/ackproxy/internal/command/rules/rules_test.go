@@ -107,7 +107,7 @@ func TestPauseAndResumeOfARunningProxy(t *testing.T) {
 
 	execute("pause", "payout", admin).want(t, 1, "nothing was changed: no proxy has the group payout; the nearest name is payouts")
 	execute("pause", "payouts", "--pod", "pod-b", admin).want(t, 1, "no proxy has the name pod-b; the nearest name is pod-a")
-	execute("pause", "payouts", admin, patiently, "--note", "Ops: upgrade").want(t, 0, "In force on pod-a. payouts is paused.", "To end it: ackproxy resume payouts --admin")
+	execute("pause", "payouts", admin, patiently, "--note", "Ops: upgrade").want(t, 0, "\nGroup payouts is paused.", "To end it: ackproxy resume payouts --admin")
 	execute("status", admin).want(t, 0, `with the note "Ops: upgrade"`, "whose members still hold 1 record")
 	testkit.Eventually(t, "the held record in the audit topic", func() bool { return strings.Contains(execute("status", from).text, "still hold 1 record") })
 	for _, source := range [][]string{{admin}, {"--rules", file, from}} {
@@ -116,7 +116,7 @@ func TestPauseAndResumeOfARunningProxy(t *testing.T) {
 	}
 	accept()
 	execute("pause", "payouts", "--note", "Ops: upgrade", "--wait", "--rules", file, from, patiently).want(t, 0, "No member holds a record of the group on pod-a.")
-	execute("resume", "payouts", admin, patiently).want(t, 0, "In force on pod-a.")
+	execute("resume", "payouts", admin, patiently).want(t, 0, "\nGroup payouts is resumed.")
 
 	after, _ := os.Lstat(file)
 	if target, _ := os.Readlink(link); textOf(t, file) != original || !os.SameFile(before, after) || after.Mode() != before.Mode() || target != file {

@@ -27,8 +27,12 @@ func printRoster(w io.Writer, found *roster.Roster) {
 			cells = append(cells, cell.Text)
 		}
 		fmt.Fprintln(table, strings.Join(cells, "\t"))
+		subject := row.Cells[0].Text
+		if len(rows) == 1 {
+			subject = "The proxy"
+		}
 		for _, remark := range row.Remarks {
-			below = append(below, row.Cells[0].Text+" "+remark+".")
+			below = append(below, subject+" "+remark+".")
 		}
 	}
 	table.Flush()

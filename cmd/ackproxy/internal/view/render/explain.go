@@ -34,7 +34,7 @@ type Explained struct {
 func ExplainWithoutEvents(s *story.Story) Explained {
 	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Lacks...),
 		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock,
-		Limits: describeLimits(s.Limits)}
+		Limits: describeLimits(s.Limits, s.Proxies)}
 }
 
 // Explain returns the JSON form of a story.

@@ -15,16 +15,16 @@ import (
 const maxLimits = 5
 
 // describeLimits gives each time its date, because a record can be of any day.
-func describeLimits(limits []*limitlog.Limit) (described []findings.FetchLimit) {
+func describeLimits(limits []*limitlog.Limit, proxies []string) (described []findings.FetchLimit) {
 	for _, l := range limits[:min(len(limits), maxLimits)] {
-		described = append(described, findings.DescribeLimit(l, time.Time{}))
+		described = append(described, findings.DescribeLimit(l, time.Time{}, len(proxies) == 1))
 	}
 	return described
 }
 
 // limits writes how the proxies have paused or limited the group's deliveries.
-func (t *teller) limits(limits []*limitlog.Limit) {
-	for _, l := range describeLimits(limits) {
+func (t *teller) limits(limits []*limitlog.Limit, proxies []string) {
+	for _, l := range describeLimits(limits, proxies) {
 		t.sentence(0, term.Plain, "", l.Text)
 	}
 	if len(limits) > 0 {

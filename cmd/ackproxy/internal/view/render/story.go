@@ -82,7 +82,7 @@ func (t *teller) story() string {
 	if topic == "" {
 		topic = r.TopicID
 	}
-	t.limits(s.Limits)
+	t.limits(s.Limits, s.Proxies)
 	title := fmt.Sprintf("%s/%d/%d", term.Visible(topic), r.Partition, r.Offset)
 	t.text.WriteString(t.look.Paint(term.Bold, title) + " in group " + term.Visible(r.Group) + ": " + t.look.Paint(stateWords[s.State].style, Headline(s)) + "\n")
 	t.sentence(0, term.Plain, "", summary(s))

@@ -37,7 +37,7 @@ type ExplainedUndelivered struct {
 // ExplainUndelivered returns the JSON form of a record without a delivery.
 func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
 	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]coverage.Gap{}, u.Lacks...),
-		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " "), Limits: describeLimits(u.Limits())}
+		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " "), Limits: describeLimits(u.Limits(), u.Log.Proxies())}
 	if u.Oldest != nil {
 		out.OldestUnsettled = &u.Oldest.Record.Offset
 	}
@@ -70,7 +70,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	const maxLacks = 5
 	t := &teller{look: term.LookOf(term.IsTerminal(w), os.Getenv), columns: term.Columns(w)}
 	r := &u.Record
-	t.limits(u.Limits())
+	t.limits(u.Limits(), u.Log.Proxies())
 	t.text.WriteString(t.look.Paint(term.Bold, fmt.Sprintf("%s/%d/%d", term.Visible(cmp.Or(r.Topic, r.TopicID)), r.Partition, r.Offset)))
 	if r.Group != "" {
 		t.text.WriteString(" in group " + term.Visible(r.Group))
@@ -187,8 +187,12 @@ func position(u *story.Undelivered) (sentences []string) {
 		sentences = append(sentences, text+".")
 	}
 	if s := u.Oldest; s != nil {
-		sentences = append(sentences, fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s through %s.", s.Record.Offset, Headline(s),
-			term.Visible(s.Last.To.Client()), moment(s.Last.Began()), term.Visible(coverage.ProxyOf(s.Last.To.Origin()))))
+		through := ""
+		if len(u.Log.Proxies()) > 1 {
+			through = " through " + term.Visible(coverage.ProxyOf(s.Last.To.Origin()))
+		}
+		sentences = append(sentences, fmt.Sprintf("The oldest unsettled offset is %d (%s). %s got it at %s%s.", s.Record.Offset, Headline(s),
+			term.Visible(s.Last.To.Client()), moment(s.Last.Began()), through))
 	}
 	return sentences
 }
