@@ -223,7 +223,7 @@ func TestChaosTestUpstream(t *testing.T) {
 	ackproxy, err := gateway.Program()
 	r.check(err)
 	r.check(testenv.Go(t, "build", "-buildvcs=false", "-o", consumer, "./chaos/consumer").Run())
-	for bug, c := range map[string][2]string{"none": {"consumer-crash poison-record", "=== summary"}, "releases-all": {"poison-record", "200 given up"}} {
+	for bug, c := range map[string][2]string{"none": {"consumer-crash poison-record", "=== summary"}, "releases-all": {"poison-record", "200 archived"}} {
 		t.Run(bug, func(t *testing.T) {
 			t.Parallel()
 			name := "chaos-" + bug

@@ -142,7 +142,7 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 		status, _ := exec.Command(program, "status", "--admin", r.proxy.Admin).Output()
 		for name, text := range map[string][]byte{"status": status, "report": r.read("report")} {
 			words := strings.Join(strings.Fields(string(text)), " ")
-			if !strings.Contains(words, "no stored position in "+unstored) || !strings.Contains(words, "earliest") {
+			if !strings.Contains(words, "no saved start offset in "+unstored) || !strings.Contains(words, "earliest") {
 				a.Errorf("%s does not name the partitions and the remedy:\n%s", name, text)
 			}
 		}
@@ -186,7 +186,7 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 		t.Error("the reset has brought records from before the group, want only the skipped ones")
 	}
 	testkit.EventuallyAll(t, func(a *testkit.Attempt) {
-		if _, reason := r.accounted(g, upstream...); strings.Contains(reason, "stored position") {
+		if _, reason := r.accounted(g, upstream...); strings.Contains(reason, "saved start offset") {
 			a.Errorf("after the reset, the reason is still: %s", reason)
 		}
 	})

@@ -12,17 +12,17 @@ import (
 
 const commandsIntro = `# Commands
 
-Every command and its flags. This page is generated from the program: run ` + "`make docs`" + ` to update it.
+Every command and its flags. This page is generated from the binary: run ` + "`make docs`" + ` to update it.
 
 All commands follow the same rules:
 
-- ` + "`-h`" + ` shows the full help of a command, with examples, details and its exit statuses.
+- ` + "`-h`" + ` shows the full help of a command, with examples, details and its exit codes.
 - Results go to standard output, everything else to standard error.
-- ` + "`-o json`" + ` prints one JSON object a line, for scripts.
-- Exit status 0 means yes or done, 1 means no or failed, and 2 means that the command line or the configuration is wrong.
+- ` + "`-o json`" + ` prints one JSON object per line, for scripts.
+- Exit code 0 means yes or done, 1 means no or failed, and 2 means that the command line or the configuration is wrong.
 `
 
-// TestCommandsPage compares docs/reference/commands.md with the program. Each command must list its exit statuses.
+// TestCommandsPage compares docs/reference/commands.md with the program. Each command must list its exit codes.
 func TestCommandsPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -53,7 +53,7 @@ func TestCommandsPage(t *testing.T) {
 			}
 		}
 	}
-	b.WriteString("\n## Common flags\n\nEach command names those that it takes.\n" + flagTable(common))
+	b.WriteString("\n## Common flags\n\nEach command lists the common flags that it accepts.\n" + flagTable(common))
 	for _, c := range commands {
 		writeCommand(t, &b, c, common)
 	}
@@ -67,8 +67,8 @@ func writeCommand(t *testing.T, b *strings.Builder, c *cobra.Command, common []f
 		b.WriteString("\n")
 		return
 	}
-	if c.Name() != "version" && c.Name() != "help" && !strings.Contains(c.Long, "\nExit status:\n") {
-		t.Errorf("%s: the help names no exit statuses", c.CommandPath())
+	if c.Name() != "version" && c.Name() != "help" && !strings.Contains(c.Long, "\nExit codes:\n") {
+		t.Errorf("%s: the help names no exit codes", c.CommandPath())
 	}
 	fmt.Fprintf(b, " Usage: `%s`\n", c.UseLine())
 	var own []flagRow

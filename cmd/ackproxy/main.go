@@ -43,8 +43,9 @@ func newRootCmd() *cobra.Command {
 		Use:   "ackproxy",
 		Short: "A Kafka proxy for share groups, with an audit log of every acknowledgement",
 		Long: `ackproxy is a proxy between Kafka clients and brokers, made for share groups (KIP-932). It sees
-every acknowledgement, joins it with the broker's answer, and writes both to an audit log.
-Clients connect to ackproxy as if it were a broker, and need no changes.`,
+every acknowledgement, joins it with the broker's response, and writes both to an audit log.
+Clients connect to ackproxy as if it were a broker, and need no code changes. Set their
+bootstrap.servers to the proxy, and their security.protocol to match the proxy's listener.`,
 		Example: `  ackproxy demo --open
   ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
   ackproxy report

@@ -22,7 +22,7 @@ import (
 
 const (
 	lost       = "failed: no record is lost"
-	dropped    = "failed: no record is rejected or given up"
+	dropped    = "failed: no record is rejected or archived"
 	duplicates = "failed: at most 0 duplicates"
 	stopped    = "failed: all records are settled within 30s after the last fault: the consumer stopped"
 	slow       = "failed: all records are settled within 30s after the last fault: it took"
@@ -48,7 +48,7 @@ var bugs = []bug{
 	{"exits-on-failed-ack", "lock-expiry", stopped, ""},
 	{"exits-on-poison", "poison-record", stopped, ""},
 	{"rejects-poisoned-batch", "poison-record", dropped, ""},
-	{"rejects-all", "lost-replies", dropped + ": 200 rejected, 0 given up", ""},
+	{"rejects-all", "lost-replies", dropped + ": 200 rejected, 0 archived", ""},
 	{"releases-all", "lost-replies", lost + ": 200 lost", ""},
 	{"ignores-failed-produce", "produce-errors", lost, "-output results"},
 	{"stores-id-first", "consumer-crash", lost, slowWithStore},

@@ -120,7 +120,7 @@ func TestTwentyFiveGroups(t *testing.T) {
 	do(t, ctx, chromedp.Click("nav .more"))
 	until[bool](t, ctx, `document.querySelector('#groups li:last-child').checkVisibility()`)
 
-	do(t, ctx, chromedp.Evaluate[chromedp.Void](`navigator.clipboard.writeText = async text => { window.copied = text; }; null`), chromedp.Click("#notes .command:not([hidden]) .copy"))
+	do(t, ctx, chromedp.Evaluate[chromedp.Void](`navigator.clipboard.writeText = async text => { window.copied = text; }; null`), chromedp.Click("#limits summary"), chromedp.Click("#limits button"))
 	if got, want := until[string](t, ctx, `window.copied`), "ackproxy rules remove database-down --admin "+in.proxy.Admin; got != want {
 		t.Errorf("the button has copied %q, want %q", got, want)
 	}
@@ -213,7 +213,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 		for selector, want := range map[string]string{
 			"#lag":          "Lag 1,200 not known for 1 topic; the oldest has waited at least 1 min 30 s",
 			"#dead-letters": "New dead letters at least 3",
-			"#rules": "Rules in force Not known for pod-c. None on pod-a. On pod-b, for the groups that they match: " +
+			"#rules": "Active rules Not known for pod-c. None on pod-a. On pod-b, for the groups that they match: " +
 				"The status has no room for the names of 2 more.",
 		} {
 			if got := onFirstScreen(t, ctx, selector); got != want {

@@ -39,7 +39,7 @@ func demo(t *testing.T, program string, args ...string) string {
 		t.Fatalf("%v after %q", err, line)
 	}
 	go io.Copy(io.Discard, lines)
-	_, address, ok := strings.Cut(strings.TrimSpace(line), "Live page: ")
+	_, address, ok := strings.Cut(strings.TrimSpace(line), "Web UI: ")
 	if !ok {
 		t.Fatalf("no address: %q", line)
 	}

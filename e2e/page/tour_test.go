@@ -41,9 +41,9 @@ func startTour(t *testing.T, args ...string) *tour {
 	t.Cleanup(func() { v.demo.Stop(patience) })
 	testkit.Within(t, patience, "the commands of the demo", func() bool { return strings.Contains(v.printed(), " resume ") })
 	for line := range strings.Lines(v.printed()) {
-		for word, into := range map[string]*string{"Live page: ": &v.address, " report ": &v.report, " pause ": &v.pause, " resume ": &v.resume} {
+		for word, into := range map[string]*string{"Web UI: ": &v.address, " report ": &v.report, " pause ": &v.pause, " resume ": &v.resume} {
 			if strings.Contains(line, word) {
-				*into = strings.TrimSpace(strings.TrimPrefix(line, "Live page: "))
+				*into = strings.TrimSpace(strings.TrimPrefix(line, "Web UI: "))
 			}
 		}
 	}
@@ -162,7 +162,7 @@ const tableSums = `[...document.querySelectorAll('#series-rows > *')].reduce((su
 
 // checkChart points at each column, and compares its values and the heights of its bars with the table.
 func checkChart(t *testing.T, ctx context.Context) {
-	until[bool](t, ctx, `!!document.querySelector('#lag-chart path.waiting') && document.querySelector('#work-chart .label.limit')?.textContent.includes('taken out')`)
+	until[bool](t, ctx, `!!document.querySelector('#lag-chart path.waiting') && document.querySelector('#work-chart .label.limit')?.textContent.includes('removed')`)
 	do(t, ctx, chromedp.Click("#freeze"))
 	table := eval(t, ctx, chromedp.Evaluate[map[string][]int64](tableSums))
 	centres := eval(t, ctx, chromedp.Evaluate[[][2]float64](

@@ -298,7 +298,7 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 	// The audit line for a dead letter that leaves the spool follows the dead letter.
 	testkit.Within(t, time.Minute, "the audit log says that the spools have passed on their dead letters", func() bool {
 		out = paste(t, dir, "/ackproxy report")
-		return !strings.Contains(out, "no line says that it has passed them on")
+		return !strings.Contains(out, "no audit event says that it has passed them on")
 	})
 	t.Log(out)
 	if !strings.Contains(out, "kafka.example.com:9093: ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\n") {

@@ -110,12 +110,12 @@ func DamagedFile(name string) Gap {
 
 // ExpiredLines returns the gap of an audit topic whose retention has removed the lines before a time.
 func ExpiredLines(before time.Time) Gap {
-	return Gap{Kind: Expired, What: "its oldest lines, which the audit topic no longer has", To: before}
+	return Gap{Kind: Expired, What: "its oldest events, which the audit topic no longer has", To: before}
 }
 
 // OfflineLines returns the gap of an audit topic of which a part cannot be read. It concerns all groups, and all time up to now.
 func OfflineLines(why string, now time.Time) Gap {
-	return Gap{Kind: Offline, What: "lines for now, because " + why, To: now}
+	return Gap{Kind: Offline, What: "events for now, because " + why, To: now}
 }
 
 // WithoutDeliveries returns the gap of a stream that has acknowledgements, and no deliveries.

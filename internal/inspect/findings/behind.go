@@ -118,13 +118,13 @@ func addLag(v *ledger.View, b *backlog) (problem string) {
 		p := c.Broker
 		switch {
 		case (p == nil || p.Start < 0) && b.group.Problem != "":
-			return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
+			return "The brokers did not return the lag: " + visible(b.group.Problem) + "."
 		case p == nil:
 			return "The brokers do not list the topic in this group. Unless it was deleted, check --upstream, and that the user has Describe on the topic."
 		case p.Start >= 0 && p.Lag == nil:
-			return "The brokers did not tell the lag. That needs Kafka 4.2."
+			return "The brokers did not return the lag. That needs Kafka 4.2."
 		case p.Log == nil || p.Log.Arrived == nil:
-			return fmt.Sprintf("The leader of partition %d did not tell its offsets.", c.Index)
+			return fmt.Sprintf("The leader of partition %d did not return its offsets.", c.Index)
 		case p.Start < 0:
 			if records := p.Log.End - p.Log.Start; c.Lowest > 0 || records > p.Log.Arrived[ledger.Age10s] || records > 0 && b.assigned == 0 {
 				b.unstarted++
@@ -149,7 +149,7 @@ func addLag(v *ledger.View, b *backlog) (problem string) {
 	case b.partitions > 0:
 		return ""
 	case b.group.Problem != "":
-		return "The brokers did not tell the lag: " + visible(b.group.Problem) + "."
+		return "The brokers did not return the lag: " + visible(b.group.Problem) + "."
 	case b.subscribed > 0 && b.assigned == 0:
 		return "The members have no partition of the topic yet. Does it exist? Look again in a minute."
 	}
@@ -419,7 +419,7 @@ func (b *backlog) finding(cause ledger.Cause, format string, args ...any) Findin
 
 func perSecond(records float64) string {
 	if records > 0 && records < 10 {
-		return fmt.Sprintf("%.2g a second", records)
+		return fmt.Sprintf("%.2g per second", records)
 	}
 	return Number(int64(records+0.5)) + " a second"
 }

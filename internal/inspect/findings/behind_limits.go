@@ -108,7 +108,7 @@ func (b *backlog) withoutLimited(v *ledger.View, a answer, all []Finding) (answe
 	inForce := func(l *limitlog.Limit) bool { return l.State == limitlog.InForce }
 	for i := range all {
 		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], inForce) {
-			all[i].addEvidence("A limit is in force, and may be the reason: see limited.")
+			all[i].addEvidence("A limit is active, and may be the reason: see limited.")
 			all[i].EffectOf = Limited
 		}
 	}

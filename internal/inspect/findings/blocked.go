@@ -175,7 +175,7 @@ func (s *stall) finding(v *ledger.View) Finding {
 		Topic: record.Topic, Partition: &record.Partition, Offset: &record.Offset, Example: record,
 		Proxy: m.Client.Proxy, ClientID: m.Client.ID, Host: m.Host, MemberID: m.ID,
 		span: ledger.Span{From: s.since, To: s.since + s.age, Ongoing: s.Until == 0}, AgeMs: s.age / 1000, LockMs: s.lock / 1000,
-		Advice: "Find out why the member does not finish this record. A restart uses up one of its deliveries.",
+		Advice: "Find out why the member does not finish this record. A restart counts as a delivery attempt.",
 	}
 	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
 

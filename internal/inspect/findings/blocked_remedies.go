@@ -51,10 +51,10 @@ func (s *stall) suggestTakeOut(v *ledger.View, f *Finding) {
 		return
 	}
 	rules := []fetchRule{takeOut}
-	effect := "take the member out, so that its peers get the partition."
+	effect := "remove the member from the group, so that its peers get the partition."
 	if pace := t.Total.Sum().Samples[ledger.Slowness]; pace.Batches > 0 {
 		rules = append(rules, capFor(v, t, recordsInLock(v, t, &pace)))
-		effect += " They inherit a backlog, so it also caps their batches."
+		effect += " They inherit a backlog, so it also limits their batch size."
 	}
 	suggestFetchRules(v, f, effect+" The member keeps its records until you restart it, and the broker's window fills up behind them.", rules...)
 }
@@ -64,7 +64,7 @@ func suggestReject(f *Finding, proxy *ledger.Stream) {
 		f.advise("No rule is suggested, because none is known to select just this group.")
 		return
 	}
-	letter := "These lines do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
+	letter := "These audit events do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
 	switch {
 	case proxy.DeadLetters:
 		letter = "Its proxy has the policy dlq, so a dead letter would follow."

@@ -82,7 +82,7 @@ func suggestCap(v *ledger.View, t *ledger.Topic, f *Finding, records int64) {
 	r := capFor(v, t, records)
 	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s", count(r.maxRecords, "record"), ahead)
 	if r.fitLock {
-		effect = "give each member only what it finishes in half a lock, without a deploy. The holds grow with the batches, so that fits this work."
+		effect = "give each member only what it finishes in half a lock, without a deploy. Hold times grow with the batch size, so smaller batches help."
 	}
 	suggestFetchRules(v, f, effect, r)
 }

@@ -160,7 +160,7 @@ func TestKeepsUp(t *testing.T) {
 	}{
 		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "None of the waiting"},
 		"a nightly batch":    {flow{arrive: 1, finish: 10, backlog: 9000, members: 2}, "ok ok ok", "not_checked not_checked ok", "It drains"},
-		"too much arrives":   {flow{arrive: 20, finish: 10, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "20 a second against 10"},
+		"too much arrives":   {flow{arrive: 20, finish: 10, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "20 per second against 10"},
 		"a standing lag":     {flow{arrive: 10, finish: 10, backlog: 9000, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "does not drain"},
 		"no members":         {flow{backlog: 4280}, "not_checked not_checked finding behind", "not_checked not_checked finding behind", "Nobody fetches"},
 		"a long job":         {flow{backlog: 1, members: 1}, "not_checked not_checked not_checked", "not_checked not_checked not_checked", "jobs that are held"},
@@ -268,8 +268,8 @@ func TestAnswersFromTheLog(t *testing.T) {
 		options    ledger.Options
 		want, text string
 	}{
-		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 1) }, want: "ok finding not_checked failing", text: "no better time"},
-		"most is rejected from the start":       {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 0.7) }, want: "ok not_checked not_checked", text: "from a better time"},
+		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 1) }, want: "ok finding not_checked failing", text: "no healthy period"},
+		"most is rejected from the start":       {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 0.7) }, want: "ok not_checked not_checked", text: "from a healthy period"},
 		"an outage has just begun": {write: func(w *traffic, a, b Consumer) {
 			steady(w, a, 0, 100)
 			w.work(a, 101, 105, 1, 5, 1)

@@ -51,14 +51,14 @@ func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
 	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
 	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
 		f.Basis = Inferred
-		f.Evidence = []string{"The proxy was killed or is frozen, its log is cut off, or it waits for a broker that does not answer."}
+		f.Evidence = []string{"The proxy was killed or is frozen, its log is cut off, or it waits for a broker that does not respond."}
 		if v.Options.Sink != "" {
-			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its lines are late."}
+			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its audit events are late."}
 		}
 	}
 	if slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline }) {
 		f.Since = time.Time{} // the brokers do not tell
-		f.Advice = "Bring back the broker that has those lines. Until then, proxies keep new lines on their disks."
+		f.Advice = "Bring back the broker that has these audit events. Until then, proxies keep new events on their disks."
 	}
 	if !f.Since.IsZero() {
 		f.span.From = f.Since.UnixMicro()

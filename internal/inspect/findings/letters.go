@@ -15,7 +15,7 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
 		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Why))
-		f.Advice = "These records use up their deliveries. ackproxy validate --online checks the topic."
+		f.Advice = "Each redelivery of these records counts as a delivery attempt. ackproxy validate --online checks the topic."
 		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
 	r.findings = append(r.findings, openBreaker(v, t)...)
@@ -39,12 +39,12 @@ func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 	during := spanOfEvents(v, t, b.First, b.Last, b.Requests)
 	f := about(Failing, t, during, "So many records of %s were rejected that the breaker of dlq has held back their dead letters.", name(t.Title()))
 	if b.Edited > 0 {
-		f.addEvidence("At least %s became a Release, so those records use up their deliveries before they get a dead letter.", count(b.Edited, "Reject"))
+		f.addEvidence("At least %s became a Release, so those records reach the delivery limit before they get a dead letter.", count(b.Edited, "Reject"))
 	}
 	if b.Passed {
 		f.addEvidence("Rejects have passed without a dead letter.")
 	}
-	f.Advice = "Mend the consumer."
+	f.Advice = "Fix the consumer."
 	suggestPause(v, t, &f)
 	return []Finding{f.withCause(CauseBreakerOpen, b.Deliveries.Records())}
 }
@@ -67,7 +67,7 @@ func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))
 	f.questions = []Question{Accounted}
 	f.Proxy = only(stuck)
-	f.addEvidence("%s went to a proxy's disk, and no line says that it has passed them on.", count(waiting, "dead letter"))
+	f.addEvidence("%s went to a proxy's disk, and no audit event says that it has passed them on.", count(waiting, "dead letter"))
 	if othersWork {
 		f.addEvidence("Other proxies write theirs.")
 	}

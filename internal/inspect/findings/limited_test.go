@@ -36,14 +36,14 @@ func TestLimitExplainsABacklog(t *testing.T) {
 	}{
 		"no limit": {write: func(Consumer) {}, want: "behind:not_fetching"},
 		"a rule": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) },
-			want: "limited:rule", text: "Rule database-down has paused group billing on pod-a since " + clock(Time(100).UnixMicro()) + ", until the rule is removed."},
+			want: "limited:rule", text: "Rule database-down has paused group billing since " + clock(Time(100).UnixMicro()) + ", until the rule is removed."},
 		"the lag": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) }, want: "limited:rule", text: "The lag is 2,000 in orders."},
 		"a policy": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonPolicyDown, PauseForDLQ) },
 			want: "limited:policy_down", text: "Policy dlq is down, so ackproxy has paused group billing"},
 		"a dry run": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule+`,"dry_run":true`) },
 			want: "behind:not_fetching", text: "Rule database-down, in a dry run, would pause group billing"},
 		"a drain": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonDrain, PauseForDLQ) }, want: "behind:not_fetching"},
-		"a cap":   {write: func(a Consumer) { a.Limited(100, 300, rule, CapByRule) }, want: "limited:rule behind:not_fetching", text: "to 5 records a fetch"},
+		"a cap":   {write: func(a Consumer) { a.Limited(100, 300, rule, CapByRule) }, want: "limited:rule behind:not_fetching", text: "to 5 records per fetch"},
 		"fit_lock": {write: func(a Consumer) { a.Limited(100, 300, rule, fitLockByRule) },
 			want: "limited:rule behind:not_fetching"},
 		"another group": {write: func(a Consumer) { a.In("mail").Limited(100, 300, rule, PauseByRule) },
@@ -52,7 +52,7 @@ func TestLimitExplainsABacklog(t *testing.T) {
 		"lifted long ago": {write: func(a Consumer) { a.Limited(100, 150, rule, PauseByRule).End(150) },
 			want: "limited:rule behind:not_fetching"},
 		"no longer reported": {write: func(a Consumer) { a.Limited(100, 160, rule, PauseByRule) },
-			want: "limited:rule behind:not_fetching", text: "not known to be in force"},
+			want: "limited:rule behind:not_fetching", text: "not known to be active"},
 		"only on another proxy": {write: func(a Consumer) {
 			a.Member("pod-b").Limited(100, 300, rule, PauseByRule)
 			a.Requests(230, 290, 100, EmptyFetches)

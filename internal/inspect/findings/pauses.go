@@ -20,11 +20,11 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 		case p.Length() < ledger.Lasting && (p.Fetched || p.Closed || p.Ongoing):
 			continue
 		case p.Fetched:
-			text += " The broker kept answering fetches."
+			text += " The broker kept responding to fetches."
 		case p.Closed:
 			text += " " + member + " closed its session."
 		case p.KnowsFetches && p.Ongoing: // a member that has had no record yet may have taken over
-			r.doubts = append(r.doubts, text+" The log has no answered fetch of "+member+" in the middle of that time.")
+			r.doubts = append(r.doubts, text+" The log has no completed fetch of "+member+" in the middle of that time.")
 		case p.Waited:
 			r.doubts = append(r.doubts, text+" Records have waited there, and the log does not show yet who has settled them. Look again in a minute.")
 		case p.KnowsFetches && p.Length() >= ledger.Lasting:
@@ -36,7 +36,7 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 			}
 			f := about(Slow, t, p.Span, "%s", text).withCause(CauseStalled, 0)
 			f.Partition = new(p.Partition.Index)
-			f.addEvidence("Its last records went from broker %d to %s. The log has no answered fetch between the two in the middle of that time.", p.Broker, member)
+			f.addEvidence("Its last records went from broker %d to %s. The log has no completed fetch between the two in the middle of that time.", p.Broker, member)
 			r.add(found(f))
 			continue
 		}

@@ -54,22 +54,22 @@ func TestPauses(t *testing.T) {
 		meanwhile  func(q *steadyQueue)
 		want, text string
 	}{
-		"no fetch is answered": {func(*steadyQueue) {}, "slow", "no answered fetch"},
+		"no fetch is answered": {func(*steadyQueue) {}, "slow", "no completed fetch"},
 		"the member crashes":   {(*steadyQueue).replace, "slow", "had no delivery for 60 s"},
-		"fetches are empty":    {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "", "kept answering"},
+		"fetches are empty":    {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "", "kept responding"},
 		"the log has a gap": {func(q *steadyQueue) {
 			q.Control(q.at+50, `"kind":"gap","reason":"queue_full","events":9,"from":`+q.Stamp(q.at+1)+`,"to":`+q.Stamp(q.at+50))
 		}, "log_incomplete pod-a", "had no delivery"},
 		"fetches are refused": {func(q *steadyQueue) {
 			q.Requests(q.at+1, q.at+59, 100, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
 		}, "broker", "NOT_LEADER"},
-		"fetches stop early":          {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 2, EmptyFetches) }, "slow", "no answered fetch"},
-		"only another member fetches": {func(q *steadyQueue) { q.Member("pod-b").Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "slow", "no answered fetch"},
+		"fetches stop early":          {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 2, EmptyFetches) }, "slow", "no completed fetch"},
+		"only another member fetches": {func(q *steadyQueue) { q.Member("pod-b").Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "slow", "no completed fetch"},
 		"another partition gets the records": {func(q *steadyQueue) {
 			other := *q
 			other.Partition = 1
 			other.flow(90)
-		}, "", "kept answering"},
+		}, "", "kept responding"},
 		"the group is scaled to zero": {func(q *steadyQueue) {
 			q.Close(q.at+1, Accepted)
 			q.replace()
@@ -282,9 +282,9 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 	other := &steadyQueue{Consumer: q.Member("pod-b")}
 	other.Partition = 1
 	other.flow(300)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok not_checked not_checked", "no answered fetch")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok not_checked not_checked", "no completed fetch")
 	q.Requests(101, 250, 300, EmptyFetches)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "kept answering")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "kept responding")
 }
 
 // The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log lacks the end.

@@ -100,7 +100,7 @@ func injections(v *ledger.View) (all []Injection) {
 		all = append(all, Injection{
 			Rule: rule, Times: one.Times, Since: ledger.TimeOf(one.From), Until: ledger.TimeOf(one.To),
 			Groups: append([]string{}, slices.Sorted(maps.Keys(one.groups))...), Proxies: slices.Sorted(maps.Keys(one.proxies)),
-			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).", clock(one.From), clock(one.To), name(rule), where, count(one.Times, "audit line")),
+			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).", clock(one.From), clock(one.To), name(rule), where, count(one.Times, "audit event")),
 		})
 	}
 	return all

@@ -20,14 +20,14 @@ var causeTexts = map[ledger.Cause]string{
 	ledger.CauseBrokerClosed:     "the broker closed the connection",
 	ledger.CauseLeaderChanged:    "the partition got a new leader",
 	ledger.CauseAckRefused:       "the broker refused an acknowledgement that came in time",
-	ledger.CauseAckUnanswered:    "the acknowledgement had no answer, or no commit",
+	ledger.CauseAckUnanswered:    "the acknowledgement had no response, or no commit",
 	ledger.CausePolicy:           "a policy withheld or delayed the acknowledgement, or made it a Release",
 	ledger.CauseReplayed:         "settled before, so the group was reset or the broker had not kept that",
-	ledger.CauseEndNotLogged:     "no line ends the delivery: the pod was killed, or the log ends first",
+	ledger.CauseEndNotLogged:     "no audit event ends the delivery: the pod was killed, or the log ends first",
 	ledger.CauseRejected:         "rejected",
-	ledger.CauseDeliveryLimit:    "given up by the broker at the delivery limit",
+	ledger.CauseDeliveryLimit:    "archived by the broker at the delivery limit",
 	ledger.CauseLetterLost:       "the dead letter was lost from the spool",
-	ledger.CauseAcceptedLate:     "given up at the delivery limit, although a member had finished the work and accepted late",
+	ledger.CauseAcceptedLate:     "archived at the delivery limit, although a member had finished the work and accepted late",
 	ledger.CauseTopicDeleted:     "not settled when the topic was deleted",
 	ledger.CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
@@ -106,7 +106,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, verb(all.Records, "was", "were"))
 		return f
 	}
-	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter of ours.", records, verb(all.Records, "has", "have"))
+	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.", records, verb(all.Records, "has", "have"))
 	f.Advice = "The broker's own dead-letter queue may have them, if the group has one. They stay in their topic until its retention ends."
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up
@@ -119,14 +119,14 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		f.Advice += " With the policy dlq, ackproxy keeps rejected records."
 	}
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
-		f.Advice += " Those that were accepted late have been processed: do not run them again."
+		f.Advice += " Records that were accepted late have been processed: do not run them again."
 	}
 	if f.Causes[ledger.CauseTopicDeleted] > 0 {
 		f.Basis = Inferred
 		f.Advice = "The records that the group had not reached are gone, too. Only their producers can tell how many, and send them again."
 	}
 	if f.Causes[ledger.CauseEndNotLogged] > 0 {
-		f.addEvidence("A missing line may be an Accept, so the balance has those records as unknown.")
+		f.addEvidence("A missing audit event may be an Accept, so the balance has those records as unknown.")
 	}
 	if all.AssumedLimit > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.AssumedLimit))

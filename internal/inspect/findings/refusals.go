@@ -104,7 +104,7 @@ func claimedRefusals(v *ledger.View) (notes []string) {
 				continue
 			}
 			if len(notes) == most {
-				return append(notes, "Other clients were refused, too: --group NAME shows those of a group.")
+				return append(notes, "Other clients were refused, too: --group NAME shows the refused clients of a group.")
 			}
 			notes = append(notes, fmt.Sprintf("For group %s, from %s to %s: %s %s Nothing confirms that they belong to the group.",
 				name(group), clock(r.From), clock(r.To), refusalText(r), senders(v, r)))

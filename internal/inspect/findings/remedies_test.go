@@ -95,7 +95,7 @@ func remedyCases() map[string]remedyCase {
 		"one late batch":     {expiredBatches(true), Failing, group + `}, do: {max_records: 50}}`, "acknowledged after"},
 		"late batches":       {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "without a deploy"},
 
-		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause, "take it out"},
+		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause, "remove it from the group"},
 		"a sidecar of several clients": {badPod(func(i int, m *Consumer) {
 			m.Proxy = fmt.Sprint("pod-", i/2)
 			m.Client = fmt.Sprint("worker-", i%2)

@@ -164,7 +164,7 @@ func notes(v *ledger.View) []string {
 	}
 	notes = append(notes, claimedGaps(v)...)
 	if unseen := v.UnseenDeliveries(); unseen > 0 {
-		notes = append(notes, fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker answered a member that had just left.",
+		notes = append(notes, fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker responded to a member that had just left.",
 			count(unseen, "record"), verb(unseen, "was", "were")))
 	}
 	return notes

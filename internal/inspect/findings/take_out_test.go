@@ -23,7 +23,7 @@ func listed(pod string, topics ...string) sharelag.Member {
 // pod-0 stands out in orders.
 func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 	t.Parallel()
-	const suggested, noMailReader = "would take it out", "no other member is known to read mail"
+	const suggested, noMailReader = "would remove it from the group", "no other member is known to read mail"
 	for name, c := range map[string]struct {
 		mailReaders, takenOut []string
 		members               []sharelag.Member // nil if the brokers were not asked

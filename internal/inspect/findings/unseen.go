@@ -12,11 +12,11 @@ import (
 // holeDoubts says, for the kinds that are unknown, why they are, and what it would take.
 var holeDoubts = map[ledger.HoleKind]string{
 	ledger.HoleOtherProxy:  "are not in this proxy's log, and may be in another's. Read the logs of all proxies, or the audit topic",
-	ledger.HoleOffline:     "may be in lines that cannot be read now: see log_incomplete",
-	ledger.HoleBroker:      "were passed while the brokers failed. An answer may have been lost",
-	ledger.HoleLate:        "were passed seconds ago, and no line has them yet. Look again in a minute",
+	ledger.HoleOffline:     "may be in audit events that cannot be read now: see log_incomplete",
+	ledger.HoleBroker:      "were passed while the brokers failed. A response may have been lost",
+	ledger.HoleLate:        "were passed seconds ago, and no audit event has them yet. Look again in a minute",
 	ledger.HoleMaybeEmpty:  "were never delivered. They may be aborted or compacted records: only reading the topic can tell",
-	ledger.HoleUnannounced: "are in no acknowledgement, and the log has no share.acquire lines",
+	ledger.HoleUnannounced: "are in no acknowledgement, and the log has no share.acquire events",
 	ledger.HoleOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
 }
 
@@ -54,7 +54,7 @@ func unseen(v *ledger.View, t *ledger.Topic) result {
 	f.span = spanOfEvents(v, t, since, last, places)
 	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.", count(f.Records, "record"), name(t.Title()))
 	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.", count(places, "range"), name(f.Example.String()))}
-	f.Advice = "Check that you have given the logs of all proxies. A member without a proxy, a reset of the group's offsets, retention and lost answers leave such holes, too."
+	f.Advice = "Check that you have given the logs of all proxies. A member without a proxy, a reset of the group's offsets, retention and lost responses leave such holes, too."
 	if n := f.Causes[ledger.CauseDeleted]; n > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.", Number(n)))
 	}

@@ -20,9 +20,9 @@ func NameUnstored(p *event.Positions) string {
 	switch {
 	case p == nil:
 	case len(p.Unstored) > 0:
-		return "has no stored position in " + visible(fetchlimit.NameUnstored(p))
+		return "has no saved start offset in " + visible(fetchlimit.NameUnstored(p))
 	case p.Unknown:
-		return "may have partitions without a stored position: the brokers have not told the proxy"
+		return "may have partitions without a saved start offset: the brokers have not told the proxy"
 	}
 	return ""
 }
@@ -35,20 +35,20 @@ func pauseDoubts(v *ledger.View, t *ledger.Topic) (reasons []string) {
 	}
 	since := ledger.TimeOf(risk.Since).UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z")
 	if risk.Skipped != nil {
-		reasons = append(reasons, fmt.Sprintf("After a pause or a rate, the group has begun behind %s in %s, where it had no stored position. Unless a log is missing, it has skipped them. "+
-			"To bring them back, take all members out, and reset the offsets of just these partitions to %s. That also repeats the later records there.",
+		reasons = append(reasons, fmt.Sprintf("After a pause or a rate limit, the group has begun behind %s in %s, where it had no saved start offset. Unless a log is missing, it has skipped them. "+
+			"To bring them back, remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
 			count(risk.Offsets, "offset"), partitions(risk.Skipped), since))
 	}
 	if risk.Undelivered != nil {
-		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused or slowed group had no stored position, and none has been delivered. "+
-			"If none comes afterwards, the group has skipped them: take all members out, and reset the offsets of just these partitions to %s.",
+		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused or slowed group had no saved start offset, and none has been delivered. "+
+			"If none comes afterwards, the group has skipped them: remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s.",
 			partitions(risk.Undelivered), since))
 	}
 	const toCheck = "A restart then makes it skip what waits there. To check that, run report with --upstream."
 	if risk.Unchecked != nil {
-		reasons = append(reasons, fmt.Sprintf("The group was paused or slowed without a stored position in %s. %s", partitions(risk.Unchecked), toCheck))
+		reasons = append(reasons, fmt.Sprintf("The group was paused or slowed without a saved start offset in %s. %s", partitions(risk.Unchecked), toCheck))
 	} else if risk.Unnamed {
-		reasons = append(reasons, "The group may have been paused without a stored position in some partitions. "+toCheck)
+		reasons = append(reasons, "The group may have been paused without a saved start offset in some partitions. "+toCheck)
 	}
 	return reasons
 }

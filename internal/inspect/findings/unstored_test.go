@@ -21,14 +21,14 @@ func TestWhatFollowsAPause(t *testing.T) {
 	}{
 		"an easing": {event.ReasonEasing, member + `"fit_lock":true`, OK,
 			[]string{"After the end of rule bad-pod", "half a lock", "until the backlog is gone", "ease: false"}},
-		"a quota": {event.ReasonQuota, `"all_members":false`, OK, []string{"A quota has throttled", "raise the cap or the quota"}},
+		"a quota": {event.ReasonQuota, `"all_members":false`, OK, []string{"A quota has throttled", "raise the batch size limit or the quota"}},
 		"a member that holds records": {event.ReasonHoldsRecords, member + `"pause":true,"leave":true`, OK,
-			[]string{"After the take-out by rule bad-pod", "until they hold no records"}},
+			[]string{"After the member removal by rule bad-pod", "until they hold no records"}},
 		"a member that does not join": {event.ReasonNotRejoined, member + `"pause":true,"leave":true`, OK,
-			[]string{"(worker) on pod-a has not joined again", "member-of-pod-a", "Restart it."}},
+			[]string{"(worker) has not joined again", "member-of-pod-a", "Restart it."}},
 		"all positions are stored": {event.ReasonRule, PauseByRule + `,"positions":{}`, OK, nil},
 		"two are not": {event.ReasonRule, PauseByRule + `,"positions":{"unstored":[{"topic":"orders","partitions":[1,2]}]}`, NotChecked,
-			[]string{"no stored position in orders:1,2", "Restart none of them"}},
+			[]string{"no saved start offset in orders:1,2", "Restart none of them"}},
 		"the brokers have not told": {event.ReasonRule, PauseByRule + `,"positions":{"unknown":true}`, NotChecked, []string{"may have partitions without"}},
 	} {
 		l := new(Log)

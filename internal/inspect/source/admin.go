@@ -73,12 +73,12 @@ func (a *admin) request() error {
 	}
 	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r) // without a proxy from the environment
 	if err != nil {
-		return fmt.Errorf("no ackproxy answers at %s: %w (use --admin to set its address, or name its audit files)", r.Host, err)
+		return fmt.Errorf("no ackproxy responds at %s: %w (use --admin to set its address, or name its audit files)", r.Host, err)
 	}
 	if answer.StatusCode != http.StatusOK {
 		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500))
 		answer.Body.Close()
-		return fmt.Errorf("%s answers %s: %s", r.Host, answer.Status, bytes.TrimSpace(said))
+		return fmt.Errorf("%s responds with %s: %s", r.Host, answer.Status, bytes.TrimSpace(said))
 	}
 	a.lines = newReader(answer.Body, a.warn)
 	return nil

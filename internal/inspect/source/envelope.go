@@ -99,7 +99,7 @@ func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 	case version > event.Version:
 		if u.found++; !u.warnedNewer {
 			u.warnedNewer = true
-			u.tell("lines of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one", version, event.Version)
+			u.tell("events of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one", version, event.Version)
 		}
 	case version == event.Version && (bytes.HasPrefix(object, lineStart) || ourType.Match(object)):
 		if u.exact {

@@ -66,7 +66,7 @@ func (f *fileList) Next() (b Batch, err error) {
 		b.Damaged = f.title
 	case err == io.EOF:
 		if l := f.lines; l != nil && l.unwrapper.line > 0 && l.unwrapper.found+l.unwrapper.unreadable == 0 {
-			f.warn(f.title + " has no audit lines")
+			f.warn(f.title + " has no audit events")
 		}
 	case strings.Contains(err.Error(), f.title):
 		return b, err

@@ -77,6 +77,6 @@ func (r *reader) tell(text string) { r.unwrapper.tell("%s", text) }
 // line that looks untouched, so damage inside it shows later.
 func ReportDamaged(s Source, lines int) {
 	if s, ok := s.(interface{ tell(string) }); ok && lines > 0 {
-		s.tell(fmt.Sprintf("audit lines that are damaged and cannot be read: %d; the result may lack events", lines))
+		s.tell(fmt.Sprintf("audit events that are damaged and cannot be read: %d; the result may lack events", lines))
 	}
 }

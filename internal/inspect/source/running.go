@@ -117,7 +117,7 @@ func filesOf(log string, stream []byte) ([]string, error) {
 		names = append(names, n.path)
 	}
 	if len(stream) == 0 || !hasStream(names, stream) {
-		return nil, fmt.Errorf("%s on this machine has no line of that process", log)
+		return nil, fmt.Errorf("%s on this machine has no audit event of that process", log)
 	}
 	slices.Reverse(names[1:])
 	return names, nil
@@ -129,7 +129,7 @@ func checkReadable(path string) error {
 		return err
 	}
 	if !info.Mode().IsRegular() { // opening a pipe would wait
-		return fmt.Errorf("%s is no regular file", path)
+		return fmt.Errorf("%s is not a regular file", path)
 	}
 	f, err := os.Open(path)
 	if err != nil {

@@ -163,7 +163,7 @@ func (u *unwrapper) scan(dst, text []byte) []byte {
 		u.object = append(u.object, text[start:]...)
 	}
 	if len(u.object) > files.MaxSize {
-		u.tell("line %d: a JSON object is larger than %d MiB: write one event a line, as jq -c does", u.first, files.MaxSize>>20)
+		u.tell("line %d: a JSON object is larger than %d MiB: write one event per line, as jq -c does", u.first, files.MaxSize>>20)
 		u.abandon()
 		u.skipping = true
 	}
@@ -196,7 +196,7 @@ func (u *unwrapper) skip(text []byte, line int) {
 // count reports the first unreadable line at once, and the total whenever it has grown tenfold: a pipe may never end.
 func (u *unwrapper) count(n, line int) {
 	if u.unreadable == 0 {
-		u.tell("line %d looks like an audit line, but is cut off or cannot be read: the result may lack events", line)
+		u.tell("line %d looks like an audit event, but is cut off or cannot be read: the result may lack events", line)
 		u.reported = 1
 	}
 	if u.unreadable += n; u.unreadable >= 10*u.reported {
@@ -207,7 +207,7 @@ func (u *unwrapper) count(n, line int) {
 func (u *unwrapper) report() {
 	if u.unreadable > u.reported {
 		u.reported = u.unreadable
-		u.tell("%d audit lines cannot be read; if a collector has wrapped them, take them out with jq -c or jq -r", u.unreadable)
+		u.tell("%d audit events cannot be read; if a collector has wrapped them, extract them with jq -c or jq -r", u.unreadable)
 	}
 }
 

@@ -177,13 +177,13 @@ func TestNotUnwrapped(t *testing.T) {
 		`{"log":` + asJSON("bad record:\n"+l) + `}`:                  "cannot be read",
 		`{"log":` + asJSON(l+" is bad {}") + `}`:                     "cannot be read",
 		`{"level":"info","time":"2026","message":` + asJSON(l) + `}`: "cannot be read",
-		"\n" + l[:200]:                           "line 2 looks like an audit line, but is cut off",
-		strings.Repeat("msg="+asJSON(l)+"\n", 3): "3 audit lines cannot be read",
+		"\n" + l[:200]:                           "line 2 looks like an audit event, but is cut off",
+		strings.Repeat("msg="+asJSON(l)+"\n", 3): "3 audit events cannot be read",
 		strings.Repeat(`{"log":`, 50_000) + l + strings.Repeat("}", 50_000): "cannot be read",
 		`{"MESSAGE":null}`:           "--all",
 		`{"type":"share.ack","v":2}`: "newer version 2",
 		"\xfd7zXZ\x00":               "xz -dc",
-		"hello":                      "has no audit lines",
+		"hello":                      "has no audit events",
 	} {
 		if got, warnings := unwrapped(input); got != "" || !strings.Contains(warnings, want) {
 			t.Errorf("%.60q: %.60q, %q, want %q", input, got, warnings, want)

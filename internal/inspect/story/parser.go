@@ -22,7 +22,7 @@ func ParseInto(e *Event, line []byte) error {
 		err = fmt.Errorf("%d bytes follow the object", len(rest))
 	}
 	if err != nil {
-		return fmt.Errorf("audit line: %w", err)
+		return fmt.Errorf("audit event: %w", err)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (v *Verifier) readControl(l *line) {
 		// Programs that embed the proxy write control lines of their own kinds, with any members.
 		kinds := []string{"", event.KindStart, event.KindStop, event.KindGap, event.KindMissed}
 		if slices.Contains(kinds, string(l.ControlKind())) {
-			v.problem(Changed, r, l.mark(), "was changed: it is a control line that cannot be read")
+			v.problem(Changed, r, l.mark(), "was changed: it is a control event that cannot be read")
 		}
 		return
 	}
@@ -42,7 +42,7 @@ func (v *Verifier) readControl(l *line) {
 			}
 		}
 		if json.Unmarshal(l.text, &more) != nil {
-			v.problem(Changed, r, l.mark(), "was changed: it is a start line that cannot be read")
+			v.problem(Changed, r, l.mark(), "was changed: it is a start event that cannot be read")
 			return
 		}
 		r.start = l.mark()

@@ -178,7 +178,7 @@ func (v *Verifier) judgeGaps() {
 	for _, g := range gaps {
 		v.noteForExport(g)
 		if v.justAfter(g) && (g.Kind == Lost || g.Kind == Dropped) {
-			v.doubt(Late, g.writer, g.line, "the gap line at %s counts %d events from %v on: that is just after the period, so their requests may be in it", g.line.at, g.Events, g.from)
+			v.doubt(Late, g.writer, g.line, "the gap event at %s counts %d events from %v on: that is just after the period, so their requests may be in it", g.line.at, g.Events, g.from)
 		}
 		if !v.overlaps(g.from, g.to) {
 			continue
@@ -193,7 +193,7 @@ func (v *Verifier) judgeGaps() {
 		case Elsewhere:
 			v.counts.Elsewhere += g.Events
 			if g.concern() == probablyOtherSink && g.lacksLast() {
-				v.doubt(Ambiguous, g.writer, g.line, "the gap line at %s counts %d events of the sink %s. Their lines are not here, and nothing proves that this log is from another sink", g.line.at, g.Events, g.Sink)
+				v.doubt(Ambiguous, g.writer, g.line, "the gap event at %s counts %d events of the sink %s. Their lines are not here, and nothing proves that this log is from another sink", g.line.at, g.Events, g.Sink)
 			}
 		case Arrived:
 			v.counts.Arrived += g.Events
@@ -206,7 +206,7 @@ func (v *Verifier) judgeGaps() {
 
 func (v *Verifier) reportLoss(g *gap) {
 	r := g.of
-	text := fmt.Sprintf("a gap line says that the sink %s lost %d events of %s (%s)", g.Sink, g.Events, r.id, g.Reason)
+	text := fmt.Sprintf("a gap event says that the sink %s lost %d events of %s (%s)", g.Sink, g.Events, r.id, g.Reason)
 	holes := r.holesIn(g.numbers)
 	absent := uint64(0)
 	for _, hole := range holes {
@@ -225,7 +225,7 @@ func (v *Verifier) reportLoss(g *gap) {
 		inside := r.holesIn(b.covers.within(g.numbers))
 		if len(inside) > 0 && uint64(b.lacks) < b.covers.size() && !b.named {
 			b.named = true
-			v.reportHole(r, inside[0].within(b.covers), Lost, ", among the numbers of a gap line")
+			v.reportHole(r, inside[0].within(b.covers), Lost, ", among the numbers of a gap event")
 		}
 	}
 }

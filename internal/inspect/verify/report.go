@@ -195,7 +195,7 @@ func (v *Verifier) report() Report {
 	}
 	report.Gaps = append([]Gap{}, report.Gaps...)
 	if v.counts.strays > 0 {
-		v.doubt(Skipped, nil, mark{}, "skipped texts that are no audit lines: %d", v.counts.strays)
+		v.doubt(Skipped, nil, mark{}, "skipped texts that are not audit events: %d", v.counts.strays)
 	}
 	if report.Newer > 0 {
 		v.doubt(Skipped, nil, mark{}, "skipped lines and digests that need a newer ackproxy: %d", report.Newer)
@@ -203,7 +203,7 @@ func (v *Verifier) report() Report {
 	v.listRuns(&report)
 	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lines > 0 }) || v.topic != nil && (!v.topic.readFromStart || v.topic.expired > 0)
 	if report.HasLines && len(report.Runs) == 0 {
-		v.doubt(Empty, nil, mark{}, "the log has no line in the period, and no run with lines on both sides of it: no proxy ran, or all were idle, or the lines have expired or were removed")
+		v.doubt(Empty, nil, mark{}, "the log has no event in the period, and no run with events on both sides of it: no proxy ran, or all were idle, or the events have expired or were removed")
 	}
 	if v.topic != nil && v.topic.indexDenied {
 		v.doubt(Skipped, nil, mark{}, "the index was not read, because a permission is missing")

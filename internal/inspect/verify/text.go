@@ -155,7 +155,7 @@ func (v *Verifier) endTexts(in *Input, next neighbor) {
 	if t.unreadable.count > 0 {
 		v.add(&finding{
 			kind: Changed, run: previous.run, mark: mark{seq: previous.seq + 1, at: t.unreadable.first}, more: t.unreadable.count - 1,
-			text: "this looks like an audit line, but cannot be read: it was changed",
+			text: "this looks like an audit event, but cannot be read: it was changed",
 		})
 	}
 	for _, torn := range t.torn {
@@ -173,7 +173,7 @@ func (v *Verifier) endTexts(in *Input, next neighbor) {
 	r := next.run
 	consecutive := in.Ordered && r != nil && r == previous.run && next.seq == previous.seq+1
 	if consecutive && r.start.seq > 0 && !slices.Contains(r.sinks, "stdout") {
-		v.problem(Inserted, r, mark{seq: next.seq, at: t.foreign.first}, "follows this text, which is no audit line")
+		v.problem(Inserted, r, mark{seq: next.seq, at: t.foreign.first}, "follows this text, which is not an audit event")
 	}
 }
 

@@ -190,7 +190,7 @@ func (v *Verifier) Add(text []byte, at Place, stored time.Time) {
 		v.addText(&l)
 		return
 	case !whole:
-		l.damage = "it is no valid audit line"
+		l.damage = "it is not a valid audit event"
 	}
 	l.run = v.runOf(&l.Line)
 	l.hash = sha256.Sum256(text)

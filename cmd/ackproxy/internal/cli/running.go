@@ -54,9 +54,9 @@ func (in LogInput) Scope(cmd *cobra.Command, period string) string {
 	words := slices.Concat([]string{cmd.Name()}, cmd.Flags().Args(), GivenFlags(cmd, flags...))
 	switch {
 	case len(r.Sinks.Topics) > 0:
-		return seen + ". This sees more: " + suggest.Command(append(words, "--from", r.Sinks.Topics[0])...)
+		return seen + ". For more history, run: " + suggest.Command(append(words, "--from", r.Sinks.Topics[0])...)
 	case len(r.Sinks.Files) > 0:
-		return seen + ". This sees more, where its files can be read: " + suggest.Command(append(words, r.Sinks.Files[0])...) + "*"
+		return seen + ". For more history, run this where its files can be read: " + suggest.Command(append(words, r.Sinks.Files[0])...) + "*"
 	}
-	return seen + ". This sees more, with its audit files or its saved output: " + suggest.Command(append(words, "FILE")...)
+	return seen + ". For more history, name its audit files or its saved output: " + suggest.Command(append(words, "FILE")...)
 }

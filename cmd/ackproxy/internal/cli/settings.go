@@ -21,7 +21,7 @@ var settingFlags = []struct{ name, path, value, usage string }{
 	{"upstream", "upstream.bootstrap", "ADDR,ADDR", "Kafka brokers to connect to first"},
 	{"advertise", "listen.advertise", "HOST", "host name or address under which clients reach this proxy"},
 	{"broker-ports", "listen.broker_ports.base", "BASE", "serve broker N on port BASE + N; 0 takes free ports"},
-	{"admin", "admin.listen", "ADDR|none", "serve the live page, metrics and health checks here; none turns them off"},
+	{"admin", "admin.listen", "ADDR|none", "serve the web UI, metrics and health checks here; none disables them"},
 	{"state", "state.dir", "DIR", "directory for known broker addresses, the audit journal and waiting dead letters"},
 	{"log-level", "log.level", "LEVEL", "log level: trace, debug, info, warn or error"},
 }

@@ -29,7 +29,7 @@ type Skipped struct {
 // Notes returns a sentence for each count that is not zero.
 func (s Skipped) Notes() (notes []string) {
 	if s.Foreign > 0 {
-		notes = append(notes, fmt.Sprintf("skipped records that are no audit lines: %d", s.Foreign))
+		notes = append(notes, fmt.Sprintf("skipped records that are not audit events: %d", s.Foreign))
 	}
 	if s.Newer > 0 {
 		notes = append(notes, fmt.Sprintf("skipped records of a newer version: %d (read them with a newer ackproxy)", s.Newer))

@@ -156,7 +156,7 @@ func (f *follower) run(ctx context.Context) error {
 		f.check(ctx)
 		f.report(ctx)
 		if f.offline != "" && !f.Until.IsZero() && time.Now().After(f.Until) {
-			return errors.New("lines are missing: " + f.offline)
+			return errors.New("events are missing: " + f.offline)
 		}
 		if f.finished(ctx) {
 			return io.EOF
@@ -321,7 +321,7 @@ func (f *follower) check(ctx context.Context) {
 		return
 	}
 	if log.ID != f.id {
-		f.Warn("the topic " + log.Name + " was deleted and created again; its last lines may be missing")
+		f.Warn("the topic " + log.Name + " was deleted and created again; its last events may be missing")
 		f.id = log.ID
 		f.last = nil
 		clear(f.next)

@@ -73,7 +73,7 @@ func (f *follower) checkLeaders(ctx context.Context, log, index *kafkaread.Topic
 	case f.offline == "":
 		f.Warn("all partitions can be read again")
 	default:
-		f.Warn("lines are missing for now: " + f.offline)
+		f.Warn("events are missing for now: " + f.offline)
 	}
 	return nil
 }

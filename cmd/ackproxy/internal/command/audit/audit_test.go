@@ -160,7 +160,7 @@ func TestLogWithoutDigests(t *testing.T) {
 	_, public := keyFiles(t)
 	expect(t, 0, "is without digests", old)
 	expect(t, 1, "without digests", old, "--key", public)
-	expect(t, 1, "no audit lines", public)
+	expect(t, 1, "no audit events", public)
 }
 
 func TestTopic(t *testing.T) {
@@ -181,7 +181,7 @@ func TestTopic(t *testing.T) {
 	}
 	put(line)
 	put("hello")
-	expect(t, 0, "no audit lines: 1", from)
+	expect(t, 0, "not audit events: 1", from)
 	put(strings.Replace(line, `"version":""`, `"version":"x"`, 1))
 	expect(t, 1, `"kind":"conflict"`, from, "-o", "json")
 	expect(t, 1, "does not exist", from+"2")

@@ -10,21 +10,22 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/verify"
 )
 
-const exportHelp = `Write the lines of an audit log to standard output, with their exact bytes, each once, and in the
-order of their numbers. The result is an audit file: audit verify, explain and SQL read it.
-Name all files of the log, in any order. They may be compressed. FILE can be - for standard input.
+const exportHelp = `Write the events of an audit log to standard output, byte for byte, without duplicates, and in
+sequence order. The result is an audit file: audit verify, explain and SQL read it. Name all files of
+the log, in any order. They may be compressed. FILE can be - for standard input.
 
 ` + cli.FromHelp + `
 
 ` + periodHelp + `
-The export also has the lines beside the period that its digests cover: about a minute at each end.
+The export also includes the events outside the period that its digests cover: about a minute at each
+end.
 
 Export checks the log as audit verify does without keys, and says on standard error what it has found.
 It copies a log with problems too.
 
-Exit status:
-  0  the lines were written
-  1  the log could not be read in full, has no lines for the period, or the output could not be written
+Exit codes:
+  0  the events were written
+  1  the log could not be read in full, has no events for the period, or the output could not be written
   2  the command line is wrong`
 
 func newExport() *cobra.Command {
@@ -66,7 +67,7 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: a file is damaged", count(lines, "line")))
 	}
 	if lines == 0 {
-		return cli.Failed(errors.New("nothing was exported: the input has no audit lines" + result.period()))
+		return cli.Failed(errors.New("nothing was exported: the input has no audit events" + result.period()))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", count(lines, "line"), result.Verdict)
 	return nil

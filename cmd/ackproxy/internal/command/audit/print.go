@@ -37,7 +37,7 @@ func (r *result) judge(strict bool) {
 	case r.Offline != "":
 		verdict = "failed: the log cannot be checked in full now; " + counts
 	case !r.HasLines:
-		verdict = "failed: the input has no audit lines that this release reads"
+		verdict = "failed: the input has no audit events that this release reads"
 	case r.Signatures && r.Lines > 0 && !r.Authentic:
 		verdict = "failed: " + counts + "; --key needs at least one: if the proxy has only just started, try again after its first digest (audit.digest.every)"
 	case r.DoubtCount > 0 && strict:
@@ -80,7 +80,7 @@ func (r *result) limits() (all []string) {
 		all = append(all, "another sink lost "+count(r.Elsewhere, "event"))
 	}
 	if r.Arrived > 0 {
-		all = append(all, "gap lines count "+count(r.Arrived, "event")+" whose lines are there")
+		all = append(all, "gap events count "+count(r.Arrived, "event")+" whose lines are there")
 	}
 	if !r.OK {
 		return all
@@ -141,7 +141,7 @@ func (r *result) printFindings(w io.Writer) {
 	printList(w, "", problems, r.ProblemCount)
 	printList(w, "doubt: ", doubts, r.DoubtCount)
 	if r.noIndex != nil {
-		fmt.Fprintln(w, term.Visible("note: without the index, a proxy whose lines are all gone is not noticed: "+r.noIndex.Error()))
+		fmt.Fprintln(w, term.Visible("note: without the index, a proxy whose events are all gone is not noticed: "+r.noIndex.Error()))
 	}
 }
 

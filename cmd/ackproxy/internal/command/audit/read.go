@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/verify"
 )
 
-const periodHelp = `--since and --until choose a period by the time of the events, however late their lines were stored.
+const periodHelp = `--since and --until choose a period by the time of the events, however late they were stored.
 It has the events from --since on and before --until. A time without a zone is local.
 For one day, write --since 2026-01-13 --until 2026-01-14.`
 
@@ -40,7 +40,7 @@ type input struct {
 
 func (in *input) addFlags(cmd *cobra.Command) {
 	in.from = cli.AddFromFlags(cmd)
-	cmd.Flags().Var(&in.since, "since", "only the events from this age or time on")
+	cmd.Flags().Var(&in.since, "since", "only the events since this age or time")
 	cmd.Flags().Var(&in.until, "until", "only the events before this age or time")
 }
 

@@ -9,8 +9,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 )
 
-const verifyHelp = `Check that no line of an audit log was lost, changed, removed or inserted, and name the first bad place.
-Name all files of the log, in any order. They may be compressed. FILE can be - for standard input.
+const verifyHelp = `Check that no event of an audit log was lost, changed, removed or inserted, and name the first bad
+place. Name all files of the log, in any order. They may be compressed. FILE can be - for standard
+input.
 
 ` + cli.FromHelp + `
 
@@ -19,10 +20,11 @@ Name all files of the log, in any order. They may be compressed. FILE can be - f
 Without --key, verify finds accidents and careless edits: whoever can write the log can also compute
 new digests. With --key, each digest must be signed by one of these keys (audit.digest.key_file).
 
-What the log leaves open is reported as a doubt: lines that have expired, lines without a digest,
-events that a proxy dropped, a proxy that fell silent, other text. With --strict, a doubt fails the check.
+Anything that cannot be verified is reported as a doubt: expired events, events without a digest,
+events that a proxy dropped, a proxy that fell silent, other text. With --strict, a doubt fails the
+check.
 
-Exit status:
+Exit codes:
   0  no problem was found
   1  the log has a problem, or could not be read; with --strict, also if there is a doubt
   2  the command line is wrong`
@@ -46,7 +48,7 @@ func newVerify() *cobra.Command {
 	}
 	o.addFlags(cmd)
 	cmd.Flags().StringArrayVar(&o.keys, "key", nil, "PEM `FILE` with Ed25519 public keys; may be repeated")
-	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail unless every line is verified and there is no doubt")
+	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail unless every event is verified and there is no doubt")
 	o.format.Flag(cmd)
 	return cmd
 }

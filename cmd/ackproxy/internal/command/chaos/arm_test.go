@@ -49,6 +49,9 @@ func TestArmSaysWhatItHits(t *testing.T) {
 			t.Errorf("%s: status %d\n%s%s", c.args, r.Status, r.Out, r.Err)
 		}
 		r = clitest.InProcess(t, "chaos", "status", "--admin", p.Admin)
+		if strings.HasPrefix(r.Out, "error") || strings.Contains(r.Out, "error:") {
+			t.Errorf("want a status that does not read like a failure, got\n%s", r.Out)
+		}
 		if !strings.Contains(r.Out, c.hits) || strings.Contains(r.Out, "Nothing is armed") != (c.status != 0) {
 			t.Errorf("%s: the status is\n%s", c.args, r.Out)
 		}

@@ -25,7 +25,7 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "chaos",
 		Short: "Test share consumers with injected faults",
-		Long: `Test share consumers with injected faults, such as refused acknowledgements, lost answers, expired
+		Long: `Test share consumers with injected faults, such as refused acknowledgements, lost responses, expired
 locks and crashes.
 
 "ackproxy chaos test" starts a broker and your consumer, and needs no cluster.
@@ -46,7 +46,7 @@ func newChaosListCmd() *cobra.Command {
 		Short: "List the built-in scenarios, or print one",
 		Long: `List the built-in scenarios. With a NAME, print that scenario: save it to a file to change it.
 
-Exit status:
+Exit codes:
   0  done
   2  there is no scenario with this name`,
 		Example: "  ackproxy chaos list\n  ackproxy chaos list lock-expiry > mine.yaml",

@@ -29,7 +29,8 @@ func newChaosArmCmd() *cobra.Command {
 		Short: "Inject faults into a running proxy",
 		Long: `Inject the faults of a scenario into the proxy on this machine. The proxy must run with
 --allow-chaos. SCENARIO is the name of a built-in scenario or a file. For one error, write
---error instead: it hits acknowledgements, or warns that brokers send it only to other requests.
+--error instead: the error is injected into acknowledgements. If brokers return it only for other
+requests, the command injects it there and prints a warning.
 
 The faults end after TIME, when the proxy stops, with "ackproxy chaos off", and with the signal
 USR1. A file named chaos.off in the state directory also ends them, and prevents new ones.
@@ -39,9 +40,9 @@ limited number of times (--times). It affects only records that are delivered fo
 unless the rule names a delivery count. A rule must name a target: add --group or --topic, or write
 "everything: true" in the rule. With "chaos serve", --ratio and --times have no limit by default.
 
-Exit status:
+Exit codes:
   0  the faults are armed
-  1  no proxy answers, or it refuses
+  1  no proxy responds, or it refuses
   2  the scenario or the command line is wrong`,
 		Example: `  ackproxy chaos arm --error NOT_LEADER_OR_FOLLOWER --group canary --for 5m
   ackproxy chaos arm lock-expiry --for 10m --group billing-canary
@@ -54,7 +55,7 @@ Exit status:
 	cmd.Flags().StringSliceVar(&in.Groups, "group", nil, "share groups `NAME,NAME` to affect, for rules that name none; * matches any text")
 	cmd.Flags().StringSliceVar(&in.Topics, "topic", nil, "topics `NAME,NAME` to affect, for rules that name none; * matches any text")
 	cmd.Flags().Float64Var(&in.Ratio, "ratio", app.DefaultRatio, "affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
-	cmd.Flags().IntVar(&in.Times, "times", app.DefaultTimes, "at most `N` faults for each rule")
+	cmd.Flags().IntVar(&in.Times, "times", app.DefaultTimes, "at most `N` faults per rule")
 	cmd.Flags().BoolVar(&in.DryRun, "dry-run", false, "only count the faults, and inject none")
 	cli.AddAdminFlag(cmd, &admin)
 	format.Flag(cmd)
@@ -96,14 +97,14 @@ func newChaosStatusCmd() *cobra.Command {
 
 func newChaosOffCmd() *cobra.Command {
 	return chaosAsks("off", "POST /chaos/off", "Stop injecting faults into a running proxy",
-		"Stop injecting faults into the proxy on this machine. Delayed requests and answers pass at once,\nand a connection that waits in no_answer is closed.")
+		"Stop injecting faults into the proxy on this machine. Delayed requests and responses pass at once,\nand a connection that waits in no_answer is closed.")
 }
 
 func chaosAsks(name, what, short, long string) *cobra.Command {
 	var format cli.OutputFormat
 	var admin string
 	cmd := &cobra.Command{
-		Use: name, Short: short, Long: long + "\n\nExit status:\n  0  done\n  1  no proxy answers, or it runs without --allow-chaos\n  2  the command line is wrong",
+		Use: name, Short: short, Long: long + "\n\nExit codes:\n  0  done\n  1  no proxy responds, or it runs without --allow-chaos\n  2  the command line is wrong",
 		Example: "  ackproxy chaos " + name,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return askChaos(cmd, admin, what, nil, format) },
@@ -137,7 +138,7 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 	r.Header.Set("Content-Type", "application/json")
 	answer, err := (&http.Transport{}).RoundTrip(r) // without a proxy from the environment
 	if err != nil {
-		return cli.Failed(fmt.Errorf("no ackproxy answers at %s: %w (use --admin to set its address)", term.Visible(admin), err))
+		return cli.Failed(fmt.Errorf("no ackproxy responds at %s: %w (use --admin to set its address)", term.Visible(admin), err))
 	}
 	defer answer.Body.Close()
 	said, err := io.ReadAll(io.LimitReader(answer.Body, 1<<20))

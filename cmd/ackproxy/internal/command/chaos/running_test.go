@@ -34,7 +34,7 @@ func chaosIs(p *clitest.Instance, want string) {
 func arm(p *clitest.Instance, args ...string) {
 	p.T.Helper()
 	args = append([]string{"chaos", "arm", "lock-expiry", "--for", "1h", "--group", "billing", "--admin", p.Admin}, args...)
-	if out, err := clitest.Command(p.T, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), `Fault injection is on. Scenario "lock-expiry" is armed for 1h`) {
+	if out, err := clitest.Command(p.T, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), `. Scenario "lock-expiry" is armed for 1h`) {
 		p.T.Fatalf("%v: %s", err, out)
 	}
 }

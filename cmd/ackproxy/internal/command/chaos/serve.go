@@ -21,7 +21,8 @@ import (
 
 const serveHelp = `Start a broker and a proxy that allows faults, on free ports of 127.0.0.1, for your own tests.
 A missing topic is created with one partition, and the group begins at the earliest offset.
-With --upstream, both stay so afterwards. An existing group that begins elsewhere is refused.
+With --upstream, the topic and the group's setting remain afterwards. An existing group that begins
+elsewhere is refused.
 
 For an application in a container, set --listen and --advertise. Everybody who reaches that address
 can then use the brokers. The admin port stays on 127.0.0.1, so only this machine can arm faults.
@@ -30,13 +31,13 @@ When it is ready, the command prints one line of JSON. Clients connect to "boots
 the address for "ackproxy chaos arm --admin", and for these HTTP routes:
 
   POST /chaos                  arm a fault: {"error": "INVALID_RECORD_STATE", "times": 1}
-  GET  /chaos/struck?wait=30s  wait until a fault has struck, or learn why none has
+  GET  /chaos/struck?wait=30s  wait until a fault is injected, or learn why none was
   GET  /explain?group=orders&topic=orders&partition=0&offset=0    the state of a record
   POST /chaos/off              end all faults
 
-Exit status:
+Exit codes:
   0  stopped by SIGINT or SIGTERM, or by the end of its input
-  1  could not start or go on
+  1  could not start or continue
   2  the command line is wrong`
 
 func newChaosServeCmd() *cobra.Command {

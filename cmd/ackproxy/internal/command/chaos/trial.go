@@ -41,7 +41,7 @@ A check also reads "not checked" if a fault has not reached the consumer, or if 
 sound, for example because each key is logged twice. It then names the cause and the remedy. To
 tell, the command may run your consumer once more without faults. In CI, use --strict.
 
-Exit status:
+Exit codes:
   0  the consumer does what each scenario expects
   1  the consumer does not, or could not be tested
   2  a scenario, the records or the command line are wrong`
@@ -84,7 +84,7 @@ func newChaosTestCmd() *cobra.Command {
 	f.StringVar(&c.group, "group", "", "the consumer joins the share group `NAME` instead of the scenario's (orders)")
 	f.StringSliceVar(&c.OutputTopics, "output-topic", nil, "also create the topics `NAME,NAME`, which the consumer writes to")
 	f.StringVar(&c.EvidenceTopic, "evidence-topic", "", "create the topic `NAME`, and count a record as processed if its key is there")
-	f.StringVar(&c.EvidenceCommand, "evidence-command", "", "shell `COMMAND` that prints the keys of the processed records, one a line")
+	f.StringVar(&c.EvidenceCommand, "evidence-command", "", "shell `COMMAND` that prints the keys of the processed records, one per line")
 	f.StringVar(&c.pattern, "evidence-pattern", "", "count only the lines or output records that match `REGEXP`, as in 'processed'")
 	f.StringVar(&c.SetupCommand, "setup-command", "", "shell `COMMAND` to run before each scenario, for example to empty a table")
 	cli.AddKafkaFlags(c.cmd)

@@ -16,7 +16,7 @@ func New() *cobra.Command {
 		Long: `Print a script with which a shell completes the commands and flags of ackproxy. The deb and rpm
 packages install it for bash, zsh and fish.
 
-Exit status:
+Exit codes:
   0  the script was printed
   2  the shell is not known`,
 		Example:   "  source <(ackproxy completion bash)",

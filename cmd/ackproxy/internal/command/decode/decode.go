@@ -48,12 +48,12 @@ Each frame gets one of these results:
   anomalous  a broker would close the connection
   opaque     not decoded: another API, or an unknown version
 
-Exit status:
+Exit codes:
   0  no frame is anomalous
   1  a frame is anomalous, or the input could not be read
   2  the command line is wrong`,
 		Example: `  ackproxy decode --hex 0000001c004f00010000000700056170702d3100036731036d31ffffffff0100
-  ackproxy decode --response --api-key 79 --api-version 2 answer.bin
+  ackproxy decode --response --api-key 79 --api-version 2 response.bin
   tcpdump -i any -w - port 9092 | ackproxy decode -o json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,8 +67,8 @@ Exit status:
 	f.StringVar(&o.hex, "hex", "", "decode this `HEX` text instead of a file")
 	f.BoolVar(&o.request, "request", false, "the input has requests (default)")
 	f.BoolVar(&o.response, "response", false, "the input has responses; add --api-key and --api-version")
-	f.Int16Var(&o.apiKey, "api-key", 0, "API `KEY` of the request that was answered")
-	f.Int16Var(&o.apiVersion, "api-version", 0, "API `VERSION` of the request that was answered")
+	f.Int16Var(&o.apiKey, "api-key", 0, "API `KEY` of the corresponding request")
+	f.Int16Var(&o.apiVersion, "api-version", 0, "API `VERSION` of the corresponding request")
 	f.Int16Var(&o.txnKey, "txn-api-key", 0, "API `KEY` of TxnShareAcknowledge (KIP-1289), which no Kafka release has yet; 80 means AddRaftVoter unless you set it here")
 	f.BoolVar(&o.payloads, "payloads", false, "show the bytes of the records")
 	o.format.Flag(cmd)

@@ -67,7 +67,7 @@ func numberMeaning(n *node, v int64, o *object) string {
 	case name == "MaxBytes" && v == 1<<31-1:
 		return "no limit"
 	case name == "Topics" && v == 0 && o.APIKey == codec.KeyShareAcknowledge:
-		return "nothing is acknowledged, the session's epoch moves all the same"
+		return "nothing is acknowledged, but the session epoch still advances"
 	}
 	return ""
 }

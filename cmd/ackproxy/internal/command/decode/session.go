@@ -76,7 +76,7 @@ func (s *session) inspect(kind codec.Kind, p piece) object {
 		o.API = codec.Name(o.APIKey)
 	}
 	if kind == codec.Response && !o.Known && o.Outcome == codec.Opaque {
-		o.Note = "the request that it answers was not seen"
+		o.Note = "the corresponding request was not seen"
 	}
 	s.remember(&o, p.bytes)
 	return o

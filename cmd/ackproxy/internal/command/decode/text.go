@@ -45,7 +45,7 @@ func (t textPrinter) print(number int) {
 	case o.APIKey == codec.KeySASLHandshake, o.APIKey == codec.KeySASLAuthenticate:
 		fmt.Fprintf(t.out, "   0x%04x %5s body, never shown: SASL\n", o.Body, length(hidden))
 	default:
-		fmt.Fprintf(t.out, "   0x%04x %5s body, not ours to decode\n", o.Body, length(hidden))
+		fmt.Fprintf(t.out, "   0x%04x %5s body, not decoded for this API\n", o.Body, length(hidden))
 	}
 	if n := len(o.Trailing); n > 0 {
 		shown := hex.EncodeToString(o.Trailing[:min(n, 32)])

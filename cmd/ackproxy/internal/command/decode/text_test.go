@@ -43,7 +43,7 @@ func TestText(t *testing.T) {
 		"bad_trailing_byte":                       {"0x0085    1B trailing = 00, which a broker ignores", ">> 0x0085  TOLERATED at byte 133: "},
 		"bad_truncated_body":                      {"AcknowledgeTypes []int8 = [3 reject]", ">> 0x0082  STOPS HERE at byte 130: "},
 		"bad_client_id_length":                    {"CorrelationId int32 = 1001", ">> 0x000e  STOPS HERE at byte 14: "},
-		"share_hb_req_v1_join":                    {"request ShareGroupHeartbeat v1 (key 76)", "body, not ours to decode"},
+		"share_hb_req_v1_join":                    {"request ShareGroupHeartbeat v1 (key 76)", "body, not decoded for this API"},
 	} {
 		v, ok := all[name]
 		if !ok {

@@ -38,13 +38,13 @@ refuse an acknowledgement. At the end, the demo compares what the members did wi
 record by record.
 
 Without --once, the demo has two faults: one member soon fails most of its work, and a consumer crashes
-now and then. It prints the address of its live page, and the commands that find the faults and end them.
+now and then. It prints the address of its web UI, and the commands that find the faults and end them.
 It runs until Ctrl-C, when it ends any pause, settles the open records and prints a summary. A second
 Ctrl-C ends it at once. With --once, the same --seed gives the same acknowledgements.
 
 The demo listens on this machine only. Its rules and certificates are temporary files.
 
-Exit status:
+Exit codes:
   0  the audit log is right about every record, and no dead letter is missing
   1  the audit log is not right, or the demo could not finish
   2  the command line is wrong`,
@@ -61,7 +61,7 @@ Exit status:
 	cmd.Flags().BoolVar(&o.Once, "once", false, "stop when every record is settled")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed `N` of the members' random choices")
 	cmd.Flags().BoolVar(&o.TLS, "tls", false, "use TLS between clients, proxy and brokers")
-	cmd.Flags().BoolVar(&open, "open", false, "open the live page in a browser")
+	cmd.Flags().BoolVar(&open, "open", false, "open the web UI in a browser")
 	cmd.Flags().Var(&o.Ports, "ports", portrange.Usage)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

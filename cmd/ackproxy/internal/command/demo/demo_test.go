@@ -192,7 +192,7 @@ func TestInterrupted(t *testing.T) {
 	// On a very busy machine, an answer can take five seconds. Then kgo gives up the session and drops
 	// acknowledgements, and the demo reports that.
 	told := slices.ContainsFunc(rep.Notes, func(n string) bool {
-		return strings.Contains(n, "acknowledgements of") || strings.Contains(n, "no answer")
+		return strings.Contains(n, "acknowledgements of") || strings.Contains(n, "no response")
 	})
 	if !r.Match && !told {
 		t.Errorf("%+v, and no member said that an acknowledgement failed: %v", r, rep.Notes)
@@ -211,7 +211,7 @@ func TestSummary(t *testing.T) {
 	if err := r.WriteText(&b, Report{Members: 2, snapshot: tl.snapshot()}, false, func(string) string { return "" }); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"consumer asked | broker answered", "refused INVALID_RECORD_STATE", "members sent", "dlq: dead letters: 1 produced",
+	for _, want := range []string{"consumer asked | broker response", "refused INVALID_RECORD_STATE", "members sent", "dlq: dead letters: 1 produced",
 		"1 dead letters in dlq.demo", "__dlq.errors.offset=4", "The audit log is right"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())

@@ -157,7 +157,7 @@ func letterLines(s *snapshot, columns, most int) []line {
 // eventLines returns a title and up to room events of the audit log: first the latest unusual event of each kind, then
 // the latest events.
 func eventLines(s *snapshot, room int, g glyphs) []line {
-	lines := []line{{piece{dim, " from the audit log: member, acknowledgement, records, and the broker's answer"}}}
+	lines := []line{{piece{dim, " from the audit log: member, acknowledgement, records, and the broker's response"}}}
 	for _, kind := range slices.Sorted(maps.Keys(s.telling)) {
 		lines = append(lines, eventLine(s.telling[kind], g))
 	}

@@ -44,7 +44,7 @@ func (s *stage) guide(o *Options) (lines []string) {
 		"",
 		fault+". After 20 s, find it in another terminal:",
 		"  "+t.Program.Command(report...),
-		`Paste the command behind "Fix:", and watch the page. Then try:`,
+		`Paste the command after "Fix:", and watch the web UI. Then try:`,
 		"  "+t.Program.Command(append([]string{"pause", group}, t.Flags...)...),
 		"  "+t.Program.Command(append([]string{"resume", group}, t.Flags...)...),
 		"")

@@ -98,7 +98,7 @@ func (m *member) OnBrokerRead(b kgo.BrokerMetadata, key int16, _ int, wait, read
 	closedForTakeOut := m.hurry != nil && errors.Is(err, io.EOF) // a lost acknowledgement has a note of its own
 	if err != nil && !closedForTakeOut {
 		took := (wait + read).Round(time.Millisecond)
-		m.note(fmt.Sprintf("%s: no answer to %s from broker %d after %s: %v", m.name, kmsg.NameForKey(key), b.NodeID, took, err))
+		m.note(fmt.Sprintf("%s: no response to %s from broker %d after %s: %v", m.name, kmsg.NameForKey(key), b.NodeID, took, err))
 	}
 }
 

@@ -15,10 +15,10 @@ import (
 func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error) {
 	ln, err := listenForPage(o)
 	if err != nil {
-		return nil, fmt.Errorf("the live page: %w", err)
+		return nil, fmt.Errorf("the web UI: %w", err)
 	}
 	address := "http://" + ln.Addr().String() + "/"
-	cmd.PrintErrln("Live page: " + address)
+	cmd.PrintErrln("Web UI: " + address)
 	o.Page, o.Admin = address, ln
 	if open {
 		if err := browse(address); err != nil {

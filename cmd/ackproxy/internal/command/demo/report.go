@@ -45,7 +45,7 @@ func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(st
 		finding(r.Unaudited, "acknowledgements missing from the audit log"),
 		finding(r.Invented, "acknowledgements in the audit log that no member sent"),
 		finding(r.Escapes, "broker addresses that reached a client"),
-		finding(r.Verdicts.Unknown, "acknowledgements without the broker's answer"),
+		finding(r.Verdicts.Unknown, "acknowledgements without the broker's response"),
 		finding(r.Unlettered, "rejected records without a dead letter"), line{})
 	lines = append(lines, eventLines(&rep.snapshot, 0, l.Glyphs)...)
 	lines = append(lines, line{})

@@ -56,7 +56,7 @@ func TestTable(t *testing.T) {
 	for _, l := range some {
 		b.WriteString(l.render(false, 100) + "\n")
 	}
-	for _, want := range []string{"consumer asked │ broker answered │", "accept         │ ok              │  1,234,567 │", "release        │ unknown         │          2 │",
+	for _, want := range []string{"consumer asked │ broker response │", "accept         │ ok              │  1,234,567 │", "release        │ unknown         │          2 │",
 		"reject         │ ok "} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, &b)

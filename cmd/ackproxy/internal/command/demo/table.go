@@ -68,7 +68,7 @@ func answer(verdict string) string { return cmp.Or(answers[verdict], verdict) }
 // ackTable returns the table of acknowledgements: what consumers asked, what the broker answered, and how often, by
 // carrier. bars is the maximum length of the bars in an extra column; 0 leaves the column out.
 func ackTable(counts map[row]int64, bars int, g glyphs) []line {
-	columns := []column{{title: "topic"}, {title: "consumer asked"}, {title: "broker answered"}, {title: "ShareFetch", right: true},
+	columns := []column{{title: "topic"}, {title: "consumer asked"}, {title: "broker response"}, {title: "ShareFetch", right: true},
 		{title: "ShareAcknowledge", right: true}}
 	sums, top := map[row]int64{}, int64(1)
 	for r, n := range counts {

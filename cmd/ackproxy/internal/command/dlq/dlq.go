@@ -47,9 +47,9 @@ came from.` + clusterHelp,
 
 const clusterHelp = `
 
-The dead letters are looked for at --bootstrap-server, or in the cluster of the policy dlq in -c.
-Without such a policy, as with only --command-config, they are looked for where
-"ackproxy explain" looks for records.`
+The command reads dead letters at --bootstrap-server, or in the cluster of the policy dlq in -c.
+Without such a policy, as with only --command-config, it reads them from the cluster of the share
+groups. See "ackproxy help connecting".`
 
 // dlqFlags choose a cluster: the one of a policy in the configuration, the one at --bootstrap, or a reader's.
 type dlqFlags struct {
@@ -257,7 +257,7 @@ var remedies = []struct {
 	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
 	{kerr.ClusterAuthorizationFailed, "allow IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently"},
 	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
-	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the letters return to"},
+	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the dead letters return to"},
 	{kerr.CoordinatorNotAvailable, "on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
 	{kerr.InconsistentGroupProtocol, "--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},

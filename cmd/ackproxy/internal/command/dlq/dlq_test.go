@@ -130,7 +130,7 @@ func TestDLQRedrive(t *testing.T) {
 	at := withLetters(t, 5)
 	for range 2 {
 		if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--filter", "older=4h"); r.Status != 0 ||
-			r.Out != "dlq.orders: 0 records read, 0 redriven\n  5 left for a later run: not old enough yet, or behind a letter that is not\n" {
+			r.Out != "dlq.orders: 0 records read, 0 redriven\n  5 left for a later run: not old enough yet, or behind a dead letter that is not\n" {
 			t.Errorf("%d: %s%s", r.Status, r.Out, r.Err)
 		}
 	}

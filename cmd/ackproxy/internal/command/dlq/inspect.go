@@ -38,15 +38,15 @@ with the age of the oldest and the newest. The message is what the application g
 with <*> for numbers and ids. Below the table is the command that selects each row. Use --letters to
 print each dead letter with its own message. Keys and values are never shown.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
-RETURNED counts those whose record a redrive has returned, and names the topics. ACCEPTED counts
-those whose group accepted the record later.
+RETURNED counts dead letters whose record a redrive has returned, and names the topics. ACCEPTED
+counts dead letters whose group accepted the record later.
 
 With -c, inspect also reads the policy's spool, if it is on this machine. The spool has dead
 letters that could not be written yet, and some marked "refused", which no topic accepts. This works
-while the proxy runs, and also when no broker answers. To read another spool, use --spool DIR, where
+while the proxy runs, and also when no broker responds. To read another spool, use --spool DIR, where
 DIR is STATE/dlq-NAME for a policy called NAME.
 
-Exit status:
+Exit codes:
   0  everything was read, even if there are no dead letters
   1  something could not be read
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
@@ -164,7 +164,7 @@ func (i *inspection) spooled(named, configured string) error {
 // spoolFailed says where a spool is, if the directory is none.
 func spoolFailed(dir string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%s is no spool (a policy called NAME has its spool in dlq-NAME, below state.dir): %w", dir, err)
+		err = fmt.Errorf("%s is not a spool (a policy called NAME has its spool in dlq-NAME, below state.dir): %w", dir, err)
 	}
 	return cli.Failed(err)
 }

@@ -21,11 +21,11 @@ func newRefusedCmd() *cobra.Command {
 		Long: `Count the dead letters in a spool that their topic has refused. With --retry or --delete, ask the
 running proxy to act on all of them. Run the command on the machine of the proxy, as its user.
 
-The proxy also tries them by itself, about every 30 s. With --retry it does so at once, and logs why
-the topic still refuses one. The audit log names deleted dead letters as lost.
-"ackproxy dlq inspect --spool DIR --letters" lists them beforehand.
+The proxy also retries them automatically, about every 30 s. With --retry it does so at once, and logs
+why the topic still refuses one. The audit log names deleted dead letters as lost. "ackproxy dlq
+inspect --spool DIR --letters" lists them beforehand.
 
-Exit status:
+Exit codes:
   0  the dead letters were counted, and the proxy has taken any request
   1  the spool could not be read, or no proxy took the request
   2  the command line is wrong`,
@@ -35,7 +35,7 @@ Exit status:
 	format.Flag(cmd)
 	cmd.Flags().StringVar(&dir, "spool", "", "the spool's `DIR`: dlq-NAME in state.dir, for a policy called NAME")
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
-	cmd.Flags().BoolVar(&remove, "delete", false, "delete them for good")
+	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		request, outcome := spoolrequest.Request(""), ""
 		switch {

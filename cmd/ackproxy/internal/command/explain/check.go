@@ -31,7 +31,7 @@ func (x *inquiry) checkStories(ctx context.Context, a *answer) {
 		case isOpen(s) && (x.sourceNamed || x.hasGroup(ctx, s.Record.Group)):
 			s.Result = story.Result{State: story.Unknown, Cause: story.TopicGone}
 		case x.source != nil && x.sourceNamed:
-			x.warn("a story is about an earlier topic with this name: the brokers' " + term.Visible(a.Topic) + " has another id")
+			x.warn("a record's history is about an earlier topic with this name: the brokers' " + term.Visible(a.Topic) + " has another id")
 		}
 	}
 }

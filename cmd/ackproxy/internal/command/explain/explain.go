@@ -22,7 +22,7 @@ func New() *cobra.Command {
 		Use:   "explain TOPIC/PARTITION/OFFSET [FILE...]",
 		Short: "Show what happened to one record",
 		Long: `Show what happened to one record in each share group that received it: which consumers had it,
-how they acknowledged it, what the broker answered, what the policies did, and what comes next.
+how they acknowledged it, what the broker responded, what the policies did, and what comes next.
 
 Without a FILE, explain reads the audit files of the proxy on this machine, or else its recent events.
 Or name the audit files, in any order. They may be compressed, as with gzip or zstd. FILE can be -
@@ -34,16 +34,17 @@ group. It names the proxies that it has read, the gaps in their logs, and what i
 ` + cli.FromHelp + `
 
 With --key, --key-hex, --contains, --trace or --header, write only TOPIC. explain then searches that
-topic with your credentials, and shows the key and the story of each record that meets all conditions.
+topic with your credentials, and shows the key and the history of each record that meets all conditions.
 
 For a group of the partition that has no delivery of the record, explain says why: for example, that
-it waits behind a blocked offset. The log tells a part of that. The brokers tell more, and name
-further groups, if a search, -c, --from, --bootstrap-server or --command-config says where they are.
+it waits behind a blocked offset. The audit log gives only part of the reason. With a search, -c,
+--from, --bootstrap-server or --command-config, explain also queries the brokers for details and
+further groups.
 
 TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
 TZ=UTC to see UTC.
 
-Exit status:
+Exit codes:
   0  the log has a delivery of the record
   1  the log has none, or could not be read
   2  the command line is wrong`,

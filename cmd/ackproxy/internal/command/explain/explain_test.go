@@ -110,7 +110,7 @@ func TestExplainRunningProxy(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	proxy.Close()
-	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 || !strings.Contains(r.Err, "no ackproxy answers at "+address) {
+	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 || !strings.Contains(r.Err, "no ackproxy responds at "+address) {
 		t.Errorf("%+v", r)
 	}
 }

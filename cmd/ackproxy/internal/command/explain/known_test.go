@@ -40,15 +40,15 @@ var known = map[string]struct {
 		a.Deliver(3, 9, 9, 6)
 	}, "released, will be delivered again", "A dead letter was written nonetheless", ""},
 	"limit 8":                          {func(a, _ *logtest.Consumer) { a.Limit, a.LimitSource = 8, "configured"; releases(a, 5) }, "released, will be delivered again", "as delivery 6", "Lost"},
-	"at a known limit":                 {func(a, _ *logtest.Consumer) { a.Limit, a.LimitSource = 3, "broker"; releases(a, 3) }, "given up by the broker", "Lost", "assumed"},
-	"at an assumed limit":              {func(a, _ *logtest.Consumer) { releases(a, 5) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
-	"below an assumed limit":           {func(a, _ *logtest.Consumer) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have given it up", ""},
+	"at a known limit":                 {func(a, _ *logtest.Consumer) { a.Limit, a.LimitSource = 3, "broker"; releases(a, 3) }, "archived by the broker", "Lost", "assumed"},
+	"at an assumed limit":              {func(a, _ *logtest.Consumer) { releases(a, 5) }, "archived by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
+	"below an assumed limit":           {func(a, _ *logtest.Consumer) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have archived it", ""},
 	"another record refutes the limit": {func(a, b *logtest.Consumer) { releases(a, 5); b.Deliver(7, 9, 9, 6) }, "released, will be delivered again", "", "last delivery"},
-	"another group does not":           {func(a, b *logtest.Consumer) { releases(a, 5); b.Group = "h"; b.Deliver(7, 9, 9, 6) }, "given up by the broker, if the delivery limit is 5 (assumed)", "", ""},
+	"another group does not":           {func(a, b *logtest.Consumer) { releases(a, 5); b.Group = "h"; b.Deliver(7, 9, 9, 6) }, "archived by the broker, if the delivery limit is 5 (assumed)", "", ""},
 	"the log begins after the last Release": {func(a, _ *logtest.Consumer) {
 		a.Limit, a.LimitSource = 2, "broker"
 		a.Line("share.presumed_archived", 3, `"lease":{"ranges":[{"first":0,"last":0,"count":2}],"reason":"released","assumed_limit":2,"delivery_limit":2,"limit_source":"broker"}`)
-	}, "given up by the broker", "do not show whether it has a dead letter", "had not acknowledged"},
+	}, "archived by the broker", "do not show whether it has a dead letter", "had not acknowledged"},
 	"a new leader repeats the count": {func(a, _ *logtest.Consumer) {
 		releases(a, 4)
 		old, repeated := a.Deliver(5, 0, 0, 5), a.Deliver(12, 0, 0, 5)
@@ -95,7 +95,7 @@ var known = map[string]struct {
 	}, "there is no record at this offset", "", "last delivery"},
 	"a gap over a record": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "gap", logtest.Accepted, `"anomalies":["gap_over_delivered"]`)
-	}, "given up by the broker", "Lost", ""},
+	}, "archived by the broker", "Lost", ""},
 	"a clock is 2 s ahead": {func(a, b *logtest.Consumer) {
 		a.Skew = 2
 		releases(a, 1)
@@ -113,7 +113,7 @@ var known = map[string]struct {
 	}, "accepted", "", ""},
 	"one sidecar":                {func(a, _ *logtest.Consumer) { releases(a, 1) }, "released, will be delivered again", "The log of proxy a was read. Other proxies may know more.", ""},
 	"no error for a late Accept": {func(a, _ *logtest.Consumer) { a.Deliver(1, 0, 0, 1).Ack(14, "accept", logtest.Accepted) }, "unknown", "no longer held it", ""},
-	"no answer to the last Accept": {func(a, _ *logtest.Consumer) {
+	"no response to the last Accept": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(1, 0, 0, 5)
 		d.Ack(2, "accept", logtest.NoAnswer)
 		d.Lapse(3, "connection_closed")
@@ -144,7 +144,7 @@ var known = map[string]struct {
 		d := a.Deliver(1, 0, 0, 1)
 		d.Ack(2, "accept", logtest.Refused)
 		d.Ack(2, "accept", logtest.NoAnswer, `"recovered_from":"a/1"`)
-	}, "a member holds it", "", "No answer"},
+	}, "a member holds it", "", "No response"},
 	"an Accept in a transaction": {func(a, _ *logtest.Consumer) { a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction) }, "unknown, not final: it depends on a transaction", "", "Done"},
 	"and another delivery": {func(a, b *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction)
@@ -163,7 +163,7 @@ var known = map[string]struct {
 		for at := range 5 {
 			a.Line("share.ack", float64(at), `"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+logtest.Accepted)
 		}
-	}, "given up by the broker, if the delivery limit is 5 (assumed)", "Delivered 5 times", "too late"},
+	}, "archived by the broker, if the delivery limit is 5 (assumed)", "Delivered 5 times", "too late"},
 }
 
 // explain says what is known, and no more.

@@ -61,7 +61,7 @@ func (s *search) flags(cmd *cobra.Command) {
 	f.Var(&s.trace, "trace", "find the records with this trace `ID` in a header of W3C, B3 or Jaeger")
 	f.StringArrayVar(&s.headers, "header", nil, "find the records with the header `NAME=VALUE`; may be repeated")
 	_ = s.since.Set("24h")
-	f.Var(&s.since, "since", "search TOPIC from this age or time on, by the records' timestamps")
+	f.Var(&s.since, "since", "search TOPIC since this age or time, by the records' timestamps")
 	f.IntVar(&s.max, "max", 20, "explain the newest `N` matches")
 }
 

@@ -27,7 +27,7 @@ func New() *cobra.Command {
 1.35. From 1.36 on, the chart ackproxy-inject does the same for each new pod.
 
 --values takes the values file of that chart, and gives the same sidecar: with its audit topic, dead
-letters, credentials, CA and user. The chart still provides the live page and the alerts.
+letters, credentials, CA and user. The chart still provides the web UI and the alerts.
 
 A pod gets the sidecar if it has one of these:
   the environment variable KAFKA_BOOTSTRAP_SERVERS
@@ -38,17 +38,17 @@ Annotations of the namespace have no effect here: use the value defaultAnnotatio
 custom resources, such as a Rollout, count too.
 
 A pod that was injected before gets what its annotations now say, such as a new ackproxy.io/image.
-With --values, its sidecar is made anew. The label ackproxy.io/inject: "false" keeps the sidecar
+With --values, its sidecar is recreated. The label ackproxy.io/inject: "false" keeps the sidecar
 out, or removes it and restores the variables of the application.
 
 The annotations ackproxy.io/cpu-request, cpu-limit, memory-request and memory-limit set the
 resources of the sidecar.
 
 All other values keep their meaning, their order and their comments. In a changed document,
-empty lines go, and indentation and quotes may change. What may be wrong, but cannot be told
-from the manifest, is a warning on standard error.
+empty lines are removed, and indentation and quotes may change. Possible problems that the manifest
+alone cannot confirm are printed as warnings on standard error.
 
-Exit status:
+Exit codes:
   0  the manifest was printed
   1  a file could not be read
   2  the manifest or the values are not valid, or a setting of a pod is missing or wrong`,

@@ -30,24 +30,24 @@ const memoryShare = 0.5
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "live --from kafka://HOST:PORT/TOPIC",
-		Short: "Serve the live page for a fleet of proxies",
-		Long: `Serve the live page for all proxies that write to an audit topic. Its /metrics show what no proxy
-can report itself: the answers and findings of "ackproxy report", the lag of share groups, that a
+		Short: "Serve the web UI for a fleet of proxies",
+		Long: `Serve the web UI for all proxies that write to an audit topic. Its /metrics show what no proxy
+can report itself: the checks and findings of "ackproxy report", the lag of share groups, that a
 proxy fell silent, and that a record's last delivery died with it.
 
-The lag comes from the cluster that has the share groups: that of --upstream, or else of
-upstream.bootstrap, or else of --from. The user needs Describe on the groups and their topics.
-With --upstream and no --from, live shows what the brokers alone know, and needs no proxy.
+The lag comes from the cluster that has the share groups. Its address comes from --upstream,
+upstream.bootstrap or --from, in this order. The user needs Describe on the groups and their topics.
+With --upstream and no --from, live shows the brokers' data alone, and needs no proxy.
 
 With --group, several of these commands can share a fleet. In a pattern, * stands for any text and
-? for one character. A leading ! leaves groups out. While live is behind, no answer is ok.
+? for one character. A leading ! leaves groups out. While live is behind, no check is ok.
 
 ` + cli.FromHelp + `
 
-As on the admin port of a proxy, only users of this machine can read the page, unless
+As on the admin port of a proxy, only users of this machine can open the web UI, unless
 admin.readable_from is anywhere. If the topic cannot be read yet, live says why and waits.
 
-Exit status:
+Exit codes:
   0  stopped by SIGTERM or Ctrl-C
   1  the address is in use, or the topic can no longer be read
   2  the command line or the configuration is wrong`,
@@ -60,13 +60,13 @@ Exit status:
 	}
 	from := cli.AddFromFlags(cmd)
 	from.Serves = true
-	cmd.Flags().String("admin", "", "serve the page, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
+	cmd.Flags().String("admin", "", "serve the web UI, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
 	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
 	groups := cmd.Flags().StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" && !cli.NamesBrokers(cmd) {
-			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for what the brokers alone know; " +
-				"a single proxy serves its page on its admin port)")
+			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for the brokers' data alone; " +
+				"a single proxy serves its web UI on its admin port)")
 		}
 		limit, _ := config.ReadMemoryLimit() // without it, live only collects garbage later
 		limit.Apply(memoryShare)
@@ -97,7 +97,7 @@ Exit status:
 			page.SelectGroups(patterns, matches)
 		}
 		if c.Admin.Listen == config.AdminNone {
-			return cli.Misused("admin.listen is none, but the page needs an address (write --admin %s)", cli.DefaultAdmin)
+			return cli.Misused("admin.listen is none, but the web UI needs an address (write --admin %s)", cli.DefaultAdmin)
 		}
 		source, err := openSource(cmd, from, *sourceFile)
 		if err != nil {
@@ -110,7 +110,7 @@ Exit status:
 		}
 		ln = app.AcceptProxyHeaders(ln, c.Listen.ProxyProtocol.Prefixes())
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
-		cmd.PrintErrf("the page for %s is at http://%s/\n", subject, ln.Addr())
+		cmd.PrintErrf("the web UI for %s is at http://%s/\n", subject, ln.Addr())
 		var watching sync.WaitGroup
 		defer watching.Wait()
 		defer stop()

@@ -22,17 +22,17 @@ func newPluginsCheckCmd() *cobra.Command {
 		Short: "Try rules and plugins with real traffic, on an embedded broker",
 		Long: `Try the configured rules and plugins, or the policies named, one at a time. Each runs in a proxy in
 front of an embedded broker. A member fetches records, and acknowledges them in six ways. The result
-shows what each request acknowledged, what the policy made of it, and what the broker answered. What a
+shows what each request acknowledged, what the policy made of it, and what the broker responded. What a
 plugin prints goes to standard error.
 
-Use --rules or --path to try a file or a program without a configuration. Use --topic, --partition,
---offset, --group, --client-id, --principal, --key, --header, --value and --delivery-count to change
-the traffic.
+Use --rules or --path to try a rules file or a plugin binary without a configuration. Use --topic,
+--partition, --offset, --group, --client-id, --principal, --key, --header, --value and
+--delivery-count to change the traffic.
 
 Stock plugins write only to the embedded broker and to a temporary directory. Any other plugin runs
 with its real settings, and takes the invented records for real ones: give it settings for a test.
 
-Exit status:
+Exit codes:
   0  all plugins work
   1  a plugin does not work
   2  the configuration or the command line is wrong`,
@@ -45,10 +45,10 @@ Exit status:
 	cli.AddRulesFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.path, "path", "", "test this `PROGRAM`, an absolute path, instead of a configuration")
-	flags.StringVar(&f.sha256, "sha256", "", "SHA-256 `CHECKSUM` of the program, in hex")
-	flags.StringArrayVar(&f.args, "arg", nil, "`ARGUMENT` for the program; may be repeated")
-	flags.StringArrayVar(&f.files, "file", nil, "`PATH=SHA256` of another file that the program consists of; may be repeated")
-	flags.StringArrayVar(&f.env, "env", nil, "pass the environment variable `NAME` to the program; may be repeated")
+	flags.StringVar(&f.sha256, "sha256", "", "SHA-256 `CHECKSUM` of the plugin, in hex")
+	flags.StringArrayVar(&f.args, "arg", nil, "`ARGUMENT` for the plugin; may be repeated")
+	flags.StringArrayVar(&f.files, "file", nil, "`PATH=SHA256` of another file that the plugin consists of; may be repeated")
+	flags.StringArrayVar(&f.env, "env", nil, "pass the environment variable `NAME` to the plugin; may be repeated")
 	flags.StringVar(&f.sockets, "socket-dir", "", "create the plugin's socket in this `DIR` (default the system's directory for temporary files)")
 	flags.StringVar(&f.settings, "settings", "", "settings for the plugin, as `JSON`")
 	flags.DurationVar(&f.timeout, "timeout", 0, "maximum `TIME` for a decision (default what the plugin declares)")

@@ -50,7 +50,7 @@ func newPluginsListCmd() *cobra.Command {
 		Long: `List the configured policies in the order in which they decide, and check that the files of each
 plugin match their checksums. No plugin is started.
 
-Exit status:
+Exit codes:
   0  all is well
   1  the files of a plugin do not match the configuration
   2  the configuration is wrong`,

@@ -198,7 +198,7 @@ func describeDecision(d *policy.Decision) string {
 		words = append(words, "the client is told "+errorName(e.ErrorCode))
 	}
 	if d.DelayForward > 0 || d.DelayReply > 0 {
-		words = append(words, fmt.Sprintf("delayed %v, its answer %v", d.DelayForward, d.DelayReply))
+		words = append(words, fmt.Sprintf("delayed %v, its response %v", d.DelayForward, d.DelayReply))
 	}
 	if d.Close != policy.CloseNever {
 		words = append(words, "the connection is closed")

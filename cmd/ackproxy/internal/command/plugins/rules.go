@@ -18,7 +18,7 @@ func (t *trial) tryRules(ctx context.Context, proxy *app.App) {
 	for _, s := range samples {
 		o, later, err := t.exchange(ctx, s)
 		if err != nil {
-			r.problem("%s: the check cannot go on, because of the embedded broker: %v", s.name, err)
+			r.problem("%s: the check cannot continue, because of the embedded broker: %v", s.name, err)
 			return
 		}
 		one := tried{Request: s.name, Carrier: s.carrier.String(), Rounds: 1, Acknowledged: describeRequest(&o.Request, t.traffic.topic),

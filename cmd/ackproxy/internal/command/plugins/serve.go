@@ -9,10 +9,10 @@ import (
 func newServeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "serve audit|dlq|endpoints",
-		Short: "Be a stock plugin",
+		Short: "Run a stock plugin (started by the proxy)",
 		Long: `The proxy runs this command for each policy with plugin: {stock: NAME}. It does not work by hand.
 
-Exit status:
+Exit codes:
   0  the proxy has stopped the plugin
   1  the command was started by hand
   2  the command line is wrong`,

@@ -164,7 +164,7 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 		before := t.plugin.Stats()
 		o, later, err := t.exchange(ctx, s)
 		if err != nil {
-			r.problem("%s: the check cannot go on, because of the embedded broker: %v", s.name, err)
+			r.problem("%s: the check cannot continue, because of the embedded broker: %v", s.name, err)
 			return false
 		}
 		one.Rounds++
@@ -244,13 +244,13 @@ func (t *trial) awaitObserved(ctx context.Context, before host.Stats) error {
 	})
 	switch {
 	case t.plugin.Stats().FailedOutcomes > before.FailedOutcomes:
-		return errors.New("it has failed to observe the broker's answer: see its output")
+		return errors.New("it has failed to observe the broker's response: see its output")
 	case taken():
 		return nil
 	case down != nil || t.plugin.Stats().Starts > before.Starts:
-		return errors.New("its process has ended while it observed the broker's answer: see its output")
+		return errors.New("its process has ended while it observed the broker's response: see its output")
 	}
-	return fmt.Errorf("it has not observed the broker's answer within %v", patience)
+	return fmt.Errorf("it has not observed the broker's response within %v", patience)
 }
 
 // patience limits each wait for the plugin. It is longer than the time for a start.

@@ -36,7 +36,7 @@ func (p *progress) show(lines int64, bytes int) {
 	}
 	p.next = time.Now().Add(progressEvery)
 	p.clear()
-	fmt.Fprintf(p.w, "%s: %s lines, %.1f MB", p.doing, findings.Number(lines), float64(p.bytes)/1e6)
+	fmt.Fprintf(p.w, "%s: %s events, %.1f MB", p.doing, findings.Number(lines), float64(p.bytes)/1e6)
 	p.shown = true
 	if !p.terminal {
 		fmt.Fprintln(p.w)

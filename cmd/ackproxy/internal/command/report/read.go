@@ -81,7 +81,7 @@ func (a *analysis) silence(now time.Time) string {
 	if a.last.IsZero() || age.Microseconds() < ledger.HistoricAfter || !a.until.IsZero() || a.outside.Brokers != nil {
 		return ""
 	}
-	return "The log has had no line for " + findings.Duration(age) + ", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
+	return "The log has had no event for " + findings.Duration(age) + ", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
 }
 
 func (o *options) readsProxyFiles() bool { return o.in.Running != nil && o.in.Running.Files != nil }
@@ -209,7 +209,7 @@ func (o *options) noteShortMemory(a *analysis) {
 	if r == nil || r.Files != nil || r.FromStart || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {
 		return
 	}
-	a.outside.Forgotten = "The proxy's memory has only its latest lines. Only its files or its topic can tell whether records were lost before."
+	a.outside.Forgotten = "The proxy's memory has only its latest events. Only its files or its topic can tell whether records were lost before."
 }
 
 func (o *options) readInput(cmd *cobra.Command, a *analysis) error {
@@ -350,7 +350,7 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 		a.outside.Silent = map[string]time.Time{}
 	}
 	if others := a.noteSilent(&read); others != nil {
-		cli.Warn(cmd)("silent, and not known to serve this group: " + term.Few(others, 5) + ". The answers lack what the group has begun to do there since")
+		cli.Warn(cmd)("silent, and not known to serve this group: " + term.Few(others, 5) + ". The checks do not cover anything that the group has done there since")
 	}
 	return a, nil
 }

@@ -36,9 +36,9 @@ func TestBesideAProxy(t *testing.T) {
 	}{
 		"rotated files":         {source.Sinks{Files: []string{rotated}}, "files " + rotated + "*, for the last hour.", "lost"},
 		"a file that is behind": {source.Sinks{Files: []string{write(t, "a", strings.Join(lines[:2], ""))}}, "proxy's files", "log_incomplete"},
-		"another proxy's file":  {source.Sinks{Files: []string{write(t, "a", healthy().String())}}, "has no line of that process", ""},
+		"another proxy's file":  {source.Sinks{Files: []string{write(t, "a", healthy().String())}}, "has no audit event of that process", ""},
 		"no such file here":     {source.Sinks{Files: []string{rotated + "x"}}, "ackproxy report " + rotated + "x*", ""},
-		"a topic":               {source.Sinks{Topics: []string{"kafka://k:1/a"}}, "9.5s of its log. This sees more: ackproxy report --from kafka://k:1/a", ""},
+		"a topic":               {source.Sinks{Topics: []string{"kafka://k:1/a"}}, "9.5s of its log. For more history, run: ackproxy report --from kafka://k:1/a", ""},
 	} {
 		admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/sinks" {
@@ -102,7 +102,7 @@ func TestSkippingChangesNothing(t *testing.T) {
 func TestSilentLogIsNamed(t *testing.T) {
 	now := time.Now()
 	old := now.Add(-33 * time.Minute)
-	if got := (&analysis{last: old}).silence(now); !strings.Contains(got, "no line for 33 min") {
+	if got := (&analysis{last: old}).silence(now); !strings.Contains(got, "no event for 33 min") {
 		t.Errorf("an old log: %q", got)
 	}
 	for name, a := range map[string]*analysis{"fresh": {last: now.Add(-time.Minute)}, "empty": {}, "about the past": {last: old, until: old}} {

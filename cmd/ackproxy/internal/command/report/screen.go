@@ -193,7 +193,7 @@ func (p *printer) groupStates(groups []triage.Group) {
 	p.groupLine(term.Green, "All ok", healthy)
 }
 
-// uncheckedTopics names each check that could not run, with its groups, and with the reason if they share one.
+// uncheckedTopics names each check that could not run, with its groups and the first reason.
 func (p *printer) uncheckedTopics(topics []findings.Topic) {
 	for _, q := range findings.Questions {
 		groups, reasons := map[string]bool{}, map[string]bool{}
@@ -201,12 +201,12 @@ func (p *printer) uncheckedTopics(topics []findings.Topic) {
 		for i := range topics {
 			if t := &topics[i]; t.Checks[q] == findings.NotChecked {
 				groups[t.Group] = true
-				reason = t.Reasons[q]
-				reasons[reason] = true
+				reason = cmp.Or(reason, t.Reasons[q])
+				reasons[t.Reasons[q]] = true
 			}
 		}
 		if len(reasons) > 1 {
-			reason = fmt.Sprintf("--all prints the %d reasons.", len(reasons))
+			reason = fmt.Sprintf("First of %d reasons: %s", len(reasons), reason)
 		}
 		if len(groups) > 0 {
 			names := term.Few(slices.Sorted(maps.Keys(groups)), 3)

@@ -48,7 +48,7 @@ func (p *printer) series(g *triage.Group) {
 	}
 	step := time.Duration(s.StepMs) * time.Millisecond
 	t := table{names: 1, head: []string{""}}
-	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s a column", term.Visible(g.Group), p.moment(s.Columns[0]), p.moment(s.Until), findings.Duration(step))
+	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s per column", term.Visible(g.Group), p.moment(s.Columns[0]), p.moment(s.Until), findings.Duration(step))
 	for _, at := range s.Columns {
 		layout := "15:04"
 		if at.Second() != 0 {

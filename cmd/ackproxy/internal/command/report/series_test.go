@@ -117,7 +117,7 @@ func TestInjectedFaultsComeFirst(t *testing.T) {
 		l.Member("pod-a").Deliver(float64(600+5*i), 1000+i, 1000+i, 1).Ack(float64(601+5*i), "accept", logtest.Accepted,
 			`"policy":[{"action":"delay","forward_ms":100},{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	}
-	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit lines)."
+	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit events)."
 	if r := clitest.Reading(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
 		t.Error(r.Out)
 	}

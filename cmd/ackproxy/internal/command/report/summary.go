@@ -50,7 +50,7 @@ func (p *printer) summaries(d *document) {
 	if omitted > 0 {
 		more = ", and " + plural(int64(omitted), "more remark", "more remarks")
 	}
-	p.paragraph(term.Plain, "", "", fmt.Sprintf("--group NAME prints the answers, findings and timeline of a group. --all prints those of all %d%s.", len(d.Groups), more))
+	p.paragraph(term.Plain, "", "", fmt.Sprintf("--group NAME --full prints the checks, findings and timeline of a group. --all prints all %d%s.", len(d.Groups), more))
 }
 
 // some prints the first texts, and returns how many it has left out.

@@ -186,7 +186,7 @@ func (p *printer) headline(d *document) (string, term.Style) {
 	}
 	scope := fmt.Sprintf("%s through %s, %s", plural(delivered, "delivery", "deliveries"), through, span(d.From, d.To))
 	if d.Lines == 0 {
-		scope = "what the brokers alone know"
+		scope = "the brokers' data alone"
 	}
 	open := openQuestions(d.Checks)
 	switch {
@@ -195,7 +195,7 @@ func (p *printer) headline(d *document) (string, term.Style) {
 	case open != "":
 		return "No finding in " + scope + ". Not checked: " + open + ".", term.Bold
 	}
-	return "All three answers are ok for " + scope + ".", term.Green
+	return "All three checks are ok for " + scope + ".", term.Green
 }
 
 // words returns a name of the JSON output for a person.
@@ -233,7 +233,7 @@ func (p *printer) answers(topics []findings.Topic) {
 		}
 	}
 	if more := len(topics) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "\nThe answers of %s are no worse; --all prints them.\n", plural(int64(more), "more topic", "more topics"))
+		fmt.Fprintf(p.w, "\nThe checks of %s are no worse; --all prints them.\n", plural(int64(more), "more topic", "more topics"))
 	}
 }
 

@@ -166,7 +166,7 @@ func (p *printer) details(d *document) {
 	}
 	p.findings(withoutRow(d))
 	if len(shown) < len(d.Groups) {
-		fmt.Fprintf(p.w, "\n--group NAME prints the details and the timeline of a group, and --all those of all %d.\n", len(d.Groups))
+		fmt.Fprintf(p.w, "\n--group NAME --full prints the details and the timeline of a group. --all prints all %d.\n", len(d.Groups))
 	} else if len(d.Pods) > 0 {
 		p.tables(d.Report)
 	}

@@ -176,7 +176,7 @@ func TestConfigMap(t *testing.T) {
 	t.Parallel()
 	c := newMockCluster(t)
 	file, run := filepath.Join(c.dir, rulesKey), c.run
-	run("pause", "payouts", "--wait", "--configmap", "shop/rules").want(t, 0, "warning: Helm manages the ConfigMap shop/rules", "No member holds a record of the group on pod-a.")
+	run("pause", "payouts", "--wait", "--configmap", "shop/rules").want(t, 0, "warning: Helm manages the ConfigMap shop/rules", "No member holds a record of the group on this proxy.")
 	run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "Group payouts is resumed.")
 	if got, want := textOf(t, file), "# somebody else\n"+noRules; got != want {
 		t.Errorf("the ConfigMap has %q, want %q", got, want)

@@ -141,15 +141,15 @@ func (w *watch) awaitDrain() error {
 	case holding != nil:
 		return fmt.Errorf(but+"records may still be held on %s (--timeout waits longer)", few(holding))
 	case unknown != nil:
-		return fmt.Errorf(but+"%s does not tell what its members hold: it gives no answer, or is older than 0.9.0", few(unknown))
+		return fmt.Errorf(but+"%s does not report what its members hold: it does not respond, or is older than 0.9.0", few(unknown))
 	case len(w.holding) > 0:
 		return fmt.Errorf(but+"%s has ended while its members held records, so they may still be at work", few(slices.Sorted(maps.Keys(w.holding))))
 	case silent != nil && !w.force:
 		return fmt.Errorf(but+"%s may still deliver, unless it is gone (if you know that it is, add --force)", few(silent))
 	case len(w.gaps) > 0:
-		return fmt.Errorf(but+"not all proxies have told what their members hold: %s", w.gaps[0])
+		return fmt.Errorf(but+"not all proxies have reported what their members hold: %s", w.gaps[0])
 	case drained == nil:
-		return errors.New(but + "no proxy that it selects has told what its members hold (name them with --admin or --from)")
+		return errors.New(but + "no proxy that it selects has reported what its members hold (name them with --admin or --from)")
 	case !hasGroup:
 		return errors.New(but + "no proxy is known to have that group (check its name, or add --force)")
 	}

@@ -15,15 +15,15 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
 )
 
-const sharedHelp = `The command only edits the file of rules, with your own rights, and keeps its comments and layout.
-The file is that of --rules, or rules.yaml in the ConfigMap of --configmap, or else that of the proxy
-on this machine (--admin). --configmap uses your kubectl, and asks the pods that mount it.
+const sharedHelp = `The command only edits the rules file, with your own permissions, and keeps its comments and layout.
+Name the file with --rules, or its ConfigMap with --configmap. The default is the rules file of the
+proxy on this machine (--admin). --configmap uses your kubectl, and asks the pods that mount it.
 
-It returns when the proxies have the change. It sees the proxy at --admin, all proxies of --from, or
-those pods. It refuses a name that no proxy has, and a word that a proxy's release would refuse. What
-it cannot check is a warning.
+The command waits until the proxies have applied the change. It checks the proxy at --admin, all
+proxies of --from, or the pods that mount the ConfigMap. It rejects unknown groups and pods, and rule
+keys that a running proxy does not support. If a check cannot run, the command warns and continues.
 
-Exit status:
+Exit codes:
   0  the file has the change, and so has each proxy that could be asked
   1  nothing was changed; or the file was, and a proxy lags or a time-out has passed
   2  the command line is wrong`
@@ -45,7 +45,7 @@ type options struct {
 func addFlags(cmd *cobra.Command) *options {
 	o := &options{from: cli.AddFromFlags(cmd)}
 	f := cmd.Flags()
-	f.StringVar(&o.file, "rules", "", "edit this `FILE` of rules")
+	f.StringVar(&o.file, "rules", "", "edit this rules `FILE`")
 	f.StringVar(&o.configMap, "configmap", "", "edit the ConfigMap `NAMESPACE/NAME`; append /KEY unless the key is rules.yaml")
 	f.StringVar(&o.context, "context", "", "`NAME` of kubectl's context, for --configmap")
 	f.BoolVar(&o.dryRun, "dry-run", false, "check and show the change, and do not make it")
@@ -58,7 +58,7 @@ func addFlags(cmd *cobra.Command) *options {
 }
 
 func (o *options) addForce(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.force, "force", false, "accept a group or a pod that no proxy has, and take a silent proxy for gone")
+	cmd.Flags().BoolVar(&o.force, "force", false, "accept a group or a pod that no proxy has, and assume that a silent proxy has stopped")
 }
 
 // sameTarget returns another command for the same file and the same proxies.
@@ -157,7 +157,7 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 	case given("context") && !given("configmap"):
 		return cli.Misused("--context is for --configmap, which is missing")
 	case given("config") && !given("from"):
-		return cli.Misused("-c has the credentials for --from, which is missing (for the file of rules, write --rules FILE)")
+		return cli.Misused("-c has the credentials for --from, which is missing (for the rules file, write --rules FILE)")
 	case cli.UsesKafkaFlags(cmd) && !given("from"):
 		return cli.ErrKafkaFlagsNeedFrom
 	case given("timeout") && o.timeout <= 0:
@@ -202,7 +202,7 @@ func (e *edit) open(cmd *cobra.Command) error {
 // prepare makes the change in memory.
 func (e *edit) prepare(text []byte) (after *ruleedit.Document, err error) {
 	if e.before, err = ruleedit.Parse(text); err != nil {
-		return nil, fmt.Errorf("mend it first: %w", err)
+		return nil, fmt.Errorf("fix the file first: %w", err)
 	}
 	if e.change, err = e.plan(e.before); err != nil {
 		return nil, err
@@ -253,7 +253,7 @@ func (e *edit) describeChange() {
 	}
 	out.printChange()
 	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 && e.change.noEase == nil {
-		out.say("It has no rule that ackproxy pause has added for %s.", term.Visible(p.Group+onPod(p.Pod)))
+		out.say("The file has no rule that ackproxy pause has added for %s.", term.Visible(p.Group+onPod(p.Pod)))
 	}
 	e.warnOfOtherPauses()
 }

@@ -19,14 +19,14 @@ const shortestPause = 5 * time.Second
 func NewPause() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pause GROUP",
-		Short: "Give a share group no new records, or take a pod out of it",
-		Long: `Add a rule that pauses a share group. Its members get no new records, and finish those that they
-hold. No delivery is used up, and no client sees an error. "ackproxy resume" ends the pause, and so
-does --for. For an hour after that, slow start fits their batches to the lock.
+		Short: "Pause a share group, or remove a pod from the group",
+		Long: `Add a rule that pauses a share group. Its members get no new records, and finish the records that
+they hold. Delivery counts do not increase, and no client sees an error. "ackproxy resume" ends the
+pause, and so does --for. For an hour after that, slow start fits their batches to the lock.
 
 With --pod, only the members behind that proxy are paused. They also leave the group, so that the
-others get their partitions. --all-out does that to all members, as a reset of the offsets needs.
-A second pause of a group, or of the same pod, replaces the first.
+others get their partitions. --all-out removes all members from the group, which an offset reset
+requires. A second pause of a group, or of the same pod, replaces the first.
 
 ` + sharedHelp,
 		Example: `  ackproxy pause payouts --for 30m
@@ -41,9 +41,9 @@ A second pause of a group, or of the same pod, replaces the first.
 	f.StringVar(&length, "for", "", "end the pause after this `DURATION`, such as 30m (default: at ackproxy resume)")
 	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
 	f.StringVar(&p.Note, "note", "", "`TEXT` that says who has paused and why, for status, report and the audit log")
-	f.BoolVar(&p.NoEase, "no-ease", false, "apply no slow start when the pause ends, as bulk work needs")
-	f.StringVar(&p.Pod, "pod", "", "take out only the members of the sidecar with this `NAME`, as in ackproxy status")
-	f.BoolVar(&p.AllOut, "all-out", false, "take all members out of the group")
+	f.BoolVar(&p.NoEase, "no-ease", false, "disable slow start after the pause, for bulk workloads")
+	f.StringVar(&p.Pod, "pod", "", "remove from the group only the members of the sidecar with this `NAME`, as in ackproxy status")
+	f.BoolVar(&p.AllOut, "all-out", false, "remove all members from the group")
 	cmd.MarkFlagsMutuallyExclusive("pod", "all-out")
 	o := addFlags(cmd)
 	o.addForce(cmd)
@@ -104,9 +104,9 @@ func describePause(p *ruleedit.Pause) string {
 func NewResume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume GROUP",
-		Short: "End a pause, and let members that were taken out return",
-		Long: `Remove the rules that "ackproxy pause" has added for a share group: its pause, and the take-outs of
-its pods. Any other rule that still pauses the group stays, and is named.
+		Short: "Resume a share group, and let removed members rejoin",
+		Long: `Remove the rules that "ackproxy pause" has added for a share group: the pause of the group, and the
+removal of any pods. Other rules that pause the group stay, and the command lists them.
 
 For the next hour, slow start gives each member only what it finishes in half a lock duration. Proxies
 that start later learn that from a second file, which is named like the rules file plus ".ended".
@@ -116,8 +116,8 @@ that start later learn that from a second file, which is named like the rules fi
   ackproxy resume thumbnails --pod thumbnails-7d9f-x2k4q --configmap shop/ackproxy-rules`,
 		Args: cobra.ExactArgs(1),
 	}
-	pod := cmd.Flags().String("pod", "", "end only the take-out of the sidecar with this `NAME`")
-	noEase := cmd.Flags().Bool("no-ease", false, "apply no slow start, or end the one that follows an earlier pause or limit")
+	pod := cmd.Flags().String("pod", "", "resume only the members of the sidecar with this `NAME`")
+	noEase := cmd.Flags().Bool("no-ease", false, "disable slow start, including a slow start that is already active")
 	o := addFlags(cmd)
 	o.addForce(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

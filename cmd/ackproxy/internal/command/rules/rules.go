@@ -19,9 +19,9 @@ import (
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rules",
-		Short: "Add a rule to the file of rules, or remove one",
-		Long: `Add a rule to the file of rules, or remove one, and wait until the proxies have the change.
-"ackproxy report" prints the rule for an incident, and "ackproxy status" shows those in force.`,
+		Short: "Add a rule to the rules file, or remove one",
+		Long: `Add a rule to the rules file, or remove one, and wait until the proxies have the change.
+"ackproxy report" prints the rule for an incident, and "ackproxy status" lists the active rules.`,
 		Example: `  ackproxy rules add '{name: go-slowly, match: {group: labels, type: fetch}, do: {rate_per_member: 3}}'
   ackproxy rules remove go-slowly`,
 		Args: cobra.NoArgs,
@@ -35,12 +35,12 @@ func newAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add RULE...",
 		Short: "Add rules to the end of the file",
-		Long: `Add rules to the end of the file of rules. Each RULE is one argument, in YAML or JSON. It may
+		Long: `Add rules to the end of the rules file. Each RULE is one argument, in YAML or JSON. It may
 replace a dry run with its name. With type: fetch, these limit the deliveries to a group:
 
   do: {fit_lock: true}       each member takes only what it finishes in half a lock
   do: {max_records: 5}       each fetch takes at most 5 records
-  do: {rate_per_member: 3}   each member gets 3 records a second
+  do: {rate_per_member: 3}   each member gets 3 records per second
 
 ` + sharedHelp,
 		Example: `  ackproxy rules add '{name: go-slowly, match: {group: labels, type: fetch}, do: {rate_per_member: 3}}'
@@ -58,7 +58,7 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
 				return cli.Misused("rule %d: %s", i+1, term.Visible(err.Error()))
 			}
 			if strings.HasPrefix(e.Name, ruleedit.PausePrefix) {
-				return cli.Misused("rule %d: names that begin with %s are those of ackproxy pause (write another)", i+1, ruleedit.PausePrefix)
+				return cli.Misused("rule %d: names that begin with %s are reserved for ackproxy pause (write another)", i+1, ruleedit.PausePrefix)
 			}
 			if slices.Contains(names, e.Name) {
 				return cli.Misused("rule %d: an earlier one has the name %s (write another)", i+1, term.Visible(e.Name))
@@ -85,7 +85,7 @@ func newRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME...",
 		Short: "Remove rules from the file",
-		Long:  "Remove the rules with these names from the file of rules.\n\n" + sharedHelp,
+		Long:  "Remove the rules with these names from the rules file.\n\n" + sharedHelp,
 		Example: `  ackproxy rules remove go-slowly
   ackproxy rules remove --rules /etc/ackproxy/rules.yaml --dry-run retry`,
 		Args: cobra.MinimumNArgs(1),

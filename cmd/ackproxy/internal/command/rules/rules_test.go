@@ -115,7 +115,7 @@ func TestPauseAndResumeOfARunningProxy(t *testing.T) {
 		execute(args...).want(t, 1, "1 by the client worker", "records may still be held on pod-a")
 	}
 	accept()
-	execute("pause", "payouts", "--note", "Ops: upgrade", "--wait", "--rules", file, from, patiently).want(t, 0, "No member holds a record of the group on pod-a.")
+	execute("pause", "payouts", "--note", "Ops: upgrade", "--wait", "--rules", file, from, patiently).want(t, 0, "No member holds a record of the group on this proxy.")
 	execute("resume", "payouts", admin, patiently).want(t, 0, "\nGroup payouts is resumed.")
 
 	after, _ := os.Lstat(file)
@@ -138,8 +138,8 @@ func TestEditsOfAFile(t *testing.T) {
 	if textOf(t, file) != own+expired {
 		t.Fatal("a dry run has changed the file")
 	}
-	offline(t, file, "pause", "payouts", "--for", "1h").want(t, 0, "warning: no ackproxy answers", "it is not known whether this is in force")
-	offline(t, file, "pause", "payouts", "--all-out", "--wait").want(t, 1, "not all proxies have told what their members hold")
+	offline(t, file, "pause", "payouts", "--for", "1h").want(t, 0, "warning: no ackproxy responds", "it is not known whether the change is active")
+	offline(t, file, "pause", "payouts", "--all-out", "--wait").want(t, 1, "not all proxies have reported what their members hold")
 	offline(t, file, "pause", "payouts", "--pod", "pod-a").want(t, 0)
 	want := own + `  - {name: "pause:payouts", match: {group: "payouts", type: fetch, member: "*"}, do: {pause: true}}` + "\n" +
 		`  - {name: "pause:payouts:pod-a", match: {group: "payouts", type: fetch, proxy: "pod-a"}, do: {pause: true}}` + "\n"
@@ -159,7 +159,7 @@ func TestEditsOfAFile(t *testing.T) {
 	if got := textOf(t, file); got != own {
 		t.Errorf("got\n%swant\n%s", got, own)
 	}
-	offline(t, rulesFile(t, "rules:\n- {name: a}\n"), "pause", "g").want(t, 1, "mend it first: line 2")
+	offline(t, rulesFile(t, "rules:\n- {name: a}\n"), "pause", "g").want(t, 1, "fix the file first: line 2")
 }
 
 func TestMistakesOnTheCommandLine(t *testing.T) {
@@ -171,7 +171,7 @@ func TestMistakesOnTheCommandLine(t *testing.T) {
 		"--for: write":       {"pause", "g", "--for", "30"},
 		"note: is too long":  {"pause", "g", "--note", strings.Repeat("x", 201)},
 		"rule 1: do.rate":    {"rules", "add", "{name: a, match: {group: g, type: fetch}, do: {rate: 1}}"},
-		"of ackproxy pause":  {"rules", "add", "{name: 'pause:g', match: {group: g, type: fetch}, do: {pause: true}}"},
+		"reserved for ackproxy pause":  {"rules", "add", "{name: 'pause:g', match: {group: g, type: fetch}, do: {pause: true}}"},
 		"none of the others": {"pause", "g", "--pod", "a", "--all-out"},
 	} {
 		offline(t, file, args...).want(t, 2, want)

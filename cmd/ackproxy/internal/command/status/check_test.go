@@ -38,7 +38,7 @@ func TestCheck(t *testing.T) {
 		{[]string{"--admin", ready.Admin, "-o", "json"}, 0, `{"ready":true}`},
 		{[]string{"--admin", notReady.Admin}, 1, "no upstream reached"},
 		{[]string{"--admin", notReady.Admin, "-o", "json"}, 1, `{"ready":false,"reason":`},
-		{[]string{"--admin", testkit.UnusedAddress(t)}, 1, "no ackproxy answers"},
+		{[]string{"--admin", testkit.UnusedAddress(t)}, 1, "no ackproxy responds"},
 		{[]string{"--admin", application.URL}, 1, "check --admin"},
 		{[]string{"--admin", ready.Admin, "audit.jsonl"}, 2, "leave out files"},
 	} {

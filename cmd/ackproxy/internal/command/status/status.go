@@ -20,24 +20,24 @@ func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [FILE...]",
 		Short: "Show each proxy with its rules, pauses, plugins and spool",
-		Long: `Print a row for each proxy: its release, its last sign of life, its rules in force with their
+		Long: `Print a row for each proxy: its release, when it was last seen, its active rules with their
 checksum and whether they are stale, paused groups, plugins that are down, and dead letters that
 wait in its spool or were refused. Keys and header values of rules are never shown.
 
-A ! marks what needs a look, and a proxy whose release, rules or policies differ from those of its
-peers. Peers serve a common share group. What a proxy has not stated is "unknown", as for a silent
-proxy or an older release.
+A ! marks what needs a look, and a proxy whose release, rules or policies differ from its peers. Peers
+serve a common share group. What a proxy has not reported is "unknown", as for a silent proxy or an
+older release.
 
-Without a log, status asks the admin port on this machine: that of a proxy, or of "ackproxy live".
-In a pod, ACKPROXY_ADMIN_LISTEN says which that is.
-With FILE, - or piped input, it reads audit lines, which do not show whether a proxy still runs.
+Without a log, status asks the admin port on this machine, which belongs to a proxy or to "ackproxy
+live". In a pod, ACKPROXY_ADMIN_LISTEN gives its address. With FILE, - or piped input, it reads audit
+events, which do not show whether a proxy still runs.
 
 --check is a health check for an image without a shell: it asks the admin port only whether the
 proxy is ready, as /readyz does.
 
 ` + cli.FromHelp + `
 
-Exit status:
+Exit codes:
   0  the rows were printed, with or without a !; with --check, the proxy is ready
   1  nothing could be read, or no proxy was found; with --check, the proxy is not ready
   2  the command line is wrong`,
@@ -47,7 +47,7 @@ Exit status:
   ackproxy status --from kafka:ackproxy.audit -c reader.yaml --since 1d -o json
   ackproxy status /var/log/ackproxy/audit.jsonl*`,
 	}
-	cmd.Flags().Var(&since, "since", "show the proxies with a sign of life from this age or time on (default: the last hour of the log)")
+	cmd.Flags().Var(&since, "since", "show the proxies with a heartbeat or event since this age or time (default: the last hour of the log)")
 	cmd.Flags().BoolVar(&check, "check", false, "print no table, and exit with 1 unless the proxy is ready")
 	cli.AddAdminFlag(cmd, &admin)
 	from := cli.AddFromFlags(cmd)
@@ -66,7 +66,7 @@ Exit status:
 		case !inTopic && cmd.Flags().Changed("config"):
 			return cli.Misused("-c has the credentials for --from, which is missing (write --from kafka:TOPIC)")
 		case asksPort && !since.Time.IsZero():
-			return cli.Misused("--since needs --from or files: an admin port tells the present")
+			return cli.Misused("--since needs --from or files: an admin port reports only the current state")
 		case since.Time.After(time.Now()):
 			return cli.Misused("--since is in the future (write an age such as 90m)")
 		}

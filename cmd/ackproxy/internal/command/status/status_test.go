@@ -96,7 +96,7 @@ func TestFleet(t *testing.T) {
 	proxies["b"].Wait()
 	start("b")
 	for _, source := range [][]string{topic, page, files} {
-		await(t, source, `^a  .* stopped .* - +- +- +none$`, `^b ! .*, 1 restart ! .*: vip, new`, `^b has had 1 run that ended without a stop`)
+		await(t, source, `^a  .* stopped .* - +- +- +none$`, `^b ! .*, 1 restart ! .*: vip, new`, `^b has had 1 run that ended without a graceful shutdown`)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestLettersAndPauses(t *testing.T) {
 			write(t, dir+"/rules.yaml", "rules: [{name: hold, match: {type: fetch, group: billing}, do: {pause: true}}]")
 			await(t, log, ` billing \(rule hold\) ! `)
 			proxy.Signal(os.Interrupt)
-			await(t, log, ` stopped .* 1 waiting `, `has stopped while letters waited`)
+			await(t, log, ` stopped .* 1 waiting `, `has stopped while dead letters waited`)
 			proxy.Wait()
 
 			proxy = clitest.Start(t, "--upstream", cluster.ListenAddrs()[0], "--state", dir, "--audit", "file:"+log[0])
@@ -241,8 +241,8 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 		{line, nil, unknown, 0},
 		{"", []string{"--admin", serve("/events", line)}, unknown, 0},
 		{line, []string{"--since", "2026-01-16"}, "no proxy was found", 1},
-		{"", []string{"--admin", serve("/status", `{"status":"up"}`)}, "is no status of ackproxy", 1},
-		{"", []string{"--admin", testkit.UnusedAddress(t)}, "no ackproxy answers", 1},
+		{"", []string{"--admin", serve("/status", `{"status":"up"}`)}, "is not an ackproxy status", 1},
+		{"", []string{"--admin", testkit.UnusedAddress(t)}, "no ackproxy responds", 1},
 		{"", []string{"--from", "kafka://" + clitest.Cluster(t) + "/absent"}, "absent does not exist", 1},
 		{"", []string{"--admin", "127.0.0.1:1", "--since", "1h"}, "--since needs --from or files", 2},
 		{"", []string{"--admin", "127.0.0.1:1", "a.jsonl"}, "cannot be used together", 2},
@@ -270,6 +270,6 @@ func TestProxySaysThatItsLinesWait(t *testing.T) {
 	proxy := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t), "--state", t.TempDir())
 	testkit.Eventually(t, "a remark on the lines that wait", func() bool {
 		out, _ := ask("", "--admin", proxy.Admin)
-		return strings.Contains(out, "running !") && strings.Contains(out, "audit lines that a sink does not take")
+		return strings.Contains(out, "running !") && strings.Contains(out, "audit events that a sink does not take")
 	})
 }

@@ -46,7 +46,7 @@ func (f *eventFilter) flags(cmd *cobra.Command) {
 	}
 	cmd.Flags().StringVar(&f.client, "client", "", "show only the client `ID`")
 	cmd.Flags().StringVar(&f.proxy, "proxy", "", "show only the proxy `NAME`, which is that of its host or pod")
-	cmd.Flags().Var(&f.since, "since", "start with all events from this age or time on")
+	cmd.Flags().Var(&f.since, "since", "start with all events since this age or time")
 	cmd.Flags().Var(&f.until, "until", "show no events after this age or time, and end there")
 	cmd.Flags().StringVar(&f.kind, "type", "", "show only this `TYPE` of event (acquire, ack, lease_lapsed, ...) or acknowledgement (accept, release, reject, renew, gap)")
 	cmd.Flags().StringVar(&f.verdict, "verdict", "", "show only acknowledgements with this `VERDICT` of the broker: "+strings.Join(verdicts, ", "))

@@ -37,10 +37,10 @@ tail starts with the last -n events that match, or with all since --since. Of pi
 all that match. --since and --until go by the times of the events. With --until, tail ends when that
 time has passed; if it has passed already, piped input is read to its end.
 
-Each line shows the time, the client, what it did with which offsets, and the broker's answer.
+Each line shows the time, the client, what it did with which offsets, and the broker's response.
 Use -o json to see every field. Times are local; set TZ=UTC to see UTC.
 
-Exit status:
+Exit codes:
   0  the log has ended, or --until has passed
   1  the log could not be read
   2  the command line is wrong`,

@@ -168,7 +168,7 @@ func (m *topicMatcher) leftOut() string {
 		return ""
 	}
 	list := term.Few(slices.Sorted(maps.Keys(m.undecided)), 3)
-	return "left out lines that have only the id of their topic (" + list + "); to see them, write --topic=ID"
+	return "left out events that have only the id of their topic (" + list + "); to see them, write --topic=ID"
 }
 
 // idLength is the length of a topic's id as text.

@@ -43,17 +43,17 @@ func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 				Hint: "put it in a directory that ackproxy may write; in a container, mount that directory"})
 		}
 		if why := whyNoFile(s.Path); why != "" {
-			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: why, Hint: "ackproxy run stops at this; name a file"})
+			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: why, Hint: "ackproxy run would fail to start; name a file"})
 		}
 		if dir := filepath.Dir(s.Path); s.Type == audit.File && isMissing(dir) && !contains(dir, c.State.Dir) {
 			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: "the directory " + dir + " does not exist",
-				Hint: "ackproxy run stops at this; create it for the user of ackproxy, unless systemd or a volume provides it"})
+				Hint: "ackproxy run would fail to start; create it for the user of ackproxy, unless systemd or a volume provides it"})
 		}
 	}
 	if dir := c.State.Dir; dir != "" {
 		if err := checkDirectory(dir); err != nil {
 			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: err.Error(),
-				Hint: "ackproxy run stops at this; name a directory that it may write"})
+				Hint: "ackproxy run would fail to start; name a directory that it may write"})
 		} else if path := firstUnwritable(dir); path != "" {
 			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: path + " cannot be written by this user",
 				Hint: "ackproxy run then stops, or has no spool or journal; give all of state.dir to its user, as with chown -R"})

@@ -17,7 +17,7 @@ func discoveryWarnings(c config.Config, file string, online []brokerReport) []co
 	if c.Listen.Mode != config.ModeSNI || c.Upstream.HostPattern != "" || len(listedBrokers(online)) > 0 {
 		return nil
 	}
-	cause, hint := "the brokers do not answer Metadata without authentication, so", "set it, as in kafka-{id}.kafka:9092"
+	cause, hint := "the brokers do not respond to Metadata without authentication, so", "set it, as in kafka-{id}.kafka:9092"
 	if online == nil {
 		cause, hint = "if the brokers require authentication,", hint+"; --online checks whether it is needed"
 	}

@@ -22,7 +22,7 @@ func TestValidateSNI(t *testing.T) {
 	}{
 		{"*.k.test", open, true, ""},
 		{"*.k.test", open, false, "if the brokers require authentication"},
-		{"*.k.test", login, true, "do not answer Metadata without authentication"},
+		{"*.k.test", login, true, "do not respond to Metadata without authentication"},
 		{"*.k.test", login + pattern, true, ""},
 		{"k.test", open + pattern, false, "is not for bootstrap.k.test, *.k.test"},
 		{"bootstrap.k.test", open, true, "is not for broker-0.k.test"},

@@ -45,7 +45,7 @@ func Find(ctx context.Context, topic *kafkalog.Topic, record source.Record, grou
 		warn(note)
 	}
 	if found.Offline != "" {
-		warn("lines may be missing: " + found.Offline)
+		warn("events may be missing: " + found.Offline)
 	}
 	s := &Search{Findings: render.Findings{Record: record}, Found: found, topic: topic.Name, group: group}
 	for _, line := range found.Lines {
@@ -96,7 +96,7 @@ func (s *Search) describeLog() {
 // Stories returns the stories. If there are none, the error wraps render.ErrNothingKnown.
 func (s *Search) Stories() (stories []*story.Story, err error) {
 	if s.Found.Streams == nil {
-		why := "the topic " + s.topic + " has no lines about this partition."
+		why := "the topic " + s.topic + " has no events about this partition."
 		err = fmt.Errorf("%w about %s: %s", render.ErrNothingKnown, term.Visible(s.Findings.Record.String()), why)
 	} else {
 		stories, err = s.Findings.Stories(s.group)

@@ -53,7 +53,7 @@ func (w *lagWatcher) notes() []live.Note {
 	if survey == nil || survey.Err == nil {
 		return nil
 	}
-	return []live.Note{{Kind: "brokers_unreadable", Text: "The brokers did not tell everything: " + survey.Err.Error()}}
+	return []live.Note{{Kind: "brokers_unreadable", Text: "The brokers returned incomplete information: " + survey.Err.Error()}}
 }
 
 // WatchLag asks the source cluster for the lag of its share groups, until ctx is cancelled. It also asks for groups

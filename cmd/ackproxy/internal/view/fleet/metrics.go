@@ -34,16 +34,16 @@ var (
 		"group", "topic", "partition")
 	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
 		"group", "topic", "partition")
-	heldBackDesc = describe("held_back", "1 while a pause or a rate holds back the deliveries to a share group, so that its lag says nothing about how many members it needs. Otherwise absent.",
+	heldBackDesc = describe("held_back", "1 while a pause or a rate limit holds back the deliveries to a share group, so that its lag says nothing about how many members it needs. Otherwise absent.",
 		"group")
 	findingsDesc = describe("findings", "Findings of ackproxy report in the last ten minutes. Labels that do not apply are empty.",
 		"kind", "group", "topic", "proxy")
-	ongoingDesc = describe("ongoing_findings", "Those of ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
+	ongoingDesc = describe("ongoing_findings", "Findings in ackproxy_fleet_findings that have not ended. The kinds broker, behind and limited have a cause.",
 		"kind", "group", "topic", "proxy", "cause")
 	lostDesc = describe("lost_records", "Records that were lost in the last ten minutes, by the cause in ackproxy report. Absent if there are none.",
 		"group", "topic", "proxy", "cause")
 	lettersDesc = describe("dead_lettered_records", "Records that got a dead letter in the last ten minutes. Absent if there are none.", "group", "topic")
-	checkDesc   = describe("check", "1 for the answer of ackproxy report to a question (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
+	checkDesc   = describe("check", "1 for the result of a check of ackproxy report (accounted, succeeds, keeps_up) about the last ten minutes: ok, finding or not_checked.",
 		"group", "topic", "question", "answer")
 	blockedDesc = describe("blocked_seconds", "Age of the record that blocks a partition, across Renews. Absent unless the partition is blocked.",
 		"group", "topic", "partition", "proxy")

@@ -83,7 +83,7 @@ var limitKinds = []struct {
 	fits  func(*findings.FetchLimit) bool
 }{
 	{"paused", func(l *findings.FetchLimit) bool { return l.Pause && !l.Leave }},
-	{"taken out", func(l *findings.FetchLimit) bool { return l.Leave }},
+	{"removed", func(l *findings.FetchLimit) bool { return l.Leave }},
 	{"slowed for a quota", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonQuota }},
 	{"slowed", func(l *findings.FetchLimit) bool { return l.RatePerMember > 0 }},
 	{"slow start", func(l *findings.FetchLimit) bool { return l.Reason == event.ReasonEasing }},

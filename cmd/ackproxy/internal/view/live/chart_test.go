@@ -12,7 +12,7 @@ func TestLabelsOfLimits(t *testing.T) {
 	report := &findings.Report{}
 	for want, terms := range map[string]limitlog.Terms{
 		"Group paused by a rule":               {Pause: true, AllMembers: true},
-		"Members on pod-a taken out by a rule": {Pause: true, Leave: true, AllMembers: true},
+		"Members on pod-a removed by a rule": {Pause: true, Leave: true, AllMembers: true},
 		"Members on pod-a slowed by a rule":    {RatePerMember: 3, AllMembers: true},
 		"worker-1 capped by a rule":            {MaxRecords: 5},
 	} {

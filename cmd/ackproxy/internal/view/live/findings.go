@@ -93,7 +93,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	} else if cfg.Access != nil {
 		outside.Brokers = f.model.brokers()
 		if outside.Brokers == nil && f.lag.asks.Load() {
-			outside.NotAsked = "The brokers have not answered yet."
+			outside.NotAsked = "The brokers have not responded yet."
 		}
 	}
 	if cfg.Brokers != nil || outside.Brokers != nil {
@@ -233,9 +233,9 @@ func (q *query) leftOut(what string, more int) string {
 
 // unread says why the model lacks lines that the log has, or nothing.
 func (f *feed) unread(now time.Time, cfg *Config) string {
-	advice := "ackproxy report reads all lines."
+	advice := "ackproxy report reads all events."
 	if cfg.Sink != "" {
-		advice = "If that lasts, divide the groups among several of them, with ackproxy live --group."
+		advice = "If that lasts, divide the groups among several instances, with ackproxy live --group."
 	}
 	switch behind := f.behind(now); {
 	case cfg.Connected != nil && !cfg.Connected():
@@ -243,7 +243,7 @@ func (f *feed) unread(now time.Time, cfg *Config) string {
 	case behind > 0:
 		return fmt.Sprintf("This page is %d s behind the log. %s", behind, advice)
 	case now.Sub(f.missedAt) < FindingsWindow:
-		return "This page has missed lines of the log. " + advice
+		return "This page has missed events of the log. " + advice
 	}
 	return ""
 }

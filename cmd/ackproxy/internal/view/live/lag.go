@@ -116,7 +116,7 @@ func (m *model) lagNotes(cfg *Config) []Note {
 	if survey == nil || survey.Err == nil {
 		return nil
 	}
-	return []Note{{Kind: "lag_unreadable", Text: "With this proxy's own login, the brokers did not tell everything: " + survey.Err.Error()}}
+	return []Note{{Kind: "lag_unreadable", Text: "With this proxy's own credentials, the brokers returned incomplete information: " + survey.Err.Error()}}
 }
 
 func omitAddresses(s *sharelag.Survey) {

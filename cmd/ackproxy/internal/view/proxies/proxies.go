@@ -35,7 +35,7 @@ type NoAnswer struct {
 
 // Error implements error.
 func (e *NoAnswer) Error() string {
-	return fmt.Sprintf("no ackproxy answers at %s: %v", e.Address, e.Err)
+	return fmt.Sprintf("no ackproxy responds at %s: %v", e.Address, e.Err)
 }
 
 // FromTopic reads the heartbeats and statuses of the last period. The error is kafkalog.ErrNoIndex if there are none to read.
@@ -143,10 +143,10 @@ func getWith(ctx context.Context, url string, read func(body io.Reader) error) e
 	}
 	if answer.StatusCode != http.StatusOK {
 		said, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
-		return fmt.Errorf("%s answers %s: %s", request.Host, answer.Status, bytes.TrimSpace(said))
+		return fmt.Errorf("%s responds with %s: %s", request.Host, answer.Status, bytes.TrimSpace(said))
 	}
 	if err := read(io.LimitReader(answer.Body, maxAnswer)); err != nil {
-		return fmt.Errorf("the answer of %s is no status of ackproxy: %w (check --admin)", request.Host, err)
+		return fmt.Errorf("the response of %s is not an ackproxy status: %w (check --admin)", request.Host, err)
 	}
 	return nil
 }

@@ -310,7 +310,7 @@ func (w *eventWriter) control(e *story.Event, t *told) {
 	t.what = term.Visible(e.Control.Kind)
 	switch e.Control.Kind {
 	case event.KindRules:
-		t.add(term.Plain, "in force: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
+		t.add(term.Plain, "active: "+cmp.Or(term.Visible(e.Control.Detail), "none"))
 	case event.KindLimited, event.KindLimitEnded:
 		if e.Control.Limit != nil {
 			w.fetchLimit(e.Control, t)

@@ -19,7 +19,7 @@ var stateWords = map[story.State]struct {
 	story.Lapsed:       {term.Yellow, "not acknowledged, will be delivered again"},
 	story.Rejected:     {term.Red, "rejected"},
 	story.DeadLettered: {term.Yellow, "kept as a dead letter"},
-	story.Archived:     {term.Alarm, "given up by the broker"},
+	story.Archived:     {term.Alarm, "archived by the broker"},
 	story.NoRecord:     {term.Plain, "there is no record at this offset"},
 	story.Unknown:      {term.Alarm, "unknown"},
 }
@@ -42,7 +42,7 @@ func Headline(s *story.Story) string {
 	return text
 }
 
-const reportDecides = " With --upstream and the logs of all proxies, ackproxy report can tell whether it was given up."
+const reportDecides = " With --upstream and the logs of all proxies, ackproxy report can tell whether it was archived."
 
 var causes = map[story.Cause]string{
 	story.Unanswered:      " The broker may have applied the last acknowledgement or not.",
@@ -50,9 +50,9 @@ var causes = map[story.Cause]string{
 	story.NotHeld:         " The last acknowledgement came from a member that no longer held it. Brokers report no error for that if the record is settled already.",
 	story.BrokerGone:      " This was its last delivery, but a broker that has restarted delivers it once more." + reportDecides,
 	story.Deleted:         " The topic no longer has it: retention or an administrator has deleted it. Unless a log is missing, it was not redelivered before that.",
-	story.UnansweredFetch: " It waited for a redelivery when a connection ended before the answer to a fetch. If that fetch took its last delivery, the broker gives it up." + reportDecides,
+	story.UnansweredFetch: " It waited for a redelivery when a connection ended before the response to a fetch. If that fetch took its last delivery, the broker archives it." + reportDecides,
 	story.TopicGone:       " The brokers have no topic with its id. Unless they are another cluster, the topic was deleted, and the record will not come again.",
-	story.SettledUnseen:   " It waited for a redelivery, but the brokers call it settled. Newer logs, or those of another proxy, may have that delivery. Otherwise it was given up, or skipped by a reset.",
+	story.SettledUnseen:   " It waited for a redelivery, but the brokers call it settled. Newer logs, or those of another proxy, may have that delivery. Otherwise it was archived, or skipped by a reset.",
 	story.AmbiguousOrder:  " The group was reset between deliveries that are only seconds apart. If the clocks of their proxies agree, the last one above counts.",
 }
 
@@ -67,20 +67,20 @@ func Next(s *story.Story) string {
 	case story.Released, story.Lapsed:
 		text = "Next: a member of the group gets it again" + nextCount(s.Last) + ". That may already have happened through another proxy."
 		if s.AssumedLimit > 0 {
-			text += " With a lower delivery limit, the broker may have given it up instead." + limitHint
+			text += " With a lower delivery limit, the broker may have archived it instead." + limitHint
 		}
 	case story.NoRecord:
 		text = "Nothing is missing: transaction markers have offsets, too, and compaction leaves offsets empty."
 	case story.Archived:
-		text = "Lost for this group: the broker gave the record up. Brokers do not report this."
+		text = "Lost for this group: the broker archived the record. Brokers do not report this."
 		if lacksRelease(s) {
-			text = "The broker gave the record up. Brokers do not report this."
+			text = "The broker archived the record. Brokers do not report this."
 		}
 	case story.Unknown:
 		text = "The log does not show what became of the record." + causes[s.Cause]
 	}
 	if s.AssumedLimit > 0 && s.State.Settled() {
-		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has given the record up. If it is higher, the record will be delivered again.",
+		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has archived the record. If it is higher, the record will be delivered again.",
 			s.AssumedLimit) + limitHint
 	}
 	return text + aboutLetter(s)
@@ -102,7 +102,7 @@ func nextCount(d *story.Delivery) string {
 func aboutLetter(s *story.Story) string {
 	switch {
 	case s.State == story.DeadLettered && s.Letter != nil && s.Letter.State == event.LetterSpooled:
-		return " A dead letter" + withoutPayload(s.Letter) + " went to the proxy's disk. No line says that it has reached its topic."
+		return " A dead letter" + withoutPayload(s.Letter) + " went to the proxy's disk. No audit event says that it has reached its topic."
 	case s.State == story.DeadLettered:
 		return " ackproxy has kept a dead letter" + withoutPayload(s.Letter) + "."
 	case s.Letter != nil && s.Letter.State == event.LetterLost:
@@ -114,9 +114,9 @@ func aboutLetter(s *story.Story) string {
 	case slices.ContainsFunc(s.Last.Steps, func(step story.Step) bool { return step.Event.DeadLettersUnnamed() }):
 		return " Some records of the request have a dead letter, but this log does not say which."
 	case lacksRelease(s):
-		return " These logs lack the line of its last Release, so they do not show whether it has a dead letter."
+		return " These logs lack the audit event of its last Release, so they do not show whether it has a dead letter."
 	case s.State == story.Archived && s.Last.State == story.Lapsed:
-		return " The log shows no dead letter. The policy dlq writes one for such records if it has infer: true, and is no plugin."
+		return " The log shows no dead letter. The policy dlq writes one for such records if it has infer: true, and does not run as a plugin."
 	}
 	return " The log shows no dead letter."
 }

@@ -98,7 +98,7 @@ func toldInstead(e *story.Event) (text string) {
 		case a.Action == "answer":
 			text = "client was told " + cmp.Or(term.Visible(a.ErrorName), fmt.Sprint("error ", a.ErrorCode))
 		case a.Action == "close" && (a.At == "after" || a.At == "truncated"):
-			return "client got no answer"
+			return "client got no response"
 		}
 	}
 	return text

@@ -26,7 +26,7 @@ func TestEventsSayWhatHappened(t *testing.T) {
 		{"share.acquire", `"lease":{"ranges":[{"first":2,"last":2,"count":2},{"first":5,"last":6,"count":2}]}`, "got orders/0 2,5-6 delivery 2"},
 		{"share.ack", ack("accept") + `"policy":[{"action":"answer","error_name":"INVALID_RECORD_STATE"},{"name":"chaos","action":"pass"}]`,
 			"accept orders/0 0 client was told INVALID_RECORD_STATE (broker: ok), policy chaos"},
-		{"share.ack", ack("accept") + `"policy":[{"action":"close","at":"truncated"}]`, "accept orders/0 0 client got no answer (broker: ok)"},
+		{"share.ack", ack("accept") + `"policy":[{"action":"close","at":"truncated"}]`, "accept orders/0 0 client got no response (broker: ok)"},
 		{"share.ack", ack("reject") + `"policy":[{"name":"p","action":"change","ranges":[{"first":0,"last":0,"to":"release"}]}]`, "reject orders/0 0 ok, 0 sent as release, policy p"},
 		{"share.ack", ack("accept") + `"request":{"carrier":"txn_share_acknowledge"}`, "accept orders/0 0 pending in a transaction"},
 		{"share.ack", ack("reject", "reject") + logtest.Letters(1, 1, "too large"), "reject orders/0 0-1 ok, dead letter 1 without its payload (unavailable: too large)"},

@@ -22,7 +22,7 @@ const (
 )
 
 // RosterColumns names the cells of a RosterRow.
-var RosterColumns = []string{"proxy", "release", "state", "last seen", "rules", "paused", "plugins down", "letters"}
+var RosterColumns = []string{"proxy", "release", "state", "last seen", "rules", "paused", "plugins down", "dead letters"}
 
 // Cell is a cell of a table.
 type Cell struct {
@@ -193,10 +193,10 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 	switch s := p.LastStatus; {
 	case p.State == roster.Stopped:
 	case s != nil:
-		remarks = append(remarks, fmt.Sprintf("had last stated: rules %s; paused %s; plugins down %s; letters %s",
+		remarks = append(remarks, fmt.Sprintf("last reported: rules %s; paused %s; plugins down %s; dead letters %s",
 			rulesText(s.Rules), pausesText(s), pluginsText(s), lettersText(s.Letters, s.StrandedSpools, now)))
 	case p.Status == nil:
-		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 state none")
+		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 report none")
 	}
 	return remarks
 }
@@ -242,7 +242,7 @@ func pauseRemarks(verb string, pauses []proxystatus.Pause) (remarks []string) {
 	for _, p := range pauses {
 		group := term.Visible(p.Group)
 		if p.Reason == event.ReasonNotRejoined {
-			add("has a member of " + group + " that does not join again after its take-out; restart it. The proxy's log and report name it")
+			add("has a member of " + group + " that does not join again after its removal; restart it. The proxy's log and report name it")
 		}
 		if unstored := findings.NameUnstored(p.Positions); unstored != "" {
 			add(verb + " " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnstoredRemedy, "."))
@@ -253,7 +253,7 @@ func pauseRemarks(verb string, pauses []proxystatus.Pause) (remarks []string) {
 
 var unheard = map[roster.State]string{
 	roster.Silent:  "is gone, or cannot reach the audit topic",
-	roster.Killed:  "has ended without a stop",
+	roster.Killed:  "has ended without a graceful shutdown",
 	roster.Unknown: "has no recent heartbeat in what could be read",
 }
 
@@ -264,23 +264,23 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case c == roster.NoBroker:
 		return "reaches no broker for its clients; its log and status --check have the reason"
 	case c == roster.WasKilled:
-		return "has had " + counted(p.Kills, "run", "runs") + " that ended without a stop"
+		return "has had " + counted(p.Kills, "run", "runs") + " that ended without a graceful shutdown"
 	case c == roster.LinesWait:
-		return "has audit lines that a sink does not take; they are lost with its disk"
+		return "has audit events that a sink does not take; they are lost with its disk"
 	case c == roster.LettersLeft:
-		return "had " + counted(p.LeftBehind, "letter", "letters") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
+		return "had " + counted(p.LeftBehind, "dead letter", "dead letters") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
 	case c == roster.SpoolsStranded:
-		return "has found letters at its start in a spool that no policy delivers; its log names the directory"
+		return "has found dead letters at its start in a spool that no policy delivers; its log names the directory"
 	case c == roster.PoliciesFail:
-		return "has a policy that runs, but whose decisions fail, or that handles no outcomes; its log and its audit lines have the error"
+		return "has a policy that runs, but whose decisions fail, or that handles no outcomes; its log and its audit events have the error"
 	case c == roster.RulesStale:
-		return "cannot use its file of rules, and keeps earlier ones; its log has the reason"
+		return "cannot use its rules file, and keeps the previous rules; its log has the reason"
 	case c == roster.LettersUnknown:
 		return "cannot use a spool, or the plugin that has it is down"
 	case p.State == roster.Stopped && c == roster.LettersWait:
-		return "has stopped while letters waited; they are lost if its disk is gone"
+		return "has stopped while dead letters waited; they are lost if its disk is gone"
 	case p.State == roster.Stopped && c == roster.LettersRefused:
-		return "has stopped with refused letters; they are lost if its disk is gone"
+		return "has stopped with refused dead letters; they are lost if its disk is gone"
 	}
 	return ""
 }
@@ -301,7 +301,7 @@ func RosterScope(r *roster.Roster) (sentences []string) {
 	case roster.FromHeartbeats:
 		sentences = append(sentences, fmt.Sprintf("A proxy that has not reached the audit topic in the last %s has no row.", roughAge(r.Time.Sub(r.Since))))
 	case roster.FromLines:
-		sentences = append(sentences, "Lines do not show whether a proxy still runs: each row is as of its last line.")
+		sentences = append(sentences, "Audit events do not show whether a proxy still runs: each row is as of its last event.")
 	}
 	for _, text := range r.Unread {
 		sentences = append(sentences, "Not read: "+term.Visible(text)+".")

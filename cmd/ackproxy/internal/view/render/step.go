@@ -213,7 +213,7 @@ func (t *teller) verdict(s *story.Step) {
 		}
 		t.row(time.Time{}, term.Alarm, "The broker did not receive it", told)
 	default:
-		t.row(time.Time{}, term.Alarm, "No answer was seen", " ("+term.Visible(words(v.Reason))+"). The broker may have applied it or not.")
+		t.row(time.Time{}, term.Alarm, "No response was seen", " ("+term.Visible(words(v.Reason))+"). The broker may have applied it or not.")
 	}
 }
 
@@ -241,7 +241,7 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 	case "failed":
 		return text + " failed: " + term.Visible(a.Error)
 	case "answer":
-		return "A policy answered the client with " + term.Visible(a.ErrorName) + ". The broker did not send that"
+		return "A policy responded to the client with " + term.Visible(a.ErrorName) + ". The broker did not send that"
 	case "close":
 		return "A policy closed the connection"
 	case "pass":
@@ -273,7 +273,7 @@ func would(a *event.Action, edit *event.EditRange) string {
 	case "close":
 		return "close the connection"
 	case "answer":
-		return "answer with an error"
+		return "respond with an error"
 	}
 	return term.Visible(a.Would) + " it"
 }

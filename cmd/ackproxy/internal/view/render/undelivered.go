@@ -80,7 +80,7 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 		t.sentence(0, term.Plain, "", sentence)
 	}
 	if command != "" {
-		t.text.WriteString("This command tells the story of that offset:\n  " + command + "\n")
+		t.text.WriteString("This command shows the history of that offset:\n  " + command + "\n")
 	}
 	for i, l := range u.Lacks[:min(len(u.Lacks), maxLacks)] {
 		if i == 0 {
@@ -115,7 +115,7 @@ func whyUndelivered(u *story.Undelivered) []string {
 		return append([]string{fmt.Sprintf("The partition now begins at offset %d.", source.Start)}, position(u)...)
 	case story.NoSuchGroup:
 		if u.Group.OtherType {
-			return []string{"The name belongs to a consumer group, or another that is no share group. Such a group acknowledges no single records."}
+			return []string{"The name belongs to a consumer group, or to another type of group that is not a share group. Such a group acknowledges no single records."}
 		}
 		const maxNames = 10
 		var names []string
@@ -147,7 +147,7 @@ func whyUndelivered(u *story.Undelivered) []string {
 	case story.NoMembers:
 		return append(position(u), "The record stays in the topic until a member of the group subscribes to it.")
 	case story.Paused:
-		return append(position(u), "A pause uses up no delivery of a record.")
+		return append(position(u), "A pause does not count as a delivery attempt.")
 	case story.Blocked:
 		limit := "share.partition.max.record.locks"
 		if u.Group != nil && u.Group.Window > 0 {
@@ -201,7 +201,7 @@ func position(u *story.Undelivered) (sentences []string) {
 func howPassed(u *story.Undelivered) []string {
 	unseen := "a member got it without these proxies, or while they wrote to another log"
 	if len(u.Lacks) > 0 {
-		unseen = "its lines are among those that the log lacks, or " + unseen
+		unseen = "its audit events are missing from the log, or " + unseen
 	}
 	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
 		text := "Either the group's offsets were reset, or " + unseen

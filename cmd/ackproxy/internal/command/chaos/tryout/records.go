@@ -65,7 +65,7 @@ func ParseRecords(name string, text []byte) (all []Record, err error) {
 	return all, nil
 }
 
-const recordHint = `write one object a line, as in {"key": "a-1", "value": {"amount": 5}}`
+const recordHint = `write one object per line, as in {"key": "a-1", "value": {"amount": 5}}`
 
 func parseRecord(line []byte) (r Record, err error) {
 	if !utf8.Valid(line) {

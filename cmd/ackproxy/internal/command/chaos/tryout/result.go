@@ -97,7 +97,7 @@ func (t *trial) judge(recovery Check) *Result {
 	case r.Ended != "":
 		doubt = notSettled
 	case !r.Checks[0].OK:
-		doubt = "not all faults have struck"
+		doubt = "not all faults were injected"
 	}
 	r.checkRecords(b.workable(), t.ids, work, expect, doubt)
 	r.stalled(t.clock, expect.Stall, t.stage.addedLock())
@@ -155,11 +155,11 @@ func (r *Result) stalled(c clock, most, addedLock time.Duration) {
 func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect chaos.Expect, doubt string) {
 	dropped := filter(all, (*entry).dropped)
 	if expect.Rejected >= 0 {
-		what, rejected := "no record is rejected or given up", len(filter(dropped, (*entry).rejected))
+		what, rejected := "no record is rejected or archived", len(filter(dropped, (*entry).rejected))
 		if expect.Rejected > 0 {
-			what = fmt.Sprintf("at most %d records are rejected or given up", expect.Rejected)
+			what = fmt.Sprintf("at most %d records are rejected or archived", expect.Rejected)
 		}
-		r.atMost(expect.Rejected, dropped, what, fmt.Sprintf("%d rejected, %d given up", rejected, len(dropped)-rejected), fmt.Sprintf("of %d, by the broker's answers", len(all)), doubt)
+		r.atMost(expect.Rejected, dropped, what, fmt.Sprintf("%d rejected, %d archived", rejected, len(dropped)-rejected), fmt.Sprintf("of %d, by the broker's responses", len(all)), doubt)
 	}
 	if work.unusable != "" {
 		doubt = cmp.Or(doubt, work.unusable)

@@ -263,7 +263,7 @@ func (f *file) readInterface(b []byte) (netInterface, error) {
 		b = b[min(4+(size+3)&^3, len(b)):]
 	}
 	if i.ticks == 0 {
-		return i, errors.New("the resolution of the interface's clock is finer than can be")
+		return i, errors.New("the resolution of the interface's clock is too fine")
 	}
 	return i, nil
 }

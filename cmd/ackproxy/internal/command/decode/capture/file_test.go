@@ -264,8 +264,8 @@ func TestWrongLengths(t *testing.T) {
 		{"no such interface", ng(func(b *blocks) { b.enhanced(math.MaxUint32, 0, 0, nil) }), "at byte 48: a packet of interface 4294967295, the section has 1 so far"},
 		{"option", ng(func(b *blocks) { b.block(blockInterface, []byte{1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 255, 255, 6, 0, 0, 0}) }),
 			"at byte 48: option 9 has 65535 bytes, there are 4"},
-		{"clock of 2^-64", ng(func(b *blocks) { b.iface(1, 0, option{9, []byte{0xc0}}) }), "at byte 48: the resolution of the interface's clock is finer than can be"},
-		{"clock of 10^-20", ng(func(b *blocks) { b.iface(1, 0, option{9, []byte{20}}) }), "at byte 48: the resolution of the interface's clock is finer than can be"},
+		{"clock of 2^-64", ng(func(b *blocks) { b.iface(1, 0, option{9, []byte{0xc0}}) }), "at byte 48: the resolution of the interface's clock is too fine"},
+		{"clock of 10^-20", ng(func(b *blocks) { b.iface(1, 0, option{9, []byte{20}}) }), "at byte 48: the resolution of the interface's clock is too fine"},
 		{"byte order", ng(func(b *blocks) { b.block(blockSection, make([]byte, 16)) }), "at byte 48: the section's byte order is 00 00 00 00"},
 	} {
 		var before, after runtime.MemStats

@@ -186,7 +186,7 @@ const LESSON = [
   [[0, 0, 'accepted', 1], 'Accepted. Settled records are flat.'],
   [[0, 0, 'released', 2], 'Will be delivered again. The number is the delivery count.'],
   [[0, 0, 'lapsed', 1], 'Not acknowledged: the lock expired, or the member is gone. Will be delivered again.'],
-  [[0, 0, 'archived', 5], 'Given up by the broker after its last delivery.'],
+  [[0, 0, 'archived', 5], 'Archived by the broker after its last delivery.'],
 ];
 
 /** Before the first share group, the page shows how to connect one, and explains its symbols. */

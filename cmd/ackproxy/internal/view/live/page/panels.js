@@ -10,7 +10,7 @@ const ANOMALIES = { ack_not_held: 'the member apparently did not hold the record
 /** One sentence for each kind of problem. The first value says whether it is urgent. */
 const sentences = {
   lock_ending: (n, now) => [true, `${short(n.client_id, 20)} holds ${plural(n.records, 'record')}; the first lock, in ${short(n.topic, 20)}/${n.partition}, ends in ${seconds(n.until - now)}`],
-  audit_gap: n => [true, `${plural(n.lost, 'audit line')} lost: ${n.reason.replace('_', ' ')}${n.proxy ? `, on ${short(n.proxy)}` : ''}`],
+  audit_gap: n => [true, `${plural(n.lost, 'audit event')} lost: ${n.reason.replace('_', ' ')}${n.proxy ? `, on ${short(n.proxy)}` : ''}`],
   page_behind: n => [false, `This page missed ${plural(n.lost, 'event')}, because there were too many at once. The audit log has them`],
   dead_letters_refused: n => [true, `No topic accepts ${plural(n.records, 'dead letter')} of policy ${n.policy}. Run ackproxy dlq inspect -c FILE with the configuration of the proxy to see why`],
   dead_letters_waiting: n => [false, `${plural(Math.ceil(n.bytes / 1024), 'KiB', 'KiB')} of dead letters of policy ${n.policy} wait in the spool`],

@@ -95,7 +95,7 @@ export function showRules({ lists = [], unknown = [], lone_proxy = false }, note
   const past = own.filter(note => !limits.includes(note));
   const isEmpty = (/** @type {RuleList} */ list) => !list.rules?.length && !list.omitted && !list.stale;
   const none = lists.every(isEmpty) && !unknown.length && !limits.length;
-  fill($('rules-title'), { title: none ? 'No rules for this group' : 'Rules in force' });
+  fill($('rules-title'), { title: none ? 'No rules for this group' : 'Active rules' });
   const stated = new Set(limits.filter(note => belongsToRules(findingOf(note), notes)).map(note => note.rule));
   repeat($('limits'), 't-limit', shownHere(limits), (node, note) => showLimit(node, note, whereToRun(lacksFile)));
   paragraphs('rules-unknown', unknown);

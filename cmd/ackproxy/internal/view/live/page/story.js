@@ -46,7 +46,7 @@ export class Story {
       h('p.quiet.missing', coverage),
       command,
       h('details', { open: Boolean(open) }, h('summary', 'As JSON'), h('pre', JSON.stringify(json, null, 2)),
-        h('a', { href: whole, download: `${topic}-${partition}-${offset}.json` }, `Download it with ${plural(event_count, 'audit line')}`)),
+        h('a', { href: whole, download: `${topic}-${partition}-${offset}.json` }, `Download it with ${plural(event_count, 'audit event')}`)),
     ].filter(Boolean));
     if (answer.state === 'acquired') this.live = this.holds.at(-1);
   }

@@ -37,7 +37,7 @@ function answerTo({ checks, ongoing = {}, begins_late, since = 0 }, question) {
   if (answer !== 'finding' || question === 'accounted') return [ANSWERS[answer], answer];
   if (!kinds.length) return ['Trouble earlier', ''];
   if (kinds.every(kind => kind === 'repeated')) return ['With repeats', ''];
-  return kinds.every(kind => kind === 'limited') ? ['Under a limit', ''] : [ANSWERS[answer], answer];
+  return kinds.every(kind => kind === 'limited') ? ['Paused or limited', ''] : [ANSWERS[answer], answer];
 }
 
 /** Without the lag, a group that has had no delivery for so long may be idle or stuck. */
