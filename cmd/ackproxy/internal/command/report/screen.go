@@ -28,7 +28,7 @@ const (
 // layout selects what a screen shows.
 type layout struct {
 	checks, evidence bool
-	mergeGaps        bool
+	crowded          bool // merge gaps, and leave out the differing reasons of checks
 	findings, notes  int
 }
 
@@ -67,8 +67,8 @@ func (l *layout) shrink() bool {
 		l.evidence = false
 	case l.notes > 0:
 		l.notes--
-	case !l.mergeGaps:
-		l.mergeGaps = true
+	case !l.crowded:
+		l.crowded = true
 	case l.findings > 1:
 		l.findings--
 	default:
@@ -147,7 +147,7 @@ func (p *printer) screenWith(s *screen, l layout) {
 		p.answers(s.Topics)
 	}
 	if !l.checks || len(s.Topics) > shownAnswers {
-		p.uncheckedTopics(s.Topics)
+		p.uncheckedTopics(s.Topics, l)
 	}
 	p.gaps(s.gaps, l)
 	for _, doubt := range s.doubts {
@@ -194,7 +194,7 @@ func (p *printer) groupStates(groups []triage.Group) {
 }
 
 // uncheckedTopics names each check that could not run, with its groups and the first reason.
-func (p *printer) uncheckedTopics(topics []findings.Topic) {
+func (p *printer) uncheckedTopics(topics []findings.Topic, l layout) {
 	for _, q := range findings.Questions {
 		groups, reasons := map[string]bool{}, map[string]bool{}
 		reason := ""
@@ -205,7 +205,9 @@ func (p *printer) uncheckedTopics(topics []findings.Topic) {
 				reasons[t.Reasons[q]] = true
 			}
 		}
-		if len(reasons) > 1 {
+		if len(reasons) > 1 && l.crowded {
+			reason = fmt.Sprintf("--all prints the %d reasons.", len(reasons))
+		} else if len(reasons) > 1 {
 			reason = fmt.Sprintf("First of %d reasons: %s", len(reasons), reason)
 		}
 		if len(groups) > 0 {
@@ -220,7 +222,7 @@ func (p *printer) gaps(gaps []*finding, l layout) {
 	for i, f := range gaps {
 		text := p.capture(func(p *printer) { p.screenFinding(f, l, map[string]bool{}) })
 		used += p.rows(text)
-		if l.mergeGaps && used > gapRows && i > 0 {
+		if l.crowded && used > gapRows && i > 0 {
 			var proxies []string
 			for _, other := range gaps[i:] {
 				proxies = append(proxies, cmp.Or(other.Proxy, "(no proxy named)"))

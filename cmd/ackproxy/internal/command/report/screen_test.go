@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
 func TestReportFitsOneScreen(t *testing.T) {
@@ -37,6 +38,10 @@ func TestReportFitsOneScreen(t *testing.T) {
 			if err := json.Unmarshal([]byte(out), &d); err != nil {
 				t.Fatal(err)
 			}
+			for _, f := range d.Findings {
+				d.Report.Findings = append(d.Report.Findings, f.Finding)
+			}
+			d.Groups = triage.Groups(d.Report) // the JSON lacks the ranking
 			c.change(&d)
 			p := &printer{width: screenColumns - 1, now: d.To, oneScreen: true}
 			text := p.capture(func(p *printer) { p.screen(&screen{document: &d, doubts: []string{"A doubt."}}) })
