@@ -48,7 +48,7 @@ func TestCheckSinks(t *testing.T) {
 		{[]Sink{{Type: Stdout}, {Type: File, Path: "a"}, {Type: File, Path: "b"}}, nil},
 		{[]Sink{{Type: File, Path: "a"}, {Type: File, Path: "./x/../a"}}, []string{"two sinks write to"}},
 		{[]Sink{{Type: Stdout}, {Type: Stdout}}, []string{"two sinks write to"}},
-		{[]Sink{{Type: None}, {Type: File}, {Type: "kafka"}, {Type: Writer}}, []string{"beside", "no path", "no topic", "no writer"}},
+		{[]Sink{{Type: None}, {Type: File}, {Type: "kafka"}, {Type: Writer}}, []string{"cannot be combined", "no path", "no topic", "no writer"}},
 	} {
 		err := CheckSinks(c.sinks)
 		if (err == nil) != (c.want == nil) {

@@ -26,128 +26,128 @@ rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: OFFSET_OUT_OF_RANGE}
-#> 4:15: rules[0].do.error: brokers never answer OFFSET_OUT_OF_RANGE to ShareAcknowledge: it concerns fetching from an offset, which share groups do not do (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return OFFSET_OUT_OF_RANGE for ShareAcknowledge: it concerns fetching from an offset, which share groups do not do (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: FETCH_SESSION_ID_NOT_FOUND}
-#> 4:15: rules[0].do.error: brokers never answer FETCH_SESSION_ID_NOT_FOUND to ShareAcknowledge: it concerns fetching from an offset, which share groups do not do (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return FETCH_SESSION_ID_NOT_FOUND for ShareAcknowledge: it concerns fetching from an offset, which share groups do not do (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: OFFSET_NOT_AVAILABLE}
-#> 4:15: rules[0].do.error: brokers never answer OFFSET_NOT_AVAILABLE to ShareAcknowledge: it concerns fetching from an offset, which share groups do not do (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return OFFSET_NOT_AVAILABLE for ShareAcknowledge: it concerns fetching from an offset, which share groups do not do (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: ILLEGAL_GENERATION}
-#> 4:15: rules[0].do.error: brokers never answer ILLEGAL_GENERATION to ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return ILLEGAL_GENERATION for ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: UNKNOWN_MEMBER_ID}
-#> 4:15: rules[0].do.error: brokers never answer UNKNOWN_MEMBER_ID to ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return UNKNOWN_MEMBER_ID for ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: REBALANCE_IN_PROGRESS}
-#> 4:15: rules[0].do.error: brokers never answer REBALANCE_IN_PROGRESS to ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return REBALANCE_IN_PROGRESS for ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: FENCED_MEMBER_EPOCH}
-#> 4:15: rules[0].do.error: brokers never answer FENCED_MEMBER_EPOCH to ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return FENCED_MEMBER_EPOCH for ShareAcknowledge: it concerns group membership, which is not part of these requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: COORDINATOR_LOAD_IN_PROGRESS}
-#> 4:15: rules[0].do.error: brokers never answer COORDINATOR_LOAD_IN_PROGRESS to ShareAcknowledge: they report trouble with a coordinator as COORDINATOR_NOT_AVAILABLE (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return COORDINATOR_LOAD_IN_PROGRESS for ShareAcknowledge: they report trouble with a coordinator as COORDINATOR_NOT_AVAILABLE (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: NOT_COORDINATOR}
-#> 4:15: rules[0].do.error: brokers never answer NOT_COORDINATOR to ShareAcknowledge: they report trouble with a coordinator as COORDINATOR_NOT_AVAILABLE (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return NOT_COORDINATOR for ShareAcknowledge: they report trouble with a coordinator as COORDINATOR_NOT_AVAILABLE (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: INVALID_TXN_STATE}
-#> 4:15: rules[0].do.error: brokers never answer INVALID_TXN_STATE to ShareAcknowledge: it concerns producers and transactions (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return INVALID_TXN_STATE for ShareAcknowledge: it concerns producers and transactions (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: INVALID_PRODUCER_EPOCH}
-#> 4:15: rules[0].do.error: brokers never answer INVALID_PRODUCER_EPOCH to ShareAcknowledge: it concerns producers and transactions (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return INVALID_PRODUCER_EPOCH for ShareAcknowledge: it concerns producers and transactions (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: TOPIC_ALREADY_EXISTS}
-#> 4:15: rules[0].do.error: brokers never answer TOPIC_ALREADY_EXISTS to ShareAcknowledge: it belongs to other requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return TOPIC_ALREADY_EXISTS for ShareAcknowledge: it belongs to other requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {error: MESSAGE_TOO_LARGE}
-#> 4:15: rules[0].do.error: brokers never answer MESSAGE_TOO_LARGE to ShareAcknowledge: it belongs to other requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers never return MESSAGE_TOO_LARGE for ShareAcknowledge: it belongs to other requests (write one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   phase: response
   do: {error: KAFKA_STORAGE_ERROR}
-#> 5:15: rules[0].do.error: a broker that answers KAFKA_STORAGE_ERROR has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 5:15: rules[0].do.error: a broker that returns KAFKA_STORAGE_ERROR has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   phase: response
   do: {error: UNKNOWN_TOPIC_OR_PARTITION}
-#> 5:15: rules[0].do.error: a broker that answers UNKNOWN_TOPIC_OR_PARTITION has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 5:15: rules[0].do.error: a broker that returns UNKNOWN_TOPIC_OR_PARTITION has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   phase: response
   do: {error: NOT_LEADER_OR_FOLLOWER}
-#> 5:15: rules[0].do.error: a broker that answers NOT_LEADER_OR_FOLLOWER has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 5:15: rules[0].do.error: a broker that returns NOT_LEADER_OR_FOLLOWER has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   phase: response
   do: {error: TOPIC_AUTHORIZATION_FAILED}
-#> 5:15: rules[0].do.error: a broker that answers TOPIC_AUTHORIZATION_FAILED has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
+#> 5:15: rules[0].do.error: a broker that returns TOPIC_AUTHORIZATION_FAILED has not applied the request (write phase: request, or one of INVALID_RECORD_STATE, INVALID_REQUEST, FENCED_STATE_EPOCH, GROUP_ID_NOT_FOUND, UNKNOWN_SERVER_ERROR, COORDINATOR_NOT_AVAILABLE; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareFetch}
   phase: response
   do: {top_level_error: SHARE_SESSION_NOT_FOUND}
-#> 5:25: rules[0].do.top_level_error: a broker that answers SHARE_SESSION_NOT_FOUND has not applied the request (write phase: request, or one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
+#> 5:25: rules[0].do.top_level_error: a broker that returns SHARE_SESSION_NOT_FOUND has not applied the request (write phase: request, or one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareFetch}
   phase: response
   do: {top_level_error: GROUP_AUTHORIZATION_FAILED}
-#> 5:25: rules[0].do.top_level_error: a broker that answers GROUP_AUTHORIZATION_FAILED has not applied the request (write phase: request, or one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
+#> 5:25: rules[0].do.top_level_error: a broker that returns GROUP_AUTHORIZATION_FAILED has not applied the request (write phase: request, or one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g, api: ShareFetch}
   phase: response
   do: {top_level_error: UNSUPPORTED_VERSION}
-#> 5:25: rules[0].do.top_level_error: a broker that answers UNSUPPORTED_VERSION has not applied the request (write phase: request, or one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
+#> 5:25: rules[0].do.top_level_error: a broker that returns UNSUPPORTED_VERSION has not applied the request (write phase: request, or one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
 ---
 rules:
 - name: a
@@ -179,13 +179,13 @@ rules:
 - name: a
   match: {group: g, api: ShareAcknowledge}
   do: {top_level_error: SHARE_SESSION_LIMIT_REACHED}
-#> 4:25: rules[0].do.top_level_error: SHARE_SESSION_LIMIT_REACHED is only an answer to ShareFetch, which opens sessions (write match: {api: ShareFetch}; force: true allows it anyway)
+#> 4:25: rules[0].do.top_level_error: SHARE_SESSION_LIMIT_REACHED is returned only for ShareFetch, which opens sessions (write match: {api: ShareFetch}; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g}
   do: {top_level_error: SHARE_SESSION_LIMIT_REACHED}
-#> 4:25: rules[0].do.top_level_error: SHARE_SESSION_LIMIT_REACHED is only an answer to ShareFetch, which opens sessions (write match: {api: ShareFetch}; force: true allows it anyway)
+#> 4:25: rules[0].do.top_level_error: SHARE_SESSION_LIMIT_REACHED is returned only for ShareFetch, which opens sessions (write match: {api: ShareFetch}; force: true allows it anyway)
 ---
 rules:
 - name: a
@@ -202,7 +202,7 @@ rules:
 - name: a
   match: {group: g}
   do: {delay: 1s, disconnect: true}
-#> 4:15: rules[0].do.delay: a delay does not go with disconnect (remove one of them)
+#> 4:15: rules[0].do.delay: a delay cannot be combined with disconnect (remove one of them)
 ---
 rules:
 - name: a
@@ -233,7 +233,7 @@ rules:
   match: {group: g, api: Produce}
   do: {error: INVALID_RECORD_STATE}
 #> 3:10: rules[0].match: Produce cannot be selected by group (select it by topic, partitions, client_id, principal, source)
-#> 4:15: rules[0].do.error: brokers are not known to answer INVALID_RECORD_STATE to Produce (write one of NOT_ENOUGH_REPLICAS, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, INVALID_TOPIC_EXCEPTION, INVALID_REQUIRED_ACKS, UNKNOWN_TOPIC_ID, UNSUPPORTED_FOR_MESSAGE_FORMAT, TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, TRANSACTION_ABORTABLE, REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR; force: true allows it anyway)
+#> 4:15: rules[0].do.error: brokers are not known to return INVALID_RECORD_STATE for Produce (write one of NOT_ENOUGH_REPLICAS, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, INVALID_TOPIC_EXCEPTION, INVALID_REQUIRED_ACKS, UNKNOWN_TOPIC_ID, UNSUPPORTED_FOR_MESSAGE_FORMAT, TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, TRANSACTION_ABORTABLE, REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR; force: true allows it anyway)
 ---
 rules:
 - name: a
@@ -354,7 +354,7 @@ rules:
   match: {group: g}
   phase: response
   do: {hold: 1s}
-#> 5:14: rules[0].do.hold: holding an answer has no effect on locks (write phase: request)
+#> 5:14: rules[0].do.hold: holding a response has no effect on locks (write phase: request)
 ---
 rules:
 - name: a
@@ -366,7 +366,7 @@ rules:
 - name: a
   match: {group: g}
   do: {cut: 9}
-#> 4:13: rules[0].do.cut: works only on answers (write phase: response)
+#> 4:13: rules[0].do.cut: works only on responses (write phase: response)
 ---
 rules:
 - name: a
@@ -385,21 +385,21 @@ rules:
 - name: a
   match: {group: g, api: ShareGroupHeartbeat}
   do: {top_level_error: UNKNOWN_MEMBER_ID}
-#> 4:25: rules[0].do.top_level_error: a heartbeat that the broker never sees has no answer (write phase: response, or do: {disconnect: true})
+#> 4:25: rules[0].do.top_level_error: a heartbeat that the broker never sees has no response (write phase: response, or do: {disconnect: true})
 ---
 rules:
 - name: a
   match: {group: g, api: ShareGroupHeartbeat}
   phase: response
   do: {top_level_error: SHARE_SESSION_NOT_FOUND}
-#> 5:25: rules[0].do.top_level_error: brokers never answer SHARE_SESSION_NOT_FOUND to ShareGroupHeartbeat: it belongs to other requests (write one of INVALID_REQUEST, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, UNKNOWN_SERVER_ERROR, FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID, GROUP_MAX_SIZE_REACHED, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR; force: true allows it anyway)
+#> 5:25: rules[0].do.top_level_error: brokers never return SHARE_SESSION_NOT_FOUND for ShareGroupHeartbeat: it belongs to other requests (write one of INVALID_REQUEST, GROUP_ID_NOT_FOUND, TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, UNKNOWN_SERVER_ERROR, FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID, GROUP_MAX_SIZE_REACHED, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR; force: true allows it anyway)
 ---
 rules:
 - name: a
   match: {group: g}
   phase: response
   do: {top_level_error: GROUP_MAX_SIZE_REACHED}
-#> 5:25: rules[0].do.top_level_error: brokers never answer GROUP_MAX_SIZE_REACHED to ShareAcknowledge: it belongs to other requests (write one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
+#> 5:25: rules[0].do.top_level_error: brokers never return GROUP_MAX_SIZE_REACHED for ShareAcknowledge: it belongs to other requests (write one of UNKNOWN_SERVER_ERROR; force: true allows it anyway)
 ---
 rules:
 - name: a
@@ -414,7 +414,7 @@ rules: [{name: a, match: {client_id: c, api: AddRaftVoter}, do: {delay: 1s}}]
 #> 1:46: rules[0].match.api[0]: AddRaftVoter gets no faults, because its key may also carry acknowledgements (write another API)
 ---
 rules: [{name: a, match: {client_id: c, api: Fetch}, do: {error: REQUEST_TIMED_OUT, force: true}}]
-#> 1:66: rules[0].do.error: ackproxy cannot put an error into an answer to Fetch (write delay or disconnect)
+#> 1:66: rules[0].do.error: ackproxy cannot put an error into a response to Fetch (write delay or disconnect)
 ---
 rules: [{name: a, match: {client_id: c, api: Produce}, do: {error: DUPLICATE_SEQUENCE_NUMBER, force: true}}]
 #> 1:68: rules[0].do.error: a rule cannot fake success, and clients take DUPLICATE_SEQUENCE_NUMBER for success (write another error)
@@ -426,7 +426,7 @@ rules: [{name: a, match: {client_id: c, api: Produce}, do: {error: 0, force: tru
 #> 1:68: rules[0].do.error: a rule cannot fake success, because the client would forget the record (write an error, as in INVALID_RECORD_STATE)
 ---
 rules: [{name: a, match: {client_id: c, api: Produce}, do: {error: NOT_ENOUGH_REPLICAS_AFTER_APPEND}}]
-#> 1:68: rules[0].do.error: brokers answer NOT_ENOUGH_REPLICAS_AFTER_APPEND to Produce only in the phase response (write phase: response, or one of NOT_ENOUGH_REPLICAS, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, INVALID_TOPIC_EXCEPTION, INVALID_REQUIRED_ACKS, UNKNOWN_TOPIC_ID, UNSUPPORTED_FOR_MESSAGE_FORMAT, TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, TRANSACTION_ABORTABLE, REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR; force: true allows it anyway)
+#> 1:68: rules[0].do.error: brokers return NOT_ENOUGH_REPLICAS_AFTER_APPEND for Produce only in the phase response (write phase: response, or one of NOT_ENOUGH_REPLICAS, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, INVALID_TOPIC_EXCEPTION, INVALID_REQUIRED_ACKS, UNKNOWN_TOPIC_ID, UNSUPPORTED_FOR_MESSAGE_FORMAT, TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, TRANSACTION_ABORTABLE, REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, KAFKA_STORAGE_ERROR, UNKNOWN_SERVER_ERROR; force: true allows it anyway)
 ---
 rules: [{name: a, match: {client_id: c, api: Produce}, do: {hold: 1s}}]
 #> 1:67: rules[0].do.hold: Produce has no lock to wait for (write delay)
