@@ -182,8 +182,8 @@ func TestDLQRedriveLeft(t *testing.T) {
 		}
 	}
 	const left = "\n  1 skipped: their topic is missing\n"
-	redrive(1, "dlq.orders: 3 records read, 2 would be redriven (2 to orders)"+left, "ackproxy: 1 letters of dlq.orders were skipped", "--dry-run")
-	redrive(1, "dlq.orders: 3 records read, 2 redriven (2 to orders)"+left, "ackproxy: 1 letters of dlq.orders were skipped")
+	redrive(1, "dlq.orders: 3 records read, 2 would be redriven (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped", "--dry-run")
+	redrive(1, "dlq.orders: 3 records read, 2 redriven (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped")
 	redrive(0, "dlq.orders: 0 records read, 0 redriven\n", "")
 	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
 	redrive(0, "dlq.orders: 3 records read, 0 redriven\n", "warning: the filters match none", "--filter", "key=a,b")
