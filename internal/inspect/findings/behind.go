@@ -421,5 +421,5 @@ func perSecond(records float64) string {
 	if records > 0 && records < 10 {
 		return fmt.Sprintf("%.2g per second", records)
 	}
-	return Number(int64(records+0.5)) + " a second"
+	return Number(int64(records+0.5)) + " per second"
 }
