@@ -81,8 +81,10 @@ func (r *rulesRig) logs(text string) bool {
 	return bytes.Contains(lines, []byte(text))
 }
 
+// awaitSettled allows for five locks of 30 s: librdkafka does not acknowledge a transaction marker that arrives alone, so the
+// marker counts as lag until it reaches the delivery limit.
 func (r *rulesRig) awaitSettled(group string) {
-	testkit.Within(r, 2*time.Minute, "a lag of 0", func() bool {
+	testkit.Within(r, 4*time.Minute, "a lag of 0", func() bool {
 		lag, err := r.cluster.ShareLag(r.Context(), group, r.topic, max(r.partitions, 1))
 		return err == nil && lag == 0
 	})
