@@ -224,7 +224,7 @@ func takeOutWithoutPositions(t *testing.T, c *kafka.Cluster) {
 	r.produceTo(10, 0, 1, 2)
 	r.setRules("rules: []")
 	r.awaitAccepted(m, before+30)
-	r.awaitLog("that may have had no effect")
+	r.awaitLog("the reset may have had no effect")
 	if strings.Contains(r.proxy.Logs(1000), "closes a connection") {
 		t.Error("the proxy has closed a connection, want none while a position is not stored")
 	}
@@ -245,7 +245,7 @@ func staysOutWhileItHolds(t *testing.T, c *kafka.Cluster) {
 	r.awaitMembers(g, 0)
 	r.setRules("rules: []")
 	r.awaitLimit(event.KindLimited, event.ReasonHoldsRecords, g)
-	r.awaitLog("stays out until it holds no records")
+	r.awaitLog("stays out of the group until it holds no records")
 	if n := r.members(g); n != 0 {
 		t.Errorf("the group has %d members while the one that was out holds records, want none", n)
 	}
@@ -281,7 +281,7 @@ func neverRejoins(t *testing.T, c *kafka.Cluster) {
 		t.Fatalf("the heartbeat after the take-out gets the error %d, want UNKNOWN_MEMBER_ID", code)
 	}
 	r.awaitLimit(event.KindLimited, event.ReasonNotRejoined, m.Group)
-	r.awaitLog("does not join its group again")
+	r.awaitLog("has not rejoined its group")
 	if text := string(r.read("report")); !strings.Contains(text, m.ID) || !strings.Contains(text, "Restart it.") {
 		t.Errorf("the report does not name the member, and say to restart it:\n%s", text)
 	}

@@ -167,7 +167,7 @@ func capUnderQuota(t *testing.T, c *kafka.Cluster) {
 			r.awaitLimit(event.KindLimited, event.ReasonQuota, m.Group)
 		}
 	}
-	r.awaitLog("a quota has throttled a capped fetch")
+	r.awaitLog("a quota has throttled a fetch with a batch size limit")
 }
 
 // A busy machine hides the fault in a single group.
