@@ -121,11 +121,16 @@ func few(phrases []string) string {
 
 // titleOf names a client in a sentence.
 func titleOf(v *ledger.View, c ledger.ClientKey) string {
+	if v.LoneProxy && c.ID != "" {
+		return name(c.ID)
+	}
+	return titleWithProxy(c)
+}
+
+// titleWithProxy identifies a client in a field, whose value must not depend on the number of proxies.
+func titleWithProxy(c ledger.ClientKey) string {
 	if c.ID == "" {
 		return name(c.Proxy)
-	}
-	if v.LoneProxy {
-		return name(c.ID)
 	}
 	return name(c.ID) + " on " + name(c.Proxy)
 }

@@ -203,7 +203,7 @@ func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 			v.addArrivals(table, c, boundaries, to)
 		}
 	}
-	series := table.Series(names, v.LoneProxy)
+	series := table.Series(names)
 	for i := range series.Rows {
 		if limit := v.ConfigOf(topics[0])[sharelag.Window]; limit != "" && series.Rows[i].Is(timeline.InFlight) {
 			series.Rows[i].Detail = "limit " + limit

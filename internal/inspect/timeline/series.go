@@ -33,7 +33,7 @@ type Row struct {
 }
 
 // Series returns the rows of a Recorder from Columns. topics has the names of the topics to show, by their ids.
-func (r *Recorder) Series(topics map[string]string, loneProxy bool) *Series {
+func (r *Recorder) Series(topics map[string]string) *Series {
 	s := &Series{StepMs: r.width / 1000, Until: time.UnixMicro(r.last).UTC(), Rows: []Row{}}
 	for at := r.first; at <= r.last; at += r.width {
 		s.Columns = append(s.Columns, time.UnixMicro(at).UTC())
@@ -44,7 +44,7 @@ func (r *Recorder) Series(topics map[string]string, loneProxy bool) *Series {
 			cmp.Compare(x.Proxy, y.Proxy), cmp.Compare(x.ClientID, y.ClientID), cmp.Compare(x.Host, y.Host),
 			cmp.Compare(topics[x.Topic], topics[y.Topic]), cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Broker, y.Broker))
 	})
-	label := labeller(keys, topics, loneProxy)
+	label := labeller(keys, topics)
 	for _, k := range keys {
 		of := k.Of.Value()
 		one := Row{Name: k.Measure.name, Detail: k.Detail, By: of.By, Label: label(of), measure: k.Measure, subjects: []Subject{of}}
@@ -95,7 +95,7 @@ func valueOf(n *int64) int64 {
 }
 
 // labeller returns a function that names a subject with no more words than tell it from the others.
-func labeller(keys []Key, topics map[string]string, loneProxy bool) func(Subject) string {
+func labeller(keys []Key, topics map[string]string) func(Subject) string {
 	clients, hosts, severalHosts := map[string]bool{}, map[[2]string]string{}, map[[2]string]bool{}
 	for _, k := range keys {
 		s := k.Of.Value()
@@ -119,9 +119,6 @@ func labeller(keys []Key, topics map[string]string, loneProxy bool) func(Subject
 		label := cmp.Or(s.Proxy, s.By)
 		if len(clients) > 1 && s.ClientID != "" {
 			label = s.ClientID + " on " + label
-			if loneProxy {
-				label = s.ClientID
-			}
 		}
 		if severalHosts[[2]string{s.Proxy, s.ClientID}] {
 			label += " at " + s.Host

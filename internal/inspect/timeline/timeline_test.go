@@ -15,7 +15,7 @@ func TestAnyPeriodHasAboutADozenColumns(t *testing.T) {
 			r.Add(key, start+length/100*(i*37%101), 1)
 		}
 		table, _ := r.Columns(0, start+length)
-		s := table.Series(nil, false)
+		s := table.Series(nil)
 		var sum int64
 		for _, n := range s.Rows[0].Values {
 			sum += valueOf(n)
@@ -32,7 +32,7 @@ func TestRowsBeyondTheBudgetKeepTheirSum(t *testing.T) {
 		r.Add(Key{Measure: Errors, Detail: "name", Of: unique.Make(Subject{By: ByPod, Proxy: fmt.Sprint(i)})}, start, 1)
 	}
 	table, _ := r.Columns(0, start)
-	if rows := table.Series(nil, false).Rows; len(rows) != 4 || *rows[0].Values[0] != 97 || rows[0].Detail != "name" {
+	if rows := table.Series(nil).Rows; len(rows) != 4 || *rows[0].Values[0] != 97 || rows[0].Detail != "name" {
 		t.Errorf("%+v", rows)
 	}
 }
@@ -42,7 +42,7 @@ func TestGaugeSurvivesTheEndOfTheWindow(t *testing.T) {
 	r.Raise(Key{Measure: InFlight, Of: Group}, start, start+900*second, 7)
 	r.Forget(start + 400*second)
 	table, _ := r.Columns(start+400*second, start+1000*second)
-	if values := table.Series(nil, false).Rows[0].Values; *values[0] != 7 || *values[len(values)-1] != 0 {
+	if values := table.Series(nil).Rows[0].Values; *values[0] != 7 || *values[len(values)-1] != 0 {
 		t.Errorf("%d, then %d", *values[0], *values[len(values)-1])
 	}
 }

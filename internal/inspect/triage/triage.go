@@ -131,7 +131,7 @@ func (g *Group) addFindings(r *findings.Report) {
 	lead := &r.Findings[g.Findings[0]]
 	g.State = state(g.Findings[0])
 	g.Kind = lead.Kind
-	g.Cause = causeOf(lead, r)
+	g.Cause = causeOf(lead)
 	g.Text = lead.Text
 	g.Since = lead.Since
 	if lead.Kind == findings.Limited {
@@ -171,7 +171,7 @@ func (g *Group) findUnderlying(r *findings.Report) {
 		f := &r.Findings[i]
 		isTrouble := f.Kind != findings.Limited && f.Kind != findings.LogIncomplete && g.stateOf(f, r) != Steady
 		if isTrouble && (f.Ongoing || began.Sub(f.Until) < shortlyBefore) {
-			g.Underlying = &Underlying{f.Kind, causeOf(f, r), f.Text, f.Ongoing, i}
+			g.Underlying = &Underlying{f.Kind, causeOf(f), f.Text, f.Ongoing, i}
 			return
 		}
 	}
@@ -214,14 +214,14 @@ func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
 }
 
 // causeOf returns what tells a finding from others of its kind.
-func causeOf(f *findings.Finding, r *findings.Report) string {
+func causeOf(f *findings.Finding) string {
 	if f.Or != "" {
-		return subjectOf(f, r) + " or " + f.Or
+		return subjectOf(f) + " or " + f.Or
 	}
-	return subjectOf(f, r)
+	return subjectOf(f)
 }
 
-func subjectOf(f *findings.Finding, r *findings.Report) string {
+func subjectOf(f *findings.Finding) string {
 	switch {
 	case f.Error != "":
 		return f.Error
@@ -235,8 +235,6 @@ func subjectOf(f *findings.Finding, r *findings.Report) string {
 		return strings.TrimSpace(words + " " + f.LimitedBy)
 	case f.Kind == findings.Blocked, f.Kind == findings.Poison:
 		return f.Example.String()
-	case f.ClientID != "" && r.LoneProxy:
-		return f.ClientID
 	case f.Proxy != "" && f.ClientID != "":
 		return f.ClientID + " on " + f.Proxy
 	case f.Partition != nil:

@@ -28,7 +28,7 @@ const (
 // layout selects what a screen shows.
 type layout struct {
 	checks, evidence bool
-	crowded          bool // merge gaps, and leave out the differing reasons of checks
+	crowded          bool // merge gaps, and leave out advice that is not urgent and the differing reasons of checks
 	findings, notes  int
 }
 
@@ -174,6 +174,9 @@ func (p *printer) screenWith(s *screen, l layout) {
 }
 
 func (p *printer) groupStates(groups []triage.Group) {
+	if len(groups) == 1 && groups[0].LongWait != nil {
+		p.paragraph(term.Yellow, "", "", "Backlog: "+waitText(groups[0].LongWait)+".")
+	}
 	if len(groups) < 2 {
 		return
 	}
@@ -252,9 +255,10 @@ func (p *printer) screenFinding(f *finding, l layout, printed map[string]bool) {
 		}
 	} else {
 		p.paragraph(term.Plain, label, indent, p.about(f)+": "+f.Text)
-		advice = strings.TrimPrefix(f.Urgent, f.Text+" ")
 		if f.Remedy != nil {
 			advice = f.Remedy.Effect
+		} else if l.crowded { // otherwise the advice stays, because it is the finding's only fix
+			advice = strings.TrimPrefix(f.Urgent, f.Text+" ")
 		}
 	}
 	if printed[f.Command] && f.Remedy != nil {

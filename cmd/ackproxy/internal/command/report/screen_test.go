@@ -3,12 +3,14 @@ package report
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
 func TestReportFitsOneScreen(t *testing.T) {
@@ -30,7 +32,11 @@ func TestReportFitsOneScreen(t *testing.T) {
 		"many gaps":    {"", gaps(100), []string{"silent-0 is silent", "92 more gaps: silent-8"}},
 		"the same fix": {"thumbnails", func(d *document) { d.Findings = append(d.Findings, d.Findings...) }, []string{"Fix: "}},
 		"a pause":      {"paused", gaps(0), []string{"Rule database-down has paused"}},
-		"a long name":  {"labels", func(d *document) { d.Findings[0].Group = strings.Repeat("g", 249) }, nil},
+		"a long wait":  {"labels", func(d *document) { d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000} }, []string{"Backlog: "}},
+		"advice without a command": {"labels", func(d *document) {
+			d.Findings = append(d.Findings, finding{Finding: findings.Finding{Kind: findings.Slow, Advice: "Raise the quota.", Evidence: slices.Repeat([]string{"Evidence."}, 40)}})
+		}, []string{"Raise the quota."}},
+		"a long name": {"labels", func(d *document) { d.Findings[0].Group = strings.Repeat("g", 249) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var d document
@@ -60,5 +66,29 @@ func TestReportFitsOneScreen(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
+	l := &logtest.Log{}
+	var offset int64
+	for at := 0.0; at < 300; at += 2 {
+		for i, ack := range []string{"accept", "accept", "release"} {
+			m := l.Member("gate")
+			m.ID = fmt.Sprint("member-", i)
+			m.Client = fmt.Sprint("worker-", i)
+			m.Deliver(at, offset, offset+4, 1).Ack(at+0.1, ack)
+			offset += 5
+		}
+	}
+	text := clitest.Reading(l.String(), "report", "-").Out
+	if !strings.Contains(text, "outlier: worker-2") || strings.Contains(text, " on gate") {
+		t.Errorf("want the outlier without the name of the only proxy, got\n%s", text)
+	}
+	out := clitest.Reading(l.String(), "report", "-", "-o", "json").Out
+	for _, want := range []string{`"cause":"worker-2 on gate"`, `"label":"worker-2 on gate"`} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the JSON lacks %s, want the same values as with several proxies", want)
+		}
 	}
 }

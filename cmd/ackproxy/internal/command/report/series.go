@@ -63,7 +63,7 @@ func (p *printer) series(g *triage.Group) {
 	for _, r := range s.Rows {
 		name, label := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": ")), ""
 		if r.Label != "" {
-			label = cellOf(r.Label)
+			label = cellOf(p.withoutLoneProxy(r.Label))
 		}
 		shown := name
 		if name == section {

@@ -42,7 +42,16 @@ type printer struct {
 	now   time.Time
 	// knowsFile says that the commands find the file of rules by themselves, because the report is of the proxy on this machine.
 	knowsFile bool
-	oneScreen bool // see screen.go
+	oneScreen bool   // see screen.go
+	loneProxy string // the name of the only proxy, if there is no other
+}
+
+// withoutLoneProxy shortens a label for people. JSON keeps the whole label.
+func (p *printer) withoutLoneProxy(label string) string {
+	if p.loneProxy == "" {
+		return label
+	}
+	return strings.ReplaceAll(label, " on "+p.loneProxy, "")
 }
 
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
@@ -50,6 +59,9 @@ func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report
 	p.knowsFile = o.asksProxy(cmd) && (o.in.Admin == "" || o.in.Running != nil && o.in.Running.OnThisMachine)
 	p.knowsFile = p.knowsFile || cli.GivenFlags(cmd, "rules", "configmap") != nil
 	p.oneScreen = term.IsTerminal(cmd.OutOrStdout()) && !o.full && !o.all && o.records == ""
+	if r.LoneProxy && len(r.Proxies) == 1 {
+		p.loneProxy = r.Proxies[0]
+	}
 	if p.oneScreen {
 		p.width = screenColumns - 1
 	}

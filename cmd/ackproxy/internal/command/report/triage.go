@@ -92,7 +92,7 @@ func (p *printer) triageRow(g *triage.Group) []string {
 	}
 	accepted, failed := g.Timeline.Accepted[:], g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
-	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), causesText(g)}
+	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), p.withoutLoneProxy(causesText(g))}
 }
 
 // causesText begins with the trouble itself, and not with the limit that holds it back.

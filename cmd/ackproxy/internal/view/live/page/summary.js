@@ -50,7 +50,10 @@ const LONG_WITHOUT_DELIVERY_MS = 30_000;
  * @returns {string}
  */
 export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ongoing = {}, since = 0 }, now) {
-  if (ongoing.keeps_up?.includes('limited')) return 'No findings apart from the active rules';
+  if (ongoing.keeps_up?.includes('limited')) {
+    const isIncomplete = lag === undefined || QUESTIONS.some(question => checks?.[question] === 'not_checked');
+    return `No findings apart from the active rules${isIncomplete ? ', but not all is known' : ''}`;
+  }
   if (lag === undefined && last_delivery && now - last_delivery > LONG_WITHOUT_DELIVERY_MS) return `No delivery since ${clock(last_delivery)}: idle or stuck`;
   if (!QUESTIONS.every(question => checks?.[question] === 'ok')) return 'No findings, but not all is known';
   return begins_late ? `Nothing stands out since ${clock(since)}` : 'Nothing stands out';
