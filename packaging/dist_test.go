@@ -63,6 +63,9 @@ func TestDeb(t *testing.T) {
 	tryProgram(t, dir+command[0])
 	t.Run("deb", func(t *testing.T) { tryStockPlugins(t, dir+command[0]) })
 	run(t, dir, "sed", "-i", "s|/var/l../ackproxy|.|", dir+command[3]) // systemd would create these directories
+	// The installation would create the rules file, as TestRulesFileOfTheDeb checks.
+	run(t, dir, "sh", "-c", "echo 'rules: []' > etc/ackproxy/rules.yaml")
+	run(t, dir, "sed", "-i", "s|^rules: |&"+dir+"|", dir+command[3])
 	run(t, dir, dir+command[0], "validate", "-c", dir+command[3])
 	run(t, dir, "bash", "-ec", "source usr/share/bash-completion/completions/ackproxy; complete -p ackproxy")
 }
