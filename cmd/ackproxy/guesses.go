@@ -62,7 +62,17 @@ func addGuessHints(root *cobra.Command) {
 			cmd.Args = rejectUnknownCommand
 			cmd.SuggestionsMinimumDistance = 2
 		}
+		if cmd.Name() == "run" || cmd.Name() == "validate" {
+			cmd.Args = rejectConfigAsArgument
+		}
 	}
+}
+
+func rejectConfigAsArgument(cmd *cobra.Command, args []string) error {
+	if err := cobra.NoArgs(cmd, args); err != nil {
+		return cli.Misused("%w (for a configuration file, write -c FILE)", err)
+	}
+	return nil
 }
 
 func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
@@ -75,6 +85,9 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	}
 	if args[0] == "stop" && !cmd.HasParent() {
 		return cli.Misused(`%w (SIGTERM stops a proxy gracefully, and "ackproxy pause" pauses a share group)`, err)
+	}
+	if args[0] == "reload" {
+		return cli.Misused("%w (a proxy reloads its rules file and certificates automatically; other settings need a restart)", err)
 	}
 	return err
 }

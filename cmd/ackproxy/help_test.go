@@ -41,6 +41,8 @@ func TestGuessesGetAPointer(t *testing.T) {
 		"audit check":               `"ackproxy audit verify"`,
 		"plugins test":              `"ackproxy plugins check"`,
 		"reprot":                    `"ackproxy report"`,
+		"reload":                    "automatically",
+		"validate ackproxy.yaml":    "-c FILE",
 		"stop":                      "SIGTERM",
 		"pause --group payouts":     "ackproxy pause GROUP",
 		"dlq inspect --group a":     "--filter group=NAME",

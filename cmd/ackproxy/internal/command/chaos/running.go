@@ -179,7 +179,7 @@ func printChaos(w io.Writer, s *chaos.Status, justArmed bool) {
 		if justArmed {
 			fmt.Fprintf(w, "  Rule %q is ready.\n", r.Rule)
 		} else {
-			fmt.Fprintf(w, "  Rule %q: %d faults in %d matches, %d more prevented by a limit\n", r.Rule, r.Struck, r.Matched, r.Spared)
+			fmt.Fprintf(w, "  Rule %q: faults injected: %d, matches: %d, faults prevented by a limit: %d\n", r.Rule, r.Struck, r.Matched, r.Spared)
 		}
 		if r.Hits != "" { // earlier releases do not say
 			fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))

@@ -143,7 +143,8 @@ func TestDLQRedrive(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Out), &result); err != nil || result.Redriven != 5 || result.To["orders"] != 5 || !result.Done || result.Group != "ackproxy-redrive.dlq.orders" {
 		t.Errorf("%d: %s%s: %v", r.Status, r.Out, r.Err, err)
 	}
-	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"); r.Status != 0 || r.Out != "dlq.orders: 0 records read, 0 redriven\n" {
+	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"); r.Status != 0 ||
+		r.Out != "dlq.orders: 0 records read, 0 redriven\n  no new dead letters: a redrive continues after the ones that earlier runs have read\n" {
 		t.Errorf("a second time: %d: %s%s", r.Status, r.Out, r.Err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 || r.Out != "" || // the topic could not be read

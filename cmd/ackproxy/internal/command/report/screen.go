@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // This file fits a report on one screen. It drops details first, then notes, then the least urgent findings. The verdict
@@ -99,23 +100,21 @@ func (p *printer) rows(text string) (n int) {
 // collect ranks the essential findings of every group before the remaining findings of any group.
 func (s *screen) collect() {
 	added := map[int]bool{}
-	stated := map[string]bool{}
 	add := func(i int) {
 		if added[i] {
 			return
 		}
 		added[i] = true
-		f := &s.Findings[i]
-		stated[f.Text] = true
-		if f.Kind == findings.LogIncomplete {
+		if f := &s.Findings[i]; f.Kind == findings.LogIncomplete {
 			s.gaps = append(s.gaps, f)
 		} else {
 			s.ranked = append(s.ranked, f)
 		}
 	}
+	isRoutineAt := func(i int) bool { return isRoutine(&s.Findings[i]) }
 	for _, g := range s.Groups {
 		hasFix := false
-		for rank, i := range g.Findings {
+		for rank, i := range slices.DeleteFunc(slices.Clone(g.Findings), isRoutineAt) {
 			f := &s.Findings[i]
 			isCause := g.Underlying != nil && g.Underlying.Finding == i
 			if rank == 0 || isCause || f.Urgent != "" || f.Command != "" && !hasFix {
@@ -125,7 +124,35 @@ func (s *screen) collect() {
 		}
 	}
 	for i := range s.Findings {
-		add(i)
+		if !isRoutineAt(i) {
+			add(i)
+		}
+	}
+	for i := range s.Findings {
+		if s.Findings[i].Ongoing {
+			add(i)
+		}
+	}
+	s.collectRemarks()
+}
+
+// isRoutine reports whether a finding is only a slow start, or a rule that has ended. These must not hide real problems.
+func isRoutine(f *finding) bool {
+	_, byRule := f.Causes[event.ReasonRule]
+	_, slowStart := f.Causes[event.ReasonEasing]
+	return f.Kind == findings.Limited && f.Urgent == "" && !f.EndUnknown && (slowStart || byRule && !f.Ongoing)
+}
+
+// collectRemarks puts the routine findings that have ended last, so that they are the first to be cut.
+func (s *screen) collectRemarks() {
+	stated := map[string]bool{}
+	var ended []string
+	for i := range s.Findings {
+		f := &s.Findings[i]
+		stated[f.Text] = true
+		if isRoutine(f) && !f.Ongoing {
+			ended = append(ended, f.Text)
+		}
 	}
 	for _, l := range s.Limits {
 		if !stated[l.Text] {
@@ -137,6 +164,7 @@ func (s *screen) collect() {
 			s.remarks = append(s.remarks, note)
 		}
 	}
+	s.remarks = append(s.remarks, ended...)
 }
 
 func (p *printer) screenWith(s *screen, l layout) {

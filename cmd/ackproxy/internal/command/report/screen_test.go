@@ -9,8 +9,10 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestReportFitsOneScreen(t *testing.T) {
@@ -32,7 +34,11 @@ func TestReportFitsOneScreen(t *testing.T) {
 		"many gaps":    {"", gaps(100), []string{"silent-0 is silent", "92 more gaps: silent-8"}},
 		"the same fix": {"thumbnails", func(d *document) { d.Findings = append(d.Findings, d.Findings...) }, []string{"Fix: "}},
 		"a pause":      {"paused", gaps(0), []string{"Rule database-down has paused"}},
-		"a long wait":  {"labels", func(d *document) { d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000} }, []string{"Backlog: "}},
+		"many ended pauses": {"shipping", func(d *document) {
+			ended := findings.Finding{Kind: findings.Limited, Text: "A pause has ended.", Causes: map[ledger.Cause]int64{event.ReasonRule: 0}}
+			d.Findings = append(d.Findings, slices.Repeat([]finding{{Finding: ended}}, 40)...)
+		}, []string{"  accounted ", "Next: ", " notes. --all"}},
+		"a long wait": {"labels", func(d *document) { d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000} }, []string{"Backlog: "}},
 		"advice without a command": {"labels", func(d *document) {
 			d.Findings = append(d.Findings, finding{Finding: findings.Finding{Kind: findings.Slow, Advice: "Raise the quota.", Evidence: slices.Repeat([]string{"Evidence."}, 40)}})
 		}, []string{"Raise the quota."}},
@@ -90,5 +96,11 @@ func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
 		if !strings.Contains(out, want) {
 			t.Errorf("the JSON lacks %s, want the same values as with several proxies", want)
 		}
+	}
+}
+
+func TestGroupAsArgumentGetsAHint(t *testing.T) {
+	if r := clitest.Reading("", "report", "billing"); r.Status == 0 || !strings.Contains(r.Err, "--group NAME") {
+		t.Errorf("got %+v, want a failure that names --group", r)
 	}
 }

@@ -225,7 +225,7 @@ func heldRemarks(groups []proxystatus.Group) (remarks []string) {
 func slowStartRemarks(groups []proxystatus.Group, now time.Time) (remarks []string) {
 	for _, g := range groups {
 		if s := g.SlowStart; s != nil && s.Until.After(now) {
-			remarks = append(remarks, fmt.Sprintf("applies slow start to %s for another %s, after the rule %s; resume --no-ease ends it",
+			remarks = append(remarks, fmt.Sprintf("applies slow start to %s for another %s, after the rule %s; resume GROUP --no-ease ends it",
 				term.Visible(g.Name), roughAge(s.Until.Sub(now)), term.Visible(s.Rule)))
 		}
 	}
