@@ -42,7 +42,7 @@ func checkFirstScreen(t *testing.T, ctx context.Context, group, rules string, le
 	t.Helper()
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
 	for selector, want := range map[string]string{
-		"#group-title": group, "#notes": "redelivered", "#series": "Records in each", "#rules": rules,
+		"#group-title": group, "#notes": "redelivered", "#series": "Records per", "#rules": rules,
 		"#lag": "Lag", "#dead-letters": fmt.Sprintf("New dead letters %d since", letters),
 	} {
 		if got := onFirstScreen(t, ctx, selector); !strings.Contains(got, want) {

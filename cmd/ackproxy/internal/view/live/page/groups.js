@@ -35,7 +35,7 @@ function drawTimeline(node, { accepted, failed }) {
 /** @type {Record<string, string>} */
 const TROUBLES = {
   blocked: 'a partition is stuck', lost: 'records are lost', outlier: 'a bad member', lock_too_short: 'the lock is too short',
-  repeated: 'records come twice', log_incomplete: 'the log has a gap', unseen: 'records bypass the log', failing: 'work fails', slow: 'work is slow',
+  repeated: 'duplicates', log_incomplete: 'the log has a gap', unseen: 'records bypass the log', failing: 'work fails', slow: 'work is slow',
   behind: 'falls behind', poison: 'a record stops members', broker: 'the brokers refuse', limited: 'deliveries are limited',
 };
 /** @type {Record<string, string>} */
@@ -68,6 +68,7 @@ function showGroup(node, row, trouble) {
   const { group, state, limit = '' } = row, words = stateOf(row, trouble);
   fill(node, { name: short(group, 9.5), limit, state: words });
   node.className = trouble ? state : 'calm';
+  if (limit && trouble?.underlying?.ongoing === false) node.className = 'ended'; // the limit has solved the problem
   node.title = group;
   if (!trouble) return;
   const since = trouble.since ? `, since ${clock(Date.parse(trouble.since))}` : '';

@@ -40,7 +40,7 @@ export function showSeries(series) {
   const showsLatest = table.scrollLeft + table.clientWidth >= table.scrollWidth - 1;
   $('series-details')?.toggleAttribute('hidden', !rows.length);
   $('series-empty')?.toggleAttribute('hidden', rows.length > 0);
-  fill($('series-head'), { title: `Records in each ${step_ms / 1000}\u00a0s` });
+  fill($('series-head'), { title: `Records per ${step_ms / 1000}\u00a0s` });
   showChart(rows.length ? series : {});
   fill($('series-context'), { text: context.join(' ') });
   repeat($('series-columns'), 't-series-column', columns, (/** @type {HTMLElement} */ node, /** @type {string} */ at) => {
