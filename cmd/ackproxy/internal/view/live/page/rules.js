@@ -32,8 +32,10 @@ export function belongsToRules(note, all) {
  */
 function showLimit(node, { text, evidence = [], needs = '', end_command = '' }, where) {
   const { fields } = fill(node, { text, evidence: [...evidence, needs, `To remove the rule${where}:`].join(' '), command: end_command });
-  node.querySelector('details').hidden = !end_command;
-  node.querySelector('button').onclick = event => copy(fields.command, event.target);
+  const details = /** @type {HTMLElement} */ (node.querySelector('details'));
+  const button = /** @type {HTMLElement} */ (node.querySelector('button'));
+  details.hidden = !end_command;
+  button.onclick = () => copy(fields.command, button);
 }
 
 /**
@@ -97,8 +99,10 @@ export function showRules({ lists = [], unknown = [], lone_proxy = false }, note
   const none = lists.every(isEmpty) && !unknown.length && !limits.length;
   fill($('rules-title'), { title: none ? 'No rules for this group' : 'Active rules' });
   const stated = new Set(limits.filter(note => belongsToRules(findingOf(note), notes)).map(note => note.rule));
-  repeat($('limits'), 't-limit', shownHere(limits), (node, note) => showLimit(node, note, whereToRun(lacksFile)));
+  repeat($('limits'), 't-limit', shownHere(limits),
+    (/** @type {HTMLElement} */ node, /** @type {Note} */ note) => showLimit(node, note, whereToRun(lacksFile)));
   paragraphs('rules-unknown', unknown);
-  repeat($('rule-lists'), 't-rule-list', none ? [] : lists, (node, list) => showList(node, list, lone_proxy, stated));
+  repeat($('rule-lists'), 't-rule-list', none ? [] : lists,
+    (/** @type {HTMLElement} */ node, /** @type {RuleList} */ list) => showList(node, list, lone_proxy, stated));
   paragraphs('rules-acted', shownHere(past).map(note => note.text));
 }
