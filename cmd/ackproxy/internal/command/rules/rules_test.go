@@ -166,13 +166,13 @@ func TestMistakesOnTheCommandLine(t *testing.T) {
 	t.Parallel()
 	file := rulesFile(t, "rules: []")
 	for want, args := range map[string][]string{
-		"for a wildcard":     {"pause", "pay*"},
-		"the name is empty":  {"pause", "g", "--pod", ""},
-		"--for: write":       {"pause", "g", "--for", "30"},
-		"note: is too long":  {"pause", "g", "--note", strings.Repeat("x", 201)},
-		"rule 1: do.rate":    {"rules", "add", "{name: a, match: {group: g, type: fetch}, do: {rate: 1}}"},
-		"reserved for ackproxy pause":  {"rules", "add", "{name: 'pause:g', match: {group: g, type: fetch}, do: {pause: true}}"},
-		"none of the others": {"pause", "g", "--pod", "a", "--all-out"},
+		"for a wildcard":              {"pause", "pay*"},
+		"the name is empty":           {"pause", "g", "--pod", ""},
+		"--for: write":                {"pause", "g", "--for", "30"},
+		"note: is too long":           {"pause", "g", "--note", strings.Repeat("x", 201)},
+		"rule 1: do.rate":             {"rules", "add", "{name: a, match: {group: g, type: fetch}, do: {rate: 1}}"},
+		"reserved for ackproxy pause": {"rules", "add", "{name: 'pause:g', match: {group: g, type: fetch}, do: {pause: true}}"},
+		"none of the others":          {"pause", "g", "--pod", "a", "--all-out"},
 	} {
 		offline(t, file, args...).want(t, 2, want)
 	}
