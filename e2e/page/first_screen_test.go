@@ -61,10 +61,17 @@ func awaitGroup(t *testing.T, ctx context.Context, group string) {
 	until[bool](t, ctx, fmt.Sprintf(`document.querySelector('#story code')?.textContent.includes(%q)`, "--group "+group+" "))
 }
 
+// resize waits for two frames, because the charts are redrawn only after the browser has reported their new size.
+func resize(t *testing.T, ctx context.Context, width, height int64) {
+	t.Helper()
+	do(t, ctx, chromedp.EmulateViewport(width, height))
+	eval(t, ctx, chromedp.Evaluate[bool](`new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))`, chromedp.EvalAwaitPromise))
+}
+
 func checkFit(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	for _, width := range []int64{400, 1000, 1440} {
-		do(t, ctx, chromedp.EmulateViewport(width, 900))
+		resize(t, ctx, width, 900)
 		for _, e := range eval(t, ctx, chromedp.Evaluate[[]string](overflowing)) {
 			t.Errorf("%d wide, this does not fit: %s", width, e)
 		}
@@ -92,8 +99,8 @@ const cutText = `{
 func checkNothingIsCut(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	for _, size := range [][2]int64{{1280, 720}, {1440, 900}} {
-		do(t, ctx, chromedp.EmulateViewport(size[0], size[1]))
-		eval(t, ctx, chromedp.Evaluate[bool](`new Promise(done => { scrollTo(0, 0); requestAnimationFrame(() => requestAnimationFrame(() => done(true))); })`, chromedp.EvalAwaitPromise))
+		resize(t, ctx, size[0], size[1])
+		do(t, ctx, chromedp.Evaluate[chromedp.Void](`scrollTo(0, 0)`))
 		if cut := eval(t, ctx, chromedp.Evaluate[[]string](cutText)); len(cut) > 0 {
 			t.Errorf("at %v, these texts are cut off, want none: %q", size, cut)
 		}

@@ -75,7 +75,7 @@ func TestLongNames(t *testing.T) {
 		}
 	}
 	for _, width := range []int64{1440, 1000, 400} {
-		do(t, ctx, chromedp.EmulateViewport(width, 900))
+		resize(t, ctx, width, 900)
 		for _, e := range eval(t, ctx, chromedp.Evaluate[[]string](overflowing)) {
 			t.Errorf("%d wide, this does not fit: %s", width, e)
 		}
