@@ -74,7 +74,7 @@ func TestFiftyMembers(t *testing.T) {
 	until[bool](t, ctx, `[...document.querySelectorAll('#notes > li')].some(e => e.item.kind === 'lost' && e.textContent.includes('dead letter'))`)
 
 	for _, width := range []int64{1440, 1000, 400} {
-		do(t, ctx, chromedp.EmulateViewport(width, 900))
+		resize(t, ctx, width, 900)
 		for _, e := range eval(t, ctx, chromedp.Evaluate[[]string](overflowing)) {
 			t.Errorf("%d wide, this does not fit: %s", width, e)
 		}

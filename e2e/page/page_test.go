@@ -209,7 +209,7 @@ func axe(t *testing.T, ctx context.Context) {
 	do(t, ctx, chromedp.Evaluate[chromedp.Void](text))
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int64{1440, 400} {
-			do(t, ctx, chromedp.EmulateViewport(width, 900))
+			resize(t, ctx, width, 900)
 			setScheme(t, ctx, scheme)
 			found := eval(t, ctx, chromedp.Evaluate[[]string](
 				`axe.run().then(r => r.violations.flatMap(v => v.nodes.map(n => v.id + ' ' + n.html + ' ' + n.failureSummary)))`, chromedp.EvalAwaitPromise))

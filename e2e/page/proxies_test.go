@@ -30,7 +30,7 @@ func TestProxies(t *testing.T) {
 	must(t, os.Remove(rules))
 	until[bool](t, ctx, `document.querySelector('#proxies td.marked')?.textContent.endsWith('STALE: retry')`)
 	for _, width := range []int64{1440, 400} {
-		do(t, ctx, chromedp.EmulateViewport(width, 900))
+		resize(t, ctx, width, 900)
 		for _, e := range eval(t, ctx, chromedp.Evaluate[[]string](overflowing)) {
 			t.Errorf("%d wide, this does not fit: %s", width, e)
 		}
