@@ -69,7 +69,7 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 		"mine.yaml":         "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
 		"deployment.yaml":   "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",
 		"values.yaml":       "audit: {topic: ackproxy.audit}",
-		"response.bin":        "\x00\x00\x00\x13" + strings.Repeat("\x00", 16) + "\x01\x01\x00",
+		"response.bin":      "\x00\x00\x00\x13" + strings.Repeat("\x00", 16) + "\x01\x01\x00",
 		"audit.pub":         string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: publicDER})),
 		"audit.key":         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: privateDER})),
 		"mine":              mine, "my-consumer": "#!/bin/sh\nexit 3", "java": "#!/bin/sh\nexit 3", "xdg-open": "#!/bin/sh\n", "open": "#!/bin/sh\n",
