@@ -192,7 +192,7 @@ func (p *pod) addPullSecrets() (warnings []string) {
 	names = append(names, strings.Fields(strings.ReplaceAll(p.said("image-pull-secrets"), ",", " "))...)
 	for _, name := range names {
 		if objects(p.spec["imagePullSecrets"]) == nil { // the admission policy runs after Kubernetes has added them
-			warnings = []string{"a pod with imagePullSecrets does not get those of its service account. If the application needs them, add them to ackproxy.io/image-pull-secrets"}
+			warnings = []string{"a pod with imagePullSecrets does not get the pull secrets of its service account. If the application needs them, add them to ackproxy.io/image-pull-secrets"}
 		}
 		put(p.spec, "imagePullSecrets", "name", object{"name": name})
 	}

@@ -262,7 +262,7 @@ var remedies = []struct {
 	{kerr.InconsistentGroupProtocol, "--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},
 	{kerr.CoordinatorLoadInProgress, "a broker has just failed or started: run the command again"},
-	{kerr.InvalidTimestamp, "the clock of this machine is too far from that of the brokers: set it, and run the command again"},
+	{kerr.InvalidTimestamp, "the clock of this machine is too far from the brokers' clocks: set it, and run the command again"},
 }
 
 // interrupted turns an error into one that says how to continue, or what to do about it.

@@ -45,7 +45,7 @@ func (f *eventFilter) flags(cmd *cobra.Command) {
 		cmd.Flags().Lookup(name).DefValue = "0" // hides the default in the help: -1 would look like a valid offset
 	}
 	cmd.Flags().StringVar(&f.client, "client", "", "show only the client `ID`")
-	cmd.Flags().StringVar(&f.proxy, "proxy", "", "show only the proxy `NAME`, which is that of its host or pod")
+	cmd.Flags().StringVar(&f.proxy, "proxy", "", "show only the proxy with the host name or pod name `NAME`")
 	cmd.Flags().Var(&f.since, "since", "start with all events since this age or time")
 	cmd.Flags().Var(&f.until, "until", "show no events after this age or time, and end there")
 	cmd.Flags().StringVar(&f.kind, "type", "", "show only this `TYPE` of event (acquire, ack, lease_lapsed, ...) or acknowledgement (accept, release, reject, renew, gap)")

@@ -30,7 +30,7 @@ var (
 	lagDesc      = describe("lag_records", "Records of the audit topic that are not read yet.")
 	upDesc       = describe("topic_up", "1 while all partitions of the audit topic can be read.")
 
-	shareLagDesc = describe("share_lag_records", "Records of a partition that a share group has not settled, including those that members hold. Absent while that is unknown.",
+	shareLagDesc = describe("share_lag_records", "Records of a partition that a share group has not settled, including acquired records. Absent while that is unknown.",
 		"group", "topic", "partition")
 	startDesc = describe("share_start_offset", "Start offset of a share group in a partition: all records before it are settled. Absent while that is unknown.",
 		"group", "topic", "partition")

@@ -52,7 +52,7 @@ var causes = map[story.Cause]string{
 	story.Deleted:         " The topic no longer has it: retention or an administrator has deleted it. Unless a log is missing, it was not redelivered before that.",
 	story.UnansweredFetch: " It waited for a redelivery when a connection ended before the response to a fetch. If that fetch took its last delivery, the broker archives it." + reportDecides,
 	story.TopicGone:       " The brokers have no topic with its id. Unless they are another cluster, the topic was deleted, and the record will not come again.",
-	story.SettledUnseen:   " It waited for a redelivery, but the brokers call it settled. Newer logs, or those of another proxy, may have that delivery. Otherwise it was archived, or skipped by a reset.",
+	story.SettledUnseen:   " It waited for a redelivery, but the brokers call it settled. Newer logs, or the log of another proxy, may have that delivery. Otherwise it was archived, or skipped by a reset.",
 	story.AmbiguousOrder:  " The group was reset between deliveries that are only seconds apart. If the clocks of their proxies agree, the last one above counts.",
 }
 
