@@ -1,11 +1,11 @@
 package frames
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math"
 	"net"
-	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -42,7 +42,9 @@ func (a *Answer) metadata(frame []byte, body int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sized(slices.Concat(frame[:brokersStart], encoded, frame[brokersEnd:])), nil
+	// slices.Concat would allocate the frame twice in a build with the race detector.
+	parts := [][]byte{frame[:brokersStart], encoded, frame[brokersEnd:]}
+	return sized(bytes.Join(parts, nil)), nil
 }
 
 func (a *Answer) identify(clusterID string, brokers []metadataBroker) error {
