@@ -209,6 +209,22 @@ func TestTenGroupsInTrouble(t *testing.T) {
 			}
 		}
 	})
+	t.Run("a problem that has ended hides no ongoing problem", func(t *testing.T) {
+		for _, c := range []struct{ solved, also, want string }{
+			{"true", "[]", "ended|earlier: a bad member"},
+			{"false", "['lost']", "ongoing|records are lost"},
+		} {
+			script := fmt.Sprintf(`import('/groups.js').then(({ showGroups }) => {
+				showGroups({ total: 1, matching: 1, rows: [{ group: 'g', state: 'ongoing', limit: 'paused', solved: %s }] },
+					[{ group: 'g', kind: 'limited', also: %s, underlying: { kind: 'outlier', ongoing: false }, timeline: { accepted: [], failed: [] } }], 'g');
+				const row = document.querySelector('#groups li');
+				return row.className + '|' + row.querySelector('[data-f=state]').textContent;
+			})`, c.solved, c.also)
+			if got := eval(t, ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise)); got != c.want {
+				t.Errorf("the row has %q, want %q", got, c.want)
+			}
+		}
+	})
 	t.Run("what only a fleet knows", func(t *testing.T) {
 		do(t, ctx, chromedp.EmulateViewport(1440, 900))
 		// The display is frozen, so no message replaces these values.

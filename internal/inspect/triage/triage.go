@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // State says how urgent a group is.
@@ -87,6 +88,23 @@ func longWaitOf(topics []findings.Topic) *LongWait {
 
 // InTrouble reports whether the group has a finding.
 func (g *Group) InTrouble() bool { return g.Kind != "" }
+
+// Solved reports whether the problem behind a limit has ended, and only deliberate limits remain.
+func (g *Group) Solved(r *findings.Report) bool {
+	if g.Underlying == nil {
+		return false
+	}
+	for _, i := range g.Findings {
+		f := &r.Findings[i]
+		_, byRule := f.Causes[event.ReasonRule]
+		_, slowStart := f.Causes[event.ReasonEasing]
+		deliberate := f.Kind == findings.Limited && f.Urgent == "" && (byRule || slowStart)
+		if state := g.stateOf(f, r); !deliberate && state != Ended && state != Steady {
+			return false
+		}
+	}
+	return true
+}
 
 // Groups returns the rows: what goes on before what is over, and then by the records harmed.
 func Groups(r *findings.Report) []Group {

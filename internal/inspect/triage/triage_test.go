@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 func TestMembersThatHaveJustDiedAreNotSteady(t *testing.T) {
@@ -85,5 +86,30 @@ func TestLossIsNotSteadyBesideDeadLetters(t *testing.T) {
 	r := &findings.Report{Lines: 1, Topics: []findings.Topic{{Group: "billing", DeadLettered: 100}}, Findings: []findings.Finding{lost}}
 	if got := Groups(r)[0].State; got != Ongoing {
 		t.Errorf("the group is %s, want %s", got, Ongoing)
+	}
+}
+
+func TestSolvedOnlyIfDeliberateLimitsRemain(t *testing.T) {
+	now := time.Now()
+	limit := func(reason ledger.Cause) findings.Finding {
+		return findings.Finding{Kind: findings.Limited, Ongoing: true, Since: now, Causes: map[ledger.Cause]int64{reason: 0}}
+	}
+	rule := limit(event.ReasonRule)
+	ended := findings.Finding{Kind: findings.Outlier, Until: now}
+	for name, c := range map[string]struct {
+		findings []findings.Finding
+		want     bool
+	}{
+		"a rule":                {[]findings.Finding{rule, ended}, true},
+		"slow start":            {[]findings.Finding{limit(event.ReasonEasing), ended}, true},
+		"no earlier problem":    {[]findings.Finding{rule}, false},
+		"the problem continues": {[]findings.Finding{rule, {Kind: findings.Outlier, Ongoing: true}}, false},
+		"a loss continues":      {[]findings.Finding{rule, ended, {Kind: findings.Lost, Ongoing: true, Records: 9}}, false},
+		"a policy is down":      {[]findings.Finding{rule, limit(event.ReasonPolicyDown), ended}, false},
+	} {
+		report := &findings.Report{To: now, Topics: []findings.Topic{{}}, Findings: c.findings}
+		if got := Groups(report)[0].Solved(report); got != c.want {
+			t.Errorf("%s: solved is %t, want %t", name, got, c.want)
+		}
 	}
 }

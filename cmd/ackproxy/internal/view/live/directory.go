@@ -19,6 +19,8 @@ type directoryRow struct {
 	Group string       `json:"group"`
 	State triage.State `json:"state"`
 	Limit string       `json:"limit,omitempty"` // in force, in a few words
+
+	Solved bool `json:"solved,omitempty"` // only deliberate limits remain
 }
 
 // directory returns the groups that a search finds: all of those in trouble, the selected one, and the first of the others.
@@ -37,7 +39,7 @@ func (m *model) directory(s *survey, q *query) directoryView {
 			calm++
 		}
 		if g.InTrouble() || g.Group == q.group || calm <= maxGroupRows {
-			v.Rows = append(v.Rows, directoryRow{g.Group, g.State, limits[g.Group]})
+			v.Rows = append(v.Rows, directoryRow{g.Group, g.State, limits[g.Group], g.Solved(m.analysis.latest)})
 		}
 	}
 	for i := range m.analysis.groups {

@@ -16,7 +16,7 @@ import { short } from './names.js';
  * @property {{ kind: string, ongoing: boolean }} [underlying]
  * @property {{ accepted: number[], failed: number[] }} timeline
  */
-/** @typedef {{ group: string, state: string, limit?: string }} Row */
+/** @typedef {{ group: string, state: string, limit?: string, solved?: boolean }} Row */
 /** @typedef {{ total: number, matching: number, rows: Row[] }} Directory */
 
 /**
@@ -53,8 +53,10 @@ const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
 function stateOf({ state, limit }, trouble) {
   if (!trouble) return limit ? '' : STATES[state] ?? '';
   if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + wordsFor(trouble.kind);
-  const kind = trouble.underlying?.kind ?? trouble.also?.find(other => other !== 'limited');
-  return kind ? (trouble.underlying?.ongoing === false ? STATES.ended : '') + wordsFor(kind) : '';
+  const { underlying, also } = trouble;
+  const ongoing = underlying?.ongoing ? underlying.kind : also?.find(other => other !== 'limited');
+  if (ongoing) return wordsFor(ongoing);
+  return underlying ? STATES.ended + wordsFor(underlying.kind) : '';
 }
 
 /**
@@ -68,7 +70,7 @@ function showGroup(node, row, trouble) {
   const { group, state, limit = '' } = row, words = stateOf(row, trouble);
   fill(node, { name: short(group, 9.5), limit, state: words });
   node.className = trouble ? state : 'calm';
-  if (limit && trouble?.underlying?.ongoing === false) node.className = 'ended'; // the limit has solved the problem
+  if (row.solved) node.className = 'ended';
   node.title = group;
   if (!trouble) return;
   const since = trouble.since ? `, since ${clock(Date.parse(trouble.since))}` : '';
