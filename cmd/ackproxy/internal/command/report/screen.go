@@ -43,6 +43,8 @@ type screen struct {
 	ranked  []*finding // most urgent first, without gaps
 	gaps    []*finding
 	remarks []string // notes, and limits that no finding states
+	// firstEnded is the index in remarks of the first limit that has ended. The headline counts these limits as findings.
+	firstEnded int
 }
 
 func (p *printer) screen(s *screen) {
@@ -164,6 +166,7 @@ func (s *screen) collectRemarks() {
 			s.remarks = append(s.remarks, note)
 		}
 	}
+	s.firstEnded = len(s.remarks)
 	s.remarks = append(s.remarks, ended...)
 }
 
@@ -195,8 +198,12 @@ func (p *printer) screenWith(s *screen, l layout) {
 	if !p.knowsFile && slices.ContainsFunc(shown, func(f *finding) bool { return f.Command != "" || f.End != "" }) {
 		p.paragraph(term.Plain, "", "", rulesFileHint)
 	}
-	for _, note := range s.remarks[:l.notes] {
-		p.paragraph(term.Plain, "Note: ", "      ", note)
+	for i, remark := range s.remarks[:l.notes] {
+		label := "Note: "
+		if i >= s.firstEnded {
+			label = "Ended: "
+		}
+		p.paragraph(term.Plain, label, strings.Repeat(" ", len(label)), remark)
 	}
 	p.omissions(s, l)
 }
@@ -324,11 +331,14 @@ func (p *printer) omissions(s *screen, l layout) {
 	if n := len(s.ranked) - l.findings; n > 0 {
 		parts = append(parts, plural(int64(n), "finding", "findings")+" ("+strings.Join(kinds, ", ")+")")
 	}
-	if n := len(s.remarks) - l.notes; n > 0 {
+	if n := len(s.remarks) - max(l.notes, s.firstEnded); n > 0 {
+		parts = append(parts, plural(int64(n), "ended limit", "ended limits"))
+	}
+	if n := s.firstEnded - l.notes; n > 0 {
 		parts = append(parts, plural(int64(n), "note", "notes"))
 	}
 	if len(parts) > 0 {
-		p.paragraph(term.Bold, "", "", "Not shown: "+strings.Join(parts, " and ")+". --all prints everything.")
+		p.paragraph(term.Bold, "", "", "Not shown: "+strings.Join(parts, ", ")+". --all prints everything.")
 	}
 	if len(s.Groups) > 1 {
 		p.paragraph(term.Plain, "", "", "Add --group NAME --full for the details, timeline and tables of a group.")

@@ -37,7 +37,7 @@ func TestReportFitsOneScreen(t *testing.T) {
 		"many ended pauses": {"shipping", func(d *document) {
 			ended := findings.Finding{Kind: findings.Limited, Text: "A pause has ended.", Causes: map[ledger.Cause]int64{event.ReasonRule: 0}}
 			d.Findings = append(d.Findings, slices.Repeat([]finding{{Finding: ended}}, 40)...)
-		}, []string{"  accounted ", "Next: ", " notes. --all"}},
+		}, []string{"  accounted ", "Next: ", "Ended: A pause has ended.\nNot shown: ", " ended limits. --all"}},
 		"a long wait": {"labels", func(d *document) { d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000} }, []string{"Backlog: "}},
 		"advice without a command": {"labels", func(d *document) {
 			d.Findings = append(d.Findings, finding{Finding: findings.Finding{Kind: findings.Slow, Advice: "Raise the quota.", Evidence: slices.Repeat([]string{"Evidence."}, 40)}})
@@ -102,5 +102,12 @@ func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
 func TestGroupAsArgumentGetsAHint(t *testing.T) {
 	if r := clitest.Reading("", "report", "billing"); r.Status == 0 || !strings.Contains(r.Err, "--group NAME") {
 		t.Errorf("got %+v, want a failure that names --group", r)
+	}
+}
+
+func TestUsageErrorGetsNoGroupHint(t *testing.T) {
+	r := clitest.Reading("", "report", "billing", "--since", "2026-01-02T10:00", "--until", "2026-01-01T10:00")
+	if r.Status != 2 || strings.Contains(r.Err, "--group NAME") {
+		t.Errorf("got %+v, want the status 2 without a hint about --group", r)
 	}
 }
