@@ -144,7 +144,7 @@ func TestDLQRedrive(t *testing.T) {
 		t.Errorf("%d: %s%s: %v", r.Status, r.Out, r.Err, err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"); r.Status != 0 ||
-		r.Out != "dlq.orders: 0 records read, 0 redriven\n  no new dead letters: a redrive continues after the ones that earlier runs have read\n" {
+		r.Out != "dlq.orders: 0 records read, 0 redriven\n  the topic has no unread dead letters (a redrive skips any that an earlier run has read)\n" {
 		t.Errorf("a second time: %d: %s%s", r.Status, r.Out, r.Err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 || r.Out != "" || // the topic could not be read
