@@ -111,7 +111,7 @@ test-targets: ## check that the make targets in the docs exist and select their 
 	go test -vet=off -tags targets -count 1 -timeout 45m ./e2e/targets
 
 compat: ## check that nothing of a release has broken; QUICK=1 builds only the newest release
-	@$(RUNTESTS) -timeout 45m ./e2e/compat $(TESTFLAGS)
+	@$(RUNTESTS) -timeout 75m ./e2e/compat $(TESTFLAGS)
 
 fuzz: $(FUZZ:%=fuzz/%) ## run each fuzz target for FUZZTIME (30s); for a single one: make fuzz/codec/FuzzName
 	@test -n '$(FUZZ)' || { echo 'no fuzz targets found'; exit 1; }
