@@ -211,7 +211,7 @@ func TestTenGroupsInTrouble(t *testing.T) {
 	})
 	t.Run("a problem that has ended hides no ongoing problem", func(t *testing.T) {
 		for _, c := range []struct{ solved, also, want string }{
-			{"true", "[]", "ended|earlier: a bad member"},
+			{"true", "['repeated']", "ended|earlier: a bad member"},
 			{"false", "['lost']", "ongoing|records are lost"},
 		} {
 			script := fmt.Sprintf(`import('/groups.js').then(({ showGroups }) => {

@@ -89,13 +89,17 @@ func longWaitOf(topics []findings.Topic) *LongWait {
 // InTrouble reports whether the group has a finding.
 func (g *Group) InTrouble() bool { return g.Kind != "" }
 
-// Solved reports whether the problem behind a limit has ended, and only deliberate limits remain.
+// Solved reports whether the problem behind a limit has ended, and only deliberate limits remain. Redeliveries beside
+// that problem do not count, because any restart of a consumer can cause them.
 func (g *Group) Solved(r *findings.Report) bool {
-	if g.Underlying == nil {
+	if g.Underlying == nil || g.Underlying.Ongoing {
 		return false
 	}
 	for _, i := range g.Findings {
 		f := &r.Findings[i]
+		if f.Kind == findings.Repeated {
+			continue
+		}
 		_, byRule := f.Causes[event.ReasonRule]
 		_, slowStart := f.Causes[event.ReasonEasing]
 		deliberate := f.Kind == findings.Limited && f.Urgent == "" && (byRule || slowStart)

@@ -102,6 +102,8 @@ func TestSolvedOnlyIfDeliberateLimitsRemain(t *testing.T) {
 	}{
 		"a rule":                {[]findings.Finding{rule, ended}, true},
 		"slow start":            {[]findings.Finding{limit(event.ReasonEasing), ended}, true},
+		"redeliveries beside":   {[]findings.Finding{rule, ended, {Kind: findings.Repeated, Ongoing: true}}, true},
+		"only redeliveries":     {[]findings.Finding{rule, {Kind: findings.Repeated, Ongoing: true}}, false},
 		"no earlier problem":    {[]findings.Finding{rule}, false},
 		"the problem continues": {[]findings.Finding{rule, {Kind: findings.Outlier, Ongoing: true}}, false},
 		"a loss continues":      {[]findings.Finding{rule, ended, {Kind: findings.Lost, Ongoing: true, Records: 9}}, false},

@@ -50,12 +50,12 @@ const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
  * @param {Trouble | undefined} trouble
  * @returns {string}
  */
-function stateOf({ state, limit }, trouble) {
+function stateOf({ state, limit, solved }, trouble) {
   if (!trouble) return limit ? '' : STATES[state] ?? '';
   if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + wordsFor(trouble.kind);
   const { underlying, also } = trouble;
   const ongoing = underlying?.ongoing ? underlying.kind : also?.find(other => other !== 'limited');
-  if (ongoing) return wordsFor(ongoing);
+  if (ongoing && !solved) return wordsFor(ongoing);
   return underlying ? STATES.ended + wordsFor(underlying.kind) : '';
 }
 
