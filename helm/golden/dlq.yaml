@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -25,8 +25,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 data:
   config.yaml: |
     admin:
@@ -109,8 +109,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   type: ClusterIP
   selector:
@@ -136,8 +136,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   replicas: 1
   selector:
@@ -153,14 +153,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: e8513854dfa7d1893e598179db885aeecaad197a59b276c0f57704c0fdde7460
+        checksum/config: dfce06f267ca3f0cfc22798202d1ba36487defb30d604fc1992f9fe16a90396d
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.10.0
-        helm.sh/chart: ackproxy-0.10.0
+        app.kubernetes.io/version: 0.11.0
+        helm.sh/chart: ackproxy-0.11.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -177,7 +177,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.10.0
+          image: ghcr.io/ackproxy/ackproxy:0.11.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   maxUnavailable: 1
   selector:
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 data:
   config.yaml: |
     admin:
@@ -74,8 +74,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
   annotations:
     example.com/backup: "true"
 spec:
@@ -97,8 +97,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   type: ClusterIP
   selector:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   replicas: 1
   selector:
@@ -138,14 +138,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: c366f3f3e18ba1bc9070d16ac8ba7d59003b1997639d542f72da3087011ff734
+        checksum/config: 54041ff274515dff29e76fd00f6bf4d60d0000d75540d2d39d0b379215a7faea
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.10.0
-        helm.sh/chart: ackproxy-0.10.0
+        app.kubernetes.io/version: 0.11.0
+        helm.sh/chart: ackproxy-0.11.0
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false
@@ -162,7 +162,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.10.0
+          image: ghcr.io/ackproxy/ackproxy:0.11.0
           imagePullPolicy: IfNotPresent
           args:
             - run

@@ -10,8 +10,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   podSelector:
     matchLabels:
@@ -48,8 +48,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 automountServiceAccountToken: false
 ---
 # Source: ackproxy/templates/configmap.yaml
@@ -63,8 +63,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 data:
   config.yaml: |
     admin:
@@ -116,8 +116,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   type: ClusterIP
   selector:
@@ -140,8 +140,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   replicas: 3
   serviceName: edge-ackproxy
@@ -157,14 +157,14 @@ spec:
   template:
     metadata:
       annotations:
-        checksum/config: b179f38cb9b13df5d006e73c7b76a6d447cd44812ee93d07076bb36f913b592e
+        checksum/config: c00b901eb6a52665cfb9eb3e316d904275533f3ee7bfee3f8a8b2fcd4853697f
       labels:
         app.kubernetes.io/component: gateway
         app.kubernetes.io/instance: edge
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: ackproxy
-        app.kubernetes.io/version: 0.10.0
-        helm.sh/chart: ackproxy-0.10.0
+        app.kubernetes.io/version: 0.11.0
+        helm.sh/chart: ackproxy-0.11.0
     spec:
       serviceAccountName: edge-ackproxy
       automountServiceAccountToken: false
@@ -178,7 +178,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ackproxy
-          image: ghcr.io/ackproxy/ackproxy:0.10.0
+          image: ghcr.io/ackproxy/ackproxy:0.11.0
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -261,8 +261,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   secretName: edge-ackproxy-tls
   dnsNames: ["*.kafka.example.com"]
@@ -282,8 +282,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
     release: prometheus
   name: edge-ackproxy
   namespace: kafka
@@ -308,8 +308,8 @@ metadata:
     app.kubernetes.io/instance: edge
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-0.11.0
 spec:
   parentRefs:
     - name: public

@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
@@ -31,7 +31,7 @@ spec:
         {
           "args": dyn(["run", "-c", "/etc/ackproxy/config.yaml"]),
           "env": dyn([{"name": dyn("ACKPROXY_ADMIN_LISTEN"), "value": dyn(":9464")}, {"name": dyn("ACKPROXY_DRAIN_TIMEOUT"), "value": dyn("5s")}, {"name": dyn("ACKPROXY_LISTEN_BOOTSTRAP"), "value": dyn("127.0.0.1:19092")}, {"name": dyn("ACKPROXY_STATE_DIR"), "value": dyn("/var/lib/ackproxy")}, {"name": dyn("ACKPROXY_STATE_EPHEMERAL"), "value": dyn("true")}]),
-          "image": dyn("ghcr.io/ackproxy/ackproxy:0.10.0"),
+          "image": dyn("ghcr.io/ackproxy/ackproxy:0.11.0"),
           "imagePullPolicy": dyn("IfNotPresent"),
           "livenessProbe": dyn({"failureThreshold": dyn(3), "httpGet": dyn({"path": dyn("/livez"), "port": dyn("ackproxy-admin")}), "periodSeconds": dyn(10)}),
           "name": dyn("ackproxy"),
@@ -376,8 +376,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -396,8 +396,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-inject
   matchResources:
@@ -419,8 +419,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -524,8 +524,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -546,8 +546,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   failurePolicy: Ignore
   matchConstraints:
@@ -570,8 +570,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -592,8 +592,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-check
   validationActions:
@@ -616,8 +616,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -638,8 +638,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-warn
   validationActions:
@@ -662,8 +662,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
 spec:
   policyName: ackproxy-label
   validationActions: [Warn]

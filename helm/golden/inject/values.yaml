@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   selector:
@@ -30,8 +30,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   replicas: 1
@@ -114,8 +114,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -480,8 +480,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -501,8 +501,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-inject
@@ -525,8 +525,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   failurePolicy: Fail
@@ -631,8 +631,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -654,8 +654,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   failurePolicy: Ignore
@@ -679,8 +679,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -702,8 +702,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-check
@@ -727,8 +727,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -750,8 +750,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-warn
@@ -775,8 +775,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
 spec:
   policyName: ackproxy-label
@@ -797,8 +797,8 @@ metadata:
     app.kubernetes.io/instance: inject
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: ackproxy-inject
-    app.kubernetes.io/version: 0.10.0
-    helm.sh/chart: ackproxy-inject-0.10.0
+    app.kubernetes.io/version: 0.11.0
+    helm.sh/chart: ackproxy-inject-0.11.0
     team: kafka
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
