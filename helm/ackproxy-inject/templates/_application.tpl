@@ -29,15 +29,6 @@
     variables.kafka.{{ $brokers }}
 - name: sourcesByContainer # the entries of envFrom that may have the address
   expression: "object.spec.containers.map(c, c.?envFrom.orValue([]).filter(f, variables.variable.startsWith(f.?prefix.orValue('')))).filter(s, s != [])"
-{{ include "inject.otherVariables" . }}
-- name: withVariable # containers that may have the variable
-  expression: >-
-    object.spec.containers.filter(c, variables.hosts || variables.given == [] || c.?env.orValue([]).exists(e, e.name == variables.variable)
-    || c.?envFrom.orValue([]).exists(f, variables.variable.startsWith(f.?prefix.orValue('')))).map(c, string(c.name))
-- name: clients # containers that may use Kafka
-  expression: "object.spec.containers.filter(c, c.name in variables.withVariable || c.name in variables.springContainers)"
-- name: clientNames
-  expression: "variables.clients.map(c, string(c.name))"
 - name: servesTLS # the user has given the sidecar a certificate, so the application may keep its TLS
   expression: >-
     {{ hasKey .Values.settings "listen.tls.cert" }} || 'set.ackproxy.io/listen.tls.cert' in variables.said || variables.config.matches(r'(?m)^listen:.*(\n([ #].*)?)*\btls:')
@@ -47,11 +38,23 @@
   expression: "['SPRINGKAFKA', 'SPRINGKAFKAPROPERTIES']"
 # The name of the protocol's variable begins like that of the address. The protocol of another cluster must stay, or the application would send its
 # password there in plain text
-- name: usualNames
+- name: usualPrefixes
   expression: >-
     [variables.variable.upperAscii().replace('_', '').replace('.', '').split('BOOTSTRAP')[0].split('BROKER')[0]].map(s, s == '' ? 'KAFKA' : s)
-    .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'] + (variables.springContainers == [] ? [] : variables.springPrefixes))[0]
-    .filter(s, variables.springElsewhere == [] || !(s in variables.springPrefixes)).map(s, s + 'SECURITYPROTOCOL')
+    .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'])[0]
+{{ include "inject.otherVariables" . }}
+- name: withVariable # containers that may have the variable
+  expression: >-
+    object.spec.containers.filter(c, variables.hosts || variables.given == [] || c.?env.orValue([]).exists(e, e.name == variables.variable)
+    || c.?envFrom.orValue([]).exists(f, variables.variable.startsWith(f.?prefix.orValue('')))).map(c, string(c.name))
+- name: clients # containers that may use Kafka
+  expression: "object.spec.containers.filter(c, c.name in variables.withVariable || c.name in variables.springContainers)"
+- name: clientNames
+  expression: "variables.clients.map(c, string(c.name))"
+- name: usualNames
+  expression: >-
+    (variables.usualPrefixes + (variables.springContainers == [] ? [] : variables.springPrefixes))
+    .filter(s, (variables.springElsewhere == [] && !variables.springKeepsTLS) || !(s in variables.springPrefixes)).map(s, s + 'SECURITYPROTOCOL')
 - name: protocolNames
   expression: >-
     'ackproxy.io/protocol-variable' in variables.said || variables.servesTLS && variables.protocol != '' ? [variables.protocolVariable] : variables.servesTLS ? []

@@ -30,11 +30,14 @@
       : has(e.value) && e.value != '' && (variables.given.exists(g, g.?value.orValue('') == e.value)
         || e.value.contains(':') && sets.intersects(e.value.{{ $brokers }}, variables.knownBrokers))))
     .map(e, [string(c.name), string(e.name)])).flatten()
-- name: springContainers # their variable for Spring is redirected
+- name: springCopies # containers whose variable for Spring has those brokers
   expression: "variables.copies.filter(p, p[1] == variables.spring).map(p, string(p[0]))"
+{{ include "inject.springTLS" . }}
+- name: springContainers # their variable for Spring is redirected
+  expression: "variables.springCopies.filter(c, !variables.springKeepsTLS)"
 - name: springValues # of the other containers
   expression: >-
-    variables.hosts || variables.variable == variables.spring ? [] : object.spec.containers.filter(c, !(c.name in variables.springContainers))
+    variables.hosts || variables.variable == variables.spring ? [] : object.spec.containers.filter(c, !(c.name in variables.springCopies))
     .map(c, c.?env.orValue([]).filter(e, e.name == variables.spring).map(e, string(e.?value.orValue('')))).flatten().filter(v, v != '$(' + variables.variable + ')')
 - name: springElsewhere # those of them that name other brokers
   expression: >-
@@ -43,7 +46,7 @@
   expression: "variables.copies.map(p, string(p[1])).filter(n, n != variables.spring).distinct().sort()"
 - name: candidates # for ackproxy.io/variable
   expression: >-
-    variables.hosts || variables.given != [] || variables.springContainers != [] ? [] : variables.knownBrokers == [] ? variables.likelyNames : variables.bypassing
+    variables.hosts || variables.given != [] || variables.springCopies != [] ? [] : variables.knownBrokers == [] ? variables.likelyNames : variables.bypassing
 - name: inArgumentOrInit # an argument, or a variable of an init container, has those brokers
   expression: >-
     (object.spec.containers.map(c, c.?command.orValue([]) + c.?args.orValue([])) + object.spec.?initContainers.orValue([]).map(c, c.?env.orValue([]).map(e, e.?value.orValue(''))))
@@ -56,4 +59,6 @@
       ? [variables.spring + ' cannot be compared with ' + variables.variable + ', so Spring may bypass the sidecar. If both name the same brokers, set it to $(' + variables.variable + ') in env'] : [])
     + (variables.springElsewhere != []
       ? [variables.spring + ' has another address than ' + variables.variable + ', so Spring bypasses the sidecar. If both name the same cluster, set it to $(' + variables.variable + ') in env'] : [])
+    + (variables.springKeepsTLS
+      ? [variables.spring + ' was not changed, because a Spring client may keep TLS. Only clients that read ' + variables.variable + ' use the sidecar. To redirect all of them, set their protocol only in SPRING_KAFKA_SECURITY_PROTOCOL'] : [])
 {{- end }}

@@ -87,6 +87,19 @@ spec:
         variables.kafka.findAll(r'[^,\s/]+:[0-9]+')
     - name: sourcesByContainer # the entries of envFrom that may have the address
       expression: "object.spec.containers.map(c, c.?envFrom.orValue([]).filter(f, variables.variable.startsWith(f.?prefix.orValue('')))).filter(s, s != [])"
+    - name: servesTLS # the user has given the sidecar a certificate, so the application may keep its TLS
+      expression: >-
+        false || 'set.ackproxy.io/listen.tls.cert' in variables.said || variables.config.matches(r'(?m)^listen:.*(\n([ #].*)?)*\btls:')
+    - name: protocolVariable
+      expression: "string(variables.said[?'ackproxy.io/protocol-variable'].orValue('KAFKA_SECURITY_PROTOCOL'))"
+    - name: springPrefixes
+      expression: "['SPRINGKAFKA', 'SPRINGKAFKAPROPERTIES']"
+    # The name of the protocol's variable begins like that of the address. The protocol of another cluster must stay, or the application would send its
+    # password there in plain text
+    - name: usualPrefixes
+      expression: >-
+        [variables.variable.upperAscii().replace('_', '').replace('.', '').split('BOOTSTRAP')[0].split('BROKER')[0]].map(s, s == '' ? 'KAFKA' : s)
+        .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'])[0]
     - name: likelyNames
       expression: >-
         object.spec.containers.map(c, c.?env.orValue([]).filter(e, e.name != variables.variable
@@ -106,11 +119,45 @@ spec:
           : has(e.value) && e.value != '' && (variables.given.exists(g, g.?value.orValue('') == e.value)
             || e.value.contains(':') && sets.intersects(e.value.lowerAscii().findAll(r'(\[[\w:]+\]|[\w.-]+):[0-9]+'), variables.knownBrokers))))
         .map(e, [string(c.name), string(e.name)])).flatten()
-    - name: springContainers # their variable for Spring is redirected
+    - name: springCopies # containers whose variable for Spring has those brokers
       expression: "variables.copies.filter(p, p[1] == variables.spring).map(p, string(p[0]))"
+    - name: brokersMayUseTLS
+      expression: >-
+        variables.said[?'set.ackproxy.io/upstream.tls.enabled'].orValue("") == 'true'
+        || false
+        || ['ackproxy.io/ca', 'ackproxy.io/client-cert', 'set.ackproxy.io/kafka_client.properties'].exists(k, variables.said[?k].orValue('') != '')
+        || variables.protocol.matches('(?i)^(sasl[_-]?)?ssl$') || variables.config.matches(r'\b(tls|kafka_client):') || variables.kafka.matches(r'(?i)(ssl|tls)[^,\s]*://')
+    - name: springEnvironments # for each container: [name, normalized name, value] of the variables with a protocol or an address
+      expression: >-
+        object.spec.containers.filter(c, c.name in variables.springCopies).map(c, c.env
+          .filter(e, e.name == variables.protocolVariable || e.name.matches('(?i)(protocol|servers)$'))
+          .map(e, [string(e.name), string(e.name).upperAscii().replace('_', '').replace('.', ''), string(e.?value.orValue(''))]))
+    - name: convertibleNames # variables whose protocol changes if Spring is redirected
+      expression: >-
+        'ackproxy.io/protocol-variable' in variables.said ? [variables.protocolVariable] : variables.springEnvironments
+        .map(env, env.filter(e, (variables.usualPrefixes + variables.springPrefixes).exists(s, s + 'SECURITYPROTOCOL' == e[1])).map(e, string(e[0]))).flatten()
+    - name: springProtocols # for each container: the protocols of Spring's clients that have no address of their own
+      expression: >-
+        variables.springEnvironments.map(env, env.filter(e, e[1].matches('^SPRINGKAFKA(PROPERTIES)?SECURITYPROTOCOL$') || (e[1].matches('^SPRINGKAFKA.*SECURITYPROTOCOL$')
+          && !env.exists(a, a[1] == e[1].replace('PROPERTIES', '').replace('SECURITYPROTOCOL', 'BOOTSTRAPSERVERS')))))
+    # Without a general variable, the protocol is in a file that the injection cannot change
+    - name: springBecomesPlaintext # for each container
+      expression: >-
+        variables.springProtocols.map(env,
+          (env.exists(e, e[1].matches('^SPRINGKAFKA(PROPERTIES)?SECURITYPROTOCOL$'))
+            || (variables.protocol != '' && variables.protocolVariable.upperAscii().replace('_', '').replace('.', '').matches('^SPRINGKAFKA(PROPERTIES)?SECURITYPROTOCOL$')))
+          && env.all(e, e[2].matches('(?i)^(sasl[_-]?)?plaintext$') || variables.convertibleNames.exists(n, e[2] == '$(' + n + ')')
+            || (e[0] in variables.convertibleNames && (variables.protocol != '' || (e[2] != '' && !e[2].contains('$('))))))
+    - name: springKeepsTLS
+      expression: >-
+        'ackproxy.io/variable' in variables.said && !variables.servesTLS && variables.springEnvironments.exists(i, env,
+          !variables.springBecomesPlaintext[i] && (variables.brokersMayUseTLS
+            || env.exists(e, e[2].matches('(?i)^(sasl[_-]?)?ssl$') && (e[0] in variables.convertibleNames || e in variables.springProtocols[i]))))
+    - name: springContainers # their variable for Spring is redirected
+      expression: "variables.springCopies.filter(c, !variables.springKeepsTLS)"
     - name: springValues # of the other containers
       expression: >-
-        variables.hosts || variables.variable == variables.spring ? [] : object.spec.containers.filter(c, !(c.name in variables.springContainers))
+        variables.hosts || variables.variable == variables.spring ? [] : object.spec.containers.filter(c, !(c.name in variables.springCopies))
         .map(c, c.?env.orValue([]).filter(e, e.name == variables.spring).map(e, string(e.?value.orValue('')))).flatten().filter(v, v != '$(' + variables.variable + ')')
     - name: springElsewhere # those of them that name other brokers
       expression: >-
@@ -119,7 +166,7 @@ spec:
       expression: "variables.copies.map(p, string(p[1])).filter(n, n != variables.spring).distinct().sort()"
     - name: candidates # for ackproxy.io/variable
       expression: >-
-        variables.hosts || variables.given != [] || variables.springContainers != [] ? [] : variables.knownBrokers == [] ? variables.likelyNames : variables.bypassing
+        variables.hosts || variables.given != [] || variables.springCopies != [] ? [] : variables.knownBrokers == [] ? variables.likelyNames : variables.bypassing
     - name: inArgumentOrInit # an argument, or a variable of an init container, has those brokers
       expression: >-
         (object.spec.containers.map(c, c.?command.orValue([]) + c.?args.orValue([])) + object.spec.?initContainers.orValue([]).map(c, c.?env.orValue([]).map(e, e.?value.orValue(''))))
@@ -132,6 +179,8 @@ spec:
           ? [variables.spring + ' cannot be compared with ' + variables.variable + ', so Spring may bypass the sidecar. If both name the same brokers, set it to $(' + variables.variable + ') in env'] : [])
         + (variables.springElsewhere != []
           ? [variables.spring + ' has another address than ' + variables.variable + ', so Spring bypasses the sidecar. If both name the same cluster, set it to $(' + variables.variable + ') in env'] : [])
+        + (variables.springKeepsTLS
+          ? [variables.spring + ' was not changed, because a Spring client may keep TLS. Only clients that read ' + variables.variable + ' use the sidecar. To redirect all of them, set their protocol only in SPRING_KAFKA_SECURITY_PROTOCOL'] : [])
     - name: withVariable # containers that may have the variable
       expression: >-
         object.spec.containers.filter(c, variables.hosts || variables.given == [] || c.?env.orValue([]).exists(e, e.name == variables.variable)
@@ -140,20 +189,10 @@ spec:
       expression: "object.spec.containers.filter(c, c.name in variables.withVariable || c.name in variables.springContainers)"
     - name: clientNames
       expression: "variables.clients.map(c, string(c.name))"
-    - name: servesTLS # the user has given the sidecar a certificate, so the application may keep its TLS
-      expression: >-
-        false || 'set.ackproxy.io/listen.tls.cert' in variables.said || variables.config.matches(r'(?m)^listen:.*(\n([ #].*)?)*\btls:')
-    - name: protocolVariable
-      expression: "string(variables.said[?'ackproxy.io/protocol-variable'].orValue('KAFKA_SECURITY_PROTOCOL'))"
-    - name: springPrefixes
-      expression: "['SPRINGKAFKA', 'SPRINGKAFKAPROPERTIES']"
-    # The name of the protocol's variable begins like that of the address. The protocol of another cluster must stay, or the application would send its
-    # password there in plain text
     - name: usualNames
       expression: >-
-        [variables.variable.upperAscii().replace('_', '').replace('.', '').split('BOOTSTRAP')[0].split('BROKER')[0]].map(s, s == '' ? 'KAFKA' : s)
-        .map(s, ['', s, s + 'PROPERTIES', 'SPRING' + s, 'SPRING' + s + 'PROPERTIES'] + (variables.springContainers == [] ? [] : variables.springPrefixes))[0]
-        .filter(s, variables.springElsewhere == [] || !(s in variables.springPrefixes)).map(s, s + 'SECURITYPROTOCOL')
+        (variables.usualPrefixes + (variables.springContainers == [] ? [] : variables.springPrefixes))
+        .filter(s, (variables.springElsewhere == [] && !variables.springKeepsTLS) || !(s in variables.springPrefixes)).map(s, s + 'SECURITYPROTOCOL')
     - name: protocolNames
       expression: >-
         'ackproxy.io/protocol-variable' in variables.said || variables.servesTLS && variables.protocol != '' ? [variables.protocolVariable] : variables.servesTLS ? []

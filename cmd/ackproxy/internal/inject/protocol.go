@@ -26,19 +26,19 @@ func (p *pod) isProtocol(name string) bool {
 	if said := p.said("protocol-variable"); said != "" {
 		return name == said
 	}
-	prefix, ok := strings.CutSuffix(letters.Replace(strings.ToUpper(name)), "SECURITYPROTOCOL")
+	prefix, ok := strings.CutSuffix(normalizeName(name), "SECURITYPROTOCOL")
 	if !ok {
 		return false
 	}
 	if prefix == "SPRINGKAFKA" || prefix == "SPRINGKAFKAPROPERTIES" {
 		switch {
-		case p.others.springElsewhere:
+		case p.others.springElsewhere, p.others.springKeepsTLS:
 			return false
 		case p.others.springContainers != nil:
 			return !p.servesTLS()
 		}
 	}
-	stem, _, _ := strings.Cut(letters.Replace(strings.ToUpper(p.variable)), "BOOTSTRAP")
+	stem, _, _ := strings.Cut(normalizeName(p.variable), "BOOTSTRAP")
 	stem, _, _ = strings.Cut(stem, "BROKER")
 	stem = cmp.Or(stem, "KAFKA")
 	return slices.Contains([]string{"", stem, stem + "PROPERTIES", "SPRING" + stem, "SPRING" + stem + "PROPERTIES"}, prefix) && !p.servesTLS()
