@@ -34,14 +34,14 @@ type Client struct {
 }
 
 // NewClient reads the files. All of them must be valid. It returns joined *Error.
-func NewClient(options ClientOptions) (*Client, error) { return NewClientWith(options, Extras{}) }
+func NewClient(options ClientOptions) (*Client, error) { return NewClientWith(options, Extras{}, nil) }
 
 // NewClientWith is like NewClient, with the settings of a properties file.
-func NewClientWith(options ClientOptions, extras Extras) (*Client, error) {
-	return newClient(options, extras, time.Now)
+func NewClientWith(options ClientOptions, extras Extras, reread RereadFunc) (*Client, error) {
+	return newClient(options, extras, reread, time.Now)
 }
 
-func newClient(o ClientOptions, extras Extras, now func() time.Time) (*Client, error) {
+func newClient(o ClientOptions, extras Extras, reread RereadFunc, now func() time.Time) (*Client, error) {
 	if (o.Cert == "") != (o.Key == "") {
 		return nil, &Error{Key: "cert", Problem: "cert and key belong together", Hint: "set both or neither"}
 	}
@@ -51,9 +51,9 @@ func newClient(o ClientOptions, extras Extras, now func() time.Time) (*Client, e
 	c := &Client{options: o, onlyTLS13: extras.OnlyTLS13}
 	c.store = store{build: build, tell: o.Tell, now: now, every: lookEvery,
 		files: sources{
-			cert: source{key: "cert", path: o.Cert, secrets: extras.Cert},
-			key:  source{key: "key", path: o.Key, secrets: extras.Key},
-			ca:   source{key: "ca", path: o.CA, secrets: extras.CA},
+			cert: source{key: "cert", path: o.Cert, secrets: extras.Cert, reread: reread},
+			key:  source{key: "key", path: o.Key, secrets: extras.Key, reread: reread},
+			ca:   source{key: "ca", path: o.CA, secrets: extras.CA, reread: reread},
 		}}
 	if wrong := c.store.open(); wrong != nil {
 		return nil, errors.Join(wrong...)

@@ -34,7 +34,7 @@ func who(state tls.ConnectionState) string {
 func TestClientUsesNewFiles(t *testing.T) {
 	ca, next, dir, clock, heard := certgen.NewCA("ca"), certgen.NewCA("next"), t.TempDir(), newClock(), &heard{}
 	writePair(t, dir, ca.Client("first"))
-	c, err := newClient(ClientOptions{CA: write(t, dir+"/ca.crt", ca.Cert), Cert: dir + "/tls.crt", Key: dir + "/tls.key", Tell: heard.tell}, Extras{}, clock.now)
+	c, err := newClient(ClientOptions{CA: write(t, dir+"/ca.crt", ca.Cert), Cert: dir + "/tls.crt", Key: dir + "/tls.key", Tell: heard.tell}, Extras{}, nil, clock.now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 type source struct {
 	key, path string // path is empty if there is no file
 	secrets   Secrets
+	reread    RereadFunc // needed if secrets has an Origin
 	data      []byte
 	err       error // why the file cannot be read
 }
@@ -22,13 +23,16 @@ type sources struct{ cert, key, ca, crl source }
 
 func (s *sources) all() [4]*source { return [...]*source{&s.cert, &s.key, &s.ca, &s.crl} }
 
-// stamp identifies a version of the files.
-type stamp [4]fs.FileInfo
+// stamp identifies a version of the files, and of the properties file of each.
+type stamp [8]fs.FileInfo
 
 func (s *sources) stamp() (now stamp) {
 	for i, file := range s.all() {
 		if file.path != "" {
-			now[i], _ = os.Stat(file.path) // read reports the error
+			now[2*i], _ = os.Stat(file.path) // read reports the error
+		}
+		if origin := file.secrets.Origin.Path; origin != "" {
+			now[2*i+1], _ = os.Stat(origin)
 		}
 	}
 	return now
@@ -63,6 +67,15 @@ func (s *sources) read() stamp {
 }
 
 func (f *source) readPEM(isTrustStore bool) (data []byte, err error) {
+	if f.secrets.Origin.Path != "" {
+		path, secrets, err := f.reread(f.secrets.Origin, f.key)
+		if err != nil {
+			return nil, err
+		}
+		f.path = path
+		f.secrets = secrets
+	}
+
 	if f.secrets.Inline != "" {
 		return f.secrets.toPEM([]byte(f.secrets.Inline), isTrustStore)
 	}

@@ -22,7 +22,18 @@ type Secrets struct {
 	Inline        string // PEM text that replaces the file; the path then only names it in messages
 	StorePassword string // of a JKS or PKCS #12 store
 	KeyPassword   string // of a private key; in a JKS store, the default is StorePassword
+
+	Origin Origin // the zero value if no properties file is involved
 }
+
+// Origin is the properties file that names a store. A renewal may change the store's path, text and passwords there.
+type Origin struct {
+	Path      string
+	Bootstrap string // the file's brokers when it was first read, with commas
+}
+
+// RereadFunc returns what a properties file now says about one of its stores: "ca", "cert" or "key".
+type RereadFunc func(origin Origin, store string) (path string, secrets Secrets, err error)
 
 // Extras has the TLS settings that only a properties file can give. ClientOptions cannot hold them, because it is a public type.
 type Extras struct {

@@ -35,7 +35,7 @@ func TestKeyStores(t *testing.T) {
 	for name, data := range map[string][]byte{"JKS": jks.Bytes(), "PKCS #12": p12, "PEM": encrypted} {
 		path := write(t, t.TempDir()+"/store", data)
 		open := func(s Secrets) (*Client, error) {
-			return NewClientWith(ClientOptions{CA: path, Cert: path, Key: path}, Extras{CA: s, Cert: s, Key: s})
+			return NewClientWith(ClientOptions{CA: path, Cert: path, Key: path}, Extras{CA: s, Cert: s, Key: s}, nil)
 		}
 		client, err := open(Secrets{StorePassword: "for-store", KeyPassword: "for-key"})
 		if err != nil || !client.Config("host").Certificates[0].Leaf.Equal(pair.Leaf) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
@@ -37,6 +38,32 @@ func (c *Config) ownClusters() (all []kafkaclient.Cluster) {
 	for _, s := range c.Audit.Sinks {
 		if s.Type == audit.Kafka {
 			all = append(all, *s.Resolve(upstream).Cluster)
+		}
+	}
+	return all
+}
+
+// OwnCertificates returns the distinct TLS settings with which ackproxy's own connections present a client
+// certificate, except the certificate of upstream.tls. more has clusters that are not in the configuration.
+func (c *Config) OwnCertificates(more ...kafkaclient.Cluster) (all []kafkaclient.TLS) {
+	for _, cluster := range slices.Concat(c.ownClusters(), c.routingClusters(), more) {
+		hasCertificate := cluster.TLS != nil && cluster.TLS.Cert != ""
+		if hasCertificate && cluster.TLS.Cert != c.Upstream.TLS.Cert && !slices.Contains(all, *cluster.TLS) {
+			all = append(all, *cluster.TLS)
+		}
+	}
+	return all
+}
+
+// routingClusters returns the additional clusters of the DLQ policies.
+func (c *Config) routingClusters() (all []kafkaclient.Cluster) {
+	for _, p := range c.Policies {
+		if p.Origin() != "dlq" {
+			continue
+		}
+		parsed, _ := dlq.ParseWithUpstream(p.Config, c.Upstream.Client()) // a policy with mistakes has no clusters
+		for _, name := range slices.Sorted(maps.Keys(parsed.Clusters)) {
+			all = append(all, kafkaclient.Cluster(parsed.Clusters[name]))
 		}
 	}
 	return all

@@ -125,6 +125,10 @@ func (r *reader) store(keys ...string) Store {
 	}
 	value := r.get(key)
 	store := Store{Property: key, Line: r.properties[key].line}
+	if info, err := os.Stat(r.path); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+		brokers, _ := r.bootstrap()
+		store.Secrets.Origin = certs.Origin{Path: r.path, Bootstrap: strings.Join(brokers, ",")}
+	}
 	if strings.HasSuffix(key, ".location") && !strings.Contains(value, "-----BEGIN") { // messages repeat a path, so a key is never one
 		store.Path = r.locate(value)
 		return store

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -114,10 +115,27 @@ Exit codes:
 		var watching sync.WaitGroup
 		defer watching.Wait()
 		defer stop()
+		expiry := prometheus.NewRegistry()
+		if err := watchCertificates(ctx, cmd, from, *sourceFile, expiry); err != nil {
+			return err
+		}
 		watching.Go(func() { page.WatchLag(ctx, source, cli.Warn(cmd)) })
-		return cli.ReadFailed(serve(ctx, page, app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere))))
+		return cli.ReadFailed(serve(ctx, page, app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere, expiry))))
 	}
 	return cmd
+}
+
+// watchCertificates logs unusable renewals of the client certificates, and exports their expiry.
+func watchCertificates(ctx context.Context, cmd *cobra.Command, from *cli.From, file string, r prometheus.Registerer) error {
+	source, err := from.SourceCluster(cmd, file)
+	if err != nil {
+		return err
+	}
+	auditCluster, _, _ := from.Cluster(cmd) // without --from, there is none
+
+	certificates := new(config.Config).OwnCertificates(source, auditCluster)
+	warn := func(err error) { cli.Warn(cmd)("kafka_client.tls: " + err.Error()) }
+	return cli.ReadFailed(app.WatchOwnCertificates(ctx, certificates, r, warn))
 }
 
 // openSource returns a client for the cluster that has the share groups. The caller must close it.

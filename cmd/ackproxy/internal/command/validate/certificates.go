@@ -5,6 +5,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/internal/certs"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
@@ -37,6 +38,11 @@ func certificates(c config.Config, file string, brokers []int32) (all []ownCerti
 	if t := &c.Upstream.TLS; t.Enabled {
 		if client, err := t.Client(nil); err == nil {
 			add("upstream.tls", client.Status())
+		}
+	}
+	for _, own := range c.OwnCertificates() {
+		if client, err := kafkaclient.LoadCertificate(own, nil); err == nil {
+			add("kafka_client.tls", client.Status())
 		}
 	}
 	return all, warnings

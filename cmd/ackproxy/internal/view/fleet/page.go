@@ -107,9 +107,11 @@ func (p *Page) SetTarget(t remedy.Target) { p.live.SetTarget(t) }
 func (p *Page) Run(ctx context.Context) error { return p.live.Run(ctx) }
 
 // Handler serves the paths of an admin port. Unless anywhere is set, only users of this machine may read the log.
-func (p *Page) Handler(anywhere bool) http.Handler {
+// more has metrics besides those of the page.
+func (p *Page) Handler(anywhere bool, more ...prometheus.Collector) http.Handler {
 	metrics := prometheus.NewRegistry()
 	metrics.MustRegister(p, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	metrics.MustRegister(more...)
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
