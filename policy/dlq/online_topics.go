@@ -36,8 +36,8 @@ func (k *checker) configs(ctx context.Context, topics ...string) map[string]map[
 func (k *checker) sourceSizes(ctx context.Context, topics []kmsg.MetadataResponseTopic) {
 	var names, large []string
 	for i := range topics {
-		t, prefix := &topics[i], k.config.AllowedPrefix
-		if t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic && (prefix == "" || !strings.HasPrefix(*t.Topic, prefix)) {
+		t := &topics[i]
+		if t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic && !k.config.isDeadLetterTopic(*t.Topic) {
 			names = append(names, *t.Topic)
 		}
 	}

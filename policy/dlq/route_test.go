@@ -196,3 +196,17 @@ func TestLockLeft(t *testing.T) {
 		t.Errorf("%v after the end", d)
 	}
 }
+
+func TestLoopGuardWithoutAPrefix(t *testing.T) {
+	t.Parallel()
+	c := Config{Topic: "{topic}-dlt", Rules: []Rule{{Target: "failed.{group}"}}}
+	deadLetter := (&letter.Letter{Topic: "pay"}).Headers(letter.Spring)
+	for topic, want := range map[string]bool{"pay-dlt": true, "failed.billing": true, "pay": false, "pay-dlt.copy": false} {
+		if got := c.again(&letter.Letter{Topic: topic, Source: &policy.Record{Headers: deadLetter}}); got != want {
+			t.Errorf("a dead letter in %s: got guarded %v, want %v", topic, got, want)
+		}
+		if c.again(&letter.Letter{Topic: topic, Source: &policy.Record{}}) {
+			t.Errorf("an ordinary record in %s: got no dead letter, want one", topic)
+		}
+	}
+}

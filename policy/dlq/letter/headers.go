@@ -66,6 +66,8 @@ const (
 	springTimestampType = "kafka_dlt-original-timestamp-type"
 	springGroup         = "kafka_dlt-original-consumer-group"
 	springMessage       = "kafka_dlt-exception-message"
+	springException     = "kafka_dlt-exception-fqcn"
+	springStackTrace    = "kafka_dlt-exception-stacktrace"
 	springKeyMessage    = "kafka_dlt-key-exception-message" // instead of springMessage if the key could not be deserialized
 )
 
@@ -97,6 +99,7 @@ var written = func() map[string]bool {
 		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
+		springException, springStackTrace,
 		connectTopic, connectPartition, connectOffset, connectMessage,
 	} {
 		names[n] = true
@@ -108,9 +111,9 @@ var written = func() map[string]bool {
 // Spring never replaces kafka_original-offset, so the record's next dead letter would pass for a duplicate. And it would
 // go on counting from retry_topic-attempts.
 var foreign = map[string]bool{
-	springKeyMessage:           true,
-	"kafka_dlt-exception-fqcn": true, "kafka_dlt-exception-cause-fqcn": true, "kafka_dlt-exception-stacktrace": true,
-	"kafka_dlt-key-exception-fqcn": true, "kafka_dlt-key-exception-stacktrace": true,
+	springKeyMessage:                 true,
+	"kafka_dlt-exception-cause-fqcn": true,
+	"kafka_dlt-key-exception-fqcn":   true, "kafka_dlt-key-exception-stacktrace": true,
 
 	retryTopic: true, retryPartition: true, retryOffset: true, retryTimestamp: true, retryTimestampType: true,
 	retryMessage: true, retryKeyMessage: true,
@@ -176,7 +179,14 @@ func (l *Letter) spring(b *builder) {
 	}
 	b.text(springGroup, l.Group)
 	b.known(springMessage, l.Message)
+
+	// A listener that declares these headers skips a record without them.
+	b.text(springException, springExceptionClass)
+	b.text(springStackTrace, springExceptionClass+": "+string(l.Reason)+"\n")
 }
+
+// springExceptionClass stands in for the application's exception, which a proxy never sees. Every listener can load it.
+const springExceptionClass = "org.apache.kafka.common.KafkaException"
 
 func (l *Letter) connect(b *builder) {
 	b.text(connectTopic, l.Topic)

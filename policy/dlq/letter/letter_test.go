@@ -74,6 +74,8 @@ kafka_dlt-original-timestamp "\x00\x00\x01\x8b\xcf\xe5h{"
 kafka_dlt-original-timestamp-type "CreateTime"
 kafka_dlt-original-consumer-group "orders/eu"
 kafka_dlt-exception-message "Offset rejected by client."
+kafka_dlt-exception-fqcn "org.apache.kafka.common.KafkaException"
+kafka_dlt-exception-stacktrace "org.apache.kafka.common.KafkaException: client_reject\n"
 `,
 	Connect: `__connect.errors.topic "orders"
 __connect.errors.partition "3"
