@@ -130,7 +130,7 @@ func TestOneSetOfCredentials(t *testing.T) {
 	if out := f.command("report"+from, 0, name); strings.Contains(out, "set the brokers and the credentials") {
 		t.Errorf("want report to reach the brokers:\n%s", out)
 	}
-	f.command("dlq redrive --topic "+f.dlq+flag, 0, " 1 redriven")
+	f.command("dlq redrive --topic "+f.dlq+flag, 0, " 1 replayed")
 	f.read(f.topic, 2)
 	if log := f.proxy.Logs(1000); strings.Contains(log, "${x}") || strings.Contains(log, "for-trust") || strings.Contains(log, "assumed") {
 		t.Errorf("want neither a secret nor an assumed limit in the log:\n%s", log)

@@ -45,7 +45,7 @@ func lateRejects(f *dlqFixture) {
 		f.rejectLate(member, n+1)
 	}
 	testkit.Within(f.T, time.Minute, "three dead letters", func() bool { return f.metric("letters_total") >= 3 })
-	f.redrive("", 0, " 1 redriven", " duplicates")
+	f.redrive("", 0, " 1 replayed", " duplicates")
 	f.read(f.topic, 2)
 }
 
@@ -59,7 +59,7 @@ func acceptedAfterLateReject(f *dlqFixture) {
 		all, _ := deadletter.Read(f.ctx, f.cluster.Bootstrap(), redriveHistory) // it may not exist yet
 		return f.metric("letters_total") > 0 && slices.ContainsFunc(all, func(r *kgo.Record) bool { return bytes.HasSuffix(r.Key, []byte(member.Group)) })
 	})
-	f.redrive("", 0, " 0 redriven", "accepted the record later")
+	f.redrive("", 0, " 0 replayed", "accepted the record later")
 	f.read(f.topic, 1)
 }
 
@@ -85,9 +85,9 @@ func otherPositions(f *dlqFixture) {
 	f.produce(kgo.KeyStringRecord("a", "1"), kgo.KeyStringRecord("b", "2"), kgo.KeyStringRecord("c", "3"))
 	f.settle(f.join("g"), 3, policy.Reject)
 	id, _ := deadletter.Header(f.read(f.dlq, 3)[0], "ackproxy.dlq.id")
-	f.redrive("--filter id="+id, 0, " 1 redriven")
-	f.command("dlq inspect --letters --filter key=a -c "+f.config+" --topic "+f.dlq, 0, "returned to "+f.topic)
-	f.redrive("", 0, " 2 redriven")
+	f.redrive("--filter id="+id, 0, " 1 replayed")
+	f.command("dlq inspect --letters --filter key=a -c "+f.config+" --topic "+f.dlq, 0, "replayed to "+f.topic)
+	f.redrive("", 0, " 2 replayed")
 	group := "ackproxy-redrive." + f.dlq
 	_, err := f.cluster.Admin().LeaveGroup(f.ctx, kadm.LeaveGroup(group).InstanceIDs(group)) // instead of waiting for its time-out
 	f.must(err)
@@ -95,11 +95,11 @@ func otherPositions(f *dlqFixture) {
 		_, err := f.cluster.Admin().DeleteGroup(f.ctx, group)
 		return err == nil
 	})
-	f.redrive("", 0, "3 records read, 0 redriven")
+	f.redrive("", 0, "3 records read, 0 replayed")
 	f.redrive("--group "+f.topic+"-g", 1, "group of an application")
 	f.redrive("--group "+f.join("idle").Group, 1, "group of an application")
-	f.redrive("--group afresh", 0, " 3 redriven")
-	f.redrive("--afresh afresh", 0, " 0 redriven")
+	f.redrive("--group afresh", 0, " 3 replayed")
+	f.redrive("--afresh afresh", 0, " 0 replayed")
 	f.read(f.topic, 9)
 }
 
@@ -109,11 +109,11 @@ func compactedTarget(f *dlqFixture) {
 	f.settle(f.join("g"), 3, policy.Reject)
 	f.produce(kgo.KeyStringRecord("changed", "2"), &kgo.Record{Key: []byte("deleted")})
 	f.read(f.dlq, 3)
-	f.redrive("", 1, " 1 redriven", "2 skipped: their topic is compacted")
+	f.redrive("", 1, " 1 replayed", "2 skipped: their topic is compacted")
 	if last := f.read(f.topic, 6)[5]; string(last.Key) != "same" {
 		f.Errorf("%q was returned", last.Key)
 	}
-	f.redrive("--overwrite", 0, " 2 redriven")
+	f.redrive("--overwrite", 0, " 2 replayed")
 }
 
 // hopsOfBrokerLetters lets the broker write the dead letters of a record that is always rejected.
@@ -123,7 +123,7 @@ func hopsOfBrokerLetters(f *dlqFixture) {
 	f.produce(kgo.StringRecord("v"))
 	direct := deadletter.Consumer{Bootstrap: f.cluster.Bootstrap(), Topic: f.topic,
 		Group: group(f.T, f.cluster, "g", map[string]string{queueTopic: f.dlq, queueCopies: "true"})}
-	for status, text := range []string{" 1 redriven", "1 skipped: more hops"} {
+	for status, text := range []string{" 1 replayed", "1 skipped: more hops"} {
 		_, err := direct.Settle(f.ctx, 1)
 		f.must(err)
 		f.read(f.dlq, status+1)

@@ -333,7 +333,7 @@ func TestRedriveAgain(t *testing.T) {
 		}
 		for _, want := range []int{each, 0} {
 			r, log := redrive(t, c, "dlq."+name)
-			if err := r.Wait(ctx); err != nil || !strings.Contains(kafka.Tail(log, 5), fmt.Sprintf("%d redriven", want)) {
+			if err := r.Wait(ctx); err != nil || !strings.Contains(kafka.Tail(log, 5), fmt.Sprintf("%d replayed", want)) {
 				t.Fatalf("round %d, %d to bring back: %v\n%s", round, want, err, kafka.Tail(log, 5))
 			}
 		}

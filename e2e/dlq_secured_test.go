@@ -55,16 +55,16 @@ func TestDeadLettersOnStrictBroker(t *testing.T) {
 		"created": func(f *dlqFixture) {
 			f.startWithOAuth(guide, "max.message.bytes=10000000", "segment.bytes=100000000")
 			f.keeps(randomRecord(3_000_000), 1)
-			if out := f.redrive("", 0, " 1 redriven"); strings.Contains(out, "warning") {
+			if out := f.redrive("", 0, " 1 replayed"); strings.Contains(out, "warning") {
 				f.Error(out)
 			}
-			f.redrive("--filter offset=0", 0, " 0 redriven")
+			f.redrive("--filter offset=0", 0, " 0 replayed")
 		},
 		"no-history": func(f *dlqFixture) {
 			f.startWithOAuth("token_file: " + f.file(unsignedToken("earlier")+"\n"))
 			f.keeps(randomRecord(10), 1)
-			f.redrive("", 0, " 1 redriven", "Write and Create on the topic "+redriveHistory, "Describe on groups")
-			f.redrive("", 0, " 0 redriven")
+			f.redrive("", 0, " 1 replayed", "Write and Create on the topic "+redriveHistory, "Describe on groups")
+			f.redrive("", 0, " 0 replayed")
 		},
 	})
 }

@@ -93,7 +93,7 @@ func (f *dlqFixture) putLetters(group string, n int) {
 
 func redriveWithoutCoordinator(f *dlqFixture) {
 	f.putLetters("billing", 3)
-	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, " 3 redriven")
+	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, " 3 replayed")
 }
 
 // The member asks for 20 records at a time. A lock holds more, but not all. The test counts them, and times nothing.
@@ -101,7 +101,7 @@ func redriveToSlowMember(f *dlqFixture) {
 	const records, maxPoll = 300, 20
 	name := group(f.T, f.cluster, "g", map[string]string{"share.isolation.level": "read_committed"})
 	f.putLetters(name, records)
-	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, " 300 redriven")
+	f.command("dlq redrive --bootstrap "+f.cluster.Bootstrap()+" --topic "+f.dlq, 0, " 300 replayed")
 	member := start(f.T, client.Spec{Kind: client.Java, Bootstrap: f.cluster.Bootstrap(), Topic: f.topic, Group: name, ID: "slow", Mode: client.ExplicitSync,
 		MaxPoll: maxPoll, Work: time.Millisecond, Count: records, Log: filepath.Join(dir(f.T), "slow.log")})
 	f.must(member.Wait(f.ctx))
@@ -196,7 +196,7 @@ func suggestedCommands(f *dlqFixture) {
 		f.eventually(suggestedLine.FindStringSubmatch(out)[1], f.dlq+"/0/0\t"+f.topic+"/0/0")
 	}
 	out := f.eventually("ackproxy dlq inspect --topic "+f.dlq+" -c "+reader, letter.MessageRejected)
-	f.eventually(suggestedLine.FindStringSubmatch(out)[1], " 1 would be redriven")
+	f.eventually(suggestedLine.FindStringSubmatch(out)[1], " 1 would be replayed")
 	f.eventually("ackproxy tail --type reject --since 1h --until 1ms"+from, "dead letter")
 }
 

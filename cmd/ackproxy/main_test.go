@@ -93,7 +93,7 @@ func TestExitStatuses(t *testing.T) {
 		{"dlq inspect --bootstrap localhost:1 -c x.yaml", 2, "", "cannot be used together"},
 		{"dlq inspect --bootstrap localhost:1 --filter colour=red", 2, "", `there is no key "colour"`},
 		{"dlq redrive --bootstrap localhost:1", 2, "", "--topic is missing"},
-		{"dlq redrive --bootstrap localhost:1 --topic a --to a", 2, "", "redriven to itself"},
+		{"dlq redrive --bootstrap localhost:1 --topic a --to a", 2, "", "replayed to itself"},
 		{"dlq redrive --bootstrap localhost:1 --topic a --rate -1", 2, "", "must not be negative"},
 		{"audit -h", 0, "verify", ""},
 	} {

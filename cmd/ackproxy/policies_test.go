@@ -222,7 +222,7 @@ func TestDeadLettersPage(t *testing.T) {
 		t.Errorf("%v: %s%s", err, r.Out, r.Err)
 	}
 	r = clitest.InProcess(t, "dlq", "redrive", "-c", file, "--topic", "dlq.orders", "--dry-run")
-	if r.Status != 0 || r.Out != "dlq.orders: 1 records read, 1 would be redriven (1 to orders)\n" {
+	if r.Status != 0 || r.Out != "dlq.orders: 1 records read, 1 would be replayed (1 to orders)\n" {
 		t.Errorf("status %d: %s%s", r.Status, r.Out, r.Err)
 	}
 }

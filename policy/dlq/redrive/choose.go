@@ -3,6 +3,7 @@ package redrive
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -20,6 +21,7 @@ type selection struct {
 	skipped  []skip
 	keys     map[indexKey]bool
 	versions map[uint64]int64 // see keyVersions.superseded
+	handled  int              // how many of the records that were read it covers; Options.Limit leaves out the rest
 }
 
 // skip is a dead letter that is reported by its id.
@@ -28,8 +30,8 @@ type skip struct {
 	why error
 }
 
-// choose selects the records to produce, out of those that were read.
-func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error) {
+// newSelection returns an empty selection, after it has read the newest values of compacted targets.
+func (r *run) newSelection(ctx context.Context) (*selection, error) {
 	for _, t := range r.targets {
 		if t != nil && t.keys != nil {
 			if err := t.keys.update(ctx, r.client, r.Scanning); err != nil {
@@ -38,9 +40,29 @@ func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error
 		}
 	}
 	sel := &selection{counts: Result{To: map[string]int{}}, keys: map[indexKey]bool{}, versions: map[uint64]int64{}}
+	return sel, nil
+}
+
+// choose selects the records to produce, out of the records that were read from the dead-letter topic.
+func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error) {
+	sel, err := r.newSelection(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, rec := range read {
+		if r.reachesLimit(len(sel.records)) {
+			break
+		}
+		sel.handled++
+
+		l := r.catalog.read(rec, r.To)
+		if r.isReference(l) && !r.fallbacks[l.sourceRecord()] { // replayFromSource has counted it
+			continue
+		}
+
 		sel.counts.Read++
-		switch l := r.catalog.read(rec, r.To); {
+		switch {
 		case l == nil:
 			sel.counts.Skipped.NoLetter++
 		case l.Version > letter.Version:
@@ -54,33 +76,64 @@ func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error
 	return sel, nil
 }
 
+// reachesLimit reports whether Options.Limit allows no more records after the pending records.
+func (r *run) reachesLimit(pending int) bool {
+	return r.Limit > 0 && r.result.Redriven+int64(pending) >= int64(r.Limit)
+}
+
+// needsReplay reports whether neither an Accept nor a discard has cancelled a dead letter.
+func (r *run) needsReplay(l *deadLetter) bool {
+	return !l.accepted && (!l.discarded || slices.Contains(r.Include, IncludeDiscarded))
+}
+
+// holdOffset keeps the committed offset at a dead letter whose fuller duplicate is still to come. The limit may end
+// the run before that duplicate, and the filter may select the record only by this dead letter.
+func (r *run) holdOffset(rec *kgo.Record) {
+	_, held := r.heldOffsets[rec.Partition]
+	if !held && r.Limit > 0 && r.history.writable {
+		r.heldOffsets[rec.Partition] = rec.Offset
+	}
+}
+
 // judge counts a dead letter, and selects it if it is the one that returns its record. That is the fullest one, even if
 // the filter has selected the record by another.
 func (r *run) judge(ctx context.Context, sel *selection, l *deadLetter) error {
 	key, s, _ := r.index.find(&l.source)
 	due := s.flags&(selected|returned) == selected && !sel.keys[key] && l.rank >= s.rank
-	switch counts, t := &sel.counts, r.targets[l.source.Target]; {
-	case !due && !r.Filter.Match(&l.Info, r.now):
+	switch counts := &sel.counts; {
+	case !due && !r.Filter.selects(l, r.now):
 		counts.Filtered++
 	case !due && l.accepted:
 		counts.Accepted++
+	case !due && !r.needsReplay(l):
+		counts.Discarded++
 	case !due:
 		counts.Duplicates++
+		if s.flags&returned == 0 && !sel.keys[key] {
+			r.holdOffset(l.record)
+		}
 	case l.rank == 0:
-		counts.Skipped.NoPayload++
-	case r.tooManyHops(l):
-		counts.Skipped.Hops++
-	case t == nil:
-		counts.Skipped.NoTopic++
+		counts.skipWithoutPayload(l.Topic, 1)
 	default:
-		return r.selectRecord(ctx, sel, t, l, key)
+		return r.selectRecord(ctx, sel, l, key)
 	}
 	return nil
 }
 
-// selectRecord selects the record of a dead letter, unless its target would refuse it or has a newer value.
-func (r *run) selectRecord(ctx context.Context, sel *selection, t *target, l *deadLetter, key indexKey) error {
+// selectRecord selects the record of a dead letter, unless it has too many hops, or its target is missing, would refuse
+// it or has a newer value.
+func (r *run) selectRecord(ctx context.Context, sel *selection, l *deadLetter, key indexKey) error {
 	counts := &sel.counts
+	t := r.targets[l.source.Target]
+	switch {
+	case r.tooManyHops(l):
+		counts.Skipped.Hops++
+		return nil
+	case t == nil:
+		counts.Skipped.NoTopic++
+		return nil
+	}
+
 	record := r.again(t, l)
 	codec, refusal := r.admit(ctx, t, l, record)
 	switch {

@@ -83,7 +83,7 @@ func encodeRecord(r *kgo.Record) []byte {
 }
 
 // produceRecords produces the records of a selection in their order. Each compressed one is produced by itself.
-func (r *run) produceRecords(ctx context.Context, s *kgo.GroupTransactSession, sel *selection) error {
+func (r *run) produceRecords(ctx context.Context, client *kgo.Client, sel *selection) error {
 	defer r.compressor.codec.Store(int32(kgo.CodecNone))
 	for first := 0; first < len(sel.records); {
 		codec := sel.codecs[first]
@@ -93,7 +93,7 @@ func (r *run) produceRecords(ctx context.Context, s *kgo.GroupTransactSession, s
 		}
 		r.compressor.codec.Store(int32(codec))
 		for _, round := range rounds(sel.records[first:end], r.BatchRecords, r.batchBytes) {
-			if err := s.ProduceSync(ctx, round...).FirstErr(); err != nil {
+			if err := client.ProduceSync(ctx, round...).FirstErr(); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
@@ -21,11 +22,12 @@ type Filter struct {
 
 // term is one condition, key=value.
 type term struct {
-	text   string
-	key    string
-	values []string // a dead letter must match one of them
-	match  func(info *letter.Info, now time.Time) bool
-	older  bool // a dead letter that does not match now will match later
+	text    string
+	key     string
+	values  []string // a dead letter must match one of them
+	match   matcher
+	negated bool // written with !=
+	older   bool // a dead letter that does not match now will match later
 }
 
 // texts has the keys whose values are patterns.
@@ -45,7 +47,7 @@ var numbers = map[string]func(*letter.Info) int64{
 
 // Keys returns the keys that a filter can use.
 func Keys() []string {
-	keys := []string{"older", "newer", "template"}
+	keys := []string{"older", "newer", "template", headerPrefix + "NAME"}
 	for k := range texts {
 		keys = append(keys, k)
 	}
@@ -60,6 +62,7 @@ func Keys() []string {
 // with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern.
 // older and newer take a duration such as 90m or 36h, counted from
 // when the record was dead-lettered. key.in=a,b takes several values, as a line of CSV, of which one must match.
+// header.NAME matches the value of any header with that name. key!=value selects what key=value does not select.
 // Conditions that no dead letter can meet are a mistake. All mistakes are joined.
 func ParseFilter(all []string) (Filter, error) {
 	var f Filter
@@ -78,15 +81,22 @@ func ParseFilter(all []string) (Filter, error) {
 }
 
 // matcher reports whether a dead letter meets a condition.
-type matcher = func(*letter.Info, time.Time) bool
+type matcher = func(*deadLetter, time.Time) bool
+
+// headerPrefix begins the key of a condition on a header.
+const headerPrefix = "header."
 
 func parseTerm(text string) (term, error) {
 	key, value, ok := strings.Cut(text, "=")
 	if !ok {
 		return term{}, errors.New("not of the form key=value")
 	}
+	key, negated := strings.CutSuffix(key, "!")
 	key, isList := strings.CutSuffix(key, ".in")
-	t := term{text: text, key: key, values: []string{value}, older: key == "older"}
+	t := term{text: text, key: key, values: []string{value}, older: key == "older", negated: negated}
+	if negated && (key == "older" || key == "newer") {
+		return t, errors.New("an age cannot be negated (older= and newer= are opposites)")
+	}
 	if isList {
 		if key == "older" || key == "newer" {
 			return t, fmt.Errorf("%s takes one duration (write %[1]s=12h)", key)
@@ -108,28 +118,61 @@ func parseTerm(text string) (term, error) {
 		}
 		alternatives = append(alternatives, match)
 	}
-	t.match = func(i *letter.Info, now time.Time) bool {
-		return slices.ContainsFunc(alternatives, func(match matcher) bool { return match(i, now) })
+	needsPayload := t.needsPayload()
+	t.match = func(l *deadLetter, now time.Time) bool {
+		if negated && needsPayload && l.lacksField(key) { // an unknown key or header may be the excluded one
+			return false
+		}
+		return negated != slices.ContainsFunc(alternatives, func(match matcher) bool { return match(l, now) })
 	}
 	return t, nil
 }
 
+// needsPayload reports whether the term is about the record's key or one of the record's own headers.
+func (t term) needsPayload() bool {
+	name, isHeader := strings.CutPrefix(t.key, headerPrefix)
+	return t.key == "key" || (isHeader && len(letter.Original([]policy.RecordHeader{{Key: name}})) == 1)
+}
+
+// lacksField reports whether the dead letter has no copy of the record's key, or of the record's own headers.
+func (l *deadLetter) lacksField(filterKey string) bool {
+	return l.rank == 0 || (filterKey != "key" && l.rank == 1 && l.isFromBroker())
+}
+
+// splitByPayload separates the terms that can be checked only when the record has been read from its source topic.
+func (f Filter) splitByPayload() (onReference, onPayload Filter) {
+	for _, t := range f.terms {
+		if t.needsPayload() {
+			onPayload.terms = append(onPayload.terms, t)
+		} else {
+			onReference.terms = append(onReference.terms, t)
+		}
+	}
+	return onReference, onPayload
+}
+
 func parseValue(key, value string) (matcher, error) {
+	if name, isHeader := strings.CutPrefix(key, headerPrefix); isHeader && name != "" {
+		matchesHeader := func(h policy.RecordHeader) bool {
+			return h.Key == name && (value == string(h.Value) || like(value, string(h.Value)))
+		}
+		return func(l *deadLetter, _ time.Time) bool { return slices.ContainsFunc(l.headers, matchesHeader) }, nil
+	}
 	if key == "template" {
-		return func(i *letter.Info, _ time.Time) bool { return template(i.Message) == value }, nil
+		return func(l *deadLetter, _ time.Time) bool { return template(l.Message) == value }, nil
 	}
 	if of := texts[key]; of != nil {
 		if _, err := path.Match(value, ""); err != nil && key != "key" { // keys often have brackets and backslashes
 			return nil, fmt.Errorf("%q is not a pattern", value)
 		}
-		return func(i *letter.Info, _ time.Time) bool { return value == of(i) || like(value, of(i)) }, nil
+		return func(l *deadLetter, _ time.Time) bool { return value == of(&l.Info) || like(value, of(&l.Info)) }, nil
 	}
 	if of := numbers[key]; of != nil {
 		n, err := strconv.ParseInt(value, 10, 64)
 		if err != nil {
 			return nil, fmt.Errorf("%q is not a number", value)
 		}
-		return func(i *letter.Info, _ time.Time) bool { return of(i) == n }, nil
+		return func(l *deadLetter, _ time.Time) bool { return of(&l.Info) == n }, nil
 	}
 	if key != "older" && key != "newer" {
 		return nil, fmt.Errorf("there is no key %q (write one of %s)", key, strings.Join(Keys(), ", "))
@@ -138,8 +181,8 @@ func parseValue(key, value string) (matcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(i *letter.Info, now time.Time) bool {
-		return !i.Time.IsZero() && (now.Sub(i.Time) >= d) == (key == "older")
+	return func(l *deadLetter, now time.Time) bool {
+		return !l.Time.IsZero() && (now.Sub(l.Time) >= d) == (key == "older")
 	}, nil
 }
 
@@ -151,10 +194,14 @@ func like(pattern, text string) bool {
 	return err == nil && ok
 }
 
-// Match reports whether the filter selects a dead letter.
+// Match reports whether the filter selects a dead letter. Conditions on headers see no header, because info has none.
 func (f Filter) Match(info *letter.Info, now time.Time) bool {
+	return f.selects(&deadLetter{Info: *info, rank: rankComplete}, now)
+}
+
+func (f Filter) selects(l *deadLetter, now time.Time) bool {
 	for _, t := range f.terms {
-		if !t.match(info, now) {
+		if !t.match(l, now) {
 			return false
 		}
 	}
@@ -163,11 +210,15 @@ func (f Filter) Match(info *letter.Info, now time.Time) bool {
 
 // Young reports whether the only reason for not selecting a dead letter is that it is not old enough yet.
 func (f Filter) Young(info *letter.Info, now time.Time) (young bool) {
+	return f.selectsLater(&deadLetter{Info: *info, rank: rankComplete}, now)
+}
+
+func (f Filter) selectsLater(l *deadLetter, now time.Time) (young bool) {
 	for _, t := range f.terms {
-		if t.match(info, now) {
+		if t.match(l, now) {
 			continue
 		}
-		if !t.older || info.Time.IsZero() {
+		if !t.older || l.Time.IsZero() {
 			return false
 		}
 		young = true

@@ -50,6 +50,7 @@ type Row struct {
 	Accepted   int    `json:"accepted"`    // dead letters whose group accepted the record afterwards
 	// AcceptedLate counts those whose record a member has finished, and accepted after its lock.
 	AcceptedLate int `json:"accepted_late"`
+	Discarded    int `json:"discarded"` // dead letters that need no replay, because of Discard
 
 	// Template is the message of the dead letters, with <*> for each number and id. The filter template= selects by it.
 	Template string `json:"template"`
@@ -87,6 +88,7 @@ type Letter struct {
 	Accepted   bool   `json:"accepted"`    // its group accepted the record afterwards
 	// AcceptedLate says that a member has finished the record, and accepted it after its lock.
 	AcceptedLate bool `json:"accepted_late"`
+	Discarded    bool `json:"discarded"` // it needs no replay, because of Discard
 }
 
 // Summary counts dead letters.
@@ -133,6 +135,9 @@ func (s *Summary) Add(r Letter, is bool) {
 	t.Letters++
 	if r.Accepted {
 		t.Accepted++
+	}
+	if r.Discarded {
+		t.Discarded++
 	}
 	if r.AcceptedLate {
 		t.AcceptedLate++

@@ -71,17 +71,7 @@ func (r *run) adoptLegacyPositions(ctx context.Context, positions positions) err
 		s.start = max(s.start, r.legacy[legacyKey{r.Group, at.partition}])
 		s.next = s.start
 	}
-	if len(unsaved) == 0 || r.DryRun || !r.history.writable {
-		return nil
-	}
-	if err := r.client.BeginTransaction(); err != nil {
-		return err
-	}
-	err := r.client.ProduceSync(ctx, unsaved...).FirstErr()
-	if err = errors.Join(err, r.client.EndTransaction(context.WithoutCancel(ctx), kgo.TransactionEndTry(err == nil))); err != nil {
-		return fmt.Errorf("save the offsets in %s: %w", history.Topic, err)
-	}
-	return nil
+	return r.saveEntries(ctx, unsaved)
 }
 
 // markLegacyReturns looks at the dead letters before legacy positions. The run's own group had the same flags, so it
@@ -111,7 +101,7 @@ func (r *run) markLegacyReturns(ctx context.Context) error {
 		}
 		switch _, s, _ := r.index.find(&l.source); {
 		case s.flags&(selected|returned) != selected:
-		case rec.Offset < r.legacy[legacyKey{r.Group, rec.Partition}] && r.Filter.Match(&l.Info, r.now) && !r.tooManyHops(l):
+		case rec.Offset < r.legacy[legacyKey{r.Group, rec.Partition}] && r.Filter.selects(l, r.now) && !r.tooManyHops(l):
 			r.index.mark(&l.source, returned)
 		case r.scope == "" && l.ID != "" && r.targets[l.source.Target] != nil: // only these copies have a header that names the record
 			r.catalog.names[l.TopicID.String()] = l.Topic

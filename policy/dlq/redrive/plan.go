@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,14 +18,8 @@ import (
 
 // plan finds out which source records the dead letters stand for, and which of them were returned. It reads the
 // history twice, so that memory depends on the dead letters to read, and not on all that were ever returned.
-func (r *run) plan(ctx context.Context, positions positions) (err error) {
-	if r.catalog, err = newCatalog(ctx, r.client); err != nil {
-		return err
-	}
-	if err := r.openHistory(ctx); err != nil {
-		return err
-	}
-	if err := r.history.catchUp(ctx, !r.DryRun, func(e *history.Entry) { r.catalog.add(e); r.addLegacyPosition(e) }); err != nil {
+func (r *run) plan(ctx context.Context, positions positions) error {
+	if err := r.loadCatalog(ctx); err != nil {
 		return err
 	}
 	if err := r.adoptLegacyPositions(ctx, positions); err != nil {
@@ -43,8 +38,25 @@ func (r *run) plan(ctx context.Context, positions positions) (err error) {
 	return r.watchKeys(ctx, positions)
 }
 
+// loadCatalog reads the topics, and what the history says about single dead letters. It does so once in a run.
+func (r *run) loadCatalog(ctx context.Context) (err error) {
+	if r.catalog != nil {
+		return nil
+	}
+	if r.catalog, err = newCatalog(ctx, r.client); err != nil {
+		return err
+	}
+	if err := r.openHistory(ctx); err != nil {
+		return err
+	}
+	return r.history.catchUp(ctx, !r.DryRun, func(e *history.Entry) {
+		r.catalog.add(e)
+		r.addLegacyPosition(e)
+	})
+}
+
 func (r *run) openHistory(ctx context.Context) error {
-	createFor := r.Topic
+	createFor := cmp.Or(r.Topic, r.Reread)
 	if r.DryRun {
 		createFor = ""
 	}
@@ -55,9 +67,19 @@ func (r *run) openHistory(ctx context.Context) error {
 	if h.readable && !h.writable {
 		denied = kerr.TopicAuthorizationFailed
 	}
+	if denied != nil && r.Reread != "" {
+		if r.DryRun && h.readable {
+			r.warn("without --dry-run, the command needs Write on the topic " + history.Topic)
+			return nil
+		}
+		return historyRequiredError("--reread", denied)
+	}
 	if r.historyDenied = denied != nil; r.historyDenied {
-		r.warn(fmt.Sprintf("only the committed offsets record what was replayed, so a run with other flags, or after these offsets have expired, "+
+		r.warn(fmt.Sprintf("only the committed offsets record what was replayed, so a run with another filter or other flags, or after these offsets have expired, "+
 			"replays records again: allow Read, Write and Create on the topic %s (%v)", history.Topic, denied))
+		if !h.readable {
+			r.warn("discarded dead letters are replayed too, because the history cannot be read")
+		}
 		return nil
 	}
 	configs, _ := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, history.Topic) // only for the warning
@@ -75,7 +97,7 @@ func (r *run) indexLetters(ctx context.Context, positions positions) error {
 		if l == nil || l.Version > letter.Version {
 			return nil
 		}
-		if r.Filter.Young(&l.Info, r.now) {
+		if r.Filter.selectsLater(l, r.now) {
 			ahead.stop(rec)
 			positions.stop(rec)
 			return nil
@@ -85,10 +107,10 @@ func (r *run) indexLetters(ctx context.Context, positions positions) error {
 		if r.scope != "" && l.Group == r.scope { // the brokers may not list that group
 			return r.scopeIsTaken()
 		}
-		if group := r.bystanders.bit(l); !l.accepted {
+		if group := r.bystanders.bit(l); r.needsReplay(l) {
 			s.groups |= group
 		}
-		if !l.accepted && r.Filter.Match(&l.Info, r.now) {
+		if r.needsReplay(l) && r.Filter.selects(l, r.now) {
 			s.flags |= selected
 		}
 		if s.flags&selected != 0 || l.rank > 0 {

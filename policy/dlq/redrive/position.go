@@ -119,6 +119,25 @@ func (p positions) take(r *kgo.Record) bool {
 	return s.start <= r.Offset && r.Offset < s.end && !r.Attrs.IsControl()
 }
 
+// endWith leaves out the records that have arrived since an earlier reading of the same topic.
+func (p positions) endWith(earlier positions) {
+	for at, s := range p {
+		if earlier[at] == nil {
+			s.end = s.start
+		} else {
+			s.end = min(s.end, earlier[at].end)
+		}
+	}
+}
+
+// putBack undoes take for records that the run does not handle.
+func (p positions) putBack(records []*kgo.Record) {
+	for _, r := range records {
+		s := p[place{r.Topic, r.Partition}]
+		s.next = min(s.next, r.Offset)
+	}
+}
+
 // stop ends the reading of a partition before a record, for this run.
 func (p positions) stop(r *kgo.Record) {
 	if s := p[place{r.Topic, r.Partition}]; s != nil && s.next <= r.Offset && r.Offset < s.end {
@@ -137,7 +156,7 @@ func (p positions) younger() (n int64) {
 
 // bound changes a transaction so that it commits only the positions of records that were taken. The client would commit
 // everything that it has polled, including records after the end. Without a history, it commits legacy positions.
-func (p positions) bound(q *kmsg.TxnOffsetCommitRequest, withHistory bool) {
+func (p positions) bound(q *kmsg.TxnOffsetCommitRequest, withHistory bool, heldOffsets map[int32]int64) {
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		t.Partitions = slices.DeleteFunc(t.Partitions, func(c kmsg.TxnOffsetCommitRequestTopicPartition) bool {
@@ -146,6 +165,9 @@ func (p positions) bound(q *kmsg.TxnOffsetCommitRequest, withHistory bool) {
 		for j := range t.Partitions {
 			c := &t.Partitions[j]
 			c.Offset = min(c.Offset, p[place{t.Topic, c.Partition}].next)
+			if held, ok := heldOffsets[c.Partition]; ok {
+				c.Offset = min(c.Offset, held)
+			}
 			if withHistory {
 				c.Metadata = new(positionPrefix + strconv.Itoa(positionVersion))
 			}

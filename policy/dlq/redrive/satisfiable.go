@@ -56,6 +56,15 @@ func (t term) excludes(other term) bool {
 	if t.key != other.key || t.key == "older" || t.key == "newer" {
 		return false
 	}
+	if t.negated {
+		return false
+	}
+	if other.negated {
+		return !slices.ContainsFunc(t.values, func(value string) bool { return !slices.Contains(other.values, value) })
+	}
+	if strings.HasPrefix(t.key, headerPrefix) { // a record can have several headers with one name
+		return false
+	}
 	for _, a := range t.values {
 		if slices.ContainsFunc(other.values, func(b string) bool { return mayOverlap(t.key, a, b) }) {
 			return false

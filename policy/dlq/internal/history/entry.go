@@ -36,6 +36,10 @@ const (
 	Copies Kind = "copies"
 	// Position: runs of Group that kept no history have read this partition of a dead-letter topic up to Value.
 	Position Kind = "position"
+	// Discarded: an operator has decided that Group needs no replay of the record. Value is the time.
+	Discarded Kind = "discarded"
+	// Expired: a redrive has reported that retention deleted Value records from Offset on before their replay.
+	Expired Kind = "expired"
 )
 
 // Entry is one record of the topic. Times are milliseconds since 1970.

@@ -2,6 +2,7 @@
 package dlq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+	"github.com/ackproxy/ackproxy/internal/kafka/dlqname"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/settings"
@@ -33,15 +35,15 @@ import (
 func New() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dlq",
-		Short: "Inspect dead letters and return them to their topics",
-		Long: `Inspect dead letters, in their topics and in the local spool, and return them to the topics they
-came from.` + clusterHelp,
+		Short: "Inspect, show, discard and replay dead letters",
+		Long: `Count and view dead letters, in their topics and in the local spool. Discard them, or replay them
+to their source topics. Lost records that have no dead letter can be replayed too.` + clusterHelp,
 		Example: `  ackproxy dlq inspect -c ackproxy.yaml
   ackproxy dlq redrive -c ackproxy.yaml --topic dlq.orders --dry-run`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newInspectCmd(), newRedriveCmd(), newRefusedCmd())
+	cmd.AddCommand(newInspectCmd(), newShowCmd(), newDiscardCmd(), newRedriveCmd(), newRefusedCmd())
 	return cmd
 }
 
@@ -72,8 +74,9 @@ func (f *dlqFlags) add(cmd *cobra.Command) {
 // dlqPlace is the result of the flags.
 type dlqPlace struct {
 	opts   []kgo.Opt
-	prefix string // prefix of dead-letter topics
-	spool  string // spool directory of the policy; empty if it has none
+	names  dlqname.Scheme       // of the dead-letter topics
+	source *kafkaclient.Cluster // the cluster of the records, if that may be another cluster
+	spool  string               // spool directory of the policy; empty if it has none
 }
 
 func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
@@ -85,7 +88,7 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 		if err != nil {
 			return dlqPlace{}, cli.Misused("--%w", err)
 		}
-		return dlqPlace{opts: opts, prefix: defaultPrefix}, nil
+		return dlqPlace{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 	}
 	c, err := f.load(cmd)
 	if err != nil {
@@ -111,12 +114,19 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 			return dlqPlace{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
 		}
 	}
+	source := separateSource(c, &parsed, cluster)
 	cluster = dlq.Cluster(cli.Redirect(cmd, c, kafkaclient.Cluster(cluster), ""))
 	opts, err := cluster.Options()
 	if err != nil {
 		return dlqPlace{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.Below(key, err)))
 	}
-	at := dlqPlace{opts: opts, prefix: parsed.AllowedPrefix}
+	at := dlqPlace{opts: opts, source: source}
+	at.names = dlqname.Scheme{Prefix: parsed.AllowedPrefix, Templates: []string{parsed.Topic}}
+	for _, rule := range parsed.Rules {
+		if rule.Target != "" {
+			at.names.Templates = append(at.names.Templates, rule.Target)
+		}
+	}
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
 		at.spool = dlq.SpoolDir(c.State.Dir, p.Name)
 	}
@@ -139,13 +149,28 @@ func (f *dlqFlags) readersPlace(cmd *cobra.Command) (dlqPlace, error) {
 	if err != nil {
 		return dlqPlace{}, cli.Misused("the cluster of the dead letters: %s", term.Visible(err.Error()))
 	}
-	return dlqPlace{opts: opts, prefix: defaultPrefix}, nil
+	return dlqPlace{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 }
 
 // suggestion returns a dlq command for the same cluster as that of cmd.
 func suggestion(cmd *cobra.Command, name string, args ...string) string {
 	cluster := cli.ConnectionFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
 	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)
+}
+
+func addFilterFlag(cmd *cobra.Command, terms *[]string) {
+	cmd.Flags().StringArrayVar(terms, "filter", nil, "choose dead letters by `KEY=VALUE` or KEY!=VALUE; may be repeated")
+}
+
+// singleTopic returns the value of --topic for a command that reads exactly one topic.
+func singleTopic(cmd *cobra.Command, topics []string) (string, error) {
+	switch {
+	case len(slices.Compact(slices.Clone(topics))) > 1:
+		return "", cli.Misused("--topic: a run reads one topic, so run the command for each")
+	case cmp.Or(topics...) == "":
+		return "", cli.Misused("--topic is missing (%s lists the topics)", suggestion(cmd, "inspect"))
+	}
+	return topics[0], nil
 }
 
 // ofFile matches the keys of credential files, which may exist only on the machine of the proxy.
@@ -180,7 +205,7 @@ func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
 	return nil, cli.Misused("several policies write dead letters (add --policy with one of %s)", strings.Join(names, ", "))
 }
 
-// deadLetterTopics returns the topics with the prefix, sorted.
+// deadLetterTopics returns the topics with the name of a dead-letter topic, sorted.
 func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
 	cl, err := kafkaread.NewClient(p.opts)
 	if err != nil {
@@ -193,7 +218,7 @@ func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
 	}
 	var topics []string
 	for _, t := range all.Names() {
-		if strings.HasPrefix(t, p.prefix) && t != redrive.HistoryTopic {
+		if p.names.Matches(t) && t != redrive.HistoryTopic {
 			topics = append(topics, t)
 		}
 	}
@@ -241,6 +266,14 @@ func (c *counter) progress(done, total int64) {
 	}
 }
 
+// hide erases the progress line, and shows no more progress.
+func (c *counter) hide() {
+	if c.w != nil {
+		fmt.Fprint(c.w, "\r\x1b[K")
+		c.w = nil
+	}
+}
+
 // end finishes the progress line.
 func (c *counter) end() {
 	if c.w != nil && !c.shown.IsZero() {
@@ -257,7 +290,7 @@ var remedies = []struct {
 	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
 	{kerr.ClusterAuthorizationFailed, "allow IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently"},
 	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
-	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the dead letters return to"},
+	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the dead letters are replayed to"},
 	{kerr.CoordinatorNotAvailable, "on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
 	{kerr.InconsistentGroupProtocol, "--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},

@@ -90,7 +90,7 @@ func TestDLQInspectNothing(t *testing.T) {
 func TestDLQInspectNoPrefix(t *testing.T) {
 	file := clitest.ConfigFile(t, fmt.Sprintf("policies:\n  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: [%q]}, allowed_prefix: \"\", topic: \"{topic}.dlq\"}}\n"+
 		"state: {dir: %q}\n", withLetters(t, 1), t.TempDir()))
-	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 2 || r.Out != "" || !strings.Contains(r.Err, "--topic is missing") {
+	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 0 || !strings.Contains(r.Out, "no topic is named {topic}.dlq") {
 		t.Errorf("status %d: %s%s", r.Status, r.Out, r.Err)
 	}
 	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file, "--topic", "dlq.orders"); r.Status != 0 || r.Err != "" || !strings.Contains(r.Out, "billing") {
@@ -130,12 +130,12 @@ func TestDLQRedrive(t *testing.T) {
 	at := withLetters(t, 5)
 	for range 2 {
 		if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--filter", "older=4h"); r.Status != 0 ||
-			r.Out != "dlq.orders: 0 records read, 0 redriven\n  5 left for a later run: not old enough yet, or behind a dead letter that is not\n" {
+			r.Out != "dlq.orders: 0 records read, 0 replayed\n  5 left for a later run: not old enough yet, or behind a dead letter that is not\n" {
 			t.Errorf("%d: %s%s", r.Status, r.Out, r.Err)
 		}
 	}
 	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--dry-run"); r.Status != 0 ||
-		r.Out != "dlq.orders: 5 records read, 5 would be redriven (5 to orders)\n" {
+		r.Out != "dlq.orders: 5 records read, 5 would be replayed (5 to orders)\n" {
 		t.Errorf("%d: %s%s", r.Status, r.Out, r.Err)
 	}
 	r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "-o", "json")
@@ -144,7 +144,7 @@ func TestDLQRedrive(t *testing.T) {
 		t.Errorf("%d: %s%s: %v", r.Status, r.Out, r.Err, err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"); r.Status != 0 ||
-		r.Out != "dlq.orders: 0 records read, 0 redriven\n  the topic has no unread dead letters (a redrive skips any that an earlier run has read)\n" {
+		r.Out != "dlq.orders: 0 records read, 0 replayed\n  the topic has no unread dead letters (a redrive skips any that an earlier run has read)\n" {
 		t.Errorf("a second time: %d: %s%s", r.Status, r.Out, r.Err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 || r.Out != "" || // the topic could not be read
@@ -183,15 +183,15 @@ func TestDLQRedriveLeft(t *testing.T) {
 		}
 	}
 	const left = "\n  1 skipped: their topic is missing\n"
-	redrive(1, "dlq.orders: 3 records read, 2 would be redriven (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped", "--dry-run")
-	redrive(1, "dlq.orders: 3 records read, 2 redriven (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped")
-	redrive(0, "dlq.orders: 0 records read, 0 redriven\n", "")
+	redrive(1, "dlq.orders: 3 records read, 2 would be replayed (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped", "--dry-run")
+	redrive(1, "dlq.orders: 3 records read, 2 replayed (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped")
+	redrive(0, "dlq.orders: 0 records read, 0 replayed\n", "")
 	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
-	redrive(0, "dlq.orders: 3 records read, 0 redriven\n", "warning: the filters match none", "--filter", "key=a,b")
+	redrive(0, "dlq.orders: 3 records read, 0 replayed\n", "warning: the filters match none", "--filter", "key=a,b")
 	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "orders"); r.Status != 1 || !strings.Contains(r.Out, "2 skipped: not dead letters") {
 		t.Errorf("returned records pass for dead letters: %d: %s%s", r.Status, r.Out, r.Err)
 	}
-	redrive(0, "dlq.orders: 3 records read, 1 redriven (1 to orders)\n", "", "--filter", "topic=gone", "--to", "orders")
+	redrive(0, "dlq.orders: 3 records read, 1 replayed (1 to orders)\n", "", "--filter", "topic=gone", "--to", "orders")
 }
 
 // Text from clients can neither forge lines nor control the terminal.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
-	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -42,8 +41,10 @@ func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
 		differs := func(other redrive.Row) bool {
 			return other.DLQ == row.DLQ && (other.Template == row.Template || other.Mixed) && field.of(&other) != field.of(row)
 		}
-		if slices.ContainsFunc(all, differs) {
-			filters = append(filters, suggest.Filter(field.key, field.of(row)))
+		// The topic is always named, because whoever writes a dead letter chooses the target of its replay.
+		isNeeded := field.key == "topic" || slices.ContainsFunc(all, differs)
+		if filter := suggest.Filter(field.key, field.of(row)); isNeeded && !slices.Contains(filters, filter) {
+			filters = append(filters, filter)
 		}
 	}
 	if own := "template=" + row.Template; !slices.Contains(filters, own) {
@@ -54,7 +55,10 @@ func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
 
 // printCommands prints for each row the command that comes next.
 func (i *inspection) printCommands(out io.Writer, rows []redrive.Row) {
-	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Run the dry run first: it says how to return them safely.")
+	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Run the dry run first: it says how to replay them safely.")
+	if i.unknown {
+		fmt.Fprintln(out, "Without the history, they replay records again that a run with another filter has replayed.")
+	}
 	for _, row := range rows[:min(len(rows), maxCommands)] {
 		if row.Mixed {
 			continue
@@ -63,9 +67,11 @@ func (i *inspection) printCommands(out io.Writer, rows []redrive.Row) {
 		for _, filter := range i.filtersOf(&row, rows) {
 			args = append(args, "--filter", filter)
 		}
+		if row.Where == redrive.InTopic && row.Topic != "" && lacksPayload(row.Payload, row.Bytes == 0) {
+			args = append(args, suggest.Flag("--reread", row.Topic)...)
+		}
 		command := suggestion(i.cmd, "redrive", append(args, "--dry-run")...)
-		lacksPayload := row.Payload == string(letter.Omitted) || row.Payload == string(letter.Unavailable)
-		if row.Where == redrive.InSpool || lacksPayload { // they cannot be returned
+		if row.Where == redrive.InSpool { // they cannot be replayed yet
 			command = suggestion(i.cmd, "inspect", slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
 		}
 		fmt.Fprintf(out, "  %s\n", command)

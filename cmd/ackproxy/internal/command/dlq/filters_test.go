@@ -58,7 +58,7 @@ func TestRowsByMessage(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	for i, args := range commands {
-		if r := clitest.InProcess(t, args...); r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf(", %d would be redriven", rows[i].letters)) {
+		if r := clitest.InProcess(t, args...); r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf(", %d would be replayed", rows[i].letters)) {
 			t.Errorf("%q: %+v", args, r)
 		}
 	}
@@ -109,8 +109,8 @@ func TestCommandsThatCouldDoNothing(t *testing.T) {
 		run("inspect", "dlq.orders", filters, 0, "billing")
 	}
 	run("redrive", "orders", "", 0, "0 records read")
-	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 2 redriven")
-	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 0 redriven")
+	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 2 replayed")
+	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 0 replayed")
 
 	broker = withLetters(t, 0)
 	client, _ := kgo.NewClient(kgo.SeedBrokers(broker))

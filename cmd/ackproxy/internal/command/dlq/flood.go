@@ -13,7 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
-// warnOfFlood follows a dry run. The records return as a backlog, of which a member gets up to 500 at once.
+// warnOfFlood follows a dry run. The records are replayed as a backlog, of which a member gets up to 500 at once.
 func warnOfFlood(cmd *cobra.Command, r redrive.Result) {
 	if !r.DryRun || r.Redriven < 2 {
 		return
@@ -27,7 +27,7 @@ func warnOfFlood(cmd *cobra.Command, r redrive.Result) {
 	lasts := min(time.Hour+time.Duration(r.Redriven)*time.Second, 24*time.Hour)
 	now := time.Now().UTC()
 
-	cmd.PrintErrf("warning: these %d records return as a backlog. If a batch of them outlasts the lock, its records run twice.\n", r.Redriven)
+	cmd.PrintErrf("warning: these %d records are replayed as a backlog. If a batch of them outlasts the lock, its records run twice.\n", r.Redriven)
 	cmd.PrintErrln("First add this rule, and keep it until the backlog is gone. For bulk work, write max_records: N in place of fit_lock: true.")
 	cmd.PrintErrln("The proxies need a rules file. Unless they run on this machine, add --configmap NAMESPACE/NAME or --rules FILE.")
 	if groups == nil {

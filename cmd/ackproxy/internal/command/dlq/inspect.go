@@ -25,21 +25,16 @@ import (
 )
 
 func newInspectCmd() *cobra.Command {
-	var flags dlqFlags
-	var format cli.OutputFormat
-	var topics, terms []string
-	var letters bool
-	var spool string
 	cmd := &cobra.Command{
 		Use:   "inspect",
 		Short: "Count dead letters by source, group and reason",
 		Long: `Count the dead letters in dead-letter topics, by source topic, group, reason, payload and message,
 with the age of the oldest and the newest. The message is what the application gave as its reason,
 with <*> for numbers and ids. Below the table is the command that selects each row. Use --letters to
-print each dead letter with its own message. Keys and values are never shown.
+print each dead letter with its own message. Only "dlq show" prints keys and values.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
-RETURNED counts dead letters whose record a redrive has returned, and names the topics. ACCEPTED
-counts dead letters whose group accepted the record later.
+REPLAYED counts dead letters whose record a redrive has replayed, and names the topics. ACCEPTED
+counts dead letters whose group accepted the record later, and DISCARDED those of "dlq discard".
 
 With -c, inspect also reads the policy's spool, if it is on this machine. The spool has dead
 letters that could not be written yet, and some marked "refused", which no topic accepts. This works
@@ -55,19 +50,35 @@ Exit codes:
   ackproxy dlq inspect --spool /var/lib/ackproxy/dlq-dlq`,
 		Args: cobra.NoArgs,
 	}
+	i := &inspection{cmd: cmd}
+	i.bindCommand()
+	cmd.Flags().BoolVar(&i.letters, "letters", false, "print each dead letter")
+	return cmd
+}
+
+// bindCommand adds the flags that "dlq inspect" and "dlq show" share, and makes the command run the inspection.
+func (i *inspection) bindCommand() {
+	var flags dlqFlags
+	var terms []string
+	var spool string
+	cmd := i.cmd
 	flags.add(cmd)
-	format.Flag(cmd)
-	cmd.Flags().StringSliceVar(&topics, "topic", nil,
-		"dead-letter `TOPIC` to read; may be repeated (default all topics that begin with the policy's allowed_prefix)")
-	cmd.Flags().StringArrayVar(&terms, "filter", nil, "choose dead letters by `KEY=VALUE`; may be repeated")
+	i.format.Flag(cmd)
+	addFilterFlag(cmd, &terms)
+	cmd.Flags().StringSliceVar(&i.topics, "topic", nil,
+		"dead-letter `TOPIC` to read; may be repeated (default all topics with the policy's allowed_prefix, or else with its names)")
 	cmd.Flags().StringVar(&spool, "spool", "", "read the spool in `DIR`")
-	cmd.Flags().BoolVar(&letters, "letters", false, "print each dead letter")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		f, err := redrive.ParseFilter(terms)
+
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		i.filter, err = redrive.ParseFilter(terms)
 		if err != nil {
 			return cli.Misused("%w", err)
 		}
-		i := &inspection{cmd: cmd, format: format, filter: f, letters: letters, topics: topics, cluster: flags.cluster}
+		if i.limit < 0 {
+			return cli.Misused("--limit must not be negative")
+		}
+
+		i.cluster = flags.cluster
 		if spool != "" && len(flags.bootstrap) == 0 && !cli.NamesCluster(cmd) {
 			if flags.policy != "" || flags.cluster != "" {
 				return cli.Misused("--policy and --cluster need a configuration (-c)")
@@ -78,12 +89,8 @@ Exit codes:
 		if err != nil {
 			return err
 		}
-		if at.prefix == "" && len(topics) == 0 { // otherwise every topic of the cluster would be read
-			return cli.Misused("--topic is missing: with an empty allowed_prefix, any topic could have dead letters")
-		}
 		return i.run(at, spool)
 	}
-	return cmd
 }
 
 const filterHelp = `
@@ -91,13 +98,16 @@ const filterHelp = `
 Filters, as in --filter topic=orders (a dead letter must match all of them):
   id, topic, group, reason, message, member,    a pattern: *, ? or [a-z]
   client-id, principal, payload, key
+  header.NAME                                   a pattern for the value of that header
   template                                      a message with <*>, as "dlq inspect" shows it
   partition, offset, hops                       a number
   older, newer                                  a duration, as in 12h or 7d
 For one of several values, add .in to the name: --filter key.in=a,b. Quote values as in CSV.
+To exclude dead letters, write != as in --filter key!=a or --filter key.in!=a,b. A dead letter without
+a payload matches neither key=a nor key!=a, unless --reread reads its record.
 Filters that contradict each other, such as key=a and key=b, are refused.`
 
-// inspection is one run of "dlq inspect".
+// inspection is one run of "dlq inspect" or "dlq show".
 type inspection struct {
 	cmd     *cobra.Command
 	format  cli.OutputFormat
@@ -109,6 +119,10 @@ type inspection struct {
 	unknown bool     // it is not known which dead letters were returned or accepted
 	sums    redrive.Summary
 	err     error // error while writing the output
+
+	showsPayloads bool // the command is "dlq show"
+	limit, shown  int  // numbers of dead letters; a limit of 0 means all
+	truncated     bool // more dead letters match than the limit allows
 }
 
 // run reads the spool and the topics. If one of them fails, it still shows the other.
@@ -117,7 +131,9 @@ func (i *inspection) run(at dlqPlace, spool string) error {
 	if at.opts != nil {
 		err = errors.Join(err, i.produced(at))
 	}
-	if i.err == nil && !i.letters {
+	if i.showsPayloads {
+		i.printShowSummary(err == nil)
+	} else if i.err == nil && !i.letters {
 		i.err = i.print(err == nil)
 	}
 	if i.err != nil || err == nil {
@@ -144,9 +160,10 @@ func (i *inspection) spooled(named, configured string) error {
 		if i.cluster != "" && i.cluster != w.Cluster || len(i.topics) > 0 && !slices.Contains(i.topics, w.Topic) {
 			return
 		}
-		l, is, chosen := redrive.Inspect(recordOf(w), i.filter, time.Now())
+		record := recordOf(w)
+		l, is, chosen := redrive.Inspect(record, i.filter, time.Now())
 		l.Where, l.Cluster, l.Refused = redrive.InSpool, w.Cluster, w.Refused
-		i.take(&l, is, chosen)
+		i.take(&l, record, is, chosen)
 	})
 	i.sums.Others += unreadable
 	if errors.Is(err, fs.ErrNotExist) && named == "" { // the spool was never needed, or is on another machine
@@ -180,7 +197,7 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 			return interrupted(i.cmd, err, "")
 		}
 		if len(i.topics) == 0 {
-			i.none = fmt.Sprintf("no topic begins with %q, or the user cannot see it", at.prefix)
+			i.none = fmt.Sprintf("no topic %s, or the user cannot see it", at.names)
 			return nil
 		}
 	}
@@ -192,9 +209,18 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 	count := newCounter(i.cmd, "records read:")
 	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
 		l, is, chosen := history.Inspect(r, i.filter, time.Now())
-		i.take(&l, is, chosen)
+		if is && chosen && (i.showsPayloads || i.letters) && term.IsTerminal(i.cmd.OutOrStdout()) {
+			count.hide()
+		}
+		i.take(&l, r, is, chosen)
+		if i.truncated || i.err != nil {
+			stop()
+		}
 	}, count.progress)
 	count.end()
+	if i.truncated {
+		return nil
+	}
 	if !named && redrive.IsTopicMissing(err) { // it was deleted after it was listed
 		warner(i.cmd)(strings.ReplaceAll(err.Error(), "\n", "; "))
 		return nil
@@ -206,8 +232,14 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 }
 
 // take counts a letter, and prints it with --letters.
-func (i *inspection) take(l *redrive.Letter, is, chosen bool) {
+func (i *inspection) take(l *redrive.Letter, record *kgo.Record, is, chosen bool) {
 	if !chosen {
+		return
+	}
+	if i.showsPayloads {
+		if is && i.err == nil {
+			i.err = i.showLetter(l, record)
+		}
 		return
 	}
 	i.sums.Add(*l, is)
@@ -218,22 +250,28 @@ func (i *inspection) take(l *redrive.Letter, is, chosen bool) {
 		i.err = cli.WriteJSON(i.cmd.OutOrStdout(), l)
 		return
 	}
-	at := fmt.Sprintf("%d/%d", l.Partition, l.Offset)
-	if l.Where == redrive.InSpool {
-		at = where(l.Where, l.Cluster, l.Refused)
-	}
-	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s/%s\t%s/%d/%d\t%s\t%s\t%s\t%s\t%s%s\n", term.Visible(l.DLQ), at, term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
+	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s\t%s/%d/%d\t%s\t%s\t%s\t%s\t%s%s\n", location(l), term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
 		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload), dash(l.Message), outcome(l))
 	if err != nil {
 		i.err = cli.Failed(err)
 	}
 }
 
+// location says where a dead letter is, as in "dlq.orders/0/17" or "dlq.orders/spool".
+func location(l *redrive.Letter) string {
+	if l.Where == redrive.InSpool {
+		return term.Visible(l.DLQ) + "/" + where(l.Where, l.Cluster, l.Refused)
+	}
+	return fmt.Sprintf("%s/%d/%d", term.Visible(l.DLQ), l.Partition, l.Offset)
+}
+
 // outcome returns the last column for a letter, if something has become of its record.
 func outcome(l *redrive.Letter) string {
 	switch {
 	case l.ReturnedTo != "":
-		return "\treturned to " + term.Visible(l.ReturnedTo)
+		return "\treplayed to " + term.Visible(l.ReturnedTo)
+	case l.Discarded:
+		return "\tdiscarded"
 	case l.Accepted:
 		return "\taccepted later"
 	case l.AcceptedLate:
@@ -302,12 +340,12 @@ func (i *inspection) print(all bool) error {
 
 func (i *inspection) table(out io.Writer, rows []redrive.Row) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tRETURNED\tMESSAGE")
+	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tDISCARDED\tREPLAYED\tMESSAGE")
 	now := time.Now()
 	for _, r := range rows {
-		outcomes := fmt.Sprintf("%d\t%s", r.Accepted, returned(&r))
+		outcomes := fmt.Sprintf("%d\t%d\t%s", r.Accepted, r.Discarded, returned(&r))
 		if i.unknown {
-			outcomes = "?\t?"
+			outcomes = "?\t?\t?"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
 			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest),

@@ -1,0 +1,109 @@
+package dlq
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os/signal"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+func newDiscardCmd() *cobra.Command {
+	var flags dlqFlags
+	var format cli.OutputFormat
+	var o redrive.DiscardOptions
+	var terms, topics []string
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "discard",
+		Short: "Mark dead letters as needing no replay",
+		Long: `Record in the topic ackproxy-redrive.history that the matching dead letters need no replay, for
+example because you have repaired their records by hand. The command deletes nothing, and commits no
+offsets. It needs --filter or --all. Start with --dry-run, or with "dlq show" and the same filters.
+
+A discard applies to a source record in one group. So it also covers duplicates of the dead letter,
+and "dlq redrive" with --reread or --records. Another group's dead letter of the record is still
+replayed. To replay discarded dead letters after all, add --include discarded to "dlq redrive".
+A redrive that is already running, and ackproxy 0.10.0 or older, ignore the discard.
+
+Exit codes:
+  0  the matching dead letters are discarded, or none matches
+  1  no record was a dead letter, or the command could not finish
+  2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
+		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17
+  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --all --dry-run`,
+		Args: cobra.NoArgs,
+	}
+	flags.add(cmd)
+	format.Flag(cmd)
+	addFilterFlag(cmd, &terms)
+	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
+	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be discarded")
+
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		o.Topic, err = singleTopic(cmd, topics)
+		if err != nil {
+			return err
+		}
+		o.Filter, err = redrive.ParseFilter(terms)
+		switch {
+		case err != nil:
+			return cli.Misused("%w", err)
+		case len(terms) == 0 && !all:
+			return cli.Misused("choose the dead letters with --filter KEY=VALUE, or write --all")
+		case len(terms) > 0 && all:
+			return cli.Misused("--all and --filter cannot be used together")
+		}
+
+		at, err := flags.place(cmd)
+		if err != nil {
+			return err
+		}
+		o.Client = withQuotaWarning(cmd, at.opts)
+		return runDiscard(cmd, format, o)
+	}
+	return cmd
+}
+
+func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOptions) error {
+	ctx, stop := signal.NotifyContext(cmd.Context(), stopSignals()...)
+	defer stop()
+
+	count := newCounter(cmd, "records read:")
+	o.Progress = count.progress
+	o.Warn = warner(cmd)
+	result, err := redrive.Discard(ctx, o)
+	count.end()
+
+	if format == cli.FormatJSON {
+		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
+	} else if err == nil || result.Read > 0 {
+		printDiscard(cmd.OutOrStdout(), result)
+	}
+
+	switch {
+	case err != nil:
+		return interrupted(cmd, err, ": run the command again to continue")
+	case result.Read > 0 && result.Unreadable == result.Read:
+		return noDeadLettersError(cmd, o.Topic)
+	case result.Filtered > 0 && result.Discarded+result.Duplicates == 0:
+		o.Warn("the filters match none of these dead letters (choose one without a payload by partition and offset)")
+	}
+	return nil
+}
+
+func printDiscard(out io.Writer, result redrive.DiscardResult) {
+	verb := "discarded"
+	if result.DryRun {
+		verb = "would be discarded"
+	}
+	fmt.Fprintf(out, "%s: %d records read, %d %s\n", result.Topic, result.Read, result.Discarded, verb)
+	printCount(out, result.Filtered, "not chosen by the filter")
+	printCount(out, result.Duplicates, "already covered by a discard of the same record and group")
+	printCount(out, result.Unreadable, "skipped: not dead letters, or written by a newer ackproxy")
+}

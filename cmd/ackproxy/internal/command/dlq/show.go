@@ -1,0 +1,175 @@
+package dlq
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+const (
+	defaultShowLimit = 10
+	// maxShownBytes limits one key, header or value in the text output.
+	maxShownBytes = 16 << 10
+)
+
+func newShowCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "Print dead letters with their keys, headers and values",
+		Long: `Print the origin, reason, key, original headers and value of the first ten matching dead letters.
+The command reads the same topics and spool as "dlq inspect", partition by partition.
+
+Text with control characters is quoted and escaped, binary data is shown as hex, and fields are cut
+after 16 KiB. -o json is lossless: key_base64 and value_base64 have the exact bytes, or null. Valid
+UTF-8 is also in key and value. Each header has the same four fields.
+
+Exit codes:
+  0  the dead letters were printed, or none matches
+  1  something could not be read
+  2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
+		Example: `  ackproxy dlq show -c ackproxy.yaml --topic dlq.orders --filter key=order-17
+  ackproxy dlq show -c ackproxy.yaml --filter header.tenant=acme --limit 0 -o json`,
+		Args: cobra.NoArgs,
+	}
+	i := &inspection{cmd: cmd, showsPayloads: true}
+	i.bindCommand()
+	cmd.Flags().IntVar(&i.limit, "limit", defaultShowLimit, "print at most `N` dead letters; 0 means all")
+	return cmd
+}
+
+// keyValue is the JSON form of a record's or a header's key and value.
+type keyValue struct {
+	Key         *string `json:"key,omitempty"`
+	KeyBase64   []byte  `json:"key_base64"`
+	Value       *string `json:"value,omitempty"`
+	ValueBase64 []byte  `json:"value_base64"`
+}
+
+func newKeyValue(key, value []byte) keyValue {
+	asText := func(data []byte) *string {
+		if data == nil || !utf8.Valid(data) {
+			return nil
+		}
+		return new(string(data))
+	}
+	return keyValue{Key: asText(key), KeyBase64: key, Value: asText(value), ValueBase64: value}
+}
+
+// shownLetter is the JSON form of a dead letter with its payload.
+type shownLetter struct {
+	*redrive.Letter
+	keyValue
+	Headers []keyValue `json:"headers"`
+}
+
+// showLetter prints a dead letter, or stops the reading if the limit is reached.
+func (i *inspection) showLetter(l *redrive.Letter, record *kgo.Record) error {
+	if i.limit > 0 && i.shown == i.limit {
+		i.truncated = true
+		return nil
+	}
+	i.shown++
+
+	var headers []policy.RecordHeader
+	for _, h := range record.Headers {
+		headers = append(headers, policy.RecordHeader(h))
+	}
+	shown := shownLetter{Letter: l, keyValue: newKeyValue(record.Key, record.Value), Headers: []keyValue{}}
+	for _, h := range letter.Original(headers) {
+		shown.Headers = append(shown.Headers, newKeyValue([]byte(h.Key), h.Value))
+	}
+
+	if i.format == cli.FormatJSON {
+		return cli.WriteJSON(i.cmd.OutOrStdout(), shown)
+	}
+	if _, err := fmt.Fprintln(i.cmd.OutOrStdout(), shown.text()); err != nil {
+		return cli.Failed(err)
+	}
+	return nil
+}
+
+func (l *shownLetter) text() string {
+	var out strings.Builder
+	printField := func(name, text string) {
+		if text != "" {
+			fmt.Fprintf(&out, "  %-8s %s\n", name, text)
+		}
+	}
+
+	fmt.Fprintln(&out, location(l.Letter))
+	printField("origin", fmt.Sprintf("%s/%d/%d", dash(l.Topic), l.SourcePartition, l.SourceOffset))
+	printField("group", term.Visible(l.Group))
+	printField("time", l.Time.UTC().Format(time.RFC3339))
+	printField("reason", term.Visible(l.Reason))
+	printField("message", term.Visible(l.Message))
+	printField("status", strings.TrimSpace(outcome(l.Letter)))
+
+	isEmpty := l.KeyBase64 == nil && l.ValueBase64 == nil && len(l.Headers) == 0
+	if lacksPayload(l.Payload, isEmpty) {
+		printField("payload", `none ("dlq redrive --reread TOPIC" replays the record from its source topic)`)
+		return out.String()
+	}
+
+	printField("key", formatBytes(l.KeyBase64))
+	for _, h := range l.Headers {
+		printField("header", term.Visible(string(h.KeyBase64))+": "+formatBytes(h.ValueBase64))
+	}
+	printField("value", formatBytes(l.ValueBase64))
+	return out.String()
+}
+
+// lacksPayload reports whether dead letters have no copy of their records. Other tools do not state the payload.
+func lacksPayload(payload string, isEmpty bool) bool {
+	return payload == string(letter.Omitted) || payload == string(letter.Unavailable) || (payload == "" && isEmpty)
+}
+
+// formatBytes returns data as one line that is safe for a terminal. Remarks are in parentheses.
+func formatBytes(data []byte) string {
+	if data == nil {
+		return "(null)"
+	}
+	shown := data[:min(len(data), maxShownBytes)]
+	rest := ""
+	if len(shown) < len(data) {
+		rest = fmt.Sprintf(" (%d more bytes: use -o json)", len(data)-len(shown))
+	}
+
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\n\r\a\x1b", r) }
+	if !utf8.Valid(data) || bytes.ContainsFunc(data, isBinary) {
+		return fmt.Sprintf("(hex) %x%s", shown, rest)
+	}
+
+	text := strings.ToValidUTF8(string(shown), "") // the cut may have split a character
+	isAmbiguous := text == "" || text != strings.TrimSpace(text) || strings.ContainsAny(text[:1], `("`)
+	if isAmbiguous {
+		return strconv.Quote(text) + rest
+	}
+	return term.Visible(text) + rest
+}
+
+// printShowSummary writes to standard error, so that standard output has only dead letters.
+func (i *inspection) printShowSummary(readAll bool) {
+	switch {
+	case i.truncated:
+		i.cmd.PrintErrf("These are the first %d matching dead letters. --limit 0 prints all.\n", i.shown)
+	case i.shown > 0 || !readAll:
+	case i.none != "":
+		i.cmd.PrintErrln("no dead letters: " + i.none)
+	default:
+		i.cmd.PrintErrln("no matching dead letters in " + cmp.Or(strings.Join(i.topics, ", "), "the spool"))
+	}
+}

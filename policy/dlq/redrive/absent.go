@@ -1,0 +1,108 @@
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// This file counts, names and remembers the offsets at which a source topic lacks the failed record.
+
+var absenceErrors = [...]error{
+	absenceNoRecord:  errors.New("a transaction marker, or an aborted or compacted record"),
+	absenceExpired:   errors.New("the topic no longer has the record (retention)"),
+	absenceRecreated: errors.New("the topic was recreated or truncated after the record failed"),
+	absenceTimestamp: errors.New("the timestamp suggests that another record has this offset now"),
+}
+
+// maxNamedMarkers limits the ranges without a record that are named for a partition. Each transaction leaves one.
+const maxNamedMarkers = 20
+
+type absentKey struct {
+	partition int32
+	reason    absence
+}
+
+func addRange[K comparable](sets map[K]*ranges.Set, key K, first, last int64) {
+	if sets[key] == nil {
+		sets[key] = new(ranges.Set)
+	}
+	sets[key].Set(first, last, true)
+}
+
+func (r *rereader) countAbsent(ref reference, reason absence) {
+	if _, s := r.findState(ref); s.rank > 0 { // replayDeadLetters counts the dead letter, and replays the copy
+		r.fallbacks[ref.sourceRecord] = true
+		r.result.Read--
+		return
+	}
+
+	switch reason {
+	case absenceNoRecord:
+		r.result.NoRecord++
+	case absenceRecreated:
+		r.result.Skipped.Recreated++
+	case absenceTimestamp:
+		r.result.Skipped.Timestamp++
+	case absenceExpired:
+		reported := r.catalog.expired[place{r.source.id, ref.partition}]
+		if reported != nil && reported.At(ref.offset, ref.offset).Value {
+			r.result.KnownExpired++
+			return
+		}
+		r.result.Skipped.Expired++
+	}
+	if ref.offset < math.MaxInt64 { // a forged dead letter can have an offset that no set can hold
+		addRange(r.absent, absentKey{partition: ref.partition, reason: reason}, ref.offset, ref.offset)
+	}
+}
+
+// reportAbsent passes the skipped offsets to Options.Refused, as ranges.
+func (r *rereader) reportAbsent() {
+	if r.Refused == nil {
+		return
+	}
+	keys := slices.SortedFunc(maps.Keys(r.absent), func(a, b absentKey) int {
+		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.reason, b.reason))
+	})
+	for _, key := range keys {
+		skipped := slices.Collect(r.absent[key].All())
+		if key.reason == absenceNoRecord {
+			skipped = skipped[:min(len(skipped), maxNamedMarkers)]
+		}
+		for _, offsets := range skipped {
+			name := fmt.Sprintf("%s/%d/%d", r.Reread, key.partition, offsets.First)
+			if offsets.Last > offsets.First {
+				name += fmt.Sprintf("-%d", offsets.Last)
+			}
+			r.Refused(name, absenceErrors[key.reason])
+		}
+	}
+}
+
+// saveExpired writes the expired offsets to the history, so that a scheduled run fails only once for each.
+func (r *rereader) saveExpired(ctx context.Context) error {
+	var entries []*kgo.Record
+	for key, skipped := range r.absent {
+		if key.reason != absenceExpired {
+			continue
+		}
+		for offsets := range skipped.All() {
+			entry := history.Entry{
+				Kind: history.Expired, Topic: r.Reread, TopicID: r.source.id, Partition: key.partition,
+				Offset: offsets.First, Value: offsets.Size(),
+			}
+			entries = append(entries, entry.Record())
+		}
+	}
+	return r.saveEntries(ctx, entries)
+}

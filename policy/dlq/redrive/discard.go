@@ -1,0 +1,190 @@
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+	"unique"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// DiscardOptions says which dead letters to discard.
+type DiscardOptions struct {
+	Client []kgo.Opt // connection to the cluster
+	Topic  string    // the dead-letter topic
+	Filter Filter
+	DryRun bool
+
+	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
+	Warn     func(string)            // may be nil
+}
+
+// DiscardResult says what Discard has done, or would do.
+type DiscardResult struct {
+	Topic      string `json:"topic"`
+	DryRun     bool   `json:"dry_run"`
+	Read       int64  `json:"read"`
+	Discarded  int64  `json:"discarded"`
+	Duplicates int64  `json:"duplicates"` // dead letters whose record was already discarded for their group
+	Filtered   int64  `json:"filtered"`
+	Unreadable int64  `json:"unreadable"` // records that are not dead letters, or that a newer ackproxy has written
+}
+
+// Discard records in the history that the selected dead letters need no replay. That covers every dead letter and list
+// entry of the same source record and group. It deletes nothing, commits no offsets, and can safely be repeated.
+func Discard(ctx context.Context, o DiscardOptions) (DiscardResult, error) {
+	if o.Warn == nil {
+		o.Warn = func(string) {}
+	}
+	d := discarder{DiscardOptions: o, now: time.Now(), result: DiscardResult{Topic: o.Topic, DryRun: o.DryRun}}
+	err := d.discardAll(ctx)
+	return d.result, err
+}
+
+// discarder is the state of one call of Discard.
+type discarder struct {
+	DiscardOptions
+	now     time.Time
+	result  DiscardResult
+	client  *kafkaread.Client
+	catalog *catalog
+	pending []*kgo.Record // entries that are not written yet
+}
+
+func (d *discarder) discardAll(ctx context.Context) (err error) {
+	d.client, err = kafkaread.NewClient(d.Client,
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(kafkaread.Timeout))
+	if err != nil {
+		return err
+	}
+	defer closeAfterInterrupt(ctx, d.client.Close)()
+
+	deadLetters, err := spans(ctx, d.client, d.Topic, nil)
+	if err != nil {
+		return err
+	}
+	if err := d.readHistory(ctx); err != nil {
+		return err
+	}
+
+	err = deadLetters.scan(ctx, d.client, func(rec *kgo.Record) error {
+		d.addRecord(rec)
+		if len(d.pending) < batch {
+			return nil
+		}
+		return d.writePending(ctx)
+	}, d.Progress)
+	if err != nil {
+		return err
+	}
+	return d.writePending(ctx)
+}
+
+func (d *discarder) readHistory(ctx context.Context) (err error) {
+	d.catalog, err = newCatalog(ctx, d.client)
+	if err != nil {
+		return err
+	}
+
+	createFor := d.Topic
+	if d.DryRun {
+		createFor = ""
+	}
+	log, denied, err := openHistory(ctx, d.client, createFor, d.Warn)
+	if err != nil {
+		return err
+	}
+	if denied != nil || (!d.DryRun && !log.writable) {
+		return historyRequiredError("a discard", cmp.Or[error](denied, kerr.TopicAuthorizationFailed))
+	}
+	return log.catchUp(ctx, false, d.catalog.add)
+}
+
+func (d *discarder) addRecord(rec *kgo.Record) {
+	d.result.Read++
+	switch l := d.catalog.read(rec, ""); {
+	case l == nil || l.Version > letter.Version:
+		d.result.Unreadable++
+	case !d.Filter.selects(l, d.now):
+		d.result.Filtered++
+	case l.discarded:
+		d.result.Duplicates++
+	default:
+		entry := l.source
+		entry.Kind = history.Discarded
+		entry.Target = ""
+		entry.Group = l.Group
+		entry.Value = d.now.UnixMilli()
+		if entry.TopicID == "" && entry.Checksum == 0 { // or it would cover this offset in every later topic, too
+			entry.TopicID = d.catalog.topicID(l)
+		}
+		d.catalog.addDiscard(&entry)
+		d.pending = append(d.pending, entry.Record())
+	}
+}
+
+func (d *discarder) writePending(ctx context.Context) error {
+	if !d.DryRun {
+		if err := writeEntries(ctx, d.client.Client, d.pending); err != nil {
+			return fmt.Errorf("write the discards: %w", err)
+		}
+	}
+	d.result.Discarded += int64(len(d.pending))
+	d.pending = nil
+	return nil
+}
+
+// discardKey is the position of a source record. A recreated topic has other records at the same positions.
+type discardKey struct {
+	topic     unique.Handle[string]
+	partition int32
+	offset    int64
+}
+
+// discard is a history entry of the kind Discarded.
+type discard struct {
+	group, topicID unique.Handle[string]
+	checksum       uint32
+	discardedAt    int64 // milliseconds since 1970
+}
+
+func discardKeyOf(e *history.Entry) discardKey {
+	return discardKey{topic: unique.Make(e.Topic), partition: e.Partition, offset: e.Offset}
+}
+
+func (c *catalog) addDiscard(e *history.Entry) {
+	key := discardKeyOf(e)
+	d := discard{group: unique.Make(e.Group), topicID: unique.Make(e.TopicID), checksum: e.Checksum, discardedAt: e.Value}
+	if !slices.Contains(c.discards[key], d) { // a run reads the history twice
+		c.discards[key] = append(c.discards[key], d)
+	}
+}
+
+// isDiscarded reports whether a discard covers a dead letter. Any group's discard covers a list entry without a group.
+func (c *catalog) isDiscarded(l *deadLetter) bool {
+	if len(c.discards) == 0 {
+		return false
+	}
+	anyGroup := l.record == nil && l.Group == ""
+	return slices.ContainsFunc(c.discards[discardKeyOf(&l.source)], func(d discard) bool {
+		topicID := d.topicID.Value()
+		switch {
+		case !anyGroup && d.group.Value() != l.Group:
+			return false
+		case topicID != "" && l.source.TopicID != "":
+			return topicID == l.source.TopicID
+		case d.checksum != 0 && l.source.Checksum != 0:
+			return d.checksum == l.source.Checksum
+		}
+		failedBeforeDiscard := !l.Time.IsZero() && l.Time.UnixMilli() <= d.discardedAt
+		return topicID == "" || topicID == c.topicID(l) || failedBeforeDiscard
+	})
+}

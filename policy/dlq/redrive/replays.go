@@ -1,0 +1,52 @@
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// Replay says that a redrive has written a copy of a record to a topic.
+type Replay struct {
+	Topic     string
+	TopicID   string // empty if the dead letter had none
+	Partition int32
+	Offset    int64
+	Target    string
+	Time      time.Time
+}
+
+// ReadReplays calls each for every replay in the history of a cluster. A cluster without the history topic has none.
+// It is an error if the user may not read the history. warn is told what is missing from the history.
+func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn func(string)) error {
+	client, err := kafkaread.NewClient(opts)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	log, denied, err := openHistory(ctx, client, "", warn)
+	switch {
+	case denied != nil:
+		return fmt.Errorf("allow Read on the topic %s", history.Topic)
+	case err != nil || !log.readable:
+		return err
+	}
+
+	log.topic.SkipOffline()
+	err = log.catchUp(ctx, false, func(e *history.Entry) {
+		if e.Kind == history.Returned {
+			each(Replay{
+				Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset,
+				Target: e.Target, Time: time.UnixMilli(e.Value),
+			})
+		}
+	})
+	return cmp.Or(err, log.topic.Unread())
+}

@@ -1,0 +1,237 @@
+package redrive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// maxPendingBytes limits the records in one transaction, because small references can stand for large records.
+const maxPendingBytes = 8 << 20
+
+// rereader replays records from their source topic. It commits no offsets, so only the history prevents duplicates.
+type rereader struct {
+	*run
+	source                         *sourceTopic
+	referenceFilter, payloadFilter Filter
+
+	references []reference
+	pending    []*deadLetter // read from the source topic, and not replayed yet
+	absent     map[absentKey]*ranges.Set
+}
+
+// replayFromSource replays the records of Options.Reread that the list or the dead letters refer to.
+func (r *run) replayFromSource(ctx context.Context) error {
+	source, err := r.openSource(ctx)
+	if err != nil {
+		return sourceError(r.Reread, err)
+	}
+
+	reader := &rereader{run: r, source: source, absent: map[absentKey]*ranges.Set{}}
+	reader.referenceFilter, reader.payloadFilter = r.Filter.splitByPayload()
+	if err := reader.planReferences(ctx); err != nil {
+		return err
+	}
+
+	err = reader.replayReferences(ctx)
+	reader.reportAbsent()
+	if err != nil {
+		return err
+	}
+	return reader.saveExpired(ctx)
+}
+
+// resetPlan drops what replayFromSource has planned. It keeps the replays, of which a dry run has no other record.
+func (r *run) resetPlan() {
+	for key, s := range r.index.states {
+		s.flags &^= selected
+		s.rank = 0
+		r.index.states[key] = s
+	}
+	for _, t := range r.targets {
+		if t != nil && t.keys != nil {
+			t.keys = newKeyVersions(t, t.keys.expires)
+		}
+	}
+	clear(r.refused)
+	r.single = 0
+}
+
+func (r *rereader) planReferences(ctx context.Context) error {
+	if err := r.checkListBounds(); err != nil {
+		return err
+	}
+	target, err := r.target(ctx, cmp.Or(r.To, r.Reread))
+	if err != nil {
+		return err
+	}
+	if err := r.loadCatalog(ctx); err != nil {
+		return err
+	}
+	if err := r.collectReferences(ctx); err != nil {
+		return err
+	}
+	if target == nil || target.keys == nil {
+		return nil
+	}
+
+	// A compacted target needs all keys in advance, and only the records have them.
+	reader := sourceReader{sourceTopic: r.source, unread: r.references}
+	for len(reader.unread) > 0 {
+		ref, rec, reason, err := reader.readNext(ctx)
+		if err != nil {
+			return err
+		}
+		if reason == absenceNone && rec.Key != nil {
+			target.keys.watch(r.buildDeadLetter(ref, rec))
+		}
+		r.reportProgress(r.Scanning, &reader)
+	}
+	return nil
+}
+
+func (r *rereader) reportProgress(report func(done, total int64), reader *sourceReader) {
+	if report != nil {
+		report(int64(len(r.references)-len(reader.unread)), int64(len(r.references)))
+	}
+}
+
+func (r *rereader) replayReferences(ctx context.Context) error {
+	reader := sourceReader{sourceTopic: r.source, unread: r.references}
+	defer func() {
+		r.result.Remaining = int64(len(reader.unread) + len(r.pending))
+		r.result.Read -= r.result.Remaining
+	}()
+
+	r.begun = time.Now()
+	for len(reader.unread)+len(r.pending) > 0 {
+		if r.reachesLimit(0) {
+			r.result.Limited = true
+			return nil
+		}
+
+		size := r.takeTransactionSize()
+		if r.Limit > 0 {
+			size = min(size, r.Limit-int(r.result.Redriven))
+		}
+		if err := r.fillPending(ctx, &reader, size); err != nil {
+			return err
+		}
+		if err := r.replayPending(ctx, min(size, len(r.pending))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fillPending reads records until there are enough for a transaction.
+func (r *rereader) fillPending(ctx context.Context, reader *sourceReader, size int) error {
+	pendingBytes := 0
+	for _, l := range r.pending {
+		pendingBytes += sizeBound(l.record)
+	}
+
+	for len(reader.unread) > 0 && len(r.pending) < size && pendingBytes < maxPendingBytes {
+		ref, rec, reason, err := reader.readNext(ctx)
+		if err != nil {
+			return err
+		}
+		r.reportProgress(r.Progress, reader)
+		if reason != absenceNone {
+			r.countAbsent(ref, reason)
+			continue
+		}
+
+		l := r.buildDeadLetter(ref, rec)
+		if !r.payloadFilter.selects(l, r.now) {
+			r.result.Filtered++
+			continue
+		}
+		if ref.origin.Value().topicID == "" && ref.checksum == 0 {
+			r.warnOfUnverifiedIdentity()
+		}
+		r.pending = append(r.pending, l)
+		pendingBytes += sizeBound(l.record)
+	}
+	return ctx.Err()
+}
+
+func (r *rereader) warnOfUnverifiedIdentity() {
+	remedy := "add --filter newer=AGE with the age of the topic"
+	if r.Topic == "" {
+		remedy = "remove the lines about the earlier topic"
+	}
+	r.warn("without a topic id, the command cannot be sure that these offsets still have the records that failed: if " +
+		r.Reread + " was recreated, " + remedy)
+}
+
+// buildDeadLetter returns the dead letter that a proxy would have written. It copies the record, which would otherwise
+// keep its whole fetch response in memory.
+func (r *rereader) buildDeadLetter(ref reference, rec *kgo.Record) *deadLetter {
+	original := &policy.Record{Timestamp: rec.Timestamp.UnixMilli()}
+	for _, h := range rec.Headers {
+		header := policy.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
+		original.Headers = append(original.Headers, header)
+	}
+	facts := letter.Letter{
+		Group: ref.origin.Value().group, Topic: r.Reread, TopicID: r.source.topic.ID, Partition: ref.partition,
+		Offset: ref.offset, Time: r.now, Payload: letter.Refetched, Source: original,
+	}
+
+	built := &kgo.Record{
+		Partition: ref.partition, Offset: ref.offset, Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value),
+	}
+	for _, h := range facts.Headers(letter.KIP1191) {
+		built.Headers = append(built.Headers, kgo.RecordHeader(h))
+	}
+
+	l := r.catalog.read(built, r.To)
+	l.acceptedLate = ref.origin.Value().acceptedLate
+	return l
+}
+
+// replayPending replays the first pending records in one transaction. They stay pending if it must be tried again.
+func (r *rereader) replayPending(ctx context.Context, count int) error {
+	sel, err := r.newSelection(ctx)
+	if err != nil {
+		return err
+	}
+
+	var read []*kgo.Record
+	for _, l := range r.pending[:count] {
+		read = append(read, l.record)
+		key, s, _ := r.index.find(&l.source)
+		r.index.states[key] = s
+		if s.flags&returned != 0 || sel.keys[key] {
+			sel.counts.Duplicates++
+		} else if err := r.selectRecord(ctx, sel, l, key); err != nil {
+			return err
+		}
+	}
+
+	if !r.DryRun && len(sel.records) > 0 {
+		began := time.Now()
+		err, endErr := r.transact(ctx, func() error { return r.write(ctx, r.client.Client, sel) })
+		r.resizeTransactions(time.Since(began))
+		if err != nil || endErr != nil {
+			return r.prepareRetry(ctx, read, sel, err, endErr)
+		}
+	}
+
+	r.committed(sel)
+	r.pending = slices.Delete(r.pending, 0, count)
+	if r.DryRun {
+		r.transactionRecords = batch
+		return nil
+	}
+	return r.pace(ctx)
+}
