@@ -1,6 +1,7 @@
 package status
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -9,34 +10,42 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/proxies"
 )
 
-// readiness is the output of --check as JSON.
-type readiness struct {
-	Ready  bool   `json:"ready"`
-	Reason string `json:"reason,omitempty"`
+// healthCheck is --check or --check-live.
+type healthCheck struct {
+	flag  string
+	state string // of a healthy proxy; also the key in JSON
+	query func(ctx context.Context, baseURL string) error
 }
 
-// checkReady runs --check. It ignores standard input, because a container runtime may attach a pipe to it.
-func checkReady(cmd *cobra.Command, args []string, admin string, format cli.OutputFormat) error {
+var (
+	readiness = healthCheck{flag: "--check", state: "ready", query: proxies.Ready}
+	liveness  = healthCheck{flag: "--check-live", state: "alive", query: proxies.Alive}
+)
+
+// run ignores standard input, because a container runtime may attach a pipe to it.
+func (c healthCheck) run(cmd *cobra.Command, args []string, admin string, format cli.OutputFormat) error {
 	flags := cmd.Flags()
 	if len(args) > 0 || flags.Changed("from") || flags.Changed("since") || flags.Changed("config") {
-		return cli.Misused("--check asks the admin port of one proxy (leave out files, --from, --since and -c; --admin sets the address)")
+		return cli.Misused("%s asks the admin port of one proxy (leave out files, --from, --since and -c; --admin sets the address)", c.flag)
 	}
 	base, err := cli.OwnAdminURL(admin)
 	if err != nil {
 		return err
 	}
-	notReady := proxies.Ready(cli.ContextOf(cmd), base)
-	result := readiness{Ready: notReady == nil}
-	if notReady != nil {
-		result.Reason = notReady.Error()
+
+	failure := c.query(cli.ContextOf(cmd), base)
+	result := map[string]any{c.state: failure == nil}
+	if failure != nil {
+		result["reason"] = failure.Error()
 	}
+
 	if format == cli.FormatJSON {
 		err = cli.WriteJSON(cmd.OutOrStdout(), result)
-	} else if result.Ready {
-		fmt.Fprintln(cmd.OutOrStdout(), "ready")
+	} else if failure == nil {
+		fmt.Fprintln(cmd.OutOrStdout(), c.state)
 	}
-	if notReady != nil {
-		return cli.Failed(fmt.Errorf("not ready: %w", notReady))
+	if failure != nil {
+		return cli.Failed(fmt.Errorf("not %s: %w", c.state, failure))
 	}
 	return err
 }

@@ -49,6 +49,17 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+func TestCheckLivePassesWithoutKafka(t *testing.T) {
+	t.Parallel()
+	p := clitest.Start(t, "--upstream", clitest.HangsUp(t))
+	if out, code := ask("", "--check-live", "--admin", p.Admin, "-o", "json"); code != 0 || !strings.Contains(out, `{"alive":true}`) {
+		t.Errorf("without a broker: got exit code %d and %q, want 0 and alive", code, out)
+	}
+	if out, code := ask("", "--check-live", "--admin", testkit.UnusedAddress(t)); code != 1 || !strings.Contains(out, "not alive") {
+		t.Errorf("without a proxy: got exit code %d and %q, want 1 and not alive", code, out)
+	}
+}
+
 func TestStatusFromEnvelopes(t *testing.T) {
 	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "-c", clitest.ConfigFile(t, "audit: {format: envelope, instance: wrapped}"))

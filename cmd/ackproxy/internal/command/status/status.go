@@ -15,7 +15,7 @@ import (
 func New() *cobra.Command {
 	var format cli.OutputFormat
 	var admin string
-	var check bool
+	var check, checkLive bool
 	var since cli.Since
 	cmd := &cobra.Command{
 		Use:   "status [FILE...]",
@@ -32,29 +32,35 @@ Without a log, status asks the admin port on this machine, which belongs to a pr
 live". In a pod, ACKPROXY_ADMIN_LISTEN gives its address. With FILE, - or piped input, it reads audit
 events, which do not show whether a proxy still runs.
 
---check is a health check for an image without a shell: it asks the admin port only whether the
-proxy is ready, as /readyz does.
+--check-live is a health check for an image without a shell: it asks only whether the proxy is alive,
+as /livez does. --check asks whether it is ready, as /readyz does, so it also fails while Kafka is down.
 
 ` + cli.FromHelp + `
 
 Exit codes:
-  0  the rows were printed, with or without a !; with --check, the proxy is ready
-  1  nothing could be read, or no proxy was found; with --check, the proxy is not ready
+  0  the rows were printed, with or without a !; or the health check passed
+  1  nothing could be read, or no proxy was found; or the health check failed
   2  the command line is wrong`,
 		Example: `  ackproxy status
-  ackproxy status --check
+  ackproxy status --check-live
   ackproxy status --from kafka://localhost:9092/ackproxy.audit
   ackproxy status --from kafka:ackproxy.audit -c reader.yaml --since 1d -o json
   ackproxy status /var/log/ackproxy/audit.jsonl*`,
 	}
 	cmd.Flags().Var(&since, "since", "show the proxies with a heartbeat or event since this age or time (default: the last hour of the log)")
 	cmd.Flags().BoolVar(&check, "check", false, "print no table, and exit with 1 unless the proxy is ready")
+	cmd.Flags().BoolVar(&checkLive, "check-live", false, "print no table, and exit with 1 unless the proxy is alive")
 	cli.AddAdminFlag(cmd, &admin)
 	from := cli.AddFromFlags(cmd)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if check {
-			return checkReady(cmd, args, admin, format)
+		switch {
+		case check && checkLive:
+			return cli.Misused("--check and --check-live exclude each other (use --check-live if a failure replaces the container)")
+		case check:
+			return readiness.run(cmd, args, admin, format)
+		case checkLive:
+			return liveness.run(cmd, args, admin, format)
 		}
 		in := cli.LogInput{Files: args, Admin: admin}
 		inTopic, err := from.Given(cmd, in)

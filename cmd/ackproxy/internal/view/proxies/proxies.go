@@ -105,8 +105,13 @@ func RuleFiles(ctx context.Context, base string) (all []proxystatus.RuleFile, er
 }
 
 // Ready returns nil if the proxy or the fleet page with a base URL says that it is ready.
-func Ready(ctx context.Context, base string) error {
-	return getWith(ctx, base+"/readyz", func(body io.Reader) error {
+func Ready(ctx context.Context, base string) error { return checkHealth(ctx, base+"/readyz") }
+
+// Alive is like Ready, but does not depend on the brokers.
+func Alive(ctx context.Context, base string) error { return checkHealth(ctx, base+"/livez") }
+
+func checkHealth(ctx context.Context, url string) error {
+	return getWith(ctx, url, func(body io.Reader) error {
 		text, err := io.ReadAll(body)
 		if err == nil && string(text) != "ok\n" {
 			return errors.New("it has another text")
