@@ -48,11 +48,12 @@ type Fetch struct {
 func (f *Fetch) Size() int { return int(unsafe.Sizeof(*f)) + referencedBytes(f.member, f.limits) }
 
 // OnAcknowledge measures how fast a member works. For a ShareFetch with acknowledgements, call it before OnFetch.
-func (c *Controller) OnAcknowledge(client Client, member *leases.Member, req *policy.Request) {
+// decision is nil if no policy has seen the request.
+func (c *Controller) OnAcknowledge(client Client, member *leases.Member, req *policy.Request, decision *policy.Decision) {
 	if !c.paces.Any() {
 		return
 	}
-	if givenUp := c.paces.NoteAcknowledgements(client.MemberKey(member), req); givenUp {
+	if givenUp := c.paces.NoteAcknowledgements(client.MemberKey(member), req, decision); givenUp {
 		c.logGivenUp(client.Member(req))
 	}
 }

@@ -169,7 +169,7 @@ func TestFetchWithoutLimitsHasNoAllocations(t *testing.T) {
 	template := fetchRequest()
 	allocations := testing.AllocsPerRun(100, func() {
 		req := template
-		r.OnAcknowledge(fakeClient{}, req.Member, req.Request)
+		r.OnAcknowledge(fakeClient{}, req.Member, req.Request, nil)
 		r.OnFetch(fakeClient{}, &req)
 	})
 	if allocations != 0 {

@@ -167,15 +167,22 @@ func (ms *Members) find(key fetchlimit.MemberKey, upstream string) (*member, *br
 }
 
 // NoteAcknowledgements measures a request of a member. They are only claims, but the key has the principal, so a member can mislead
-// nobody else. Call it only if Any is true. The result is as for NoteAnswer.
-func (ms *Members) NoteAcknowledgements(key fetchlimit.MemberKey, r *policy.Request) (givenUp bool) {
+// nobody else. Call it only if Any is true. decision may be nil. The result is as for NoteAnswer.
+func (ms *Members) NoteAcknowledgements(key fetchlimit.MemberKey, r *policy.Request, decision *policy.Decision) (givenUp bool) {
 	ms.mu.Lock()
 	known := ms.all.Contains(key)
 	ms.mu.Unlock()
 	if !known {
 		return false
 	}
-	asked, _ := policy.Asked(r) // a request with too many pieces finishes nothing
+
+	var asked []policy.Decided
+	if decision != nil && decision.Edited() {
+		asked = decision.Partitions
+	} else {
+		asked, _ = policy.Asked(r) // a request with too many pieces finishes nothing
+	}
+
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	m, known := ms.all.Get(key)

@@ -52,14 +52,19 @@ func (w *worker) fetch(broker int32, waiting int32) leases.Delivery {
 
 func size(d leases.Delivery) int64 { return d.Ranges[0].Last - d.Ranges[0].First + 1 }
 
-func (w *worker) acknowledge(d leases.Delivery, kind int8) {
+func (w *worker) acknowledge(d leases.Delivery, kind int8) { w.acknowledgeAs(d, kind, kind) }
+
+// acknowledgeAs acknowledges a delivery, of which a policy may change the type.
+func (w *worker) acknowledgeAs(d leases.Delivery, kind, forwarded int8) {
 	p := codec.AckPartition{PartitionIndex: d.Partition.Index}
 	p.Batches.Append(codec.AckBatch{FirstOffset: d.Ranges[0].First, LastOffset: d.Ranges[0].Last, Types: []byte{byte(kind)}})
 	topic := codec.AckTopic{}
 	topic.Partitions.Append(p)
 	r := &policy.Request{Carrier: policy.ShareAcknowledge, APIVersion: 2, RenewAck: kind == policy.Renew}
 	r.Topics.Append(topic)
-	w.NoteAcknowledgements(w.key, r)
+	partitions, _ := policy.Asked(r)
+	partitions[0].Pieces[0].Forwarded = forwarded
+	w.NoteAcknowledgements(w.key, r, &policy.Decision{Partitions: partitions})
 }
 
 // round fetches from each broker, works, and acknowledges all at once. It returns for how long it has held the records.

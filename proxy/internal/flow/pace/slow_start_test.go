@@ -56,7 +56,7 @@ func TestFailuresDoNotRaiseTheBatchSize(t *testing.T) {
 					for range 1000 {
 						d := w.fetch(0, 500)
 						time.Sleep(failsAfter)
-						w.acknowledge(d, failure)
+						w.acknowledgeAs(d, failure, policy.Release)
 					}
 					if after, applies := w.limit(); after > before || !applies {
 						t.Fatalf("after failures of %v, the limit is %d, and slow start applies: %v; want at most %d, and true", failsAfter, after, applies, before)
@@ -66,6 +66,22 @@ func TestFailuresDoNotRaiseTheBatchSize(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestFinalRejectsRaiseTheBatchSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := pausedWorker(groupPause)
+		fetches := 0
+		for rejected := 0; rejected < 20_000; fetches++ {
+			d := w.fetch(0, 500)
+			time.Sleep(100 * time.Millisecond)
+			w.acknowledge(d, policy.Reject)
+			rejected += int(size(d))
+		}
+		if fetches > 60 {
+			t.Errorf("20,000 stale records took %d fetches, want at most 60", fetches)
+		}
+	})
 }
 
 func TestFailuresDoNotHideTheTimeOfTheWork(t *testing.T) {
