@@ -115,7 +115,7 @@ func (p *Policy) checkTopic(r *letter.Record) {
 		return
 	}
 	p.tasks.Run(func() {
-		ctx, cancel := context.WithTimeout(p.tasks.Context(), tryTime)
+		ctx, cancel := kafkaclient.WithAttemptTimeout(p.tasks.Context(), p.senders[cluster].Client(), tryTime)
 		defer cancel()
 		configs, err := kafkaclient.Configs(ctx, p.senders[cluster].Client(), kmsg.ConfigResourceTypeTopic, topic)
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {

@@ -13,7 +13,8 @@ import (
 const overdueAfter = 2 * time.Second
 
 // Watch returns a connection whose reads fail once the address is unreachable. Otherwise a client would spend its whole
-// time-out on each connection to a silent broker. The client must read only while it expects an answer.
+// timeout on each connection to an unresponsive broker. While the broker is slow, a read may instead outlast its deadline by
+// AnswerTimeout. The client must read only while it expects a response.
 func (h *Health) Watch(c net.Conn) net.Conn {
 	w := &watchedConn{Conn: c, health: h}
 	w.overdue = time.AfterFunc(overdueAfter, w.check)
@@ -25,45 +26,84 @@ type watchedConn struct {
 	net.Conn
 	health *Health
 
-	mu        sync.Mutex
-	overdue   *time.Timer
-	reading   bool
-	abandoned bool
+	mu            sync.Mutex
+	overdue       *time.Timer
+	reading       bool
+	readStartedAt time.Time
+	abandoned     bool
+	mayExtend     bool // the read deadline is a timeout, and was not set to interrupt the read
 }
 
 // Read implements net.Conn.
 func (w *watchedConn) Read(p []byte) (int, error) {
 	w.mu.Lock()
 	w.reading = true
+	w.readStartedAt = time.Now()
 	w.overdue.Reset(overdueAfter)
 	w.mu.Unlock()
 
 	n, err := w.Conn.Read(p)
-	if n > 0 {
-		w.health.Answered()
+	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && w.extendDeadline() {
+		n, err = w.Conn.Read(p)
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reading = false
 	w.overdue.Stop()
-	if w.abandoned && errors.Is(err, os.ErrDeadlineExceeded) { // clients retry after the kernel's own time-out
-		err = &net.OpError{Op: "read", Net: "tcp", Addr: w.RemoteAddr(), Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
+	if n > 0 {
+		w.health.Answered()
+		w.health.monitor.recordWait(w.readStartedAt)
+	}
+	if w.abandoned && errors.Is(err, os.ErrDeadlineExceeded) {
+		err = TimedOutError(w)
 	}
 	return n, err
+}
+
+// TimedOutError returns the error of a read that the kernel has abandoned. Kafka clients retry after it.
+func TimedOutError(conn net.Conn) error {
+	return &net.OpError{Op: "read", Net: "tcp", Addr: conn.RemoteAddr(), Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
+}
+
+// extendDeadline gives a slow broker more time, once per deadline. It reports whether the read should continue.
+func (w *watchedConn) extendDeadline() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.mayExtend || w.abandoned || !w.health.IsSlow() {
+		return false
+	}
+	w.mayExtend = false
+	return w.Conn.SetReadDeadline(time.Now().Add(AnswerTimeout)) == nil
+}
+
+// SetReadDeadline implements net.Conn.
+func (w *watchedConn) SetReadDeadline(deadline time.Time) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mayExtend = deadline.After(time.Now())
+	return w.Conn.SetReadDeadline(deadline)
+}
+
+// SetDeadline implements net.Conn.
+func (w *watchedConn) SetDeadline(deadline time.Time) error {
+	return errors.Join(w.SetReadDeadline(deadline), w.SetWriteDeadline(deadline))
 }
 
 func (w *watchedConn) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m := w.health.monitor
-	switch {
-	case !w.reading:
-	case w.health.SilentFor(m.cfg.Timeout):
-		w.abandoned = true
-		_ = w.SetReadDeadline(time.Now()) // it fails only for a closed connection, whose read ends anyway
-	default:
-		w.health.Suspect()
-		w.overdue.Reset(max(m.cfg.Timeout-w.health.Silence(), HedgeDelay))
+	if !w.reading {
+		return
 	}
+
+	w.health.monitor.recordWait(w.readStartedAt)
+	timeout := w.health.abandonAfter()
+	if w.health.SilentFor(timeout) {
+		w.abandoned = true
+		_ = w.Conn.SetReadDeadline(time.Now()) // it fails only for a closed connection, whose read ends anyway
+		return
+	}
+	w.health.Suspect()
+	w.overdue.Reset(max(timeout-w.health.Silence(), HedgeDelay))
 }

@@ -45,7 +45,7 @@ func TestWatchedReadOutlivesDNS(t *testing.T) {
 	}})
 	defer m.Close()
 	health := m.Health("broker.test:9092")
-	health.probe(t.Context(), health.suspect())
+	health.probe(context.WithValue(t.Context(), probeKey{}, health.suspect()))
 	testkit.Eventually(t, "the verdict", health.Unreachable)
 	client, _ := net.Pipe()
 	w := health.Watch(client).(*watchedConn)

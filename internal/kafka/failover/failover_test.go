@@ -68,7 +68,7 @@ func TestLateResultIsDiscarded(t *testing.T) {
 type broker struct {
 	*Health
 	connectsIn, answersIn time.Duration
-	gone                  atomic.Bool
+	gone, recovered       atomic.Bool
 	connections           atomic.Int32
 }
 
@@ -77,10 +77,15 @@ func (b *broker) connect(ctx context.Context, _ string) (net.Conn, error) {
 	if b.gone.Load() {
 		return nil, errors.Join(sleep(ctx, timeout), os.ErrDeadlineExceeded)
 	}
+	answersIn := b.answersIn
+	if b.recovered.Load() {
+		answersIn = time.Millisecond
+	}
 	near, far := net.Pipe()
 	go func() {
 		far.Read(make([]byte, 1000))
-		if sleep(ctx, b.answersIn) == nil {
+		far.SetReadDeadline(time.Now().Add(answersIn))
+		if _, err := far.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) { // the probe still waits
 			far.Write([]byte{0, 0, 0, 0})
 		}
 	}()
@@ -164,7 +169,7 @@ func TestFrozenBroker(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if !b.Unreachable() || !b.SilentFor(timeout) || b.suspicion.Load().connected.Load() == 0 {
+		if !b.Unreachable() || !b.SilentFor(timeout) || !b.endpoint.awaitsFirstResponse() {
 			t.Error("a connection counts as an answer")
 		}
 	})

@@ -2,6 +2,8 @@
 //
 // A lost node sends no reset, so every attempt to reach it takes a whole time-out. First tries the next address meanwhile. A
 // Monitor remembers which addresses are silent. Known has the brokers that can stand in for the bootstrap brokers.
+//
+// A slow broker needs the opposite: more time, and fewer connections. Health tells the two apart, so read it first.
 package failover
 
 import (

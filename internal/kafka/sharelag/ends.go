@@ -13,7 +13,7 @@ func (s *Survey) Lacks(group string) bool { return s.Groups[group] == nil || s.G
 
 // AddEnds asks for the ends of some topics. A group that was deleted has no partitions that would bring them.
 func (s *Survey) AddEnds(ctx context.Context, client *kgo.Client, topics []string) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := withTimeout(ctx, client, Timeout)
 	defer cancel()
 	described := Survey{Topics: map[string]Config{}, Replication: map[string]Replication{}}
 	described.describeTopics(ctx, client, topics)

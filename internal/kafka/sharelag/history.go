@@ -17,7 +17,7 @@ const deleted = -1
 
 // AddHistory sets History for some times. It takes from known what that has. It needs Describe on the topics.
 func (s *Survey) AddHistory(ctx context.Context, client *kgo.Client, times []time.Time, known History) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := withTimeout(ctx, client, Timeout)
 	defer cancel()
 	var partitions []Partition
 	for _, g := range s.Groups {
@@ -76,7 +76,7 @@ func (s *Survey) EndAt(p *Partition, micros int64) (end int64, known bool) {
 
 // AddOthers sets Others.
 func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := withTimeout(ctx, client, Timeout)
 	defer cancel()
 	listed, _ := Groups(ctx, client) // nothing relies on the list being complete
 	others := Survey{Groups: map[string]*Group{}}

@@ -134,7 +134,7 @@ func (a *answers) err() error {
 // If some brokers fail, it returns the groups of the others together with the error.
 func Groups(ctx context.Context, client *kgo.Client) ([]string, error) {
 	const shareType = "share"
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := withTimeout(ctx, client, Timeout)
 	defer cancel()
 	request := kmsg.NewPtrListGroupsRequest()
 	request.TypesFilter = []string{shareType}

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
 // Timeout is the time for a question about one group. It is short, because a report is useful without the answer.
@@ -118,6 +120,16 @@ func (s *Survey) HasBacklog() bool {
 	return false
 }
 
+// withTimeout limits a query. A client that keeps polling gives slow brokers more time, but no query exceeds a minute.
+func withTimeout(ctx context.Context, client *kgo.Client, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancelLimit := context.WithTimeout(ctx, time.Minute)
+	ctx, cancelAttempt := kafkaclient.WithAttemptTimeout(ctx, client, timeout)
+	return ctx, func() {
+		cancelAttempt()
+		cancelLimit()
+	}
+}
+
 // Ask surveys groups. It needs Describe on them and their topics, and DescribeConfigs for their settings.
 // It ends within a minute.
 func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
@@ -129,7 +141,7 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 		return s
 	}
 	// A coordinator can take a tenth of a second for the lag of each group.
-	ctx, cancel := context.WithTimeout(ctx, min(Timeout+time.Duration(len(s.Groups)-1)*300*time.Millisecond, time.Minute))
+	ctx, cancel := withTimeout(ctx, client, Timeout+time.Duration(len(s.Groups)-1)*300*time.Millisecond)
 	defer cancel()
 	s.describeGroups(ctx, client)
 

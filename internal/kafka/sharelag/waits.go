@@ -11,7 +11,7 @@ import (
 // AddWaits sets Waited in the partitions that have a lag, by the timestamps of their records. With only Describe, a client cannot
 // read a timestamp. So it searches for the age, to within 1 %. If the brokers fail, Waited is as much as was found out.
 func (s *Survey) AddWaits(ctx context.Context, client *kgo.Client) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := withTimeout(ctx, client, Timeout)
 	defer cancel()
 	var all []*Partition
 	for _, g := range s.Groups {

@@ -75,6 +75,9 @@ func (u *Urgency) Hurried() bool {
 	return Exiting() || u != nil && (u.hurried.Load() || u.Parent.Hurried())
 }
 
+// IsUrgent reports whether a record or a shutdown is waiting: DemandDuring or Hurry applies now.
+func (u *Urgency) IsUrgent() bool { return u.Hurried() || u.demandedSince(time.Now()) }
+
 func (u *Urgency) demandedSince(t time.Time) bool {
 	if u == nil {
 		return false

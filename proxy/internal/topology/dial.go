@@ -92,20 +92,15 @@ func (t *Topology) Leads(r *Route, addr string) bool {
 // balancer, or another cluster's, and the client cannot be moved later.
 func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, probe bool) (l link, err error) {
 	l.addr = addr
-	err = t.Monitor.Health(addr).Try(ctx, func() error {
-		if probe {
+	health := t.Monitor.Health(addr)
+	err = health.Try(ctx, func() error {
+		// The Monitor is probing a slow broker already, and the client's own timeout is running.
+		if probe && !health.RespondsLate() {
 			if err := t.ping(ctx, addr); err != nil {
 				return err
 			}
 		}
-		socket, err := t.dialTCP(ctx, addr)
-		if err != nil {
-			return err
-		}
-		l.Conn, err = t.secureBroker(ctx, socket, addr, who)
-		if err != nil {
-			socket.Close()
-		}
+		l.Conn, err = t.connectAs(ctx, addr, who)
 		return err
 	})
 	if err != nil {
@@ -184,24 +179,33 @@ func (t *Topology) dialProbe(ctx context.Context, addr string) (net.Conn, error)
 	return tls.Client(socket, t.cfg.BrokerTLS.Config(host)), nil
 }
 
-// secureBroker does the TLS handshake with a broker on behalf of a client.
+// connectAs connects to a broker, and does the TLS handshake on behalf of a client.
 // A client without a certificate of its own gets an error. It never gets another client's certificate.
-func (t *Topology) secureBroker(ctx context.Context, broker net.Conn, addr string, who *policy.Principal) (net.Conn, error) {
+func (t *Topology) connectAs(ctx context.Context, addr string, who *policy.Principal) (net.Conn, error) {
+	connector := failover.Connector{Dial: t.dialTCP}
 	if t.cfg.BrokerTLS == nil {
-		return broker, nil
+		return t.Monitor.Health(addr).Connect(ctx, connector)
 	}
+
 	host, _, _ := net.SplitHostPort(addr)
 	config, err := t.cfg.BrokerTLS.ConfigFor(who.Name, host)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", certs.ErrIdentity, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
-	defer cancel()
-	secured, err := relay.ConnectTLS(ctx, broker, config)
-	if err != nil {
-		return nil, handshakeError(addr, frames.SniffHandshake(err, relay.Broker))
+	connector.Identity = who.Name
+	connector.Handshake = func(ctx context.Context, socket net.Conn) (net.Conn, error) {
+		conn, err := relay.ConnectTLS(ctx, socket, config)
+		if err != nil {
+			return nil, handshakeError(addr, frames.SniffHandshake(err, relay.Broker))
+		}
+		return conn, nil
 	}
-	return secured, nil
+
+	conn, err := t.Monitor.Health(addr).Connect(ctx, connector)
+	if err == context.DeadlineExceeded { // a TCP dial wraps its timeout
+		return nil, handshakeError(addr, err)
+	}
+	return conn, err
 }
 
 func handshakeError(addr string, err error) error {

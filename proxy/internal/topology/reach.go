@@ -52,10 +52,10 @@ func (d *dials) lastFailure() time.Time {
 // Reachability returns that of the bootstrap route, and of the route to each known broker.
 func (t *Topology) Reachability() []Reachability {
 	bootstrap := Reachability{Route: t.Route(BootstrapNode).Name, Upstream: strings.Join(t.cfg.Upstream, ","), Bootstrap: true}
-	if reached := t.reached.Load(); reached != nil {
+	if reached := t.lastReached(); reached != nil {
 		bootstrap.Since = *reached
 	}
-	bootstrap.Unreachable = time.Since(bootstrap.Since) > fresh
+	bootstrap.Unreachable = t.isStale(bootstrap.Since)
 	all := []Reachability{bootstrap}
 	for _, id := range t.nodes.ids() {
 		route := t.Route(id)

@@ -3,6 +3,7 @@ package topology
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
@@ -15,10 +16,10 @@ const fresh = 30 * time.Second
 // least one of the brokers that the cluster has named. Otherwise it returns the cause.
 func (t *Topology) Ready() error {
 	var err error
-	switch at := t.reached.Load(); {
+	switch at := t.lastReached(); {
 	case at == nil:
 		err = errors.New("no upstream reached yet")
-	case time.Since(*at) > fresh:
+	case t.isStale(*at):
 		err = fmt.Errorf("no upstream reached for %v", time.Since(*at).Round(time.Second))
 	default:
 		return t.servesBrokers()
@@ -27,6 +28,38 @@ func (t *Topology) Ready() error {
 		err = fmt.Errorf("%w: %w", err, cause)
 	}
 	return err
+}
+
+// isStale reports whether a response is too old to show that clients can connect. Slow brokers are probed less often.
+func (t *Topology) isStale(reachedAt time.Time) bool {
+	return time.Since(reachedAt) > fresh && t.slowBrokerProbedAt().IsZero()
+}
+
+// lastReached returns when a broker last responded on a new connection, or nil. It includes the probes of slow brokers.
+func (t *Topology) lastReached() *time.Time {
+	reachedAt := t.reached.Load()
+	probedAt := t.slowBrokerProbedAt()
+	if probedAt.IsZero() || (reachedAt != nil && reachedAt.After(probedAt)) {
+		return reachedAt
+	}
+	t.reached.CompareAndSwap(reachedAt, &probedAt) // the probe still counts once the broker is prompt again
+	return &probedAt
+}
+
+// slowBrokerProbedAt returns when a slow broker last responded to the Monitor, or zero if none has recently. A broker that
+// is only remembered may belong to another cluster, so it counts only after the cluster has been reached.
+func (t *Topology) slowBrokerProbedAt() (latest time.Time) {
+	addrs := t.cfg.Upstream
+	if t.reached.Load() != nil {
+		addrs = slices.Concat(addrs, t.nodes.standIns())
+	}
+	for _, addr := range addrs {
+		health := t.Monitor.Health(addr)
+		if health.RespondsLate() && health.ProbedAt().After(latest) {
+			latest = health.ProbedAt()
+		}
+	}
+	return latest
 }
 
 // NoteReached notes that a broker has answered on a new connection.
