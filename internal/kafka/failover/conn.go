@@ -56,13 +56,13 @@ func (w *watchedConn) Read(p []byte) (int, error) {
 		w.health.monitor.recordWait(w.readStartedAt)
 	}
 	if w.abandoned && errors.Is(err, os.ErrDeadlineExceeded) {
-		err = TimedOutError(w)
+		err = timedOutError(w)
 	}
 	return n, err
 }
 
-// TimedOutError returns the error of a read that the kernel has abandoned. Kafka clients retry after it.
-func TimedOutError(conn net.Conn) error {
+// timedOutError returns the error of a read that the kernel has abandoned. Kafka clients retry after it.
+func timedOutError(conn net.Conn) error {
 	return &net.OpError{Op: "read", Net: "tcp", Addr: conn.RemoteAddr(), Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
 }
 

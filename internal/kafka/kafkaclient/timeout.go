@@ -19,3 +19,9 @@ func WithAttemptTimeout(ctx context.Context, client *kgo.Client, timeout time.Du
 	}
 	return r.monitor.WithAttemptTimeout(ctx, timeout)
 }
+
+// WithIdleVerification returns a cluster for producers that keep idle connections. See failover.Health.VerifyAfterIdle.
+func WithIdleVerification(c Cluster) Cluster {
+	c.verifiesIdle = true
+	return c
+}

@@ -25,7 +25,7 @@ type producer struct {
 	drops dropWatch
 
 	mu     sync.Mutex
-	client *kgo.Client
+	client *kgo.Client // nil before its first use, because even an unused client refreshes its metadata
 	made   time.Time
 	anew   *lru.Cache[string, int] // how often the client had to forget each topic
 }
@@ -34,9 +34,8 @@ func newProducer(run func(f func()) bool, opts ...kgo.Opt) (*producer, error) {
 	p := &producer{run: run, made: time.Now()}
 	opts = append(slices.Clone(opts), kgo.WithHooks(&p.drops))
 	p.make = func() (*kgo.Client, error) { return kgo.NewClient(opts...) }
-	var err error
 	p.anew, _ = lru.New[string, int](topicsMade)
-	if p.client, err = p.make(); err != nil {
+	if err := kgo.ValidateOpts(opts...); err != nil {
 		return nil, fmt.Errorf("a client for dead letters: %w", err)
 	}
 	return p, nil
@@ -45,7 +44,20 @@ func newProducer(run func(f func()) bool, opts ...kgo.Opt) (*producer, error) {
 func (p *producer) get() *kgo.Client {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.clientLocked()
+}
+
+func (p *producer) clientLocked() *kgo.Client {
+	if p.client == nil {
+		p.client, _ = p.make() // newProducer has validated the options
+	}
 	return p.client
+}
+
+func (p *producer) isStarted() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.client != nil
 }
 
 // produce produces a record. done is called exactly once, and never on the calling goroutine before produce returns.
@@ -67,7 +79,7 @@ func (p *producer) use(topic string) (*kgo.Client, int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	times, _ := p.anew.Get(topic)
-	return p.client, times
+	return p.clientLocked(), times
 }
 
 // forget makes a client forget a topic that is missing or has a new id. Otherwise the client would keep asking for the
@@ -107,4 +119,5 @@ func (p *producer) renew(old *kgo.Client) {
 	p.client, p.made = client, time.Now()
 }
 
+// close also creates a client that was never used, so that a late dead letter finds it closed.
 func (p *producer) close() { p.get().Close() }

@@ -110,7 +110,7 @@ func sourcePartition(string) func(*kgo.Record, int) int {
 
 // Try checks whether the cluster accepts the policy's connection. While it does not, Produce fails at once.
 func (s *Sender) Try(ctx context.Context) error {
-	err := s.small.get().Ping(ctx)
+	err := s.Client().Ping(ctx)
 	if err == nil {
 		s.out.Store(nil)
 	} else {
@@ -120,7 +120,12 @@ func (s *Sender) Try(ctx context.Context) error {
 }
 
 // Client returns a client for other requests to the cluster. The Sender may replace it, so do not keep it.
-func (s *Sender) Client() *kgo.Client { return s.small.get() }
+func (s *Sender) Client() *kgo.Client {
+	if !s.small.isStarted() { // it may keep idle connections, which is of no use without dead letters
+		return s.alone[0].get()
+	}
+	return s.small.get()
+}
 
 // Close stops producing.
 func (s *Sender) Close() {

@@ -1,0 +1,87 @@
+package dlq
+
+import (
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
+	"github.com/ackproxy/ackproxy/policy"
+)
+
+func TestDeadLettersOfARequestShareAProduceRequest(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	var produceRequests atomic.Int64
+	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		produceRequests.Add(1)
+		return nil, nil, false
+	})
+	const perRequest, requests = 100, 20
+	r.keep(perRequest * requests)
+	r.start(nil)
+
+	for first := int64(0); first < perRequest*requests; first += perRequest {
+		req := r.request(1, reject(first, first+perRequest-1))
+		req.Records = yieldingRecords{r.kept}
+		startedAt := time.Now()
+		if v := r.decide(req); !hasProduced(v, perRequest) {
+			t.Fatalf("got %q, want %d dead letters", results(v), perRequest)
+		}
+
+		// On a busy machine, the linger can expire before the last dead letter is ready. The producer may also still be
+		// looking for work after its previous request.
+		want := 2 + int64(time.Since(startedAt)/producerLinger)
+		if got := produceRequests.Swap(0); got < 1 || got > want {
+			t.Errorf("got %d Produce requests for one request's dead letters, want at most %d", got, want)
+		}
+	}
+}
+
+// yieldingRecords lets the producer run between two dead letters, as it would on a processor of its own.
+type yieldingRecords struct{ records }
+
+func (r yieldingRecords) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
+	runtime.Gosched()
+	return r.records.Record(topic, partition, offset)
+}
+
+func TestOnlyFirstDeliveriesSkipTheWaitForSettings(t *testing.T) {
+	t.Parallel()
+	for _, standDown := range []string{"never", "when_effective"} {
+		r := newRig(t)
+		r.start(map[string]any{"source": r.address(), "stand_down": standDown})
+		first := r.request(1, reject(0, 0))
+		if !r.policy.needsFreshSettings(first) {
+			t.Error("a group whose settings were never read does not wait for them, want it to")
+		}
+		testkit.Eventually(t, "the settings", func() bool { return r.policy.groups.Current("g1").FromBroker })
+
+		if got, want := r.policy.needsFreshSettings(first), standDown != "never"; got != want {
+			t.Errorf("stand_down %s: a first delivery waits: %v, want %v", standDown, got, want)
+		}
+		if !r.policy.needsFreshSettings(r.request(policy.MinDeliveryLimit, reject(0, 0))) {
+			t.Error("a delivery that may be the last does not wait for the settings, want it to")
+		}
+	}
+}
+
+func TestDroppedIdleConnectionCostsNoRecord(t *testing.T) {
+	testenv.Needs(t, "half a minute without traffic")
+	t.Parallel()
+	r := newImpatientRig(t)
+	r.keep(2)
+	r.start(map[string]any{"on_failure": []string{"forward"}})
+	r.decide(r.request(1, reject(0, 0)))
+
+	time.Sleep(31 * time.Second) // a shorter idle time is not verified
+	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, nil, true })
+	if v := r.decide(r.request(policy.DefaultDeliveryLimit, reject(1, 1))); !hasProduced(v, 1) {
+		t.Errorf("got %q after a Produce request has vanished, want a complete dead letter", results(v))
+	}
+}
