@@ -81,7 +81,11 @@ type tlsConfigs struct {
 	unwatched *certs.Client
 }
 
+// loadConfigs reads the certificates. A nil TLS trusts the authorities of the system.
 func (t *TLS) loadConfigs() (*tlsConfigs, error) {
+	if t == nil {
+		t = &TLS{}
+	}
 	client, err := LoadCertificate(*t, nil)
 	return &tlsConfigs{settings: *t, unwatched: client}, err
 }

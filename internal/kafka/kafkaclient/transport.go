@@ -13,7 +13,15 @@ type connectFunc = func(ctx context.Context, address string) (net.Conn, error)
 
 // transport opens connections to brokers, with or without TLS.
 type transport struct {
-	tls *certs.Client // nil for plaintext
+	tls *tlsConfigs // nil for plaintext
+}
+
+// key is the transport's failover.Config.Transport.
+func (t transport) key() string {
+	if t.tls == nil {
+		return certs.TransportKey(nil)
+	}
+	return certs.TransportKey(t.tls.unwatched)
 }
 
 func dialTCP(ctx context.Context, address string) (net.Conn, error) {
