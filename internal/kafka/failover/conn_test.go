@@ -45,7 +45,7 @@ func TestWatchedReadOutlivesDNS(t *testing.T) {
 	}})
 	defer m.Close()
 	health := m.Health("broker.test:9092")
-	health.probe(context.WithValue(t.Context(), probeKey{}, health.suspect()))
+	health.probe(health.suspect().probeContext(t.Context()))
 	testkit.Eventually(t, "the verdict", health.Unreachable)
 	client, _ := net.Pipe()
 	w := health.Watch(client).(*watchedConn)

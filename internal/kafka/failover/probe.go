@@ -58,7 +58,7 @@ func (h *Health) watchSuspicion(ctx context.Context, s *suspicion) {
 				wantedAt = time.Now()
 			}
 			if h.endpoint.isProbeDue(h.probeNeededSince()) {
-				m.run(func() { h.probe(context.WithValue(ctx, probeKey{}, s)) })
+				m.run(func() { h.probe(s.probeContext(ctx)) })
 			}
 		}
 	}

@@ -39,6 +39,7 @@ const forgetFailure = 10 * backoff.Max
 // reconnects limits the connections to addresses that keep refusing. It sits in the dialer, because the client library retries in
 // goroutines of its own, whose delays nothing could cut short. A nil reconnects limits nothing.
 type reconnects struct {
+	monitor *failover.Monitor // for WithAttemptTimeout
 	urgency *backoff.Urgency
 	// authentication is shared by all addresses that have refused the credentials, so a large cluster gets no more attempts.
 	authentication backoff.Backoff
