@@ -12,10 +12,14 @@ type DeadLetter struct {
 	Topic         string // the dead-letter topic
 	Spooled       bool   // the letters wait on the proxy's disk; otherwise a broker has them
 	Payload       string // "full" if the letters have key, value and headers; otherwise a word such as "unavailable"
-	PayloadReason string // why the payload is not full
+	PayloadReason string // why the payload is not full, or else AlreadyDeadLetter
 	Lost          bool   // only in a DeadLetterReport: the letters were spooled, and will never reach their topic
 	Policy        string // the policy that wrote the letters; a chain sets it
 }
+
+// AlreadyDeadLetter in DeadLetter.PayloadReason says that the policy wrote nothing, because the records are themselves
+// dead letters in DeadLetter.Topic.
+const AlreadyDeadLetter = "already_dead_letter"
 
 // DeadLetterReport describes dead letters that no verdict names: they were written after a last delivery lapsed, or
 // they changed on their way out of a spool, or were lost from it. It replaces what was said about the same letters

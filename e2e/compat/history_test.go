@@ -31,6 +31,9 @@ func TestStoredHistory(t *testing.T) {
 		now := run(current(t), "redrive", "group=billing")
 		rig.wantRecords(sourceTopic, "two")
 
+		// The release must pass over a kind of entry that it may not know.
+		run(current(t), "discard", "group=billing")
+
 		rig.produceLetters(topic.Letters[2:])
 		released := run(r.program(t), "redrive", "reason=client_reject")
 		rig.wantRecords(sourceTopic, "two three")

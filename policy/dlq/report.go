@@ -9,11 +9,18 @@ import (
 // durable reports whether the item has a dead letter that survives a crash.
 func (it *item) durable() bool { return it.fate == produced || it.fate == spooled }
 
+// isAlreadyDeadLetter reports whether the item was skipped because its record is itself a dead letter.
+func (it *item) isAlreadyDeadLetter() bool {
+	return it.fate == skipped && it.missing == policy.AlreadyDeadLetter
+}
+
 // deadLetter describes the dead letter of an item for the audit log.
 func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
 	payload, reason := letter.Full, ""
 	if it.missing == string(letter.Omitted) {
 		payload = letter.Omitted
+	} else if it.isAlreadyDeadLetter() {
+		reason = policy.AlreadyDeadLetter
 	} else if it.missing != "" {
 		payload, reason = letter.Unavailable, it.missing
 	}
@@ -35,7 +42,7 @@ func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.Dea
 
 // report tells the program about a dead letter that no verdict names.
 func (p *Policy) report(it *item, l *letter.Letter) {
-	if p.deps.DeadLettered == nil || !it.durable() {
+	if p.deps.DeadLettered == nil || (!it.durable() && !it.isAlreadyDeadLetter()) {
 		return
 	}
 	r := policy.DeadLetterReport{DeadLetter: it.deadLetter(l.TopicID, l.Partition), Group: l.Group, Member: l.Member, SourceTopic: l.Topic,

@@ -97,8 +97,10 @@ func TestAgain(t *testing.T) {
 		q.Partitions[0].Topic = "dlq.orders"
 		v := r.decide(q)
 		if !again {
-			if results(v) != "no letter" || value(r.policy.metrics.fates[skipped]) != 1 {
-				t.Errorf("verdict %+v", v)
+			namesItself := len(v.DeadLetters) == 1 && v.DeadLetters[0].Topic == "dlq.orders" &&
+				v.DeadLetters[0].PayloadReason == policy.AlreadyDeadLetter
+			if !namesItself || len(v.Edits) > 0 || value(r.policy.metrics.fates[skipped]) != 1 {
+				t.Errorf("got %+v, want a skipped record that is named as its own dead letter", v)
 			}
 			continue
 		}

@@ -68,7 +68,7 @@ func (w *work) verdict() policy.Verdict {
 			case it.fate >= released:
 				v.Cause = policy.CauseNoDeadLetter
 			}
-			if it.durable() {
+			if it.durable() || it.isAlreadyDeadLetter() {
 				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
 			}
 		}

@@ -160,7 +160,8 @@ func judge(strata []stratum, suspects int) (all []comparison) {
 	var rest []stratum
 	next := 0
 	for _, e := range episodes(strata, ledger.Rejecting, excess) {
-		whole.Span = ledger.Span{From: strata[0].start, To: e.To, Ongoing: e.Ongoing || len(strata)-e.end < len(strata)/4}
+		endedLately := len(strata)-e.end < len(strata)/4 && !e.isContradictedBy(strata)
+		whole.Span = ledger.Span{From: strata[0].start, To: e.To, Ongoing: e.Ongoing || endedLately}
 		c := compare(strata[e.first:e.end])
 		c.Span = e.Span
 		sinceThen := c

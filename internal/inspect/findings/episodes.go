@@ -45,6 +45,9 @@ func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (
 			recovered := strata[i].end-e.To >= ledger.Lasting && evidenceOf(f, &e.own, &since) >= minEvidence
 			e.Ongoing = sum > 0 && !recovered
 		}
+		if e.Ongoing && f != ledger.Slowness && e.isContradictedBy(strata) {
+			e.Ongoing = false
+		}
 		if peak > 0 {
 			all = append(all, e)
 		}
@@ -54,6 +57,20 @@ func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (
 		next = max(e.end, next+1)
 	}
 	return all
+}
+
+// isContradictedBy reports whether the latest minute of work came after the episode, and hardly has its fault. The sum
+// of a long episode falls only slowly, and a few large batches are too few trials to prove a recovery.
+func (e *episode) isContradictedBy(strata []stratum) bool {
+	const recoveryFactor = 10
+	recentFrom := strata[len(strata)-1].end - ledger.Minute
+	var recent ledger.Sample
+	for i := len(strata) - 1; i >= e.end && strata[i].end > recentFrom; i-- {
+		recent.Add(&strata[i].own)
+	}
+
+	expectedFaults := e.own.Rate() * float64(recent.Records)
+	return e.To <= recentFrom && expectedFaults >= enoughRecords && recoveryFactor*float64(recent.Faulty) < expectedFaults
 }
 
 // evidenceOf returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one trial.

@@ -51,7 +51,8 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 	r, rows := tables(v)
 	r.Injected = injections(v)
 	r.Limits, r.Findings = limits(v, rows)
-	r.Findings = slices.Concat(r.Findings, blocked(v), refusedRequests(v), recordFindings(v, Lost), recordFindings(v, Repeated), incomplete(v))
+	r.Findings = slices.Concat(r.Findings, blocked(v), refusedRequests(v), recordFindings(v, Lost), missingPayloads(v),
+		recordFindings(v, Repeated), incomplete(v))
 	common := slices.Clone(r.Findings)
 	r.Notes = notes(v)
 	rules := []func(*ledger.View, *ledger.Topic) result{brokerFaults, deadLetters, blockedByMarkers, a.baselines.differences, refusedAlike, stalls, unseen}
@@ -72,6 +73,10 @@ func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
 			if f := &common[i]; f.isAbout(row.Group, row.Topic) && cmp.Or(f.topicID, t.ID) == t.ID {
 				all.findings = append(all.findings, *f)
 			}
+		}
+		if replayed := max(row.Replayed, row.Balance.Replayed); replayed > 0 {
+			r.Notes = append(r.Notes, fmt.Sprintf("%s of %s that group %s had not accepted %s replayed. The copies count as new records.",
+				count(replayed, "record"), name(row.Topic), name(row.Group), verb(replayed, "was", "were")))
 		}
 		check(v, t, row, all, keepsUp)
 		r.Topics = append(r.Topics, *row)

@@ -2,12 +2,11 @@ package findings
 
 import "github.com/ackproxy/ackproxy/internal/inspect/ledger"
 
-// deadLetters returns the dead letters that wait, were refused, or lack their payload.
+// deadLetters returns the dead letters that wait, or were refused.
 func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
-	var waiting, bare int64
+	var waiting int64
 	for _, c := range v.Accounts[t] {
 		waiting += c.Spooled
-		bare += c.BareLetters
 	}
 	r.findings = waitingLetters(v, t, waiting)
 	if failure := &t.LetterFailure; failure.Last >= v.From && failure.Last-failure.First >= ledger.Lasting {
@@ -19,15 +18,29 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
 	r.findings = append(r.findings, openBreaker(v, t)...)
-	if latest := &t.BareLetter; bare > 0 {
-		during := spanOfEvents(v, t, min(max(latest.Since, v.From), latest.At), latest.At, bare)
-		f := about(Lost, t, during, "%s of %s %s no payload.", count(bare, "dead letter"), name(t.Title()), verb(bare, "has", "have"))
-		f.addEvidence("The reason for the latest: %s.", visible(latest.Reason))
-		f.Advice = "Only the source topic has these records, until its retention ends."
-		f.Example = latest.Partition.Record(latest.Offset)
-		r.add(found(f.withCause(CauseNoPayload, bare)))
-	}
 	return r
+}
+
+// missingPayloads returns a finding for each topic with dead letters that lack their payload.
+func missingPayloads(v *ledger.View) (found []Finding) {
+	totals := map[*ledger.Topic]*ledger.Total{}
+	for key, total := range v.Sums {
+		if key.Kind == ledger.FateLost && key.Cause == CauseNoPayload {
+			ledger.AddTotal(totals, key.Topic, total)
+		}
+	}
+
+	for t, total := range totals {
+		during := spanOfEvents(v, t, total.Since, total.Latest.At, total.Records)
+		f := about(Lost, t, during, "%s of %s %s no payload.",
+			count(total.Records, "dead letter"), name(t.Title()), verb(total.Records, "has", "have"))
+		f.topicID = t.ID
+		f.addEvidence("The reason for the latest: %s.", visible(t.BareLetter.Reason))
+		f.Advice = replayAdvice(v)
+		f.Example = total.Latest.Partition.Record(total.Latest.Offset)
+		found = append(found, f.withCause(CauseNoPayload, total.Records))
+	}
+	return found
 }
 
 // openBreaker returns a finding if the breaker of dlq has held back dead letters.

@@ -36,7 +36,7 @@ var causeTexts = map[ledger.Cause]string{
 func recordFindings(v *ledger.View, kind Kind) (found []Finding) {
 	topics := map[*ledger.Topic]map[ledger.Cause]map[*ledger.Client]*ledger.Total{}
 	for key, t := range v.Sums {
-		if key.Kind != ledger.Fate(kind) {
+		if key.Kind != ledger.Fate(kind) || key.Cause == CauseNoPayload { // missingPayloads has that cause
 			continue
 		}
 		if topics[key.Topic] == nil {
@@ -107,7 +107,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		return f
 	}
 	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.", records, verb(all.Records, "has", "have"))
-	f.Advice = "The broker's own dead-letter queue may have them, if the group has one. They stay in their topic until its retention ends."
+	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up
 	}
@@ -132,6 +132,14 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.AssumedLimit))
 	}
 	return f
+}
+
+func replayAdvice(v *ledger.View) string {
+	const advice = "They can be replayed from their topic until its retention ends, but the work may already have been done."
+	if !v.KnowsReplays() {
+		return advice + " Whether they were replayed is known only to a report that can read the redrive history."
+	}
+	return advice
 }
 
 // only returns the one element of a set, or nothing.

@@ -194,6 +194,13 @@ type Topic struct {
 	Spooled      int64 `json:"spooled,omitempty"` // dead letters that are not known to have left the disk of their proxy
 	Lost         int64 `json:"lost"`
 	Repeated     int64 `json:"repeated"`
+	// Replayed counts the lost or skipped records that a redrive has written to the topic again. They are not in Lost.
+	Replayed int64 `json:"replayed,omitempty"`
+	// SkippedInPause counts the offsets that the group seems to have skipped after a pause, and that were not replayed.
+	SkippedInPause int64 `json:"skipped_in_pause,omitempty"`
+	// UnlistedSkips has sentences about further records that a pause may have cost.
+	UnlistedSkips []string `json:"-"`
+	Upstream      string   `json:"-"` // the address of one of its brokers, if the log has one
 	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is known.
 	Lag *int64 `json:"lag,omitempty"`
 	// PartitionsWithoutLag counts those whose records are not in Lag, because the group has acknowledged nothing there.
@@ -267,9 +274,9 @@ const (
 
 // Other causes.
 const (
-	CauseStalled   ledger.Cause = "stalled"    // of Slow: a partition had no delivery, and its member no answer to a fetch
-	CauseRefused   ledger.Cause = "refused"    // of Failing and Broker: requests got an error
-	CauseNoPayload ledger.Cause = "no_payload" // of Lost: the dead letter has only headers
+	CauseStalled   ledger.Cause = "stalled"             // of Slow: a partition had no delivery, and its member no answer to a fetch
+	CauseRefused   ledger.Cause = "refused"             // of Failing and Broker: requests got an error
+	CauseNoPayload ledger.Cause = ledger.CauseNoPayload // of Lost: the dead letter has only headers
 
 	CauseBreakerOpen ledger.Cause = "breaker_open" // of Failing: the group rejects so many records that dlq holds back their letters
 )

@@ -30,6 +30,8 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 			topics[t] = topicRow(t)
 			topics[t].Timeline = sparkline(v, t)
 			topics[t].Deleted = v.Deleted[t]
+			topics[t].Upstream = v.UpstreamOf(t)
+			topics[t].addPauseRisk(v, t)
 			for _, p := range v.PausesOf(t) {
 				topics[t].Pauses = append(topics[t].Pauses, Pause{p.Partition.Index, ledger.TimeOf(p.From), ledger.TimeOf(p.To)})
 			}
@@ -84,6 +86,8 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 			row(key.Topic).Repeated += t.Records
 		case ledger.FateLost:
 			row(key.Topic).Lost += t.Records
+		case ledger.FateReplayed:
+			row(key.Topic).Replayed += t.Records
 		case ledger.FateGivenUp:
 			row(key.Topic).GivenUp += t.Records
 		}

@@ -27,16 +27,25 @@ func NameUnstored(p *event.Positions) string {
 	return ""
 }
 
-// pauseDoubts returns why a pause keeps a topic from being accounted for.
-func pauseDoubts(v *ledger.View, t *ledger.Topic) (reasons []string) {
+func (row *Topic) addPauseRisk(v *ledger.View, t *ledger.Topic) {
 	risk := v.PauseRiskOf(t)
+	row.SkippedInPause = risk.Offsets
+	row.Replayed += risk.Replayed
+
+	risk.Skipped = nil // the list of lost records has these
+	row.UnlistedSkips = pauseDoubts(t, risk)
+}
+
+// pauseDoubts returns why a pause keeps a topic from being accounted for.
+func pauseDoubts(t *ledger.Topic, risk ledger.PauseRisk) (reasons []string) {
 	partitions := func(numbers []int32) string {
 		return visible(fetchlimit.NameUnstored(&event.Positions{Unstored: []event.TopicPartitions{{Topic: t.Title(), Partitions: numbers}}}))
 	}
 	since := ledger.TimeOf(risk.Since).UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z")
 	if risk.Skipped != nil {
 		reasons = append(reasons, fmt.Sprintf("After a pause or a rate limit, the group has begun behind %s in %s, where it had no saved start offset. Unless a log is missing, it has skipped them. "+
-			"To bring them back, remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
+			"To bring them back, replay the list of --records lost with --include skipped_in_pause. "+
+			"Or remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
 			count(risk.Offsets, "offset"), partitions(risk.Skipped), since))
 	}
 	if risk.Undelivered != nil {

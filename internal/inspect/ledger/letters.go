@@ -32,6 +32,7 @@ const (
 	letterLost      // from the spool
 	letterProduced
 	letterWithoutPayload // produced, with headers only
+	letterExisting       // the record is itself a dead letter, so none was written
 )
 
 func (l letter) kept() bool { return l == letterSpooled || l >= letterProduced }
@@ -44,6 +45,8 @@ func letterOf(l *event.DeadLetters) letter {
 		return letterSpooled
 	case l.State == event.LetterLost:
 		return letterLost
+	case l.State == event.LetterExisting:
+		return letterExisting
 	case l.LacksPayload():
 		return letterWithoutPayload
 	}
@@ -73,7 +76,7 @@ func (a *Ledger) addLetters(e *story.Event) {
 			}
 			p.noteBareLetter(e, named, int64(r.First))
 			a.noteLetters(e, p, now, int64(r.First), int64(r.Last))
-			if now.letter == letterLost && at >= a.Since {
+			if lossCauses[now.letter] != "" && a.Since <= at && at <= a.until {
 				a.outcomes = append(a.outcomes, outcome{p, a.senderOfLetter(e, p), int64(r.First), int64(r.Last), at, count, spoolLoss})
 			}
 		}
@@ -85,6 +88,13 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 	at, now := e.At().UnixMicro(), told.letter
 	var spooled int64 // how many more wait than before
 	for r := range p.ends.Within(first, last) {
+		if now == letterExisting { // it is no new dead letter, so nothing counts it
+			r.Value.letter = now
+			r.Value.inferredAt = told.inferredAt
+			a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
+			continue
+		}
+
 		before := r.Value.letter
 		inPeriod := a.Since <= at && at <= a.until
 		if before >= now {
@@ -212,7 +222,6 @@ var letterStates = [...]string{letterSpooled: "spooled", letterLost: "lost", let
 // bareLetter is the latest dead letter of a topic that lacks its payload.
 type bareLetter struct {
 	example
-	Since  int64 // the time of the first
 	Reason string
 }
 
@@ -221,7 +230,6 @@ func (p *Partition) noteBareLetter(e *story.Event, l *event.DeadLetters, offset 
 		return
 	}
 	bare, at := &p.Topic.BareLetter, e.At().UnixMicro()
-	bare.Since = Earliest(bare.Since, at)
 	if at > bare.At {
 		bare.example = example{p, offset, at}
 		bare.Reason = strings.Clone(cmp.Or(l.PayloadReason, l.Payload))

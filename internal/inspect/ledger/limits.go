@@ -237,7 +237,7 @@ func (a *Ledger) total(parts, outcomes int) {
 
 	a.orderEndings()
 	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
-	a.addVerdicts(a.totals, verdicts)
+	a.addVerdicts(a.totals, v.markReplayed(verdicts))
 	for _, one := range verdicts {
 		if one.kind == FateGivenUp && one.cause != CauseEndNotLogged {
 			a.noteDiscarded(one.partition, one.first, one.last, one.at)

@@ -161,7 +161,7 @@ func (v *View) addEarlierDoubts(c *Account) {
 		if !undecided && r.Value.state != inDoubt || v.changedAt(c.Topic, &r.Value) < v.From {
 			continue
 		}
-		records := c.countOpen(r.First, r.Last)
+		records := c.markUnknown(r.First, r.Last)
 		c.Balance.Unknown += records
 		if undecided {
 			c.Undecided += records
@@ -179,23 +179,24 @@ func (v *View) waitedAtStart(c *Account, r ranges.Run[pending]) bool {
 
 // addVanished adds those of some waiting records that were deleted or passed over.
 func (v *View) addVanished(c *Account, r ranges.Run[pending]) {
-	deleted := c.countOpen(r.First, min(r.Last, c.logStart()-1))
+	deleted := c.markUnknown(r.First, min(r.Last, c.logStart()-1))
 	c.DeletedWaiting += deleted
 	c.Balance.Unknown += deleted
 	if v.passed(c, r) {
-		passed := c.countOpen(max(r.First, c.logStart()), r.Last)
+		passed := c.markUnknown(max(r.First, c.logStart()), r.Last)
 		c.PassedWaiting += passed
 		c.Balance.Unknown += passed
 	}
 }
 
-// countOpen counts the offsets that have a record, and are neither settled nor known to be given up.
-func (c *Account) countOpen(first, last int64) (records int64) {
+// markUnknown marks and counts the offsets that have a record, and are neither settled nor known to be given up.
+func (c *Account) markUnknown(first, last int64) (records int64) {
 	for first <= last {
 		h := c.History.At(first, last)
 		marker := c.markers.At(first, h.Last)
 		gone := c.GivenUp.At(first, marker.Last)
 		if h.Value.settled == 0 && !marker.Value && !gone.Value {
+			c.unknown.Set(gone.First, gone.Last, true)
 			records += gone.Size()
 		}
 		first = gone.Last + 1

@@ -11,6 +11,7 @@ type Balance struct {
 	Accepted   int64 `json:"accepted"`
 	DeadLetter int64 `json:"dead_letter"`
 	Lost       int64 `json:"lost"`
+	Replayed   int64 `json:"replayed,omitempty"` // lost or in doubt, and then replayed to the source topic
 	InFlight   int64 `json:"in_flight"`
 	Waiting    int64 `json:"waiting"`
 	NoRecord   int64 `json:"no_record"`
@@ -56,6 +57,13 @@ type Range struct {
 	Delivery   int       `json:"delivery,omitempty"` // its count
 	Time       time.Time `json:"time"`               // of its end
 	DeadLetter bool      `json:"dead_letter"`
+
+	Kind    Fate   `json:"kind"`
+	TopicID string `json:"topic_id"`
+	// Uncertain says that the records may have been processed, or may still be delivered.
+	Uncertain    bool   `json:"uncertain"`
+	AssumedLimit int    `json:"assumed_limit,omitempty"` // the cause holds only with this delivery limit
+	ReplayedTo   string `json:"replayed_to,omitempty"`   // topics, separated by commas
 }
 
 // Cause says why records were repeated or lost.
@@ -85,6 +93,10 @@ const (
 	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
 	CauseAcceptedLate  Cause = "accepted_late"  // given up at the limit, but a member had finished it and accepted it after its lock
 	CauseTopicDeleted  Cause = "topic_deleted"  // its topic was deleted before the record was settled
+	CauseNoPayload     Cause = "no_payload"     // its dead letter has only headers
+
+	// CauseSkippedInPause is only in lists: after a pause without a saved start offset, the group began behind the record.
+	CauseSkippedInPause Cause = "skipped_in_pause"
 )
 
 // Causes of Unseen.
@@ -144,6 +156,8 @@ const (
 	FateUnseen   Fate = "unseen"
 	FateGivenUp  Fate = "given_up"
 	FateSpooled  Fate = "spooled" // no line says that its dead letter has left the spool
+	FateUnknown  Fate = "unknown"
+	FateReplayed Fate = "replayed" // it was lost, and a redrive has written it to its topic again
 )
 
 // Indexes of sharelag.Ages.

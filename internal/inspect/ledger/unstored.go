@@ -22,6 +22,10 @@ type PauseRisk struct {
 	Undelivered, Unchecked []int32
 	// Unnamed says that further partitions may be among the last.
 	Unnamed bool
+	// Replayed counts the skipped offsets that were replayed. They are not in Offsets.
+	Replayed int64
+
+	skippedRanges []outcome
 }
 
 // StartsAtEarliest reports whether the brokers say that a group skips nothing if it loses a position.
@@ -54,7 +58,7 @@ func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 		case delivered || !suspect || c.Lowest == 1:
 			delete(named, c.Index)
 		case known:
-			risk.add(c, first)
+			risk.add(v, c, first)
 			delete(named, c.Index)
 		case c.Broker != nil:
 			named[c.Index] = true
@@ -92,12 +96,17 @@ func (v *View) firstArrival(c *Account, since int64) (offset int64, known bool) 
 	return v.Brokers.EndAt(c.Broker, since)
 }
 
-func (r *PauseRisk) add(c *Account, first int64) {
+func (r *PauseRisk) add(v *View, c *Account, first int64) {
 	begins := cmp.Or(c.Lowest, c.Broker.Start+1) - 1 // where the group has begun; negative: nowhere yet
 	switch {
 	case begins > first:
-		r.Skipped = append(r.Skipped, c.Index)
-		r.Offsets += begins - first
+		r.skippedRanges = append(r.skippedRanges, outcome{partition: c.Partition, first: first, last: begins - 1, at: r.Since})
+		replayed := v.countReplayed(c.Partition, first, begins-1)
+		r.Replayed += replayed
+		if left := begins - first - replayed; left > 0 {
+			r.Skipped = append(r.Skipped, c.Index)
+			r.Offsets += left
+		}
 	case begins < 0 && c.Broker.Log.End > first:
 		r.Undelivered = append(r.Undelivered, c.Index)
 	}

@@ -40,6 +40,10 @@ type Story struct {
 	Limits     []*limitlog.Limit  // on the group, that the record has waited for or may wait for
 	Events     []*Event           // the events of the story, in order of time
 
+	// The caller sets these from the history of redrives.
+	ReplaysKnown bool
+	ReplayedTo   []string // topics
+
 	latest Latest
 	scope  Scope
 }

@@ -6,7 +6,7 @@ import "slices"
 type DeadLetters struct {
 	Policy        string `json:"policy"`
 	Topic         string `json:"topic,omitempty"`
-	State         string `json:"state,omitempty"`   // LetterProduced, LetterSpooled or LetterLost
+	State         string `json:"state,omitempty"`   // LetterProduced, LetterSpooled, LetterLost or LetterExisting
 	Payload       string `json:"payload,omitempty"` // PayloadFull, or what the letters have instead
 	PayloadReason string `json:"payload_reason,omitempty"`
 	DeliveryCount int    `json:"delivery_count,omitempty"` // in share.dead_letter only, if it is known
@@ -23,7 +23,8 @@ type Span struct {
 const (
 	LetterProduced = "produced"
 	LetterSpooled  = "spooled"
-	LetterLost     = "lost" // the letters were spooled, and will never reach their topic
+	LetterLost     = "lost"     // the letters were spooled, and will never reach their topic
+	LetterExisting = "existing" // the records are themselves dead letters in Topic, so none was written
 	PayloadFull    = "full"
 	PayloadOmitted = "omitted" // the configuration leaves the payload out
 )

@@ -22,6 +22,9 @@ type Replay struct {
 	Time      time.Time
 }
 
+// firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
+const firstContactTimeout = 10 * time.Second
+
 // ReadReplays calls each for every replay in the history of a cluster. A cluster without the history topic has none.
 // It is an error if the user may not read the history. warn is told what is missing from the history.
 func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn func(string)) error {
@@ -31,7 +34,9 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 	}
 	defer client.Close()
 
-	log, denied, err := openHistory(ctx, client, "", warn)
+	openCtx, cancel := context.WithTimeout(ctx, firstContactTimeout)
+	defer cancel()
+	log, denied, err := openHistory(openCtx, client, "", warn)
 	switch {
 	case denied != nil:
 		return fmt.Errorf("allow Read on the topic %s", history.Topic)

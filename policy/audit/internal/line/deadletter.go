@@ -102,6 +102,9 @@ func (b *buffer) beginLetters(l *policy.DeadLetter, count int16) {
 	if l.Spooled {
 		state = event.LetterSpooled
 	}
+	if l.PayloadReason == policy.AlreadyDeadLetter {
+		state = event.LetterExisting
+	}
 	if l.Lost {
 		state = event.LetterLost
 	}
@@ -109,7 +112,7 @@ func (b *buffer) beginLetters(l *policy.DeadLetter, count int16) {
 	b.text(`,"topic":`, l.Topic)
 	b.word(`,"state":`, state)
 	b.short(`,"payload":`, l.Payload)
-	if l.PayloadReason != "" {
+	if l.PayloadReason != "" && state != event.LetterExisting {
 		b.short(`,"payload_reason":`, l.PayloadReason)
 	}
 	if count > 0 {

@@ -39,7 +39,7 @@ topic with your credentials, and shows the key and the history of each record th
 For a group of the partition that has no delivery of the record, explain says why: for example, that
 it waits behind a blocked offset. The audit log gives only part of the reason. With a search, -c,
 --from, --bootstrap-server or --command-config, explain also queries the brokers for details and
-further groups.
+further groups, and for replays of the record.
 
 TOPIC is the name or the id of a topic. The form orders-3@1048 works, too. Times are local; set
 TZ=UTC to see UTC.
@@ -102,6 +102,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 			return cli.ReadFailed(err)
 		}
 	}
+	x.findReplays(ctx, answers)
 	if o.format == cli.FormatJSON {
 		err = x.printJSON(answers)
 	} else {

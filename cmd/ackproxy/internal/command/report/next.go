@@ -23,11 +23,7 @@ func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) str
 	var words []string
 	switch {
 	case f.Kind == findings.Lost && f.Causes[findings.CauseNoPayload] == 0, f.Kind == findings.Repeated, f.Kind == findings.Unseen:
-		words = append(words, "report", "--records", string(f.Kind))
-		words = append(words, suggest.Flag("--group", f.Group)...)
-		words = append(words, suggest.Flag("--topic", f.Topic)...)
-		words = append(words, o.period(cmd, a)...)
-		words = append(words, cli.GivenFlags(cmd, "upstream", "source")...)
+		words = o.listArguments(cmd, a, string(f.Kind), f.Group, f.Topic)
 	case f.Example != nil:
 		record := f.Example.String()
 		if strings.HasPrefix(record, "-") { // it would pass for a flag
@@ -41,6 +37,19 @@ func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) str
 		return ""
 	}
 	return o.withLog(cmd, words, nil)
+}
+
+// sameInputRemark ends a command that needs the same standard input.
+const sameInputRemark = " # with the same input"
+
+// listArguments returns the arguments that list a topic's records of a kind, for withLog.
+func (o *options) listArguments(cmd *cobra.Command, a *analysis, kind, group, topic string) []string {
+	words := slices.Concat([]string{"report", "--records", kind}, suggest.Flag("--group", group), suggest.Flag("--topic", topic),
+		o.period(cmd, a), cli.GivenFlags(cmd, "upstream", "source"))
+	if !o.inTopic { // the list depends on what the brokers say
+		words = append(words, cli.GivenFlags(cmd, "config")...)
+	}
+	return words
 }
 
 // deadLetterNote names the command for the dead letters of the period, or returns "".
@@ -105,7 +114,7 @@ func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string 
 	words = append(words, arguments...)
 	command := suggest.Command(words...)
 	if !o.inTopic && !o.onlyBrokers && o.in.Stdin(cmd) {
-		command += " # with the same input"
+		command += sameInputRemark
 	}
 	return command
 }

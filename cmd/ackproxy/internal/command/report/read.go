@@ -49,7 +49,7 @@ type analysis struct {
 // begin starts an analysis. Ages in --since and --until count back from now.
 func (o *options) begin(now time.Time) (*analysis, error) {
 	a := &analysis{since: resolve(&o.since, now), until: resolve(&o.until, now), groups: map[string]bool{}, topics: map[string]bool{}}
-	options := ledger.Options{Group: o.group, Topic: o.topic, KeepRecords: o.records != ""}
+	options := ledger.Options{Group: o.group, Topic: o.topic, KeepRecords: o.records != "", Replays: o.replays}
 	if o.inTopic {
 		options.Sink = "kafka:"
 		options.SentBefore = time.Now().Add(-time.Minute)

@@ -108,7 +108,9 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 	}
 	r := clitest.Reading("", append(strings.Fields(d.Findings[1].Next)[1:], "-o", "json")...)
 	const want = `{"group":"billing","topic":"orders","partition":1,"first":1000,"last":1004,"cause":"connection_closed","principal":"User:billing",` +
-		`"proxy":"pod-a","client_id":"worker","member_id":"member-of-pod-a","delivery":1,"time":"2026-01-15T09:00:21Z","dead_letter":false}` + "\n"
+		`"proxy":"pod-a","client_id":"worker","member_id":"member-of-pod-a","delivery":1,"time":"2026-01-15T09:00:21Z","dead_letter":false,` +
+		`"kind":"repeated","topic_id":"ordersAAAAAAAAAAAAAAAA","uncertain":true,` +
+		`"since":"2026-01-15T09:00:00Z","until":"2026-01-15T09:09:54.25Z","incomplete":false}` + "\n"
 	if r != (clitest.Result{Out: want}) {
 		t.Errorf("%+v", r)
 	}

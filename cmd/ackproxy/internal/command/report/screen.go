@@ -195,6 +195,9 @@ func (p *printer) screenWith(s *screen, l layout) {
 		p.screenFinding(f, l, printed)
 	}
 	fmt.Fprintln(p.w)
+	if !l.crowded {
+		p.printRecoveries(s.Recoveries)
+	}
 	if !p.knowsFile && slices.ContainsFunc(shown, func(f *finding) bool { return f.Command != "" || f.End != "" }) {
 		p.paragraph(term.Plain, "", "", rulesFileHint)
 	}
@@ -311,7 +314,10 @@ func (p *printer) screenFinding(f *finding, l layout, printed map[string]bool) {
 	if isNew(f.End) {
 		p.command("To lift the limit", f.End)
 	}
-	if l.evidence && isNew(f.Next) {
+	if !l.crowded && isNew(strings.Join(f.Replay, "\n")) {
+		p.printReplayCommands(f.Replay)
+	}
+	if l.evidence && f.Replay == nil && isNew(f.Next) {
 		p.command("Next", f.Next)
 	}
 }

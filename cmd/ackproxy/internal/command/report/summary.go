@@ -98,4 +98,5 @@ func (p *printer) summary(g *triage.Group, all []finding) {
 		}
 	}
 	p.command("Next", lead.Next)
+	p.printReplayCommands(lead.Replay)
 }

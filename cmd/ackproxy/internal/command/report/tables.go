@@ -214,9 +214,23 @@ func (p *printer) ranges(all []ledger.Range, kind string) {
 			letter = "spooled"
 		}
 		records += r.Last - r.First + 1
-		t.rows = append(t.rows, []string{cellOf(r.Group), fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, string(r.Cause),
+		t.rows = append(t.rows, []string{cellOf(r.Group), fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, describeCause(&r),
 			p.moment(r.Time), cellOf(r.Proxy), cellOf(r.ClientID), cellOf(principal), letter, findings.Number(r.Last - r.First + 1)})
 	}
 	p.print(t)
 	fmt.Fprintf(p.w, "\n%s in %s.\n", plural(records, "record", "records"), plural(int64(len(all)), "range", "ranges"))
+}
+
+// describeCause returns the cause of a range, with what limits or ends it.
+func describeCause(r *ledger.Range) string {
+	text := string(r.Cause)
+	if r.AssumedLimit > 0 {
+		text += fmt.Sprintf(" (uncertain: assumes a limit of %d)", r.AssumedLimit)
+	} else if r.Uncertain && r.Kind == ledger.FateLost {
+		text += " (uncertain)"
+	}
+	if r.ReplayedTo != "" {
+		text += ", replayed to " + term.Visible(r.ReplayedTo)
+	}
+	return text
 }

@@ -345,6 +345,7 @@ func (p *printer) finding(f *finding) {
 	p.editCommand("Fix", f.Command, f)
 	p.editCommand("To lift the limit", f.End, f)
 	p.command("Next", f.Next)
+	p.printReplayCommands(f.Replay)
 }
 
 // command prints a command on one line, so that it can be copied.

@@ -248,8 +248,8 @@ func (f *feed) unread(now time.Time, cfg *Config) string {
 	return ""
 }
 
-// findingNotes returns the notes for the findings, in the order of the groups. Those of a chosen group come first. Only
-// findings that have ended are left out, unless there are very many.
+// findingNotes returns the notes for the findings, in the order of the groups. Losses come first, and then
+// the findings of a chosen group. Only findings that have ended are left out, unless there are very many.
 func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
 	all := a.latest.Findings
 	chosen := cmp.Or(q.group, q.filter)
@@ -272,6 +272,8 @@ func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
 		goesOn := func(i int) bool { return all[i].Ongoing }
 		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), hasEnded), slices.DeleteFunc(order, goesOn))
 	}
+	order = lossesFirst(order, all)
+
 	var notes []Note
 	for _, i := range order {
 		if len(notes) < maxFindingNotes || all[i].Ongoing && len(notes) < maxOngoingNotes {
@@ -282,6 +284,19 @@ func (a *analysis) findingNotes(q *query, target remedy.Target) []Note {
 		notes = append(notes, Note{Kind: "more_findings", Text: q.leftOut("findings", more)})
 	}
 	return notes
+}
+
+// lossesFirst moves the losses to the front of some indexes into all. A loss needs an action even after it has ended.
+func lossesFirst(order []int, all []findings.Finding) []int {
+	var losses, others []int
+	for _, i := range order {
+		if all[i].Kind == findings.Lost {
+			losses = append(losses, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	return append(losses, others...)
 }
 
 func findingNote(f *findings.Finding, target remedy.Target) Note {

@@ -196,3 +196,15 @@ func TestPageSaysThatItBeginsLate(t *testing.T) {
 		}
 	}
 }
+
+func TestLossesComeBeforeSlowStart(t *testing.T) {
+	l := new(logtest.Log)
+	m := l.Member("pod-a")
+	m.Deliver(1, 0, 0, 1).Ack(2, "reject")
+	m.Limited(10, 130, "easing", `"policy":"rules","rule":"pause","all_members":true,"fit_lock":true`)
+
+	kinds := kindsOf(attention(t, feedOf(t, l.Lines()...), Config{}, logtest.Time(135)))
+	if lost := slices.Index(kinds, "lost"); lost < 0 || lost > slices.Index(kinds, "limited") {
+		t.Errorf("got %v, want lost before limited", kinds)
+	}
+}

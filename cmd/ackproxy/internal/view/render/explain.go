@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
@@ -28,13 +29,14 @@ type Explained struct {
 	DeadLetter     *event.DeadLetters    `json:"dead_letter,omitempty"`
 	Limits         []findings.FetchLimit `json:"limits,omitempty"`
 	OrderedByClock bool                  `json:"ordered_by_clock,omitempty"`
+	ReplayedTo     string                `json:"replayed_to,omitempty"` // topics, separated by commas
 }
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
 func ExplainWithoutEvents(s *story.Story) Explained {
 	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Lacks...),
 		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock,
-		Limits: describeLimits(s.Limits, s.Proxies)}
+		Limits: describeLimits(s.Limits, s.Proxies), ReplayedTo: strings.Join(s.ReplayedTo, ",")}
 }
 
 // Explain returns the JSON form of a story.

@@ -39,6 +39,9 @@ func Headline(s *story.Story) string {
 	if s.AssumedLimit > 0 {
 		text += fmt.Sprintf(", if the delivery limit is %d (assumed)", s.AssumedLimit)
 	}
+	if len(s.ReplayedTo) > 0 {
+		text += "; replayed to " + term.Visible(list(s.ReplayedTo))
+	}
 	return text
 }
 
@@ -73,7 +76,7 @@ func Next(s *story.Story) string {
 		text = "Nothing is missing: transaction markers have offsets, too, and compaction leaves offsets empty."
 	case story.Archived:
 		text = "Lost for this group: the broker archived the record. Brokers do not report this."
-		if lacksRelease(s) {
+		if lacksRelease(s) || slices.Contains(s.ReplayedTo, s.Record.Topic) {
 			text = "The broker archived the record. Brokers do not report this."
 		}
 	case story.Unknown:
@@ -83,7 +86,19 @@ func Next(s *story.Story) string {
 		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has archived the record. If it is higher, the record will be delivered again.",
 			s.AssumedLimit) + limitHint
 	}
-	return text + aboutLetter(s)
+	return text + aboutLetter(s) + aboutReplays(s)
+}
+
+func aboutReplays(s *story.Story) string {
+	switch {
+	case slices.Contains(s.ReplayedTo, s.Record.Topic):
+		return " A redrive has replayed it. The copy is a new record, with its own offset and history."
+	case len(s.ReplayedTo) > 0:
+		return " A redrive has replayed it only to another topic, which this group may not read."
+	case s.ReplaysKnown && s.State.Settled():
+		return " The redrive history has no replay of it."
+	}
+	return ""
 }
 
 // nextCount names the delivery after d, unless the broker may have forgotten d.
@@ -101,6 +116,8 @@ func nextCount(d *story.Delivery) string {
 // aboutLetter says whether the record has a dead letter, where that matters.
 func aboutLetter(s *story.Story) string {
 	switch {
+	case s.Letter != nil && s.Letter.State == event.LetterExisting:
+		return " The record is already a dead letter, and stays in its topic."
 	case s.State == story.DeadLettered && s.Letter != nil && s.Letter.State == event.LetterSpooled:
 		return " A dead letter" + withoutPayload(s.Letter) + " went to the proxy's disk. No audit event says that it has reached its topic."
 	case s.State == story.DeadLettered:

@@ -78,8 +78,8 @@ func (w *eventWriter) deadLetters(e *story.Event, t *told) {
 			all.add(r.First, r.Last)
 		}
 		text := "dead letter " + all.format(w.look)
-		if l.State == event.LetterSpooled {
-			text += " spooled"
+		if l.State == event.LetterSpooled || l.State == event.LetterExisting {
+			text += " " + l.State
 		}
 		if l.State == event.LetterLost {
 			t.rest = slices.Insert(t.rest, 0, remark{term.Alarm, text + " lost"})

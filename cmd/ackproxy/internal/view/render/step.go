@@ -87,6 +87,10 @@ func (t *teller) letter(at time.Time, l *event.DeadLetters) {
 		t.row(at, term.Alarm, "Policy "+term.Visible(l.Policy)+" lost the dead letter", " from its spool.")
 		return
 	}
+	if l.State == event.LetterExisting {
+		t.row(at, term.Cyan, "Policy "+term.Visible(l.Policy)+" wrote no dead letter", ", because the record already is one.")
+		return
+	}
 	where := " to "
 	if l.State == event.LetterSpooled {
 		where = " to its spool, for "

@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // teller writes one story as text.
@@ -90,7 +91,7 @@ func (t *teller) story() string {
 	t.timeline(s)
 	t.text.WriteByte('\n')
 	t.sentence(0, term.Plain, "", Next(s))
-	if s.State == story.DeadLettered {
+	if s.State == story.DeadLettered && s.Letter.State != event.LetterExisting {
 		t.letterCommand()
 	}
 	for i, l := range s.Lacks {

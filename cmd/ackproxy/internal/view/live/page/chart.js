@@ -93,7 +93,35 @@ function lanesOf(bands) {
 }
 
 /**
- * Draws a strip for each band, and a label for each lane. A label that has no room stands before its band.
+ * Moves a label to the nearest place where it covers no other band of its lane. If there is none, it shortens the label.
+ * @param {SVGTextElement} text
+ * @param {number} start of the label's own band
+ * @param {number[][]} others the left and right edges of the lane's other bands
+ * @param {number} width of the lane
+ * @param {number} padding
+ * @returns {void}
+ */
+function placeLabel(text, start, others, width, padding) {
+  const characters = [...text.textContent ?? ''];
+  const obstacles = others.filter(([left, right]) => start < left || right < start); // the rest merge with the label's band
+  while (characters.length) {
+    const length = text.getComputedTextLength() + 2 * padding;
+    const besideOthers = obstacles.flatMap(([left, right]) => [left - length, right]);
+    besideOthers.sort((a, b) => Math.abs(a - start) - Math.abs(b - start));
+    const isFree = (/** @type {number} */ at) => obstacles.every(([left, right]) => at <= left - length || right <= at);
+    const place = [start, start - length, ...besideOthers, 0].find(at => at >= 0 && at + length <= width && isFree(at));
+    if (place !== undefined) {
+      text.setAttribute('x', String(place + padding));
+      return;
+    }
+
+    characters.pop();
+    text.textContent = `${characters.join('')}\u2026`;
+  }
+}
+
+/**
+ * Draws a strip for each band, and a label for each lane.
  * @param {Element} svg
  * @param {Frame} frame
  * @param {Band[][]} lanes
@@ -110,8 +138,8 @@ function drawBands(svg, { x, right, rem }, lanes, until) {
     const words = short(label, Math.floor(right / rem / 2.2)) + (limit ? ` at ${clock(from)}` : '');
     const text = /** @type {SVGTextElement} */ (shape('text', { class: 'label' + kind, x: x(from) + 0.4 * rem, y: y + 0.95 * rem }, words));
     svg.append(text);
-    const length = text.getComputedTextLength() + 0.4 * rem;
-    if (x(from) + length > right + rem) text.setAttribute('x', String(Math.max(0, x(from) - length)));
+    const others = bands.slice(1).map(band => [x(band.from), x(Math.min(band.to ?? until, until))]);
+    placeLabel(text, x(from), others, right + rem, 0.4 * rem);
   });
 }
 

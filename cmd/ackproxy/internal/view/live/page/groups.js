@@ -36,13 +36,22 @@ function drawTimeline(node, { accepted, failed }) {
 const TROUBLES = {
   blocked: 'a partition is stuck', lost: 'records are lost', outlier: 'a bad member', lock_too_short: 'the lock is too short',
   repeated: 'duplicates', log_incomplete: 'the log has a gap', unseen: 'records bypass the log', failing: 'work fails', slow: 'work is slow',
-  behind: 'falls behind', poison: 'a record stops members', broker: 'the brokers refuse', limited: 'deliveries are limited',
+  behind: 'falls behind', poison: 'a record stops members', broker: 'broker trouble', limited: 'deliveries are limited',
 };
 /** @type {Record<string, string>} */
 const STATES = { ok: 'healthy', not_checked: 'not fully checked', ended: 'earlier: ', steady: 'as usual: ', unknown: 'perhaps: ' };
 
+/** @type {Record<string, string>} */
+const BROKER_TROUBLES = {
+  unreachable: 'brokers unreachable', throttled: 'a quota throttles', 'no leader': 'no partition leader',
+  'dead letter topic': 'DLQ unavailable',
+};
+
 /** @type {(kind: string) => string} */
 const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
+
+/** @type {(finding: { kind: string, cause?: string }) => string} */
+const describe = ({ kind, cause = '' }) => (kind === 'broker' && BROKER_TROUBLES[cause]) || wordsFor(kind);
 
 /**
  * Returns the trouble of a group in a few words. Beside a limit, that is the trouble behind it.
@@ -52,11 +61,11 @@ const wordsFor = kind => TROUBLES[kind] ?? kind.replaceAll('_', ' ');
  */
 function stateOf({ state, limit, solved }, trouble) {
   if (!trouble) return limit ? '' : STATES[state] ?? '';
-  if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + wordsFor(trouble.kind);
+  if (!limit || trouble.kind !== 'limited') return (STATES[state] ?? '') + describe(trouble);
   const { underlying, also } = trouble;
   const ongoing = underlying?.ongoing ? underlying.kind : also?.find(other => other !== 'limited');
-  if (ongoing && !solved) return wordsFor(ongoing);
-  return underlying ? STATES.ended + wordsFor(underlying.kind) : '';
+  if (ongoing && !solved) return underlying?.ongoing ? describe(underlying) : wordsFor(ongoing);
+  return underlying ? STATES.ended + describe(underlying) : '';
 }
 
 /**

@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/replays"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+// ReadReplays reads from the redrive history which records of a topic were replayed. topic is a name, an id, or empty
+// for all topics.
+func ReadReplays(ctx context.Context, opts []kgo.Opt, topic string, warn func(string)) (*replays.History, error) {
+	history := replays.New()
+	err := redrive.ReadReplays(ctx, opts, func(r redrive.Replay) {
+		if topic == "" || topic == r.Topic || topic == r.TopicID || r.TopicID == "" {
+			partition := replays.Partition{Topic: r.Topic, TopicID: r.TopicID, Index: r.Partition}
+			history.Add(partition, r.Offset, r.Target, r.Time)
+		}
+	}, warn)
+	if err != nil {
+		return nil, err
+	}
+	return history, nil
+}

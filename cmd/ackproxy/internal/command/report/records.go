@@ -1,0 +1,93 @@
+package report
+
+import (
+	"bufio"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+)
+
+// listedRange is a line of --records in JSON. Each line repeats what the list covers, because lists are saved, cut and
+// joined.
+type listedRange struct {
+	*ledger.Range
+	Since      time.Time `json:"since,omitzero"`
+	Until      time.Time `json:"until,omitzero"`
+	Incomplete bool      `json:"incomplete"`
+}
+
+func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis, brokersNote string) error {
+	listed := log.Records(ledger.Fate(o.records), log.outside)
+	report := log.Snapshot(log.outside)
+	if scope := o.scope(cmd, log); scope != "" {
+		cmd.PrintErrln(scope)
+	} else if o.inTopic && o.since.Time.IsZero() {
+		cmd.PrintErrf("The list begins at %s. --since looks further back.\n", log.since.Local().Format(time.DateTime))
+	}
+
+	// A list is taken for complete, so it must not be silent about gaps.
+	gaps := o.describeGaps(report, brokersNote)
+	for _, gap := range gaps {
+		cli.Warn(cmd)("The list may be incomplete. " + gap)
+	}
+	if len(report.Topics) == 0 {
+		cli.Warn(cmd)(o.nothingDelivered(log))
+	}
+	if o.replaysErr != nil {
+		cli.Warn(cmd)(o.replaysNote())
+	}
+
+	if o.format != cli.FormatJSON {
+		o.newPrinter(cmd, out, report).ranges(listed, o.records)
+		return nil
+	}
+	for i := range listed {
+		line := listedRange{Range: &listed[i], Since: report.From, Until: report.To, Incomplete: len(gaps) > 0}
+		if err := cli.WriteJSON(out, line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *options) replaysNote() string {
+	return "It is not known which records were replayed: " + term.Visible(o.replaysErr.Error()) + "."
+}
+
+// describeGaps returns the reasons why a list may lack records.
+func (o *options) describeGaps(report *findings.Report, brokersNote string) (gaps []string) {
+	for _, f := range report.Findings {
+		if f.Kind == findings.LogIncomplete {
+			gaps = append(gaps, f.Text)
+		}
+	}
+	if brokersNote != "" {
+		gaps = append(gaps, brokersNote)
+	}
+
+	kind := ledger.Fate(o.records)
+	for _, t := range report.Topics {
+		addGap := func(offsets int64, format string) {
+			if offsets > 0 {
+				subject := fmt.Sprintf("%s of %s in group %s",
+					plural(offsets, "offset", "offsets"), term.Visible(t.Topic), term.Visible(t.Group))
+				gaps = append(gaps, fmt.Sprintf(format, subject))
+			}
+		}
+		if kind != ledger.FateUnknown {
+			addGap(t.Balance.Unknown, "The end of %s is unknown. See --records unknown.")
+		}
+		if kind == ledger.FateLost {
+			addGap(t.Balance.Unseen, "The log has no delivery of %s. See --records unseen.")
+			addGap(t.Spooled, "The dead letters of %s are not known to have left a spool. See --records spooled.")
+			gaps = append(gaps, t.UnlistedSkips...)
+		}
+	}
+	return gaps
+}

@@ -1,0 +1,108 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/inspect/replays"
+)
+
+// This file reads which records were replayed, and writes the commands that replay the others.
+
+// maxRecoveries limits the recoveries in the text output.
+const maxRecoveries = 2
+
+// readReplays returns the history of redrives, or nil if it cannot be read.
+func (o *options) readReplays(cmd *cobra.Command) *replays.History {
+	if o.connection == nil {
+		return nil
+	}
+	history, err := cli.ReadReplays(cli.ContextOf(cmd), o.connection, o.topic, cli.Warn(cmd))
+	o.replaysErr = err
+	return history
+}
+
+// replayCommands returns the commands that list a topic's records of a kind, and replay them.
+func (o *options) replayCommands(cmd *cobra.Command, a *analysis, kind ledger.Fate, t *findings.Topic) []string {
+	file := string(kind) + ".jsonl"
+	list := o.withLog(cmd, append(o.listArguments(cmd, a, string(kind), t.Group, t.Topic), "-o", "json"), nil)
+	list, readsStdin := strings.CutSuffix(list, sameInputRemark)
+	list += " > " + file
+	if readsStdin {
+		list += sameInputRemark
+	}
+
+	cluster := cli.ConnectionFlags(cmd, "config", "from", "upstream", "source")
+	if !cli.NamesCluster(cmd) {
+		cluster = suggest.Flag("--bootstrap-server", cmp.Or(t.Upstream, "HOST:PORT"))
+	}
+	replay := slices.Concat([]string{"dlq", "redrive", "--records", file}, suggest.Flag("--reread", t.Topic), cluster)
+	return []string{list, suggest.Command(replay...)}
+}
+
+// replayCommandsFor returns the commands for a finding about lost records that still exist, or nil.
+func (o *options) replayCommandsFor(cmd *cobra.Command, a *analysis, r *findings.Report, f *findings.Finding) []string {
+	if f.Kind != findings.Lost || f.Causes[ledger.CauseTopicDeleted] > 0 {
+		return nil
+	}
+	for i := range r.Topics {
+		if t := &r.Topics[i]; t.Group == f.Group && t.Topic == f.Topic && !t.Deleted {
+			return o.replayCommands(cmd, a, ledger.FateLost, t)
+		}
+	}
+	return nil
+}
+
+// recovery has the commands for records that may be lost, although no finding can say so.
+type recovery struct {
+	Group    string      `json:"group"`
+	Topic    string      `json:"topic"`
+	Kind     ledger.Fate `json:"kind"` // of the list
+	Text     string      `json:"text"`
+	Commands []string    `json:"replay_commands"`
+}
+
+func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Report) (all []recovery) {
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		add := func(kind ledger.Fate, format string) {
+			all = append(all, recovery{
+				Group: t.Group, Topic: t.Topic, Kind: kind, Commands: o.replayCommands(cmd, a, kind, t),
+				Text: fmt.Sprintf(format, term.Visible(t.Group), term.Visible(t.Topic)),
+			})
+		}
+		if t.SkippedInPause > 0 {
+			add(ledger.FateLost, "To bring back what group %s has skipped in %s during a pause:")
+		}
+		if t.Spooled > 0 {
+			add(ledger.FateSpooled, "If the spool with the dead letters of group %s from %s is lost:")
+		}
+	}
+	return all
+}
+
+func (p *printer) printRecoveries(all []recovery) {
+	for _, r := range all[:min(len(all), maxRecoveries)] {
+		p.paragraph(term.Plain, "", "", r.Text)
+		p.printReplayCommands(r.Commands)
+	}
+	if more := len(all) - maxRecoveries; more > 0 {
+		p.paragraph(term.Plain, "", "", fmt.Sprintf("--group and --topic select the commands for %d more such cases.", more))
+	}
+}
+
+func (p *printer) printReplayCommands(commands []string) {
+	if commands != nil {
+		p.command("List", commands[0])
+		p.command("Replay", commands[1])
+	}
+}

@@ -1,0 +1,57 @@
+package report
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
+)
+
+func TestReplayEndsTheFinding(t *testing.T) {
+	brokers := clitest.Cluster(t, kfake.SeedTopics(1, "orders"))
+	connection := []kgo.Opt{kgo.SeedBrokers(brokers)}
+	client, err := kgo.NewClient(connection...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	topics, err := kadm.NewClient(client).ListTopics(t.Context())
+	if err = errors.Join(err, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "reject")
+	log := strings.ReplaceAll(l.String(), logtest.TopicID("orders"), codec.UUID(topics["orders"].ID).String())
+	report := func(want string, args ...string) string {
+		t.Helper()
+		r := clitest.Reading(log, append([]string{"report", "--bootstrap-server", brokers}, args...)...)
+		if !strings.Contains(r.Out, want) {
+			t.Fatalf("got %+v, want %q", r, want)
+		}
+		return r.Out
+	}
+	report("> lost.jsonl # with the same input\n  Replay: ackproxy dlq redrive --records lost.jsonl --reread orders --bootstrap-server")
+
+	o := redrive.Options{Client: connection, Reread: "orders", Records: make([]redrive.Range, 1)}
+	if err := json.Unmarshal([]byte(report(`"kind":"lost"`, "--records", "lost", "-o", "json")), &o.Records[0]); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := redrive.Run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+
+	report(`"replayed_to":"orders"`, "--records", "lost", "-o", "json")
+	if got := report("1 replayed"); strings.Contains(got, "LOST") {
+		t.Errorf("got %s, want no loss", got)
+	}
+}

@@ -1,0 +1,79 @@
+package ledger
+
+import (
+	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/replays"
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
+)
+
+// This file applies the history of redrives. Only a replay to the source topic is known to reach the group.
+
+func (a *facts) replayHistory() *replays.History {
+	if a.Options.Replays == nil {
+		return nil
+	}
+	return a.Options.Replays()
+}
+
+// KnowsReplays reports whether the history of redrives could be read.
+func (v *View) KnowsReplays() bool { return v.replayHistory() != nil }
+
+// replayTargets returns the topics to which the offset first was replayed, and up to which offset that is the same.
+func (a *facts) replayTargets(p *Partition, first, last int64) (targets []string, sameUpTo int64) {
+	key := replays.Partition{Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index}
+	return a.replayHistory().Targets(key, first, last, TimeOf(p.Topic.firstAt))
+}
+
+// replayedAt reports whether the offset first was replayed to its own topic, and up to which offset that is the same.
+func (v *View) replayedAt(p *Partition, first, last int64) ranges.Run[bool] {
+	if v.ignoresReplays {
+		return ranges.Run[bool]{First: first, Last: last}
+	}
+	targets, last := v.replayTargets(p, first, last)
+	return ranges.Run[bool]{First: first, Last: last, Value: slices.Contains(targets, p.Topic.Name)}
+}
+
+// countReplayed counts the offsets of a range that were replayed to their own topic.
+func (v *View) countReplayed(p *Partition, first, last int64) (count int64) {
+	for first <= last {
+		replayed := v.replayedAt(p, first, last)
+		if replayed.Value {
+			count += replayed.Size()
+		}
+		first = replayed.Last + 1
+	}
+	return count
+}
+
+// markReplayed changes the verdicts of lost records that were replayed to FateReplayed.
+func (v *View) markReplayed(verdicts []verdict) (marked []verdict) {
+	for _, rest := range verdicts {
+		if rest.kind != FateLost {
+			marked = append(marked, rest)
+			continue
+		}
+		for rest.first <= rest.last {
+			replayed := v.replayedAt(rest.partition, rest.first, rest.last)
+			one := rest.narrowed(replayed.First, replayed.Last)
+			if replayed.Value {
+				one.kind = FateReplayed
+			}
+			marked = append(marked, one)
+			rest.first = replayed.Last + 1
+		}
+	}
+	return marked
+}
+
+// UpstreamOf returns the address of a broker from which the proxies have fetched a topic, or "".
+func (v *View) UpstreamOf(t *Topic) string {
+	for _, s := range v.Series[t] {
+		for _, route := range s.Member.Routes {
+			if route.upstream != "" {
+				return route.upstream
+			}
+		}
+	}
+	return ""
+}

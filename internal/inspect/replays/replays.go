@@ -1,0 +1,63 @@
+// Package replays says which records a redrive has replayed, and to which topics.
+package replays
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/ranges"
+)
+
+// Partition identifies a partition of a source topic.
+type Partition struct {
+	Topic, TopicID string
+	Index          int32
+}
+
+// History has the replays of a cluster. It is nil if they are unknown.
+type History struct {
+	// The values are times in seconds since 1970. They matter only for replays without a topic id.
+	byTarget map[Partition]map[string]*ranges.Map[int64]
+}
+
+// New returns a history without replays.
+func New() *History { return &History{byTarget: map[Partition]map[string]*ranges.Map[int64]{}} }
+
+// Add records a replay. The topic id may be empty.
+func (h *History) Add(p Partition, offset int64, target string, replayedAt time.Time) {
+	if offset < 0 || offset > ranges.Max {
+		return
+	}
+	if h.byTarget[p] == nil {
+		h.byTarget[p] = map[string]*ranges.Map[int64]{}
+	}
+	if h.byTarget[p][target] == nil {
+		h.byTarget[p][target] = new(ranges.Map[int64])
+	}
+
+	seconds := replayedAt.Unix()
+	if p.TopicID != "" {
+		seconds = math.MaxInt64 // one value for all, so that neighbouring offsets merge
+	}
+	h.byTarget[p][target].Set(offset, offset, seconds)
+}
+
+// Targets returns the sorted topics to which the offset first was replayed, and up to which offset that is the same.
+// A replay without a topic id may be about an earlier topic of that name, so it counts only from the time existedAt on.
+func (h *History) Targets(p Partition, first, last int64, existedAt time.Time) (targets []string, sameUpTo int64) {
+	if h == nil {
+		return nil, last
+	}
+	for _, key := range []Partition{p, {Topic: p.Topic, Index: p.Index}} {
+		for target, offsets := range h.byTarget[key] {
+			replayed := offsets.At(first, last)
+			last = replayed.Last
+			if replayed.Value != 0 && replayed.Value >= existedAt.Unix() {
+				targets = append(targets, target)
+			}
+		}
+	}
+	slices.Sort(targets)
+	return slices.Compact(targets), last
+}
