@@ -106,7 +106,7 @@ bench: ## compare ackproxy with other proxies (15 minutes); BENCH has other argu
 	-go run ./bench install
 	go run ./bench $(or $(BENCH),headline)
 
-redrive-scale: ## measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, and the cost of small batches (5 minutes)
+redrive-scale: ## measure time and memory of a redrive of 100,000 and 1,000,000 dead letters, of scattered offsets, and the cost of small batches (5 minutes)
 	go test -timeout 30m -run '^$$' -bench Redrive -benchtime 1x ./e2e
 
 bench-fleet: ## measure journal, Kafka sink, fleet page and explain --from, with 10 million lines (10 minutes, 1 GB)

@@ -440,7 +440,7 @@ groups:
             Dead letters were lost from a spool of
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='DeadLettersLostFromSpool'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
+          action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records, and ackproxy dlq redrive --records replays them.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
       - alert: DeadLettersWithoutPayload
         expr: count (count by (name) (ackproxy:fault{alert="DeadLettersWithoutPayload"}))
@@ -450,7 +450,7 @@ groups:
             Dead letters have no key and no value in
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='DeadLettersWithoutPayload'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
+          action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. ackproxy dlq redrive --reread replays the records from their source topic.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
       - alert: RejectsWithoutDeadLetter
         expr: count (count by (name) (ackproxy:fault{alert="RejectsWithoutDeadLetter"}))
@@ -472,7 +472,7 @@ groups:
             Records have reached the delivery limit without a dead letter in
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='RecordsGivenUpWithoutDeadLetter'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'ackproxy report --records lost lists the records: read them from their source topic. A dlq policy with infer: true keeps such records.'
+          action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy with infer: true keeps such records.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alert: ShareRecordsLost
         expr: count (count by (name) (ackproxy:fault{alert="ShareRecordsLost"}))
@@ -521,7 +521,7 @@ groups:
             A proxy has died during the last delivery attempt of records, which may be lost. See
             {{- range $i, $_ := query "count by (name) (ackproxy:fault{alert='LastDeliveryDiedWithProxy'})" | sortByLabel "name" -}}
             {{ if lt $i 3 }} {{ .Labels.name }}{{ else if eq $i 3 }} and others{{ end }}{{ end }}
-          action: 'The web UI lists the records. Check whether they were processed, and produce them again if not.'
+          action: 'The web UI lists the records. Check whether they were processed, and replay them with ackproxy dlq redrive --records if not.'
           runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
       - alert: AckproxyFleetPageCannotRead
         expr: |

@@ -394,7 +394,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Dead letters have no key and no value in i'
-              action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
+              action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. ackproxy dlq redrive --reread replays the records from their source topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
   - name: DeadLettersWithoutPayload is quiet
     interval: 1m
@@ -438,7 +438,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Records have reached the delivery limit without a dead letter in i'
-              action: 'ackproxy report --records lost lists the records: read them from their source topic. A dlq policy with infer: true keeps such records.'
+              action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy with infer: true keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
   - name: RecordsGivenUpWithoutDeadLetter is quiet
     interval: 1m
@@ -585,7 +585,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'A proxy has died during the last delivery attempt of records, which may be lost. See i'
-              action: 'The web UI lists the records. Check whether they were processed, and produce them again if not.'
+              action: 'The web UI lists the records. Check whether they were processed, and replay them with ackproxy dlq redrive --records if not.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
   - name: LastDeliveryDiedWithProxy is quiet
     interval: 1m
@@ -880,7 +880,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Dead letters were lost from a spool of i'
-              action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
+              action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records, and ackproxy dlq redrive --records replays them.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
   - name: Kafka is down for ten minutes
     interval: 1m
@@ -1034,7 +1034,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Dead letters were lost from a spool of group=billing shop/app-1'
-              action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records: read them from their source topic.'
+              action: 'A pod was deleted before its dead letters were sent, or files in state.dir were damaged. ackproxy report --records lost names the records, and ackproxy dlq redrive --records replays them.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterslostfromspool
       - alertname: DeadLettersLostFromSpool
         eval_time: 19m
@@ -1090,7 +1090,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Dead letters have no key and no value in shop/app-1'
-              action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. Save the records from their source topic.'
+              action: 'Read the reason in the log. Usually max.message.bytes of the dead-letter topic is too small. ackproxy dlq redrive --reread replays the records from their source topic.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#deadletterswithoutpayload
       - alertname: DeadLettersWithoutPayload
         eval_time: 11m
@@ -1126,7 +1126,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'Records have reached the delivery limit without a dead letter in group=crashes'
-              action: 'ackproxy report --records lost lists the records: read them from their source topic. A dlq policy with infer: true keeps such records.'
+              action: 'ackproxy report --records lost lists the records, and ackproxy dlq redrive --records replays them. A dlq policy with infer: true keeps such records.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#recordsgivenupwithoutdeadletter
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 2m
@@ -1134,7 +1134,7 @@ tests:
           - exp_labels: {severity: page}
             exp_annotations:
               summary: 'A proxy has died during the last delivery attempt of records, which may be lost. See group=killed'
-              action: 'The web UI lists the records. Check whether they were processed, and produce them again if not.'
+              action: 'The web UI lists the records. Check whether they were processed, and replay them with ackproxy dlq redrive --records if not.'
               runbook_url: https://github.com/ackproxy/ackproxy/blob/main/docs/alerts.md#lastdeliverydiedwithproxy
       - alertname: LastDeliveryDiedWithProxy
         eval_time: 12m

@@ -16,7 +16,7 @@ import (
 )
 
 // maxPendingBytes limits the records in one transaction, because small references can stand for large records.
-const maxPendingBytes = 8 << 20
+const maxPendingBytes = 4 << 20
 
 // rereader replays records from their source topic. It commits no offsets, so only the history prevents duplicates.
 type rereader struct {

@@ -16,7 +16,7 @@ import (
 
 const (
 	// sourceFetchBytes is the size of a fetch that is likely to cover several references.
-	sourceFetchBytes = 512 << 10
+	sourceFetchBytes = 384 << 10
 	// nearOffsets is the distance up to which reading on to the next reference is cheaper than another request.
 	nearOffsets = 1000
 	// producerClockSkew is how much newer than its own failure a record may seem.

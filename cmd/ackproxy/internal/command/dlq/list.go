@@ -32,6 +32,8 @@ type recordList struct {
 	ranges       []redrive.Range
 	since, until time.Time // the period of the report that wrote the list; zero: unknown
 	incomplete   bool      // that report's audit log had gaps
+
+	texts map[string]string // see shareTexts
 }
 
 // listEntry is one line of a list. Its pointers tell a missing number from 0.
@@ -75,7 +77,7 @@ func parseList(in io.Reader) (*recordList, error) {
 		_, _ = decoder.Token() // the bracket is in the buffer
 	}
 
-	list := new(recordList)
+	list := &recordList{texts: map[string]string{}}
 	for decoder.More() {
 		offset := decoder.InputOffset() + 1 // an array has a comma here, which may end the previous line
 		var entry listEntry
@@ -133,6 +135,7 @@ func (l *recordList) add(entry *listEntry) error {
 	listed.Partition = *entry.Partition
 	listed.First = *entry.First
 	listed.Last = *entry.Last
+	l.shareTexts(&listed)
 	l.ranges = append(l.ranges, listed)
 
 	l.incomplete = l.incomplete || entry.Incomplete
@@ -143,6 +146,17 @@ func (l *recordList) add(entry *listEntry) error {
 		l.until = entry.Until
 	}
 	return nil
+}
+
+// shareTexts keeps one copy of the names that most lines repeat.
+func (l *recordList) shareTexts(r *redrive.Range) {
+	for _, text := range []*string{&r.Topic, &r.TopicID, &r.Group, &r.Cause, &r.Member, &r.ClientID, &r.Principal} {
+		if shared, ok := l.texts[*text]; ok {
+			*text = shared
+		} else {
+			l.texts[*text] = *text
+		}
+	}
 }
 
 // printCaveats says what a replay of the list does not promise.

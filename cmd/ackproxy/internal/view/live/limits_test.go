@@ -14,7 +14,7 @@ func TestPageBeginsWithAPauseAndNamesRules(t *testing.T) {
 	p.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, `"policy":[{"name":"rules","action":"pass","reason":"rule retry delays the request"}]`)
 	p.Limited(3, 100, event.ReasonPolicyDown, logtest.PauseForDLQ)
 	notes := attention(t, feedOf(t, p.Lines()...), Config{}, after(100))
-	if want := []string{"deliveries_limited", "limited", "lost", "rule_acted"}; !slices.Equal(kindsOf(notes), want) {
+	if want := []string{"deliveries_limited", "lost", "limited", "rule_acted"}; !slices.Equal(kindsOf(notes), want) {
 		t.Fatalf("got %+v, want %q", notes, want)
 	}
 	if !strings.HasPrefix(notes[0].Text, "Policy dlq is down") || !strings.HasPrefix(notes[3].Text, "Rule retry delayed") {
