@@ -2,14 +2,16 @@ package leases
 
 import (
 	"math/bits"
+	"slices"
 	"sync"
+	"weak"
 )
 
 // Pooled blocks have eight sizes for each power of two, so at most an eighth of a block is unused.
 const (
 	stepBits   = 3
 	leastBlock = 1 << 7
-	mostBits   = 20 // larger blocks are left to the garbage collector
+	mostBits   = 20 // larger blocks go to largeBlocks
 )
 
 // block is the memory for the record batches of a blob.
@@ -30,22 +32,65 @@ func poolOf(n int) (pool *sync.Pool, size int) {
 	return &blocks[shift<<stepBits+steps], (steps + 1) << shift
 }
 
-// newBlock returns an empty block with room for n bytes.
-func newBlock(n int) *block {
+// newBlock returns an empty block with room for n bytes. It reuses no large block above maxBytes.
+func newBlock(n int, maxBytes int64) *block {
 	pool, size := poolOf(n)
 	if pool != nil {
 		if b, ok := pool.Get().(*block); ok {
 			return b
 		}
+	} else if b := largeBlocks.take(n, min(int64(n+n/8), maxBytes)); b != nil {
+		return b
 	}
 	return &block{bytes: make([]byte, 0, size)}
 }
 
 // free ends the use of a block.
 func (b *block) free() {
-	pool, _ := poolOf(cap(b.bytes))
-	if pool != nil {
-		b.bytes = b.bytes[:0]
+	b.bytes = b.bytes[:0]
+	if pool, _ := poolOf(cap(b.bytes)); pool != nil {
 		pool.Put(b)
+	} else {
+		largeBlocks.put(b)
 	}
+}
+
+var largeBlocks weakBlocks
+
+// weakBlocks has the latest free blocks. No budget counts them, so they last only until the next garbage collection.
+type weakBlocks struct {
+	mu   sync.Mutex
+	free []weakBlock
+}
+
+// weakBlock has the size beside the pointer, because reading a weak pointer keeps its block for another collection.
+type weakBlock struct {
+	pointer weak.Pointer[block]
+	size    int
+}
+
+func (w *weakBlocks) put(b *block) {
+	const maxBlocks = 16
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.free) == maxBlocks {
+		w.free = slices.Delete(w.free, 0, 1)
+	}
+	w.free = append(w.free, weakBlock{pointer: weak.Make(b), size: cap(b.bytes)})
+}
+
+// take returns a block whose size is within the limits, or nil.
+func (w *weakBlocks) take(minBytes int, maxBytes int64) *block {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i, free := range slices.Backward(w.free) {
+		if free.size < minBytes || int64(free.size) > maxBytes {
+			continue
+		}
+		if b := free.pointer.Value(); b != nil {
+			w.free = slices.Delete(w.free, i, i+1)
+			return b
+		}
+	}
+	return nil
 }

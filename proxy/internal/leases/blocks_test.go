@@ -66,3 +66,16 @@ func TestBlockSizes(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeBlockIsReusedOnceAndOnlyIfItFits(t *testing.T) {
+	const size = 4 << mostBits
+	var pool weakBlocks
+	free := &block{bytes: make([]byte, 0, size)}
+	pool.put(free)
+	if pool.take(size+1, 2*size) != nil || pool.take(size/2, size-1) != nil {
+		t.Error("got a block that is too small or too large, want none")
+	}
+	if first, second := pool.take(size-1, size), pool.take(size-1, size); first != free || second != nil {
+		t.Errorf("got the blocks %p and %p, want %p and none", first, second, free)
+	}
+}

@@ -37,7 +37,7 @@ func keep(spans []span, records []byte, most int64) *blob {
 	}
 	var memory *block
 	kept := batch.Keep(records, isHeld, func(size int) []byte {
-		memory = newBlock(size)
+		memory = newBlock(size, most-blobOverhead)
 		return memory.bytes
 	})
 	if len(kept) == 0 {
