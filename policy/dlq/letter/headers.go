@@ -144,7 +144,7 @@ func (l *Letter) Headers(p Profile) []policy.RecordHeader {
 	if l.Payload == Omitted {
 		original = nil
 	}
-	b := builder{headers: make([]policy.RecordHeader, 0, len(original)+len(written)), values: make([]byte, 0, 512)}
+	b := builder{headers: make([]policy.RecordHeader, 0, len(original)+usualHeaders), values: make([]byte, 0, usualValueBytes)}
 	b.headers = append(b.headers, original...)
 	switch p {
 	case KIP1191:
@@ -199,7 +199,7 @@ func (l *Letter) ours(b *builder, hops int) {
 	b.text(HeaderID, l.ID())
 	b.text(HeaderReason, string(l.Reason))
 	b.number(HeaderHops, int64(hops))
-	b.text(HeaderTime, l.Time.UTC().Format(timeLayout))
+	b.add(HeaderTime, l.Time.UTC().AppendFormat(b.values, timeLayout))
 	b.text(HeaderTopicID, l.TopicID.String())
 	if l.Source != nil {
 		b.number(HeaderTimestamp, l.Source.Timestamp)
@@ -227,6 +227,12 @@ func timestampType(r *policy.Record) string {
 	}
 	return "CreateTime"
 }
+
+// A builder begins with room for what the default profile adds.
+const (
+	usualHeaders    = 19
+	usualValueBytes = 384
+)
 
 // builder collects headers. All their values are in one piece of memory.
 type builder struct {
