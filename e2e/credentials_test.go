@@ -70,14 +70,14 @@ func (f *dlqFixture) keytool(args ...string) {
 }
 
 // trustStore returns the properties for a new trust store with the cluster's CA.
-func (f *dlqFixture) trustStore(kind string) string {
+func (f *dlqFixture) trustStore(kind string, options ...string) string {
 	path := filepath.Join(dir(f.T), "truststore")
-	f.keytool("-importcert", "-file", f.cluster.CAFile(), "-keystore", path, "-storetype", kind, "-storepass", "for-trust")
+	f.keytool(append(options, "-importcert", "-file", f.cluster.CAFile(), "-keystore", path, "-storetype", kind, "-storepass", "for-trust")...)
 	return fmt.Sprintf("ssl.truststore.type=%s\nssl.truststore.location=%s\nssl.truststore.password=for-trust\n", kind, path)
 }
 
-// keyStore returns the properties for a new key store with Alice's certificate.
-func (f *dlqFixture) keyStore(kind, keyPassword string) string {
+// keyStore returns the properties for a new key store with Alice's certificate. Each edit has arguments for keytool.
+func (f *dlqFixture) keyStore(kind, keyPassword string, edits ...string) string {
 	pair, err := tls.LoadX509KeyPair(f.cluster.Certificate(alice), f.cluster.Certificate(alice))
 	f.must(err)
 	source, err := pkcs12.Modern2023.Encode(pair.PrivateKey, pair.Leaf, []*x509.Certificate{f.cluster.CA.Leaf}, "for-store")
@@ -86,6 +86,9 @@ func (f *dlqFixture) keyStore(kind, keyPassword string) string {
 	f.keytool("-importcert", "-alias", "caroot", "-file", f.cluster.CAFile(), "-keystore", path, "-storetype", kind, "-storepass", "for-store")
 	f.keytool("-importkeystore", "-srckeystore", f.file(string(source)), "-srcstorepass", "for-store", "-srcalias", "1",
 		"-destkeystore", path, "-deststoretype", kind, "-deststorepass", "for-store", "-destkeypass", keyPassword)
+	for _, edit := range edits {
+		f.keytool(append(strings.Fields(edit), "-keystore", path, "-storepass", "for-store", "-keypass", keyPassword)...)
+	}
 	return fmt.Sprintf("ssl.keystore.type=%s\nssl.keystore.location=%s\nssl.keystore.password=for-store\nssl.key.password=%s\n", kind, path, keyPassword)
 }
 
@@ -109,7 +112,7 @@ func TestOneSetOfCredentials(t *testing.T) {
 	f.config = f.file("audit: {sinks: [{type: kafka, topic: " + auditTopic + ", create: {partitions: 1}}]}\n" +
 		"policies: [{name: dlq, plugin: {stock: dlq}, timeout: 30s, config: {create: {}, budget: 15s}}]")
 	flag := " --command-config " + properties
-	f.command("validate --online -c "+f.config+flag, 0, "authenticated", "allow DescribeConfigs on each of your share groups")
+	f.command("validate --online -c "+f.config+flag, 0, "authenticated", "group settings not checked")
 
 	var err error
 	f.proxy, err = gateway.Start(f.ctx, gateway.Options{Brokers: 1, Dir: dir(t), Args: strings.Fields("-c " + f.config + flag + " --audit kafka:" + auditTopic)})
@@ -154,7 +157,13 @@ func TestPropertiesFiles(t *testing.T) {
 		return strings.ReplaceAll(strings.TrimSpace(string(pem)), "\n", " \\\n  ") + "\n"
 	}
 	pemTrust := "ssl.truststore.type=PEM\nssl.truststore.location=" + c.CAFile() + "\n"
-	const mutual = "security.protocol=SSL\n"
+	const (
+		mutual      = "security.protocol=SSL\n"
+		otherKey    = "-genkeypair -alias 0 -keyalg EC -dname CN=other"
+		secretKey   = "-genseckey -alias secret -keyalg AES -keysize 128"
+		noMAC       = "-J-Dkeystore.pkcs12.macAlgorithm=NONE"
+		unencrypted = "-J-Dkeystore.pkcs12.certProtectionAlgorithm=NONE"
+	)
 	for _, sample := range []struct {
 		name     string
 		listener kafka.Listener
@@ -165,6 +174,11 @@ func TestPropertiesFiles(t *testing.T) {
 			"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\r\n username='alice' password=alice-password;\r\n"},
 		{"Java, mTLS and JKS", kafka.MTLS, mutual + pemTrust + f.keyStore("JKS", "for-key")},
 		{"Java, mTLS and PKCS #12", kafka.MTLS, mutual + f.trustStore("PKCS12") + f.keyStore("PKCS12", "for-store")},
+		{"Java, two keys in JKS, and JCEKS", kafka.MTLS, mutual + f.trustStore("JCEKS") + f.keyStore("JKS", "for-key", otherKey)},
+		{"Java, three keys in PKCS #12, and cacerts of JDK 18", kafka.MTLS,
+			mutual + f.trustStore("PKCS12", noMAC, unencrypted) + f.keyStore("PKCS12", "for-store", otherKey, secretKey)},
+		{"Java, no key, no MAC, and no host name check", kafka.SASLS, f.scramProperties() + f.trustStore("PKCS12", noMAC) +
+			strings.ReplaceAll(f.trustStore("JKS"), "ssl.truststore", "ssl.keystore") + "ssl.endpoint.identification.algorithm="},
 		{"Java, mTLS and PEM", kafka.MTLS, mutual + pemTrust + "ssl.keystore.type=PEM\nssl.keystore.location=" + c.Certificate(alice)},
 		{"Java, inline PEM", kafka.MTLS, mutual + "ssl.truststore.type=PEM\nssl.keystore.type=PEM\nssl.truststore.certificates=" + inline(c.CA.Cert) +
 			"ssl.keystore.certificate.chain=" + inline(pair.Cert) + "ssl.keystore.key=" + inline(pair.Key)},

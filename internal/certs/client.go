@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -28,9 +29,10 @@ type ClientOptions struct {
 
 // Client is the client side of TLS. It always verifies the server.
 type Client struct {
-	options   ClientOptions
-	onlyTLS13 bool
-	store     store
+	options         ClientOptions
+	onlyTLS13       bool
+	certificateHint string
+	store           store
 }
 
 // NewClient reads the files. All of them must be valid. It returns joined *Error.
@@ -48,7 +50,7 @@ func newClient(o ClientOptions, extras Extras, reread RereadFunc, now func() tim
 	if info, err := os.Stat(o.Principals); o.Principals != "" && (err != nil || !info.IsDir()) {
 		return nil, &Error{Key: "principals", Problem: o.Principals + " is not a directory", Hint: "it needs a directory for each principal, with tls.crt and tls.key"}
 	}
-	c := &Client{options: o, onlyTLS13: extras.OnlyTLS13}
+	c := &Client{options: o, onlyTLS13: extras.OnlyTLS13, certificateHint: extras.CertificateHint}
 	c.store = store{build: build, tell: o.Tell, now: now, every: lookEvery,
 		files: sources{
 			cert: source{key: "cert", path: o.Cert, secrets: extras.Cert, reread: reread},
@@ -63,11 +65,15 @@ func newClient(o ClientOptions, extras Extras, reread RereadFunc, now func() tim
 
 func build(files *sources, last snapshot, now time.Time) (next snapshot, wrong []error) {
 	next = last
-	if files.cert.path != "" {
-		if pair, err := files.pair(x509.ExtKeyUsageClientAuth, last.needed(now)); err != nil {
+	// Java also takes a key store without a key, and then sends no certificate.
+	isKeyless := errors.Is(files.key.err, errNoKey) && files.key.secrets != Secrets{} && last.pair == nil
+	if files.cert.path != "" && !isKeyless {
+		if pairs, err := files.clientPairs(last.needed(now), now); err != nil {
 			wrong = append(wrong, err)
 		} else {
-			next.pair = pair
+			byExpiry := func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }
+			next.pairs = pairs
+			next.pair = new(slices.MinFunc(pairs, byExpiry))
 		}
 	}
 	if trust, err := files.trust(); err != nil {
@@ -76,9 +82,7 @@ func build(files *sources, last snapshot, now time.Time) (next snapshot, wrong [
 		next.trust = trust
 	}
 	next.config = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: next.trust.authorities, DynamicRecordSizingDisabled: true}
-	if next.pair != nil {
-		next.config.Certificates = []tls.Certificate{*next.pair}
-	}
+	next.config.Certificates = next.pairs // a handshake takes the first one whose CA the server names
 	return next, wrong
 }
 

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -73,12 +74,32 @@ func alert(err error) string {
 
 const refused = "it refuses our certificate (check its name, its dates and its CA)"
 
+// ServerNameHint is the remedy for brokers whose certificates lack their host names.
+const ServerNameHint = "write kafka_client: {tls: {server_name: NAME}} in the YAML configuration, " +
+	"with a name from the brokers' certificates"
+
+// ExplainUpstream is like Explain, for a connection to a broker on behalf of clients. client may be nil.
+func ExplainUpstream(client *Client, err error) string {
+	if _, isName := errors.AsType[x509.HostnameError](err); isName {
+		return Explain(err) + "; ackproxy always verifies host names: " + ServerNameHint
+	}
+
+	// Java's brokers send the alert for a bad certificate when they have got none.
+	sendsNone := client != nil && client.options.Cert == "" && client.options.Principals == ""
+	_, alert, _ := strings.Cut(err.Error(), "remote error: tls: ")
+	if !sendsNone || !strings.Contains(alert, "certificate") {
+		return Explain(err)
+	}
+	return "it requires a client certificate, and ackproxy sent none (" + cmp.Or(client.certificateHint,
+		"set upstream.tls.principals, or upstream.tls.cert and key, whose identity all clients then get") + ")"
+}
+
 // ExplainLateAlert explains a TLS alert that came after the handshake. In TLS 1.3, a broker checks the proxy's certificate only
 // then.
-func ExplainLateAlert(err error) error {
+func ExplainLateAlert(client *Client, err error) error {
 	var alert *net.OpError
 	if errors.As(err, &alert) && alert.Op == "remote error" {
-		return errors.New(strings.Replace(err.Error(), alert.Error(), Explain(alert), 1))
+		return errors.New(strings.Replace(err.Error(), alert.Error(), ExplainUpstream(client, alert), 1))
 	}
 	return err
 }

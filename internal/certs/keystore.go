@@ -4,17 +4,19 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
+	"crypto/sha1"
 	"crypto/x509"
+	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf16"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"github.com/youmark/pkcs8"
 	"golang.org/x/text/encoding/charmap"
-	"software.sslmate.com/src/go-pkcs12"
 )
 
 // Secrets has what a properties file says about one certificate or key file, beyond its path.
@@ -39,9 +41,20 @@ type RereadFunc func(origin Origin, store string) (path string, secrets Secrets,
 type Extras struct {
 	CA, Cert, Key Secrets
 	OnlyTLS13     bool
+
+	// CertificateHint says how to give a client without a certificate one, if a better advice than the general one is known.
+	CertificateHint string
 }
 
+// nextKey ends the PEM text of each key in a store, with its certificates.
+const nextKey = "# end of a key store's entry\n"
+
 var (
+	magicJKS   = []byte{0xfe, 0xed, 0xfe, 0xed}
+	magicJCEKS = []byte{0xce, 0xce, 0xce, 0xce}
+
+	errNoKey         = errors.New("the store has no private key")
+	errNeedsPKCS12   = errors.New("convert the store with keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12")
 	errStorePassword = errors.New("the store's password is wrong or missing")
 	errKeyPassword   = errors.New("the key's password is wrong")
 )
@@ -50,7 +63,7 @@ var (
 // either kind of store under either type name.
 func (s Secrets) toPEM(data []byte, isTrustStore bool) ([]byte, error) {
 	switch {
-	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
+	case isJKS(data):
 		return s.fromJKS(data, isTrustStore)
 	case isPKCS12(data):
 		return s.fromPKCS12(data, isTrustStore)
@@ -69,31 +82,60 @@ func isPKCS12(data []byte) bool {
 	return bytes.HasPrefix(data[2+data[1]-longLength:], []byte{0x02, 0x01, 0x03})
 }
 
-func (s Secrets) fromJKS(data []byte, isTrustStore bool) ([]byte, error) {
+// isJKS also holds for JCEKS, which differs only in its keys.
+func isJKS(data []byte) bool {
+	return bytes.HasPrefix(data, magicJKS) || bytes.HasPrefix(data, magicJCEKS)
+}
+
+// javaCharacters returns a text in UTF-16, big-endian.
+func javaCharacters(text string) (encoded []byte) {
+	for _, unit := range utf16.Encode([]rune(text)) {
+		encoded = binary.BigEndian.AppendUint16(encoded, unit)
+	}
+	return encoded
+}
+
+// jksDigest returns the checksum with which a store ends.
+func jksDigest(content []byte, password string) []byte {
+	digest := sha1.Sum(slices.Concat(javaCharacters(password), []byte("Mighty Aphrodite"), content))
+	return digest[:]
+}
+
+func (s Secrets) fromJKS(data []byte, isTrustStore bool) (text []byte, err error) {
+	// The library knows neither JCEKS nor passwords beyond Latin-1, so the digest is verified here.
+	reader := bytes.NewReader(slices.Concat(magicJKS, data[len(magicJKS):]))
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	err := store.Load(bytes.NewReader(data), jksPassword(s.StorePassword))
-	switch {
-	case err == nil:
-	case !strings.Contains(err.Error(), "invalid digest"): // the library has no type for this error
-		return nil, fmt.Errorf("the JKS store is damaged: %w", err)
-	case s.StorePassword != "" || !isTrustStore: // Java reads a trust store without a password, too
+	err = store.Load(reader, nil)
+	if err != nil && !strings.Contains(err.Error(), "invalid digest") { // the library has no type for this error
+		return nil, fmt.Errorf("the JKS store is damaged, or has secret keys: %v; %w", err, errNeedsPKCS12)
+	}
+
+	digestAt := len(data) - reader.Len() - sha1.Size
+	skipsDigest := isTrustStore && s.StorePassword == "" // as Java does
+	if !skipsDigest && !bytes.HasPrefix(data[digestAt:], jksDigest(data[:digestAt], s.StorePassword)) {
 		return nil, errStorePassword
 	}
 	if isTrustStore {
 		return trustedInJKS(store), nil
 	}
 
-	aliases := slices.DeleteFunc(store.Aliases(), store.IsTrustedCertificateEntry)
-	if len(aliases) != 1 {
-		return nil, fmt.Errorf("the store has %d private keys, and ackproxy needs exactly one", len(aliases))
+	password, err := charmap.ISO8859_1.NewEncoder().Bytes([]byte(cmp.Or(s.KeyPassword, s.StorePassword)))
+	if err != nil || bytes.HasPrefix(data, magicJCEKS) {
+		return nil, fmt.Errorf("keys in JCEKS, or with a password beyond Latin-1, are not supported; %w", errNeedsPKCS12)
 	}
-	entry, err := store.GetPrivateKeyEntry(aliases[0], jksPassword(cmp.Or(s.KeyPassword, s.StorePassword)))
-	if err != nil {
-		return nil, errKeyPassword
+	for _, alias := range slices.DeleteFunc(store.Aliases(), store.IsTrustedCertificateEntry) {
+		entry, err := store.GetPrivateKeyEntry(alias, password)
+		if err != nil {
+			return nil, errKeyPassword
+		}
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: entry.PrivateKey})...)
+		for _, cert := range entry.CertificateChain {
+			text = appendCertificate(text, cert.Content)
+		}
+		text = append(text, nextKey...)
 	}
-	text := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: entry.PrivateKey})
-	for _, cert := range entry.CertificateChain {
-		text = appendCertificate(text, cert.Content)
+	if text == nil {
+		return nil, errNoKey
 	}
 	return text, nil
 }
@@ -111,41 +153,34 @@ func trustedInJKS(store keystore.KeyStore) (text []byte) {
 	return text
 }
 
-// jksPassword encodes a password for the library, which takes each byte for one Java character.
-func jksPassword(password string) []byte {
-	encoded, _ := charmap.ISO8859_1.NewEncoder().Bytes([]byte(password)) // a password with other characters is reported as wrong
-	return encoded
-}
-
 func (s Secrets) fromPKCS12(data []byte, isTrustStore bool) (text []byte, err error) {
-	if trusted, err := pkcs12.DecodeTrustStore(data, s.StorePassword); err == nil {
-		for _, cert := range trusted {
+	keys, all, err := s.readPKCS12(data, isTrustStore)
+	switch {
+	case errors.Is(err, errStorePassword), errors.Is(err, errKeyPassword):
+		return nil, err
+	case err != nil:
+		return nil, fmt.Errorf("%w; %w", err, errNeedsPKCS12)
+	case isTrustStore:
+		for _, cert := range all {
 			text = appendCertificate(text, cert.Raw)
 		}
 		return text, nil
+	case keys == nil:
+		return nil, errNoKey
 	}
-	key, first, others, err := pkcs12.DecodeChain(data, s.StorePassword)
-	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
-		return nil, errStorePassword
+
+	for _, key := range keys {
+		block, err := keyBlock(key)
+		if err != nil {
+			return nil, err
+		}
+		text = append(text, pem.EncodeToMemory(block)...)
+		for _, cert := range chainOf(key, all) {
+			text = appendCertificate(text, cert.Raw)
+		}
+		text = append(text, nextKey...)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%w; convert the store to PEM with openssl pkcs12 -nodes -in STORE -out NEW.pem", err)
-	}
-	all := append([]*x509.Certificate{first}, others...)
-	if !isTrustStore {
-		all = chainOf(key, all)
-	}
-	for _, cert := range all {
-		text = appendCertificate(text, cert.Raw)
-	}
-	if isTrustStore {
-		return text, nil
-	}
-	block, err := keyBlock(key)
-	if err != nil {
-		return nil, err
-	}
-	return append(text, pem.EncodeToMemory(block)...), nil
+	return text, nil
 }
 
 // chainOf returns the certificate of a key, followed by its issuers. A store has them in any order, and among trusted certificates.
@@ -176,7 +211,9 @@ func (s Secrets) decryptPEM(data []byte) (text []byte, err error) {
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		plain, err := decryptBlock(block, []byte(s.KeyPassword))
 		if err != nil {
-			return nil, fmt.Errorf("%w, or its cipher is not supported; to change the cipher, run openssl pkcs8 -topk8 -v2 aes256 -in OLD -out NEW", errKeyPassword)
+			return nil, fmt.Errorf("%w, or its cipher is not supported; for a PBES1 key, write a PKCS #12 store with "+
+				"openssl pkcs12 -export -inkey KEY.pem -in CERT.pem -out client.p12, and name it in ssl.keystore.location, "+
+				"with ssl.keystore.type=PKCS12 and ssl.keystore.password", errKeyPassword)
 		}
 		text = append(text, pem.EncodeToMemory(plain)...)
 	}

@@ -50,3 +50,41 @@ func TestKeyStores(t *testing.T) {
 		t.Errorf("a JKS trust store without its password: %v, want it read, as Java does", err)
 	}
 }
+
+func TestPKCS12Layouts(t *testing.T) {
+	ca := certgen.NewCA("authority")
+	partsOf := func(name string) storeParts {
+		pair := ca.Client(name)
+		block, _ := pem.Decode(pair.Key)
+		key, _ := x509.ParsePKCS8PrivateKey(block.Bytes)
+		store, _ := pkcs12.Modern.Encode(key, pair.Leaf, nil, "changeit")
+		parts, err := splitPKCS12(store)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return parts
+	}
+	alice := partsOf("alice")
+	cacerts, _ := pkcs12.Passwordless.EncodeTrustStore([]*x509.Certificate{ca.Leaf}, "")
+	safes := []typedValue{plainContent(alice.keyBags), alice.encryptedSafes[0]}
+	twoKeys := plainContent(append(partsOf("bob").keyBags, alice.keyBags...))
+
+	for name, c := range map[string]struct {
+		store []byte
+		keys  int
+	}{
+		"cacerts of JDK 18": {store: cacerts},
+		"no MAC":            {store: marshalDER([]any{3, plainContent(safes)}), keys: 1},
+		"an unusable key":   {store: joinPKCS12("changeit", twoKeys, safes[1]), keys: 1},
+	} {
+		path := write(t, t.TempDir()+"/store", c.store)
+		s := Secrets{StorePassword: "changeit"}
+		client, err := NewClientWith(ClientOptions{CA: path, Cert: path, Key: path}, Extras{CA: s, Cert: s, Key: s}, nil)
+		if err != nil {
+			t.Fatalf("%s: %v, want the store to load", name, err)
+		}
+		if got := len(client.Config("host").Certificates); got != c.keys {
+			t.Errorf("%s: got %d client certificates, want %d", name, got, c.keys)
+		}
+	}
+}

@@ -1,9 +1,11 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,6 +44,29 @@ func (s *sources) pair(usage x509.ExtKeyUsage, now time.Time) (*tls.Certificate,
 	}
 	problem.Problem = "the certificate in " + s.cert.path + " " + problem.Problem
 	return nil, &problem
+}
+
+// clientPairs is like pair, for a key store that may have several keys. It leaves out the keys that are not usable now,
+// unless there is no other.
+func (s *sources) clientPairs(validAt, now time.Time) (pairs []tls.Certificate, err error) {
+	const usage = x509.ExtKeyUsageClientAuth
+	if s.cert.path == s.key.path {
+		for entry := range bytes.SplitSeq(s.key.data, []byte(nextKey)) {
+			one := sources{cert: source{data: entry}, key: source{data: entry}}
+			if pair, err := one.pair(usage, now); err == nil {
+				pairs = append(pairs, *pair)
+			}
+		}
+	}
+	if pairs != nil {
+		return pairs, nil
+	}
+
+	pair, err := s.pair(usage, validAt)
+	if err != nil {
+		return nil, err
+	}
+	return []tls.Certificate{*pair}, nil
 }
 
 func allows(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
@@ -92,7 +117,12 @@ func (f *source) certificates() (certs []*x509.Certificate, err error) {
 }
 
 func (f *source) unreadable() error {
-	return &Error{Key: f.key, Problem: "the file cannot be read: " + f.err.Error()}
+	problem := &Error{Key: f.key, Problem: "the file cannot be read: " + f.err.Error()}
+	if errors.Is(f.err, errStorePassword) && f.secrets == (Secrets{}) {
+		problem.Hint = "this setting takes no password, so name a PEM file; convert the store with: " +
+			ConversionToPEM(f.path, "converted.pem")
+	}
+	return problem
 }
 
 // Missing returns the names that the certificate does not cover.

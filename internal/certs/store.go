@@ -19,8 +19,9 @@ const (
 // snapshot is the configuration for new connections. It never changes.
 type snapshot struct {
 	config  *tls.Config
-	pair    *tls.Certificate // nil for a client without a certificate
-	missing []string         // names that the certificate should have, but lacks
+	pair    *tls.Certificate  // nil for a client without a certificate
+	pairs   []tls.Certificate // of a client; pair is the one that expires first
+	missing []string          // names that the certificate should have, but lacks
 	trust   trust
 }
 

@@ -152,8 +152,7 @@ func (k *checker) template(ctx context.Context, key, template string) {
 	}
 	if k.config.Create != nil {
 		example := strings.NewReplacer(topicPlace, "ackproxy-validate", groupPlace, "ackproxy-validate").Replace(template)
-		denied := k.creatable(ctx, key, template, example)
-		if denied && len(found) == 0 && k.deniesCreateForSources(ctx, template) {
+		if !k.checkCreateForTemplate(ctx, key, template, example) && len(found) == 0 {
 			k.add(key, template+": the user sees no such topic, and may not create one for any source topic", "allow Write and Create on these topics")
 			return
 		}
@@ -171,10 +170,26 @@ func (k *checker) template(ctx context.Context, key, template string) {
 	}
 }
 
-// deniesCreateForSources tries the real names of a template, because each topic may have its own ACL. It returns false if they are unknown.
-func (k *checker) deniesCreateForSources(ctx context.Context, template string) bool {
+// checkCreateForTemplate returns false if the user may create neither the example nor a topic for any source.
+func (k *checker) checkCreateForTemplate(ctx context.Context, key, template, example string) bool {
+	earlierNotes := len(k.notes)
+	if denied := k.creatable(ctx, key, template, example); !denied {
+		return true
+	}
+
+	permitted, deniesAll := k.findCreatableTopic(ctx, template)
+	if permitted != "" { // least privilege: the refusal of a made-up name says nothing
+		k.notes = k.notes[:earlierNotes]
+		k.creatable(ctx, key, template, permitted)
+	}
+	return !deniesAll
+}
+
+// findCreatableTopic tries the real names of a template, because each topic may have its own ACL. It returns a name
+// that the user may create. deniesAll is false if the names are unknown.
+func (k *checker) findCreatableTopic(ctx context.Context, template string) (name string, deniesAll bool) {
 	if len(k.sources) == 0 || strings.Contains(template, groupPlace) {
-		return false
+		return "", false
 	}
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
@@ -186,11 +201,19 @@ func (k *checker) deniesCreateForSources(ctx context.Context, template string) b
 	}
 	response, err := request.RequestWith(ctx, k.client)
 	if err != nil || len(response.Topics) == 0 {
-		return false
+		return "", false
 	}
-	return !slices.ContainsFunc(response.Topics, func(t kmsg.CreateTopicsResponseTopic) bool {
-		return t.ErrorCode != kerr.TopicAuthorizationFailed.Code
-	})
+	deniesAll = true
+	for _, topic := range response.Topics {
+		if topic.ErrorCode == 0 {
+			return topic.Topic, false
+		}
+		if topic.ErrorCode == kerr.TopicAlreadyExists.Code {
+			name = topic.Topic
+		}
+		deniesAll = deniesAll && topic.ErrorCode == kerr.TopicAuthorizationFailed.Code
+	}
+	return name, deniesAll
 }
 
 // creatable asks the broker whether a topic could be created. For a template, topic is an example. The broker reports
@@ -232,16 +255,21 @@ func (k *checker) source(ctx context.Context) {
 	}
 	k.sourceSizes(ctx, all)
 	var refused []string
+	unreadable := 0
 	for i := range all {
 		if t := &all[i]; t.Topic != nil && !kafkaclient.Permits(t, kmsg.ACLOperationRead) {
-			refused = append(refused, *t.Topic)
+			unreadable++
+			isSource := !t.IsInternal && !kafkaclient.Permits(t, kmsg.ACLOperationWrite) // the audit topic is only written
+			if isSource {
+				refused = append(refused, *t.Topic)
+			}
 		}
 	}
 	slices.Sort(refused)
 	switch {
 	case len(all) == 0:
 		k.note("source", "read permission not checked, because there is no topic yet, or the user cannot see any")
-	case len(refused) == len(all):
+	case unreadable == len(all):
 		k.add("source", "there is no permission to read any topic", "allow READ on the topics of the share groups")
 	case len(refused) > 0:
 		k.note("source", "there is no permission to read "+few(refused))
@@ -254,7 +282,8 @@ const assumedLimit = "; the delivery limit is then assumed, and with a lower one
 func (k *checker) groupSettings(ctx context.Context) {
 	_, err := kafkaclient.Configs(ctx, k.client, kmsg.ConfigResourceTypeGroupConfig, "ackproxy-validate")
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {
-		k.note("source", "not all groups' settings can be read"+assumedLimit+" (allow DescribeConfigs on each of your share groups)")
+		k.note("source", "group settings not checked, because only consumers know their groups; "+
+			"the proxy logs a warning if it cannot read a group's delivery limit")
 	}
 }
 

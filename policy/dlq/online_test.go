@@ -81,7 +81,7 @@ func TestCheckPermissions(t *testing.T) {
 	as := func(user string) map[string]any {
 		return map[string]any{"bootstrap": r.cluster.ListenAddrs(), "sasl": map[string]any{"mechanism": "PLAIN", "username": user, "password_file": password}}
 	}
-	const noHistory = "; cluster: a redrive can replay a record more than once (allow Read, Write and Create on the topic ackproxy-redrive.history)"
+	const noHistory = "; cluster: this user does not write the history, which is optional, so a redrive also replays records that were accepted later"
 	const noConfigs = "topic: dlq.a, dlq.b, dlq.orders: cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)"
 	for _, c := range []struct{ writer, source, wrong, notes string }{
 		{"root", "root", "", "topic: dlq.orders: max.message.bytes=1048588 is too small for the largest records of orders with their headers (set it to 1114124)"},

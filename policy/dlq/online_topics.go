@@ -102,7 +102,7 @@ func matchesTemplate(template, topic string) bool {
 func (k *checker) history(ctx context.Context, key string) {
 	t, err := kafkaclient.Topic(ctx, k.client, history.Topic)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) || err == nil && !kafkaclient.Permits(t, kmsg.ACLOperationWrite) {
-		k.note(key, "a redrive can replay a record more than once (allow Read, Write and Create on the topic "+history.Topic+")")
+		k.note(key, "this user does not write the history, which is optional, so a redrive also replays records that were accepted later")
 	}
 	if problem, hint := kafkaclient.ReplicaRisk(ctx, k.client, history.Topic, nil); problem != "" {
 		k.note(key, history.Topic+": "+problem+" ("+hint+")")

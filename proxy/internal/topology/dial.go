@@ -196,23 +196,23 @@ func (t *Topology) connectAs(ctx context.Context, addr string, who *policy.Princ
 	connector.Handshake = func(ctx context.Context, socket net.Conn) (net.Conn, error) {
 		conn, err := relay.ConnectTLS(ctx, socket, config)
 		if err != nil {
-			return nil, handshakeError(addr, frames.SniffHandshake(err, relay.Broker))
+			return nil, t.handshakeError(addr, frames.SniffHandshake(err, relay.Broker))
 		}
 		return conn, nil
 	}
 
 	conn, err := t.Monitor.Health(addr).Connect(ctx, connector)
 	if err == context.DeadlineExceeded { // a TCP dial wraps its timeout
-		return nil, handshakeError(addr, err)
+		return nil, t.handshakeError(addr, err)
 	}
 	return conn, err
 }
 
-func handshakeError(addr string, err error) error {
+func (t *Topology) handshakeError(addr string, err error) error {
 	if failover.IsSilence(err) {
 		return fmt.Errorf("TLS handshake failed with %s: it %w", addr, failover.ErrUnreachable)
 	}
-	return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.Explain(err))
+	return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.ExplainUpstream(t.cfg.BrokerTLS, err))
 }
 
 func (t *Topology) logHealth(addr string, unreachable bool) {

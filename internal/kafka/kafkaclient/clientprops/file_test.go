@@ -52,7 +52,6 @@ func TestMistakes(t *testing.T) {
 		"sasl.mechanism=OAUTHBEARER":                               {"token_url", Overrides{SASL: true}},
 		"sasl.mechanism=AWS_MSK_IAM":                               {"aws_region", Overrides{SASL: true}},
 		"sasl.login.class=a.B":                                     {"Java class", Overrides{SASL: true}},
-		"ssl.endpoint.identification.algorithm=":                   {"server_name", Overrides{ServerName: true}},
 		"enable.ssl.certificate.verification=false":                {"tls: {ca:", Overrides{CA: true}},
 		"ssl.keystore.type=PKCS11":                                 {"tls: {cert:", Overrides{Certificate: true}},
 		"ssl.crl.location=crl.pem":                                 {want: "does not support"},
@@ -101,5 +100,12 @@ func TestUnusedCredentialsGetAWarning(t *testing.T) {
 		if len(warnings) != want {
 			t.Errorf("security.protocol=%s: got the warnings %v, want %d", protocol, warnings, want)
 		}
+	}
+}
+
+func TestDisabledHostNameCheckIsAWarning(t *testing.T) {
+	_, mistakes, warnings := Parse("f", []byte("security.protocol=SSL\nssl.endpoint.identification.algorithm="), Overrides{})
+	if len(mistakes) != 0 || len(warnings) != 1 || !strings.Contains(warnings[0].Hint, "server_name") {
+		t.Errorf("got the mistakes %v and the warnings %v, want only a warning with server_name", mistakes, warnings)
 	}
 }

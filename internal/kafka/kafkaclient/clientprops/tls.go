@@ -43,12 +43,11 @@ func (r *reader) tls() *TLS {
 	return t
 }
 
-// checkVerification refuses settings with which ackproxy would verify a broker differently than the file's own client does.
+// checkVerification reports settings with which ackproxy would verify a broker differently than the file's own client does.
 func (r *reader) checkVerification() {
 	const hostCheck, certificateCheck = "ssl.endpoint.identification.algorithm", "enable.ssl.certificate.verification"
 	if algorithm, set := r.properties[hostCheck]; set && !strings.EqualFold(algorithm.value, "https") && !r.overrides.ServerName {
-		r.fail(hostCheck, "ackproxy always verifies the brokers' host names",
-			"remove the line, or write kafka_client: {tls: {server_name: NAME}} in the YAML configuration, with a name from the brokers' certificates")
+		r.warn(hostCheck, "has no effect: ackproxy always verifies the brokers' host names", "if that fails, "+certs.ServerNameHint)
 	}
 	if slices.Contains([]string{"false", "f", "0"}, strings.ToLower(r.get(certificateCheck))) && !r.overrides.CA {
 		r.fail(certificateCheck, "ackproxy always verifies the brokers' certificates", "remove the line, or "+trustYAML)
@@ -112,7 +111,7 @@ func (r *reader) keyStore() (cert, key Store) {
 }
 
 func (r *reader) checkStoreType(key, hint string) {
-	if !slices.Contains([]string{"", "JKS", "PKCS12", "PEM"}, strings.ToUpper(r.get(key))) {
+	if !slices.Contains([]string{"", "JKS", "JCEKS", "PKCS12", "PEM"}, strings.ToUpper(r.get(key))) {
 		r.fail(key, "ackproxy reads only JKS, PKCS12 and PEM", hint)
 	}
 }

@@ -58,13 +58,16 @@ func (a asker) connect(ctx context.Context, address string) (net.Conn, error) {
 	_ = c.SetDeadline(time.Now().Add(a.timeout)) // if that fails, so does the handshake
 	if err := secured.HandshakeContext(ctx); err != nil {
 		c.Close()
-		return nil, handshakeError{err}
+		return nil, handshakeError{client: a.tls, cause: err}
 	}
 	return secured, nil
 }
 
 // handshakeError explains why a TLS handshake has failed.
-type handshakeError struct{ cause error }
+type handshakeError struct {
+	client *certs.Client
+	cause  error
+}
 
 func (e handshakeError) Unwrap() error { return e.cause }
 
@@ -72,7 +75,7 @@ func (e handshakeError) Error() string {
 	if failover.IsSilence(e.cause) {
 		return "TLS handshake failed: " + e.cause.Error()
 	}
-	return "TLS handshake failed: " + certs.Explain(e.cause)
+	return "TLS handshake failed: " + certs.ExplainUpstream(e.client, e.cause)
 }
 
 // dialAny returns an error unless one broker of a list accepts a connection.

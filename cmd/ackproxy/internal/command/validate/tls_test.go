@@ -68,7 +68,7 @@ func TestValidateOnlineTLS(t *testing.T) {
 		"well":                  {open, "", "TLS: its certificate expires on ", 0},
 		"SASL":                  {broker("127.0.0.1", tls.NoClientCert, kfake.EnableSASL()), "", "reachable, requires SASL", 0},
 		"with a certificate":    {closed, own, "upstream.tls.cert: the certificate expires on ", 0},
-		"without a certificate": {closed, "", "it requires a client certificate (set cert and key)", 1},
+		"without a certificate": {closed, "", "it requires a client certificate, and ackproxy sent none", 1},
 		"another name":          {broker("kafka.example", tls.NoClientCert), "", "its certificate is not for 127.0.0.1", 1},
 		"no TLS there":          {clitest.HangsUp(t), "", "maybe this port does not use TLS", 1},
 	} {
