@@ -291,3 +291,24 @@ func TestInjectLint(t *testing.T) {
 		t.Errorf("%v\n%s%s", err, out, diag)
 	}
 }
+
+func TestOperatorHasItsOwnSecret(t *testing.T) {
+	testenv.Needs(t, "Helm")
+	const values = "--values=../cmd/ackproxy/internal/inject/testdata/values/properties.yaml"
+	out, diag, err := injected(t, values, "--set=operator.kafkaClient.secret=only-operator")
+	if err != nil || !strings.Contains(out, "kind: PodTemplate") {
+		t.Fatalf("got %v, want a PodTemplate\n%s", err, diag)
+	}
+	for object := range strings.SplitSeq(out, "\n---\n") {
+		if strings.Contains(object, "only-operator") != strings.Contains(object, "kind: PodTemplate") {
+			t.Errorf("want the operator's Secret in the PodTemplate alone, got\n%s", object)
+		}
+	}
+
+	for _, shared := range []string{"ackproxy-proxy", "ackproxy-reader"} {
+		_, diag, err := injected(t, values, "--set=operator.kafkaClient.secret="+shared)
+		if err == nil || !strings.Contains(diag, "for the operator alone") {
+			t.Errorf("%s: got %v and %q, want a refusal", shared, err, diag)
+		}
+	}
+}

@@ -15,7 +15,7 @@ Values without deadLetters can be older than this check: they may name other hos
 {{- $dial := list }}
 {{- if and $live.enabled (or $letters (and (not .Values.image.digest) (eq (.Values.image.tag | default .Chart.AppVersion | toString) .Chart.AppVersion))) }}
   {{- $page := join "," (($live.cluster).bootstrap | default (.Values.audit.cluster).bootstrap) }}
-  {{- $dial = list $page }}
+  {{- $dial = compact (list $page) }}
   {{- range $brokers }}
     {{- $host := regexFind "[^/,: ]+:" (regexReplaceAll `\w+://` . "") }}
     {{- if and (contains "." $host) (or $letters (has $host (regexFindAll "[^/,: ]+:" $page -1))) }}

@@ -80,7 +80,9 @@ spec:
               value: "{\"cluster\":{\"bootstrap\":[\"audit-kafka:9093\"],\"sasl\":{\"mechanism\":\"SCRAM-SHA-512\",\"password_file\":\"/secrets/audit/password\",\"username\":\"audit-reader\"},\"tls\":{}},\"topic\":\"ackproxy.audit\",\"type\":\"kafka\"}"
             - name: ACKPROXY_ADMIN_READABLE_FROM
               value: loopback
-            # With these, "validate --online" checks what the page reads
+            - name: KUBECTL_ACKPROXY_CHART_NAMESPACE # the web UI shows commands for the kubectl plugin
+              value: "ackproxy"
+            # With these, "validate --online" and the kubectl plugin read what the page reads
             - name: ACKPROXY_VALIDATE_FROM
               value: "kafka:ackproxy.audit"
             - name: ACKPROXY_VALIDATE_DLQ_PREFIX
@@ -430,7 +432,7 @@ spec:
           ? ['the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable'] : [])
         + (!variables.servesTLS && variables.tlsNames.exists(n, !(n in variables.protocolNames))
           ? ['a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable'] : [])
-        + (variables.upstreamTLS && !('UPSTREAM_TLS_CA' in variables.setting) && !('set.ackproxy.io/upstream.tls.enabled' in variables.said) && !variables.config.contains('ca:')
+        + (variables.upstreamTLS && !('UPSTREAM_TLS_CA' in variables.setting) && !('KAFKA_CLIENT_PROPERTIES' in variables.setting) && !('set.ackproxy.io/upstream.tls.enabled' in variables.said) && !variables.config.contains('ca:')
           ? ['the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate'] : [])
         + (variables.base > 0 && variables.taken.exists(n, n >= variables.base && n < variables.base + 100)
           ? ['the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base'] : [])

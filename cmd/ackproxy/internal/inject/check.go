@@ -82,7 +82,8 @@ func (p *pod) warnings() (all []string) {
 		"the security protocol of the application is not visible, and TLS to the sidecar would fail. Set ackproxy.io/protocol to its value, and ackproxy.io/protocol-variable to its variable")
 	warn(!p.servesTLS() && slices.ContainsFunc(p.clients, p.keepsTLS),
 		"a variable with the value SSL or SASL_SSL was not changed. If it is for this cluster, name it in ackproxy.io/protocol-variable")
-	warn(p.upstreamTLS() && p.setting("ACKPROXY_UPSTREAM_TLS_CA") == "" && text(p.annotations, settingPrefix+"upstream.tls.enabled") == "" && !strings.Contains(p.said("config"), "ca:"),
+	hasTrustStore := p.setting("ACKPROXY_UPSTREAM_TLS_CA") != "" || p.configures("kafka_client.properties")
+	warn(p.upstreamTLS() && !hasTrustStore && text(p.annotations, settingPrefix+"upstream.tls.enabled") == "" && !strings.Contains(p.said("config"), "ca:"),
 		"the sidecar uses TLS to the brokers, and trusts only public CAs. Set ackproxy.io/ca for a private CA, and ackproxy.io/client-cert for a client certificate")
 	warn(base > 0 && slices.ContainsFunc(p.declaredPorts(), func(n int) bool { return n >= base && n < base+100 }),
 		"the application declares a port that the sidecar may need for a broker. Set set.ackproxy.io/listen.broker_ports.base")

@@ -12,6 +12,7 @@ import (
 type Result struct {
 	Manifest []byte   // UTF-8, with \n as line end
 	Changed  int      // pods whose sidecar was added, updated or removed
+	OptedOut int      // pods with the label "false", which have no sidecar in the result
 	Warnings []string // what may be wrong, but cannot be told from the manifest
 }
 
@@ -129,6 +130,9 @@ func (v *visitor) inject(template, owner object) error {
 	warnings = append(warnings, p.strayAnnotations(owner)...)
 	for _, w := range warnings {
 		v.Warnings = append(v.Warnings, v.place(owner)+w)
+	}
+	if p.label == "false" {
+		v.OptedOut++
 	}
 	if !equal(before, template) {
 		v.Changed++

@@ -127,7 +127,11 @@ func injectFile(cmd *cobra.Command, file string, options inject.Options) error {
 	for _, warning := range result.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), term.Visible("warning: "+file+": "+warning))
 	}
-	if result.Changed == 0 {
+	switch {
+	case result.Changed > 0:
+	case result.OptedOut > 0: // the deployed pods may still have a sidecar
+		cmd.PrintErrln(`ackproxy: pods with the label ackproxy.io/inject: "false" get no sidecar; deploy the output to remove theirs`)
+	default:
 		fmt.Fprintln(cmd.ErrOrStderr(), "ackproxy: nothing to do: no pod names Kafka, or all have the sidecar already")
 	}
 	_, err = cmd.OutOrStdout().Write(result.Manifest)
