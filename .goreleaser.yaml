@@ -67,6 +67,7 @@ nfpms:
       preremove: packaging/preremove.sh
     umask: 0o022
     contents:
+      - {src: ackproxy, dst: /usr/bin/kubectl-ackproxy, type: symlink}
       - {src: packaging/ackproxy.service, dst: /usr/lib/systemd/system/ackproxy.service}
       - {src: packaging/ackproxy.yaml, dst: /etc/ackproxy/ackproxy.yaml, type: config|noreplace}
       - {src: config.example.yaml, dst: /usr/share/doc/ackproxy/config.example.yaml}

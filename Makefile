@@ -47,8 +47,9 @@ help-all:
 build: ## build bin/ackproxy
 	go build -ldflags '$(LDFLAGS)' -o bin/ackproxy ./cmd/ackproxy
 
-install: ## install ackproxy into Go's bin directory
+install: ## install ackproxy and its kubectl plugin into Go's bin directory
 	go install -ldflags '$(LDFLAGS)' ./cmd/ackproxy
+	ln -sf ackproxy "$$(dirname "$$(go list -f '{{.Target}}' ./cmd/ackproxy)")/kubectl-ackproxy"
 
 dist: ## build archives, deb, rpm, images and charts into dist/; with NATIVE=1, only for Linux on this processor
 	DIST_VERSION=$(DIST_VERSION) COMMIT=$(COMMIT) BUILT=$(BUILT) IMAGE=$(IMAGE) NATIVE=$(NATIVE) \
@@ -157,7 +158,7 @@ golden: ## update the golden files of the charts and of ackproxy inject
 	go test ./cmd/ackproxy/internal/inject -update
 
 docs: ## update the generated pages in docs, config.example.yaml, the schema and alerts of the charts, and the version everywhere
-	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit)Page|TestChartFiles|TestOneVersion' -update
+	go test ./cmd/ackproxy -run 'Test(Commands|Configuration|Example|Metrics|Chaos|Scenarios|Audit|Permissions)Page|TestChartFiles|TestOneVersion' -update
 
 pictures: ## take the pictures of the manual (4 minutes)
 	go test -tags pictures -count 1 -timeout 20m -run TestPictures ./e2e/page

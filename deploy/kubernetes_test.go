@@ -20,7 +20,7 @@ func TestRunbooksHavePodForms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	allowed := regexp.MustCompile(`^(proxy_log |ackproxy (status|report|tail|validate|dlq|pause|resume|rules)\b|kubectl (logs|get|describe|exec -n ackproxy deploy/ackproxy-live -- /ackproxy) |deploy/kubernetes/[\w-]+\.sh )`)
+	allowed := regexp.MustCompile(`^(proxy_log |ackproxy (status|report|tail|validate|dlq|pause|resume|rules)\b|kubectl (logs|get|describe|ackproxy) |deploy/kubernetes/[\w-]+\.sh )`)
 	commands := 0
 	setup, runbooks := runbook.Parse(string(page))
 	if !strings.Contains(setup, "proxy_log()") || !strings.Contains(setup, "ackproxy()") {

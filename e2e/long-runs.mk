@@ -116,7 +116,7 @@ bench-auditor: ## measure audit verify and audit export with 1 and 10 million li
 	go test -v -timeout 120m -run '^$$' -bench Auditor -benchtime 1x ./e2e
 
 ##@ Kubernetes
-.PHONY: k8s-api k8s-pods k8s-playground
+.PHONY: k8s-api k8s-pods k8s-plugin k8s-playground
 
 k8s-api: ## test the charts on a Kubernetes API server; the first run builds it (10 minutes)
 	go test -tags k8s -count 1 -timeout 90m -v ./e2e/k8s
@@ -125,6 +125,7 @@ k8s-api: ## test the charts on a Kubernetes API server; the first run builds it 
 k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	e2e/k8s/cluster/build.sh
 	go mod download
+	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
 	KUBERNETES_VERSION=1.34.3 e2e/k8s/cluster/build.sh
 	.ci/tool -n helm
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestNode ./e2e/k8s/node
@@ -135,9 +136,19 @@ k8s-pods: ## test real pods with kubelet, containerd and runc; needs root
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestRolloutAfterResume ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestChaosInPods ./e2e/k8s/node
 	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestOnCall ./e2e/k8s/node
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
 
-k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1
+k8s-plugin: export CLUSTER_PREBUILT = 1
+k8s-plugin: ## handle an incident in real pods with "kubectl ackproxy" and the ACLs of the roles; needs root
 	e2e/k8s/cluster/build.sh
 	go mod download
+	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
+	.ci/tool -n helm
+	unshare --net --mount go test -tags k8s -count 1 -timeout 90m -v -run TestPluginInPods ./e2e/k8s/node
+
+k8s-playground: ## run the cluster of k8s-pods until Ctrl-C, to try the manual by hand; needs root. Options: KUBERNETES_VERSION=1.34.3 BROKERS=3 SASL=1 CLUSTER_PREBUILT=1
+	e2e/k8s/cluster/build.sh
+	go mod download
+	go test -tags k8s -count 1 -run TestDownloads ./e2e/k8s/node
 	.ci/tool -n helm
 	unshare --net --mount go test -tags k8s,playground -count 1 -timeout 0 -v -run TestPlayground ./e2e/k8s/node

@@ -67,6 +67,7 @@ func TestDeb(t *testing.T) {
 	run(t, dir, "sh", "-c", "echo 'rules: []' > etc/ackproxy/rules.yaml")
 	run(t, dir, "sed", "-i", "s|^rules: |&"+dir+"|", dir+command[3])
 	run(t, dir, dir+command[0], "validate", "-c", dir+command[3])
+	run(t, dir, "bash", "-ec", "usr/bin/kubectl-ackproxy | grep 'kubectl ackproxy COMMAND'")
 	run(t, dir, "bash", "-ec", "source usr/share/bash-completion/completions/ackproxy; complete -p ackproxy")
 }
 

@@ -149,6 +149,10 @@ func (w *exampleWorld) run(t *testing.T, example string) (status int, output str
 	var out strings.Builder
 	cmd := clitest.Command(t, args...)
 	cmd.Dir, cmd.Env, cmd.Stdin = w.dir, append(cmd.Env, "PATH="+w.dir), strings.NewReader(stdin)
+	if args[0] == "init" { // it overwrites nothing
+		cmd.Dir = t.TempDir()
+		mustSucceed(t, os.Symlink(w.dir+"/client.properties", cmd.Dir+"/client.properties"))
+	}
 	cmd.Stdout = &signalWriter{&out, func(text string) {
 		if ready != "" && strings.Contains(text, ready) && !strings.HasPrefix(text, "ackproxy: ") && !slices.Contains(args, "--once") {
 			works()

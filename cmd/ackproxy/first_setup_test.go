@@ -14,7 +14,9 @@ func TestEachFirstSetupHasARulesFile(t *testing.T) {
 		"README.md": "--rules", "docs/sidecar.md": "--rules", "docs/gateway.md": "--rules", "docs/fleet.md": "--rules",
 		"docs/dead-letters.md": "--rules", "docs/tls.md": "--rules", "docs/policies.md": "--rules", "docs/kubernetes.md": "ackproxy.io/rules",
 	} {
-		if setup := firstRun.FindString(readFromRoot(t, page)); !strings.Contains(setup, "rules: []") || !strings.Contains(setup, want) {
+		setup := firstRun.FindString(readFromRoot(t, page))
+		usesInit := strings.Contains(setup, "\nackproxy init ") && strings.Contains(setup, "run -c ackproxy.yaml")
+		if !usesInit && (!strings.Contains(setup, "rules: []") || !strings.Contains(setup, want)) {
 			t.Errorf("%s: want its first setup to create a rules file, and to name it with %s", page, want)
 		}
 	}

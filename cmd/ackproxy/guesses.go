@@ -15,6 +15,8 @@ import (
 // commandGuesses lists commands that do not exist but are natural to try, with the command that does the job.
 var commandGuesses = []struct{ parent, words, command string }{
 	{"ackproxy", "start serve server proxy up", "run"},
+	{"ackproxy", "setup configure new", "init"},
+	{"ackproxy", "acl permissions grant", "acls"},
 	{"ackproxy", "unpause continue", "resume"},
 	{"ackproxy", "suspend drain evict kick", "pause"},
 	{"ackproxy", "log logs follow watch events", "tail"},

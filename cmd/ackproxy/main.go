@@ -1,3 +1,6 @@
+// Java accepts certificates with a negative serial number, and older copies of its cacerts have one.
+//go:debug x509negativeserial=1
+
 // Command ackproxy is a proxy for the Kafka protocol that shows what happens to the records of share groups.
 //
 // Each command has a package in internal/command, with a function New that builds it. Only this directory knows about
@@ -19,11 +22,13 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/dlq"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/explain"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/inject"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/kubectl"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/live"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/plugins"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/report"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/rules"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/run"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/setup"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/status"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/tail"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/validate"
@@ -35,7 +40,15 @@ func main() {
 	buildinfo.Set(version, commit)
 	limit, _ := config.ReadMemoryLimit() // run reports a limit that cannot be read
 	limit.Apply(1)
-	os.Exit(cli.Execute(newRootCmd(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+
+	switch args := os.Args[1:]; {
+	case kubectl.IsPlugin(os.Args[0]):
+		os.Exit(kubectl.Run(newRootCmd, args))
+	case kubectl.IsInPod(args):
+		os.Exit(kubectl.RunInPod(newRootCmd(), args))
+	default:
+		os.Exit(cli.Execute(newRootCmd(), args, os.Stdin, os.Stdout, os.Stderr))
+	}
 }
 
 func newRootCmd() *cobra.Command {
@@ -47,7 +60,8 @@ every acknowledgement, joins it with the broker's response, and writes both to a
 Clients connect to ackproxy as if it were a broker, and need no code changes. Set their
 bootstrap.servers to the proxy, and their security.protocol to match the proxy's listener.`,
 		Example: `  ackproxy demo --open
-  ackproxy run --listen 127.0.0.1:19092 --upstream localhost:9092
+  ackproxy init --bootstrap-server localhost:9092
+  ackproxy run -c ackproxy.yaml
   ackproxy report
   ackproxy pause payouts --for 30m
   ackproxy explain orders/3/1048`,
@@ -62,7 +76,7 @@ bootstrap.servers to the proxy, and their security.protocol to match the proxy's
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"run", "Run the proxy:", []*cobra.Command{demo.New(), run.New(), status.New(), validate.New(), inject.New()}},
+		{"run", "Run the proxy:", []*cobra.Command{demo.New(), setup.NewInit(), setup.NewACLs(), run.New(), status.New(), validate.New(), inject.New()}},
 		{"records", "Find out what happened to records:", []*cobra.Command{report.New(), explain.New(), tail.New(), live.New(), audit.New(), dlq.New(), decode.New()}},
 		{"incident", "End an incident:", []*cobra.Command{rules.NewPause(), rules.NewResume(), rules.New()}},
 		{"test", "Test consumers and policies:", []*cobra.Command{chaos.New(), plugins.New()}},

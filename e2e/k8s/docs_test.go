@@ -20,14 +20,14 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	// kubectl refuses a second restart within the same second of the clock
-	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in exec|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
+	commands := "set -eux\nkubectl() { [ \"$2\" != restart ] || sleep 1; case $1 in ackproxy|exec|port-forward) ;; *) command kubectl \"$@\" ;; esac; }\n"
 	commands += "kubectl apply -f examples/kubernetes/orders.yaml\n"
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(text), -1)
 	if len(blocks) < 8 {
 		t.Fatalf("%d blocks of commands", len(blocks))
 	}
 	for _, block := range blocks {
-		if strings.Contains(block[1], "beside.sh") { // it waits for a container to end
+		if strings.Contains(block[1], "beside.sh") || strings.Contains(block[1], "acls.sh") { // they need a container or a broker
 			continue
 		}
 		if !strings.Contains(block[1], "--values=values.yaml") && !strings.Contains(block[1], "ackproxy inject") { // those for older clusters
@@ -47,15 +47,15 @@ func TestDocs(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "ca.crt"), certgen.NewCA("test").Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, user := range []string{"audit-writer", "dlq-writer", "audit-reader"} {
-		if err := os.WriteFile(filepath.Join(dir, user+".txt"), []byte("password"), 0o600); err != nil {
+	for _, user := range []string{"proxy", "reader", "operator"} {
+		if err := os.WriteFile(filepath.Join(dir, user+".properties"), []byte("bootstrap.servers=kafka:9092"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Cleanup(func() {
 		run(t, "", "kubectl delete --ignore-not-found -f examples/kubernetes/orders.yaml")
-		run(t, "", "kubectl delete secret --ignore-not-found kafka-ca audit-writer dlq-writer")
-		run(t, "", "kubectl delete secret --ignore-not-found audit-reader --namespace ackproxy")
+		run(t, "", "kubectl delete secret --ignore-not-found ackproxy-proxy")
+		run(t, "", "kubectl delete secret --ignore-not-found ackproxy-reader ackproxy-operator --namespace ackproxy")
 		run(t, "", "kubectl delete configmap --ignore-not-found ackproxy-rules")
 		run(t, "", "kubectl label namespace default ackproxy.io/inject-")
 		run(t, "", "kubectl annotate namespace default ackproxy.io/ca- ackproxy.io/protocol-variable- ackproxy.io/config-")

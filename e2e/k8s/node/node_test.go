@@ -314,6 +314,12 @@ func secrets(t *testing.T) {
 	run(t, "", "kubectl", "create", "secret", "tls", "secure-broker", "--cert", dir+"/tls.crt", "--key", dir+"/tls.key")
 }
 
+// TestDownloads fetches Kafka and its tools, which the other tests cannot do from their own network.
+func TestDownloads(t *testing.T) {
+	_, err := kafka.Jars(t.Context(), kafka.Versions[0])
+	check(t, errors.Join(err, kafka.InstallACLTool(t.Context(), t.TempDir())))
+}
+
 // TestNode runs all tests on one node.
 func TestNode(t *testing.T) {
 	logs := node(t)

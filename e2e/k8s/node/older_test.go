@@ -21,27 +21,19 @@ listener.name.tls.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.securit
 allow.everyone.if.no.acl.found=false
 super.users=User:ANONYMOUS;User:billing`
 
-// addUsers creates the users of the recipe, with the ACLs of docs/tls.md. It writes their passwords into dir, and billing as a chart, a
+// addUsers creates the users of the recipe, with the ACLs of the guide. It writes billing into dir as a chart, a
 // manifest and a kustomization.
 func addUsers(t *testing.T, c *kafka.Cluster, dir string) {
 	t.Helper()
-	for _, user := range []string{"audit-writer", "dlq-writer", "audit-reader"} {
-		check(t, os.WriteFile(dir+"/"+user+".txt", []byte(kafka.Password(user)+"\n"), 0o600))
+	for _, role := range roles {
+		user := "ackproxy-" + role
 		credential := kadm.UpsertSCRAM{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: kafka.Password(user)}
 		done, err := c.Admin().AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{credential})
 		check(t, err)
 		check(t, done.Error())
 	}
-	allow := func(user string, pattern kadm.ACLPattern, operations ...kadm.ACLOperation) *kadm.ACLBuilder {
-		return kadm.NewACLs().Allow("User:" + user).AllowHosts().ResourcePatternType(pattern).Operations(operations...)
-	}
-	check(t, c.Allow(t.Context(),
-		allow("audit-writer", kadm.ACLPatternPrefixed, kadm.OpWrite, kadm.OpCreate).Topics("ackproxy.audit"),
-		allow("dlq-writer", kadm.ACLPatternPrefixed, kadm.OpWrite, kadm.OpCreate).Topics("dlq.", "ackproxy-redrive.history"),
-		allow("dlq-writer", kadm.ACLPatternLiteral, kadm.OpRead).Topics("*"),
-		allow("dlq-writer", kadm.ACLPatternLiteral, kadm.OpDescribeConfigs).Topics("*").Groups("*").Clusters(),
-		allow("audit-reader", kadm.ACLPatternPrefixed, kadm.OpRead).Topics("ackproxy.audit", "dlq.", "ackproxy-redrive.history"),
-		allow("audit-reader", kadm.ACLPatternLiteral, kadm.OpDescribe, kadm.OpDescribeConfigs).Topics("*").Groups("*")))
+	check(t, kafka.InstallACLTool(t.Context(), dir+"/bin"))
+	paste(t, dir, "ackproxy acls")
 
 	run(t, "", "kubectl", "create", "secret", "generic", "billing", "--from-literal", "PASSWORD="+kafka.Password("billing"))
 	check(t, os.CopyFS(dir+"/billing", os.DirFS("testdata/billing")))

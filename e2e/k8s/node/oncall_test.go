@@ -79,7 +79,7 @@ func (o *onCall) install(t *testing.T) {
 		"ackproxy}\n", "ackproxy, tag: previous}\n",
 		"    infer: true", "    too_large: on_failure\n    infer: true",
 	)
-	script(t, o.dir, values.Replace(forSASL.ReplaceAllString(block(t, "helm upgrade --install"), "")))
+	script(t, o.dir, values.Replace(block(t, "helm upgrade --install")))
 	o.setRules(t, "billing", firstRules)
 	o.deploy(t, "billing", 2)
 	wantSidecars(t, o.dir, "ackproxy ackproxy")
@@ -213,7 +213,8 @@ grep() { command grep "$@" || [ $? = 1 ]; }
 	check(t, err)
 	outputs := map[string]string{} // many runbooks have the same command
 	setup, runbooks := runbook.Parse(string(page))
-	setup = strings.Replace(setup, "ackproxy-rules", "billing", 1)
+	// Several ConfigMaps serve the group here, so the plugin would ask which one is meant.
+	setup = strings.Replace(setup, "    *) ", `pause* | resume* | rules*) kubectl ackproxy "$@" --configmap default/billing ;; *) `, 1)
 	for _, r := range runbooks {
 		pod, named := o.pods[r.Name]
 		if !named {
@@ -266,8 +267,8 @@ func (o *onCall) upgrade(t *testing.T) {
 	wantSidecars(t, o.dir, "ackproxy ackproxy")
 	images := script(t, o.dir, `kubectl get deployment ackproxy-live -n ackproxy -o 'jsonpath={..containers[0].image} '
 		kubectl get pods -l app=billing -o 'jsonpath={.items[*].spec.initContainers[0].image}'`)
-	if strings.Count(images, "ackproxy:0.10.0") != 3 {
-		t.Errorf("the page and the sidecars have %s, want 0.10.0 three times", images)
+	if strings.Count(images, "ackproxy:0.11.0") != 3 {
+		t.Errorf("the page and the sidecars have %s, want 0.11.0 three times", images)
 	}
 	t.Log("\n" + o.awaitStatus(t, `(?m)(^billing-\S+  .* running .*\n){2}(^billing-\S+  .* stopped .* none\n){2}`))
 }

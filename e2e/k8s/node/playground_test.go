@@ -22,7 +22,7 @@ func TestPlayground(t *testing.T) {
 	_, dir := s.start(t)
 	if s.sasl {
 		run(t, "", "helm", "install", "billing", dir+"/billing", "--wait")
-		fmt.Println("Port 9093 requires SASL. The recipe's passwords are in USER.txt. Helm has installed billing from the chart ./billing.")
+		fmt.Println("Port 9093 requires SASL. The recipe's users are in ROLE.properties, and have their ACLs. Helm has installed billing from the chart ./billing.")
 	}
 	enter := fmt.Sprintf("#!/bin/bash\ncd %s\nexport KUBECONFIG=%s HELM_DATA_HOME=%s IMAGE=registry.example.com/ackproxy PATH='%s'\nexec nsenter --net=/proc/%d/ns/net \"${@:-bash}\"\n", dir, os.Getenv("KUBECONFIG"), os.Getenv("HELM_DATA_HOME"), os.Getenv("PATH"), os.Getpid())
 	check(t, os.WriteFile(dir+"/enter", []byte(enter), 0o700))

@@ -79,6 +79,8 @@ func (s setup) start(t *testing.T) (c *kafka.Cluster, dir string) {
 	t.Setenv("HELM_DATA_HOME", t.TempDir())
 	t.Setenv("PATH", dir+"/bin:"+os.Getenv("PATH"))
 	run(t, "", "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", dir+"/bin/", root+"/cmd/ackproxy")
+	check(t, os.Symlink("ackproxy", dir+"/bin/kubectl-ackproxy"))
+	s.writeProperties(t, dir)
 	check(t, os.Symlink(strings.TrimSpace(run(t, "", root+"/.ci/tool", "-n", "helm")), dir+"/bin/helm3"))
 
 	const port = "9{{if eq .ID 1}}0{{else if eq .ID 2}}1{{else}}2{{end}}9"
@@ -109,6 +111,26 @@ ssl.keystore.location=` + dir + "/broker.pem"
 	return c, dir
 }
 
+var roles = []string{"proxy", "reader", "operator"}
+
+// writeProperties writes ROLE.properties. Only pods resolve the brokers' name, so the administrator uses the other port.
+func (s setup) writeProperties(t *testing.T, dir string) {
+	check(t, os.WriteFile(dir+"/admin.properties", []byte("bootstrap.servers="+nodeIP+":9092\n"), 0o600))
+	for _, role := range roles {
+		text := "ssl.truststore.type=PEM\nssl.truststore.location=ca.crt\n"
+		if s.sasl || role != "proxy" { // some tests give their pods other brokers
+			text += "bootstrap.servers=kafka.example.com:9093\n"
+		}
+		if user := "ackproxy-" + role; s.sasl {
+			text += fmt.Sprintf("security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config="+
+				"org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n", user, kafka.Password(user))
+		} else {
+			text += "security.protocol=SSL\n"
+		}
+		check(t, os.WriteFile(dir+"/"+role+".properties", []byte(text), 0o600))
+	}
+}
+
 // shell begins each pasted block. A port is not forwarded, and tail gets no Ctrl-C, so it ends after some seconds.
 const shell = `set -e
 cd "$1"
@@ -117,14 +139,11 @@ kubectl() {
   case "$*" in
   port-forward*) ;;
   *--until*) command kubectl "$@" ;;
-  *'/ackproxy tail'*) timeout 5 kubectl "$@" || [ $? = 124 ] ;;
+  ackproxy*' tail'*) timeout 5 kubectl "$@" || [ $? = 124 ] ;;
   *) command kubectl "$@" ;;
   esac
 }
 `
-
-// forSASL matches what the recipe says to leave out without SASL.
-var forSASL = regexp.MustCompile(`(?m)^.*# SASL\n| --from-file password=audit-reader.txt`)
 
 // block returns the first block of docs/kubernetes.md that has a text.
 func block(t *testing.T, text string) string {
@@ -145,14 +164,10 @@ func blockOf(t *testing.T, path, text string) string {
 	return ""
 }
 
-// paste runs that block, and returns what it prints. Without passwords in dir, it leaves out the lines for SASL.
+// paste runs that block, and returns what it prints.
 func paste(t *testing.T, dir, text string) string {
 	t.Helper()
-	commands := block(t, text)
-	if _, err := os.Stat(dir + "/audit-writer.txt"); err != nil {
-		commands = forSASL.ReplaceAllString(commands, "")
-	}
-	return script(t, dir, commands)
+	return script(t, dir, block(t, text))
 }
 
 func script(t *testing.T, dir, commands string) string {
@@ -218,7 +233,7 @@ func recipe(t *testing.T) {
 	run(t, "", "kubectl", "run", "early", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=true")
 	run(t, "", "kubectl", "run", "misspelled", "--image", "localhost/pause:1", "--labels", "ackproxy.io/inject=True")
 	t.Cleanup(func() {
-		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/kafka-ca", "configmap/ackproxy-rules", "--cascade=foreground", "--timeout", "120s")
+		run(t, "", "kubectl", "delete", "deployment/billing", "pod/early", "pod/misspelled", "secret/ackproxy-proxy", "configmap/ackproxy-rules", "--cascade=foreground", "--timeout", "120s")
 		run(t, "", "helm", "uninstall", "inject", "--namespace", "ackproxy", "--wait", "--cascade", "foreground")
 	})
 	paste(t, dir, "helm upgrade --install")
@@ -297,7 +312,7 @@ func auditsAndKeeps(t *testing.T, c *kafka.Cluster, dir string) {
 
 	// The audit line for a dead letter that leaves the spool follows the dead letter.
 	testkit.Within(t, time.Minute, "the audit log says that the spools have passed on their dead letters", func() bool {
-		out = paste(t, dir, "/ackproxy report")
+		out = paste(t, dir, "kubectl ackproxy report")
 		return !strings.Contains(out, "no audit event says that it has passed them on")
 	})
 	t.Log(out)

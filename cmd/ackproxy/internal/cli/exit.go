@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 )
 
 // Exit statuses.
@@ -89,5 +91,5 @@ func Execute(root *cobra.Command, args []string, in io.Reader, out, errs io.Writ
 
 // PrintError prints the error with which a command ends.
 func PrintError(w io.Writer, err error) {
-	fmt.Fprintln(w, "ackproxy: "+strings.TrimSuffix(err.Error(), "\n"))
+	fmt.Fprintln(w, "ackproxy: "+strings.TrimSuffix(suggest.InText(err.Error()), "\n"))
 }

@@ -18,6 +18,10 @@ func ProgramAt(path string) Program { return Program(quote(path)) }
 
 // Command returns the command line with these arguments.
 func (p Program) Command(args ...string) string {
+	if kubectl != nil && p == kubectl.program() {
+		args = kubectl.userArguments(args)
+	}
+
 	words := []string{cmp.Or(string(p), "ackproxy")}
 	for _, arg := range args {
 		words = append(words, quote(arg))
@@ -26,7 +30,13 @@ func (p Program) Command(args ...string) string {
 }
 
 // ThisProgram repeats the two ways to start ackproxy before it is installed: the link of a demo, and "go run" in a checkout.
-func ThisProgram() Program { return programOf(os.Args[0]) }
+// It also repeats the kubectl plugin.
+func ThisProgram() Program {
+	if kubectl != nil {
+		return kubectl.program()
+	}
+	return programOf(os.Args[0])
+}
 
 func programOf(path string) Program {
 	if strings.HasPrefix(filepath.Base(filepath.Dir(path)), DemoDir) {

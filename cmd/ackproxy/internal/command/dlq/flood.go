@@ -29,7 +29,9 @@ func warnOfFlood(cmd *cobra.Command, r redrive.Result) {
 
 	cmd.PrintErrf("warning: these %d records are replayed as a backlog. If a batch of them outlasts the lock, its records run twice.\n", r.Redriven)
 	cmd.PrintErrln("First add this rule, and keep it until the backlog is gone. For bulk work, write max_records: N in place of fit_lock: true.")
-	cmd.PrintErrln("The proxies need a rules file. Unless they run on this machine, add --configmap NAMESPACE/NAME or --rules FILE.")
+	if !suggest.ViaKubectl() {
+		cmd.PrintErrln("The proxies need a rules file. Unless they run on this machine, add --configmap NAMESPACE/NAME or --rules FILE.")
+	}
 	if groups == nil {
 		cmd.PrintErrln("Replace GROUP with the share groups that read these records.")
 		groups = []string{"GROUP"}

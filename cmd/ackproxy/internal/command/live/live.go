@@ -18,6 +18,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/fleet"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
@@ -82,7 +83,7 @@ Exit codes:
 			if err == nil {
 				defer topic.Close()
 				page = fleet.NewPage(topic, cli.Warn(cmd))
-				page.SetTarget(remedy.Target{Flags: cli.ConnectionFlags(cmd, "from", "config")})
+				page.SetTarget(remedy.Target{Program: suggest.ThisProgram(), Flags: cli.ConnectionFlags(cmd, "from", "config")})
 				subject = topic.Name
 			}
 		}

@@ -65,8 +65,12 @@ func deadLetterNote(r *findings.Report) string {
 	if records == 0 {
 		return ""
 	}
-	return fmt.Sprintf("ackproxy dlq inspect shows the %s of %s. Give it -c FILE, --command-config FILE or --bootstrap-server HOST:PORT.",
+	note := fmt.Sprintf("ackproxy dlq inspect shows the %s of %s.",
 		plural(records, "new dead letter", "new dead letters"), some(groups))
+	if suggest.ViaKubectl() {
+		return note
+	}
+	return note + " Give it -c FILE, --command-config FILE or --bootstrap-server HOST:PORT."
 }
 
 // target returns how the commands of remedies reach the same proxies.

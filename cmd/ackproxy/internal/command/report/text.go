@@ -57,7 +57,7 @@ func (p *printer) withoutLoneProxy(label string) string {
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
 	p := &printer{w: w, look: term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv), width: textWidth, all: o.all, now: r.To}
 	p.knowsFile = o.asksProxy(cmd) && (o.in.Admin == "" || o.in.Running != nil && o.in.Running.OnThisMachine)
-	p.knowsFile = p.knowsFile || cli.GivenFlags(cmd, "rules", "configmap") != nil
+	p.knowsFile = p.knowsFile || suggest.ViaKubectl() || cli.GivenFlags(cmd, "rules", "configmap") != nil
 	p.oneScreen = term.IsTerminal(cmd.OutOrStdout()) && !o.full && !o.all && o.records == ""
 	if r.LoneProxy && len(r.Proxies) == 1 {
 		p.loneProxy = r.Proxies[0]
@@ -364,7 +364,7 @@ func (p *printer) paragraph(style term.Style, first, later, text string) {
 		prefix, line = later, ""
 		room = p.width - len(later)
 	}
-	words := strings.Split(text, " ")
+	words := strings.Split(suggest.InText(text), " ")
 	for i := 0; i < len(words); i++ {
 		word := words[i]
 		if i+1 < len(words) && word != "" && strings.Trim(word, "0123456789.,<") == "" && len(words[i+1]) <= len("min.") {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/settings"
@@ -58,12 +59,12 @@ func newOutput(cmd *cobra.Command, o *options) *output {
 
 func (o *output) say(format string, args ...any) {
 	if !o.json {
-		fmt.Fprintf(o.cmd.OutOrStdout(), format+"\n", args...)
+		fmt.Fprintln(o.cmd.OutOrStdout(), suggest.InText(fmt.Sprintf(format, args...)))
 	}
 }
 
 func (o *output) warn(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
+	text := suggest.InText(fmt.Sprintf(format, args...))
 	if !slices.Contains(o.Warnings, text) {
 		o.Warnings = append(o.Warnings, text)
 		o.cmd.PrintErrln("warning: " + term.Visible(text))

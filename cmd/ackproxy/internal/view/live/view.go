@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
@@ -201,6 +202,11 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 	notes := slices.Concat(m.analysis.limitNotes(&v.query), m.analysis.injectionNotes(&v.query), m.analysis.findingNotes(&v.query, cfg.Target),
 		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.latest(now), m.lagNotes(cfg), m.analysis.ruleNotes(&v.query))
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
+	for i := range notes {
+		for _, text := range []*string{&notes[i].Text, &notes[i].Advice, &notes[i].Explanation} {
+			*text = suggest.InText(*text)
+		}
+	}
 	visible := survey{groups: slices.DeleteFunc(slices.Clone(s.groups), func(g groupView) bool { return v.hides(g.Group) })}
 	groups := visible.groupsFor(v.filter, m.analysis.troubled...)
 	topics := slices.DeleteFunc(slices.Clone(report.Topics), func(t findings.Topic) bool { return v.hides(t.Group) })

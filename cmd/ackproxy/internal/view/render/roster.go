@@ -22,7 +22,7 @@ const (
 )
 
 // RosterColumns names the cells of a RosterRow.
-var RosterColumns = []string{"proxy", "release", "state", "last seen", "rules", "paused", "plugins down", "dead letters"}
+var RosterColumns = []string{"proxy", "release", "state", "last seen", "rules", "paused", "plugins down", "spool"}
 
 // Cell is a cell of a table.
 type Cell struct {
@@ -193,7 +193,7 @@ func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 	switch s := p.LastStatus; {
 	case p.State == roster.Stopped:
 	case s != nil:
-		remarks = append(remarks, fmt.Sprintf("last reported: rules %s; paused %s; plugins down %s; dead letters %s",
+		remarks = append(remarks, fmt.Sprintf("last reported: rules %s; paused %s; plugins down %s; spool %s",
 			rulesText(s.Rules), pausesText(s), pluginsText(s), lettersText(s.Letters, s.StrandedSpools, now)))
 	case p.Status == nil:
 		remarks = append(remarks, "has no status in what was read; releases before 0.8.0 report none")

@@ -67,9 +67,9 @@ function showPanels() {
   showProxies(state.proxies);
   if (!query.group && state.directory.total) return;   // the parts are still about all groups
   const otherGroups = state.triage.filter(one => one.state === 'ongoing' && one.group !== query.group).length;
-  panels.notes(state.attention, now(), otherGroups, state.proxy.lacks_file, state.summary);
+  panels.notes(state.attention, now(), otherGroups, state.proxy, state.summary);
   showSummary(state.summary, state.groups);
-  showRules(state.rules, state.attention, state.proxy.lacks_file);
+  showRules(state.rules, state.attention, state.proxy);
   showSeries(state.series);
   panels.rates(state.rates);
   showMembers(state.groups, state.attention, query.filter, $('member-sort').value);

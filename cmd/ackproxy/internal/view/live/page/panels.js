@@ -32,7 +32,7 @@ function sentence(note, now) {
 }
 
 /** Shows the problems of the selected group and of the proxies. The title of the tab also counts the other groups whose trouble goes on. */
-export function notes(all, now, otherGroups, lacksFile, summary) {
+export function notes(all, now, otherGroups, proxy, summary) {
   const items = all.filter(item => !belongsToRules(item, all));
   const urgent = items.filter(item => sentence(item, now)[0]).length + otherGroups;
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
@@ -44,7 +44,7 @@ export function notes(all, now, otherGroups, lacksFile, summary) {
     const [bad, text] = sentence(item, now);
     node.classList.toggle('bad', bad);
     const repeatsCommand = item.command && items.find(other => other.command === item.command) !== item;
-    showNote(node, repeatsCommand ? { ...item, command: undefined } : item, text, timeOf(item, now), lacksFile);
+    showNote(node, repeatsCommand ? { ...item, command: undefined } : item, text, timeOf(item, now), proxy);
   });
 }
 
@@ -57,12 +57,12 @@ function timeOf(note, now) {
 const INFERRED = 'The log suggests this, but does not prove it.';
 
 /** Shows a note as one sentence. The rest unfolds, and its command can be copied. */
-function showNote(node, note, text, time, lacksFile) {
+function showNote(node, note, text, time, proxy) {
   const rest = note.lead ? note.text.slice(note.lead.length).trim() : '';
   const evidence = [rest, ...note.evidence ?? [], note.basis === 'inferred' && INFERRED].filter(Boolean);
   const unfolds = evidence.length > 0 || Boolean(note.explanation || placeOf(note));
   const command = note.command ?? note.end_command ?? '';
-  const purpose = (note.command ? 'To stop the harm' : 'To remove that rule') + whereToRun(lacksFile);
+  const purpose = (note.command ? 'To stop the harm' : 'To remove that rule') + whereToRun(proxy);
   const needs = note.needs ? `${note.needs} ` : '';
   const details = node.querySelector('details'), identity = `${note.kind} ${note.topic} ${note.client_id} ${note.since}`;
   if (node.identity !== identity) details.open = false;

@@ -40,10 +40,13 @@ function showLimit(node, { text, evidence = [], needs = '', end_command = '' }, 
 
 /**
  * Completes the sentence before a command that edits the rules file.
- * @param {boolean} lacksFile
+ * @param {{program?: string, lacks_file?: boolean}} proxy
  * @returns {string}
  */
-export const whereToRun = lacksFile => lacksFile ? ', with --configmap NAMESPACE/NAME or --rules FILE added' : ', on the machine of the proxy';
+export function whereToRun({ program, lacks_file }) {
+  if (program?.startsWith('kubectl ')) return '';
+  return lacks_file ? ', with --configmap NAMESPACE/NAME or --rules FILE added' : ', on the machine of the proxy';
+}
 
 /**
  * Shows sentences as paragraphs. Unchanged text stays, so that the user can copy it.
@@ -86,10 +89,10 @@ function showList(node, { proxies, rules = [], omitted = 0, others = 0, stale = 
  * Shows the panel.
  * @param {Rules} rules
  * @param {Note[]} notes
- * @param {boolean} [lacksFile]
+ * @param {Parameters<typeof whereToRun>[0]} [proxy]
  * @returns {void}
  */
-export function showRules({ lists = [], unknown = [], lone_proxy = false }, notes, lacksFile = false) {
+export function showRules({ lists = [], unknown = [], lone_proxy = false }, notes, proxy = {}) {
   const findingOf = (/** @type {Note} */ note) => notes.find(other => other.kind === 'limited' && other.text === note.text) ?? note;
   const shownHere = (/** @type {Note[]} */ some) => some.map(findingOf).filter(note => belongsToRules(note, notes));
   const own = notes.filter(note => RULE_NOTES.includes(note.kind));
@@ -100,7 +103,7 @@ export function showRules({ lists = [], unknown = [], lone_proxy = false }, note
   fill($('rules-title'), { title: none ? 'No rules for this group' : 'Active rules' });
   const stated = new Set(limits.filter(note => belongsToRules(findingOf(note), notes)).map(note => note.rule));
   repeat($('limits'), 't-limit', shownHere(limits),
-    (/** @type {HTMLElement} */ node, /** @type {Note} */ note) => showLimit(node, note, whereToRun(lacksFile)));
+    (/** @type {HTMLElement} */ node, /** @type {Note} */ note) => showLimit(node, note, whereToRun(proxy)));
   paragraphs('rules-unknown', unknown);
   repeat($('rule-lists'), 't-rule-list', none ? [] : lists,
     (/** @type {HTMLElement} */ node, /** @type {RuleList} */ list) => showList(node, list, lone_proxy, stated));

@@ -26,7 +26,7 @@ export class Story {
     this.version = version;
     this.live = null;
     const where = h('p.where', { title: topic }, `${short(topic, 12)}/${partition}/`, h('b', number(offset)));
-    const here = location.host === '127.0.0.1:9464' ? '' : `--admin ${quoted(location.host)}`;
+    const here = location.host === '127.0.0.1:9464' || this.program.startsWith('kubectl ') ? '' : `--admin ${quoted(location.host)}`;
     const only = /\p{C}/u.test(group) ? '' : `--group ${quoted(group)}`;   // quotes do not stop a terminal from acting on control characters
     const words = [`${this.program} explain ${topic}/${partition}/${offset}`, only, here].filter(Boolean);
     const code = h('code', words.map(word => [h('span', word), ' ']).flat());

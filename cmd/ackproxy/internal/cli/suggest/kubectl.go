@@ -1,0 +1,69 @@
+package suggest
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const kubectlProgram = "kubectl ackproxy"
+
+// Kubectl describes the shell of a user who has started this process through the kubectl plugin.
+type Kubectl struct {
+	Flags       []string `json:"flags,omitempty"`   // of the plugin, such as --context and its value
+	RecordsFile string   `json:"records,omitempty"` // the user's file that arrives as --records -
+}
+
+// kubectl is nil unless the plugin has started this process.
+var kubectl *Kubectl
+
+// ClusterFlags say where Kafka or a proxy is. The plugin takes that from the chart, and refuses them.
+var ClusterFlags = []string{"--from", "--source", "--upstream", "--bootstrap", "--bootstrap-server", "--admin"}
+
+// UseKubectl makes all suggested commands those of the plugin. Call it before a command runs.
+func UseKubectl(k Kubectl) { kubectl = &k }
+
+// ViaKubectl reports whether suggested commands are those of the plugin, which finds the cluster and the rules itself.
+func ViaKubectl() bool { return kubectl != nil }
+
+func (k *Kubectl) program() Program {
+	words := []string{kubectlProgram}
+	for _, flag := range k.Flags {
+		words = append(words, quote(flag))
+	}
+	return Program(strings.Join(words, " "))
+}
+
+// userArguments undoes what the plugin has done to a command line.
+func (k *Kubectl) userArguments(args []string) (kept []string) {
+	for i := 0; i < len(args); i++ {
+		switch arg := args[i]; {
+		case arg == "--":
+			return append(kept, args[i:]...)
+		case arg == "--context" || slices.Contains(ClusterFlags, arg):
+			i++
+		case k.RecordsFile != "" && arg == "--records" && i+1 < len(args) && args[i+1] == "-":
+			kept = append(kept, Flag(arg, k.RecordsFile)...)
+			i++
+		default:
+			kept = append(kept, arg)
+		}
+	}
+	return kept
+}
+
+var mentionedCommand = regexp.MustCompile(
+	`(kubectl |-n |namespace |context |[/-])?\backproxy (report|explain|status|tail|dlq|pause|resume|rules|validate)\b`)
+
+// InText makes the commands that a sentence mentions work in the shell of the plugin's user.
+func InText(text string) string {
+	if kubectl == nil {
+		return text
+	}
+	return mentionedCommand.ReplaceAllStringFunc(text, func(mention string) string {
+		if command, isBare := strings.CutPrefix(mention, "ackproxy "); isBare {
+			return string(kubectl.program()) + " " + command
+		}
+		return mention
+	})
+}

@@ -1,0 +1,153 @@
+package kubectl
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+)
+
+const (
+	defaultChartNamespace = "ackproxy"
+
+	besideRemedy = "for a sidecar's files and credentials, use deploy/kubernetes/beside.sh NAMESPACE/POD COMMAND"
+)
+
+// call is one command line of the plugin.
+type call struct {
+	newRoot func() *cobra.Command
+
+	namespace, chartNamespace, context, kubeconfig string
+	pluginFlags                                    []string // those four, as far as the user has set them
+
+	args      []string       // without the plugin's flags
+	cmd       *cobra.Command // with parsed flags; it never runs
+	name      string         // such as "dlq redrive"
+	wantsHelp bool
+	isInvalid bool
+}
+
+func parseCall(newRoot func() *cobra.Command, args []string) (*call, error) {
+	root := newRoot()
+	c := &call{newRoot: newRoot, chartNamespace: defaultChartNamespace, args: []string{}}
+	if err := c.takePluginFlags(root, args); err != nil {
+		return nil, err
+	}
+	if len(c.args) > 0 && c.args[0] == "help" {
+		c.args = append(c.args[1:], "--help")
+	}
+
+	cmd, rest, err := root.Find(c.args)
+	c.cmd = cmd
+	c.name = strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), root.Name()))
+	cmd.InitDefaultHelpFlag()
+	err = errors.Join(err, cmd.ParseFlags(rest))
+	c.wantsHelp, _ = cmd.Flags().GetBool("help")
+	c.isInvalid = err != nil || cmd.ValidateArgs(cmd.Flags().Args()) != nil
+	return c, nil
+}
+
+// takePluginFlags separates the plugin's flags from the command. They may stand anywhere before "--".
+func (c *call) takePluginFlags(root *cobra.Command, args []string) error {
+	targets := map[string]*string{
+		"-n":                &c.namespace,
+		"--namespace":       &c.namespace,
+		"--chart-namespace": &c.chartNamespace,
+		"--context":         &c.context,
+		"--kubeconfig":      &c.kubeconfig,
+	}
+	for len(args) > 0 && args[0] != "--" {
+		cmd, _, _ := root.Find(c.args) // parseCall reports an unknown command
+		name, value, isJoined := strings.Cut(args[0], "=")
+		if !isJoined && len(name) > len("-n") && strings.HasPrefix(name, "-n") {
+			name, value, isJoined = "-n", name[len("-n"):], true
+		}
+		words := 1
+		if !isJoined && len(args) > 1 && (targets[name] != nil || takesValue(cmd, name)) {
+			value = args[1]
+			words = 2
+		}
+
+		isLineCount := name == "-n" && cmd.Name() == "tail" && strings.Trim(value, "0123456789") == ""
+		switch {
+		case targets[name] == nil || isLineCount:
+			c.args = append(c.args, args[:words]...)
+		case value == "" || strings.HasPrefix(value, "-"): // as from a variable that is not set
+			return cli.Misused("%s needs a value", name)
+		default:
+			*targets[name] = value
+			c.pluginFlags = append(c.pluginFlags, name, value)
+		}
+		args = args[words:]
+	}
+	c.args = append(c.args, args...)
+	return nil
+}
+
+func takesValue(cmd *cobra.Command, written string) (takes bool) {
+	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
+		if written == "--"+flag.Name || (flag.Shorthand != "" && written == "-"+flag.Shorthand) {
+			takes = flag.NoOptDefVal == ""
+		}
+	})
+	return takes
+}
+
+// isOneOf reports whether the command is one of some commands, or a subcommand of one.
+func (c *call) isOneOf(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(c.name+" ", name+" ") })
+}
+
+func (c *call) hasFlag(name string) bool { return c.cmd.Flags().Changed(name) }
+
+// setFlag overrides a flag of the command, if the command has it and the value is not empty.
+func (c *call) setFlag(name, value string) {
+	if value == "" || c.cmd.Flags().Lookup(name) == nil {
+		return
+	}
+	end := len(c.args)
+	if before := c.cmd.ArgsLenAtDash(); before >= 0 {
+		end -= c.cmd.Flags().NArg() - before + 1
+	}
+	c.args = slices.Insert(c.args, end, suggest.Flag("--"+name, value)...)
+}
+
+// logFiles returns the arguments that name audit files.
+func (c *call) logFiles() []string {
+	args := c.cmd.Flags().Args()
+	switch {
+	case c.editsRules():
+		return nil
+	case c.isOneOf("explain") && len(args) > 0:
+		return args[1:]
+	}
+	return args
+}
+
+// refuseLocalInput refuses paths, which would mean other files in a pod, and addresses, which only the chart may set.
+func (c *call) refuseLocalInput() (err error) {
+	for _, file := range c.logFiles() {
+		if file != "-" {
+			return cli.Misused("%q is a local path, and the command runs in a pod "+
+				"(run ackproxy without kubectl, or write - and pipe the file in)", file)
+		}
+	}
+
+	c.cmd.Flags().Visit(func(flag *pflag.Flag) {
+		switch placeholder, _ := pflag.UnquoteUsage(flag); {
+		case flag.Name == "records": // its file is streamed
+		case placeholder == "FILE" || placeholder == "DIR":
+			err = cli.Misused("--%s names a local path, and the plugin takes its settings from the cluster "+
+				"(leave the flag out, or run ackproxy without kubectl; %s)", flag.Name, besideRemedy)
+		case slices.Contains(suggest.ClusterFlags, "--"+flag.Name):
+			err = cli.Misused("--%s: the plugin takes the brokers and the audit topic from the chart "+
+				"(leave the flag out, or run ackproxy without kubectl)", flag.Name)
+		}
+	})
+	return err
+}

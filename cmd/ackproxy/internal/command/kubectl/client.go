@@ -1,0 +1,134 @@
+package kubectl
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+)
+
+// requestTimeout leaves room for a login in a browser.
+const requestTimeout = 3 * time.Minute
+
+var (
+	errNotFound  = errors.New("not found")
+	errForbidden = errors.New("a permission is missing")
+)
+
+// podSpec has what the plugin reads of a pod.
+type podSpec struct {
+	InitContainers, Containers []container
+	Volumes                    []struct {
+		Name      string
+		ConfigMap struct{ Name string }
+	}
+}
+
+type container struct {
+	Name         string
+	Env          []struct{ Name, Value string }
+	VolumeMounts []struct{ Name, MountPath string }
+}
+
+func (s *podSpec) container(name string) container {
+	for _, c := range slices.Concat(s.InitContainers, s.Containers) {
+		if c.Name == name {
+			return c
+		}
+	}
+	return container{}
+}
+
+func (c container) variable(name string) (value string) {
+	for _, entry := range c.Env {
+		if entry.Name == name {
+			value = entry.Value
+		}
+	}
+	return value
+}
+
+// kubectl prepares a call in a namespace. The empty namespace is that of the context.
+func (c *call) kubectl(ctx context.Context, namespace string, args ...string) *exec.Cmd {
+	var global []string
+	if c.context != "" {
+		global = append(global, "--context="+c.context)
+	}
+	if namespace != "" {
+		global = append(global, "--namespace="+namespace)
+	}
+	cmd := exec.CommandContext(ctx, "kubectl", append(global, args...)...)
+	cmd.WaitDelay = time.Second
+	return cmd
+}
+
+// kubectlLine returns a command for the user, in the chart's namespace.
+func (c *call) kubectlLine(args ...string) string {
+	args = append(args, "-n", c.chartNamespace)
+	if c.context != "" {
+		args = append(args, "--context", c.context)
+	}
+	if c.kubeconfig != "" {
+		args = append(args, "--kubeconfig", c.kubeconfig)
+	}
+	return suggest.Program("kubectl").Command(args...)
+}
+
+// request runs kubectl, and returns its output. The user sees its messages, which may ask for a login.
+func request(cmd *exec.Cmd, permission string) ([]byte, error) {
+	if cmd.Stdin == nil && term.IsTerminal(os.Stdin) {
+		cmd.Stdin = os.Stdin
+	}
+	var messages bytes.Buffer
+	cmd.Stderr = io.MultiWriter(os.Stderr, &messages)
+
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, explainFailure(err, messages.String(), permission)
+	}
+	return out, nil
+}
+
+// explainFailure reads kubectl's messages, because its exit code is 1 for every failure.
+func explainFailure(err error, messages, permission string) error {
+	switch {
+	case errors.Is(err, exec.ErrNotFound):
+		return errors.New("kubectl is not in PATH (install it)")
+	case strings.Contains(messages, "forbidden: User"):
+		return fmt.Errorf("%w (ask for a role that may %s: see docs/reference/kubectl.md)", errForbidden, permission)
+	}
+	return fmt.Errorf("kubectl could not %s: %w", permission, err)
+}
+
+// getFromChart reads an object in the chart's namespace. It returns errNotFound if there is none.
+func (c *call) getFromChart(ctx context.Context, resource, name string, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	get := c.kubectl(ctx, c.chartNamespace, "get", resource, name, "--ignore-not-found", "--output=json")
+	out, err := request(get, c.inChart("get "+resource))
+	if err != nil {
+		return err
+	}
+	if len(bytes.TrimSpace(out)) == 0 {
+		return errNotFound
+	}
+	return json.Unmarshal(out, into)
+}
+
+func (c *call) inChart(action string) string { return action + " in the namespace " + c.chartNamespace }
+
+func (c *call) missingPart(part, values string) error {
+	return fmt.Errorf("the namespace %s has no %s (set %s in the chart ackproxy-inject; "+
+		"if the chart is in another namespace, add --chart-namespace NAME)", c.chartNamespace, part, values)
+}

@@ -1,0 +1,188 @@
+package kubectl
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+)
+
+const (
+	liveName = "ackproxy-live"
+
+	// The chart sets these variables to the flags with which its pods read.
+	fromVariable   = "ACKPROXY_VALIDATE_FROM"
+	sourceVariable = "ACKPROXY_VALIDATE_SOURCE"
+)
+
+var errOldImage = errors.New("the chart's image is too old for the plugin (upgrade the chart and its image.tag)")
+
+// target is a container of the chart.
+type target struct {
+	object    string // as kubectl exec names it
+	container container
+}
+
+func (c *call) runInPod(ctx context.Context) error {
+	session := session{Kubectl: suggest.Kubectl{Flags: c.pluginFlags}}
+	input, err := c.openInput(&session)
+	if err != nil {
+		return err
+	}
+	if input != nil {
+		defer input.Close()
+	}
+
+	run := func(t target) error { return c.execute(ctx, t, session, input) }
+	if c.readsRecords() {
+		err := c.withOperatorPod(ctx, run)
+		if !errors.Is(err, errNotFound) {
+			return err
+		}
+		missing := c.missingPart("PodTemplate "+operatorName, "operator.enabled and operator.kafkaClient.secret")
+		if !c.isOneOf("explain", "dlq inspect") {
+			return missing
+		}
+		// These commands print no values, and the web UI's user may be allowed to read their topics.
+		fmt.Fprintln(os.Stderr, "warning: running as the web UI's user, because", missing)
+	}
+
+	live, err := c.findLive(ctx)
+	if err != nil {
+		return err
+	}
+	return run(live)
+}
+
+// openInput returns what the command reads as standard input, or nil.
+func (c *call) openInput(s *session) (*os.File, error) {
+	if len(c.logFiles()) > 0 {
+		return os.Stdin, nil
+	}
+	if !c.isOneOf("dlq") || !c.hasFlag("records") {
+		return nil, nil
+	}
+
+	path := c.cmd.Flags().Lookup("records").Value.String()
+	if path == "-" {
+		return os.Stdin, nil
+	}
+	if info, err := os.Stat(path); err == nil && info.IsDir() { // it would arrive as an empty list
+		return nil, cli.Misused("--records: %q is a directory (name a file)", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, cli.Misused("--records: %w", err)
+	}
+	s.RecordsFile = path
+	c.setFlag("records", "-")
+	return file, nil
+}
+
+func (c *call) findLive(ctx context.Context) (target, error) {
+	var deployment struct {
+		Spec struct {
+			Replicas int
+			Template struct{ Spec podSpec }
+		}
+	}
+	err := c.getFromChart(ctx, "deployments", liveName, &deployment)
+	if errors.Is(err, errNotFound) {
+		err = c.missingPart("Deployment "+liveName, "live.enabled and audit.topic")
+	}
+	if err == nil && deployment.Spec.Replicas == 0 {
+		err = fmt.Errorf("%s has no pod (run: %s)", liveName, c.kubectlLine("scale", "deployment/"+liveName, "--replicas", "1"))
+	}
+	return target{object: "deployment/" + liveName, container: deployment.Spec.Template.Spec.container("live")}, err
+}
+
+// execute runs the command with kubectl exec, so that its output reaches no pod log.
+func (c *call) execute(ctx context.Context, t target, s session, input *os.File) error {
+	if len(c.logFiles()) == 0 && !c.isOneOf("validate") && !c.hasFlag("check") {
+		c.setFlag("from", t.container.variable(fromVariable))
+		c.setFlag("source", t.container.variable(sourceVariable))
+	}
+
+	options := []string{"exec", t.object, "--container=" + t.container.Name, "--stdin"}
+	isInteractive := term.IsTerminal(os.Stdin) && term.IsTerminal(os.Stdout) && term.IsTerminal(os.Stderr)
+	switch {
+	case input != nil:
+	case isInteractive:
+		options = append(options, "--tty")
+		input = os.Stdin
+	default: // kubectl passes on no signal, but the command sees this pipe close
+		reader, writer, err := os.Pipe()
+		if err != nil {
+			return err
+		}
+		defer reader.Close()
+		defer writer.Close()
+		input = reader
+		s.StopsAtEOF = true
+	}
+
+	encoded, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	program := []string{"--", "/ackproxy", sessionFlag + string(encoded)}
+	cmd := c.kubectl(ctx, c.chartNamespace, slices.Concat(options, program, c.args)...)
+	cmd.Stdin = input
+	cmd.Stdout = os.Stdout
+	return c.awaitExit(cmd, t)
+}
+
+// awaitExit tells the exit code of the command from a failure of kubectl.
+func (c *call) awaitExit(cmd *exec.Cmd, t target) error {
+	reader, writer := io.Pipe()
+	cmd.Stderr = writer
+	result := make(chan error, 1)
+	go func() {
+		result <- cmd.Run()
+		writer.Close()
+	}()
+	lastMessage, commandHasExited := relayMessages(reader)
+
+	switch err := <-result; {
+	case err == nil:
+		return nil
+	case strings.Contains(lastMessage, "unknown flag: "+strings.TrimSuffix(sessionFlag, "=")):
+		return errOldImage
+	case commandHasExited:
+		return &cli.Exit{Status: cmd.ProcessState.ExitCode()}
+	case cmd.ProcessState != nil && !cmd.ProcessState.Exited(): // by a signal, as when head has read enough
+		return &cli.Exit{Status: statusInterrupted}
+	default:
+		if err := explainFailure(err, lastMessage, c.inChart("get and list pods, and create pods/exec,")); errors.Is(err, errForbidden) {
+			return err
+		}
+		return fmt.Errorf("the command in %s has no result (see: %s)", t.object, c.kubectlLine("describe", "pods"))
+	}
+}
+
+// relayMessages copies kubectl's standard error, except the line in which kubectl repeats the command's exit code.
+func relayMessages(from io.Reader) (last string, commandHasExited bool) {
+	lines := bufio.NewReader(from)
+	for {
+		line, err := lines.ReadString('\n')
+		if strings.HasPrefix(line, "command terminated with exit code ") {
+			commandHasExited = true
+		} else if line != "" {
+			fmt.Fprint(os.Stderr, line)
+			last = line
+		}
+		if err != nil {
+			return last, commandHasExited
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package kubectl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+)
+
+const (
+	// sessionFlag, with a session in JSON, is the first argument of a command that the plugin starts in a pod. The image
+	// has no program that could set a variable instead.
+	sessionFlag = "--kubectl-session="
+	// idleFlag is the only argument of the operator's pod, which does nothing but wait for kubectl exec.
+	idleFlag = "--kubectl-idle"
+	// chartNamespaceVariable is set in the pod of the chart's web UI.
+	chartNamespaceVariable = "KUBECTL_ACKPROXY_CHART_NAMESPACE"
+)
+
+// session is what the plugin tells a command in a pod. The two may be of different releases.
+type session struct {
+	suggest.Kubectl
+	StopsAtEOF bool `json:"stops_at_eof,omitempty"` // standard input has no data, and ends when the user has gone
+}
+
+// IsInPod reports whether the plugin or the chart has started this process, with these arguments.
+func IsInPod(args []string) bool {
+	if len(args) == 0 {
+		return false
+	}
+	isWebUI := args[0] == "live" && os.Getenv(chartNamespaceVariable) != ""
+	return isWebUI || args[0] == idleFlag || strings.HasPrefix(args[0], sessionFlag)
+}
+
+// RunInPod runs a command line for which IsInPod holds, and returns its exit code.
+func RunInPod(root *cobra.Command, args []string) int {
+	if args[0] == idleFlag {
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		<-ctx.Done()
+		return 0
+	}
+
+	var s session
+	if encoded, ok := strings.CutPrefix(args[0], sessionFlag); ok {
+		if err := s.begin(encoded); err != nil {
+			cli.PrintError(os.Stderr, err)
+			return statusNoResult
+		}
+		args = args[1:]
+	} else if namespace := os.Getenv(chartNamespaceVariable); namespace != defaultChartNamespace {
+		s.Flags = []string{"--chart-namespace", namespace}
+	}
+
+	suggest.UseKubectl(s.Kubectl)
+	return cli.Execute(root, args, os.Stdin, os.Stdout, os.Stderr)
+}
+
+func (s *session) begin(encoded string) error {
+	if err := json.Unmarshal([]byte(encoded), s); err != nil {
+		return fmt.Errorf("%s: %w", sessionFlag, err)
+	}
+
+	// The operator's Secret is optional, because a pod that waits for a volume does not say so in its status.
+	if secret := os.Getenv("KUBECTL_ACKPROXY_SECRET"); secret != "" {
+		if _, err := os.Stat(os.Getenv("ACKPROXY_KAFKA_CLIENT_PROPERTIES")); err != nil {
+			return fmt.Errorf("the Secret %s is missing, or has no key client.properties "+
+				"(create it, with the credentials of a user that has the operator role)", secret)
+		}
+	}
+
+	if s.StopsAtEOF {
+		go interruptAtEOF()
+	}
+	return nil
+}
+
+func interruptAtEOF() {
+	_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the user has gone
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Signal(syscall.SIGTERM)
+	}
+}

@@ -1,0 +1,129 @@
+package kubectl
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+)
+
+const (
+	operatorName = "ackproxy-operator"
+
+	podStartTimeout  = 3 * time.Minute
+	podPollInterval  = 500 * time.Millisecond
+	podDeleteTimeout = 30 * time.Second
+
+	statusKilled = 137
+)
+
+// withOperatorPod runs a pod from the chart's template while use runs. It returns errNotFound without a template.
+func (c *call) withOperatorPod(ctx context.Context, use func(target) error) error {
+	var object struct {
+		Template struct {
+			Metadata struct{ Labels, Annotations map[string]string }
+			Spec     json.RawMessage
+		}
+	}
+	if err := c.getFromChart(ctx, "podtemplates", operatorName, &object); err != nil {
+		return err
+	}
+	template := object.Template
+	var spec podSpec
+	if err := json.Unmarshal(template.Spec, &spec); err != nil {
+		return err
+	}
+
+	// The name is chosen here, so that the pod can be deleted even if its creation is interrupted.
+	name := operatorName + "-" + strings.ToLower(rand.Text()[:8])
+	metadata := map[string]any{"name": name, "labels": template.Metadata.Labels, "annotations": template.Metadata.Annotations}
+	manifest, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.Spec})
+	if err != nil {
+		return err
+	}
+
+	create := c.kubectl(ctx, c.chartNamespace, "create", "--filename=-")
+	create.Stdin = bytes.NewReader(manifest)
+	_, err = request(create, c.inChart("create pods"))
+	if !errors.Is(err, errForbidden) {
+		defer c.deletePod(name)
+	}
+	if err != nil {
+		return err
+	}
+	if err := c.awaitPod(ctx, name); err != nil {
+		return err
+	}
+
+	err = use(target{object: "pod/" + name, container: spec.container("operator")})
+	if exit, ok := errors.AsType[*cli.Exit](err); ok && exit.Status == statusKilled {
+		exit.Err = errors.New("the command was killed (check the chart's operator.deadlineSeconds and operator.resources)")
+	}
+	return err
+}
+
+func (c *call) deletePod(name string) {
+	ctx, cancel := context.WithTimeout(context.Background(), podDeleteTimeout)
+	defer cancel()
+
+	deletion := c.kubectl(ctx, c.chartNamespace, "delete", "pod", name, "--ignore-not-found", "--wait=false")
+	if _, err := request(deletion, c.inChart("delete pods")); err != nil {
+		fmt.Fprintf(os.Stderr, "warning: %v. The pod runs until its deadline. Delete it with: %s\n",
+			err, c.kubectlLine("delete", "pod", name))
+	}
+}
+
+type podStatus struct {
+	Phase             string
+	ContainerStatuses []struct {
+		State struct {
+			Waiting    struct{ Reason, Message string }
+			Terminated struct{ ExitCode int }
+		}
+	}
+}
+
+// startFailure returns why a pod will not start, or nil.
+func (s *podStatus) startFailure() error {
+	for _, status := range s.ContainerStatuses {
+		if status.State.Terminated.ExitCode == cli.StatusUsage {
+			return errOldImage
+		}
+		waiting := status.State.Waiting
+		if strings.Contains(waiting.Reason, "Err") || strings.Contains(waiting.Reason, "Image") {
+			return fmt.Errorf("%s: %s (check the chart's image, imagePullSecrets and envFrom)",
+				waiting.Reason, term.Visible(waiting.Message))
+		}
+	}
+	return nil
+}
+
+func (c *call) awaitPod(ctx context.Context, name string) error {
+	deadline := time.Now().Add(podStartTimeout)
+	for {
+		var pod struct{ Status podStatus }
+		err := c.getFromChart(ctx, "pods", name, &pod)
+		if err == nil {
+			err = pod.Status.startFailure()
+		}
+
+		switch phase := pod.Status.Phase; {
+		case err != nil: // not wrapped, because errNotFound stands for a missing template
+			return fmt.Errorf("the pod %s has not started: %v", name, err)
+		case phase == "Running":
+			return nil
+		case phase != "Pending" || time.Now().After(deadline):
+			return fmt.Errorf("the pod %s has not started: it is %s (see: %s)",
+				name, phase, c.kubectlLine("events", "--for", "pod/"+name))
+		}
+		time.Sleep(podPollInterval)
+	}
+}

@@ -1,0 +1,181 @@
+package kubectl
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config/ruleedit"
+	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/settings/pattern"
+)
+
+// editRules runs the command on this machine, for the ConfigMap of the application.
+func (c *call) editRules(ctx context.Context) error {
+	if !c.hasFlag("configmap") {
+		configMap, err := c.findConfigMap(ctx)
+		if err != nil {
+			return err
+		}
+		c.setFlag("configmap", configMap)
+	}
+	c.setFlag("context", c.context)
+	return c.runHere()
+}
+
+// findConfigMap returns a value for --configmap. It never chooses between two ConfigMaps that both fit.
+func (c *call) findConfigMap(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	podsByConfigMap, err := c.listRulesConfigMaps(ctx)
+	if err != nil {
+		return "", err
+	}
+	candidates := slices.Sorted(maps.Keys(podsByConfigMap))
+
+	if len(candidates) > 1 {
+		concerned, err := c.findConcernedPods(ctx)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "warning: it is not known which pods serve the group:", err)
+		}
+		fitting := slices.DeleteFunc(slices.Clone(candidates), func(configMap string) bool {
+			return !slices.ContainsFunc(podsByConfigMap[configMap], func(pod string) bool { return concerned[pod] })
+		})
+		if len(fitting) > 0 {
+			candidates = fitting
+		}
+	}
+
+	switch len(candidates) {
+	case 0:
+		return "", errors.New("found no sidecar with a rules ConfigMap (check -n, and give the pods the annotation " +
+			"ackproxy.io/rules; for a gateway or a stopped application, add --configmap NAMESPACE/NAME)")
+	case 1:
+		return candidates[0], nil
+	}
+
+	var commands []string
+	for _, configMap := range candidates {
+		choice := *c
+		choice.args = slices.Clone(c.args)
+		choice.setFlag("configmap", configMap)
+		commands = append(commands, suggest.Command(choice.args...))
+	}
+	return "", cli.Misused("several ConfigMaps may apply, so nothing was changed. Run the command for each that you mean:\n  %s",
+		strings.Join(commands, "\n  "))
+}
+
+// listRulesConfigMaps returns the names of the sidecars' pods by their rules ConfigMap.
+func (c *call) listRulesConfigMaps(ctx context.Context) (map[string][]string, error) {
+	args := []string{"get", "pods", "--output=json"}
+	permission := "list pods in the namespace " + c.namespace
+	if c.namespace == "" {
+		args = append(args, "--all-namespaces")
+		permission = "list pods in all namespaces"
+	}
+	out, err := request(c.kubectl(ctx, c.namespace, args...), permission)
+	if errors.Is(err, errForbidden) && c.namespace == "" {
+		err = fmt.Errorf("add -n with the application's namespace; without it, %w", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var pods struct {
+		Items []struct {
+			Metadata struct{ Namespace, Name string }
+			Spec     podSpec
+		}
+	}
+	if err := json.Unmarshal(out, &pods); err != nil {
+		return nil, err
+	}
+	found := map[string][]string{}
+	for _, pod := range pods.Items {
+		if name := pod.Spec.rulesConfigMap(); name != "" {
+			configMap := pod.Metadata.Namespace + "/" + name
+			found[configMap] = append(found[configMap], pod.Metadata.Name)
+		}
+	}
+	return found, nil
+}
+
+// rulesConfigMap returns NAME or NAME/KEY for the rules file of the pod's proxy, or "".
+func (s *podSpec) rulesConfigMap() string {
+	proxy := s.container("ackproxy")
+	file := proxy.variable("ACKPROXY_RULES")
+	for _, mount := range proxy.VolumeMounts {
+		for _, volume := range s.Volumes {
+			if mount.MountPath == path.Dir(file) && volume.Name == mount.Name && volume.ConfigMap.Name != "" {
+				return strings.TrimSuffix(volume.ConfigMap.Name+"/"+path.Base(file), "/rules.yaml")
+			}
+		}
+	}
+	return ""
+}
+
+// findConcernedPods asks the audit topic which proxies have the command's group or rule.
+func (c *call) findConcernedPods(ctx context.Context) (map[string]bool, error) {
+	if pod, _ := c.cmd.Flags().GetString("pod"); pod != "" {
+		return map[string]bool{pod: true}, nil
+	}
+
+	live, err := c.findLive(ctx)
+	if err != nil {
+		return nil, err
+	}
+	status := c.kubectl(ctx, c.chartNamespace, "exec", live.object, "--container=live", "--",
+		"/ackproxy", "status", "--output=json", "--from="+live.container.variable(fromVariable))
+	out, err := request(status, c.inChart("create pods/exec"))
+	if err != nil {
+		return nil, err
+	}
+	var fleet roster.Roster
+	if err := json.Unmarshal(out, &fleet); err != nil {
+		return nil, err
+	}
+
+	concerned := map[string]bool{}
+	for _, proxy := range fleet.Proxies {
+		if slices.ContainsFunc(c.cmd.Flags().Args(), func(argument string) bool { return c.concerns(argument, &proxy) }) {
+			concerned[proxy.Name] = true
+		}
+	}
+	return concerned, nil
+}
+
+// concerns reports whether an argument of the command selects a proxy: as a group, a rule, or the name of a rule.
+func (c *call) concerns(argument string, proxy *roster.Proxy) bool {
+	switch c.name {
+	case "rules add":
+		entry, err := ruleedit.ParseEntry(argument)
+		matches := func(group string) bool { return pattern.FitsAny(entry.Rule.Match.Group, group) }
+		return err == nil && slices.ContainsFunc(proxy.Groups, matches)
+	case "rules remove":
+		return hasRule(proxy, argument)
+	}
+	return slices.Contains(proxy.Groups, argument) || hasRule(proxy, (&ruleedit.Pause{Group: argument}).Name())
+}
+
+func hasRule(proxy *roster.Proxy, name string) bool {
+	if proxy.Status == nil {
+		return false
+	}
+	for _, set := range proxy.Status.Rules {
+		for _, rule := range set.InForce {
+			if rule.Name == name {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,183 @@
+// Package setup has the commands "ackproxy init" and "ackproxy acls". Neither connects to Kafka.
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient/clientprops"
+	"github.com/ackproxy/ackproxy/internal/util/files"
+)
+
+const defaultAuditTopic = "ackproxy.audit"
+
+var (
+	topicPattern  = regexp.MustCompile(`^([\w.-]{1,249}\*?|\*)$`)
+	principalType = regexp.MustCompile(`^[A-Z][A-Za-z]*:`)
+)
+
+type aclOptions struct {
+	scope
+	role, principal          string
+	brokers, adminProperties string
+}
+
+// NewACLs returns the command "acls".
+func NewACLs() *cobra.Command {
+	var o aclOptions
+	cmd := &cobra.Command{
+		Use:   "acls --role ROLE --principal USER --topic TOPIC --group GROUP",
+		Short: "Print the kafka-acls.sh commands for one of ackproxy's roles",
+		Long: `Print the kafka-acls.sh commands that give a principal one role for its topics and share groups.
+The command changes nothing: review its output, and run it as an administrator.
+
+  proxy     writes audit events and dead letters: run
+  reader    reads audit events, but no records: report, explain, status, tail, live
+  operator  also views, discards and replays records: dlq
+
+A name that ends with * is a prefix. For several roles, run the command once for each.
+
+Without --write-history, a proxy cannot record that a record was accepted after its dead letter was
+written, so a redrive replays that record. With it, the proxy's user can suppress any team's replays.
+
+Exit codes:
+  0  the commands were printed
+  2  the command line is wrong`,
+		Example: `  ackproxy acls --role proxy --principal shop --topic orders --group billing --command-config admin.properties
+  ackproxy acls --role reader --principal monitor --topic '*' --group '*' --bootstrap-server kafka:9092`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+	}
+
+	f := cmd.Flags()
+	f.StringVar(&o.role, "role", "", "`ROLE` to grant: proxy, reader or operator")
+	f.StringVar(&o.principal, "principal", "", "Kafka `USER` that gets the role, as in User:shop or shop")
+	o.addFlags(cmd)
+	f.StringSliceVar(&o.dlqTopics, "dlq-topic", nil, "DLQ `TOPIC`; may be repeated (default dlq.TOPIC for each topic)")
+	f.StringVar(&o.auditTopic, "audit-topic", defaultAuditTopic, "name of the audit `TOPIC`")
+	f.BoolVar(&o.writesHistory, "write-history", false, "let a proxy write to the shared history of replays")
+	f.StringVar(&o.brokers, "bootstrap-server", "", "brokers for kafka-acls.sh, as `ADDR,ADDR` (default those of the file)")
+	f.StringVar(&o.adminProperties, "command-config", "", "an administrator's properties `FILE`, for kafka-acls.sh")
+	return cmd
+}
+
+func (s *scope) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&s.topics, "topic", nil, "`TOPIC` that the share groups consume; may be repeated")
+	cmd.Flags().StringArrayVar(&s.groups, "group", nil, "share `GROUP` of the consumers; may be repeated")
+}
+
+func (s *scope) checkNames() error {
+	for _, topic := range slices.Concat(s.topics, s.dlqTopics) {
+		if !topicPattern.MatchString(topic) {
+			return cli.Misused("%q is not a topic name (write up to 249 letters, digits, dots, _ and -)", topic)
+		}
+	}
+	for _, group := range s.groups {
+		if group == "" || group != strings.TrimSpace(group) { // kafka-acls.sh would trim it, and name another group
+			return cli.Misused("--group: %q is empty, or begins or ends with a space (write the group.id)", group)
+		}
+	}
+	return nil
+}
+
+func (o *aclOptions) check() error {
+	switch {
+	case !slices.Contains(roles, o.role):
+		return cli.Misused("--role: write proxy, reader or operator")
+	case strings.TrimSpace(principalType.ReplaceAllString(o.principal, "")) == "":
+		return cli.Misused("--principal is missing (write the Kafka user that gets the role, as in User:shop)")
+	case strings.HasPrefix(o.principal, "user:"):
+		return cli.Misused("--principal: Kafka needs User: with a capital U")
+	case len(o.topics) == 0 || len(o.groups) == 0:
+		return cli.Misused("--topic and --group are required (write '*' for all)")
+	case o.writesHistory && o.role == roleReader:
+		return cli.Misused("--write-history is for --role proxy: a reader writes nothing")
+	}
+	if err := audittopic.CheckName(o.auditTopic); err != nil {
+		return cli.Misused("--audit-topic: %w", err)
+	}
+	return o.checkNames()
+}
+
+func (o *aclOptions) run(cmd *cobra.Command) error {
+	if err := o.check(); err != nil {
+		return err
+	}
+
+	if !principalType.MatchString(o.principal) {
+		o.principal = "User:" + o.principal
+	}
+	if len(o.dlqTopics) == 0 {
+		for _, topic := range o.topics {
+			o.dlqTopics = append(o.dlqTopics, "dlq."+topic)
+		}
+	}
+	for _, group := range o.groups {
+		if strings.Contains(group, ",") {
+			cmd.PrintErrf("warning: %q is the name of one group (for several groups, repeat --group)\n", group)
+		}
+	}
+
+	common := append(o.connectionFlags(cmd), "--add", "--allow-principal", o.principal)
+	for _, g := range o.grants(o.role) {
+		fmt.Fprintln(cmd.OutOrStdout(), "# "+g.purpose)
+		for _, flags := range g.flagsByPatternType() {
+			fmt.Fprintln(cmd.OutOrStdout(), suggest.Program("kafka-acls.sh").Command(slices.Concat(common, flags)...))
+		}
+	}
+	if o.role == roleProxy && !o.writesHistory {
+		fmt.Fprintln(cmd.OutOrStdout(), "# Without --write-history, a redrive also replays records that were accepted later.")
+	}
+	return nil
+}
+
+func (o *aclOptions) connectionFlags(cmd *cobra.Command) []string {
+	properties, _ := files.Read(o.adminProperties) // the file may exist only where the commands will run
+	brokers := cmp.Or(o.brokers, strings.Join(clientprops.Bootstrap(properties), ","))
+	if brokers == "" {
+		brokers = "HOST:PORT"
+		cmd.PrintErrln("warning: the brokers are not known (replace HOST:PORT, or add --bootstrap-server)")
+	}
+
+	flags := suggest.Flag("--bootstrap-server", brokers)
+	if o.adminProperties != "" {
+		flags = append(flags, suggest.Flag("--command-config", o.adminProperties)...)
+	}
+	return flags
+}
+
+// flagsByPatternType returns the flags for one or two calls of kafka-acls.sh, which takes one pattern type at a time.
+func (g grant) flagsByPatternType() (calls [][]string) {
+	var operations, literal, prefixed []string
+	for operation := range strings.FieldsSeq(g.operations) {
+		operations = append(operations, "--operation", operation)
+	}
+
+	flag := "--" + g.resourceType
+	if g.resourceType == "cluster" {
+		literal = []string{flag}
+	}
+	for _, name := range g.names {
+		if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
+			prefixed = append(prefixed, suggest.Flag(flag, prefix)...)
+		} else {
+			literal = append(literal, suggest.Flag(flag, name)...)
+		}
+	}
+
+	if literal != nil {
+		calls = append(calls, slices.Concat(operations, literal))
+	}
+	if prefixed != nil {
+		calls = append(calls, slices.Concat(operations, prefixed, []string{"--resource-pattern-type", "prefixed"}))
+	}
+	return calls
+}

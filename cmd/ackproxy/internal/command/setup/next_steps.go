@@ -1,0 +1,71 @@
+package setup
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+)
+
+func printNextSteps(w io.Writer, listen string, cluster kafkaclient.Cluster, names scope) {
+	step := func(title string, lines ...string) {
+		fmt.Fprintf(w, "\n%s\n  %s\n", title, strings.Join(lines, "\n  "))
+	}
+
+	if kafkaclient.HasCredentials(cluster) {
+		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. To replay, also grant --role operator:",
+			aclsCommand(cluster, names))
+	}
+	step("Check the connection, and start the proxy:",
+		suggest.Command("validate", "-c", configFile, "--online"),
+		suggest.Command("run", "-c", configFile))
+
+	consumer := []string{"bootstrap.servers=" + listen}
+	if cluster.TLS != nil && cluster.SASL != nil {
+		consumer = append(consumer, "security.protocol=SASL_PLAINTEXT")
+	} else if cluster.TLS != nil {
+		consumer = append(consumer, "security.protocol=PLAINTEXT")
+	}
+	step("Change these settings of the consumer, on this machine:", consumer...)
+	fmt.Fprintln(w, "A consumer can reject records only with share.acknowledgement.mode=explicit.")
+
+	report := []string{"report", "-c", configFile}
+	if isOneName(names.groups) {
+		report = append(report, suggest.Flag("--group", names.groups[0])...)
+	}
+	deadLetters := []string{"dlq", "inspect", "-c", configFile}
+	if isOneName(names.topics) {
+		deadLetters = []string{"dlq", "show", "-c", configFile, "--topic", "dlq." + names.topics[0]}
+	}
+	step("See what happens to the records, and the dead letters after the first Reject:",
+		suggest.Command(report...), suggest.Command(deadLetters...))
+}
+
+func isOneName(names []string) bool { return len(names) == 1 && !strings.HasSuffix(names[0], "*") }
+
+// aclsCommand has placeholders in capitals for what is not known. Only the brokers know a certificate's principal.
+func aclsCommand(cluster kafkaclient.Cluster, names scope) string {
+	user := "NAME"
+	if cluster.SASL != nil {
+		user = cluster.SASL.Username
+	}
+	return suggest.Command(slices.Concat(
+		[]string{"acls", "--role", roleProxy, "--principal", "User:" + user},
+		repeatFlag("topic", names.topics),
+		repeatFlag("group", names.groups),
+		[]string{"--bootstrap-server", strings.Join(cluster.Bootstrap, ","), "--command-config", "admin.properties"},
+	)...)
+}
+
+func repeatFlag(name string, values []string) (words []string) {
+	if len(values) == 0 {
+		values = []string{strings.ToUpper(name)}
+	}
+	for _, value := range values {
+		words = append(words, suggest.Flag("--"+name, value)...)
+	}
+	return words
+}

@@ -1,0 +1,97 @@
+package setup
+
+import (
+	"fmt"
+	"strings"
+)
+
+const (
+	roleProxy    = "proxy"
+	roleReader   = "reader"
+	roleOperator = "operator"
+
+	historyTopic  = "ackproxy-redrive.history"
+	redrivePrefix = "ackproxy-redrive."
+)
+
+var roles = []string{roleProxy, roleReader, roleOperator}
+
+// scope has the names that a principal works with. A name that ends with * is a prefix.
+type scope struct {
+	topics, groups, dlqTopics []string
+	auditTopic                string
+	writesHistory             bool
+}
+
+// grant allows some operations on some resources of one type.
+type grant struct {
+	operations   string // with spaces between them
+	resourceType string // as in the flags of kafka-acls.sh
+	names        []string
+	purpose      string
+}
+
+// grants is the one table of what each role needs.
+func (s scope) grants(role string) []grant {
+	audit := []string{s.auditTopic, s.auditTopic + ".index"}
+	history := []string{historyTopic}
+	redrives := []string{redrivePrefix + "*"}
+
+	var all []grant
+	allow := func(operations, resourceType string, names []string, purpose string) {
+		all = append(all, grant{operations: operations, resourceType: resourceType, names: names, purpose: purpose})
+	}
+	switch role {
+	case roleProxy:
+		allow("Create Write DescribeConfigs", "topic", audit, "write audit events")
+		allow("Read DescribeConfigs", "topic", s.topics, "read rejected records again")
+		allow("Create Write Read DescribeConfigs", "topic", s.dlqTopics, "write and view its own dead letters")
+		if s.writesHistory {
+			allow("Create Write", "topic", history, "with --write-history: record Accepts that follow a dead letter")
+		}
+	case roleReader:
+		allow("Read", "topic", audit, "read audit events")
+		allow("Describe DescribeConfigs", "topic", s.topics, "see offsets and settings, but no records")
+		allow("Read", "topic", history, "see which records were replayed")
+	case roleOperator:
+		allow("Read", "topic", audit, "read audit events")
+		allow("Read Write DescribeConfigs", "topic", s.topics, "search and replay records")
+		allow("Read DescribeConfigs", "topic", s.dlqTopics, "view dead letters")
+		allow("Create Write Read DescribeConfigs", "topic", history, "record replays and discards")
+		allow("Read", "group", redrives, "commit the offsets of a redrive")
+		allow("Write", "transactional-id", redrives, "replay in transactions")
+		allow("Describe", "group", []string{"*"}, "name the other groups that receive a replay")
+	}
+
+	if role != roleProxy {
+		allow("Describe DescribeConfigs", "topic", []string{"__share_group_state"},
+			"check that the brokers can store acknowledgements")
+	}
+	allow("Describe DescribeConfigs", "group", s.groups, "read the lag and the delivery limit")
+	allow("DescribeConfigs", "cluster", nil, "read the default delivery limit")
+	return all
+}
+
+// RoleTables returns the ACLs of all roles in Markdown, for the manual.
+func RoleTables() string {
+	example := scope{
+		topics:        []string{"TOPIC"},
+		groups:        []string{"GROUP"},
+		dlqTopics:     []string{"dlq.TOPIC"},
+		auditTopic:    defaultAuditTopic,
+		writesHistory: true,
+	}
+
+	var page strings.Builder
+	for _, role := range roles {
+		fmt.Fprintf(&page, "\n### The %s role\n\n| Resource | Operations | Purpose |\n|---|---|---|\n", role)
+		for _, g := range example.grants(role) {
+			resource := g.resourceType
+			if g.names != nil {
+				resource += " `" + strings.Join(g.names, "`, `") + "`"
+			}
+			fmt.Fprintf(&page, "| %s | %s | %s |\n", resource, strings.ReplaceAll(g.operations, " ", ", "), g.purpose)
+		}
+	}
+	return page.String()
+}

@@ -1,0 +1,93 @@
+package setup
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m, NewInit, NewACLs) }
+
+func wantResult(t *testing.T, status int, text string, args ...string) string {
+	t.Helper()
+	result := clitest.Reading("", args...)
+	if result.Status != status || !strings.Contains(result.Out+result.Err, text) {
+		t.Fatalf("%q: got %+v, want the exit code %d and %q", args, result, status, text)
+	}
+	return result.Out
+}
+
+func writeFile(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestInitWritesAValidConfiguration(t *testing.T) {
+	const properties = `a "b" ${c} #.properties`
+	for flag, want := range map[string]string{
+		"--bootstrap-server=a:1,[::1]:2":     "bootstrap.servers=127.0.0.1:19092",
+		"--bootstrap-server=localhost:19092": "bootstrap.servers=127.0.0.1:18092",
+		"--bootstrap-server=SSL://a:1":       "security.protocol=PLAINTEXT",
+		"--command-config=" + properties:     "--principal User:shop --topic orders",
+	} {
+		t.Chdir(t.TempDir())
+		writeFile(t, properties, "bootstrap.servers=a:1\nsecurity.protocol=SASL_SSL\n"+
+			"sasl.mechanisms=PLAIN\nsasl.username=shop\nsasl.password=SECRET")
+		out := wantResult(t, 0, want, "init", flag, "--topic", "orders")
+
+		_, report := config.Load(config.Sources{File: configFile, Builtins: app.Builtins()})
+		text, _ := os.ReadFile(configFile)
+		if len(report.Problems)+len(report.Warnings) > 0 || strings.Contains(out+string(text), "SECRET") {
+			t.Errorf("%s: got %+v, want no problem and no secret in\n%s%s", flag, report, text, out)
+		}
+	}
+}
+
+func TestInitOverwritesNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFile(t, rulesFile, "mine")
+	writeFile(t, "other", "bootstrap.servers=b:1")
+	wantResult(t, 2, "brokers are missing", "init")
+	wantResult(t, 2, "cannot be read", "init", "--command-config=missing")
+	wantResult(t, 2, "shares no address", "init", "--command-config=other", "--bootstrap-server=a:1")
+	wantResult(t, 0, "existing rules.yaml", "init", "--bootstrap-server=a:1")
+
+	writeFile(t, configFile, "mine")
+	wantResult(t, 1, "nothing was written", "init", "--bootstrap-server=a:1")
+	for _, name := range []string{configFile, rulesFile} {
+		if text, _ := os.ReadFile(name); string(text) != "mine" {
+			t.Errorf("%s has %q, want it unchanged", name, text)
+		}
+	}
+}
+
+func TestACLsSurviveTheShell(t *testing.T) {
+	const group = "-a 'b' $(echo c)\n;d"
+	script := wantResult(t, 0, "", "acls", "--role=proxy", "--principal=CN=a b,O=c", "--topic=orders,shop.*", "--group="+group)
+	out, err := exec.Command("bash", "-ec", "kafka-acls.sh() { printf '<%s>' \"$@\"; }\n"+script).CombinedOutput()
+	for _, want := range []string{"<--group=" + group + ">", "<User:CN=a b,O=c>", "<dlq.shop.><--resource-pattern-type><prefixed>"} {
+		if err != nil || !strings.Contains(string(out), want) {
+			t.Errorf("got %v and %s, want %s", err, out, want)
+		}
+	}
+	if strings.Contains(string(out), "<*>") || strings.Contains(string(out), historyTopic) {
+		t.Errorf("got %s, want neither a wildcard nor the history for a proxy", out)
+	}
+}
+
+func TestACLsFlags(t *testing.T) {
+	valid := strings.Fields("acls --role=proxy --principal=a --topic=t --group=g")
+	wantResult(t, 0, "--operation Write --topic "+historyTopic, append(valid, "--write-history")...)
+	for flag, want := range map[string]string{
+		"--role=admin": "proxy, reader or operator", "--principal=User:": "missing", "--topic=a*b": "not a topic", "--group=": "empty",
+	} {
+		wantResult(t, 2, want, append(valid, flag)...)
+	}
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+)
+
+// fakeKubectl logs its calls. It has the chart, and the groups billing and mail in two namespaces.
+const fakeKubectl = `#!/usr/bin/env bash
+echo "$*" >> calls
+spec() { echo '{"containers":[{"name":"'$1'","env":[{"name":"ACKPROXY_VALIDATE_FROM","value":"kafka:audit"}]}]}'; }
+pod() {
+  echo '{"metadata":{"namespace":"'$1'","name":"'$2'"},"spec":{"volumes":[{"name":"r","configMap":{"name":"rules"}}],
+    "initContainers":[{"name":"ackproxy","env":[{"name":"ACKPROXY_RULES","value":"/r/rules.yaml"}],
+    "volumeMounts":[{"name":"r","mountPath":"/r"}]}]}}'
+}
+case "$*" in
+  *namespace=empty*) ;;
+  *context=guest*exec*) echo 'Error from server (Forbidden): pods "x" is forbidden: User "guest" cannot' >&2; exit 1 ;;
+  *'get deployments'*) echo '{"spec":{"replicas":1,"template":{"spec":'$(spec live)'}}}' ;;
+  *'get podtemplates'*) echo '{"template":{"spec":'$(spec operator)'}}' ;;
+  *'get pods ackproxy-operator'*) echo '{"status":{"phase":"Running"}}' ;;
+  *'get pods'*) echo '{"items":['$(pod shop billing-0),$(pod post mail-0)']}' ;;
+  *'/ackproxy status'*) echo '{"proxies":[{"name":"billing-0","groups":["billing"]},{"name":"mail-0","groups":["mail"]}]}' ;;
+  *--records=-*) cat; echo 'command terminated with exit code 3' >&2; exit 3 ;;
+  *'dlq show'*) kill -INT $PPID; exec cat ;;
+  *' -') while [ "$1" != /ackproxy ]; do shift; done; shift; exec ./ackproxy "$@" ;;
+esac
+`
+
+func TestKubectlPlugin(t *testing.T) {
+	t.Parallel()
+	program, err := gateway.Program()
+	mustSucceed(t, err)
+
+	for _, c := range []struct {
+		args         string
+		status       int
+		output, call string
+	}{
+		{args: "", output: "kubectl ackproxy COMMAND"},
+		{args: "--context prod report -nshop", call: "--context=prod --namespace=ackproxy exec deployment/ackproxy-live"},
+		{args: "tail -n 5 --group --context", call: "tail -n 5 --group --context --from kafka:audit"},
+		{args: "explain -- -a/0/1", call: "explain --from kafka:audit -- -a/0/1"},
+		{args: "explain orders --key a", call: "exec pod/ackproxy-operator-"},
+		{args: "report --context prod -", output: "kubectl ackproxy --context prod "},
+		{args: "dlq redrive --records list --reread orders", status: 3, output: "the list", call: "delete pod ackproxy-operator-"},
+		{args: "dlq show --topic dlq.orders", status: 130, call: "delete pod ackproxy-operator-"},
+		{args: "pause billing --context prod", status: 1, call: "--namespace=shop --context=prod get configmap rules"},
+		{args: "pause unknown", status: 2, output: "kubectl ackproxy pause unknown --configmap post/rules"},
+		{args: "report audit.jsonl", status: 2, output: "local path"},
+		{args: "dlq inspect -c a.yaml", status: 2, output: "beside.sh"},
+		{args: "dlq inspect --bootstrap-server other:1", status: 2, output: "from the chart"},
+		{args: "report --namespace=", status: 2, output: "needs a value"},
+		{args: "reprot", status: 2, output: `"kubectl ackproxy report"`},
+		{args: "status --chart-namespace empty", status: 125, output: "live.enabled"},
+		{args: "dlq redrive --chart-namespace empty", status: 125, output: "operator.enabled"},
+		{args: "status --context guest", status: 125, output: "create pods/exec"},
+	} {
+		t.Run(c.args, func(t *testing.T) {
+			dir := t.TempDir()
+			testkit.WriteProgram(t, filepath.Join(dir, "kubectl"), []byte(fakeKubectl))
+			mustSucceed(t, os.WriteFile(filepath.Join(dir, "list"), []byte("the list"), 0o600))
+			for _, name := range []string{"ackproxy", "kubectl-ackproxy"} {
+				mustSucceed(t, os.Symlink(program, filepath.Join(dir, name)))
+			}
+
+			cmd := exec.Command(filepath.Join(dir, "kubectl-ackproxy"), strings.Fields(c.args)...)
+			cmd.Dir = dir
+			cmd.Env = append(os.Environ(), "PATH="+dir+":/usr/bin:/bin")
+			cmd.Stdin = strings.NewReader(readFromRoot(t, "cmd/ackproxy/testdata/trouble.jsonl"))
+			out, err := cmd.CombinedOutput()
+			if cmd.ProcessState.ExitCode() != c.status || !strings.Contains(string(out), c.output) {
+				t.Errorf("got %v and\n%s\nwant the exit code %d and %q", err, out, c.status, c.output)
+			}
+			if calls, _ := os.ReadFile(filepath.Join(dir, "calls")); !strings.Contains(string(calls), c.call) {
+				t.Errorf("got the calls\n%s\nwant %q", calls, c.call)
+			}
+		})
+	}
+}

@@ -1,0 +1,150 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/e2e/deadletter"
+	"github.com/ackproxy/ackproxy/e2e/gateway"
+	"github.com/ackproxy/ackproxy/e2e/kafka"
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
+)
+
+var advisesRights = regexp.MustCompile(`(?i)\b(allow|grant) |no permission|AUTHORIZATION_FAILED|assumed|lacks Describe`)
+
+// newShell returns a function that runs commands in a directory, with ackproxy and kafka-acls.sh. They must succeed.
+func newShell(t *testing.T, home string) func(commands string, want ...string) string {
+	program, err := gateway.Program()
+	noError(t, err)
+	noError(t, os.Symlink(program, filepath.Join(home, "ackproxy")))
+	noError(t, kafka.InstallACLTool(t.Context(), home))
+
+	return func(commands string, want ...string) string {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), "bash", "-ec", "PATH=$PWD:$PATH\n"+commands)
+		cmd.Dir = home
+		out, err := cmd.CombinedOutput()
+		t.Logf("$ %s\n%s", commands, out)
+		noError(t, err)
+		for _, text := range want {
+			if !strings.Contains(string(out), text) {
+				t.Errorf("%s: want %q in the output above", commands, text)
+			}
+		}
+		return string(out)
+	}
+}
+
+// TestFirstDay follows docs/tls.md on brokers with SASL_SSL that deny by default. Each role has only its printed ACLs.
+func TestFirstDay(t *testing.T) {
+	testenv.BeforeRelease(t, "a JVM for each ACL")
+	options := secured
+	options.Users += ",admin,shop,reader,operator"
+	c := sharedCluster(t, options)
+	f := newDLQFixture(t, c)
+	f.ctx = t.Context()
+	home := dir(t)
+	shell := newShell(t, home)
+	trust := f.trustStore("JKS")
+	for file, user := range map[string]string{"admin": "admin", "client": "shop", "reader": "reader", "operator": "operator"} {
+		text := fmt.Sprintf("bootstrap.servers=%s\nsecurity.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-256\n"+
+			"sasl.jaas.config=%s required username=%q password=%q;\n", c.At(kafka.SASLS), scramModule, user, kafka.Password(user))
+		f.must(os.WriteFile(filepath.Join(home, file+".properties"), []byte(text+trust), 0o600))
+	}
+	allow := func(user string) *kadm.ACLBuilder {
+		return kadm.NewACLs().Allow("User:" + user).AllowHosts().ResourcePatternType(kadm.ACLPatternLiteral)
+	}
+	f.must(c.Allow(f.ctx, allow("admin").Clusters().Operations(kadm.OpAll),
+		allow(alice).Topics("orders").Groups("billing").Operations(kadm.OpRead)))
+	f.must(c.ShareGroup(f.ctx, "billing", map[string]string{"share.record.lock.duration.ms": "60000"}))
+	for _, topic := range []string{"orders", "payroll", "dlq.payroll"} {
+		f.create(topic)
+		f.must(c.Produce(f.ctx, topic, 1, 2))
+	}
+
+	page, err := os.ReadFile("../docs/tls.md")
+	f.must(err)
+	fromPage := func(start string) string {
+		command := regexp.MustCompile(`(?m)^` + start + `.*`).Find(page)
+		if command == nil {
+			t.Fatalf("want a command %q in the guide", start)
+		}
+		return string(command)
+	}
+	withoutAdvice := func(command string, want ...string) {
+		t.Helper()
+		if advice := advisesRights.FindString(shell(command, want...)); advice != "" {
+			t.Errorf("%s says %q, want the role's ACLs to be enough", command, advice)
+		}
+	}
+
+	shell(fromPage("ackproxy init"), "security.protocol=SASL_PLAINTEXT")
+	shell(fromPage("ackproxy acls"))
+	shell(fromPage("bash -e acls.sh") + " > /dev/null")
+	withoutAdvice(fromPage("ackproxy validate"))
+
+	const auditTopic = " --audit kafka:ackproxy.audit"
+	shell(`sed -E "s#(client.properties|rules.yaml|audit.jsonl)#$PWD/&#" ackproxy.yaml > absolute.yaml`)
+	args := strings.Fields("-c " + home + "/absolute.yaml" + auditTopic)
+	f.proxy, err = gateway.Start(f.ctx, gateway.Options{Brokers: 1, Dir: dir(t), Args: args})
+	f.must(err)
+	defer f.proxy.Stop()
+	consumer := deadletter.Consumer{Bootstrap: f.proxy.Bootstrap(), Group: "billing", Topic: "orders",
+		Opts: []kgo.Opt{as(alice)}, Carrier: deadletter.OnShareAcknowledge}
+	_, err = consumer.Settle(f.ctx, 2)
+	f.must(err)
+	f.read("dlq.orders", 2)
+	shell(fromPage("ackproxy dlq show"), "orders-0")
+
+	for _, role := range []string{"reader", "operator"} {
+		shell("ackproxy acls --topic orders --group billing --command-config admin.properties --role " + role +
+			" --principal " + role + " | bash -e > /dev/null")
+	}
+	const reader = " --command-config reader.properties --from kafka:ackproxy.audit"
+	const operator = " --command-config operator.properties --topic dlq.orders"
+	testkit.Within(t, time.Minute, "the dead letter in the audit topic", func() bool {
+		return strings.Contains(shell("ackproxy explain orders/0/1"+reader+" || true"), "dlq.orders")
+	})
+	withoutAdvice("ackproxy validate --online" + reader)
+	withoutAdvice("ackproxy report"+reader, "billing")
+	withoutAdvice("ackproxy dlq show"+operator, "orders-0")
+	withoutAdvice("ackproxy dlq discard --filter offset=0" + operator)
+	withoutAdvice("ackproxy dlq redrive"+operator, " 1 redriven")
+	f.read("orders", 3)
+	withoutAdvice("ackproxy validate --online --from kafka:ackproxy.audit --dlq-prefix dlq. --command-config operator.properties")
+	withoutAdvice("ACKPROXY_AUDIT_EXTRA_SINK='{type: kafka, topic: ackproxy.audit}' ackproxy validate --online -c ackproxy.yaml")
+	if log := f.proxy.Logs(1000); advisesRights.MatchString(log) {
+		t.Errorf("want no missing right in the proxy's log, got\n%s", log)
+	}
+
+	for _, denied := range []string{
+		"client.properties --topic payroll", "client.properties --topic dlq.payroll", "client.properties --topic ackproxy.audit",
+		"reader.properties --topic orders", "reader.properties --topic dlq.orders",
+	} {
+		shell("! ackproxy dlq show --command-config "+denied, "TOPIC_AUTHORIZATION_FAILED")
+	}
+}
+
+// Clients never get kafka_client's certificate, and the printed conversion gives a file that upstream.tls takes.
+func TestBrokersRequireACertificate(t *testing.T) {
+	testenv.BeforeRelease(t, "a JVM for each key store")
+	c := sharedCluster(t, secured)
+	f := newDLQFixture(t, c)
+	shell := newShell(t, dir(t))
+	properties := f.file("security.protocol=SSL\n" + f.trustStore("JKS") + f.keyStore("PKCS12", "for-store"))
+	validate := "ackproxy validate --online --bootstrap-server " + c.At(kafka.MTLS) + " --command-config " + properties
+
+	out := shell("! "+validate, "ackproxy sent none", "ackproxy's own identity")
+	shell(regexp.MustCompile(`openssl .*client.pem`).FindString(out) + " -passin pass:for-store")
+	shell("ACKPROXY_UPSTREAM_TLS_CERT=client.pem ACKPROXY_UPSTREAM_TLS_KEY=client.pem " + validate)
+}
