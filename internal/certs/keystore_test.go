@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509"
 	"encoding/pem"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestKeyStores(t *testing.T) {
 	encrypted, _ := pkcs8.MarshalPrivateKey(key, []byte("for-key"), nil)
 	encrypted = append(pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: encrypted}), pair.Cert...)
 
-	for name, data := range map[string][]byte{"JKS": jks.Bytes(), "PKCS #12": p12, "PEM": encrypted} {
+	for name, data := range map[string][]byte{"JKS": jks.Bytes(), "PKCS #12": p12, "PEM": encrypted, "PEM with the CA first": slices.Concat(ca.Cert, encrypted)} {
 		path := write(t, t.TempDir()+"/store", data)
 		open := func(s Secrets) (*Client, error) {
 			return NewClientWith(ClientOptions{CA: path, Cert: path, Key: path}, Extras{CA: s, Cert: s, Key: s}, nil)

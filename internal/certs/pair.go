@@ -52,7 +52,7 @@ func (s *sources) clientPairs(validAt, now time.Time) (pairs []tls.Certificate, 
 	const usage = x509.ExtKeyUsageClientAuth
 	if s.cert.path == s.key.path {
 		for entry := range bytes.SplitSeq(s.key.data, []byte(nextKey)) {
-			one := sources{cert: source{data: entry}, key: source{data: entry}}
+			one := sources{cert: source{data: leafFirst(entry)}, key: source{data: entry}}
 			if pair, err := one.pair(usage, now); err == nil {
 				pairs = append(pairs, *pair)
 			}
@@ -67,6 +67,26 @@ func (s *sources) clientPairs(validAt, now time.Time) (pairs []tls.Certificate, 
 		return nil, err
 	}
 	return []tls.Certificate{*pair}, nil
+}
+
+// leafFirst returns the certificates for the key in a PEM text. In a converted key store, a CA may precede the leaf.
+func leafFirst(text []byte) (ordered []byte) {
+	all, _ := (&source{data: text}).certificates() // pair reports the error
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+		if err != nil {
+			continue
+		}
+		chain := chainOf(key, all)
+		if len(chain) == 0 || chain[0] == all[0] {
+			break
+		}
+		for _, cert := range chain {
+			ordered = appendCertificate(ordered, cert.Raw)
+		}
+		return ordered
+	}
+	return text
 }
 
 func allows(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {

@@ -16,7 +16,7 @@ func printNextSteps(w io.Writer, listen string, cluster kafkaclient.Cluster, nam
 	}
 
 	if kafkaclient.HasCredentials(cluster) {
-		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. To replay, also grant --role operator:",
+		step("If the cluster has ACLs, print the proxy's ACLs for an administrator. A replay needs --role operator:",
 			aclsCommand(cluster, names))
 	}
 	step("Check the connection, and start the proxy:",
