@@ -119,7 +119,7 @@ func TestFirstDay(t *testing.T) {
 	withoutAdvice("ackproxy report"+reader, "billing")
 	withoutAdvice("ackproxy dlq show"+operator, "orders-0")
 	withoutAdvice("ackproxy dlq discard --filter offset=0" + operator)
-	withoutAdvice("ackproxy dlq redrive"+operator, " 1 redriven")
+	withoutAdvice("ackproxy dlq redrive"+operator, " 1 replayed")
 	f.read("orders", 3)
 	withoutAdvice("ackproxy validate --online --from kafka:ackproxy.audit --dlq-prefix dlq. --command-config operator.properties")
 	withoutAdvice("ACKPROXY_AUDIT_EXTRA_SINK='{type: kafka, topic: ackproxy.audit}' ackproxy validate --online -c ackproxy.yaml")

@@ -33,7 +33,7 @@ func addUsers(t *testing.T, c *kafka.Cluster, dir string) {
 		check(t, done.Error())
 	}
 	check(t, kafka.InstallACLTool(t.Context(), dir+"/bin"))
-	paste(t, dir, "ackproxy acls")
+	run(t, "", "bash", "-c", shell+block(t, "ackproxy acls"), "bash", dir) // a JVM for each ACL can outlast the timeout of paste
 
 	run(t, "", "kubectl", "create", "secret", "generic", "billing", "--from-literal", "PASSWORD="+kafka.Password("billing"))
 	check(t, os.CopyFS(dir+"/billing", os.DirFS("testdata/billing")))
