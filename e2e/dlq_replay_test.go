@@ -35,6 +35,25 @@ func TestReplayLostRecords(t *testing.T) {
 	})
 }
 
+// TestSpringTopicNames: a dead letter that is rejected in TOPIC-dlt gets no second dead letter, and is not lost.
+func TestSpringTopicNames(t *testing.T) {
+	f := newDLQFixture(t, sharedCluster(t, oneBroker))
+	f.start(`topic: "{topic}-dlt", allowed_prefix: "", profile: spring`)
+	f.produce(randomRecord(10))
+	for _, topic := range []string{f.topic, f.topic + "-dlt"} {
+		f.read(topic, 1)
+		consumer := deadletter.Consumer{Bootstrap: f.proxy.Bootstrap(), Group: group(t, f.cluster, topic, nil), Topic: topic}
+		_, err := consumer.Settle(f.ctx, 1)
+		f.must(err)
+	}
+
+	f.eventually("ackproxy explain "+f.topic+"-dlt/0/0 "+f.proxy.Audit, "is already a dead letter")
+	f.command("report --records lost "+f.proxy.Audit, 0, "no lost records")
+	if out := f.command("dlq inspect -c "+f.config, 0, f.topic+"-dlt "); strings.Contains(out, "-dlt-dlt") {
+		t.Errorf("got %s, want one dead-letter topic", out)
+	}
+}
+
 func replayBrokersDeadLetters(f *dlqFixture) {
 	f.create(f.dlq, queueAllowed+"=true")
 	r := newLossRig(f, "", queueTopic+"="+f.dlq)

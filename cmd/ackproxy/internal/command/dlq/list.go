@@ -43,9 +43,30 @@ type listEntry struct {
 	First     *int64 `json:"first"`
 	Last      *int64 `json:"last"`
 
-	Since      time.Time `json:"since"`
-	Until      time.Time `json:"until"`
-	Incomplete bool      `json:"incomplete"`
+	Time       listTime `json:"time"`
+	Since      listTime `json:"since"`
+	Until      listTime `json:"until"`
+	Incomplete bool     `json:"incomplete"`
+}
+
+// listTime is a time in RFC 3339, or in the similar forms that SQL tools export. It must have a time zone.
+type listTime struct{ time.Time }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *listTime) UnmarshalJSON(data []byte) error {
+	var text string
+	err := json.Unmarshal(data, &text)
+	if err != nil || text == "" {
+		return err
+	}
+
+	for _, zone := range []string{"Z07:00", "Z0700", "Z07"} {
+		t.Time, err = time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1))
+		if err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // readList reads a whole list, so that a damaged list replays nothing. The name "-" stands for stdin.
@@ -135,15 +156,16 @@ func (l *recordList) add(entry *listEntry) error {
 	listed.Partition = *entry.Partition
 	listed.First = *entry.First
 	listed.Last = *entry.Last
+	listed.Time = entry.Time.Time
 	l.shareTexts(&listed)
 	l.ranges = append(l.ranges, listed)
 
 	l.incomplete = l.incomplete || entry.Incomplete
 	if !entry.Since.IsZero() && (l.since.IsZero() || entry.Since.Before(l.since)) {
-		l.since = entry.Since
+		l.since = entry.Since.Time
 	}
 	if entry.Until.After(l.until) {
-		l.until = entry.Until
+		l.until = entry.Until.Time
 	}
 	return nil
 }

@@ -74,7 +74,9 @@ func TestListIsCheckedBeforeAnyReplay(t *testing.T) {
 
 func TestListForms(t *testing.T) {
 	indented := strings.Replace(listLine, "{", "{\n  ", 1)
+	fromSQL := strings.Replace(listLine, "}", `,"time":"2026-01-31 19:07:00.5+0100"}`, 1)
 	for text, wantLine := range map[string]int{
+		fromSQL + "\n" + fromSQL:                        2,
 		"\ufeff" + listLine + "\r\n\ufeff" + listLine:   2,
 		listLine + "\n# finished\n" + listLine + "\n\n": 3,
 		indented + "\n" + indented:                      3,

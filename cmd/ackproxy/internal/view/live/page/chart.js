@@ -135,7 +135,8 @@ function drawBands(svg, { x, right, rem }, lanes, until) {
       const width = Math.max(x(Math.min(band.to ?? until, until)) - x(band.from), 2);
       svg.append(shape('rect', { class: 'band' + kind, x: x(band.from), y, width, height: 1.3 * rem, rx: 2 }));
     }
-    const words = short(label, Math.floor(right / rem / 2.2)) + (limit ? ` at ${clock(from)}` : '');
+    const began = bands.length > 1 ? `, last at ${clock(Math.max(...bands.map(band => band.from)))}` : ` at ${clock(from)}`;
+    const words = short(label, Math.floor(right / rem / 2.2)) + (limit ? began : '');
     const text = /** @type {SVGTextElement} */ (shape('text', { class: 'label' + kind, x: x(from) + 0.4 * rem, y: y + 0.95 * rem }, words));
     svg.append(text);
     const others = bands.slice(1).map(band => [x(band.from), x(Math.min(band.to ?? until, until))]);
