@@ -42,7 +42,7 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 			{"explain orders/0/0 " + own, "without its payload (omitted)"},
 			{"report " + own, "no client addresses"},
 			{"dlq inspect --filter payload=omitted --bootstrap " + broker, "client_reject omitted 1"},
-			{"dlq inspect --bootstrap " + broker, "--letters"},
+			{"dlq inspect --bootstrap " + broker, "--reread orders --dry-run"},
 			{redrive, "1 skipped: without payload (a redrive needs"},
 			{redrive + " --group billing", "--filter group=billing"},
 			{redrive + " --afresh billing", "--filter group=billing"},
