@@ -21,8 +21,7 @@ func (v *View) KnowsReplays() bool { return v.replayHistory() != nil }
 
 // replayTargets returns the topics to which the offset first was replayed, and up to which offset that is the same.
 func (a *facts) replayTargets(p *Partition, first, last int64) (targets []string, sameUpTo int64) {
-	key := replays.Partition{Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index}
-	return a.replayHistory().Targets(key, first, last, TimeOf(p.Topic.firstAt))
+	return a.replayHistory().Targets(p.replayKey(), first, last, TimeOf(p.Topic.firstAt))
 }
 
 // replayedAt reports whether the offset first was replayed to its own topic, and up to which offset that is the same.
@@ -34,16 +33,23 @@ func (v *View) replayedAt(p *Partition, first, last int64) ranges.Run[bool] {
 	return ranges.Run[bool]{First: first, Last: last, Value: slices.Contains(targets, p.Topic.Name)}
 }
 
-// countReplayed counts the offsets of a range that were replayed to their own topic.
-func (v *View) countReplayed(p *Partition, first, last int64) (count int64) {
+// countReplayed counts the offsets of a range that were replayed to their own topic, and the others at which a redrive has
+// found no record.
+func (v *View) countReplayed(p *Partition, first, last int64) (count, noRecord int64) {
 	for first <= last {
 		replayed := v.replayedAt(p, first, last)
 		if replayed.Value {
 			count += replayed.Size()
+		} else {
+			noRecord += v.replayHistory().CountNoRecord(p.replayKey(), first, replayed.Last)
 		}
 		first = replayed.Last + 1
 	}
-	return count
+	return count, noRecord
+}
+
+func (p *Partition) replayKey() replays.Partition {
+	return replays.Partition{Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index}
 }
 
 // markReplayed changes the verdicts of lost records that were replayed to FateReplayed.

@@ -22,8 +22,8 @@ type PauseRisk struct {
 	Undelivered, Unchecked []int32
 	// Unnamed says that further partitions may be among the last.
 	Unnamed bool
-	// Replayed counts the skipped offsets that were replayed. They are not in Offsets.
-	Replayed int64
+	// Replayed counts the skipped offsets that were replayed, and NoRecord the ones without a record. Neither are in Offsets.
+	Replayed, NoRecord int64
 
 	skippedRanges []outcome
 }
@@ -101,9 +101,10 @@ func (r *PauseRisk) add(v *View, c *Account, first int64) {
 	switch {
 	case begins > first:
 		r.skippedRanges = append(r.skippedRanges, outcome{partition: c.Partition, first: first, last: begins - 1, at: r.Since})
-		replayed := v.countReplayed(c.Partition, first, begins-1)
+		replayed, noRecord := v.countReplayed(c.Partition, first, begins-1)
 		r.Replayed += replayed
-		if left := begins - first - replayed; left > 0 {
+		r.NoRecord += noRecord
+		if left := begins - first - replayed - noRecord; left > 0 {
 			r.Skipped = append(r.Skipped, c.Index)
 			r.Offsets += left
 		}

@@ -19,10 +19,13 @@ type Partition struct {
 type History struct {
 	// The values are times in seconds since 1970. They matter only for replays without a topic id.
 	byTarget map[Partition]map[string]*ranges.Map[int64]
+	noRecord map[Partition]*ranges.Set
 }
 
 // New returns a history without replays.
-func New() *History { return &History{byTarget: map[Partition]map[string]*ranges.Map[int64]{}} }
+func New() *History {
+	return &History{byTarget: map[Partition]map[string]*ranges.Map[int64]{}, noRecord: map[Partition]*ranges.Set{}}
+}
 
 // Add records a replay. The topic id may be empty.
 func (h *History) Add(p Partition, offset int64, target string, replayedAt time.Time) {
@@ -60,4 +63,28 @@ func (h *History) Targets(p Partition, first, last int64, existedAt time.Time) (
 	}
 	slices.Sort(targets)
 	return slices.Compact(targets), last
+}
+
+// AddNoRecord records offsets at which a redrive has found no record, such as transaction markers.
+func (h *History) AddNoRecord(p Partition, first, count int64) {
+	if first < 0 || count > ranges.Max-first {
+		return
+	}
+	if h.noRecord[p] == nil {
+		h.noRecord[p] = new(ranges.Set)
+	}
+	h.noRecord[p].Set(first, first+count-1, true)
+}
+
+// CountNoRecord counts the offsets from first to last that AddNoRecord has recorded.
+func (h *History) CountNoRecord(p Partition, first, last int64) (count int64) {
+	if h == nil || h.noRecord[p] == nil {
+		return 0
+	}
+	for offsets := range h.noRecord[p].Within(first, last) {
+		if offsets.Value {
+			count += offsets.Size()
+		}
+	}
+	return count
 }

@@ -46,6 +46,11 @@ func (r *rereader) countAbsent(ref reference, reason absence) {
 		return
 	}
 
+	if r.wasReplayedWithoutID(ref, ref.checksum) {
+		r.result.Duplicates++
+		return
+	}
+
 	switch reason {
 	case absenceNoRecord:
 		r.result.NoRecord++
@@ -89,16 +94,23 @@ func (r *rereader) reportAbsent() {
 	}
 }
 
-// saveExpired writes the expired offsets to the history, so that a scheduled run fails only once for each.
-func (r *rereader) saveExpired(ctx context.Context) error {
+// saveAbsent writes absent offsets to the history. A scheduled run then fails only once for an expired record, and a
+// report stops asking for the replay of a marker.
+func (r *rereader) saveAbsent(ctx context.Context) error {
 	var entries []*kgo.Record
 	for key, skipped := range r.absent {
-		if key.reason != absenceExpired {
+		var kind history.Kind
+		switch {
+		case key.reason == absenceExpired && len(r.payloadFilter.terms) == 0: // or the run was about other records
+			kind = history.Expired
+		case key.reason == absenceNoRecord && len(r.Records) > 0:
+			kind = history.NoRecord
+		default:
 			continue
 		}
 		for offsets := range skipped.All() {
 			entry := history.Entry{
-				Kind: history.Expired, Topic: r.Reread, TopicID: r.source.id, Partition: key.partition,
+				Kind: kind, Topic: r.Reread, TopicID: r.source.id, Partition: key.partition,
 				Offset: offsets.First, Value: offsets.Size(),
 			}
 			entries = append(entries, entry.Record())

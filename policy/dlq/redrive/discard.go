@@ -122,10 +122,7 @@ func (d *discarder) addRecord(rec *kgo.Record) {
 		entry.Kind = history.Discarded
 		entry.Target = ""
 		entry.Group = l.Group
-		entry.Value = d.now.UnixMilli()
-		if entry.TopicID == "" && entry.Checksum == 0 { // or it would cover this offset in every later topic, too
-			entry.TopicID = d.catalog.topicID(l)
-		}
+		entry.Value = cmp.Or(l.Time, d.now).UnixMilli()
 		d.catalog.addDiscard(&entry)
 		d.pending = append(d.pending, entry.Record())
 	}
@@ -153,7 +150,7 @@ type discardKey struct {
 type discard struct {
 	group, topicID unique.Handle[string]
 	checksum       uint32
-	discardedAt    int64 // milliseconds since 1970
+	failedAt       int64 // milliseconds since 1970
 }
 
 func discardKeyOf(e *history.Entry) discardKey {
@@ -162,7 +159,7 @@ func discardKeyOf(e *history.Entry) discardKey {
 
 func (c *catalog) addDiscard(e *history.Entry) {
 	key := discardKeyOf(e)
-	d := discard{group: unique.Make(e.Group), topicID: unique.Make(e.TopicID), checksum: e.Checksum, discardedAt: e.Value}
+	d := discard{group: unique.Make(e.Group), topicID: unique.Make(e.TopicID), checksum: e.Checksum, failedAt: e.Value}
 	if !slices.Contains(c.discards[key], d) { // a run reads the history twice
 		c.discards[key] = append(c.discards[key], d)
 	}
@@ -184,7 +181,13 @@ func (c *catalog) isDiscarded(l *deadLetter) bool {
 		case d.checksum != 0 && l.source.Checksum != 0:
 			return d.checksum == l.source.Checksum
 		}
-		failedBeforeDiscard := !l.Time.IsZero() && l.Time.UnixMilli() <= d.discardedAt
-		return topicID == "" || topicID == c.topicID(l) || failedBeforeDiscard
+		// Without an id or a checksum, only the time shows that this is not a later topic's record at the same offset.
+		return topicID == c.topicID(l) || l.recordExistedAt(time.UnixMilli(d.failedAt).Add(producerClockSkew))
 	})
+}
+
+// recordExistedAt reports whether the record is known to have been produced, or to have failed, before a time.
+func (l *deadLetter) recordExistedAt(t time.Time) bool {
+	isEarlier := func(known time.Time) bool { return known.UnixMilli() > 0 && known.Before(t) }
+	return isEarlier(l.Timestamp) || isEarlier(l.Time)
 }

@@ -71,7 +71,7 @@ func (r *rereader) collectReferences(ctx context.Context) error {
 	}
 
 	r.history.next = 0
-	if err := r.history.catchUp(ctx, !r.DryRun, r.apply); err != nil {
+	if err := r.history.catchUp(ctx, !r.DryRun, r.applyOrDefer); err != nil {
 		return err
 	}
 	if err := r.markLegacyReturns(ctx); err != nil {
@@ -173,7 +173,7 @@ func (r *rereader) dropUnwantedReferences() {
 	for _, ref := range r.references {
 		_, s := r.findState(ref)
 		switch cause := ref.origin.Value().excludedCause; {
-		case s.flags&returned != 0:
+		case s.flags&returned != 0, r.wasReplayedFromOldTopic(ref):
 			r.result.Duplicates++
 		case cause != "":
 			r.result.Skipped.Uncertain++

@@ -20,6 +20,9 @@ type Replay struct {
 	Offset    int64
 	Target    string
 	Time      time.Time
+
+	// NoRecord, if it is positive, says instead that so many offsets from Offset on had no record to replay.
+	NoRecord int64
 }
 
 // firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
@@ -46,6 +49,9 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 
 	log.topic.SkipOffline()
 	err = log.catchUp(ctx, false, func(e *history.Entry) {
+		if e.Kind == history.NoRecord && e.Value > 0 {
+			each(Replay{Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset, NoRecord: e.Value})
+		}
 		if e.Kind == history.Returned {
 			each(Replay{
 				Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset,

@@ -27,6 +27,7 @@ type rereader struct {
 	references []reference
 	pending    []*deadLetter // read from the source topic, and not replayed yet
 	absent     map[absentKey]*ranges.Set
+	ambiguous  map[sourceRecord][]ambiguousReplay // by position alone
 }
 
 // replayFromSource replays the records of Options.Reread that the list or the dead letters refer to.
@@ -37,6 +38,7 @@ func (r *run) replayFromSource(ctx context.Context) error {
 	}
 
 	reader := &rereader{run: r, source: source, absent: map[absentKey]*ranges.Set{}}
+	reader.ambiguous = map[sourceRecord][]ambiguousReplay{}
 	reader.referenceFilter, reader.payloadFilter = r.Filter.splitByPayload()
 	if err := reader.planReferences(ctx); err != nil {
 		return err
@@ -47,7 +49,7 @@ func (r *run) replayFromSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return reader.saveExpired(ctx)
+	return reader.saveAbsent(ctx)
 }
 
 // resetPlan drops what replayFromSource has planned. It keeps the replays, of which a dry run has no other record.
@@ -152,8 +154,7 @@ func (r *rereader) fillPending(ctx context.Context, reader *sourceReader, size i
 		}
 
 		l := r.buildDeadLetter(ref, rec)
-		if !r.payloadFilter.selects(l, r.now) {
-			r.result.Filtered++
+		if !r.selectFetched(ref, l) {
 			continue
 		}
 		if ref.origin.Value().topicID == "" && ref.checksum == 0 {
@@ -163,6 +164,21 @@ func (r *rereader) fillPending(ctx context.Context, reader *sourceReader, size i
 		pendingBytes += sizeBound(l.record)
 	}
 	return ctx.Err()
+}
+
+// selectFetched applies the conditions that need the record itself, and counts a record that fails them.
+func (r *rereader) selectFetched(ref reference, l *deadLetter) bool {
+	switch {
+	case !r.payloadFilter.selects(l, r.now):
+		r.result.Filtered++
+	case l.discarded && !r.needsReplay(l):
+		r.result.Discarded++
+	case r.wasReplayedWithoutID(ref, l.source.Checksum):
+		r.result.Duplicates++
+	default:
+		return true
+	}
+	return false
 }
 
 func (r *rereader) warnOfUnverifiedIdentity() {
@@ -196,6 +212,11 @@ func (r *rereader) buildDeadLetter(ref reference, rec *kgo.Record) *deadLetter {
 
 	l := r.catalog.read(built, r.To)
 	l.acceptedLate = ref.origin.Value().acceptedLate
+
+	asListed := *l // a reference without a group stands for every group
+	asListed.record = nil
+	asListed.Time = time.Time{}
+	l.discarded = r.catalog.isDiscarded(&asListed)
 	return l
 }
 

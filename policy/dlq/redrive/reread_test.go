@@ -148,6 +148,13 @@ func TestNoOtherRecordReplacesAMissingRecord(t *testing.T) {
 		t.Errorf("got %+v, want 2 known to be expired", result)
 	}
 	r.wantCopies("6")
+
+	markers := Replay{Topic: "orders", TopicID: codec.UUID(r.cluster.TopicInfo("orders").TopicID).String(), Offset: 3, NoRecord: 2}
+	var history []Replay
+	r.check(ReadReplays(t.Context(), r.opts, func(entry Replay) { history = append(history, entry) }, func(string) {}))
+	if !slices.Contains(history, markers) {
+		t.Errorf("got the history %+v, want it to have %+v", history, markers)
+	}
 }
 
 func TestEmptyResponseIsNoMissingRecord(t *testing.T) {

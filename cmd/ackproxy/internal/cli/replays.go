@@ -16,7 +16,11 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, topic string, warn func(st
 	err := redrive.ReadReplays(ctx, opts, func(r redrive.Replay) {
 		if topic == "" || topic == r.Topic || topic == r.TopicID || r.TopicID == "" {
 			partition := replays.Partition{Topic: r.Topic, TopicID: r.TopicID, Index: r.Partition}
-			history.Add(partition, r.Offset, r.Target, r.Time)
+			if r.NoRecord > 0 {
+				history.AddNoRecord(partition, r.Offset, r.NoRecord)
+			} else {
+				history.Add(partition, r.Offset, r.Target, r.Time)
+			}
 		}
 	}, warn)
 	if err != nil {

@@ -36,10 +36,12 @@ const (
 	Copies Kind = "copies"
 	// Position: runs of Group that kept no history have read this partition of a dead-letter topic up to Value.
 	Position Kind = "position"
-	// Discarded: an operator has decided that Group needs no replay of the record. Value is the time.
+	// Discarded: an operator has decided that Group needs no replay of the record. Value is when the record failed.
 	Discarded Kind = "discarded"
 	// Expired: a redrive has reported that retention deleted Value records from Offset on before their replay.
 	Expired Kind = "expired"
+	// NoRecord: a redrive has found only markers, or aborted or compacted records, at Value listed offsets from Offset on.
+	NoRecord Kind = "no_record"
 )
 
 // Entry is one record of the topic. Times are milliseconds since 1970.

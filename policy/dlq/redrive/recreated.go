@@ -1,0 +1,66 @@
+package redrive
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
+)
+
+// A recreated topic has other records at the same offsets. This file matches references with the history's replays
+// where one side has no topic id, so that the index cannot decide.
+
+// ambiguousReplay is a replay from the offset of a reference, which may have been another record's.
+type ambiguousReplay struct {
+	checksum   uint32
+	isOldTopic bool  // it has the id of an earlier topic; otherwise it has no id
+	replayedAt int64 // milliseconds since 1970
+}
+
+func (s sourceRecord) withoutChecksum() sourceRecord {
+	s.checksum = 0
+	return s
+}
+
+// applyOrDefer applies an entry of the history, unless only the source record can show whether the entry is about it.
+func (r *rereader) applyOrDefer(e *history.Entry) {
+	isInScope := e.Kind == history.Returned && (r.scope == "" || e.Group == r.scope)
+	isSameRoute := e.Topic == r.Reread && e.Target == cmp.Or(r.To, r.Reread)
+	if !isInScope || !isSameRoute || e.TopicID == r.source.id {
+		r.apply(e)
+		return
+	}
+
+	anyIdentity := history.Entry{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Target: e.Target}
+	_, s, isWanted := r.index.find(&anyIdentity)
+	if !isWanted {
+		return
+	}
+	position := sourceRecord{partition: e.Partition, offset: e.Offset}
+	replay := ambiguousReplay{checksum: e.Checksum, isOldTopic: e.TopicID != "", replayedAt: e.Value}
+	r.ambiguous[position] = append(r.ambiguous[position], replay)
+
+	needsRecord := e.TopicID == "" && e.Checksum != 0 && s.checksum == 0
+	if !needsRecord {
+		r.apply(e)
+	}
+}
+
+// wasReplayedFromOldTopic reports whether a reference without an identity was handled before its topic was recreated.
+func (r *rereader) wasReplayedFromOldTopic(ref reference) bool {
+	if ref.origin.Value().topicID != "" || ref.checksum != 0 || ref.failedAt <= 0 {
+		return false
+	}
+	return slices.ContainsFunc(r.ambiguous[ref.withoutChecksum()], func(replay ambiguousReplay) bool {
+		return replay.isOldTopic && replay.replayedAt >= ref.failedAt
+	})
+}
+
+// wasReplayedWithoutID reports whether another tool's dead letter has brought a record back. If the record is gone, so
+// that its checksum is unknown, any replay since its failure counts.
+func (r *rereader) wasReplayedWithoutID(ref reference, checksum uint32) bool {
+	return slices.ContainsFunc(r.ambiguous[ref.withoutChecksum()], func(replay ambiguousReplay) bool {
+		isSameRecord := replay.checksum == checksum || (checksum == 0 && replay.replayedAt >= ref.failedAt)
+		return !replay.isOldTopic && isSameRecord
+	})
+}
