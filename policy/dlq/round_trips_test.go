@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
 func TestDeadLettersOfARequestShareAProduceRequest(t *testing.T) {
@@ -22,24 +23,40 @@ func TestDeadLettersOfARequestShareAProduceRequest(t *testing.T) {
 		produceRequests.Add(1)
 		return nil, nil, false
 	})
-	const perRequest, requests = 100, 20
+	const perRequest, requests = 500, 10
 	r.keep(perRequest * requests)
-	r.start(nil)
+	r.start(map[string]any{"on_failure": []string{"withhold"}})
+	r.lingerBeyondBudget()
+	produceRequests.Store(0)
 
+	fewest := int64(perRequest) // a producer that has just got a response may find the next dead letters by itself
 	for first := int64(0); first < perRequest*requests; first += perRequest {
 		req := r.request(1, reject(first, first+perRequest-1))
 		req.Records = yieldingRecords{r.kept}
-		startedAt := time.Now()
 		if v := r.decide(req); !hasProduced(v, perRequest) {
 			t.Fatalf("got %q, want %d dead letters", results(v), perRequest)
 		}
+		fewest = min(fewest, produceRequests.Swap(0))
+	}
+	if fewest != 1 {
+		t.Errorf("got at least %d Produce requests for one request's dead letters, want 1", fewest)
+	}
+}
 
-		// On a busy machine, the linger can expire before the last dead letter is ready. The producer may also still be
-		// looking for work after its previous request.
-		want := 2 + int64(time.Since(startedAt)/producerLinger)
-		if got := produceRequests.Swap(0); got < 1 || got > want {
-			t.Errorf("got %d Produce requests for one request's dead letters, want at most %d", got, want)
-		}
+// lingerBeyondBudget gives the policy a connected producer that sends only when it is flushed, on any machine.
+func (r *rig) lingerBeyondBudget() {
+	p := r.policy
+	p.linger = time.Minute
+	sender, err := p.sender(&p.config.Cluster)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(p.senders[""].Close)
+	p.senders[""] = sender
+
+	sender.Produce(r.t.Context(), &letter.Record{Topic: "dlq.orders", Partition: 1}, func(bool, error) {})
+	if err := sender.Client().Flush(r.t.Context()); err != nil {
+		r.t.Fatal(err)
 	}
 }
 

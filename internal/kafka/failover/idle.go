@@ -10,9 +10,10 @@ const (
 	// verifyAfterIdle is the client library's default idle timeout. So a wrong guess costs no connection that the
 	// default would have kept.
 	verifyAfterIdle = 30 * time.Second
-	// The first response after that time must arrive within verifyTimeout and verifyRoundTrips.
-	verifyTimeout    = 150 * time.Millisecond
-	verifyRoundTrips = 3
+	// The first response after that time must arrive within verifyTimeout, verifyRoundTrips and the upload time.
+	verifyTimeout             = 150 * time.Millisecond
+	verifyRoundTrips          = 3
+	verifyBytesPerMillisecond = 5000
 )
 
 // VerifyAfterIdle returns a connection that fails quickly if a load balancer has silently dropped it while it was idle.
@@ -36,7 +37,8 @@ type idleConn struct {
 func (c *idleConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	if time.Since(c.usedAt) > verifyAfterIdle && !c.health.IsSlow() {
-		c.verifier = time.AfterFunc(verifyTimeout+verifyRoundTrips*min(c.roundTrip, verifyTimeout), c.drop)
+		upload := time.Duration(len(p)/verifyBytesPerMillisecond) * time.Millisecond
+		c.verifier = time.AfterFunc(verifyTimeout+upload+verifyRoundTrips*min(c.roundTrip, verifyTimeout), c.drop)
 	}
 	c.usedAt = time.Now()
 	c.mu.Unlock()
