@@ -2,6 +2,7 @@ package paired
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -19,14 +20,17 @@ type topic struct {
 	id   [16]byte
 }
 
-// createTopic creates a topic with one partition, and its DLQ topic.
+// createTopic creates a topic with one partition and a record for join, and its DLQ topic.
 func (r *rig) createTopic() (t topic, err error) {
 	t.name = r.newName("orders")
 	if _, err := r.cluster.CreateTopic(r.ctx, "dlq."+t.name, 1); err != nil {
 		return t, err
 	}
 	t.id, err = r.cluster.CreateTopic(r.ctx, t.name, 1)
-	return t, err
+	if err != nil {
+		return t, err
+	}
+	return t, r.producer.ProduceSync(r.ctx, newRecords(t.name, 1, 1)...).FirstErr()
 }
 
 func newRecords(topic string, count, size int) []*kgo.Record {
@@ -40,14 +44,15 @@ func newRecords(topic string, count, size int) []*kgo.Record {
 
 // member speaks the protocol itself, because the threads and timers of a client library would hide what a proxy adds.
 type member struct {
-	conn       *attack.Conn
-	session    attack.Member
-	topic      topic
-	nextOffset int64 // the first that is not acknowledged
-	rejects    int
+	conn           *attack.Conn
+	session        attack.Member
+	topic          topic
+	nextOffset     int64 // the first that is not acknowledged
+	rejects        int
+	emptyResponses int
 }
 
-// join returns when the route's member has its partition.
+// join returns when the route's member has accepted the first record. Until then, fetches can fail.
 func (r *rig) join(rt *route, t topic) error {
 	group := r.newName("group")
 	if err := r.cluster.ShareGroup(r.ctx, group, map[string]string{"share.record.lock.duration.ms": "60000"}); err != nil {
@@ -69,7 +74,7 @@ func (r *rig) join(rt *route, t topic) error {
 	heartbeat := &kmsg.ShareGroupHeartbeatRequest{
 		Version: 1, GroupID: group, MemberID: rt.session.ID, SubscribedTopicNames: []string{t.name},
 	}
-	return testkit.Until(ctx, "an assignment", func(context.Context) bool {
+	err = testkit.Until(ctx, "an assignment", func(context.Context) bool {
 		resp, err := conn.Ask(heartbeat)
 		if err != nil {
 			return false
@@ -77,6 +82,15 @@ func (r *rig) join(rt *route, t topic) error {
 		assignment := resp.(*kmsg.ShareGroupHeartbeatResponse).Assignment
 		return assignment != nil && len(assignment.TopicPartitions) > 0
 	})
+	if err != nil {
+		return err
+	}
+
+	if _, err := conn.Acquire(&rt.session, t.id, 1); err != nil {
+		return err
+	}
+	_, err = rt.timeAcknowledgement(policy.Accept)
+	return err
 }
 
 // joinOwnTopics gives each route a topic, so that a new record wakes only one member.
@@ -128,6 +142,8 @@ func (m *member) sendFetch(records int32, ackTypes []int8) error {
 	return m.send(req)
 }
 
+var errNoRecords = errors.New("the response has no records")
+
 // receiveRecords fails unless the response has exactly the next records. So a redelivery cannot go unnoticed.
 func (m *member) receiveRecords(want int64) error {
 	resp, err := m.receive()
@@ -136,6 +152,9 @@ func (m *member) receiveRecords(want int64) error {
 	}
 	end := m.nextOffset
 	for _, t := range resp.(*kmsg.ShareFetchResponse).Topics {
+		if err := kerr.ErrorForCode(t.Partitions[0].ErrorCode); err != nil {
+			return err
+		}
 		for _, acquired := range t.Partitions[0].AcquiredRecords {
 			if acquired.FirstOffset != end {
 				return fmt.Errorf("got offset %d, want %d", acquired.FirstOffset, end)
@@ -143,8 +162,11 @@ func (m *member) receiveRecords(want int64) error {
 			end = acquired.LastOffset + 1
 		}
 	}
+	if end == m.nextOffset {
+		return errNoRecords
+	}
 	if got := end - m.nextOffset; got != want {
-		return fmt.Errorf("got %d records, want %d", got, want)
+		return fmt.Errorf("got %d records, want %d, at offset %d", got, want, m.nextOffset)
 	}
 	return nil
 }
@@ -160,7 +182,12 @@ func (r *rig) timeDelivery(m *member) (time.Duration, error) {
 	produced := make(chan error, 1)
 	startedAt := time.Now()
 	go func() { produced <- r.producer.ProduceSync(r.ctx, newRecords(m.topic.name, 1, 200)...).FirstErr() }()
-	if err := m.receiveRecords(1); err != nil {
+	err := m.receiveRecords(1)
+	for errors.Is(err, errNoRecords) && time.Since(startedAt) < testkit.Patience { // a broker may end a long poll early
+		m.emptyResponses++
+		err = errors.Join(m.sendFetch(1, nil), m.receiveRecords(1))
+	}
+	if err != nil {
 		return 0, err
 	}
 	took := time.Since(startedAt)

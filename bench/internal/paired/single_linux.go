@@ -48,6 +48,11 @@ func (r *rig) measureSingleRecords() error {
 	}
 
 	r.printAddedLatency(routes)
+	for _, rt := range routes {
+		if rt.emptyResponses > 0 {
+			fmt.Fprintf(r.Out, "%s: %d fetches were repeated after an empty response\n", rt.name, rt.emptyResponses)
+		}
+	}
 	return r.checkDeadLetters(routes)
 }
 
