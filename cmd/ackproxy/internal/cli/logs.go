@@ -97,6 +97,8 @@ type LogInput struct {
 
 	Since   time.Time       // files need not be read before it
 	Running *source.Running // set by AskProxy
+
+	configuredAdmin string // set by UseConfiguredAdmin
 }
 
 // Stdin reports whether the log comes from standard input alone.
@@ -123,7 +125,7 @@ func (in LogInput) Open(cmd *cobra.Command) (source.Source, error) {
 	case len(in.Files) > 0:
 		return source.FilesSince(in.Files, noticed(cmd), in.Since, warn), nil
 	}
-	base, err := settings.AdminURL(cmp.Or(in.Admin, DefaultAdmin))
+	base, err := settings.AdminURL(cmp.Or(in.Admin, in.configuredAdmin, DefaultAdmin))
 	if err != nil {
 		return nil, Misused("--admin: %w", err)
 	}

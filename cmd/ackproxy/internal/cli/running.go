@@ -15,12 +15,22 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
+// UseConfiguredAdmin makes the proxy that -c configures the default, instead of whichever proxy has the default port.
+func (in *LogInput) UseConfiguredAdmin(cmd *cobra.Command, from *From) error {
+	if !cmd.Flags().Changed("config") || cmd.Flags().Changed("from") || len(in.Files) > 0 {
+		return nil
+	}
+	c, err := from.Config(cmd)
+	in.configuredAdmin = ownPort(string(c.Admin.Listen))
+	return err
+}
+
 // AskProxy sets Running if no other log is named. Open then reads that proxy's files, too.
 func (in *LogInput) AskProxy(cmd *cobra.Command) error {
 	if len(in.Files) > 0 || in.Stdin(cmd) {
 		return nil
 	}
-	base, err := settings.AdminURL(cmp.Or(in.Admin, DefaultAdmin))
+	base, err := settings.AdminURL(cmp.Or(in.Admin, in.configuredAdmin, DefaultAdmin))
 	if err != nil {
 		return Misused("--admin: %w", err)
 	}

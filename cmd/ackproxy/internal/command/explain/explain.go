@@ -81,6 +81,9 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := o.in.UseConfiguredAdmin(cmd, o.from); err != nil {
+		return err
+	}
 	x := &inquiry{options: o, cmd: cmd, warned: map[string]bool{}}
 	defer x.close()
 	subjects, err := x.subjects(args[0])
