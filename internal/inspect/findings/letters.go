@@ -36,6 +36,7 @@ func missingPayloads(v *ledger.View) (found []Finding) {
 			count(total.Records, "dead letter"), name(t.Title()), verb(total.Records, "has", "have"))
 		f.topicID = t.ID
 		f.addEvidence("The reason for the latest: %s.", visible(t.BareLetter.Reason))
+		f.Text += describeHandledLosses(v, t)
 		f.Advice = replayAdvice(v)
 		f.Example = total.Latest.Partition.Record(total.Latest.Offset)
 		found = append(found, f.withCause(CauseNoPayload, total.Records))

@@ -107,6 +107,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		return f
 	}
 	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.", records, verb(all.Records, "has", "have"))
+	f.Text += describeHandledLosses(v, t)
 	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker says that it gives up
@@ -132,6 +133,21 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.AssumedLimit))
 	}
 	return f
+}
+
+// describeHandledLosses keeps the next operator from repeating a recovery that does not end the finding.
+func describeHandledLosses(v *ledger.View, t *ledger.Topic) (text string) {
+	if !v.KnowsReplays() {
+		return ""
+	}
+	discarded, elsewhere := v.HandledLosses(t)
+	if discarded > 0 {
+		text += fmt.Sprintf(" %s %s discarded on purpose.", count(discarded, "lost record"), verb(discarded, "was", "were"))
+	}
+	if elsewhere > 0 {
+		text += fmt.Sprintf(" %s %s already replayed to another topic.", count(elsewhere, "lost record"), verb(elsewhere, "was", "were"))
+	}
+	return text
 }
 
 func replayAdvice(v *ledger.View) string {

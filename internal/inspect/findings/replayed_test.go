@@ -39,7 +39,12 @@ func TestOnlyAReplayToTheSourceEndsALoss(t *testing.T) {
 	replayed.Add(replays.Partition{Topic: "orders"}, 3, "orders", Time(1))
 	o := ledger.Options{Replays: func() *replays.History { return replayed }}
 
-	expect(t, l, o, ledger.Outside{}, "lost [rejected:3]")
+	replayed.AddDiscard(orders, 2, "billing", Time(11))
+	replayed.AddDiscard(orders, 3, "shipping", Time(11))
+	const handled = " 1 lost record was discarded on purpose. 1 lost record was already replayed to another topic."
+	if text := expect(t, l, o, ledger.Outside{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text, handled) {
+		t.Errorf("got the finding %q, want it to end with %q", text, handled)
+	}
 	wantList(t, l, o, ledger.Outside{}, ledger.FateLost, "0-0 rejected false orders; 1-1 rejected false retry; 2-3 rejected false")
 
 	for offset := range int64(4) {

@@ -83,3 +83,26 @@ func (v *View) UpstreamOf(t *Topic) string {
 	}
 	return ""
 }
+
+// HandledLosses counts the lost records of a topic that an operator has discarded, or has replayed only to another topic.
+func (v *View) HandledLosses(t *Topic) (discarded, replayedElsewhere int64) {
+	for _, lost := range v.verdictList {
+		p := lost.partition
+		if lost.kind != FateLost || p.Topic != t {
+			continue
+		}
+		for first := lost.first; first <= lost.last; {
+			targets, last := v.replayTargets(p, first, lost.last)
+			isDiscarded, last := v.replayHistory().IsDiscarded(t.Group.Name, p.replayKey(), first, last, TimeOf(t.firstAt))
+			switch {
+			case slices.Contains(targets, t.Name):
+			case len(targets) > 0:
+				replayedElsewhere += last - first + 1
+			case isDiscarded:
+				discarded += last - first + 1
+			}
+			first = last + 1
+		}
+	}
+	return discarded, replayedElsewhere
+}

@@ -20,6 +20,7 @@ type History struct {
 	// The values are times in seconds since 1970. They matter only for replays without a topic id.
 	byTarget map[Partition]map[string]*ranges.Map[int64]
 	noRecord map[Partition]*ranges.Set
+	discards *History // with groups in place of targets; may be nil
 }
 
 // New returns a history without replays.
@@ -87,4 +88,21 @@ func (h *History) CountNoRecord(p Partition, first, last int64) (count int64) {
 		}
 	}
 	return count
+}
+
+// AddDiscard records that a group needs no replay of a record. The topic id may be empty.
+func (h *History) AddDiscard(p Partition, offset int64, group string, failedAt time.Time) {
+	if h.discards == nil {
+		h.discards = New()
+	}
+	h.discards.Add(p, offset, group, failedAt)
+}
+
+// IsDiscarded is like Targets, for the discards of a group.
+func (h *History) IsDiscarded(group string, p Partition, first, last int64, existedAt time.Time) (is bool, sameUpTo int64) {
+	if h == nil {
+		return false, last
+	}
+	groups, last := h.discards.Targets(p, first, last, existedAt)
+	return slices.Contains(groups, group), last
 }

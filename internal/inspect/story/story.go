@@ -42,6 +42,7 @@ type Story struct {
 
 	// The caller sets these from the history of redrives.
 	ReplaysKnown bool
+	IsDiscarded  bool
 	ReplayedTo   []string // topics
 
 	latest Latest

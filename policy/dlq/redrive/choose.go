@@ -175,6 +175,10 @@ func (r *run) committed(sel *selection) {
 	r.result.add(&sel.counts)
 	for _, l := range sel.letters {
 		r.bystanders.add(l, r.index.mark(&l.source, returned).groups)
+		lacksHeaders := l.isFromBroker() && l.rank == 1
+		if r.DryRun && lacksHeaders && l.source.Topic != r.Reread { // after a real run, the advice would be too late
+			r.warn("Kafka's own dead letters lack the headers of their records: to replay the headers too, add --reread with the source topic")
+		}
 	}
 	for i, codec := range sel.codecs {
 		if codec == kgo.CodecZstd {

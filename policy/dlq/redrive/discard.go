@@ -21,6 +21,7 @@ type DiscardOptions struct {
 	Client []kgo.Opt // connection to the cluster
 	Topic  string    // the dead-letter topic
 	Filter Filter
+	Reread string // the source topic that has the keys and headers that dead letters lack; may be empty
 	DryRun bool
 
 	Progress func(done, total int64) // called with offsets of the dead-letter topic; may be nil
@@ -36,6 +37,8 @@ type DiscardResult struct {
 	Duplicates int64  `json:"duplicates"` // dead letters whose record was already discarded for their group
 	Filtered   int64  `json:"filtered"`
 	Unreadable int64  `json:"unreadable"` // records that are not dead letters, or that a newer ackproxy has written
+	// Unchecked counts the filtered dead letters that may match, but lack the key or header that the filter needs.
+	Unchecked int64 `json:"unchecked"`
 }
 
 // Discard records in the history that the selected dead letters need no replay. That covers every dead letter and list
@@ -57,6 +60,8 @@ type discarder struct {
 	client  *kafkaread.Client
 	catalog *catalog
 	pending []*kgo.Record // entries that are not written yet
+
+	unchecked []*deadLetter // of the topic Reread
 }
 
 func (d *discarder) discardAll(ctx context.Context) (err error) {
@@ -83,6 +88,9 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 		return d.writePending(ctx)
 	}, d.Progress)
 	if err != nil {
+		return err
+	}
+	if err := d.checkAtSource(ctx); err != nil {
 		return err
 	}
 	return d.writePending(ctx)
@@ -115,17 +123,24 @@ func (d *discarder) addRecord(rec *kgo.Record) {
 		d.result.Unreadable++
 	case !d.Filter.selects(l, d.now):
 		d.result.Filtered++
-	case l.discarded:
-		d.result.Duplicates++
+		d.addIfUnchecked(l)
 	default:
-		entry := l.source
-		entry.Kind = history.Discarded
-		entry.Target = ""
-		entry.Group = l.Group
-		entry.Value = cmp.Or(l.Time, d.now).UnixMilli()
-		d.catalog.addDiscard(&entry)
-		d.pending = append(d.pending, entry.Record())
+		d.discard(l)
 	}
+}
+
+func (d *discarder) discard(l *deadLetter) {
+	if d.catalog.isDiscarded(l) {
+		d.result.Duplicates++
+		return
+	}
+	entry := l.source
+	entry.Kind = history.Discarded
+	entry.Target = ""
+	entry.Group = l.Group
+	entry.Value = cmp.Or(l.Time, d.now).UnixMilli()
+	d.catalog.addDiscard(&entry)
+	d.pending = append(d.pending, entry.Record())
 }
 
 func (d *discarder) writePending(ctx context.Context) error {

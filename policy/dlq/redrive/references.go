@@ -135,8 +135,8 @@ func (r *rereader) countAndSelect(l *deadLetter) bool {
 	return false
 }
 
-func (r *rereader) addReference(l *deadLetter, excludedCause string) {
-	ref := reference{
+func referenceTo(l *deadLetter, excludedCause string) reference {
+	return reference{
 		sourceRecord: l.sourceRecord(),
 		failedAt:     l.Time.UnixMilli(),
 		timestamp:    l.Timestamp.UnixMilli(),
@@ -144,6 +144,10 @@ func (r *rereader) addReference(l *deadLetter, excludedCause string) {
 			group: l.Group, topicID: l.source.TopicID, excludedCause: excludedCause, acceptedLate: l.acceptedLate,
 		}),
 	}
+}
+
+func (r *rereader) addReference(l *deadLetter, excludedCause string) {
+	ref := referenceTo(l, excludedCause)
 	r.references = append(r.references, ref)
 
 	key, s := r.findState(ref)

@@ -23,6 +23,8 @@ type Replay struct {
 
 	// NoRecord, if it is positive, says instead that so many offsets from Offset on had no record to replay.
 	NoRecord int64
+	// DiscardedFor, if it is set, says instead that this group needs no replay of a record that failed at Time.
+	DiscardedFor string
 }
 
 // firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
@@ -49,15 +51,20 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 
 	log.topic.SkipOffline()
 	err = log.catchUp(ctx, false, func(e *history.Entry) {
-		if e.Kind == history.NoRecord && e.Value > 0 {
-			each(Replay{Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset, NoRecord: e.Value})
+		replay := Replay{Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset}
+		switch {
+		case e.Kind == history.Returned:
+			replay.Target = e.Target
+			replay.Time = time.UnixMilli(e.Value)
+		case e.Kind == history.Discarded && e.Group != "":
+			replay.DiscardedFor = e.Group
+			replay.Time = time.UnixMilli(e.Value)
+		case e.Kind == history.NoRecord && e.Value > 0:
+			replay.NoRecord = e.Value
+		default:
+			return
 		}
-		if e.Kind == history.Returned {
-			each(Replay{
-				Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset,
-				Target: e.Target, Time: time.UnixMilli(e.Value),
-			})
-		}
+		each(replay)
 	})
 	return cmp.Or(err, log.topic.Unread())
 }

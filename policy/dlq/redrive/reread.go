@@ -32,10 +32,11 @@ type rereader struct {
 
 // replayFromSource replays the records of Options.Reread that the list or the dead letters refer to.
 func (r *run) replayFromSource(ctx context.Context) error {
-	source, err := r.openSource(ctx)
+	source, err := openSource(ctx, r.client, r.Reread)
 	if err != nil {
 		return sourceError(r.Reread, err)
 	}
+	source.ignoreTimestamps = r.IgnoreTimestamps
 
 	reader := &rereader{run: r, source: source, absent: map[absentKey]*ranges.Set{}}
 	reader.ambiguous = map[sourceRecord][]ambiguousReplay{}

@@ -360,3 +360,30 @@ func TestRereadAndDiscardNeedTheHistory(t *testing.T) {
 	}
 	r.wantCopies("")
 }
+
+func TestDiscardByTheKeyInTheSourceTopic(t *testing.T) {
+	r := newSourceRig(t, 3)
+	r.putBrokerLetters(2, 0, 1)
+	o := DiscardOptions{Client: r.opts, Topic: "dlq.orders", Filter: r.fromDLQ("key.in=k1,k2", "offset!=2").Filter}
+	if result, err := Discard(t.Context(), o); err != nil || result.Unchecked != 2 || result.Discarded != 0 {
+		t.Fatalf("got %+v, %v; want 2 unchecked, and none discarded", result, err)
+	}
+	o.Reread = "orders"
+	if result, err := Discard(t.Context(), o); err != nil || result.Unchecked != 0 || result.Discarded != 1 {
+		t.Fatalf("got %+v, %v; want none unchecked, and 1 discarded", result, err)
+	}
+	r.replay(r.fromDLQ(), 2, Skipped{})
+	r.wantCopies("0 2")
+}
+
+func TestBrokersCopyWarnsOfMissingHeaders(t *testing.T) {
+	r := newSourceRig(t, 1)
+	copied := brokerLetter("billing", 0)
+	copied.Value = []byte("0")
+	put(t, r.client, copied)
+	result, err := Run(t.Context(), Options{Client: r.opts, Topic: "dlq.orders", DryRun: true})
+	r.check(err)
+	if !strings.Contains(fmt.Sprint(result.Warnings), "--reread") {
+		t.Errorf("got the warnings %q, want one that recommends --reread", result.Warnings)
+	}
+}

@@ -43,19 +43,18 @@ type sourceTopic struct {
 	ignoreTimestamps bool
 }
 
-func (r *run) openSource(ctx context.Context) (*sourceTopic, error) {
-	topic, err := r.client.Describe(ctx, r.Reread)
+func openSource(ctx context.Context, client *kafkaread.Client, name string) (*sourceTopic, error) {
+	topic, err := client.Describe(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 
-	s := &sourceTopic{client: r.client, topic: topic, id: codec.UUID(topic.ID).String()}
-	s.ignoreTimestamps = r.IgnoreTimestamps
-	s.starts, err = r.client.Offsets(ctx, topic, kafkaread.Start)
+	s := &sourceTopic{client: client, topic: topic, id: codec.UUID(topic.ID).String()}
+	s.starts, err = client.Offsets(ctx, topic, kafkaread.Start)
 	if err != nil {
 		return nil, err
 	}
-	s.ends, err = r.client.Offsets(ctx, topic, kafkaread.End)
+	s.ends, err = client.Offsets(ctx, topic, kafkaread.End)
 	return s, err
 }
 

@@ -16,9 +16,12 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, topic string, warn func(st
 	err := redrive.ReadReplays(ctx, opts, func(r redrive.Replay) {
 		if topic == "" || topic == r.Topic || topic == r.TopicID || r.TopicID == "" {
 			partition := replays.Partition{Topic: r.Topic, TopicID: r.TopicID, Index: r.Partition}
-			if r.NoRecord > 0 {
+			switch {
+			case r.NoRecord > 0:
 				history.AddNoRecord(partition, r.Offset, r.NoRecord)
-			} else {
+			case r.DiscardedFor != "":
+				history.AddDiscard(partition, r.Offset, r.DiscardedFor, r.Time)
+			default:
 				history.Add(partition, r.Offset, r.Target, r.Time)
 			}
 		}

@@ -32,7 +32,8 @@ A redrive that is already running, and ackproxy 0.10.0 or older, ignore the disc
 
 Exit codes:
   0  the matching dead letters are discarded, or none matches
-  1  no record was a dead letter, or the command could not finish
+  1  matching dead letters wait in the spool of -c, no record was a dead letter, or the
+     command could not finish
   2  the configuration or the command line is wrong` + clusterHelp + filterHelp,
 		Example: `  ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --filter key=order-17
   ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --all --dry-run`,
@@ -42,6 +43,7 @@ Exit codes:
 	format.Flag(cmd)
 	addFilterFlag(cmd, &terms)
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
+	cmd.Flags().StringVar(&o.Reread, "reread", "", "filter by the keys and headers in this source `TOPIC` if dead letters lack them")
 	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be discarded")
 
@@ -65,7 +67,13 @@ Exit codes:
 			return err
 		}
 		o.Client = withQuotaWarning(cmd, at.opts)
-		return runDiscard(cmd, format, o)
+		if o.Reread != "" {
+			if err := requireSourceCluster(cmd.Context(), at); err != nil {
+				return err
+			}
+		}
+		chosen := &redrive.Options{Topic: o.Topic, Filter: o.Filter}
+		return withSpoolCheck(cmd, at, flags.cluster, chosen, func() error { return runDiscard(cmd, format, o) })
 	}
 	return cmd
 }
@@ -91,8 +99,11 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 		return interrupted(cmd, err, ": run the command again to continue")
 	case result.Read > 0 && result.Unreadable == result.Read:
 		return noDeadLettersError(cmd, o.Topic)
+	case result.Unchecked > 0:
+		o.Warn(fmt.Sprintf("dead letters that lack the filter's key or header are not discarded, although they may match: %d "+
+			"(add --reread with their source topic, or choose them by partition and offset)", result.Unchecked))
 	case result.Filtered > 0 && result.Discarded+result.Duplicates == 0:
-		o.Warn("the filters match none of these dead letters (choose one without a payload by partition and offset)")
+		o.Warn("the filters match none of these dead letters")
 	}
 	return nil
 }

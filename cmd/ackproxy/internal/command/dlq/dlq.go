@@ -308,8 +308,18 @@ func interrupted(cmd *cobra.Command, err error, how string) error {
 	}
 	for _, r := range remedies {
 		if errors.Is(err, r.err) {
-			return cli.Failed(fmt.Errorf("%w (%s)", err, r.what))
+			err = fmt.Errorf("%w (%s)", err, r.what)
+			break
 		}
 	}
+	if isDenied(err) {
+		err = fmt.Errorf("%w\nThis needs a user with the operator role (see %s). On a host, add --command-config with that user's file",
+			err, suggest.Command("acls", "-h"))
+	}
 	return cli.Failed(err)
+}
+
+func isDenied(err error) bool {
+	denials := []error{kerr.TransactionalIDAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed}
+	return slices.ContainsFunc(denials, func(denial error) bool { return errors.Is(err, denial) })
 }

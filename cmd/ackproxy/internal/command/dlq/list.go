@@ -32,6 +32,7 @@ type recordList struct {
 	ranges       []redrive.Range
 	since, until time.Time // the period of the report that wrote the list; zero: unknown
 	incomplete   bool      // that report's audit log had gaps
+	replayedTo   []string  // the distinct values of replayed_to
 
 	texts map[string]string // see shareTexts
 }
@@ -47,6 +48,7 @@ type listEntry struct {
 	Since      listTime `json:"since"`
 	Until      listTime `json:"until"`
 	Incomplete bool     `json:"incomplete"`
+	ReplayedTo string   `json:"replayed_to"`
 }
 
 // listTime is a time in RFC 3339, or in the similar forms that SQL tools export. It must have a time zone.
@@ -161,6 +163,9 @@ func (l *recordList) add(entry *listEntry) error {
 	l.ranges = append(l.ranges, listed)
 
 	l.incomplete = l.incomplete || entry.Incomplete
+	if entry.ReplayedTo != "" && len(l.replayedTo) < maxCommands && !slices.Contains(l.replayedTo, entry.ReplayedTo) {
+		l.replayedTo = append(l.replayedTo, entry.ReplayedTo)
+	}
 	if !entry.Since.IsZero() && (l.since.IsZero() || entry.Since.Before(l.since)) {
 		l.since = entry.Since.Time
 	}
@@ -182,7 +187,7 @@ func (l *recordList) shareTexts(r *redrive.Range) {
 }
 
 // printCaveats says what a replay of the list does not promise.
-func (l *recordList) printCaveats(cmd *cobra.Command, included []string) {
+func (l *recordList) printCaveats(cmd *cobra.Command, included []string, target string) {
 	warn := warner(cmd)
 	if len(l.ranges) == 0 {
 		warn("the list is empty (check the period and the messages of the report that wrote it)")
@@ -195,6 +200,11 @@ func (l *recordList) printCaveats(cmd *cobra.Command, included []string) {
 	}
 	if l.incomplete {
 		warn("the list comes from an incomplete audit log, so it may lack records, or have records that were accepted")
+	}
+	for _, earlier := range l.replayedTo {
+		if !slices.Contains(strings.Split(earlier, ","), target) {
+			warn("some of these records were already replayed to " + earlier + ", and " + target + " gets another copy (see replayed_to)")
+		}
 	}
 	for _, cause := range included {
 		hasCause := func(listed redrive.Range) bool { return listed.Cause == cause }

@@ -69,6 +69,7 @@ func TestListIsCheckedBeforeAnyReplay(t *testing.T) {
 	wantOutput(t, listLine, "redrive --records -"+at, 2, "needs --reread")
 	wantOutput(t, with("orders", "secrets"), command, 1, " 0 replayed", "not in the topic that --reread names")
 	wantOutput(t, with("}", `,"cause":"not_logged","incomplete":true}`), command, 1, "--include not_logged", "incomplete audit")
+	wantOutput(t, with("}", `,"replayed_to":"retry"}`), command+" --dry-run", 0, "already replayed to retry")
 	wantOutput(t, listLine, command, 0, " 2 replayed", "Lost means not accepted")
 }
 

@@ -37,6 +37,7 @@ func (x *inquiry) findReplays(ctx context.Context, answers []*answer) {
 		r := s.Record
 		partition := replays.Partition{Topic: r.Topic, TopicID: r.TopicID, Index: r.Partition}
 		s.ReplayedTo, _ = history.Targets(partition, r.Offset, r.Offset, s.Events[0].At())
+		s.IsDiscarded, _ = history.IsDiscarded(r.Group, partition, r.Offset, r.Offset, s.Events[0].At())
 		s.ReplaysKnown = history != nil
 	}
 }

@@ -95,6 +95,8 @@ func aboutReplays(s *story.Story) string {
 		return " A redrive has replayed it. The copy is a new record, with its own offset and history."
 	case len(s.ReplayedTo) > 0:
 		return " A redrive has replayed it only to another topic, which this group may not read."
+	case s.IsDiscarded:
+		return " Its dead letter was discarded, so a redrive skips it."
 	case s.ReplaysKnown && s.State.Settled():
 		return " The redrive history has no replay of it."
 	}

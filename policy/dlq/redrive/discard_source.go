@@ -1,0 +1,71 @@
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// This file applies the filter of a discard to the source records of dead letters that lack their key or headers.
+
+// addIfUnchecked counts a dead letter that the filter has passed over only for lack of a field.
+func (d *discarder) addIfUnchecked(l *deadLetter) {
+	excludes := func(t term) bool {
+		isUnknown := t.needsPayload() && l.lacksField(t.key)
+		return !isUnknown && !t.match(l, d.now)
+	}
+	if l.discarded || slices.ContainsFunc(d.Filter.terms, excludes) {
+		return
+	}
+
+	d.result.Unchecked++
+	if l.source.Topic == d.Reread { // the copy leaves out all that points into the fetch response
+		d.unchecked = append(d.unchecked, &deadLetter{Info: l.Info, source: l.source, record: new(kgo.Record)})
+	}
+}
+
+// checkAtSource discards the unchecked dead letters whose record matches the filter.
+func (d *discarder) checkAtSource(ctx context.Context) error {
+	if d.Reread == "" {
+		return nil
+	}
+	source, err := openSource(ctx, d.client, d.Reread)
+	if err != nil {
+		return sourceError(d.Reread, err)
+	}
+
+	slices.SortFunc(d.unchecked, func(a, b *deadLetter) int {
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	reader := sourceReader{sourceTopic: source}
+	for _, l := range d.unchecked {
+		reader.unread = append(reader.unread, referenceTo(l, ""))
+	}
+
+	_, payloadFilter := d.Filter.splitByPayload()
+	for _, l := range d.unchecked {
+		_, rec, reason, err := reader.readNext(ctx)
+		if err != nil {
+			return err
+		}
+		if reason != absenceNone {
+			continue
+		}
+
+		d.result.Unchecked--
+		payload := &deadLetter{Info: letter.Info{Key: string(rec.Key)}, rank: rankComplete}
+		for _, h := range rec.Headers {
+			payload.headers = append(payload.headers, policy.RecordHeader(h))
+		}
+		if payloadFilter.selects(payload, d.now) {
+			d.result.Filtered--
+			d.discard(l)
+		}
+	}
+	return nil
+}
