@@ -312,3 +312,20 @@ func TestOperatorHasItsOwnSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestOperatorGetsRoutingWithoutCredentials(t *testing.T) {
+	testenv.Needs(t, "Helm")
+	const routing = `{"rules":[{"match":{"group":"billing"},"topic":"dlq.billing","cluster":"far"}],"clusters":{"far":{
+		"bootstrap":["far:9092"],"sasl":{"mechanism":"PLAIN","username":"sidecar","password_file":"/secrets/dlq/far"}}}}`
+	out, diag, err := injected(t, "--values=../cmd/ackproxy/internal/inject/testdata/values/properties.yaml",
+		"--set=deadLetters.secret=dlq", "--set-json=deadLetters.config="+routing, "--show-only=templates/operator.yaml")
+	if err != nil {
+		t.Fatalf("got %v, want a PodTemplate\n%s", err, diag)
+	}
+
+	for _, want := range []string{`"clusters":{"far":{"bootstrap":["far:9092"]}}`, `"topic":"dlq.billing"`} {
+		if !strings.Contains(strings.ReplaceAll(out, `\"`, `"`), want) {
+			t.Errorf("got\n%s\nwant %s", out, want)
+		}
+	}
+}

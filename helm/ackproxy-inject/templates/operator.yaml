@@ -16,7 +16,14 @@
 {{- $topic := $audit.topic | default "ackproxy.audit" }}
 {{- /* The commands need the names and the brokers of the DLQ topics, but never the sidecars' credentials. */}}
 {{- $dlqValues := (.Values.deadLetters).config | default dict }}
-{{- $dlq := pick $dlqValues "topic" "allowed_prefix" }}
+{{- $dlq := pick $dlqValues "topic" "allowed_prefix" "rules" }}
+{{- with $dlqValues.clusters }}
+{{- $clusters := dict }}
+{{- range $name, $cluster := . }}
+{{- $_ := set $clusters $name (merge (pick ($cluster | default dict) "bootstrap") (deepCopy $own)) }}
+{{- end }}
+{{- $_ := set $dlq "clusters" $clusters }}
+{{- end }}
 {{- if or $dlq ($dlqValues.cluster).bootstrap }}
 {{- $_ := set $dlq "cluster" (merge (pick ($dlqValues.cluster | default dict) "bootstrap") (deepCopy $own)) }}
 {{- end }}
