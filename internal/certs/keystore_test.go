@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/pem"
 	"slices"
 	"strings"
@@ -87,5 +88,18 @@ func TestPKCS12Layouts(t *testing.T) {
 		if got := len(client.Config("host").Certificates); got != c.keys {
 			t.Errorf("%s: got %d client certificates, want %d", name, got, c.keys)
 		}
+	}
+}
+
+// Kafka's client on JDK 17 cannot read a PEM key with PBES2, so that conversion would break the file's other users.
+func TestPBES1KeyIsAdvisedToBecomePKCS12(t *testing.T) {
+	sha1AndTripleDES := asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 1, 3}
+	saltAndIterations := []any{make([]byte, 8), 2048}
+	der := marshalDER([]any{[]any{sha1AndTripleDES, saltAndIterations}, make([]byte, 64)})
+	key := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der})
+
+	_, err := Secrets{KeyPassword: "changeit"}.toPEM(key, false)
+	if err == nil || !strings.Contains(err.Error(), "openssl pkcs12 -export") || strings.Contains(err.Error(), "topk8") {
+		t.Errorf("got %v, want only the advice to write a PKCS #12 store", err)
 	}
 }
