@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -46,6 +48,11 @@ func RunInPod(root *cobra.Command, args []string) int {
 	if args[0] == idleFlag {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
+		if listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: shutdownSocket}); err != nil {
+			fmt.Fprintln(os.Stderr, "warning: commands will be killed when the pod stops:", err)
+		} else {
+			relayShutdown(ctx, listener)
+		}
 		<-ctx.Done()
 		return 0
 	}
@@ -62,7 +69,11 @@ func RunInPod(root *cobra.Command, args []string) int {
 	}
 
 	suggest.UseKubectl(s.Kubectl)
-	return cli.Execute(root, args, os.Stdin, os.Stdout, os.Stderr)
+	status := cli.Execute(root, args, os.Stdin, os.Stdout, os.Stderr)
+	if podShutdown.hasBegun.Load() { // an interrupted command must not pass for a complete one
+		return statusTerminated
+	}
+	return status
 }
 
 func (s *session) begin(encoded string) error {
@@ -78,6 +89,7 @@ func (s *session) begin(encoded string) error {
 		}
 	}
 
+	podShutdown.start(shutdownSocket, interrupt)
 	if s.StopsAtEOF {
 		go interruptAtEOF()
 	}
@@ -86,7 +98,12 @@ func (s *session) begin(encoded string) error {
 
 func interruptAtEOF() {
 	_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the user has gone
+	interrupt()
+}
+
+// interrupt signals this process only once, because a second signal would cut its clean-up short.
+var interrupt = sync.OnceFunc(func() {
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = self.Signal(syscall.SIGTERM)
 	}
-}
+})

@@ -22,7 +22,8 @@ const (
 	podPollInterval  = 500 * time.Millisecond
 	podDeleteTimeout = 30 * time.Second
 
-	statusKilled = 137
+	statusKilled     = 137
+	statusTerminated = 143
 )
 
 // withOperatorPod runs a pod from the chart's template while use runs. It returns errNotFound without a template.
@@ -64,8 +65,8 @@ func (c *call) withOperatorPod(ctx context.Context, use func(target) error) erro
 	}
 
 	err = use(target{object: "pod/" + name, container: spec.container("operator")})
-	if exit, ok := errors.AsType[*cli.Exit](err); ok && exit.Status == statusKilled {
-		exit.Err = errors.New("the command was killed (check the chart's operator.deadlineSeconds and operator.resources)")
+	if exit, ok := errors.AsType[*cli.Exit](err); ok && (exit.Status == statusKilled || exit.Status == statusTerminated) {
+		exit.Err = errors.New("the command was stopped (check the chart's operator.deadlineSeconds and operator.resources)")
 	}
 	return err
 }
