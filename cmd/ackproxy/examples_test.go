@@ -65,6 +65,7 @@ func newExampleWorld(t *testing.T) *exampleWorld {
 		"rules.yaml":        "rules: [{name: a, match: {type: reject}, do: {change: release}}]",
 		"in-force.yaml":     "rules: [{name: retry, match: {group: orders, type: reject}, do: {change: release}}]",
 		"client.properties": "bootstrap.servers=" + w.broker,
+		"lost.jsonl":        "", // the cluster has no records
 		"reader.yaml":       upstream,
 		"mine.yaml":         "rules: [{name: a, match: {group: orders}, do: {error: INVALID_RECORD_STATE}}]",
 		"deployment.yaml":   "kind: Pod\nspec: {containers: [{name: a, env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: a:1}]}]}",

@@ -52,8 +52,12 @@ func (k *Kubectl) userArguments(args []string) (kept []string) {
 	return kept
 }
 
-var mentionedCommand = regexp.MustCompile(
-	`(kubectl |-n |namespace |context |[/-])?\backproxy (report|explain|status|tail|dlq|pause|resume|rules|validate)\b`)
+// BesideScript runs a command with the disk and the credentials of a sidecar.
+const BesideScript = "deploy/kubernetes/beside.sh NAMESPACE/POD"
+
+var mentionedCommand = regexp.MustCompile(`(kubectl |-n |namespace |context |\ban |[/-])?\backproxy ` +
+	`(validate --online|validate --rules|dlq refused|audit export|audit verify|` +
+	`report|explain|status|tail|dlq|pause|resume|rules|validate)\b`)
 
 // InText makes the commands that a sentence mentions work in the shell of the plugin's user.
 func InText(text string) string {
@@ -61,9 +65,14 @@ func InText(text string) string {
 		return text
 	}
 	return mentionedCommand.ReplaceAllStringFunc(text, func(mention string) string {
-		if command, isBare := strings.CutPrefix(mention, "ackproxy "); isBare {
+		switch command, isBare := strings.CutPrefix(mention, "ackproxy "); {
+		case !isBare, command == "validate --rules": // that reads a local file
+			return mention
+		case command == "validate --online", command == "dlq refused":
+			// The plugin would check the web UI's user, and pass while a sidecar cannot write its dead letters.
+			return BesideScript + " " + command
+		default:
 			return string(kubectl.program()) + " " + command
 		}
-		return mention
 	})
 }

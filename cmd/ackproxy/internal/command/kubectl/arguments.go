@@ -15,7 +15,7 @@ import (
 const (
 	defaultChartNamespace = "ackproxy"
 
-	besideRemedy = "for a sidecar's files and credentials, use deploy/kubernetes/beside.sh NAMESPACE/POD COMMAND"
+	besideRemedy = "for a sidecar's files and credentials, use " + suggest.BesideScript + " COMMAND"
 )
 
 // call is one command line of the plugin.

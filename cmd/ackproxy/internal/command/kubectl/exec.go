@@ -108,7 +108,7 @@ func (c *call) findLive(ctx context.Context) (target, error) {
 
 // execute runs the command with kubectl exec, so that its output reaches no pod log.
 func (c *call) execute(ctx context.Context, t target, s session, input *os.File) error {
-	if len(c.logFiles()) == 0 && !c.isOneOf("validate") && !c.hasFlag("check") {
+	if len(c.logFiles()) == 0 && !c.isOneOf("validate") {
 		c.setFlag("from", t.container.variable(fromVariable))
 		c.setFlag("source", t.container.variable(sourceVariable))
 	}

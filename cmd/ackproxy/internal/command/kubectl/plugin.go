@@ -90,23 +90,27 @@ func (c *call) dispatch() error {
 		return nil
 	case c.isOneOf("version", "acls", "init", "inject", "decode"):
 		return c.runHere()
-	case c.wantsHelp:
-		defer fmt.Print(flagsHelp)
+	case c.wantsHelp && !c.isDispatched():
 		return c.runHere()
 	}
 
 	suggest.UseKubectl(suggest.Kubectl{Flags: c.pluginFlags})
 	switch {
+	case c.wantsHelp:
+		return c.printHelp()
 	case c.isInvalid || c.cmd.HasSubCommands(): // ackproxy says what is wrong
 		return c.runHere()
 	case c.isOneOf("dlq refused", "plugins") || c.hasFlag("spool"):
 		return cli.Misused("this needs a sidecar's own disk (%s)", besideRemedy)
+	case c.isProbe():
+		return cli.Misused("this would check the web UI, and no sidecar (to see the sidecars, run: %s)",
+			suggest.Command("status"))
 	case c.isOneOf("chaos"):
 		return cli.Misused("faults are injected in one sidecar (use kubectl exec POD -c ackproxy -- /ackproxy chaos)")
 	case c.isOneOf("live"):
 		return cli.Misused("the chart runs the web UI (open it with: %s)",
 			c.kubectlLine("port-forward", "service/"+liveName, "9464"))
-	case !c.editsRules() && !c.isOneOf("report", "status", "explain", "tail", "audit", "validate", "dlq"):
+	case !c.isDispatched():
 		return cli.Misused("%s is not a command of the plugin (run it without kubectl)", c.name)
 	}
 	if err := c.refuseLocalInput(); err != nil {
@@ -127,7 +131,17 @@ func (c *call) dispatch() error {
 	return err
 }
 
+// isDispatched reports whether the plugin has a place to run the command.
+func (c *call) isDispatched() bool {
+	return c.editsRules() || c.isOneOf("report", "status", "explain", "tail", "audit", "validate", "dlq")
+}
+
 func (c *call) editsRules() bool { return c.isOneOf("pause", "resume", "rules") }
+
+// isProbe reports whether the command checks the health of the pod in which it runs.
+func (c *call) isProbe() bool {
+	return c.isOneOf("status") && (c.hasFlag("check") || c.hasFlag("check-live"))
+}
 
 // readsRecords reports whether the command needs more than the reader's role.
 func (c *call) readsRecords() bool {

@@ -46,10 +46,11 @@ func printNextSteps(w io.Writer, listen string, cluster kafkaclient.Cluster, nam
 
 func isOneName(names []string) bool { return len(names) == 1 && !strings.HasSuffix(names[0], "*") }
 
-// aclsCommand has placeholders in capitals for what is not known. Only the brokers know a certificate's principal.
+// aclsCommand has placeholders in capitals for what is not known. Only the brokers know the principal
+// of a certificate or a token.
 func aclsCommand(cluster kafkaclient.Cluster, names scope) string {
 	user := "NAME"
-	if cluster.SASL != nil {
+	if cluster.SASL != nil && cluster.SASL.Username != "" {
 		user = cluster.SASL.Username
 	}
 	return suggest.Command(slices.Concat(

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 )
 
@@ -45,7 +46,7 @@ func checksOf(topics []findings.Topic) checksView {
 	v := checksView{Group: topics[0].Group, Checks: findings.Worst(topics), Reasons: map[findings.Question]string{}}
 	for question, answer := range v.Checks {
 		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == answer })]
-		v.Reasons[question] = t.Topic + ": " + t.Reasons[question]
+		v.Reasons[question] = t.Topic + ": " + suggest.InText(t.Reasons[question])
 		if answer == findings.Found {
 			v.troubles++
 		}

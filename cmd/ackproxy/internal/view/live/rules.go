@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
@@ -88,7 +89,8 @@ func (m *model) rulesView(all *roster.Roster, group string) rulesView {
 		v.Lists = append(v.Lists, list)
 	}
 	if more := len(keys) - maxRuleLists; more > 0 {
-		v.Unknown = append(v.Unknown, fmt.Sprintf("ackproxy status shows the other sets of rules: %d more.", more))
+		text := fmt.Sprintf("ackproxy status shows the other sets of rules: %d more.", more)
+		v.Unknown = append(v.Unknown, suggest.InText(text))
 	}
 	if len(unknown) > 0 {
 		v.Unknown = append(v.Unknown, "Not known for "+someProxies(unknown)+": no current status.")

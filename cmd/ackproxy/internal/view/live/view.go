@@ -203,7 +203,7 @@ func (v *viewer) slow(parts map[string]any, m *model, now time.Time, cfg *Config
 		m.analysis.spoolNotes(&v.query), locks[:min(2, len(locks))], given, m.notes.latest(now), m.lagNotes(cfg), m.analysis.ruleNotes(&v.query))
 	notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Group != "" && v.hides(n.Group) })
 	for i := range notes {
-		for _, text := range []*string{&notes[i].Text, &notes[i].Advice, &notes[i].Explanation} {
+		for _, text := range []*string{&notes[i].Text, &notes[i].Lead, &notes[i].Advice, &notes[i].Explanation} {
 			*text = suggest.InText(*text)
 		}
 	}

@@ -25,7 +25,7 @@ func PrintStory(w io.Writer, s *story.Story, cluster []string) error {
 func (t *teller) letterCommand() {
 	s, r := t.of, &t.of.Record
 	args := t.cluster
-	if args == nil {
+	if args == nil && !suggest.ViaKubectl() {
 		args = []string{"-c", "FILE"}
 		if i := slices.IndexFunc(s.Events, func(e *story.Event) bool { return e.Target.Upstream != "" }); i >= 0 {
 			args = []string{"--bootstrap", s.Events[i].Target.Upstream}
@@ -37,7 +37,7 @@ func (t *teller) letterCommand() {
 	}
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
 	t.text.WriteString("This command finds it:\n  " + suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
-	if t.cluster == nil && !isDemo(s) {
+	if t.cluster == nil && !isDemo(s) && !suggest.ViaKubectl() {
 		t.sentence(0, term.Plain, "", "If the brokers need authentication, or the policy writes to another cluster, give it the proxy's configuration with -c instead.")
 	}
 	if s.Letter.State == event.LetterSpooled {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/suggest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -80,7 +81,7 @@ func Next(s *story.Story) string {
 			text = "The broker archived the record. Brokers do not report this."
 		}
 	case story.Unknown:
-		text = "The log does not show what became of the record." + causes[s.Cause]
+		text = "The log does not show what became of the record." + suggest.InText(causes[s.Cause])
 	}
 	if s.AssumedLimit > 0 && s.State.Settled() {
 		text = fmt.Sprintf("If the group's delivery limit is %d, the broker has archived the record. If it is higher, the record will be delivered again.",

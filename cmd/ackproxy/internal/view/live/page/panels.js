@@ -38,7 +38,7 @@ export function notes(all, now, otherGroups, proxy, summary) {
   fill($('urgent'), { urgent: urgent ? `${plural(urgent, 'urgent problem')}` : '' });
   document.title = urgent ? `(${urgent}) ackproxy` : 'ackproxy';
   $('attention-title').textContent = items.length ? 'Needs a look' : titleWithoutNotes(summary, now);
-  $('not-covered').textContent = notCovered(summary, items.length > 0);
+  $('not-covered').textContent = notCovered(summary, items.length > 0, proxy?.program);
   $('injected').textContent = items.filter(item => item.kind === 'faults_injected').map(item => item.text).join(' ');
   repeat($('notes'), 't-note', items.filter(item => item.kind !== 'faults_injected'), (node, item) => {
     const [bad, text] = sentence(item, now);

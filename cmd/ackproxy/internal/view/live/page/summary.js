@@ -63,11 +63,12 @@ export function titleWithoutNotes({ checks, lag, last_delivery, begins_late, ong
  * Returns what the findings do not cover. Beside findings, it has room only for the time.
  * @param {Summary} summary
  * @param {boolean} hasFindings
+ * @param {string} [program] how the user starts ackproxy
  * @returns {string}
  */
-export function notCovered({ checks, reasons, begins_late, since = 0 }, hasFindings) {
+export function notCovered({ checks, reasons, begins_late, since = 0 }, hasFindings, program = 'ackproxy') {
   const open = hasFindings ? [] : QUESTIONS.filter(question => checks?.[question] === 'not_checked').map(question => reasons?.[question] ?? '');
-  if (begins_late) open.push(`This page begins at ${clock(since)}. For the time before, run ackproxy report.`);
+  if (begins_late) open.push(`This page begins at ${clock(since)}. For the time before, run ${program} report.`);
   return [...new Set(open)].join(' ');
 }
 
