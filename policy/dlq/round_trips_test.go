@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ackproxy/ackproxy/codec"
@@ -91,14 +92,17 @@ func TestOnlyFirstDeliveriesSkipTheWaitForSettings(t *testing.T) {
 func TestDroppedIdleConnectionCostsNoRecord(t *testing.T) {
 	testenv.Needs(t, "half a minute without traffic")
 	t.Parallel()
-	r := newImpatientRig(t)
-	r.keep(2)
-	r.start(map[string]any{"on_failure": []string{"forward"}})
+	r := newRig(t)
+	r.fill(2, kgo.NoCompression())
+	// The budget ends before the client library's own timeouts, which are 10 s and 20 s.
+	r.start(map[string]any{"on_failure": []string{"forward"}, "source": r.address(), "budget": "9s"})
 	r.decide(r.request(1, reject(0, 0)))
 
 	time.Sleep(31 * time.Second) // a shorter idle time is not verified
-	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, nil, true })
+	for _, api := range []kmsg.Key{kmsg.Fetch, kmsg.Produce} {
+		r.cluster.ControlKey(int16(api), func(kmsg.Request) (kmsg.Response, error, bool) { return nil, nil, true })
+	}
 	if v := r.decide(r.request(policy.DefaultDeliveryLimit, reject(1, 1))); !hasProduced(v, 1) {
-		t.Errorf("got %q after a Produce request has vanished, want a complete dead letter", results(v))
+		t.Errorf("got %q after a Fetch and a Produce request have vanished, want a complete dead letter", results(v))
 	}
 }

@@ -10,21 +10,21 @@ const (
 	// verifyAfterIdle is the client library's default idle timeout. So a wrong guess costs no connection that the
 	// default would have kept.
 	verifyAfterIdle = 30 * time.Second
-	// The first response after that time must arrive within verifyTimeout, verifyRoundTrips and the upload time.
-	verifyTimeout             = 150 * time.Millisecond
+	// The first response after that time gets some round trips and the upload time, beyond its timeout.
 	verifyRoundTrips          = 3
 	verifyBytesPerMillisecond = 5000
 )
 
 // VerifyAfterIdle returns a connection that fails quickly if a load balancer has silently dropped it while it was idle.
 // The client must send only requests that it may repeat, and no long polls.
-func (h *Health) VerifyAfterIdle(conn net.Conn) net.Conn {
-	return &idleConn{Conn: conn, health: h, usedAt: time.Now()}
+func (h *Health) VerifyAfterIdle(conn net.Conn, timeout time.Duration) net.Conn {
+	return &idleConn{Conn: conn, health: h, timeout: timeout, usedAt: time.Now()}
 }
 
 type idleConn struct {
 	net.Conn
-	health *Health
+	health  *Health
+	timeout time.Duration
 
 	mu        sync.Mutex
 	usedAt    time.Time
@@ -38,7 +38,7 @@ func (c *idleConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	if time.Since(c.usedAt) > verifyAfterIdle && !c.health.IsSlow() {
 		upload := time.Duration(len(p)/verifyBytesPerMillisecond) * time.Millisecond
-		c.verifier = time.AfterFunc(verifyTimeout+upload+verifyRoundTrips*min(c.roundTrip, verifyTimeout), c.drop)
+		c.verifier = time.AfterFunc(c.timeout+upload+verifyRoundTrips*min(c.roundTrip, c.timeout), c.drop)
 	}
 	c.usedAt = time.Now()
 	c.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 )
 
 func TestVerifyAfterIdle(t *testing.T) {
+	const verifyTimeout = 150 * time.Millisecond
 	for name, c := range map[string]struct {
 		idle, response, wantAfter time.Duration
 		want                      error
@@ -21,7 +22,7 @@ func TestVerifyAfterIdle(t *testing.T) {
 		onBroker(t, &broker{}, func(t *testing.T, b *broker) {
 			client, peer := net.Pipe()
 			go io.Copy(io.Discard, peer)
-			conn := b.VerifyAfterIdle(client)
+			conn := b.VerifyAfterIdle(client, verifyTimeout)
 			defer conn.Close()
 			time.Sleep(c.idle)
 

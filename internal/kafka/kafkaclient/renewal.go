@@ -36,7 +36,7 @@ func RereadStore(origin certs.Origin, name string) (path string, secrets certs.S
 	isSameCluster := strings.Join(file.Bootstrap, ",") == origin.Bootstrap ||
 		SharesAddress(file.Bootstrap, strings.Split(origin.Bootstrap, ","))
 	if !isSameCluster || file.TLS == nil {
-		return "", secrets, fmt.Errorf("%s now has other brokers or another protocol, which needs a restart", origin.Path)
+		return "", secrets, fmt.Errorf("%s is incomplete, or now has other brokers or another protocol, which needs a restart", origin.Path)
 	}
 
 	store := map[string]clientprops.Store{"ca": file.TLS.CA, "cert": file.TLS.Cert, "key": file.TLS.Key}[name]

@@ -19,8 +19,8 @@ func WithAttemptTimeout(ctx context.Context, client *kgo.Client, timeout time.Du
 	return context.WithTimeout(ctx, timeout)
 }
 
-// WithIdleVerification returns a cluster for producers that keep idle connections. See failover.Health.VerifyAfterIdle.
-func WithIdleVerification(c Cluster) Cluster {
-	c.verifiesIdle = true
+// WithIdleVerification returns a cluster for clients that keep idle connections. See failover.Health.VerifyAfterIdle.
+func WithIdleVerification(c Cluster, timeout time.Duration) Cluster {
+	c.verifyTimeout = timeout
 	return c
 }
