@@ -1,0 +1,58 @@
+package dlq
+
+import (
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+// refetchFailed is in the stored reason of a dead letter whose record could not be read from its topic.
+const refetchFailed = "; fetched again: "
+
+// payloadRestorer reads the records that a decision had no time for, when their dead letters leave the spool.
+type payloadRestorer struct {
+	policy *Policy
+	client *kgo.Client // of the source
+}
+
+// CanRestore implements outbox.Restorer.
+func (r payloadRestorer) CanRestore(spooled *letter.Record) bool {
+	kind, reason := payloadOf(spooled)
+	return kind == letter.Unavailable && strings.Contains(reason, refetchFailed) && !recordTooLarge(reason)
+}
+
+// Restore implements outbox.Restorer.
+func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) *letter.Record {
+	ctx, cancel := kafkaclient.WithAttemptTimeout(ctx, r.client, tryTime)
+	defer cancel()
+	r.policy.sourceUrgency.Demand()
+
+	info, _ := letter.Read(spooled.Headers)
+	reader := r.policy.source.Reader(info.TopicID, info.Partition)
+	defer reader.Close()
+	record, err := reader.Record(ctx, info.Offset)
+	if err != nil {
+		return nil
+	}
+
+	complete := &letter.Letter{
+		Group: info.Group, Member: info.Member, ClientID: info.ClientID, Principal: info.Principal,
+		Topic: info.Topic, TopicID: info.TopicID, Partition: info.Partition, Offset: info.Offset,
+		DeliveryCount: info.DeliveryCount, Reason: info.Reason, Message: info.Message, API: info.API,
+		AuditRef: info.AuditRef, Time: info.Time, Payload: letter.Refetched, Source: record,
+	}
+	var restored item
+	if !r.policy.config.fill(&restored, complete, true) || restored.missing != "" {
+		return nil
+	}
+	// A routing rule may want this payload in a topic with other readers.
+	if restored.cluster != spooled.Cluster || restored.topic != spooled.Topic {
+		return nil
+	}
+	restored.record.Own(len(restored.record.Headers))
+	return &restored.record
+}

@@ -1,0 +1,58 @@
+package dlq
+
+import (
+	"bytes"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/policy"
+	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+)
+
+func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
+	t.Parallel()
+	for _, sourceReturns := range []bool{true, false} {
+		r := newRig(t)
+		source := r.fill(5, kgo.NoCompression())
+		r.kept[2] = policy.Record{Offset: 2, Key: source[2].Key, Value: source[2].Value}
+		fetchFault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: "orders", Err: kerr.KafkaStorageError, Count: -1})
+		produceFault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+		r.start(map[string]any{"source": r.address()})
+		if got := results(r.decide(r.request(policy.DefaultDeliveryLimit, reject(1, 4)))); got != "4 spooled, 3 without payload" {
+			t.Fatalf("got %q during the outage, want 4 spooled, 3 without payload", got)
+		}
+
+		r.policy.Close() // so that no attempt spans the end of the outage
+		produceFault.Remove()
+		wantComplete := int64(1)
+		if sourceReturns {
+			fetchFault.Remove()
+			wantComplete = 4
+		}
+		var reported, reportedComplete atomic.Int64
+		r.report = func(report policy.DeadLetterReport) {
+			if report.Payload == string(letter.Full) {
+				reportedComplete.Add(report.Last - report.First + 1)
+			}
+			reported.Add(report.Last - report.First + 1)
+		}
+		r.start(nil)
+
+		testkit.Eventually(t, "a report of each dead letter", func() bool { return reported.Load() == 4 })
+		var complete int64
+		for i, deadLetter := range r.letters("dlq.orders", 4) {
+			if bytes.Equal(deadLetter.Key, source[i+1].Key) && bytes.Equal(deadLetter.Value, source[i+1].Value) {
+				complete++
+			}
+		}
+		if complete != wantComplete || reportedComplete.Load() != wantComplete {
+			t.Errorf("got %d complete dead letters in order, and %d reported, want %d", complete, reportedComplete.Load(), wantComplete)
+		}
+	}
+}
