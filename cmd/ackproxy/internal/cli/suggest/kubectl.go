@@ -20,10 +20,10 @@ var kubectl *Kubectl
 // ClusterFlags say where Kafka or a proxy is. The plugin takes that from the chart, and refuses them.
 var ClusterFlags = []string{"--from", "--source", "--upstream", "--bootstrap", "--bootstrap-server", "--admin"}
 
-// UseKubectl makes all suggested commands those of the plugin. Call it before a command runs.
+// UseKubectl makes all suggested commands use the plugin. Call it before a command runs.
 func UseKubectl(k Kubectl) { kubectl = &k }
 
-// ViaKubectl reports whether suggested commands are those of the plugin, which finds the cluster and the rules itself.
+// ViaKubectl reports whether suggested commands use the plugin, which finds the cluster and the rules itself.
 func ViaKubectl() bool { return kubectl != nil }
 
 func (k *Kubectl) program() Program {

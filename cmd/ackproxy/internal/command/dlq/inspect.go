@@ -34,7 +34,7 @@ with <*> for numbers and ids. Below the table is the command that selects each r
 print each dead letter with its own message. Only "dlq show" prints keys and values.
 Dead letters that Kafka (KIP-1191), Spring Kafka or Kafka Connect wrote are counted too.
 REPLAYED counts dead letters whose record a redrive has replayed, and names the topics. ACCEPTED
-counts dead letters whose group accepted the record later, and DISCARDED those of "dlq discard".
+counts dead letters whose group accepted the record later, and DISCARDED counts discards.
 
 With -c, inspect also reads the policy's spool, if it is on this machine. The spool has dead
 letters that could not be written yet, and some marked "refused", which no topic accepts. This works

@@ -58,7 +58,7 @@ func (c container) variable(name string) (value string) {
 	return value
 }
 
-// kubectl prepares a call in a namespace. The empty namespace is that of the context.
+// kubectl prepares a call in a namespace. The empty namespace means the context's namespace.
 func (c *call) kubectl(ctx context.Context, namespace string, args ...string) *exec.Cmd {
 	var global []string
 	if c.context != "" {

@@ -38,7 +38,7 @@ Examples:
   kubectl ackproxy pause billing -n shop
   kubectl ackproxy dlq redrive --topic dlq.orders --dry-run
 ` + flagsHelp + `
-The exit code is that of the command, or 125 if it could not be started.
+The exit code is the command's own, or 125 if it could not be started.
 `
 
 const flagsHelp = `

@@ -107,7 +107,7 @@ func (p *Page) SetTarget(t remedy.Target) { p.live.SetTarget(t) }
 func (p *Page) Run(ctx context.Context) error { return p.live.Run(ctx) }
 
 // Handler serves the paths of an admin port. Unless anywhere is set, only users of this machine may read the log.
-// more has metrics besides those of the page.
+// more has metrics besides the page's own.
 func (p *Page) Handler(anywhere bool, more ...prometheus.Collector) http.Handler {
 	metrics := prometheus.NewRegistry()
 	metrics.MustRegister(p, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
