@@ -2,12 +2,15 @@ package dlq
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
+	"github.com/ackproxy/ackproxy/policy/dlq/source"
 )
 
 // refetchFailed is in the stored reason of a dead letter whose record could not be read from its topic.
@@ -26,7 +29,7 @@ func (r payloadRestorer) CanRestore(spooled *letter.Record) bool {
 }
 
 // Restore implements outbox.Restorer.
-func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) *letter.Record {
+func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*letter.Record, error) {
 	ctx, cancel := kafkaclient.WithAttemptTimeout(ctx, r.client, tryTime)
 	defer cancel()
 	r.policy.sourceUrgency.Demand()
@@ -35,8 +38,13 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) *l
 	reader := r.policy.source.Reader(info.TopicID, info.Partition)
 	defer reader.Close()
 	record, err := reader.Record(ctx, info.Offset)
-	if err != nil {
-		return nil
+	if source.Temporary(err) || ctx.Err() != nil {
+		return nil, errors.Join(err, ctx.Err())
+	}
+	// After an unclean leader election, a later record can have the offset.
+	const clockSkew = 5 * time.Second
+	if err != nil || record.Timestamp > info.Time.Add(clockSkew).UnixMilli() {
+		return nil, nil
 	}
 
 	complete := &letter.Letter{
@@ -47,12 +55,12 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) *l
 	}
 	var restored item
 	if !r.policy.config.fill(&restored, complete, true) || restored.missing != "" {
-		return nil
+		return nil, nil
 	}
 	// A routing rule may want this payload in a topic with other readers.
 	if restored.cluster != spooled.Cluster || restored.topic != spooled.Topic {
-		return nil
+		return nil, nil
 	}
 	restored.record.Own(len(restored.record.Headers))
-	return &restored.record
+	return &restored.record, nil
 }

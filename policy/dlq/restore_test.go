@@ -33,7 +33,10 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 		wantComplete := int64(1)
 		if sourceReturns {
 			fetchFault.Remove()
-			wantComplete = 4
+			if err := r.cluster.DeleteRecords("orders", 1, 2); err != nil { // that must cost the others nothing
+				t.Fatal(err)
+			}
+			wantComplete = 3
 		}
 		var reported, reportedComplete atomic.Int64
 		r.report = func(report policy.DeadLetterReport) {

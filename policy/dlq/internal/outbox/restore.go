@@ -10,19 +10,23 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
 
+// maxRestoreTime limits the time that a backlog spends on payloads, because newer dead letters wait behind them.
+const maxRestoreTime = time.Minute
+
 // Restorer completes dead letters that were spooled without their payload.
 type Restorer interface {
 	// CanRestore reports whether the source topic may have the payload.
 	CanRestore(spooled *letter.Record) bool
-	// Restore returns the dead letter with its payload, or nil.
-	Restore(ctx context.Context, spooled *letter.Record) *letter.Record
+	// Restore returns the dead letter with its payload, or nil. An error means that the source does not work now.
+	Restore(ctx context.Context, spooled *letter.Record) (*letter.Record, error)
 }
 
 // restoreFirst shortens a batch, so that a dead letter that gets its payload back is alone in memory. It returns that dead
-// letter if it is the first. After a failure, the whole batch goes on as it is, so that no source can block the spool.
+// letter if it is the first. If the source does not work, the whole batch goes on as it is.
 func (d *drainer) restoreFirst(entries []spool.Entry) (batch []spool.Entry, restored *letter.Record) {
 	isPartlyDelivered := slices.ContainsFunc(d.done, func(a attempt) bool { return a.result != "" })
-	if d.Restorer == nil || d.Urgency.Hurried() || isPartlyDelivered { // a shorter batch would forget those results
+	isOutOfTime := d.Urgency.Hurried() || d.restoreTime > maxRestoreTime
+	if d.Restorer == nil || isOutOfTime || isPartlyDelivered { // a shorter batch would forget those results
 		return entries, nil
 	}
 
@@ -31,19 +35,27 @@ func (d *drainer) restoreFirst(entries []spool.Entry) (batch []spool.Entry, rest
 		if err != nil || !d.Restorer.CanRestore(&spooled) {
 			continue
 		}
+		if !d.HasRoom(&spooled) {
+			break
+		}
 		if i > 0 {
 			return entries[:i], nil
 		}
-		if restored := d.restoreUntilShutdown(&spooled); restored != nil {
-			return entries[:1], restored
+
+		d.roundTrip.Store(0) // no acknowledgement should wait for this queue now
+		startedAt := time.Now()
+		restored, err := d.restoreUntilShutdown(&spooled)
+		if err != nil {
+			break
 		}
-		break
+		d.restoreTime += time.Since(startedAt)
+		return entries[:1], restored
 	}
 	return entries, nil
 }
 
 // restoreUntilShutdown leaves the time of a shutdown to the delivery, because the spool may be deleted afterwards.
-func (d *drainer) restoreUntilShutdown(spooled *letter.Record) *letter.Record {
+func (d *drainer) restoreUntilShutdown(spooled *letter.Record) (*letter.Record, error) {
 	const pollInterval = 100 * time.Millisecond
 	ctx, cancel := context.WithCancel(d.Tasks.Context())
 	defer cancel()
