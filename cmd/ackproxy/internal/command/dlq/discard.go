@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os/signal"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -72,10 +74,17 @@ Exit codes:
 				return err
 			}
 		}
-		chosen := &redrive.Options{Topic: o.Topic, Filter: o.Filter}
-		return withSpoolCheck(cmd, at, flags.cluster, chosen, func() error { return runDiscard(cmd, format, o) })
+		chosen := spoolSelection{cluster: flags.cluster, topic: o.Topic, filter: o.Filter, withoutPayload: ignorePayload(terms)}
+		return withSpoolCheck(cmd, at, chosen, func() error { return runDiscard(cmd, format, o) })
 	}
 	return cmd
+}
+
+// ignorePayload returns a filter for the dead letters that may match, whatever their unknown key and headers are.
+func ignorePayload(terms []string) redrive.Filter {
+	needsPayload := func(term string) bool { return strings.HasPrefix(term, "key") || strings.HasPrefix(term, "header.") }
+	filter, _ := redrive.ParseFilter(slices.DeleteFunc(slices.Clone(terms), needsPayload)) // all terms have been parsed
+	return filter
 }
 
 func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOptions) error {
