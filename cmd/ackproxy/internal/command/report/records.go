@@ -3,6 +3,7 @@ package report
 import (
 	"bufio"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,7 +37,9 @@ func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analy
 	for _, gap := range gaps {
 		cli.Warn(cmd)("The list may be incomplete. " + gap)
 	}
-	if len(report.Topics) == 0 {
+	// The brokers add rows for a group even if the log has none of the selected deliveries.
+	hasDeliveries := slices.ContainsFunc(report.Topics, func(t findings.Topic) bool { return !t.LastDelivery.IsZero() })
+	if len(listed) == 0 && !hasDeliveries {
 		cli.Warn(cmd)(o.nothingDelivered(log))
 	}
 	if o.replaysErr != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
@@ -53,5 +54,18 @@ func TestReplayEndsTheFinding(t *testing.T) {
 	report(`"replayed_to":"orders"`, "--records", "lost", "-o", "json")
 	if got := report("1 replayed"); strings.Contains(got, "LOST") {
 		t.Errorf("got %s, want no loss", got)
+	}
+}
+
+func TestListOfAMistypedTopicWarns(t *testing.T) {
+	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
+	testkit.JoinShareGroups(t, cluster, "orders", "billing")
+	l := new(logtest.Log)
+	l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "reject")
+
+	r := clitest.Reading(l.String(), "report", "--bootstrap-server", cluster.ListenAddrs()[0],
+		"--records", "lost", "--group", "billing", "--topic", "order", "-o", "json")
+	if !strings.Contains(r.Err, "the log has no deliveries") {
+		t.Errorf("got %+v, want a warning that the log has no such deliveries", r)
 	}
 }
