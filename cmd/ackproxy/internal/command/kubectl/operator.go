@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ const (
 	operatorName = "ackproxy-operator"
 
 	podStartTimeout  = 3 * time.Minute
+	podNoticeDelay   = 15 * time.Second
 	podPollInterval  = 500 * time.Millisecond
 	podDeleteTimeout = 30 * time.Second
 
@@ -72,6 +74,7 @@ func (c *call) withOperatorPod(ctx context.Context, use func(target) error) erro
 }
 
 func (c *call) deletePod(name string) {
+	signal.Ignore(os.Interrupt) // kubectl inherits this, so a second Ctrl-C does not leave the pod behind
 	ctx, cancel := context.WithTimeout(context.Background(), podDeleteTimeout)
 	defer cancel()
 
@@ -108,6 +111,12 @@ func (s *podStatus) startFailure() error {
 }
 
 func (c *call) awaitPod(ctx context.Context, name string) error {
+	notice := time.AfterFunc(podNoticeDelay, func() {
+		fmt.Fprintf(os.Stderr, "waiting up to %v for the pod to start (see: %s)\n",
+			podStartTimeout, c.kubectlLine("events", "--for", "pod/"+name))
+	})
+	defer notice.Stop()
+
 	deadline := time.Now().Add(podStartTimeout)
 	for {
 		var pod struct{ Status podStatus }

@@ -125,10 +125,16 @@ func (c *call) dispatch() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 	defer stop()
 	err := c.runInPod(ctx)
-	if ctx.Err() != nil {
-		return &cli.Exit{Status: statusInterrupted}
+	if ctx.Err() == nil {
+		return err
 	}
-	return err
+
+	exit := &cli.Exit{Status: statusInterrupted}
+	if c.isOneOf("dlq redrive") && !c.hasFlag("dry-run") { // the signal has also ended kubectl, so the summary is lost
+		exit.Err = errors.New("interrupted: some records may have been replayed " +
+			"(run the command again to continue, or add --dry-run to count the rest)")
+	}
+	return exit
 }
 
 // isDispatched reports whether the plugin has a place to run the command.
