@@ -37,7 +37,7 @@ func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analy
 	for _, gap := range gaps {
 		cli.Warn(cmd)("The list may be incomplete. " + gap)
 	}
-	// The brokers add rows for a group even if the log has none of the selected deliveries.
+	// A group that was paused has a row even if the log has none of the selected deliveries.
 	hasDeliveries := slices.ContainsFunc(report.Topics, func(t findings.Topic) bool { return !t.LastDelivery.IsZero() })
 	if len(listed) == 0 && !hasDeliveries {
 		cli.Warn(cmd)(o.nothingDelivered(log))

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
 	"github.com/ackproxy/ackproxy/codec"
-	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/policy/audit/event"
 	"github.com/ackproxy/ackproxy/policy/dlq/redrive"
 )
 
@@ -58,13 +58,12 @@ func TestReplayEndsTheFinding(t *testing.T) {
 }
 
 func TestListOfAMistypedTopicWarns(t *testing.T) {
-	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
-	testkit.JoinShareGroups(t, cluster, "orders", "billing")
 	l := new(logtest.Log)
-	l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "reject")
+	member := l.Member("pod-a")
+	member.Deliver(1, 0, 0, 1).Ack(2, "reject")
+	member.Limited(3, 100, event.ReasonRule, logtest.PauseByRule)
 
-	r := clitest.Reading(l.String(), "report", "--bootstrap-server", cluster.ListenAddrs()[0],
-		"--records", "lost", "--group", "billing", "--topic", "order", "-o", "json")
+	r := clitest.Reading(l.String(), "report", "--records", "lost", "--group", "billing", "--topic", "order", "-o", "json")
 	if !strings.Contains(r.Err, "the log has no deliveries") {
 		t.Errorf("got %+v, want a warning that the log has no such deliveries", r)
 	}
