@@ -106,8 +106,9 @@ func (c *Config) candidates(p *policy.Partition) (runs []run) {
 	}
 	return slices.DeleteFunc(runs, func(r run) bool {
 		rejected := r.asked == policy.Reject || r.original == policy.Reject
-		wanted := rejected && c.OnReject || r.asked == policy.Release && c.OnReleaseAtLimit
-		return !wanted
+		wantsReject := rejected && c.OnReject
+		wantsRelease := r.asked == policy.Release && c.OnReleaseAtLimit
+		return !wantsReject && !wantsRelease
 	})
 }
 

@@ -37,7 +37,8 @@ func (k *checker) sourceSizes(ctx context.Context, topics []kmsg.MetadataRespons
 	var names, large []string
 	for i := range topics {
 		t := &topics[i]
-		if t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic && !k.config.isDeadLetterTopic(*t.Topic) {
+		isUserTopic := t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic
+		if isUserTopic && !k.config.isDeadLetterTopic(*t.Topic) {
 			names = append(names, *t.Topic)
 		}
 	}
@@ -75,7 +76,9 @@ func (k *checker) keeps(ctx context.Context, key, template string, topics ...str
 		}
 		source, need := k.largestSource(template, topic)
 		for _, setting := range []string{keyMaxMessage, "segment.bytes", "max.decompressed.message.bytes"} {
-			if has, err := strconv.ParseInt(all[topic][setting], 10, 64); err == nil && source != "" && !k.config.OmitPayload && has < need+usualHeaders {
+			has, err := strconv.ParseInt(all[topic][setting], 10, 64)
+			isTooSmall := err == nil && has < need+usualHeaders
+			if isTooSmall && source != "" && !k.config.OmitPayload {
 				k.note(key, fmt.Sprintf("%s: %s=%d is too small for the largest records of %s with their headers (set it to %d)",
 					topic, setting, has, source, need+headerRoom))
 			}
