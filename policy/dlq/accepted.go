@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
-// Limits of recentLetters. What it forgets is returned by a redrive, as if no Accept had been seen.
+// Limits of recentLetters. A redrive replays an evicted dead letter as if no Accept had been seen.
 const (
 	recentInAll       = 50_000
 	recentLettersEach = 10_000 // for a partition: the most records that a broker keeps in flight
@@ -24,8 +24,7 @@ const (
 // recentLetters matches dead letters with Accepts of the same or a later delivery of their record. Such a dead letter comes from
 // a Reject that the broker refused, or never got. Either can be seen first: a slow member may reject after another has accepted.
 type recentLetters struct {
-	// ends has the offset after the highest dead letter, for all partitions that share a slot. A first delivery is
-	// usually beyond it, so its Accept needs no lock. It is written with mu.
+	// ends has the offset after the highest dead letter, for all partitions that share a slot. A first delivery is usually beyond it, so its Accept needs no lock. Writers hold mu.
 	ends [1024]atomic.Int64
 
 	mu         sync.Mutex
@@ -46,16 +45,16 @@ type recent struct {
 
 type recentLetter struct {
 	offset         int64
-	acquired       time.Time // of the delivery that it is about
-	written        int64     // as in its header, in milliseconds
+	acquired       time.Time // when the dead-lettered delivery began
+	written        int64     // the time in the dead letter's header
 	cluster, topic string
-	late           bool // the history has been told of a late Accept
-	cancelled      bool // it has been told of an Accept in time
+	late           bool // a late Accept was queued for the history topic
+	cancelled      bool // a timely Accept was queued for the history topic
 }
 
-// cancellation says that a dead letter need not be returned, or that its record was accepted late.
+// cancellation says that a dead letter need not be replayed, or that its record was accepted late.
 type cancellation struct {
-	cluster, topic string // of the dead letter
+	cluster, topic string // where the dead letter was written
 	entry          history.Entry
 }
 
@@ -76,7 +75,7 @@ func (p *recent) find(offset int64) (int, bool) {
 	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int { return cmp.Compare(l.offset, offset) })
 }
 
-// end returns the slot of a partition in ends. Ids of topics are random.
+// end returns the slot of a partition in endOffsets. Topic ids are random, so they need no hashing.
 func (r *recentLetters) end(at policy.PartitionID) *atomic.Int64 {
 	return &r.ends[(binary.LittleEndian.Uint32(at.Topic[:])+uint32(at.Index))%uint32(len(r.ends))]
 }
@@ -107,7 +106,7 @@ func (r *recentLetters) update(at sharePartition, create bool, change func(*rece
 	}
 }
 
-// written notes a dead letter, and returns its cancellation if a later delivery was accepted already.
+// written records a dead letter, and returns its cancellation if a later delivery was accepted already.
 func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancellation) {
 	r.update(at, true, func(p *recent) {
 		end := r.end(at.PartitionID)
@@ -135,7 +134,7 @@ func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancel
 	return due
 }
 
-// accepted notes a confirmed Accept of a delivery, and returns the cancellations for the letters up to it.
+// accepted records a confirmed Accept of a delivery, and returns the cancellations for the dead letters of that and earlier deliveries.
 func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due []cancellation) {
 	r.update(at, a.DeliveryCount > 1, func(p *recent) {
 		if a.DeliveryCount > 1 {
@@ -153,7 +152,7 @@ func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due [
 	return due
 }
 
-// acceptedLate notes an Accept that came after the lock, and returns the entries for the dead letters of its records.
+// acceptedLate records an Accept that came after the lock expired, and returns the entries for the dead letters of its records.
 func (r *recentLetters) acceptedLate(at sharePartition, a policy.Acquisition) (due []cancellation) {
 	r.update(at, true, func(p *recent) {
 		p.late = append(p.late, a)
@@ -176,7 +175,7 @@ func (r *recentLetters) attempted(at sharePartition, first, last int64) (found b
 	return found
 }
 
-// remember notes the dead letter of an item. Even one that failed may have reached its topic.
+// remember records the dead letter of an item. Even one that failed may have reached its topic.
 func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
 	if it.durable() {
 		p.written.set(at, it, writtenLetter{exists: true})
@@ -188,9 +187,7 @@ func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
 	}
 }
 
-// observeAccept handles an Accept that was forwarded. It counts only from a member that was delivered the records. Brokers
-// give no error for records that they have archived, whoever asks. So it cancels dead letters only within the lock. A
-// later one shows that the work was done, whatever the broker has answered.
+// cancelDeadLettersOnAccept handles a forwarded Accept from a member that was delivered the records. Brokers return no error to anyone who acknowledges archived records, so only an Accept within the lock cancels dead letters. A later Accept is recorded as late: it shows that the work was done, whatever the broker's response.
 func (p *Policy) observeAccept(r *policy.Request, d *policy.Decided, piece *policy.Piece, confirmed bool) {
 	partition := policy.PartitionID{Topic: d.TopicID, Index: d.Index}
 	isLate := func(a policy.Acquisition) bool { return !a.LockUntil.IsZero() && !r.Received.Before(a.LockUntil) }

@@ -22,8 +22,8 @@ type breakers struct {
 // breaker counts the Rejects of a group that brokers have accepted. It counts them in consecutive windows of time. It
 // opens as soon as a window exceeds the allowed rate. It closes at the first probe after a window within the rate.
 type breaker struct {
-	start    time.Time // of the window
-	count    int       // in the window
+	start    time.Time
+	count    int
 	open     bool
 	probeDue time.Time
 }
@@ -76,10 +76,10 @@ func (b *breakers) tell(group string, open bool) {
 	b.notify(fmt.Sprintf("group %q: the breaker %s", group, text))
 }
 
-// take adds n records.
+// addRejects adds n rejected records to the window, and opens or closes the breaker.
 func (b *breaker) take(c *Breaker, now time.Time, n int) {
 	allowed := int(float64(c.Rate) * c.Window.Seconds())
-	within := b.count <= allowed || now.Sub(b.start) >= 2*c.Window // was the last window within the rate? Windows without any records count, too
+	within := b.count <= allowed || now.Sub(b.start) >= 2*c.Window // windows without any records count, too
 	ended := now.Sub(b.start) >= c.Window
 	if ended {
 		b.start, b.count = now, 0

@@ -82,8 +82,8 @@ func (p *Policy) leave(parts []part, g groups.Settings) []part {
 // run is a range of offsets to dead-letter, from one delivery.
 type run struct {
 	policy.Acquisition
-	asked    int8 // the acknowledgement type
-	original int8 // the type that the client has sent
+	asked    int8
+	original int8 // the type before earlier policies changed it
 }
 
 // runs returns what to dead-letter in a partition. The ranges may have any length, and are not expanded.
@@ -112,7 +112,7 @@ func (c *Config) candidates(p *policy.Partition) (runs []run) {
 	})
 }
 
-// appendByOriginal appends a run, divided where earlier policies have changed it.
+// appendByOriginal appends a range, split where earlier policies have changed it.
 func appendByOriginal(runs []run, rest run, changed []policy.Piece) []run {
 	from := sort.Search(len(changed), func(i int) bool { return changed[i].Last >= rest.First })
 	for _, piece := range changed[from:] {
@@ -137,9 +137,7 @@ func appendByOriginal(runs []run, rest run, changed []policy.Piece) []run {
 	return append(runs, rest)
 }
 
-// lettered reports whether an earlier request that needed a dead letter was forwarded. So the letter exists, unless
-// on_failure or the breaker has let that request pass without one, which was counted then.
-// Brokers refuse requests for many reasons, and without this check each repetition would produce another dead letter.
+// lettered reports whether an earlier request that needed a dead letter was forwarded. So the dead letter exists, unless on_failure or the breaker has let that request pass without one, which was counted then. Brokers refuse requests for many reasons, and without this check each repetition would produce another dead letter.
 func lettered(a policy.Acquisition, limit int) bool {
 	return a.Forwarded == policy.Reject || a.Forwarded == policy.Release && int(a.DeliveryCount) >= limit
 }
@@ -182,7 +180,7 @@ func within(acquired []policy.Acquisition, asked policy.Range) []policy.Acquisit
 	return cut
 }
 
-// count returns the number of offsets in the runs, at most math.MaxInt64.
+// count returns the number of offsets in the ranges, at most math.MaxInt64.
 func count(runs []run) (n int64) {
 	for _, r := range runs {
 		length := uint64(r.Last) - uint64(r.First) + 1
@@ -194,7 +192,7 @@ func count(runs []run) (n int64) {
 	return n
 }
 
-// items returns an item for each run.
+// items returns an item for each range.
 func items(runs []run) []*item {
 	list := make([]*item, len(runs))
 	for i, r := range runs {
@@ -228,15 +226,14 @@ func (w *work) letter(p *policy.Partition, it *item) *letter.Letter {
 	return l
 }
 
-// original returns the acknowledgement type that the client asked for, before other policies changed it. Only a plugin
-// needs that, whose proxy may be too old to fill in Partition.Changed.
+// original returns the acknowledgement type that the client sent, before other policies changed it. Only a plugin needs that, whose proxy may be too old to fill in Partition.Changed.
 func (w *work) original(p *policy.Partition, offset int64) (int8, bool) {
 	if w.policy.deps.Deliveries {
 		return 0, false
 	}
 	if w.asked == nil {
 		w.asked = make(map[policy.PartitionID][]policy.Piece)
-		asked, _ := policy.Asked(w.request) // if this fails, the chain does not ask this policy
+		asked, _ := policy.Asked(w.request) // if this fails, the chain does not call this policy
 		for i := range asked {
 			w.asked[policy.PartitionID{Topic: asked[i].TopicID, Index: asked[i].Index}] = asked[i].Pieces
 		}

@@ -8,17 +8,16 @@ import (
 // Reject gets a dead letter.
 const lateAckTime = time.Minute
 
-// loss is a range of records that the broker has given up, and whose last delivery ended without a dead letter.
+// loss is a range of records that the broker has archived, and whose last delivery ended without a dead letter.
 type loss struct {
 	sharePartition
 	first, last int64
 	due         time.Time // from then on, no dead letter can come
 }
 
-// noteLoss counts some offsets of a run as lost. A counter cannot go down, and this one pages somebody. So if a late
-// acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
+// noteLoss counts some offsets of a range as lost. A counter cannot go down, and this one pages somebody. So if a late acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
 func (p *Policy) noteLoss(r *archivedRun, first, last int64) {
-	if first > last || r.withheld { // those are counted when their lease lapses
+	if first > last || r.withheld { // withheld records are counted when their lease lapses
 		return
 	}
 	at := r.partition()

@@ -27,7 +27,7 @@ type metrics struct {
 	tookOver      *prometheus.CounterVec // partitions, by why the broker's own queue does not work
 
 	all *prometheus.Registry
-	in  prometheus.Registerer // where all is registered; nil: nowhere
+	in  prometheus.Registerer // where registry is registered; nil: nowhere
 }
 
 func newMetrics(p *Policy) *metrics {

@@ -7,14 +7,14 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Brokers' answers to a Reject, as labels of verdicts_total.
+// Brokers' responses to a Reject, as labels of verdicts_total.
 const (
 	answerAccepted = "accepted"
 	answerRefused  = "refused" // the record comes again, or is already gone; so its dead letter may be a duplicate or the only copy
 	answerUnknown  = "unknown"
 )
 
-// Observe counts the brokers' answers to Rejects, and notes Accepts of records that have a dead letter.
+// Observe counts the brokers' responses to Rejects, and records Accepts of records that have a dead letter.
 func (p *Policy) Observe(o *policy.Outcome) {
 	if o.Kind != policy.Acknowledgement || o.Decision == nil || o.Decision.Close == policy.CloseBefore { // nothing was forwarded
 		return
@@ -60,7 +60,7 @@ func (p *Policy) Observe(o *policy.Outcome) {
 	}
 }
 
-// answerOf returns the broker's answer to the acknowledgements for a partition.
+// brokerResultLabel classifies the broker's response to the acknowledgements for a partition.
 func answerOf(r *policy.Reply, topic codec.UUID, partition int32) string {
 	switch code, answered := r.Code(topic, partition); {
 	case !answered:

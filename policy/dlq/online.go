@@ -23,10 +23,7 @@ import (
 // controllerTimeout leaves time for the other checks. Brokers wait 30 s for a controller that has died silently.
 const controllerTimeout = 10 * time.Second
 
-// Check checks a configuration against the real clusters. It checks that the clusters can be reached, that the
-// dead-letter topics exist and can be written to, and that the source allows everything that the policy reads. For
-// templates of topic names, it checks the matching topics that exist. Errors are joined in wrong. notes say what could
-// not be checked. All of them are *policy.ConfigError.
+// Check checks a configuration against the real clusters. It checks that the clusters can be reached, that the dead-letter topics exist and can be written to, and that the source allows everything that the policy reads. For templates of topic names, it checks the matching topics that exist. Errors are joined in err. notes say what could not be checked. All of them are *policy.ConfigError.
 func (c *Config) Check(ctx context.Context) (notes []error, wrong error) {
 	k := &checker{config: c}
 	if c.Source != nil {
@@ -82,7 +79,7 @@ func (k *checker) note(key, text string) {
 	k.notes = append(k.notes, &policy.ConfigError{Key: key, Problem: text})
 }
 
-// cluster connects to a cluster. If that succeeds, it calls further.
+// cluster connects to a cluster. If that succeeds, it calls runChecks.
 func (k *checker) cluster(ctx context.Context, key string, c *Cluster, further func()) {
 	opts, err := c.Options()
 	if err == nil {
@@ -134,7 +131,7 @@ func (k *checker) topic(ctx context.Context, key, topic string) {
 	}
 }
 
-// template does the same for all existing topics that match a template.
+// template checks write access to all existing topics that match a template.
 func (k *checker) template(ctx context.Context, key, template string) {
 	all, err := k.topics(ctx)
 	if err != nil {
