@@ -82,7 +82,8 @@ func (p *part) addResult(it *item) {
 }
 
 func (it *item) continues(before *item) bool {
-	sameDelivery := it.asked == before.asked && it.renewing == before.renewing && it.count == before.count && it.acquired.Equal(before.acquired)
+	sameAck := it.asked == before.asked && it.renewing == before.renewing
+	sameDelivery := sameAck && it.count == before.count && it.acquired.Equal(before.acquired)
 	sameResult := it.fate == before.fate && it.topic == before.topic && it.missing == before.missing
 	sameError := (it.err == nil && before.err == nil) || fmt.Sprint(it.err) == fmt.Sprint(before.err)
 	return it.offset == before.last()+1 && sameDelivery && sameResult && sameError

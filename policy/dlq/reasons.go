@@ -97,7 +97,8 @@ func (r *reasons) post(w http.ResponseWriter, q *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	if body.Group == "" || body.Topic == "" || body.Partition < 0 || body.Offset < 0 || body.Reason == "" || len(body.Reason) > maxReason {
+	namesRecord := body.Group != "" && body.Topic != "" && body.Partition >= 0 && body.Offset >= 0
+	if !namesRecord || body.Reason == "" || len(body.Reason) > maxReason {
 		http.Error(w, fmt.Sprintf("group, topic, partition, offset and reason are required, and at most %d bytes of reason", maxReason),
 			http.StatusBadRequest)
 		return

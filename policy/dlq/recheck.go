@@ -29,7 +29,9 @@ func (w *work) recheckReleases() {
 	for i := range w.request.Partitions {
 		p := &w.request.Partitions[i]
 		for _, r := range w.policy.config.candidates(p) {
-			if r.asked == policy.Release && int(r.DeliveryCount) < w.group.Limit && r.Forwarded != policy.Release && r.Forwarded != policy.Reject {
+			isReleaseBelowLimit := r.asked == policy.Release && int(r.DeliveryCount) < w.group.Limit
+			alreadyForwarded := r.Forwarded == policy.Release || r.Forwarded == policy.Reject
+			if isReleaseBelowLimit && !alreadyForwarded {
 				w.recheck(p, &item{offset: r.First, asked: policy.Release, count: r.DeliveryCount, acquired: r.Acquired}, r.Last)
 			}
 		}

@@ -210,10 +210,13 @@ const notHeld = "the proxy did not see this member receive them"
 // extended.
 func (w *work) release(v *policy.Verdict, p *part, first, last int64, cause policy.Cause, why string) {
 	reason := "released, not rejected: " + why
-	if n := len(v.Edits) - 1; n >= 0 && v.Edits[n].TopicID == p.asked.TopicID && v.Edits[n].Partition == p.asked.Index &&
-		v.Edits[n].Last+1 == first && v.Edits[n].Reason == reason {
-		v.Edits[n].Last = last
-		return
+	if n := len(v.Edits); n > 0 {
+		prev := &v.Edits[n-1]
+		samePartition := prev.TopicID == p.asked.TopicID && prev.Partition == p.asked.Index
+		if samePartition && prev.Last+1 == first && prev.Reason == reason {
+			prev.Last = last
+			return
+		}
 	}
 	v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: first, Last: last,
 		Action: policy.Change, Type: policy.Release, Cause: cause, Reason: reason})
@@ -252,7 +255,8 @@ func (w *work) whole(v *policy.Verdict, p *part, f fate, err error) {
 func (w *work) tally(v *policy.Verdict) {
 	var counts [len(fateNames)]int
 	var errs [len(fateNames)]error
-	over, unseen, last, bare, missing := 0, 0, 0, 0, ""
+	var over, unseen, last, bare int
+	var missing string
 	for i := range w.parts {
 		unseen += len(w.parts[i].unseen)
 		if w.parts[i].over {
