@@ -8,8 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// writeAll writes the dead letters of a request, at most max_letters at a time. A producer chooses how many records a
-// batch has, so the memory must not grow with that number. All parts share the deadlines.
+// writeAll writes the dead letters of a request, at most max_letters at a time. A producer chooses how many records a batch has, so the memory must not grow with that number. All chunks share the deadlines.
 func (w *work) writeAll(producing context.Context) {
 	all := w.parts
 	waiting := make([][]*item, len(all))
@@ -67,7 +66,7 @@ func expand(ranges []*item, n int) (taken, rest []*item) {
 
 func (it *item) last() int64 { return it.offset + it.more }
 
-// slice returns an item for some offsets of a range that is not begun.
+// slice returns an item for some offsets of a range whose writing has not started.
 func (it *item) slice(first, last int64) *item {
 	return &item{offset: first, more: last - first, asked: it.asked, renewing: it.renewing, count: it.count, lockUntil: it.lockUntil, acquired: it.acquired}
 }

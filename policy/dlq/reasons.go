@@ -24,8 +24,7 @@ const (
 	reasonTimeout = 5 * time.Second
 )
 
-// reasons stores what applications say about records that they are about to reject. It listens only on loopback or on a
-// unix socket.
+// reasonServer stores the reasons that applications post for records that they are about to reject. It listens only on loopback or on a unix socket.
 type reasons struct {
 	known  *lru.Cache[place, string]
 	server *http.Server

@@ -8,8 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/groups"
 )
 
-// A delivery limit can be lowered at any time, and the broker applies it at once. To ask before each Release would slow
-// all retries. So the policy asks afterwards, and writes the dead letters that turn out to be missing.
+// A delivery limit can be lowered at any time, and the broker applies it at once. Reading it before each Release would slow all retries. So the policy reads it afterwards, and writes the dead letters that turn out to be missing.
 
 // recheckPause is the shortest time between two such reads of a group's settings.
 const recheckPause = 500 * time.Millisecond
@@ -56,12 +55,12 @@ func (p *Policy) recheckDelayed(r *policy.Request, d *policy.Decided, piece *pol
 	}
 }
 
-// recheck queues the offsets from that of an item to last. Their records are fetched again if they are needed.
+// recheck queues the offsets from it.offset to last. Their records are fetched again if they are needed.
 func (w *work) recheck(p *policy.Partition, it *item, last int64) {
 	w.policy.recheck(&w.group, archivedRun{letter: *w.letter(p, it), last: last, acquired: it.acquired, existed: true})
 }
 
-// recheckAll reads the limits again, and passes on the records that have reached theirs.
+// recheckAll reads the limits again, and queues the records that have reached their limit as archived.
 func (p *Policy) recheckAll(all []archivedRun) {
 	reads := map[string]<-chan struct{}{}
 	for i := range all {

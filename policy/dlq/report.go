@@ -40,7 +40,7 @@ func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.Dea
 	return append(all, l)
 }
 
-// report tells the program about a dead letter that no verdict names.
+// report notifies the program of a dead letter that no verdict names.
 func (p *Policy) report(it *item, l *letter.Letter) {
 	if p.deps.DeadLettered == nil || (!it.durable() && !it.isAlreadyDeadLetter()) {
 		return
@@ -55,7 +55,7 @@ func (p *Policy) report(it *item, l *letter.Letter) {
 func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 	p.checkTopic(r)
 	p.stored(r)
-	// Its request may have given up before the disk answered, so nothing may know of it yet.
+	// Its request may have timed out before the disk write finished, so nothing may know of it yet.
 	i, _ := letter.Read(r.Headers)
 	it := &item{offset: i.Offset, fate: produced, topic: r.Topic}
 	_, it.missing = payloadOf(r)
@@ -68,7 +68,7 @@ func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
 	}
 }
 
-// leftSpool tells the program about dead letters that have reached their topic, or are lost.
+// leftSpool notifies the program of dead letters that have reached their topic, or are lost.
 func (p *Policy) leftSpool(r policy.DeadLetterReport) {
 	if r.Lost { // a retry must write them again; their loss has a counter of its own
 		at := sharePartition{r.Group, policy.PartitionID{Topic: r.TopicID, Index: r.Partition}}

@@ -19,7 +19,7 @@ const refetchFailed = "; fetched again: "
 // payloadRestorer reads the records that a decision had no time for, when their dead letters leave the spool.
 type payloadRestorer struct {
 	policy *Policy
-	client *kgo.Client // of the source
+	client *kgo.Client // client of the source cluster
 }
 
 // CanRestore implements outbox.Restorer.

@@ -7,15 +7,12 @@ import (
 )
 
 const (
-	answerTime = 100 * time.Millisecond // time for the verdict to arrive before the chain's deadline; at most a tenth of the available time
+	answerTime = 100 * time.Millisecond // reserved for returning the verdict before the chain's deadline; at most a tenth of the available time
 	anyTime    = time.Hour
 	leastTime  = 50 * time.Millisecond // for producing and for the spool, even if less is left of a lock
 )
 
-// times returns how long it may take to create and produce the dead letters of a request, and then how long to fetch
-// late records and to write to the spool. Normally both depend on the remaining lock. Other records that the client
-// accepts have to wait as well, and the broker refuses them after their lock has run out. But if a record would be lost
-// without its dead letter, the dead letter is more important, and the lock is ignored.
+// times returns how long it may take to create and produce the dead letters of a request, and then how long to fetch the remaining records and to write to the spool. Normally both depend on the remaining lock. Other records that the client accepts have to wait as well, and the broker refuses them after their lock has run out. But if a record would be lost without its dead letter, the dead letter is more important, and the lock is ignored.
 func (w *work) times() (produce, late time.Duration) {
 	budget, spools := w.policy.config.Budget, w.policy.outbox.Spool() != nil
 	produce, late = w.withinLock()
@@ -49,14 +46,13 @@ func (w *work) loses() bool {
 	return false
 }
 
-// begin starts the timers of a decision. The time for producing ends first, and late is then left for the rest. The
-// chain's deadline may be earlier. Without a deadline, late is at most spoolTime.
+// begin starts the timers of a decision. The time for producing ends first, and spoolTimeout is then left for the rest. The chain's deadline may be earlier. Without a deadline, spoolTimeout is at most spoolTime.
 func (w *work) begin(ctx context.Context, produce, late time.Duration) (producing context.Context, cancel context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok { // the chain's deadline, after which the verdict is ignored
 		left := time.Until(end)
 		produce = min(produce, left/2)
 		reserve := min(answerTime, left/10)
-		if slices.ContainsFunc(w.parts, func(p part) bool { return p.beyond }) { // to end a whole part takes time, too
+		if slices.ContainsFunc(w.parts, func(p part) bool { return p.beyond }) { // finishing a full chunk takes time, too
 			reserve = left / 6
 		}
 		late = min(late, left-produce-reserve)
@@ -67,8 +63,7 @@ func (w *work) begin(ctx context.Context, produce, late time.Duration) (producin
 	return w.startTimers(ctx, produce, produce+late-lastWrite, produce+late)
 }
 
-// prolongation lets the time for producing begin anew with each record that is fetched again. Without a spool, the
-// records of a large fetch would otherwise share the time that is meant for a topic's answer.
+// prolongation lets the time for producing begin anew with each record that is fetched again. Without a spool, the records of a large fetch would otherwise share the time that is meant for the Produce response.
 type prolongation struct {
 	limit context.Context // half of the lock, or the chain's deadline
 	each  time.Duration
@@ -76,7 +71,7 @@ type prolongation struct {
 	stops []context.CancelFunc
 }
 
-// allowProlonging prepares prolong. The caller must call cancel when the decision is made.
+// allowProlonging prepares extendDeadline. The caller must call cancel when the decision is made.
 func (w *work) allowProlonging(ctx context.Context, each time.Duration) (cancel func()) {
 	most := anyTime
 	if !w.loses() {
@@ -114,13 +109,13 @@ func (w *work) prolong(producing context.Context) context.Context {
 	return next
 }
 
-// beginArchived is begin for an archived record. No lock and no client wait for it.
+// beginArchived starts the timers for an archived record. No lock and no client wait for it.
 func (w *work) beginArchived() (producing context.Context, cancel context.CancelFunc) {
 	produce := archivedTime
 	if w.policy.outbox.Spool() != nil { // leave time for the spool
 		produce = min(w.policy.config.Budget, archivedTime/4)
 	}
-	return w.startTimers(w.policy.tasks.Context(), produce, archivedTime/2, archivedTime) // leaves time to write if the source does not answer
+	return w.startTimers(w.policy.tasks.Context(), produce, archivedTime/2, archivedTime) // leaves time to write if the source does not respond
 }
 
 // startTimers sets the deadlines for producing, for fetching, and for everything.
@@ -132,7 +127,7 @@ func (w *work) startTimers(ctx context.Context, produce, fetch, all time.Duratio
 	return producing, func() { cancelProducing(); cancelFetching(); cancelAll() }
 }
 
-// lockLeft returns the shortest remaining time of the locks, or otherwise if none is known.
+// lockLeft returns the shortest remaining time of the locks, or fallback if none is known.
 func lockLeft(parts []part, now time.Time, otherwise time.Duration) time.Duration {
 	left, known := otherwise, false
 	for i := range parts {

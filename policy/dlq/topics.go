@@ -22,7 +22,7 @@ const (
 	keyMaxMessage = "max.message.bytes"
 
 	headerRoom     = 64 << 10  // bytes for the headers of a dead letter, with long names and a reason
-	usualHeaders   = 4 << 10   // the same with ordinary names
+	usualHeaders   = 4 << 10   // bytes for the headers with ordinary names
 	largestRequest = 100 << 20 // brokers take no more by default (socket.request.max.bytes), so no source has a larger batch
 )
 
@@ -73,7 +73,7 @@ func (p *Policy) createTopic(ctx context.Context, client *kgo.Client, name strin
 // risk is a setting of a dead-letter topic that can lose dead letters after they were written.
 type risk struct {
 	problem, hint string
-	severe        bool // it does so in normal operation
+	severe        bool // it loses dead letters in normal operation
 }
 
 func (c *Config) risks(configs map[string]string) (all []risk) {

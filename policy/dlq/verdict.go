@@ -16,8 +16,7 @@ import (
 
 const codeStorageError = 56 // KAFKA_STORAGE_ERROR, which is retriable
 
-// save writes dead letters that were not produced to the spool. If the spool refuses one because too many wait there
-// already, save tries to produce it in the remaining time.
+// save writes dead letters that were not produced to the spool. If the spool refuses one because too many wait there already, it tries to produce it in the remaining time.
 func (w *work) save(ctx context.Context) {
 	var failed []*item
 	for it := range w.pending() {
@@ -289,7 +288,7 @@ func (w *work) tally(v *policy.Verdict) {
 		words = append(words, text)
 		w.policy.warnUnwritten(fate(f), errs[f])
 	}
-	if last > 0 { // explain of earlier releases looks for this text
+	if last > 0 { // the explain command of earlier releases looks for this text
 		words = append(words, fmt.Sprintf("%d for a release at the delivery limit", last))
 	}
 	if bare > 0 {
