@@ -1,6 +1,4 @@
-// Package history defines the compacted topic that remembers what became of dead letters: which records a redrive has
-// returned, and which records their group accepted after all. One topic serves a whole cluster, because the dead
-// letters of one record can be in several topics.
+// Package history defines the compacted topic that remembers what became of dead letters: which records a redrive has replayed, and which records their group accepted after all. One topic serves a whole cluster, because the dead letters of one record can be in several topics. Start with [Entry].
 //
 // A key is text with spaces between its fields, and the value is a decimal number:
 //
@@ -24,7 +22,7 @@ type Kind string
 
 // The kinds.
 const (
-	// Returned: the record was written to Target. Group is the --group of the run, if it had one. Value is the time.
+	// Replayed: the record was written to Target. Group is the --group of the run, if it had one. Value is the time.
 	Returned Kind = "returned"
 	// Accepted: Group accepted the record. This cancels the group's dead letters up to the time in Value.
 	Accepted Kind = "accepted"
@@ -50,7 +48,7 @@ type Entry struct {
 	Topic, TopicID string
 	Partition      int32
 	Offset         int64
-	Checksum       uint32 // of key and value; it tells records apart whose topic id is not known
+	Checksum       uint32 // covers key and value; it distinguishes records whose topic id is not known
 	Target, Group  string
 	Value          int64
 }

@@ -10,14 +10,13 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-// Topic is the name of the topic. It is outside the prefix of dead-letter topics, whose consumers expect only letters.
+// Topic is the name of the topic. It is outside the prefix of dead-letter topics, whose consumers expect only dead letters.
 const Topic = "ackproxy-redrive.history"
 
 // maxBatch is the largest batch that the topic takes if Create has made it, in bytes. It is Kafka's default.
 const maxBatch = "1048588"
 
-// Create creates the topic, with no fewer replicas than the dead-letter topic has. An existing topic is no error.
-// warn is told what the cluster has refused.
+// Create creates the topic, with no fewer replicas than the dead-letter topic has. An existing topic is no error. warn is called with what the cluster has refused.
 func Create(ctx context.Context, client *kgo.Client, deadLetterTopic string, warn func(string)) error {
 	configs := []map[string]*string{{"cleanup.policy": new("compact"), "max.message.bytes": new(maxBatch)}, {"cleanup.policy": new("compact")}}
 	topic := kafkaclient.NewTopic{Name: Topic, Partitions: 1, Configs: configs}

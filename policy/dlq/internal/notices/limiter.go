@@ -1,4 +1,4 @@
-// Package notices has the short texts for errors that operators and the audit log get, and limits how often one is repeated.
+// Package notices has the short texts for errors that operators and the audit log get, and limits how often a notice is repeated. See [Cause] and [Limiter].
 package notices
 
 import (

@@ -11,8 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
 
-// letterLabel names the record of a dead letter in the spool. It stays in memory, so that the audit log can name the
-// record if the letter is lost from the disk.
+// letterLabel names the record of a dead letter in the spool. It stays in memory, so that the audit log can name the record if the dead letter is lost from the disk.
 type letterLabel struct {
 	report unique.Handle[policy.DeadLetterReport] // without offsets, so that many labels share it
 	offset int64
