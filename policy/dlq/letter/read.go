@@ -47,7 +47,8 @@ func Read(headers []policy.RecordHeader) (info Info, is bool) {
 	info.Partition, info.Offset = -1, -1
 	inherited := inheritsID(headers)
 	for _, h := range headers[added(headers):] {
-		if describesFailure(h.Key) && (!inherited || h.Key == HeaderHops || !strings.HasPrefix(h.Key, "ackproxy.")) {
+		isOutdated := inherited && h.Key != HeaderHops && strings.HasPrefix(h.Key, "ackproxy.")
+		if describesFailure(h.Key) && !isOutdated {
 			is = true
 			info.profile(h.Key, h.Value)
 			info.facts(h.Key, string(h.Value))

@@ -137,12 +137,14 @@ func (k *keyVersions) superseded(l *deadLetter, chosen map[uint64]int64) bool {
 	key, own := versionKey(id, l.Partition, l.record.Key), id == k.target.id
 	latest, s := k.latest[keyHash(l.record.Key)], k.read[place{k.target.name, l.Partition}]
 	elsewhere := !own || int32(latest&(1<<partitionBits-1)) != l.Partition
+	isMissingFromTarget := own && s != nil && k.offsets[key] < l.Offset
+	wasCompactedAway := isMissingFromTarget && l.Offset < s.end && (l.Offset >= s.start || !k.expires)
 	switch {
 	case l.Offset >= 0 && max(k.offsets[key], chosen[key]) > l.Offset:
 		return true
 	case latest != 0 && elsewhere && time.UnixMilli(int64(latest>>partitionBits)).After(written):
 		return true
-	case own && s != nil && k.offsets[key] < l.Offset && l.Offset < s.end && (l.Offset >= s.start || !k.expires):
+	case wasCompactedAway:
 		return true // compaction has removed the record, and then its tombstone
 	}
 	chosen[key] = l.Offset
