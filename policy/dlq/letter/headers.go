@@ -107,9 +107,7 @@ var written = func() map[string]bool {
 	return names
 }()
 
-// foreign has the names of the headers that only other tools add to a dead letter. A returned record must not keep them.
-// Spring never replaces kafka_original-offset, so the record's next dead letter would pass for a duplicate. And it would
-// go on counting from retry_topic-attempts.
+// foreign has the names of the headers that only other tools add to a dead letter. A replayed record must not keep them. Spring never replaces kafka_original-offset, so the record's next dead letter would pass for a duplicate. And it would go on counting from retry_topic-attempts.
 var foreign = map[string]bool{
 	springKeyMessage:                 true,
 	"kafka_dlt-exception-cause-fqcn": true,
@@ -129,9 +127,7 @@ var foreign = map[string]bool{
 // describesFailure reports whether ackproxy or another tool adds a header with this name to dead letters.
 func describesFailure(name string) bool { return written[name] || foreign[name] }
 
-// Headers returns the headers of the dead letter: first the original ones, then those of the profile, then ackproxy's
-// own. If the record already is a dead letter, the headers from the last time are replaced, and the count of hops goes
-// up.
+// Headers returns the headers of the dead letter: first the original ones, then the profile's headers, then ackproxy's own. If the record already is a dead letter, the headers from the last time are replaced, and the count of hops goes up.
 func (l *Letter) Headers(p Profile) []policy.RecordHeader {
 	var original []policy.RecordHeader
 	hops := 1
@@ -228,7 +224,7 @@ func timestampType(r *policy.Record) string {
 	return "CreateTime"
 }
 
-// A builder begins with room for what the default profile adds.
+// A headerBuilder starts with the capacity that the default profile needs.
 const (
 	usualHeaders    = 19
 	usualValueBytes = 384

@@ -1,9 +1,6 @@
-// Package letter defines the format of dead letters. Headers say where a record came from and who rejected it. The
-// package also reads these headers, and has a format for dead letters that wait in a spool.
+// Package letter defines the format of dead letters. Headers say where a record came from and who rejected it. The package also reads these headers, and has a format for dead letters that wait in a spool. Start with [Letter].
 //
-// A dead letter has the key, the value and all headers of the original record, byte for byte. After the original
-// headers come those of one profile, which other tools understand, and then ackproxy's own, which are always the same.
-// If a header name appears several times, the last one counts.
+// A dead letter has the key, the value and all headers of the original record, byte for byte. After the original headers come the headers of one profile, which other tools understand, and then ackproxy's own, which are always the same. If a header name appears several times, the last one counts.
 package letter
 
 import (

@@ -40,9 +40,7 @@ type Info struct {
 	Key     string // of the record; Read cannot set it, since it is not a header
 }
 
-// Read reads the headers of a dead letter from any tool. is reports whether there are headers of ackproxy or of a
-// profile. If a name appears several times, the last one counts. Headers that the record had before ackproxy
-// dead-lettered it are ignored.
+// Read reads the headers of a dead letter from any tool. isDeadLetter reports whether there are headers of ackproxy or of a profile. If a name appears several times, the last one counts. Headers that the record had before ackproxy dead-lettered it are ignored.
 func Read(headers []policy.RecordHeader) (info Info, is bool) {
 	info.Partition, info.Offset = -1, -1
 	inherited := inheritsID(headers)
@@ -62,8 +60,7 @@ func Read(headers []policy.RecordHeader) (info Info, is bool) {
 	return info, is
 }
 
-// inheritsID reports whether another tool has dead-lettered a record that had ackproxy's headers, as a returned record
-// does. These headers then describe an earlier dead letter.
+// inheritsID reports whether another tool has dead-lettered a record that had ackproxy's headers, as a replayed record does. These headers then describe an earlier dead letter.
 func inheritsID(headers []policy.RecordHeader) bool {
 	id, reason, topicBefore, topicAfter := false, false, false, false
 	for _, h := range headers {
@@ -79,9 +76,7 @@ func inheritsID(headers []policy.RecordHeader) bool {
 	return topicAfter && (topicBefore || !reason)
 }
 
-// added returns the index of the first header that ackproxy has added to the record's own ones. In a dead letter, the
-// profile's headers come first, and the first of these names the topic. In a record that was returned to its topic,
-// there are only the id and the hops. It returns 0 if that cannot be determined, as in dead letters from other tools.
+// added returns the index of the first header that ackproxy has added to the record's own ones. In a dead letter, the profile's headers come first, and the first of these names the topic. In a record that was replayed to its topic, there are only the id and the hops. It returns 0 if that cannot be determined, as in dead letters from other tools.
 func added(headers []policy.RecordHeader) int {
 	ours := false
 	for i, h := range slices.Backward(headers) {
@@ -108,8 +103,7 @@ func Original(headers []policy.RecordHeader) []policy.RecordHeader {
 	return append(headers[:at:at], slices.DeleteFunc(slices.Clone(headers[at:]), func(h policy.RecordHeader) bool { return describesFailure(h.Key) })...)
 }
 
-// Redriven returns the headers for a record that returns to its topic: its own headers, and the id and hops. So the
-// count continues if the record is rejected again.
+// Redriven returns the headers for a record that is replayed to its topic: its own headers, and the id and hops. So the count continues if the record is rejected again.
 func Redriven(headers []policy.RecordHeader, info *Info) []policy.RecordHeader {
 	own := Original(headers)
 	if info.ID == "" {
@@ -230,7 +224,7 @@ func topicID(text string) (id codec.UUID, ok bool) {
 	return codec.UUID(raw), true
 }
 
-// number reads a decimal number that is not negative and fits in bits. If there is none, it returns otherwise.
+// number reads a decimal number that is not negative and fits in bits. If there is none, it returns fallback.
 func number(text string, bits int, otherwise int64) int64 {
 	n, err := strconv.ParseInt(text, 10, bits)
 	if err != nil || n < 0 {

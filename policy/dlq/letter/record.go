@@ -31,8 +31,7 @@ const lastFormat = 31
 // ErrNewerFormat means that bytes are in a later format than that of Append.
 var ErrNewerFormat = errors.New("a newer ackproxy has written the dead letter (use that version)")
 
-// Own copies the key, the value and the first headers, so that the record no longer refers to the batch that it came
-// from. The batch may be much larger.
+// Own copies the key, the value and the first headerCount headers, so that the record no longer refers to the batch that it came from. The batch may be much larger.
 func (r *Record) Own(headers int) {
 	r.Key, r.Value = bytes.Clone(r.Key), bytes.Clone(r.Value)
 	for i := range r.Headers[:min(headers, len(r.Headers))] {
@@ -58,7 +57,7 @@ func (r *Record) WriteTo(w io.Writer) (int64, error) {
 // encoder encodes fields. With a writer, it passes them on, and does not copy long ones.
 type encoder struct {
 	to  []byte
-	w   io.Writer // nil: everything stays in to
+	w   io.Writer // nil: everything stays in buf
 	n   int64     // bytes passed to w
 	err error     // from w
 }

@@ -1,4 +1,4 @@
-// Package memory limits the memory for dead letters and records that are being processed.
+// Package memory limits the memory for dead letters and records that are being processed. A [Room] is a budget, and a [Hold] is a reservation from it.
 package memory
 
 import (
@@ -95,8 +95,7 @@ func (r *Room) Used() int64 {
 	return r.Size - r.free
 }
 
-// Hold is memory for one dead letter. Several parties may use the dead letter at the same time: its request, a Kafka
-// client, and the spool. The memory is returned when the last one has finished. The zero Hold has no memory.
+// Hold is a memory reservation for one dead letter. Several parties may use the dead letter at the same time: its request, a Kafka client, and the spool. The memory is returned when the last one has finished. The zero Hold has no memory.
 type Hold struct {
 	room  *Room
 	n     int64

@@ -17,8 +17,7 @@ import (
 
 const renewPause = time.Second // shortest time between two replacements of a client
 
-// producer wraps a Kafka client, and replaces it when it can no longer be used. A client whose producer id was refused
-// never recovers. A topic that was deleted and created again is similar: the client must be told to forget it.
+// producer wraps a Kafka client, and replaces it when it can no longer be used. A client whose producer id was refused never recovers. A topic that was deleted and created again is similar: the client must purge it.
 type producer struct {
 	make  func() (*kgo.Client, error)
 	run   func(f func()) bool // runs f in the background; see Options.Run
@@ -27,7 +26,7 @@ type producer struct {
 	mu     sync.Mutex
 	client *kgo.Client // nil before its first use, because even an unused client refreshes its metadata
 	made   time.Time
-	anew   *lru.Cache[string, int] // how often the client had to forget each topic
+	anew   *lru.Cache[string, int] // how often the client had to purge each topic
 }
 
 func newProducer(run func(f func()) bool, opts ...kgo.Opt) (*producer, error) {
@@ -74,7 +73,7 @@ func (p *producer) produce(ctx context.Context, r *kgo.Record, done func(error))
 	})
 }
 
-// use returns the client, and how often it had to forget the topic.
+// use returns the client, and how often it had to purge the topic.
 func (p *producer) use(topic string) (*kgo.Client, int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,9 +81,7 @@ func (p *producer) use(topic string) (*kgo.Client, int) {
 	return p.clientLocked(), times
 }
 
-// forget makes a client forget a topic that is missing or has a new id. Otherwise the client would keep asking for the
-// old id, and never learn the new one. Everything under way to the topic fails. times is the count from use: if it has
-// changed, the client has already forgotten the topic since then.
+// forget makes a client drop its state for a topic that is missing or has a new id. Otherwise the client would keep asking for the old id, and never learn the new one. Everything under way to the topic fails. purgeCount is from clientAndPurgeCount: if it has changed, the client has already purged the topic since then.
 func (p *producer) forget(client *kgo.Client, topic string, times int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

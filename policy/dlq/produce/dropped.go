@@ -46,7 +46,7 @@ func (w *dropWatch) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E
 	}
 }
 
-// produceWatched is produce for a record in a batch of its own. It may fail with requestsize.ErrDropped.
+// produceWatched is produceAsync for a record in a batch of its own. It may fail with requestsize.ErrDropped.
 func (p *producer) produceWatched(ctx context.Context, r *kgo.Record, done func(error)) {
 	ctx, cancel := context.WithCancel(ctx)
 	a := &attempt{cancel: cancel}

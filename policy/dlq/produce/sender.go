@@ -1,4 +1,4 @@
-// Package produce writes dead letters to the topics of a cluster.
+// Package produce writes dead letters to the topics of a cluster. Start with [Sender].
 package produce
 
 import (
@@ -28,7 +28,7 @@ const (
 	topicsMade   = 1024     // topics whose state is kept
 	maxBuffered  = 100_000
 	socketBytes  = 100 << 20        // largest request that brokers accept by default, in bytes (socket.request.max.bytes)
-	writeTimeout = 10 * time.Second // time limit for the broker to answer a produce request
+	writeTimeout = 10 * time.Second // time limit for the broker to respond to a produce request
 	overhead     = 2 << 10          // memory for a dead letter in addition to its bytes: its headers, the client's record, and the caller's data
 )
 
@@ -62,7 +62,7 @@ type Sender struct {
 	options Options
 	small   *producer
 	alone   []*producer               // one for each of codecs
-	turns   turns                     // for the clients alone
+	turns   turns                     // serialises the unbatched producers for each topic
 	made    *lru.Cache[string, error] // topics that were created, with the error if that failed
 	out     atomic.Pointer[error]     // why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
 }
@@ -89,8 +89,7 @@ func New(o Options) (*Sender, error) {
 	return s, nil
 }
 
-// Clients returns the options for the clients of a Sender. memory limits what they buffer, and largest is the
-// largest dead letter, both in bytes.
+// Clients returns the options for the clients of a Sender. memory limits what they buffer, and maxRecord is the largest dead letter, both in bytes.
 func Clients(cluster []kgo.Opt, memory, largest int64) (small, alone []kgo.Opt) {
 	opts := append(slices.Clone(cluster), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.AllowIdempotentProduceCancellation(),
 		kgo.ProduceRequestTimeout(writeTimeout), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(sourcePartition)),
@@ -222,7 +221,7 @@ type turn struct {
 	users int           // including those that wait
 }
 
-// take waits until nobody else uses the topic. The caller must then call give. It returns an error if ctx ends first.
+// take waits until nobody else uses the topic. The caller must then call unlock. It returns an error if ctx ends first.
 func (t *turns) take(ctx context.Context, topic string) error {
 	one := t.enter(topic)
 	select {
@@ -286,9 +285,7 @@ func (s *Sender) ensure(ctx context.Context, topic string) {
 	s.made.Add(topic, err)
 }
 
-// forget is called after producing to a topic has failed. If the topic is missing, or could not be created, the next
-// call of ensure tries again to create it. In the second case, the returned error says why. After other errors ensure
-// does not try again, because it would wait for the controller, which may be down.
+// forget is called after producing to a topic has failed. If the topic is missing, or could not be created, the next call of ensureTopic tries again to create it. In the second case, the returned error says why. After other errors ensureTopic does not try again, because it would wait for the controller, which may be down.
 func (s *Sender) forget(topic string, err error) error {
 	if err == nil || errors.Is(err, kerr.MessageTooLarge) {
 		return err

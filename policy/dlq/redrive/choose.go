@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/produce"
 )
 
-// selection is what one transaction returns. It changes the state of the run only when it is committed.
+// selection is what one transaction replays. It changes the state of the run only when it is committed.
 type selection struct {
 	letters  []*deadLetter
 	records  []*kgo.Record              // one for each of letters
@@ -20,7 +20,7 @@ type selection struct {
 	counts   Result
 	skipped  []skip
 	keys     map[indexKey]bool
-	versions map[uint64]int64 // see keyVersions.superseded
+	versions map[uint64]int64 // see keyVersions.checkSupersededOrClaim
 	handled  int              // how many of the records that were read it covers; Options.Limit leaves out the rest
 }
 
@@ -95,8 +95,7 @@ func (r *run) holdOffset(rec *kgo.Record) {
 	}
 }
 
-// judge counts a dead letter, and selects it if it is the one that returns its record. That is the fullest one, even if
-// the filter has selected the record by another.
+// judge counts a dead letter, and selects it if it is the one that replays its record. That is the fullest one, even if the filter has selected the record by another.
 func (r *run) judge(ctx context.Context, sel *selection, l *deadLetter) error {
 	key, s, _ := r.index.find(&l.source)
 	due := s.flags&(selected|returned) == selected && !sel.keys[key] && l.rank >= s.rank
@@ -170,7 +169,7 @@ func (r *run) again(t *target, l *deadLetter) *kgo.Record {
 	return again
 }
 
-// committed notes that a selection was returned.
+// applyCommittedSelection updates the result and the index after a selection was replayed.
 func (r *run) committed(sel *selection) {
 	r.result.add(&sel.counts)
 	for _, l := range sel.letters {

@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
-// ErrSuperseded is why a record is not returned to a compacted topic.
+// ErrSuperseded is why a record is not replayed to a compacted topic.
 var ErrSuperseded = errors.New("the topic is compacted, and the key has a newer value or was deleted")
 
 // keyVersions follows the keys of dead letters in a compacted target. Within a partition of the source, offsets say
@@ -26,8 +26,8 @@ type keyVersions struct {
 	offsets map[uint64]int64     // by source partition and key: the latest source offset in the target; -1: none
 	latest  map[uint64]timestamp // by key
 
-	since time.Time       // of the oldest record to return
-	first map[int32]int64 // lowest offset of the target's own records to return
+	since time.Time       // when the oldest record to replay was written
+	first map[int32]int64 // lowest offset of the target's own records to replay
 	read  positions       // nil: nothing was read yet
 }
 
@@ -59,7 +59,7 @@ func (k *keyVersions) origin(l *deadLetter) (topicID string, written time.Time) 
 	return topicID, written
 }
 
-// watch adds the key of a dead letter. It must not be called after update.
+// watch adds the key of a dead letter. It must not be called after scanNewTargetRecords.
 func (k *keyVersions) watch(l *deadLetter) {
 	id, written := k.origin(l)
 	k.offsets[versionKey(id, l.Partition, l.record.Key)], k.latest[keyHash(l.record.Key)] = -1, 0
@@ -116,7 +116,7 @@ func (k *keyVersions) add(r *kgo.Record) error {
 	}
 	k.raise(versionKey(k.target.id, r.Partition, r.Key), r.Offset)
 	if info, _, _ := infoOf(r); info.ID != "" && k.raise(versionKey(info.TopicID.String(), info.Partition, r.Key), info.Offset) {
-		return nil // a returned record is as old as its original, whatever its timestamp says
+		return nil // a replayed record is as old as its original, whatever its timestamp says
 	}
 	k.latest[hash] = max(before, timestamp(r.Timestamp.UnixMilli()<<partitionBits|int64(r.Partition)))
 	return nil
@@ -130,8 +130,7 @@ func (k *keyVersions) raise(key uint64, offset int64) (watched bool) {
 	return watched
 }
 
-// superseded reports whether returning the record would undo a later value or a tombstone. chosen has the offsets of
-// the records that the same transaction returns, and gains this one.
+// superseded reports whether replaying the record would undo a later value or a tombstone. chosen has the offsets of the records that the same transaction replays, and gains this one.
 func (k *keyVersions) superseded(l *deadLetter, chosen map[uint64]int64) bool {
 	id, written := k.origin(l)
 	key, own := versionKey(id, l.Partition, l.record.Key), id == k.target.id

@@ -39,8 +39,7 @@ func (s *sending) close() (attempts int) {
 	return s.attempts
 }
 
-// Settle ends the delivery of the spool, and waits for the dead letters that are on their way: the next process would write them
-// again. After Hurry it does not wait, because the spool has had its time, and the rest of the stop is for the audit log.
+// Settle ends the delivery of the spool, and waits for the dead letters that are on their way: the next process would write them again. After BeginFlush it does not wait, because the spool has had its time, and the rest of the stop is for the audit log.
 func (s *Outbox) Settle(longest time.Duration) {
 	if s == nil || s.flushing.Load() {
 		return

@@ -1,5 +1,4 @@
-// Package requestsize finds out whether brokers take a request of some size. Above socket.request.max.bytes, a broker
-// closes the connection without an answer, which looks like an outage.
+// Package requestsize finds out whether brokers take a request of some size. Above socket.request.max.bytes, a broker closes the connection without a response, which looks like an outage.
 package requestsize
 
 import (
@@ -61,8 +60,7 @@ func Limit(ctx context.Context, client *kgo.Client, topic string, partition int3
 	return strconv.Atoi(configs[setting])
 }
 
-// Probe reports whether the leader of a partition takes a request of so many bytes. It writes nothing, and needs no
-// permission. The answer is no only if the broker hangs up on each such request, and answers small ones before and after each.
+// Probe reports whether the leader of a partition takes a request of so many bytes. It writes nothing, and needs no permission. It returns false only if the broker hangs up on each such request, and responds to small requests before and after each.
 func Probe(ctx context.Context, client *kgo.Client, topic string, partition int32, size int) (bool, error) {
 	const attempts, unknownTag = 3, 1 << 13
 	id, err := leader(ctx, client, topic, partition)
