@@ -136,7 +136,8 @@ func (t term) needsPayload() bool {
 
 // lacksField reports whether the dead letter has no copy of the record's key, or of the record's own headers.
 func (l *deadLetter) lacksField(filterKey string) bool {
-	return l.rank == 0 || (filterKey != "key" && l.rank == 1 && l.isFromBroker())
+	lacksHeaders := filterKey != "key" && l.rank == 1 && l.isFromBroker()
+	return l.rank == 0 || lacksHeaders
 }
 
 // splitByPayload separates the terms that can be checked only when the record has been read from its source topic.

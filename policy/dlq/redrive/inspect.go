@@ -193,7 +193,8 @@ func infoOf(r *kgo.Record) (info letter.Info, headers []policy.RecordHeader, is 
 		headers[i] = policy.RecordHeader(h)
 	}
 	info, is = letter.Read(headers)
-	if info.ID != "" && info.Topic == "" && info.Reason == "" && info.Payload == "" {
+	lacksFailureHeaders := info.Topic == "" && info.Reason == "" && info.Payload == ""
+	if info.ID != "" && lacksFailureHeaders {
 		is = false // a returned record, which keeps only the id and the hops
 	}
 	info.Key = string(r.Key)
