@@ -45,7 +45,7 @@ func (c *switchableCompressor) Compress(dst *bytes.Buffer, src []byte, flags ...
 	return compress(kgo.CompressionCodecType(c.codec.Load()), dst, src, flags...)
 }
 
-// codecFor returns the first codec, from least on, with which a record fits into the topic and into a request.
+// codecFor returns the first codec, from minCodec on, with which a record fits into the topic and into a request.
 func (r *run) codecFor(ctx context.Context, t *target, record *kgo.Record, least kgo.CompressionCodecType) (kgo.CompressionCodecType, error) {
 	limit := cmp.Or(t.maxBytes, defaultMaxBytes)
 	if least == kgo.CodecNone && sizeBound(record) <= min(limit, defaultMaxBytes) {

@@ -61,7 +61,7 @@ type discarder struct {
 	catalog *catalog
 	pending []*kgo.Record // entries that are not written yet
 
-	unchecked []*deadLetter // of the topic Reread
+	unchecked []*deadLetter // dead letters whose record must be checked in the topic Reread
 }
 
 func (d *discarder) discardAll(ctx context.Context) (err error) {

@@ -58,12 +58,7 @@ func Keys() []string {
 	return keys
 }
 
-// ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns
-// with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern.
-// older and newer take a duration such as 90m or 36h, counted from
-// when the record was dead-lettered. key.in=a,b takes several values, as a line of CSV, of which one must match.
-// header.NAME matches the value of any header with that name. key!=value selects what key=value does not select.
-// Conditions that no dead letter can meet are a mistake. All mistakes are joined.
+// ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern. older and newer take a duration such as 90m or 36h, counted from when the record was dead-lettered. key.in=a,b takes several values, as a line of CSV, of which one must match. header.NAME matches the value of any header with that name. key!=value selects what key=value does not select. Conditions that no dead letter can meet are an error. All errors are joined.
 func ParseFilter(all []string) (Filter, error) {
 	var f Filter
 	var mistakes []error

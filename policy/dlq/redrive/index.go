@@ -12,25 +12,24 @@ import (
 
 // index has one state for each source record and target. It keeps only hashes, since there may be millions.
 //
-// A topic that is created again uses the same offsets for other records. So one place can have several records. Their
-// topic ids tell them apart, or else their checksums: dead letters of brokers, Spring and Connect have no topic id.
+// A topic that is created again uses the same offsets for other records. So one position can have several records. Their topic ids tell them apart, or else their checksums: dead letters of brokers, Spring and Connect have no topic id.
 type index struct {
 	states   map[indexKey]state
 	topicIDs map[string]uint32
 }
 
-// indexKey is a hash of 96 bits, and the number of the record among those at the same place.
+// indexKey is a hash of 96 bits, and the number of the record among those at the same position.
 type indexKey [4]uint32
 
 // state is what a run knows about a source record.
 type state struct {
 	topicID, checksum uint32 // 0: not known
 	groups            uint16 // a bit for each group that has a dead letter; see bystanders
-	rank              uint8  // of the fullest dead letter
+	rank              uint8  // rank of the fullest dead letter
 	flags             uint8
 }
 
-// The flags of a state.
+// The flags of a recordState.
 const (
 	selected = 1 << iota // the filter selects one of its dead letters, which no Accept has cancelled
 	returned             // it is in the target already
@@ -42,7 +41,7 @@ func newIndex() *index {
 	return &index{states: map[indexKey]state{}, topicIDs: map[string]uint32{"": 0}}
 }
 
-// find returns the state of the record that e names, with what e adds to its identity. It stores nothing.
+// find returns the state of the record that entry names, with what entry adds to its identity. It stores nothing.
 func (x *index) find(e *history.Entry) (key indexKey, s state, found bool) {
 	id, known := x.topicIDs[e.TopicID]
 	if !known {
@@ -63,8 +62,7 @@ func (x *index) find(e *history.Entry) (key indexKey, s state, found bool) {
 	}
 }
 
-// nextVariant returns where to look next. After a few records at one place, the way depends on the record, so that a
-// tool that writes the same offset into all its dead letters does not make the search quadratic.
+// nextVariant returns the next slot to probe. After a few records at one position, the sequence depends on the record, so that a tool that writes the same offset into all its dead letters does not make the search quadratic.
 func nextVariant(n, id, checksum uint32) uint32 {
 	const linear = 8
 	if n == linear {

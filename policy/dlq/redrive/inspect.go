@@ -22,7 +22,7 @@ import (
 // Where says where a dead letter is.
 type Where string
 
-// The places.
+// The values of Where.
 const (
 	InTopic Where = "topic"
 	InSpool Where = "spool" // in a proxy's spool, not produced yet
@@ -45,8 +45,8 @@ type Row struct {
 	Oldest  time.Time `json:"oldest"` // when the oldest one was dead-lettered
 	Newest  time.Time `json:"newest"`
 
-	Returned   int    `json:"returned"`    // dead letters whose record was returned
-	ReturnedTo string `json:"returned_to"` // the topics that they were returned to, separated by commas
+	Returned   int    `json:"returned"`    // dead letters whose record was replayed
+	ReturnedTo string `json:"returned_to"` // the topics that they were replayed to, separated by commas
 	Accepted   int    `json:"accepted"`    // dead letters whose group accepted the record afterwards
 	// AcceptedLate counts those whose record a member has finished, and accepted after its lock.
 	AcceptedLate int `json:"accepted_late"`
@@ -84,7 +84,7 @@ type Letter struct {
 	KeyBytes        int       `json:"key_bytes"` // -1: null
 	ValueBytes      int       `json:"value_bytes"`
 
-	ReturnedTo string `json:"returned_to"` // the topics that its record was returned to, separated by commas
+	ReturnedTo string `json:"returned_to"` // the topics that its record was replayed to, separated by commas
 	Accepted   bool   `json:"accepted"`    // its group accepted the record afterwards
 	// AcceptedLate says that a member has finished the record, and accepted it after its lock.
 	AcceptedLate bool `json:"accepted_late"`
@@ -96,7 +96,7 @@ type Summary struct {
 	Others int // records that are not dead letters
 	rows   map[Row]*sum
 
-	message, template string // of the latest dead letter; the next often has the same
+	message, template string // cached from the latest dead letter, because the next often has the same message
 }
 
 // maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
@@ -109,7 +109,7 @@ type sum struct {
 
 var idSeed = maphash.MakeSeed()
 
-// Add counts a record from a dead-letter topic, or an entry from a spool. is says whether it is a dead letter.
+// Add counts a record from a dead-letter topic, or an entry from a spool.
 func (s *Summary) Add(r Letter, is bool) {
 	if !is {
 		s.Others++
@@ -179,8 +179,7 @@ func (s *Summary) Rows() []Row {
 	return rows
 }
 
-// Inspect reads a record from a dead-letter topic. is reports whether it is a dead letter, and chosen whether the
-// filter selects it. Records that are not dead letters are always selected.
+// Inspect reads a record from a dead-letter topic. chosen reports whether the filter selects it. Records that are not dead letters are always selected.
 func Inspect(r *kgo.Record, f Filter, now time.Time) (l Letter, is, chosen bool) {
 	return new(Inspector).Inspect(r, f, now)
 }
@@ -195,7 +194,7 @@ func infoOf(r *kgo.Record) (info letter.Info, headers []policy.RecordHeader, is 
 	info, is = letter.Read(headers)
 	lacksFailureHeaders := info.Topic == "" && info.Reason == "" && info.Payload == ""
 	if info.ID != "" && lacksFailureHeaders {
-		is = false // a returned record, which keeps only the id and the hops
+		is = false // a replayed record, which keeps only the id and the hops
 	}
 	info.Key = string(r.Key)
 	if info.Time.IsZero() {

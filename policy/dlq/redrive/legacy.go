@@ -14,8 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
-// A legacy position was committed by a run that kept no history: an earlier release, or a user without the permission.
-// It is all that says what these runs returned, so it is copied to the history before it expires.
+// A legacy position was committed by a run that kept no history: an earlier release, or a user without the permission. It is the only evidence of what these runs replayed, so it is copied to the history before it expires.
 
 // The metadata of other committed offsets is positionPrefix and the version.
 const (
@@ -44,7 +43,7 @@ func (r *run) addLegacyPosition(e *history.Entry) {
 	}
 }
 
-// adoptLegacyPositions saves the legacy positions in the topic, and moves positions to that of the run's own group.
+// adoptLegacyPositions saves the legacy positions in the topic, and advances spans to the position of the run's own group.
 func (r *run) adoptLegacyPositions(ctx context.Context, positions positions) error {
 	groups := []string{r.Group}
 	derived := regexp.MustCompile(`^` + regexp.QuoteMeta(groupPrefix+r.Topic) + `(\.[0-9a-f]{12})?$`)

@@ -16,8 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// plan finds out which source records the dead letters stand for, and which of them were returned. It reads the
-// history twice, so that memory depends on the dead letters to read, and not on all that were ever returned.
+// plan finds out which source records the dead letters stand for, and which of them were replayed. It reads the history twice, so that memory depends on the dead letters to read, and not on all that were ever replayed.
 func (r *run) plan(ctx context.Context, positions positions) error {
 	if err := r.loadCatalog(ctx); err != nil {
 		return err
@@ -124,7 +123,7 @@ func (r *run) indexLetters(ctx context.Context, positions positions) error {
 	}, r.Scanning)
 }
 
-// watchKeys reads the dead letters once more if a target is compacted, for the keys of those that would be returned.
+// watchKeys reads the dead letters once more if a target is compacted, for the keys of the records that would be replayed.
 func (r *run) watchKeys(ctx context.Context, positions positions) error {
 	compacted := false
 	for _, t := range r.targets {
@@ -144,7 +143,7 @@ func (r *run) watchKeys(ctx context.Context, positions positions) error {
 	}, r.Scanning)
 }
 
-// apply takes an entry of the history. A run with its own group counts only what that group has returned.
+// apply updates the catalog or the index. A run with its own group counts only what that group has replayed.
 func (r *run) apply(e *history.Entry) {
 	if e.Kind != history.Returned {
 		r.catalog.add(e)

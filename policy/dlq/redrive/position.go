@@ -80,7 +80,7 @@ func spansSince(ctx context.Context, client *kafkaread.Client, name string, sinc
 	return all, nil
 }
 
-// topic returns the topic of positions that are all in one.
+// singleTopic returns the topic of the spans, which must all belong to one topic.
 func (p positions) topic() *kafkaread.Topic {
 	for _, s := range p {
 		return s.topic
@@ -109,7 +109,7 @@ func (p positions) skipRemoved(ctx context.Context, client *kafkaread.Client) er
 	return nil
 }
 
-// take notes that a record was read. It reports whether the record is within its span and is not a control record.
+// take marks a record as read. It reports whether the record is within its span and is not a control record.
 func (p positions) take(r *kgo.Record) bool {
 	s := p[place{r.Topic, r.Partition}]
 	if s == nil { // the partition was created after the start
@@ -130,7 +130,7 @@ func (p positions) endWith(earlier positions) {
 	}
 }
 
-// putBack undoes take for records that the run does not handle.
+// putBack undoes advancePast for records that the run does not handle.
 func (p positions) putBack(records []*kgo.Record) {
 	for _, r := range records {
 		s := p[place{r.Topic, r.Partition}]
@@ -146,7 +146,7 @@ func (p positions) stop(r *kgo.Record) {
 	}
 }
 
-// younger returns how many offsets stop has excluded.
+// younger returns how many offsets endSpanBefore has excluded.
 func (p positions) younger() (n int64) {
 	for _, s := range p {
 		n += s.younger
@@ -243,8 +243,7 @@ const batch = 1000
 // pollTime is how long the consumer may have nothing before the run checks whether its records still exist.
 const pollTime = 3 * time.Second
 
-// poll returns the next records of the consumer. It returns none if the rest was removed. A quota or a slow link can keep
-// the consumer waiting, so it waits long while the brokers answer other requests.
+// poll returns the next records of the consumer. It returns none if the rest was removed. A quota or a slow link can keep the consumer waiting, so it waits long while the brokers respond to other requests.
 func (r *run) poll(ctx context.Context, s *kgo.GroupTransactSession, positions positions, most int) ([]*kgo.Record, error) {
 	for began := time.Now(); time.Since(began) < kafkaread.QuotaTimeout; {
 		limited, cancel := context.WithTimeout(ctx, pollTime)

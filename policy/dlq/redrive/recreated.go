@@ -56,8 +56,7 @@ func (r *rereader) wasReplayedFromOldTopic(ref reference) bool {
 	})
 }
 
-// wasReplayedWithoutID reports whether another tool's dead letter has brought a record back. If the record is gone, so
-// that its checksum is unknown, any replay since its failure counts.
+// wasReplayedWithoutID reports whether another tool's dead letter has replayed a record. If the record is gone, so that its checksum is unknown, any replay since its failure counts.
 func (r *rereader) wasReplayedWithoutID(ref reference, checksum uint32) bool {
 	return slices.ContainsFunc(r.ambiguous[ref.withoutChecksum()], func(replay ambiguousReplay) bool {
 		isSameRecord := replay.checksum == checksum || (checksum == 0 && replay.replayedAt >= ref.failedAt)
