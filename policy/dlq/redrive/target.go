@@ -28,7 +28,8 @@ type target struct {
 
 // target returns nil if the topic does not exist.
 func (r *run) target(ctx context.Context, name string) (*target, error) {
-	if t, known := r.targets[name]; known || name == "" || name == r.Topic || name == HistoryTopic || len(name) > maxTopicName {
+	isForbidden := name == "" || name == r.Topic || name == HistoryTopic || len(name) > maxTopicName
+	if t, known := r.targets[name]; known || isForbidden {
 		return t, nil
 	}
 	found, err := kafkaclient.Topic(ctx, r.client, name)
