@@ -30,9 +30,7 @@ type Replay struct {
 // firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
 const firstContactTimeout = 10 * time.Second
 
-// ReadReplays calls each for every replay, discard and range without a record in the history. Only a replay has a
-// Target. A cluster without the history topic has none.
-// It is an error if the user may not read the history. warn is told what is missing from the history.
+// ReadReplays calls each for every replay, discard and range without a record in the history. Only a replay has a Target. A cluster without the history topic has none. It is an error if the user may not read the history. warn is called with what is missing from the history.
 func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn func(string)) error {
 	client, err := kafkaread.NewClient(opts)
 	if err != nil {

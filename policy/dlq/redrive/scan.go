@@ -23,8 +23,7 @@ func committedCursor(client *kafkaread.Client, topic *kafkaread.Topic, partition
 
 var errSpanEnded = errors.New("the span has ended")
 
-// scan reads the rest of all spans, one partition after the other. each may end a span early with stop. progress is
-// called now and then, and may be nil.
+// scan reads the rest of all spans, one partition after the other. each may end a span early with endSpanBefore. progress is called now and then, and may be nil.
 func (p positions) scan(ctx context.Context, client *kafkaread.Client, each func(*kgo.Record) error, progress func(done, total int64)) error {
 	report := func() {
 		if progress != nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
 
-// target is a topic that records return to.
+// target is a topic that records are replayed to.
 type target struct {
 	name, id   string
 	partitions int32
-	maxBytes   int                    // of a batch; 0: not known
+	maxBytes   int                    // maximum size of a batch; 0: not known
 	probed     map[int32]requestSizes // by partition
 	compacted  bool
 	keys       *keyVersions // nil: newer values do not matter
@@ -74,7 +74,7 @@ func (r *run) deletedTarget(ctx context.Context, sel *selection) error {
 	return nil
 }
 
-// partition returns the partition that a record returns to.
+// partition returns the partition that a record is replayed to.
 func (t *target) partition(source int32) int32 { return max(source, 0) % t.partitions }
 
 // requestSizes has the largest request that a leader has taken, and the smallest that it has not, in bytes. 0: none.
