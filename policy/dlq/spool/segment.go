@@ -68,7 +68,9 @@ func parseSegment(file string) (n segmentName, is bool) {
 	digits, random, marked := strings.Cut(name, "-")
 	number, err := strconv.ParseUint(digits, 10, 64)
 	m, noHex := hex.DecodeString(random)
-	is = is && err == nil && len(digits) == nameDigits && noHex == nil && marked == (len(m) == markerSize)
+	validNumber := err == nil && len(digits) == nameDigits
+	validMarker := noHex == nil && marked == (len(m) == markerSize)
+	is = is && validNumber && validMarker
 	return segmentName{number, marker(m)}, is
 }
 
