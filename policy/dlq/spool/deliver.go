@@ -16,7 +16,7 @@ type position struct {
 	at     int64  // offset in the segment, in bytes
 }
 
-// behind reports whether the position is after the entry at a place.
+// behind reports whether the position is after the entry at an offset of the numbered segment.
 func (p position) behind(number uint64, at int64) bool {
 	return number < p.number || number == p.number && at < p.at
 }
@@ -124,8 +124,7 @@ func (q *Queue) entryInSegment(s *segment, at *position) (e Entry, found bool, e
 	return e, true, nil
 }
 
-// readSegment reads undelivered entries of a segment, and appends them to before. It stops after maxBytes of data, but
-// reads at least one entry if before is empty. whole reports whether it has reached the end.
+// readSegment reads undelivered entries of a segment, and appends them to before. It stops after maxBytes of data, but reads at least one entry if before is empty. reachedEnd is true if the segment has no more entries.
 func (q *Queue) readSegment(s *segment, maxBytes int, before []Entry) (all []Entry, whole bool, err error) {
 	all = before
 	if s.waiting == 0 {

@@ -40,7 +40,7 @@ func (q *Queue) removeIfIdle() {
 	}
 }
 
-// prepareWrite creates the directory again if removeIfIdle has removed it. The caller holds q.files, and then calls findable.
+// prepareWrite creates the directory again if removeIfIdle has removed it. The caller holds q.filesMu, and then calls wouldWriteSurviveRestart.
 func (q *Queue) prepareWrite() {
 	q.emptySince = time.Time{}
 	if !q.removed {

@@ -41,7 +41,7 @@ func (s *Store) keepLabel(in *segment, at int64, value any) {
 	}
 }
 
-// dropLabel forgets the label of a segment's first undelivered entry.
+// dropLabel removes the label of a segment's first undelivered entry.
 func (s *Store) dropLabel(in *segment, at int64) {
 	if len(in.labels) > 0 && in.labels[0].at == at {
 		in.labels[0] = label{}
@@ -50,8 +50,7 @@ func (s *Store) dropLabel(in *segment, at int64) {
 	}
 }
 
-// rescanChanged counts the entries of segments that somebody else has written to. It leaves the queue alone between
-// Next and Done, because Done relies on the entries' places, and they may still be delivered.
+// rescanChanged counts the entries of segments that somebody else has written to. It leaves the queue alone between Next and Done, because Done relies on the entries' offsets, and they may still be delivered.
 func (q *Queue) rescanChanged() {
 	q.files.Lock()
 	defer q.files.Unlock()

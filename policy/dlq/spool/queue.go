@@ -24,20 +24,20 @@ type Queue struct {
 	store  *Store
 	name   string
 	dir    string
-	marker marker // of new segments
+	marker marker // the marker for new segments
 
 	// files is held while the queue's files are read or written. It is taken before mu.
 	files     sync.Mutex
 	file      *os.File  // the last segment, for writing; nil: the next write starts a new one
 	segments  []segment // in ascending order; changed under both mutexes
 	number    uint64    // the highest segment number that was ever used
-	read      position  // of the oldest undelivered entry
+	read      position  // position of the oldest undelivered entry
 	marked    position  // what the position file should contain
 	suspect   bool      // another process may have used the directory, and no repair has succeeded since
 	handedOut bool      // Next has returned entries, and Done was not called since
 
-	emptySince time.Time // guarded by files; zero after a write
-	removed    bool      // guarded by files; see removeIfIdle
+	emptySince time.Time // guarded by filesMu; zero after a write
+	removed    bool      // guarded by filesMu; see removeIfIdle
 
 	mu      sync.Mutex
 	damage  []Damage // found when segments were opened
@@ -49,7 +49,7 @@ type Queue struct {
 	busy    bool      // a goroutine writes batches
 	closed  bool
 
-	writing sync.WaitGroup // that goroutine
+	writing sync.WaitGroup // tracks the goroutine that writes batches
 }
 
 // batch is a group of entries that are written and synced together.
@@ -120,7 +120,7 @@ func (q *Queue) Move(ctx context.Context, e Entry) error {
 	return q.put(ctx, []io.WriterTo{Bytes(e.Data)}, func() {}, e.Time, false)
 }
 
-// put implements Write and Move. bounded says whether the limits apply.
+// enqueueAndAwaitSync implements Write and Move.
 func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), at time.Time, bounded bool) error {
 	b, err := q.enqueue(entries, written, at, bounded)
 	if err != nil {
@@ -237,7 +237,7 @@ func (q *Queue) writeBatch(b *batch) error {
 
 func (q *Queue) last() *segment { return &q.segments[len(q.segments)-1] }
 
-// seal ends the writing to the last segment, and cuts off what no caller was told to be stored.
+// seal ends the writing to the last segment, and cuts off bytes that were not confirmed to any caller.
 func (q *Queue) seal() {
 	if q.file == nil {
 		return

@@ -25,7 +25,7 @@ const retryAfter = time.Second
 func (s *Store) Repair() error {
 	s.making.Lock()
 	defer s.making.Unlock()
-	if s.closed { // it changes only while making is held
+	if s.closed { // it changes only while layoutMu is held
 		return ErrClosed
 	}
 	for _, q := range s.Queues() {
@@ -55,7 +55,7 @@ func isAt(file *os.File, path string) bool {
 	return err == nil && dirlock.LeadsTo(path, open)
 }
 
-// repairForWrite repairs the store, unless that has just failed. The caller holds making.
+// repairForWrite repairs the store, unless that has just failed. The caller holds layoutMu.
 func (s *Store) repairForWrite() error {
 	problem := s.Problem()
 	if problem != nil && time.Since(s.failedAt) < retryAfter {
@@ -64,7 +64,7 @@ func (s *Store) repairForWrite() error {
 	return s.repair()
 }
 
-// repair implements Repair. The caller holds making.
+// repair implements Repair. The caller holds layoutMu.
 func (s *Store) repair() error {
 	for _, q := range s.Queues() {
 		q.rescanChanged()

@@ -94,8 +94,7 @@ func (f *queueFiles) removalFollowed(n segmentName) bool {
 	return !dir.ModTime().Before(position.ModTime()) && dir.ModTime().Sub(segment.ModTime()) >= restartTime
 }
 
-// repair renames the segments that split requeues. It begins with the last one, so that the next process still finds
-// the first one overlooked after a crash.
+// repair renames the segments that splitSegmentsAfterRollback requeues. It begins with the last one, so that the next process still finds the first one skipped after a crash.
 func (f *queueFiles) repair() error {
 	inPlace, requeue := f.split()
 	if len(requeue) == 0 {

@@ -33,8 +33,7 @@ func (s *scanned) unreadable() []gap {
 	return s.gaps
 }
 
-// scan reads a whole segment, and calls each for every entry with its offset. last says whether it is the last segment
-// of its queue. Only that one can have been written to when the process ended.
+// scan reads a whole segment, and calls each for every entry with its offset. Only the last segment of a queue can have been written to when the process ended.
 func scan(path string, m marker, last bool, each func(e Entry, at int64)) (found scanned, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -48,8 +47,7 @@ func scan(path string, m marker, last bool, each func(e Entry, at int64)) (found
 	return scanFile(file, info.Size(), m, last, each)
 }
 
-// scanFile is like scan, for the first size bytes of an open file. It fails if any read has failed: bytes that were not read
-// prove neither damage nor a torn write, and callers discard both.
+// scanFile is like scanSegmentAtPath, for the first size bytes of an open file. It fails if any read has failed: bytes that were not read prove neither damage nor a torn write, and callers discard both.
 func scanFile(file io.ReaderAt, size int64, m marker, last bool, each func(e Entry, at int64)) (scanned, error) {
 	checked := &checkedReader{file: file}
 	found, err := scanSegment(checked, size, m, last, each)
@@ -132,11 +130,9 @@ func (s *scanner) run(at int64, each func(e Entry, at int64)) (int64, error) {
 	}
 }
 
-// resync finds the next readable entry after a damaged place, and returns its offset, or 0 if there is none. others
-// reports whether there are, or may be, other entries in between or after it.
+// resync finds the next readable entry after a damaged section, and returns its offset, or 0 if there is none. mayHaveOthers reports whether there are, or may be, other entries in between or after it.
 //
-// It accepts a place only if both the marker and the checksum are right. The data of an entry could be made to look
-// like entries, but whoever creates it does not know the marker.
+// It accepts an offset only if both the marker and the checksum are right. The data of an entry could be made to look like entries, but whoever creates it does not know the marker.
 func (s *scanner) resync(at int64) (to int64, others bool) {
 	if s.marker == "" {
 		return 0, true
@@ -163,8 +159,7 @@ func (s *scanner) resync(at int64) (to int64, others bool) {
 	}
 }
 
-// whole reports whether everything from a place to the end of the file is a single entry with a valid checksum. It
-// ignores the length field.
+// whole reports whether everything from an offset to the end of the file is a single entry with a valid checksum. It ignores the length field.
 func (s *scanner) whole(at int64) bool {
 	var sum [4]byte
 	if _, err := s.r.ReadAt(sum[:], at+4); err != nil {
@@ -182,9 +177,7 @@ func (s *scanner) length(at int64) int64 {
 	return int64(binary.LittleEndian.Uint32(b[:]))
 }
 
-// torn reports whether everything from a place on is the result of an interrupted write. That is the start of one
-// entry, followed by zero bytes if the file had grown before its data was written. An entry that has all its bytes but
-// a wrong checksum is damaged instead.
+// torn reports whether everything from an offset on is the result of an interrupted write. That is the start of one entry, followed by zero bytes if the file had grown before its data was written. An entry that has all its bytes but a wrong checksum is damaged instead.
 func (s *scanner) torn(at int64) bool {
 	written, err := s.written(at)
 	if err != nil {
@@ -202,7 +195,7 @@ func (s *scanner) torn(at int64) bool {
 	return end > s.size || s.size-written >= zeroFilled
 }
 
-// written returns the end of the last byte, from a place on, that is not zero.
+// written returns the end of the last byte, from an offset on, that is not zero.
 func (s *scanner) written(at int64) (end int64, err error) {
 	b := make([]byte, readBuffer)
 	end = at

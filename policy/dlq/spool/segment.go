@@ -78,13 +78,13 @@ func parseSegment(file string) (n segmentName, is bool) {
 type segment struct {
 	segmentName
 	file    *os.File    // for reading; it keeps the entries readable if the path is removed
-	written fs.FileInfo // of the file when its content was last known; nil if that could not be read
+	written fs.FileInfo // the file's state when its content was last known; nil if that could not be read
 	start   int64       // entries before this offset were delivered by another process
 	size    int64       // end of the last entry in the file, in bytes
 	gaps    []gap       // unreadable sections before that
 	damaged bool        // there are gaps, or unreadable bytes after the end
 	waiting int         // undelivered entries
-	labels  []label     // of undelivered entries, in order; not all have one
+	labels  []label     // labels of undelivered entries, in order; not every entry has one
 }
 
 // noteWritten records that the content of the file is as the segment describes it.
@@ -105,7 +105,7 @@ func (s *segment) fileSize() int64 {
 	return info.Size()
 }
 
-// skip returns at, or the end of the gap that contains it.
+// skip returns offset, or the end of the gap that contains it.
 func (s *segment) skip(at int64) int64 {
 	at = max(at, int64(len(magic)), s.start)
 	for _, g := range s.gaps {
@@ -116,7 +116,7 @@ func (s *segment) skip(at int64) int64 {
 	return at
 }
 
-// until returns the end of the readable section that begins at at.
+// until returns the end of the readable section that begins at offset.
 func (s *segment) until(at int64) int64 {
 	for _, g := range s.gaps {
 		if g.from >= at {

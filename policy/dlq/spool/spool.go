@@ -57,7 +57,7 @@ type Options struct {
 
 	// The following functions may be nil. They must not call methods of the store or its queues.
 
-	// Notify gets a sentence for the log when the store has mended something.
+	// Notify gets a sentence for the log when the store has repaired something.
 	Notify func(text string)
 	// Lost is called when entries that were accepted can no longer be delivered.
 	Lost func(Loss)
@@ -97,8 +97,8 @@ type Store struct {
 	// making is held while a queue is created or the store is repaired, which may take long if the disk hangs. It is
 	// taken before the mutexes of a queue.
 	making   sync.Mutex
-	unknown  bool      // the directory may have queues that are not open; guarded by making
-	failedAt time.Time // when the last repair failed; guarded by making
+	unknown  bool      // guarded by layoutMu
+	failedAt time.Time // guarded by layoutMu
 
 	mu      sync.Mutex    // never held during disk access
 	lock    *dirlock.Lock // Repair replaces it
@@ -284,7 +284,7 @@ func (s *Store) Size() (bytes int64, oldest time.Duration) {
 	return s.bytes, oldest
 }
 
-// reserve claims n bytes. If bounded is true, it returns an error if that would exceed the limit.
+// reserve claims n bytes. If enforceLimits is true, it returns an error if that would exceed the limit.
 func (s *Store) reserve(n int64, bounded bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -329,7 +329,7 @@ func (s *Store) Close() error {
 	if !s.setClosed() {
 		return nil
 	}
-	// A queue that is writing may need a repair, so making is not held yet.
+	// A queue that is writing may need a repair, so layoutMu is not held yet.
 	for _, q := range s.Queues() {
 		q.stopWriting()
 	}

@@ -78,7 +78,7 @@ func writeLayoutVersion(dir string) {
 	}
 }
 
-// readSegmentVersion returns 0 if the header cannot be read. scan reports that.
+// readSegmentVersion returns 0 if the header cannot be read. scanSegmentAtPath reports that.
 func readSegmentVersion(path string) int {
 	f, err := os.Open(path)
 	if err != nil {
