@@ -20,7 +20,7 @@ func BenchmarkDecide(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				if v, err := r.policy.Decide(b.Context(), q); err != nil || len(v.Edits) > 0 {
-					b.Fatal(v, err)
+					b.Fatalf("Decide: got %+v, %v; want no edits and no error", v, err)
 				}
 			}
 		})

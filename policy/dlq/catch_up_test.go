@@ -26,7 +26,7 @@ func TestSpoolIsLeftUnderTraffic(t *testing.T) {
 		return hasSpooled(r.decide(r.request(1, reject(offset, offset))), 1)
 	}
 	if !spools() {
-		t.Fatal("the outage has no effect")
+		t.Fatal("the dead letter was not spooled during the outage")
 	}
 	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		time.Sleep(200 * time.Millisecond) // a distant cluster
@@ -36,7 +36,7 @@ func TestSpoolIsLeftUnderTraffic(t *testing.T) {
 
 	testkit.Eventually(t, "a dead letter that goes straight to its topic", func() bool { return !spools() })
 	if got, want := r.distinct("dlq.orders", len(offsets)), r.ids(offsets...); !slices.Equal(got, want) {
-		t.Errorf("the order is %v", got)
+		t.Errorf("order of dead letters: got %v, want %v", got, want)
 	}
 	testkit.Eventually(t, "both notices", func() bool { return r.notices.has("go through the spool") && r.notices.has("is empty") })
 }

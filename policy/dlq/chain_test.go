@@ -68,14 +68,14 @@ func TestInAChain(t *testing.T) {
 		names := func(codec.UUID) (string, bool) { return "orders", true }
 		d := chain.Decide(t.Context(), r.decoded(policy.Accept), names)
 		if step := d.Trail[1]; step.Err != nil || down != hasSpooled(policy.Verdict{DeadLetters: d.DeadLetters}, 2) || !d.Edited() {
-			t.Fatalf("%s: %+v", name, step)
+			t.Fatalf("%s: got step %+v, want no error, an edited decision, and 2 spooled dead letters only if the topic is down", name, step)
 		}
 		if down {
 			continue
 		}
 		for _, l := range r.letters("dlq.orders", 2) {
 			if header(l, "ackproxy.dlq.reason") != "policy" || header(l, "__dlq.errors.message") != "Policy rejecting: the price is negative" {
-				t.Errorf("headers %v", l.Headers)
+				t.Errorf("headers: got %v, want the reason policy and that policy's message", l.Headers)
 			}
 		}
 	}

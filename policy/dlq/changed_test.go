@@ -16,7 +16,7 @@ func TestRenewWithoutALetterStaysARenew(t *testing.T) {
 		q.Partitions[0].Changed = []policy.Piece{{First: 1, Last: 2, Asked: policy.Renew, Forwarded: policy.Reject}}
 		v := r.decide(q)
 		if len(v.Edits) != 1 || v.Edits[0].First != 2 || v.Edits[0].Type != policy.Renew || v.Close != policy.CloseNever {
-			t.Errorf("%s: %+v", choice, v)
+			t.Errorf("%s: got verdict %+v, want one edit that renews offset 2, and no close", choice, v)
 		}
 	}
 }
@@ -30,6 +30,6 @@ func TestRetriedRejectAtTheLimitGetsItsLetter(t *testing.T) {
 	q := r.request(5, policy.Range{Last: 2, Type: policy.Release})
 	q.Partitions[0].Changed = []policy.Piece{{First: 1, Last: 1, Asked: policy.Reject, Forwarded: policy.Release}}
 	if v := r.decide(q); len(v.DeadLetters) != 1 || v.DeadLetters[0].First != 1 || v.DeadLetters[0].Last != 1 {
-		t.Errorf("%+v", v)
+		t.Errorf("verdict: got %+v, want a dead letter for offset 1 only", v)
 	}
 }

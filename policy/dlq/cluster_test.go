@@ -27,14 +27,14 @@ func TestSASL(t *testing.T) {
 			r.keep(2)
 			testkit.Eventually(t, "the cluster has been tried", func() bool { return r.notices.has("dead letters cannot be written") })
 			if v := r.decide(r.request(5, reject(0, 0))); len(v.Edits) > 0 || len(r.spool()) != 1 {
-				t.Fatalf("with a wrong password: verdict %+v", v)
+				t.Fatalf("verdict with a wrong password: got %+v, want no edits and 1 spooled dead letter", v)
 			}
 			if err := os.WriteFile(password, []byte("secret\n"), 0o600); err != nil { // the change needs no restart
 				t.Fatal(err)
 			}
 			testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 			if v := r.decide(r.request(5, reject(1, 1))); !hasProduced(v, 1) {
-				t.Errorf("verdict %+v", v)
+				t.Errorf("verdict: got %+v, want 1 produced dead letter", v)
 			}
 			r.read = []kgo.Opt{kgo.SASL(plain.Auth{User: "reader", Pass: "r"}.AsMechanism())}
 			r.distinct("dlq.orders", 2)

@@ -23,7 +23,7 @@ func TestFullDisk(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFullDisk$")
 		cmd.Env = append(os.Environ(), "TEST_FULL_DISK=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the test's child process failed: %v\n%s", err, out)
 		}
 		return
 	}
@@ -43,12 +43,12 @@ func TestFullDisk(t *testing.T) {
 	limit(4096)
 	const disk = "the disk of the spool cannot be written"
 	if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "TOPIC_AUTHORIZATION_FAILED; "+disk) || !r.notices.has(disk) || usable() {
-		t.Errorf("verdict %+v, usable %v", v, usable())
+		t.Errorf("full disk: got verdict %+v, usable %v; want 1 released with both causes, a notice, and an unusable spool", v, usable())
 	}
 	limit(1 << 30)
 	testkit.Eventually(t, "the spool is usable", usable)
 	if v := r.decide(r.request(2, reject(0, 0))); !hasSpooled(v, 1) {
-		t.Errorf("with room: %+v", v)
+		t.Errorf("verdict with free space: got %+v, want 1 spooled dead letter", v)
 	}
 
 	// Somebody removes the spool, and there is no room to save it again.
@@ -60,6 +60,6 @@ func TestFullDisk(t *testing.T) {
 	limit(1 << 30)
 	testkit.Eventually(t, "the spool is usable", usable)
 	if waiting := Spools(r.state); len(waiting) != 1 {
-		t.Errorf("spools with dead letters: %v", waiting)
+		t.Errorf("spools with dead letters: got %v, want one", waiting)
 	}
 }

@@ -27,7 +27,7 @@ func (r *rig) spoolLarge(further map[string]any, err *kerr.Error) {
 	r.kept[0] = big
 	for o := range int64(3) {
 		if v := r.decide(r.request(1, reject(o, o))); !hasSpooled(v, 1) {
-			r.t.Fatalf("verdict %+v", v)
+			r.t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 		}
 	}
 	r.cluster.ControlKey(int16(kmsg.Produce), func(q kmsg.Request) (kmsg.Response, error, bool) {
@@ -60,14 +60,14 @@ func TestRefusedInFullSpool(t *testing.T) {
 			testkit.Eventually(t, "only one letter is left", func() bool { return len(r.spool()) == 1 })
 			got, want := r.distinct("dlq.orders", 2), r.ids(1, 2)
 			if slices.Sort(got); !slices.Equal(got, want) { // they were in one batch with the large one, and are then sent one by one, in any order
-				t.Errorf("dead letters %v instead of %v", got, want)
+				t.Errorf("dead letters: got %v, want %v", got, want)
 			}
 			testkit.Eventually(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("refused") >= 3 })
 			if d, f := r.drained("delivered"), r.drained("refused"); d != 2 || f != 1 {
-				t.Errorf("%v delivered and %v refused of three, one of them too large", d, f)
+				t.Errorf("drained: got %v delivered and %v refused, want 2 and 1", d, f)
 			}
 			if !r.notices.has(c.cause) || r.notices.has("max_record") {
-				t.Errorf("%s is the cause: %q", c.cause, r.notices.all)
+				t.Errorf("want a notice with %q and none about max_record, got %q", c.cause, r.notices.all)
 			}
 		})
 	}
@@ -81,7 +81,7 @@ func TestDrainedWithoutPayload(t *testing.T) {
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	testkit.Eventually(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("without_payload") >= 3 })
 	if d, w := r.drained("delivered"), r.drained("without_payload"); d != 2 || w != 1 {
-		t.Errorf("%v delivered and %v without payload of three", d, w)
+		t.Errorf("drained: got %v delivered and %v without payload, want 2 and 1", d, w)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestPartitionDown(t *testing.T) {
 		q := r.request(5, reject(o, o))
 		q.Partitions[0].Index = int32(o)
 		if v := r.decide(q); !hasSpooled(v, 1) {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 		}
 	}
 	down := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Partitions: []int32{0}, Err: kerr.TopicAuthorizationFailed, Count: -1})
@@ -129,7 +129,7 @@ func TestOrderAtTheEndOfAnOutage(t *testing.T) {
 	r.kept[0] = policy.Record{Value: incompressible(large)}
 	for o := range int64(2) {
 		if v := r.decide(r.request(1, reject(o, o))); !hasSpooled(v, 1) {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 		}
 	}
 	if err := r.policy.Close(); err != nil {
@@ -141,7 +141,7 @@ func TestOrderAtTheEndOfAnOutage(t *testing.T) {
 	}})
 	r.start(nil)
 	if got, want := r.distinct("dlq.orders", 2), r.ids(0, 1); !slices.Equal(got, want) {
-		t.Errorf("dead letters %v instead of %v", got, want)
+		t.Errorf("dead letters: got %v, want %v", got, want)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestSpoolDamageIsReported(t *testing.T) {
 	}
 	files, err := filepath.Glob(filepath.Join(SpoolDir(r.state, "dlq"), "*", "*.spool"))
 	if err != nil || len(files) != 1 {
-		t.Fatalf("files %q, %v", files, err)
+		t.Fatalf("segment files: got %q, %v; want one", files, err)
 	}
 	b, err := os.ReadFile(files[0])
 	if err != nil {
@@ -171,10 +171,10 @@ func TestSpoolDamageIsReported(t *testing.T) {
 	up()
 	r.start(nil)
 	if !r.notices.has(files[0]) || value(r.policy.metrics.damaged) != 1 {
-		t.Errorf("%v counted, and told is %q", value(r.policy.metrics.damaged), r.notices.all)
+		t.Errorf("damage: got count %v and notices %q, want 1 and a notice that names the file", value(r.policy.metrics.damaged), r.notices.all)
 	}
 	if got, want := r.distinct("dlq.orders", 2), r.ids(1, 2); !slices.Equal(got, want) {
-		t.Errorf("dead letters %v instead of %v", got, want)
+		t.Errorf("dead letters: got %v, want %v", got, want)
 	}
 	kept := strings.TrimSuffix(files[0], ".spool") + ".damaged"
 	testkit.Eventually(t, "the file is kept", func() bool { _, err := os.Stat(kept); return err == nil })

@@ -34,7 +34,7 @@ func TestDroppedLetterStopsNoOther(t *testing.T) {
 	r.kept[1] = policy.Record{Offset: 1, Value: incompressible(1_100_000)}
 	for offset := range int64(5) {
 		if v := r.decide(r.request(5, reject(offset, offset))); len(v.Edits) > 0 {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want no edits", v)
 		}
 	}
 	r.distinct("dlq.orders", 3)

@@ -30,10 +30,10 @@ func TestEphemeralSpool(t *testing.T) {
 	r.decide(r.request(1, reject(0, 1)))
 	r.policy.Close()
 	if len(reports) != 1 || !r.notices.has("dead letters are lost from the spool: 2 in") {
-		t.Fatalf("%d reports, and the notices %q", len(reports), r.notices.all)
+		t.Fatalf("got %d reports and notices %q, want 1 report and a notice of 2 lost dead letters", len(reports), r.notices.all)
 	}
 	if l := <-reports; !l.Lost || l.First != 0 || l.Last != 1 || l.SourceTopic != "orders" {
-		t.Errorf("%+v", l)
+		t.Errorf("report: got %+v, want offsets 0-1 of orders as lost", l)
 	}
 
 	up()
@@ -41,9 +41,9 @@ func TestEphemeralSpool(t *testing.T) {
 	r.policy.Flush(t.Context())
 	r.policy.Close()
 	if len(reports) != 1 {
-		t.Fatalf("%d reports after the restart", len(reports))
+		t.Fatalf("reports after the restart: got %d, want 1", len(reports))
 	}
 	if l := <-reports; l.Lost || l.Spooled || l.First != 0 || l.Last != 1 || l.Payload != "full" {
-		t.Errorf("%+v", l)
+		t.Errorf("report: got %+v, want offsets 0-1 as produced with full payload", l)
 	}
 }

@@ -118,10 +118,10 @@ func TestStandDown(t *testing.T) {
 			r.keep(1)
 			v := r.decide(r.request(1, reject(0, 0)))
 			if down := results(v) == "" && v.Reason != ""; down != c.down || !down && !hasProduced(v, 1) {
-				t.Errorf("verdict %+v", v)
+				t.Errorf("verdict: got %+v, want stood down = %v, or else 1 produced dead letter", v, c.down)
 			}
 			if !r.notices.has(c.notice) {
-				t.Errorf("notices %q", r.notices.all)
+				t.Errorf("notices: got %q, want one with %q", r.notices.all, c.notice)
 			}
 			for _, why := range []string{"share_version", "prefix", "no_topic", "not_allowed", "no_copy", "source_topic", "not_seen"} {
 				want := 0.0
@@ -154,7 +154,7 @@ func TestGroupSettings(t *testing.T) {
 		r.describe(fixed(c.groupSettings))
 		r.start(map[string]any{"source": r.address(), "group": map[string]any{"delivery_limit": 4, "lock": "10s"}})
 		if g := r.policy.groups.Get(t.Context(), "g1"); g.Limit != c.limit || g.Lock != c.lock {
-			t.Errorf("%s: limit %d, lock %v", name, g.Limit, g.Lock)
+			t.Errorf("%s: got limit %d and lock %v, want %d and %v", name, g.Limit, g.Lock, c.limit, c.lock)
 		}
 	}
 }
@@ -167,10 +167,10 @@ func TestGroupSettingsUnreadable(t *testing.T) {
 	r.start(map[string]any{"source": r.address()})
 	r.keep(1)
 	if v := r.decide(r.request(1, reject(0, 0))); !hasProduced(v, 1) {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want 1 produced dead letter", v)
 	}
 	if g := r.policy.groups.Current("g1"); g.Limit != 5 {
-		t.Errorf("limit %d", g.Limit)
+		t.Errorf("delivery limit: got %d, want 5", g.Limit)
 	}
 }
 
@@ -202,13 +202,13 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 			r.start(map[string]any{"source": r.address(), "stand_down": "when_effective"})
 			r.keep(1)
 			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "" || v.Reason == "" {
-				t.Fatalf("on: verdict %+v", v)
+				t.Fatalf("verdict with the broker's queue on: got %+v, want only a reason", v)
 			}
 			now.Store(how)
 			r.ahead.Store(int64(quiet))
 			for range 2 {
 				if v := r.decide(r.request(1, reject(0, 0))); !hasProduced(v, 1) {
-					t.Errorf("%s, after %v: verdict %+v", how, quiet, v)
+					t.Errorf("%s, after %v: got verdict %+v, want 1 produced dead letter", how, quiet, v)
 				}
 			}
 		}
@@ -236,14 +236,14 @@ func TestLimitIsLowered(t *testing.T) {
 		limit.Store("3")
 		r.ahead.Store(int64(time.Hour))
 		if v := r.decide(r.request(4, release(0, 0))); !hasProduced(v, 1) {
-			t.Errorf("a Release, silent is %v: verdict %+v", silent, v)
+			t.Errorf("Release, silent=%v: got verdict %+v, want 1 produced dead letter", silent, v)
 		}
 		r.down(kerr.NotEnoughReplicas)
 		if v := r.decide(r.request(3, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Action != policy.Withhold {
-			t.Errorf("the third delivery, silent is %v: verdict %+v", silent, v)
+			t.Errorf("third delivery, silent=%v: got verdict %+v, want one Withhold", silent, v)
 		}
 		if v := r.decide(r.request(1, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Type != policy.Release {
-			t.Errorf("the first delivery, silent is %v: verdict %+v", silent, v)
+			t.Errorf("first delivery, silent=%v: got verdict %+v, want one Release", silent, v)
 		}
 	}
 }
@@ -269,17 +269,17 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 	silent.Store(true)
 	r.ahead.Store(int64(groups.MaxAge + groups.RetryInterval/2))
 	if took := get(); took >= r.policy.groups.MaxWait {
-		t.Errorf("a reading that has just begun: %v", took)
+		t.Errorf("Get during a read that has just begun took %v, want less than MaxWait", took)
 	}
 	r.ahead.Store(int64(groups.MaxAge + 2*groups.RetryInterval))
 	if took := get(); took < r.policy.groups.MaxWait {
-		t.Errorf("settings that are too old: %v", took)
+		t.Errorf("Get with outdated settings took %v, want at least MaxWait", took)
 	}
 	if took := get(); took >= r.policy.groups.MaxWait {
-		t.Errorf("and once more: %v", took)
+		t.Errorf("Get after a timeout took %v, want less than MaxWait", took)
 	}
 	if g := r.policy.groups.Current("g1"); g.Certain() || g.ComesAgain(2) || g.Limit != 3 {
-		t.Errorf("group %+v", g)
+		t.Errorf("settings: got %+v, want an uncertain limit of 3", g)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestWaitsAgain(t *testing.T) {
 	now.Store(groupSettings{})
 	r.ahead.Store(int64(3 * groups.RetryInterval))
 	if g := r.policy.groups.Get(t.Context(), "g1"); g.BrokerQueue.Works("orders") {
-		t.Errorf("group %+v", g)
+		t.Errorf("settings: got %+v, want no working broker queue", g)
 	}
 }
 
@@ -323,7 +323,7 @@ func TestReleaseAtTheLimit(t *testing.T) {
 				want = ""
 			}
 			if v := r.decide(r.request(2, release(0, 1), accept(2, 2))); results(v) != want {
-				t.Errorf("limit %d, on %v: verdict %+v", limit, on, v)
+				t.Errorf("limit %d, on %v: got verdict %+v, want %q", limit, on, v, want)
 			}
 			if want == "" {
 				continue
@@ -331,7 +331,7 @@ func TestReleaseAtTheLimit(t *testing.T) {
 			for _, l := range r.letters("dlq.orders", 2) {
 				if header(l, "ackproxy.dlq.reason") != "release_at_limit" || header(l,
 					"__dlq.errors.message") != "Offset delivery count exceeded the threshold." {
-					t.Errorf("headers %v", l.Headers)
+					t.Errorf("headers: got %v, want the reason release_at_limit and the broker's message for it", l.Headers)
 				}
 			}
 		}
@@ -352,7 +352,7 @@ func TestBreaker(t *testing.T) {
 			q := r.request(count, reject(0, 1))
 			v := r.decide(q)
 			if results(v) != want || len(v.Edits) != edits {
-				t.Errorf("%s: verdict %+v instead of %q", open, v, want)
+				t.Errorf("%s: got verdict %+v, want %q with %d edits", open, v, want, edits)
 			}
 			if edits > 0 && (v.Edits[0].Cause != policy.CauseBreakerOpen || v.Cause == policy.CauseBreakerOpen) {
 				t.Errorf("%s: verdict %+v, want the breaker as the cause of the edit alone", open, v)
@@ -367,7 +367,7 @@ func TestBreaker(t *testing.T) {
 		step(0, 1, "2 produced", 0)
 		step(0, 1, held, edits)
 		if r.policy.brakes.opened(now) != 1 || !r.notices.has("the breaker opened") {
-			t.Errorf("%s: %d open, notices %q", open, r.policy.brakes.opened(now), r.notices.all)
+			t.Errorf("%s: got %d open breakers and notices %q, want 1 and a notice that it opened", open, r.policy.brakes.opened(now), r.notices.all)
 		}
 		if open == "release" {
 			step(0, 5, "2 produced", 0) // at the limit, a Release would lose them
@@ -375,7 +375,7 @@ func TestBreaker(t *testing.T) {
 		step(2*time.Second, 1, held, edits) // too early for a probe
 		step(4*time.Second, 1, "2 produced", 0)
 		if r.policy.brakes.opened(now) != 0 || !r.notices.has("the breaker closed") {
-			t.Errorf("%s: the probe did not close it", open)
+			t.Errorf("%s: the probe did not close the breaker with a notice", open)
 		}
 	}
 }
@@ -429,7 +429,7 @@ func TestRefusedRejectsDoNotOpenBreaker(t *testing.T) {
 		r.rejected(q, kerr.GroupAuthorizationFailed.Code)
 	}
 	if v := r.decide(r.request(1, reject(0, 1))); !hasProduced(v, 2) || r.policy.brakes.opened(time.Now()) != 0 {
-		t.Errorf("verdict %+v, %d open", v, r.policy.brakes.opened(time.Now()))
+		t.Errorf("got verdict %+v and %d open breakers, want 2 produced dead letters and none open", v, r.policy.brakes.opened(time.Now()))
 	}
 }
 
@@ -440,7 +440,7 @@ func TestBreakerStaysOpen(t *testing.T) {
 	b := &breaker{start: now}
 	for i := range 200 { // 20 a second, for ten seconds
 		if b.take(c, now, 1); b.open != (i >= 10) {
-			t.Fatalf("after %d: open is %v", i+1, b.open)
+			t.Fatalf("after %d rejects: got open=%v, want open from the 11th on", i+1, b.open)
 		}
 		now = now.Add(50 * time.Millisecond)
 	}
@@ -449,7 +449,7 @@ func TestBreakerStaysOpen(t *testing.T) {
 		now = now.Add(200 * time.Millisecond)
 	}
 	if b.open {
-		t.Error("still open")
+		t.Error("the breaker is still open, want it closed")
 	}
 }
 
@@ -462,10 +462,10 @@ func TestBreakerAfterQuiet(t *testing.T) {
 		b := &breaker{start: now}
 		b.take(c, now, 11)
 		if !b.open {
-			t.Fatal("it does not open")
+			t.Fatal("the breaker is closed after 11 rejects, want it open")
 		}
 		if b.take(c, now.Add(quiet), 1); b.open != open {
-			t.Errorf("after %v: open is %v", quiet, b.open)
+			t.Errorf("after %v without rejects: got open=%v, want %v", quiet, b.open, open)
 		}
 	}
 }

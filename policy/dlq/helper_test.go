@@ -220,7 +220,7 @@ func (r *rig) consume(topic string, enough func([]*kgo.Record) bool) []*kgo.Reco
 	for !enough(all) {
 		all = append(all, cl.PollFetches(ctx).Records()...)
 		if ctx.Err() != nil {
-			r.t.Fatalf("%d dead letters in %s are not enough", len(all), topic)
+			r.t.Fatalf("timed out with only %d dead letters in %s", len(all), topic)
 		}
 	}
 	return all

@@ -44,7 +44,7 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 			}
 			testkit.Eventually(t, "a notice", func() bool { return r.notices.has("without payload, for example for orders/1/0") })
 			if counts := r.policy.metrics.payloads; value(counts[letter.Unavailable]) != 1 || value(counts[letter.Full]) != 0 {
-				t.Errorf("%v unavailable, %v full", value(counts[letter.Unavailable]), value(counts[letter.Full]))
+				t.Errorf("payload counters: got %v unavailable and %v full, want 1 and 0", value(counts[letter.Unavailable]), value(counts[letter.Full]))
 			}
 		})
 	}
@@ -80,7 +80,7 @@ func TestCreateWithinClusterPolicy(t *testing.T) {
 	r.decide(r.request(1, reject(0, 0)))
 	r.distinct("dlq.new", 1)
 	if size := <-sizes; size != 8<<20 {
-		t.Errorf("%s=%d", keyMaxMessage, size)
+		t.Errorf("%s: got %d, want 8 MiB", keyMaxMessage, size)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestLongestTopicNameFitsTheSpool(t *testing.T) {
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Topic = strings.Repeat("x", maxTopic)
 	if v := r.decide(q); !hasSpooled(v, 1) {
-		t.Fatalf("verdict %+v", v)
+		t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 	}
 	up()
 	testkit.Eventually(t, "it is delivered", func() bool { return value(r.policy.metrics.payloads[letter.Full]) == 1 })
@@ -117,17 +117,17 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 	other.start(nil)
 	testkit.Eventually(t, "a notice", func() bool { return other.notices.has("they are for the cluster old") })
 	if v := other.decide(other.request(1, reject(1, 1))); !hasProduced(v, 1) {
-		t.Errorf("a new dead letter: %+v", v)
+		t.Errorf("verdict on the new cluster: got %+v, want 1 produced dead letter", v)
 	}
 	if l := other.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
-		t.Errorf("the other cluster got %q", l.Value)
+		t.Errorf("value in the other cluster: got %q, want b", l.Value)
 	}
 	other.policy.Close()
 
 	up()
 	old.start(nil)
 	if l := old.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
-		t.Errorf("the first cluster got %q", l.Value)
+		t.Errorf("value in the first cluster: got %q, want a", l.Value)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			want := map[string]history.Kind{"cancels": history.Accepted, "after the lock": history.AcceptedLate, "late and refused": history.AcceptedLate,
 				"already settled": history.AcceptedLate}
 			if got != want[name] {
-				t.Errorf("%s, Accept first %v: the history gets %q", name, acceptFirst, got)
+				t.Errorf("%s, Accept first %v: got history entry %q, want %q", name, acceptFirst, got, want[name])
 			}
 			r.policy.cancellations.running = false
 		}
@@ -224,7 +224,7 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 		r.policy.Lapsed(r.lapse(1, counts[1]))
 		close(lapsed)
 		if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
-			t.Errorf("limit %s: a dead letter for %q", limit, l.Value)
+			t.Errorf("limit %s: got a dead letter with value %q, want b", limit, l.Value)
 		}
 	}
 }
@@ -239,6 +239,6 @@ func TestLapsedMarkerWithoutSource(t *testing.T) {
 	l.Markers = nil
 	r.policy.Lapsed(l)
 	if offset := header(r.letters("dlq.orders", 1)[0], "__dlq.errors.offset"); offset != "1" {
-		t.Errorf("a dead letter for offset %s", offset)
+		t.Errorf("offset of the dead letter: got %s, want 1", offset)
 	}
 }

@@ -59,11 +59,11 @@ func TestLapsedAtTheLimit(t *testing.T) {
 	r.policy.Lapsed(run)
 	for _, l := range r.letters("dlq.orders", 6) {
 		if header(l, "ackproxy.dlq.reason") != "lock_expired_at_limit" || header(l, "h") != "orig" || header(l, "ackproxy.api") != "(none)" || header(l, "__dlq.errors.offset") == "0" {
-			t.Errorf("headers %v", l.Headers)
+			t.Errorf("headers: got %v, want lock_expired_at_limit, the original header, no API, and an offset above 0", l.Headers)
 		}
 	}
 	if n := value(r.policy.metrics.lostWithout); n != 0 {
-		t.Errorf("%v lost, although all have dead letters", n)
+		t.Errorf("lost records: got %v, want 0", n)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestLapsedOfUnknownTopic(t *testing.T) {
 	testkit.Eventually(t, "the group's settings are looked for", func() bool { return r.policy.groups.Len() == 1 })
 	r.policy.Lapsed(l)
 	if l := r.letters("dlq.orders", 1)[0]; header(l, "__dlq.errors.topic") != "orders" || header(l, "ackproxy.payload") != "refetched" {
-		t.Errorf("headers %v", l.Headers)
+		t.Errorf("headers: got %v, want topic orders and a refetched payload", l.Headers)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestInferredIntoSpool(t *testing.T) {
 	r.policy.Lapsed(r.lapse(0, 5))
 	testkit.Eventually(t, "the letter is spooled", func() bool { return value(r.policy.metrics.fates[spooled]) == 1 })
 	if got := value(r.policy.metrics.fates[forwarded]); got != 0 {
-		t.Errorf("%v are forwarded", got)
+		t.Errorf("forwarded offsets: got %v, want 0", got)
 	}
 	up()
 	r.distinct("dlq.orders", 1)
@@ -137,7 +137,7 @@ func TestInferredWithoutSpool(t *testing.T) {
 		payloads[header(l, "__dlq.errors.offset")] = header(l, "ackproxy.payload")
 	}
 	if payloads["0"] != "full" || payloads["1"] != "unavailable" {
-		t.Errorf("payloads %v", payloads)
+		t.Errorf("payloads by offset: got %v, want 0 full and 1 unavailable", payloads)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestVerdicts(t *testing.T) {
 	r.policy.Observe(o)
 	for verdict, want := range map[string]float64{answerAccepted: 1, answerRefused: 1, answerUnknown: 5} {
 		if got := value(r.policy.metrics.verdicts.WithLabelValues(verdict)); got != want {
-			t.Errorf("%s: %v instead of %v", verdict, got, want)
+			t.Errorf("verdicts_total{%s}: got %v, want %v", verdict, got, want)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func TestTimes(t *testing.T) {
 		it := &item{asked: c.kind, count: c.count, lockUntil: now.Add(c.left)}
 		w := &work{policy: r.policy, request: &policy.Request{}, parts: []part{{items: []*item{it}}}, group: r.policy.groups.Current("g1")}
 		if produce, late := w.times(); produce != c.produce || late != c.late {
-			t.Errorf("%+v: %v and %v", c, produce, late)
+			t.Errorf("%+v: got timeouts %v and %v, want %v and %v", c, produce, late, c.produce, c.late)
 		}
 		r.policy.Close()
 	}
@@ -69,7 +69,7 @@ func TestSourceDoesNotAnswerInTime(t *testing.T) {
 			{First: 1, Last: 1, DeliveryCount: 1, LockUntil: until.Add(other)}}
 		v := r.decide(q)
 		if left := time.Until(until); left <= 0 {
-			t.Errorf("of 2 s of the lock %v are left: %+v", left, v)
+			t.Errorf("remaining lock after the decision: got %v, want more than 0; verdict %+v", left, v)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestLastDeliveryBeforeTheLock(t *testing.T) {
 		q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(400 * time.Millisecond)
 		end := time.AfterFunc(outage, up)
 		if v := r.decide(q); hasProduced(v, 1) != (count == 5) {
-			t.Errorf("delivery %d: verdict %+v", count, v)
+			t.Errorf("delivery %d: got verdict %+v, want a produced dead letter only for delivery 5", count, v)
 		}
 		end.Stop()
 	}

@@ -38,7 +38,7 @@ func TestMany(t *testing.T) {
 			for i := range int64(each / 4) {
 				first := c*each + 4*i
 				if v, err := r.policy.Decide(context.Background(), r.request(1, reject(first, first+3))); err != nil || len(v.Edits) > 0 {
-					t.Errorf("verdict %+v, %v", v, err)
+					t.Errorf("Decide: got %+v, %v; want no edits and no error", v, err)
 				}
 			}
 		})
@@ -46,7 +46,7 @@ func TestMany(t *testing.T) {
 	rejecting.Wait()
 	got := r.distinct("dlq.orders", connections*each)
 	if len(got) != connections*each {
-		t.Errorf("%d letters", len(got))
+		t.Errorf("dead letters: got %d, want %d", len(got), connections*each)
 	}
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	r.empty()
@@ -72,7 +72,7 @@ func TestCloseWhileDeciding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v := <-verdicts; len(v.Edits) == 0 && len(r.spool()) != 1 {
-		t.Errorf("verdict %+v, and no letter", v)
+		t.Errorf("verdict: got %+v, want an edit or a spooled dead letter", v)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestClientGone(t *testing.T) {
 	q := r.request(5, reject(0, 0))
 	q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(time.Hour)
 	if v, err := r.policy.Decide(ctx, q); err != nil || len(v.Edits) == 0 && len(r.spool()) == 0 {
-		t.Errorf("verdict %+v, %v", v, err)
+		t.Errorf("Decide: got %+v, %v; want an edit or a spooled dead letter", v, err)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := New(t.Context(), "dlq", config, deps); err == nil {
-		t.Error("two policies of one name")
+		t.Error("New accepted a second policy with the same name, want an error")
 	}
 	other, err := New(t.Context(), "other", config, deps)
 	if err != nil {
@@ -116,12 +116,12 @@ func TestMetrics(t *testing.T) {
 	for _, f := range families {
 		names = append(names, f.GetName())
 		if n := len(f.GetMetric()); n%2 != 0 {
-			t.Errorf("%s has %d series for two policies", f.GetName(), n)
+			t.Errorf("%s has %d series for two policies, want an even number", f.GetName(), n)
 		}
 	}
 	for _, want := range []string{"offsets_total", "spool_bytes", "spool_refused", "spool_refused_bytes", "spool_usable", "lost_without_dlq_total", "breakers_open"} {
 		if !slices.Contains(names, "ackproxy_dlq_"+want) {
-			t.Errorf("no %s in %v", want, names)
+			t.Errorf("metric %s is missing from %v", want, names)
 		}
 	}
 	for _, one := range []*Policy{p, other} {
@@ -130,6 +130,6 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	if families, err := registry.Gather(); err != nil || len(families) > 0 {
-		t.Errorf("%d families are left, %v", len(families), err)
+		t.Errorf("remaining metric families: got %d, %v; want none", len(families), err)
 	}
 }

@@ -21,7 +21,7 @@ func fill(t *testing.T, r *memory.Room) (empty func()) {
 	t.Helper()
 	n, ok := r.Try(r.Size)
 	if !ok {
-		t.Fatal("something is in the room")
+		t.Fatal("cannot reserve the entire memory budget, because part of it is in use")
 	}
 	return func() { r.Give(n) }
 }
@@ -86,14 +86,14 @@ func TestNoRoom(t *testing.T) {
 	verdict := r.deciding(q)
 	testkit.Eventually(t, "a letter waits", waits(r.policy.room))
 	if n := seen.n.Load(); n != 1 {
-		t.Errorf("looked up %d times before it waits", n)
+		t.Errorf("record lookups before the wait: got %d, want 1", n)
 	}
 	empty()
 	if v := <-verdict; !hasProduced(v, 1) || seen.n.Load() != 2 {
-		t.Errorf("verdict %+v, looked up %d times", v, seen.n.Load())
+		t.Errorf("got verdict %+v after %d lookups, want 1 produced dead letter after 2", v, seen.n.Load())
 	}
 	if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
-		t.Errorf("the value is %q", l.Value)
+		t.Errorf("value of the dead letter: got %q, want a", l.Value)
 	}
 	r.empty()
 }
@@ -114,7 +114,7 @@ func TestNoRoomInTime(t *testing.T) {
 				fill(t, r.policy.late)
 			}
 			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(results(v), c.want) {
-				t.Errorf("verdict %+v", v)
+				t.Errorf("verdict: got %+v, want %q", v, c.want)
 			}
 			if c.late {
 				testkit.Eventually(t, "the place of the late is free", func() bool { return r.policy.late.Used() == 0 })
@@ -136,11 +136,11 @@ func TestNoRoomToFetch(t *testing.T) {
 	testkit.Eventually(t, "a fetch waits", waits(r.policy.source.Room))
 	empty()
 	if v := <-verdict; !hasProduced(v, 2) {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want 2 produced dead letters", v)
 	}
 	for _, l := range r.letters("dlq.orders", 2) {
 		if header(l, "ackproxy.payload") != "refetched" {
-			t.Errorf("headers %v", l.Headers)
+			t.Errorf("headers: got %v, want a refetched payload", l.Headers)
 		}
 	}
 	r.empty()
@@ -158,7 +158,7 @@ func TestNoRoomToDrain(t *testing.T) {
 	testkit.Eventually(t, "a drain waits", waits(r.policy.outbox.Memory))
 	up()
 	if n := len(r.spool()); n != 1 {
-		t.Errorf("%d letters in the spool", n)
+		t.Errorf("spooled dead letters: got %d, want 1", n)
 	}
 	empty()
 	r.letters("dlq.orders", 1)
@@ -180,10 +180,10 @@ func TestBacklogMakesRoom(t *testing.T) {
 		r.kept[o] = policy.Record{Offset: o, Value: incompressible(size)}
 	}
 	if v := r.decide(r.request(1, reject(0, n-1))); len(v.Edits) > 0 || !hasSpooled(v, 40) {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want no edits and 40 spooled dead letters", v)
 	}
 	if got := len(r.spool()); got != n+1 {
-		t.Errorf("%d letters in the spool", got)
+		t.Errorf("spooled dead letters: got %d, want %d", got, n+1)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestLapsedWaitsForRoom(t *testing.T) {
 	testkit.Eventually(t, "the letter waits", waits(r.policy.room))
 	empty()
 	if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
-		t.Errorf("the value is %q", l.Value)
+		t.Errorf("value of the dead letter: got %q, want a", l.Value)
 	}
 	testkit.Eventually(t, "its memory is free", func() bool { return r.policy.room.Used() == 0 })
 }

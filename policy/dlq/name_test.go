@@ -43,16 +43,16 @@ func TestUnknownName(t *testing.T) {
 			v := r.decide(q)
 			if c.target != "" {
 				if !hasProduced(v, 1) {
-					t.Fatalf("verdict %+v", v)
+					t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
 				}
 				if l := r.letters(c.target, 1)[0]; header(l, "__dlq.errors.topic") != r.topic.String() {
-					t.Errorf("headers %v", l.Headers)
+					t.Errorf("headers: got %v, want the topic id in place of the name", l.Headers)
 				}
 				return
 			}
 			why := fmt.Sprintf("the name of topic %v is not known: no Metadata answer passed by; configure `source`", r.topic)
 			if len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || !strings.Contains(v.Edits[0].Reason, why) || len(r.spool()) > 0 {
-				t.Errorf("verdict %+v", v)
+				t.Errorf("verdict: got %+v, want one Release with reason %q, and an empty spool", v, why)
 			}
 		})
 	}
@@ -67,7 +67,7 @@ func TestUnknownNameAtTheLimit(t *testing.T) {
 	q := r.request(5, reject(0, 0))
 	q.Partitions[0].Topic = ""
 	if v := r.decide(q); len(v.Edits) != 1 || v.Edits[0].Action != policy.Withhold || len(r.spool()) > 0 {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want one Withhold and an empty spool", v)
 	}
 }
 
@@ -85,10 +85,10 @@ func TestUnknownNameIsAskedOnce(t *testing.T) {
 	q.Partitions[0].Topic = ""
 	v := r.decide(q)
 	if len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || !strings.Contains(v.Edits[0].Reason, "and `source` does not tell it") {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want one Release because the source does not report the name", v)
 	}
 	if n := fault.Hits(); n != 1 {
-		t.Errorf("asked %d times", n)
+		t.Errorf("lookups of the topic name: got %d, want 1", n)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestSourceIsSilent(t *testing.T) {
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Topic = ""
 	if v := r.decide(q); !hasProduced(v, 1) {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want 1 produced dead letter", v)
 	}
 }
 

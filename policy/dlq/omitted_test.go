@@ -22,11 +22,11 @@ func TestOmittedPayload(t *testing.T) {
 	r.kept[0] = policy.Record{Key: secret, Value: secret, Headers: []policy.RecordHeader{{Key: "name", Value: secret}}}
 	v := r.decide(r.request(1, reject(0, 1)))
 	if len(v.Edits) != 0 || len(v.DeadLetters) != 1 || v.DeadLetters[0].Payload != "omitted" || len(r.spool()) != 2 {
-		t.Fatalf("verdict %+v", v)
+		t.Fatalf("verdict: got %+v, want no edits and 2 spooled dead letters with omitted payload", v)
 	}
 	err := spool.Read(SpoolDir(r.state, "dlq"), func(_ string, e spool.Entry) error {
 		if bytes.Contains(e.Data, secret) {
-			t.Errorf("the spool has %q", e.Data)
+			t.Errorf("the spool contains the omitted payload: %q", e.Data)
 		}
 		return nil
 	})
@@ -37,7 +37,7 @@ func TestOmittedPayload(t *testing.T) {
 	for _, l := range r.letters("dlq.orders", 2) {
 		// With any other word, the redrive of earlier releases would return an empty record.
 		if l.Key != nil || l.Value != nil || header(l, letter.HeaderPayload) != "unavailable" || header(l, letter.HeaderMissing) != "omitted" {
-			t.Errorf("dead letter %+v", l)
+			t.Errorf("dead letter: got %+v, want no key or value, and payload unavailable with reason omitted", l)
 		}
 	}
 }

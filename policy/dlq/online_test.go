@@ -52,7 +52,7 @@ func TestCheck(t *testing.T) {
 		config := map[string]any{"cluster": r.address()}
 		maps.Copy(config, c.further)
 		if wrong, notes := checked(t, config); keysOf(wrong) != c.keys || keysOf(notes) != c.notes {
-			t.Errorf("%s: %v, notes %v", name, wrong, notes)
+			t.Errorf("%s: got errors %v and notes %v, want them for keys %q and %q", name, wrong, notes, c.keys, c.notes)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestCheckPermissions(t *testing.T) {
 	} {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "source": as(c.source)})
 		if text(wrong) != c.wrong || text(notes) != c.notes {
-			t.Errorf("%s, %s: %s\nnotes %s", c.writer, c.source, text(wrong), text(notes))
+			t.Errorf("%s, %s: got errors %q and notes %q, want %q and %q", c.writer, c.source, text(wrong), text(notes), c.wrong, c.notes)
 		}
 	}
 	const unseen = ": write permission not checked, because "
@@ -109,7 +109,7 @@ func TestCheckPermissions(t *testing.T) {
 	} {
 		wrong, notes := checked(t, map[string]any{"cluster": as(c.writer), "topic": c.topic, "create": map[string]any{}})
 		if text(wrong) != c.wrong || text(notes) != c.notes+noHistory {
-			t.Errorf("%s, %s: %s\nnotes %s", c.writer, c.topic, text(wrong), text(notes))
+			t.Errorf("%s, %s: got errors %q and notes %q, want %q and %q", c.writer, c.topic, text(wrong), text(notes), c.wrong, c.notes+noHistory)
 		}
 	}
 	for writer, want := range map[string]string{

@@ -27,12 +27,12 @@ func TestMoreThanMaxLetters(t *testing.T) {
 		q.Partitions[1].Index = 2
 		v := r.decide(q)
 		if results(v) != "50 "+result || len(v.DeadLetters) != 2 || v.DeadLetters[1].Last != 24 {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 50 %s in two ranges, the second up to offset 24", v, result)
 		}
 		if result == "produced" {
 			r.letters("dlq.orders", 50)
 		} else if n := len(r.spool()); n != 50 {
-			t.Errorf("%d in the spool", n)
+			t.Errorf("spooled dead letters: got %d, want 50", n)
 		}
 	}
 }
@@ -45,16 +45,16 @@ func TestRetrySkipsWrittenLetters(t *testing.T) {
 		r.start(map[string]any{"unavailable": "on_failure", "on_failure": []string{"withhold"}})
 		r.keep(15)
 		if v := r.decide(r.request(1, reject(0, 24))); results(v) != "15 produced, withheld" {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 15 produced and the partition withheld", v)
 		}
 		r.keep(25)
 		if v := r.decide(r.request(delivery, reject(0, 24))); len(v.Edits) > 0 || !hasProduced(v, 10) {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want no edits and 10 produced dead letters", v)
 		}
 		r.letters("dlq.orders", 25)
 		r.ahead.Add(int64(time.Hour))
 		if v := r.decide(r.request(1, reject(0, 24))); !hasProduced(v, 25) {
-			t.Errorf("after a reset: %+v", v)
+			t.Errorf("verdict after a reset: got %+v, want 25 produced dead letters", v)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestInferMoreThanMaxLetters(t *testing.T) {
 	r.policy.Lapsed(expired)
 	testkit.Eventually(t, "the range is handled", func() bool { return !r.policy.archived.busy() })
 	if n := value(r.policy.metrics.lostWithout); n != 0 {
-		t.Fatalf("%v are lost", n)
+		t.Fatalf("lost records: got %v, want 0", n)
 	}
 	r.distinct("dlq.orders", 25)
 }
@@ -107,6 +107,6 @@ func TestLastDeliveryOutlastsItsRequest(t *testing.T) {
 	r.distinct("dlq.orders", 25)
 	r.policy.Finish()
 	if v := r.decide(r.request(5, reject(0, 24))); len(v.DeadLetters)+len(v.Edits) > 0 {
-		t.Errorf("a retry: %+v", v)
+		t.Errorf("verdict for a retry: got %+v, want no dead letters and no edits", v)
 	}
 }

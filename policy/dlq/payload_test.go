@@ -54,17 +54,17 @@ func TestFetchedAgain(t *testing.T) {
 			q := r.request(1, reject(3, 17))
 			q.Partitions[0].Topic = "" // the proxy has not seen the name either
 			if v := r.decide(q); !hasProduced(v, 15) {
-				t.Fatalf("verdict %+v", v)
+				t.Fatalf("verdict: got %+v, want 15 produced dead letters", v)
 			}
 			letters := r.letters("dlq.orders", 15)
 			for i, l := range letters {
 				want := source[i+3]
 				if !bytes.Equal(l.Key, want.Key) || !bytes.Equal(l.Value, want.Value) || (l.Value == nil) != (want.Value == nil) ||
 					header(l, "h") != string(want.Headers[0].Value) || !l.Timestamp.Equal(want.Timestamp) {
-					t.Errorf("letter %d: key %q at %v", i, l.Key, l.Timestamp)
+					t.Errorf("dead letter %d (key %q at %v) differs from its source record in key, value, header or timestamp", i, l.Key, l.Timestamp)
 				}
 				if header(l, "ackproxy.payload") != "refetched" || header(l, "__dlq.errors.topic") != "orders" {
-					t.Errorf("letter %d: headers %v", i, l.Headers)
+					t.Errorf("dead letter %d: got headers %v, want topic orders and a refetched payload", i, l.Headers)
 				}
 			}
 		})
@@ -100,7 +100,7 @@ func TestUnavailable(t *testing.T) {
 				count = 5 // before the last delivery, see TestFetchFailsForNow
 			}
 			if v := r.decide(r.request(count, reject(c.offset, c.offset))); results(v) != "1 produced, 1 without payload" {
-				t.Fatalf("verdict %+v", v)
+				t.Fatalf("verdict: got %+v, want 1 produced dead letter without payload", v)
 			}
 			if fault != nil {
 				fault.Remove()
@@ -108,7 +108,7 @@ func TestUnavailable(t *testing.T) {
 			l := r.letters("dlq.orders", 1)[0]
 			if l.Key != nil || l.Value != nil || header(l, "ackproxy.payload") != "unavailable" ||
 				!bytes.Contains([]byte(header(l, "ackproxy.payload.reason")), []byte(c.why)) {
-				t.Errorf("headers %v", l.Headers)
+				t.Errorf("headers: got %v, want no payload, with reason %q", l.Headers, c.why)
 			}
 		})
 	}
@@ -147,13 +147,13 @@ func TestFetchFailsForNow(t *testing.T) {
 			breakSource(r)
 			began := time.Now()
 			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "the record cannot be fetched again now") {
-				t.Errorf("verdict %+v", v)
+				t.Errorf("verdict: got %+v, want 1 released because the record cannot be fetched now", v)
 			}
 			if took := time.Since(began); took >= patientBudget {
 				t.Errorf("the decision took %v, its whole budget; want it to end with the chain's deadline of %v", took, r.limit)
 			}
 			if !r.notices.has("rejected records will be delivered again, for example orders/1/0") {
-				t.Error("no notice")
+				t.Error("no notice says that rejected records will be delivered again")
 			}
 		})
 	}
@@ -175,7 +175,7 @@ func TestThrottledFetchIsRepeated(t *testing.T) {
 	})
 	r.decide(r.request(5, reject(1, 1)))
 	if l := r.letters("dlq.orders", 1)[0]; header(l, "ackproxy.payload") != "refetched" {
-		t.Errorf("headers %v", l.Headers)
+		t.Errorf("headers: got %v, want a refetched payload", l.Headers)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestFetchingProlongs(t *testing.T) {
 	next, _ := w.fetching.Deadline()
 	limit, _ := w.prolonged.limit.Deadline()
 	if !next.After(first) || time.Until(limit) > 30*time.Minute {
-		t.Errorf("the deadline was %v, is %v, and at most %v", first, next, limit)
+		t.Errorf("deadline: moved from %v to %v with limit %v, want a later deadline and a limit within 30 minutes", first, next, limit)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestBatchAboveTheLimit(t *testing.T) {
 		r.start(map[string]any{"source": r.address()})
 		r.decide(r.request(1, reject(0, 0)))
 		if why := header(r.letters("dlq.orders", 1)[0], "ackproxy.payload.reason"); !strings.Contains(why, "2 MiB under this memory limit") {
-			t.Errorf("the reason is %q", why)
+			t.Errorf("payload reason: got %q, want it to name the limit of 2 MiB", why)
 		}
 	}
 }
@@ -233,7 +233,7 @@ func TestUnavailableFails(t *testing.T) {
 	r := newRig(t)
 	r.start(map[string]any{"unavailable": "on_failure"})
 	if v := r.decide(r.request(1, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || len(r.spool()) != 0 {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want one Release and an empty spool", v)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestLeaderMoves(t *testing.T) {
 	r.start(map[string]any{"source": r.address()})
 	for offset := range int64(2) {
 		if v := r.decide(r.request(1, reject(offset, offset))); !hasProduced(v, 1) {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
 		}
 		leader := r.cluster.LeaderFor("orders", 1)
 		if err := r.cluster.MoveTopicPartition("orders", 1, 1-leader); err != nil {
@@ -254,7 +254,7 @@ func TestLeaderMoves(t *testing.T) {
 	}
 	for _, l := range r.letters("dlq.orders", 2) {
 		if header(l, "ackproxy.payload") != "refetched" {
-			t.Errorf("headers %v", l.Headers)
+			t.Errorf("headers: got %v, want a refetched payload", l.Headers)
 		}
 	}
 }

@@ -15,14 +15,14 @@ func TestRejectIsDeadLettered(t *testing.T) {
 	r.keep(3)
 	v := r.decide(r.request(1, reject(0, 1), accept(2, 2)))
 	if !hasProduced(v, 2) {
-		t.Fatalf("verdict %+v", v)
+		t.Fatalf("verdict: got %+v, want 2 produced dead letters", v)
 	}
 	for i, l := range r.letters("dlq.orders", 2) {
 		if l.Partition != 1 || string(l.Key) != "k" || string(l.Value) != string(r.kept[int64(i)].Value) {
-			t.Errorf("letter %d: partition %d, key %q, value %q", i, l.Partition, l.Key, l.Value)
+			t.Errorf("dead letter %d: got partition %d, key %q, value %q; want partition 1, key k and the original value", i, l.Partition, l.Key, l.Value)
 		}
 		if l.Headers[0].Key != "h" || header(l, "h") != "orig" || header(l, "__dlq.errors.group") != "g1" || header(l, "ackproxy.payload") != "full" {
-			t.Errorf("letter %d: headers %v", i, l.Headers)
+			t.Errorf("dead letter %d: got headers %v, want the original header first, group g1 and a full payload", i, l.Headers)
 		}
 	}
 }
@@ -37,7 +37,7 @@ func TestNothingToDo(t *testing.T) {
 		"release, unseen":   r.request(0, release(0, 9)),
 	} {
 		if v := r.decide(q); len(v.Edits) != 0 || v.Reason != "" {
-			t.Errorf("%s: verdict %+v", name, v)
+			t.Errorf("%s: got verdict %+v, want no edits and no reason", name, v)
 		}
 	}
 }

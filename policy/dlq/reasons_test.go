@@ -29,7 +29,7 @@ func TestReasons(t *testing.T) {
 		}
 		answer.Body.Close()
 		if answer.StatusCode != status {
-			t.Errorf("%.80s: status %d", body, answer.StatusCode)
+			t.Errorf("%.80s: got status %d, want %d", body, answer.StatusCode, status)
 		}
 	}
 	r := newRig(t)
@@ -53,14 +53,14 @@ func TestReasons(t *testing.T) {
 		t.Fatal(err)
 	}
 	if answer.Body.Close(); answer.StatusCode != http.StatusForbidden {
-		t.Errorf("a web page: status %d", answer.StatusCode)
+		t.Errorf("request from a web page: got status %d, want 403", answer.StatusCode)
 	}
 
 	r.decide(r.request(1, reject(0, 2)))
 	want := []string{"Offset rejected by client.", "no such customer", "by id"}
 	for i, l := range r.letters("dlq.orders", 3) {
 		if got := header(l, "__dlq.errors.message"); got != want[i] {
-			t.Errorf("letter %d: %q instead of %q", i, got, want[i])
+			t.Errorf("message of dead letter %d: got %q, want %q", i, got, want[i])
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestReasonsSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	if second, err := newReasons(&Reasons{Listen: socket, Keep: 1}); !errors.Is(err, syscall.EADDRINUSE) {
-		t.Errorf("a second one listens, too: %v", err)
+		t.Errorf("second listener on the socket: got %v, want EADDRINUSE", err)
 		second.close()
 	}
 	if err := first.close(); err != nil {

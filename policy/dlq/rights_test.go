@@ -33,10 +33,10 @@ func TestClaimedRecords(t *testing.T) {
 		v.Edits[i].Reason = ""
 	}
 	if len(v.Edits) != 1 || v.Edits[0] != want || !strings.Contains(v.Reason, notHeld) || value(r.policy.metrics.notHeld) != 1 {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want only the edit %+v, explained and counted as not held", v, want)
 	}
 	if asked > 0 || r.policy.groups.Len() > 0 {
-		t.Errorf("%d requests to the cluster, %d groups known", asked, r.policy.groups.Len())
+		t.Errorf("got %d requests to the cluster and %d cached groups, want none", asked, r.policy.groups.Len())
 	}
 }
 
@@ -55,7 +55,7 @@ func TestOneLetterForEachDelivery(t *testing.T) {
 	}{{0, 1, "2 produced"}, {policy.Reject, 1, ""}, {policy.Release, 1, "2 produced"}, {policy.Release, 5, ""}} {
 		q.Partitions[0].Acquired[0].Forwarded, q.Partitions[0].Acquired[0].DeliveryCount = c.before, c.count
 		if v := r.decide(q); results(v) != c.reason {
-			t.Errorf("%+v: verdict %+v", c, v)
+			t.Errorf("%+v: got verdict %+v, want %q", c, v, c.reason)
 		}
 	}
 }

@@ -34,10 +34,10 @@ func TestRoute(t *testing.T) {
 		switch {
 		case s.problem != "":
 			if err == nil || !strings.Contains(err.Error(), s.problem) {
-				t.Errorf("%+v: %v", s, err)
+				t.Errorf("%+v: got error %v, want %q", s, err, s.problem)
 			}
 		case err != nil || cluster != s.cluster || target != s.target:
-			t.Errorf("%+v: %q %q, %v", s, cluster, target, err)
+			t.Errorf("%+v: got destination %q %q, %v; want %q %q", s, cluster, target, err, s.cluster, s.target)
 		}
 	}
 }
@@ -70,18 +70,18 @@ func TestOtherCluster(t *testing.T) {
 		q := r.request(1, reject(0, 0))
 		q.GroupID = []byte(group)
 		if v := r.decide(q); !hasProduced(v, 1) {
-			t.Fatalf("%s: verdict %+v", group, v)
+			t.Fatalf("%s: got verdict %+v, want 1 produced dead letter", group, v)
 		}
 	}
 	if l := r.letters("dlq.orders", 1)[0]; header(l, "__dlq.errors.group") != "g2" {
-		t.Errorf("headers %v", l.Headers)
+		t.Errorf("headers: got %v, want group g2", l.Headers)
 	}
 	if l := east.letters("dlq.orders.east", 1)[0]; header(l, "__dlq.errors.group") != "g1" || l.Partition != 1 {
-		t.Errorf("headers %v", l.Headers)
+		t.Errorf("headers: got %v, want group g1, in partition 1", l.Headers)
 	}
 	if made := east.cluster.TopicInfo("dlq.orders.east"); east.cluster.PartitionInfo("dlq.orders.east", 3) == nil ||
 		east.cluster.PartitionInfo("dlq.orders.east", 4) != nil || made.Configs["retention.ms"] == nil || *made.Configs["retention.ms"] != "2592000000" {
-		t.Errorf("made as %+v", made)
+		t.Errorf("created topic: got %+v, want 4 partitions and a retention of 30 days", made)
 	}
 }
 
@@ -105,10 +105,10 @@ func TestAgain(t *testing.T) {
 			continue
 		}
 		if !hasProduced(v, 1) {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
 		}
 		if l := r.letters("dlq.dlq.orders", 1)[0]; header(l, letter.HeaderHops) != "2" || len(l.Headers) > 20 {
-			t.Errorf("headers %v", l.Headers)
+			t.Errorf("headers: got %v, want 2 hops and at most 20 headers", l.Headers)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestLoopIsRefused(t *testing.T) {
 	q.Partitions[0].Topic = "dlq.orders"
 	if v := r.decide(q); len(v.Edits) != 1 || v.Edits[0].Action != policy.Withhold || !strings.Contains(v.Edits[0].Reason, errLoop.Error()) ||
 		len(r.spool()) > 0 {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want one Withhold because the target is the source topic, and an empty spool", v)
 	}
 }
 
@@ -156,16 +156,16 @@ func TestRangesOfAnyLength(t *testing.T) {
 		q.Partitions[0].Acquired = c.seen
 		v := r.decide(q)
 		if produced := fmt.Sprintf("%d produced", c.letters); (c.letters > 0) != strings.Contains(results(v), produced) {
-			t.Errorf("%s: verdict %+v", c.name, v)
+			t.Errorf("%s: got verdict %+v, want %d produced dead letters", c.name, v, c.letters)
 		}
 		var edits []int64
 		for _, e := range v.Edits {
 			if edits = append(edits, e.First, e.Last); (e.Action == policy.Withhold) != (c.letters == 0 && c.seen != nil) {
-				t.Errorf("%s: edit %+v", c.name, e)
+				t.Errorf("%s: got edit %+v, want Withhold exactly if known deliveries get no dead letters", c.name, e)
 			}
 		}
 		if !slices.Equal(edits, c.edits) {
-			t.Errorf("%s: verdict %+v", c.name, v)
+			t.Errorf("%s: got verdict %+v, want edits with the bounds %v", c.name, v, c.edits)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func TestTransaction(t *testing.T) {
 	q := r.request(1, reject(0, 0))
 	q.Carrier = policy.TxnShareAcknowledge
 	if v := r.decide(q); results(v) != "" || v.Reason == "" || value(r.policy.metrics.transactional) != 1 {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want only a reason, and one request counted as transactional", v)
 	}
 }
 
@@ -186,16 +186,16 @@ func TestLockLeft(t *testing.T) {
 	now := time.Now()
 	parts := []part{{items: []*item{{}, {lockUntil: now.Add(40 * time.Second)}}}, {items: []*item{{lockUntil: now.Add(9 * time.Second)}}}}
 	if d := lockLeft(parts, now, 30*time.Second); d != 9*time.Second {
-		t.Errorf("%v", d)
+		t.Errorf("remaining lock: got %v, want 9s", d)
 	}
 	if d := lockLeft(parts[:1], now, 30*time.Second); d != 40*time.Second {
-		t.Errorf("%v where one is known", d)
+		t.Errorf("remaining lock if one is known: got %v, want 40s", d)
 	}
 	if d := lockLeft(nil, now, 30*time.Second); d != 30*time.Second {
-		t.Errorf("%v where none is known", d)
+		t.Errorf("remaining lock if none is known: got %v, want 30s", d)
 	}
 	if d := lockLeft(parts, now.Add(time.Minute), 0); d != 0 {
-		t.Errorf("%v after the end", d)
+		t.Errorf("remaining lock after expiry: got %v, want 0", d)
 	}
 }
 

@@ -27,13 +27,13 @@ func TestLargeLettersOfOtherTopics(t *testing.T) {
 		q := r.request(1, reject(1, 1))
 		q.Partitions[0].Topic = "other"
 		if v := r.decide(q); !hasProduced(v, 1) {
-			t.Errorf("%s: verdict %+v", when, v)
+			t.Errorf("%s: got verdict %+v, want 1 produced dead letter", when, v)
 		}
 	}
 	testkit.Eventually(t, "it is produced", func() bool { return refused.Hits() > 0 })
 	other("while another is produced")
 	if v := <-stuck; !hasSpooled(v, 1) {
-		t.Fatalf("verdict %+v", v)
+		t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 	}
 	before := refused.Hits()
 	testkit.Eventually(t, "it is produced by the drainer", func() bool { return refused.Hits() > before })

@@ -115,10 +115,10 @@ func (r *outageRig) wantLost(first, last int64) {
 		return len(r.reports) > 0
 	})
 	if !slices.Equal(r.reports, []policy.DeadLetterReport{want}) {
-		r.t.Errorf("reports: %+v", r.reports)
+		r.t.Errorf("reports: got %+v, want only %+v", r.reports, want)
 	}
 	if n := testutil.ToFloat64(r.policy.metrics.spoolLost); n != float64(last-first+1) || !r.notices.has("dead letters are lost from the spool") {
-		r.t.Errorf("%v are counted as lost", n)
+		r.t.Errorf("lost dead letters: got %v, want %d and a notice", n, last-first+1)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	r.blockState()
 	r.wantResults(reject(3, 3), "1 released", "files of the spool were removed or replaced")
 	if r.policy.outbox.Usable() {
-		t.Error("the spool counts as usable")
+		t.Error("the spool counts as usable, although its directory is blocked")
 	}
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("may be lost if ackproxy stops") })
 
@@ -158,7 +158,7 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.outbox.Usable() })
 	r.wantResults(reject(3, 3), "1 spooled")
 	if r.onDisk() != 4 {
-		t.Errorf("%d on disk", r.onDisk())
+		t.Errorf("dead letters on disk: got %d, want 4", r.onDisk())
 	}
 }
 
@@ -171,7 +171,7 @@ func TestDeliveryFromRemovedFiles(t *testing.T) {
 	testkit.Eventually(t, "the spool is empty", func() bool { bytes, _, _ := r.policy.Waiting(); return bytes == 0 })
 	r.check(r.policy.Close())
 	if len(r.reports) > 0 {
-		t.Errorf("reports: %+v", r.reports)
+		t.Errorf("reports: got %+v, want none", r.reports)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestSegmentEmptied(t *testing.T) {
 	r.wantLost(0, 2)
 	r.up()
 	if all := r.letters("dlq.orders", 2); string(all[0].Value) != "d" {
-		t.Errorf("the first dead letter is %q", all[0].Value)
+		t.Errorf("value of the first dead letter: got %q, want d", all[0].Value)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestSpoolOfAnotherProxy(t *testing.T) {
 		r.up()
 		r.letters("dlq.orders", 3)
 		if r.onDisk() != 1 || r.policy.outbox.Usable() {
-			t.Errorf("%d on disk, usable: %v", r.onDisk(), r.policy.outbox.Usable())
+			t.Errorf("got %d dead letters on disk and usable=%v, want 1 and false", r.onDisk(), r.policy.outbox.Usable())
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestDamagedClustersFile(t *testing.T) {
 			r.restart()
 			r.letters("dlq.orders", 3)
 			if !r.notices.has("clusters.json is damaged") {
-				t.Error("nobody is told")
+				t.Error("no notice says that clusters.json is damaged")
 			}
 		})
 	}

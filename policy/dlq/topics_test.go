@@ -34,7 +34,7 @@ func TestTopicIsMadeAnew(t *testing.T) {
 	r.kept[3] = policy.Record{Offset: 3, Value: incompressible(1_000_000)} // large dead letters have their own client
 	for offset, size := range map[int64]string{0: "small", 3: "large"} {
 		if v := r.decide(r.request(5, reject(offset, offset))); !hasProduced(v, 1) {
-			t.Fatalf("a %s one: verdict %+v", size, v)
+			t.Fatalf("%s record: got verdict %+v, want 1 produced dead letter", size, v)
 		}
 	}
 	adm := r.admin()
@@ -46,12 +46,12 @@ func TestTopicIsMadeAnew(t *testing.T) {
 	}
 	for _, offset := range []int64{1, 3} { // the first ones may fail, and then the policy knows
 		if v := r.decide(r.request(5, reject(offset, offset))); len(v.Edits) != 0 {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want no edits", v)
 		}
 		testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	}
 	if v := r.decide(r.request(5, reject(2, 2))); !hasProduced(v, 1) {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want 1 produced dead letter", v)
 	}
 	r.distinct("dlq.orders", 3)
 }
@@ -64,7 +64,7 @@ func TestTopicIsMadeAgain(t *testing.T) {
 		"budget": "5s"}) // enough time for the client to learn that the topic is gone
 	r.keep(2)
 	if v := r.decide(r.request(5, reject(0, 0))); !hasProduced(v, 1) {
-		t.Fatalf("verdict %+v", v)
+		t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
 	}
 	if _, err := r.admin().DeleteTopic(t.Context(), "dlq.made"); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestTopicCannotBeMade(t *testing.T) {
 	r.keep(1)
 	const want = "UNKNOWN_TOPIC_OR_PARTITION, and the topic could not be made: TOPIC_AUTHORIZATION_FAILED"
 	if v := r.decide(r.request(5, reject(0, 0))); results(v) != "withheld" || !strings.Contains(v.Reason, want) {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want withheld with reason %q", v, want)
 	}
 }
 
@@ -94,10 +94,10 @@ func TestTopicIsThereAlready(t *testing.T) {
 	r.keep(3)
 	for offset := range int64(3) {
 		if v := r.decide(r.request(5, reject(offset, offset))); !hasProduced(v, 1) {
-			t.Fatalf("verdict %+v", v)
+			t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
 		}
 	}
 	if n := fault.Hits(); n != 0 {
-		t.Errorf("asked to make the topic %d times", n)
+		t.Errorf("requests to create the topic: got %d, want 0", n)
 	}
 }

@@ -34,7 +34,7 @@ func TestWrongPassword(t *testing.T) {
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("cluster: dead letters cannot be written") })
 	r.keep(1)
 	if v := r.decide(r.request(1, reject(0, 0))); !hasSpooled(v, 1) || !strings.Contains(v.Reason, "the broker closed the connection") {
-		t.Errorf("verdict %+v", v)
+		t.Errorf("verdict: got %+v, want 1 spooled because the broker closed the connection", v)
 	}
 	write("right")
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
@@ -56,7 +56,7 @@ func TestUnreachableBroker(t *testing.T) {
 		{context.DeadlineExceeded, "no broker can be reached: no answer in time"},
 	} {
 		if got := unreached(c.err); got != c.want {
-			t.Errorf("%q, want %q", got, c.want)
+			t.Errorf("description of the error: got %q, want %q", got, c.want)
 		}
 	}
 }

@@ -87,7 +87,7 @@ __connect.errors.exception.message "Offset rejected by client."
 func TestHeaders(t *testing.T) {
 	for p, want := range golden {
 		if got := show(example().Headers(p)); got != originals+want+ours {
-			t.Errorf("%v:\n%s", p, got)
+			t.Errorf("%v: got headers\n%s\nwant\n%s", p, got, originals+want+ours)
 		}
 	}
 }
@@ -105,14 +105,14 @@ func TestRead(t *testing.T) {
 			expected.DeliveryCount = 0 // the other profiles have no header for it
 		}
 		if !is || got != expected {
-			t.Errorf("%v: read as %+v", p, got)
+			t.Errorf("%v: Read returned %+v, want %+v", p, got, expected)
 		}
 		if rest := Original(headers); !reflect.DeepEqual(rest, l.Source.Headers) {
-			t.Errorf("%v: the original headers are %s", p, show(rest))
+			t.Errorf("%v: got original headers %s, want %s", p, show(rest), show(l.Source.Headers))
 		}
 	}
 	if _, is := Read(l.Source.Headers); is {
-		t.Error("any record is a dead letter")
+		t.Error("Read takes an ordinary record for a dead letter")
 	}
 }
 
@@ -124,12 +124,12 @@ func TestAgain(t *testing.T) {
 	headers := second.Headers(KIP1191)
 	for i, h := range headers {
 		if slices.ContainsFunc(headers[:i], func(o policy.RecordHeader) bool { return o.Key == h.Key && h.Key != "h" }) {
-			t.Errorf("%s stands there twice", h.Key)
+			t.Errorf("header %s appears twice, want once", h.Key)
 		}
 	}
 	info, _ := Read(headers)
 	if info.Hops != 2 || info.Topic != "dlq.orders" || !strings.HasPrefix(show(headers), originals+"__dlq.errors.topic") {
-		t.Errorf("%+v\n%s", info, show(headers))
+		t.Errorf("got %+v, want 2 hops, topic dlq.orders, and the original headers first:\n%s", info, show(headers))
 	}
 }
 
@@ -140,11 +140,11 @@ func TestBrokersLetter(t *testing.T) {
 	headers := l.Headers(KIP1191)
 	info, _ := Read(headers)
 	if string(headers[0].Value) != "other" || info.Topic != "orders" || info.Offset != 1<<40 || info.Hops != 1 {
-		t.Errorf("%+v\n%s", info, show(headers))
+		t.Errorf("got %+v, want the broker's header preserved, topic orders, offset 1<<40 and 1 hop:\n%s", info, show(headers))
 	}
 	info, is := Read(l.Source.Headers)
 	if !is || info.ID != "" || info.Topic != "other" || info.Offset != -1 || info.Partition != -1 {
-		t.Errorf("%+v", info)
+		t.Errorf("the broker's dead letter: got %+v, want topic other without id, partition or offset", info)
 	}
 }
 
@@ -155,11 +155,11 @@ func TestUnavailable(t *testing.T) {
 	text := show(l.Headers(KIP1191))
 	for _, absent := range []string{"h ", kipCount, kipMessage, HeaderTimestamp} {
 		if strings.HasPrefix(text, absent) || strings.Contains(text, "\n"+absent) {
-			t.Errorf("%s is there:\n%s", absent, text)
+			t.Errorf("header %s is present, want it absent:\n%s", absent, text)
 		}
 	}
 	if !strings.Contains(text, "ackproxy.payload \"unavailable\"\nackproxy.payload.reason \"nobody has it\"\n") {
-		t.Error(text)
+		t.Errorf("want an unavailable payload with its reason, got headers:\n%s", text)
 	}
 }
 
@@ -179,19 +179,19 @@ func TestRecord(t *testing.T) {
 	for i, r := range spooledRecords() {
 		b := r.Append(nil)
 		if len(b) > r.Size() {
-			t.Errorf("%d: %d bytes, and no more than %d were said", i, len(b), r.Size())
+			t.Errorf("record %d: Append wrote %d bytes, want at most Size() = %d", i, len(b), r.Size())
 		}
 		var written bytes.Buffer
 		if n, err := r.WriteTo(&written); err != nil || n != int64(len(b)) || !bytes.Equal(written.Bytes(), b) {
-			t.Errorf("%d: written are %d bytes, %v, appended %d", i, n, err, len(b))
+			t.Errorf("record %d: WriteTo wrote %d bytes, %v; want the same %d bytes as Append", i, n, err, len(b))
 		}
 		got, err := Decode(b)
 		if err != nil || !reflect.DeepEqual(got, r) {
-			t.Errorf("%d: %+v, %v", i, got, err)
+			t.Errorf("record %d: Decode returned %+v, %v; want %+v", i, got, err, r)
 		}
 		for cut := range b {
 			if _, err := Decode(b[:cut]); err == nil {
-				t.Errorf("%d: decoded from %d of %d bytes", i, cut, len(b))
+				t.Errorf("record %d: Decode accepted %d of %d bytes, want an error", i, cut, len(b))
 			}
 		}
 	}
@@ -203,7 +203,7 @@ func TestStripRecord(t *testing.T) {
 	info, _ := Read(r.Headers)
 	if r.Key != nil || r.Value != nil || len(Original(r.Headers)) != 0 || info.Payload != Unavailable || info.Missing != "too large" ||
 		info.Offset != 1<<40 {
-		t.Errorf("%+v %+v", r, info)
+		t.Errorf("after Strip: got %+v, %+v; want no payload, the reason too large, and the same offset", r, info)
 	}
 }
 
@@ -222,7 +222,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		again, err := Decode(r.Append(nil))
 		if err != nil || !reflect.DeepEqual(again, r) {
-			t.Fatalf("%+v became %+v, %v", r, again, err)
+			t.Fatalf("round trip of %+v: got %+v, %v; want it unchanged", r, again, err)
 		}
 	})
 }
@@ -238,17 +238,17 @@ func FuzzRead(f *testing.F) {
 		headers := []policy.RecordHeader{{Key: key, Value: value}, {Key: other, Value: otherValue}}
 		info, is := Read(headers)
 		if is != (written[key] || written[other]) || info.Hops < 0 || info.Offset < -1 || info.Partition < -1 {
-			t.Fatalf("%v %+v", is, info)
+			t.Fatalf("Read: got %v, %+v; want a dead letter only for known header names, and numbers in range", is, info)
 		}
 		l := example()
 		l.Source.Headers = headers
 		got := l.Headers(KIP1191)
 		now, _ := Read(got)
 		if now.ID != l.ID() || now.Offset != l.Offset || now.Hops < 1 {
-			t.Fatalf("%+v", now)
+			t.Fatalf("Read of a new dead letter: got %+v, want its id, its offset and at least 1 hop", now)
 		}
 		if info.ID == "" && !(bytes.Equal(got[0].Value, value) && got[0].Key == key) {
-			t.Fatalf("the original header is %q %q", got[0].Key, got[0].Value)
+			t.Fatalf("original header: got %q=%q, want %q=%q", got[0].Key, got[0].Value, key, value)
 		}
 	})
 }
@@ -267,21 +267,21 @@ func TestOwnHeaders(t *testing.T) {
 		for range 3 {
 			headers := l.Headers(p)
 			if got := Original(headers); !reflect.DeepEqual(got, own) {
-				t.Fatalf("%v: the original headers are\n%s", p, show(got))
+				t.Fatalf("%v: got original headers\n%s\nwant\n%s", p, show(got), show(own))
 			}
 			if info, _ := Read(headers); info.Message != "" || info.DeliveryCount != 0 || info.Topic != "orders" {
-				t.Errorf("%v: read as %+v", p, info)
+				t.Errorf("%v: Read returned %+v, want topic orders without message or delivery count", p, info)
 			}
 			r := Record{Headers: headers}
 			r.Strip("too large")
 			if text := show(r.Headers); strings.Contains(text, `"17"`) || !strings.Contains(text, "too large") {
-				t.Errorf("%v: without payload the headers are\n%s", p, text)
+				t.Errorf("%v: after Strip, want the reason and no original header, got\n%s", p, text)
 			}
 			info, _ := Read(headers)
 			l.Source = &policy.Record{Headers: Redriven(headers, &info)}
 		}
 		if info, _ := Read(l.Source.Headers); info.Hops != 3 {
-			t.Errorf("%v: %d hops", p, info.Hops)
+			t.Errorf("%v: got %d hops, want 3", p, info.Hops)
 		}
 	}
 }

@@ -14,12 +14,12 @@ func TestRoom(t *testing.T) {
 		r := New(10)
 		first, err := r.Take(t.Context(), 8)
 		if err != nil || first != 8 {
-			t.Fatal(first, err)
+			t.Fatalf("Take(8): got %d, %v; want 8", first, err)
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		go func() {
 			if _, err := r.Take(gone, 5); err == nil {
-				t.Error("took what was not there")
+				t.Error("Take succeeded beyond the budget, want an error")
 			}
 		}()
 		synctest.Wait()
@@ -30,17 +30,17 @@ func TestRoom(t *testing.T) {
 			}
 		}()
 		if synctest.Wait(); took > 0 {
-			t.Error("one that came later was first")
+			t.Error("a later waiter got memory before an earlier one")
 		}
 		cancel()
 		if synctest.Wait(); took != 1 || r.Used() != 9 {
-			t.Errorf("took %d once it was its turn, %d are used", took, r.Used())
+			t.Errorf("after the first waiter left: got %d taken and %d used, want 1 and 9", took, r.Used())
 		}
 		r.Give(first)
 		short, done := context.WithTimeout(t.Context(), time.Millisecond)
 		defer done()
 		if n, err := r.Take(short, 1000); err == nil {
-			t.Errorf("took %d, and one byte was taken", n)
+			t.Errorf("Take(1000) returned %d while a byte is in use, want an error", n)
 		}
 	})
 }
@@ -50,14 +50,14 @@ func TestHold(t *testing.T) {
 	r := New(10)
 	var h Hold
 	if !h.Try(r, 4) || r.Used() != 4 {
-		t.Fatalf("%d used", r.Used())
+		t.Fatalf("after Try(4): got %d used, want success and 4", r.Used())
 	}
 	h.Use()
 	if h.End(); r.Used() != 4 {
-		t.Errorf("%d used, and one is not through", r.Used())
+		t.Errorf("with one user left: got %d used, want 4", r.Used())
 	}
 	if h.End(); r.Used() != 0 {
-		t.Errorf("%d used, and all are through", r.Used())
+		t.Errorf("with no user left: got %d used, want 0", r.Used())
 	}
 	var none Hold
 	none.Use()
@@ -66,10 +66,10 @@ func TestHold(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := h.Take(gone, r, 1); !errors.Is(err, context.Canceled) || h.Try(r, 0) {
-		t.Errorf("took room where there is none: %v", err)
+		t.Errorf("exhausted budget: got %v, want context.Canceled from Take and false from Try", err)
 	}
 	r.Give(12)
 	if err := h.Take(t.Context(), r, 99); err != nil || r.Used() != 10 {
-		t.Errorf("%d used, %v", r.Used(), err)
+		t.Errorf("after Take(99): got %d used, %v; want 10", r.Used(), err)
 	}
 }

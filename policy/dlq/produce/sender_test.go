@@ -55,11 +55,11 @@ func TestClose(t *testing.T) {
 	}})
 	result := s.letter(t, "dlq.orders", 2<<20)
 	if <-refused; s.turns.topics() != 1 {
-		t.Errorf("%d topics are used", s.turns.topics())
+		t.Errorf("locked topics: got %d, want 1", s.turns.topics())
 	}
 	s.Close()
 	if err := <-result; err == nil || s.turns.topics() != 0 {
-		t.Errorf("%d topics are used after %v", s.turns.topics(), err)
+		t.Errorf("after Close: got %d locked topics and error %v, want 0 and an error", s.turns.topics(), err)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestTurns(t *testing.T) {
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := turns.take(gone, "a"); !errors.Is(err, context.Canceled) {
-			t.Errorf("took what is taken: %v", err)
+			t.Errorf("locking a locked topic: got %v, want context.Canceled", err)
 		}
 		took := false
 		go func() {
@@ -112,15 +112,15 @@ func TestTurns(t *testing.T) {
 			took = true
 		}()
 		if synctest.Wait(); took || turns.topics() != 2 {
-			t.Errorf("taken twice, or %d topics", turns.topics())
+			t.Errorf("got %d topics, want 2, with the second user still waiting", turns.topics())
 		}
 		turns.give("a")
 		if synctest.Wait(); !took {
-			t.Error("not taken when it was free")
+			t.Error("the waiter did not get the lock after it was released")
 		}
 		turns.give("a")
 		if turns.give("b"); turns.topics() != 0 {
-			t.Errorf("%d topics are left", turns.topics())
+			t.Errorf("topics after all unlocks: got %d, want 0", turns.topics())
 		}
 	})
 }
@@ -130,7 +130,7 @@ func TestCost(t *testing.T) {
 	for size, times := range map[int]int64{1000: 1, smallRecord - 1000: 1, smallRecord + 1: 2, 3 << 20: 2} {
 		l := &letter.Record{Topic: "dlq.orders", Value: make([]byte, size)}
 		if n := Cost(l); n != times*int64(l.Size())+overhead {
-			t.Errorf("%d bytes cost %d", size, n)
+			t.Errorf("Cost of %d bytes: got %d, want %d times the size plus overhead", size, n, times)
 		}
 	}
 }

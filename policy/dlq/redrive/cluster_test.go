@@ -49,7 +49,7 @@ func TestBatchRecords(t *testing.T) {
 		}
 		once(t, all(t, opts, "orders"), 300)
 		if got := largest.records.Load(); got != want {
-			t.Errorf("asked for %d: a batch has %d records", asked, got)
+			t.Errorf("BatchRecords %d: the largest batch has %d records, want %d", asked, got, want)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestCoordinatorComesLate(t *testing.T) {
 		return answer, nil, true
 	})
 	if r, err := Run(t.Context(), Options{Client: append(opts, kgo.RequestRetries(1)), Topic: "dlq.orders"}); err != nil || r.Redriven != 5 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("Run: got %+v, %v; want 5 replayed", r, err)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestReadGoesOnAfterADeletedTopic(t *testing.T) {
 		cluster.DeleteTopic("dlq.b")
 	}, nil)
 	if !IsTopicMissing(err) || !slices.Equal(read, []string{"dlq.a", "dlq.orders"}) {
-		t.Errorf("%v, %v", read, err)
+		t.Errorf("Read: got %v, %v; want dlq.a and dlq.orders, and an error for the missing topic", read, err)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestLettersOfOtherWriters(t *testing.T) {
 		put(t, cl, &kgo.Record{Topic: "orders-dlt", Value: []byte("v"), Headers: append(text("own", "x"), headers...)})
 		filter, _ := ParseFilter([]string{"message=broken", "offset=41"})
 		if r, err := Run(t.Context(), Options{Client: opts, Topic: "orders-dlt", Filter: filter}); err != nil || r.Redriven != 1 {
-			t.Fatalf("%s: %+v, %v", name, r, err)
+			t.Fatalf("%s: got %+v, %v; want 1 replayed", name, r, err)
 		}
 		back := all(t, opts, "orders")[0]
 		var names []string
@@ -174,7 +174,7 @@ func TestLettersOfOtherWriters(t *testing.T) {
 			names = append(names, h.Key)
 		}
 		if back.Partition != 2 || !slices.Equal(names, []string{"own", "ackproxy.dlq.id", "ackproxy.dlq.hops"}) {
-			t.Errorf("%s: partition %d, headers %v", name, back.Partition, names)
+			t.Errorf("%s: got partition %d and headers %v, want 2 and the original header, id and hops", name, back.Partition, names)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestInterruptedWhileTheCommitHasNoAnswer(t *testing.T) {
 		return answer, nil, true
 	})
 	if r, err := Run(ctx, Options{Client: opts, Topic: "dlq.orders"}); r.Done || !strings.Contains(fmt.Sprint(err), "may have been replayed") {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("Run: got %+v, %v; want an error that records may have been replayed", r, err)
 	}
 }
 
@@ -217,9 +217,9 @@ func TestOutageSkipsNoLargeRecord(t *testing.T) {
 		return nil, io.EOF, requests > 1 && requests < 10
 	})
 	if r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); err != nil || r.Redriven != 1 {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want 1 replayed", r, err)
 	}
 	if codec := all(t, opts, "orders")[0].Attrs.CompressionType(); codec != 0 {
-		t.Errorf("codec %d", codec)
+		t.Errorf("codec: got %d, want no compression", codec)
 	}
 }

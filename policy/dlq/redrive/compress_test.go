@@ -35,13 +35,13 @@ func TestCompressesOnlyWhatWouldNotFit(t *testing.T) {
 		}
 		r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", BatchRecords: 10})
 		if err != nil || r.Skipped.Refused != 1 || !strings.Contains(fmt.Sprint(r.Warnings), "only with zstd") {
-			t.Fatalf("limit known %v: %+v, %v", limitKnown, r, err)
+			t.Fatalf("limit known %v: got %+v, %v; want 1 refused and a warning about zstd", limitKnown, r, err)
 		}
 		var got []kgo.CompressionCodecType
 		for i, record := range all(t, opts, "orders") {
 			got = append(got, kgo.CompressionCodecType(record.Attrs.CompressionType()))
 			if limitKnown && i == 0 && record.Offset != 0 {
-				t.Error("a transaction was aborted")
+				t.Error("the first record is not at offset 0, so a transaction was aborted")
 			}
 		}
 		if !slices.Equal(got, want) {

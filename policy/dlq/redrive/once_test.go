@@ -61,15 +61,15 @@ func TestFullestLetterOnce(t *testing.T) {
 	elsewhere.Topic = "dlq.other"
 	put(t, cl, foreign(0, ""), dead(0, func(l *letter.Letter) { l.Strip("gone") }), foreign(0, "0"), dead(0, nil), dead(0, nil), elsewhere)
 	if r := returns(t, 1, Options{Client: opts}); r.Duplicates != 4 || r.Skipped.Letters() != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("result: got %+v, want 4 duplicates and none skipped", r)
 	}
 	returns(t, 0, Options{Client: opts, Topic: "dlq.other"})
 	put(t, cl, foreign(0, ""), foreign(0, "0"))
 	if r := returns(t, 0, Options{Client: opts}); r.Duplicates != 2 {
-		t.Errorf("later letters: %+v", r)
+		t.Errorf("result for later dead letters: got %+v, want 2 duplicates", r)
 	}
 	if back := all(t, opts, "orders"); len(back) != 1 || back[0].Headers[0].Key != "trace" {
-		t.Errorf("%+v", back)
+		t.Errorf("replayed records: got %+v, want one with its trace header", back)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestHistorySpansFlags(t *testing.T) {
 		got = append(got, l.ReturnedTo)
 	}
 	if !slices.Equal(got, []string{"orders", "orders,retry", "later", ""}) {
-		t.Errorf("returned to %q", got)
+		t.Errorf("replay targets: got %q, want orders; orders,retry; later; none", got)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestHopsOfOtherTools(t *testing.T) {
 			put(t, cl, foreign(last.Offset, "poison", last.Headers...))
 		}
 		if r := returns(t, 0, Options{Client: opts}); r.Skipped.Hops != 1 {
-			t.Errorf("copies headers %v: %+v", copiesHeaders, r)
+			t.Errorf("copies headers %v: got %+v, want 1 skipped for its hops", copiesHeaders, r)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestAcceptedLater(t *testing.T) {
 	put(t, cl, dead(3, func(l *letter.Letter) { l.Group = "other" }), dead(6, func(l *letter.Letter) { l.Time = time.Now() }))
 	r := returns(t, 2, Options{Client: opts})
 	if got := values(all(t, opts, "orders")); got != "3 6" || r.Accepted != 1 {
-		t.Errorf("%s; %+v", got, r)
+		t.Errorf("got values %s and result %+v, want 3 6 and 1 accepted", got, r)
 	}
 }
 
@@ -185,10 +185,10 @@ func TestAcceptedLateIsReturnedAndCounted(t *testing.T) {
 		sum.Add(l, is)
 	}
 	if rows := sum.Rows(); len(rows) != 1 || rows[0].AcceptedLate != 1 || rows[0].Accepted != 0 {
-		t.Errorf("%+v", rows)
+		t.Errorf("rows: got %+v, want one with 1 accepted late and 0 accepted", rows)
 	}
 	if r := returns(t, 2, Options{Client: opts}); r.AcceptedLate != 1 || r.Accepted != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("result: got %+v, want 1 accepted late and 0 accepted", r)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestLegacyPosition(t *testing.T) {
 	returns(t, 1, Options{Client: opts})
 	returns(t, 1, Options{Client: opts}, "topic=orders")
 	if got := values(all(t, opts, "orders")); got != "0 6 3" {
-		t.Error(got)
+		t.Errorf("replayed values: got %q, want 0 6 3", got)
 	}
 }
 
@@ -222,18 +222,18 @@ func TestNewerFormats(t *testing.T) {
 	newer.Headers = append(newer.Headers, kgo.RecordHeader{Key: letter.HeaderVersion, Value: []byte("2")})
 	put(t, cl, newer)
 	if r := returns(t, 0, Options{Client: opts}); r.Skipped.Newer != 1 {
-		t.Errorf("a letter: %+v", r)
+		t.Errorf("newer dead letter: got %+v, want it skipped as newer", r)
 	}
 	position := kadm.Offsets{"dlq.orders": {0: {Topic: "dlq.orders", LeaderEpoch: -1, Metadata: positionPrefix + "3"}}}
 	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), "g", position); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Group: "g"}); err == nil || !strings.Contains(err.Error(), "newer ackproxy") {
-		t.Errorf("a position: %v", err)
+		t.Errorf("newer position: got %v, want an error about a newer ackproxy", err)
 	}
 	put(t, cl, dead(1, nil), &kgo.Record{Topic: HistoryTopic, Key: []byte("v2 x"), Value: []byte("1")})
 	if r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); !errors.Is(err, history.ErrNewer) || r.Redriven != 0 {
-		t.Errorf("the history: %+v, %v", r, err)
+		t.Errorf("newer history: got %+v, %v; want nothing replayed and the error for a newer format", r, err)
 	}
 }
 
@@ -254,7 +254,7 @@ func TestCompactedOtherTopic(t *testing.T) {
 	put(t, cl, of(6, "a"), of(12, "a"))
 	returns(t, 1, Options{Client: opts, To: "table"})
 	if got := values(all(t, opts, "table")); got != "older newer 9 12" {
-		t.Error(got)
+		t.Errorf("values in the target: got %q, want older newer 9 12", got)
 	}
 	returns(t, 3, Options{Client: opts, To: "table", Overwrite: true})
 }
@@ -300,6 +300,6 @@ func TestAfreshWithOtherFilters(t *testing.T) {
 	returns(t, 2, again)
 	groups, err := kadm.NewClient(cl).ListGroups(t.Context())
 	if _, taken := groups["again"]; taken || err != nil {
-		t.Errorf("no application can use that name any more: %v", err)
+		t.Errorf("want no group named again, so that applications can use the name; ListGroups error: %v", err)
 	}
 }

@@ -87,11 +87,11 @@ func once(t *testing.T, records []*kgo.Record, n int) {
 	}
 	for i := range n {
 		if seen[strconv.Itoa(i)] != 1 {
-			t.Fatalf("record %d came back %d times", i, seen[strconv.Itoa(i)])
+			t.Fatalf("record %d was replayed %d times, want once", i, seen[strconv.Itoa(i)])
 		}
 	}
 	if len(records) != n {
-		t.Fatalf("%d records came back, not %d", len(records), n)
+		t.Fatalf("replayed records: got %d, want %d", len(records), n)
 	}
 }
 
@@ -106,10 +106,10 @@ func TestRedrive(t *testing.T) {
 	dry.DryRun = true
 	r, err := Run(t.Context(), dry)
 	if err != nil || r.Redriven != 500 || !r.Done || len(all(t, opts, "orders")) != 0 {
-		t.Fatalf("the dry run said %+v, %v", r, err)
+		t.Fatalf("dry run: got %+v, %v; want done with 500 counted and nothing written", r, err)
 	}
 	if r, err = Run(t.Context(), o); err != nil || r.Redriven != 500 || r.To["orders"] != 500 || !r.Done || r.Remaining != 0 {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want done with 500 replayed to orders", r, err)
 	}
 	back := all(t, opts, "orders")
 	once(t, back, 500)
@@ -122,11 +122,11 @@ func TestRedrive(t *testing.T) {
 		}
 	}
 	if r, err = Run(t.Context(), o); err != nil || r.Redriven != 0 || !r.Done {
-		t.Fatalf("a second run said %+v, %v", r, err)
+		t.Fatalf("second run: got %+v, %v; want done with 0 replayed", r, err)
 	}
 	put(t, cl, dead(500, nil))
 	if r, err = Run(t.Context(), o); err != nil || r.Redriven != 1 {
-		t.Fatalf("after one more letter: %+v, %v", r, err)
+		t.Fatalf("after one more dead letter: got %+v, %v; want 1 replayed", r, err)
 	}
 }
 
@@ -149,14 +149,14 @@ func TestRedriveLarge(t *testing.T) {
 	}
 	r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"})
 	if err != nil || r.Redriven != int64(len(sizes)) || !r.Done {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want done with all records replayed", r, err)
 	}
 	var got []int
 	for _, b := range all(t, opts, "orders") {
 		got = append(got, len(b.Value))
 	}
 	if !slices.Equal(got, sizes) {
-		t.Errorf("records of %d bytes came back, not %d", got, sizes)
+		t.Errorf("sizes of replayed records: got %d, want %d", got, sizes)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestTogether(t *testing.T) {
 		{smallBatch / recordBytes, of(make([]int, 10_000)...)},
 	} {
 		if got := together(one.records, smallBatch); got != one.want {
-			t.Errorf("%d of %d, not %d", got, len(one.records), one.want)
+			t.Errorf("records that fit in a batch: got %d of %d, want %d", got, len(one.records), one.want)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestRedriveInterrupted(t *testing.T) {
 			continue
 		}
 		if err != nil || !r.Done {
-			t.Fatalf("%+v, %v", r, err)
+			t.Fatalf("Run: got %+v, %v; want done", r, err)
 		}
 		break
 	}
@@ -236,19 +236,19 @@ func TestRedriveChooses(t *testing.T) {
 	r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Filter: f, MaxHops: 3})
 	want := Skipped{Hops: 1, NoPayload: 1, NoTopic: 1, NoLetter: 1}
 	if err != nil || r.Redriven != 1 || r.Filtered != 1 || r.Skipped != want || r.Read != 6 {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want 6 read, 1 replayed, 1 filtered and skipped %+v", r, err, want)
 	}
 	if r, err = Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", To: "again"}); err != nil || r.To["again"] != 4 {
-		t.Fatalf("to another topic: %+v, %v", r, err)
+		t.Fatalf("replay to another topic: got %+v, %v; want 4 records there", r, err)
 	}
 	if _, err = Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", To: "nowhere"}); !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		t.Fatalf("to a topic that is not there: %v", err)
+		t.Fatalf("replay to a missing topic: got %v, want UnknownTopicOrPartition", err)
 	}
 	if _, err = Run(t.Context(), Options{Client: opts, Topic: "dlq.nothing"}); err == nil {
-		t.Fatal("a dead-letter topic that is not there was redriven")
+		t.Fatal("replay from a missing topic succeeded, want an error")
 	}
 	if _, err = Run(t.Context(), Options{Client: opts, Topic: "again", To: "again"}); err == nil {
-		t.Fatal("a topic was redriven to itself")
+		t.Fatal("replay of a topic to itself succeeded, want an error")
 	}
 }
 
@@ -289,7 +289,7 @@ func TestRedriveYoung(t *testing.T) {
 		for _, o.DryRun = range []bool{true, false} {
 			r, err := Run(t.Context(), o)
 			if err != nil || r.Redriven != want.redriven || r.Younger != want.younger || r.Filtered != want.passed || !r.Done || r.Remaining != 0 {
-				t.Fatalf("run %d: %+v, %v", i, r, err)
+				t.Fatalf("run %d: got %+v, %v; want done with %+v", i, r, err, want)
 			}
 		}
 	}
@@ -310,11 +310,11 @@ func TestRedriveMeanwhile(t *testing.T) {
 	}}
 	r, err := Run(t.Context(), o)
 	if err != nil || r.Redriven != 30 || !r.Done {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want done with 30 replayed", r, err)
 	}
 	o.Rate, o.Progress = 0, nil
 	if r, err = Run(t.Context(), o); err != nil || r.Redriven != int64(n-30) {
-		t.Fatalf("then %+v, %v", r, err)
+		t.Fatalf("second run: got %+v, %v; want %d replayed", r, err, n-30)
 	}
 	once(t, all(t, opts, "orders"), n)
 }
@@ -329,12 +329,12 @@ func TestRedriveMoreHops(t *testing.T) {
 		want := []int64{1, 1, 0}[i] // each record returns once
 		r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", MaxHops: most})
 		if err != nil || r.Redriven != want {
-			t.Errorf("--max-hops %d: %+v, %v", most, r, err)
+			t.Errorf("--max-hops %d: got %+v, %v; want %d replayed", most, r, err, want)
 		}
 		groups[r.Group] = true
 	}
 	if len(groups) != 3 || !groups["ackproxy-redrive.dlq.orders"] {
-		t.Errorf("groups %v", groups)
+		t.Errorf("groups: got %v, want 3, including ackproxy-redrive.dlq.orders", groups)
 	}
 }
 
@@ -360,7 +360,7 @@ func TestRedriveTwice(t *testing.T) {
 	}()
 	<-begun
 	if r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); err != nil || !r.Done {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want done", r, err)
 	}
 	if err := <-first; err == nil {
 		t.Log("the first run ended without a letter left for it")
@@ -379,15 +379,15 @@ func TestSummary(t *testing.T) {
 	}
 	rows := s.Rows()
 	if len(rows) != 2 || s.Others != 1 {
-		t.Fatalf("%+v, %d others", rows, s.Others)
+		t.Fatalf("summary: got %+v and %d others, want 2 rows and 1 other", rows, s.Others)
 	}
 	full := rows[0]
 	if full.Letters != 3 || full.IDs != 2 || full.Topic != "orders" || full.Group != "billing" || full.Reason != "client_reject" || full.Payload != "full" ||
 		full.Bytes != 6 || full.MaxHops != 1 || time.Since(full.Oldest) < time.Hour {
-		t.Errorf("%+v", full)
+		t.Errorf("first row: got %+v, want 3 full rejects of orders by billing, 2 ids, 6 bytes, 1 hop, an hour old", full)
 	}
 	if rows[1].Letters != 1 || rows[1].Payload != "unavailable" {
-		t.Errorf("%+v", rows[1])
+		t.Errorf("second row: got %+v, want 1 dead letter with unavailable payload", rows[1])
 	}
 }
 
@@ -406,20 +406,20 @@ func TestFilter(t *testing.T) {
 		}
 		f, err := ParseFilter(all)
 		if err != nil || f.Match(info, now) != want {
-			t.Errorf("%s: %v, %v", terms, !want, err)
+			t.Errorf("filter %s: want match=%v and no error; parse error: %v", terms, want, err)
 		}
 	}
 	_, err := ParseFilter([]string{"topic", "colour=red", "hops=many", "older=yesterday", "topic=[a"})
 	if err == nil || len(err.(interface{ Unwrap() []error }).Unwrap()) != 5 {
-		t.Errorf("%v", err)
+		t.Errorf("ParseFilter: got %v, want 5 errors", err)
 	}
 	a, _ := ParseFilter([]string{"topic=x", "group=y"})
 	b, _ := ParseFilter([]string{"group=y", "topic=x", "topic=x"})
 	if filtered := groupOf(Options{Topic: "t", Filter: a, MaxHops: DefaultMaxHops}); filtered != "ackproxy-redrive.t.1e41ef21701d" {
-		t.Errorf("%s: positions of before would be lost", filtered)
+		t.Errorf("group name: got %s, want ackproxy-redrive.t.1e41ef21701d, or committed offsets would be lost", filtered)
 	}
 	if a.String() != b.String() || groupOf(Options{Topic: "t", Filter: a}) != groupOf(Options{Topic: "t", Filter: b}) || groupOf(Options{Topic: "t", MaxHops: DefaultMaxHops}) != "ackproxy-redrive.t" {
-		t.Errorf("%q and %q", a, b)
+		t.Errorf("filters %q and %q: want the same text and group, and no group suffix without a filter", a, b)
 	}
 }
 
@@ -439,7 +439,7 @@ func TestRedriveRefused(t *testing.T) {
 	}
 	r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"})
 	if err != nil || r.Redriven != n-3 || r.Skipped != (Skipped{Refused: 3}) || !r.Done || r.Read != n {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want done with 3 refused and all others replayed", r, err)
 	}
 	seen := map[string]int{}
 	for _, b := range all(t, opts, "orders") {
@@ -447,7 +447,7 @@ func TestRedriveRefused(t *testing.T) {
 	}
 	for i := range n {
 		if want := 1 - min(size[i], 1); seen[strconv.Itoa(i)] != want {
-			t.Errorf("record %d came back %d times", i, seen[strconv.Itoa(i)])
+			t.Errorf("record %d was replayed %d times, want %d", i, seen[strconv.Itoa(i)], want)
 		}
 	}
 }
@@ -470,7 +470,7 @@ func TestRedriveAtOnce(t *testing.T) {
 	}
 	o := Options{Client: opts, Topic: "dlq.orders", MaxHops: DefaultMaxHops}
 	if r, err := Run(t.Context(), o); err != nil || r.Redriven != 18 {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Run: got %+v, %v; want 18 replayed", r, err)
 	}
 	var ended atomic.Bool // set when the broker accepts the next producer with the same id, which means that the transaction has ended
 	cluster.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -490,6 +490,6 @@ func TestRedriveAtOnce(t *testing.T) {
 		return answer, nil, true
 	})
 	if r, err := Run(t.Context(), o); err != nil || r.Read != 0 || !r.Done {
-		t.Fatalf("right after that: %+v, %v", r, err)
+		t.Fatalf("second run: got %+v, %v; want done with 0 read", r, err)
 	}
 }

@@ -32,6 +32,6 @@ func TestRowsAreLimited(t *testing.T) {
 		s.Add(Letter{Message: "no customer " + string(rune('一'+i))}, true)
 	}
 	if rows := s.Rows(); len(rows) != maxRows+1 || !rows[0].Mixed || rows[0].Letters != 2*maxRows {
-		t.Errorf("%d rows, the first is %+v", len(rows), rows[0])
+		t.Errorf("got %d rows, the first %+v; want %d, the first mixed with %d dead letters", len(rows), rows[0], maxRows+1, 2*maxRows)
 	}
 }

@@ -51,7 +51,7 @@ func take(t *testing.T, q *Queue) []string {
 		t.Fatal(err)
 	}
 	if q.Waiting() != 0 {
-		t.Fatalf("%d wait, and all is delivered", q.Waiting())
+		t.Fatalf("waiting entries after delivery: got %d, want 0", q.Waiting())
 	}
 	return texts
 }
@@ -77,10 +77,10 @@ func damagedFiles(t *testing.T, q *Queue) (all [][]byte) {
 func wantKept(t *testing.T, s *Store, q *Queue, segment []byte) {
 	t.Helper()
 	if kept := damagedFiles(t, q); len(kept) != 1 || !bytes.Equal(kept[0], segment) {
-		t.Errorf("%d files are kept, or one that is not as it was", len(kept))
+		t.Errorf("damaged files: got %d, want one with the segment's unchanged bytes", len(kept))
 	}
 	if len(s.Damaged()) == 0 {
-		t.Error("nobody is told")
+		t.Error("Damaged reports nothing, want the damaged section")
 	}
 }
 
@@ -88,7 +88,7 @@ func wantKept(t *testing.T, s *Store, q *Queue, segment []byte) {
 func wantQuiet(t *testing.T, s *Store, q *Queue) {
 	t.Helper()
 	if kept, told := damagedFiles(t, q), s.Damaged(); len(kept) != 0 || len(told) != 0 {
-		t.Errorf("%d files are kept, and told is %v", len(kept), told)
+		t.Errorf("got %d damaged files and reported damage %v, want none", len(kept), told)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestDamagedLength(t *testing.T) {
 	wantKept(t, s, q, b)
 	if d := s.Damaged(); len(d) != 1 || d[0].At != int64(starts[1]) || d[0].Bytes != int64(starts[2]-starts[1]) ||
 		!strings.Contains(d[0].String(), segmentName{1, secret}.path(q.dir)) {
-		t.Errorf("told is %v", d)
+		t.Errorf("reported damage: got %v, want exactly the second entry, with the segment's path", d)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestFlipAnyByte(t *testing.T) {
 				s.Close()
 			}
 			if t.Failed() {
-				t.Fatalf("byte %d ^ %d", at, mask)
+				t.Fatalf("failed with byte %d XORed with %d", at, mask)
 			}
 		}
 	}
@@ -166,10 +166,10 @@ func TestTornIsQuiet(t *testing.T) {
 			}
 			s, q := reopen(t, b)
 			if q.Waiting() != n {
-				t.Fatalf("%d wait of what is cut off at byte %d, with %d zero bytes", q.Waiting(), cut, zeros)
+				t.Fatalf("cut at byte %d with %d zero bytes: got %d waiting entries, want %d", cut, zeros, q.Waiting(), n)
 			}
 			if got := take(t, q); len(got) != n {
-				t.Fatalf("got %q", got)
+				t.Fatalf("delivered entries: got %q, want %d", got, n)
 			}
 			if len(b) > len(magic) && !bytes.HasPrefix(b, []byte(magic)) { // the header is synced before the file grows
 				wantKept(t, s, q, b)
@@ -177,7 +177,7 @@ func TestTornIsQuiet(t *testing.T) {
 				wantQuiet(t, s, q)
 			}
 			if t.Failed() {
-				t.Fatalf("cut off at byte %d, with %d zero bytes", cut, zeros)
+				t.Fatalf("failed with the segment cut at byte %d, with %d zero bytes", cut, zeros)
 			}
 			s.Close()
 		}
@@ -254,7 +254,7 @@ func TestDamagedTwice(t *testing.T) {
 	want(t, take(t, q), "0", "2", "4", "5")
 	wantKept(t, s, q, b)
 	if d := s.Damaged(); len(d) != 2 {
-		t.Errorf("told is %v", d)
+		t.Errorf("reported damage: got %v, want 2 sections", d)
 	}
 }
 
@@ -311,7 +311,7 @@ func TestDamageKeepsEarlier(t *testing.T) {
 	}
 	s = open(t, s.dir, Options{})
 	if n := len(damagedFiles(t, queue(t, s, "q"))); n != 2 {
-		t.Errorf("%d files are kept of two", n)
+		t.Errorf("damaged files: got %d, want 2", n)
 	}
 }
 
@@ -354,7 +354,7 @@ func TestSearchIsBounded(t *testing.T) {
 	began := time.Now()
 	s, q := reopen(t, b)
 	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("opened after %v", took)
+		t.Errorf("Open took %v, want at most 10s", took)
 	}
 	want(t, take(t, q), "first", "third")
 	wantKept(t, s, q, b)
@@ -394,7 +394,7 @@ func FuzzDamage(f *testing.F) {
 		for _, text := range got {
 			i := slices.Index(left, text)
 			if i < 0 {
-				t.Fatalf("%q was never appended, or not there", text)
+				t.Fatalf("delivered entry %q was never appended, or is out of order", text)
 			}
 			left = left[i+1:]
 		}
@@ -410,7 +410,7 @@ func FuzzDamage(f *testing.F) {
 			}
 		}
 		if flips == 1 && len(got) < len(texts)-1 {
-			t.Fatalf("one byte is wrong, and of %d there are %q", len(texts), got)
+			t.Fatalf("one flipped byte in %d entries: got %q, want at most one entry lost", len(texts), got)
 		}
 		good := 0
 		for i, start := range starts {

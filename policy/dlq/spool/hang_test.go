@@ -45,7 +45,7 @@ func TestHangingDisk(t *testing.T) {
 			t.Error("the other queue is not as it was")
 		}
 	case <-time.After(time.Minute):
-		t.Error("all wait for the queue that is being made")
+		t.Error("access to another queue blocks while a queue is being created")
 	}
 	for done := false; !done; runtime.Gosched() { // repeated, because the queue may not have opened the FIFO yet
 		w, err := os.OpenFile(pipe, os.O_RDWR, 0)

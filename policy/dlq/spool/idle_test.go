@@ -29,12 +29,12 @@ func TestEmptyDirectoriesAreRemoved(t *testing.T) {
 		now = now.Add(removeAfter)
 	}
 	if names, _ := queueNames(dir); fmt.Sprint(names) != "[damaged waiting]" {
-		t.Errorf("the spool has %v", names)
+		t.Errorf("queues: got %v, want [damaged waiting]", names)
 	}
 
 	must(delivered.Append(t.Context(), []byte("second")), s.Close())
 	entries, err = queue(t, open(t, dir, Options{}), "delivered").Next(100)
 	if err != nil || len(entries) != 1 || string(entries[0].Data) != "second" {
-		t.Errorf("the next process finds %v, %v", entries, err)
+		t.Errorf("entries after reopening: got %v, %v; want only second", entries, err)
 	}
 }

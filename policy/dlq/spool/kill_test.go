@@ -94,11 +94,11 @@ func TestKill(t *testing.T) {
 				next = n + 1
 			} else if _, err := fmt.Sscanf(lines.Text(), "delivered %d", &n); err == nil {
 				if n > delivered+1 {
-					t.Fatalf("%d was delivered after %d", n, delivered)
+					t.Fatalf("entry %d follows entry %d, want no gap", n, delivered)
 				}
 				delivered = max(delivered, n)
 			} else {
-				t.Fatal(lines.Text())
+				t.Fatalf("unexpected output of the child process: %s", lines.Text())
 			}
 		}
 		kill.Stop()
@@ -112,12 +112,12 @@ func TestKill(t *testing.T) {
 	}
 	for _, e := range entries {
 		if n := number(e); n > delivered+1 {
-			t.Fatalf("%d comes after %d", n, delivered)
+			t.Fatalf("entry %d follows entry %d, want no gap", n, delivered)
 		} else {
 			delivered = max(delivered, n)
 		}
 	}
 	if delivered != next-1 {
-		t.Errorf("the last is %d, and %d was kept", delivered, next-1)
+		t.Errorf("last delivered entry: got %d, want %d", delivered, next-1)
 	}
 }

@@ -51,7 +51,7 @@ func TestDamageAnywhere(t *testing.T) {
 				}
 				s, q := reopen(t, b)
 				if got := take(t, q); !slices.Equal(got, rest) {
-					t.Fatalf("%s bytes from %d to %d: %d entries came, and %d are good", what, at, to, len(got), len(rest))
+					t.Fatalf("%s bytes from %d to %d: got %d entries, want the %d undamaged entries", what, at, to, len(got), len(rest))
 				}
 				s.Close()
 			}

@@ -35,11 +35,11 @@ func TestDiskHangs(t *testing.T) {
 	<-e.written
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Errorf("a write that hangs: %v", err)
+		t.Errorf("cancelled write on a hanging disk: got %v, want context.Canceled", err)
 	}
 	select {
 	case <-done:
-		t.Error("in use, and written")
+		t.Error("the written callback ran while the entry is still in use")
 	default:
 	}
 	close(e.letGo)

@@ -60,7 +60,7 @@ func newWatched(t *testing.T) *watched {
 func (w *watched) wantLost(t *testing.T, texts ...string) {
 	t.Helper()
 	if w.count != len(texts) || !slices.Equal(w.lost, texts) {
-		t.Errorf("%d are reported as lost, %q, instead of %q", w.count, w.lost, texts)
+		t.Errorf("lost entries: got %d, %q; want %q", w.count, w.lost, texts)
 	}
 }
 
@@ -141,12 +141,12 @@ func TestDisplacedFilesAreWrittenAgain(t *testing.T) {
 					return
 				}
 				if _, err := Open(w.dir, Options{}); !errors.Is(err, ErrLocked) {
-					t.Errorf("a second process: %v", err)
+					t.Errorf("second Open: got %v, want ErrLocked", err)
 				}
 				want(t, take(t, w.q), waiting...)
 				want(t, afterKill(t, w.dir))
 				if n, _ := w.Size(); n != 0 || w.labels.Load() != 0 {
-					t.Errorf("%d bytes and %d labels, and all is delivered", n, w.labels.Load())
+					t.Errorf("after delivery: got %d bytes and %d labels, want none", n, w.labels.Load())
 				}
 			})
 		}
@@ -200,7 +200,7 @@ func TestDirectoryCannotBeCreated(t *testing.T) {
 	w := newWatched(t)
 	w.block(t)
 	if err := w.q.Append(t.Context(), []byte("refused")); !errors.Is(err, ErrDisplaced) || w.Problem() == nil {
-		t.Fatalf("a write: %v, problem: %v", err, w.Problem())
+		t.Fatalf("got write error %v and Problem %v, want ErrDisplaced and a problem", err, w.Problem())
 	}
 	texts, entries := next(t, w.q, 2)
 	want(t, texts, "b", "c")
@@ -229,7 +229,7 @@ func TestAnotherProcessTakesTheDirectory(t *testing.T) {
 	must(t, second.q.Done(entries))
 
 	if err := w.q.Append(t.Context(), []byte("refused")); !errors.Is(err, ErrLocked) {
-		t.Fatalf("a write: %v", err)
+		t.Fatalf("Append: got %v, want ErrLocked", err)
 	}
 	_, entries = next(t, w.q, 2)
 	must(t, w.q.Done(entries))
@@ -242,7 +242,7 @@ func TestAnotherProcessTakesTheDirectory(t *testing.T) {
 	want(t, take(t, w.q), "d", "e", "y", "z", "f")
 	want(t, take(t, queue(t, w.Store, "more")), "m")
 	if n, _ := w.Size(); n != 0 {
-		t.Errorf("%d bytes, and all is delivered", n)
+		t.Errorf("spool size after delivery: got %d bytes, want 0", n)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestNewerSpoolInOurPlaceIsUntouched(t *testing.T) {
 		t.Fatal(err)
 	}
 	if names, _ := queueNames(w.dir); len(names) > 0 {
-		t.Error("it has new queues: ", names)
+		t.Errorf("queues in the newer spool: got %v, want none", names)
 	}
 }
 
@@ -308,7 +308,7 @@ func TestOverwrittenEntriesAreReported(t *testing.T) {
 				want(t, delivered, strings.Fields(c.left)...)
 				w.wantLost(t, strings.Fields(c.lost)...)
 				if n, _ := w.Size(); n != 0 || w.labels.Load() != 0 {
-					t.Errorf("%d bytes and %d labels, and all is delivered", n, w.labels.Load())
+					t.Errorf("after delivery: got %d bytes and %d labels, want none", n, w.labels.Load())
 				}
 			})
 		}
@@ -355,7 +355,7 @@ func TestPowerCut(t *testing.T) {
 		w = openWatched(t, w.dir)
 		want(t, take(t, w.q), "b")
 		if d := w.Damaged(); len(d) != 1 || d[0].File != files[1] {
-			t.Errorf("damage: %v", d)
+			t.Errorf("reported damage: got %v, want one section in %s", d, files[1])
 		}
 		w.wantNotice(t, "removed 5 bytes")
 	})
@@ -369,7 +369,7 @@ func TestReadWithoutLockFile(t *testing.T) {
 	n := 0
 	must(t, Read(w.dir, func(string, Entry) error { n++; return nil }))
 	if n != 4 {
-		t.Errorf("%d entries", n)
+		t.Errorf("Read: got %d entries, want 4", n)
 	}
 }
 
@@ -418,7 +418,7 @@ func TestDisplacedUnderLoad(t *testing.T) {
 	for text := range accepted.Range {
 		n++
 		if times := delivered[text.(string)]; times != 1 {
-			t.Errorf("%s is delivered %d times", text, times)
+			t.Errorf("%s was delivered %d times, want once", text, times)
 		}
 	}
 	if n == 0 {

@@ -102,13 +102,13 @@ func TestNewerFormatIsUntouched(t *testing.T) {
 		dir := stored(t, map[string][]byte{name: []byte(content), segmentName{2, secret}.path(""): known[:len(known)-1]})
 		before := contents(t, dir)
 		if _, err := Open(dir, Options{}); !errors.Is(err, ErrNewerFormat) {
-			t.Errorf("%s: Open: %v", name, err)
+			t.Errorf("%s: Open returned %v, want ErrNewerFormat", name, err)
 		}
 		if err := Read(dir, func(string, Entry) error { return nil }); !errors.Is(err, ErrNewerFormat) {
-			t.Errorf("%s: Read: %v", name, err)
+			t.Errorf("%s: Read returned %v, want ErrNewerFormat", name, err)
 		}
 		if after := contents(t, dir); !maps.Equal(before, after) {
-			t.Errorf("%s: %q became %q", name, before, after)
+			t.Errorf("%s: files changed from %q to %q, want them untouched", name, before, after)
 		}
 	}
 }

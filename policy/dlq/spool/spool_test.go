@@ -61,7 +61,7 @@ func next(t *testing.T, q *Queue, maxBytes int) (texts []string, entries []Entry
 func want(t *testing.T, got []string, want ...string) {
 	t.Helper()
 	if !slices.Equal(got, want) {
-		t.Fatalf("got %q instead of %q", got, want)
+		t.Fatalf("entries: got %q, want %q", got, want)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestOrderAndRestart(t *testing.T) {
 	q := queue(t, s, "@dlq.orders")
 	appendAll(t, q, "a", "bb", "ccc", "dddd", "eeeee")
 	if n := len(segmentsOf(t, q)); n < 3 {
-		t.Fatalf("%d segments", n)
+		t.Fatalf("segments: got %d, want at least 3", n)
 	}
 	texts, _ := next(t, q, 1)
 	want(t, texts, "a")
@@ -97,7 +97,7 @@ func TestOrderAndRestart(t *testing.T) {
 	s = open(t, dir, Options{SegmentBytes: 40})
 	q = queue(t, s, "@dlq.orders")
 	if q.Waiting() != 3 {
-		t.Fatalf("%d wait", q.Waiting())
+		t.Fatalf("waiting entries after reopening: got %d, want 3", q.Waiting())
 	}
 	appendAll(t, q, "f")
 	texts, entries = next(t, q, 1000)
@@ -108,7 +108,7 @@ func TestOrderAndRestart(t *testing.T) {
 	texts, _ = next(t, q, 1000)
 	want(t, texts)
 	if n, age := s.Size(); n != 0 || age != 0 || len(segmentsOf(t, q)) != 0 || q.Waiting() != 0 {
-		t.Errorf("empty, and still %d bytes of age %v in %d segments", n, age, len(segmentsOf(t, q)))
+		t.Errorf("after delivery: got %d bytes of age %v in %d segments, want an empty spool", n, age, len(segmentsOf(t, q)))
 	}
 	appendAll(t, q, "g")
 	texts, _ = next(t, q, 1000)
@@ -172,7 +172,7 @@ func TestDamageIsKept(t *testing.T) {
 	}
 	kept, err := filepath.Glob(filepath.Join(q.dir, "*"+damaged))
 	if err != nil || len(kept) != 1 {
-		t.Fatalf("%v kept, %v", kept, err)
+		t.Fatalf("damaged files: got %v, %v; want one", kept, err)
 	}
 	if text, err := os.ReadFile(kept[0]); err != nil || string(text) != string(whole) {
 		t.Errorf("the damaged segment is not what it was: %v", err)
@@ -184,7 +184,7 @@ func TestLock(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, Options{})
 	if _, err := Open(dir, Options{MaxBytes: 1}); !errors.Is(err, ErrLocked) {
-		t.Fatalf("opened twice: %v", err)
+		t.Fatalf("second Open: got %v, want ErrLocked", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -199,11 +199,11 @@ func TestBounds(t *testing.T) {
 	q, other := queue(t, s, "q"), queue(t, s, "other")
 	appendAll(t, q, string(make([]byte, 60)))
 	if err := other.Append(t.Context(), make([]byte, 60)); !errors.Is(err, ErrFull) {
-		t.Fatalf("more than there is room for: %v", err)
+		t.Fatalf("Append beyond MaxBytes: got %v, want ErrFull", err)
 	}
 	now = now.Add(2 * time.Minute)
 	if err := q.Append(t.Context(), nil); !errors.Is(err, ErrAge) {
-		t.Fatalf("behind one that is too old: %v", err)
+		t.Fatalf("Append beyond MaxAge: got %v, want ErrAge", err)
 	}
 	appendAll(t, other, "x") // another queue is not affected
 	_, entries := next(t, q, 1)
@@ -215,7 +215,7 @@ func TestBounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := q.Append(t.Context(), nil); !errors.Is(err, ErrClosed) {
-		t.Errorf("after Close: %v", err)
+		t.Errorf("Append after Close: got %v, want ErrClosed", err)
 	}
 }
 
@@ -235,13 +235,13 @@ func TestAside(t *testing.T) {
 	check := func() {
 		t.Helper()
 		if n, age := s.Size(); n != 2*(60+entryHead) || age != 0 {
-			t.Errorf("%d bytes of age %v", n, age)
+			t.Errorf("Size: got %d bytes of age %v, want the size of 2 entries and age 0", n, age)
 		}
 		if n, bytes := s.Aside(); n != 2 || bytes != 2*(60+entryHead) {
-			t.Errorf("%d entries, %d bytes are set aside", n, bytes)
+			t.Errorf("Aside: got %d entries with %d bytes, want 2 entries and their size", n, bytes)
 		}
 		if err := queue(t, s, "q").Append(t.Context(), nil); !errors.Is(err, ErrFull) {
-			t.Errorf("there is room: %v", err)
+			t.Errorf("Append to a full spool: got %v, want ErrFull", err)
 		}
 	}
 	check()
@@ -262,7 +262,7 @@ func TestMove(t *testing.T) {
 	_, entries := next(t, q, 1000)
 	for range 2 {
 		if err := aside.Move(t.Context(), entries[0]); err != nil {
-			t.Fatal("what no place takes stays at the head of its queue: ", err)
+			t.Fatalf("Move: got %v, want it to ignore the limits", err)
 		}
 		now = now.Add(2 * time.Hour)
 	}
@@ -270,10 +270,10 @@ func TestMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, _ := s.Size(); n != 2*(entryHead+60) || aside.Waiting() != 2 {
-		t.Errorf("%d bytes, and %d wait", n, aside.Waiting())
+		t.Errorf("got %d bytes and %d entries set aside, want 2 entries and their size", n, aside.Waiting())
 	}
 	if err := q.Append(t.Context(), []byte("x")); !errors.Is(err, ErrFull) {
-		t.Errorf("the bound is no bound for others: %v", err)
+		t.Errorf("Append to a full spool: got %v, want ErrFull", err)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestDiskFails(t *testing.T) {
 	appendAll(t, q, "a")
 	q.file.Close()
 	if err := q.Append(t.Context(), []byte("b")); !errors.Is(err, os.ErrClosed) {
-		t.Fatalf("written to a closed file: %v", err)
+		t.Fatalf("Append to a closed file: got %v, want os.ErrClosed", err)
 	}
 	appendAll(t, q, "c")
 	texts, entries := next(t, q, 1000)
@@ -312,7 +312,7 @@ func TestDiskFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, _ := s.Size(); n != 0 {
-		t.Errorf("%d bytes, and all is delivered", n)
+		t.Errorf("spool size after delivery: got %d bytes, want 0", n)
 	}
 }
 
@@ -340,7 +340,7 @@ func TestManyAppend(t *testing.T) {
 			var w, i int
 			fmt.Sscanf(text, "%d-%d", &w, &i)
 			if at, ok := last[w]; ok && i != at+1 || !ok && i != 0 {
-				t.Fatalf("%s after %d", text, at)
+				t.Fatalf("entry %s follows number %d, want each writer's entries in order", text, at)
 			}
 			last[w] = i
 		}
@@ -353,7 +353,7 @@ func TestManyAppend(t *testing.T) {
 	}
 	writing.Wait()
 	if n, _ := s.Size(); n != 0 || q.Waiting() != 0 {
-		t.Errorf("%d bytes and %d entries are left", n, q.Waiting())
+		t.Errorf("after delivery: got %d bytes and %d entries, want none", n, q.Waiting())
 	}
 }
 
@@ -377,7 +377,7 @@ func TestDeliveredBeforeTheWriteReturns(t *testing.T) {
 	}
 	q.finish(b)
 	if n, _ := s.Size(); n != 0 {
-		t.Errorf("%d bytes are left", n)
+		t.Errorf("spool size after delivery: got %d bytes, want 0", n)
 	}
 }
 
@@ -437,10 +437,10 @@ func FuzzSegment(f *testing.F) {
 		appendAll(t, q, "last")
 		texts, entries := next(t, q, 1<<20)
 		if len(texts) != before+1 || texts[before] != "last" {
-			t.Fatalf("%d waited, and then came %q", before, texts)
+			t.Fatalf("want the %d earlier entries and then last, got %q", before, texts)
 		}
 		if err := q.Done(entries); err != nil || q.Waiting() != 0 {
-			t.Fatalf("%d are left, %v", q.Waiting(), err)
+			t.Fatalf("after Done: got %d waiting entries, %v; want none", q.Waiting(), err)
 		}
 	})
 }

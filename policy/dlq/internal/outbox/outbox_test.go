@@ -49,10 +49,10 @@ func TestSetAsideInOrder(t *testing.T) {
 	d, down := &drainer{Outbox: s, queue: q}, errors.New("down")
 	outcomes := []outcome{{result: Delivered}, {err: down}, {Refused, errTopicLimit}}
 	if n, err := d.remove(entries, outcomes); n != 1 || !errors.Is(err, down) {
-		t.Fatalf("%d removed, %v", n, err)
+		t.Fatalf("removed entries: got %d, %v; want 1 and the error down", n, err)
 	}
 	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(Refused)); refused != 0 || q.Waiting() != 2 {
-		t.Errorf("%v refused, %d wait", refused, q.Waiting())
+		t.Errorf("got %v refused and %d waiting, want 0 and 2", refused, q.Waiting())
 	}
 }
 
@@ -75,6 +75,6 @@ func TestDrainReportsEachCause(t *testing.T) {
 	const waits = "dead letters for dlq.orders wait in the spool: "
 	want := []string{waits + "no answer", waits + "no room", "dead letters for dlq.orders are delivered from the spool again", waits + "no room"}
 	if !slices.Equal((*said)[:4], want) || len(*said) != 3+maxCauses {
-		t.Errorf("said %d: %q", len(*said), *said)
+		t.Errorf("notices: got %d, %q; want %d, beginning with %q", len(*said), *said, 3+maxCauses, want)
 	}
 }
