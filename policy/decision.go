@@ -56,7 +56,9 @@ func (d *Decision) Answers() bool {
 // Disturbs reports whether policies have done more than edit acknowledgements: added a delay or an error, or closed the
 // connection.
 func (d *Decision) Disturbs() bool {
-	return !d.Gone && (len(d.Replies) > 0 || d.Close != CloseNever || d.DelayForward+d.DelayReply > 0)
+	hasDelay := d.DelayForward+d.DelayReply > 0
+	hasFault := len(d.Replies) > 0 || d.Close != CloseNever || hasDelay
+	return hasFault && !d.Gone
 }
 
 // Undelivered reports whether the client will get no records from the answer, because an error replaces it or because

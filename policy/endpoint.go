@@ -108,7 +108,9 @@ func isHost(s string) bool {
 		return !ip.IsUnspecified()
 	}
 	for _, c := range []byte(s) {
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.') {
+		isAlphanumeric := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		isSeparator := c == '-' || c == '_' || c == '.'
+		if !isAlphanumeric && !isSeparator {
 			return false
 		}
 	}

@@ -203,7 +203,8 @@ func addDelays(a, b time.Duration) time.Duration {
 func (d *Decision) foldClose(v *Verdict) {
 	rank := [...]int{CloseBefore: 0, CloseAfter: 1, CloseTruncated: 2, CloseReplied: 3, CloseNever: 4}
 	earlier := rank[v.Close] < rank[d.Close]
-	if earlier || v.Close == CloseTruncated && d.Close == CloseTruncated && v.CloseAfter < d.CloseAfter {
+	bothTruncate := v.Close == CloseTruncated && d.Close == CloseTruncated
+	if earlier || (bothTruncate && v.CloseAfter < d.CloseAfter) {
 		d.Close, d.CloseAfter = v.Close, 0
 		if v.Close == CloseTruncated {
 			d.CloseAfter = v.CloseAfter
