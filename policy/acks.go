@@ -25,8 +25,7 @@ func (a Ack) Change(to int8, reason string) Edit {
 
 // Acks iterates over the records that the request acknowledges, as earlier policies have left them. Use it in Decide.
 //
-// It has only the offsets that the proxy has seen the broker deliver to this member. So a client cannot make it longer by
-// claiming a huge range. Partitions has the other offsets, too.
+// It yields only offsets that the proxy has seen the broker deliver to this member, so a client cannot prolong the loop by claiming a huge range. Request.Partitions also has the other offsets.
 func (r *Request) Acks() iter.Seq[Ack] {
 	return func(yield func(Ack) bool) {
 		for _, p := range r.Partitions {
@@ -42,7 +41,7 @@ func (r *Request) Acks() iter.Seq[Ack] {
 // Applied iterates over the acknowledgements that were forwarded and for which the broker has reported no error, each with
 // the type that the broker got. Use it in Observe. Like Request.Acks, it has only offsets whose delivery was seen.
 //
-// It has nothing of a transaction, which takes effect only at its commit. Topic is empty if no policy decides.
+// It yields no acknowledgements of a transaction, because they take effect only at the commit. Ack.Topic is empty if the proxy has no policies.
 func (o *Outcome) Applied() iter.Seq[Ack] {
 	return func(yield func(Ack) bool) {
 		if o.Kind != Acknowledgement || o.Request.Carrier == TxnShareAcknowledge {
@@ -69,7 +68,7 @@ func (o *Outcome) Applied() iter.Seq[Ack] {
 	}
 }
 
-// eachAck yields the delivered offsets of a range, and reports whether to go on. a names the partition.
+// yieldDeliveredAcks yields a copy of ack for each delivered offset in acked. It returns false if yield does.
 func eachAck(a Ack, r Range, seen []Acquisition, yield func(Ack) bool) bool {
 	a.Type = r.Type
 	from := sort.Search(len(seen), func(i int) bool { return seen[i].Last >= r.First })

@@ -12,21 +12,18 @@ import (
 // seen.
 type Acquisition struct {
 	First, Last   int64
-	DeliveryCount int16     // of this delivery; the first one is 1
-	Acquired      time.Time // when the broker's answer arrived, with a monotonic reading
-	// LockUntil is the earliest time at which the broker's lock can run out. It is zero if no answer gave the lock's
+	DeliveryCount int16     // 1 for the first delivery
+	Acquired      time.Time // when the broker's response arrived, with a monotonic reading
+	// LockUntil is the earliest time at which the broker's lock can expire. It is zero if no response gave the lock's
 	// duration (ShareFetch v0).
 	LockUntil time.Time
-	// Forwarded is the acknowledgement type of an earlier request for these offsets that was forwarded to the broker; 0
-	// if there was none. The broker has refused that request, or has not answered it yet.
+	// Forwarded is the acknowledgement type of an earlier request for these offsets that was forwarded to the broker; 0 if there was none. The broker has refused that request, or has not responded yet.
 	Forwarded int8
 	// Dense is true if each offset is known to have a record.
 	Dense bool
 }
 
-// Held lists the deliveries from one partition to the member that acknowledges it: over the connection that it uses for
-// that, or over another one to the same broker with the same principal. Before the broker answers, nothing else about an
-// acknowledgement is certain: its group, member, topic and offsets are only the client's claims.
+// Held lists the deliveries from one partition to the member that acknowledges them. They came over the request's connection, or over another connection to the same broker with the same principal. Until the broker responds, nothing else about an acknowledgement is certain: its group, member, topic and offsets are only the client's claims.
 type Held struct {
 	TopicID   codec.UUID
 	Partition int32
@@ -52,24 +49,23 @@ type Leases interface {
 	Leases(each func(group string, at PartitionID, held Acquisition) bool)
 }
 
-// Delivery is what one answer delivered from one partition to one member.
+// Delivery is what one response delivered from one partition to one member.
 type Delivery struct {
 	Client        *Client // the client at the time of the delivery; never changes
 	Group, Member string
 	TopicID       codec.UUID
 	Topic         string // empty if the name is not known yet
 	Partition     int32
-	Acquired      []Acquisition // as in the answer
+	Acquired      []Acquisition // as in the response
 	Records       Records       // the member's records, as in Request; they may be dropped soon
-	// Markers has the offsets of the answer that are transaction markers and not records. It is empty in a Lapse, and for
-	// a large answer that the proxy passes on unread.
+	// Markers has the offsets of the response that are transaction markers and not records. It is empty in a Lapse, and for
+	// a large response that the proxy passes on unread.
 	Markers []int64
-	// Throttle is the sum of the delays that a quota has put on the connection since its last delivery, with this answer.
+	// Throttle is the sum of the delays that a quota has put on the connection since its last delivery, with this response.
 	Throttle time.Duration
 }
 
-// Lapse reports leases that ended without an acknowledgement. Their records are delivered again, unless this was the
-// last delivery that the broker allows. The proxy sees no message when a lease ends. The exception is Redelivered.
+// Lapse reports leases that ended without an acknowledgement. Their records are delivered again, unless this was the last delivery that the broker allows. Brokers do not announce the end of a lease, so the proxy infers every reason except Redelivered.
 type Lapse struct {
 	Delivery
 	Why LapseReason
@@ -78,19 +74,21 @@ type Lapse struct {
 // LapseReason says why leases ended.
 type LapseReason uint8
 
-// The reasons.
+// The reasons for a Lapse.
 const (
 	LockExpired      LapseReason = iota // the broker accepted no acknowledgement in time
 	SessionClosed                       // the member ended its share session
 	ConnectionClosed                    // the connection ended, and the broker did not cause that
 	ProxyStopped                        // the proxy stopped, and cut the connection
 	Redelivered                         // the member got the records again, although the lease was not known to have ended
-	BrokerClosed                        // the broker ended the connection; if the broker has stopped, it forgets this delivery, so even records on their last delivery may come again
-	LeaderChanged                       // the partition has a new leader, which delivers the records again with the same count, even if it was the last
+	// BrokerClosed means that the broker ended the connection. A broker that has stopped forgets the delivery, so even records on their last delivery may come again.
+	BrokerClosed
+	// LeaderChanged means that the partition has a new leader. That leader delivers the records again with the same delivery count, even if it was the last.
+	LeaderChanged
 )
 
 // LeaseObserver is an Observer that also learns of deliveries, and of leases that lapse. Both methods must return at
-// once: Delivered is called on the connection's response loop, before the answer is sent on. The observer must not keep
+// once: Delivered is called on the connection's response loop, before the response is sent on. The observer must not keep
 // the arguments after it returns. It may keep Records.
 type LeaseObserver interface {
 	Observer

@@ -27,7 +27,7 @@ func (e *TooManyPiecesError) Error() string {
 // Unwrap returns ErrTooMuch.
 func (e *TooManyPiecesError) Unwrap() error { return ErrTooMuch }
 
-// fewPartitions is the number of partitions up to which a scan is faster than a map.
+// maxPartitionsToScan is the number of partitions up to which a scan is faster than a map.
 const fewPartitions = 64
 
 // Asked returns what a decoded request acknowledges: one Decided for each partition, in the order of the request. If a
@@ -70,8 +70,7 @@ func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 	return fitted(decided.left(), partitions, runs), nil
 }
 
-// fitted copies the remaining entries to smaller memory if much of the memory is unused. entries and pieces say how
-// much was allocated. This matters because a Decision is kept until the broker has answered.
+// shrinkToFit copies the partitions to smaller slices if much of the allocated memory is unused. This matters because a Decision is retained until the broker has responded.
 func fitted(left []Decided, entries, pieces int) []Decided {
 	const spare = 16
 	used := 0
@@ -97,7 +96,7 @@ func fitted(left []Decided, entries, pieces int) []Decided {
 type entries struct {
 	all    []Decided
 	places map[PartitionID]int // index of each partition's last entry; nil while there are few
-	empty  bool                // some entries were withdrawn
+	empty  bool
 }
 
 func (e *entries) add(d Decided) {
@@ -131,7 +130,7 @@ func (e *entries) withdraw(topic codec.UUID, index int32) {
 	}
 }
 
-// left returns the entries that count.
+// effectiveEntries returns the last entry of each partition, unless it was withdrawn.
 func (e *entries) left() []Decided {
 	all := dropSuperseded(e.all)
 	if e.empty {
@@ -212,8 +211,7 @@ func keepsArrayRule(b codec.AckBatch) bool {
 	return len(b.Types) == 1 || uint64(b.LastOffset)-uint64(b.FirstOffset) == uint64(len(b.Types)-1)
 }
 
-// run returns the offsets of the run that begins with the n-th type of a batch. end is the index of the next run in
-// Types.
+// sameTypeRangeAt returns the consecutive offsets that have the type batch.Types[typeIndex], and the index of the first type after them.
 func run(b codec.AckBatch, n int) (first, last int64, end int) {
 	if len(b.Types) == 1 {
 		return b.FirstOffset, b.LastOffset, 1
@@ -225,7 +223,6 @@ func run(b codec.AckBatch, n int) (first, last int64, end int) {
 	return b.FirstOffset + int64(n), b.FirstOffset + int64(end-1), end
 }
 
-// dropSuperseded keeps only the last entry of each partition.
 func dropSuperseded(all []Decided) []Decided {
 	kept := len(all)
 	if len(all) <= fewPartitions {

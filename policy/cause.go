@@ -3,7 +3,7 @@ package policy
 // Cause says why a policy has acted. Programs decide by it, and never by the wording of a Reason.
 type Cause uint8
 
-// The causes.
+// The causes of a policy's action.
 const (
 	NoCause Cause = iota
 	// CauseNoDeadLetter says that records need a dead letter, and have got none. With CloseBefore, the proxy pauses

@@ -1,6 +1,6 @@
 package policy
 
-// ConfigError is one mistake in a policy's configuration. errors.Join combines several.
+// ConfigError is one error in a policy's configuration. errors.Join combines several.
 type ConfigError struct {
 	Key     string // path within the policy's configuration, such as "rules[0].topic"; empty: the whole
 	Problem string

@@ -8,8 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// Decision is the combined result of all policies for one request: what was asked, what is forwarded, and how the
-// answer changes. It belongs to the exchange. It does not change after the request was forwarded.
+// Decision is the combined result of all policies for one request: what the client sent, what is forwarded, and how the response changes. It does not change after the request was forwarded.
 type Decision struct {
 	// Partitions lists the partitions that the request acknowledges, in the order of the request. It is empty if there
 	// are more than MaxPieces pieces.
@@ -18,17 +17,17 @@ type Decision struct {
 	DelayForward, DelayReply time.Duration
 	Close                    Close
 	CloseAfter               int
-	Gone                     bool         // ctx ended early: some policies were not asked, and Close is CloseBefore
+	Gone                     bool         // ctx ended early: some policies were not called, and Close is CloseBefore
 	Refused                  bool         // an Interceptor has withheld the whole request; Replies has its error, and Reply is not about it
-	Trail                    []Step       // one for each policy that was asked, in order
-	DeadLetters              []DeadLetter // of all policies, in order
-	DryRuns                  []DryRun     // likewise
+	Trail                    []Step       // one for each policy that was called, in order
+	DeadLetters              []DeadLetter // from all policies, in order
+	DryRuns                  []DryRun     // from all policies, in order
 	// Rules has Verdict.Rules by the name of the policy. It is nil if no verdict has any.
 	Rules map[string][]string
 
-	// Interrupt is closed when the delays of the guest end early: see Chain.Invite. It may be nil.
+	// Interrupt is closed when the delays of the dynamic policy end early: see Chain.Invite. It may be nil.
 	Interrupt <-chan struct{}
-	// MinDelayForward and MinDelayReply are the delays of all policies but the guest. They remain after an Interrupt.
+	// MinDelayForward and MinDelayReply are the delays of all policies but the dynamic policy. They remain after an Interrupt.
 	MinDelayForward, MinDelayReply time.Duration
 }
 
@@ -42,7 +41,7 @@ func (d *Decision) Edited() bool {
 	return false
 }
 
-// Answers reports whether the broker's answer must be changed, because something was withheld or a policy has set an
+// Answers reports whether the broker's response must be changed, because something was withheld or a policy has set an
 // error.
 func (d *Decision) Answers() bool {
 	for i := range d.Partitions {
@@ -61,9 +60,9 @@ func (d *Decision) Disturbs() bool {
 	return hasFault && !d.Gone
 }
 
-// Undelivered reports whether the client will get no records from the answer, because an error replaces it or because
+// Undelivered reports whether the client will get no records from the response, because an error replaces it or because
 // it is cut off. A ShareFetch must then take no records. Otherwise they would stay locked, unseen, until their locks
-// run out.
+// expire.
 func (d *Decision) Undelivered() bool {
 	return d.Close == CloseAfter || d.Close == CloseTruncated || slices.ContainsFunc(d.Replies, func(e ReplyEdit) bool { return e.TopLevel })
 }
@@ -113,7 +112,7 @@ type Decided struct {
 	TopicID   codec.UUID
 	Topic     string
 	Index     int32
-	Pieces    []Piece // sorted, without overlaps; together they are exactly what was asked
+	Pieces    []Piece // sorted, without overlaps; together they are exactly what the client acknowledged
 	Malformed bool    // forwarded unchanged, because the broker will refuse it
 }
 
@@ -127,7 +126,6 @@ func (d *Decided) Edited() bool {
 	return false
 }
 
-// withholds reports whether anything in the partition is withheld.
 func (d *Decided) withholds() bool {
 	for i := range d.Pieces {
 		if d.Pieces[i].Withheld {
@@ -166,7 +164,7 @@ func (d *Decided) Code() int16 {
 // one way.
 type Piece struct {
 	First, Last int64
-	Asked       int8
+	Asked       int8 // the type that the client sent
 	Forwarded   int8 // differs from Asked if a policy changed the type; for a withheld piece, the type before it was withheld
 	Withheld    bool
 	ErrorCode   int16  // what the client gets for a withheld piece; 0 only if it is AlreadySettled
@@ -176,12 +174,12 @@ type Piece struct {
 	Rule        string
 }
 
-// Step is the result of asking one policy.
+// Step is the result of calling one policy.
 type Step struct {
 	Policy string
-	Took   time.Duration // 0 only if the policy was not asked
+	Took   time.Duration // 0 only if the policy was not called
 	Reason string        // from the policy's verdict
-	Cause  Cause         // likewise
+	Cause  Cause         // from the policy's verdict
 	Err    error         // the policy failed or was late
 	Failed FailureMode   // what was done about the failure; valid if Err is not nil
 }

@@ -17,8 +17,7 @@ type Deliveries interface {
 	Acquired(dst []Acquisition, topic codec.UUID, partition int32, first, last int64) []Acquisition
 }
 
-// useDeliveries takes from Request.Deliveries what Request.Held and Request.Records do not have. Policies do not see the
-// field, because it gives access to records. restore puts the request back as it was.
+// adoptDeprecatedDeliveries uses Request.Deliveries in place of a missing Request.Held or Request.Records. It hides the field from policies, because it gives access to records. restore puts the request back as it was.
 func (a *asking) useDeliveries() (restore func()) {
 	r, deliveries, records := a.request, a.request.Deliveries, a.kept
 	r.Deliveries = nil

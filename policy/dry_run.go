@@ -16,7 +16,7 @@ type DryRun struct {
 	First, Last int64
 	Would       string        // "change", "withhold", "close", "answer" or "delay", as the audit log names actions
 	From, To    int8          // the type of the acknowledgement; To differs only for "change"
-	Delay       time.Duration // of the request and its answer
+	Delay       time.Duration // sum of the delays of the request and its response
 	Reason      string
 	Rule        string // as in Edit
 	Policy      string // set by the chain

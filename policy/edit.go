@@ -13,7 +13,7 @@ type editor struct {
 	policy, reason string
 	edits          []*Edit // for the current partition, in order
 	cuts           []int64 // offsets at which an edit begins, or that follow the end of an edit
-	room           int     // how many more pieces are allowed
+	room           int
 	touches        int
 }
 

@@ -10,9 +10,7 @@ import (
 	"time"
 )
 
-// EndpointPolicy decides which addresses clients are told for the brokers. It is asked once for each connection, before
-// the first request whose answer contains addresses is forwarded. It is asked again when the client's identity or the
-// brokers change. The time that it takes adds to the latency of that request.
+// EndpointPolicy decides which addresses clients get for the brokers. It is called once for each connection, before the first request whose response contains addresses is forwarded. It is called again when the client's identity or the brokers change. The time that it takes adds to the latency of that request.
 //
 // It cannot lead clients past the proxy: a table with a broker's own address is refused. Brokers that a table does not
 // name keep their normal addresses. So do all brokers if the policy returns an error, panics, or misses its deadline.
@@ -30,19 +28,19 @@ type EndpointPolicy interface {
 type Client struct {
 	Conn      *Conn
 	Principal Principal
-	ClientID  string // for an endpoint policy: from the first request whose answer has addresses; empty if null
+	ClientID  string // for an endpoint policy: from the first request whose response has addresses; empty if null
 	Software  string // software name and version from ApiVersions; empty if unknown
 }
 
-// Node is a known broker. Host and Port are what clients are told without a policy.
+// Node is a known broker. Host and Port are what clients get without a policy.
 type Node struct {
 	ID       int32
 	Host     string
 	Port     int32
-	Upstream string // where the proxy finds the broker, host:port; clients must never be told this address
+	Upstream string // where the proxy finds the broker, host:port; clients must never get this address
 }
 
-// Table says which addresses clients are told for the brokers. These must lead to the proxy's own listeners. The zero
+// Table says which addresses clients get for the brokers. These must lead to the proxy's own listeners. The zero
 // Table changes nothing.
 type Table struct {
 	Nodes map[int32]Endpoint
@@ -54,7 +52,7 @@ type Table struct {
 	PortBase int32
 }
 
-// Endpoint is an address that clients are told.
+// Endpoint is an address that clients get.
 type Endpoint struct {
 	Host string
 	Port int32
@@ -63,8 +61,7 @@ type Endpoint struct {
 // String returns host:port.
 func (e Endpoint) String() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
-// Of returns the address of a broker, and whether it comes from the table. without is the address that clients are told
-// without the table.
+// Of returns the address of a broker, and whether it comes from the table. fallback is the address that clients get without the table.
 func (t *Table) Of(id int32, without Endpoint) (Endpoint, bool) {
 	if e, ok := t.Nodes[id]; ok {
 		return e, true
@@ -124,8 +121,7 @@ type EndpointMember struct {
 	Timeout time.Duration // for a policy that waits; 0 means the policy's own budget, or DefaultBudget
 }
 
-// Ask asks the policy, with a deadline if the policy waits. It returns an error if the policy panics, or if Check
-// refuses the table.
+// Ask calls the policy, with a deadline if the policy waits. It returns an error if the policy panics, or if Check refuses the table.
 func (m *EndpointMember) Ask(ctx context.Context, c *Client, nodes []Node) (t Table, err error) {
 	defer func() {
 		if p := recover(); p != nil {

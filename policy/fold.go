@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	maxEdits   = 1 << 17 // edits and reply edits in one verdict
-	maxTouches = 1 << 20 // pieces that the edits of one verdict may change; needed because edits may overlap, so that maxEdits does not limit the work
+	maxEdits = 1 << 17 // edits and reply edits in one verdict
+	// maxPieceEdits limits how often one verdict changes a piece. Edits may overlap, so maxEdits does not limit the work.
+	maxTouches = 1 << 20
 )
 
 // fold adds a policy's verdict to the decision of the policies before it. If it returns an error, nothing of the
@@ -47,7 +48,6 @@ func (d *Decision) fold(policy string, r *Request, v *Verdict) error {
 	return nil
 }
 
-// check returns an error if the verdict is not valid for this request.
 func (v *Verdict) check(r *Request) error {
 	if n := len(v.Edits) + len(v.Replies); n > maxEdits {
 		return fmt.Errorf("%d edits, more than %d", n, maxEdits)
@@ -146,7 +146,7 @@ func (d *Decision) edit(policy string, v *Verdict) error {
 	return nil
 }
 
-// placesOf returns a function that finds the index of a partition, or -1. lookers is the number of expected lookups.
+// newPartitionIndexLookup returns a function that finds the index of a partition, or -1.
 func placesOf(in []Decided, lookers int) func(topic codec.UUID, index int32) int {
 	if len(in) <= fewPartitions || lookers == 1 {
 		return func(topic codec.UUID, index int32) int { return find(in, topic, index) }
@@ -163,8 +163,7 @@ func placesOf(in []Decided, lookers int) func(topic codec.UUID, index int32) int
 	}
 }
 
-// foldReplies keeps the first error for each place. A later policy cannot see that error, so it cannot know that its
-// own error would hide it.
+// foldReplies keeps the first error for each partition, and for the top level. A later policy cannot see that error, so it cannot know that its own error would hide it.
 func (d *Decision) foldReplies(edits []ReplyEdit) {
 	if len(edits) == 0 {
 		return

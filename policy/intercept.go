@@ -6,22 +6,19 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// Interceptor is a guest (see Chain.Invite) that also decides about requests outside share groups, such as Produce. Its
-// methods are called on the request loop and must not wait. Observers get an Outcome of the kind GroupRequest for each
-// request that it interferes with.
+// Interceptor is a dynamic policy (see Chain.Invite) that also decides about requests outside share groups, such as Produce. Its methods are called on the request loop and must not wait. Observers get an Outcome of the kind GroupRequest for each request that it interferes with.
 //
-// It may also want ShareFetch. It is then asked after Decide, with the whole request, and with the partitions of the share
-// session as targets. Only Rules and the codes in Errors count: each fails the fetch of a partition, and not its acknowledgements.
+// It may also want ShareFetch. It is then called after Decide, with the whole request, and with the partitions of the share session as targets. Only Rules and the codes in Errors count: each fails the fetch of a partition, and not its acknowledgements.
 type Interceptor interface {
 	Policy
-	// Intercepts reports whether it wants requests with this API key. They are then held in memory as a whole.
+	// Intercepts reports whether it wants requests with this API key. They are then buffered.
 	Intercepts(key int16) bool
 	// Intercept says what happens to r. r.Frame has only the header. r.GroupID is the share group that last fetched
 	// or acknowledged over the connection, and r.Records implements Leases.
 	Intercept(r *Request, targets []Target) Interception
 }
 
-// Target is a part of a request that has its own error code in the answer: a partition of Produce, a topic of Metadata,
+// Target is a part of a request that has its own error code in the response: a partition of Produce, a topic of Metadata,
 // a key of FindCoordinator. Other requests, and a Metadata for all topics, have one Target without names.
 type Target struct {
 	Group     string
@@ -50,7 +47,7 @@ type TargetError struct {
 	Withhold bool // do not forward the target; Metadata and FindCoordinator are always forwarded
 }
 
-// Interceptor returns the guest if it wants requests with this API key, or else nil. A nil Chain has no guest.
+// Interceptor returns the dynamic policy if it wants requests with this API key, or else nil. The Chain may be nil.
 func (c *Chain) Interceptor(key int16) Interceptor {
 	if c == nil {
 		return nil

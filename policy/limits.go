@@ -34,7 +34,7 @@ type DeliveryLimit struct {
 // which delivery is the last. Set the fields before the first call. The methods are safe for concurrent use and never
 // wait for a broker.
 type DeliveryLimits struct {
-	Broker  func(group string) (limit int, known bool) // what a broker has said; must return at once; may be nil
+	Broker  func(group string) (limit int, known bool) // the limit that a broker reports; must return at once; may be nil
 	Groups  map[string]int                             // limits that are set by group
 	Default int                                        // assumed for other groups; DefaultDeliveryLimit if 0
 

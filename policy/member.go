@@ -24,13 +24,13 @@ var errNoAnswer = errors.New("the policy ended its goroutine without an answer")
 type member struct {
 	policy     Policy
 	filter     Filter  // may be nil
-	rules      ruleSet // the policy, if it is one
+	rules      ruleSet // nil unless the policy is a ruleSet
 	dryRun     bool
 	health     interface{ Pauses() bool } // may be nil
 	repeatable bool
 	name       string
 	waits      bool
-	prompt     bool // it always returns when its context ends, so it needs no goroutine of its own
+	prompt     bool // Traits.Prompt: the policy needs no goroutine of its own
 	records    bool
 	onFailure  FailureMode
 	timeout    time.Duration
@@ -55,7 +55,7 @@ func newMember(m Member) (*member, error) {
 		timeout: cmp.Or(m.Timeout, traits.Budget, DefaultBudget), rules: rules, dryRun: m.DryRun, health: m.Health, repeatable: m.Repeatable}, nil
 }
 
-// readsRecords is for a policy whose Traits ask for records. It may know that it needs none at present.
+// readsRecordsNow is for a policy with Traits.Records, which may know that it needs no records at present.
 func (m *member) readsRecords() bool {
 	p, knows := m.policy.(chainhook.RecordReader)
 	return !knows || p.ReadsRecords()
@@ -67,7 +67,7 @@ func (m *member) decide(ctx context.Context, r *Request) (v Verdict, err error) 
 	return m.policy.Decide(ctx, r)
 }
 
-// wants asks the filter. After a panic, the policy is asked as if it had none.
+// filterWants returns true if the filter panics, as if the policy had no filter.
 func (m *member) wants(r *Request) (wanted bool) {
 	defer func() {
 		if recover() != nil {
@@ -84,13 +84,12 @@ func recovered(v *Verdict, err *error) {
 	}
 }
 
-// answer is the result of one call.
 type answer struct {
 	verdict Verdict
 	err     error
 }
 
-// wait calls the policy, and gives up at the deadline or when ctx ends.
+// callWithTimeout calls the policy, and abandons the call at the deadline or when ctx ends.
 func (m *member) wait(ctx context.Context, call func(context.Context) (Verdict, error)) (Verdict, error) {
 	limited, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
@@ -146,7 +145,7 @@ func (m *member) apart(ctx context.Context, call func(context.Context) (Verdict,
 func panicked() string {
 	const depth = 4
 	var pcs [32]uintptr
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs[:])]) // skips Callers, panicked and the deferred function
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(3, pcs[:])]) // skips Callers, this function and the deferred function
 	var names []string
 	for more := true; more && len(names) < depth; {
 		var f runtime.Frame

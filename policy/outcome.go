@@ -17,12 +17,12 @@ const (
 	GroupRequest                // a ShareGroupHeartbeat, or a request outside share groups, that a policy has interfered with; plugins do not see it
 )
 
-// Outcome is one exchange, from the request to the answer. Outcomes from NewOutcome are reused after every holder has
+// Outcome is one exchange, from the request to the response. Outcomes from NewOutcome are reused after every holder has
 // called Release. All others are left to the garbage collector.
 type Outcome struct {
 	Kind    Kind
 	Request Request
-	Reply   Reply // the broker's answer, before policies edit it
+	Reply   Reply // the broker's response, before policies edit it
 	// Decision is what the policies decided; nil if there are no policies.
 	Decision *Decision
 	Note     string
@@ -31,7 +31,7 @@ type Outcome struct {
 	pooled  bool
 }
 
-// The most memory that an unused Outcome keeps.
+// Limits on the memory that a pooled Outcome retains.
 const (
 	keepFrame = 4 << 10 // bytes of the copied frame
 	keepHeld  = 64      // partitions, and ranges of offsets
