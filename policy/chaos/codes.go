@@ -154,10 +154,13 @@ func illegalForShare(e errorCode, api API, phase Phase, whole bool) (problem, hi
 	if api == ShareGroupHeartbeat {
 		at = heartbeat
 	}
+	neverReturned := i < 0 ||
+		(api != ShareGroupHeartbeat && legal[i].where == heartbeat) ||
+		(at == heartbeat && legal[i].where&heartbeat == 0)
 	switch {
 	case i < 0 && api != ShareGroupHeartbeat && isFetchError(e):
 		return e.name + " is an error for the fetch of a partition, not for acknowledgements or a whole request", "write fetch_error, or one of " + choices(api, at)
-	case i < 0 || api != ShareGroupHeartbeat && legal[i].where == heartbeat || at == heartbeat && legal[i].where&heartbeat == 0:
+	case neverReturned:
 		return fmt.Sprintf("brokers never return %s for %s: %s", e.name, api, about(e.code)), "write one of " + choices(api, at)
 	case legal[i].where&fetchOnly != 0 && api != ShareFetch:
 		return e.name + " is returned only for ShareFetch, which opens sessions", "write match: {api: ShareFetch}"

@@ -67,7 +67,9 @@ func (s *Scenario) vagueRules(limits Limits) (warnings []string) {
 	for i := range s.Rules {
 		r := &s.Rules[i]
 		anyRequest := r.Match.API == nil && r.Match.Acknowledgements != some && r.Match.Acknowledgements != none && !r.Match.selects()
-		if anyRequest && r.Do.Error.name == "" && r.Do.Hold == 0 && (limits.Times == 1 || r.When.Once) {
+		needsAcks := r.Do.Error.name != "" || r.Do.Hold != 0
+		injectsOnce := limits.Times == 1 || r.When.Once
+		if anyRequest && !needsAcks && injectsOnce {
 			warnings = append(warnings, fmt.Sprintf("the rule %s may use its one fault on an empty fetch (add match: {acknowledgements: some})", r.Name))
 		}
 	}

@@ -111,9 +111,13 @@ func (s *interception) eachTarget(a *armed) {
 // allTargets applies a rule that affects the whole request.
 func (s *interception) allTargets(a *armed) {
 	fails, faults := a.Do.TopLevelError.name != "", a.Do.faults()
-	covered := slices.ContainsFunc(s.targets, a.Match.coversTarget) || !fails && !a.Match.selects() && a.Match.Group == nil
-	if a.misses(otherTarget, !covered) || a.misses(earlierRule, s.over) || a.misses(isProtected, slices.ContainsFunc(s.targets, s.protectedTarget)) ||
-		a.misses(holdsOthers, len(faults) > 0 && !s.mayFree(a)) || !a.strikes(a.turn(), s.since, &s.policy.limits) {
+	ignoresTargets := !fails && !a.Match.selects() && a.Match.Group == nil
+	covered := slices.ContainsFunc(s.targets, a.Match.coversTarget) || ignoresTargets
+	missed := a.misses(otherTarget, !covered) ||
+		a.misses(earlierRule, s.over) ||
+		a.misses(isProtected, slices.ContainsFunc(s.targets, s.protectedTarget)) ||
+		a.misses(holdsOthers, len(faults) > 0 && !s.mayFree(a))
+	if missed || !a.strikes(a.turn(), s.since, &s.policy.limits) {
 		return
 	}
 	s.disturb(a, a.turn())

@@ -144,6 +144,7 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	do := key + ".do"
 	d := &r.Do
 	faults := d.faults()
+	injectsError := d.Error.name != "" || d.TopLevelError.name != ""
 	switch {
 	case len(faults) == 0 && d.Delay == 0:
 		m.Add(key, "the rule does nothing", "write do: {error: INVALID_RECORD_STATE}; or top_level_error, fetch_error, delay, disconnect, hold, cut, no_answer")
@@ -152,7 +153,7 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	case r.failsFetches():
 		r.validateFetchError(m, key)
 		return
-	case d.Delay > 0 && len(faults) > 0 && d.Error.name == "" && d.TopLevelError.name == "":
+	case d.Delay > 0 && len(faults) > 0 && !injectsError:
 		m.Add(do+".delay", "a delay cannot be combined with "+faults[0], "remove one of them")
 	case d.Hold > 0 && r.Phase != OnRequest:
 		m.Add(do+".hold", "holding a response has no effect on locks", "write phase: request")
@@ -160,7 +161,7 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 		m.Add(do+".hold", "there is no lock to wait for", "write match: {acknowledgements: some}")
 	case (d.Cut > 0 || d.NoAnswer > 0) && r.Phase != OnResponse:
 		m.Add(do+"."+faults[0], "works only on responses", "write phase: response")
-	case d.Force && d.Error.name == "" && d.TopLevelError.name == "":
+	case d.Force && !injectsError:
 		m.Add(do+".force", "there is no error to force", "remove it, or write error or top_level_error")
 	case d.Jitter > 0 && d.Delay == 0:
 		m.Add(do+".jitter", "there is no delay", "write delay as well")

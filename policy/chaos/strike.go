@@ -20,7 +20,8 @@ func (a *armed) covers(r *policy.Request) bool {
 	if len(r.Partitions) > 0 {
 		return !a.misses(otherTarget, m.Acknowledgements == none)
 	}
-	return !a.misses(noAcknowledgement, m.Acknowledgements == some || m.selects() || a.Do.Error.name != "" || a.Do.Hold > 0)
+	needsAcks := m.Acknowledgements == some || m.selects() || a.Do.Error.name != "" || a.Do.Hold > 0
+	return !a.misses(noAcknowledgement, needsAcks)
 }
 
 // coversPartition reports whether a rule applies to the acknowledgements for a partition.
@@ -128,5 +129,6 @@ func (l *Limits) allow(struck, matched int) bool {
 	if times == 0 {
 		times = math.MaxInt
 	}
-	return struck < times && (ratio == 0 || struck == 0 || float64(struck+1) <= ratio*float64(matched))
+	withinRatio := ratio == 0 || struck == 0 || float64(struck+1) <= ratio*float64(matched)
+	return struck < times && withinRatio
 }
