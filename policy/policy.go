@@ -2,19 +2,16 @@
 // in the types of this package. Policies read them before a request is forwarded, and observers read them afterwards.
 // The types are plain data without references to the proxy, so a policy can also run in another process.
 //
-// A plugin needs only ten of them. Package plugins/sdk serves it.
+// Start with [Policy]. A plugin needs only these types, and package plugins/sdk to serve it:
 //
-//   - [Policy] is what it implements, and [Traits] says what it needs.
-//   - [Request] has what a client asks for. [Request.Acks] yields an [Ack] for each acknowledged record, and
-//     the field Records returns its [Record].
-//   - [Verdict] is the answer, with an [Edit] for each range of offsets that it changes or withholds.
-//   - [Observer] is for a plugin that wants the broker's answer, too. It gets an [Outcome], which has the [Reply].
+//   - [Policy] is what the plugin implements, and [Traits] says how it must be run.
+//   - [Request] is what a client has sent. [Request.Acks] yields an [Ack] for each acknowledged record, and Request.Records returns the [Record] itself.
+//   - [Verdict] is the policy's result, with an [Edit] for each range of offsets that it changes or withholds.
+//   - [Observer] is for a plugin that wants the broker's response, too. It gets an [Outcome], which has the [Reply].
 //
 // The other types are for built-in policies, and for programs that embed the proxy.
 //
-// Acknowledgements travel in three messages: ShareFetch (most of them), ShareAcknowledge and, if it is armed,
-// TxnShareAcknowledge. Policies see all three as a Request. Offsets are always ranges. No code expands a range that a
-// client has sent, because it may be huge.
+// Acknowledgements travel in three messages: ShareFetch (most of them), ShareAcknowledge and, if it is enabled, TxnShareAcknowledge. Policies see all three as a Request. Offsets are always ranges. No code expands a range that a client has sent, because it may be huge.
 package policy
 
 import (
@@ -23,7 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// Observer sees every exchange that concerns acknowledgements, after the broker has answered or when no answer will
+// Observer sees every exchange that concerns acknowledgements, after the broker has responded or when no response will
 // come.
 //
 // Observe is called on the connection's response loop. It must return at once, and do its work elsewhere. The outcome
@@ -114,8 +111,7 @@ type Request struct {
 	// appears at most once. Partitions without known deliveries are missing.
 	Held []Held
 
-	// Partitions is what policies decide about: the acknowledgements as earlier policies have left them. It is set only
-	// while policies are asked.
+	// Partitions is what policies decide about: the acknowledgements as earlier policies have left them. It is set only while policies are called.
 	Partitions []Partition
 	// Records gives access to the delivered records, if they are kept. It is nil for policies whose Traits do not ask
 	// for records, and it is nil in Observe: a policy that needs a record there saves it in Decide.
@@ -138,12 +134,12 @@ type ReplyState uint8
 
 // The possible ends of an exchange.
 const (
-	Answered   ReplyState = iota // the broker's answer was read
-	Lost                         // the connection ended first, or was closed because the answer could not be read; the result is unknown
-	Unreadable                   // the answer was passed on, but could not be read; the result is unknown
+	Answered   ReplyState = iota // the broker's response was read
+	Lost                         // the connection ended first, or was closed because the response could not be read; the result is unknown
+	Unreadable                   // the response was passed on, but could not be read; the result is unknown
 )
 
-// PartitionResult is the broker's answer for the acknowledgements of one partition. The protocol gives no results for
+// PartitionResult is the broker's response for the acknowledgements of one partition. The protocol gives no results for
 // single offsets.
 type PartitionResult struct {
 	TopicID      codec.UUID
@@ -152,18 +148,17 @@ type PartitionResult struct {
 	ErrorMessage string // empty if null
 }
 
-// Reply is the part of the broker's answer that concerns acknowledgements.
+// Reply is the part of the broker's response that concerns acknowledgements.
 type Reply struct {
 	State         ReplyState
 	Received      time.Time // with a monotonic reading; if State is Lost, when the connection ended
-	ErrorCode     int16     // of the whole answer
+	ErrorCode     int16     // the top-level error code
 	ErrorMessage  string
-	LockTimeoutMs int32 // 0 if the version of the answer has none
+	LockTimeoutMs int32 // 0 if the version of the response has none
 	Partitions    []PartitionResult
 }
 
-// Code returns the broker's error code for the acknowledgements of a partition: that of the whole answer, or else that
-// of the partition. answered is false if there was no answer, or if it lacks the partition.
+// Code returns the broker's error code for the acknowledgements of a partition. A top-level error takes precedence. ok is false if there was no response, or if the partition is missing from it.
 func (r *Reply) Code(topic codec.UUID, partition int32) (code int16, answered bool) {
 	if r.State != Answered {
 		return 0, false

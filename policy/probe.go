@@ -19,8 +19,7 @@ func (c *Chain) Pauses() bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool { return m.health != nil && m.health.Pauses() })
 }
 
-// Probe returns a function that asks the named policy about a copy of a request, and discards the verdict. So it shows whether the policy
-// has recovered from a failure, and costs no record a delivery. Probe returns nil unless the policy is Repeatable.
+// Probe returns a function that calls the named policy with a copy of a request, and discards the verdict. So it shows whether the policy has recovered from a failure, and costs no record a delivery. Probe returns nil unless the policy is Repeatable.
 func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (string, bool)) func(context.Context) error {
 	i := slices.IndexFunc(c.members, func(m *member) bool { return m.name == name && m.repeatable })
 	if i < 0 {

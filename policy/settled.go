@@ -48,7 +48,7 @@ func withoutSettled(pieces, settled []Piece) (out []Piece) {
 	return coalesce(out)
 }
 
-// needsDecision reports whether anything is left of a partition that policies could be asked about.
+// needsDecision reports whether a partition has acknowledgements that are not withheld, or is malformed.
 func needsDecision(d Decided) bool {
 	return d.Malformed || slices.ContainsFunc(d.Pieces, func(p Piece) bool { return !p.Withheld })
 }

@@ -32,8 +32,7 @@ type Traits struct {
 	// Budget limits the time for a decision, if the policy waits. 0 means DefaultBudget. The configuration can override
 	// it.
 	Budget time.Duration
-	// Records says that the policy reads records. Answers that deliver records are then held in memory as a whole, and
-	// the records are kept for a while.
+	// Records says that the policy reads records. The proxy then buffers fetch responses, and caches their records for a while.
 	Records bool
 	// Transactions has no effect.
 	//
@@ -80,11 +79,11 @@ const MostCounted = 1 << 32
 type Verdict struct {
 	Edits   []Edit
 	Replies []ReplyEdit
-	// DelayForward delays the request on its way to the broker, and DelayReply delays the answer on its way to the
+	// DelayForward delays the request on its way to the broker, and DelayReply delays the response on its way to the
 	// client. Everything that follows on the connection waits, too, because Kafka requires the order.
 	DelayForward, DelayReply time.Duration
 	Close                    Close
-	CloseAfter               int    // for CloseTruncated: how many bytes of the answer to send, including the size prefix
+	CloseAfter               int    // for CloseTruncated: how many bytes of the response to send, including the size prefix
 	Reason                   string // for the people who read the audit log
 	Cause                    Cause
 	// Rules names the policy's own rules that have acted on the whole request, as with a delay. The first MaxRules count.
@@ -118,13 +117,13 @@ type Action uint8
 // The actions.
 const (
 	Change   Action = iota // forward with another type
-	Withhold               // do not forward; the record stays locked until its lock runs out or the share session ends
+	Withhold               // do not forward; the record stays locked until its lock expires or the share session ends
 )
 
-// ReplyEdit puts an error into the broker's answer. An error from the broker itself takes precedence, and so does one
+// ReplyEdit puts an error into the broker's response. An error from the broker itself takes precedence, and so does one
 // from an earlier policy.
 type ReplyEdit struct {
-	TopLevel  bool // for the whole answer; TopicID and Partition are ignored
+	TopLevel  bool // for the whole response; TopicID and Partition are ignored
 	TopicID   codec.UUID
 	Partition int32
 	ErrorCode int16  // not 0
@@ -138,9 +137,9 @@ type Close uint8
 const (
 	CloseNever     Close = iota
 	CloseBefore          // before the request is forwarded
-	CloseAfter           // after the request was forwarded; the client gets no answer
-	CloseReplied         // after the whole answer was sent
-	CloseTruncated       // after CloseAfter bytes of the answer were sent
+	CloseAfter           // after the request was forwarded; the client gets no response
+	CloseReplied         // after the whole response was sent
+	CloseTruncated       // after CloseAfter bytes of the response were sent
 )
 
 // FailureMode says what happens to a request when a policy fails or is late.
@@ -148,9 +147,12 @@ type FailureMode uint8
 
 // The failure modes.
 const (
-	FailForward FailureMode = iota // as if the policy did not exist; but after an ErrTooMuch, as FailClose
-	FailRespond                    // withhold all acknowledgements, and answer with the retriable error KAFKA_STORAGE_ERROR (56); with more than MaxPieces pieces, as FailClose
-	FailClose                      // close the connection without forwarding the request
+	// FailForward acts as if the policy did not exist. After an ErrTooMuch, it acts as FailClose.
+	FailForward FailureMode = iota
+	// FailRespond withholds all acknowledgements, and responds with the retriable error KAFKA_STORAGE_ERROR (56). For more than MaxPieces pieces, it acts as FailClose.
+	FailRespond
+	// FailClose closes the connection without forwarding the request.
+	FailClose
 )
 
 // String returns the mode as it is written in the configuration.

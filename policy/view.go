@@ -16,10 +16,9 @@ type view struct {
 
 var views = sync.Pool{New: func() any { return new(view) }}
 
-const keepRanges = 1 << 10 // the most ranges that an unused view keeps memory for
+const keepRanges = 1 << 10 // a larger view is not returned to the pool
 
-// fill returns what later policies can still decide about. It leaves out withheld pieces, and partitions that have no
-// other pieces. seen has the known deliveries of each partition, or is nil.
+// fill returns what later policies can still decide about. It leaves out withheld pieces, and partitions that have no other pieces. deliveries has the known deliveries of each partition, or is nil.
 func (v *view) fill(from []Decided, seen [][]Acquisition) []Partition {
 	v.reset(from, seen)
 	for i := range from {
@@ -88,7 +87,6 @@ func (v *view) reset(from []Decided, seen [][]Acquisition) {
 	v.partitions, v.ranges, v.acquired = v.partitions[:0], v.ranges[:0], v.acquired[:0]
 }
 
-// release returns the memory to the pool.
 func (v *view) release() {
 	if cap(v.ranges) > keepRanges || cap(v.partitions) > keepRanges || cap(v.acquired) > keepRanges {
 		return

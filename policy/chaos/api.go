@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// API is a request type. UnmarshalText also sets those that have no constant.
+// API is a request type. UnmarshalText also accepts APIs that have no constant.
 type API uint8
 
 // The APIs of share groups.
@@ -60,10 +60,10 @@ func (a *API) UnmarshalText(b []byte) error {
 
 // apiTraits describes an API outside share groups.
 type apiTraits struct {
-	matches []string // keys of Match that its requests have a value for, besides those for the client
+	matches []string // keys of Match that apply to the API, besides the keys that select a client
 	before  []string // errors of a broker that has not applied the request
 	after   []string // errors of a broker that has applied it
-	either  []string // errors that leave this open, and those of requests that only read
+	either  []string // errors that leave open whether the request was applied, and errors of read-only requests
 	success string   // an error that clients take for success
 }
 
@@ -116,7 +116,7 @@ func (t apiTraits) sends(e errorCode, phase Phase) bool {
 	return slices.ContainsFunc(t.errors(phase), func(name string) bool { return names[name] == e.code })
 }
 
-// checkAPIs refuses what has no meaning for one of the rule's APIs: such a rule would never strike, or strike too much.
+// checkKeysFitAPIs refuses keys that have no meaning for one of the rule's APIs. Such a rule would match nothing, or too much.
 func (r *Rule) checkAPIs(m *settings.Mistakes, key string) {
 	match := &r.Match
 	for _, api := range match.API {

@@ -62,15 +62,14 @@ func errorName(code int16) string {
 	return strconv.Itoa(int(code))
 }
 
-// Where an error can appear: for the acknowledgements of one partition, or for the whole request. Request means that
-// the broker never sees the request, response that it does.
+// The scope of an error is where it can appear: for the acknowledgements of one partition, or for the whole request. Request means that the broker never sees the request, response that it does.
 const (
 	partitionRequest = 1 << iota
 	partitionResponse
 	wholeRequest
 	wholeResponse
-	fetchOnly // not in answers to ShareAcknowledge
-	heartbeat // in answers to ShareGroupHeartbeat, after the broker has handled it
+	fetchOnly // not in responses to ShareAcknowledge
+	heartbeat // in responses to ShareGroupHeartbeat, after the broker has handled it
 )
 
 // legal lists the errors that brokers return to requests of share groups, and where each can appear.
@@ -102,7 +101,6 @@ var legal = []struct {
 	{errorCode{"NOT_COORDINATOR", 16}, heartbeat},
 }
 
-// place returns the place where a rule wants an error.
 func place(phase Phase, whole bool) int {
 	at := partitionRequest
 	if whole {
@@ -111,7 +109,7 @@ func place(phase Phase, whole bool) int {
 	return at << phase
 }
 
-// impossible is like illegal, for what a rule cannot even force.
+// explainUninjectableError returns why a rule cannot inject an error even with force, and what to write instead. Both are empty if it can.
 func impossible(e errorCode, api API, phase Phase, whole bool) (problem, hint string) {
 	switch t, known := traits[api]; {
 	case api == ShareGroupHeartbeat && !whole:
@@ -126,8 +124,7 @@ func impossible(e errorCode, api API, phase Phase, whole bool) (problem, hint st
 	return "", ""
 }
 
-// illegal returns why a broker never answers an API with error e at this place, and what to write instead. Both are
-// empty if the error is possible.
+// explainUnrealisticError returns why brokers never send an error for this API and scope, and what to write instead. Both are empty if they do.
 func illegal(e errorCode, api API, phase Phase, whole bool) (problem, hint string) {
 	if api.share() {
 		return illegalForShare(e, api, phase, whole)
@@ -186,7 +183,6 @@ func choices(api API, at int) string {
 	return strings.Join(all, ", ")
 }
 
-// about explains why requests of share groups never get an error.
 func about(code int16) string {
 	switch code {
 	case 1, 70, 71, 78:
@@ -201,7 +197,7 @@ func about(code int16) string {
 	return "it belongs to other requests"
 }
 
-// Code is an error that a broker can return to an API at one place.
+// Code is an error that a broker can return to an API in one phase and scope.
 type Code struct {
 	Name  string
 	API   API

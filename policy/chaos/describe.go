@@ -10,7 +10,6 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
-// hits says which requests a rule strikes, and with what.
 func (r *Rule) hits() string {
 	m := &r.Match
 	words := []string{match.List(m.apis(), " and ")}
@@ -30,7 +29,7 @@ func (r *Rule) hits() string {
 	return fault + " for " + strings.Join(words, ", ")
 }
 
-// idleRules returns a warning for each rule that can hit nothing.
+// idleRules returns a warning for each rule that can inject no fault.
 func (s *Scenario) idleRules(proxy Protect) (warnings []string) {
 	for i := range s.Rules {
 		r := &s.Rules[i]

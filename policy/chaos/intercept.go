@@ -11,7 +11,7 @@ import (
 
 var _ policy.Interceptor = (*Policy)(nil)
 
-// Intercepts implements policy.Interceptor. Only APIs that a rule names are held and decoded.
+// Intercepts implements policy.Interceptor. Only APIs that a rule names are buffered and decoded.
 func (p *Policy) Intercepts(key int16) bool {
 	if key == codec.KeyShareFetch {
 		return p.failsFetches
@@ -108,7 +108,6 @@ func (s *interception) eachTarget(a *armed) {
 	}
 }
 
-// allTargets applies a rule that affects the whole request.
 func (s *interception) allTargets(a *armed) {
 	fails, faults := a.Do.TopLevelError.name != "", a.Do.faults()
 	ignoresTargets := !fails && !a.Match.selects() && a.Match.Group == nil

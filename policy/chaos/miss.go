@@ -1,6 +1,6 @@
 package chaos
 
-// miss is a reason why a rule has not struck a request. A greater one came nearer to a fault.
+// missReason says why a rule has injected no fault into a request. With a greater value, the rule came nearer to a fault.
 type miss uint8
 
 const (

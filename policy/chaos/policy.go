@@ -14,19 +14,18 @@ import (
 // Name is the name of the policy in the audit log and in metrics.
 const Name = "chaos"
 
-// Policy injects faults by the rules of a scenario. It runs as the guest of a chain, so it sees every share request,
-// after all other policies.
+// Policy injects faults by the rules of a scenario. It runs as the dynamic policy of a chain, so it sees every share request, after all other policies.
 type Policy struct {
 	protect      []Protect
-	apis         []API // that the rules name
-	failsFetches bool  // a rule has fetch_error
+	apis         []API // the APIs that the rules name
+	failsFetches bool
 	limits       Limits
 	dry          bool
 	topicName    func(codec.UUID) (string, bool)
 	fault        func(Fault)
 	began        time.Time // when the scenario was armed, with a monotonic reading
 	now          func() time.Time
-	over         atomic.Bool // no more faults, even if requests still ask the policy
+	over         atomic.Bool // no more faults, even if requests still reach the policy
 	done         chan struct{}
 
 	mu    sync.Mutex
@@ -101,7 +100,6 @@ func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, e
 	return s.verdict, nil
 }
 
-// nameOfTopic returns "" if the name is not known.
 func (p *Policy) nameOfTopic(id codec.UUID) (name string) {
 	if p.topicName != nil {
 		name, _ = p.topicName(id)
@@ -109,14 +107,14 @@ func (p *Policy) nameOfTopic(id codec.UUID) (name string) {
 	return name
 }
 
-// Count says how often a rule has matched and struck.
+// Count says how often a rule has matched, and how many faults it has injected (Struck).
 type Count struct {
 	Rule    string `json:"rule"`
 	Matched int    `json:"matched"`
 	Struck  int    `json:"struck"`
-	Spared  int    `json:"spared"`             // it would have struck, but a limit was reached
-	Hits    string `json:"hits,omitempty"`     // which requests it strikes, and with what; only in a Status
-	WhyNone string `json:"why_none,omitempty"` // why it has not struck; only in a Status
+	Spared  int    `json:"spared"`             // faults that a limit has prevented
+	Hits    string `json:"hits,omitempty"`     // describes the fault and its targets; only in a Status
+	WhyNone string `json:"why_none,omitempty"` // why the rule has injected no fault; only in a Status
 	// Shortened counts the delays that were cut to half of a remaining lock; only in a Status.
 	Shortened int `json:"shortened,omitempty"`
 	// Delaying says that the time of a delay, hold or no_answer is not over; only in a Status.

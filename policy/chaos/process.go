@@ -6,7 +6,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// ProcessFault is a fault of a consumer's process. Only a trial has such faults, because it starts the process.
+// ProcessFault is a fault of a consumer's process. Only "ackproxy chaos test" has such faults, because it starts the process.
 type ProcessFault struct {
 	Name  string        `yaml:"name" help:"name of the fault in the result"`
 	Do    ProcessAction `yaml:"do" default:"kill" one:"kill,terminate,freeze" help:"kill and terminate: SIGKILL or SIGTERM, then a restart; freeze: SIGSTOP until the locks have expired"`

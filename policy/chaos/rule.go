@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
-// Rule is one kind of fault: whom it strikes, when, and what happens.
+// Rule is one kind of fault: whom it affects, when, and what happens.
 type Rule struct {
 	Name  string `yaml:"name" help:"name of the rule in the audit log"`
 	Match Match  `yaml:"match"`
@@ -19,7 +19,7 @@ type Rule struct {
 	Do    Do     `yaml:"do"`
 }
 
-// Phase says when a fault strikes: on the request, or on the answer.
+// Phase says when a fault is injected: on the request, or on the response.
 type Phase uint8
 
 // The phases.
@@ -31,7 +31,7 @@ const (
 // String returns the phase as it is written in scenarios.
 func (p Phase) String() string { return [...]string{"request", "response"}[p] }
 
-// Match selects what a rule strikes. Fields that are not set match everything. If a field has several values, one of
+// Match selects what a rule affects. Fields that are not set match everything. If a field has several values, one of
 // them must match.
 type Match struct {
 	API              []API             `yaml:"api" single:"ok" help:"Kafka API names, as in ShareGroupHeartbeat or Produce; the default is ShareFetch and ShareAcknowledge; most acknowledgements are part of a ShareFetch"`
@@ -49,7 +49,7 @@ type Match struct {
 	Everything       bool              `yaml:"everything" help:"must be true in a rule that names no group, topic or client, because it affects everyone"`
 }
 
-// selector returns the conditions that rules for faults share with those for rewriting.
+// toSelector returns the conditions that fault rules have in common with the rules policy.
 func (m *Match) selector() *match.Selector {
 	return &match.Selector{Group: m.Group, Topic: m.Topic, Partitions: m.Partitions, Offsets: m.Offsets, Type: m.Type, ClientID: m.ClientID,
 		Member: m.Member, Principal: m.Principal, Source: m.Source, DeliveryCount: m.DeliveryCount}
@@ -79,7 +79,7 @@ func (m *Match) selects() bool {
 	return m.Topic != nil || m.Partitions != nil || m.Offsets != nil || m.Type != nil
 }
 
-// When says how often a rule strikes. If none of the first five fields is set, it strikes every time it matches.
+// When says how often a rule injects its fault. If none of the first five fields is set, it does so at every match.
 type When struct {
 	Once        bool    `yaml:"once" help:"only the first time"`
 	Nth         int     `yaml:"nth" min:"1" help:"only the nth time"`
@@ -177,7 +177,7 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	r.checkCode(m, do+".top_level_error", d.TopLevelError, true)
 }
 
-// standard lists the APIs that a rule strikes if it names none.
+// standard lists the APIs that a rule affects if it names none.
 var standard = []API{ShareAcknowledge, ShareFetch}
 
 func (r *Rule) checkCode(m *settings.Mistakes, key string, e errorCode, whole bool) {

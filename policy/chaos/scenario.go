@@ -9,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
-// Scenario is a file of rules. Process, Traffic and Expect are used only by a trial, which starts the consumer.
+// Scenario is a file of rules. Process, Traffic and Expect are used only by "ackproxy chaos test", which starts the consumer.
 type Scenario struct {
 	About   string  `yaml:"about" help:"what the scenario shows, in one sentence"`
 	Seed    int     `yaml:"seed" default:"1" help:"seed for everything random: the same seed and the same requests give the same faults"`
@@ -21,14 +21,14 @@ type Scenario struct {
 	Process []ProcessFault `yaml:"process" help:"faults of the consumer's process, one after the other; only for chaos test"`
 }
 
-// Protect names what no fault may strike, even if a rule matches it.
+// Protect names what no fault may affect, even if a rule matches it.
 type Protect struct {
 	Groups     []pattern.Pattern `yaml:"groups" single:"ok" help:"share groups that no rule may affect; * matches any text"`
 	Topics     []pattern.Pattern `yaml:"topics" single:"ok" help:"topics that no rule may affect; connections that hold their records are safe too"`
 	Principals []pattern.Pattern `yaml:"principals" single:"ok" help:"principals that no rule may affect, as in User:payments"`
 }
 
-// Traffic describes the records that a consumer gets in a trial.
+// Traffic describes the records that a consumer gets in "ackproxy chaos test".
 type Traffic struct {
 	Topic      string        `yaml:"topic" default:"orders" help:"topic that chaos test creates and fills"`
 	Group      string        `yaml:"group" default:"orders" help:"share group of the consumer"`
@@ -38,7 +38,7 @@ type Traffic struct {
 	Poison     int           `yaml:"poison" min:"0" max:"1000" help:"further records whose values cannot be parsed"`
 }
 
-// Expect describes what a consumer must achieve in a trial.
+// Expect describes what a consumer must achieve in "ackproxy chaos test".
 type Expect struct {
 	Duplicates int           `yaml:"duplicates" default:"-1" min:"-1" help:"how many records the consumer may process again; -1 means any number"`
 	Recovered  time.Duration `yaml:"recovered" default:"30s" min:"1ms" help:"everything must be settled this long after the last fault"`
@@ -49,7 +49,7 @@ type Expect struct {
 // maxRules limits the rules of a scenario, because each rule has its own metric series.
 const maxRules = 64
 
-// Parse reads a scenario. The scenario is valid only if there are no mistakes.
+// Parse reads a scenario. The scenario is valid only if there are no validation errors.
 func Parse(in []byte) (*Scenario, *settings.Mistakes) {
 	s, m := settings.Read[Scenario](in)
 	switch {
@@ -88,7 +88,7 @@ func (s *Scenario) Warnings() (all []string) {
 	return all
 }
 
-// CheckScope finds rules that match everybody but do not say so, and faults that only a trial can inject. Use it before
+// CheckScope finds rules that match everybody but do not say so, and faults that only "ackproxy chaos test" can inject. Use it before
 // arming a scenario in a proxy that others use.
 func (s *Scenario) CheckScope(m *settings.Mistakes) {
 	if len(s.Process) > 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// covers reports whether a rule applies to a request. It does not look at the records that the request acknowledges.
+// covers reports whether a rule applies to a request. It records the reason of a miss, and ignores the records that the request acknowledges.
 func (a *armed) covers(r *policy.Request) bool {
 	m := &a.Match
 	if api, ok := apiOf[r.Carrier]; !ok || !slices.Contains(m.apis(), api) || a.misses(otherClient, !m.selector().MatchesMember(r)) {
@@ -31,10 +31,9 @@ func (m *Match) coversPartition(p *policy.Partition) bool {
 		slices.ContainsFunc(p.Ranges, func(r policy.Range) bool { return s.MatchesType(r.Type) && s.MatchesOffsets(r.First, r.Last) })
 }
 
-// apiOf maps the carrier of a request to its API.
 var apiOf = map[policy.Carrier]API{policy.ShareFetch: ShareFetch, policy.ShareAcknowledge: ShareAcknowledge, policy.NoCarrier: ShareGroupHeartbeat}
 
-// mayCount reports whether the rule may strike records with this delivery count.
+// matchesDeliveryCount accepts only first deliveries, unless the rule names delivery counts.
 func (m *Match) mayCount(count int16) bool {
 	if m.DeliveryCount == nil {
 		return count == 1
@@ -48,16 +47,15 @@ type armed struct {
 	description string
 	seed        uint64
 	matched     int // how often the rule has matched
-	struck      int // how often it has struck
-	spared      int // how often it would have struck if no limit had been reached
+	struck      int // how many faults it has injected
+	spared      int // how many faults a limit has prevented
 	nearest     miss
 
 	shortened   int // delays that a lock has limited
 	delaysUntil time.Time
 }
 
-// strikes reports whether the rule strikes what it has just matched. what identifies the match. The random decision
-// depends on it, so that it is the same in each run, whatever else happens.
+// decideInjection counts a match, and decides whether it gets a fault. The random choice depends on matchKey, so that it is the same in each run, whatever else happens.
 func (a *armed) strikes(what string, since time.Duration, most *Limits) bool {
 	w := &a.When
 	a.nearest = notDue
@@ -89,14 +87,14 @@ func (a *armed) strikes(what string, since time.Duration, most *Limits) bool {
 	return true
 }
 
-// random returns a number from 0 to 1. It depends only on the seed, the rule and what.
+// random returns a number from 0 to 1. It depends only on the seed, the rule and matchKey.
 func (a *armed) random(what string) float64 {
 	h := fnv.New64a()
 	h.Write([]byte(a.Name + "\x00" + what))
 	return rand.New(rand.NewPCG(a.seed, h.Sum64())).Float64()
 }
 
-// pause returns how long the rule delays a request or an answer.
+// pause returns how long the rule delays a request or a response.
 func (a *armed) pause(what string) time.Duration {
 	return a.Do.Delay + time.Duration(a.random("jitter "+what)*float64(a.Do.Jitter))
 }
@@ -119,11 +117,11 @@ func nameOf(r *policy.Request, p *policy.Partition) string {
 
 // Limits restrict the faults of an armed scenario. The zero value has no limits.
 type Limits struct {
-	Ratio float64 // greatest share of the matches that a rule may strike
+	Ratio float64 // greatest share of the matches that a rule may affect
 	Times int     // greatest number of faults for each rule
 }
 
-// allow reports whether a rule may strike once more. The first fault ignores Ratio.
+// allowsAnotherFault ignores Ratio for the first fault.
 func (l *Limits) allow(struck, matched int) bool {
 	times, ratio := l.Times, l.Ratio
 	if times == 0 {

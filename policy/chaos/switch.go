@@ -35,7 +35,7 @@ type Status struct {
 	LeftMs int64         `json:"left_ms,omitempty"`
 	Ended  string        `json:"ended,omitempty"` // why the last scenario has ended
 	Rules  []Count       `json:"rules,omitempty"`
-	// Warnings names the rules that cannot strike, for example because their targets are protected.
+	// Warnings names the rules that can inject no fault, for example because their targets are protected.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -85,7 +85,6 @@ func (s *Switch) Arm(name string, scenario *Scenario, t Terms) error {
 	return nil
 }
 
-// watch ends the scenario when it is time.
 func (s *Switch) watch(over <-chan struct{}) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -124,7 +123,6 @@ func (s *Switch) Off(why string) bool {
 	return was
 }
 
-// end ends the scenario. The caller holds s.mu.
 func (s *Switch) end(why string) {
 	s.policy.over.Store(true) // stops faults for requests that already use the policy
 	s.leave()
@@ -134,7 +132,6 @@ func (s *Switch) end(why string) {
 	s.tell()
 }
 
-// tell calls Changed. The caller holds s.mu.
 func (s *Switch) tell() {
 	if s.Changed != nil {
 		s.Changed(s.status())
@@ -219,7 +216,7 @@ func ParseProtect(all []string) (p Protect, err error) {
 			return p, fmt.Errorf("%q: write group:NAME, topic:NAME or principal:NAME, as in group:payments-*", one)
 		}
 		*list = append(*list, pattern.Pattern(name))
-		// A slip must not leave unprotected what was meant.
+		// A stray space or a missing "User:" must not leave the intended name unprotected.
 		meant := strings.TrimSpace(name)
 		if kind == "principal" && !strings.Contains(meant, ":") {
 			meant = "User:" + meant
