@@ -47,8 +47,11 @@ func (s *strike) partitions(a *armed) {
 	for i := range s.request.Partitions {
 		p := &s.request.Partitions[i]
 		at := policy.PartitionID{Topic: p.TopicID, Index: p.Index}
-		if a.misses(otherTarget, !a.Match.coversPartition(p)) || a.misses(earlierRule, s.over || s.struck[at]) ||
-			a.misses(isProtected, s.protectedTopic(p.Topic)) || a.misses(otherDelivery, !firstDeliveries(&a.Match, p)) {
+		missed := a.misses(otherTarget, !a.Match.coversPartition(p)) ||
+			a.misses(earlierRule, s.over || s.struck[at]) ||
+			a.misses(isProtected, s.protectedTopic(p.Topic)) ||
+			a.misses(otherDelivery, !firstDeliveries(&a.Match, p))
+		if missed {
 			continue
 		}
 		what := nameOf(s.request, p)
@@ -95,8 +98,11 @@ func (s *strike) whole(a *armed) {
 		}
 	}
 	frees := len(a.Do.faults()) > 0
-	if a.misses(otherTarget, !about) || a.misses(earlierRule, s.over) || a.misses(holdsOthers, frees && !s.mayFree(a)) ||
-		a.misses(noLock, a.Do.Hold > 0 && s.lockEnds() == 0) || !a.strikes(what, s.since, &s.policy.limits) {
+	missed := a.misses(otherTarget, !about) ||
+		a.misses(earlierRule, s.over) ||
+		a.misses(holdsOthers, frees && !s.mayFree(a)) ||
+		a.misses(noLock, a.Do.Hold > 0 && s.lockEnds() == 0)
+	if missed || !a.strikes(what, s.since, &s.policy.limits) {
 		return
 	}
 	s.disturb(a, what)

@@ -97,7 +97,8 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 		m.Add(key+".advertise", err.Error(), "write a name or an address, without a port; {id} stands for the broker's id")
 	}
 	r.table.Nodes = nodes(m, key+".nodes", r.Nodes)
-	if r.Advertise == "" && r.Ports.Base == 0 && len(r.Nodes) == 0 && !m.Has(key) {
+	changesNothing := r.Advertise == "" && r.Ports.Base == 0 && len(r.Nodes) == 0
+	if changesNothing && !m.Has(key) {
 		m.Add(key, "the rule changes nothing", "write advertise, ports or nodes")
 	}
 }
@@ -111,9 +112,10 @@ func nodes(m *settings.Mistakes, key string, in map[int32]string) map[int32]poli
 		port, bad := strconv.ParseUint(text, 10, 16)
 		e := policy.Endpoint{Host: host, Port: int32(port)}
 		one := policy.Table{Nodes: map[int32]policy.Endpoint{id: e}}
+		isValid := err == nil && bad == nil && one.Check() == nil && !strings.Contains(host, "{")
 		switch {
 		case m.Has(at):
-		case err != nil || bad != nil || one.Check() != nil || strings.Contains(host, "{"):
+		case !isValid:
 			m.Add(at, fmt.Sprintf("%q is not an address that clients can connect to", in[id]), "write host:port")
 		default:
 			out[id] = e

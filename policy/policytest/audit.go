@@ -149,10 +149,10 @@ func auditMistakes(t *testing.T, open func(t *testing.T, config string) (policy.
 		`{"sinks": [{"type": "file", "path": "/nowhere/at/all"}]}`: "no such file or directory",
 	} {
 		if _, c, err := open(t, config); err == nil {
-			t.Errorf("%s is accepted", config)
+			t.Errorf("the configuration %s was accepted, want an error", config)
 			c.Close()
 		} else if !strings.Contains(plain(err), plain(fmt.Errorf("%s", want))) {
-			t.Errorf("%s: %v\nlacks %s", config, err, want)
+			t.Errorf("configuration %s: got %v\nwant it to contain %s", config, err, want)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func (b *letterbox) read(n int) (all []*kgo.Record) {
 			}
 		}
 		if ctx.Err() != nil {
-			b.t.Fatalf("%d of %d dead letters", len(all), n)
+			b.t.Fatalf("got %d dead letters, want %d", len(all), n)
 		}
 	}
 	return all
@@ -126,11 +126,11 @@ func (b *letterbox) check(all []*kgo.Record) {
 	for i, l := range all {
 		want := b.kept[int64(i)]
 		if l.Partition != 1 || !same(l.Key, want.Key) || !same(l.Value, want.Value) || l.Timestamp.UnixMilli() != want.Timestamp {
-			b.t.Errorf("letter %d: partition %d, key %q, %d bytes of value, at %v", i, l.Partition, l.Key, len(l.Value), l.Timestamp)
+			b.t.Errorf("dead letter %d: got partition %d, key %q, %d bytes of value, time %v; want the original record", i, l.Partition, l.Key, len(l.Value), l.Timestamp)
 		}
 		for j, h := range want.Headers {
 			if len(l.Headers) <= j || l.Headers[j].Key != h.Key || !same(l.Headers[j].Value, h.Value) {
-				b.t.Errorf("letter %d: headers %v", i, l.Headers)
+				b.t.Errorf("dead letter %d: got headers %v, want the original headers first", i, l.Headers)
 			}
 		}
 		for _, want := range []kgo.RecordHeader{
@@ -240,13 +240,13 @@ func letterMistakes(t *testing.T, open OpenDeadLetters) {
 	} {
 		_, c, err := open(t, config, "")
 		if err == nil {
-			t.Errorf("%s is accepted", config)
+			t.Errorf("the configuration %s was accepted, want an error", config)
 			c.Close()
 			continue
 		}
 		for _, w := range want {
 			if !strings.Contains(plain(err), w) {
-				t.Errorf("%s: %v\nlacks %s", config, err, w)
+				t.Errorf("configuration %s: got %v\nwant it to contain %s", config, err, w)
 			}
 		}
 	}

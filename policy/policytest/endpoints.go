@@ -91,12 +91,12 @@ func endpointMistakes(t *testing.T, open func(t *testing.T, config string) (poli
 	} {
 		p, err := open(t, config)
 		if err == nil {
-			t.Errorf("%s makes %v", config, p)
+			t.Errorf("configuration %s: got the policy %v, want an error", config, p)
 			continue
 		}
 		for _, w := range want {
 			if !strings.Contains(fmt.Sprint(err), w) {
-				t.Errorf("%s: %v\nlacks %s", config, err, w)
+				t.Errorf("configuration %s: got %v\nwant it to contain %s", config, err, w)
 			}
 		}
 	}
