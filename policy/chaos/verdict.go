@@ -20,7 +20,6 @@ type strike struct {
 	over    bool // no other rule can have an effect
 }
 
-// protected reports whether no fault may strike the request.
 func (s *strike) protected() bool {
 	return s.protectedGroup(string(s.request.GroupID)) || slices.ContainsFunc(s.policy.protect, func(p Protect) bool {
 		return p.Principals != nil && pattern.FitsAny(p.Principals, cmp.Or(s.request.Principal.Name, "User:ANONYMOUS")) // as brokers call it
@@ -73,8 +72,7 @@ func (s *strike) partitions(a *armed) {
 	}
 }
 
-// firstDeliveries reports whether all acknowledged records of a partition have a delivery count that the rule may
-// strike. It returns false if no delivery is known, because then the acknowledgement is only the client's claim.
+// firstDeliveries reports whether all acknowledged records of a partition have a delivery count that the rule matches. It returns false if no delivery is known, because then the acknowledgement is only the client's claim.
 func firstDeliveries(m *Match, p *policy.Partition) bool {
 	for i := range p.Acquired {
 		if !m.mayCount(p.Acquired[i].DeliveryCount) {
@@ -111,7 +109,7 @@ func (s *strike) whole(a *armed) {
 	}
 }
 
-// disturb notes a fault of the whole request, and does what the rule does to the connection.
+// injectConnectionFault records a fault of the whole request, and closes or delays the connection as the rule says.
 func (s *strike) disturb(a *armed, what string) {
 	faults := a.Do.faults()
 	if s.over = len(faults) > 0; !s.over {
@@ -133,8 +131,7 @@ func (s *strike) disturb(a *armed, what string) {
 	s.delay(a, what)
 }
 
-// lockEnds returns how long it takes until the locks of all acknowledged records have run out. It returns 0 if that is
-// not known, or if it is too long to wait.
+// lockEnds returns how long it takes until the locks of all acknowledged records have expired. It returns 0 if that is not known, or if it is too long to wait.
 func (s *strike) lockEnds() (left time.Duration) {
 	const most = 5 * time.Minute
 	now := s.policy.now()
@@ -180,7 +177,7 @@ func (s *strike) mayFree(a *armed) bool {
 	return may
 }
 
-// delay delays the request or its answer, and with it everything that follows on the connection. It lasts at most half
+// delay delays the request or its response, and with it everything that follows on the connection. It lasts at most half
 // the time that is left of any lock on the connection.
 func (s *strike) delay(a *armed, what string) {
 	defer s.noteEnd(a)
@@ -207,7 +204,7 @@ func (s *strike) delay(a *armed, what string) {
 	}
 }
 
-// noteEnd remembers until when the request and its answer wait.
+// noteEnd remembers until when the request and its response wait.
 func (s *strike) noteEnd(a *armed) {
 	if end := s.policy.now().Add(s.verdict.DelayForward + s.verdict.DelayReply); !s.policy.dry && end.After(a.delaysUntil) {
 		a.delaysUntil = end

@@ -18,7 +18,7 @@ type Config struct {
 	Rules []Rule `yaml:"rules" help:"the first rule that matches a client decides which addresses it gets"`
 }
 
-// Rule says which addresses some clients are told. Fields that are not set change nothing.
+// Rule says which addresses some clients get. Fields that are not set change nothing.
 type Rule struct {
 	Match     Match  `yaml:"match"`
 	Advertise string `yaml:"advertise" expand:"text" help:"host name of every broker; {id} stands for the broker's id"`
@@ -45,9 +45,7 @@ type Match struct {
 //	  {"match": {"principal": "User:edge-*", "client": ["10.0.0.0/8"], "client_id": "edge-*"},
 //	   "advertise": "{id}.zone-a.example.com", "ports": {"base": 29100}, "nodes": {"1": "special.example.com:9092"}}]}
 //
-// The first rule that matches the client applies. advertise is the host for every broker; {id} is replaced by the
-// broker's id. The port is ports.base plus the broker's id. nodes has complete addresses, which take precedence.
-// Settings that are left out change nothing. Every mistake is reported as a *policy.ConfigError.
+// The first rule that matches the client applies. advertise is the host for every broker; {id} is replaced by the broker's id. The port is ports.base plus the broker's id. nodes has complete addresses, which take precedence. Settings that are left out change nothing. Every validation error is reported as a *policy.ConfigError.
 func New(name string, config []byte) (*Policy, error) {
 	c, m := settings.ReadOptional[Config](config)
 	if len(c.Rules) == 0 && len(m.All) == 0 {
@@ -103,7 +101,6 @@ func (r *Rule) Validate(m *settings.Mistakes, key string) {
 	}
 }
 
-// nodes parses the addresses of brokers.
 func nodes(m *settings.Mistakes, key string, in map[int32]string) map[int32]policy.Endpoint {
 	out := map[int32]policy.Endpoint{}
 	for _, id := range slices.Sorted(maps.Keys(in)) {

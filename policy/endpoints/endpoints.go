@@ -1,6 +1,4 @@
-// Package endpoints is the built-in endpoint policy. It decides by rules which addresses clients are told for the
-// brokers. Use it if one advertised host does not fit all clients. Clients from another network or principal
-// can be told another name, and each broker can have its own name, for example one in each zone.
+// Package endpoints is the built-in endpoint policy. It decides by rules which addresses clients get for the brokers. Use it if one advertised host does not fit all clients. Clients from another network or principal can get another name, and each broker can have its own name, for example one in each zone. Start with [Rule].
 //
 // All names and ports must lead to the proxy's own listeners. The operator has to set up the load balancer or DNS for
 // that.

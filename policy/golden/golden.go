@@ -1,5 +1,4 @@
-// Package golden has a few share requests, byte by byte, as Kafka clients send them, for both ShareFetch and
-// ShareAcknowledge. They are used to try out policies.
+// Package golden has a few share requests, byte by byte, as Kafka clients send them, for both ShareFetch and ShareAcknowledge. Use [Requests] to try out a policy.
 package golden
 
 import (

@@ -75,8 +75,7 @@ func auditLines(t *testing.T, open func(t *testing.T, config string) (policy.Obs
 	}
 }
 
-// clientGone returns the first golden request, as if the client had left while a policy was being asked. The log must
-// not blame the policy for the end.
+// clientGone returns the first golden request, as if the client had left while a policy was deciding. The log must not blame the policy for the end.
 func clientGone() *policy.Outcome {
 	r := golden.Requests()[0].Request
 	return &policy.Outcome{Request: *r, Reply: policy.Reply{State: policy.Lost, Received: r.Received.Add(time.Millisecond)},
@@ -84,7 +83,7 @@ func clientGone() *policy.Outcome {
 			Trail: []policy.Step{{Policy: "slow", Err: errors.New("the request was given up"), Failed: policy.FailClose}}}}
 }
 
-// reply returns an answer that accepts all acknowledgements for partition 3, and refuses all others.
+// reply returns a response that accepts all acknowledgements for partition 3, and refuses all others.
 func reply(r *policy.Request) policy.Reply {
 	reply := policy.Reply{State: policy.Answered, Received: r.Received.Add(3 * time.Millisecond)}
 	for topic := range r.Topics.All() {
@@ -99,7 +98,7 @@ func reply(r *policy.Request) policy.Reply {
 	return reply
 }
 
-// summaries returns the parts of the log lines that are the same in every run.
+// summaries returns the parts of the audit events that are the same in every run.
 func summaries(t *testing.T, log string) (all []string) {
 	for line := range strings.Lines(log) {
 		var m struct {

@@ -75,7 +75,7 @@ func (b *letterbox) config(more string) string {
 	return fmt.Sprintf(`{"cluster": {"bootstrap": %s}, "timestamp": "original"%s}`, at, more)
 }
 
-// reject asks p about the rejection of offsets 0 to last in partition 1. count is their delivery count.
+// reject calls p with a Reject of offsets 0 to last in partition 1. count is their delivery count.
 func (b *letterbox) reject(p policy.Policy, last int64, count int16) (policy.Verdict, error) {
 	now := time.Now()
 	r := &policy.Request{Conn: &policy.Conn{ID: "c-1", Opened: now}, CorrelationID: 7, Principal: policy.Principal{Name: "User:alice"}, GroupID: []byte("billing"),
@@ -86,7 +86,7 @@ func (b *letterbox) reject(p policy.Policy, last int64, count int16) (policy.Ver
 	return p.Decide(within(b.t), r)
 }
 
-// read returns n dead letters. A letter may be in the topic twice with the same id, if it was produced late and from
+// read returns n dead letters. A dead letter may be in the topic twice with the same id, if it was produced late and from
 // the spool as well. It counts once.
 func (b *letterbox) read(n int) (all []*kgo.Record) {
 	b.t.Helper()
@@ -148,7 +148,7 @@ func (b *letterbox) check(all []*kgo.Record) {
 // same compares two values, and distinguishes null from empty.
 func same(a, b []byte) bool { return string(a) == string(b) && (a == nil) == (b == nil) }
 
-// lettersOf counts the letters of a verdict that are in the spool, or those that are not.
+// lettersOf counts the dead letters of a verdict that are in the spool, or those that are not.
 func lettersOf(v *policy.Verdict, spooled bool) (letters int64) {
 	for _, l := range v.DeadLetters {
 		if l.Spooled == spooled {
