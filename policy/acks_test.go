@@ -49,7 +49,7 @@ func TestApplied(t *testing.T) {
 			got = append(got, fmt.Sprintf("%d:%d", ack.Offset, ack.Type))
 		}
 		if fmt.Sprint(got) != c.want {
-			t.Errorf("%s: %v, want %s", name, got, c.want)
+			t.Errorf("%s: applied acknowledgements: got %v, want %s", name, got, c.want)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestDeliveriesWithinRanges(t *testing.T) {
 		var seen [][]Acquisition
 		note := func(_ context.Context, r *Request) (Verdict, error) {
 			if r.Records != nil {
-				t.Errorf("a policy that asked for no records has %v", r.Records)
+				t.Errorf("a policy without Traits.Records got %v, want nil", r.Records)
 			}
 			for _, p := range r.Partitions {
 				seen = append(seen, append([]Acquisition(nil), p.Acquired...))
@@ -58,10 +58,10 @@ func TestDeliveriesWithinRanges(t *testing.T) {
 			nil, {cut(1, 4, 5), cut(1, 8, 8), cut(2, 31, 31)},
 		}
 		if !reflect.DeepEqual(seen, want) {
-			t.Errorf("waits %v: seen %v\nwant %v", waits, seen, want)
+			t.Errorf("waits=%v: deliveries: got %v\nwant %v", waits, seen, want)
 		}
 		if r.Partitions != nil || !reflect.DeepEqual(r.Records, known) {
-			t.Errorf("left in the request: %v, %v", r.Partitions, r.Records)
+			t.Errorf("request after Decide: got partitions %v and records %v, want nil and the original records", r.Partitions, r.Records)
 		}
 	}
 }
@@ -74,18 +74,18 @@ func TestRecordsOnlyOnRequest(t *testing.T) {
 			c := chain(t, says("no", Verdict{}), Member{Timeout: time.Minute, Policy: fake{name: "yes", traits: Traits{Waits: waits, Records: true},
 				decide: func(_ context.Context, r *Request) (Verdict, error) {
 					if asked++; (r.Records != nil) != (known != nil) {
-						t.Errorf("records %v of %v", r.Records, known)
+						t.Errorf("the policy got the records %v, want %v", r.Records, known)
 					}
 					return Verdict{}, nil
 				}}})
 			r := request(t, false, accepting(0, 9))
 			r.Records = known
 			if c.Decide(context.Background(), r, nil); asked != 1 || !c.Records() {
-				t.Errorf("asked %d times, records %v", asked, c.Records())
+				t.Errorf("got %d calls and Records() = %v, want 1 and true", asked, c.Records())
 			}
 		}
 	}
 	if chain(t, says("no", Verdict{})).Records() {
-		t.Error("a chain that looks at no records asks for them")
+		t.Error("Records() = true, want false if no policy reads records")
 	}
 }

@@ -37,10 +37,10 @@ func TestAskedPieces(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			got, err := Asked(request(t, false, entry{orders, 3, tc.batches}))
 			if err != nil || len(got) != 1 || got[0].Malformed || got[0].TopicID != orders || got[0].Index != 3 {
-				t.Fatal(got, err)
+				t.Fatalf("Asked() = %v, %v; want only orders/3, well-formed", got, err)
 			}
 			if !slices.Equal(got[0].Pieces, tc.want) {
-				t.Errorf("got  %v\nwant %v", got[0].Pieces, tc.want)
+				t.Errorf("pieces: got %v\nwant %v", got[0].Pieces, tc.want)
 			}
 		})
 	}
@@ -78,10 +78,10 @@ func TestAskedMalformed(t *testing.T) {
 			r.APIVersion, r.Carrier = tc.version, tc.carrier
 			got, err := Asked(r)
 			if err != nil || len(got) != 2 || got[0].Malformed != tc.want || tc.want != (len(got[0].Pieces) == 0) {
-				t.Fatalf("%+v, %v; malformed should be %v", got, err, tc.want)
+				t.Fatalf("Asked() = %+v, %v; want two partitions, the first with Malformed = %v", got, err, tc.want)
 			}
 			if !slices.Equal(got[1].Pieces, []Piece{as(0, 4, Accept)}) {
-				t.Errorf("the neighbour has %v", got[1].Pieces)
+				t.Errorf("pieces of the second partition: got %v, want an Accept of 0-4", got[1].Pieces)
 			}
 		})
 	}
@@ -106,12 +106,12 @@ func TestAskedOrder(t *testing.T) {
 				entry{orders, 0, nil}, entry{orders, 0, []codec.AckBatch{batch(0, 3, Reject)}})
 			got, err := Asked(request(t, false, entries...))
 			if err != nil || len(got) != others+2 {
-				t.Fatalf("%d partitions, %v", len(got), err)
+				t.Fatalf("Asked: got %d partitions, %v; want %d", len(got), err, others+2)
 			}
 			before, last := got[len(got)-2], got[len(got)-1]
 			if before.TopicID != payments || before.Index != 0 || !slices.Equal(before.Pieces, []Piece{as(1, 2, Release)}) ||
 				last.TopicID != orders || last.Index != 0 || !slices.Equal(last.Pieces, []Piece{as(0, 3, Reject)}) {
-				t.Errorf("the last but one %+v, the last %+v", before, last)
+				t.Errorf("last two partitions: got %+v and %+v, want a Release in payments/0 and a Reject in orders/0", before, last)
 			}
 		})
 	}
@@ -126,11 +126,11 @@ func TestAskedBound(t *testing.T) {
 		return request(t, false, entry{orders, 0, []codec.AckBatch{batch(0, int64(n-1), types[:n]...)}})
 	}
 	if got, err := Asked(of(MaxPieces)); err != nil || len(got[0].Pieces) != MaxPieces {
-		t.Errorf("at the bound: %v", err)
+		t.Errorf("MaxPieces pieces: got the error %v, want all pieces", err)
 	}
 	var many *TooManyPiecesError
 	if _, err := Asked(of(MaxPieces + 1)); !errors.As(err, &many) || many.Pieces != MaxPieces+1 {
-		t.Errorf("above the bound: %v", err)
+		t.Errorf("MaxPieces+1 pieces: got %v, want a TooManyPiecesError with that number", err)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestAskedFreesMemory(t *testing.T) {
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		if n := (int64(after.HeapAlloc) - int64(before.HeapAlloc)) / int64(len(kept)); n > 16<<10 {
-			t.Errorf("%s: %d KiB each", name, n>>10)
+			t.Errorf("%s: each result retains %d KiB, want at most 16", name, n>>10)
 		}
 		runtime.KeepAlive(kept)
 	}

@@ -17,20 +17,20 @@ func TestNewChainReportsAllMistakes(t *testing.T) {
 	_, err := NewChain(Member{Policy: p("a")}, Member{Policy: p("")}, Member{}, Member{Policy: p("a")}, Member{Policy: p("b"), OnFailure: FailClose + 1},
 		Member{Policy: p("c"), Timeout: -1}, Member{Policy: fake{name: "d", traits: Traits{Budget: -1}}})
 	if err == nil {
-		t.Fatal("no error")
+		t.Fatal("NewChain accepted invalid policies, want an error")
 	}
 	for i, want := range []string{"policy 1: the name is empty", "policy 2: there is none", `policy 3: the name "a" is taken`,
 		`policy 4: "b": failure mode`,
 		`policy 5: "c": a negative time`, `policy 6: "d": a negative time`} {
 		if lines := strings.Split(err.Error(), "\n"); len(lines) != 6 || !strings.HasPrefix(lines[i], want) {
-			t.Errorf("line %d of %q is not %q", i, err, want)
+			t.Errorf("line %d of the error %q: want %q, and six lines", i, err, want)
 		}
 	}
 	if c := chain(t, Member{Policy: p("a")}); c.Waits() {
-		t.Error("a chain of policies that do not wait waits")
+		t.Error("Waits() = true, want false if no policy waits")
 	}
 	if c := chain(t, Member{Policy: p("a")}, Member{Policy: fake{name: "b", traits: Traits{Waits: true}}}); !c.Waits() {
-		t.Error("a chain with a policy that waits does not")
+		t.Error("Waits() = false, want true if a policy waits")
 	}
 }
 
@@ -62,13 +62,13 @@ func TestLaterPolicySeesEdits(t *testing.T) {
 			third := Partition{TopicID: payments, Ranges: []Range{{1, 1, Accept}, {2, 2, Release}, {3, 3, Accept}}}
 			if !same(before, Partition{TopicID: orders, Topic: "orders", Ranges: []Range{{0, 4, Accept}, {5, 9, Reject}}},
 				Partition{TopicID: orders, Topic: "orders", Index: 1, Ranges: []Range{{7, 7, Accept}}}, third) {
-				t.Errorf("before: %+v", before)
+				t.Errorf("partitions before the edits: got %+v, want what the client sent", before)
 			}
 			if !same(after, Partition{TopicID: orders, Topic: "orders", Ranges: []Range{{2, 6, Accept}, {7, 9, Reject}}}, third) {
-				t.Errorf("after: %+v", after)
+				t.Errorf("partitions after the edits: got %+v, want the changed types, and nothing that was withheld", after)
 			}
 			if r.Partitions != nil || len(d.Trail) != 3 || d.Partitions[1].Topic != "orders" || d.Partitions[2].Topic != "" {
-				t.Errorf("left: %+v, %+v", r.Partitions, d)
+				t.Errorf("after Decide: got partitions %+v and decision %+v, want nil, three steps and only known topic names", r.Partitions, d)
 			}
 		})
 	}
@@ -99,7 +99,7 @@ func TestFailureModes(t *testing.T) {
 			}}}
 			d := chain(t, says("first", edits(withhold(0, 4, 56))), failing, last).Decide(context.Background(), r, nil)
 			if len(d.Trail) != tc.trail || !errors.Is(d.Trail[1].Err, broken) || d.Trail[1].Failed != tc.mode || d.Close != tc.close || d.Gone {
-				t.Errorf("%+v", d)
+				t.Errorf("decision: got %+v, want %d steps, failure mode %v and close %v", d, tc.trail, tc.mode, tc.close)
 			}
 			for i, code := range tc.codes {
 				if got := d.Partitions[i].Code(); got != code {
@@ -107,7 +107,7 @@ func TestFailureModes(t *testing.T) {
 				}
 			}
 			if tc.pieces != nil && !slices.Equal(d.Partitions[0].Pieces, tc.pieces) {
-				t.Errorf("pieces %+v", d.Partitions[0].Pieces)
+				t.Errorf("pieces: got %+v, want %+v", d.Partitions[0].Pieces, tc.pieces)
 			}
 			if want := map[FailureMode]int{FailForward: 3, FailRespond: 1, FailClose: -1}[tc.mode]; left != want {
 				t.Errorf("the next policy sees %d partitions, want %d", left, want)
@@ -153,10 +153,10 @@ func TestClientGone(t *testing.T) {
 			}
 			d := chain(t, tc.members...).Decide(ctx, request(t, false, accepting(0, 9)), nil)
 			if len(d.Trail) != tc.trail || d.Gone != tc.gone || (d.Close == CloseBefore) != tc.gone || d.Edited() {
-				t.Errorf("%+v", d)
+				t.Errorf("decision: got %+v, want %d steps, Gone = %v and no edit", d, tc.trail, tc.gone)
 			}
 			if waited := tc.name[0] == 'h'; waited && !errors.Is(d.Trail[tc.trail-1].Err, context.Canceled) {
-				t.Errorf("%v", d.Trail[tc.trail-1].Err)
+				t.Errorf("error of the last step: got %v, want context.Canceled", d.Trail[tc.trail-1].Err)
 			}
 		})
 	}
@@ -166,7 +166,7 @@ func TestCloseBeforeStopsTheChain(t *testing.T) {
 	d := chain(t, says("a", Verdict{Close: CloseBefore, Edits: []Edit{withhold(0, 9, 42)}}), says("b", edits(change(0, 9, Reject)))).
 		Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 	if len(d.Trail) != 1 || d.Close != CloseBefore || d.Gone || d.Partitions[0].Code() != 42 {
-		t.Errorf("%+v", d)
+		t.Errorf("decision: got %+v, want one step, CloseBefore and code 42", d)
 	}
 }
 
@@ -182,10 +182,10 @@ func TestTooManyPieces(t *testing.T) {
 		d := chain(t, Member{Policy: never, OnFailure: mode}).Decide(context.Background(), r, topicName)
 		var many *TooManyPiecesError
 		if asked || len(d.Trail) != 1 || !errors.As(d.Trail[0].Err, &many) || d.Trail[0].Failed != FailClose {
-			t.Errorf("%v: asked %v, %+v", mode, asked, d.Trail)
+			t.Errorf("%v: policy called: %v, trail %+v; want no call, and FailClose for too many pieces", mode, asked, d.Trail)
 		}
 		if d.Edited() || len(d.Partitions) != 0 || d.Close != CloseBefore {
-			t.Errorf("%v: %+v", mode, d)
+			t.Errorf("%v: got the decision %+v, want CloseBefore without partitions", mode, d)
 		}
 	}
 }
@@ -198,7 +198,7 @@ func TestTooLargeIsNotForwarded(t *testing.T) {
 		}}
 		d := chain(t, Member{Policy: full, OnFailure: mode}).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 		if got := d.Trail[0].Failed; got != want || (d.Close == CloseBefore) != (want == FailClose) || d.Edited() != (want == FailRespond) {
-			t.Errorf("%v: %v was done: %+v", mode, got, d)
+			t.Errorf("%v: got the failure mode %v in %+v, want %v", mode, got, d, want)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func TestTooLargeIsNotForwarded(t *testing.T) {
 func TestEmptyChain(t *testing.T) {
 	d := chain(t).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 	if len(d.Partitions) != 1 || d.Edited() || d.Close != CloseNever {
-		t.Errorf("%+v", d)
+		t.Errorf("decision: got %+v, want one partition, forwarded unchanged", d)
 	}
 }
 

@@ -29,16 +29,16 @@ func TestCode(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			d := Decided{Pieces: tc.pieces}
 			if d.Code() != tc.code || d.Edited() != tc.edited {
-				t.Errorf("code %d, edited %v", d.Code(), d.Edited())
+				t.Errorf("partition: got code %d, edited %v; want %d, %v", d.Code(), d.Edited(), tc.code, tc.edited)
 			}
 			whole := Decision{Partitions: []Decided{{Pieces: []Piece{forwarded}}, d}}
 			if whole.Edited() != tc.edited || whole.Answers() != (tc.code != 0) {
-				t.Errorf("decision: edited %v, answers %v", whole.Edited(), whole.Answers())
+				t.Errorf("decision: got Edited %v, Answers %v; want %v, %v", whole.Edited(), whole.Answers(), tc.edited, tc.code != 0)
 			}
 		})
 	}
 	if d := (Decision{Replies: []ReplyEdit{{TopLevel: true, ErrorCode: 30}}}); d.Edited() || !d.Answers() {
-		t.Errorf("a reply edit: edited %v, answers %v", d.Edited(), d.Answers())
+		t.Errorf("with a reply edit: got Edited %v, Answers %v; want false, true", d.Edited(), d.Answers())
 	}
 }
 

@@ -51,7 +51,7 @@ func TestDryRunOfAPolicy(t *testing.T) {
 			want = nil
 		}
 		if d := chain.Decide(t.Context(), r, nil); d.Edited() || d.Disturbs() || chain.Guards() || !slices.Equal(d.DryRuns, want) {
-			t.Errorf("%q: %+v", would, d)
+			t.Errorf("%q: got the decision %+v, want only the dry runs %+v", would, d, want)
 		}
 	}
 }

@@ -73,11 +73,11 @@ func TestEditsCompose(t *testing.T) {
 			d := chain(t, members...).Decide(context.Background(), r, topicName)
 			for _, s := range d.Trail {
 				if s.Err != nil {
-					t.Error(s.Err)
+					t.Errorf("a policy failed with %v, want no error", s.Err)
 				}
 			}
 			if got := d.Partitions[0].Pieces; !slices.Equal(got, tc.want) {
-				t.Errorf("got  %+v\nwant %+v", got, tc.want)
+				t.Errorf("pieces: got %+v\nwant %+v", got, tc.want)
 			}
 		})
 	}
@@ -89,7 +89,7 @@ func TestReasons(t *testing.T) {
 	v := Verdict{Edits: []Edit{change(0, 4, Reject), own}, Reason: "quarantine"}
 	d := chain(t, says("a", v)).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 	if p := d.Partitions[0].Pieces; len(p) != 2 || p[0].Reason != "quarantine" || p[1].Reason != "poison" || d.Trail[0].Reason != "quarantine" {
-		t.Errorf("%+v", d)
+		t.Errorf("decision: got %+v, want pieces with the reasons quarantine and poison", d)
 	}
 }
 
@@ -131,15 +131,15 @@ func TestInvalidVerdicts(t *testing.T) {
 			err := d.Trail[0].Err
 			switch {
 			case len(d.Trail) != 2 || d.Trail[1].Err != nil:
-				t.Errorf("trail %+v", d.Trail)
+				t.Errorf("trail: got %+v, want two steps, the second without an error", d.Trail)
 			case tc.want == "":
 				if err != nil || !d.Edited() || d.DelayForward != time.Second {
-					t.Errorf("%v, decision %+v", err, d)
+					t.Errorf("valid verdict: got %v and %+v, want the edit and a delay of 1s", err, d)
 				}
 			case err == nil || !strings.Contains(err.Error(), "invalid verdict: ") || !strings.Contains(err.Error(), tc.want):
 				t.Errorf("error %v, want one about %q", err, tc.want)
 			case d.Edited() || d.Answers() || d.DelayForward != 0 || d.Close != CloseNever:
-				t.Errorf("a part was applied: %+v", d)
+				t.Errorf("invalid verdict: got the decision %+v, want nothing applied", d)
 			}
 		})
 	}
@@ -150,7 +150,7 @@ func TestEditsFromRenew(t *testing.T) {
 	d := chain(t, says("a", edits(change(0, 9, Release)))).Decide(context.Background(), r, nil)
 	want := []Piece{changed(0, 4, Release, "a"), {First: 5, Last: 9, Asked: Renew, Forwarded: Release, Policy: "a"}}
 	if !slices.Equal(d.Partitions[0].Pieces, want) {
-		t.Errorf("%+v", d.Partitions[0].Pieces)
+		t.Errorf("pieces: got %+v, want %+v", d.Partitions[0].Pieces, want)
 	}
 }
 
@@ -163,10 +163,10 @@ func TestMalformedIsLeftAlone(t *testing.T) {
 	}}})
 	d := c.Decide(context.Background(), r, topicName)
 	if len(d.Partitions) != 1 || !d.Partitions[0].Malformed || d.Edited() || d.Answers() || d.Trail[0].Err != nil {
-		t.Errorf("%+v", d)
+		t.Errorf("decision: got %+v, want one malformed partition, unchanged", d)
 	}
 	if len(seen) != 1 || !seen[0].Malformed || seen[0].Topic != "orders" || len(seen[0].Ranges) != 0 {
-		t.Errorf("the policy saw %+v", seen)
+		t.Errorf("the policy saw %+v, want one malformed partition of orders without ranges", seen)
 	}
 }
 
@@ -195,7 +195,7 @@ func TestDelaysAndClosesCompose(t *testing.T) {
 			d := chain(t, members...).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 			w := tc.want
 			if d.DelayForward != w.DelayForward || d.DelayReply != w.DelayReply || d.Close != w.Close || d.CloseAfter != w.CloseAfter {
-				t.Errorf("got %+v, want %+v", d, w)
+				t.Errorf("delays and close: got %+v, want %+v", d, w)
 			}
 		})
 	}
@@ -212,7 +212,7 @@ func TestFirstReplyEditWins(t *testing.T) {
 		says("b", Verdict{Replies: []ReplyEdit{top(3), part(0, 3), part(1, 3)}}),
 		says("c", Verdict{Replies: []ReplyEdit{otherTop, part(1, 4)}})).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 	if want := []ReplyEdit{part(0, 1), top(3), part(1, 3)}; !slices.Equal(d.Replies, want) {
-		t.Errorf("got %+v, want %+v", d.Replies, want)
+		t.Errorf("reply edits: got %+v, want %+v", d.Replies, want)
 	}
 }
 
@@ -233,15 +233,15 @@ func TestVerdictsAreBounded(t *testing.T) {
 	}
 	d := chain(t, says("a", edits(back...))).Decide(context.Background(), fine, nil)
 	if err := d.Trail[0].Err; err == nil || d.Edited() || d.Close != CloseBefore {
-		t.Errorf("edits over edits: %v", err)
+		t.Errorf("too many overlapping edits: got %v, want an error and CloseBefore", err)
 	}
 	d = chain(t, says("a", edits(cuts...))).Decide(context.Background(), wide, nil)
 	var many *TooManyPiecesError
 	if err := d.Trail[0].Err; !errors.As(err, &many) || many.Pieces != MaxPieces+1 || d.Edited() || d.Close != CloseBefore {
-		t.Errorf("too many cuts: %v", err)
+		t.Errorf("too many pieces: got %v, want a TooManyPiecesError and CloseBefore", err)
 	}
 	d = chain(t, says("a", edits(cuts[1:]...)), says("b", edits(change(2, 2, Release)))).Decide(context.Background(), wide, nil)
 	if d.Trail[0].Err != nil || len(d.Partitions[0].Pieces) != MaxPieces-1 || d.Trail[1].Err == nil {
-		t.Errorf("%d pieces, %v, %v", len(d.Partitions[0].Pieces), d.Trail[0].Err, d.Trail[1].Err)
+		t.Errorf("got %d pieces and the errors %v, %v; want MaxPieces-1, and only the second policy to fail", len(d.Partitions[0].Pieces), d.Trail[0].Err, d.Trail[1].Err)
 	}
 }

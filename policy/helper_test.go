@@ -78,7 +78,7 @@ func request(t testing.TB, renew bool, entries ...entry) *Request {
 	}
 	frame := m.Append(nil, 2)
 	if outcome, problem := m.Decode(frame, 0, 2); outcome != codec.Exact {
-		t.Fatal(problem)
+		t.Fatalf("decoding the request: got %v, want no problem", problem)
 	}
 	return &Request{
 		Conn: &Conn{ID: "c-1"}, ClientID: []byte("client"), APIKey: codec.KeyShareAcknowledge, APIVersion: 2, Carrier: ShareAcknowledge,

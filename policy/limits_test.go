@@ -11,7 +11,7 @@ func TestDeliveryLimits(t *testing.T) {
 		"read": {2, LimitFromBroker}, "set": {8, LimitConfigured}, "set too low": {4, LimitAssumed}, "higher": {6, LimitAssumed}, "other": {5, LimitAssumed},
 	} {
 		if got := l.Of(group); got != want {
-			t.Errorf("%s: %v, want %v", group, got, want)
+			t.Errorf("limit of group %s: got %v, want %v", group, got, want)
 		}
 	}
 }

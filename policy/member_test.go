@@ -21,10 +21,10 @@ func TestPanicIsAnError(t *testing.T) {
 		d := chain(t, Member{Policy: p}, says("b", Verdict{})).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 		err := fmt.Sprint(d.Trail[0].Err)
 		if !strings.Contains(err, "index out of range") || !strings.Contains(err, "policy.explode member_test.go:") {
-			t.Errorf("waits=%v: %v", waits, err)
+			t.Errorf("waits=%v: got the error %v, want the panic and its function", waits, err)
 		}
 		if len(d.Trail) != 2 || d.Edited() {
-			t.Errorf("waits=%v: %+v", waits, d)
+			t.Errorf("waits=%v: got the decision %+v, want two steps and no edit", waits, d)
 		}
 	}
 }
@@ -55,15 +55,15 @@ func TestLatePolicyFails(t *testing.T) {
 			d := chain(t, late).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 			step := d.Trail[0]
 			if took := time.Since(start); took != time.Second || step.Took != took {
-				t.Errorf("heeds=%v: took %v, the trail says %v", heeds, took, step.Took)
+				t.Errorf("heeds=%v: Decide took %v, and %v by the trail; want 1s for both", heeds, took, step.Took)
 			}
 			if !errors.Is(step.Err, context.DeadlineExceeded) || !strings.Contains(step.Err.Error(), "1s") || step.Failed != FailRespond || d.Gone {
-				t.Errorf("heeds=%v: %+v", heeds, step)
+				t.Errorf("heeds=%v: got the step %+v, want a timeout of 1s with FailRespond", heeds, step)
 			}
 			time.Sleep(time.Hour)
 			synctest.Wait()
 			if d.Partitions[0].Code() != 56 || d.Close != CloseNever {
-				t.Errorf("heeds=%v: the late answer changed %+v", heeds, d)
+				t.Errorf("heeds=%v: after the late verdict, got %+v, want the decision unchanged", heeds, d)
 			}
 		})
 	}
@@ -81,10 +81,10 @@ func TestLateCallKeepsItsRequest(t *testing.T) {
 			time.Sleep(time.Minute)
 			looked = true
 			if string(r.ClientID) != client || string(r.GroupID) != group || string(r.MemberID) != member || !slices.Equal(r.Frame, frame) {
-				t.Errorf("the request became %+v", r)
+				t.Errorf("the overdue call sees the request %+v, want the original", r)
 			}
 			if now := fmt.Sprint(Asked(r)); now != asked || len(r.Partitions) != 2 || r.Partitions[0].Ranges[0] != (Range{3, 9, Accept}) {
-				t.Errorf("the request asks %s, partitions %+v", now, r.Partitions)
+				t.Errorf("the overdue call sees the acknowledgements %s and partitions %+v, want the originals", now, r.Partitions)
 			}
 			return Verdict{}, nil
 		}), says("edits", edits(withhold(0, 99, 0))))
@@ -94,7 +94,7 @@ func TestLateCallKeepsItsRequest(t *testing.T) {
 		*r = Request{}
 		time.Sleep(time.Hour)
 		if synctest.Wait(); !looked {
-			t.Error("the call did not go on")
+			t.Error("the overdue call never read its request, want it to continue")
 		}
 	})
 }
@@ -114,12 +114,12 @@ func TestStuckPolicyIsNotAskedForever(t *testing.T) {
 			d = c.Decide(context.Background(), r, nil)
 		}
 		if calls.Load() != maxLate || d.Trail[0].Err == nil || errors.Is(d.Trail[0].Err, context.DeadlineExceeded) {
-			t.Errorf("%d calls, then %v", calls.Load(), d.Trail[0].Err)
+			t.Errorf("got %d calls and then %v, want %d calls and then a refusal", calls.Load(), d.Trail[0].Err, maxLate)
 		}
 		close(release)
 		synctest.Wait()
 		if d = c.Decide(context.Background(), r, nil); d.Trail[0].Err != nil || calls.Load() != maxLate+1 {
-			t.Errorf("after the calls ended: %d calls, %v", calls.Load(), d.Trail[0].Err)
+			t.Errorf("after the overdue calls ended: got %d calls, %v; want one more call, without an error", calls.Load(), d.Trail[0].Err)
 		}
 	})
 }
@@ -128,6 +128,6 @@ func TestPolicyThatEndsItsGoroutine(t *testing.T) {
 	d := chain(t, waiting(FailForward, func(context.Context, *Request) (Verdict, error) { runtime.Goexit(); return Verdict{}, nil })).
 		Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 	if !errors.Is(d.Trail[0].Err, errNoAnswer) {
-		t.Errorf("%v", d.Trail[0].Err)
+		t.Errorf("error of the step: got %v, want %v", d.Trail[0].Err, errNoAnswer)
 	}
 }

@@ -10,15 +10,15 @@ func TestOutcomeIsReused(t *testing.T) {
 		o.Retain()
 		o.Release()
 		if string(o.Request.Frame) != "frame" || o.Note != "note" {
-			t.Fatal("changed while it was held")
+			t.Fatal("a retained outcome has changed, want its frame and note intact")
 		}
 		o.Release()
 		again := NewOutcome(Acknowledgement, nil)
 		if again.Note != "" || again.Request.Software != "" || len(again.Reply.Partitions) != 0 || len(again.Request.Frame) != 0 {
-			t.Fatalf("not empty: %+v", again)
+			t.Fatalf("reused outcome: got %+v, want it empty", again)
 		}
 		if cap(again.Reply.Partitions) > 0 && again.Reply.Partitions[:1][0] != (PartitionResult{}) {
-			t.Fatal("a released outcome holds on to a message")
+			t.Fatal("a released outcome retains a partition result, want it cleared")
 		}
 		again.Release()
 	}
@@ -28,7 +28,7 @@ func TestOutcomeDoesNotKeepLargeFrames(t *testing.T) {
 	for range 100 {
 		NewOutcome(Undecodable, make([]byte, keepFrame+1)).Release()
 		if o := NewOutcome(Undecodable, nil); cap(o.Request.Frame) > keepFrame {
-			t.Fatalf("%d bytes", cap(o.Request.Frame))
+			t.Fatalf("a pooled outcome retains %d bytes, want at most %d", cap(o.Request.Frame), keepFrame)
 		}
 	}
 }
@@ -39,6 +39,6 @@ func TestReleaseLiteralOutcome(t *testing.T) {
 	o.Release()
 	o.Release()
 	if o.Note != "note" {
-		t.Fatal("taken into the pool")
+		t.Fatalf("note after Release: got %q, want it unchanged", o.Note)
 	}
 }

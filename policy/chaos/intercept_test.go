@@ -64,7 +64,7 @@ func TestCodesAndForce(t *testing.T) {
 	}
 	for rule, want := range rules {
 		if s, m := Parse([]byte("rules: [{name: a, " + rule + "}]")); m.Err() != nil || len(s.Warnings()) != want {
-			t.Errorf("%s: %v, %q", rule, m.Err(), s.Warnings())
+			t.Errorf("%s: got %v and the warnings %q, want no error and %d warnings", rule, m.Err(), s.Warnings(), want)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestNarrowOtherAPIs(t *testing.T) {
 	s, m := Parse([]byte("rules: [{name: a, match: {api: Produce, everything: true}, do: {delay: 1s}}]"))
 	s.Narrow([]string{"canary"}, nil)
 	if s.CheckScope(m); !m.Has("rules[0].match") {
-		t.Error(m.All)
+		t.Errorf("validation errors: got %v, want one at rules[0].match", m.All)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestClientWithoutALoginCanBeProtected(t *testing.T) {
 		r.APIKey = int16(Produce - otherAPIs)
 		r.Principal.Name = user
 		if v := p.Intercept(r, []policy.Target{{Topic: "a"}}); len(v.Errors) != want {
-			t.Errorf("%q: %+v", user, v)
+			t.Errorf("principal %q: got %+v, want %d injected errors", user, v, want)
 		}
 	}
 }

@@ -16,13 +16,13 @@ func TestWhyNone(t *testing.T) {
 		decide(t, p, accepts(0, "a"))
 		decide(t, p, accepts(0))
 		if got := p.counts(true)[0].WhyNone; got != missTexts[want] {
-			t.Errorf("%s: %s", rule, got)
+			t.Errorf("%s: WhyNone = %q, want %q", rule, got, missTexts[want])
 		}
 	}
 	p := armedWith(t, "{protect: {topics: a}, rules: [{name: x, do: {error: 121}}]}", Options{})
 	decide(t, p, accepts(0, "a"))
 	if got := p.counts(true)[0].WhyNone; got != missTexts[isProtected] {
-		t.Error(got)
+		t.Errorf("WhyNone = %q, want %q", got, missTexts[isProtected])
 	}
 }
 
@@ -30,6 +30,6 @@ func TestEarlierRuleIsBlamedOnlyForMatches(t *testing.T) {
 	p := armedWith(t, "rules: [{name: x, do: {disconnect: true}}, {name: y, do: {error: 121}}, {name: z, match: {type: reject}, do: {error: 121}}]", Options{})
 	decide(t, p, accepts(0, "a"))
 	if got := p.counts(true); got[1].WhyNone != missTexts[earlierRule] || got[2].WhyNone != missTexts[otherTarget] {
-		t.Error(got)
+		t.Errorf("counts: got %+v, want y to miss for an earlier rule, and z for its target", got)
 	}
 }

@@ -124,10 +124,10 @@ func TestSameSeed(t *testing.T) {
 	}
 	first := struck(7, 1)
 	if again := struck(7, 2); !slices.Equal(first, again) || len(first) < 30 || len(first) > 90 {
-		t.Errorf("%d and %d are struck\n%v\n%v", len(first), len(again), first, again)
+		t.Errorf("same seed: got %d and %d faults, want the same 30 to 90\n%v\n%v", len(first), len(again), first, again)
 	}
 	if other := struck(8, 1); slices.Equal(first, other) {
-		t.Error("another seed strikes the same")
+		t.Error("another seed gave the same faults, want different faults")
 	}
 }
 
@@ -199,17 +199,17 @@ func TestRedeliveriesAreSpared(t *testing.T) {
 		second := accepts(10, "a")
 		second.Partitions[0].Acquired[0].DeliveryCount, second.Records = 2, leases{"a": 2}
 		if struck(rule("{}"), second) || !struck(rule("{delivery_count: any}"), second) || !struck(rule("{delivery_count: 1..2}"), second) {
-			t.Errorf("%s: a second delivery", name)
+			t.Errorf("%s: want a fault at a second delivery exactly if delivery_count includes it", name)
 		}
 		unseen := accepts(10, "a")
 		unseen.Partitions[0].Acquired, unseen.Records = nil, nil
 		if struck(rule("{delivery_count: any}"), unseen) {
-			t.Errorf("%s: what was not seen delivered is struck", name)
+			t.Errorf("%s: got a fault without a known delivery, want none", name)
 		}
 		other := accepts(10, "a")
 		other.Records = leases{"a": 1, "b": 3}
 		if struck(rule("{}"), other) != (name == "error") {
-			t.Errorf("%s: the connection holds a third delivery", name)
+			t.Errorf("%s: while the connection holds a third delivery, want only partition errors injected", name)
 		}
 	}
 }
@@ -223,19 +223,19 @@ func TestProtected(t *testing.T) {
 		} {
 			p := armedWith(t, `{protect: `+protect+", "+faulty(do, "}")[1:], o)
 			if v := decide(t, p, accepts(10, "a")); !reflect.DeepEqual(v, policy.Verdict{}) {
-				t.Errorf("%s, protect %s: %+v", name, protect, v)
+				t.Errorf("%s, protect %s: got %+v, want no fault", name, protect, v)
 			}
 		}
 		p := armedWith(t, `{protect: {topics: b}, `+faulty(do, "}")[1:], Options{})
 		held := accepts(10, "a")
 		held.Records = leases{"a": 1, "b": 1}
 		if v := decide(t, p, held); reflect.DeepEqual(v, policy.Verdict{}) != (name != "error") {
-			t.Errorf("%s: the connection holds records of a protected topic: %+v", name, v)
+			t.Errorf("%s: the connection holds protected records: got %+v, want only partition errors injected", name, v)
 		}
 		unnamed := accepts(10, "?")
 		unnamed.Partitions[0].Topic = ""
 		if v := decide(t, p, unnamed); !reflect.DeepEqual(v, policy.Verdict{}) {
-			t.Errorf("%s: a topic without a name may be a protected one: %+v", name, v)
+			t.Errorf("%s: got %+v, want no fault, because a topic without a name may be protected", name, v)
 		}
 	}
 }
@@ -245,13 +245,13 @@ func TestLimits(t *testing.T) {
 	rules := `{rules: [{name: x, do: {error: INVALID_RECORD_STATE}}]}`
 	p := armedWith(t, rules, Options{Limits: Limits{Ratio: 0.25}})
 	if got := strikes(t, p, 16); !slices.Equal(got, []int{1, 8, 12, 16}) {
-		t.Errorf("a quarter is %v", got)
+		t.Errorf("ratio 0.25: got faults at %v, want [1 8 12 16]", got)
 	}
 	if c := p.Counts(); !reflect.DeepEqual(c, []Count{{Rule: "x", Matched: 16, Struck: 4, Spared: 12}}) {
-		t.Errorf("%+v", c)
+		t.Errorf("counts: got %+v, want 16 matches, 4 faults and 12 spared", c)
 	}
 	if got := strikes(t, armedWith(t, rules, Options{Limits: Limits{Times: 3}}), 9); !slices.Equal(got, []int{1, 2, 3}) {
-		t.Errorf("three times is %v", got)
+		t.Errorf("times 3: got faults at %v, want [1 2 3]", got)
 	}
 }
 
@@ -260,7 +260,7 @@ func TestDryRun(t *testing.T) {
 	told := 0
 	p := armedWith(t, `{rules: [{name: x, do: {disconnect: true}}]}`, Options{DryRun: true, Fault: func(Fault) { told++ }})
 	if v := decide(t, p, accepts(10, "a")); !reflect.DeepEqual(v, policy.Verdict{}) || p.Counts()[0].Struck != 1 || told != 0 {
-		t.Errorf("%+v, %+v, %d", v, p.Counts(), told)
+		t.Errorf("dry run: got %+v, counts %+v, %d notifications; want one fault that is only counted", v, p.Counts(), told)
 	}
 }
 
@@ -269,11 +269,11 @@ func TestDelay(t *testing.T) {
 	p := armedWith(t, `{rules: [{name: x, do: {delay: 30s, jitter: 10s}}, {name: y, phase: response, do: {delay: 10s}}]}`, Options{})
 	v := decide(t, p, accepts(10, "a"))
 	if v.DelayForward < 30*time.Second || v.DelayForward > 40*time.Second || v.DelayReply != 10*time.Second {
-		t.Errorf("%+v", v)
+		t.Errorf("verdict: got %+v, want the request delayed by 30s to 40s, and the response by 10s", v)
 	}
 	soon := accepts(10, "a")
 	soon.Records = leases{"a": 1, "lock": 4}
 	if v := decide(t, p, soon); v.DelayForward > 3*time.Second || v.DelayReply > 3*time.Second || v.DelayForward+v.DelayReply == 0 {
-		t.Errorf("with 4 s left: %+v", v)
+		t.Errorf("with 4s of lock left: got %+v, want delays of at most 3s", v)
 	}
 }

@@ -32,7 +32,7 @@ func TestIllegal(t *testing.T) {
 	}
 	cases := strings.Split(string(file), "---\n")
 	if len(cases) < 40 {
-		t.Errorf("only %d cases", len(cases))
+		t.Errorf("got %d cases, want at least 40", len(cases))
 	}
 	for i, c := range cases {
 		text, want, _ := strings.Cut(c, "#> ")
@@ -56,15 +56,15 @@ func TestIllegal(t *testing.T) {
 func TestPresets(t *testing.T) {
 	all := Presets()
 	if len(all) != 12 {
-		t.Errorf("%d presets: %v", len(all), all)
+		t.Errorf("got %d presets (%v), want 12", len(all), all)
 	}
 	for _, name := range all {
 		text, _ := Preset(name)
 		if s, m := Parse(text); m.Err() != nil || s.About == "" {
-			t.Errorf("%s: %q, %v", name, s.About, m.Err())
+			t.Errorf("preset %s: got about %q, %v; want a description and no error", name, s.About, m.Err())
 		}
 	}
 	if _, ok := Preset("none"); ok {
-		t.Error("a preset that there is not")
+		t.Error("Preset found an unknown name, want false")
 	}
 }

@@ -36,7 +36,7 @@ func scenario(t *testing.T) *Scenario {
 	t.Helper()
 	s, m := Parse([]byte(`{rules: [{name: x, match: {group: g}, do: {disconnect: true}}]}`))
 	if s.CheckScope(m); m.Err() != nil {
-		t.Fatal(m.Err())
+		t.Fatalf("scenario: got %v, want it valid", m.Err())
 	}
 	return s
 }
@@ -50,7 +50,7 @@ func waitFor(t *testing.T, s *Switch, ended <-chan string, why string) {
 			t.Errorf("ended because %q, want %q; %+v", got, why, s.Status())
 		}
 	case <-time.After(time.Minute):
-		t.Fatalf("it is armed still: %+v", s.Status())
+		t.Fatalf("status after a minute: got %+v, want the scenario ended", s.Status())
 	}
 }
 
@@ -72,16 +72,16 @@ func TestKillSwitches(t *testing.T) {
 				t.Fatal(err)
 			}
 			if now := s.Status(); !now.Armed || now.Left <= 0 || !s.Chain.Asks(false) {
-				t.Errorf("%+v", now)
+				t.Errorf("status: got %+v, want it armed in the chain, with time left", now)
 			}
 			if err := s.Arm("y", scenario(t), Terms{For: time.Hour}); err == nil {
-				t.Error("two scenarios are armed")
+				t.Error("a second scenario was armed, want an error")
 			}
 			kill.do()
 			waitFor(t, s, ended, kill.why)
 		}
 		if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err == nil || !strings.Contains(err.Error(), "chaos.off forbids it") {
-			t.Errorf("armed beside the file: %v", err)
+			t.Errorf("Arm with the kill file: got %v, want an error that names the file", err)
 		}
 	})
 }
@@ -91,7 +91,7 @@ func TestAlwaysATimeLimit(t *testing.T) {
 		s, ended := newSwitch(t)
 		for _, d := range []time.Duration{0, -1, Longest + 1} {
 			if err := s.Arm("x", scenario(t), Terms{For: d}); err == nil {
-				t.Errorf("armed for %s", d)
+				t.Errorf("Arm accepted the duration %s, want an error", d)
 			}
 		}
 		if err := s.Arm("x", scenario(t), Terms{For: time.Millisecond}); err != nil {
@@ -115,7 +115,7 @@ func jumped(at time.Time, seconds int64) time.Time {
 func TestWallClockJumps(t *testing.T) {
 	const day = 24 * 3600
 	if now := time.Now(); jumped(now, day).Unix() != now.Unix()+day || jumped(now, day).Sub(now) != 0 {
-		t.Fatal("the clock does not jump as this test thinks")
+		t.Fatal("jumped: want it to move the wall clock by a day, and not the monotonic clock")
 	}
 	for _, jump := range []int64{day, -day} {
 		s, ended := newSwitch(t)
@@ -127,7 +127,7 @@ func TestWallClockJumps(t *testing.T) {
 		}
 		wall.Store(jump)
 		if left := s.Status().Left; left < 50*time.Minute || left > time.Hour {
-			t.Errorf("%s are left after a jump by %d s", left, jump)
+			t.Errorf("%s are left after a jump by %d s, want 50 to 60 minutes", left, jump)
 		}
 		later.Store(int64(time.Hour))
 		waitFor(t, s, ended, "time is over")
@@ -137,15 +137,15 @@ func TestWallClockJumps(t *testing.T) {
 func TestParseProtect(t *testing.T) {
 	p, err := ParseProtect([]string{"group:payments-*", "topic:a", "principal:User:bob"})
 	if err != nil || len(p.Groups) != 1 || len(p.Topics) != 1 || p.Principals[0] != "User:bob" {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("ParseProtect() = %+v, %v; want one group, one topic and User:bob", p, err)
 	}
 	p, _ = ParseProtect([]string{"group: a ", "principal:bob"})
 	if !slices.Contains(p.Groups, "a") || !slices.Contains(p.Principals, "User:bob") {
-		t.Errorf("with slips: %+v", p)
+		t.Errorf("with spaces and without User: got %+v, want the group a and User:bob", p)
 	}
 	for _, bad := range []string{"payments", "group:", "user:bob"} {
 		if _, err := ParseProtect([]string{bad}); err == nil {
-			t.Errorf("%s is taken", bad)
+			t.Errorf("ParseProtect accepted %s, want an error", bad)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func TestEndsOnce(t *testing.T) {
 	s.Off("somebody wants that")
 	waitFor(t, s, ended, "somebody")
 	if v := decide(t, armed, accepts(10, "a")); !reflect.DeepEqual(v, policy.Verdict{}) {
-		t.Errorf("who had asked already is struck: %+v", v)
+		t.Errorf("after Off: got %+v, want no fault", v)
 	}
 	s.now = func() time.Time { return time.Now().Add(2 * time.Hour) }
 	s.look(first)
@@ -170,6 +170,6 @@ func TestEndsOnce(t *testing.T) {
 	}
 	s.look(first)
 	if !s.Status().Armed || len(ended) > 0 {
-		t.Errorf("%+v", s.Status())
+		t.Errorf("after a poll for the first scenario: got %+v, want the second still armed", s.Status())
 	}
 }

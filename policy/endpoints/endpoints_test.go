@@ -20,12 +20,12 @@ func TestConfigErrors(t *testing.T) {
 	_, err := endpoints.New("x", []byte(`{"rules": [{"advertise": "a b"}, {"match": {"client": "x"}}]}`))
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok || len(joined.Unwrap()) != 2 {
-		t.Fatalf("%v", err)
+		t.Fatalf("New: got %v, want two joined errors", err)
 	}
 	for i, key := range []string{"rules[0].advertise", "rules[1].match.client[0]"} {
 		var one *policy.ConfigError
 		if !errors.As(joined.Unwrap()[i], &one) || one.Key != key {
-			t.Errorf("%v, want %s", joined.Unwrap()[i], key)
+			t.Errorf("got the error %v, want a ConfigError at %s", joined.Unwrap()[i], key)
 		}
 	}
 }
@@ -44,10 +44,10 @@ func TestPatternsWithoutMatch(t *testing.T) {
 		switch {
 		case key == "":
 			if err != nil {
-				t.Errorf("%s: %v", text, err)
+				t.Errorf("%s: got %v, want no error", text, err)
 			}
 		case !errors.As(err, &one) || one.Key != "rules[0].match."+key:
-			t.Errorf("%s: %v, want %s", text, err, key)
+			t.Errorf("%s: got %v, want a ConfigError at %s", text, err, key)
 		}
 	}
 }

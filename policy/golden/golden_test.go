@@ -54,7 +54,7 @@ func TestRequests(t *testing.T) {
 	}
 	for _, kind := range []string{"share_fetch", "share_acknowledge", "exact", "tolerated", "malformed", "reject", "close", "renew"} {
 		if kinds[kind] == 0 {
-			t.Errorf("no request is %s: %v", kind, kinds)
+			t.Errorf("kind %s: got the counts %v, want at least one request", kind, kinds)
 		}
 	}
 }
