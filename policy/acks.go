@@ -77,7 +77,8 @@ func eachAck(a Ack, r Range, seen []Acquisition, yield func(Ack) bool) bool {
 			break
 		}
 		a.DeliveryCount = delivery.DeliveryCount
-		first, last := max(delivery.First, r.First), min(delivery.Last, r.Last)
+		first := max(delivery.First, r.First)
+		last := min(delivery.Last, r.Last)
 		for i := range last - first + 1 {
 			a.Offset = first + i
 			if !yield(a) {

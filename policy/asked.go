@@ -46,7 +46,8 @@ func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 		return nil, nil
 	}
 	if cap(all) < partitions || cap(pieces) < runs {
-		all, pieces = make([]Decided, 0, partitions), make([]Piece, 0, runs)
+		all = make([]Decided, 0, partitions)
+		pieces = make([]Piece, 0, runs)
 	}
 	decided, pieces := entries{all: all[:0]}, pieces[:0]
 	highest := highestType(r)
@@ -59,10 +60,12 @@ func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 			d := Decided{TopicID: t.TopicID, Index: p.PartitionIndex}
 			start := len(pieces)
 			var ok bool
-			if pieces, ok = appendPieces(pieces, start, p.Batches, highest); ok {
+			pieces, ok = appendPieces(pieces, start, p.Batches, highest)
+			if ok {
 				d.Pieces = pieces[start:len(pieces):len(pieces)]
 			} else {
-				d.Malformed, pieces = true, pieces[:start]
+				d.Malformed = true
+				pieces = pieces[:start]
 			}
 			decided.add(d)
 		}
@@ -121,12 +124,15 @@ func (e *entries) withdraw(topic codec.UUID, index int32) {
 			}
 		}
 		var ok bool
-		if i, ok = e.places[PartitionID{topic, index}]; !ok {
+		i, ok = e.places[PartitionID{topic, index}]
+		if !ok {
 			return
 		}
 	}
 	if i >= 0 {
-		e.all[i].Pieces, e.all[i].Malformed, e.empty = nil, false, true
+		e.all[i].Pieces = nil
+		e.all[i].Malformed = false
+		e.empty = true
 	}
 }
 
@@ -183,7 +189,8 @@ func appendPieces(dst []Piece, start int, batches codec.Array[codec.AckBatch], h
 		}
 		previous = b.LastOffset
 		if last := len(dst) - 1; last >= start && dst[last].Last == b.FirstOffset {
-			if dst[last].Last--; dst[last].First > dst[last].Last {
+			dst[last].Last--
+			if dst[last].First > dst[last].Last {
 				dst = dst[:last]
 			}
 		}

@@ -142,7 +142,8 @@ func (d *Decided) withholds() bool {
 // INVALID_RECORD_STATE. The result is the same if the code is retriable but only a part was withheld. Otherwise clients
 // would repeat all acknowledgements, including those that the broker has accepted.
 func (d *Decided) Code() int16 {
-	code, all := int16(0), true
+	code := int16(0)
+	all := true
 	for i := range d.Pieces {
 		switch p := &d.Pieces[i]; {
 		case p.AlreadySettled():

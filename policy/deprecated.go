@@ -19,7 +19,9 @@ type Deliveries interface {
 
 // adoptDeprecatedDeliveries uses Request.Deliveries in place of a missing Request.Held or Request.Records. It hides the field from policies, because it gives access to records. restore puts the request back as it was.
 func (a *asking) useDeliveries() (restore func()) {
-	r, deliveries, records := a.request, a.request.Deliveries, a.kept
+	r := a.request
+	deliveries := a.request.Deliveries
+	records := a.kept
 	r.Deliveries = nil
 	if a.kept == nil {
 		a.kept = deliveries
@@ -32,7 +34,10 @@ func (a *asking) useDeliveries() (restore func()) {
 			}
 		}
 	}
-	return func() { r.Deliveries, r.Records = deliveries, records }
+	return func() {
+		r.Deliveries = deliveries
+		r.Records = records
+	}
 }
 
 // DeliveryObserver is an Observer that also learns of deliveries.

@@ -34,7 +34,8 @@ func (e *editor) apply(old []Piece) ([]Piece, error) {
 	for _, edit := range e.edits {
 		i := sort.Search(len(pieces), func(i int) bool { return pieces[i].First >= edit.First })
 		for ; i < len(pieces) && pieces[i].Last <= edit.Last; i++ {
-			if e.touches++; e.touches > maxTouches {
+			e.touches++
+			if e.touches > maxTouches {
 				return nil, fmt.Errorf("the edits change more than %d pieces: %w", maxTouches, ErrTooMuch)
 			}
 			e.touch(&pieces[i], edit)
@@ -48,18 +49,21 @@ func (e *editor) apply(old []Piece) ([]Piece, error) {
 // split cuts the pieces so that each edit covers only whole pieces.
 func (e *editor) split(old []Piece) ([]Piece, error) {
 	pieces := make([]Piece, 0, len(old)+min(len(e.cuts), e.room))
-	cuts, added := e.cuts, 0
+	cuts := e.cuts
+	added := 0
 	for _, p := range old {
 		i, _ := slices.BinarySearch(cuts, p.First)
 		for cuts = cuts[i:]; len(cuts) > 0 && cuts[0] <= p.Last; cuts = cuts[1:] {
 			if cuts[0] == p.First {
 				continue
 			}
-			if added++; added > e.room {
+			added++
+			if added > e.room {
 				return nil, &TooManyPiecesError{MaxPieces - e.room + added}
 			}
 			left := p
-			left.Last, p.First = cuts[0]-1, cuts[0]
+			left.Last = cuts[0] - 1
+			p.First = cuts[0]
 			pieces = append(pieces, left)
 		}
 		pieces = append(pieces, p)
@@ -74,7 +78,8 @@ func coalesce(pieces []Piece) []Piece {
 	for _, p := range pieces {
 		if n := len(kept) - 1; n >= 0 && kept[n].Last+1 == p.First {
 			last := kept[n]
-			last.First, last.Last = p.First, p.Last
+			last.First = p.First
+			last.Last = p.Last
 			if last == p {
 				kept[n].Last = p.Last
 				continue
@@ -96,5 +101,6 @@ func (e *editor) touch(p *Piece, edit *Edit) {
 		p.Withheld, p.ErrorCode = true, cmp.Or(edit.ErrorCode, codeInvalidRecordState)
 	}
 	p.Policy, p.Reason = e.policy, cmp.Or(edit.Reason, e.reason)
-	p.Cause, p.Rule = edit.Cause, edit.Rule
+	p.Cause = edit.Cause
+	p.Rule = edit.Rule
 }

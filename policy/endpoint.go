@@ -66,16 +66,19 @@ func (t *Table) Of(id int32, without Endpoint) (Endpoint, bool) {
 	if e, ok := t.Nodes[id]; ok {
 		return e, true
 	}
-	e, own := without, false
+	e := without
+	own := false
 	if t.Host != "" {
-		e.Host, own = strings.ReplaceAll(t.Host, "{id}", strconv.Itoa(int(id))), true
+		e.Host = strings.ReplaceAll(t.Host, "{id}", strconv.Itoa(int(id)))
+		own = true
 	}
 	if t.PortBase != 0 {
 		port := int64(t.PortBase) + int64(id)
 		if port < 1 || port > 65535 {
 			return without, false
 		}
-		e.Port, own = int32(port), true
+		e.Port = int32(port)
+		own = true
 	}
 	return e, own
 }
@@ -133,7 +136,8 @@ func (m *EndpointMember) Ask(ctx context.Context, c *Client, nodes []Node) (t Ta
 		ctx, cancel = context.WithTimeout(ctx, cmp.Or(m.Timeout, traits.Budget, DefaultBudget))
 		defer cancel()
 	}
-	if t, err = m.Policy.Endpoints(ctx, c, nodes); err == nil {
+	t, err = m.Policy.Endpoints(ctx, c, nodes)
+	if err == nil {
 		err = t.Check()
 	}
 	if err != nil {

@@ -204,7 +204,8 @@ func (d *Decision) foldClose(v *Verdict) {
 	earlier := rank[v.Close] < rank[d.Close]
 	bothTruncate := v.Close == CloseTruncated && d.Close == CloseTruncated
 	if earlier || (bothTruncate && v.CloseAfter < d.CloseAfter) {
-		d.Close, d.CloseAfter = v.Close, 0
+		d.Close = v.Close
+		d.CloseAfter = 0
 		if v.Close == CloseTruncated {
 			d.CloseAfter = v.CloseAfter
 		}

@@ -18,9 +18,12 @@ func (o *Outcome) Withhold(name string, cause error) {
 	if o.Decision == nil {
 		o.Decision = &Decision{Partitions: asked}
 	}
-	d, step := o.Decision, Step{Policy: name, Err: cause, Failed: FailRespond}
+	d := o.Decision
+	step := Step{Policy: name, Err: cause, Failed: FailRespond}
 	if err != nil {
-		d.Close, d.CloseAfter, step.Failed = CloseBefore, 0, FailClose
+		d.Close = CloseBefore
+		d.CloseAfter = 0
+		step.Failed = FailClose
 	}
 	d.withholdRest(name)
 	d.Trail = append(d.Trail, step)

@@ -41,7 +41,8 @@ func newMember(m Member) (*member, error) {
 	if m.Policy == nil {
 		return nil, errors.New("there is none")
 	}
-	name, traits := m.Policy.Name(), m.Policy.Traits()
+	name := m.Policy.Name()
+	traits := m.Policy.Traits()
 	switch {
 	case name == "":
 		return nil, errors.New("the name is empty")

@@ -43,7 +43,8 @@ var outcomes = sync.Pool{New: func() any { return &Outcome{pooled: true} }}
 // nearly every acknowledgement needs one, and allocating it would cost more than decoding the request.
 func NewOutcome(kind Kind, frame []byte) *Outcome {
 	o := outcomes.Get().(*Outcome)
-	o.Kind, o.holders = kind, 1
+	o.Kind = kind
+	o.holders = 1
 	o.Request.Frame = append(o.Request.Frame[:0], frame...)
 	return o
 }
@@ -56,7 +57,9 @@ func (o *Outcome) Release() {
 	if atomic.AddInt32(&o.holders, -1) != 0 || !o.pooled {
 		return
 	}
-	frame, held, partitions := o.Request.Frame[:0], o.Request.Held[:0], o.Reply.Partitions[:0]
+	frame := o.Request.Frame[:0]
+	held := o.Request.Held[:0]
+	partitions := o.Reply.Partitions[:0]
 	if cap(frame) > keepFrame {
 		frame = nil
 	}

@@ -54,9 +54,11 @@ func (v *view) fill(from []Decided, seen [][]Acquisition) []Partition {
 func (v *view) cut(seen []Acquisition, ranges []Range) []Acquisition {
 	start := len(v.acquired)
 	for len(seen) > 0 && len(ranges) > 0 {
-		a, r := seen[0], ranges[0]
+		a := seen[0]
+		r := ranges[0]
 		if first, last := max(a.First, r.First), min(a.Last, r.Last); first <= last {
-			a.First, a.Last = first, last
+			a.First = first
+			a.Last = last
 			v.acquired = append(v.acquired, a)
 		}
 		if seen[0].Last < r.Last {
@@ -84,7 +86,9 @@ func (v *view) reset(from []Decided, seen [][]Acquisition) {
 	if cap(v.partitions) < len(from) {
 		v.partitions = make([]Partition, 0, len(from))
 	}
-	v.partitions, v.ranges, v.acquired = v.partitions[:0], v.ranges[:0], v.acquired[:0]
+	v.partitions = v.partitions[:0]
+	v.ranges = v.ranges[:0]
+	v.acquired = v.acquired[:0]
 }
 
 func (v *view) release() {
@@ -100,7 +104,9 @@ func (v *view) release() {
 // Records and Held are not copied.
 func detach(r *Request) *Request {
 	c := *r
-	c.Partitions, c.Records, c.Held = nil, nil, nil
+	c.Partitions = nil
+	c.Records = nil
+	c.Held = nil
 	c.Frame, c.ClientID = bytes.Clone(r.Frame), bytes.Clone(r.ClientID)
 	c.GroupID, c.MemberID, c.TransactionalID = bytes.Clone(r.GroupID), bytes.Clone(r.MemberID), bytes.Clone(r.TransactionalID)
 	c.Topics = codec.Array[codec.AckTopic]{}

@@ -45,7 +45,8 @@ func (a API) share() bool { return a < otherAPIs }
 func (a *API) UnmarshalText(b []byte) error {
 	var known []string
 	for api := ShareFetch; api.String() != ""; api++ {
-		if known = append(known, api.String()); !strings.EqualFold(api.String(), strings.TrimSpace(string(b))) {
+		known = append(known, api.String())
+		if !strings.EqualFold(api.String(), strings.TrimSpace(string(b))) {
 			continue
 		}
 		if api == otherAPIs+API(codec.KeyAddRaftVoter) {

@@ -47,7 +47,8 @@ func (e *errorCode) UnmarshalText(b []byte) error {
 	if code == 0 {
 		return settings.Bad("write an error, as in INVALID_RECORD_STATE", "a rule cannot fake success, because the client would forget the record")
 	}
-	e.name, e.code = name, code
+	e.name = name
+	e.code = code
 	return nil
 }
 
@@ -129,7 +130,8 @@ func illegal(e errorCode, api API, phase Phase, whole bool) (problem, hint strin
 	if api.share() {
 		return illegalForShare(e, api, phase, whole)
 	}
-	t, other := traits[api], OnResponse-phase
+	t := traits[api]
+	other := OnResponse - phase
 	switch possible := strings.Join(t.errors(phase), ", "); {
 	case t.sends(e, phase):
 		return "", ""

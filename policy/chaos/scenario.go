@@ -60,7 +60,8 @@ func Parse(in []byte) (*Scenario, *settings.Mistakes) {
 	}
 	names := map[string]int{}
 	for i := range s.Rules {
-		key, name := fmt.Sprintf("rules[%d]", i), s.Rules[i].Name
+		key := fmt.Sprintf("rules[%d]", i)
+		name := s.Rules[i].Name
 		if first, twice := names[name]; twice && name != "" {
 			m.Add(key+".name", fmt.Sprintf("rules[%d] has this name", first), "write another: the audit log names the rule of each fault")
 		}

@@ -123,7 +123,8 @@ type Limits struct {
 
 // allowsAnotherFault ignores Ratio for the first fault.
 func (l *Limits) allow(struck, matched int) bool {
-	times, ratio := l.Times, l.Ratio
+	times := l.Times
+	ratio := l.Ratio
 	if times == 0 {
 		times = math.MaxInt
 	}

@@ -112,7 +112,8 @@ func (s *strike) whole(a *armed) {
 // injectConnectionFault records a fault of the whole request, and closes or delays the connection as the rule says.
 func (s *strike) disturb(a *armed, what string) {
 	faults := a.Do.faults()
-	if s.over = len(faults) > 0; !s.over {
+	s.over = len(faults) > 0
+	if !s.over {
 		faults = []string{"delay"}
 	}
 	s.note(a, faults[0])
@@ -122,9 +123,11 @@ func (s *strike) disturb(a *armed, what string) {
 	case d.Disconnect:
 		s.verdict.Close = policy.CloseAfter
 	case d.Cut > 0:
-		s.verdict.Close, s.verdict.CloseAfter = policy.CloseTruncated, d.Cut
+		s.verdict.Close = policy.CloseTruncated
+		s.verdict.CloseAfter = d.Cut
 	case d.NoAnswer > 0:
-		s.verdict.Close, s.verdict.DelayReply = policy.CloseTruncated, d.NoAnswer
+		s.verdict.Close = policy.CloseTruncated
+		s.verdict.DelayReply = d.NoAnswer
 	case d.Hold > 0:
 		s.verdict.DelayForward = s.lockEnds() + d.Hold
 	}
@@ -184,7 +187,8 @@ func (s *strike) delay(a *armed, what string) {
 	if a.Do.Delay == 0 {
 		return
 	}
-	wanted, now := a.pause(what), s.policy.now()
+	wanted := a.pause(what)
+	now := s.policy.now()
 	d := wanted
 	if all, ok := s.request.Records.(policy.Leases); ok {
 		all.Leases(func(_ string, _ policy.PartitionID, held policy.Acquisition) bool {

@@ -47,8 +47,10 @@ func RequestsOf(clientID, group string) []Request {
 func rename(frame []byte, clientID, group string) []byte {
 	h, body, _, _ := codec.DecodeRequestHeader(frame, -1)
 	size, n := binary.Uvarint(frame[body:])
-	client, tags := frame[12:14+len(h.ClientID)], frame[14+len(h.ClientID):body]
-	name, rest := frame[body:body+n+max(0, int(size)-1)], frame[body+n+max(0, int(size)-1):]
+	client := frame[12 : 14+len(h.ClientID)]
+	tags := frame[14+len(h.ClientID) : body]
+	name := frame[body : body+n+max(0, int(size)-1)]
+	rest := frame[body+n+max(0, int(size)-1):]
 	if clientID != "" {
 		client = append(binary.BigEndian.AppendUint16(nil, uint16(len(clientID))), clientID...)
 	}
@@ -75,12 +77,20 @@ func read(name string, frame []byte) *policy.Request {
 		var m codec.ShareFetchRequest
 		r.Carrier = policy.ShareFetch
 		r.Decode, r.Problem = m.Decode(frame[body:], body, h.APIVersion)
-		r.GroupID, r.MemberID, r.SessionEpoch, r.RenewAck, r.Topics = m.GroupID, m.MemberID, m.ShareSessionEpoch, m.IsRenewAck, m.Topics
+		r.GroupID = m.GroupID
+		r.MemberID = m.MemberID
+		r.SessionEpoch = m.ShareSessionEpoch
+		r.RenewAck = m.IsRenewAck
+		r.Topics = m.Topics
 	case codec.KeyShareAcknowledge:
 		var m codec.ShareAcknowledgeRequest
 		r.Carrier = policy.ShareAcknowledge
 		r.Decode, r.Problem = m.Decode(frame[body:], body, h.APIVersion)
-		r.GroupID, r.MemberID, r.SessionEpoch, r.RenewAck, r.Topics = m.GroupID, m.MemberID, m.ShareSessionEpoch, m.IsRenewAck, m.Topics
+		r.GroupID = m.GroupID
+		r.MemberID = m.MemberID
+		r.SessionEpoch = m.ShareSessionEpoch
+		r.RenewAck = m.IsRenewAck
+		r.Topics = m.Topics
 	}
 	if outcome > codec.Tolerated || r.Decode > codec.Tolerated {
 		panic(fmt.Sprintf("golden request %s: %v %v", name, problem, r.Problem))

@@ -210,7 +210,8 @@ func letterFailure(t *testing.T, open OpenDeadLetters) {
 
 // letterSpool tests that the next process with the same spool delivers the dead letters that are in it.
 func letterSpool(t *testing.T, open OpenDeadLetters) {
-	b, state := newLetterbox(t), t.TempDir()
+	b := newLetterbox(t)
+	state := t.TempDir()
 	up := b.down()
 	p, closer, err := open(t, b.config(`, "budget": "100ms"`), state)
 	if err != nil {
