@@ -17,20 +17,25 @@ type Ack struct {
 	DeliveryCount int16 // the first delivery is 1
 }
 
-// Change returns the edit that forwards this acknowledgement with another type. The reason goes to the audit log, and to the
-// dead letter of a Reject.
+// Change returns the edit that forwards this acknowledgement with another type. The reason goes to the audit log, and
+// to the dead letter of a Reject.
 func (a Ack) Change(to int8, reason string) Edit {
 	return Edit{TopicID: a.TopicID, Partition: a.Partition, First: a.Offset, Last: a.Offset, Type: to, Reason: reason}
 }
 
 // Acks iterates over the records that the request acknowledges, as earlier policies have left them. Use it in Decide.
 //
-// It yields only offsets that the proxy has seen the broker deliver to this member, so a client cannot prolong the loop by claiming a huge range. Request.Partitions also has the other offsets.
+// It yields only offsets that the proxy has seen the broker deliver to this member, so a client cannot prolong the loop
+// by claiming a huge range. Request.Partitions also has the other offsets.
 func (r *Request) Acks() iter.Seq[Ack] {
 	return func(yield func(Ack) bool) {
 		for _, p := range r.Partitions {
-			for _, asked := range p.Ranges {
-				if !eachAck(Ack{TopicID: p.TopicID, Topic: p.Topic, Partition: p.Index}, asked, p.Acquired, yield) {
+			for _, acked := range p.Ranges {
+				if !yieldDeliveredAcks(Ack{
+					TopicID:   p.TopicID,
+					Topic:     p.Topic,
+					Partition: p.Index,
+				}, acked, p.Acquired, yield) {
 					return
 				}
 			}
@@ -38,29 +43,37 @@ func (r *Request) Acks() iter.Seq[Ack] {
 	}
 }
 
-// Applied iterates over the acknowledgements that were forwarded and for which the broker has reported no error, each with
-// the type that the broker got. Use it in Observe. Like Request.Acks, it has only offsets whose delivery was seen.
+// Applied iterates over the acknowledgements that were forwarded and for which the broker has reported no error, each
+// with the type that the broker got. Use it in Observe. Like Request.Acks, it has only offsets whose delivery was seen.
 //
-// It yields no acknowledgements of a transaction, because they take effect only at the commit. Ack.Topic is empty if the proxy has no policies.
+// It yields no acknowledgements of a transaction, because they take effect only at the commit. Ack.Topic is empty if
+// the proxy has no policies.
 func (o *Outcome) Applied() iter.Seq[Ack] {
 	return func(yield func(Ack) bool) {
 		if o.Kind != Acknowledgement || o.Request.Carrier == TxnShareAcknowledge {
 			return
 		}
+
 		var partitions []Decided
 		if o.Decision != nil {
 			partitions = o.Decision.Partitions
 		} else {
 			partitions, _ = Asked(&o.Request) // after an error, nothing is known to be applied
 		}
-		for i, seen := range seenOf(o.Request.Held, partitions) {
+
+		for i, deliveries := range deliveriesByPartition(o.Request.Held, partitions) {
 			p := &partitions[i]
-			if code, answered := o.Reply.Code(p.TopicID, p.Index); !answered || code != 0 {
+			if code, hasResult := o.Reply.Code(p.TopicID, p.Index); !hasResult || code != 0 {
 				continue
 			}
+
 			for _, piece := range p.Pieces {
-				sent := Range{piece.First, piece.Last, piece.Forwarded}
-				if !piece.Withheld && !eachAck(Ack{TopicID: p.TopicID, Topic: p.Topic, Partition: p.Index}, sent, seen, yield) {
+				sent := Range{First: piece.First, Last: piece.Last, Type: piece.Forwarded}
+				if !piece.Withheld && !yieldDeliveredAcks(Ack{
+					TopicID:   p.TopicID,
+					Topic:     p.Topic,
+					Partition: p.Index,
+				}, sent, deliveries, yield) {
 					return
 				}
 			}
@@ -69,22 +82,24 @@ func (o *Outcome) Applied() iter.Seq[Ack] {
 }
 
 // yieldDeliveredAcks yields a copy of ack for each delivered offset in acked. It returns false if yield does.
-func eachAck(a Ack, r Range, seen []Acquisition, yield func(Ack) bool) bool {
-	a.Type = r.Type
-	from := sort.Search(len(seen), func(i int) bool { return seen[i].Last >= r.First })
-	for _, delivery := range seen[from:] {
-		if delivery.First > r.Last {
+func yieldDeliveredAcks(ack Ack, acked Range, deliveries []Acquisition, yield func(Ack) bool) bool {
+	ack.Type = acked.Type
+	from := sort.Search(len(deliveries), func(i int) bool { return deliveries[i].Last >= acked.First })
+	for _, delivery := range deliveries[from:] {
+		if delivery.First > acked.Last {
 			break
 		}
-		a.DeliveryCount = delivery.DeliveryCount
-		first := max(delivery.First, r.First)
-		last := min(delivery.Last, r.Last)
+
+		ack.DeliveryCount = delivery.DeliveryCount
+		first := max(delivery.First, acked.First)
+		last := min(delivery.Last, acked.Last)
 		for i := range last - first + 1 {
-			a.Offset = first + i
-			if !yield(a) {
+			ack.Offset = first + i
+			if !yield(ack) {
 				return false
 			}
 		}
 	}
+
 	return true
 }

@@ -11,10 +11,17 @@ import (
 // The client claims all offsets from 11 on, but has got only two of them.
 func ExampleRequest_Acks() {
 	r := policy.Request{Partitions: []policy.Partition{{
-		Topic:    "orders",
-		Ranges:   []policy.Range{{First: 10, Last: 10, Type: policy.Accept}, {First: 11, Last: math.MaxInt64 - 1, Type: policy.Reject}},
-		Acquired: []policy.Acquisition{{First: 10, Last: 10, DeliveryCount: 1}, {First: 11, Last: 12, DeliveryCount: 3}},
+		Topic: "orders",
+		Ranges: []policy.Range{
+			{First: 10, Last: 10, Type: policy.Accept},
+			{First: 11, Last: math.MaxInt64 - 1, Type: policy.Reject},
+		},
+		Acquired: []policy.Acquisition{
+			{First: 10, Last: 10, DeliveryCount: 1},
+			{First: 11, Last: 12, DeliveryCount: 3},
+		},
 	}}}
+
 	for ack := range r.Acks() {
 		fmt.Println(ack.Topic, ack.Offset, ack.Type == policy.Reject, ack.DeliveryCount)
 	}
@@ -37,17 +44,27 @@ func TestApplied(t *testing.T) {
 		"only claimed":   {func(o *policy.Outcome) { o.Request.Held = nil }, "[]"},
 	} {
 		o := &policy.Outcome{
-			Request: policy.Request{Held: []policy.Held{{Acquired: []policy.Acquisition{{First: 1, Last: 5, DeliveryCount: 1}}}}},
+			Request: policy.Request{
+				Held: []policy.Held{{Acquired: []policy.Acquisition{{First: 1, Last: 5, DeliveryCount: 1}}}},
+			},
 			Decision: &policy.Decision{Partitions: []policy.Decided{{Pieces: []policy.Piece{
-				{First: 0, Last: 2, Asked: policy.Release, Forwarded: policy.Reject}, {First: 3, Last: 4, Asked: policy.Accept, Forwarded: policy.Accept, Withheld: true},
+				{First: 0, Last: 2, Asked: policy.Release, Forwarded: policy.Reject}, {
+					First:     3,
+					Last:      4,
+					Asked:     policy.Accept,
+					Forwarded: policy.Accept,
+					Withheld:  true,
+				},
 			}}}},
 			Reply: policy.Reply{Partitions: []policy.PartitionResult{{}}},
 		}
+
 		c.change(o)
 		var got []string
 		for ack := range o.Applied() {
 			got = append(got, fmt.Sprintf("%d:%d", ack.Offset, ack.Type))
 		}
+
 		if fmt.Sprint(got) != c.want {
 			t.Errorf("%s: applied acknowledgements: got %v, want %s", name, got, c.want)
 		}

@@ -17,19 +17,22 @@ type Acquisition struct {
 	// LockUntil is the earliest time at which the broker's lock can expire. It is zero if no response gave the lock's
 	// duration (ShareFetch v0).
 	LockUntil time.Time
-	// Forwarded is the acknowledgement type of an earlier request for these offsets that was forwarded to the broker; 0 if there was none. The broker has refused that request, or has not responded yet.
+	// Forwarded is the acknowledgement type of an earlier request for these offsets that was forwarded to the broker; 0
+	// if there was none. The broker has refused that request, or has not responded yet.
 	Forwarded int8
 	// Dense is true if each offset is known to have a record.
 	Dense bool
 }
 
-// Held lists the deliveries from one partition to the member that acknowledges them. They came over the request's connection, or over another connection to the same broker with the same principal. Until the broker responds, nothing else about an acknowledgement is certain: its group, member, topic and offsets are only the client's claims.
+// Held lists the deliveries from one partition to the member that acknowledges them. They came over the request's
+// connection, or over another connection to the same broker with the same principal. Until the broker responds, nothing
+// else about an acknowledgement is certain: its group, member, topic and offsets are only the client's claims.
 type Held struct {
 	TopicID   codec.UUID
 	Partition int32
 	Acquired  []Acquisition // sorted, without overlaps; may include offsets that the request does not acknowledge
-	// Settled has the offsets whose Renew a policy has changed, so that the broker has ended their delivery without the member's
-	// knowledge. It is sorted, and must not be changed.
+	// Settled has the offsets whose Renew a policy has changed, so that the broker has ended their delivery without the
+	// member's knowledge. It is sorted, and must not be changed.
 	Settled []Piece
 }
 
@@ -42,7 +45,8 @@ type Records interface {
 }
 
 // Leases lists everything that members hold over the request's connection, or acknowledge over it. All of it may be
-// redelivered when the connection ends. In the proxy's own process, the value in Request.Records also implements Leases.
+// redelivered when the connection ends. In the proxy's own process, the value in Request.Records also implements
+// Leases.
 type Leases interface {
 	// Leases calls each for every range of held records, until each returns false. each must return quickly, and must
 	// not use Records.
@@ -58,14 +62,17 @@ type Delivery struct {
 	Partition     int32
 	Acquired      []Acquisition // as in the response
 	Records       Records       // the member's records, as in Request; they may be dropped soon
-	// Markers has the offsets of the response that are transaction markers and not records. It is empty in a Lapse, and for
-	// a large response that the proxy passes on unread.
+	// Markers has the offsets of the response that are transaction markers and not records. It is empty in a Lapse, and
+	// for a large response that the proxy passes on unread.
 	Markers []int64
-	// Throttle is the sum of the delays that a quota has put on the connection since its last delivery, with this response.
+	// Throttle is the sum of the delays that a quota has put on the connection since its last delivery, with this
+	// response.
 	Throttle time.Duration
 }
 
-// Lapse reports leases that ended without an acknowledgement. Their records are delivered again, unless this was the last delivery that the broker allows. Brokers do not announce the end of a lease, so the proxy infers every reason except Redelivered.
+// Lapse reports leases that ended without an acknowledgement. Their records are delivered again, unless this was the
+// last delivery that the broker allows. Brokers do not announce the end of a lease, so the proxy infers every reason
+// except Redelivered.
 type Lapse struct {
 	Delivery
 	Why LapseReason
@@ -80,16 +87,19 @@ const (
 	SessionClosed                       // the member ended its share session
 	ConnectionClosed                    // the connection ended, and the broker did not cause that
 	ProxyStopped                        // the proxy stopped, and cut the connection
-	Redelivered                         // the member got the records again, although the lease was not known to have ended
-	// BrokerClosed means that the broker ended the connection. A broker that has stopped forgets the delivery, so even records on their last delivery may come again.
+	// the member got the records again, although the lease was not known to have ended
+	Redelivered
+	// BrokerClosed means that the broker ended the connection. A broker that has stopped forgets the delivery, so even
+	// records on their last delivery may come again.
 	BrokerClosed
-	// LeaderChanged means that the partition has a new leader. That leader delivers the records again with the same delivery count, even if it was the last.
+	// LeaderChanged means that the partition has a new leader. That leader delivers the records again with the same
+	// delivery count, even if it was the last.
 	LeaderChanged
 )
 
 // LeaseObserver is an Observer that also learns of deliveries, and of leases that lapse. Both methods must return at
-// once: Delivered is called on the connection's response loop, before the response is sent on. The observer must not keep
-// the arguments after it returns. It may keep Records.
+// once: Delivered is called on the connection's response loop, before the response is sent on. The observer must not
+// keep the arguments after it returns. It may keep Records.
 type LeaseObserver interface {
 	Observer
 	Delivered(*Delivery)

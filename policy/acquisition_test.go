@@ -25,6 +25,7 @@ func TestDeliveriesWithinRanges(t *testing.T) {
 		{First: 4, Last: 11, DeliveryCount: 2, Acquired: now, LockUntil: now.Add(time.Second)},
 		{First: 12, Last: 40, DeliveryCount: 3, Acquired: now},
 	}
+
 	entries := []entry{
 		{payments, 0, []codec.AckBatch{batch(0, 9, Accept)}},
 		{orders, 0, []codec.AckBatch{batch(2, 5, Accept), batch(8, 12, Reject), batch(30, 31, Accept)}},
@@ -43,6 +44,7 @@ func TestDeliveriesWithinRanges(t *testing.T) {
 			}
 			return Verdict{}, nil
 		}
+
 		look := func(name string) Member {
 			return Member{Timeout: time.Minute, Policy: fake{name: name, traits: Traits{Waits: waits}, decide: note}}
 		}
@@ -53,6 +55,7 @@ func TestDeliveriesWithinRanges(t *testing.T) {
 			a.First, a.Last = first, last
 			return a
 		}
+
 		want := [][]Acquisition{
 			nil, {cut(1, 4, 5), cut(1, 8, 11), cut(2, 12, 12), cut(2, 30, 31)},
 			nil, {cut(1, 4, 5), cut(1, 8, 8), cut(2, 31, 31)},
@@ -61,7 +64,8 @@ func TestDeliveriesWithinRanges(t *testing.T) {
 			t.Errorf("waits=%v: deliveries: got %v\nwant %v", waits, seen, want)
 		}
 		if r.Partitions != nil || !reflect.DeepEqual(r.Records, known) {
-			t.Errorf("request after Decide: got partitions %v and records %v, want nil and the original records", r.Partitions, r.Records)
+			t.Errorf("request after Decide: got partitions %v and records %v, want nil and the original records",
+				r.Partitions, r.Records)
 		}
 	}
 }
@@ -71,13 +75,17 @@ func TestRecordsOnlyOnRequest(t *testing.T) {
 	for _, known := range []Records{nil, deliveries{}} {
 		for _, waits := range []bool{false, true} {
 			asked := 0
-			c := chain(t, says("no", Verdict{}), Member{Timeout: time.Minute, Policy: fake{name: "yes", traits: Traits{Waits: waits, Records: true},
-				decide: func(_ context.Context, r *Request) (Verdict, error) {
-					if asked++; (r.Records != nil) != (known != nil) {
-						t.Errorf("the policy got the records %v, want %v", r.Records, known)
-					}
-					return Verdict{}, nil
-				}}})
+			c := chain(t, says("no", Verdict{}), Member{
+				Timeout: time.Minute,
+				Policy: fake{name: "yes", traits: Traits{Waits: waits, Records: true},
+					decide: func(_ context.Context, r *Request) (Verdict, error) {
+						if asked++; (r.Records != nil) != (known != nil) {
+							t.Errorf("the policy got the records %v, want %v", r.Records, known)
+						}
+						return Verdict{}, nil
+					}},
+			})
+
 			r := request(t, false, accepting(0, 9))
 			r.Records = known
 			if c.Decide(context.Background(), r, nil); asked != 1 || !c.Records() {
@@ -85,6 +93,7 @@ func TestRecordsOnlyOnRequest(t *testing.T) {
 			}
 		}
 	}
+
 	if chain(t, says("no", Verdict{})).Records() {
 		t.Error("Records() = true, want false if no policy reads records")
 	}

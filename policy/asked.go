@@ -21,14 +21,15 @@ type TooManyPiecesError struct{ Pieces int }
 
 // Error gives the number of pieces and the limit.
 func (e *TooManyPiecesError) Error() string {
-	return fmt.Sprintf("acknowledgements in %d pieces, more than the %d that policies decide about", e.Pieces, MaxPieces)
+	return fmt.Sprintf("acknowledgements in %d pieces, more than the %d that policies decide about",
+		e.Pieces, MaxPieces)
 }
 
 // Unwrap returns ErrTooMuch.
 func (e *TooManyPiecesError) Unwrap() error { return ErrTooMuch }
 
 // maxPartitionsToScan is the number of partitions up to which a scan is faster than a map.
-const fewPartitions = 64
+const maxPartitionsToScan = 64
 
 // Asked returns what a decoded request acknowledges: one Decided for each partition, in the order of the request. If a
 // request names a partition several times, the last entry counts, as it does for the broker. If that entry has no
@@ -38,7 +39,7 @@ func Asked(r *Request) ([]Decided, error) { return AskedInto(r, nil, nil) }
 
 // AskedInto is like Asked, but the result uses the memory of the two slices if their capacity is sufficient.
 func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
-	partitions, runs := measure(r)
+	partitions, runs := countPartitionsAndTypeRuns(r)
 	if runs > MaxPieces {
 		return nil, &TooManyPiecesError{runs}
 	}
@@ -49,105 +50,113 @@ func AskedInto(r *Request, all []Decided, pieces []Piece) ([]Decided, error) {
 		all = make([]Decided, 0, partitions)
 		pieces = make([]Piece, 0, runs)
 	}
-	decided, pieces := entries{all: all[:0]}, pieces[:0]
-	highest := highestType(r)
+
+	decided, pieces := partitionEntries{partitions: all[:0]}, pieces[:0]
+	maxAckType := maxAllowedAckType(r)
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
 			if p.Batches.Len() == 0 {
-				decided.withdraw(t.TopicID, p.PartitionIndex)
+				decided.withdrawPartition(t.TopicID, p.PartitionIndex)
 				continue
 			}
+
 			d := Decided{TopicID: t.TopicID, Index: p.PartitionIndex}
 			start := len(pieces)
 			var ok bool
-			pieces, ok = appendPieces(pieces, start, p.Batches, highest)
+			pieces, ok = appendBatchesAsPieces(pieces, start, p.Batches, maxAckType)
 			if ok {
 				d.Pieces = pieces[start:len(pieces):len(pieces)]
 			} else {
 				d.Malformed = true
 				pieces = pieces[:start]
 			}
+
 			decided.add(d)
 		}
 	}
-	return fitted(decided.left(), partitions, runs), nil
+
+	return shrinkToFit(decided.effectiveEntries(), partitions, runs), nil
 }
 
-// shrinkToFit copies the partitions to smaller slices if much of the allocated memory is unused. This matters because a Decision is retained until the broker has responded.
-func fitted(left []Decided, entries, pieces int) []Decided {
+// shrinkToFit copies the partitions to smaller slices if much of the allocated memory is unused. This matters because a
+// Decision is retained until the broker has responded.
+func shrinkToFit(partitions []Decided, allocatedEntries, allocatedPieces int) []Decided {
 	const spare = 16
 	used := 0
-	for i := range left {
-		used += len(left[i].Pieces)
+	for i := range partitions {
+		used += len(partitions[i].Pieces)
 	}
-	if pieces > 2*used+spare {
+
+	if allocatedPieces > 2*used+spare {
 		all := make([]Piece, 0, used)
-		for i := range left {
-			if d := &left[i]; len(d.Pieces) > 0 {
+		for i := range partitions {
+			if d := &partitions[i]; len(d.Pieces) > 0 {
 				all = append(all, d.Pieces...)
 				d.Pieces = all[len(all)-len(d.Pieces) : len(all) : len(all)]
 			}
 		}
 	}
-	if entries > 2*len(left)+spare {
-		return slices.Clone(left)
+
+	if allocatedEntries > 2*len(partitions)+spare {
+		return slices.Clone(partitions)
 	}
-	return left
+	return partitions
 }
 
-// entries collects the entries of a request that have batches.
-type entries struct {
-	all    []Decided
-	places map[PartitionID]int // index of each partition's last entry; nil while there are few
-	empty  bool
+// partitionEntries collects the entries of a request that have batches.
+type partitionEntries struct {
+	partitions       []Decided
+	indexByPartition map[PartitionID]int // index of each partition's last entry; nil while there are few
+	hasWithdrawn     bool
 }
 
-func (e *entries) add(d Decided) {
-	if e.places != nil {
-		e.places[PartitionID{d.TopicID, d.Index}] = len(e.all)
+func (e *partitionEntries) add(d Decided) {
+	if e.indexByPartition != nil {
+		e.indexByPartition[PartitionID{Topic: d.TopicID, Index: d.Index}] = len(e.partitions)
 	}
-	e.all = append(e.all, d)
+	e.partitions = append(e.partitions, d)
 }
 
-// withdraw handles an entry without batches: it cancels earlier entries for the same partition.
-func (e *entries) withdraw(topic codec.UUID, index int32) {
-	i := len(e.all) - 1
-	if len(e.all) <= fewPartitions {
-		for i >= 0 && (e.all[i].Index != index || e.all[i].TopicID != topic) {
+// withdrawPartition handles an entry without batches: it cancels earlier entries for the same partition.
+func (e *partitionEntries) withdrawPartition(topic codec.UUID, index int32) {
+	i := len(e.partitions) - 1
+	if len(e.partitions) <= maxPartitionsToScan {
+		for i >= 0 && (e.partitions[i].Index != index || e.partitions[i].TopicID != topic) {
 			i--
 		}
 	} else {
-		if e.places == nil {
-			e.places = make(map[PartitionID]int, 2*len(e.all))
-			for n := range e.all {
-				e.places[PartitionID{e.all[n].TopicID, e.all[n].Index}] = n
+		if e.indexByPartition == nil {
+			e.indexByPartition = make(map[PartitionID]int, 2*len(e.partitions))
+			for n := range e.partitions {
+				e.indexByPartition[PartitionID{Topic: e.partitions[n].TopicID, Index: e.partitions[n].Index}] = n
 			}
 		}
 		var ok bool
-		i, ok = e.places[PartitionID{topic, index}]
+		i, ok = e.indexByPartition[PartitionID{Topic: topic, Index: index}]
 		if !ok {
 			return
 		}
 	}
+
 	if i >= 0 {
-		e.all[i].Pieces = nil
-		e.all[i].Malformed = false
-		e.empty = true
+		e.partitions[i].Pieces = nil
+		e.partitions[i].Malformed = false
+		e.hasWithdrawn = true
 	}
 }
 
 // effectiveEntries returns the last entry of each partition, unless it was withdrawn.
-func (e *entries) left() []Decided {
-	all := dropSuperseded(e.all)
-	if e.empty {
+func (e *partitionEntries) effectiveEntries() []Decided {
+	all := keepLastEntryPerPartition(e.partitions)
+	if e.hasWithdrawn {
 		all = slices.DeleteFunc(all, func(d Decided) bool { return len(d.Pieces) == 0 && !d.Malformed })
 	}
 	return all
 }
 
-// measure counts the entries with batches, and the runs of equal types in them. There are at most as many pieces as
-// runs. So memory is allocated once, and not at all if the request is too large.
-func measure(r *Request) (partitions, runs int) {
+// countPartitionsAndTypeRuns counts the entries with batches, and the runs of equal types in them. There are at most as
+// many pieces as runs. So memory is allocated once, and not at all if the request is too large.
+func countPartitionsAndTypeRuns(r *Request) (partitions, runs int) {
 	for t := range r.Topics.All() {
 		for p := range t.Partitions.All() {
 			if p.Batches.Len() == 0 {
@@ -163,30 +172,37 @@ func measure(r *Request) (partitions, runs int) {
 			}
 		}
 	}
+
 	return partitions, runs
 }
 
-// highestType returns the highest acknowledgement type that the broker accepts in this request. Renew exists since
-// version 2 (KIP-1222).
-func highestType(r *Request) int8 {
+// maxAllowedAckType returns the highest acknowledgement type that the broker accepts in this request. Renew exists
+// since version 2 (KIP-1222).
+func maxAllowedAckType(r *Request) int8 {
 	if r.RenewAck && r.APIVersion >= 2 && r.Carrier != TxnShareAcknowledge {
 		return Renew
 	}
 	return Reject
 }
 
-// appendPieces appends the pieces of one entry to dst, from index start on. It returns false if the broker will
-// certainly refuse the whole entry.
+// appendBatchesAsPieces appends the pieces of one entry to dst, from index start on. It returns false if the broker
+// will certainly refuse the whole entry.
 //
 // In two odd cases the broker may accept the entry, so they are handled like any other entry. The first is a range that
 // begins at -1. The second is a range that begins with the last offset of the range before it. Then the later type
 // counts for that offset.
-func appendPieces(dst []Piece, start int, batches codec.Array[codec.AckBatch], highest int8) ([]Piece, bool) {
+func appendBatchesAsPieces(
+	dst []Piece,
+	start int,
+	batches codec.Array[codec.AckBatch],
+	maxAckType int8,
+) ([]Piece, bool) {
 	previous := int64(-1)
 	for b := range batches.All() {
-		if b.FirstOffset < previous || !keepsArrayRule(b) {
+		if b.FirstOffset < previous || !hasValidTypeCount(b) {
 			return dst, false
 		}
+
 		previous = b.LastOffset
 		if last := len(dst) - 1; last >= start && dst[last].Last == b.FirstOffset {
 			dst[last].Last--
@@ -194,12 +210,13 @@ func appendPieces(dst []Piece, start int, batches codec.Array[codec.AckBatch], h
 				dst = dst[:last]
 			}
 		}
+
 		for n, end := 0, 0; n < len(b.Types); n = end {
 			p := Piece{Asked: int8(b.Types[n]), Forwarded: int8(b.Types[n])}
-			if p.Asked < Gap || p.Asked > highest {
+			if p.Asked < Gap || p.Asked > maxAckType {
 				return dst, false
 			}
-			p.First, p.Last, end = run(b, n)
+			p.First, p.Last, end = sameTypeRangeAt(b, n)
 			if last := len(dst) - 1; last >= start && dst[last].Last+1 == p.First && dst[last].Asked == p.Asked {
 				dst[last].Last = p.Last
 			} else {
@@ -207,34 +224,36 @@ func appendPieces(dst []Piece, start int, batches codec.Array[codec.AckBatch], h
 			}
 		}
 	}
+
 	return dst, true
 }
 
-// keepsArrayRule reports whether a batch has one type for its whole range, or one type for each offset (KIP-932).
-func keepsArrayRule(b codec.AckBatch) bool {
+// hasValidTypeCount reports whether a batch has one type for its whole range, or one type for each offset (KIP-932).
+func hasValidTypeCount(b codec.AckBatch) bool {
 	if b.FirstOffset > b.LastOffset || len(b.Types) == 0 {
 		return false
 	}
 	return len(b.Types) == 1 || uint64(b.LastOffset)-uint64(b.FirstOffset) == uint64(len(b.Types)-1)
 }
 
-// sameTypeRangeAt returns the consecutive offsets that have the type batch.Types[typeIndex], and the index of the first type after them.
-func run(b codec.AckBatch, n int) (first, last int64, end int) {
-	if len(b.Types) == 1 {
-		return b.FirstOffset, b.LastOffset, 1
+// sameTypeRangeAt returns the consecutive offsets that have the type batch.Types[typeIndex], and the index of the first
+// type after them.
+func sameTypeRangeAt(batch codec.AckBatch, typeIndex int) (first, last int64, nextTypeIndex int) {
+	if len(batch.Types) == 1 {
+		return batch.FirstOffset, batch.LastOffset, 1
 	}
-	end = n + 1
-	for end < len(b.Types) && b.Types[end] == b.Types[n] {
-		end++
+	nextTypeIndex = typeIndex + 1
+	for nextTypeIndex < len(batch.Types) && batch.Types[nextTypeIndex] == batch.Types[typeIndex] {
+		nextTypeIndex++
 	}
-	return b.FirstOffset + int64(n), b.FirstOffset + int64(end-1), end
+	return batch.FirstOffset + int64(typeIndex), batch.FirstOffset + int64(nextTypeIndex-1), nextTypeIndex
 }
 
-func dropSuperseded(all []Decided) []Decided {
+func keepLastEntryPerPartition(all []Decided) []Decided {
 	kept := len(all)
-	if len(all) <= fewPartitions {
+	if len(all) <= maxPartitionsToScan {
 		for i := len(all) - 1; i >= 0; i-- {
-			if find(all[kept:], all[i].TopicID, all[i].Index) < 0 {
+			if indexOfPartition(all[kept:], all[i].TopicID, all[i].Index) < 0 {
 				kept--
 				all[kept] = all[i]
 			}
@@ -242,23 +261,25 @@ func dropSuperseded(all []Decided) []Decided {
 		clear(all[:kept]) // releases what they point to
 		return all[kept:]
 	}
+
 	seen := make(map[PartitionID]struct{}, len(all))
 	for i := len(all) - 1; i >= 0; i-- {
-		key := PartitionID{all[i].TopicID, all[i].Index}
+		key := PartitionID{Topic: all[i].TopicID, Index: all[i].Index}
 		if _, twice := seen[key]; !twice {
 			seen[key] = struct{}{}
 			kept--
 			all[kept] = all[i]
 		}
 	}
+
 	clear(all[:kept])
 	return all[kept:]
 }
 
-// find returns the index of a partition, or -1.
-func find(in []Decided, topic codec.UUID, index int32) int {
-	for i := range in {
-		if in[i].Index == index && in[i].TopicID == topic {
+// indexOfPartition returns the index of a partition, or -1.
+func indexOfPartition(partitions []Decided, topic codec.UUID, index int32) int {
+	for i := range partitions {
+		if partitions[i].Index == index && partitions[i].TopicID == topic {
 			return i
 		}
 	}

@@ -10,7 +10,8 @@ import (
 // typical returns a ShareAcknowledge with five ranges, as clients send it.
 func typical(t testing.TB) *Request {
 	return request(t, false, entry{orders, 0, []codec.AckBatch{
-		batch(0, 14, Accept), batch(15, 15, Reject), batch(16, 30, Accept), batch(31, 32, Release), batch(33, 60, Accept)}})
+		batch(0, 14, Accept), batch(15, 15, Reject), batch(16, 30, Accept), batch(31, 32, Release),
+		batch(33, 60, Accept)}})
 }
 
 // TestIdleChainAllocatesLittle limits the allocations for a decision that changes nothing: the Decision, its

@@ -23,5 +23,9 @@ func (c Cause) String() string {
 	if c >= causeCount {
 		return ""
 	}
-	return [causeCount]string{CauseNoDeadLetter: "no_dead_letter", CauseNotHeld: "not_held", CauseBreakerOpen: "breaker_open"}[c]
+	return [causeCount]string{
+		CauseNoDeadLetter: "no_dead_letter",
+		CauseNotHeld:      "not_held",
+		CauseBreakerOpen:  "breaker_open",
+	}[c]
 }

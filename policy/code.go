@@ -6,13 +6,15 @@ const (
 	codeInvalidRecordState int16 = 121 // the client does not hold the records (any more); clients do not try again
 )
 
-// retriable reports whether clients may repeat their acknowledgements when they get this code for a partition. The list
-// has every code that Kafka's Java client or franz-go treats as retriable, because both ignore what the code is about.
-func retriable(code int16) bool {
+// isRetriableErrorCode reports whether clients may repeat their acknowledgements when they get this code for a
+// partition. The list has every code that Kafka's Java client or franz-go treats as retriable, because both ignore what
+// the code is about.
+func isRetriableErrorCode(code int16) bool {
 	switch code {
 	case 2, // CORRUPT_MESSAGE
-		3,             // UNKNOWN_TOPIC_OR_PARTITION
-		5, 6, 7, 8, 9, // LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, BROKER_ and REPLICA_NOT_AVAILABLE
+		3, // UNKNOWN_TOPIC_OR_PARTITION
+		// LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, BROKER_ and REPLICA_NOT_AVAILABLE
+		5, 6, 7, 8, 9,
 		13, 14, 15, 16, // NETWORK_EXCEPTION, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR
 		19, 20, // NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND
 		41, // NOT_CONTROLLER
@@ -26,5 +28,6 @@ func retriable(code int16) bool {
 		122, 123, 133: // SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH, SHARE_SESSION_LIMIT_REACHED
 		return true
 	}
+
 	return false
 }

@@ -9,9 +9,10 @@ type DeadLetter struct {
 	Partition   int32
 	First, Last int64
 
-	Topic         string // the dead-letter topic
-	Spooled       bool   // the dead letters wait on the proxy's disk; otherwise a broker has them
-	Payload       string // "full" if the dead letters have key, value and headers; otherwise a word such as "unavailable"
+	Topic   string // the dead-letter topic
+	Spooled bool   // the dead letters wait on the proxy's disk; otherwise a broker has them
+	// "full" if the dead letters have key, value and headers; otherwise a word such as "unavailable"
+	Payload       string
 	PayloadReason string // why the payload is not full, or AlreadyDeadLetter
 	Lost          bool   // only in a DeadLetterReport: the dead letters were spooled, and will never reach their topic
 	Policy        string // the policy that wrote the dead letters; a chain sets it
@@ -21,7 +22,9 @@ type DeadLetter struct {
 // dead letters in DeadLetter.Topic.
 const AlreadyDeadLetter = "already_dead_letter"
 
-// DeadLetterReport describes dead letters that no verdict names: they were written after a last delivery lapsed, or they changed on their way out of a spool, or were lost from it. It replaces earlier reports about the same dead letters.
+// DeadLetterReport describes dead letters that no verdict names: they were written after a last delivery lapsed, or
+// they changed on their way out of a spool, or were lost from it. It replaces earlier reports about the same dead
+// letters.
 type DeadLetterReport struct {
 	DeadLetter
 	Group, Member string

@@ -8,7 +8,8 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// Decision is the combined result of all policies for one request: what the client sent, what is forwarded, and how the response changes. It does not change after the request was forwarded.
+// Decision is the combined result of all policies for one request: what the client sent, what is forwarded, and how the
+// response changes. It does not change after the request was forwarded.
 type Decision struct {
 	// Partitions lists the partitions that the request acknowledges, in the order of the request. It is empty if there
 	// are more than MaxPieces pieces.
@@ -17,17 +18,19 @@ type Decision struct {
 	DelayForward, DelayReply time.Duration
 	Close                    Close
 	CloseAfter               int
-	Gone                     bool         // ctx ended early: some policies were not called, and Close is CloseBefore
-	Refused                  bool         // an Interceptor has withheld the whole request; Replies has its error, and Reply is not about it
-	Trail                    []Step       // one for each policy that was called, in order
-	DeadLetters              []DeadLetter // from all policies, in order
-	DryRuns                  []DryRun     // from all policies, in order
+	Gone                     bool // ctx ended early: some policies were not called, and Close is CloseBefore
+	// an Interceptor has withheld the whole request; Replies has its error, and Reply is not about it
+	Refused     bool
+	Trail       []Step       // one for each policy that was called, in order
+	DeadLetters []DeadLetter // from all policies, in order
+	DryRuns     []DryRun     // from all policies, in order
 	// Rules has Verdict.Rules by the name of the policy. It is nil if no verdict has any.
 	Rules map[string][]string
 
 	// Interrupt is closed when the delays of the dynamic policy end early: see Chain.Invite. It may be nil.
 	Interrupt <-chan struct{}
-	// MinDelayForward and MinDelayReply are the delays of all policies but the dynamic policy. They remain after an Interrupt.
+	// MinDelayForward and MinDelayReply are the delays of all policies but the dynamic policy. They remain after an
+	// Interrupt.
 	MinDelayForward, MinDelayReply time.Duration
 }
 
@@ -45,7 +48,7 @@ func (d *Decision) Edited() bool {
 // error.
 func (d *Decision) Answers() bool {
 	for i := range d.Partitions {
-		if d.Partitions[i].withholds() {
+		if d.Partitions[i].hasWithheldPiece() {
 			return true
 		}
 	}
@@ -64,7 +67,9 @@ func (d *Decision) Disturbs() bool {
 // it is cut off. A ShareFetch must then take no records. Otherwise they would stay locked, unseen, until their locks
 // expire.
 func (d *Decision) Undelivered() bool {
-	return d.Close == CloseAfter || d.Close == CloseTruncated || slices.ContainsFunc(d.Replies, func(e ReplyEdit) bool { return e.TopLevel })
+	return d.Close == CloseAfter || d.Close == CloseTruncated || slices.ContainsFunc(d.Replies, func(e ReplyEdit) bool {
+		return e.TopLevel
+	})
 }
 
 // Size returns roughly how many bytes d occupies; 0 for nil. Adjacent pieces with the same reason share its text.
@@ -72,39 +77,47 @@ func (d *Decision) Size() int {
 	if d == nil {
 		return 0
 	}
-	const partition, piece = int(unsafe.Sizeof(Decided{})), int(unsafe.Sizeof(Piece{}))
-	n := int(unsafe.Sizeof(*d)) + partition*cap(d.Partitions) + int(unsafe.Sizeof(ReplyEdit{}))*cap(d.Replies) + int(unsafe.Sizeof(Step{}))*cap(d.Trail)
+
+	const partitionSize, pieceSize = int(unsafe.Sizeof(Decided{})), int(unsafe.Sizeof(Piece{}))
+	size := int(unsafe.Sizeof(*d)) + partitionSize*cap(d.Partitions) + int(unsafe.Sizeof(ReplyEdit{}))*cap(d.Replies) +
+		int(unsafe.Sizeof(Step{}))*cap(d.Trail)
 	for i := range d.DeadLetters {
-		l := &d.DeadLetters[i]
-		n += int(unsafe.Sizeof(*l)) + len(l.Topic) + len(l.PayloadReason)
+		deadLetter := &d.DeadLetters[i]
+		size += int(unsafe.Sizeof(*deadLetter)) + len(deadLetter.Topic) + len(deadLetter.PayloadReason)
 	}
+
 	for i := range d.DryRuns {
-		n += int(unsafe.Sizeof(DryRun{})) + len(d.DryRuns[i].Reason) + len(d.DryRuns[i].Rule)
+		size += int(unsafe.Sizeof(DryRun{})) + len(d.DryRuns[i].Reason) + len(d.DryRuns[i].Rule)
 	}
+
 	for _, rules := range d.Rules {
 		for _, name := range rules {
-			n += len(name)
+			size += len(name)
 		}
 	}
+
 	for i := range d.Trail {
-		n += len(d.Trail[i].Reason)
+		size += len(d.Trail[i].Reason)
 	}
+
 	for i := range d.Replies {
-		n += len(d.Replies[i].Message)
+		size += len(d.Replies[i].Message)
 	}
+
 	for i := range d.Partitions {
 		pieces := d.Partitions[i].Pieces
-		n += piece * cap(pieces)
+		size += pieceSize * cap(pieces)
 		for j := range pieces {
 			if j == 0 || pieces[j].Reason != pieces[j-1].Reason {
-				n += len(pieces[j].Reason)
+				size += len(pieces[j].Reason)
 			}
 			if j == 0 || pieces[j].Rule != pieces[j-1].Rule {
-				n += len(pieces[j].Rule)
+				size += len(pieces[j].Rule)
 			}
 		}
 	}
-	return n
+
+	return size
 }
 
 // Decided is one partition of a decision.
@@ -126,7 +139,7 @@ func (d *Decided) Edited() bool {
 	return false
 }
 
-func (d *Decided) withholds() bool {
+func (d *Decided) hasWithheldPiece() bool {
 	for i := range d.Pieces {
 		if d.Pieces[i].Withheld {
 			return true
@@ -143,19 +156,20 @@ func (d *Decided) withholds() bool {
 // would repeat all acknowledgements, including those that the broker has accepted.
 func (d *Decided) Code() int16 {
 	code := int16(0)
-	all := true
+	allWithheld := true
 	for i := range d.Pieces {
 		switch p := &d.Pieces[i]; {
 		case p.AlreadySettled():
 		case !p.Withheld:
-			all = false
+			allWithheld = false
 		case code == 0:
 			code = p.ErrorCode
 		case code != p.ErrorCode:
 			return codeInvalidRecordState
 		}
 	}
-	if !all && retriable(code) {
+
+	if !allWithheld && isRetriableErrorCode(code) {
 		return codeInvalidRecordState
 	}
 	return code
@@ -166,13 +180,14 @@ func (d *Decided) Code() int16 {
 type Piece struct {
 	First, Last int64
 	Asked       int8 // the type that the client sent
-	Forwarded   int8 // differs from Asked if a policy changed the type; for a withheld piece, the type before it was withheld
-	Withheld    bool
-	ErrorCode   int16  // what the client gets for a withheld piece; 0 only if it is AlreadySettled
-	Cause       Cause  // this and the fields below are from the last edit
-	Policy      string // empty: no policy has changed or withheld it
-	Reason      string
-	Rule        string
+	// differs from Asked if a policy changed the type; for a withheld piece, the type before it was withheld
+	Forwarded int8
+	Withheld  bool
+	ErrorCode int16  // what the client gets for a withheld piece; 0 only if it is AlreadySettled
+	Cause     Cause  // this and the fields below are from the last edit
+	Policy    string // empty: no policy has changed or withheld it
+	Reason    string
+	Rule      string
 }
 
 // Step is the result of calling one policy.

@@ -33,10 +33,12 @@ func TestCode(t *testing.T) {
 			}
 			whole := Decision{Partitions: []Decided{{Pieces: []Piece{forwarded}}, d}}
 			if whole.Edited() != tc.edited || whole.Answers() != (tc.code != 0) {
-				t.Errorf("decision: got Edited %v, Answers %v; want %v, %v", whole.Edited(), whole.Answers(), tc.edited, tc.code != 0)
+				t.Errorf("decision: got Edited %v, Answers %v; want %v, %v",
+					whole.Edited(), whole.Answers(), tc.edited, tc.code != 0)
 			}
 		})
 	}
+
 	if d := (Decision{Replies: []ReplyEdit{{TopLevel: true, ErrorCode: 30}}}); d.Edited() || !d.Answers() {
 		t.Errorf("with a reply edit: got Edited %v, Answers %v; want false, true", d.Edited(), d.Answers())
 	}
@@ -48,7 +50,7 @@ func TestRetriable(t *testing.T) {
 	for code := int16(-1); code < 200; code++ {
 		e := kerr.TypedErrorForCode(code)
 		want := java[code] || e != nil && e.Code == code && e.Retriable
-		if retriable(code) != want {
+		if isRetriableErrorCode(code) != want {
 			t.Errorf("code %d: %v, want %v", code, !want, want)
 		}
 	}

@@ -17,23 +17,28 @@ type Deliveries interface {
 	Acquired(dst []Acquisition, topic codec.UUID, partition int32, first, last int64) []Acquisition
 }
 
-// adoptDeprecatedDeliveries uses Request.Deliveries in place of a missing Request.Held or Request.Records. It hides the field from policies, because it gives access to records. restore puts the request back as it was.
-func (a *asking) useDeliveries() (restore func()) {
-	r := a.request
-	deliveries := a.request.Deliveries
-	records := a.kept
+// adoptDeprecatedDeliveries uses Request.Deliveries in place of a missing Request.Held or Request.Records. It hides the
+// field from policies, because it gives access to records. restore puts the request back as it was.
+func (builder *decisionBuilder) adoptDeprecatedDeliveries() (restore func()) {
+	r := builder.request
+	deliveries := builder.request.Deliveries
+	records := builder.records
 	r.Deliveries = nil
-	if a.kept == nil {
-		a.kept = deliveries
+
+	if builder.records == nil {
+		builder.records = deliveries
 	}
-	if a.seen == nil {
-		a.seen = make([][]Acquisition, len(a.decision.Partitions))
-		for i, p := range a.decision.Partitions {
+
+	if builder.deliveries == nil {
+		builder.deliveries = make([][]Acquisition, len(builder.decision.Partitions))
+		for i, p := range builder.decision.Partitions {
 			if len(p.Pieces) > 0 {
-				a.seen[i] = deliveries.Acquired(nil, p.TopicID, p.Index, p.Pieces[0].First, p.Pieces[len(p.Pieces)-1].Last)
+				builder.deliveries[i] = deliveries.Acquired(nil, p.TopicID, p.Index, p.Pieces[0].First,
+					p.Pieces[len(p.Pieces)-1].Last)
 			}
 		}
 	}
+
 	return func() {
 		r.Deliveries = deliveries
 		r.Records = records
@@ -97,7 +102,9 @@ func (c *Chain) TransactionEnded(*TransactionEnd, int16) {}
 //
 // Deprecated: Use Decision.MinDelayForward. The proxy treats the delays of all policies alike.
 func (c *Chain) DelaysByRule(d *Decision) bool {
-	return d.DelayForward > 0 && slices.ContainsFunc(c.members, func(m *member) bool {
-		return m.rules != nil && m.rules.Acts() && slices.ContainsFunc(d.Trail, func(s Step) bool { return s.Policy == m.name && s.Took > 0 })
+	return d.DelayForward > 0 && slices.ContainsFunc(c.entries, func(entry *chainEntry) bool {
+		return entry.rules != nil && entry.rules.Acts() && slices.ContainsFunc(d.Trail, func(s Step) bool {
+			return s.Policy == entry.name && s.Took > 0
+		})
 	})
 }

@@ -22,7 +22,7 @@ type DryRun struct {
 	Policy      string // set by the chain
 }
 
-func (r *DryRun) check() error {
+func (r *DryRun) validate() error {
 	switch {
 	case r.First < 0 || r.First > r.Last:
 		return fmt.Errorf("first offset %d, last %d", r.First, r.Last)
@@ -34,59 +34,76 @@ func (r *DryRun) check() error {
 	return nil
 }
 
-// asDryRun returns a verdict that changes nothing, and says what v would have done.
-func (a *asking) asDryRun(policy string, v *Verdict) (Verdict, error) {
-	trial := Decision{Partitions: slices.Clone(a.decision.Partitions)}
-	if err := trial.fold(policy, a.request, v); err != nil {
+// convertToDryRun returns a verdict that changes nothing, and says what verdict would have done.
+func (builder *decisionBuilder) convertToDryRun(policyName string, verdict *Verdict) (Verdict, error) {
+	trial := Decision{Partitions: slices.Clone(builder.decision.Partitions)}
+	if err := trial.mergeVerdict(policyName, builder.request, verdict); err != nil {
 		return Verdict{}, err
 	}
-	dry := Verdict{DeadLetters: v.DeadLetters, DryRuns: slices.Clip(v.DryRuns)}
-	for i, seen := range a.seen {
+
+	dry := Verdict{DeadLetters: verdict.DeadLetters, DryRuns: slices.Clip(verdict.DryRuns)}
+	for i, deliveries := range builder.deliveries {
 		p := &trial.Partitions[i]
-		before := a.decision.Partitions[i].Pieces
+		before := builder.decision.Partitions[i].Pieces
 		for _, piece := range p.Pieces {
 			for len(before) > 1 && before[0].Last < piece.First {
 				before = before[1:]
 			}
-			run := DryRun{TopicID: p.TopicID, Partition: p.Index, From: before[0].Forwarded, To: before[0].Forwarded, Reason: v.Reason,
-				Would: trial.wouldDo(policy, p, &piece), Delay: addDelays(v.DelayForward, v.DelayReply)}
-			if run.Would == "" {
+
+			dryRun := DryRun{
+				TopicID:   p.TopicID,
+				Partition: p.Index,
+				From:      before[0].Forwarded,
+				To:        before[0].Forwarded,
+				Reason:    verdict.Reason,
+				Would:     trial.dryRunAction(policyName, p, &piece),
+				Delay:     addDelaysSaturating(verdict.DelayForward, verdict.DelayReply),
+			}
+
+			if dryRun.Would == "" {
 				continue
 			}
-			if run.Would == "change" {
-				run.To = piece.Forwarded
+			if dryRun.Would == "change" {
+				dryRun.To = piece.Forwarded
 			}
-			if piece.Policy == policy {
-				run.Reason = cmp.Or(piece.Reason, run.Reason)
-				run.Rule = piece.Rule
+			if piece.Policy == policyName {
+				dryRun.Reason = cmp.Or(piece.Reason, dryRun.Reason)
+				dryRun.Rule = piece.Rule
 			}
-			for len(seen) > 0 && seen[0].Last < piece.First {
-				seen = seen[1:]
+
+			for len(deliveries) > 0 && deliveries[0].Last < piece.First {
+				deliveries = deliveries[1:]
 			}
-			for j := 0; j < len(seen) && seen[j].First <= piece.Last; j++ {
-				run.First = max(piece.First, seen[j].First)
-				run.Last = min(piece.Last, seen[j].Last)
-				dry.DryRuns = append(dry.DryRuns, run)
+
+			for j := 0; j < len(deliveries) && deliveries[j].First <= piece.Last; j++ {
+				dryRun.First = max(piece.First, deliveries[j].First)
+				dryRun.Last = min(piece.Last, deliveries[j].Last)
+				dry.DryRuns = append(dry.DryRuns, dryRun)
 			}
 		}
 	}
+
 	return dry, nil
 }
 
-// wouldDo returns the strongest action of a policy on a piece, or "". Apart from its pieces, d has only that policy's verdict.
-func (d *Decision) wouldDo(policy string, p *Decided, piece *Piece) string {
-	answers := func(e ReplyEdit) bool { return e.TopLevel || e.TopicID == p.TopicID && e.Partition == p.Index }
+// dryRunAction returns the strongest action of a policy on a piece, or "". Apart from its pieces, d has only that
+// policy's verdict.
+func (d *Decision) dryRunAction(policyName string, p *Decided, piece *Piece) string {
+	affectsPartition := func(e ReplyEdit) bool {
+		return e.TopLevel || (e.TopicID == p.TopicID && e.Partition == p.Index)
+	}
 	switch {
 	case d.Close != CloseNever:
 		return "close"
-	case piece.Policy == policy && piece.Withheld:
+	case piece.Policy == policyName && piece.Withheld:
 		return "withhold"
-	case piece.Policy == policy:
+	case piece.Policy == policyName:
 		return "change"
-	case slices.ContainsFunc(d.Replies, answers):
+	case slices.ContainsFunc(d.Replies, affectsPartition):
 		return "answer"
 	case d.DelayForward > 0 || d.DelayReply > 0:
 		return "delay"
 	}
+
 	return ""
 }

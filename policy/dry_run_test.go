@@ -18,6 +18,7 @@ type fixedVerdict struct {
 
 func (fixedVerdict) Name() string          { return "fixed" }
 func (fixedVerdict) Traits() policy.Traits { return policy.Traits{} }
+
 func (f fixedVerdict) Decide(context.Context, *policy.Request) (policy.Verdict, error) {
 	return f.verdict, f.err
 }
@@ -31,6 +32,7 @@ func TestDryRunOfAPolicy(t *testing.T) {
 	topic.Partitions.Append(partition)
 	r := &policy.Request{Held: []policy.Held{{Acquired: []policy.Acquisition{{First: 3, Last: 4, DeliveryCount: 1}}}}}
 	r.Topics.Append(topic)
+
 	for would, p := range map[string]fixedVerdict{
 		"change":   {verdict: policy.Verdict{Edits: []policy.Edit{{Last: 1000, Type: policy.Release}}}},
 		"withhold": {verdict: policy.Verdict{Edits: []policy.Edit{{Last: 1000, Action: policy.Withhold}}}},
@@ -43,14 +45,28 @@ func TestDryRunOfAPolicy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := []policy.DryRun{{First: 3, Last: 4, Would: would, From: policy.Reject, To: policy.Reject, Delay: p.verdict.DelayReply, Policy: "fixed"}}
+
+		want := []policy.DryRun{
+			{
+				First:  3,
+				Last:   4,
+				Would:  would,
+				From:   policy.Reject,
+				To:     policy.Reject,
+				Delay:  p.verdict.DelayReply,
+				Policy: "fixed",
+			},
+		}
+
 		switch would {
 		case "change":
 			want[0].To = policy.Release
 		case "":
 			want = nil
 		}
-		if d := chain.Decide(t.Context(), r, nil); d.Edited() || d.Disturbs() || chain.Guards() || !slices.Equal(d.DryRuns, want) {
+
+		if d := chain.Decide(t.Context(), r, nil); d.Edited() || d.Disturbs() || chain.Guards() ||
+			!slices.Equal(d.DryRuns, want) {
 			t.Errorf("%q: got the decision %+v, want only the dry runs %+v", would, d, want)
 		}
 	}

@@ -8,48 +8,51 @@ import (
 	"sort"
 )
 
-// editor applies the edits of one verdict, partition by partition.
-type editor struct {
-	policy, reason string
-	edits          []*Edit // for the current partition, in order
-	cuts           []int64 // offsets at which an edit begins, or that follow the end of an edit
-	room           int
-	touches        int
+// pieceEditor applies the edits of one verdict, partition by partition.
+type pieceEditor struct {
+	policy, reason  string
+	edits           []*Edit // for the current partition, in order
+	boundaries      []int64 // offsets at which an edit begins, or that follow the end of an edit
+	remainingPieces int
+	pieceEdits      int
 }
 
-// apply returns new pieces with the edits applied. It does not change old.
-func (e *editor) apply(old []Piece) ([]Piece, error) {
-	e.cuts = e.cuts[:0]
+// applyEdits returns new pieces with the edits applied. It does not change old.
+func (e *pieceEditor) applyEdits(old []Piece) ([]Piece, error) {
+	e.boundaries = e.boundaries[:0]
 	for _, edit := range e.edits {
-		e.cuts = append(e.cuts, edit.First)
+		e.boundaries = append(e.boundaries, edit.First)
 		if edit.Last < math.MaxInt64 {
-			e.cuts = append(e.cuts, edit.Last+1)
+			e.boundaries = append(e.boundaries, edit.Last+1)
 		}
 	}
-	slices.Sort(e.cuts)
-	pieces, err := e.split(old)
+
+	slices.Sort(e.boundaries)
+	pieces, err := e.splitAtEditBoundaries(old)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, edit := range e.edits {
 		i := sort.Search(len(pieces), func(i int) bool { return pieces[i].First >= edit.First })
 		for ; i < len(pieces) && pieces[i].Last <= edit.Last; i++ {
-			e.touches++
-			if e.touches > maxTouches {
-				return nil, fmt.Errorf("the edits change more than %d pieces: %w", maxTouches, ErrTooMuch)
+			e.pieceEdits++
+			if e.pieceEdits > maxPieceEdits {
+				return nil, fmt.Errorf("the edits change more than %d pieces: %w", maxPieceEdits, ErrTooMuch)
 			}
-			e.touch(&pieces[i], edit)
+			e.applyEditToPiece(&pieces[i], edit)
 		}
 	}
-	pieces = coalesce(pieces)
-	e.room -= len(pieces) - len(old)
+
+	pieces = mergeAdjacentPieces(pieces)
+	e.remainingPieces -= len(pieces) - len(old)
 	return pieces, nil
 }
 
-// split cuts the pieces so that each edit covers only whole pieces.
-func (e *editor) split(old []Piece) ([]Piece, error) {
-	pieces := make([]Piece, 0, len(old)+min(len(e.cuts), e.room))
-	cuts := e.cuts
+// splitAtEditBoundaries cuts the pieces so that each edit covers only whole pieces.
+func (e *pieceEditor) splitAtEditBoundaries(old []Piece) ([]Piece, error) {
+	pieces := make([]Piece, 0, len(old)+min(len(e.boundaries), e.remainingPieces))
+	cuts := e.boundaries
 	added := 0
 	for _, p := range old {
 		i, _ := slices.BinarySearch(cuts, p.First)
@@ -58,22 +61,24 @@ func (e *editor) split(old []Piece) ([]Piece, error) {
 				continue
 			}
 			added++
-			if added > e.room {
-				return nil, &TooManyPiecesError{MaxPieces - e.room + added}
+			if added > e.remainingPieces {
+				return nil, &TooManyPiecesError{MaxPieces - e.remainingPieces + added}
 			}
 			left := p
 			left.Last = cuts[0] - 1
 			p.First = cuts[0]
 			pieces = append(pieces, left)
 		}
+
 		pieces = append(pieces, p)
 	}
+
 	return pieces, nil
 }
 
-// coalesce joins adjacent pieces that differ only in their offsets. It works in place. So cuts that changed nothing
-// disappear.
-func coalesce(pieces []Piece) []Piece {
+// mergeAdjacentPieces joins adjacent pieces that differ only in their offsets. It works in place. So cuts that changed
+// nothing disappear.
+func mergeAdjacentPieces(pieces []Piece) []Piece {
 	kept := pieces[:0]
 	for _, p := range pieces {
 		if n := len(kept) - 1; n >= 0 && kept[n].Last+1 == p.First {
@@ -87,13 +92,14 @@ func coalesce(pieces []Piece) []Piece {
 		}
 		kept = append(kept, p)
 	}
+
 	return kept
 }
 
-// touch applies an edit to a piece that lies within it. A withheld piece stays withheld.
-func (e *editor) touch(p *Piece, edit *Edit) {
+// applyEditToPiece applies an edit to a piece that lies within it. A withheld piece stays withheld.
+func (e *pieceEditor) applyEditToPiece(p *Piece, edit *Edit) {
 	switch {
-	case p.Withheld || edit.Action == Change && p.Forwarded == edit.Type:
+	case p.Withheld || (edit.Action == Change && p.Forwarded == edit.Type):
 		return
 	case edit.Action == Change:
 		p.Forwarded = edit.Type

@@ -10,7 +10,9 @@ import (
 	"time"
 )
 
-// EndpointPolicy decides which addresses clients get for the brokers. It is called once for each connection, before the first request whose response contains addresses is forwarded. It is called again when the client's identity or the brokers change. The time that it takes adds to the latency of that request.
+// EndpointPolicy decides which addresses clients get for the brokers. It is called once for each connection, before the
+// first request whose response contains addresses is forwarded. It is called again when the client's identity or the
+// brokers change. The time that it takes adds to the latency of that request.
 //
 // It cannot lead clients past the proxy: a table with a broker's own address is refused. Brokers that a table does not
 // name keep their normal addresses. So do all brokers if the policy returns an error, panics, or misses its deadline.
@@ -61,54 +63,59 @@ type Endpoint struct {
 // String returns host:port.
 func (e Endpoint) String() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
-// Of returns the address of a broker, and whether it comes from the table. fallback is the address that clients get without the table.
-func (t *Table) Of(id int32, without Endpoint) (Endpoint, bool) {
+// Of returns the address of a broker, and whether it comes from the table. fallback is the address that clients get
+// without the table.
+func (t *Table) Of(id int32, fallback Endpoint) (Endpoint, bool) {
 	if e, ok := t.Nodes[id]; ok {
 		return e, true
 	}
-	e := without
-	own := false
+
+	e := fallback
+	fromTable := false
 	if t.Host != "" {
 		e.Host = strings.ReplaceAll(t.Host, "{id}", strconv.Itoa(int(id)))
-		own = true
+		fromTable = true
 	}
+
 	if t.PortBase != 0 {
 		port := int64(t.PortBase) + int64(id)
 		if port < 1 || port > 65535 {
-			return without, false
+			return fallback, false
 		}
 		e.Port = int32(port)
-		own = true
+		fromTable = true
 	}
-	return e, own
+	return e, fromTable
 }
 
 // Check returns an error if the table is not valid for any client.
 func (t *Table) Check() error {
-	if t.Host != "" && !isHost(strings.ReplaceAll(t.Host, "{id}", "1")) {
+	if t.Host != "" && !isValidHost(strings.ReplaceAll(t.Host, "{id}", "1")) {
 		return fmt.Errorf("%.100q is not a host", t.Host)
 	}
 	if t.PortBase < 0 || t.PortBase > 65535 {
 		return fmt.Errorf("the ports begin at %d", t.PortBase)
 	}
+
 	for id, e := range t.Nodes {
-		if !isHost(e.Host) || e.Port < 1 || e.Port > 65535 {
+		if !isValidHost(e.Host) || e.Port < 1 || e.Port > 65535 {
 			return fmt.Errorf("node %d is at %.100q, port %d", id, e.Host, e.Port)
 		}
 	}
 	return nil
 }
 
-// isHost reports whether s is a host name or an IP address that clients could connect to.
-func isHost(s string) bool {
+// isValidHost reports whether s is a host name or an IP address that clients could connect to.
+func isValidHost(s string) bool {
 	if s == "" || len(s) > 255 {
 		return false
 	}
 	if ip := net.ParseIP(s); ip != nil {
 		return !ip.IsUnspecified()
 	}
+
 	for _, c := range []byte(s) {
-		isAlphanumeric := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
 		isSeparator := c == '-' || c == '_' || c == '.'
 		if !isAlphanumeric && !isSeparator {
 			return false
@@ -124,18 +131,21 @@ type EndpointMember struct {
 	Timeout time.Duration // for a policy that waits; 0 means the policy's own budget, or DefaultBudget
 }
 
-// Ask calls the policy, with a deadline if the policy waits. It returns an error if the policy panics, or if Check refuses the table.
+// Ask calls the policy, with a deadline if the policy waits. It returns an error if the policy panics, or if Check
+// refuses the table.
 func (m *EndpointMember) Ask(ctx context.Context, c *Client, nodes []Node) (t Table, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			t, err = Table{}, fmt.Errorf("panic: %v (%s)", p, panicked())
+			t, err = Table{}, fmt.Errorf("panic: %v (%s)", p, formatPanicStack())
 		}
 	}()
+
 	if traits := m.Policy.Traits(); traits.Waits {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, cmp.Or(m.Timeout, traits.Budget, DefaultBudget))
 		defer cancel()
 	}
+
 	t, err = m.Policy.Endpoints(ctx, c, nodes)
 	if err == nil {
 		err = t.Check()

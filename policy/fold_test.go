@@ -29,7 +29,15 @@ func changed(first, last int64, to int8, by string) Piece {
 }
 
 func held(first, last int64, forwarded int8, code int16, by string) Piece {
-	return Piece{First: first, Last: last, Asked: Accept, Forwarded: forwarded, Withheld: true, ErrorCode: code, Policy: by}
+	return Piece{
+		First:     first,
+		Last:      last,
+		Asked:     Accept,
+		Forwarded: forwarded,
+		Withheld:  true,
+		ErrorCode: code,
+		Policy:    by,
+	}
 }
 
 // TestEditsCompose has a row for each rule about edits in docs/reference/policies.md. The request accepts 0 to 9 and 20
@@ -42,25 +50,32 @@ func TestEditsCompose(t *testing.T) {
 		want     []Piece
 	}{
 		{"none", []Verdict{{}}, []Piece{as(0, 9, Accept), b20}},
-		{"change a part", []Verdict{edits(change(3, 5, Reject))}, []Piece{as(0, 2, Accept), changed(3, 5, Reject, "a"), as(6, 9, Accept), b20}},
+		{"change a part", []Verdict{edits(change(3, 5, Reject))},
+			[]Piece{as(0, 2, Accept), changed(3, 5, Reject, "a"), as(6, 9, Accept), b20}},
 		{"only what is asked", []Verdict{edits(change(5, 22, Reject))},
 			[]Piece{as(0, 4, Accept), changed(5, 9, Reject, "a"), changed(20, 22, Reject, "a"), as(23, 29, Accept)}},
-		{"everything", []Verdict{edits(withhold(math.MinInt64, math.MaxInt64, 42))}, []Piece{held(0, 9, Accept, 42, "a"), held(20, 29, Accept, 42, "a")}},
-		{"nothing that is asked", []Verdict{edits(change(10, 19, Reject), withhold(30, math.MaxInt64, 42))}, []Piece{as(0, 9, Accept), b20}},
-		{"an unknown partition", []Verdict{edits(Edit{TopicID: payments, Last: 9, Type: Reject}), edits(Edit{TopicID: orders, Partition: 5, Last: 9})},
+		{"everything", []Verdict{edits(withhold(math.MinInt64, math.MaxInt64, 42))},
+			[]Piece{held(0, 9, Accept, 42, "a"), held(20, 29, Accept, 42, "a")}},
+		{"nothing that is asked", []Verdict{edits(change(10, 19, Reject), withhold(30, math.MaxInt64, 42))},
+			[]Piece{as(0, 9, Accept), b20}},
+		{"an unknown partition", []Verdict{edits(Edit{TopicID: payments, Last: 9, Type: Reject}),
+			edits(Edit{TopicID: orders, Partition: 5, Last: 9})},
 			[]Piece{as(0, 9, Accept), b20}},
 		{"change then change, one verdict: last", []Verdict{edits(change(0, 9, Reject), change(5, 9, Release))},
 			[]Piece{changed(0, 4, Reject, "a"), changed(5, 9, Release, "a"), b20}},
 		{"change then change, two policies: last", []Verdict{edits(change(0, 9, Reject)), edits(change(5, 9, Release))},
 			[]Piece{changed(0, 4, Reject, "a"), changed(5, 9, Release, "b"), b20}},
-		{"change then withhold: withheld", []Verdict{edits(change(0, 9, Reject)), edits(withhold(0, 9, 42))}, []Piece{held(0, 9, Reject, 42, "b"), b20}},
-		{"withhold then change: withheld", []Verdict{edits(withhold(0, 9, 42), change(0, 9, Reject)), edits(change(0, 9, Reject))},
+		{"change then withhold: withheld", []Verdict{edits(change(0, 9, Reject)), edits(withhold(0, 9, 42))},
+			[]Piece{held(0, 9, Reject, 42, "b"), b20}},
+		{"withhold then change: withheld",
+			[]Verdict{edits(withhold(0, 9, 42), change(0, 9, Reject)), edits(change(0, 9, Reject))},
 			[]Piece{held(0, 9, Accept, 42, "a"), b20}},
 		{"withhold then withhold: first", []Verdict{edits(withhold(0, 4, 42)), edits(withhold(0, 9, 29))},
 			[]Piece{held(0, 4, Accept, 42, "a"), held(5, 9, Accept, 29, "b"), b20}},
 		{"withhold with 0 is 121", []Verdict{edits(withhold(0, 9, 0))}, []Piece{held(0, 9, Accept, 121, "a"), b20}},
 		{"change to the same type: no edit", []Verdict{edits(change(2, 4, Accept))}, []Piece{as(0, 9, Accept), b20}},
-		{"change there and back", []Verdict{edits(change(0, 9, Reject)), edits(change(0, 9, Accept))}, []Piece{changed(0, 9, Accept, "b"), b20}},
+		{"change there and back", []Verdict{edits(change(0, 9, Reject)), edits(change(0, 9, Accept))},
+			[]Piece{changed(0, 9, Accept, "b"), b20}},
 		{"one offset", []Verdict{edits(withhold(9, 9, 42), withhold(20, 20, 42))},
 			[]Piece{as(0, 8, Accept), held(9, 9, Accept, 42, "a"), held(20, 20, Accept, 42, "a"), as(21, 29, Accept)}},
 	} {
@@ -69,6 +84,7 @@ func TestEditsCompose(t *testing.T) {
 			for i, v := range tc.verdicts {
 				members = append(members, says(string(rune('a'+i)), v))
 			}
+
 			r := request(t, false, entry{orders, 0, []codec.AckBatch{batch(0, 9, Accept), batch(20, 29, Accept)}})
 			d := chain(t, members...).Decide(context.Background(), r, topicName)
 			for _, s := range d.Trail {
@@ -76,6 +92,7 @@ func TestEditsCompose(t *testing.T) {
 					t.Errorf("a policy failed with %v, want no error", s.Err)
 				}
 			}
+
 			if got := d.Partitions[0].Pieces; !slices.Equal(got, tc.want) {
 				t.Errorf("pieces: got %+v\nwant %+v", got, tc.want)
 			}
@@ -88,7 +105,8 @@ func TestReasons(t *testing.T) {
 	own.Reason = "poison"
 	v := Verdict{Edits: []Edit{change(0, 4, Reject), own}, Reason: "quarantine"}
 	d := chain(t, says("a", v)).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
-	if p := d.Partitions[0].Pieces; len(p) != 2 || p[0].Reason != "quarantine" || p[1].Reason != "poison" || d.Trail[0].Reason != "quarantine" {
+	if p := d.Partitions[0].Pieces; len(p) != 2 || p[0].Reason != "quarantine" || p[1].Reason != "poison" ||
+		d.Trail[0].Reason != "quarantine" {
 		t.Errorf("decision: got %+v, want pieces with the reasons quarantine and poison", d)
 	}
 }
@@ -101,6 +119,7 @@ func TestInvalidVerdicts(t *testing.T) {
 	old.APIVersion = 1
 	txn := request(t, false, accepting(0, 9))
 	txn.Carrier, txn.APIVersion = TxnShareAcknowledge, 0
+
 	for _, tc := range []struct {
 		name string
 		r    *Request
@@ -115,9 +134,11 @@ func TestInvalidVerdicts(t *testing.T) {
 		{"Renew", renew, edits(change(0, 9, Renew)), ""},
 		{"Release in a transaction", txn, edits(change(0, 9, Release)), "Release"},
 		{"Reject in a transaction", txn, edits(change(0, 9, Reject)), ""},
-		{"an unknown partition does not excuse", plain, edits(Edit{TopicID: payments, First: 1, Type: Reject}), "first offset 1, last 0"},
+		{"an unknown partition does not excuse", plain, edits(Edit{TopicID: payments, First: 1, Type: Reject}),
+			"first offset 1, last 0"},
 		{"unknown action", plain, edits(Edit{TopicID: orders, Last: 9, Action: Withhold + 1}), "action"},
-		{"the type of a withhold is not used", plain, edits(Edit{TopicID: orders, Last: 9, Action: Withhold, Type: 99}), ""},
+		{"the type of a withhold is not used", plain,
+			edits(Edit{TopicID: orders, Last: 9, Action: Withhold, Type: 99}), ""},
 		{"reply edit with 0", plain, Verdict{Replies: []ReplyEdit{{TopLevel: true}}}, "reply edit 0: error code 0"},
 		{"negative delay", plain, Verdict{DelayReply: -1}, "delay"},
 		{"unknown close", plain, Verdict{Close: CloseTruncated + 1}, "close"},
@@ -136,7 +157,8 @@ func TestInvalidVerdicts(t *testing.T) {
 				if err != nil || !d.Edited() || d.DelayForward != time.Second {
 					t.Errorf("valid verdict: got %v and %+v, want the edit and a delay of 1s", err, d)
 				}
-			case err == nil || !strings.Contains(err.Error(), "invalid verdict: ") || !strings.Contains(err.Error(), tc.want):
+			case err == nil || !strings.Contains(err.Error(), "invalid verdict: ") ||
+				!strings.Contains(err.Error(), tc.want):
 				t.Errorf("error %v, want one about %q", err, tc.want)
 			case d.Edited() || d.Answers() || d.DelayForward != 0 || d.Close != CloseNever:
 				t.Errorf("invalid verdict: got the decision %+v, want nothing applied", d)
@@ -161,6 +183,7 @@ func TestMalformedIsLeftAlone(t *testing.T) {
 		seen = slices.Clone(r.Partitions)
 		return edits(withhold(0, 9, 42)), nil
 	}}})
+
 	d := c.Decide(context.Background(), r, topicName)
 	if len(d.Partitions) != 1 || !d.Partitions[0].Malformed || d.Edited() || d.Answers() || d.Trail[0].Err != nil {
 		t.Errorf("decision: got %+v, want one malformed partition, unchanged", d)
@@ -178,14 +201,23 @@ func TestDelaysAndClosesCompose(t *testing.T) {
 		verdicts []Verdict
 		want     Decision
 	}{
-		{"delays add up", []Verdict{{DelayForward: 1, DelayReply: 10}, {DelayForward: 2, DelayReply: 20}}, Decision{DelayForward: 3, DelayReply: 30}},
-		{"delays stop at the longest", []Verdict{{DelayForward: math.MaxInt64}, {DelayForward: 2}}, Decision{DelayForward: math.MaxInt64}},
+		{"delays add up", []Verdict{
+			{DelayForward: 1, DelayReply: 10},
+			{DelayForward: 2, DelayReply: 20},
+		}, Decision{DelayForward: 3, DelayReply: 30}},
+		{"delays stop at the longest", []Verdict{
+			{DelayForward: math.MaxInt64},
+			{DelayForward: 2},
+		}, Decision{DelayForward: math.MaxInt64}},
 		{"after before truncated", []Verdict{truncated(5), after, truncated(5)}, Decision{Close: CloseAfter}},
-		{"truncated before replied", []Verdict{replied, truncated(5), replied}, Decision{Close: CloseTruncated, CloseAfter: 5}},
-		{"fewer bytes", []Verdict{truncated(5), truncated(3), truncated(4)}, Decision{Close: CloseTruncated, CloseAfter: 3}},
+		{"truncated before replied", []Verdict{replied, truncated(5), replied},
+			Decision{Close: CloseTruncated, CloseAfter: 5}},
+		{"fewer bytes", []Verdict{truncated(5), truncated(3), truncated(4)},
+			Decision{Close: CloseTruncated, CloseAfter: 3}},
 		{"replied before never", []Verdict{{}, replied, {}}, Decision{Close: CloseReplied}},
 		{"before before after", []Verdict{after, {Close: CloseBefore}}, Decision{Close: CloseBefore}},
-		{"bytes without a truncation mean nothing", []Verdict{{Close: CloseReplied, CloseAfter: 9}}, Decision{Close: CloseReplied}},
+		{"bytes without a truncation mean nothing", []Verdict{{Close: CloseReplied, CloseAfter: 9}},
+			Decision{Close: CloseReplied}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var members []Member
@@ -194,7 +226,8 @@ func TestDelaysAndClosesCompose(t *testing.T) {
 			}
 			d := chain(t, members...).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 			w := tc.want
-			if d.DelayForward != w.DelayForward || d.DelayReply != w.DelayReply || d.Close != w.Close || d.CloseAfter != w.CloseAfter {
+			if d.DelayForward != w.DelayForward || d.DelayReply != w.DelayReply || d.Close != w.Close ||
+				d.CloseAfter != w.CloseAfter {
 				t.Errorf("delays and close: got %+v, want %+v", d, w)
 			}
 		})
@@ -208,9 +241,11 @@ func TestFirstReplyEditWins(t *testing.T) {
 	top := func(code int16) ReplyEdit { return ReplyEdit{TopLevel: true, ErrorCode: code} }
 	otherTop := top(4)
 	otherTop.TopicID = payments
+
 	d := chain(t, says("a", Verdict{Replies: []ReplyEdit{part(0, 1), part(0, 2)}}),
 		says("b", Verdict{Replies: []ReplyEdit{top(3), part(0, 3), part(1, 3)}}),
-		says("c", Verdict{Replies: []ReplyEdit{otherTop, part(1, 4)}})).Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
+		says("c", Verdict{Replies: []ReplyEdit{otherTop, part(1, 4)}})).
+		Decide(context.Background(), request(t, false, accepting(0, 9)), nil)
 	if want := []ReplyEdit{part(0, 1), top(3), part(1, 3)}; !slices.Equal(d.Replies, want) {
 		t.Errorf("reply edits: got %+v, want %+v", d.Replies, want)
 	}
@@ -222,26 +257,34 @@ func TestVerdictsAreBounded(t *testing.T) {
 	for i := range types {
 		types[i] = int8(1 + i%2)
 	}
+
 	fine := request(t, false, entry{orders, 0, []codec.AckBatch{batch(0, 1<<14-1, types...)}})
 	wide := request(t, false, accepting(0, math.MaxInt64-1))
 	var back, cuts []Edit
-	for i := range int64(2 * maxTouches >> 14) {
+	for i := range int64(2 * maxPieceEdits >> 14) {
 		back = append(back, change(0, math.MaxInt64, int8(i%2)*3))
 	}
+
 	for i := range int64(MaxPieces / 2) {
 		cuts = append(cuts, change(4*i+1, 4*i+2, Reject))
 	}
+
 	d := chain(t, says("a", edits(back...))).Decide(context.Background(), fine, nil)
 	if err := d.Trail[0].Err; err == nil || d.Edited() || d.Close != CloseBefore {
 		t.Errorf("too many overlapping edits: got %v, want an error and CloseBefore", err)
 	}
+
 	d = chain(t, says("a", edits(cuts...))).Decide(context.Background(), wide, nil)
 	var many *TooManyPiecesError
-	if err := d.Trail[0].Err; !errors.As(err, &many) || many.Pieces != MaxPieces+1 || d.Edited() || d.Close != CloseBefore {
+	if err := d.Trail[0].Err; !errors.As(err, &many) || many.Pieces != MaxPieces+1 || d.Edited() ||
+		d.Close != CloseBefore {
 		t.Errorf("too many pieces: got %v, want a TooManyPiecesError and CloseBefore", err)
 	}
-	d = chain(t, says("a", edits(cuts[1:]...)), says("b", edits(change(2, 2, Release)))).Decide(context.Background(), wide, nil)
+
+	d = chain(t, says("a", edits(cuts[1:]...)), says("b", edits(change(2, 2, Release)))).
+		Decide(context.Background(), wide, nil)
 	if d.Trail[0].Err != nil || len(d.Partitions[0].Pieces) != MaxPieces-1 || d.Trail[1].Err == nil {
-		t.Errorf("got %d pieces and the errors %v, %v; want MaxPieces-1, and only the second policy to fail", len(d.Partitions[0].Pieces), d.Trail[0].Err, d.Trail[1].Err)
+		t.Errorf("got %d pieces and the errors %v, %v; want MaxPieces-1, and only the second policy to fail",
+			len(d.Partitions[0].Pieces), d.Trail[0].Err, d.Trail[1].Err)
 	}
 }

@@ -66,7 +66,13 @@ func accepting(first, last int64) entry {
 // request returns a ShareAcknowledge v2 as if it had been decoded from a frame.
 func request(t testing.TB, renew bool, entries ...entry) *Request {
 	t.Helper()
-	m := codec.ShareAcknowledgeRequest{GroupID: []byte("group"), MemberID: []byte("member"), ShareSessionEpoch: 7, IsRenewAck: renew}
+	m := codec.ShareAcknowledgeRequest{
+		GroupID:           []byte("group"),
+		MemberID:          []byte("member"),
+		ShareSessionEpoch: 7,
+		IsRenewAck:        renew,
+	}
+
 	for _, e := range entries {
 		p := codec.AckPartition{PartitionIndex: e.index}
 		for _, b := range e.batches {
@@ -76,13 +82,16 @@ func request(t testing.TB, renew bool, entries ...entry) *Request {
 		topic.Partitions.Append(p)
 		m.Topics.Append(topic)
 	}
+
 	frame := m.Append(nil, 2)
 	if outcome, problem := m.Decode(frame, 0, 2); outcome != codec.Exact {
 		t.Fatalf("decoding the request: got %v, want no problem", problem)
 	}
+
 	return &Request{
-		Conn: &Conn{ID: "c-1"}, ClientID: []byte("client"), APIKey: codec.KeyShareAcknowledge, APIVersion: 2, Carrier: ShareAcknowledge,
-		Frame: frame, GroupID: m.GroupID, MemberID: m.MemberID, SessionEpoch: 7, RenewAck: renew, Topics: m.Topics,
+		Conn: &Conn{ID: "c-1"}, ClientID: []byte("client"), APIKey: codec.KeyShareAcknowledge, APIVersion: 2,
+		Carrier: ShareAcknowledge,
+		Frame:   frame, GroupID: m.GroupID, MemberID: m.MemberID, SessionEpoch: 7, RenewAck: renew, Topics: m.Topics,
 	}
 }
 

@@ -3,8 +3,8 @@ package policy
 // IntentObserver is an Observer that also sees acknowledgements before the broker does.
 //
 // Intend is called on the connection's request loop, after the policies have decided, and must return quickly. The
-// outcome has no Reply yet. Observe gets the same outcome later. If Intend returns an error, all acknowledgements of the
-// request are withheld.
+// outcome has no Reply yet. Observe gets the same outcome later. If Intend returns an error, all acknowledgements of
+// the request are withheld.
 type IntentObserver interface {
 	Observer
 	Intend(*Outcome) error
@@ -14,10 +14,11 @@ type IntentObserver interface {
 // FailRespond. If the request is too large to edit, the decision is to close the connection. It is for the proxy:
 // observers must not change an outcome.
 func (o *Outcome) Withhold(name string, cause error) {
-	asked, err := Asked(&o.Request)
+	partitions, err := Asked(&o.Request)
 	if o.Decision == nil {
-		o.Decision = &Decision{Partitions: asked}
+		o.Decision = &Decision{Partitions: partitions}
 	}
+
 	d := o.Decision
 	step := Step{Policy: name, Err: cause, Failed: FailRespond}
 	if err != nil {
@@ -25,6 +26,7 @@ func (o *Outcome) Withhold(name string, cause error) {
 		d.CloseAfter = 0
 		step.Failed = FailClose
 	}
-	d.withholdRest(name)
+
+	d.withholdRemainingAcks(name)
 	d.Trail = append(d.Trail, step)
 }

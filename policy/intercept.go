@@ -6,9 +6,13 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// Interceptor is a dynamic policy (see Chain.Invite) that also decides about requests outside share groups, such as Produce. Its methods are called on the request loop and must not wait. Observers get an Outcome of the kind GroupRequest for each request that it interferes with.
+// Interceptor is a dynamic policy (see Chain.Invite) that also decides about requests outside share groups, such as
+// Produce. Its methods are called on the request loop and must not wait. Observers get an Outcome of the kind
+// GroupRequest for each request that it interferes with.
 //
-// It may also want ShareFetch. It is then called after Decide, with the whole request, and with the partitions of the share session as targets. Only Rules and the codes in Errors count: each fails the fetch of a partition, and not its acknowledgements.
+// It may also want ShareFetch. It is then called after Decide, with the whole request, and with the partitions of the
+// share session as targets. Only Rules and the codes in Errors count: each fails the fetch of a partition, and not its
+// acknowledgements.
 type Interceptor interface {
 	Policy
 	// Intercepts reports whether it wants requests with this API key. They are then buffered.
@@ -18,8 +22,8 @@ type Interceptor interface {
 	Intercept(r *Request, targets []Target) Interception
 }
 
-// Target is a part of a request that has its own error code in the response: a partition of Produce, a topic of Metadata,
-// a key of FindCoordinator. Other requests, and a Metadata for all topics, have one Target without names.
+// Target is a part of a request that has its own error code in the response: a partition of Produce, a topic of
+// Metadata, a key of FindCoordinator. Other requests, and a Metadata for all topics, have one Target without names.
 type Target struct {
 	Group     string
 	Topic     string // empty if the name is not known
@@ -52,8 +56,8 @@ func (c *Chain) Interceptor(key int16) Interceptor {
 	if c == nil {
 		return nil
 	}
-	if guest := c.guest.Load(); guest != nil {
-		if i, ok := guest.policy.(Interceptor); ok && i.Intercepts(key) {
+	if dynamic := c.dynamicPolicy.Load(); dynamic != nil {
+		if i, ok := dynamic.policy.(Interceptor); ok && i.Intercepts(key) {
 			return i
 		}
 	}

@@ -34,19 +34,20 @@ type DeliveryLimit struct {
 // which delivery is the last. Set the fields before the first call. The methods are safe for concurrent use and never
 // wait for a broker.
 type DeliveryLimits struct {
-	Broker  func(group string) (limit int, known bool) // the limit that a broker reports; must return at once; may be nil
-	Groups  map[string]int                             // limits that are set by group
-	Default int                                        // assumed for other groups; DefaultDeliveryLimit if 0
+	// the limit that a broker reports; must return at once; may be nil
+	Broker  func(group string) (limit int, known bool)
+	Groups  map[string]int // limits that are set by group
+	Default int            // assumed for other groups; DefaultDeliveryLimit if 0
 
-	mu      sync.RWMutex
-	highest map[string]int // delivery counts above the configured or assumed limit
+	mu            sync.RWMutex
+	maxSeenCounts map[string]int // delivery counts above the configured or assumed limit
 }
 
 // Of returns the limit of a group.
 func (l *DeliveryLimits) Of(group string) DeliveryLimit {
 	if l.Broker != nil {
 		if limit, known := l.Broker(group); known {
-			return DeliveryLimit{limit, LimitFromBroker}
+			return DeliveryLimit{Count: limit, Source: LimitFromBroker}
 		}
 	}
 	return l.Fallback(group)
@@ -56,17 +57,17 @@ func (l *DeliveryLimits) Of(group string) DeliveryLimit {
 func (l *DeliveryLimits) Fallback(group string) DeliveryLimit {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.fallback(group)
+	return l.fallbackLocked(group)
 }
 
-func (l *DeliveryLimits) fallback(group string) DeliveryLimit {
-	if count, ok := l.highest[group]; ok {
-		return DeliveryLimit{count, LimitAssumed}
+func (l *DeliveryLimits) fallbackLocked(group string) DeliveryLimit {
+	if count, ok := l.maxSeenCounts[group]; ok {
+		return DeliveryLimit{Count: count, Source: LimitAssumed}
 	}
 	if limit, ok := l.Groups[group]; ok {
-		return DeliveryLimit{limit, LimitConfigured}
+		return DeliveryLimit{Count: limit, Source: LimitConfigured}
 	}
-	return DeliveryLimit{cmp.Or(l.Default, DefaultDeliveryLimit), LimitAssumed}
+	return DeliveryLimit{Count: cmp.Or(l.Default, DefaultDeliveryLimit), Source: LimitAssumed}
 }
 
 // Delivered learns from a delivery: the group's limit is at least as high as its delivery counts.
@@ -75,16 +76,19 @@ func (l *DeliveryLimits) Delivered(d *Delivery) {
 	for i := range d.Acquired {
 		count = max(count, int(d.Acquired[i].DeliveryCount))
 	}
+
 	if count <= MinDeliveryLimit {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if count <= l.fallback(d.Group).Count {
+
+	if count <= l.fallbackLocked(d.Group).Count {
 		return
 	}
-	if l.highest == nil || len(l.highest) >= maxLimitGroups { // groups that still exist are learned again
-		l.highest = map[string]int{}
+	if l.maxSeenCounts == nil || len(l.maxSeenCounts) >= maxLimitGroups { // groups that still exist are learned again
+		l.maxSeenCounts = map[string]int{}
 	}
-	l.highest[d.Group] = count
+	l.maxSeenCounts[d.Group] = count
 }

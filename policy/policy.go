@@ -5,13 +5,16 @@
 // Start with [Policy]. A plugin needs only these types, and package plugins/sdk to serve it:
 //
 //   - [Policy] is what the plugin implements, and [Traits] says how it must be run.
-//   - [Request] is what a client has sent. [Request.Acks] yields an [Ack] for each acknowledged record, and Request.Records returns the [Record] itself.
+//   - [Request] is what a client has sent. [Request.Acks] yields an [Ack] for each acknowledged record, and
+//     Request.Records returns the [Record] itself.
 //   - [Verdict] is the policy's result, with an [Edit] for each range of offsets that it changes or withholds.
 //   - [Observer] is for a plugin that wants the broker's response, too. It gets an [Outcome], which has the [Reply].
 //
 // The other types are for built-in policies, and for programs that embed the proxy.
 //
-// Acknowledgements travel in three messages: ShareFetch (most of them), ShareAcknowledge and, if it is enabled, TxnShareAcknowledge. Policies see all three as a Request. Offsets are always ranges. No code expands a range that a client has sent, because it may be huge.
+// Acknowledgements travel in three messages: ShareFetch (most of them), ShareAcknowledge and, if it is enabled,
+// TxnShareAcknowledge. Policies see all three as a Request. Offsets are always ranges. No code expands a range that a
+// client has sent, because it may be huge.
 package policy
 
 import (
@@ -89,7 +92,8 @@ type PartitionID struct {
 type Request struct {
 	Conn      *Conn
 	Principal Principal // at the time of this request; it may change when the client authenticates again
-	Software  string    // software name and version from ApiVersions, such as "apache-kafka-java/4.4.0"; empty if unknown
+	// software name and version from ApiVersions, such as "apache-kafka-java/4.4.0"; empty if unknown
+	Software string
 
 	APIKey, APIVersion int16
 	CorrelationID      int32
@@ -100,18 +104,20 @@ type Request struct {
 	Frame              []byte         // the whole frame, including the size prefix; the slices below point into it
 
 	GroupID, MemberID []byte // nil: null
-	SessionEpoch      int32  // 0 opens a share session, -1 closes it; always 0 for TxnShareAcknowledge, which has no session
-	RenewAck          bool
-	TransactionalID   []byte // this and the next two fields are set for TxnShareAcknowledge only; nil: null
-	ProducerID        int64
-	ProducerEpoch     int16
-	Topics            codec.Array[codec.AckTopic] // as the client sent it
+	// 0 opens a share session, -1 closes it; always 0 for TxnShareAcknowledge, which has no session
+	SessionEpoch    int32
+	RenewAck        bool
+	TransactionalID []byte // this and the next two fields are set for TxnShareAcknowledge only; nil: null
+	ProducerID      int64
+	ProducerEpoch   int16
+	Topics          codec.Array[codec.AckTopic] // as the client sent it
 
 	// Held lists the known deliveries for the partitions in Topics, as of the arrival of the request. Each partition
 	// appears at most once. Partitions without known deliveries are missing.
 	Held []Held
 
-	// Partitions is what policies decide about: the acknowledgements as earlier policies have left them. It is set only while policies are called.
+	// Partitions is what policies decide about: the acknowledgements as earlier policies have left them. It is set only
+	// while policies are called.
 	Partitions []Partition
 	// Records gives access to the delivered records, if they are kept. It is nil for policies whose Traits do not ask
 	// for records, and it is nil in Observe: a policy that needs a record there saves it in Decide.
@@ -134,9 +140,10 @@ type ReplyState uint8
 
 // The possible ends of an exchange.
 const (
-	Answered   ReplyState = iota // the broker's response was read
-	Lost                         // the connection ended first, or was closed because the response could not be read; the result is unknown
-	Unreadable                   // the response was passed on, but could not be read; the result is unknown
+	Answered ReplyState = iota // the broker's response was read
+	// the connection ended first, or was closed because the response could not be read; the result is unknown
+	Lost
+	Unreadable // the response was passed on, but could not be read; the result is unknown
 )
 
 // PartitionResult is the broker's response for the acknowledgements of one partition. The protocol gives no results for
@@ -158,14 +165,16 @@ type Reply struct {
 	Partitions    []PartitionResult
 }
 
-// Code returns the broker's error code for the acknowledgements of a partition. A top-level error takes precedence. ok is false if there was no response, or if the partition is missing from it.
-func (r *Reply) Code(topic codec.UUID, partition int32) (code int16, answered bool) {
+// Code returns the broker's error code for the acknowledgements of a partition. A top-level error takes precedence. ok
+// is false if there was no response, or if the partition is missing from it.
+func (r *Reply) Code(topic codec.UUID, partition int32) (code int16, ok bool) {
 	if r.State != Answered {
 		return 0, false
 	}
 	if r.ErrorCode != 0 {
 		return r.ErrorCode, true
 	}
+
 	for i := range r.Partitions {
 		if p := &r.Partitions[i]; p.TopicID == topic && p.Partition == partition {
 			return p.ErrorCode, true

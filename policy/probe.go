@@ -11,29 +11,37 @@ import (
 // ErrDown is the error of a policy whose process has ended.
 var ErrDown = errors.New("the plugin is not running")
 
-// ErrNotBegun marks a failure that its request has probably not caused: the policy was down already, or busy with another group.
+// ErrNotBegun marks a failure that its request has probably not caused: the policy was down already, or busy with
+// another group.
 var ErrNotBegun = errors.New("the policy has not begun the decision")
 
 // Pauses reports whether a policy cannot decide at present, so that no member should get new records.
 func (c *Chain) Pauses() bool {
-	return slices.ContainsFunc(c.members, func(m *member) bool { return m.health != nil && m.health.Pauses() })
+	return slices.ContainsFunc(c.entries, func(entry *chainEntry) bool {
+		return entry.health != nil && entry.health.Pauses()
+	})
 }
 
-// Probe returns a function that calls the named policy with a copy of a request, and discards the verdict. So it shows whether the policy has recovered from a failure, and costs no record a delivery. Probe returns nil unless the policy is Repeatable.
+// Probe returns a function that calls the named policy with a copy of a request, and discards the verdict. So it shows
+// whether the policy has recovered from a failure, and costs no record a delivery. Probe returns nil unless the policy
+// is Repeatable.
 func (c *Chain) Probe(name string, r *Request, topicName func(codec.UUID) (string, bool)) func(context.Context) error {
-	i := slices.IndexFunc(c.members, func(m *member) bool { return m.name == name && m.repeatable })
+	i := slices.IndexFunc(c.entries, func(entry *chainEntry) bool { return entry.name == name && entry.repeatable })
 	if i < 0 {
 		return nil
 	}
-	alone := &Chain{members: c.members[i : i+1]}
-	again := detach(r)
-	again.Records = r.Records
+
+	singlePolicyChain := &Chain{entries: c.entries[i : i+1]}
+	requestCopy := cloneRequest(r)
+	requestCopy.Records = r.Records
+
 	for _, h := range r.Held {
 		h.Acquired = slices.Clone(h.Acquired)
-		again.Held = append(again.Held, h)
+		requestCopy.Held = append(requestCopy.Held, h)
 	}
+
 	return func(ctx context.Context) error {
-		for _, step := range alone.Decide(ctx, again, topicName).Trail {
+		for _, step := range singlePolicyChain.Decide(ctx, requestCopy, topicName).Trail {
 			if step.Err != nil {
 				return step.Err
 			}

@@ -40,9 +40,11 @@ func (m *model) add(e entry) {
 	m.names = slices.DeleteFunc(m.names, func(k PartitionID) bool { return k == key })
 	delete(m.parts, key)
 	delete(m.bad, key)
+
 	if len(e.batches) == 0 {
 		return
 	}
+
 	m.names = append(m.names, key)
 	part, bad, end := map[int64]*fate{}, false, int64(-1)
 	for _, b := range e.batches {
@@ -55,6 +57,7 @@ func (m *model) add(e entry) {
 		}
 		end = b.LastOffset
 	}
+
 	if m.bad[key] = bad; bad {
 		part = nil
 	}
@@ -108,12 +111,15 @@ func (m *model) checkSeen(seen []Partition) error {
 				left[o] = f.forwarded
 			}
 		}
+
 		if len(left) == 0 && !m.bad[key] {
 			continue
 		}
-		if len(seen) == 0 || seen[0].TopicID != key.Topic || seen[0].Index != key.Index || seen[0].Malformed != m.bad[key] {
+		if len(seen) == 0 || seen[0].TopicID != key.Topic || seen[0].Index != key.Index ||
+			seen[0].Malformed != m.bad[key] {
 			return fmt.Errorf("%v is not next in %+v", key, seen)
 		}
+
 		end := int64(-2)
 		for i, r := range seen[0].Ranges {
 			if r.First <= end || r.First > r.Last || i > 0 && r.First == end+1 && r.Type == seen[0].Ranges[i-1].Type {
@@ -127,11 +133,13 @@ func (m *model) checkSeen(seen []Partition) error {
 			}
 			end = r.Last
 		}
+
 		if len(left) > 0 {
 			return fmt.Errorf("%v: not shown: %v", key, left)
 		}
 		seen = seen[1:]
 	}
+
 	if len(seen) > 0 {
 		return fmt.Errorf("shown in addition: %+v", seen)
 	}
@@ -143,11 +151,13 @@ func (m *model) checkDecided(d *Decision) error {
 	if len(d.Partitions) != len(m.names) {
 		return fmt.Errorf("%d partitions, want %v", len(d.Partitions), m.names)
 	}
+
 	for i, key := range m.names {
 		p, left := &d.Partitions[i], len(m.parts[key])
 		if p.TopicID != key.Topic || p.Index != key.Index || p.Malformed != m.bad[key] {
 			return fmt.Errorf("%+v, want %v, malformed %v", p, key, m.bad[key])
 		}
+
 		end := int64(-2)
 		for _, piece := range p.Pieces {
 			if piece.First <= end || piece.First > piece.Last {
@@ -162,6 +172,7 @@ func (m *model) checkDecided(d *Decision) error {
 			}
 			end = piece.Last
 		}
+
 		if left != 0 {
 			return fmt.Errorf("%v: %d offsets are missing in %+v", key, left, p.Pieces)
 		}
@@ -169,6 +180,7 @@ func (m *model) checkDecided(d *Decision) error {
 			return fmt.Errorf("%v: code %d, want %d", key, got, want)
 		}
 	}
+
 	return nil
 }
 
@@ -182,6 +194,7 @@ func (m *model) code(key PartitionID) int16 {
 		}
 		whole = whole && f.withheld
 	}
+
 	for code := range codes {
 		if len(codes) == 1 && (whole || code != 56) {
 			return code
@@ -199,9 +212,11 @@ func randomEntry(rnd *rand.Rand) entry {
 		if rnd.IntN(2) == 0 {
 			n = int(b.LastOffset - next + 1)
 		}
+
 		for range n {
 			b.Types = append(b.Types, byte(rnd.IntN(4)))
 		}
+
 		switch rnd.IntN(60) {
 		case 0:
 			b.Types = append(b.Types, 1)
@@ -216,16 +231,25 @@ func randomEntry(rnd *rand.Rand) entry {
 		case 8:
 			b.FirstOffset--
 		}
+
 		e.batches = append(e.batches, b)
 		next = b.LastOffset
 	}
+
 	return e
 }
 
 func randomVerdict(rnd *rand.Rand) (v Verdict) {
 	for range rnd.IntN(6) {
-		e := Edit{TopicID: codec.UUID{byte(1 + rnd.IntN(2))}, Partition: int32(rnd.IntN(4)), First: int64(rnd.IntN(maxOffset)) - 1,
-			Action: Action(rnd.IntN(2)), Type: int8(rnd.IntN(4)), ErrorCode: []int16{0, 42, 56, 121}[rnd.IntN(4)]}
+		e := Edit{
+			TopicID:   codec.UUID{byte(1 + rnd.IntN(2))},
+			Partition: int32(rnd.IntN(4)),
+			First:     int64(rnd.IntN(maxOffset)) - 1,
+			Action:    Action(rnd.IntN(2)),
+			Type:      int8(rnd.IntN(4)),
+			ErrorCode: []int16{0, 42, 56, 121}[rnd.IntN(4)],
+		}
+
 		e.Last = e.First + int64(rnd.IntN(10))
 		switch rnd.IntN(40) {
 		case 0:
@@ -237,6 +261,7 @@ func randomVerdict(rnd *rand.Rand) (v Verdict) {
 		}
 		v.Edits = append(v.Edits, e)
 	}
+
 	return v
 }
 
@@ -248,9 +273,11 @@ func TestChainAgainstModel(t *testing.T) {
 	for i := range seeds {
 		seeds[i] = rand.Uint64()
 	}
+
 	if *seed != 0 {
 		seeds = []uint64{*seed}
 	}
+
 	for _, s := range seeds {
 		if err := runCase(t, rand.New(rand.NewPCG(s, 0))); err != nil {
 			t.Fatalf("%v\nrepeat with: go test ./policy -run %s -seed %d", err, t.Name(), s)
@@ -266,6 +293,7 @@ func runCase(t *testing.T, rnd *rand.Rand) error {
 		entries = append(entries, e)
 		m.add(e)
 	}
+
 	r := request(t, m.renew, entries...)
 	var wrong error
 	var members []Member
@@ -275,20 +303,24 @@ func runCase(t *testing.T, rnd *rand.Rand) error {
 			if err := m.checkSeen(r.Partitions); err != nil && wrong == nil {
 				wrong = fmt.Errorf("policy %s sees: %w", name, err)
 			}
+
 			switch {
 			case !fails && m.valid(v):
 				m.edit(name, v)
 			case mode == FailRespond:
 				m.respond(name)
 			}
+
 			if fails {
 				return v, errors.New("as the test wants")
 			}
 			return v, nil
 		}
+
 		traits := Traits{Waits: rnd.IntN(4) == 0, Budget: time.Minute}
 		members = append(members, Member{Policy: fake{name, traits, decide}, OnFailure: mode})
 	}
+
 	d := chain(t, members...).Decide(context.Background(), r, nil)
 	return errors.Join(wrong, m.checkDecided(d))
 }

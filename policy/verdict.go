@@ -32,7 +32,8 @@ type Traits struct {
 	// Budget limits the time for a decision, if the policy waits. 0 means DefaultBudget. The configuration can override
 	// it.
 	Budget time.Duration
-	// Records says that the policy reads records. The proxy then buffers fetch responses, and caches their records for a while.
+	// Records says that the policy reads records. The proxy then buffers fetch responses, and caches their records for
+	// a while.
 	Records bool
 	// Transactions has no effect.
 	//
@@ -58,7 +59,8 @@ type Partition struct {
 	// Acquired lists the known deliveries of these offsets, sorted and without overlaps. Each one lies within one of
 	// Ranges. Offsets without a known delivery are left out.
 	Acquired []Acquisition
-	// Changed lists the parts of Ranges whose type an earlier policy has changed, with its name and reason. It is sorted.
+	// Changed lists the parts of Ranges whose type an earlier policy has changed, with its name and reason. It is
+	// sorted.
 	Changed []Piece
 }
 
@@ -83,10 +85,12 @@ type Verdict struct {
 	// client. Everything that follows on the connection waits, too, because Kafka requires the order.
 	DelayForward, DelayReply time.Duration
 	Close                    Close
-	CloseAfter               int    // for CloseTruncated: how many bytes of the response to send, including the size prefix
-	Reason                   string // for the people who read the audit log
-	Cause                    Cause
-	// Rules names the policy's own rules that have acted on the whole request, as with a delay. The first MaxRules count.
+	// for CloseTruncated: how many bytes of the response to send, including the size prefix
+	CloseAfter int
+	Reason     string // for the people who read the audit log
+	Cause      Cause
+	// Rules names the policy's own rules that have acted on the whole request, as with a delay. The first MaxRules
+	// count.
 	Rules []string
 	// DeadLetters names the records for which the policy has written dead letters. It changes only the audit log.
 	DeadLetters []DeadLetter
@@ -149,7 +153,8 @@ type FailureMode uint8
 const (
 	// FailForward acts as if the policy did not exist. After an ErrTooMuch, it acts as FailClose.
 	FailForward FailureMode = iota
-	// FailRespond withholds all acknowledgements, and responds with the retriable error KAFKA_STORAGE_ERROR (56). For more than MaxPieces pieces, it acts as FailClose.
+	// FailRespond withholds all acknowledgements, and responds with the retriable error KAFKA_STORAGE_ERROR (56). For
+	// more than MaxPieces pieces, it acts as FailClose.
 	FailRespond
 	// FailClose closes the connection without forwarding the request.
 	FailClose

@@ -8,8 +8,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// fetchErrors lists what brokers return for the fetch of one partition in a ShareFetch. They never return OFFSET_OUT_OF_RANGE,
-// but move the start offset.
+// fetchErrors lists what brokers return for the fetch of one partition in a ShareFetch. They never return
+// OFFSET_OUT_OF_RANGE, but move the start offset.
 var fetchErrors = []string{
 	// from reading the log: ReplicaManager.readFromLog
 	"CORRUPT_MESSAGE", "KAFKA_STORAGE_ERROR", "NOT_LEADER_OR_FOLLOWER", "FENCED_LEADER_EPOCH", "UNKNOWN_LEADER_EPOCH",
@@ -21,63 +21,68 @@ var fetchErrors = []string{
 }
 
 func isFetchError(e errorCode) bool {
-	return slices.ContainsFunc(fetchErrors, func(name string) bool { return names[name] == e.code })
+	return slices.ContainsFunc(fetchErrors, func(name string) bool { return errorCodesByName[name] == e.code })
 }
 
-// illegalForFetch returns why no broker fails the fetch of a partition with an error, or "".
-func illegalForFetch(e errorCode) (problem string) {
+// explainUnrealisticFetchError returns why no broker fails the fetch of a partition with an error, or "".
+func explainUnrealisticFetchError(e errorCode) (problem string) {
 	if isFetchError(e) {
 		return ""
 	}
 	return "brokers are not known to fail the fetch of a partition with " + e.name
 }
 
-func (r *Rule) failsFetches() bool { return r.Do.FetchError.name != "" }
+func (r *Rule) hasFetchError() bool { return r.Do.FetchError.name != "" }
 
 // validateFetchError checks a rule whose only fault is fetch_error, and makes ShareFetch its default API.
-func (r *Rule) validateFetchError(m *settings.Mistakes, key string) {
+func (r *Rule) validateFetchError(errs *settings.Mistakes, key string) {
 	match := &r.Match
 	if match.API == nil {
 		match.API = []API{ShareFetch}
 	}
-	switch problem := illegalForFetch(r.Do.FetchError); {
+
+	switch problem := explainUnrealisticFetchError(r.Do.FetchError); {
 	case !slices.Equal(match.API, []API{ShareFetch}):
-		m.Add(key+".match.api", "fetch_error works only with ShareFetch", "write api: ShareFetch")
+		errs.Add(key+".match.api", "fetch_error works only with ShareFetch", "write api: ShareFetch")
 	case match.Offsets != nil || match.Type != nil || match.DeliveryCount != nil:
-		m.Add(key+".match", "a fetch names no records", "remove offsets, type and delivery_count")
+		errs.Add(key+".match", "a fetch names no records", "remove offsets, type and delivery_count")
 	case r.Do.Delay > 0 || r.Do.Jitter > 0:
-		m.Add(key+".do", "a delay cannot be combined with fetch_error", "write a second rule for the delay")
+		errs.Add(key+".do", "a delay cannot be combined with fetch_error", "write a second rule for the delay")
 	case problem != "" && !r.Do.Force:
-		m.Add(key+".do.fetch_error", problem, "write one of "+strings.Join(fetchErrors, ", ")+"; force: true allows it anyway")
+		errs.Add(key+".do.fetch_error", problem,
+			"write one of "+strings.Join(fetchErrors, ", ")+"; force: true allows it anyway")
 	}
 }
 
-// failFetches applies the rules with fetch_error. The targets are the partitions of the share session.
-func (s *interception) failFetches() {
+// applyFetchErrorRules applies the rules with fetch_error. The targets are the partitions of the share session.
+func (b *interceptionBuilder) applyFetchErrorRules() {
 	// The whole fetch takes no records, so it must have no protected topic.
-	protected := s.protectedConnection() || slices.ContainsFunc(s.targets, func(t policy.Target) bool { return s.protectedTopic(t.Topic) })
-	acknowledges := hasAcknowledgements(s.request)
-	for i := range s.policy.rules {
-		switch a := &s.policy.rules[i]; {
-		case !a.failsFetches():
-		case a.misses(otherClient, !a.Match.selector().MatchesMember(s.request)):
-		case a.misses(noAcknowledgement, a.Match.Acknowledgements == some && !acknowledges):
-		case a.misses(otherTarget, a.Match.Acknowledgements == none && acknowledges):
-		case a.misses(isProtected, protected):
+	protected := b.isConnectionProtected() || slices.ContainsFunc(b.targets, func(t policy.Target) bool {
+		return b.isTopicProtected(t.Topic)
+	})
+	acknowledges := hasAcknowledgements(b.request)
+	for i := range b.policy.rules {
+		switch rule := &b.policy.rules[i]; {
+		case !rule.hasFetchError():
+		case rule.recordMissIf(missOtherClient, !rule.Match.toSelector().MatchesMember(b.request)):
+		case rule.recordMissIf(missNoAck, rule.Match.Acknowledgements == acksPresent && !acknowledges):
+		case rule.recordMissIf(missOtherTarget, rule.Match.Acknowledgements == acksAbsent && acknowledges):
+		case rule.recordMissIf(missProtected, protected):
 		default:
-			s.failPartitions(a)
+			b.failMatchingPartitions(rule)
 		}
 	}
 }
 
-func (s *interception) failPartitions(a *armed) {
-	for i, t := range s.targets {
-		if a.misses(otherTarget, !a.Match.coversTarget(t)) || a.misses(earlierRule, s.errors[i].Code != 0) {
+func (b *interceptionBuilder) failMatchingPartitions(rule *armedRule) {
+	for i, t := range b.targets {
+		if rule.recordMissIf(missOtherTarget, !rule.Match.matchesTarget(t)) ||
+			rule.recordMissIf(missEarlierRule, b.errors[i].Code != 0) {
 			continue
 		}
-		if a.strikes(a.turn(), s.since, &s.policy.limits) {
-			s.failTarget(a, i)
-			s.note(a, "fetch_error")
+		if rule.decideInjection(rule.matchCountKey(), b.sinceArmed, &b.policy.limits) {
+			b.setTargetError(rule, i)
+			b.recordFault(rule, "fetch_error")
 		}
 	}
 }

@@ -33,10 +33,11 @@ func TestFetchErrorsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, section, _ := strings.Cut(string(page), "## Fetch errors")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, name := range fetchErrors {
-		if names[name] == 0 || !strings.Contains(section, "`"+name+"`") {
+		if errorCodesByName[name] == 0 || !strings.Contains(section, "`"+name+"`") {
 			t.Errorf("want %s to be an error of Kafka, and to be listed under Fetch errors", name)
 		}
 	}

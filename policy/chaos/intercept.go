@@ -14,7 +14,7 @@ var _ policy.Interceptor = (*Policy)(nil)
 // Intercepts implements policy.Interceptor. Only APIs that a rule names are buffered and decoded.
 func (p *Policy) Intercepts(key int16) bool {
 	if key == codec.KeyShareFetch {
-		return p.failsFetches
+		return p.hasFetchErrorRule
 	}
 	return codec.Known(key) && slices.Contains(p.apis, otherAPIs+API(key))
 }
@@ -23,113 +23,138 @@ func (p *Policy) Intercepts(key int16) bool {
 func (p *Policy) Intercept(r *policy.Request, targets []policy.Target) policy.Interception {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := interception{strike: strike{policy: p, request: r, since: p.now().Sub(p.began)}, api: otherAPIs + API(r.APIKey), targets: targets}
-	if p.over.Load() {
+
+	builder := interceptionBuilder{
+		faultBuilder: faultBuilder{policy: p, request: r, sinceArmed: p.now().Sub(p.armedAt)},
+		api:          otherAPIs + API(r.APIKey),
+		targets:      targets,
+	}
+
+	if p.ended.Load() {
 		return policy.Interception{}
 	}
 	if r.APIKey == codec.KeyShareFetch {
-		s.failFetches()
+		builder.applyFetchErrorRules()
 	} else {
-		s.applyRules()
+		builder.applyRules()
 	}
-	if p.dry {
+
+	if p.dryRun {
 		return policy.Interception{}
 	}
-	v := &s.verdict
-	return policy.Interception{Errors: s.errors, DelayForward: v.DelayForward, DelayReply: v.DelayReply, Close: v.Close, CloseAfter: v.CloseAfter,
-		Reason: v.Reason, Rules: v.Rules}
+
+	v := &builder.verdict
+	return policy.Interception{
+		Errors:       builder.errors,
+		DelayForward: v.DelayForward,
+		DelayReply:   v.DelayReply,
+		Close:        v.Close,
+		CloseAfter:   v.CloseAfter,
+		Reason:       v.Reason,
+		Rules:        v.Rules,
+	}
 }
 
-// interception builds the verdict for one request outside share groups, or for the fetch in a ShareFetch.
-type interception struct {
-	strike
+// interceptionBuilder builds the verdict for one request outside share groups, or for the fetch in a ShareFetch.
+type interceptionBuilder struct {
+	faultBuilder
 	api     API
 	targets []policy.Target
 	errors  map[int]policy.TargetError
 }
 
 // applyRules applies the rules for an API outside share groups.
-func (s *interception) applyRules() {
-	protected := s.protectedConnection()
-	for i := range s.policy.rules {
-		switch a := &s.policy.rules[i]; {
-		case !slices.Contains(a.Match.API, s.api), a.misses(otherClient, !a.Match.selector().MatchesClient(s.request)):
-		case a.misses(isProtected, protected):
-		case a.Do.Error.name != "":
-			s.eachTarget(a)
+func (b *interceptionBuilder) applyRules() {
+	protected := b.isConnectionProtected()
+	for i := range b.policy.rules {
+		switch rule := &b.policy.rules[i]; {
+		case !slices.Contains(rule.Match.API, b.api),
+			rule.recordMissIf(missOtherClient, !rule.Match.toSelector().MatchesClient(b.request)):
+		case rule.recordMissIf(missProtected, protected):
+		case rule.Do.Error.name != "":
+			b.failMatchingTargets(rule)
 		default:
-			s.allTargets(a)
+			b.applyRuleToWholeRequest(rule)
 		}
 	}
 }
 
-// protectedConnection reports whether the connection belongs to a protected client, or holds protected records.
-func (s *interception) protectedConnection() bool {
-	found := s.protected()
-	if held, ok := s.request.Records.(policy.Leases); ok && !found {
+// isConnectionProtected reports whether the connection belongs to a protected client, or holds protected records.
+func (b *interceptionBuilder) isConnectionProtected() bool {
+	found := b.isClientProtected()
+	if held, ok := b.request.Records.(policy.Leases); ok && !found {
 		held.Leases(func(group string, at policy.PartitionID, _ policy.Acquisition) bool {
-			found = s.protectedGroup(group) || s.protectedTopic(s.policy.nameOfTopic(at.Topic))
+			found = b.isGroupProtected(group) || b.isTopicProtected(b.policy.topicNameOrEmpty(at.Topic))
 			return !found
 		})
 	}
 	return found
 }
 
-// protectedTarget reports whether a target is protected, or may be. A transaction may include any topic, and a request
-// that is not decoded may concern any topic or group.
-func (s *interception) protectedTarget(t policy.Target) bool {
+// isTargetProtected reports whether a target is protected, or may be. A transaction may include any topic, and a
+// request that is not decoded may concern any topic or group.
+func (b *interceptionBuilder) isTargetProtected(t policy.Target) bool {
 	if t.Group != "" {
-		return s.protectedGroup(t.Group)
+		return b.isGroupProtected(t.Group)
 	}
-	_, decoded := traits[s.api]
-	return s.protectedTopic(t.Topic) || !decoded && slices.ContainsFunc(s.policy.protect, func(p Protect) bool { return p.Groups != nil })
+	_, decoded := traitsByAPI[b.api]
+	return b.isTopicProtected(t.Topic) ||
+		(!decoded && slices.ContainsFunc(b.policy.protect, func(p Protect) bool { return p.Groups != nil }))
 }
 
-func (m *Match) coversTarget(t policy.Target) bool {
-	s := m.selector()
+func (m *Match) matchesTarget(t policy.Target) bool {
+	s := m.toSelector()
 	return pattern.FitsAny(m.Group, t.Group) && s.MatchesPartition(t.Partition) && s.MatchesTopic(t.Topic, t.TopicID)
 }
 
-// eachTarget makes the matching targets fail. The others are not affected, unless the rule has a delay.
-func (s *interception) eachTarget(a *armed) {
-	if a.misses(isProtected, a.Do.Delay > 0 && slices.ContainsFunc(s.targets, s.protectedTarget)) {
+// failMatchingTargets makes the matching targets fail. The others are not affected, unless the rule has a delay.
+func (b *interceptionBuilder) failMatchingTargets(rule *armedRule) {
+	if rule.recordMissIf(missProtected, rule.Do.Delay > 0 && slices.ContainsFunc(b.targets, b.isTargetProtected)) {
 		return
 	}
-	for i, t := range s.targets {
-		if a.misses(otherTarget, !a.Match.coversTarget(t)) || a.misses(earlierRule, s.over || s.errors[i].Code != 0) ||
-			a.misses(isProtected, s.protectedTarget(t)) {
+
+	for i, t := range b.targets {
+		if rule.recordMissIf(missOtherTarget, !rule.Match.matchesTarget(t)) ||
+			rule.recordMissIf(missEarlierRule, b.requestFailed || b.errors[i].Code != 0) ||
+			rule.recordMissIf(missProtected, b.isTargetProtected(t)) {
 			continue
 		}
-		if a.strikes(a.turn(), s.since, &s.policy.limits) {
-			s.failTarget(a, i)
-			s.note(a, "error")
-			s.delay(a, a.turn())
+		if rule.decideInjection(rule.matchCountKey(), b.sinceArmed, &b.policy.limits) {
+			b.setTargetError(rule, i)
+			b.recordFault(rule, "error")
+			b.injectDelay(rule, rule.matchCountKey())
 		}
 	}
 }
 
-func (s *interception) allTargets(a *armed) {
-	fails, faults := a.Do.TopLevelError.name != "", a.Do.faults()
-	ignoresTargets := !fails && !a.Match.selects() && a.Match.Group == nil
-	covered := slices.ContainsFunc(s.targets, a.Match.coversTarget) || ignoresTargets
-	missed := a.misses(otherTarget, !covered) ||
-		a.misses(earlierRule, s.over) ||
-		a.misses(isProtected, slices.ContainsFunc(s.targets, s.protectedTarget)) ||
-		a.misses(holdsOthers, len(faults) > 0 && !s.mayFree(a))
-	if missed || !a.strikes(a.turn(), s.since, &s.policy.limits) {
+func (b *interceptionBuilder) applyRuleToWholeRequest(rule *armedRule) {
+	fails, faults := rule.Do.TopLevelError.name != "", rule.Do.faultKeys()
+	ignoresTargets := !fails && !rule.Match.hasRecordConditions() && rule.Match.Group == nil
+	covered := slices.ContainsFunc(b.targets, rule.Match.matchesTarget) || ignoresTargets
+
+	missed := rule.recordMissIf(missOtherTarget, !covered) ||
+		rule.recordMissIf(missEarlierRule, b.requestFailed) ||
+		rule.recordMissIf(missProtected, slices.ContainsFunc(b.targets, b.isTargetProtected)) ||
+		rule.recordMissIf(missHoldsOtherRecords, len(faults) > 0 && !b.mayRedeliverHeldRecords(rule))
+	if missed || !rule.decideInjection(rule.matchCountKey(), b.sinceArmed, &b.policy.limits) {
 		return
 	}
-	s.disturb(a, a.turn())
+
+	b.injectConnectionFault(rule, rule.matchCountKey())
 	if fails {
-		for i := range s.targets {
-			s.failTarget(a, i)
+		for i := range b.targets {
+			b.setTargetError(rule, i)
 		}
 	}
 }
 
-func (s *interception) failTarget(a *armed, i int) {
-	if s.errors == nil {
-		s.errors = map[int]policy.TargetError{}
+func (b *interceptionBuilder) setTargetError(rule *armedRule, i int) {
+	if b.errors == nil {
+		b.errors = map[int]policy.TargetError{}
 	}
-	s.errors[i] = policy.TargetError{Code: cmp.Or(a.Do.Error, a.Do.TopLevelError, a.Do.FetchError).code, Message: a.message(), Withhold: a.Phase == OnRequest}
+	b.errors[i] = policy.TargetError{
+		Code:     cmp.Or(rule.Do.Error, rule.Do.TopLevelError, rule.Do.FetchError).code,
+		Message:  rule.clientErrorMessage(),
+		Withhold: rule.Phase == OnRequest,
+	}
 }

@@ -20,31 +20,35 @@ func TestInterceptLimits(t *testing.T) {
 		options Options
 		want    int
 	}{
-		"no limit":                  {Produce, fail, topics, nil, Options{}, 200},
-		"top level":                 {Produce, "top_level_" + fail, topics, nil, Options{Limits: Limits{Times: 1}}, 2},
-		"times":                     {Produce, fail, topics, nil, Options{Limits: Limits{Times: 3}}, 3},
-		"ratio":                     {EndTxn, fail, unnamed, nil, Options{Limits: Limits{Ratio: 0.1}}, 10},
-		"dry run":                   {Produce, fail, topics, nil, Options{DryRun: true}, 0},
-		"protected topic":           {Produce, fail, topics, nil, protect("topic:a"), 100},
-		"beside a protected topic":  {Produce, disconnect, topics, nil, protect("topic:a"), 0},
-		"transaction of any topic":  {EndTxn, fail, unnamed, nil, protect("topic:a"), 0},
-		"protected principal":       {Produce, fail, topics, nil, protect("principal:User:alice"), 0},
-		"protected group":           {FindCoordinator, fail, []policy.Target{{Group: "x"}, {Group: "y"}}, nil, protect("group:x"), 100},
+		"no limit":                 {Produce, fail, topics, nil, Options{}, 200},
+		"top level":                {Produce, "top_level_" + fail, topics, nil, Options{Limits: Limits{Times: 1}}, 2},
+		"times":                    {Produce, fail, topics, nil, Options{Limits: Limits{Times: 3}}, 3},
+		"ratio":                    {EndTxn, fail, unnamed, nil, Options{Limits: Limits{Ratio: 0.1}}, 10},
+		"dry run":                  {Produce, fail, topics, nil, Options{DryRun: true}, 0},
+		"protected topic":          {Produce, fail, topics, nil, protect("topic:a"), 100},
+		"beside a protected topic": {Produce, disconnect, topics, nil, protect("topic:a"), 0},
+		"transaction of any topic": {EndTxn, fail, unnamed, nil, protect("topic:a"), 0},
+		"protected principal":      {Produce, fail, topics, nil, protect("principal:User:alice"), 0},
+		"protected group": {FindCoordinator, fail, []policy.Target{{Group: "x"}, {Group: "y"}}, nil,
+			protect("group:x"), 100},
 		"protected group's socket":  {Metadata, disconnect, topics, nil, protect("group:g"), 0},
 		"holds protected records":   {Metadata, disconnect, topics, leases{"c": 1}, protect("topic:c"), 0},
 		"holds redelivered records": {Metadata, disconnect, topics, leases{"c": 2}, Options{}, 0},
 		"not decoded":               {fetch, disconnect, unnamed, nil, Options{}, 100},
 		"not decoded, any group":    {fetch, disconnect, unnamed, nil, protect("group:x"), 0},
 	} {
-		p, r, n := armedWith(t, fmt.Sprintf("rules: [{name: a, match: {api: %s}, do: {%s}}]", c.api, c.do), c.options), accepts(0), 0
+		p, r, n := armedWith(t, fmt.Sprintf("rules: [{name: a, match: {api: %s}, do: {%s}}]", c.api, c.do), c.options),
+			accepts(0), 0
 		r.APIKey, r.Records = int16(c.api-otherAPIs), c.held
+
 		for i := range 110 {
-			p.over.Store(i >= 100)
+			p.ended.Store(i >= 100)
 			v := p.Intercept(r, c.targets)
 			if n += len(v.Errors); v.Close != policy.CloseNever {
 				n++
 			}
 		}
+
 		if n != c.want {
 			t.Errorf("%s: %d faults, want %d", name, n, c.want)
 		}
@@ -59,9 +63,12 @@ func TestCodesAndForce(t *testing.T) {
 		"do: {error: OFFSET_OUT_OF_RANGE, force: true}":        1,
 		"match: {api: Produce}, do: {error: 999, force: true}": 1,
 	}
+
 	for _, c := range Codes() {
-		rules[fmt.Sprintf("match: {api: %s}, phase: %s, do: {%serror: %s}", c.API, c.Phase, map[bool]string{true: "top_level_"}[c.Whole], c.Name)] = 0
+		rules[fmt.Sprintf("match: {api: %s}, phase: %s, do: {%serror: %s}",
+			c.API, c.Phase, map[bool]string{true: "top_level_"}[c.Whole], c.Name)] = 0
 	}
+
 	for rule, want := range rules {
 		if s, m := Parse([]byte("rules: [{name: a, " + rule + "}]")); m.Err() != nil || len(s.Warnings()) != want {
 			t.Errorf("%s: got %v and the warnings %q, want no error and %d warnings", rule, m.Err(), s.Warnings(), want)
@@ -80,7 +87,8 @@ func TestNarrowOtherAPIs(t *testing.T) {
 
 func TestClientWithoutALoginCanBeProtected(t *testing.T) {
 	protect, _ := ParseProtect([]string{"principal:User:ANONYMOUS"})
-	p := armedWith(t, "rules: [{name: a, match: {api: Produce}, do: {error: REQUEST_TIMED_OUT}}]", Options{Protect: protect})
+	p := armedWith(t, "rules: [{name: a, match: {api: Produce}, do: {error: REQUEST_TIMED_OUT}}]",
+		Options{Protect: protect})
 	for user, want := range map[string]int{"": 0, "User:bob": 1} {
 		r := accepts(0)
 		r.APIKey = int16(Produce - otherAPIs)

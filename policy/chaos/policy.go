@@ -14,22 +14,23 @@ import (
 // Name is the name of the policy in the audit log and in metrics.
 const Name = "chaos"
 
-// Policy injects faults by the rules of a scenario. It runs as the dynamic policy of a chain, so it sees every share request, after all other policies.
+// Policy injects faults by the rules of a scenario. It runs as the dynamic policy of a chain, so it sees every share
+// request, after all other policies.
 type Policy struct {
-	protect      []Protect
-	apis         []API // the APIs that the rules name
-	failsFetches bool
-	limits       Limits
-	dry          bool
-	topicName    func(codec.UUID) (string, bool)
-	fault        func(Fault)
-	began        time.Time // when the scenario was armed, with a monotonic reading
-	now          func() time.Time
-	over         atomic.Bool // no more faults, even if requests still reach the policy
-	done         chan struct{}
+	protect           []Protect
+	apis              []API // the APIs that the rules name
+	hasFetchErrorRule bool
+	limits            Limits
+	dryRun            bool
+	topicName         func(codec.UUID) (string, bool)
+	onFault           func(Fault)
+	armedAt           time.Time // when the scenario was armed, with a monotonic reading
+	now               func() time.Time
+	ended             atomic.Bool // no more faults, even if requests still reach the policy
+	done              chan struct{}
 
 	mu    sync.Mutex
-	rules []armed
+	rules []armedRule
 }
 
 var (
@@ -55,14 +56,27 @@ type Fault struct {
 
 // New returns a policy for a valid scenario. The time of the scenario starts now.
 func New(s *Scenario, o Options) *Policy {
-	p := &Policy{protect: []Protect{s.Protect, o.Protect}, limits: o.Limits, dry: o.DryRun, topicName: o.TopicName, fault: o.Fault, now: time.Now}
-	for i := range s.Rules {
-		p.rules = append(p.rules, armed{Rule: &s.Rules[i], description: s.Rules[i].hits(), seed: uint64(s.Seed)})
-		p.apis = append(p.apis, s.Rules[i].Match.API...)
-		p.failsFetches = p.failsFetches || s.Rules[i].failsFetches()
+	p := &Policy{
+		protect:   []Protect{s.Protect, o.Protect},
+		limits:    o.Limits,
+		dryRun:    o.DryRun,
+		topicName: o.TopicName,
+		onFault:   o.Fault,
+		now:       time.Now,
 	}
+
+	for i := range s.Rules {
+		p.rules = append(p.rules, armedRule{
+			Rule:        &s.Rules[i],
+			description: s.Rules[i].describeFaultAndTargets(),
+			seed:        uint64(s.Seed),
+		})
+		p.apis = append(p.apis, s.Rules[i].Match.API...)
+		p.hasFetchErrorRule = p.hasFetchErrorRule || s.Rules[i].hasFetchError()
+	}
+
 	p.done = make(chan struct{})
-	p.began = p.now()
+	p.armedAt = p.now()
 	return p
 }
 
@@ -79,28 +93,32 @@ func (p *Policy) Done() <-chan struct{} { return p.done }
 func (p *Policy) Decide(_ context.Context, r *policy.Request) (policy.Verdict, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.over.Load() {
+
+	if p.ended.Load() {
 		return policy.Verdict{}, nil
 	}
-	s := strike{policy: p, request: r, since: p.now().Sub(p.began)}
+
+	builder := faultBuilder{policy: p, request: r, sinceArmed: p.now().Sub(p.armedAt)}
 	for i := range p.rules {
-		a := &p.rules[i]
-		if a.failsFetches() || !a.covers(r) || a.misses(isProtected, s.protected()) {
+		rule := &p.rules[i]
+		if rule.hasFetchError() || !rule.matchRequest(r) ||
+			rule.recordMissIf(missProtected, builder.isClientProtected()) {
 			continue
 		}
-		if a.Do.Error.name != "" {
-			s.partitions(a)
+		if rule.Do.Error.name != "" {
+			builder.failMatchingAcks(rule)
 		} else {
-			s.whole(a)
+			builder.applyRuleToShareRequest(rule)
 		}
 	}
-	if p.dry {
+
+	if p.dryRun {
 		return policy.Verdict{}, nil
 	}
-	return s.verdict, nil
+	return builder.verdict, nil
 }
 
-func (p *Policy) nameOfTopic(id codec.UUID) (name string) {
+func (p *Policy) topicNameOrEmpty(id codec.UUID) (name string) {
 	if p.topicName != nil {
 		name, _ = p.topicName(id)
 	}
@@ -122,23 +140,25 @@ type Count struct {
 }
 
 // Counts returns the counts of all rules.
-func (p *Policy) Counts() []Count { return p.counts(false) }
+func (p *Policy) Counts() []Count { return p.ruleCounts(false) }
 
-func (p *Policy) counts(described bool) (all []Count) {
+func (p *Policy) ruleCounts(withDetails bool) (all []Count) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for i := range p.rules {
-		a := &p.rules[i]
-		c := Count{Rule: a.Name, Matched: a.matched, Struck: a.struck, Spared: a.spared}
-		if described {
-			c.Hits = a.description
-			c.Shortened = a.shortened
-			c.Delaying = p.now().Before(a.delaysUntil)
+		rule := &p.rules[i]
+		c := Count{Rule: rule.Name, Matched: rule.matched, Struck: rule.injected, Spared: rule.suppressed}
+		if withDetails {
+			c.Hits = rule.description
+			c.Shortened = rule.shortened
+			c.Delaying = p.now().Before(rule.delaysUntil)
 		}
-		if described && a.struck == 0 {
-			c.WhyNone = missTexts[a.nearest]
+		if withDetails && rule.injected == 0 {
+			c.WhyNone = missTexts[rule.nearestMiss]
 		}
 		all = append(all, c)
 	}
+
 	return all
 }

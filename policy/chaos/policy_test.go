@@ -29,7 +29,8 @@ func (l leases) Leases(each func(string, policy.PartitionID, policy.Acquisition)
 		until = time.Now().Add(time.Duration(s) * time.Second)
 	}
 	for name, count := range l {
-		if name != "lock" && !each("g", policy.PartitionID{Topic: id(name)}, policy.Acquisition{DeliveryCount: count, LockUntil: until}) {
+		if name != "lock" && !each("g", policy.PartitionID{Topic: id(name)},
+			policy.Acquisition{DeliveryCount: count, LockUntil: until}) {
 			return
 		}
 	}
@@ -43,14 +44,24 @@ func topicName(id codec.UUID) (string, bool) { return string(id[:1]), id[0] != '
 // accepts returns a request that accepts ten records of each topic, beginning at first. They were delivered once.
 func accepts(first int64, topics ...string) *policy.Request {
 	r := &policy.Request{
-		Conn: &policy.Conn{Client: "10.1.2.3:4444"}, Principal: policy.Principal{Name: "User:alice"}, ClientID: []byte("client"), GroupID: []byte("g"),
+		Conn: &policy.Conn{Client: "10.1.2.3:4444"}, Principal: policy.Principal{Name: "User:alice"},
+		ClientID: []byte("client"), GroupID: []byte("g"),
 		MemberID: []byte("m"), Carrier: policy.ShareAcknowledge, Records: leases{},
 	}
+
 	for _, name := range topics {
-		r.Partitions = append(r.Partitions, policy.Partition{TopicID: id(name), Topic: name, Index: 1, Ranges: []policy.Range{{First: first, Last: first + 9, Type: policy.Accept}},
-			Acquired: []policy.Acquisition{{First: first, Last: first + 9, DeliveryCount: 1, LockUntil: time.Now().Add(time.Minute)}}})
+		r.Partitions = append(r.Partitions, policy.Partition{
+			TopicID: id(name),
+			Topic:   name,
+			Index:   1,
+			Ranges:  []policy.Range{{First: first, Last: first + 9, Type: policy.Accept}},
+			Acquired: []policy.Acquisition{
+				{First: first, Last: first + 9, DeliveryCount: 1, LockUntil: time.Now().Add(time.Minute)},
+			},
+		})
 		r.Records.(leases)[name] = 1
 	}
+
 	return r
 }
 
@@ -108,23 +119,33 @@ func TestWhen(t *testing.T) {
 // records.
 func TestSameSeed(t *testing.T) {
 	struck := func(seed int, shuffle uint64) (all []string) {
-		p := armedWith(t, fmt.Sprintf(`{seed: %d, rules: [{name: x, when: {probability: 0.3}, do: {error: INVALID_RECORD_STATE}}]}`, seed), Options{})
+		p := armedWith(t,
+			fmt.Sprintf(`{seed: %d, rules: [{name: x, when: {probability: 0.3}, do: {error: INVALID_RECORD_STATE}}]}`,
+				seed), Options{})
+
 		var requests []*policy.Request
 		for n := range 200 {
 			requests = append(requests, accepts(int64(10*n), []string{"a", "b"}[n%2]))
 		}
-		rand.New(rand.NewPCG(shuffle, 0)).Shuffle(len(requests), func(i, j int) { requests[i], requests[j] = requests[j], requests[i] })
+
+		rand.New(rand.NewPCG(shuffle, 0)).Shuffle(len(requests), func(i, j int) {
+			requests[i], requests[j] = requests[j], requests[i]
+		})
+
 		for _, r := range requests {
 			for _, e := range decide(t, p, r).Edits {
 				all = append(all, fmt.Sprint(r.Partitions[0].Topic, r.Partitions[0].Ranges[0], e.ErrorCode))
 			}
 		}
+
 		slices.Sort(all)
 		return all
 	}
+
 	first := struck(7, 1)
 	if again := struck(7, 2); !slices.Equal(first, again) || len(first) < 30 || len(first) > 90 {
-		t.Errorf("same seed: got %d and %d faults, want the same 30 to 90\n%v\n%v", len(first), len(again), first, again)
+		t.Errorf("same seed: got %d and %d faults, want the same 30 to 90\n%v\n%v",
+			len(first), len(again), first, again)
 	}
 	if other := struck(8, 1); slices.Equal(first, other) {
 		t.Error("another seed gave the same faults, want different faults")
@@ -174,8 +195,9 @@ func TestMatch(t *testing.T) {
 
 // faults has every action that causes a redelivery.
 var faults = map[string]string{
-	"error": "{error: INVALID_RECORD_STATE}", "top_level_error": "{top_level_error: INVALID_REQUEST}", "disconnect": "{disconnect: true}",
-	"hold": "{hold: 1s}", "cut": "{cut: 9}", "no_answer": "{no_answer: 1s}",
+	"error": "{error: INVALID_RECORD_STATE}", "top_level_error": "{top_level_error: INVALID_REQUEST}",
+	"disconnect": "{disconnect: true}",
+	"hold":       "{hold: 1s}", "cut": "{cut: 9}", "no_answer": "{no_answer: 1s}",
 }
 
 // faulty returns a scenario with one rule for this action.
@@ -198,14 +220,18 @@ func TestRedeliveriesAreSpared(t *testing.T) {
 		}
 		second := accepts(10, "a")
 		second.Partitions[0].Acquired[0].DeliveryCount, second.Records = 2, leases{"a": 2}
-		if struck(rule("{}"), second) || !struck(rule("{delivery_count: any}"), second) || !struck(rule("{delivery_count: 1..2}"), second) {
+
+		if struck(rule("{}"), second) || !struck(rule("{delivery_count: any}"), second) ||
+			!struck(rule("{delivery_count: 1..2}"), second) {
 			t.Errorf("%s: want a fault at a second delivery exactly if delivery_count includes it", name)
 		}
+
 		unseen := accepts(10, "a")
 		unseen.Partitions[0].Acquired, unseen.Records = nil, nil
 		if struck(rule("{delivery_count: any}"), unseen) {
 			t.Errorf("%s: got a fault without a known delivery, want none", name)
 		}
+
 		other := accepts(10, "a")
 		other.Records = leases{"a": 1, "b": 3}
 		if struck(rule("{}"), other) != (name == "error") {
@@ -226,12 +252,16 @@ func TestProtected(t *testing.T) {
 				t.Errorf("%s, protect %s: got %+v, want no fault", name, protect, v)
 			}
 		}
+
 		p := armedWith(t, `{protect: {topics: b}, `+faulty(do, "}")[1:], Options{})
 		held := accepts(10, "a")
 		held.Records = leases{"a": 1, "b": 1}
+
 		if v := decide(t, p, held); reflect.DeepEqual(v, policy.Verdict{}) != (name != "error") {
-			t.Errorf("%s: the connection holds protected records: got %+v, want only partition errors injected", name, v)
+			t.Errorf("%s: the connection holds protected records: got %+v, want only partition errors injected",
+				name, v)
 		}
+
 		unnamed := accepts(10, "?")
 		unnamed.Partitions[0].Topic = ""
 		if v := decide(t, p, unnamed); !reflect.DeepEqual(v, policy.Verdict{}) {
@@ -250,7 +280,8 @@ func TestLimits(t *testing.T) {
 	if c := p.Counts(); !reflect.DeepEqual(c, []Count{{Rule: "x", Matched: 16, Struck: 4, Spared: 12}}) {
 		t.Errorf("counts: got %+v, want 16 matches, 4 faults and 12 spared", c)
 	}
-	if got := strikes(t, armedWith(t, rules, Options{Limits: Limits{Times: 3}}), 9); !slices.Equal(got, []int{1, 2, 3}) {
+	if got := strikes(t, armedWith(t, rules, Options{Limits: Limits{Times: 3}}), 9); !slices.Equal(got,
+		[]int{1, 2, 3}) {
 		t.Errorf("times 3: got faults at %v, want [1 2 3]", got)
 	}
 }
@@ -258,22 +289,29 @@ func TestLimits(t *testing.T) {
 // TestDryRun: faults are counted, but not injected.
 func TestDryRun(t *testing.T) {
 	told := 0
-	p := armedWith(t, `{rules: [{name: x, do: {disconnect: true}}]}`, Options{DryRun: true, Fault: func(Fault) { told++ }})
-	if v := decide(t, p, accepts(10, "a")); !reflect.DeepEqual(v, policy.Verdict{}) || p.Counts()[0].Struck != 1 || told != 0 {
-		t.Errorf("dry run: got %+v, counts %+v, %d notifications; want one fault that is only counted", v, p.Counts(), told)
+	p := armedWith(t, `{rules: [{name: x, do: {disconnect: true}}]}`, Options{DryRun: true, Fault: func(Fault) {
+		told++
+	}})
+	if v := decide(t, p, accepts(10, "a")); !reflect.DeepEqual(v, policy.Verdict{}) ||
+		p.Counts()[0].Struck != 1 || told != 0 {
+		t.Errorf("dry run: got %+v, counts %+v, %d notifications; want one fault that is only counted",
+			v, p.Counts(), told)
 	}
 }
 
 // TestDelay: a delay uses at most half of the remaining time of the consumer's locks.
 func TestDelay(t *testing.T) {
-	p := armedWith(t, `{rules: [{name: x, do: {delay: 30s, jitter: 10s}}, {name: y, phase: response, do: {delay: 10s}}]}`, Options{})
+	p := armedWith(t,
+		`{rules: [{name: x, do: {delay: 30s, jitter: 10s}}, {name: y, phase: response, do: {delay: 10s}}]}`, Options{})
 	v := decide(t, p, accepts(10, "a"))
 	if v.DelayForward < 30*time.Second || v.DelayForward > 40*time.Second || v.DelayReply != 10*time.Second {
 		t.Errorf("verdict: got %+v, want the request delayed by 30s to 40s, and the response by 10s", v)
 	}
+
 	soon := accepts(10, "a")
 	soon.Records = leases{"a": 1, "lock": 4}
-	if v := decide(t, p, soon); v.DelayForward > 3*time.Second || v.DelayReply > 3*time.Second || v.DelayForward+v.DelayReply == 0 {
+	if v := decide(t, p, soon); v.DelayForward > 3*time.Second || v.DelayReply > 3*time.Second ||
+		v.DelayForward+v.DelayReply == 0 {
 		t.Errorf("with 4s of lock left: got %+v, want delays of at most 3s", v)
 	}
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// ProcessFault is a fault of a consumer's process. Only "ackproxy chaos test" has such faults, because it starts the process.
+// ProcessFault is a fault of a consumer's process. Only "ackproxy chaos test" has such faults, because it starts the
+// process.
 type ProcessFault struct {
 	Name  string        `yaml:"name" help:"name of the fault in the result"`
 	Do    ProcessAction `yaml:"do" default:"kill" one:"kill,terminate,freeze" help:"kill and terminate: SIGKILL or SIGTERM, then a restart; freeze: SIGSTOP until the locks have expired"`
@@ -37,11 +38,11 @@ const (
 )
 
 // Validate implements settings.Validator.
-func (f *ProcessFault) Validate(m *settings.Mistakes, key string) {
-	if f.Name == "" && !m.Has(key+".name") {
-		m.Add(key, "the fault has no name", "write one: the result names each fault")
+func (f *ProcessFault) Validate(errs *settings.Mistakes, key string) {
+	if f.Name == "" && !errs.Has(key+".name") {
+		errs.Add(key, "the fault has no name", "write one: the result names each fault")
 	}
-	if f.Do != Terminate && m.Written(key+".grace") {
-		m.Add(key+".grace", "only terminate has a grace period", "remove it, or write do: terminate")
+	if f.Do != Terminate && errs.Written(key+".grace") {
+		errs.Add(key+".grace", "only terminate has a grace period", "remove it, or write do: terminate")
 	}
 }

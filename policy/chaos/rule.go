@@ -50,20 +50,30 @@ type Match struct {
 }
 
 // toSelector returns the conditions that fault rules have in common with the rules policy.
-func (m *Match) selector() *match.Selector {
-	return &match.Selector{Group: m.Group, Topic: m.Topic, Partitions: m.Partitions, Offsets: m.Offsets, Type: m.Type, ClientID: m.ClientID,
-		Member: m.Member, Principal: m.Principal, Source: m.Source, DeliveryCount: m.DeliveryCount}
+func (m *Match) toSelector() *match.Selector {
+	return &match.Selector{
+		Group:         m.Group,
+		Topic:         m.Topic,
+		Partitions:    m.Partitions,
+		Offsets:       m.Offsets,
+		Type:          m.Type,
+		ClientID:      m.ClientID,
+		Member:        m.Member,
+		Principal:     m.Principal,
+		Source:        m.Source,
+		DeliveryCount: m.DeliveryCount,
+	}
 }
 
 type presence uint8
 
 const (
-	some presence = iota + 1
-	none
+	acksPresent presence = iota + 1
+	acksAbsent
 )
 
-// everybody reports whether the rule matches every group, topic and client.
-func (m *Match) everybody() bool {
+// matchesEveryone reports whether the rule matches every group, topic and client.
+func (m *Match) matchesEveryone() bool {
 	for _, list := range [][]pattern.Pattern{m.Group, m.Topic, m.ClientID, m.Member, m.Principal} {
 		for _, p := range list {
 			if strings.Trim(string(p), "*") != "" {
@@ -74,8 +84,8 @@ func (m *Match) everybody() bool {
 	return m.Source == nil
 }
 
-// selects reports whether the rule applies only to some of the records that a request acknowledges.
-func (m *Match) selects() bool {
+// hasRecordConditions reports whether the rule applies only to some of the records that a request acknowledges.
+func (m *Match) hasRecordConditions() bool {
 	return m.Topic != nil || m.Partitions != nil || m.Offsets != nil || m.Type != nil
 }
 
@@ -104,102 +114,114 @@ type Do struct {
 	Force         bool          `yaml:"force" help:"allow an error that brokers do not send here, with a warning"`
 }
 
-// faults returns the keys that make something fail. A delay alone is no failure.
-func (d *Do) faults() (all []string) {
+// faultKeys returns the keys that make something fail. A delay alone is no failure.
+func (d *Do) faultKeys() (all []string) {
 	for _, f := range []struct {
 		name string
 		is   bool
 	}{
-		{"error", d.Error.name != ""}, {"top_level_error", d.TopLevelError.name != ""}, {"disconnect", d.Disconnect}, {"hold", d.Hold > 0},
+		{"error", d.Error.name != ""}, {"top_level_error", d.TopLevelError.name != ""}, {"disconnect", d.Disconnect},
+		{"hold", d.Hold > 0},
 		{"cut", d.Cut > 0}, {"no_answer", d.NoAnswer > 0}, {"fetch_error", d.FetchError.name != ""},
 	} {
 		if f.is {
 			all = append(all, f.name)
 		}
 	}
+
 	return all
 }
 
 // Validate implements settings.Validator.
-func (w *When) Validate(m *settings.Mistakes, key string) {
-	said := 0
-	for _, one := range []string{"once", "nth", "every", "first", "probability"} {
-		if m.Written(settings.Join(key, one)) {
-			said++
+func (w *When) Validate(errs *settings.Mistakes, key string) {
+	keysSet := 0
+	for _, name := range []string{"once", "nth", "every", "first", "probability"} {
+		if errs.Written(settings.Join(key, name)) {
+			keysSet++
 		}
 	}
-	if said > 1 {
-		m.Add(key, "has more than one of once, nth, every, first and probability", "keep one; between and times work with each of them")
+	if keysSet > 1 {
+		errs.Add(key, "has more than one of once, nth, every, first and probability",
+			"keep one; between and times work with each of them")
 	}
 }
 
 // Validate implements settings.Validator.
-func (r *Rule) Validate(m *settings.Mistakes, key string) {
-	if r.Name == "" && !m.Has(key+".name") {
-		m.Add(key, "the rule has no name", "write one: the audit log names the rule of each fault")
+func (r *Rule) Validate(errs *settings.Mistakes, key string) {
+	if r.Name == "" && !errs.Has(key+".name") {
+		errs.Add(key, "the rule has no name", "write one: the audit log names the rule of each fault")
 	}
-	if m.Has(key) {
+	if errs.Has(key) {
 		return
 	}
+
 	do := key + ".do"
 	d := &r.Do
-	faults := d.faults()
+	faults := d.faultKeys()
 	injectsError := d.Error.name != "" || d.TopLevelError.name != ""
 	switch {
 	case len(faults) == 0 && d.Delay == 0:
-		m.Add(key, "the rule does nothing", "write do: {error: INVALID_RECORD_STATE}; or top_level_error, fetch_error, delay, disconnect, hold, cut, no_answer")
+		errs.Add(key, "the rule does nothing",
+			"write do: {error: INVALID_RECORD_STATE}; or top_level_error, fetch_error, delay, disconnect, hold, cut, no_answer")
 	case len(faults) > 1:
-		m.Add(do, "there is more than one fault: "+strings.Join(faults, ", "), "keep one; delay goes with an error")
-	case r.failsFetches():
-		r.validateFetchError(m, key)
+		errs.Add(do, "there is more than one fault: "+strings.Join(faults, ", "), "keep one; delay goes with an error")
+	case r.hasFetchError():
+		r.validateFetchError(errs, key)
 		return
 	case d.Delay > 0 && len(faults) > 0 && !injectsError:
-		m.Add(do+".delay", "a delay cannot be combined with "+faults[0], "remove one of them")
+		errs.Add(do+".delay", "a delay cannot be combined with "+faults[0], "remove one of them")
 	case d.Hold > 0 && r.Phase != OnRequest:
-		m.Add(do+".hold", "holding a response has no effect on locks", "write phase: request")
-	case d.Hold > 0 && r.Match.Acknowledgements == none:
-		m.Add(do+".hold", "there is no lock to wait for", "write match: {acknowledgements: some}")
+		errs.Add(do+".hold", "holding a response has no effect on locks", "write phase: request")
+	case d.Hold > 0 && r.Match.Acknowledgements == acksAbsent:
+		errs.Add(do+".hold", "there is no lock to wait for", "write match: {acknowledgements: some}")
 	case (d.Cut > 0 || d.NoAnswer > 0) && r.Phase != OnResponse:
-		m.Add(do+"."+faults[0], "works only on responses", "write phase: response")
+		errs.Add(do+"."+faults[0], "works only on responses", "write phase: response")
 	case d.Force && !injectsError:
-		m.Add(do+".force", "there is no error to force", "remove it, or write error or top_level_error")
+		errs.Add(do+".force", "there is no error to force", "remove it, or write error or top_level_error")
 	case d.Jitter > 0 && d.Delay == 0:
-		m.Add(do+".jitter", "there is no delay", "write delay as well")
-	case d.Error.name != "" && r.Match.Acknowledgements == none:
-		m.Add(key+".match.acknowledgements", "error needs acknowledgements, and the rule matches only requests without any", "remove it, or write top_level_error")
-	case slices.Equal(r.Match.API, []API{ShareGroupHeartbeat}) && (r.Match.selects() || r.Match.Acknowledgements == some):
-		m.Add(key+".match", "a heartbeat has no acknowledgements", "remove acknowledgements, topic, partitions, offsets and type")
-	case r.Match.Acknowledgements == none && r.Match.selects():
-		m.Add(key+".match.acknowledgements", "topic, partitions, offsets and type need acknowledgements", "remove it, or those")
+		errs.Add(do+".jitter", "there is no delay", "write delay as well")
+	case d.Error.name != "" && r.Match.Acknowledgements == acksAbsent:
+		errs.Add(key+".match.acknowledgements",
+			"error needs acknowledgements, and the rule matches only requests without any",
+			"remove it, or write top_level_error")
+	case slices.Equal(r.Match.API, []API{ShareGroupHeartbeat}) &&
+		(r.Match.hasRecordConditions() || r.Match.Acknowledgements == acksPresent):
+		errs.Add(key+".match", "a heartbeat has no acknowledgements",
+			"remove acknowledgements, topic, partitions, offsets and type")
+	case r.Match.Acknowledgements == acksAbsent && r.Match.hasRecordConditions():
+		errs.Add(key+".match.acknowledgements", "topic, partitions, offsets and type need acknowledgements",
+			"remove it, or those")
 	}
-	r.checkAPIs(m, key)
-	r.checkCode(m, do+".error", d.Error, false)
-	r.checkCode(m, do+".top_level_error", d.TopLevelError, true)
+
+	r.checkKeysFitAPIs(errs, key)
+	r.checkErrorCode(errs, do+".error", d.Error, false)
+	r.checkErrorCode(errs, do+".top_level_error", d.TopLevelError, true)
 }
 
-// standard lists the APIs that a rule affects if it names none.
-var standard = []API{ShareAcknowledge, ShareFetch}
+// defaultAPIs lists the APIs that a rule affects if it names none.
+var defaultAPIs = []API{ShareAcknowledge, ShareFetch}
 
-func (r *Rule) checkCode(m *settings.Mistakes, key string, e errorCode, whole bool) {
+func (r *Rule) checkErrorCode(errs *settings.Mistakes, key string, e errorCode, topLevel bool) {
 	if e.name == "" {
 		return
 	}
-	for _, api := range r.Match.apis() {
-		problem, hint := impossible(e, api, r.Phase, whole)
+
+	for _, api := range r.Match.apisOrDefault() {
+		problem, hint := explainUninjectableError(e, api, r.Phase, topLevel)
 		if problem == "" && !r.Do.Force {
-			problem, hint = illegal(e, api, r.Phase, whole)
+			problem, hint = explainUnrealisticError(e, api, r.Phase, topLevel)
 			hint += "; force: true allows it anyway"
 		}
 		if problem != "" {
-			m.Add(key, problem, hint)
+			errs.Add(key, problem, hint)
 			return
 		}
 	}
 }
 
-func (m *Match) apis() []API {
+func (m *Match) apisOrDefault() []API {
 	if m.API == nil {
-		return standard
+		return defaultAPIs
 	}
 	return m.API
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
-// Scenario is a file of rules. Process, Traffic and Expect are used only by "ackproxy chaos test", which starts the consumer.
+// Scenario is a file of rules. Process, Traffic and Expect are used only by "ackproxy chaos test", which starts the
+// consumer.
 type Scenario struct {
 	About   string  `yaml:"about" help:"what the scenario shows, in one sentence"`
 	Seed    int     `yaml:"seed" default:"1" help:"seed for everything random: the same seed and the same requests give the same faults"`
@@ -51,34 +52,37 @@ const maxRules = 64
 
 // Parse reads a scenario. The scenario is valid only if there are no validation errors.
 func Parse(in []byte) (*Scenario, *settings.Mistakes) {
-	s, m := settings.Read[Scenario](in)
+	s, errs := settings.Read[Scenario](in)
 	switch {
-	case len(s.Rules)+len(s.Process)+s.Traffic.Poison == 0 && len(m.All) == 0:
-		m.Add("rules", "there is no rule", "write rules: [{name: refused, do: {error: INVALID_RECORD_STATE}}]")
+	case len(s.Rules)+len(s.Process)+s.Traffic.Poison == 0 && len(errs.All) == 0:
+		errs.Add("rules", "there is no rule", "write rules: [{name: refused, do: {error: INVALID_RECORD_STATE}}]")
 	case len(s.Rules) > maxRules:
-		m.Add("rules", fmt.Sprintf("there are %d rules", len(s.Rules)), fmt.Sprintf("write %d or fewer", maxRules))
+		errs.Add("rules", fmt.Sprintf("there are %d rules", len(s.Rules)), fmt.Sprintf("write %d or fewer", maxRules))
 	}
+
 	names := map[string]int{}
 	for i := range s.Rules {
 		key := fmt.Sprintf("rules[%d]", i)
 		name := s.Rules[i].Name
 		if first, twice := names[name]; twice && name != "" {
-			m.Add(key+".name", fmt.Sprintf("rules[%d] has this name", first), "write another: the audit log names the rule of each fault")
+			errs.Add(key+".name", fmt.Sprintf("rules[%d] has this name", first),
+				"write another: the audit log names the rule of each fault")
 		}
 		names[name] = i
 	}
-	return s, m
+
+	return s, errs
 }
 
 // Warnings returns a text for each rule that forces an error that brokers do not send.
 func (s *Scenario) Warnings() (all []string) {
 	for i := range s.Rules {
 		r := &s.Rules[i]
-		for _, api := range r.Match.apis() {
+		for _, api := range r.Match.apisOrDefault() {
 			e := cmp.Or(r.Do.Error, r.Do.TopLevelError)
-			problem, _ := illegal(e, api, r.Phase, r.Do.Error.name == "")
-			if r.failsFetches() {
-				problem = illegalForFetch(r.Do.FetchError)
+			problem, _ := explainUnrealisticError(e, api, r.Phase, r.Do.Error.name == "")
+			if r.hasFetchError() {
+				problem = explainUnrealisticFetchError(r.Do.FetchError)
 			}
 			if r.Do.Force && problem != "" {
 				all = append(all, fmt.Sprintf("the rule %s forces an error: %s", r.Name, problem))
@@ -86,22 +90,25 @@ func (s *Scenario) Warnings() (all []string) {
 			}
 		}
 	}
+
 	return all
 }
 
-// CheckScope finds rules that match everybody but do not say so, and faults that only "ackproxy chaos test" can inject. Use it before
-// arming a scenario in a proxy that others use.
-func (s *Scenario) CheckScope(m *settings.Mistakes) {
+// CheckScope finds rules that match everybody but do not say so, and faults that only "ackproxy chaos test" can inject.
+// Use it before arming a scenario in a proxy that others use.
+func (s *Scenario) CheckScope(errs *settings.Mistakes) {
 	if len(s.Process) > 0 {
-		m.Add("process", "a running proxy signals no process", "use ackproxy chaos test")
+		errs.Add("process", "a running proxy signals no process", "use ackproxy chaos test")
 	}
 	if s.Traffic.Poison > 0 {
-		m.Add("traffic.poison", "a running proxy writes no records", "use ackproxy chaos test")
+		errs.Add("traffic.poison", "a running proxy writes no records", "use ackproxy chaos test")
 	}
+
 	for i := range s.Rules {
-		s.Rules[i].checkAPIs(m, fmt.Sprintf("rules[%d]", i)) // again, because of Narrow
-		if r := &s.Rules[i]; r.Match.everybody() && !r.Match.Everything {
-			m.Add(fmt.Sprintf("rules[%d]", i), "the rule affects every group and client", "name a group, a topic or a client in match, or write match: {everything: true}")
+		s.Rules[i].checkKeysFitAPIs(errs, fmt.Sprintf("rules[%d]", i)) // again, because of Narrow
+		if r := &s.Rules[i]; r.Match.matchesEveryone() && !r.Match.Everything {
+			errs.Add(fmt.Sprintf("rules[%d]", i), "the rule affects every group and client",
+				"name a group, a topic or a client in match, or write match: {everything: true}")
 		}
 	}
 }

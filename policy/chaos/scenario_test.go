@@ -30,10 +30,12 @@ func TestIllegal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cases := strings.Split(string(file), "---\n")
 	if len(cases) < 40 {
 		t.Errorf("got %d cases, want at least 40", len(cases))
 	}
+
 	for i, c := range cases {
 		text, want, _ := strings.Cut(c, "#> ")
 		if *update {
@@ -45,6 +47,7 @@ func TestIllegal(t *testing.T) {
 			t.Errorf("%s#> %s\n\nwant\n#> %s", text, strings.ReplaceAll(got, "\n", "\n#> "), want)
 		}
 	}
+
 	if *update {
 		if err := os.WriteFile("testdata/illegal.yaml", []byte(strings.Join(cases, "---\n")), 0o644); err != nil {
 			t.Fatal(err)
@@ -58,12 +61,14 @@ func TestPresets(t *testing.T) {
 	if len(all) != 12 {
 		t.Errorf("got %d presets (%v), want 12", len(all), all)
 	}
+
 	for _, name := range all {
 		text, _ := Preset(name)
 		if s, m := Parse(text); m.Err() != nil || s.About == "" {
 			t.Errorf("preset %s: got about %q, %v; want a description and no error", name, s.About, m.Err())
 		}
 	}
+
 	if _, ok := Preset("none"); ok {
 		t.Error("Preset found an unknown name, want false")
 	}

@@ -51,13 +51,13 @@ type Switch struct {
 
 	now func() time.Time // for tests; nil: time.Now
 
-	mu     sync.Mutex
-	policy *Policy // nil: nothing is armed
-	last   Status
-	leave  func()
-	until  time.Time     // with a monotonic reading
-	over   chan struct{} // closed when the armed scenario ends
-	faults *prometheus.CounterVec
+	mu              sync.Mutex
+	policy          *Policy // nil: nothing is armed
+	lastStatus      Status
+	removeFromChain func()
+	expiresAt       time.Time     // with a monotonic reading
+	ended           chan struct{} // closed when the armed scenario ends
+	faults          *prometheus.CounterVec
 }
 
 // Arm starts a scenario. It must be valid, and have passed CheckScope.
@@ -65,76 +65,94 @@ func (s *Switch) Arm(name string, scenario *Scenario, t Terms) error {
 	if t.For <= 0 || t.For > Longest {
 		return fmt.Errorf("a scenario can run for at most %s", Longest)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.killed() {
+
+	if s.killFileExists() {
 		return fmt.Errorf("the file %s forbids it: remove the file first", s.Kill)
 	}
 	if s.policy != nil {
 		return errors.New("another scenario is armed already: ackproxy chaos off ends it")
 	}
-	p := New(scenario, Options{Limits: t.Limits, Protect: s.Protect, DryRun: t.DryRun, TopicName: s.TopicName, Fault: s.fault})
+
+	p := New(scenario, Options{
+		Limits:    t.Limits,
+		Protect:   s.Protect,
+		DryRun:    t.DryRun,
+		TopicName: s.TopicName,
+		Fault:     s.countFault,
+	})
+
 	leave, err := s.Chain.Invite(policy.Member{Policy: p})
 	if err != nil {
 		return err
 	}
-	s.policy, s.leave, s.until, s.over = p, leave, s.clock().Add(t.For), p.done
-	s.last = Status{Armed: true, Name: name, DryRun: t.DryRun, Warnings: append(scenario.idleRules(s.Protect), scenario.vagueRules(t.Limits)...)}
-	go s.watch(s.over)
-	s.tell()
+
+	s.policy, s.removeFromChain, s.expiresAt, s.ended = p, leave, s.currentTime().Add(t.For), p.done
+	s.lastStatus = Status{
+		Armed:    true,
+		Name:     name,
+		DryRun:   t.DryRun,
+		Warnings: append(scenario.ineffectiveRuleWarnings(s.Protect), scenario.emptyFetchWarnings(t.Limits)...),
+	}
+
+	go s.watchForScenarioEnd(s.ended)
+	s.notifyChangedLocked()
 	return nil
 }
 
-func (s *Switch) watch(over <-chan struct{}) {
+func (s *Switch) watchForScenarioEnd(ended <-chan struct{}) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {
-		case <-over:
+		case <-ended:
 			return
 		case <-tick.C:
-			s.look(over)
+			s.endIfExpiredOrKilled(ended)
 		}
 	}
 }
 
-// look ends the scenario if its time is over or if the file Kill exists. It does nothing if the scenario has already
-// ended.
-func (s *Switch) look(over <-chan struct{}) {
+// endIfExpiredOrKilled ends the scenario if its time is over or if the file Kill exists. It does nothing if the
+// scenario has already ended.
+func (s *Switch) endIfExpiredOrKilled(ended <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.policy == nil || s.over != over:
-	case s.clock().Sub(s.until) >= 0:
-		s.end("its time is over")
-	case s.killed():
-		s.end("the file " + s.Kill + " exists")
+	case s.policy == nil || s.ended != ended:
+	case s.currentTime().Sub(s.expiresAt) >= 0:
+		s.endScenarioLocked("its time is over")
+	case s.killFileExists():
+		s.endScenarioLocked("the file " + s.Kill + " exists")
 	}
 }
 
-// Off ends the scenario, and reports whether there was one. Delays that are under way end, and later requests get no faults.
-func (s *Switch) Off(why string) bool {
+// Off ends the scenario, and reports whether there was one. Delays that are under way end, and later requests get no
+// faults.
+func (s *Switch) Off(reason string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	was := s.policy != nil
-	if was {
-		s.end(why)
+	wasArmed := s.policy != nil
+	if wasArmed {
+		s.endScenarioLocked(reason)
 	}
-	return was
+	return wasArmed
 }
 
-func (s *Switch) end(why string) {
-	s.policy.over.Store(true) // stops faults for requests that already use the policy
-	s.leave()
-	close(s.over)
-	s.last.Armed, s.last.Rules, s.last.Ended = false, s.policy.counts(true), why
+func (s *Switch) endScenarioLocked(reason string) {
+	s.policy.ended.Store(true) // stops faults for requests that already use the policy
+	s.removeFromChain()
+	close(s.ended)
+	s.lastStatus.Armed, s.lastStatus.Rules, s.lastStatus.Ended = false, s.policy.ruleCounts(true), reason
 	s.policy = nil
-	s.tell()
+	s.notifyChangedLocked()
 }
 
-func (s *Switch) tell() {
+func (s *Switch) notifyChangedLocked() {
 	if s.Changed != nil {
-		s.Changed(s.status())
+		s.Changed(s.statusLocked())
 	}
 }
 
@@ -142,26 +160,26 @@ func (s *Switch) tell() {
 func (s *Switch) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.status()
+	return s.statusLocked()
 }
 
-func (s *Switch) status() Status {
-	now := s.last
+func (s *Switch) statusLocked() Status {
+	status := s.lastStatus
 	if s.policy != nil {
-		now.Rules, now.Left = s.policy.counts(true), max(0, s.until.Sub(s.clock()))
-		now.LeftMs = now.Left.Milliseconds()
+		status.Rules, status.Left = s.policy.ruleCounts(true), max(0, s.expiresAt.Sub(s.currentTime()))
+		status.LeftMs = status.Left.Milliseconds()
 	}
-	return now
+	return status
 }
 
-func (s *Switch) clock() time.Time {
+func (s *Switch) currentTime() time.Time {
 	if s.now != nil {
 		return s.now()
 	}
 	return time.Now()
 }
 
-func (s *Switch) killed() bool {
+func (s *Switch) killFileExists() bool {
 	if s.Kill == "" {
 		return false
 	}
@@ -169,7 +187,7 @@ func (s *Switch) killed() bool {
 	return err == nil
 }
 
-func (s *Switch) fault(f Fault) {
+func (s *Switch) countFault(f Fault) {
 	if s.faults != nil {
 		s.faults.WithLabelValues(f.Rule, f.Action).Inc()
 	}
@@ -179,9 +197,14 @@ func (s *Switch) fault(f Fault) {
 func (s *Switch) Register(r prometheus.Registerer) error {
 	metrics := prometheus.NewRegistry()
 	add := promauto.With(metrics)
-	s.faults = add.NewCounterVec(prometheus.CounterOpts{Name: "ackproxy_chaos_faults_total", Help: "Injected faults."}, []string{"rule", "action"})
+	s.faults = add.NewCounterVec(prometheus.CounterOpts{
+		Name: "ackproxy_chaos_faults_total",
+		Help: "Injected faults.",
+	}, []string{"rule", "action"})
 	add.NewGaugeFunc(prometheus.GaugeOpts{Name: "ackproxy_chaos_armed_seconds",
-		Help: "Time until fault injection ends, or 0 if it is off."}, func() float64 { return s.Status().Left.Seconds() })
+		Help: "Time until fault injection ends, or 0 if it is off."}, func() float64 {
+		return s.Status().Left.Seconds()
+	})
 	return r.Register(metrics)
 }
 
@@ -190,15 +213,15 @@ func (s *Scenario) Narrow(groups, topics []string) {
 	for i := range s.Rules {
 		m := &s.Rules[i].Match
 		if m.Group == nil {
-			m.Group = patterns(groups)
+			m.Group = toPatterns(groups)
 		}
 		if m.Topic == nil {
-			m.Topic = patterns(topics)
+			m.Topic = toPatterns(topics)
 		}
 	}
 }
 
-func patterns(texts []string) (all []pattern.Pattern) {
+func toPatterns(texts []string) (all []pattern.Pattern) {
 	for _, t := range texts {
 		all = append(all, pattern.Pattern(t))
 	}
@@ -215,6 +238,7 @@ func ParseProtect(all []string) (p Protect, err error) {
 		if list == nil || name == "" {
 			return p, fmt.Errorf("%q: write group:NAME, topic:NAME or principal:NAME, as in group:payments-*", one)
 		}
+
 		*list = append(*list, pattern.Pattern(name))
 		// A stray space or a missing "User:" must not leave the intended name unprotected.
 		meant := strings.TrimSpace(name)
@@ -225,5 +249,6 @@ func ParseProtect(all []string) (p Protect, err error) {
 			*list = append(*list, pattern.Pattern(meant))
 		}
 	}
+
 	return p, nil
 }

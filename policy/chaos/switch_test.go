@@ -22,12 +22,14 @@ func newSwitch(t *testing.T) (*Switch, chan string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan string, 10)
 	s := &Switch{Chain: chain, Kill: filepath.Join(t.TempDir(), "chaos.off"), Changed: func(now Status) {
 		if !now.Armed {
 			ended <- now.Ended
 		}
 	}}
+
 	t.Cleanup(func() { s.Off("the test is over") })
 	return s, ended
 }
@@ -80,7 +82,9 @@ func TestKillSwitches(t *testing.T) {
 			kill.do()
 			waitFor(t, s, ended, kill.why)
 		}
-		if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err == nil || !strings.Contains(err.Error(), "chaos.off forbids it") {
+
+		if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err == nil ||
+			!strings.Contains(err.Error(), "chaos.off forbids it") {
 			t.Errorf("Arm with the kill file: got %v, want an error that names the file", err)
 		}
 	})
@@ -117,18 +121,22 @@ func TestWallClockJumps(t *testing.T) {
 	if now := time.Now(); jumped(now, day).Unix() != now.Unix()+day || jumped(now, day).Sub(now) != 0 {
 		t.Fatal("jumped: want it to move the wall clock by a day, and not the monotonic clock")
 	}
+
 	for _, jump := range []int64{day, -day} {
 		s, ended := newSwitch(t)
 		var later atomic.Int64 // added to the monotonic clock
 		var wall atomic.Int64
 		s.now = func() time.Time { return jumped(time.Now().Add(time.Duration(later.Load())), wall.Load()) }
+
 		if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err != nil {
 			t.Fatal(err)
 		}
+
 		wall.Store(jump)
 		if left := s.Status().Left; left < 50*time.Minute || left > time.Hour {
 			t.Errorf("%s are left after a jump by %d s, want 50 to 60 minutes", left, jump)
 		}
+
 		later.Store(int64(time.Hour))
 		waitFor(t, s, ended, "time is over")
 	}
@@ -139,10 +147,12 @@ func TestParseProtect(t *testing.T) {
 	if err != nil || len(p.Groups) != 1 || len(p.Topics) != 1 || p.Principals[0] != "User:bob" {
 		t.Errorf("ParseProtect() = %+v, %v; want one group, one topic and User:bob", p, err)
 	}
+
 	p, _ = ParseProtect([]string{"group: a ", "principal:bob"})
 	if !slices.Contains(p.Groups, "a") || !slices.Contains(p.Principals, "User:bob") {
 		t.Errorf("with spaces and without User: got %+v, want the group a and User:bob", p)
 	}
+
 	for _, bad := range []string{"payments", "group:", "user:bob"} {
 		if _, err := ParseProtect([]string{bad}); err == nil {
 			t.Errorf("ParseProtect accepted %s, want an error", bad)
@@ -156,19 +166,24 @@ func TestEndsOnce(t *testing.T) {
 	if err := s.Arm("x", scenario(t), Terms{For: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	first, armed := s.over, s.policy
+
+	first, armed := s.ended, s.policy
 	s.Off("somebody wants that")
 	waitFor(t, s, ended, "somebody")
+
 	if v := decide(t, armed, accepts(10, "a")); !reflect.DeepEqual(v, policy.Verdict{}) {
 		t.Errorf("after Off: got %+v, want no fault", v)
 	}
+
 	s.now = func() time.Time { return time.Now().Add(2 * time.Hour) }
-	s.look(first)
+	s.endIfExpiredOrKilled(first)
 	s.now = nil
+
 	if err := s.Arm("y", scenario(t), Terms{For: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	s.look(first)
+
+	s.endIfExpiredOrKilled(first)
 	if !s.Status().Armed || len(ended) > 0 {
 		t.Errorf("after a poll for the first scenario: got %+v, want the second still armed", s.Status())
 	}

@@ -10,187 +10,222 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// strike builds the verdict for one request.
-type strike struct {
-	policy  *Policy
-	request *policy.Request
-	since   time.Duration
-	verdict policy.Verdict
-	struck  map[policy.PartitionID]bool
-	over    bool // no other rule can have an effect
+// faultBuilder builds the verdict for one request.
+type faultBuilder struct {
+	policy           *Policy
+	request          *policy.Request
+	sinceArmed       time.Duration
+	verdict          policy.Verdict
+	failedPartitions map[policy.PartitionID]bool
+	requestFailed    bool // no other rule can have an effect
 }
 
-func (s *strike) protected() bool {
-	return s.protectedGroup(string(s.request.GroupID)) || slices.ContainsFunc(s.policy.protect, func(p Protect) bool {
-		return p.Principals != nil && pattern.FitsAny(p.Principals, cmp.Or(s.request.Principal.Name, "User:ANONYMOUS")) // as brokers call it
+func (b *faultBuilder) isClientProtected() bool {
+	return b.isGroupProtected(string(b.request.GroupID)) || slices.ContainsFunc(b.policy.protect, func(p Protect) bool {
+		// as brokers call it
+		return p.Principals != nil && pattern.FitsAny(p.Principals, cmp.Or(b.request.Principal.Name, "User:ANONYMOUS"))
 	})
 }
 
-func (s *strike) protectedGroup(name string) bool {
-	return slices.ContainsFunc(s.policy.protect, func(p Protect) bool { return p.Groups != nil && pattern.FitsAny(p.Groups, name) })
+func (b *faultBuilder) isGroupProtected(name string) bool {
+	return slices.ContainsFunc(b.policy.protect, func(p Protect) bool {
+		return p.Groups != nil && pattern.FitsAny(p.Groups, name)
+	})
 }
 
-// protectedTopic reports whether a topic is protected. A topic with an unknown name counts as protected, because it may
-// be any topic.
-func (s *strike) protectedTopic(name string) bool {
-	for i := range s.policy.protect {
-		if topics := s.policy.protect[i].Topics; topics != nil && (name == "" || pattern.FitsAny(topics, name)) {
+// isTopicProtected reports whether a topic is protected. A topic with an unknown name counts as protected, because it
+// may be any topic.
+func (b *faultBuilder) isTopicProtected(name string) bool {
+	for i := range b.policy.protect {
+		if topics := b.policy.protect[i].Topics; topics != nil && (name == "" || pattern.FitsAny(topics, name)) {
 			return true
 		}
 	}
 	return false
 }
 
-// partitions makes the acknowledgements for the matching partitions fail. Other partitions are not affected.
-func (s *strike) partitions(a *armed) {
-	for i := range s.request.Partitions {
-		p := &s.request.Partitions[i]
+// failMatchingAcks makes the acknowledgements for the matching partitions fail. Other partitions are not affected.
+func (b *faultBuilder) failMatchingAcks(rule *armedRule) {
+	for i := range b.request.Partitions {
+		p := &b.request.Partitions[i]
 		at := policy.PartitionID{Topic: p.TopicID, Index: p.Index}
-		missed := a.misses(otherTarget, !a.Match.coversPartition(p)) ||
-			a.misses(earlierRule, s.over || s.struck[at]) ||
-			a.misses(isProtected, s.protectedTopic(p.Topic)) ||
-			a.misses(otherDelivery, !firstDeliveries(&a.Match, p))
+		missed := rule.recordMissIf(missOtherTarget, !rule.Match.matchesPartition(p)) ||
+			rule.recordMissIf(missEarlierRule, b.requestFailed || b.failedPartitions[at]) ||
+			rule.recordMissIf(missProtected, b.isTopicProtected(p.Topic)) ||
+			rule.recordMissIf(missDeliveryCount, !allDeliveryCountsMatch(&rule.Match, p))
 		if missed {
 			continue
 		}
-		what := nameOf(s.request, p)
-		if !a.strikes(what, s.since, &s.policy.limits) {
+
+		matchKey := stablePartitionKey(b.request, p)
+		if !rule.decideInjection(matchKey, b.sinceArmed, &b.policy.limits) {
 			continue
 		}
-		if s.struck == nil {
-			s.struck = map[policy.PartitionID]bool{}
+		if b.failedPartitions == nil {
+			b.failedPartitions = map[policy.PartitionID]bool{}
 		}
-		s.struck[at] = true
-		if a.Phase == OnRequest {
-			s.verdict.Edits = append(s.verdict.Edits, policy.Edit{TopicID: p.TopicID, Partition: p.Index, Last: math.MaxInt64, Action: policy.Withhold,
-				ErrorCode: a.Do.Error.code, Rule: a.Name, Reason: a.reason()})
+
+		b.failedPartitions[at] = true
+		if rule.Phase == OnRequest {
+			b.verdict.Edits = append(b.verdict.Edits, policy.Edit{
+				TopicID:   p.TopicID,
+				Partition: p.Index,
+				Last:      math.MaxInt64,
+				Action:    policy.Withhold,
+				ErrorCode: rule.Do.Error.code,
+				Rule:      rule.Name,
+				Reason:    rule.auditReason(),
+			})
 		} else {
-			s.verdict.Replies = append(s.verdict.Replies, policy.ReplyEdit{TopicID: p.TopicID, Partition: p.Index, ErrorCode: a.Do.Error.code, Message: a.message()})
+			b.verdict.Replies = append(b.verdict.Replies, policy.ReplyEdit{
+				TopicID:   p.TopicID,
+				Partition: p.Index,
+				ErrorCode: rule.Do.Error.code,
+				Message:   rule.clientErrorMessage(),
+			})
 		}
-		s.note(a, "error")
-		s.delay(a, what)
+
+		b.recordFault(rule, "error")
+		b.injectDelay(rule, matchKey)
 	}
 }
 
-// firstDeliveries reports whether all acknowledged records of a partition have a delivery count that the rule matches. It returns false if no delivery is known, because then the acknowledgement is only the client's claim.
-func firstDeliveries(m *Match, p *policy.Partition) bool {
+// allDeliveryCountsMatch reports whether all acknowledged records of a partition have a delivery count that the rule
+// matches. It returns false if no delivery is known, because then the acknowledgement is only the client's claim.
+func allDeliveryCountsMatch(m *Match, p *policy.Partition) bool {
 	for i := range p.Acquired {
-		if !m.mayCount(p.Acquired[i].DeliveryCount) {
+		if !m.matchesDeliveryCount(p.Acquired[i].DeliveryCount) {
 			return false
 		}
 	}
 	return len(p.Acquired) > 0
 }
 
-// whole applies a rule that affects the whole request.
-func (s *strike) whole(a *armed) {
-	r, about := s.request, !a.Match.selects()
-	what := string(r.GroupID) + "\x00" + r.Carrier.String() + "\x00" + a.turn()
+// applyRuleToShareRequest applies a rule that affects the whole request.
+func (b *faultBuilder) applyRuleToShareRequest(rule *armedRule) {
+	r, matches := b.request, !rule.Match.hasRecordConditions()
+	matchKey := string(r.GroupID) + "\x00" + r.Carrier.String() + "\x00" + rule.matchCountKey()
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
-		if a.misses(isProtected, s.protectedTopic(p.Topic)) {
+		if rule.recordMissIf(missProtected, b.isTopicProtected(p.Topic)) {
 			return
 		}
-		if a.Match.coversPartition(p) && len(p.Ranges) > 0 {
-			about, what = true, nameOf(r, p)
+		if rule.Match.matchesPartition(p) && len(p.Ranges) > 0 {
+			matches, matchKey = true, stablePartitionKey(r, p)
 		}
 	}
-	frees := len(a.Do.faults()) > 0
-	missed := a.misses(otherTarget, !about) ||
-		a.misses(earlierRule, s.over) ||
-		a.misses(holdsOthers, frees && !s.mayFree(a)) ||
-		a.misses(noLock, a.Do.Hold > 0 && s.lockEnds() == 0)
-	if missed || !a.strikes(what, s.since, &s.policy.limits) {
+
+	losesLocks := len(rule.Do.faultKeys()) > 0
+	missed := rule.recordMissIf(missOtherTarget, !matches) ||
+		rule.recordMissIf(missEarlierRule, b.requestFailed) ||
+		rule.recordMissIf(missHoldsOtherRecords, losesLocks && !b.mayRedeliverHeldRecords(rule)) ||
+		rule.recordMissIf(missNoLock, rule.Do.Hold > 0 && b.timeUntilLocksExpire() == 0)
+	if missed || !rule.decideInjection(matchKey, b.sinceArmed, &b.policy.limits) {
 		return
 	}
-	s.disturb(a, what)
-	if a.Do.TopLevelError.name != "" {
-		s.fail(a)
+
+	b.injectConnectionFault(rule, matchKey)
+	if rule.Do.TopLevelError.name != "" {
+		b.injectTopLevelError(rule)
 	}
 }
 
 // injectConnectionFault records a fault of the whole request, and closes or delays the connection as the rule says.
-func (s *strike) disturb(a *armed, what string) {
-	faults := a.Do.faults()
-	s.over = len(faults) > 0
-	if !s.over {
+func (b *faultBuilder) injectConnectionFault(rule *armedRule, matchKey string) {
+	faults := rule.Do.faultKeys()
+	b.requestFailed = len(faults) > 0
+	if !b.requestFailed {
 		faults = []string{"delay"}
 	}
-	s.note(a, faults[0])
-	switch d := &a.Do; {
-	case d.Disconnect && a.Phase == OnRequest:
-		s.verdict.Close = policy.CloseBefore
+
+	b.recordFault(rule, faults[0])
+	switch d := &rule.Do; {
+	case d.Disconnect && rule.Phase == OnRequest:
+		b.verdict.Close = policy.CloseBefore
 	case d.Disconnect:
-		s.verdict.Close = policy.CloseAfter
+		b.verdict.Close = policy.CloseAfter
 	case d.Cut > 0:
-		s.verdict.Close = policy.CloseTruncated
-		s.verdict.CloseAfter = d.Cut
+		b.verdict.Close = policy.CloseTruncated
+		b.verdict.CloseAfter = d.Cut
 	case d.NoAnswer > 0:
-		s.verdict.Close = policy.CloseTruncated
-		s.verdict.DelayReply = d.NoAnswer
+		b.verdict.Close = policy.CloseTruncated
+		b.verdict.DelayReply = d.NoAnswer
 	case d.Hold > 0:
-		s.verdict.DelayForward = s.lockEnds() + d.Hold
+		b.verdict.DelayForward = b.timeUntilLocksExpire() + d.Hold
 	}
-	s.delay(a, what)
+
+	b.injectDelay(rule, matchKey)
 }
 
-// lockEnds returns how long it takes until the locks of all acknowledged records have expired. It returns 0 if that is not known, or if it is too long to wait.
-func (s *strike) lockEnds() (left time.Duration) {
-	const most = 5 * time.Minute
-	now := s.policy.now()
-	for i := range s.request.Partitions {
-		for _, held := range s.request.Partitions[i].Acquired {
+// timeUntilLocksExpire returns how long it takes until the locks of all acknowledged records have expired. It returns 0
+// if that is not known, or if it is too long to wait.
+func (b *faultBuilder) timeUntilLocksExpire() (left time.Duration) {
+	const maxWait = 5 * time.Minute
+	now := b.policy.now()
+	for i := range b.request.Partitions {
+		for _, held := range b.request.Partitions[i].Acquired {
 			left = max(left, held.LockUntil.Sub(now))
 		}
 	}
-	if left > most {
+	if left > maxWait {
 		return 0
 	}
 	return left
 }
 
-// fail makes the whole request fail. In the phase OnRequest, none of its acknowledgements are forwarded.
-func (s *strike) fail(a *armed) {
-	code := a.Do.TopLevelError.code
-	s.verdict.Replies = []policy.ReplyEdit{{TopLevel: true, ErrorCode: code, Message: a.message()}}
-	s.verdict.Edits = nil
-	if a.Phase == OnResponse {
+// injectTopLevelError makes the whole request fail. In the phase OnRequest, none of its acknowledgements are forwarded.
+func (b *faultBuilder) injectTopLevelError(rule *armedRule) {
+	code := rule.Do.TopLevelError.code
+	b.verdict.Replies = []policy.ReplyEdit{{TopLevel: true, ErrorCode: code, Message: rule.clientErrorMessage()}}
+	b.verdict.Edits = nil
+
+	if rule.Phase == OnResponse {
 		return
 	}
-	for i := range s.request.Partitions {
-		if p := &s.request.Partitions[i]; !p.Malformed {
-			s.verdict.Edits = append(s.verdict.Edits, policy.Edit{TopicID: p.TopicID, Partition: p.Index, Last: math.MaxInt64, Action: policy.Withhold,
-				ErrorCode: code, Rule: a.Name, Reason: a.reason()})
+
+	for i := range b.request.Partitions {
+		if p := &b.request.Partitions[i]; !p.Malformed {
+			b.verdict.Edits = append(b.verdict.Edits, policy.Edit{
+				TopicID:   p.TopicID,
+				Partition: p.Index,
+				Last:      math.MaxInt64,
+				Action:    policy.Withhold,
+				ErrorCode: code,
+				Rule:      rule.Name,
+				Reason:    rule.auditReason(),
+			})
 		}
 	}
 }
 
-// mayFree reports whether everything that the connection holds may be delivered once more. A consumer that loses its
-// session or connection loses all its locks.
-func (s *strike) mayFree(a *armed) bool {
-	held, ok := s.request.Records.(policy.Leases)
+// mayRedeliverHeldRecords reports whether everything that the connection holds may be delivered once more. A consumer
+// that loses its session or connection loses all its locks.
+func (b *faultBuilder) mayRedeliverHeldRecords(rule *armedRule) bool {
+	held, ok := b.request.Records.(policy.Leases)
 	if !ok {
 		return false // the deliveries are not known
 	}
 	may := true
 	held.Leases(func(_ string, at policy.PartitionID, one policy.Acquisition) bool {
-		may = a.Match.mayCount(one.DeliveryCount) && !s.protectedTopic(s.policy.nameOfTopic(at.Topic))
+		may = rule.Match.matchesDeliveryCount(one.DeliveryCount) &&
+			!b.isTopicProtected(b.policy.topicNameOrEmpty(at.Topic))
 		return may
 	})
 	return may
 }
 
-// delay delays the request or its response, and with it everything that follows on the connection. It lasts at most half
-// the time that is left of any lock on the connection.
-func (s *strike) delay(a *armed, what string) {
-	defer s.noteEnd(a)
-	if a.Do.Delay == 0 {
+// injectDelay delays the request or its response, and with it everything that follows on the connection. It lasts at
+// most half the time that is left of any lock on the connection.
+func (b *faultBuilder) injectDelay(rule *armedRule, matchKey string) {
+	defer b.recordDelayEnd(rule)
+	if rule.Do.Delay == 0 {
 		return
 	}
-	wanted := a.pause(what)
-	now := s.policy.now()
+
+	wanted := rule.jitteredDelay(matchKey)
+	now := b.policy.now()
 	d := wanted
-	if all, ok := s.request.Records.(policy.Leases); ok {
+	if all, ok := b.request.Records.(policy.Leases); ok {
 		all.Leases(func(_ string, _ policy.PartitionID, held policy.Acquisition) bool {
 			if left := held.LockUntil.Sub(now); left > 0 {
 				d = min(d, left/2)
@@ -198,38 +233,40 @@ func (s *strike) delay(a *armed, what string) {
 			return true
 		})
 	}
+
 	if d < wanted {
-		a.shortened++
+		rule.shortened++
 	}
-	if a.Phase == OnRequest {
-		s.verdict.DelayForward = max(s.verdict.DelayForward, d)
+	if rule.Phase == OnRequest {
+		b.verdict.DelayForward = max(b.verdict.DelayForward, d)
 	} else {
-		s.verdict.DelayReply = max(s.verdict.DelayReply, d)
+		b.verdict.DelayReply = max(b.verdict.DelayReply, d)
 	}
 }
 
-// noteEnd remembers until when the request and its response wait.
-func (s *strike) noteEnd(a *armed) {
-	if end := s.policy.now().Add(s.verdict.DelayForward + s.verdict.DelayReply); !s.policy.dry && end.After(a.delaysUntil) {
-		a.delaysUntil = end
+// recordDelayEnd remembers until when the request and its response wait.
+func (b *faultBuilder) recordDelayEnd(rule *armedRule) {
+	if end := b.policy.now().Add(b.verdict.DelayForward + b.verdict.DelayReply); !b.policy.dryRun &&
+		end.After(rule.delaysUntil) {
+		rule.delaysUntil = end
 	}
 }
 
-// note records the fault for the audit log.
-func (s *strike) note(a *armed, action string) {
-	if s.verdict.Reason != "" {
-		s.verdict.Reason += ", "
+// recordFault records the fault for the audit log.
+func (b *faultBuilder) recordFault(rule *armedRule, action string) {
+	if b.verdict.Reason != "" {
+		b.verdict.Reason += ", "
 	}
-	s.verdict.Reason += a.reason()
-	if !slices.Contains(s.verdict.Rules, a.Name) {
-		s.verdict.Rules = append(s.verdict.Rules, a.Name)
+	b.verdict.Reason += rule.auditReason()
+	if !slices.Contains(b.verdict.Rules, rule.Name) {
+		b.verdict.Rules = append(b.verdict.Rules, rule.Name)
 	}
-	if s.policy.fault != nil && !s.policy.dry {
-		s.policy.fault(Fault{Rule: a.Name, Action: action, At: s.policy.now()})
+	if b.policy.onFault != nil && !b.policy.dryRun {
+		b.policy.onFault(Fault{Rule: rule.Name, Action: action, At: b.policy.now()})
 	}
 }
 
-func (a *armed) reason() string { return "rule " + a.Name }
+func (rule *armedRule) auditReason() string { return "rule " + rule.Name }
 
-// message is the error message for the client. It makes clear that the fault does not come from the broker.
-func (a *armed) message() string { return "injected by ackproxy, rule " + a.Name }
+// clientErrorMessage is the error message for the client. It makes clear that the fault does not come from the broker.
+func (rule *armedRule) clientErrorMessage() string { return "injected by ackproxy, rule " + rule.Name }

@@ -45,78 +45,96 @@ type Match struct {
 //	  {"match": {"principal": "User:edge-*", "client": ["10.0.0.0/8"], "client_id": "edge-*"},
 //	   "advertise": "{id}.zone-a.example.com", "ports": {"base": 29100}, "nodes": {"1": "special.example.com:9092"}}]}
 //
-// The first rule that matches the client applies. advertise is the host for every broker; {id} is replaced by the broker's id. The port is ports.base plus the broker's id. nodes has complete addresses, which take precedence. Settings that are left out change nothing. Every validation error is reported as a *policy.ConfigError.
+// The first rule that matches the client applies. advertise is the host for every broker; {id} is replaced by the
+// broker's id. The port is ports.base plus the broker's id. nodes has complete addresses, which take precedence.
+// Settings that are left out change nothing. Every validation error is reported as a *policy.ConfigError.
 func New(name string, config []byte) (*Policy, error) {
-	c, m := settings.ReadOptional[Config](config)
-	if len(c.Rules) == 0 && len(m.All) == 0 {
-		m.Add("rules", "there is no rule", "write rules: [{match: {client: [10.0.0.0/8]}, advertise: kafka.example.com}]")
+	c, errs := settings.ReadOptional[Config](config)
+	if len(c.Rules) == 0 && len(errs.All) == 0 {
+		errs.Add("rules", "there is no rule",
+			"write rules: [{match: {client: [10.0.0.0/8]}, advertise: kafka.example.com}]")
 	}
-	all := -1 // index of the first rule that matches every client
+
+	catchAll := -1 // index of the first rule that matches every client
 	for i, r := range c.Rules {
 		key := fmt.Sprintf("rules[%d]", i)
-		if all >= 0 {
-			m.Add(key, fmt.Sprintf("the rule is never used: rules[%d] is for everyone", all), "put it before the other rule")
+		if catchAll >= 0 {
+			errs.Add(key, fmt.Sprintf("the rule is never used: rules[%d] is for everyone", catchAll),
+				"put it before the other rule")
 		}
-		if r.Match.everyone() && !m.Has(key) {
-			all = i
+		if r.Match.matchesEveryClient() && !errs.Has(key) {
+			catchAll = i
 		}
 	}
-	if err := m.Err(); err != nil {
+
+	if err := errs.Err(); err != nil {
 		return nil, err
 	}
 	return &Policy{name: name, rules: c.Rules}, nil
 }
 
 // Validate implements settings.Validator.
-func (r *Match) Validate(m *settings.Mistakes, key string) {
+func (m *Match) Validate(errs *settings.Mistakes, key string) {
 	for _, list := range []struct {
 		name  string
 		empty bool
-	}{{"principal", isEmpty(r.Principal)}, {"listener", isEmpty(r.Listener)}, {"client", isEmpty(r.Client)}, {"client_id", isEmpty(r.ClientID)}} {
+	}{
+		{"principal", isSetButEmpty(m.Principal)},
+		{"listener", isSetButEmpty(m.Listener)},
+		{"client", isSetButEmpty(m.Client)},
+		{"client_id", isSetButEmpty(m.ClientID)},
+	} {
 		if list.empty {
-			m.Add(settings.Join(key, list.name), "an empty list matches nothing", "write a value, or remove the key")
+			errs.Add(settings.Join(key, list.name), "an empty list matches nothing", "write a value, or remove the key")
 		}
 	}
-	for i, p := range r.Principal {
-		p.Principal(m, fmt.Sprintf("%s.principal[%d]", key, i))
+
+	for i, p := range m.Principal {
+		p.Principal(errs, fmt.Sprintf("%s.principal[%d]", key, i))
 	}
-	for i, p := range r.Listener {
-		p.Possible(m, fmt.Sprintf("%s.listener[%d]", key, i), "no listener: the listeners are bootstrap, and broker-1 for broker 1",
+
+	for i, p := range m.Listener {
+		p.Possible(errs, fmt.Sprintf("%s.listener[%d]", key, i),
+			"no listener: the listeners are bootstrap, and broker-1 for broker 1",
 			"write bootstrap, broker-1 or broker-*", "bootstrap", "broker-*")
 	}
 }
 
-func isEmpty[T any](list []T) bool { return list != nil && len(list) == 0 }
+func isSetButEmpty[T any](list []T) bool { return list != nil && len(list) == 0 }
 
 // Validate implements settings.Validator. It also creates the table.
-func (r *Rule) Validate(m *settings.Mistakes, key string) {
+func (r *Rule) Validate(errs *settings.Mistakes, key string) {
 	r.table = policy.Table{Host: r.Advertise, PortBase: int32(r.Ports.Base)}
 	if err := r.table.Check(); err != nil {
-		m.Add(key+".advertise", err.Error(), "write a name or an address, without a port; {id} stands for the broker's id")
+		errs.Add(key+".advertise", err.Error(),
+			"write a name or an address, without a port; {id} stands for the broker's id")
 	}
-	r.table.Nodes = nodes(m, key+".nodes", r.Nodes)
+	r.table.Nodes = parseBrokerEndpoints(errs, key+".nodes", r.Nodes)
 	changesNothing := r.Advertise == "" && r.Ports.Base == 0 && len(r.Nodes) == 0
-	if changesNothing && !m.Has(key) {
-		m.Add(key, "the rule changes nothing", "write advertise, ports or nodes")
+	if changesNothing && !errs.Has(key) {
+		errs.Add(key, "the rule changes nothing", "write advertise, ports or nodes")
 	}
 }
 
-func nodes(m *settings.Mistakes, key string, in map[int32]string) map[int32]policy.Endpoint {
-	out := map[int32]policy.Endpoint{}
-	for _, id := range slices.Sorted(maps.Keys(in)) {
-		at := settings.Join(key, strconv.Itoa(int(id)))
-		host, text, err := net.SplitHostPort(in[id])
-		port, bad := strconv.ParseUint(text, 10, 16)
+func parseBrokerEndpoints(errs *settings.Mistakes, key string, addresses map[int32]string) map[int32]policy.Endpoint {
+	endpoints := map[int32]policy.Endpoint{}
+	for _, id := range slices.Sorted(maps.Keys(addresses)) {
+		nodeKey := settings.Join(key, strconv.Itoa(int(id)))
+		host, text, err := net.SplitHostPort(addresses[id])
+		port, portErr := strconv.ParseUint(text, 10, 16)
 		e := policy.Endpoint{Host: host, Port: int32(port)}
-		one := policy.Table{Nodes: map[int32]policy.Endpoint{id: e}}
-		isValid := err == nil && bad == nil && one.Check() == nil && !strings.Contains(host, "{")
+		table := policy.Table{Nodes: map[int32]policy.Endpoint{id: e}}
+
+		isValid := err == nil && portErr == nil && table.Check() == nil && !strings.Contains(host, "{")
 		switch {
-		case m.Has(at):
+		case errs.Has(nodeKey):
 		case !isValid:
-			m.Add(at, fmt.Sprintf("%q is not an address that clients can connect to", in[id]), "write host:port")
+			errs.Add(nodeKey, fmt.Sprintf("%q is not an address that clients can connect to", addresses[id]),
+				"write host:port")
 		default:
-			out[id] = e
+			endpoints[id] = e
 		}
 	}
-	return out
+
+	return endpoints
 }

@@ -5,11 +5,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-func (m *Match) everyone() bool {
+func (m *Match) matchesEveryClient() bool {
 	return m.Principal == nil && m.Listener == nil && m.ClientID == nil && m.Client == nil
 }
 
-func (m *Match) covers(c *policy.Client) bool {
+func (m *Match) matchesClient(c *policy.Client) bool {
 	if !pattern.FitsAny(m.Principal, c.Principal.Name) || !pattern.FitsAny(m.ClientID, c.ClientID) {
 		return false
 	}

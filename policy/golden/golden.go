@@ -1,4 +1,5 @@
-// Package golden has a few share requests, byte by byte, as Kafka clients send them, for both ShareFetch and ShareAcknowledge. Use [Requests] to try out a policy.
+// Package golden has a few share requests, byte by byte, as Kafka clients send them, for both ShareFetch and
+// ShareAcknowledge. Use [Requests] to try out a policy.
 package golden
 
 import (
@@ -15,7 +16,7 @@ import (
 )
 
 //go:embed requests.json
-var requests []byte
+var requestsJSON []byte
 
 // Request is one request that acknowledges records, or closes a session.
 type Request struct {
@@ -29,49 +30,69 @@ func Requests() []Request { return RequestsOf("", "") }
 // RequestsOf returns the requests with another client id and share group. Empty values change nothing.
 func RequestsOf(clientID, group string) []Request {
 	var in []struct{ Name, Hex string }
-	if err := json.Unmarshal(requests, &in); err != nil {
+	if err := json.Unmarshal(requestsJSON, &in); err != nil {
 		panic(err) // cannot happen: a test reads the same data
 	}
+
 	out := make([]Request, len(in))
 	for i, r := range in {
 		frame, err := hex.DecodeString(r.Hex)
 		if err != nil {
 			panic(err)
 		}
-		out[i] = Request{r.Name, read(r.Name, rename(frame, clientID, group))}
+		out[i] = Request{
+			Name:    r.Name,
+			Request: mustDecodeRequest(r.Name, replaceClientAndGroupID(frame, clientID, group)),
+		}
 	}
+
 	return out
 }
 
-// rename replaces the client id, which follows the first 12 bytes, and the group id, which comes first in the body.
-func rename(frame []byte, clientID, group string) []byte {
+// replaceClientAndGroupID replaces the client id, which follows the first 12 bytes, and the group id, which comes first
+// in the body.
+func replaceClientAndGroupID(frame []byte, clientID, group string) []byte {
 	h, body, _, _ := codec.DecodeRequestHeader(frame, -1)
 	size, n := binary.Uvarint(frame[body:])
 	client := frame[12 : 14+len(h.ClientID)]
 	tags := frame[14+len(h.ClientID) : body]
 	name := frame[body : body+n+max(0, int(size)-1)]
 	rest := frame[body+n+max(0, int(size)-1):]
+
 	if clientID != "" {
 		client = append(binary.BigEndian.AppendUint16(nil, uint16(len(clientID))), clientID...)
 	}
 	if group != "" {
 		name = append(binary.AppendUvarint(nil, uint64(len(group))+1), group...)
 	}
+
 	out := slices.Concat(frame[:12], client, tags, name, rest)
 	codec.SetSize(out)
 	return out
 }
 
-func read(name string, frame []byte) *policy.Request {
+func mustDecodeRequest(name string, frame []byte) *policy.Request {
 	h, body, outcome, problem := codec.DecodeRequestHeader(frame, -1)
 	now := time.Now()
 	r := &policy.Request{
 		Conn: &policy.Conn{
-			ID: "c-1", Listener: "bootstrap", BrokerID: -1, Client: "192.0.2.1:50000", Upstream: "kafka-1.example.com:9092", Opened: now.Add(-time.Minute),
+			ID:       "c-1",
+			Listener: "bootstrap",
+			BrokerID: -1,
+			Client:   "192.0.2.1:50000",
+			Upstream: "kafka-1.example.com:9092",
+			Opened:   now.Add(-time.Minute),
 		},
-		Principal: policy.Principal{Name: "User:golden", Source: "sasl:PLAIN", VerifiedBy: "broker"}, Software: "golden/1",
-		APIKey: h.APIKey, APIVersion: h.APIVersion, CorrelationID: h.CorrelationID, ClientID: h.ClientID, Frame: frame, Received: now,
+		Principal:     policy.Principal{Name: "User:golden", Source: "sasl:PLAIN", VerifiedBy: "broker"},
+		Software:      "golden/1",
+		APIKey:        h.APIKey,
+		APIVersion:    h.APIVersion,
+		CorrelationID: h.CorrelationID,
+		ClientID:      h.ClientID,
+		Frame:         frame,
+		Received:      now,
 	}
+
 	switch h.APIKey {
 	case codec.KeyShareFetch:
 		var m codec.ShareFetchRequest
@@ -92,6 +113,7 @@ func read(name string, frame []byte) *policy.Request {
 		r.RenewAck = m.IsRenewAck
 		r.Topics = m.Topics
 	}
+
 	if outcome > codec.Tolerated || r.Decode > codec.Tolerated {
 		panic(fmt.Sprintf("golden request %s: %v %v", name, problem, r.Problem))
 	}

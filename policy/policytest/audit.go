@@ -26,33 +26,37 @@ func TopicName(id codec.UUID) (string, bool) { return "orders", id == Topic }
 // Audit tests the audit log that open creates from a JSON configuration. The log must use TopicName for its topic
 // names. The test reads the log after closing it.
 func Audit(t *testing.T, open func(t *testing.T, config string) (policy.Observer, io.Closer, error)) {
-	t.Run("lines", func(t *testing.T) { auditLines(t, open) })
-	t.Run("mistakes", func(t *testing.T) { auditMistakes(t, open) })
+	t.Run("lines", func(t *testing.T) { testAuditEvents(t, open) })
+	t.Run("mistakes", func(t *testing.T) { testAuditConfigErrors(t, open) })
 }
 
-func auditLines(t *testing.T, open func(t *testing.T, config string) (policy.Observer, io.Closer, error)) {
+func testAuditEvents(t *testing.T, open func(t *testing.T, config string) (policy.Observer, io.Closer, error)) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	o, c, err := open(t, fmt.Sprintf(`{"sinks": [{"type": "file", "path": %q}]}`, path))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, r := range golden.Requests() {
 		out := policy.NewOutcome(policy.Acknowledgement, nil)
 		frame := append(out.Request.Frame, r.Request.Frame...)
-		out.Request, out.Reply = *r.Request, reply(r.Request)
+		out.Request, out.Reply = *r.Request, fakeBrokerReply(r.Request)
 		out.Request.Frame = frame
 		o.Observe(out)
 		out.Release()
 	}
-	o.Observe(clientGone())
+
+	o.Observe(clientGoneOutcome())
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
+
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := summaries(t, string(text))
+
+	got := summarizeEvents(t, string(text))
 	want := []string{
 		"audit.control start",
 		"share.ack share_fetch orders/3 exact 150382-150382 accept, 150383-150383 reject: accepted",
@@ -70,21 +74,31 @@ func auditLines(t *testing.T, open func(t *testing.T, config string) (policy.Obs
 		"share.ack share_fetch orders/3 exact 150382-150382 accept, 150383-150383 reject: not_sent connection_ended",
 		"audit.control stop",
 	}
+
 	if !slices.Equal(got, want) {
 		t.Errorf("the log is\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
 
-// clientGone returns the first golden request, as if the client had left while a policy was deciding. The log must not blame the policy for the end.
-func clientGone() *policy.Outcome {
+// clientGoneOutcome returns the first golden request, as if the client had left while a policy was deciding. The log
+// must not blame the policy for the end.
+func clientGoneOutcome() *policy.Outcome {
 	r := golden.Requests()[0].Request
-	return &policy.Outcome{Request: *r, Reply: policy.Reply{State: policy.Lost, Received: r.Received.Add(time.Millisecond)},
-		Decision: &policy.Decision{Close: policy.CloseBefore, Gone: true,
-			Trail: []policy.Step{{Policy: "slow", Err: errors.New("the request was given up"), Failed: policy.FailClose}}}}
+	return &policy.Outcome{
+		Request: *r,
+		Reply:   policy.Reply{State: policy.Lost, Received: r.Received.Add(time.Millisecond)},
+		Decision: &policy.Decision{
+			Close: policy.CloseBefore,
+			Gone:  true,
+			Trail: []policy.Step{
+				{Policy: "slow", Err: errors.New("the request was given up"), Failed: policy.FailClose},
+			},
+		},
+	}
 }
 
-// reply returns a response that accepts all acknowledgements for partition 3, and refuses all others.
-func reply(r *policy.Request) policy.Reply {
+// fakeBrokerReply returns a response that accepts all acknowledgements for partition 3, and refuses all others.
+func fakeBrokerReply(r *policy.Request) policy.Reply {
 	reply := policy.Reply{State: policy.Answered, Received: r.Received.Add(3 * time.Millisecond)}
 	for topic := range r.Topics.All() {
 		for p := range topic.Partitions.All() {
@@ -98,8 +112,8 @@ func reply(r *policy.Request) policy.Reply {
 	return reply
 }
 
-// summaries returns the parts of the audit events that are the same in every run.
-func summaries(t *testing.T, log string) (all []string) {
+// summarizeEvents returns the parts of the audit events that are the same in every run.
+func summarizeEvents(t *testing.T, log string) (all []string) {
 	for line := range strings.Lines(log) {
 		var m struct {
 			Type    string
@@ -118,6 +132,7 @@ func summaries(t *testing.T, log string) (all []string) {
 			Verdict struct{ State, Reason string }
 			Policy  []struct{ Action string }
 		}
+
 		if err := json.Unmarshal([]byte(line), &m); err != nil {
 			t.Fatalf("%v: %s", err, line)
 		}
@@ -125,21 +140,27 @@ func summaries(t *testing.T, log string) (all []string) {
 			all = append(all, m.Type+" "+m.Control.Kind)
 			continue
 		}
+
 		var asked []string
 		for _, a := range m.Ack.Asked {
 			asked = append(asked, fmt.Sprintf("%d-%d %s", a.First, a.Last, a.Type))
 		}
+
 		did := []string{m.Verdict.State, m.Verdict.Reason}
 		for _, a := range m.Policy {
 			did = append(did, a.Action)
 		}
-		all = append(all, strings.TrimSpace(fmt.Sprintf("%s %s %s/%d %s %s: %s", m.Type, m.Request.Carrier, m.Target.Topic, m.Target.Partition,
-			m.Request.Decode, strings.Join(asked, ", "), strings.Join(did, " "))))
+
+		all = append(all,
+			strings.TrimSpace(fmt.Sprintf("%s %s %s/%d %s %s: %s",
+				m.Type, m.Request.Carrier, m.Target.Topic, m.Target.Partition,
+				m.Request.Decode, strings.Join(asked, ", "), strings.Join(did, " "))))
 	}
+
 	return all
 }
 
-func auditMistakes(t *testing.T, open func(t *testing.T, config string) (policy.Observer, io.Closer, error)) {
+func testAuditConfigErrors(t *testing.T, open func(t *testing.T, config string) (policy.Observer, io.Closer, error)) {
 	for config, want := range map[string]string{
 		``: "the audit log has no sink (write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}])",
 		`{"sinks": [{"type": "file"}], "sink": 1}`:                 "sinks[0]: the file sink has no path (write {type: file, path: /var/log/ackproxy/audit.jsonl})\nsink: unknown key (the nearest known key is sinks)",
@@ -150,13 +171,13 @@ func auditMistakes(t *testing.T, open func(t *testing.T, config string) (policy.
 		if _, c, err := open(t, config); err == nil {
 			t.Errorf("the configuration %s was accepted, want an error", config)
 			c.Close()
-		} else if !strings.Contains(plain(err), plain(fmt.Errorf("%s", want))) {
+		} else if !strings.Contains(errorOnOneLine(err), errorOnOneLine(fmt.Errorf("%s", want))) {
 			t.Errorf("configuration %s: got %v\nwant it to contain %s", config, err, want)
 		}
 	}
 }
 
-// plain returns an error as a single line, because errors of plugins are logged that way.
-func plain(err error) string {
+// errorOnOneLine returns an error as a single line, because errors of plugins are logged that way.
+func errorOnOneLine(err error) string {
 	return strings.NewReplacer("\n", " ", "\uFFFD", " ").Replace(err.Error())
 }

@@ -1,4 +1,6 @@
-// Package policytest has the tests for the built-in policies. They run in two places: in the policy's own package, and in the package of its plugin. So both ways to run a policy behave the same. Start with [Audit], [DeadLetters] or [Endpoints].
+// Package policytest has the tests for the built-in policies. They run in two places: in the policy's own package, and
+// in the package of its plugin. So both ways to run a policy behave the same. Start with [Audit], [DeadLetters] or
+// [Endpoints].
 package policytest
 
 import (
@@ -13,8 +15,8 @@ import (
 
 // Endpoints tests the endpoint policy that open creates from a JSON configuration.
 func Endpoints(t *testing.T, open func(t *testing.T, config string) (policy.EndpointPolicy, error)) {
-	t.Run("rules", func(t *testing.T) { endpointRules(t, open) })
-	t.Run("mistakes", func(t *testing.T) { endpointMistakes(t, open) })
+	t.Run("rules", func(t *testing.T) { testEndpointRules(t, open) })
+	t.Run("mistakes", func(t *testing.T) { testEndpointConfigErrors(t, open) })
 }
 
 const endpointConfig = `{"rules": [
@@ -25,19 +27,26 @@ const endpointConfig = `{"rules": [
 	{"match": {"principal": "User:nodes"}, "nodes": {"2": "two.example.com:9002"}}
 ]}`
 
-func endpointRules(t *testing.T, open func(t *testing.T, config string) (policy.EndpointPolicy, error)) {
+func testEndpointRules(t *testing.T, open func(t *testing.T, config string) (policy.EndpointPolicy, error)) {
 	p, err := open(t, endpointConfig)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const without = "proxy:19101 proxy:19102 proxy:19109"
 	for _, c := range []struct{ principal, clientID, client, listener, want string }{
-		{"User:edge-7", "", "198.51.100.1:5", "bootstrap", "edge.example.com:29101 edge.example.com:29102 edge.example.com:29109"},
-		{"User:edge-", "app-1-a", "10.1.2.3:5", "bootstrap", "edge.example.com:29101 edge.example.com:29102 edge.example.com:29109"},
-		{"User:edge", "app-1-a", "10.1.2.3:5", "bootstrap", "1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
-		{"", "app-a-b-b", "[::ffff:10.1.2.3]:5", "bootstrap", "1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
-		{"", "app--b", "[2001:db8::9]:5", "bootstrap", "1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
-		{"", "app--b", "192.0.2.7:5", "bootstrap", "1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
+		{"User:edge-7", "", "198.51.100.1:5", "bootstrap",
+			"edge.example.com:29101 edge.example.com:29102 edge.example.com:29109"},
+		{"User:edge-", "app-1-a", "10.1.2.3:5", "bootstrap",
+			"edge.example.com:29101 edge.example.com:29102 edge.example.com:29109"},
+		{"User:edge", "app-1-a", "10.1.2.3:5", "bootstrap",
+			"1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
+		{"", "app-a-b-b", "[::ffff:10.1.2.3]:5", "bootstrap",
+			"1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
+		{"", "app--b", "[2001:db8::9]:5", "bootstrap",
+			"1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
+		{"", "app--b", "192.0.2.7:5", "bootstrap",
+			"1.zone-1.example.com:19101 2.zone-2.example.com:19102 9.zone-9.example.com:19109"},
 		{"", "app-b", "192.0.2.7:5", "bootstrap", without},
 		{"", "app-1-c", "10.1.2.3:5", "bootstrap", without},
 		{"", "app-1-a", "11.1.2.3:5", "bootstrap", without},
@@ -50,26 +59,36 @@ func endpointRules(t *testing.T, open func(t *testing.T, config string) (policy.
 		{"User:nodes", "", "11.1.2.3:5", "broker-1", "proxy:19101 two.example.com:9002 proxy:19109"},
 	} {
 		client := &policy.Client{
-			Conn:      &policy.Conn{ID: "c-1", Listener: c.listener, Client: c.client, Upstream: "kafka-1:9092", Opened: time.Now()},
-			Principal: policy.Principal{Name: c.principal}, ClientID: c.clientID,
+			Conn: &policy.Conn{
+				ID:       "c-1",
+				Listener: c.listener,
+				Client:   c.client,
+				Upstream: "kafka-1:9092",
+				Opened:   time.Now(),
+			},
+			Principal: policy.Principal{Name: c.principal},
+			ClientID:  c.clientID,
 		}
+
 		known := []policy.Node{{ID: 1, Host: "proxy", Port: 19101, Upstream: "kafka-1:9092"}}
-		table, err := p.Endpoints(within(t), client, known)
+		table, err := p.Endpoints(timeoutContext(t), client, known)
 		if err == nil {
 			err = table.Check()
 		}
-		var told []string
+
+		var advertised []string
 		for _, id := range []int32{1, 2, 9} {
 			e, _ := table.Of(id, policy.Endpoint{Host: "proxy", Port: 19100 + id})
-			told = append(told, e.String())
+			advertised = append(advertised, e.String())
 		}
-		if got := strings.Join(told, " "); err != nil || got != c.want {
+
+		if got := strings.Join(advertised, " "); err != nil || got != c.want {
 			t.Errorf("%+v is told %s, %v, want %s", client, got, err, c.want)
 		}
 	}
 }
 
-func endpointMistakes(t *testing.T, open func(t *testing.T, config string) (policy.EndpointPolicy, error)) {
+func testEndpointConfigErrors(t *testing.T, open func(t *testing.T, config string) (policy.EndpointPolicy, error)) {
 	for config, want := range map[string][]string{
 		``:                                {`rules: there is no rule (write rules: [{match: {client: [10.0.0.0/8]}, advertise: kafka.example.com}])`},
 		`{"rules": [{}]}`:                 {`rules[0]: the rule changes nothing (write advertise, ports or nodes)`},
@@ -101,8 +120,8 @@ func endpointMistakes(t *testing.T, open func(t *testing.T, config string) (poli
 	}
 }
 
-// within returns a context whose deadline is long enough for every policy that works.
-func within(t *testing.T) context.Context {
+// timeoutContext returns a context whose deadline is long enough for every policy that works.
+func timeoutContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	t.Cleanup(cancel)
 	return ctx
