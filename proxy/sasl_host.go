@@ -20,7 +20,8 @@ var hostLogins = map[string]string{
 // the client may have been told the broker's own name.
 func (r *responses) warnHostLogin(mechanism string) {
 	s, cause := r.c.srv, hostLogins[mechanism]
-	if cause == "" || len(s.cfg.Endpoints) > 0 || s.hostLogin.Load() || s.quiet("sasl", mechanism) {
+	mayFail := cause != "" && len(s.cfg.Endpoints) == 0 && !s.hostLogin.Load()
+	if !mayFail || s.quiet("sasl", mechanism) {
 		return
 	}
 	ours := r.c.route.Advertised.Host
