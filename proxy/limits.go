@@ -6,8 +6,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// limits bounds the memory that peers can make the proxy hold. There are three separate budgets. Answers never wait or
-// fail because of memory that requests hold. Trusted clients never wait or fail because of memory that strangers hold.
+// memoryLimits bounds the memory that peers can make the proxy use. There are three separate budgets, so responses never wait or fail because of requests, and trusted clients never wait or fail because of unauthenticated ones.
 type limits struct {
 	maxFrame  int
 	answers   relay.Budget
@@ -15,8 +14,7 @@ type limits struct {
 	strangers relay.Budget // requests on connections whose client the broker does not trust yet
 }
 
-// largestOfStrangers is the largest frame that is held whole for a client that the broker does not trust yet. Brokers
-// have the same limit for clients that have not authenticated.
+// largestOfStrangers is the largest frame that is buffered for a client that the broker does not trust yet. Brokers have the same limit for clients that have not authenticated.
 const largestOfStrangers = 512 << 10
 
 // longestName limits the names that a connection keeps until it closes: of the client's software, mechanism and user.
@@ -34,7 +32,7 @@ func (l *limits) buffered() int64 {
 	return l.answers.Used() + l.requests.Used() + l.strangers.Used()
 }
 
-// frame checks the size prefix of a frame. It must be at least least and at most the limit.
+// frame checks the size prefix of a frame. It must be at least minSize and at most the limit.
 func (l *limits) frame(size int32, least int) error {
 	switch {
 	case int(size) < least:

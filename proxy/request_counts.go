@@ -18,8 +18,7 @@ const (
 	longestWait = 30 * time.Second
 )
 
-// noteSource sets x.source for a heartbeat, or a FindCoordinator for groups. p is what has arrived of a frame of the given
-// size. It returns false if it needs more.
+// parseRequestSource sets x.source for a heartbeat, or for a FindCoordinator for groups. prefix is the part of the frame that has arrived. It returns false if it needs more bytes.
 func (r *requests) noteSource(x *exchange, p []byte, frame int) bool {
 	if x.key != codec.KeyShareGroupHeartbeat && x.key != codec.KeyFindCoordinator || r.c.srv.requestCounts == nil {
 		return true
@@ -75,7 +74,7 @@ func (r *responses) countFetch(a *frames.Answer) {
 	source := requestcount.Source{Client: *a.Delivers.Client}
 	source.Group, source.Member = r.x.member.Names()
 	failed := a.Reply.ErrorCode != 0 || len(a.Errors) > 0
-	if failed { // without an error of its own, the request confirms the group for those of its partitions
+	if failed { // a request without a top-level error confirms the group for the errors of its partitions
 		r.counts.Answered(&source, requestcount.Result{API: a.Key, Code: a.Reply.ErrorCode}, a.Reply.ErrorMessage, r.sent(), r.came)
 	}
 	if a.Reply.ErrorCode != 0 {

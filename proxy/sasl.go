@@ -19,8 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
-// illegalSASLState is the error code with which a broker refuses a step that it does not expect, such as a second login
-// when sessions do not expire. The client keeps its earlier identity.
+// illegalSASLState is the error code with which a broker refuses a step that it does not expect, such as a second authentication when sessions do not expire. The client keeps its earlier identity.
 const illegalSASLState = 34
 
 // saslState is the state of a client's SASL exchange, as the request loop sees it.
@@ -139,8 +138,7 @@ func (r *requests) claimed() *policy.Principal {
 // oauthClaim returns the claim that names the user.
 func (r *requests) oauthClaim() string { return cmp.Or(r.c.srv.cfg.OAuthPrincipalClaim, "sub") }
 
-// saslName reads the user name from a client's token, if the mechanism shows it. last is true if the exchange is
-// complete once the broker accepts this token.
+// saslName reads the user name from a client's token, if the mechanism shows it. isFinal is true if the exchange is complete once the broker accepts this token.
 func saslName(mechanism string, token []byte, claim string) (name string, last bool) {
 	switch {
 	case mechanism == "PLAIN": // RFC 4616: authzid NUL authcid NUL password
@@ -258,5 +256,5 @@ func (r *responses) noteRefusedAuthentication() {
 // isSASL says whether a key belongs to a SASL exchange.
 func isSASL(key int16) bool { return key == codec.KeySASLHandshake || key == codec.KeySASLAuthenticate }
 
-// needsLogin reports whether a broker that requires a login answers requests with this key only after it.
+// requiresAuth reports whether a broker that requires authentication serves this key only to authenticated clients.
 func needsLogin(key int16) bool { return key != codec.KeyApiVersions && !isSASL(key) }

@@ -8,16 +8,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// hostLogins has the SASL mechanisms that are bound to the host name that the client has dialled, each with the
-// consequence. The argument is the host name that clients are told.
+// hostLogins has the SASL mechanisms that are bound to the host name that the client has dialled, each with the consequence. The argument is the advertised host name.
 var hostLogins = map[string]string{
 	"GSSAPI": "Kerberos clients ask for a ticket for kafka/%s: authentication fails unless the KDC and the broker know that principal",
 	mskIAM:   "AWS_MSK_IAM clients sign the host name %s: authentication fails unless that is the broker's own name. IAM over OAUTHBEARER works with any name",
 }
 
-// warnHostLogin explains such a login once the broker has accepted the mechanism, until one has succeeded. There is no
-// failure to wait for: a client that gets no ticket sends nothing more. With endpoint policies it says nothing, because
-// the client may have been told the broker's own name.
+// warnOfHostBoundMechanism warns when the broker accepts one of hostBoundMechanisms, until such an authentication has succeeded. There is no failure to wait for: a client that gets no ticket sends nothing more. With endpoint policies it logs nothing, because the broker's own name may have been advertised.
 func (r *responses) warnHostLogin(mechanism string) {
 	s, cause := r.c.srv, hostLogins[mechanism]
 	mayFail := cause != "" && len(s.cfg.Endpoints) == 0 && !s.hostLogin.Load()
@@ -34,7 +31,7 @@ func (r *responses) warnHostLogin(mechanism string) {
 	}
 }
 
-// noteLogin is called when a broker serves a client for the first time on a connection.
+// recordHostBoundAuth remembers that one of hostBoundMechanisms works, if p has used it. It is called when a broker serves a client for the first time on a connection.
 func (s *Server) noteLogin(p *policy.Principal) {
 	if p != nil && hostLogins[strings.TrimPrefix(p.Source, "sasl:")] != "" {
 		s.hostLogin.Store(true)

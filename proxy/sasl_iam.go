@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A login with Amazon MSK's IAM is a signed request. It names the access key that has signed it, and no user or role.
+// Authentication with Amazon MSK's IAM is a signed request. It names the access key that has signed it, and no user or role.
 const (
 	mskIAM          = "AWS_MSK_IAM"
 	credentialField = "X-Amz-Credential"
@@ -19,8 +19,7 @@ const (
 // credentialScope matches the value of credentialField: KEY/DATE/REGION/SERVICE/aws4_request.
 var credentialScope = regexp.MustCompile(`^(\w{16,128})/\d{8}/[\w-]+/kafka-cluster/aws4_request$`)
 
-// accessKeyID returns the access key id in the token of an IAM login, or "" for any other token. It also returns "" if the
-// token names several keys, since only the broker knows which of them it has checked.
+// accessKeyID returns the access key id in an IAM token, or "" for any other token. It also returns "" if the token names several keys, since only the broker knows which of them it has checked.
 func accessKeyID(mechanism string, token []byte) string {
 	var credentials []string
 	switch mechanism {
