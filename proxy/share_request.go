@@ -74,7 +74,8 @@ func (r *requests) consultIfWanted(x *exchange, o *policy.Outcome, frame []byte,
 	s, req := r.c.srv, &o.Request
 	decides := s.cfg.Policies.Asks(acknowledges)
 	settles := acknowledges || req.ClosesSession()
-	wanted := decides || (settles && (len(s.cfg.Observers) > 0 || x.isSpread()))
+	needsResult := settles && (len(s.cfg.Observers) > 0 || x.isSpread())
+	wanted := decides || needsResult
 	if !wanted {
 		if settles && x.member != nil {
 			req.Received = time.Now()
