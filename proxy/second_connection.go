@@ -48,8 +48,7 @@ func firstAcknowledged(req *policy.Request) (at policy.PartitionID, offset int64
 // that brokers allow by default.
 const carriedOver = time.Minute
 
-// mayBeUnseen reports whether a request is worth a look for that. The usual clients fetch over the same connection, and hold the
-// records, which costs them no further lock.
+// mayAckUnseenRecords is a cheap check before acksUnseenRecord. The usual clients fetch over the same connection and hold the records, so they take no further lock.
 func (r *requests) mayBeUnseen(req *policy.Request) bool {
 	return r.firstSession.IsZero() || len(req.Held) == 0 && req.Received.Sub(r.firstSession) > carriedOver
 }
@@ -60,7 +59,7 @@ func isUnseen(holder leases.Holder, req *policy.Request) bool {
 	return ok && req.Carrier != policy.TxnShareAcknowledge && !holder.MayHaveReceived(at, offset)
 }
 
-// noteUnseen warns if the broker has accepted such a request. No policy can act on its records, and nothing else shows that.
+// reportUnseenAcks counts and logs accepted acknowledgements of records that did not come through this proxy. No policy can act on those records, and nothing else shows that.
 func (r *responses) noteUnseen(o *policy.Outcome) {
 	s, req := r.c.srv, &o.Request
 	at, _, _ := firstAcknowledged(req)
@@ -68,7 +67,7 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 		return
 	}
 	s.metrics.unseen.Inc()
-	if o.Reply.Received.Sub(r.warnedUnseen) < time.Minute { // quiet would allocate for each request
+	if o.Reply.Received.Sub(r.warnedUnseen) < time.Minute { // suppressLog would allocate for each request
 		return
 	}
 	r.warnedUnseen = o.Reply.Received
@@ -87,8 +86,7 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 		Str("group", cutName(req.GroupID)).Msg(harm + remedy + meanwhile)
 }
 
-// warnOfOvertaking is for an answer with an error. A broker needs the requests of a session in order, and the proxy keeps that
-// only within a connection.
+// warnIfReordered warns if an error code suggests that one request has overtaken another. A broker needs the requests of a session in order, and the proxy keeps their order only within a connection.
 func (r *responses) warnOfOvertaking(code int16) {
 	s, x := r.c.srv, &r.x
 	if code != kerr.InvalidShareSessionEpoch.Code && code != kerr.ShareSessionNotFound.Code || !s.cfg.Policies.Asks(true) {
@@ -106,8 +104,7 @@ func (r *responses) warnOfOvertaking(code int16) {
 			"the request has overtaken an acknowledgement that a policy held. The client must await the response to an acknowledgement before it uses or closes its other connection")
 }
 
-// markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first one,
-// such a connection shows only that it seems to come from the same client. That is a claim, but it only postpones a close.
+// markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first acknowledgement, such a connection shows only that it seems to come from the same client. That is a claim, but it only postpones a close.
 func markSiblings(all []*conn) {
 	type client struct {
 		principal          policy.Principal

@@ -21,18 +21,17 @@ const maxDetached = 1 << 13
 type session struct {
 	member fetchlimit.MemberKey
 	conn   *conn
-	opened time.Time // when the member asked for it
-	// closed: the member has ended it. The broker still keeps the group's positions until the connection closes.
+	opened time.Time // when the member sent the opening fetch
+	// closed: the member has ended it. The broker still keeps the group's start offsets until the connection closes.
 	closed bool
 }
 
-// sessions has those whose connections are open. The zero value is ready, and is safe for concurrent use.
+// sessions has the share sessions whose connections are open. The zero value is ready, and is safe for concurrent use.
 type sessions struct {
 	mu       sync.Mutex
 	byConn   map[*conn]*session
 	byMember map[fetchlimit.MemberKey][]*session // one for each broker
-	// detached has the brokers at which another member has since opened a session over a member's connection. No close of a
-	// connection then ends the member's session, releases its records, or makes the broker forget the positions of its group.
+	// detached has the brokers at which another member has since opened a session over a member's connection. No close of a connection then ends the member's session, releases its records, or makes the broker forget the start offsets of its group.
 	detached *simplelru.LRU[fetchlimit.MemberKey, []string]
 	// former has the groups of sessions that have ended. A group whose members keep crashing is there all the same.
 	former *simplelru.LRU[string, formerGroup]
@@ -60,7 +59,7 @@ func (s *sessions) open(c *conn, member fetchlimit.MemberKey, asked time.Time) {
 	s.byMember[member] = append(s.byMember[member], opened)
 }
 
-// close notes that a member has ended its session at a broker.
+// markClosed records that a member has ended its session at a broker.
 func (s *sessions) close(member fetchlimit.MemberKey, upstream string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +68,7 @@ func (s *sessions) close(member fetchlimit.MemberKey, upstream string) {
 	}
 }
 
-// end forgets the session of a connection, and returns it if it was open.
+// end removes the session of a connection, and returns it if it was open.
 func (s *sessions) end(c *conn) (had session, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +98,7 @@ func ifOpen(one *session) (open session, ok bool) {
 	return *one, true
 }
 
-// connections returns those for which brokers keep the positions of a member's group, whether their sessions are open or closed.
+// connections returns the connections for which brokers keep the start offsets of a member's group, whether their sessions are open or closed.
 func (s *sessions) connections(member fetchlimit.MemberKey) (all []*conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,12 +118,11 @@ func (s *sessions) detachedAt(member fetchlimit.MemberKey) (upstreams []string) 
 	return slices.Clone(upstreams)
 }
 
-// has reports whether any broker keeps the positions of a member's group because of that member.
+// has reports whether any broker keeps the start offsets of a member's group because of that member.
 func (s *sessions) has(member fetchlimit.MemberKey) bool {
 	return len(s.connections(member)) > 0 || len(s.detachedAt(member)) > 0
 }
 
-// setDetached, find and remove need the lock.
 func (s *sessions) setDetached(member fetchlimit.MemberKey, upstream string, detached bool) {
 	all, _ := s.detached.Peek(member)
 	all = slices.DeleteFunc(all, func(other string) bool { return other == upstream })
@@ -159,7 +157,7 @@ func (s *sessions) remove(one *session) {
 	}
 }
 
-// noteSession notes that a broker has opened or closed a share session.
+// noteSession records that a broker has opened or closed a share session.
 func (r *responses) noteSession() {
 	s, member := r.c.srv, r.c.memberKey(r.x.member)
 	if r.x.opensSession {
@@ -187,7 +185,7 @@ func (c *conn) endLeases(why policy.LapseReason) {
 	})
 }
 
-// endOwnLeases ends those that a closed connection has delivered. A member keeps them if its session is elsewhere, or detached.
+// endOwnLeases ends the leases of the records that a closed connection has delivered. A member keeps them if its session is elsewhere, or detached.
 func (c *conn) endOwnLeases(why policy.LapseReason) {
 	c.leases.End(why, func(principal, group, id string) bool {
 		member := fetchlimit.MemberKey{Principal: principal, Group: group, ID: id}

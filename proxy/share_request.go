@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
-// This file has the steps of requests.Whole that only share requests take.
+// This file has the steps of requestHandler.HandleFrame that only share requests take.
 
 // decodeShareRequest decodes the body into req, and returns the topics that it removes from its share session. If the
 // body cannot be decoded, it records that in x, and ok is false.
@@ -41,7 +41,7 @@ func (r *requests) decodeShareRequest(x *exchange, req *policy.Request, frame []
 	return forgotten, true
 }
 
-// trackSession finds the member of a share request, and notes what the request does to its share session.
+// trackSession finds the member of a share request, and records what the request does to its share session.
 func (r *requests) trackSession(x *exchange, req *policy.Request, frame []byte, body int, forgotten codec.Array[codec.ForgottenTopic]) {
 	x.member = r.member(req)
 	if x.member != nil {
@@ -67,9 +67,7 @@ func (r *requests) trackSession(x *exchange, req *policy.Request, frame []byte, 
 	}
 }
 
-// consultIfWanted calls consult, unless nobody wants to know of the request. The leases then assume that the broker
-// agrees. The leases of another connection wait for the response, or a drain could end the session there before this request
-// has arrived.
+// consultIfWanted calls runPolicies, unless nobody wants to know of the request. The leases then assume that the broker agrees. The leases of another connection wait for the response, or a drain could end the session there before this request has arrived.
 func (r *requests) consultIfWanted(x *exchange, o *policy.Outcome, frame []byte, body int, acknowledges bool) ([]byte, error) {
 	s, req := r.c.srv, &o.Request
 	decides := s.cfg.Policies.Asks(acknowledges)
@@ -92,7 +90,7 @@ func (r *requests) consultIfWanted(x *exchange, o *policy.Outcome, frame []byte,
 	return r.consult(x, o, body, acknowledges, decides)
 }
 
-// consult shows a share request to the policies and the audit. It returns the frame to forward instead, or nil.
+// consult passes a share request to the policies and the audit. It returns the frame to forward instead, or nil.
 func (r *requests) consult(x *exchange, o *policy.Outcome, body int, acknowledges, decides bool) ([]byte, error) {
 	s, req := r.c.srv, &o.Request
 
@@ -128,7 +126,7 @@ func (r *requests) consult(x *exchange, o *policy.Outcome, body int, acknowledge
 	return instead, err
 }
 
-// enqueueShareRequest is enqueue for a share request, which may open a share session.
+// enqueueShareRequest is enqueueDecoded for a share request, which may open a share session.
 func (r *requests) enqueueShareRequest(x *exchange) error {
 	if x.opensSession && x.member != nil {
 		x.opening = r.c.srv.openings.begin(r.c, r.c.memberKey(x.member))
