@@ -132,7 +132,7 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 	for settled := 0; settled < records; {
 		fs := c.PollFetches(ctx)
 		if err := fs.Err0(); err != nil {
-			t.Fatal(err, settled)
+			t.Fatalf("poll: %v, after %d settled records", err, settled)
 		}
 		for _, r := range fs.Records() {
 			typ, how := policy.Accept, kgo.AckAccept
@@ -205,10 +205,10 @@ func TestHostileDeliveries(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := readFrame(c); err != nil || !bytes.Equal(got, want) {
-				t.Fatalf("%d bytes of %d, %v", len(got), len(want), err)
+				t.Fatalf("response: got %d bytes, want the %d bytes sent (error: %v)", len(got), len(want), err)
 			}
 			if spans, _ := s.leases.Size(); spans == 0 || spans > 1<<13 {
-				t.Errorf("%d spans", spans)
+				t.Errorf("tracked spans: got %d, want 1 to 8192", spans)
 			}
 		})
 	}
@@ -255,7 +255,7 @@ func TestKeptAnswersShareRoom(t *testing.T) {
 			}
 			clients.Go(func() {
 				if got, err := readFrame(c); err != nil || !bytes.Equal(got, want) {
-					t.Errorf("%d bytes of %d, %v", len(got), len(want), err)
+					t.Errorf("response: got %d bytes, want the %d bytes sent (error: %v)", len(got), len(want), err)
 				}
 			})
 		}

@@ -58,7 +58,7 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	}
 	began := <-outages
 	if began.Upstream != dead || began.AllBrokers || began.Ended {
-		t.Errorf("the outage begins with %+v", began)
+		t.Errorf("start of the outage: got %+v, want an open outage of only %s", began, dead)
 	}
 	for range 100 { // however often clients try, it is one outage, so the next report must be its end
 		connect(2)
@@ -72,12 +72,12 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	connect(2)
 	testkit.Eventually(t, "its return", func() bool { return unreachable(dead) == 0 })
 	if ended := <-outages; ended != (Outage{Upstream: dead, Since: began.Since, Ended: true}) {
-		t.Errorf("the outage ends with %+v", ended)
+		t.Errorf("end of the outage: got %+v, want %+v with Ended set", ended, began)
 	}
 
 	none, _ := probed(t, Config{}, script(t, func(peer) {}))
 	if got := gaugeSum(t, none.metrics.routes, "ackproxy_upstream_unreachable", "bootstrap"); got != 1 {
-		t.Errorf("a proxy that has never had an answer: %v", got)
+		t.Errorf("unreachable gauge before any response: got %v, want 1", got)
 	}
 }
 

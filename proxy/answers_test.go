@@ -44,7 +44,7 @@ func TestGoldenAnswers(t *testing.T) {
 			m := kmsg.ResponseForKey(g.Key)
 			m.SetVersion(g.Version)
 			if err := m.ReadFrom(g.Bytes[9:]); err != nil {
-				t.Fatal(g.Name, err)
+				t.Fatalf("%s: decode: %v", g.Name, err)
 			}
 			var all []addressed
 			for id := range int32(3) {
@@ -56,7 +56,7 @@ func TestGoldenAnswers(t *testing.T) {
 			want := reply(m, idOf(g.Bytes, true))
 			got, err := through(s, exchange{key: g.Key, version: g.Version}, slices.Clone(g.Bytes))
 			if err != nil {
-				t.Fatal(g.Name, err)
+				t.Fatalf("%s: rewrite: %v", g.Name, err)
 			}
 			if g.Key == codec.KeyProduce || g.Key == codec.KeyFetch {
 				copy(got[4:], want[4:8])
@@ -92,7 +92,7 @@ func TestErrorAnswers(t *testing.T) {
 		f.SetVersion(version)
 		frame := reply(f, 1)
 		if got, err := through(s, exchange{key: f.Key(), version: version}, frame); err != nil || !bytes.Equal(got, frame) {
-			t.Errorf("v%d: %v, %x became %x", version, err, frame, got)
+			t.Errorf("v%d: error %v, %x became %x, want it unchanged", version, err, frame, got)
 		}
 	}
 	// If an answer has an error and an address without a replacement, the error must stay. Clients would retry "not
@@ -102,7 +102,7 @@ func TestErrorAnswers(t *testing.T) {
 	got, err := through(s, exchange{key: f.Key(), version: 2}, reply(f, 1))
 	f.NodeID, f.Host, f.Port = -1, "", -1
 	if want := reply(f, 1); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%v, %x, want %x", err, got, want)
+		t.Errorf("rewritten response: error %v, got %x, want %x", err, got, want)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestAmbiguousAnswers(t *testing.T) {
 			frame := sized(slices.Concat(plain[:len(plain)-1], end))
 			got, err := through(s, x, slices.Clone(frame))
 			if err != nil && !errors.Is(err, errUnread) {
-				t.Errorf("key %d: %v", key, err)
+				t.Errorf("key %d: got error %v, want none or an unreadable response", key, err)
 			}
 			if err == nil && bytes.Contains(got, []byte(upstreamHosts)) {
 				t.Errorf("key %d: an address passed: %q", key, got)

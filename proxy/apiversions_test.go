@@ -109,7 +109,7 @@ func TestClampAway(t *testing.T) {
 	frame := reply(m, 1)
 	m.ApiKeys = m.ApiKeys[:1]
 	if got := asOffered(t, stubConn(stub(t, Config{})), 4, frame); !bytes.Equal(got, reply(m, 1)) {
-		t.Errorf("%x, want %x", got, reply(m, 1))
+		t.Errorf("offered versions: got %x, want %x", got, reply(m, 1))
 	}
 }
 
@@ -126,15 +126,15 @@ func TestVersionsPass(t *testing.T) {
 		}
 	}
 	if len(frames) < 9 {
-		t.Fatalf("%d golden answers", len(frames))
+		t.Fatalf("golden responses: got %d, want at least 9", len(frames))
 	}
 	for name, frame := range frames {
 		if got := asOffered(t, stubConn(s), version[name], frame); !bytes.Equal(got, frame) {
-			t.Errorf("%s: %x became %x", name, frame, got)
+			t.Errorf("%s: %x became %x, want it unchanged", name, frame, got)
 		}
 	}
 	if n := testutil.ToFloat64(s.metrics.decode.WithLabelValues("ApiVersions", "response")); n != 0 {
-		t.Errorf("%v of them could not be read", n)
+		t.Errorf("decode errors: got %v, want 0", n)
 	}
 	clear(frames)
 	// Answers that cannot be read are counted.
@@ -144,7 +144,7 @@ func TestVersionsPass(t *testing.T) {
 	frames["cut"] = sized(reply(future, 1)[:100])
 	for name, frame := range frames {
 		if got := asOffered(t, stubConn(s), 6, frame); !bytes.Equal(got, frame) {
-			t.Errorf("%s: %x became %x", name, frame, got)
+			t.Errorf("%s: %x became %x, want it unchanged", name, frame, got)
 		}
 	}
 	byteLeft := sized(append(reply(future, 1), 0))
@@ -190,7 +190,7 @@ func TestArming(t *testing.T) {
 		for _, step := range steps {
 			asOffered(t, c, step.version, reply(step.m, 1))
 			if got := s.brokerAt(c.info.Upstream).armed.Load(); got != want(step.armed) {
-				t.Errorf("%s, after %s: armed %v", arm, step.what, got)
+				t.Errorf("%s, after %s: armed = %v, want %v", arm, step.what, got, want(step.armed))
 			}
 		}
 		if arm == ArmAuto && s.brokerAt("another:9092").armed.Load() {
@@ -209,7 +209,7 @@ func TestVersionsNotOffered(t *testing.T) {
 			c := dial(t, s)
 			c.Write(bare(key, version))
 			if p, err := closedBy(c); err != nil || len(p) != 0 {
-				t.Errorf("key %d v%d: %v, %x", key, version, err, p)
+				t.Errorf("key %d v%d: got error %v and bytes %x, want a close without a response", key, version, err, p)
 			}
 			ended++
 		}
@@ -222,7 +222,7 @@ func TestVersionsNotOffered(t *testing.T) {
 		c := dial(t, s)
 		c.Write(bare(key, 99))
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
-			t.Errorf("key %d v99: %v", key, err)
+			t.Errorf("key %d v99: want response 1 (error: %v)", key, err)
 		}
 	}
 	if err := s.offered(3, 99, s.brokerAt("b")); !errors.Is(err, errVersion) {

@@ -109,6 +109,6 @@ func TestOpaqueAllocations(t *testing.T) {
 	e := newExchanger(t)
 	request, answer := opaque(1, 150), opaqueReply(1, 50)
 	if got := testing.AllocsPerRun(100, func() { e.exchange(t, request, answer) }); got != 0 {
-		t.Errorf("%v allocations", got)
+		t.Errorf("allocations per exchange: got %v, want 0", got)
 	}
 }

@@ -36,7 +36,7 @@ func (c *consumer) settled() string {
 	c.t.Helper()
 	all, err := c.admin.DescribeShareGroupOffsets(c.t.Context(), "g")
 	if err != nil || all["g"].Err != nil {
-		c.t.Fatal(err, all)
+		c.t.Fatalf("describe share group offsets: %v, %v", err, all)
 	}
 	return fmt.Sprintf("a %d, b %d", all["g"].Offsets["a"][0].StartOffset, all["g"].Offsets["b"][0].StartOffset)
 }
@@ -105,7 +105,7 @@ func (c *consumer) send(req kmsg.Request, version int16, resp kmsg.Response) boo
 	}
 	resp.SetVersion(version)
 	if err := resp.ReadFrom(frame[9:]); err != nil || idOf(frame, true) != c.id {
-		c.t.Fatalf("%v: %x", err, frame)
+		c.t.Fatalf("response: error %v, frame %x, want a valid one with correlation id %d", err, frame, c.id)
 	}
 	return true
 }
@@ -148,7 +148,7 @@ func (c *consumer) take() {
 		}
 	}
 	if n != 2*struckRecords || resp.ErrorCode != 0 {
-		c.t.Fatalf("%d records, %+v", n, resp)
+		c.t.Fatalf("fetch: got %d records, want %d and no error: %+v", n, 2*struckRecords, resp)
 	}
 }
 
@@ -202,13 +202,13 @@ func TestFaultOfOnePartition(t *testing.T) {
 				c, seen, _ := struck(t, `{rules: [{name: only-a, match: {topic: a}, when: {once: true}, phase: `+phase+`, do: {error: GROUP_ID_NOT_FOUND}}]}`, nil)
 				c.take()
 				if whole, codes := c.accept(on); whole != 0 || codes["a"] != 69 || codes["b"] != 0 {
-					t.Errorf("struck: %d, %v", whole, codes)
+					t.Errorf("with the fault: got top-level code %d and codes %v, want only 69 for a", whole, codes)
 				}
 				if now := c.settled(); now != settled {
 					t.Errorf("settled: %s, want %s", now, settled)
 				}
 				if whole, codes := c.accept(on); whole != 0 || codes["a"] != 0 || c.settled() != "a 4, b 4" {
-					t.Errorf("again: %d, %v, settled: %s", whole, codes, c.settled())
+					t.Errorf("after the fault: got codes %d, %v and settled %q, want no error and a 4, b 4", whole, codes, c.settled())
 				}
 				testkit.Eventually(t, "the observers know", func() bool { return len(seen.seen()) >= 2 })
 				for _, o := range seen.seen() {
@@ -242,7 +242,7 @@ func TestFaultOfRequest(t *testing.T) {
 					t.Errorf("the broker hands out %d records that the client does not get", n)
 				}
 				if whole, codes := c.accept(on); whole != 0 || c.settled() != "a 4, b 4" { // the share sessions of the broker and the client are still in step
-					t.Errorf("again: %d, %v, settled: %s", whole, codes, c.settled())
+					t.Errorf("after the fault: got codes %d, %v and settled %q, want no error and a 4, b 4", whole, codes, c.settled())
 				}
 			})
 		}
@@ -256,7 +256,7 @@ func TestFaultWithoutAcknowledgements(t *testing.T) {
 	req, resp := c.fetch(nil)
 	c.ask(req, 2, resp)
 	if c.takes.Load() != 0 || resp.ErrorCode != 133 || len(seen.seen()) != 1 || len(seen.seen()[0].Decision.Replies) != 1 {
-		t.Errorf("%+v, %+v", resp, seen.seen())
+		t.Errorf("got response %+v and outcomes %+v, want error 133, no records and one outcome with one reply edit", resp, seen.seen())
 	}
 }
 
@@ -288,7 +288,7 @@ func TestFaultHolds(t *testing.T) {
 		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "1000", "share.record.lock.sweep.interval.ms": "10"}))
 	c.take()
 	if whole, codes := c.accept(policy.ShareAcknowledge); whole != 0 || codes["a"] != 121 || codes["b"] != 121 || c.settled() != "a 0, b 0" {
-		t.Errorf("%d, %v, settled: %s", whole, codes, c.settled())
+		t.Errorf("got codes %d, %v and settled %q, want 121 for both topics and nothing settled", whole, codes, c.settled())
 	}
 }
 
@@ -300,17 +300,17 @@ func TestUnarmedDecidesNothing(t *testing.T) {
 	c.accept(policy.ShareAcknowledge)
 	n := len(seen.seen())
 	if n != 2 || seen.seen()[0].Decision == nil {
-		t.Fatalf("armed: %d outcomes, %+v", n, seen.seen())
+		t.Fatalf("armed: got %d outcomes, want 2, the first with a decision: %+v", n, seen.seen())
 	}
 	c.leave()
 	if s.cfg.Policies.Asks(true) || s.cfg.Policies.Asks(false) {
-		t.Error("somebody is asked")
+		t.Error("the chain still wants requests after the fault was removed")
 	}
 	c.accept(policy.ShareAcknowledge)
 	req, resp := c.fetch(nil)
 	c.ask(req, 2, resp)
 	if all := seen.seen(); len(all) != n+1 || all[n].Decision != nil {
-		t.Errorf("unarmed: %d more outcomes, %+v", len(all)-n, all[n:])
+		t.Errorf("unarmed: got %d more outcomes, want 1 without a decision: %+v", len(all)-n, all[n:])
 	}
 }
 
@@ -330,15 +330,15 @@ func TestFaultOfHeartbeat(t *testing.T) {
 	}
 	joined := beat(0)
 	if joined.ErrorCode != 0 || joined.MemberEpoch == 0 || len(seen.seen()) != 0 {
-		t.Fatalf("%+v, %d outcomes", joined, len(seen.seen()))
+		t.Fatalf("join: got %+v and %d outcomes, want a member epoch and no outcomes", joined, len(seen.seen()))
 	}
 	if told := beat(joined.MemberEpoch); told.ErrorCode != 25 || told.ErrorMessage == nil || told.Assignment != nil {
-		t.Errorf("told %+v", told)
+		t.Errorf("heartbeat response: got %+v, want error 25 with a message and no assignment", told)
 	}
 	if all := seen.seen(); len(all) != 1 || all[0].Kind != policy.GroupRequest || all[0].Reply.ErrorCode != 0 || string(all[0].Request.GroupID) != "g" {
-		t.Errorf("seen %+v", all)
+		t.Errorf("outcomes: got %+v, want one successful group request of g", all)
 	}
 	if again := beat(joined.MemberEpoch); again.ErrorCode != 0 { // the broker still knows the member
-		t.Errorf("again %+v", again)
+		t.Errorf("next heartbeat response: got %+v, want no error", again)
 	}
 }

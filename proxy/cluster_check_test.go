@@ -51,14 +51,14 @@ func TestRememberedAddressIsChecked(t *testing.T) {
 						_, broker := namedCluster(t, cluster, login, 2)
 						s, saved := remembering(t, testkit.UnusedAddress(t), broker)
 						if got := answerAt(s.node(node).Advertised.String(), frame); got != want {
-							t.Fatalf("the client gets %q", got)
+							t.Fatalf("response: got %q, want %q", got, want)
 						}
 						if err := s.Ready(); !login && (err == nil) != (cluster == "ours") {
-							t.Errorf("ready: %v", err)
+							t.Errorf("Ready() = %v, want nil only for our cluster", err)
 						}
 						s.Shutdown(t.Context())
 						if strings.Contains(saved(), broker) != (cluster == "ours") {
-							t.Error(saved())
+							t.Errorf("saved state: got %s, want the broker in it only for our cluster", saved())
 						}
 					})
 				}
@@ -74,12 +74,12 @@ func TestRemovedBrokerIsForgotten(t *testing.T) {
 	s, saved := remembering(t, bootstrap, removed)
 	testkit.Eventually(t, "the saved brokers", func() bool { return strings.Contains(saved(), `"1":`) })
 	if strings.Contains(saved(), removed) {
-		t.Error(saved())
+		t.Errorf("the saved state still has the removed broker: %s", saved())
 	}
 	answerTo(dialNode(t, s, 2), request(kmsg.NewPtrMetadataRequest(), 9, 1))
 	for node, want := range map[int32]string{1: "ours", 2: "ours bootstrap"} {
 		if got := answerTo(dialNode(t, s, node), opaque(1, 0)); got != want {
-			t.Errorf("the port of node %d leads to %q", node, got)
+			t.Errorf("the port of node %d leads to %q, want %q", node, got, want)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestLoginRefusedAtRememberedAddress(t *testing.T) {
 	got := answerAt(s.Addr(), request(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}, 1, 1))
 	s.Shutdown(t.Context())
 	if got != "closed" || !strings.Contains(saved(), broker) {
-		t.Errorf("the client gets %q: %s", got, saved())
+		t.Errorf("got response %q and state %s, want a close and the broker still saved", got, saved())
 	}
 }
 

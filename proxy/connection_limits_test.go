@@ -14,7 +14,7 @@ func TestConnectionLimitsByAddress(t *testing.T) {
 	first := dial(t, s)
 	got := fmt.Sprint(servedAfter(first, headerV1), servedAfter(dial(t, s), headerV1), servedAfter(dial(t, s), headerV1), servedAfter(dial(t, s), headerV2), servedAfter(dial(t, s), headerV2))
 	if got != "true true false true false" {
-		t.Error(got)
+		t.Errorf("served connections: got %s, want true true false true false", got)
 	}
 	wantRefused(t, s, "address_limit", 1)
 	wantRefused(t, s, "total_limit", 1)
@@ -71,7 +71,7 @@ func TestConnectionLimitsByLogin(t *testing.T) {
 		alice := dial(t, s)
 		got := fmt.Sprint(login(alice, "alice", secret), login(alice, "alice", secret), login(dial(t, s), "alice", secret), login(dial(t, s), "bob", secret))
 		if got != "true true false true" {
-			t.Error(got)
+			t.Errorf("served authentications: got %s, want true true false true", got)
 		}
 		if told(dial(t, s), handshake("PLAIN", 0), frameOf([]byte("\x00alice\x00"+secret))) != 1 {
 			t.Error("SaslHandshake v0 has no limit")
@@ -88,7 +88,7 @@ func TestConnectionLimitsByCertificate(t *testing.T) {
 		ClientTLS: i.clients(certs.ServerOptions{ClientAuth: certs.Require, ClientCA: i.path("ca.crt")})}, script(t, answering(echo)))
 	for n, user := range []string{"alice", "alice", "bob"} {
 		if _, err := reach(t, s, i.as(i.ca.Client(user)), opaque(1, 0)); (err != nil) != (n == 1) {
-			t.Errorf("connection %d: %v", n, err)
+			t.Errorf("connection %d: got error %v, want only connection 1 refused", n, err)
 		}
 	}
 	wantRefused(t, s, "principal_limit", 1)

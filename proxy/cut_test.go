@@ -77,7 +77,7 @@ func TestCutAnswers(t *testing.T) {
 					if v.key == codec.KeyShareFetch || v.key == codec.KeyShareAcknowledge {
 						testkit.Eventually(t, "an outcome of "+what, func() bool { return len(seen.seen()) > 0 })
 						if o := seen.seen(); len(o) != 1 || o[0].Reply.State != policy.Lost {
-							t.Errorf("%s: %d outcomes, %+v", what, len(o), o[0].Reply)
+							t.Errorf("%s: got %d outcomes with reply %+v, want one lost reply", what, len(o), o[0].Reply)
 						}
 					}
 					testkit.Eventually(t, "memory given back after "+what, func() bool { return s.limits.buffered() == 0 })

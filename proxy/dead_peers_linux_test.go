@@ -185,7 +185,7 @@ func TestOnlyDeadPeersAreEnded(t *testing.T) {
 	idle.Write(opaque(3, 1))
 	for name, c := range map[string]peer{"idle": idle, "polling": polling, "not reading": notReading} {
 		if _, err := readFrame(c); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s connection: got %v, want it to stay open", name, err)
 		}
 	}
 }
@@ -261,7 +261,7 @@ func TestDrainOwnsItsCuts(t *testing.T) {
 			}
 			err := s.Shutdown(t.Context())
 			if err != nil || book.why != policy.ProxyStopped || !strings.Contains(log.String(), "ackproxy has cut") {
-				t.Errorf("%v; the leases end with %v\n%s", err, book.why, log)
+				t.Errorf("got error %v and lapse reason %v, want nil, ProxyStopped and the cut logged\n%s", err, book.why, log)
 			}
 		})
 	}

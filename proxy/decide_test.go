@@ -83,7 +83,7 @@ func codeTold(t *testing.T, frame []byte) int16 {
 	m := kmsg.NewPtrShareAcknowledgeResponse()
 	m.SetVersion(1)
 	if err := m.ReadFrom(frame[9:]); err != nil || len(m.Topics) != 1 || len(m.Topics[0].Partitions) != 1 {
-		t.Fatal(err, m.Topics)
+		t.Fatalf("response: got error %v and topics %v, want exactly one partition", err, m.Topics)
 	}
 	return m.Topics[0].Partitions[0].ErrorCode
 }
@@ -141,7 +141,7 @@ func TestVerdictsReachBrokerAndClient(t *testing.T) {
 				testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 3 })
 				for _, o := range seen.seen() {
 					if o.Decision == nil || len(o.Decision.Trail) != 1 {
-						t.Fatalf("decision: %+v", o.Decision)
+						t.Fatalf("decision: got %+v, want one step in its trail", o.Decision)
 					}
 				}
 			})
@@ -171,7 +171,7 @@ func TestFailureModes(t *testing.T) {
 			c := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, mode, fixed{waits: waits, decide: fail})}, src))
 			c.Write(shareAck(1, 1, 3))
 			if f, err := readFrame(c); err != nil || codeTold(t, f) != want {
-				t.Errorf("%v: %v", mode, err)
+				t.Errorf("%v: got frame %x and error %v, want code %d", mode, f, err, want)
 			}
 		}
 		var forwarded atomic.Bool
@@ -180,11 +180,11 @@ func TestFailureModes(t *testing.T) {
 		c := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, policy.FailClose, fixed{waits: waits, decide: fail}), Observers: []policy.Observer{seen}}, src))
 		c.Write(shareAck(1, 1, 3))
 		if p, err := closedBy(c); err != nil || len(p) > 0 || forwarded.Load() {
-			t.Errorf("close: %d bytes, %v, forwarded %v", len(p), err, forwarded.Load())
+			t.Errorf("got %d bytes, error %v, forwarded %v, want a close with nothing sent", len(p), err, forwarded.Load())
 		}
 		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
-			t.Errorf("%+v", o)
+			t.Errorf("outcome: got %+v, want CloseBefore and a lost reply", o)
 		}
 	})
 }
@@ -259,7 +259,7 @@ func TestWhileAPolicyWaits(t *testing.T) {
 			}
 			testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 			if d := seen.seen()[0].Decision; !d.Gone {
-				t.Errorf("%+v", d)
+				t.Errorf("decision: got %+v, want Gone", d)
 			}
 		})
 		t.Run("the broker ends", func(t *testing.T) {
@@ -268,7 +268,7 @@ func TestWhileAPolicyWaits(t *testing.T) {
 			c := dial(t, s)
 			c.Write(shareAck(2, 1, 1))
 			if p, err := closedBy(c); err != nil || len(p) > 0 {
-				t.Fatal(p, err)
+				t.Fatalf("got bytes %x and error %v, want a close without a response", p, err)
 			}
 		})
 	})
@@ -295,7 +295,7 @@ func TestDelayEndsWithTheConnection(t *testing.T) {
 		s.mu.Unlock()
 		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
-			t.Errorf("%+v, %+v", o.Decision, o.Reply)
+			t.Errorf("got decision %+v and reply %+v, want Gone, CloseBefore and Lost", o.Decision, o.Reply)
 		}
 	})
 }
@@ -325,7 +325,7 @@ func TestForwardedIsCounted(t *testing.T) {
 			}
 		}
 		if got["ackproxy_requests_total"] != 3 || got["ackproxy_requests_forwarded_total"] != 2 {
-			t.Errorf("%v received, %v forwarded", got["ackproxy_requests_total"], got["ackproxy_requests_forwarded_total"])
+			t.Errorf("requests: got %v received and %v forwarded, want 3 and 2", got["ackproxy_requests_total"], got["ackproxy_requests_forwarded_total"])
 		}
 	})
 }
@@ -357,7 +357,7 @@ func TestFailureSeriesFromStart(t *testing.T) {
 	for _, want := range []string{"policy_failures_total respond fixed", "policy_failures_total close fixed", "connections_closed_total frame_limit",
 		"connections_total dial_error broker"} {
 		if !got["ackproxy_"+want] {
-			t.Errorf("no %s", want)
+			t.Errorf("series %q is missing", want)
 		}
 	}
 }
@@ -396,7 +396,7 @@ func TestTooLateToBeForwarded(t *testing.T) {
 			}
 			testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 			if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
-				t.Errorf("%+v, %+v", o.Decision, o.Reply)
+				t.Errorf("got decision %+v and reply %+v, want Gone, CloseBefore and Lost", o.Decision, o.Reply)
 			}
 		}
 	})
@@ -450,7 +450,7 @@ func TestClientResetsDuringADelay(t *testing.T) {
 				}
 				testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 				if d := seen.seen()[0].Decision; d.Gone != (c.verdict.DelayForward > 0) {
-					t.Errorf("%+v", d)
+					t.Errorf("decision: got %+v, want Gone only if the request was delayed", d)
 				}
 			})
 		})

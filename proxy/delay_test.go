@@ -36,7 +36,7 @@ func TestOnlyDelaysOfTheGuestEnd(t *testing.T) {
 		c.take()
 		began := time.Now()
 		if _, codes := c.accept(policy.ShareAcknowledge); codes == nil || time.Since(began) < 2*own {
-			t.Errorf("the answer is %v, after %v", codes, time.Since(began))
+			t.Errorf("got codes %v after %v, want a response after at least %v", codes, time.Since(began), 2*own)
 		}
 	})
 }

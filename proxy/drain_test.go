@@ -103,7 +103,7 @@ func TestDrainEmptiesMembers(t *testing.T) {
 						return
 					}
 					if f, err := readFrame(member); err != nil || idOf(f, true) != idOf(request, false) {
-						t.Fatal(err, f)
+						t.Fatalf("got error %v and frame %x, want the response to the request", err, f)
 					}
 				}
 				ask(fetchFor(1, 0, -1), "fetch")
@@ -291,7 +291,7 @@ func TestDrainAnswersPendingRequests(t *testing.T) {
 		c.Write(opaque(2, 0))
 		answer <- true
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
-			t.Fatal(err, f)
+			t.Fatalf("got error %v and frame %x, want response 1", err, f)
 		}
 		if rest, err := closedBy(c); err != nil || len(rest) > 0 {
 			t.Errorf("%d bytes, %v: want an end", len(rest), err)

@@ -222,7 +222,7 @@ func randomAnswer(t *testing.T, s *Server, rnd *rand.Rand, all []addressed, key,
 	want := reply(m, 77)
 	got, err := through(s, exchange{correlationID: 77, key: key, version: version, need: needOf(key, version)}, bytes.Clone(frame))
 	if err != nil {
-		t.Fatalf("%v\n%x", err, frame)
+		t.Fatalf("rewrite: %v\n%x", err, frame)
 	}
 	noUpstream(t, got, all)
 	if key == codec.KeyProduce || key == codec.KeyFetch {
@@ -239,7 +239,7 @@ func rewritten(t *testing.T, frame []byte, m kmsg.Response) []byte {
 	again := kmsg.ResponseForKey(m.Key())
 	again.SetVersion(m.GetVersion())
 	if err := again.ReadFrom(frame[9:]); err != nil || int(binary.BigEndian.Uint32(frame)) != len(frame)-4 {
-		t.Fatalf("%v, size prefix %x of %d bytes", err, frame[:4], len(frame))
+		t.Fatalf("rewritten frame is invalid: error %v, size prefix %x for %d bytes", err, frame[:4], len(frame))
 	}
 	return reply(again, 77)
 }
@@ -249,7 +249,7 @@ func TestVersionsWithoutEndpoints(t *testing.T) {
 	t.Parallel()
 	for _, x := range []exchange{{key: codec.KeyProduce, version: 9}, {key: codec.KeyFetch, version: 15}, {key: codec.KeyHeartbeat, version: 4}} {
 		if n := needOf(x.key, x.version); n != 0 {
-			t.Errorf("%s v%d: need %b", codec.Name(x.key), x.version, n)
+			t.Errorf("%s v%d: got response flags %b, want none", codec.Name(x.key), x.version, n)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func FuzzRequests(f *testing.F) {
 		if err == nil && act == relay.Buffer {
 			var instead []byte
 			if instead, err = r.Whole(frame); instead != nil {
-				t.Fatalf("%x became %x", frame, instead)
+				t.Fatalf("%x became %x, want it unchanged", frame, instead)
 			}
 		}
 		if !bytes.Equal(frame, before) {
@@ -47,14 +47,14 @@ func FuzzRequests(f *testing.F) {
 			return
 		}
 		if n := int(c.pending.next - c.pending.done); n > 1 || n == 0 && int16(binary.BigEndian.Uint16(frame[4:])) != codec.KeyProduce {
-			t.Fatalf("%d answers are owed", n)
+			t.Fatalf("requests in flight: got %d, want 1, or 0 for Produce", n)
 		}
 		for _, x := range c.pending.unanswered() {
 			if x.outcome == nil {
 				continue
 			}
 			if !bytes.Equal(x.outcome.Request.Frame, before) || x.need&needObserve == 0 || x.outcome.Request.Decode != codec.Exact && x.outcome.Request.Problem == nil && x.outcome.Request.Decode != codec.Opaque {
-				t.Fatalf("%+v", x.outcome.Request)
+				t.Fatalf("got %+v, want an observed copy of the frame, with a Problem unless it is exact or opaque", x.outcome.Request)
 			}
 			clear(frame)
 			concernsAcknowledgements(&x.outcome.Request)

@@ -44,14 +44,14 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 			}
 			c = connOver(s, dribble{r: input}, collector{w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken })})
 			if err := c.link.Up.Run(); !errors.Is(err, tc.want) {
-				t.Fatalf("%v, want %v", err, tc.want)
+				t.Fatalf("Run() = %v, want %v", err, tc.want)
 			}
 			all := seen.seen()
 			if len(all) != 1 || asked != tc.asked {
-				t.Fatalf("%d outcomes, the policy was asked: %v", len(all), asked)
+				t.Fatalf("got %d outcomes and policy called = %v, want 1 and %v", len(all), asked, tc.asked)
 			}
 			if o := all[0]; o.Reply.State != policy.Lost || o.Decision == nil || !o.Decision.Gone || o.Decision.Close != policy.CloseBefore {
-				t.Errorf("%+v, %+v", o.Decision, o.Reply)
+				t.Errorf("got decision %+v and reply %+v, want Gone, CloseBefore and Lost", o.Decision, o.Reply)
 			}
 		})
 	}
@@ -66,11 +66,11 @@ func TestAnswersWithoutAnID(t *testing.T) {
 		c := dial(t, start(t, Config{Upstream: []string{addr}, Observers: []policy.Observer{seen}}, src))
 		c.Write(shareAck(0, 1, 1))
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
-			t.Fatalf("%v, %x", err, p)
+			t.Fatalf("got error %v and bytes %x, want a close without a response", err, p)
 		}
 		testkit.Eventually(t, "the loss observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; o.Reply.State != policy.Lost || string(o.Request.GroupID) != "g" {
-			t.Errorf("%+v", o)
+			t.Errorf("outcome: got %+v, want a lost reply for group g", o)
 		}
 	})
 }

@@ -42,14 +42,14 @@ func TestTheClientsEndWaitsForAnswers(t *testing.T) {
 			close(ended)
 			for id := range int32(requests) {
 				if f, err := readFrame(c); err != nil || idOf(f, true) != id {
-					t.Fatal(id, err)
+					t.Fatalf("did not get response %d (error: %v)", id, err)
 				}
 			}
 			if err := <-over; err != io.EOF {
-				t.Error("the broker read ", err)
+				t.Errorf("broker read: got %v, want EOF", err)
 			}
 			if _, err := c.Read(make([]byte, 1)); err != io.EOF {
-				t.Error("the client read ", err)
+				t.Errorf("client read: got %v, want EOF", err)
 			}
 		})
 	}

@@ -153,14 +153,14 @@ func TestClientsTurnedAway(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(log).Level(zerolog.WarnLevel),
 				ClientTLS: i.clients(certs.ServerOptions{ClientAuth: certs.Require, ClientCA: i.path("ca.crt"), CRL: i.path("crl")})}, nil)
 			if f, err := reach(t, s, c.config, c.first); err == nil {
-				t.Errorf("answered with %q", f)
+				t.Errorf("got response %q, want the client refused", f)
 			}
 			testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 			if text := log.String(); !strings.Contains(text, c.want) || !strings.Contains(text, "client refused") || strings.Count(text, "\n") != 1 {
-				t.Error(text)
+				t.Errorf("log: got %q, want one refusal with %q", text, c.want)
 			}
 			if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("client", "tls_error")); n != 1 {
-				t.Errorf("%v counted", n)
+				t.Errorf("tls_error count: got %v, want 1", n)
 			}
 		})
 	}
@@ -173,7 +173,7 @@ func TestExpiredCertificate(t *testing.T) {
 	i.write("own", i.ca.Server([]string{"127.0.0.1"}, certgen.Valid(time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))))
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), ClientTLS: i.clients(certs.ServerOptions{})}, nil)
 	if _, err := reach(t, s, i.as(), opaque(1, 0)); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("%v, not a reset", err)
+		t.Errorf("got error %v, want a reset", err)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestNoAlertWithoutTLS(t *testing.T) {
 	c := dial(t, s)
 	c.Write(opaque(1, 0))
 	if got, err := closedBy(c); err != nil || len(got) > 0 {
-		t.Errorf("%v %q", err, got)
+		t.Errorf("got error %v and bytes %q, want a close without an alert", err, got)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestBrokersWithoutTLS(t *testing.T) {
 			}
 			testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 			if text := log.String(); !strings.Contains(text, c.want) || strings.Count(text, "\n") != 1 {
-				t.Error(text)
+				t.Errorf("log: got %q, want one message with %q", text, c.want)
 			}
 		})
 	}
@@ -248,14 +248,14 @@ func TestPrincipals(t *testing.T) {
 		t.Error(err)
 	}
 	if name := <-seen; name != "alice" {
-		t.Errorf("the broker saw %s", name)
+		t.Errorf("the broker saw %s, want alice", name)
 	}
 	if _, err := reach(t, s, i.as(i.ca.Client("bob")), opaque(1, 0)); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("%v, not a reset", err)
+		t.Errorf("got error %v, want a reset", err)
 	}
 	testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 	if text := log.String(); !strings.Contains(text, "there is no certificate for User:bob") || !strings.Contains(text, i.path("bob")) || len(seen) > 0 {
-		t.Error(text, len(seen))
+		t.Errorf("got log %q and %d broker connections, want bob's missing certificate logged and none", text, len(seen))
 	}
 }
 
@@ -273,13 +273,13 @@ func TestOptionalTLS(t *testing.T) {
 		}
 	}
 	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("client", "without_tls")); n != 2 {
-		t.Errorf("%v without TLS", n)
+		t.Errorf("without_tls count: got %v, want 2", n)
 	}
 	probe := dial(t, s)
 	probe.CloseWrite()
 	closedBy(probe)
 	if log.String() != "" {
-		t.Error(log)
+		t.Errorf("log: got %s, want nothing", log)
 	}
 }
 
@@ -290,7 +290,7 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 	own := i.brokers(certs.ClientOptions{Cert: i.path("proxy/tls.crt"), Key: i.path("proxy/tls.key")})
 	for address, lends := range map[string]bool{"127.0.0.1:1": false, "localhost:1": false, "[::1]:1": false, ":1": true, "0.0.0.0:1": true, "kafka.example:1": true} {
 		if c := (&Config{Bootstrap: address, BrokerTLS: own}); c.lends() != lends {
-			t.Errorf("%s: lends %v", address, !lends)
+			t.Errorf("%s: sharesCertificate() = %v, want %v", address, !lends, lends)
 		}
 	}
 	seen, log := make(chan struct{}), new(heard)
@@ -315,17 +315,17 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 	} {
 		client := dial(t, s)
 		if n := told(client, c.frames...); n != c.served {
-			t.Errorf("%d answered, not %d", n, c.served)
+			t.Errorf("responses: got %d, want %d", n, c.served)
 		}
 		client.Close()
 		<-seen
 	}
 	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	if text := log.String(); strings.Count(text, "clients must authenticate with SASL first") != 1 {
-		t.Error(text)
+		t.Errorf("log: got %q, want the advice to use SASL once", text)
 	}
 	if n := testutil.ToFloat64(s.metrics.ended.WithLabelValues("identity")); n != 4 {
-		t.Errorf("%v counted", n)
+		t.Errorf("connections closed for identity: got %v, want 4", n)
 	}
 }
 
@@ -358,10 +358,10 @@ func TestEndlessHandshake(t *testing.T) {
 		large.Certificates[0].Certificate = append(large.Certificates[0].Certificate, i.ca.Leaf.Raw)
 	}
 	if _, err := reach(t, s, large, opaque(1, 0)); err == nil {
-		t.Error("it was served")
+		t.Error("a client with an oversized handshake was served")
 	}
 	testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 	if text := log.String(); !strings.Contains(text, "more than 65536 bytes") {
-		t.Error(text)
+		t.Errorf("log: got %q, want the limit of 65536 bytes named", text)
 	}
 }

@@ -42,7 +42,7 @@ func TestIntentComesFirstAndCanWithhold(t *testing.T) {
 			for id, want := range []int16{0, 56, 0} { // KAFKA_STORAGE_ERROR
 				client.Write(shareAck(int32(id), 1, 3))
 				if f, err := readFrame(client); err != nil || codeTold(t, f) != want {
-					t.Fatalf("request %d: %x, %v", id, f, err)
+					t.Fatalf("request %d: got frame %x and error %v, want code %d", id, f, err, want)
 				}
 			}
 		})

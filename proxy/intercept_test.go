@@ -37,10 +37,10 @@ func TestInterceptProduce(t *testing.T) {
 				for _, r := range cl.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: value}, &kgo.Record{Topic: "b", Value: value}) {
 					if r.Record.Topic == "a" && size < largestIntercepted {
 						if !errors.Is(r.Err, kerr.InvalidRecord) {
-							t.Errorf("%d bytes: %v", size, r.Err)
+							t.Errorf("produce of %d bytes: got %v, want INVALID_RECORD", size, r.Err)
 						}
 					} else if want := map[string]int{"a": struckRecords, "b": struckRecords + i}[r.Record.Topic]; r.Err != nil || r.Record.Offset != int64(want) {
-						t.Errorf("%d bytes to %s: offset %d, %v", size, r.Record.Topic, r.Record.Offset, r.Err)
+						t.Errorf("produce of %d bytes to %s: got offset %d and error %v, want offset %d", size, r.Record.Topic, r.Record.Offset, r.Err, want)
 					}
 				}
 			}
@@ -63,7 +63,7 @@ func TestInterceptAnyAPI(t *testing.T) {
 							t.Fatal(err)
 						}
 						if frame, err := readFrame(conn); (err == nil) != answered || answered && (idOf(frame, true) != 5 || time.Since(began) < delay) {
-							t.Errorf("%T, %s, %s: %v after %v", m, phase, do, err, time.Since(began))
+							t.Errorf("%T, %s, %s: got error %v after %v, want answered = %v, delay %v", m, phase, do, err, time.Since(began), answered, delay)
 						}
 					}
 				}

@@ -128,7 +128,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 				for i := range int32(n) {
 					greedy.SetDeadline(time.Now().Add(testkit.Patience)) // for each answer: together they take seconds of processor time
 					if f, err := readFrame(greedy); err != nil || idOf(f, true) != i {
-						t.Fatal(i, err)
+						t.Fatalf("did not get response %d (error: %v)", i, err)
 					}
 				}
 				testkit.Eventually(t, "all given back", func() bool { return s.limits.buffered() == 0 })
@@ -187,7 +187,7 @@ func TestNoRoomToKeep(t *testing.T) {
 		c := dial(t, s)
 		go c.Write(typedAck(1, 60_000, true))
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
-			t.Fatal(len(p), err)
+			t.Fatalf("got %d bytes and error %v, want a close without a response", len(p), err)
 		}
 		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
 		testkit.Eventually(t, "given back", func() bool { return s.limits.buffered() == 0 })
@@ -216,10 +216,10 @@ func TestPassedAnswersAreFreed(t *testing.T) {
 		c := dial(t, s)
 		c.Write(shareFetch(7, 0))
 		if got, err := readFrame(c); err != nil || !bytes.Equal(got, want) {
-			t.Fatal(len(got), err)
+			t.Fatalf("got %d bytes and error %v, want the response unchanged", len(got), err)
 		}
 	}
 	if now := heapInUse() - before; now > n*size/2 {
-		t.Errorf("%d MiB more on the heap", now>>20)
+		t.Errorf("heap growth: got %d MiB, want at most %d", now>>20, n*size/2>>20)
 	}
 }

@@ -124,7 +124,7 @@ func TestKey80(t *testing.T) {
 			client.Write(c.frame)
 			answer, err := readFrame(client)
 			if c.closed != (err != nil) || bytes.Contains(answer, []byte(upstreamHosts)) || err == nil && idOf(answer, true) != idOf(c.frame, false) {
-				t.Errorf("%v, answer %q", err, answer)
+				t.Errorf("got error %v and response %q, want closed = %v, a matching id and no upstream host", err, answer, c.closed)
 			}
 			if c.want == nil {
 				client.Write(voter1) // a later exchange is observed, which shows that this one was not
@@ -137,7 +137,7 @@ func TestKey80(t *testing.T) {
 				t.Errorf("%d outcomes, the first %+v, want %+v (%v)", len(got.seen()), is, *c.want, o.Request.Problem)
 			}
 			if o.Kind == policy.Acknowledgement && (string(o.Request.GroupID) == "" || !concernsAcknowledgements(&o.Request) || len(o.Reply.Partitions) != 1 || o.Reply.Partitions[0].ErrorCode != 6) {
-				t.Errorf("%+v", o)
+				t.Errorf("outcome: got %+v, want a group, acknowledgements and one partition with code 6", o)
 			}
 		})
 	}
@@ -156,7 +156,7 @@ func TestUndecodableHeader(t *testing.T) {
 		closedBy(c)
 		testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
 		if o := got.seen()[0]; o.Kind != policy.Undecodable || o.Reply.State != policy.Lost || !bytes.Equal(o.Request.Frame, f) {
-			t.Errorf("%+v", o)
+			t.Errorf("outcome: got %+v, want Undecodable, Lost and the original frame", o)
 		}
 	}
 }
@@ -182,11 +182,11 @@ func TestVoterAnswers(t *testing.T) {
 		client := dial(t, s)
 		client.Write(c.ask)
 		if f, err := readFrame(client); c.passes != (err == nil) || c.passes && !bytes.Equal(f, answer) {
-			t.Errorf("%s: %v, %x", what, err, f)
+			t.Errorf("%s: got error %v and frame %x, want passed unchanged = %v", what, err, f, c.passes)
 		}
 		testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
 		if o := got.seen()[0]; o.Kind != policy.AdminRequest || o.Reply.State != policy.Unreadable {
-			t.Errorf("%s: %+v", what, o)
+			t.Errorf("%s: got %+v, want an AdminRequest with an unreadable reply", what, o)
 		}
 	}
 }

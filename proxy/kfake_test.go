@@ -162,7 +162,7 @@ func shareConsumer(t *testing.T, src source) {
 	for settled, polls := 0, 0; settled < records; polls++ {
 		fs := c.PollFetches(ctx)
 		if err := fs.Err0(); err != nil {
-			t.Fatal(err, settled)
+			t.Fatalf("poll: %v, after %d settled records", err, settled)
 		}
 		for _, r := range fs.Records() {
 			as, how := int8(policy.Accept), kgo.AckAccept
@@ -190,11 +190,11 @@ func shareConsumer(t *testing.T, src source) {
 	got, carriers := map[string]int{}, map[policy.Carrier]int{}
 	for _, o := range seen.seen() {
 		if o.Reply.State != policy.Answered || o.Reply.ErrorCode != 0 {
-			t.Errorf("reply %+v to %v", o.Reply, o.Request.Carrier)
+			t.Errorf("got reply %+v to %v, want success", o.Reply, o.Request.Carrier)
 		}
 		for topic := range o.Request.Topics.All() {
 			if name, _ := s.TopicName(topic.TopicID); name != "orders" {
-				t.Errorf("topic name %q", name)
+				t.Errorf("topic name: got %q, want orders", name)
 			}
 			for part := range topic.Partitions.All() {
 				for b := range part.Batches.All() {
@@ -217,7 +217,7 @@ func shareConsumer(t *testing.T, src source) {
 	}
 	for k := range got {
 		if want[k] == 0 {
-			t.Errorf("invented %s", k)
+			t.Errorf("observed %s, which was never acknowledged", k)
 		}
 	}
 	if carriers[policy.ShareFetch] == 0 || carriers[policy.ShareAcknowledge] == 0 {
@@ -225,11 +225,11 @@ func shareConsumer(t *testing.T, src source) {
 	}
 	md, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, p)
 	if err != nil || len(md.Brokers) != 3 {
-		t.Fatal(err, md)
+		t.Fatalf("metadata: got error %v and %v, want 3 brokers", err, md)
 	}
 	for _, b := range md.Brokers {
 		if r := s.node(b.NodeID); r == nil || r.Advertised.Port != b.Port {
-			t.Errorf("a client was told of %s:%d", b.Host, b.Port)
+			t.Errorf("advertised %s:%d, want the proxy's port for that node", b.Host, b.Port)
 		}
 	}
 }
@@ -243,6 +243,6 @@ func earliest(ctx context.Context, t *testing.T, cl *kgo.Client, group string) {
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: &value}}}}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil || resp.Resources[0].ErrorCode != 0 {
-		t.Fatal(err, resp)
+		t.Fatalf("set share.auto.offset.reset: %v, %v", err, resp)
 	}
 }

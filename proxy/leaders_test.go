@@ -271,7 +271,7 @@ func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 	}
 	dialled.Range(func(addr, _ any) bool {
 		if !ours[addr.(string)] {
-			t.Errorf("a client dialled %s", addr)
+			t.Errorf("a client dialled %s, want only the proxy's addresses", addr)
 		}
 		return true
 	})
@@ -290,7 +290,7 @@ func compareTallies(t *testing.T, wire *acknowledged, seen *recorder, least int)
 		tally(&o.Request, codes, observed.sent, observed.agreed)
 	}
 	if len(wire.agreed) < least {
-		t.Errorf("%d records acknowledged", len(wire.agreed))
+		t.Errorf("acknowledged records: got %d, want at least %d", len(wire.agreed), least)
 	}
 	for how, n := range wire.agreed {
 		if observed.agreed[how] < n {

@@ -37,7 +37,7 @@ func TestBadFrames(t *testing.T) {
 				client := dial(t, s)
 				client.Write(c.bytes)
 				if p, err := closedBy(client); err != nil || len(p) > 0 {
-					t.Fatalf("%v %x", err, p)
+					t.Fatalf("got error %v and bytes %x, want a close without a response", err, p)
 				}
 				testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues(c.reason)) == 1 })
 				if n := atBroker.Load(); n != 0 {
@@ -63,12 +63,12 @@ func TestAnyPace(t *testing.T) {
 		}
 		largest := opaque(4, 1<<20-10)
 		if len(largest) != 1<<20+4 {
-			t.Fatal(len(largest))
+			t.Fatalf("test frame: got %d bytes, want 1 MiB and the size prefix", len(largest))
 		}
 		c.Write(largest)
 		for _, id := range []int32{1, 2, 3, 4} {
 			if f, err := readFrame(c); err != nil || idOf(f, true) != id {
-				t.Fatal(id, err)
+				t.Fatalf("did not get response %d (error: %v)", id, err)
 			}
 		}
 	})
@@ -89,7 +89,7 @@ func TestBufferedLimit(t *testing.T) {
 		}
 		modest.Write(shareAck(2, 1, 7_000))
 		if f, err := readFrame(modest); err != nil || idOf(f, true) != 2 {
-			t.Fatal(err, f)
+			t.Fatalf("got error %v and frame %x, want response 2", err, f)
 		}
 		testkit.Eventually(t, "one end counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
 		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
@@ -119,7 +119,7 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 				}
 			}()
 			if p, err := closedBy(c); err != nil || len(p) > 0 {
-				t.Fatalf("%v %x", err, p)
+				t.Fatalf("got error %v and bytes %x, want a close without a response", err, p)
 			}
 			testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 		})
@@ -167,7 +167,7 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 		s := start(t, Config{Upstream: []string{addr}, MaxBuffered: 8 << 20}, src)
 		large := shareAck(1, 1, 18_000)
 		if len(large) > largestOfStrangers {
-			t.Fatal(len(large))
+			t.Fatalf("test frame: got %d bytes, want at most %d", len(large), largestOfStrangers)
 		}
 		honest := dial(t, s)
 		told(honest, opaque(0, 10))
@@ -182,13 +182,13 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 		for c, f := range map[net.Conn][]byte{honest: large, first: produce(2, 9, 1, 3<<20), dial(t, s): request(kmsg.NewPtrMetadataRequest(), 9, 3)} {
 			go c.Write(f)
 			if answer, err := readFrame(c); err != nil || idOf(answer, true) != idOf(f, false) {
-				t.Errorf("request %d: %v", idOf(f, false), err)
+				t.Errorf("did not get response %d (error: %v)", idOf(f, false), err)
 			}
 		}
 		tooLarge := dial(t, s)
 		go tooLarge.Write(shareAck(1, 1, 40_000))
 		if _, err := closedBy(tooLarge); err != nil {
-			t.Error("a stranger's larger frame: ", err)
+			t.Errorf("oversized frame of an unauthenticated client: got %v, want a close", err)
 		}
 		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("frame_limit")) == 1 })
 	})
@@ -210,7 +210,7 @@ func TestLargeFrameMinimumSpeed(t *testing.T) {
 			time.Sleep(10 * time.Millisecond) // the speed of the client
 		}
 		if sent == len(f)-1 {
-			t.Error("it was waited for to the end")
+			t.Error("the proxy waited for the whole slow frame, want an earlier close")
 		}
 		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
 	})

@@ -53,7 +53,7 @@ func TestClientIDIsRemembered(t *testing.T) {
 				got = append(got, string(o.Request.ClientID))
 			}
 			if want := []string{"billing-1", "billing-1", "other", "other", ""}; !slices.Equal(got, want) {
-				t.Errorf("%q, want %q", got, want)
+				t.Errorf("client ids: got %q, want %q", got, want)
 			}
 		})
 	}
@@ -90,11 +90,11 @@ func TestNewerApiVersions(t *testing.T) {
 	}
 	d.exchange(shareAck(2, 1, 1), shareAckReply(2, 0))
 	if software := seen.seen()[0].Request.Software; software != "apache-kafka-java/4.5.0" {
-		t.Errorf("the software is %q", software)
+		t.Errorf("client software: got %q, want apache-kafka-java/4.5.0", software)
 	}
 	log := d.log.String()
 	if strings.Count(log, `"api":"ApiVersions","version":6`) != 1 || strings.Count(log, `"api":"ShareFetch","version":3`) != 1 {
-		t.Error(log)
+		t.Errorf("log: got %s, want ApiVersions v6 and ShareFetch v3 once each", log)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestNewerRequestsAreLoggedOnce(t *testing.T) {
 		d.answer(opaqueReply(1, 10))
 		d.exchange(newer, opaqueReply(1, 10))
 		if log := d.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, `"api":"`+codec.Name(key)+`"`) {
-			t.Errorf("%s: %s", codec.Name(key), log)
+			t.Errorf("want one log message about %s, got %s", codec.Name(key), log)
 		}
 	}
 }

@@ -45,13 +45,13 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 	for id, addr := range map[int32]string{2: first, 5: second} {
 		to, _ := net.ResolveTCPAddr("tcp", addr)
 		if host, port, ok := guide.Locate(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" || int(port) != base+1+int(id) {
-			t.Fatal(host, port, ok)
+			t.Fatalf("node %d: got %s:%d, %v, want 127.0.0.1:%d", id, host, port, ok, base+1+int(id))
 		}
 	}
 	s.Shutdown(context.Background())
 	text, err := os.ReadFile(filepath.Join(dir, "nodes.json"))
 	if want := fmt.Sprintf(`{"version":1,"nodes":{"2":%q,"5":%q}}`, first, second); err != nil || strings.TrimSpace(string(text)) != want {
-		t.Errorf("%v, %s, want %s", err, text, want)
+		t.Errorf("nodes.json: error %v, got %s, want %s", err, text, want)
 	}
 	if s, err = New(cfg); err != nil {
 		t.Fatal(err)
@@ -66,10 +66,10 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 		c.SetDeadline(time.Now().Add(time.Minute))
 		c.Write(opaque(1, 0))
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
-			t.Errorf("node %d: %v", id, err)
+			t.Errorf("node %d: did not get response 1 (error: %v)", id, err)
 		}
 		if l := s.Listeners(); len(l) != 3 || l[1].Name != "broker-2" || l[2].Name != "broker-5" || id == 5 && l[2].Upstream != fmt.Sprint([]string{addr}) {
-			t.Errorf("%+v", l)
+			t.Errorf("listeners: got %+v, want bootstrap, broker-2, and broker-5 with its saved address", l)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestUnusableState(t *testing.T) {
 	for dir, says := range map[string]string{filepath.Join(file, "state"): "state.dir", "/dev/null": "state.dir", asDir: "nodes.json"} {
 		_, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", port), StateDir: dir})
 		if err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", dir, err)
+			t.Errorf("%s: got %v, want an error with %q", dir, err, says)
 		}
 	}
 	for _, text := range []string{"{]", "[", "[]", "nodes", `{"version":0}`, `{"version":1,"nodes":{"x":"a:1"}}`, `{"version":1,"nodes":{"-1":"a:1"}}`,
@@ -94,7 +94,7 @@ func TestUnusableState(t *testing.T) {
 		os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(text), 0o600)
 		_, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", port), StateDir: dir})
 		if err == nil || !strings.Contains(err.Error(), filepath.Join(dir, "nodes.json")) || !strings.Contains(err.Error(), "remove it") || strings.Contains(err.Error(), "nil") {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("%q: got %v, want an error that names the file and says to remove it", text, err)
 		}
 		if left, _ := os.ReadFile(filepath.Join(dir, "nodes.json")); string(left) != text {
 			t.Errorf("%q was replaced with %q", text, left)
@@ -120,7 +120,7 @@ func TestPortInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(s.Listeners()) != 3 || s.node(3) != nil || !strings.Contains(log.String(), "broker-3") {
-		t.Errorf("%+v\n%s", s.Listeners(), log)
+		t.Errorf("listeners: got %+v, want 3, with broker-3 left out and logged\n%s", s.Listeners(), log)
 	}
 	if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "listen.bootstrap") {
 		t.Errorf("a second one on the same port: %v", err)
@@ -158,7 +158,7 @@ func TestNodeMoves(t *testing.T) {
 		m := kmsg.NewPtrMetadataResponse()
 		m.SetVersion(9)
 		if err != nil || m.ReadFrom(f[9:]) != nil || len(m.Brokers) != 1 || port != 0 && m.Brokers[0].Port != port {
-			t.Fatal(err, m.Brokers)
+			t.Fatalf("metadata: got error %v and brokers %v, want one broker on an unchanged port", err, m.Brokers)
 		}
 		port = m.Brokers[0].Port
 		n, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
@@ -189,7 +189,7 @@ func TestDialsItself(t *testing.T) {
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(time.Minute))
 		if p, err := closedBy(c); err != nil || len(p) != 0 {
-			t.Errorf("%v %q", err, p)
+			t.Errorf("got error %v and bytes %q, want a close without a response", err, p)
 		}
 	}
 	testkit.Eventually(t, "the refusal", func() bool { return testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "dial_error")) > 0 })

@@ -26,7 +26,7 @@ func TestPendingOrder(t *testing.T) {
 					t.Fatal(err)
 				}
 				if full := int(next-done) == limit; ok == full {
-					t.Fatalf("%d inside, limit %d: pushed %v", next-done, limit, ok)
+					t.Fatalf("%d queued, limit %d: pushed = %v, want true only below the limit", next-done, limit, ok)
 				}
 				if ok {
 					next++
@@ -40,7 +40,7 @@ func TestPendingOrder(t *testing.T) {
 					break
 				}
 				if err != nil || x.correlationID != matched*31 {
-					t.Fatal(x, err)
+					t.Fatalf("matched %v with error %v, want correlation id %d", x, err, matched*31)
 				}
 				matched++
 			case 2:
@@ -57,7 +57,7 @@ func TestPendingOrder(t *testing.T) {
 		}
 		for i, x := range lost {
 			if x.correlationID != (matched+int32(i))*31 {
-				t.Errorf("unanswered %d: %d", i, x.correlationID)
+				t.Errorf("unanswered request %d: got correlation id %d, want %d", i, x.correlationID, (matched+int32(i))*31)
 			}
 		}
 		if more := p.unanswered(); len(more) != 0 {
@@ -75,7 +75,7 @@ func TestPendingMismatch(t *testing.T) {
 		t.Error(err)
 	}
 	if x, err := p.match(7); err != nil || x.correlationID != 7 {
-		t.Error(x, err)
+		t.Errorf("matched %v with error %v, want correlation id 7", x, err)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestPendingWaits(t *testing.T) {
 	var wait sync.WaitGroup
 	wait.Go(func() {
 		if ok, err := p.push(exchange{correlationID: 2}, true); !ok || err != nil {
-			t.Error(ok, err)
+			t.Errorf("push() = %v, %v, want true, nil", ok, err)
 		}
 		if _, err := p.push(exchange{correlationID: 3}, true); !errors.Is(err, relay.ErrClosed) {
 			t.Error(err)
@@ -120,7 +120,7 @@ func TestPendingClaimsMemory(t *testing.T) {
 				}
 			}
 			if ok, err := p.push(exchange{correlationID: id, kept: kept}, false); !ok || err != nil {
-				t.Fatal(ok, err)
+				t.Fatalf("push() = %v, %v, want true, nil", ok, err)
 			}
 			id++
 			inside, sum = append(inside, kept), sum+kept
@@ -167,7 +167,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	push := func(id int32, kept int, want bool) {
 		t.Helper()
 		if ok, err := p.push(exchange{correlationID: id, kept: kept}, false); ok != want || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("push() = %v, %v, want %v, nil", ok, err, want)
 		}
 	}
 	push(1, freeKept/2, true)
@@ -176,7 +176,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	var wait sync.WaitGroup
 	wait.Go(func() {
 		if ok, err := p.push(exchange{correlationID: 3, kept: 5 * freeKept}, true); !ok || err != nil {
-			t.Error(ok, err)
+			t.Errorf("push() = %v, %v, want true, nil", ok, err)
 		}
 	})
 	for id := range int32(2) {
@@ -189,7 +189,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	push(4, 0, true) // keeps nothing
 	push(5, 1, false)
 	if got := l.Used(); got != 64*freeKept+1 {
-		t.Errorf("%d bytes taken", got)
+		t.Errorf("reserved bytes: got %d, want %d", got, 64*freeKept+1)
 	}
 	if _, err := p.push(exchange{correlationID: 5, kept: 50 * freeKept}, false); !errors.Is(err, relay.ErrBuffered) {
 		t.Error(err)
@@ -201,6 +201,6 @@ func TestPendingWaitsForMemory(t *testing.T) {
 		p.finish(1)
 	}
 	if got := l.Used(); got != 60*freeKept {
-		t.Errorf("%d bytes taken", got)
+		t.Errorf("reserved bytes: got %d, want %d", got, 60*freeKept)
 	}
 }

@@ -48,7 +48,7 @@ func TestProxyHeaderNamesTheClient(t *testing.T) {
 			want, balancer = balancer, ""
 		}
 		if got := seen.seen()[0].Request.Conn; got.Client != want || got.LoadBalancer != balancer {
-			t.Errorf("%q: %+v", header, got)
+			t.Errorf("%q: got %+v, want client %q and balancer %q", header, got, want, balancer)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func TestProxyHeaderFromAnotherNetwork(t *testing.T) {
 	for server, config := range map[*ClientTLS]*tls.Config{nil: nil, i.clients(certs.ServerOptions{}): i.as()} {
 		s, log := probed(t, Config{ClientTLS: server, ProxyProtocolFrom: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}, script(t, answering(echo)))
 		if servedAfter(dial(t, s), headerV1) || servedAfter(dial(t, s), headerV2) {
-			t.Error("a header was believed")
+			t.Error("a PROXY header from an untrusted network was accepted")
 		}
 		wantLogged(t, log, "listen.proxy_protocol.trusted_networks")
 		if _, err := reach(t, s, config, opaque(1, 0)); err != nil {
@@ -120,7 +120,7 @@ func wantNoNoise(t *testing.T, s *Server, log *heard) {
 		wantRefused(t, s, reason, 0)
 	}
 	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "ok")); n > 0 || strings.Contains(log.String(), `"client"`) {
-		t.Errorf("%v connections to brokers\n%s", n, log)
+		t.Errorf("got %v connections to brokers, want none and no client logged\n%s", n, log)
 	}
 }
 

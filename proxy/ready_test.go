@@ -113,12 +113,12 @@ func TestLargeBrokerIDs(t *testing.T) {
 	upstream, _ := namedCluster(t, "a", false, 100001, 100002)
 	s, log := probed(t, Config{BrokerPortsBase: 19100}, upstream)
 	if err := s.Ready(); !strings.Contains(fmt.Sprint(err), "listen.broker_ports.nodes") || !strings.Contains(log.String(), "listen.broker_ports.nodes") {
-		t.Errorf("%v\n%s", err, log)
+		t.Errorf("Ready() = %v, want it and the log to name listen.broker_ports.nodes\n%s", err, log)
 	}
 	port := testkit.Ports(t, 1)
 	s, log = probed(t, Config{BrokerPortsBase: port - 1, BrokerPorts: map[int32]int{100001: port}}, upstream)
 	if n := testutil.ToFloat64(s.metrics.unserved); s.Ready() != nil || n != 1 || answerTo(dialNode(t, s, 100001), opaque(1, 0)) != "a" {
-		t.Errorf("%v, %v brokers are not served", s.Ready(), n)
+		t.Errorf("Ready() = %v with %v unserved brokers, want nil, 1 and node 100001 served", s.Ready(), n)
 	}
 	if s.topology.OpenRoute(1) != nil || !strings.Contains(log.String(), "belongs to node 100001") {
 		t.Error("node 1 may take the port of node 100001")
@@ -146,20 +146,20 @@ func TestStateBelongsToItsCluster(t *testing.T) {
 			s, _ := probed(t, Config{StateDir: filepath.Dir(file)}, upstream)
 			running := dialNode(t, s, 1)
 			if got := answerTo(running, opaque(1, 0)); got != c.first {
-				t.Errorf("at first %q answers", got)
+				t.Errorf("first response: got %q, want %q", got, c.first)
 			}
 			answerTo(running, metadata)
 			answerTo(dial(t, s), metadata)
 			if got := answerTo(running, opaque(2, 0)); got != map[bool]string{true: "closed", false: "new"}[c.login] {
-				t.Errorf("a running client gets %q", got)
+				t.Errorf("running client: got %q, want closed with authentication and new without", got)
 			}
 			if one, two := answerTo(dialNode(t, s, 1), opaque(1, 0)), answerTo(dialNode(t, s, 2), opaque(1, 0)); one != "new" || two != "new bootstrap" {
-				t.Errorf("the ports lead to %q and %q", one, two)
+				t.Errorf("the ports lead to %q and %q, want new and new bootstrap", one, two)
 			}
 			s.Shutdown(context.Background())
 			want := fmt.Sprintf(`{"version":1,"nodes":{"1":%q},"cluster_id":"new","upstream":[%q]}`+"\n", broker, upstream)
 			if got, _ := os.ReadFile(file); string(got) != want {
-				t.Errorf("%swant %s", got, want)
+				t.Errorf("state file: got %swant %s", got, want)
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func TestConfirmedStateKeepsBrokersThatAreDown(t *testing.T) {
 	os.WriteFile(filepath.Join(dir, "nodes.json"), fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":"down.example:1"}}`, broker), 0o600)
 	s, _ := probed(t, Config{StateDir: dir}, upstream)
 	if addr := fmt.Sprint(s.topology.Targets(s.node(2))); addr != "[down.example:1]" {
-		t.Errorf("node 2 is at %q", addr)
+		t.Errorf("node 2 is at %q, want [down.example:1]", addr)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestNewerStateStaysUntouched(t *testing.T) {
 	s, log := probed(t, Config{StateDir: filepath.Dir(file)}, upstream)
 	s.Shutdown(context.Background())
 	if got, _ := os.ReadFile(file); string(got) != newer || s.node(1) == nil || !strings.Contains(log.String(), "newer ackproxy") {
-		t.Errorf("%s\n%s", got, log)
+		t.Errorf("state file: got %s, want it untouched, node 1 served and a warning\n%s", got, log)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestKey95OfAnotherAPI(t *testing.T) {
 	s, _ := probed(t, Config{Observers: []policy.Observer{observed}}, upstream)
 	other := frameOf([]byte("\x00\x5f\x00\x00\x00\x00\x00\x01\xff\xff\x00\x02x\x00"))
 	if got := answerTo(dial(t, s), other); got != "a bootstrap" || len(observed.seen()) > 0 {
-		t.Errorf("%q, %d outcomes", got, len(observed.seen()))
+		t.Errorf("got response %q and %d outcomes, want the bootstrap broker's and none", got, len(observed.seen()))
 	}
 }
 
@@ -223,7 +223,7 @@ func TestLoginBoundToTheHostName(t *testing.T) {
 			answerTo(dial(t, s), request(&kmsg.SASLHandshakeRequest{Mechanism: c.mechanism}, 1, 1))
 		}
 		if strings.Count(log.String(), c.text) != c.lines {
-			t.Errorf("%+v:\n%s", c, log)
+			t.Errorf("want %d log messages with %q for %s, got:\n%s", c.lines, c.text, c.mechanism, log)
 		}
 	}
 }

@@ -59,6 +59,6 @@ func TestOnlyErrorsOfBrokersAreCounted(t *testing.T) {
 		"FindCoordinator h/0 error 15 false": 1, "ShareGroupHeartbeat i/0 error 81 true": 1,
 	}
 	if !maps.Equal(got, want) {
-		t.Error(got)
+		t.Errorf("counts: got %v, want %v", got, want)
 	}
 }

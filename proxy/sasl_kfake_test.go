@@ -56,7 +56,7 @@ func TestSASLClients(t *testing.T) {
 			}
 			for _, o := range seen.seen() {
 				if o.Request.Principal != want {
-					t.Errorf("%+v, want %+v", o.Request.Principal, want)
+					t.Errorf("principal: got %+v, want %+v", o.Request.Principal, want)
 				}
 			}
 		})

@@ -230,7 +230,7 @@ func TestPrincipal(t *testing.T) {
 			s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}, Log: zerolog.New(log).Level(zerolog.DebugLevel)}, nil)
 			client := dial(t, s)
 			if n := told(client, append(c.frames, shareAck(7, 1, 1))...); n != len(c.frames)+1 {
-				t.Fatalf("%d of %d answered", n, len(c.frames)+1)
+				t.Fatalf("responses: got %d, want %d", n, len(c.frames)+1)
 			}
 			if o := seen.seen(); len(o) != 1 || o[0].Request.Principal != c.want {
 				t.Fatalf("%d outcomes, %+v, want %+v", len(o), o[0].Request.Principal, c.want)
@@ -271,10 +271,10 @@ func TestLongNames(t *testing.T) {
 	named := sized(bytes.Replace(request(versions, 3, 1), []byte("\x05name"), longName, 1))
 	frames := [][]byte{named, handshake("PLAIN", 1), token(2, "\x00"+long+"\x00"+secret), shareAck(7, 1, 1)}
 	if n := told(dial(t, s), frames...); n != len(frames) {
-		t.Fatalf("%d of %d answered", n, len(frames))
+		t.Fatalf("responses: got %d, want %d", n, len(frames))
 	}
 	if r := seen.seen()[0].Request; r.Software != "" || r.Principal != (policy.Principal{Source: "sasl:PLAIN", VerifiedBy: "broker"}) {
-		t.Errorf("it keeps %d and %d bytes", len(r.Software), len(r.Principal.Name))
+		t.Errorf("got %d bytes of software and %d of principal, want both names dropped", len(r.Software), len(r.Principal.Name))
 	}
 }
 
@@ -294,7 +294,7 @@ func TestPrincipalOfPipelinedRequests(t *testing.T) {
 			handshake("PLAIN", 1), token(2, "\x00wrong\x00"+secret), shareAck(9, 1, 1)}, nil))
 		for i := range 9 {
 			if _, err := readFrame(c); err != nil {
-				t.Fatal(i, err)
+				t.Fatalf("read response %d: %v", i, err)
 			}
 		}
 		for i, want := range []string{"User:alice", "User:bob", ""} {
@@ -320,7 +320,7 @@ func TestPrincipalChangesBehindRequests(t *testing.T) {
 	}
 	told(c, shareAck(9, 2, 1))
 	if o := seen.seen(); len(o) != 2 || o[0].Request.Principal.Name != "User:alice" || o[1].Request.Principal.Name != "User:bob" {
-		t.Errorf("%d outcomes: %+v", len(o), o)
+		t.Errorf("got %d outcomes, want one of alice and one of bob: %+v", len(o), o)
 	}
 }
 
@@ -352,7 +352,7 @@ func TestHandshakeV0(t *testing.T) {
 				}
 			}
 			if o := seen.seen(); len(o) != 2 || o[0].Kind != policy.Acknowledgement || o[0].Request.CorrelationID != 7 || strings.Contains(log.String(), secret) {
-				t.Errorf("%s: %d outcomes; %s", what, len(o), log)
+				t.Errorf("%s: got %d outcomes, want 2, starting with acknowledgement 7, and no secret in the log: %s", what, len(o), log)
 			}
 		}
 	})
@@ -367,10 +367,10 @@ func TestHandshakeV0Unknown(t *testing.T) {
 		c := dial(t, s)
 		c.Write(append(handshake("GSSAPI", 0), frameOf([]byte("\x60ticket"))...))
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 2147483640 {
-			t.Error(err, f)
+			t.Errorf("got error %v and frame %x, want the handshake response", err, f)
 		}
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
-			t.Errorf("%v, %x", err, p)
+			t.Errorf("got error %v and bytes %x, want a close without a response", err, p)
 		}
 		testkit.Eventually(t, "the counter", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("sasl_v0")) == 1 })
 		seen := new(recorder)
@@ -378,7 +378,7 @@ func TestHandshakeV0Unknown(t *testing.T) {
 		c = dial(t, s)
 		frames := [][]byte{handshake("GSSAPI", 0), frameOf([]byte("\x60ticket")), shareAck(7, 1, 1), opaque(8, 100_000)}
 		if n := told(c, frames...); n != len(frames) {
-			t.Errorf("%d of %d answered", n, len(frames))
+			t.Errorf("responses: got %d, want %d", n, len(frames))
 		}
 		if o := seen.seen(); len(o) != 1 || o[0].Kind != policy.CoverageGap || !strings.Contains(o[0].Note, "GSSAPI") {
 			t.Errorf("%d outcomes, want the gap alone", len(o))
@@ -398,7 +398,7 @@ func TestHandshakeV0Unanswered(t *testing.T) {
 		c := dial(t, s)
 		c.Write(append(handshake("PLAIN", 0), frameOf([]byte("\x00a\x00"+secret))...))
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
-			t.Errorf("%v, %x", err, p)
+			t.Errorf("got error %v and bytes %x, want a close without a response", err, p)
 		}
 		c.Close()
 		testkit.Eventually(t, "no connection left", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
@@ -412,10 +412,10 @@ func TestOAuthPrincipalClaim(t *testing.T) {
 		seen := new(recorder)
 		s := start(t, Config{Upstream: []string{script(t, saslBroker)}, Observers: []policy.Observer{seen}, OAuthPrincipalClaim: "preferred_username"}, nil)
 		if n := told(dial(t, s), handshake("OAUTHBEARER", 1), token(2, jwt(claims)), shareAck(7, 1, 1)); n != 3 {
-			t.Fatalf("%d of 3 answered", n)
+			t.Fatalf("responses: got %d, want 3", n)
 		}
 		if got := seen.seen()[0].Request.Principal; got.Name != want || got.Claim != "preferred_username" {
-			t.Errorf("%s: %+v", claims, got)
+			t.Errorf("%s: got principal %+v, want %q from preferred_username", claims, got, want)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func TestByteByByte(t *testing.T) {
 	tagged := sized(slices.Concat(frame[:8], []byte{1, 100, 3, 'a', 'b', 'c'}, frame[9:])) // with a tagged field in the header
 	got, err := answered(s, iotest.OneByteReader(bytes.NewReader(tagged)), exchange{correlationID: 77, key: codec.KeyFetch, version: 17, need: needEndpoints})
 	if err != nil || len(got) != len(tagged) || !bytes.Equal(got[:14], tagged[:14]) {
-		t.Fatalf("%v, %d bytes of %d", err, len(got), len(tagged))
+		t.Fatalf("error %v, got %d bytes, want %d with the same header", err, len(got), len(tagged))
 	}
 	checkStreamed(t, s, frame, sized(slices.Concat(got[:8], []byte{0}, got[14:])))
 	for name, r := range map[string]io.Reader{"bytes": iotest.OneByteReader(bytes.NewReader(frame)), "halves": iotest.HalfReader(bytes.NewReader(frame)), "at once": bytes.NewReader(frame)} {
@@ -95,10 +95,10 @@ func checkStreamed(t *testing.T, s *Server, frame, got []byte) {
 	m := kmsg.NewPtrFetchResponse()
 	m.SetVersion(17)
 	if len(got) != len(frame) || m.ReadFrom(got[9:]) != nil || bytes.Contains(got, []byte(upstreamHosts)) {
-		t.Fatalf("%d bytes became %d; %q", len(frame), len(got), got[len(got)-60:])
+		t.Fatalf("%d bytes became %d, want a valid frame of the same size without upstream hosts; it ends with %q", len(frame), len(got), got[len(got)-60:])
 	}
 	if len(m.Brokers) != 1 || m.Brokers[0].Host != "proxy.test" || m.Brokers[0].Port != s.node(1).Advertised.Port {
-		t.Errorf("endpoints %+v", m.Brokers)
+		t.Errorf("endpoints: got %+v, want only the proxy's address for node 1", m.Brokers)
 	}
 }
 
@@ -113,6 +113,6 @@ func TestStreamedEndTooLong(t *testing.T) {
 	}
 	got, err := answered(s, bytes.NewReader(reply(m, 77)), exchange{correlationID: 77, key: codec.KeyFetch, version: 17, need: needEndpoints})
 	if !errors.Is(err, errUnread) || bytes.Contains(got, []byte(upstreamHosts)) {
-		t.Errorf("%v, %d bytes", err, len(got))
+		t.Errorf("got error %v and %d bytes, want an unreadable response and no upstream host", err, len(got))
 	}
 }

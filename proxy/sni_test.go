@@ -105,7 +105,7 @@ func TestSNIFollowsTheCluster(t *testing.T) {
 	r := startSNI(t, Config{}, false)
 	r.want(1, "one")
 	if b := r.metadata().Brokers[0]; b.Host != "broker-1.kafka.test" || b.Port != 443 || len(r.Listeners()) != 1 {
-		t.Errorf("%+v, %+v", b, r.Listeners())
+		t.Errorf("got broker %+v and listeners %+v, want broker-1.kafka.test:443 and one listener", b, r.Listeners())
 	}
 	r.want(2147483647, "closed")
 	r.addBroker(2147483647, "new")
@@ -162,7 +162,7 @@ func TestSNIWithLogin(t *testing.T) {
 		c.Write([]byte("HTTP/1.1 400\r\n"))
 	}), "closed")
 	if n := r.asked.Load(); n > 2 {
-		t.Errorf("%d failed logins at the broker", n)
+		t.Errorf("failed authentications at the broker: got %d, want at most 2", n)
 	}
 
 	r = startSNI(t, Config{}, true)

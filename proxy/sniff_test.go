@@ -76,7 +76,7 @@ func TestNotKafka(t *testing.T) {
 				testkit.Eventually(t, "a line in the log", func() bool { return heardOf.String() != "" })
 				testkit.Eventually(t, "both connections gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 				if text := heardOf.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, f.words) || !strings.Contains(text, "from the "+string(from)) {
-					t.Errorf("%q from the %s: logged %s", f.bytes, from, text)
+					t.Errorf("%q from the %s: logged %s, want one message with the side and %q", f.bytes, from, text, f.words)
 				}
 			}
 		}
@@ -133,7 +133,7 @@ func TestKafkaIsKafka(t *testing.T) {
 	get := frameOf(append(opaque(3, 0)[4:], "GET / HTTP/1.1"...))
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, nil)
 	if n := told(dial(t, s), first, get, opaque(5, 4)); n != 3 {
-		t.Errorf("%d of 3 answered", n)
+		t.Errorf("responses: got %d, want 3", n)
 	}
 }
 
@@ -152,6 +152,6 @@ func TestProbes(t *testing.T) {
 	}
 	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	if log.String() != "" {
-		t.Error(log)
+		t.Errorf("log: got %s, want nothing", log)
 	}
 }

@@ -164,7 +164,7 @@ func TestStreamed(t *testing.T) {
 					c.Write(asked(v.key, v.version, 9))
 					got, err := readFrame(c)
 					if err != nil {
-						t.Fatal(name, v, hosts, err)
+						t.Fatalf("%v, %v, hosts %v: read response: %v", name, v, hosts, err)
 					}
 					checkLarge(t, s, fmt.Sprint(name, v, hosts), frame, got, m, hosts)
 				}
@@ -183,7 +183,7 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 	again := kmsg.ResponseForKey(m.Key())
 	again.SetVersion(m.GetVersion())
 	if err := again.ReadFrom(got[9:]); err != nil || len(got) != len(frame) || idOf(got, true) != 9 {
-		t.Fatalf("%s: %v, %d bytes became %d", what, err, len(frame), len(got))
+		t.Fatalf("%s: error %v, %d bytes became %d, want a valid response 9 of the same size", what, err, len(frame), len(got))
 	}
 	if bytes.Contains(got, []byte(upstreamHosts)) || len(hosts) > 0 && bytes.Contains(got[len(got)-300:], []byte{0, 0, 0x7a, 0x31}) {
 		t.Fatalf("%s: an upstream address got through: %q", what, got[len(got)-300:])
@@ -223,7 +223,7 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 		hosts = nil
 	}
 	if len(nodes) != len(hosts) {
-		t.Fatalf("%s: endpoints %v", what, nodes)
+		t.Fatalf("%s: got endpoints %v, want %d", what, nodes, len(hosts))
 	}
 	for i, n := range nodes {
 		if want := (node{int32(i), s.node(int32(i)).Advertised.Port, "127.0.0.1", "rack"}); n != want {
@@ -235,11 +235,11 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 func checkVerdicts(t *testing.T, o *policy.Outcome) {
 	t.Helper()
 	if o.Reply.State != policy.Answered || len(o.Reply.Partitions) != len(recordSizes) || o.Request.Carrier != policy.ShareFetch {
-		t.Fatalf("%+v", o.Reply)
+		t.Fatalf("reply: got %+v, want an answered ShareFetch with %d partitions", o.Reply, len(recordSizes))
 	}
 	for i, p := range o.Reply.Partitions {
 		if p.Partition != int32(i) || p.ErrorCode != int16(120+i) || p.TopicID != (codec.UUID{1}) {
-			t.Errorf("%+v", p)
+			t.Errorf("result: got %+v, want partition %d with code %d", p, i, 120+i)
 		}
 	}
 }
@@ -269,16 +269,16 @@ func TestUnreadAnswers(t *testing.T) {
 			c.Write(requestFor(v.key, v.version))
 			p, err := closedBy(c)
 			if err != nil || bytes.Contains(p, []byte(upstreamHosts)) {
-				t.Errorf("%v: %v, %d bytes, %q", v, err, len(p), p[max(0, len(p)-50):])
+				t.Errorf("%v: got error %v and %d bytes ending in %q, want a close and no upstream host", v, err, len(p), p[max(0, len(p)-50):])
 			}
 			testkit.Eventually(t, fmt.Sprint("the counter of ", v), func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("unreadable_answer")) == 1 })
 			for _, o := range seen.seen() {
 				if o.Reply.State != policy.Unreadable {
-					t.Errorf("%v: %+v", v, o.Reply)
+					t.Errorf("%v: got reply %+v, want Unreadable", v, o.Reply)
 				}
 			}
 			if n := len(seen.seen()); n != 1 && (v.key == 78 || v.key == 79) {
-				t.Errorf("%v: %d outcomes", v, n)
+				t.Errorf("%v: got %d outcomes, want 1", v, n)
 			}
 		}
 	})

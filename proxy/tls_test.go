@@ -44,7 +44,7 @@ func TestDrainWithAClientThatDoesNotRead(t *testing.T) {
 				t.Error(err)
 			}
 		case <-time.After(time.Minute):
-			t.Fatal("not over after a minute")
+			t.Fatal("the drain has not ended after a minute")
 		}
 	})
 }
@@ -76,15 +76,15 @@ func TestClientsAreNotifiedOfTheEnd(t *testing.T) {
 			defer c.Close()
 			c.Write(opaque(1, 10))
 			if p, err := io.ReadAll(c); err != nil || len(p) != 18 {
-				t.Fatal(len(p), err)
+				t.Fatalf("got %d bytes and error %v, want 18 bytes and a clean end", len(p), err)
 			}
 			const alert = "\x17\x03\x03\x00\x13" // an encrypted alert: two bytes, a type and a tag
 			all := tape.read.Bytes()
 			if last := all[max(0, len(all)-5-0x13):]; !bytes.HasPrefix(last, []byte(alert)) {
-				t.Errorf("the last record is %x", last)
+				t.Errorf("last TLS record: got %x, want an alert", last)
 			}
 			if _, err := tcp.Read(make([]byte, 1)); err != io.EOF {
-				t.Error("after the close_notify: ", err)
+				t.Errorf("read after close_notify: got %v, want EOF", err)
 			}
 		})
 	}
@@ -145,7 +145,7 @@ func TestHandshakesThatFail(t *testing.T) {
 		}
 		far.Write([]byte(first))
 		if _, err := relay.AcceptTLS(ctx, near, configs()[relay.Client]); err == nil || !strings.Contains(frames.SniffHandshake(err, relay.Client).Error(), want) {
-			t.Errorf("%q: %v", first, err)
+			t.Errorf("%q: got %v, want an error that is explained with %q", first, err, want)
 		}
 		cancel(nil)
 	}
@@ -210,7 +210,7 @@ func TestNewKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			if suite := c.ConnectionState().CipherSuite; suite != tls.TLS_AES_128_GCM_SHA256 {
-				t.Fatal(tls.CipherSuiteName(suite))
+				t.Fatalf("cipher suite: got %s, want TLS_AES_128_GCM_SHA256", tls.CipherSuiteName(suite))
 			}
 			_, line, _ := strings.Cut(keys.String(), "CLIENT_TRAFFIC_SECRET_0 ")
 			secret, _ := hex.DecodeString(strings.Fields(line)[1])
@@ -220,7 +220,7 @@ func TestNewKeys(t *testing.T) {
 				f := opaque(id, 10)
 				tcp.Write(bytes.Join([][]byte{out.seal(0x17, f[:9]), out.update(), out.seal(0x17, f[9:]), out.update()}, nil))
 				if f, err := readFrame(c); err != nil || idOf(f, true) != id {
-					t.Fatal(id, err)
+					t.Fatalf("did not get response %d (error: %v)", id, err)
 				}
 			}
 			for _, b := range opaque(9, 500)[:500] { // there is no answer yet, so the requests pile up

@@ -200,7 +200,7 @@ func TestNoLookupWithoutVersion(t *testing.T) {
 		d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 		d.exchange(shareAck(3, 1, 1), shareAckReply(3, 0))
 		if d.srv.ExpectsTopicName(ordersID) {
-			t.Error("a name is expected")
+			t.Error("ExpectsTopicName() = true without a Metadata version, want false")
 		}
 	}
 }
@@ -221,7 +221,7 @@ func TestPoliciesWaitForTopicNames(t *testing.T) {
 		d.write(d.broker, reply(answer, -1))
 		d.expect(d.broker, shareAck(4, 1, 1))
 		if name := <-names; name != "topic-1" {
-			t.Errorf("the policy has got the name %q", name)
+			t.Errorf("topic name for the policy: got %q, want topic-1", name)
 		}
 		d.answer(opaqueReply(3, 0))
 		d.answer(shareAckReply(4, 0))
@@ -236,7 +236,7 @@ func TestPoliciesWaitForABoundedTime(t *testing.T) {
 	answer := d.expectLookup(ordersID)
 	d.send(shareAck(3, 1, 1))
 	if name := <-names; name != "" {
-		t.Errorf("the policy has got the name %q", name)
+		t.Errorf("topic name for the policy: got %q, want none", name)
 	}
 	d.write(d.broker, reply(answer, -1))
 	d.answer(shareAckReply(3, 0))
@@ -253,14 +253,14 @@ func TestLookupRefused(t *testing.T) {
 			d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 			d.expectLookup(ordersID)
 			if !d.srv.ExpectsTopicName(ordersID) {
-				t.Error("no name is expected")
+				t.Error("ExpectsTopicName() = false during the lookup, want true")
 			}
 			d.write(d.broker, answer)
 			for id := range int32(3) {
 				d.exchange(shareAck(id, 1, 1), shareAckReply(id, 0))
 			}
 			if d.srv.ExpectsTopicName(ordersID) || strings.Count(d.log.String(), "allow Describe") != 1 {
-				t.Errorf("expects the name: %v\n%s", d.srv.ExpectsTopicName(ordersID), d.log)
+				t.Errorf("ExpectsTopicName() = %v, want false and one warning\n%s", d.srv.ExpectsTopicName(ordersID), d.log)
 			}
 		})
 	}
@@ -364,7 +364,7 @@ func TestNoLookupAfterHalfARequest(t *testing.T) {
 			t.Error("the proxy may still send a request")
 		}
 		if rest, _ := closedBy(d.broker); len(rest) > 0 {
-			t.Errorf("the broker has got %x", rest)
+			t.Errorf("the broker got %x, want no further bytes", rest)
 		}
 	})
 }
@@ -433,7 +433,7 @@ func TestLookupForProducers(t *testing.T) {
 	d.awaitName(ordersID)
 	d.exchange(produce, produced)
 	if name := <-watcher.names; name != "topic-1" {
-		t.Errorf("the guest has got the name %q", name)
+		t.Errorf("topic name for the interceptor: got %q, want topic-1", name)
 	}
 }
 
@@ -460,7 +460,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 			return reply(answer, h.CorrelationID)
 		}
 		if !bytes.Equal(frame, opaque(h.CorrelationID, len(frame)-14)) {
-			t.Errorf("the broker has got %.80x", frame)
+			t.Errorf("the broker got %.80x, want the client's request unchanged", frame)
 		}
 		return echo(frame)
 	}
@@ -487,7 +487,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 			for open := min(random.Int32N(3), requests-sent); sent-answered > open; {
 				answered++
 				if answer, err := readFrame(client); err != nil || idOf(answer, true) != answered {
-					t.Fatalf("answer %d: %.40x, %v", answered, answer, err)
+					t.Fatalf("want response %d, got frame %.40x and error %v", answered, answer, err)
 				}
 			}
 		}

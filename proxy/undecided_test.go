@@ -31,13 +31,13 @@ func TestUnreadableRequestDoesNotPass(t *testing.T) {
 			c := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, policy.FailForward, p), Observers: []policy.Observer{got}}, src))
 			c.Write(f)
 			if answer, err := closedBy(c); err != nil || len(answer) > 0 {
-				t.Fatalf("%s: %v, %x", name, err, answer)
+				t.Fatalf("%s: got error %v and bytes %x, want a close without a response", name, err, answer)
 			}
 			if n := <-reached; n > 0 {
 				t.Errorf("%s: %d bytes reached the broker", name, n)
 			}
 			if o := got.seen(); len(o) != 1 || o[0].Kind != policy.Undecodable || o[0].Reply.State != policy.Lost {
-				t.Errorf("%s: %+v", name, o)
+				t.Errorf("%s: got outcomes %+v, want one that is Undecodable and Lost", name, o)
 			}
 		})
 	}
