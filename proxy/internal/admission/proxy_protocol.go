@@ -67,13 +67,15 @@ func readProxyHeader(ctx context.Context, c net.Conn) (netip.AddrPort, error) {
 func mixedV1Source(header string) (source netip.AddrPort, ok bool) {
 	line, whole := strings.CutSuffix(header, "\r\n")
 	fields := strings.Split(line, " ")
-	if !whole || len(fields) != 6 || fields[0] != "PROXY" || fields[1] != "TCP4" && fields[1] != "TCP6" {
+	isTCPHeader := len(fields) == 6 && fields[0] == "PROXY" && (fields[1] == "TCP4" || fields[1] == "TCP6")
+	if !whole || !isTCPHeader {
 		return source, false
 	}
 	source, sourceErr := netip.ParseAddrPort(net.JoinHostPort(fields[2], fields[4]))
 	destination, destinationErr := netip.ParseAddrPort(net.JoinHostPort(fields[3], fields[5]))
 	mixed := source.Addr().Is4() != destination.Addr().Is4()
-	if sourceErr != nil || destinationErr != nil || !mixed || strings.Contains(line, "%") {
+	hasValidAddresses := sourceErr == nil && destinationErr == nil && !strings.Contains(line, "%")
+	if !hasValidAddresses || !mixed {
 		return source, false
 	}
 	return netip.AddrPortFrom(source.Addr().Unmap(), source.Port()), true

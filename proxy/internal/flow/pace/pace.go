@@ -129,7 +129,9 @@ func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied, give
 		m.lock = a.Lock
 	}
 	m.tick(m.lock, now)
-	emptied = a.Throttled && delivery.offsets == 0 && a.Cap != gate.Unlimited && m.mayCauseThrottle(now)
+	isCapped := a.Cap != gate.Unlimited
+	isThrottledAndEmpty := a.Throttled && delivery.offsets == 0
+	emptied = isThrottledAndEmpty && isCapped && m.mayCauseThrottle(now)
 	switch {
 	case emptied:
 		b.noteThrottle(now)
