@@ -58,7 +58,7 @@ func (l *connectionLimiter) acquire(address netip.Addr) (*Permit, error) {
 	return &Permit{limiter: l, address: address}, nil
 }
 
-// SetPrincipal counts the connection for a proven name, and no longer for the one before. No name has no limit.
+// SetPrincipal counts the connection for a proven name, and no longer for the one before. The empty name has no limit.
 func (p *Permit) SetPrincipal(name string) error {
 	if p == nil || p.principal == name {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// handshake does the TLS handshake with a client, and notes who the client is by its certificate. Without TLS it does nothing.
+// handshake does the TLS handshake with a client, and sets its principal from its certificate. Without TLS it does nothing.
 func (c *Controller) handshake(ctx context.Context, in *Client) error {
 	if c.cfg.Certs == nil {
 		return nil
@@ -92,7 +92,7 @@ func (h *handshakes) do(ctx context.Context, client net.Conn, host string, cfg *
 	return secured, err
 }
 
-// enter returns the slots for an address. The caller must call leave.
+// enter returns the slots for an address. The caller must call release.
 func (h *handshakes) enter(host string) (slots chan struct{}, leave func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

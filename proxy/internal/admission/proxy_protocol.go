@@ -109,7 +109,7 @@ func copyProxyHeader(to *bytes.Buffer, from io.Reader) error {
 	return read(int(rest))
 }
 
-// awaitFirstByte tells a health check from a client, which speaks first. On systems that cannot peek, both are clients.
+// awaitFirstByte returns ErrHealthCheck if the peer sends nothing: a real client speaks first. On systems that cannot peek, every peer counts as a client.
 func awaitFirstByte(ctx context.Context, c net.Conn) error {
 	if _, err := relay.SpeaksTLS(ctx, c); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return ErrHealthCheck

@@ -18,14 +18,14 @@ const AnyBroker = -1
 // BootstrapHost returns the name that clients start at.
 func (d Domain) BootstrapHost() string { return "bootstrap." + plainHost(string(d)) }
 
-// BrokerHost returns the name that clients are told for a broker.
+// BrokerHost returns the host name under which a broker is advertised.
 func (d Domain) BrokerHost(id int32) string {
 	return fmt.Sprintf("broker-%d.%s", id, plainHost(string(d)))
 }
 
 func plainHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }
 
-// node returns the id in a server name, or anyBroker. The broker need not exist.
+// node returns the id in a server name, or AnyBroker. The broker need not exist.
 func (d Domain) node(name string) (int32, error) {
 	host := plainHost(name)
 	switch host {

@@ -1,4 +1,4 @@
-// Package apierror makes requests outside share groups fail, as a whole or in parts. apis.go has what differs by API.
+// Package apierror makes requests outside share groups fail, as a whole or in parts. Start with [Request.Fail], which returns the [Edit] for the response. apis.go has what differs by API.
 package apierror
 
 import (
@@ -84,8 +84,7 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 	return e, encode(r.header, r.message)
 }
 
-// placeholder returns a Metadata request for no topics, with the correlation id and client id of header. It replaces a
-// refused request, so that the broker still sets the order of the answers, and still demands a login.
+// placeholder returns a Metadata request for no topics, with the correlation id and client id of header. It replaces a refused request, so that the broker still sets the order of the answers, and still demands authentication.
 func placeholder(header []byte) []byte {
 	const version, clientID = 4, 14
 	header = slices.Clone(header[:clientID+max(0, int(int16(binary.BigEndian.Uint16(header[clientID-2:]))))])

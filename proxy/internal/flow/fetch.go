@@ -44,7 +44,7 @@ type Fetch struct {
 	addsPartitions bool  // to its share session
 }
 
-// Size returns the memory that f keeps, in bytes.
+// Size returns the memory that f retains, in bytes.
 func (f *Fetch) Size() int { return int(unsafe.Sizeof(*f)) + referencedBytes(f.member, f.limits) }
 
 // OnAcknowledge measures how fast a member works. For a ShareFetch with acknowledgements, call it before OnFetch.
@@ -220,7 +220,7 @@ func sameRule(a, b *fetchlimit.Limit) bool {
 	return a.Rule != "" && a.Rule == b.Rule && a.Policy == b.Policy && a.Reason == b.Reason
 }
 
-// warnIfIneffective says if the broker cannot do what a rule asks for. records is how many it has just delivered.
+// warnIfIneffective warns if the broker cannot do what a rule asks for. records is how many it has just delivered.
 func (c *Controller) warnIfIneffective(l *fetchlimit.Limit, f *Fetch, resp *FetchResponse, records int64) {
 	var problem string
 	switch {

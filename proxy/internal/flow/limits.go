@@ -30,7 +30,7 @@ func (c *Controller) OnPolicySuccess(req *policy.Request) {
 	}
 }
 
-// EachLimit calls f for each limit in force, with its group.
+// EachLimit calls f for each active limit, with its group.
 func (c *Controller) EachLimit(f func(l fetchlimit.Limit, group string)) { c.active.Each(f) }
 
 // PausedGroups counts the groups that get no records, or only single ones, because a policy has failed or is down.
@@ -94,7 +94,7 @@ func (c *Controller) inForce(l fetchlimit.Limit, group string) bool {
 	return true // a drain lasts until the proxy has stopped, and a quota for as long as it holds fetches back
 }
 
-// noteLimit leaves out a limit that has ended while its request was at the broker. It would seem to begin again.
+// recordLimitIfActive records a limit, unless it has ended while its request was at the broker: it would seem to begin again.
 func (c *Controller) noteLimit(l fetchlimit.Limit, m fetchlimit.Member) {
 	if l.Rule == "" || c.inForce(l, m.Group) {
 		c.active.Note(l, m)

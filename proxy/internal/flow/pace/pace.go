@@ -1,5 +1,4 @@
-// Package pace measures the members whose fetches are capped, and gives the gate its inputs: how many records fit their lock,
-// when a quota lets them fetch again, and whether they are in slow start. It decides nothing itself.
+// Package pace measures the members whose fetches are capped, and gives the gate its inputs: how many records fit their lock, when a quota lets them fetch again, and whether they are in slow start. It decides nothing itself. Start with [Members].
 package pace
 
 import (
@@ -76,8 +75,7 @@ func (ms *Members) Inputs(key fetchlimit.MemberKey, upstream string) (p gate.Pac
 	return p
 }
 
-// mayHurry keeps a member from spinning on an idle broker while it works, or while the broker with the backlog hangs. librdkafka
-// asks a broker once for each partition, and may begin that before the proxy has seen its acknowledgements.
+// mayShortenPoll reports whether a fetch from b may get a short MaxWaitMs. It keeps a member from spinning on an idle broker while it works, or while the broker with the backlog hangs. librdkafka fetches from a broker once for each partition, and may begin that before the proxy has seen its acknowledgements.
 func (m *member) mayHurry(b *broker) bool {
 	const mostPartitions = 100
 	return b.shortAnswers == 0 || len(m.held) == 0 && b.shortAnswers < mostPartitions
@@ -106,15 +104,14 @@ func (ms *Members) Forget(key fetchlimit.MemberKey) {
 type Answer struct {
 	Upstream  string
 	Cap       int32            // the most offsets that the fetch could take, or gate.Unlimited
-	SlowStart fetchlimit.Limit // that applied to the fetch
+	SlowStart fetchlimit.Limit // the slow start that applied to the fetch
 	Delivered []leases.Delivery
 	Bytes     int
 	Lock      time.Duration // 0: unknown
 	Throttled bool
 }
 
-// NoteAnswer measures an answer. It reports whether a quota has emptied it: the broker has then acquired records that the member
-// never gets. givenUp says that the member's slow start has ended because its cap cannot rise.
+// NoteAnswer measures an answer. It reports whether a quota has emptied it: the broker has then acquired records that the member never gets. abandoned says that the member's slow start has ended because its cap cannot rise.
 func (ms *Members) NoteAnswer(key fetchlimit.MemberKey, a Answer) (emptied, givenUp bool) {
 	delivery := newDelivery(a.Delivered, a.Cap) // without the lock, because it reads the headers of the batches
 	ms.mu.Lock()
@@ -168,8 +165,7 @@ func (ms *Members) find(key fetchlimit.MemberKey, upstream string) (*member, *br
 	return m, m.brokers[upstream]
 }
 
-// NoteAcknowledgements measures a request of a member. They are only claims, but the key has the principal, so a member can mislead
-// nobody else. Call it only if Any is true. decision may be nil. The result is as for NoteAnswer.
+// NoteAcknowledgements measures a member's acknowledgements. They are only claims, but the key has the principal, so a member can mislead nobody else. Call it only if Any is true. decision may be nil. The result is as for NoteAnswer.
 func (ms *Members) NoteAcknowledgements(key fetchlimit.MemberKey, r *policy.Request, decision *policy.Decision) (givenUp bool) {
 	ms.mu.Lock()
 	known := ms.all.Contains(key)

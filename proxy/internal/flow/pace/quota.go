@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A broker whose quota is used up acquires records, and then answers without them. They wait for their lock, and have lost a
-// delivery. A capped fetch meets the quota early, because each carries a whole batch of the producer.
+// A broker whose quota is used up acquires records, and then responds without them. They wait for their lock, and have lost a delivery. A capped fetch meets the quota early, because each carries a whole batch of the producer.
 
 const (
 	// quotaWindow is the time over which brokers measure by default. The throttle time that they state is far too short.
@@ -20,12 +19,12 @@ const (
 
 // broker is what a member has had from one broker.
 type broker struct {
-	full      time.Time // of its latest answer, if that has filled the cap; otherwise zero
+	full      time.Time // zero unless its latest response has filled the cap
 	fullSince time.Time // the first of the full responses in a row
-	next      time.Time // before which a fetch takes nothing
-	budget    float64   // bytes a second; 0: no quota is known
-	since     time.Time // when that was set
-	recent    []second  // of the last quotaWindow, oldest first
+	next      time.Time // until then, a fetch takes nothing
+	budget    float64   // the member's budget; 0: no quota is known
+	since     time.Time
+	recent    []second // covers the last quotaWindow, oldest first
 
 	shortAnswers int // since any broker has last filled the cap
 }
