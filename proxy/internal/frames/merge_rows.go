@@ -107,7 +107,9 @@ func outstanding[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckRes
 		}
 	}
 	for i := range m.rows {
-		if v := &m.rows[i]; v.asked && (v.code != 0 || v.settled) && !seen[i] {
+		v := &m.rows[i]
+		needsRow := v.asked && (v.code != 0 || v.settled)
+		if needsRow && !seen[i] {
 			if a.rows == nil {
 				a.rows = map[codec.UUID][]*answered{}
 			}

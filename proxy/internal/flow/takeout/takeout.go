@@ -194,7 +194,8 @@ func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (rule fet
 		}
 	}
 	for _, m := range ms.all {
-		if m.over != nil && !m.over.IsOpen() && m.Group == key.Group && m.Principal == key.Principal {
+		isDisconnected := m.over != nil && !m.over.IsOpen()
+		if isDisconnected && m.Group == key.Group && m.Principal == key.Principal {
 			ms.remove(m) // this may be the same client over a new connection, or its successor
 			break
 		}
