@@ -32,7 +32,7 @@ func int32At(frame []byte, at int) int32 { return int32(binary.BigEndian.Uint32(
 
 func setInt32(frame []byte, at int, n int32) { binary.BigEndian.PutUint32(frame[at:], uint32(n)) }
 
-// MaxWaitMs returns for how long a decoded ShareFetch lets the broker wait for records. body is the offset of its body.
+// MaxWaitMs returns for how long a decoded ShareFetch lets the broker wait for records.
 func MaxWaitMs(frame []byte, body int) int32 {
 	return max(0, int32At(frame, fetchFields(frame, body)+maxWaitAt))
 }
@@ -96,8 +96,7 @@ func WaitAtMost(frame []byte, body int, ms int32) {
 	setInt32(frame, at, min(ms, int32At(frame, at)))
 }
 
-// EndSession returns a ShareAcknowledge that ends the share session of the member that sent a ShareFetch. frame is that
-// ShareFetch, and body the offset of its body. The new request has the same version and header.
+// EndSession returns a ShareAcknowledge that ends the share session of the member that sent a ShareFetch. frame is that ShareFetch. The new request has the same version and header.
 func EndSession(req *policy.Request, frame []byte, body int, version int16) []byte {
 	m := codec.ShareAcknowledgeRequest{GroupID: req.GroupID, MemberID: req.MemberID, ShareSessionEpoch: -1}
 	out := append(make([]byte, 0, len(frame)), frame[:body]...)

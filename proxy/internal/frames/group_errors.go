@@ -5,7 +5,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// maxErrors limits Answer.Errors, because a request can invent any number of partitions or groups.
+// maxErrors limits Response.Errors, because a request can invent any number of partitions or groups.
 const maxErrors = 1024
 
 // PartError is the broker's error for one partition of a ShareFetch, or one key of a FindCoordinator.
@@ -26,9 +26,7 @@ func (a *Answer) noteError(e PartError, message *string) {
 	a.Errors = append(a.Errors, e)
 }
 
-// GroupNames reads the names in a ShareGroupHeartbeat or FindCoordinator request. p is what has arrived of a frame of the
-// given size, and more says that it ends too early. ok is false unless the request is about groups. From version 4 on, the
-// groups of a FindCoordinator are left to its answer.
+// GroupNames reads the names in a ShareGroupHeartbeat or FindCoordinator request. prefix is the part of the frame that has arrived, and needsMore says that it ends too early. ok is false unless the request is about groups. From version 4 on, the groups of a FindCoordinator are left to its answer.
 func GroupNames(p []byte, key, version int16, frame int) (group, member []byte, ok, more bool) {
 	s := scanner{p: p, at: 12, left: frame - len(p)}
 	s.skip(max(0, int(s.int16()))) // client id

@@ -13,10 +13,7 @@ import (
 // Merge is what a decision changes in the broker's answer. It is created when the request passes, and belongs to the
 // request's exchange.
 //
-// An error from the broker always stays, for the whole answer and for each partition. Otherwise, a partition whose
-// acknowledgements were withheld gets the error code for that. A partition whose reply a policy has edited gets the
-// policy's error. Brokers do not answer for a partition if none of its acknowledgements were forwarded, so Merge adds
-// it. The order of partitions does not matter (KIP-932).
+// An error from the broker always stays, for the whole answer and for each partition. Otherwise, a partition whose acknowledgements were withheld gets the error code for that. A partition whose reply a policy has edited gets the policy's error. Brokers send no result for a partition if none of its acknowledgements were forwarded, so Merge adds it. The order of partitions does not matter (KIP-932).
 type Merge struct {
 	carrier policy.Carrier
 	top     *policy.ReplyEdit          // nil: the top-level error stays as it is
@@ -26,13 +23,13 @@ type Merge struct {
 	fetchErrors *Merge // its rows are errors of the fetch itself; may be nil
 }
 
-// answered is the answer of the proxy for one partition.
+// partitionOverride is the result that the proxy sets for one partition.
 type answered struct {
 	policy.PartitionID
 	code     int16  // 0: the proxy changes nothing
 	message  []byte // nil: null
 	withheld bool   // the code says that acknowledgements were withheld
-	asked    bool   // the request acknowledges the partition, so it must get an answer
+	asked    bool   // the partition needs a result, even if the broker's response has none
 	settled  bool   // all of its records were settled before, so it succeeds without the broker
 }
 
@@ -87,9 +84,7 @@ func (m *Merge) Size() int {
 	return len(m.rows)*(int(unsafe.Sizeof(answered{}))+64) + m.fetchErrors.Size() // 64 for the entry in index
 }
 
-// Apply returns the answer to send instead of frame, or nil to send the original. body is the offset of the answer's
-// body. Apply does not change frame. An answer that cannot be read is an error. If an answer is Tolerated and something
-// changes, only the parts that were read are sent.
+// Apply returns the answer to send instead of frame, or nil to send the original. Apply does not change frame. An answer that cannot be read is an error. If an answer is Tolerated and something changes, only the parts that were read are sent.
 func (m *Merge) Apply(frame []byte, body int, version int16) ([]byte, error) {
 	if m.carrier == policy.NoCarrier {
 		return m.failHeartbeat(frame, body, version)

@@ -91,7 +91,7 @@ func (a *absent) take(topic codec.UUID) []*answered {
 	return list
 }
 
-// outstanding finds the results for which in has no row. applies reports whether some row in the answer will change.
+// outstanding finds the results for which in has no row. changesRow reports whether some row in the answer will change.
 func outstanding[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
 	m *Merge, in codec.Array[T], of rowsOf[T, P],
 ) (a absent, applies bool) {

@@ -86,7 +86,7 @@ func (ms *Members) NotePause(key fetchlimit.MemberKey, limits []fetchlimit.Limit
 	}
 }
 
-// NoteNewID applies slow start to a member that returns from a take-out under a new id, which the rule may not match.
+// NoteNewID applies slow start to a member that returns from a removal under a new id, which the rule may not match.
 func (ms *Members) NoteNewID(key fetchlimit.MemberKey, takeOut fetchlimit.Limit) {
 	now := time.Now()
 	limit := takeOut.SlowStart(now)
@@ -107,8 +107,7 @@ func (ms *Members) keepBacklog(limit fetchlimit.Limit, until time.Time) {
 	}
 }
 
-// advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The result says
-// whether slow start gives up on the member now. The caller holds the lock.
+// advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The result says whether slow start is abandoned for the member now. The caller holds the lock.
 func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (givenUp bool) {
 	s := &m.slowStart
 	if !s.applies() {

@@ -1,7 +1,6 @@
-// Package positions knows in which partitions the brokers have stored the position of a paused group.
+// Package startoffsets tracks in which partitions the brokers have stored the start offset of a paused group. Start with [Groups].
 //
-// A broker stores it only with the first acknowledgement. Until then it keeps the position in memory, for as long as the group has
-// a share session there. Afterwards it chooses a new one, by default the end of the partition.
+// A broker stores it only with the first acknowledgement. Until then it keeps the start offset in memory, for as long as the group has a share session there. Afterwards it chooses a new one, by default the end of the partition.
 package positions
 
 import (
@@ -21,7 +20,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 )
 
-// Version is that of DescribeShareGroupOffsets which the proxy uses. Later ones only add the lag.
+// Version is the version of DescribeShareGroupOffsets that the proxy uses. Later ones only add the lag.
 const Version = 0
 
 const (
@@ -33,7 +32,7 @@ const (
 	answeredWithin = 30 * time.Second
 	// maxPerPrincipal limits the groups whose answers are kept.
 	maxPerPrincipal = 1 << 10
-	// maxTopics and maxPartitions limit what a line of the audit log names.
+	// maxTopics and maxPartitions limit what an audit event names.
 	maxTopics, maxPartitions = 4, 64
 )
 
@@ -49,10 +48,10 @@ type Answer struct {
 	Err      error              // why there may be more
 }
 
-// ErrNotOffered is for a broker that cannot be asked.
+// ErrNotOffered means that the broker does not support the query.
 var ErrNotOffered = errors.New("the broker does not offer " + codec.Name(codec.KeyDescribeShareGroupOffsets))
 
-// Read reads the body of the answer to Ask.
+// Read reads the body of the answer to EncodeRequest.
 func Read(body []byte) Answer {
 	m := kmsg.DescribeShareGroupOffsetsResponse{Version: Version}
 	if err := m.ReadFrom(body); err != nil {
@@ -84,7 +83,7 @@ func (a *Answer) note(code int16) {
 	}
 }
 
-// AllStored reports whether each partition is known to have a stored position.
+// AllStored reports whether each partition is known to have a stored start offset.
 func (a *Answer) AllStored() bool {
 	for _, partitions := range a.Unstored {
 		if len(partitions) > 0 {
@@ -104,16 +103,16 @@ type Groups struct {
 
 type kept struct {
 	Answer
-	at       time.Time // of the answer; zero: there is none yet
-	asked    time.Time // of a question that is not answered; otherwise zero
+	at       time.Time // zero: there is no response yet
+	asked    time.Time // zero unless a query is pending
 	outdated bool      // a member has since fetched from partitions that the answer may lack
 
-	needed   time.Time     // when Due last relied on the response
+	needed   time.Time     // when CheckQueryDue last relied on the response
 	interval time.Duration // without jitter
 	repeatAt time.Time
 }
 
-// NoteQuestion notes a question of a principal whom a broker has let use the group.
+// RecordQuery records that a query is pending for a principal whom a broker has let use the group.
 func (g *Groups) NoteQuestion(principal, group string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -125,14 +124,14 @@ func (g *Groups) NoteQuestion(principal, group string) {
 	}
 }
 
-// Awaited reports whether such a question may still get its answer.
+// IsQueryPending reports whether a recorded query may still get its response.
 func (g *Groups) Awaited(principal, group string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return time.Since(g.all[group][principal].asked) < answeredWithin
 }
 
-// Note keeps an answer to such a principal. It reports whether that changes what Of returns.
+// RecordResponse caches the response to a principal's query. It reports whether that changes what Summary returns.
 func (g *Groups) Note(principal, group string, a Answer) (changed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -173,7 +172,7 @@ func (g *Groups) Outdate(principal, group string) {
 	g.update(principal, group, func(k *kept) { k.outdated = true })
 }
 
-// Abandon notes that a question will get no answer, and is due again.
+// Abandon notes that a query will get no answer, and is due again.
 func (g *Groups) Abandon(principal, group string) {
 	g.update(principal, group, func(k *kept) {
 		k.asked = time.Time{}
@@ -198,8 +197,7 @@ func (g *Groups) Latest(principal, group string, age time.Duration) (Answer, boo
 	return k.Answer, known && !k.outdated && time.Since(k.at) < age
 }
 
-// Due reports whether to ask again, at a heartbeat of a paused or slowed group. A stored start offset stays stored, so once all
-// are, only new partitions or a later pause make a request due.
+// Due reports whether to query again, at a heartbeat of a paused or slowed group. A stored start offset stays stored, so once all are, only new partitions or a later pause make a request due.
 func (g *Groups) Due(principal, group string) bool {
 	due := true
 	g.update(principal, group, func(k *kept) {
@@ -212,7 +210,7 @@ func (g *Groups) Due(principal, group string) bool {
 	return due
 }
 
-// Of returns what is known about a group, for the audit log. The result is nil if no broker was asked.
+// Of returns what is known about a group, for the audit log. The result is nil if no broker was queried.
 func (g *Groups) Of(group string) *fetchlimit.Positions {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package takeout follows the members that rules have taken out of their groups, until they have joined again.
+// Package removal tracks the members that rules have removed from their groups, until they have joined again. Start with [Members].
 //
 // A member is out from the leave that the broker has confirmed. The first of its heartbeats that passes unchanged is refused with
 // UNKNOWN_MEMBER_ID, and it then has to join. Some clients take a new id for that, and some never do it.
@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxPerPrincipal limits the memory. A member beyond it is taken out all the same, and returns as soon as its rule ends.
+	// maxPerPrincipal limits the memory. A member beyond it is removed all the same, and returns as soon as its rule ends.
 	maxPerPrincipal = 1 << 12
 	// sessionTimeout is the longest time between two heartbeats that brokers allow by default.
 	sessionTimeout = time.Minute
@@ -21,7 +21,7 @@ const (
 	JoinWithin = 15 * time.Second
 	// heartbeatWithin covers the longest interval between heartbeats that brokers allow by default.
 	heartbeatWithin = 16 * time.Second
-	// reportInterval keeps the line about a member that has not joined from looking abandoned.
+	// reportInterval keeps the audit event about a member that has not joined from looking abandoned.
 	reportInterval = time.Minute
 )
 
@@ -39,7 +39,7 @@ type Members struct {
 
 type member struct {
 	fetchlimit.Member
-	rule fetchlimit.Limit // that has taken it out
+	rule fetchlimit.Limit // the rule that has removed it
 	seen time.Time        // when a broker last answered one of its heartbeats, or else its first paused fetch
 
 	left      bool // the broker has confirmed a leave
@@ -90,7 +90,7 @@ func (ms *Members) update(key fetchlimit.MemberKey, change func(*member)) {
 	}
 }
 
-// NoteFetch notes that a broker has served a fetch that a rule has paused, and that the rule would take its member out.
+// NoteFetch notes that a broker has served a fetch that a rule has paused, and that the rule would remove its member.
 func (ms *Members) NoteFetch(of fetchlimit.Member, rule fetchlimit.Limit) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -107,7 +107,7 @@ func (ms *Members) NoteLeave(of fetchlimit.Member, rule fetchlimit.Limit) {
 	}
 }
 
-// Step is what becomes of the heartbeat of a member that no rule takes out.
+// Step is what becomes of the heartbeat of a member that no rule removes.
 type Step int
 
 // The steps, in their order.
@@ -118,8 +118,7 @@ const (
 	Pass
 )
 
-// Next returns that step, and for Stay the limit that the log gives as the reason. A client may drop what it has not acknowledged
-// when it learns that it was out.
+// Next returns the Step for a member's heartbeat, and for Stay the limit that the log gives as the reason. A client may drop what it has not acknowledged when it learns that it was out.
 func (ms *Members) Next(key fetchlimit.MemberKey, holds, hasSessions bool) (step Step, why fetchlimit.Limit) {
 	step = Pass
 	ms.update(key, func(m *member) {
@@ -156,7 +155,7 @@ func (ms *Members) Staying(key fetchlimit.MemberKey) (why fetchlimit.Limit, stay
 	return why, stays
 }
 
-// FirstWarning reports true once for each take-out of a member.
+// FirstWarning reports true once for each removal of a member.
 func (ms *Members) FirstWarning(key fetchlimit.MemberKey) (first bool) {
 	ms.update(key, func(m *member) {
 		first = !m.warned
@@ -179,7 +178,7 @@ func (ms *Members) NoteRefusal(key fetchlimit.MemberKey, over Connection) {
 	})
 }
 
-// NoteJoin notes that a broker has let a member join. If that has taken a new id, the result is the rule that had taken it out.
+// NoteJoin notes that a broker has let a member join. If the member has taken a new id, the result is the rule that had removed it.
 func (ms *Members) NoteJoin(key fetchlimit.MemberKey, over Connection) (rule fetchlimit.Limit, renamed bool) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -213,7 +212,7 @@ func (ms *Members) NoteInGroup(key fetchlimit.MemberKey, inForce func(rule fetch
 	})
 }
 
-// Forget is for a member that has left by itself.
+// Forget drops a member that has left by itself.
 func (ms *Members) Forget(key fetchlimit.MemberKey) { ms.update(key, ms.remove) }
 
 // InForce reports whether the cause of a limit from this package still exists.
