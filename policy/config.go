@@ -2,7 +2,7 @@ package policy
 
 // ConfigError is one error in a policy's configuration. errors.Join combines several.
 type ConfigError struct {
-	Key     string // path within the policy's configuration, such as "rules[0].topic"; empty: the whole
+	Key     string // path within the policy's configuration, such as "rules[0].topic"; empty: the whole configuration
 	Problem string
 	Hint    string // what to write instead; may be empty
 }
