@@ -76,7 +76,9 @@ func (c *cutter) batch(b *codec.AckBatch, next int64) error {
 // overlap collects the pieces that cover b, and reports whether any of them is edited. A piece may extend over several
 // batches.
 func (c *cutter) overlap(b codec.AckBatch) (edited bool, err error) {
-	if n := len(b.Types); n == 0 || n > 1 && uint64(b.LastOffset)-uint64(b.FirstOffset) != uint64(n-1) || b.FirstOffset > b.LastOffset {
+	n := len(b.Types)
+	hasValidTypeCount := n == 1 || (n > 1 && uint64(b.LastOffset)-uint64(b.FirstOffset) == uint64(n-1))
+	if !hasValidTypeCount || b.FirstOffset > b.LastOffset {
 		return false, fmt.Errorf("%w: batch %d-%d with %d types is malformed", ErrDecision, b.FirstOffset, b.LastOffset, n)
 	}
 	c.overlaps = c.overlaps[:0]
@@ -119,10 +121,11 @@ func (c *cutter) check(b codec.AckBatch, p *policy.Piece) error {
 	if c.renew {
 		highest = policy.Renew
 	}
+	changesType := !p.Withheld && p.Forwarded != p.Asked
 	switch {
 	case p.Last < p.First || !uniform(asked, byte(p.Asked)):
 		return fmt.Errorf("%w: offsets %d-%d do not ask %d", ErrDecision, p.First, p.Last, p.Asked)
-	case !p.Withheld && p.Forwarded != p.Asked && (p.Forwarded < policy.Gap || p.Forwarded > highest):
+	case changesType && (p.Forwarded < policy.Gap || p.Forwarded > highest):
 		return fmt.Errorf("%w: type %d for offsets %d-%d", ErrDecision, p.Forwarded, p.First, p.Last)
 	}
 	return nil
@@ -142,7 +145,8 @@ func (c *cutter) cut(b codec.AckBatch) error {
 			continue
 		}
 		t, n := byte(p.Forwarded), 1
-		joins := len(c.types) > 0 && part.LastOffset+1 == p.First && (perOffset || c.types[0] == t)
+		isAdjacent := len(c.types) > 0 && part.LastOffset+1 == p.First
+		joins := isAdjacent && (perOffset || c.types[0] == t)
 		if !joins {
 			if c.write(part) {
 				if tags < 0 {

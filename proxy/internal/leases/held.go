@@ -57,7 +57,8 @@ func (t *Tracker) MemberHolds(principal, group, member string) (holds bool) {
 	for _, c := range t.connectionsOf(of) {
 		c.mu.Lock()
 		m := c.members[of]
-		holds = holds || m != nil && m.client.Principal.Name == principal && m.holds(now)
+		isOfPrincipal := m != nil && m.client.Principal.Name == principal
+		holds = holds || (isOfPrincipal && m.holds(now))
 		c.mu.Unlock()
 	}
 	return holds
