@@ -29,8 +29,7 @@ func (s *scratch) message(carrier policy.Carrier) (m message, topics *codec.Arra
 	return &s.txn, &s.txn.Topics, &s.never
 }
 
-// ReadRequest reads the acknowledgements of a request into req. carrier says which message it is. The slices in req
-// point into frame, and so do the partitions that a ShareFetch takes out of its share session.
+// ReadRequest reads the acknowledgements of a request into req. carrier says which message it is. The slices in req point into frame, and so do the partitions that a ShareFetch removes from its share session.
 func ReadRequest(req *policy.Request, carrier policy.Carrier, frame []byte, body int, version int16) (forgotten codec.Array[codec.ForgottenTopic]) {
 	s := scratches.Get().(*scratch)
 	defer scratches.Put(s)
@@ -51,8 +50,7 @@ func ReadRequest(req *policy.Request, carrier policy.Carrier, frame []byte, body
 	return forgotten
 }
 
-// ProduceAcks reads the field acks of a Produce request. p is what has arrived of a frame of the given size. It returns
-// false if p ends before the field. A request with acks 0 gets no answer.
+// ProduceAcks reads the field acks of a Produce request. prefix is the part of the frame that has arrived. It returns false if prefix ends before the field. A request with acks 0 gets no answer.
 func ProduceAcks(p []byte, version int16, frame int) (acks int16, ok bool, err error) {
 	s := scanner{p: p, at: 12, left: frame - len(p)}
 	s.skip(max(0, int(s.int16()))) // client id, an old-style nullable string in every version

@@ -13,11 +13,7 @@ import (
 // reach a broker.
 var ErrDecision = errors.New("a decision does not fit its request")
 
-// RewriteRequest returns the frame to forward instead of frame, with the acknowledgements that d allows. body is the
-// offset of the request's body. The header, the session epoch, the member, and all partitions that d does not edit stay
-// as they are. So the broker's share session advances as the client expects (KIP-932). A partition that has no
-// acknowledgements left is removed from a ShareAcknowledge. In a ShareFetch it stays, because records are still fetched
-// from it.
+// RewriteRequest returns the frame to forward instead of frame, with the acknowledgements that d allows. The header, the session epoch, the member, and all partitions that d does not edit stay as they are. So the broker's share session advances as the client expects (KIP-932). A partition that has no acknowledgements left is removed from a ShareAcknowledge. In a ShareFetch it stays, because records are still fetched from it.
 //
 // If a request names a partition twice, brokers apply only the last entry, and d is about that one. If the last entry
 // has no batches, d does not name the partition. If d edits the partition, the earlier entries lose their batches.

@@ -21,15 +21,15 @@ type Window func(done, want int) ([]byte, error)
 type scanner struct {
 	p      []byte
 	at     int
-	left   int    // bytes of the frame that are not in p
-	window Window // nil: p is all there is
+	left   int    // bytes of the frame that are not in buf
+	window Window // nil: buf is all there is
 	err    error
 }
 
 // ahead returns how many bytes of the frame are left.
 func (s *scanner) ahead() int { return len(s.p) - s.at + s.left }
 
-// move skips n bytes from s.at, and makes at least want further bytes visible.
+// move skips n bytes from s.pos, and makes at least want further bytes visible.
 func (s *scanner) move(n, want int) {
 	ahead := s.ahead() - n
 	switch {
@@ -141,7 +141,6 @@ func (s *scanner) text() []byte {
 	return s.take(n)
 }
 
-// skip skips n bytes.
 func (s *scanner) skip(n int) {
 	if s.err != nil {
 		return
@@ -199,7 +198,7 @@ func (s *scanner) count0() int {
 // each reads an array of structures. Each structure ends with a section of tagged fields.
 func (s *scanner) each(element func()) { s.eachKnowing(nil, element) }
 
-// eachKnowing is each for structures with known tagged fields.
+// eachKnowing is forEachElement for structures with known tagged fields.
 func (s *scanner) eachKnowing(known func(tag, size int) bool, element func()) {
 	for range s.count() {
 		if s.err != nil {

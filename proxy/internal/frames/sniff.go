@@ -25,7 +25,7 @@ func (e *NotKafka) Error() string {
 	return fmt.Sprintf("%v: %s, from the %s", ErrNotKafka, e.what, e.From)
 }
 
-// Unwrap returns errNotKafka, which decides under which reason the end is counted.
+// Unwrap returns ErrNotKafka, which decides under which reason the end is counted.
 func (e *NotKafka) Unwrap() error { return ErrNotKafka }
 
 // Sniff checks the first four bytes from a peer, and returns an error if they belong to another protocol.
@@ -45,7 +45,7 @@ func Sniff(first []byte, from relay.Side) error {
 	return nil
 }
 
-// SniffHandshake replaces the error of a TLS handshake if the peer speaks a protocol that sniff knows.
+// SniffHandshake replaces the error of a TLS handshake if the peer speaks a protocol that Sniff knows.
 func SniffHandshake(err error, from relay.Side) error {
 	var first tls.RecordHeaderError
 	if errors.As(err, &first) {

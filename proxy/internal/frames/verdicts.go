@@ -15,7 +15,7 @@ type message interface {
 	Append(dst []byte, version int16) []byte
 }
 
-// verdicts are pooled. On the stack, they would add to the memory of every idle connection.
+// ackResponsePool reuses decoded responses. On the stack, they would add to the memory of every idle connection.
 var verdicts = sync.Pool{New: func() any { return new(codec.ShareAcknowledgeResponse) }}
 
 // onWire returns m with the encoding of a ShareAcknowledge, or of a TxnShareAcknowledge.
@@ -65,7 +65,7 @@ func (a *Answer) results(topics codec.Array[codec.AckResultTopic]) {
 	}
 }
 
-// endpoints returns the endpoints that clients are told instead of in.
+// endpoints returns the endpoints to advertise instead of in.
 func (a *Answer) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[codec.NodeEndpoint]) {
 	for e := range in.All() {
 		a.Cluster.Meet(e.NodeID, string(e.Host), e.Port)

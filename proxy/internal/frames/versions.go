@@ -17,14 +17,12 @@ import (
 func ReadVersions(body []byte, version int16) (*kmsg.ApiVersionsResponse, error) {
 	a := kmsg.NewPtrApiVersionsResponse()
 	if len(body) >= 2 && int16(binary.BigEndian.Uint16(body)) == kerr.UnsupportedVersion.Code {
-		version = 0 // a broker that does not know the requested version answers in version 0
+		version = 0 // a broker that does not know the requested version responds in version 0
 	}
 	return a, readStrict(a, min(version, a.MaxVersion()), body)
 }
 
-// Clamp limits the versions that an ApiVersions answer offers. For each key, offer gets the highest version in the
-// answer and returns the highest version to offer. Clamp returns the new frame, or nil if nothing changes. a was read
-// from the body of frame, which begins at offset body.
+// Clamp limits the versions that an ApiVersions answer offers. For each key, offer gets the highest version in the answer and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp was read from the body of frame, which begins at bodyOffset.
 func Clamp(frame []byte, body int, a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) []byte {
 	if !clamp(a, offer) {
 		return nil
@@ -32,7 +30,7 @@ func Clamp(frame []byte, body int, a *kmsg.ApiVersionsResponse, offer func(key, 
 	return sized(a.AppendTo(append(make([]byte, 0, len(frame)), frame[:body]...)))
 }
 
-// clamp limits the versions in a, leaves out each API that then has none, and reports whether anything has changed.
+// clamp limits the versions in resp, leaves out each API that then has none, and reports whether anything has changed.
 func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (changed bool) {
 	var kept []kmsg.ApiVersionsResponseApiKey
 	for _, k := range a.ApiKeys {
@@ -52,9 +50,7 @@ func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (c
 // VersionsServed reports whether the body of an ApiVersions answer has no error. The code comes first in every version.
 func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndian.Uint16(body) == 0 }
 
-// ClampNewer is Clamp for a version that ReadVersions cannot read. Every version so far begins with the error code and the
-// list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's list. ok is false
-// unless the list looks like a broker's: no key and no lowest version is negative, and it offers ApiVersions itself.
+// ClampNewer is ClampVersions for a version that ReadVersions cannot read. Every version so far begins with the error code and the list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's list. ok is false unless the list looks like a broker's: no key and no lowest version is negative, and it offers ApiVersions itself.
 func ClampNewer(frame []byte, body int, offer func(key, highest int16) int16) (keys []kmsg.ApiVersionsResponseApiKey, instead []byte, ok bool) {
 	s := scanner{p: frame, at: body}
 	s.int16() // error code

@@ -22,7 +22,7 @@ func (a *Answer) leader(s *scanner) {
 	s.tags(nil)
 }
 
-// leaderTag reads the current leader from the tagged field with this number.
+// leaderTag returns a function that reads the current leader from the tagged field with this number.
 func (a *Answer) leaderTag(s *scanner, number int) func(tag, size int) bool {
 	return func(tag, _ int) bool {
 		if tag == number {

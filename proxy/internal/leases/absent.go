@@ -14,7 +14,7 @@ import (
 // group, and keeps its partitions. Only its heartbeats tell it from a member that has crashed.
 
 const (
-	maxAbsences = 1 << 10 // of one principal
+	maxAbsences = 1 << 10 // for each principal
 	// sessionTimeout is the longest time between two heartbeats that brokers allow by default.
 	sessionTimeout = time.Minute
 	// minIdle keeps the late answer to a fetch that its client has given up from looking like a hang. That client may go on
@@ -29,22 +29,22 @@ type absence struct {
 	since     time.Time // the close, or its latest acknowledgement
 	heartbeat time.Time // the latest; zero: none since
 	clientID  string
-	lost      lostRecords // that it has yet to acknowledge
+	lost      lostRecords // the records that it has yet to acknowledge
 	// excused: it is not known to hang, so its heartbeats do not count. The proxy or the broker has closed the connection, the
 	// records may not have arrived, or it has acknowledged some.
 	excused bool
 }
 
-// absences has them by principal. Its lock is taken last.
+// absenceTracker has the absent members, by principal. Its lock is taken last.
 type absences struct {
-	added atomic.Uint64 // counts them, so that a member looks for its own only if there is a new one
+	added atomic.Uint64 // counts the absences, so that a member looks for its own only if there is a new one
 	any   atomic.Bool
 
 	mu  sync.Mutex
 	all map[string]map[name]absence
 }
 
-// noteAbsence is for a holding whose connection has closed.
+// recordMemberAbsence records the member as absent if its connection has closed with work outstanding in this partition.
 func (h *holding) noteAbsence(cut bool) {
 	t := h.member.connection.tracker
 	now := t.now()
@@ -161,7 +161,7 @@ func (a *absences) ages(now time.Time) map[string][]Age {
 	return ages
 }
 
-// clientIDs returns those of all absent members.
+// clientIDs returns the client ids of all absent members.
 func (a *absences) clientIDs() map[name]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -15,7 +15,7 @@ type Connection struct {
 	tracker *Tracker
 	fetches atomic.Bool // the client has sent a ShareFetch over it
 
-	// mu guards the rest, and the members with their holdings and blobs.
+	// mu guards the rest, and the members with their partitions and blobs.
 	mu      sync.Mutex
 	members map[name]*Member // members that hold something
 	marks   uint64           // counter; each call that marks partitions takes the next number
@@ -49,7 +49,7 @@ func (c *Connection) breathe(looked int) {
 	}
 }
 
-// visit calls f for each holding, with the lock.
+// visit calls f for the leases of each partition, with the lock.
 func (c *Connection) visit(f func(*holding)) {
 	c.mu.Lock()
 	defer c.unlock()
@@ -154,11 +154,9 @@ func (m *Member) index(holds bool) {
 	t.changes.Add(1)
 }
 
-// End forgets everything that was delivered over the connection, because it is closed and brokers release what its
-// members held. why is the reason that observers are told.
+// End forgets everything that was delivered over the connection, because it is closed and brokers release what its members held. Observers get the reason.
 //
-// stays names the members whose share session lives on over another connection, and may be nil. Their leases stay until they are
-// settled, or end otherwise. It is called with the connection's lock.
+// hasSessionElsewhere names the members whose share session lives on over another connection, and may be nil. Their leases stay until they are settled, or end otherwise. It is called with the connection's lock.
 func (c *Connection) End(why policy.LapseReason, stays func(principal, group, member string) bool) {
 	c.visit(func(h *holding) {
 		if stays != nil && stays(h.owner.name, h.member.group, h.member.id) {

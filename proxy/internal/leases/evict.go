@@ -5,14 +5,12 @@ import (
 	"slices"
 )
 
-// The least recently used holding or blob of an owner is evicted first. A list in that order would need a lock for all
-// connections of the owner, with each use. So a use only notes its number. An eviction sorts all candidates once, and
-// later ones go on in that list. What was used since is newer than the rest of the list, and is skipped.
+// The least recently used partition or blob of an owner is evicted first. A list in that order would need a lock for all connections of the owner, with each use. So a use only records its number. An eviction sorts all candidates once, and later ones go on in that list. What was used since is newer than the rest of the list, and is skipped.
 
-// candidate is a holding, or one of its blobs, as it was when the list was made.
+// candidate is a partition's leases, or one of its blobs, as it was when the list was made.
 type candidate struct {
 	holding *holding
-	blob    *blob // nil: the candidate is the holding
+	blob    *blob // nil: the candidate is the whole partition
 	used    uint64
 }
 

@@ -17,7 +17,7 @@ type holding struct {
 	partition policy.PartitionID
 	spans     []span    // sorted, without overlaps
 	due       time.Time // when Sweep must look next; zero: no lock's end is known
-	expired   time.Time // when the first lock ended since the member was last heard, or an earlier one
+	expired   time.Time // when the first lock ended since the member's latest acknowledgement, or an earlier lock's end
 	asked     int       // unanswered requests that acknowledge some of its offsets
 	mark      uint64    // number of the last call that marked it
 	place     int       // its index in the result of Held
@@ -32,12 +32,12 @@ type holding struct {
 	spanMemory [1]span // enough for a member that acknowledges all of an answer before the next
 }
 
-// scratch is working memory for changing the spans of a holding. It is pooled, so that a connection keeps none.
+// scratch is working memory for changing the spans of a partition. It is pooled, so that a connection keeps none.
 type scratch struct{ spans []span }
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
-// forget removes the holding from its member and from the tracker.
+// forget removes the partition from its member and from the tracker.
 func (h *holding) forget() {
 	m := h.member
 	h.replace(nil)
@@ -104,7 +104,7 @@ func (h *holding) change(pieces []policy.Piece, edit func(*span, offsets) (stays
 	h.changeOffsets(forwarded, edit)
 }
 
-// changeOffsets is change for ranges of offsets.
+// changeOffsets is editForwardedSpans for ranges of offsets.
 func (h *holding) changeOffsets(ranges []offsets, edit func(*span, offsets) (stays bool)) {
 	if len(h.spans) == 0 {
 		return
