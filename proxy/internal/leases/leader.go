@@ -85,7 +85,10 @@ func (p *leaderProof) void(h *holding) {
 	deposed := p.moved && brokerOf(h.client) != p.broker
 	for i := range h.spans {
 		s := &h.spans[i]
-		if !s.acquired.After(p.at) && (deposed && s.locked(p.at) || repeats(p.delivered, s)) {
+		if s.acquired.After(p.at) {
+			continue
+		}
+		if (deposed && s.locked(p.at)) || repeats(p.delivered, s) {
 			s.void = true
 		}
 	}

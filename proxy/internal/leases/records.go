@@ -92,7 +92,8 @@ func (m *Member) read(at policy.PartitionID, offset int64) (*blob, *batch.Set) {
 		return nil, nil
 	}
 	i := from(h.spans, offset)
-	if i == len(h.spans) || h.spans[i].first > offset || h.spans[i].over(c.tracker.now()) || h.spans[i].records == nil {
+	isLeased := i < len(h.spans) && h.spans[i].first <= offset && !h.spans[i].over(c.tracker.now())
+	if !isLeased || h.spans[i].records == nil {
 		return nil, nil
 	}
 	b := h.spans[i].records

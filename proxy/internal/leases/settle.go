@@ -28,7 +28,8 @@ func (b *askedBuffer) read(r *policy.Request) []policy.Decided {
 // A TxnShareAcknowledge settles nothing, because it takes effect only when its transaction commits.
 func (m *Member) Settle(o *policy.Outcome) {
 	r := &o.Request
-	applied := o.Kind == policy.Acknowledgement && o.Reply.State == policy.Answered && o.Reply.ErrorCode == 0 && r.Carrier != policy.TxnShareAcknowledge
+	succeeded := o.Reply.State == policy.Answered && o.Reply.ErrorCode == 0
+	applied := o.Kind == policy.Acknowledgement && succeeded && r.Carrier != policy.TxnShareAcknowledge
 	if !applied && len(r.Held) == 0 {
 		return
 	}
@@ -119,7 +120,8 @@ func (h *holding) taken(pieces []policy.Piece, received time.Time, lock time.Dur
 			continue
 		}
 		last := len(ranges) - 1
-		if last >= 0 && ranges[last].last+1 == p.First && ranges[last].kind != policy.Renew && p.Forwarded != policy.Renew {
+		isAdjacent := last >= 0 && ranges[last].last+1 == p.First
+		if isAdjacent && ranges[last].kind != policy.Renew && p.Forwarded != policy.Renew {
 			ranges[last].last = p.Last // neighbours that both end a lease are one range
 		} else {
 			ranges = append(ranges, offsets{p.First, p.Last, p.Forwarded})
