@@ -22,7 +22,7 @@ func (t *Tracker) Sweep() {
 	t.absent.sweep(now)
 }
 
-// sweep does this for one partition, and notes when to look again.
+// sweepExpired does the work of Sweep for one partition, and sets the time of its next sweep.
 func (h *holding) sweep(now time.Time) {
 	h.noteExpiry(now)
 	h.lapse(policy.LockExpired, func(s *span) bool { return s.expires(now) })
@@ -56,7 +56,7 @@ func (h *holding) lapse(why policy.LapseReason, which func(*span) bool) {
 	h.tell(policy.LeaderChanged, void)
 }
 
-// tell queues a report to the observers. unlock sends it.
+// tell queues a report to the observers. unlockAndReportLapses sends it.
 func (h *holding) tell(why policy.LapseReason, ended []policy.Acquisition) {
 	if len(ended) > 0 {
 		l := policy.Lapse{Why: why}
@@ -66,8 +66,7 @@ func (h *holding) tell(why policy.LapseReason, ended []policy.Acquisition) {
 	}
 }
 
-// redelivered finds leases that must have ended unnoticed, because their offsets are delivered again. again holds the
-// new spans, which replace the old ones.
+// redelivered finds leases that must have ended unnoticed, because their offsets are delivered again. delivered has the new spans, which replace the old ones.
 func (h *holding) redelivered(again []span) {
 	if n := len(h.spans); h.member.connection.tracker.lapsed == nil || n == 0 || h.spans[n-1].last < again[0].first { // nearly always the case
 		return

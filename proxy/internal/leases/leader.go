@@ -19,7 +19,7 @@ type shareKey struct {
 	partition policy.PartitionID
 }
 
-// sharePartition connects the holdings of all members of a group in one partition.
+// sharePartition connects the leases of all members of a group in one partition.
 type sharePartition struct {
 	leader atomic.Int32 // the broker of the latest delivery; negative if unknown
 
@@ -27,7 +27,7 @@ type sharePartition struct {
 	holdings []*holding
 }
 
-// join adds a new holding to its share partition. The caller holds t.mu.
+// joinSharePartition adds a member's new partition to its share partition. The caller holds t.mu.
 func (t *Tracker) join(h *holding) {
 	key := shareKey{h.member.group, h.partition}
 	p := t.shared[key]
@@ -42,7 +42,7 @@ func (t *Tracker) join(h *holding) {
 	p.holdings = append(p.holdings, h)
 }
 
-// leave undoes join. The caller holds t.mu.
+// leave undoes joinSharePartition. The caller holds t.mu.
 func (t *Tracker) leave(h *holding) {
 	p := h.shared
 	p.mu.Lock()
@@ -62,7 +62,7 @@ type leaderProof struct {
 	moved     bool
 }
 
-// noteLeader notes the broker of a delivery. doubtful is false if the delivery can void no lease, as nearly always.
+// noteLeader notes the broker of a delivery. mayVoid is false if the delivery can void no lease, as nearly always.
 func (p *sharePartition) noteLeader(delivered []span, a *Answer) (proof leaderProof, doubtful bool) {
 	proof = leaderProof{delivered: delivered, at: a.At, broker: brokerOf(a.Client)}
 	if proof.broker >= 0 && p.leader.Load() != proof.broker {
@@ -79,8 +79,7 @@ func brokerOf(c *policy.Client) int32 {
 	return c.Conn.BrokerID
 }
 
-// void voids the leases of h that are from an earlier leader. Since the proof, h may have got records from the new one.
-// The caller holds the lock of h.
+// voidStaleLeases voids the leases that are from an earlier leader. Since the evidence, the member may have got records from the new one. The caller holds the lock of their connection.
 func (p *leaderProof) void(h *holding) {
 	deposed := p.moved && brokerOf(h.client) != p.broker
 	for i := range h.spans {
@@ -94,7 +93,7 @@ func (p *leaderProof) void(h *holding) {
 	}
 }
 
-// voidOthers does so for the other holdings of the share partition of h. The caller holds no lock.
+// voidStaleLeasesOfOthers calls voidStaleLeases for all other members and connections of the share partition. The caller holds no lock.
 func (p *leaderProof) voidOthers(h *holding) {
 	h.shared.mu.Lock()
 	all := slices.Clone(h.shared.holdings)

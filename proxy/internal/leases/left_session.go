@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// NoteLeftSession notes that a ShareFetch takes partitions out of the member's share session. Its records stay acquired.
+// NoteLeftSession notes that a ShareFetch removes partitions from the member's share session. Its records stay acquired.
 func (m *Member) NoteLeftSession(topics codec.Array[codec.ForgottenTopic]) {
 	c := m.connection
 	now := c.tracker.now()
@@ -25,8 +25,7 @@ func (m *Member) NoteLeftSession(topics codec.Array[codec.ForgottenTopic]) {
 	}
 }
 
-// LeftSession returns when the member last took a partition out of its share session while it held records of it, or zero.
-// The end of a warm-up counts as that, too: see Answer.WarmUp.
+// LeftSession returns when the member last removed a partition from its share session while it held records of it, or zero. The end of a warm-up counts as that, too: see FetchResult.WarmUp.
 func (m *Member) LeftSession(at policy.PartitionID) time.Time {
 	m.connection.mu.Lock()
 	defer m.connection.mu.Unlock()

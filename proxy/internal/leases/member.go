@@ -14,12 +14,14 @@ import (
 type Member struct {
 	connection *Connection
 	name
-	holdings map[policy.PartitionID]*holding // guarded by the connection's lock
-	latest   *holding                        // the one that find has returned last; guarded likewise
-	heard    time.Time                       // when it last acknowledged anything, or closed its session; guarded likewise
-	client   *policy.Client                  // that got the latest delivery; guarded likewise
 
-	absencesSeen uint64      // absences.added, when it last ended its own absence; only NoteRequest uses it
+	// The connection's lock guards these four fields.
+	holdings map[policy.PartitionID]*holding
+	latest   *holding       // the latest result of findPartition
+	heard    time.Time      // when it last acknowledged anything, or closed its session
+	client   *policy.Client // the client that got the latest delivery
+
+	absencesSeen uint64      // absenceTracker.added, when it last ended its own absence; only NoteRequest uses it
 	found        foundHolder // only Holder uses it
 
 	servedBy atomic.Pointer[Connection] // the latest other connection that has carried a request for it
@@ -46,7 +48,7 @@ type Answer struct {
 	WarmUp     bool // the fetch has opened a session without waiting, so a library may give its records back unseen
 	Partitions []Delivery
 	ranges     []Range // the ranges of all partitions
-	spans      []span  // working memory of Deliver
+	spans      []span  // working memory of RecordDeliveries
 }
 
 // Delivery is what an answer delivers from one partition.
@@ -62,9 +64,9 @@ type Range struct {
 	Count       int16
 }
 
-const keepRanges = 64 // the most elements that an unused Answer keeps memory for
+const keepRanges = 64 // the most elements that an unused FetchResult keeps memory for
 
-// Reset empties the answer.
+// Reset empties the result for reuse.
 func (a *Answer) Reset(client *policy.Client, at time.Time) {
 	clear(a.Partitions)
 	clear(a.spans)
@@ -75,7 +77,7 @@ func (a *Answer) Reset(client *policy.Client, at time.Time) {
 	a.Partitions, a.ranges, a.spans = a.Partitions[:0], a.ranges[:0], a.spans[:0]
 }
 
-// Begin starts the next partition. Add its ranges with Add.
+// Begin starts the next partition. Add its ranges with AddRange.
 func (a *Answer) Begin(at policy.PartitionID, records []byte) {
 	a.Partitions = append(a.Partitions, Delivery{Partition: at, Records: records})
 }
@@ -130,7 +132,7 @@ func (m *Member) Deliver(a *Answer) {
 	}
 }
 
-// deliver notes what is delivered from one partition. kept holds its records, or is nil.
+// deliver notes what is delivered from one partition. cached has its records, or is nil.
 func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Answer) {
 	c := m.connection
 	c.mu.Lock()
@@ -183,7 +185,7 @@ func (m *Member) current() *Member {
 	return m
 }
 
-// hasHoldings mostly needs no look at the map, which is not in the processor's cache.
+// hasPartitions reports whether m tracks any partition. It mostly avoids the map, which is not in the processor's cache.
 func (m *Member) hasHoldings() bool { return m.latest != nil || len(m.holdings) > 0 }
 
 // find returns the state of a partition, or nil. A request and its answer ask for the same one five times.
@@ -280,7 +282,7 @@ func bounds(batches codec.Array[codec.AckBatch]) (first, last int64) {
 	return first, last
 }
 
-// held fills to with what is held from first to last.
+// held fills dst with what is held from first to last.
 func (h *holding) held(to *policy.Held, first, last int64, now time.Time) {
 	to.TopicID, to.Partition, to.Acquired = h.partition.Topic, h.partition.Index, to.Acquired[:0]
 	to.Settled = h.settledWithin(first, last)

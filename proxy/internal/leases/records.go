@@ -13,7 +13,7 @@ import (
 // records need the memory. The lock of its connection guards it.
 type blob struct {
 	block   *block     // nil once the blob is dropped and has no readers
-	set     *batch.Set // of block; nil until the first read, because most records are never read
+	set     *batch.Set // the parsed block; nil until the first read, because most records are never read
 	dropped bool
 	covered int64 // before this offset, block has every record of the spans
 	size    int64
@@ -82,7 +82,7 @@ func (m *Member) Record(topic codec.UUID, partition int32, offset int64) (policy
 	return r, err
 }
 
-// read returns the batches that contain an offset. They stay unchanged until done is called.
+// read returns the batches that contain an offset. They stay unchanged until unpinBlob is called.
 func (m *Member) read(at policy.PartitionID, offset int64) (*blob, *batch.Set) {
 	c := m.connection
 	c.mu.Lock()
@@ -108,7 +108,7 @@ func (m *Member) read(at policy.PartitionID, offset int64) (*blob, *batch.Set) {
 	return b, b.set
 }
 
-// done must be called after read has returned a set and the caller has finished with it.
+// done must be called after pinBatchesAtOffset has returned a set and the caller has finished with it.
 func (c *Connection) done(b *blob) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

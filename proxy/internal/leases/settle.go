@@ -109,8 +109,7 @@ func (m *Member) answered(held []policy.Held) {
 	}
 }
 
-// taken notes the acknowledgements that the broker has accepted. received is when the proxy got the request. lock is
-// the lock duration from the answer; 0 means unchanged.
+// applyAcceptedAcks ends or renews the leases whose acknowledgements the broker has accepted. receivedAt is when the proxy got the request. lockDuration is from the response; 0 means unchanged.
 func (h *holding) taken(pieces []policy.Piece, received time.Time, lock time.Duration) {
 	var memory [usualRanges]offsets
 	ranges := memory[:0]

@@ -9,19 +9,16 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// A policy can settle a record at its Renew. The member does not learn of that, and acknowledges the record again later. So its
-// holding remembers the offset, until the member gets the record again or closes its session. Requests share holding.settled, so
-// each change makes a new list.
+// A policy can settle a record at its Renew. The member does not learn of that, and acknowledges the record again later. So its partition remembers the offset, until the member gets the record again or closes its session. Requests share partitionLeases.settled, so each change makes a new list.
 
 const (
-	// maxSettled limits these ranges over all holdings. Beyond it, a holding forgets its lowest offsets for each new one.
+	// maxSettled limits these ranges over all partitions. Beyond it, a partition forgets its lowest offsets for each new one.
 	maxSettled = 1 << 16
-	// leastSettled is how many each holding can have even then.
+	// leastSettled is how many each partition can have even then.
 	leastSettled = 16
 )
 
-// noteSettled remembers the held records whose Renew the broker has applied as another type. Call it before their leases end.
-// received is when the proxy got the request.
+// noteSettled remembers the held records whose Renew the broker has applied as another type. Call it before their leases end. receivedAt is when the proxy got the request.
 func (h *holding) noteSettled(pieces []policy.Piece, received time.Time) {
 	var added []policy.Piece
 	for i := range pieces {

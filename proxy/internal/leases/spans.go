@@ -14,8 +14,8 @@ type span struct {
 	first, last int64
 	count       int16
 	acquired    time.Time
-	until       time.Time     // end of the lock; zero: unknown
-	lock        time.Duration // duration of the lock; 0: unknown
+	until       time.Time     // zero: unknown
+	lock        time.Duration // 0: unknown
 	records     *blob         // nil: not kept
 	lapsed      bool          // observers know that the lock has run out
 	void        bool          // the leader has changed since the delivery

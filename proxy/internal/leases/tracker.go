@@ -1,7 +1,4 @@
-// Package leases tracks which records brokers have delivered to the members of share groups. A lease is a range of
-// offsets that is locked for a member. The tracker knows its delivery count, the end of its lock and, on request, the
-// records themselves. All of this comes from the brokers' answers. The group, member and offsets in a client's request
-// are only a claim, and can be checked against the leases.
+// Package leases tracks which records brokers have delivered to the members of share groups. A lease is a range of offsets that is locked for a member. The tracker knows its delivery count, the end of its lock and, on request, the records themselves. All of this comes from the brokers' answers. The group, member and offsets in a client's request are only a claim, and can be checked against the leases. Start with [Tracker], which has a [Connection] for each client, and there a [Member] for each member.
 //
 // A lease belongs to the connection over which it was delivered. That is nearly always the one of the member's share session,
 // with which brokers release its records. The acknowledgement may come over another one: see Holder.
@@ -9,8 +6,7 @@
 // The size of the tracker is limited. When it is full, it forgets the oldest leases of the principal that holds the
 // most. So one principal cannot push out the leases of others.
 //
-// Each connection has a lock for its leases, and nobody holds two of those. Acknowledgements need no other lock. The
-// order of all locks is Tracker.evicting, Connection.mu, Tracker.mu, sharePartition.mu.
+// Each connection has a lock for its leases, and nobody holds two of those. Acknowledgements need no other lock. The order of all locks is Tracker.evictMu, Connection.mu, Tracker.mu, sharePartition.mu.
 package leases
 
 import (
@@ -57,28 +53,27 @@ type Tracker struct {
 
 	evicting sync.Mutex
 	total    usage
-	settled  atomic.Int64 // ranges in holding.settled
+	settled  atomic.Int64 // counts the ranges in all partitionLeases.settled
 }
 
 // usage is what the limits apply to.
 type usage struct {
 	partitions, spans atomic.Int64
-	bytes             atomic.Int64 // of the records that are kept
+	bytes             atomic.Int64 // size of the cached records
 }
 
 // owner is a principal that holds leases.
 type owner struct {
 	name        string
-	connections map[*Connection]int // with the number of its holdings there; guarded by Tracker.mu
+	connections map[*Connection]int // with the number of its partitions there; guarded by Tracker.mu
 
-	oldHoldings, oldBlobs []candidate // guarded by Tracker.evicting
+	oldHoldings, oldBlobs []candidate // guarded by Tracker.evictMu
 
 	usage
-	uses atomic.Uint64 // each use of a holding or a blob takes the next number
+	uses atomic.Uint64 // each use of a partition or a blob takes the next number
 }
 
-// New returns a tracker that keeps records of up to keepRecords bytes; 0 keeps none. It calls lapsed for leases that
-// end without an acknowledgement; nil means that nobody needs to know. The caller must call Sweep regularly.
+// New returns a tracker that keeps records of up to keepRecords bytes; 0 keeps none. It calls onLapse for leases that end without an acknowledgement; nil means that nobody needs to know. The caller must call Sweep regularly.
 func New(keepRecords int64, lapsed func(*policy.Lapse)) *Tracker {
 	t := &Tracker{owners: make(map[string]*owner), shared: map[shareKey]*sharePartition{},
 		connections: map[name][]*Connection{}, maxBytes: keepRecords, lapsed: lapsed, now: time.Now}
@@ -96,7 +91,7 @@ func (t *Tracker) Size() (spans int, bytes int64) {
 	return int(t.total.spans.Load()), t.total.bytes.Load()
 }
 
-// register makes a new holding known, and gives it its owner.
+// register makes a member's new partition known, and gives it its owner.
 func (t *Tracker) register(h *holding, principal string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -111,7 +106,7 @@ func (t *Tracker) register(h *holding, principal string) {
 	t.join(h)
 }
 
-// unregister undoes register.
+// unregister undoes registerPartition.
 func (t *Tracker) unregister(h *holding) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -134,14 +129,14 @@ func (t *Tracker) allOwners() []*owner {
 	return slices.Collect(maps.Values(t.owners))
 }
 
-// visit calls f for each holding, with the lock of its connection.
+// visit calls f for the leases of each partition, with the lock of its connection.
 func (t *Tracker) visit(f func(*holding)) {
 	for _, o := range t.allOwners() {
 		t.visitOwner(o, f)
 	}
 }
 
-// visitOwner is visit for the holdings of one owner.
+// forEachPartitionOfOwner is forEachPartition for one owner.
 func (t *Tracker) visitOwner(o *owner, f func(*holding)) {
 	t.mu.Lock()
 	connections := slices.Collect(maps.Keys(o.connections))

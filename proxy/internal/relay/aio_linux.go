@@ -34,8 +34,7 @@ type completion struct {
 	result, _ int64
 }
 
-// write tries each send once, as trySend does, and notes the results. It returns how many it has tried, from the first on.
-// The caller must try the others in another way. However the kernel refuses, each send gets the result of its socket.
+// write tries each send once, as trySend does, and records the results. It returns how many it has tried, from the first on. The caller must try the others in another way. However the kernel refuses, each send gets the result of its socket.
 func (a *aio) write(sends []batchedSend) (tried int) {
 	if !a.ready() {
 		return 0

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Budget limits the memory of many connections: for frames that are held whole, and for what their handlers keep.
+// Budget limits the memory of many connections: for buffered frames, and for what their handlers retain.
 type Budget struct {
 	Size int64
 	used atomic.Int64

@@ -27,7 +27,7 @@ type Conn struct {
 
 	owner    Owner
 	running  atomic.Int32          // halves that have not ended
-	watching atomic.Pointer[watch] // set between Watch and its stop
+	watching atomic.Pointer[watch] // set between WatchContext and its stop
 
 	mu     sync.Mutex // guards the sockets, which change when a loop takes the connection
 	client net.Conn
@@ -95,7 +95,7 @@ func (c *Conn) Fail(err error) {
 	})
 }
 
-// Unanswered returns a side that has stopped answering TCP, and for how long it has been silent. That is 0 if both answer.
+// UnresponsivePeer returns a side that has stopped responding at the TCP level, and for how long. That is 0 if both respond.
 func (c *Conn) Unanswered() (Side, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +106,7 @@ func (c *Conn) Unanswered() (Side, time.Duration) {
 	return Broker, broker
 }
 
-// ProbeBroker makes Unanswered notice a dead broker within seconds, even if the connection is idle.
+// ProbeBroker makes UnresponsivePeer notice a dead broker within seconds, even if the connection is idle.
 func (c *Conn) ProbeBroker() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -25,10 +25,10 @@ const (
 	Undecided Action = iota // more bytes are needed to decide
 	Forward                 // forward as it arrives, whatever its size
 	Buffer                  // keep the whole frame in memory
-	Stream                  // only the structure matters: hold the frame if it fits the buffer, else process it while it streams
+	Stream                  // only the structure matters: buffer the frame if it fits, else process it while it streams
 )
 
-// next is what a direction has to do after it has looked at its buffer.
+// next is what a half has to do after it has scanned its buffer.
 type next uint8
 
 const (
@@ -40,7 +40,7 @@ const (
 // Handler decides what happens to the frames of one direction. Its methods may run on an event loop: before one waits,
 // it must call the half's PrepareWait.
 type Handler interface {
-	// HeaderSize is the least number of bytes that Begin needs, including the size prefix.
+	// HeaderSize is the least number of bytes that BeginFrame needs, including the size prefix.
 	HeaderSize() int
 	// Check checks the size prefix, and the first bytes of the frame as far as they have arrived.
 	Check(first []byte, size int32) error
@@ -71,26 +71,26 @@ type Half struct {
 
 	buf         *[BufferSize]byte // nil while the direction waits for input
 	borrowed    bool              // buf is a part of a loop's batch, with other halves' input after w
-	sent        int               // buf[sent:r] was looked at, but is not written yet
-	r, w        int               // buf[r:w] was read, but not looked at yet
-	skip        int               // bytes of the current frame that still pass without a look
+	sent        int               // buf[sent:r] was scanned, but is not written yet
+	r, w        int               // buf[r:w] was read, but not scanned yet
+	skip        int               // bytes of the current frame that still pass unscanned
 	act         Action            // for the frame at r
 	frame       int               // length of that frame, including the size prefix
-	large       []byte            // a frame that is held whole and does not fit in buf
+	large       []byte            // a buffered frame that does not fit in buf
 	memory      Reservation       // reserved for that frame
 	due         int               // bytes of the large frame that must have arrived before its deadline is renewed
 	partial     []byte            // an unfinished frame, while there is no buffer
 	complete    int               // frames that passed since the last flush
 	deadline    bool              // a read deadline is set, for the frame that was unfinished then
-	passed      bool              // a frame has ended since the deadline was set
-	inTurn      int               // frames that have ended in this turn on a loop
-	interrupted bool              // the turn was over before all of the buffer was looked at
+	passed      bool
+	inTurn      int  // frames that have ended in this turn on a loop
+	interrupted bool // the turn was over before all of the buffer was scanned
 	done        bool
 	endTimer    *time.Timer // limits how long the connection waits for something after the half has ended
 	calls       int         // reads and writes of sockets; for tests
 }
 
-// Handle sets the half's handler. memory returns the budget for frames that are held whole.
+// Handle sets the half's handler. memory returns the budget for buffered frames.
 func (h *Half) Handle(d Handler, memory func() *Budget) {
 	h.handler = d
 	h.memory = Reservation{From: memory}
@@ -222,7 +222,7 @@ func (h *Half) frameDone() {
 	h.inTurn++
 }
 
-// readBuffer returns the memory for the next read. All bytes that were looked at must be written before.
+// readBuffer returns the memory for the next read. All bytes that were scanned must be written before.
 func (h *Half) readBuffer() ([]byte, error) {
 	h.ownBuffer()
 	if h.large != nil {
@@ -249,7 +249,7 @@ func (h *Half) received(n int) {
 	h.w += n
 }
 
-// Flush writes the bytes that were looked at, and tells the handler which frames are complete.
+// Flush writes the bytes that were scanned, and tells the handler which frames are complete.
 func (h *Half) Flush() error {
 	if h.buf != nil && h.sent < h.r {
 		p := h.buf[h.sent:h.r]

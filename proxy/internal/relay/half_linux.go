@@ -49,7 +49,7 @@ func (h *Half) work() (parked bool, err error) {
 	}
 }
 
-// input makes new bytes available after those in the buffer. Its results are those of recv.
+// input makes new bytes available after those in the buffer. It has the same results as readNonBlocking.
 func (h *Half) input() (n int, left bool, err error) {
 	if n := h.borrow(); n > 0 {
 		return n, h.reg.src.left, nil
@@ -77,7 +77,7 @@ func (h *Half) parkOnLoop() (parked bool, err error) {
 	return err == nil, err
 }
 
-// recv reads what has arrived, without waiting. left is true if there may be more. n is 0 at the end of the input.
+// recv reads what has arrived, without waiting. mayHaveMore is true if there may be more. n is 0 at the end of the input.
 func (h *Half) recv(p []byte) (n int, left bool, err error) {
 	if h.srcTLS == nil {
 		return h.reg.src.recv(p)

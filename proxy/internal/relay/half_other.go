@@ -37,5 +37,5 @@ func unanswered(net.Conn) time.Duration { return 0 }
 // quiet cannot tell on this system.
 func quiet(net.Conn) time.Duration { return 0 }
 
-// probeOften is of no use without unanswered.
+// probeOften is of no use without tcpUnresponsiveFor.
 func probeOften(net.Conn) {}
