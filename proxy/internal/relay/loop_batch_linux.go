@@ -57,7 +57,11 @@ func (l *loop) readBatch() {
 // mayReadAhead reports whether the half's next step is a read into an empty buffer. The bytes have to be copied there, which
 // does not pay if they are as many as in its last turn.
 func (h *Half) mayReadAhead() bool {
-	return !h.done && h.buf == nil && h.partial == nil && h.large == nil && h.reg.unsent == nil && h.reg.read <= maxBatchedWrite
+	if h.done {
+		return false
+	}
+	hasPendingInput := h.buf != nil || h.partial != nil || h.large != nil
+	return !hasPendingInput && h.reg.unsent == nil && h.reg.read <= maxBatchedWrite
 }
 
 // borrow makes what was read ahead the half's buffer, and returns its size. That saves two copies of an answer's records.
@@ -65,7 +69,8 @@ func (h *Half) mayReadAhead() bool {
 func (h *Half) borrow() int {
 	src := h.reg.src
 	n := len(src.ahead.bytes)
-	if n == 0 || n > maxBatchedWrite || h.side != Broker || h.srcTLS != nil {
+	readsPlaintextResponses := h.side == Broker && h.srcTLS == nil
+	if n == 0 || n > maxBatchedWrite || !readsPlaintextResponses {
 		return 0
 	}
 	h.buf = (*[BufferSize]byte)(src.ahead.bytes[:BufferSize])
@@ -79,7 +84,9 @@ func (h *Half) borrow() int {
 // which must not run while the half waits for its destination.
 func (h *Half) mayBatch() bool {
 	size := h.r - h.sent
-	return !h.reg.detached && size > 0 && size <= maxBatchedWrite && h.r == h.w && h.large == nil && !h.deadline
+	isSmallWrite := size > 0 && size <= maxBatchedWrite
+	hasUnfinishedFrame := h.r != h.w || h.large != nil || h.deadline
+	return !h.reg.detached && isSmallWrite && !hasUnfinishedFrame
 }
 
 // flushWithBatch puts off the flush until the end of the batch. The half must do nothing until then.

@@ -81,7 +81,8 @@ var errWouldBlock = os.ErrDeadlineExceeded
 // that directly follows the handshake would no longer be found in the socket.
 func (s *tlsSession) Read(p []byte) (n int, err error) {
 	p = p[:min(len(p), s.recordLeft())]
-	if s.in == nil && !s.polled && s.ready && s.passed >= len(s.head) {
+	isInRecordBody := s.ready && s.passed >= len(s.head)
+	if s.in == nil && !s.polled && isInRecordBody {
 		s.fill(func(p []byte) (int, bool, error) { n, err := s.Conn.Read(p); return n, true, err })
 	}
 	switch {

@@ -25,7 +25,10 @@ type Advertised struct {
 
 // Current reports whether a client's tables are still valid, so that the policies need not be asked again. a may be nil.
 func (t *Topology) Current(a *Advertised, p *policy.Principal) bool {
-	return a != nil && a.generation == t.nodes.generation.Load() && a.principal == *p && (a.again.IsZero() || time.Now().Before(a.again))
+	if a == nil || a.generation != t.nodes.generation.Load() || a.principal != *p {
+		return false
+	}
+	return a.again.IsZero() || time.Now().Before(a.again)
 }
 
 // of returns the address that the client is told for a node. without is the address that applies if no policy has set

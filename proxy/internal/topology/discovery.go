@@ -67,7 +67,9 @@ func (d *discovery) route(id int32) (*Route, error) {
 // another machine may have its address by now.
 func (d *discovery) known(id int32) *Route {
 	t := d.topology
-	if members := t.members.Load(); members != nil && t.answersMetadata.Load() && t.cfg.Nodes[id] == "" && (*members)[id] == "" {
+	members := t.members.Load()
+	hasBrokerList := members != nil && t.answersMetadata.Load()
+	if hasBrokerList && t.cfg.Nodes[id] == "" && (*members)[id] == "" {
 		return nil
 	}
 	return t.Route(id)

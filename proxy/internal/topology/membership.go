@@ -45,7 +45,8 @@ func (n *nodes) standIns() (all []string) {
 	for _, id := range ids {
 		addr, known := n.addrLocked(id)
 		usable := n.cluster != "" || n.isConfigured(id)
-		if known && usable && n.absent[id].IsZero() && !n.foreign[addr] && !n.isBootstrap(addr) {
+		isInCluster := n.absent[id].IsZero() && !n.foreign[addr]
+		if known && usable && isInCluster && !n.isBootstrap(addr) {
 			all = append(all, addr)
 		}
 	}

@@ -149,7 +149,10 @@ func (n *nodes) upstream(e policy.Endpoint) bool {
 	for _, p := range n.past {
 		known = append(known, p.addrs...)
 	}
-	return slices.ContainsFunc(n.bootstrap, same) || slices.ContainsFunc(known, same) || n.pattern != "" && made(plainAddr(n.pattern), addr)
+	if slices.ContainsFunc(n.bootstrap, same) || slices.ContainsFunc(known, same) {
+		return true
+	}
+	return n.pattern != "" && made(plainAddr(n.pattern), addr)
 }
 
 // made reports whether the host pattern gives addr for some node id.
