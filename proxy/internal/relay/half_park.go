@@ -12,7 +12,7 @@ func (h *Half) PrepareWait() error {
 	return err
 }
 
-// unpark takes a buffer, and restores the unfinished frame that park has kept.
+// unpark takes a buffer, and restores the unfinished frame that flushAndPark has kept.
 func (h *Half) unpark() {
 	if h.buf != nil {
 		return
@@ -68,8 +68,7 @@ const minProgress = BufferSize
 // arrived.
 func (h *Half) progress() bool { return h.passed || h.large != nil && len(h.large) >= h.due }
 
-// clearMetDeadline is called when a direction keeps reading without parking. It removes a deadline that the source has met, which
-// would otherwise end the connection.
+// clearMetDeadline is called when a half keeps reading without parking. It removes a deadline that the source has met, which would otherwise end the connection.
 func (h *Half) clearMetDeadline() error {
 	if h.deadline && h.progress() {
 		return h.setDeadline(false)

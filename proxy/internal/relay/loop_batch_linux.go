@@ -26,7 +26,7 @@ type batchBuffers struct {
 	lent  bool // a half has left the loop with a part of in, so that cannot be used again
 }
 
-// batches are pooled, so that idle loops keep no memory.
+// batchPool reuses the buffers of batches, so that idle loops keep no memory.
 var batches = sync.Pool{New: func() any { return new(batchBuffers) }}
 
 // batchedSend is the last write of a half in its batch.

@@ -31,7 +31,7 @@ type loop struct {
 	epfd   int
 	file   *os.File // owns epfd; Go's poller watches it, so that an idle loop occupies no thread
 	raw    syscall.RawConn
-	poller func(uintptr) bool // poll, which would be allocated for each call
+	poller func(uintptr) bool // pollEvents, which would be allocated for each call
 	work   *sync.WaitGroup    // counts the loop's goroutines, and those that halves have taken
 
 	// progress is even while the loop waits for events. Otherwise it is odd, and grows with each batch.
@@ -43,18 +43,18 @@ type loop struct {
 
 	// Only the goroutine that runs the loop uses the rest.
 	events    [maxEvents]syscall.EpollEvent
-	n         int           // how many events poll took
+	n         int           // how many events pollEvents took
 	ready     []*Half       // the memory of turn and batch
 	turn      []*Half       // halves that are still to be served before the next poll
 	batch     []*Half       // those that come before turn
 	later     []*Half       // halves that have more to do in the next turn
 	busySince time.Time     // when it last waited or yielded
-	waited    bool          // in this call of gather
+	waited    bool          // in this call of awaitReadyHalves
 	aio       *aio          // nil until a batch has many sends
 	buffers   *batchBuffers // nil between batches
 }
 
-// slot is the place of one socket on a loop. Slots are reused: round tells whether an event belongs to an earlier socket.
+// slot is the place of one socket on a loop. Slots are reused: generation tells whether an event belongs to an earlier socket.
 type slot struct {
 	reader, writer *Half
 	round          int32
@@ -215,7 +215,7 @@ func (l *loop) register(c *Conn, fds [2]int) error {
 	client, broker := &c.Up.reg.source, &c.Down.reg.source
 	*client = socket{fd: fds[0], reader: &c.Up}
 	*broker = socket{fd: fds[1], reader: &c.Down}
-	l.mu.Lock() // keeps gather from looking up events in the meantime
+	l.mu.Lock() // keeps awaitReadyHalves from looking up events in the meantime
 	defer l.mu.Unlock()
 	if err := l.add(client, &c.Down); err != nil {
 		return err

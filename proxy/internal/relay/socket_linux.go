@@ -79,8 +79,7 @@ func (s *socket) SetLinger(sec int) error {
 	})
 }
 
-// SetReadDeadline sets the time by which input must arrive. The zero time removes it. When it passes, reading ends and
-// late is set.
+// SetReadDeadline sets the time by which input must arrive. The zero time removes it. When it passes, reading ends and timedOut is set.
 func (s *socket) SetReadDeadline(t time.Time) error {
 	return s.use(func(int) error {
 		s.until = t
@@ -125,14 +124,14 @@ func (s *socket) LocalAddr() net.Addr { return nil }
 // RemoteAddr is not supported; see SetWriteDeadline.
 func (s *socket) RemoteAddr() net.Addr { return nil }
 
-// readAhead reads into p for the next call of recv, which must have room for all of it. It returns the size.
+// readAhead reads into p for the next call of readNonBlocking, which must have room for all of it. It returns the size.
 func (s *socket) readAhead(p []byte) int {
 	n, err := s.recvNow(p)
 	s.ahead = readResult{bytes: p[:n], err: err, valid: true}
 	return n
 }
 
-// recv reads what has arrived, without waiting. left is true if there may be more. n is 0 at the end of the input.
+// recv reads what has arrived, without waiting. mayHaveMore is true if there may be more. n is 0 at the end of the input.
 func (s *socket) recv(p []byte) (n int, left bool, err error) {
 	if s.ahead.valid {
 		n, err = copy(p, s.ahead.bytes), s.ahead.err

@@ -57,7 +57,7 @@ type tlsSession struct {
 
 	mu      sync.Mutex // guards the fields below: the reading half writes, too, such as alerts and answers to a KeyUpdate
 	out     []byte     // encrypted bytes for the half that sends
-	sending bool       // the sending half is about to take out
+	sending bool       // the sending half is about to call takeCiphertext
 }
 
 // socketOf returns the socket below c, and its TLS session, which is nil without TLS.
@@ -70,7 +70,7 @@ func socketOf(c net.Conn) (net.Conn, *tlsSession) {
 	return c, nil
 }
 
-// ReplaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only bare sockets.
+// ReplaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only raw sockets.
 func ReplaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*tlsSession).Conn = socket }
 
 // errWouldBlock is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other error

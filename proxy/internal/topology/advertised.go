@@ -13,17 +13,15 @@ import (
 
 var errLeak = errors.New("the table has an address of a broker")
 
-// Advertised holds the broker addresses that one client is told, if endpoint policies have set any. The request loop
-// creates it before it forwards a request whose answer carries addresses. The response loop only reads it. It never
-// changes.
+// Advertised holds the broker addresses advertised to one client, if endpoint policies have set any. The request loop creates it before it forwards a request whose answer carries addresses. The response loop only reads it. It never changes.
 type Advertised struct {
-	Tables     []policy.Table // from the policies that answered, in order
+	Tables     []policy.Table // from the policies that succeeded, in order
 	principal  policy.Principal
-	generation uint64    // of the node list that the policies saw
-	again      time.Time // when to ask again after a policy failed; zero: none failed
+	generation uint64    // the generation of the node list that the policies saw
+	again      time.Time // when to retry after a policy failed; zero: none failed
 }
 
-// Current reports whether a client's tables are still valid, so that the policies need not be asked again. a may be nil.
+// Current reports whether a client's tables are still valid, so that the policies need not be called again. a may be nil.
 func (t *Topology) Current(a *Advertised, p *policy.Principal) bool {
 	if a == nil || a.generation != t.nodes.generation.Load() || a.principal != *p {
 		return false
@@ -31,8 +29,7 @@ func (t *Topology) Current(a *Advertised, p *policy.Principal) bool {
 	return a.again.IsZero() || time.Now().Before(a.again)
 }
 
-// of returns the address that the client is told for a node. without is the address that applies if no policy has set
-// one.
+// endpointForNode returns the address to advertise for a node, or fallback if no policy has set one.
 func (a *Advertised) of(id int32, without policy.Endpoint) policy.Endpoint {
 	if a != nil {
 		for i := range a.Tables {
@@ -44,7 +41,7 @@ func (a *Advertised) of(id int32, without policy.Endpoint) policy.Endpoint {
 	return without
 }
 
-// AskEndpoints asks every endpoint policy which addresses a client is told. It waits if a policy does.
+// CallEndpointPolicies gets the addresses to advertise to a client from every endpoint policy. It waits if a policy does.
 func (t *Topology) AskEndpoints(ctx context.Context, c *policy.Client) *Advertised {
 	a := &Advertised{principal: c.Principal, generation: t.nodes.generation.Load()}
 	nodes := t.known()
@@ -73,7 +70,7 @@ func (t *Topology) AskEndpoints(ctx context.Context, c *policy.Client) *Advertis
 	return a
 }
 
-// known lists the known brokers, each with the address that clients are told without a policy.
+// known lists the known brokers, each with the address that is advertised without a policy.
 func (t *Topology) known() []policy.Node {
 	var nodes []policy.Node
 	for _, id := range t.nodes.ids() {
@@ -102,8 +99,7 @@ func (t *Topology) leaks(table *policy.Table, nodes []policy.Node) error {
 	return nil
 }
 
-// advertise learns a broker's address from an answer, and returns the address to tell the client instead. It returns
-// false if the proxy has no route to the broker: the broker's own address must not be passed on.
+// advertise learns a broker's address from an answer, and returns the address to advertise instead. It returns false if the proxy has no route to the broker: the broker's own address must not be passed on.
 func (t *Topology) advertise(id int32, host string, port int32) (string, int32, bool) {
 	if t.learn(id, host, port) {
 		if r := t.OpenRoute(id); r != nil {

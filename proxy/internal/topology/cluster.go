@@ -21,7 +21,7 @@ const (
 	sameCluster    identity = iota
 	unknownCluster          // the answer proves nothing
 	firstCluster            // the addresses now have a cluster id
-	newCluster              // the addresses were those of another cluster, and are forgotten
+	newCluster              // the addresses belonged to another cluster, and are forgotten
 	oldCluster              // the answer is from a cluster that the proxy has left
 	foreignCluster          // the answer is from another cluster, which has the address of a broker
 )

@@ -32,7 +32,7 @@ type link struct {
 	addr string
 }
 
-// Dial connects to the broker that r leads to. who is the client. addr is where the broker was reached.
+// Dial connects to the broker that r leads to, on behalf of a client's principal. addr is where the broker was reached.
 func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
 	began := time.Now()
 	discard := func(late link) { late.Close() }
@@ -88,8 +88,7 @@ func (t *Topology) Leads(r *Route, addr string) bool {
 	return !t.nodes.isForeign(addr) && (standsIn || slices.Contains(t.Targets(r), addr))
 }
 
-// dialBroker connects on behalf of a client. With probe, the broker must first answer one, because it may be frozen, dead behind a
-// balancer, or another cluster's, and the client cannot be moved later.
+// dialBroker connects on behalf of a client. With probe, the broker must first respond to a probe, because it may be frozen, dead behind a balancer, or another cluster's, and the client cannot be moved later.
 func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, probe bool) (l link, err error) {
 	l.addr = addr
 	health := t.Monitor.Health(addr)
@@ -150,7 +149,7 @@ func (t *Topology) pingNow(ctx context.Context, addr string) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	_, err = roundTrip(c, apiVersionsProbe())
-	if err == nil && t.answersMetadata.Load() { // a mesh may answer ApiVersions itself
+	if err == nil && t.answersMetadata.Load() { // a mesh may respond to ApiVersions itself
 		_, err = roundTrip(c, &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}})
 	}
 	switch {

@@ -15,7 +15,7 @@ import (
 // Clients choose server names before any broker has accepted them, so all that a name causes is limited.
 const (
 	refreshInterval        = 200 * time.Millisecond // between two Metadata requests of our own
-	refusedRefreshInterval = time.Minute            // the same if brokers refuse them, and count them as failed logins
+	refusedRefreshInterval = time.Minute            // the same if brokers refuse them, and count them as failed authentications
 	patternProbesPerSecond = 50
 	maxUnconfirmedBrokers  = 256 // brokers that only the host pattern has named; each has counters and metrics
 )

@@ -5,7 +5,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Guide tells an edited answer which broker addresses to use, and learns addresses from it.
+// AddressMapper implements frames.Cluster. It maps the broker addresses in one response to the advertised ones, and learns them.
 type Guide struct {
 	Confirmed bool // the answer has the id of the proxy's cluster
 
@@ -14,7 +14,7 @@ type Guide struct {
 	from     *policy.Conn // the connection that the answer came over
 }
 
-// Guide returns the guide for an answer that has come over a connection. told may be nil.
+// NewAddressMapper returns the mapper for a response that has come over a connection. advertised may be nil.
 func (t *Topology) Guide(from *policy.Conn, told *Advertised) Guide {
 	return Guide{topology: t, told: told, from: from}
 }
@@ -27,7 +27,7 @@ func (g *Guide) Meet(id int32, host string, port int32) {
 	}
 }
 
-// Locate returns the address that the client is told for a broker, or false if there is none.
+// Locate returns the address to advertise for a broker, or false if there is none.
 func (g *Guide) Locate(id int32, host string, port int32) (string, int32, bool) {
 	host, port, ok := g.topology.advertise(id, host, port)
 	if !ok || g.told == nil {

@@ -34,7 +34,7 @@ type nodes struct {
 	file        string               // the state file; empty: keep in memory only
 	unsaved     atomic.Bool          // a save is scheduled
 	saving      sync.Mutex           // guards file; separate from mu, because the disk may be slow
-	failed      bool                 // the last save has failed; guarded by saving
+	failed      bool                 // the last save has failed; guarded by saveMu
 	generation  atomic.Uint64        // grows each time an address is learnt
 }
 
@@ -67,7 +67,7 @@ func (n *nodes) addrLocked(id int32) (string, bool) {
 	return a, ok
 }
 
-// knows reports whether addr is already the learnt address of the node.
+// confirmAddress reports whether addr is already the learnt address of the node. If so, it records that the address was named again.
 func (n *nodes) knows(id int32, addr string) bool {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -119,7 +119,7 @@ func (n *nodes) ids() []int32 {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// addrs returns the addresses of those nodes.
+// dialAddrs returns the addresses of the nodes in nodeIDs.
 func (n *nodes) addrs() (all []string) {
 	for _, id := range n.ids() {
 		if addr, ok := n.addr(id); ok {
