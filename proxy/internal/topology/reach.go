@@ -26,7 +26,7 @@ type Reachability struct {
 type dials struct {
 	mu        sync.Mutex
 	succeeded time.Time
-	failed    time.Time // zero if the latest did not
+	failed    time.Time // zero if the latest dial has succeeded
 }
 
 // note takes the result of a dial. Dials end in any order, so a failure counts only if none has succeeded since it began.
@@ -49,7 +49,7 @@ func (d *dials) lastFailure() time.Time {
 	return d.failed
 }
 
-// Reachability returns that of the bootstrap route, and of the route to each known broker.
+// Reachability returns the state of the bootstrap route, and of the route to each known broker.
 func (t *Topology) Reachability() []Reachability {
 	bootstrap := Reachability{Route: t.Route(BootstrapNode).Name, Upstream: strings.Join(t.cfg.Upstream, ","), Bootstrap: true}
 	if reached := t.lastReached(); reached != nil {
@@ -73,7 +73,7 @@ func (t *Topology) Reachability() []Reachability {
 	return all
 }
 
-// reportOutages tells Config.Reached what has changed. open has the outages that go on, by route.
+// reportOutages tells Config.OnReachabilityChange what has changed. open has the outages that go on, by route.
 func (t *Topology) reportOutages(open map[string]Reachability) {
 	if t.cfg.Reached == nil {
 		return

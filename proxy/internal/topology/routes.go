@@ -13,15 +13,14 @@ const BootstrapNode int32 = -1
 type Route struct {
 	Name       string // as in metrics and the log
 	Node       int32
-	Advertised policy.Endpoint // the address that clients are told
+	Advertised policy.Endpoint
 
 	dials dials
 }
 
 // mode defines how clients reach the broker that they want.
 type mode interface {
-	// endpoint returns the address that clients will be told for a node. An error means that the node can never be
-	// served.
+	// endpoint returns the address that will be advertised for a node. An error means that the node can never be served.
 	endpoint(id int32) (policy.Endpoint, error)
 	// open makes a node reachable for clients. It is called again until it succeeds. The caller holds Topology.mu.
 	open(id int32) (*Route, error)

@@ -11,7 +11,7 @@ import (
 type SNI struct {
 	BootstrapHost string
 	BrokerHost    func(id int32) string
-	Port          int // the port that clients are told; 0: that of the listener
+	Port          int // the advertised port; 0: the listener's port
 }
 
 // sniMode is the mode in which each broker has its own name.

@@ -16,7 +16,7 @@ const (
 	RefusalLasts = time.Minute
 )
 
-// TopicNames has the names of topics by their ids, as Metadata answers have told them. It is safe for concurrent use.
+// TopicNames has the names of topics by their ids, as Metadata answers have reported them. It is safe for concurrent use.
 type TopicNames struct {
 	all *lru.Cache[codec.UUID, *topicName]
 	mu  sync.Mutex // keeps recent in step with all
@@ -106,5 +106,5 @@ func (n *TopicNames) MetadataVersion() int16 { return int16(n.version.Load()) }
 // NoteAsked notes that a connection is going to ask for a name. Its client may have more rights than one that was refused.
 func (n *TopicNames) NoteAsked(id codec.UUID) { n.refused.Remove(id) }
 
-// NoteRefused notes that a broker has not told a name.
+// NoteRefused notes that a broker has refused to name a topic.
 func (n *TopicNames) NoteRefused(id codec.UUID) { n.refused.Add(id, time.Now()) }
