@@ -19,7 +19,7 @@ func TestProxyHeaderWithMixedFamilies(t *testing.T) {
 	} {
 		got, err := readProxyHeader(t.Context(), connWith(t, header))
 		if want == "" && err == nil || want != "" && (err != nil || got.String() != want) {
-			t.Errorf("%q: %v, %v", header, got, err)
+			t.Errorf("%q: got %v, %v, want %q (empty: an error)", header, got, err, want)
 		}
 	}
 }

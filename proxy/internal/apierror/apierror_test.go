@@ -25,6 +25,6 @@ func TestStringsTooLongToEncode(t *testing.T) {
 	request, _ := Read(codec.KeyProduce, version, frame, body)
 	edit, _ := request.Fail(map[int]policy.TargetError{0: {Code: 6, Message: long, Withhold: true}})
 	if got := edit.Reply(edit.Refusal(1)[9:]); got.ErrorCode != 6 {
-		t.Errorf("with a long message, the client gets %+v", got)
+		t.Errorf("reply with a long message: got %+v, want code 6", got)
 	}
 }

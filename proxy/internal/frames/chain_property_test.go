@@ -79,7 +79,7 @@ func TestChainAndRewriteAgree(t *testing.T) {
 		}
 	}
 	if edited < seeds/3 {
-		t.Errorf("%d requests edited", edited)
+		t.Errorf("edited requests: got %d, want at least %d", edited, seeds/3)
 	}
 }
 

@@ -15,7 +15,7 @@ func TestGroupNames(t *testing.T) {
 				continue
 			}
 			if more || ok != aboutGroups || string(group)+string(member) != names {
-				t.Errorf("%d bytes of %+v: %q %q %v %v", n, q, group, member, ok, more)
+				t.Errorf("%d bytes of %+v: got %q %q, ok %v, more %v, want %q, %v, false", n, q, group, member, ok, more, names, aboutGroups)
 			}
 		}
 	}

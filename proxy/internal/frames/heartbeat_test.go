@@ -15,6 +15,6 @@ func TestHeartbeatWithALongMessage(t *testing.T) {
 	m := Merge{top: &policy.ReplyEdit{ErrorCode: 25, Message: strings.Repeat("x", 40_000)}}
 	frame, err := m.failHeartbeat(answer.AppendTo(make([]byte, body)), body, 1)
 	if err != nil || answer.ReadFrom(frame[body:]) != nil || answer.ErrorCode != 25 {
-		t.Errorf("code %d, %v", answer.ErrorCode, err)
+		t.Errorf("got code %d and error %v, want a valid response with code 25", answer.ErrorCode, err)
 	}
 }

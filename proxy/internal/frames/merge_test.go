@@ -15,10 +15,10 @@ func TestNoMerge(t *testing.T) {
 	d := of(same(0, 1, 1), changedTo(2, 3, 3, 2))
 	d.Partitions = append(d.Partitions, policy.Decided{TopicID: codec.UUID{2}, Malformed: true})
 	if m := NewMerge(d, policy.ShareFetch); m != nil {
-		t.Errorf("%+v", m)
+		t.Errorf("NewMerge() = %+v, want nil", m)
 	}
 	if m := NewMerge(&policy.Decision{}, policy.ShareAcknowledge); m != nil {
-		t.Errorf("%+v", m)
+		t.Errorf("NewMerge(empty decision) = %+v, want nil", m)
 	}
 }
 
@@ -38,7 +38,7 @@ func TestMergeAddsFetchResult(t *testing.T) {
 	want := codec.ShareFetchResponse{AcquisitionLockTimeoutMs: 30000}
 	want.Responses.Append(topic)
 	if frame := answerTo(want.Append(nil, 2)); err != nil || !bytes.Equal(out, frame) {
-		t.Errorf("%v, %x, want %x", err, out, frame)
+		t.Errorf("merged response: error %v, got %x, want %x", err, out, frame)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestMergeAddsAckResult(t *testing.T) {
 	var want codec.ShareAcknowledgeResponse
 	want.Responses.Append(topic)
 	if frame := answerTo(want.Append(nil, 1)); err != nil || !bytes.Equal(out, frame) {
-		t.Errorf("%v, %x, want %x", err, out, frame)
+		t.Errorf("merged response: error %v, got %x, want %x", err, out, frame)
 	}
 }
 
@@ -68,12 +68,12 @@ func TestMergeReads(t *testing.T) {
 	tolerated := sized(append(slices.Clone(exact), 0))
 	before := slices.Clone(tolerated)
 	if out, err := m.Apply(tolerated, 9, 2); err != nil || !bytes.Equal(out, want) || !bytes.Equal(tolerated, before) {
-		t.Errorf("%v, %x, want %x", err, out, want)
+		t.Errorf("merged response: error %v, got %x, want %x and the input unchanged", err, out, want)
 	}
 	for name, frame := range map[string][]byte{"short": exact[:len(exact)-1], "empty": exact[:9]} {
 		for _, c := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge, policy.TxnShareAcknowledge} {
 			if out, err := NewMerge(of(held(0, 9, 1)), c).Apply(frame, 9, 0); err == nil || out != nil {
-				t.Errorf("%s %s: %v, %x", c, name, err, out)
+				t.Errorf("%s %s: got error %v and frame %x, want only an error", c, name, err, out)
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func TestMergeTopLevel(t *testing.T) {
 	a.Responses.Append(topic)
 	rows := a.Append(nil, 2)
 	if changed := m.shareAcknowledge(&a); !changed || a.ErrorCode != 30 || string(a.ErrorMessage) != "not you" || a.Responses.Len() != 1 {
-		t.Errorf("%v, %+v", changed, a)
+		t.Errorf("got changed = %v and %+v, want the policy's error 30 and one topic", changed, a)
 	}
 	a.ErrorCode, a.ErrorMessage = 0, nil
 	if !bytes.Equal(a.Append(nil, 2), rows) {
@@ -98,6 +98,6 @@ func TestMergeTopLevel(t *testing.T) {
 	}
 	refused := codec.ShareFetchResponse{ErrorCode: 122}
 	if changed := NewMerge(d, policy.ShareFetch).shareFetch(&refused); changed || refused.ErrorCode != 122 || refused.ErrorMessage != nil {
-		t.Errorf("%v, %+v", changed, refused)
+		t.Errorf("got changed = %v and %+v, want the broker's error 122 unchanged", changed, refused)
 	}
 }

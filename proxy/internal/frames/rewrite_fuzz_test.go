@@ -66,7 +66,7 @@ func FuzzRewrite(f *testing.F) {
 		}
 	})
 	if n < 60 {
-		f.Fatalf("%d seeds", n)
+		f.Fatalf("seeds: got %d, want at least 60", n)
 	}
 	f.Fuzz(func(t *testing.T, which, v uint8, seed uint64, body []byte) {
 		carrier, version := policy.Carrier(which%3), int16(v%4)
@@ -85,10 +85,10 @@ func FuzzRewrite(f *testing.F) {
 			pieces += len(p.Pieces)
 		}
 		if o := decodeRequest(carrier, out[14:], version).outcome; o != codec.Exact || int(binary.BigEndian.Uint32(out)) != len(out)-4 {
-			t.Fatalf("%v: %x", o, out)
+			t.Fatalf("rewritten request decodes as %v, want exact with the right size: %x", o, out)
 		}
 		if len(out) > len(frame)+32*pieces+2*maxTagCopies {
-			t.Fatalf("%d bytes of %d and %d pieces", len(out), len(frame), pieces)
+			t.Fatalf("rewritten request is too large: %d bytes from %d bytes and %d pieces", len(out), len(frame), pieces)
 		}
 	})
 }
@@ -106,7 +106,7 @@ func FuzzMerge(f *testing.F) {
 		}
 	})
 	if n < 60 {
-		f.Fatalf("%d seeds", n)
+		f.Fatalf("seeds: got %d, want at least 60", n)
 	}
 	f.Fuzz(func(t *testing.T, which, v uint8, seed uint64, frame []byte) {
 		if len(frame) < 9 {
@@ -133,14 +133,14 @@ func FuzzMerge(f *testing.F) {
 		}
 		out, err := m.Apply(frame, 9, g.version)
 		if out != nil && err != nil {
-			t.Fatalf("%v, %x", err, out)
+			t.Fatalf("got both error %v and frame %x, want at most one", err, out)
 		}
 		if out == nil {
 			return
 		}
 		is, o := readReply(g, out)
 		if o != codec.Exact || int(binary.BigEndian.Uint32(out)) != len(out)-4 || len(is.rows) < len(was.rows) {
-			t.Fatalf("%v: %x became %x", o, frame, out)
+			t.Fatalf("merged response decodes as %v, want exact with the right size and all rows: %x became %x", o, frame, out)
 		}
 		codes := map[policy.PartitionID]int16{}
 		for _, r := range is.rows {

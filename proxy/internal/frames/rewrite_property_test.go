@@ -71,7 +71,7 @@ func TestRewriteProperties(t *testing.T) {
 		}
 	}
 	if edited < seeds/3 || merged < seeds*7/30 {
-		t.Errorf("%d requests edited, %d answers merged", edited, merged)
+		t.Errorf("got %d edited requests and %d merged responses, want at least %d and %d", edited, merged, seeds/3, seeds*7/30)
 	}
 }
 

@@ -107,7 +107,7 @@ func TestRewriteShapes(t *testing.T) {
 				want = sized((&codec.ShareAcknowledgeRequest{ShareSessionEpoch: 5}).Append(slices.Clone(frame[:body]), 2))
 			}
 			if !bytes.Equal(out, want) {
-				t.Errorf("%x, want %x", out, want)
+				t.Errorf("rewritten request: got %x, want %x", out, want)
 			}
 		})
 	}
@@ -143,7 +143,7 @@ func TestRewriteRefusesOtherDecisions(t *testing.T) {
 		"a type that is none":    of(held(10, 11, 1), changedTo(12, 14, 2, -1)),
 	} {
 		if out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); !errors.Is(err, ErrDecision) || out != nil {
-			t.Errorf("%s: %v, %x", name, err, out)
+			t.Errorf("%s: got error %v and frame %x, want only ErrDecision", name, err, out)
 		}
 	}
 	for name, b := range map[string]codec.AckBatch{
@@ -156,7 +156,7 @@ func TestRewriteRefusesOtherDecisions(t *testing.T) {
 		frame, body := acknowledge(b)
 		d := of(held(b.FirstOffset, b.LastOffset, 1))
 		if out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); !errors.Is(err, ErrDecision) || out != nil {
-			t.Errorf("%s: %v, %x", name, err, out)
+			t.Errorf("%s: got error %v and frame %x, want only ErrDecision", name, err, out)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestRewriteUnreadable(t *testing.T) {
 	for _, c := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge, policy.TxnShareAcknowledge} {
 		for name, version := range map[string]int16{"short": 0, "a version of later": 9} {
 			if out, err := RewriteRequest([]byte{0, 0, 0, 5, 1}, 4, version, c, &policy.Decision{}); err == nil || out != nil {
-				t.Errorf("%s, %s: %v, %x", c, name, err, out)
+				t.Errorf("%s, %s: got error %v and frame %x, want only an error", c, name, err, out)
 			}
 		}
 	}
@@ -193,12 +193,12 @@ func TestRewriteNothing(t *testing.T) {
 		}
 		out, err := RewriteRequest(g.Bytes, body, g.Version, carrier, d)
 		if err != nil || !bytes.Equal(out[4:body], g.Bytes[4:body]) || g.Expect == "ok" && !bytes.Equal(out, g.Bytes) {
-			t.Errorf("%s: %v, %x", g.Name, err, out)
+			t.Errorf("%s: got error %v and frame %x, want it unchanged", g.Name, err, out)
 		}
 		n++
 	}
 	if n < 20 {
-		t.Errorf("%d golden requests", n)
+		t.Errorf("golden requests: got %d, want at least 20", n)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestRewriteSizeIsBounded(t *testing.T) {
 	pieces[50_000].Forwarded = policy.Reject
 	out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, of(pieces...))
 	if err != nil || len(out) != len(frame) {
-		t.Errorf("%v: %d bytes of %d", err, len(out), len(frame))
+		t.Errorf("rewritten request: error %v, got %d bytes, want %d", err, len(out), len(frame))
 	}
 	batch := batchOf(0, 4, 1)
 	batch.Tags.Append(1, make([]byte, maxTagCopies/2))
@@ -226,7 +226,7 @@ func TestRewriteSizeIsBounded(t *testing.T) {
 		frame, body := acknowledge(batch)
 		_, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, of(cuts...))
 		if refused := err != nil && strings.Contains(err.Error(), "tags"); refused != (parts == "three") {
-			t.Errorf("%s parts: %v", parts, err)
+			t.Errorf("%s parts: got %v, want an error about tags only for three", parts, err)
 		}
 	}
 }

@@ -47,17 +47,17 @@ func FuzzScan(f *testing.F) {
 		inPieces := pieces.walk(windowed(body, int(window)))
 		atOnce := (&Answer{Key: k.key, Version: v}).walk(&scanner{p: body})
 		if (inPieces == nil) != (atOnce == nil) || inPieces != nil && !errors.Is(inPieces, ErrBad) {
-			t.Fatalf("in pieces %v, at once %v", inPieces, atOnce)
+			t.Fatalf("scan error: got %v in pieces and %v at once, want both nil or both a bad frame", inPieces, atOnce)
 		}
 		if err == nil && (!reflect.DeepEqual(pieces.Reply, a.Reply) || len(a.Reply.Partitions) > len(body) || len(a.leaders) > len(body)) {
-			t.Fatalf("in pieces %+v, at once %+v", pieces.Reply, a.Reply)
+			t.Fatalf("reply: got %+v in pieces and %+v at once, want them equal and bounded by the body", pieces.Reply, a.Reply)
 		}
 		if err == nil {
 			for i := range a.Delivers.Partitions { // records are not available if the frame streams
 				a.Delivers.Partitions[i].Records = nil
 			}
 			if !reflect.DeepEqual(pieces.Delivers.Partitions, a.Delivers.Partitions) {
-				t.Fatalf("in pieces %+v, at once %+v", pieces.Delivers, a.Delivers)
+				t.Fatalf("deliveries: got %+v in pieces and %+v at once, want them equal", pieces.Delivers, a.Delivers)
 			}
 		}
 		if k.key == codec.KeyShareFetch {
@@ -72,7 +72,7 @@ func FuzzScan(f *testing.F) {
 			return
 		}
 		if err != nil {
-			t.Fatalf("kmsg reads it, and we %v", err)
+			t.Fatalf("kmsg decodes the body, but the scanner fails: %v", err)
 		}
 		var endpoints []endpoint
 		switch m := m.(type) {
@@ -112,7 +112,7 @@ func FuzzTail(f *testing.F) {
 		}
 		again, err := readTail(key, is.append(nil, 0))
 		if err != nil || !sameEndpoints(again.endpoints, is.endpoints) || len(again.others) != len(is.others) {
-			t.Fatalf("%v: %+v, want %+v", err, again, is)
+			t.Fatalf("re-encoded tail: error %v, got %+v, want %+v", err, again, is)
 		}
 		if len(is.endpoints) == 0 {
 			return
@@ -126,10 +126,10 @@ func FuzzTail(f *testing.F) {
 			return // no tag number is left for a filler of every size
 		}
 		if again, err = readTail(key, fitted); err != nil || !ok || len(fitted) != len(p) {
-			t.Fatalf("%v, %v, %d bytes of %d", err, ok, len(fitted), len(p))
+			t.Fatalf("fitted tail: error %v, ok %v, got %d bytes, want %d", err, ok, len(fitted), len(p))
 		}
 		if len(again.endpoints) > 0 && !sameEndpoints(again.endpoints, want) || len(again.others) < len(others) || len(again.others) > len(others)+1 {
-			t.Fatalf("%+v", again)
+			t.Fatalf("fitted tail: got %+v, want the new endpoints or none, and at most one more tag", again)
 		}
 	})
 }

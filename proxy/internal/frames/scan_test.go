@@ -64,7 +64,7 @@ func TestScanShareFetch(t *testing.T) {
 		}
 	}
 	if golden < 8 {
-		t.Errorf("%d golden answers", golden)
+		t.Errorf("golden responses: got %d, want at least 8", golden)
 	}
 	rnd := rand.New(rand.NewPCG(7, 8))
 	for range 2000 {
@@ -79,7 +79,7 @@ func compareShareFetch(t *testing.T, version int16, body []byte) {
 	t.Helper()
 	var m codec.ShareFetchResponse
 	if o, p := m.Decode(body, 0, version); o != codec.Exact {
-		t.Fatal(o, p)
+		t.Fatalf("Decode() = %v, %v, want exact", o, p)
 	}
 	differs := fmt.Sprintf("Answer.shareFetch in walk.go does not read version %d as codec does", version)
 	reply, endpoints := readByCodec(&m)

@@ -46,13 +46,13 @@ func TestFit(t *testing.T) {
 					size := len(was.append(nil, 0))
 					p, ok := is.fit(size)
 					if !ok || len(p) != size {
-						t.Fatalf("%q %s: a host of %d bytes for one of %d: %v, %d bytes of %d", name, codec.Name(key), len(host), old, ok, len(p), size)
+						t.Fatalf("%q %s: a host of %d bytes for one of %d: ok %v, got %d bytes, want %d", name, codec.Name(key), len(host), old, ok, len(p), size)
 					}
 					checkFitted(t, key, p, others, want, &kept, &dropped)
 				}
 			}
 			if kept < 1000 || dropped < 100 {
-				t.Errorf("%q: new endpoints kept %d times, dropped %d times", name, kept, dropped)
+				t.Errorf("%q: new endpoints kept %d times and dropped %d times, want at least 1000 and 100", name, kept, dropped)
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func checkFitted(t *testing.T, key int16, p []byte, others []tagged, want []endp
 	t.Helper()
 	got, err := readTail(key, p)
 	if err != nil {
-		t.Fatalf("%v in %x", err, p)
+		t.Fatalf("read tail: %v in %x", err, p)
 	}
 	switch {
 	case len(got.endpoints) == 0 && len(want) > 0:
@@ -78,7 +78,7 @@ func checkFitted(t *testing.T, key int16, p []byte, others []tagged, want []endp
 	}
 	for _, filler := range got.others[n:] {
 		if len(got.others) > n+1 || filler.tag < fillerTag || n > 0 && filler.tag <= others[n-1].tag || len(bytes.Trim(filler.value, "\x00")) > 0 {
-			t.Fatalf("filler %d %x after %d other fields", filler.tag, filler.value, n)
+			t.Fatalf("got filler %d %x after %d other fields, want one filler of zeros with the highest tag", filler.tag, filler.value, n)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestFitKeepsEndpoints(t *testing.T) {
 			}
 			got, err := readTail(codec.KeyProduce, p)
 			if keeps := gap == 0 || gap >= smallest; keeps && (!ok || err != nil || len(got.endpoints) != 1) {
-				t.Errorf("gap %d beside %v: %v %v, %x", gap, others, ok, err, p)
+				t.Errorf("gap %d beside %v: got ok %v, error %v and %x, want the endpoint kept", gap, others, ok, err, p)
 			}
 		}
 	}
@@ -119,14 +119,14 @@ func TestFittedReadsWithKmsg(t *testing.T) {
 		at := 4 + 2 + 4 + 1
 		is, err := readTail(codec.KeyFetch, body[at:])
 		if err != nil || len(is.endpoints) != 1 {
-			t.Fatal(err, is)
+			t.Fatalf("got error %v and tail %v, want one endpoint", err, is)
 		}
 		is.endpoints[0].host, is.endpoints[0].port = strings.Repeat("n", rnd.IntN(400)), 19100
 		p, ok := is.fit(len(body) - at)
 		again := kmsg.NewPtrFetchResponse()
 		again.SetVersion(18)
 		if err := again.ReadFrom(append(body[:at:at], p...)); !ok || err != nil || len(again.Brokers) > 1 || len(again.Brokers) == 1 && again.Brokers[0].Port != 19100 {
-			t.Fatal(ok, err, again.Brokers)
+			t.Fatalf("got ok %v, error %v and brokers %v, want at most one broker, on port 19100", ok, err, again.Brokers)
 		}
 		left := map[uint32]string{}
 		again.UnknownTags.Each(func(tag uint32, v []byte) { left[tag] = string(v) })
@@ -153,7 +153,7 @@ func TestReadTailIsStrict(t *testing.T) {
 	short[2]--
 	for name, p := range map[string][]byte{"a byte left": append(slices.Clone(good), 0), "tag longer than its endpoints": long, "tag shorter than its endpoints": short} {
 		if _, err := readTail(codec.KeyFetch, p); err == nil {
-			t.Errorf("%s: read", name)
+			t.Errorf("%s: got no error, want the tail refused", name)
 		}
 	}
 	for n := range good {

@@ -19,7 +19,7 @@ func TestAgeAcrossRenewals(t *testing.T) {
 	want := func(when string, age time.Duration) {
 		t.Helper()
 		if got := s.Ages(); len(got) != 1 || got[0].Group != "g" || got[0].TopicID != at.Topic || got[0].Oldest != age {
-			t.Errorf("%s: %+v, want %v", when, got, age)
+			t.Errorf("%s: got ages %+v, want one of %v", when, got, age)
 		}
 	}
 
@@ -39,7 +39,7 @@ func TestAgeAcrossRenewals(t *testing.T) {
 	want("expired", 0)
 	c.End(policy.ConnectionClosed, nil)
 	if got := s.Ages(); len(got) != 0 {
-		t.Errorf("after the end of the connection: %+v", got)
+		t.Errorf("ages after the end of the connection: got %+v, want none", got)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestNoPrincipalHidesTheAgesOfAnother(t *testing.T) {
 	*now = now.Add(time.Second)
 	s.Connection().Member([]byte("alice"), []byte("m")).Deliver(answer(*now, delivery))
 	if got := s.Ages(); got[0].Group != "alice" && got[1].Group != "alice" {
-		t.Errorf("the first ages are %+v", got[:2])
+		t.Errorf("first two ages: got %+v, want alice among them", got[:2])
 	}
 }
 
@@ -89,11 +89,11 @@ func TestUnansweredExpiry(t *testing.T) {
 			s.Sweep()
 		}
 		if got := s.Ages()[0].Unanswered; got != 10*time.Minute-30*time.Second {
-			t.Errorf("before it %s: %v", name, got)
+			t.Errorf("Unanswered before it %s: got %v, want 9m30s", name, got)
 		}
 		answers(m, s.Connection().Member([]byte("g"), []byte("m")), *now)
 		if got := s.Ages()[0].Unanswered; got != 0 {
-			t.Errorf("after it %s: %v", name, got)
+			t.Errorf("Unanswered after it %s: got %v, want 0", name, got)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func BenchmarkRound(b *testing.B) {
 		m.Settle(o)
 	}
 	if len(found) != 1 {
-		b.Fatalf("%+v", found)
+		b.Fatalf("held: got %+v, want one element", found)
 	}
 }
 

@@ -51,7 +51,7 @@ func readAll(t *testing.T, m *Member, first, last int64) {
 	}
 	for _, r := range got {
 		if want := fmt.Sprint(r.Offset, strings.Repeat(" ", 1<<10)); string(r.Value) != want {
-			t.Errorf("offset %d is %.20q", r.Offset, r.Value)
+			t.Errorf("value at offset %d: got %.20q, want %.20q", r.Offset, r.Value, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestAcknowledgementsNeedNoSharedLock(t *testing.T) {
 		defer lock.Unlock()
 	}
 	if a := held(m, at, 0, 9); len(a) != 1 {
-		t.Errorf("held: %v", a)
+		t.Errorf("held: got %v, want one range", a)
 	}
 	m.Forward(accepts(*now, 0, 9).Decision)
 	m.Settle(accepts(*now, 0, 9))
@@ -60,7 +60,7 @@ func TestConnectionsAtOnce(t *testing.T) {
 	})
 	work.Wait()
 	if _, bytes := s.Size(); bytes > limit || bytes < limit/2 {
-		t.Errorf("%d bytes are kept with a limit of %d", bytes, limit)
+		t.Errorf("cached bytes: got %d, want between half and all of %d", bytes, limit)
 	}
 	for _, m := range members {
 		m.connection.End(policy.ConnectionClosed, nil)

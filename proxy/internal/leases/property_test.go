@@ -110,7 +110,7 @@ func TestStoreAgainstModel(t *testing.T) {
 		sum := 0
 		s.visit(func(h *holding) { sum += len(h.spans) })
 		if counted, _ := s.Size(); sum != counted {
-			t.Fatalf("seed %d: %d spans counted, there are %d", seed, counted, sum)
+			t.Fatalf("seed %d: Size() = %d spans, want %d", seed, counted, sum)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func compare(t *testing.T, m *Member, want model) {
 	last := int64(-1)
 	for _, a := range held(m, at, 0, modelOffsets) {
 		if a.First <= last || a.First > a.Last {
-			t.Errorf("%d to %d after %d", a.First, a.Last, last)
+			t.Errorf("got range %d to %d after offset %d, want ascending ranges without overlaps", a.First, a.Last, last)
 		}
 		last = a.Last
 		for o := a.First; o <= a.Last; o++ {

@@ -65,7 +65,7 @@ func finds(t *testing.T, m *Member, kept map[int64]bool) {
 	for o, want := range kept {
 		r, err := m.Record(at.Topic, at.Index, o)
 		if want && (err != nil || strings.TrimSpace(string(r.Value)) != fmt.Sprint(o)) || !want && !errors.Is(err, policy.ErrNotKept) {
-			t.Errorf("record %d: %q, %v; kept: %v", o, r.Value, err, want)
+			t.Errorf("record %d: got %q, %v, want cached = %v", o, r.Value, err, want)
 		}
 	}
 }
@@ -81,12 +81,12 @@ func TestRecordsAreFreed(t *testing.T) {
 	m.Settle(accepts(*now, 12, 15))
 	finds(t, m, map[int64]bool{11: true, 12: false, 15: false, 16: true})
 	if _, n := s.Size(); n < whole {
-		t.Errorf("%d bytes, %d before: batches go together", n, whole)
+		t.Errorf("cached bytes: got %d, want still %d, because batches are freed together", n, whole)
 	}
 	m.Settle(accepts(*now, 0, math.MaxInt64))
 	finds(t, m, map[int64]bool{11: false, 16: false})
 	if spans, n := s.Size(); spans != 0 || n != 0 {
-		t.Errorf("%d spans, %d bytes", spans, n)
+		t.Errorf("got %d spans and %d bytes, want none", spans, n)
 	}
 	m.Deliver(answer(*now, Delivery{at, []Range{{10, 19, 1}}, records(10, 19, 10)}))
 	*now = now.Add(30*time.Second + slack)
@@ -94,11 +94,11 @@ func TestRecordsAreFreed(t *testing.T) {
 	*now = now.Add(time.Second)
 	finds(t, m, map[int64]bool{10: false})
 	if a := held(m, at, 0, 100); len(a) != 0 {
-		t.Errorf("a lock that ran out long ago: %v", a)
+		t.Errorf("held long after the lock's end: got %v, want nothing", a)
 	}
 	s.Sweep()
 	if spans, n := s.Size(); spans != 0 || n != 0 {
-		t.Errorf("%d spans, %d bytes of what is over", spans, n)
+		t.Errorf("after the sweep: got %d spans and %d bytes, want none", spans, n)
 	}
 }
 
@@ -118,10 +118,10 @@ func TestRecordsStayWithinTheirBound(t *testing.T) {
 	m.Deliver(answer(*now, Delivery{at, []Range{{9, 9, 1}}, records(9, 9, 4000)}))
 	finds(t, m, map[int64]bool{0: true, 9: false})
 	if spans, n := s.Size(); spans != 5 || n > 4300 {
-		t.Errorf("%d spans, %d bytes", spans, n)
+		t.Errorf("got %d spans and %d bytes, want 5 and at most 4300", spans, n)
 	}
 	if New(0, nil).KeepsRecords() || !s.KeepsRecords() {
-		t.Error("who keeps records?")
+		t.Error("KeepsRecords() must be true exactly for a tracker with a limit above 0")
 	}
 }
 
@@ -138,7 +138,7 @@ func TestBounds(t *testing.T) {
 		m.Deliver(answer(*now, Delivery{policy.PartitionID{Index: i}, many, nil}))
 	}
 	if spans, _ := s.Size(); spans != maxSpans {
-		t.Errorf("%d spans", spans)
+		t.Errorf("spans: got %d, want %d", spans, maxSpans)
 	}
 	if a := held(m, policy.PartitionID{Index: 1}, 0, 100); len(a) != 0 {
 		t.Errorf("the oldest partition is still known: %v", a)
@@ -146,18 +146,18 @@ func TestBounds(t *testing.T) {
 	last := policy.PartitionID{Index: maxSpans/MaxRanges + 1}
 	m.Deliver(answer(*now, Delivery{last, []Range{{1 << 40, 1 << 40, 1}}, nil}))
 	if a := held(m, last, 0, math.MaxInt64); len(a) != MaxRanges || a[0].First != 2 {
-		t.Errorf("%d ranges from %d on", len(a), a[0].First)
+		t.Errorf("got %d ranges from offset %d, want %d from 2", len(a), a[0].First, MaxRanges)
 	}
 	c := s.Connection()
 	for i := range maxPartitions + 10 {
 		c.Member([]byte("others"), fmt.Append(nil, i)).Deliver(answer(*now, Delivery{at, []Range{{0, 9, 1}}, nil}))
 	}
 	if s.total.partitions.Load() != maxPartitions || len(c.members) != maxPartitions {
-		t.Errorf("%d partitions, %d members", s.total.partitions.Load(), len(c.members))
+		t.Errorf("got %d partitions and %d members, want maxPartitions of each", s.total.partitions.Load(), len(c.members))
 	}
 	for _, names := range [][2][]byte{{nil, []byte("m")}, {[]byte("g"), nil}, {make([]byte, maxKey), []byte("m")}} {
 		if c.Member(names[0], names[1]) != nil {
-			t.Errorf("a member of %d and %d bytes", len(names[0]), len(names[1]))
+			t.Errorf("got a member for names of %d and %d bytes, want nil", len(names[0]), len(names[1]))
 		}
 	}
 }
@@ -182,16 +182,16 @@ func TestPrincipalsDoNotAffectEachOther(t *testing.T) {
 	}
 	m := honest.Member([]byte("g"), []byte("m"))
 	if a := held(m, at, 0, 9); len(a) != 1 {
-		t.Errorf("what the honest one holds: %v", a)
+		t.Errorf("held by the honest principal: got %v, want one range", a)
 	}
 	finds(t, m, map[int64]bool{0: true, 9: true})
 	if spans, bytes := s.Size(); spans > maxSpans || bytes > 100<<10 {
-		t.Errorf("%d spans, %d bytes", spans, bytes)
+		t.Errorf("got %d spans and %d bytes, want at most maxSpans and 100 KiB", spans, bytes)
 	}
 	honest.End(policy.ConnectionClosed, nil)
 	greedy.End(policy.ConnectionClosed, nil)
 	if spans, bytes := s.Size(); spans != 0 || bytes != 0 || s.total.partitions.Load() != 0 || len(s.owners) != 0 {
-		t.Errorf("after the connections' ends: %d spans, %d bytes, %d partitions, %d owners", spans, bytes, s.total.partitions.Load(), len(s.owners))
+		t.Errorf("after the connections' ends: got %d spans, %d bytes, %d partitions and %d owners, want none", spans, bytes, s.total.partitions.Load(), len(s.owners))
 	}
 }
 
@@ -205,13 +205,13 @@ func TestLeasesBelongToTheConnection(t *testing.T) {
 	own.Member([]byte("g"), []byte("m")).Deliver(answer(*now, Delivery{at, []Range{{0, 9, 1}}, records(0, 9, 10)}))
 	stranger := other.Member([]byte("g"), []byte("m"))
 	if a := held(stranger, at, 0, 9); len(a) != 0 {
-		t.Errorf("on another connection: %v", a)
+		t.Errorf("held on another connection: got %v, want nothing", a)
 	}
 	finds(t, stranger, map[int64]bool{3: false})
 	stranger.Settle(accepts(now.Add(time.Second), 0, 9))
 	other.End(policy.ConnectionClosed, nil)
 	if a := held(early, at, 3, 4); len(a) != 1 || a[0].First != 3 || a[0].Last != 4 {
-		t.Errorf("on its own: %v", a)
+		t.Errorf("held on the same connection: got %v, want offsets 3 to 4", a)
 	}
 	own.End(policy.ConnectionClosed, nil)
 	if spans, _ := s.Size(); spans != 0 {
@@ -224,7 +224,7 @@ func TestLapses(t *testing.T) {
 	var told []string
 	s := New(0, func(l *policy.Lapse) {
 		if l.Client != alice {
-			t.Errorf("whose lease: %+v", l.Client)
+			t.Errorf("client of the lapse: got %+v, want alice", l.Client)
 		}
 		for _, a := range l.Acquired {
 			told = append(told, fmt.Sprintf("%s/%s %d: %d to %d, %d", l.Group, l.Member, l.Partition, a.First, a.Last, l.Why))
@@ -308,12 +308,12 @@ func TestForwarded(t *testing.T) {
 	o.Reply.Partitions[0].ErrorCode = 123
 	m.Settle(o)
 	if a := held(m, at, 0, 9); len(a) != 3 || a[0].Forwarded != 0 || a[1].Forwarded != policy.Reject || a[1].First != 3 || a[1].Last != 5 {
-		t.Errorf("after a refusal: %+v", a)
+		t.Errorf("held after a refusal: got %+v, want 3 ranges, with 3 to 5 forwarded as Reject", a)
 	}
 	o.Reply.Partitions[0].ErrorCode = 0
 	m.Settle(o)
 	if a := held(m, at, 0, 9); len(a) != 2 {
-		t.Errorf("in the end: %+v", a)
+		t.Errorf("held after the success: got %+v, want 2 ranges", a)
 	}
 }
 
@@ -330,7 +330,7 @@ func TestHeldOnce(t *testing.T) {
 	}
 	got := m.Held(nil, topics)
 	if len(got) != 1 || len(got[0].Acquired) != 2 || got[0].Acquired[1].Last != 29 || got[0].Acquired[1].DeliveryCount != 2 {
-		t.Errorf("%+v", got)
+		t.Errorf("Held() = %+v, want one partition with 2 ranges, the second ending at 29 with count 2", got)
 	}
 }
 
@@ -359,7 +359,7 @@ func TestGroupsAndMembersDoNotMix(t *testing.T) {
 	c := New(0, nil).Connection()
 	c.Member([]byte("ab"), []byte("c")).Deliver(answer(time.Now(), Delivery{at, []Range{{0, 9, 1}}, nil}))
 	if a := held(c.Member([]byte("a"), []byte("bc")), at, 0, 9); len(a) != 0 {
-		t.Errorf("another group's: %v", a)
+		t.Errorf("held by another group: got %v, want nothing", a)
 	}
 }
 
@@ -378,7 +378,7 @@ func TestDense(t *testing.T) {
 	}{{records(0, 20, 0), true}, {records(3, 7, 0), true}, {records(4, 20, 0), false}, {records(0, 6, 0), false}, {hole, false}, {marked, false}, {nil, false}} {
 		m.Deliver(answer(*now, Delivery{at, []Range{{3, 7, 1}}, c.records}))
 		if a := held(m, at, 0, 100); len(a) != 1 || a[0].Dense != c.dense {
-			t.Errorf("%+v, want %v", a, c.dense)
+			t.Errorf("held: got %+v, want one range with Dense = %v", a, c.dense)
 		}
 	}
 }

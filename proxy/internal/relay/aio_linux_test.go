@@ -40,13 +40,13 @@ func TestSendsOfABatch(t *testing.T) {
 			t.Errorf("refused: %v; %d calls, want %d", l.aio.refused, calls, want)
 		}
 		if partly.sent == 0 || partly.sent == size || partly.err != nil || full.sent != 0 || full.err != nil || !errors.Is(closed.err, syscall.EPIPE) {
-			t.Errorf("refused: %v; sent %d and %d; errors %v, %v and %v", refused, partly.sent, full.sent, partly.err, full.err, closed.err)
+			t.Errorf("refused %v: sent %d and %d with errors %v, %v and %v, want a part, nothing, and EPIPE only for the last", refused, partly.sent, full.sent, partly.err, full.err, closed.err)
 		}
 		for i := 3; i < len(sends); i++ {
 			got := make([]byte, 2*small)
 			n, _ := syscall.Read(peers[i], got)
 			if s := sends[i]; s.sent != small || s.err != nil || !bytes.Equal(got[:max(n, 0)], out[i:i+small]) {
-				t.Errorf("refused: %v; send %d: %+v, read %d bytes", refused, i, s, n)
+				t.Errorf("refused %v: send %d: got %+v and read %d bytes, want all of it delivered", refused, i, s, n)
 			}
 		}
 	}
@@ -67,12 +67,12 @@ func TestRefusedWriteFallsBack(t *testing.T) {
 		a.note(&s, -int64(refusal))
 		n, _ := syscall.Read(fds[1], make([]byte, 100))
 		if s.sent != 5 || s.err != nil || n != 5 || !a.refused {
-			t.Errorf("%v: sent %d, read %d, error %v, refused: %v", refusal, s.sent, n, s.err, a.refused)
+			t.Errorf("%v: got sent %d, read %d, error %v, refused %v, want 5, 5, nil, true", refusal, s.sent, n, s.err, a.refused)
 		}
 		syscall.Shutdown(fds[0], syscall.SHUT_WR)
 		a.note(&s, -int64(refusal))
 		if !errors.Is(s.err, syscall.EPIPE) {
-			t.Errorf("%v: a closed socket has the error %v", refusal, s.err)
+			t.Errorf("%v: closed socket: got error %v, want EPIPE", refusal, s.err)
 		}
 	}
 }

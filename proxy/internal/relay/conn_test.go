@@ -116,12 +116,12 @@ func TestFramesKeepTheirOrder(t *testing.T) {
 			for _, peers := range [][2]net.Conn{{c.brokerPeer, c.clientPeer}, {c.clientPeer, c.brokerPeer}} {
 				peers[0].(interface{ CloseWrite() error }).CloseWrite()
 				if rest, err := io.ReadAll(peers[1]); err != nil || len(rest) > 0 {
-					t.Fatalf("%d more bytes; %v", len(rest), err)
+					t.Fatalf("got %d more bytes and error %v, want a clean end", len(rest), err)
 				}
 			}
 			<-c.done
 			if c.Err() != nil || written.Load() != 2*count {
-				t.Errorf("%d frames were reported as written; %v", written.Load(), c.Err())
+				t.Errorf("got %d frames written and error %v, want %d and nil", written.Load(), c.Err(), 2*count)
 			}
 		})
 	}
@@ -219,9 +219,9 @@ func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
 		return h.startLarge()
 	}
 	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, ErrBuffered) {
-		t.Errorf("two large answers: %v, %v", first, second)
+		t.Errorf("two large responses: got %v and %v, want nil and ErrBuffered", first, second)
 	}
 	if err := begin(110 << 10); err != nil {
-		t.Errorf("a smaller one: %v", err)
+		t.Errorf("a smaller response: got %v, want nil", err)
 	}
 }

@@ -154,7 +154,7 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	<-deadlines
 	syscall.Write(client, frame[500:])
 	if before, after := <-deadlines, <-deadlines; before.IsZero() || !after.IsZero() {
-		t.Errorf("the deadline is %v before the wait, and %v during it", before, after)
+		t.Errorf("deadline: got %v before the wait and %v during it, want one only before", before, after)
 	}
 }
 
@@ -225,7 +225,7 @@ func TestSystemCalls(t *testing.T) {
 			<-c.done
 			const ends = 8 // the first read finds nothing, and the last one finds a FIN
 			if calls := c.Up.calls + c.Down.calls; calls > 4*n+ends || calls < 4*n {
-				t.Errorf("%d system calls for %d frames in each direction", calls, n)
+				t.Errorf("got %d system calls for %d frames in each direction, want 4 for each pair", calls, n)
 			}
 		})
 	}
@@ -273,7 +273,7 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 		return n > 0
 	})
 	if !bytes.Equal(got[:n], answer) {
-		t.Errorf("the client got %q", got[:n])
+		t.Errorf("the client got %q, want %q", got[:n], answer)
 	}
 }
 
@@ -351,7 +351,7 @@ func TestATurnHasFewFrames(t *testing.T) {
 	}
 	syscall.Write(theirs[0], bytes.Repeat(frame, pipelined))
 	if n := <-served; n > 100 {
-		t.Errorf("another connection has waited for %d frames", n)
+		t.Errorf("another connection has waited for %d frames, want at most 100", n)
 	}
 	<-all // no further event tells of the frames that were read already
 }

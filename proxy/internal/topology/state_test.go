@@ -27,10 +27,10 @@ func TestStateDiskFull(t *testing.T) {
 	}
 	defer s.stop()
 	if s.Route(7) == nil || !strings.Contains(log.String(), "disk of state.dir is full") {
-		t.Errorf("%+v\n%s", s.Listeners(), log)
+		t.Errorf("listeners: got %+v, want one for node 7 and the full disk logged\n%s", s.Listeners(), log)
 	}
 	if left, _ := os.ReadFile(filepath.Join(dir, "nodes.json")); string(left) != known {
-		t.Errorf("the state is %q", left)
+		t.Errorf("state file: got %q, want %q", left, known)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestStateLost(t *testing.T) {
 	}
 	s.stop()
 	if n := strings.Count(log.String(), "cannot write the state file"); n != 1 {
-		t.Errorf("%d lines: %s", n, log)
+		t.Errorf("log messages about the state file: got %d, want 1: %s", n, log)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestTornStateDoesNotPreventAStart(t *testing.T) {
 		}
 		s.stop()
 		if _, err := s.nodes.read(); err != nil || !strings.Contains(log.String(), "power cut") {
-			t.Errorf("%q: %v\n%s", text, err, log)
+			t.Errorf("%q: got error %v, want a rewritten file and the power cut logged\n%s", text, err, log)
 		}
 	}
 }
@@ -130,6 +130,6 @@ func TestStateDiskHangs(t *testing.T) {
 	s.stop()
 	text, err := os.ReadFile(s.nodes.file)
 	if err != nil || strings.Count(string(text), ".example:9092") != brokers || files.Load() > 3 {
-		t.Errorf("%q, %v, written %d times", text, err, files.Load())
+		t.Errorf("got state %q and error %v after %d writes, want all brokers after at most 3", text, err, files.Load())
 	}
 }

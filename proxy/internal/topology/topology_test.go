@@ -66,20 +66,20 @@ func TestNodeWithTwoListeners(t *testing.T) {
 	for range 5 {
 		for _, port := range []int32{9092, 9093, 9094} {
 			if _, _, ok := s.advertise(1, "kafka.example", port); !ok {
-				t.Error("not mapped")
+				t.Errorf("node 1 at port %d is not mapped", port)
 			}
 		}
 	}
 	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9094" || s.nodes.generation.Load() != 3 {
-		t.Errorf("at %s after %d changes", addr, s.nodes.generation.Load())
+		t.Errorf("got address %s after %d changes, want kafka.example:9094 after 3", addr, s.nodes.generation.Load())
 	}
 	if !s.nodes.upstream(policy.Endpoint{Host: "kafka.example", Port: 9092}) {
-		t.Error("its other listener is taken for nobody's")
+		t.Error("the node's other listener does not count as a broker's address")
 	}
 	s.nodes.past[1].named.Store(new(time.Now().Add(-2 * settled)))
 	s.advertise(1, "kafka.example", 9092)
 	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9092" {
-		t.Errorf("at %s, where it was", addr)
+		t.Errorf("address: got %s, want kafka.example:9092", addr)
 	}
 }
 
@@ -111,10 +111,10 @@ func TestPrecedence(t *testing.T) {
 	}
 	n.pattern = ""
 	if addr, ok := n.addr(3); !ok || addr != "learnt:3" {
-		t.Errorf("%q %v", addr, ok)
+		t.Errorf("node 3: got %q, %v, want learnt:3", addr, ok)
 	}
 	if addr, ok := n.addr(7); ok {
-		t.Errorf("node 7 at %q, of which nobody told", addr)
+		t.Errorf("unknown node 7: got %q, want no address", addr)
 	}
 }
 
@@ -134,14 +134,14 @@ func TestOwnAddress(t *testing.T) {
 		port int
 	}{{1, "proxy.test", base}, {1, "localhost", base}, {1, "127.0.0.1", base + 3}, {1, "proxy.test", base + 1}, {2, "127.0.0.1", base + 2}, {2, "::1", base + 2}} {
 		if host, port, ok := s.advertise(own.id, own.host, int32(own.port)); ok || host != "" || port != -1 {
-			t.Errorf("%+v became %s:%d", own, host, port)
+			t.Errorf("%+v became %s:%d, want no mapping", own, host, port)
 		}
 	}
 	if len(s.nodes.learnt) != 0 {
-		t.Errorf("learnt %v", s.nodes.learnt)
+		t.Errorf("learnt addresses: got %v, want none", s.nodes.learnt)
 	}
 	if _, port, ok := s.advertise(3, "proxy.test", int32(base+3)); !ok || int(port) != base+3 {
-		t.Errorf("a node that is configured became port %d", port)
+		t.Errorf("port of a configured node: got %d, want %d", port, base+3)
 	}
 	if _, _, ok := s.advertise(2, "127.0.0.2", int32(base)); !ok {
 		t.Error("another address of this machine was taken for ours")
@@ -199,7 +199,7 @@ func TestLateAnswerOfTheOldCluster(t *testing.T) {
 	before := time.Now().Add(-time.Second)
 	n.identify("new", map[int32]string{1: "new:1"}, "b:1", time.Now())
 	if n.identify("old", map[int32]string{1: "old:1"}, "b:1", before) != oldCluster || n.learn(1, "old:1") || !n.learn(1, "new:1") {
-		t.Error(n.cluster, n.learnt)
+		t.Errorf("got cluster %q with %v, want only the new cluster learnt", n.cluster, n.learnt)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestPatternsOfHostNames(t *testing.T) {
 	t.Parallel()
 	for pattern, want := range map[string]bool{"kafka-{id}.kafka:9092": true, "kafka:909{id}": false, "192.0.2.1{id}:9092": false, "[2001:db8::{id}]:9092": false} {
 		if idInHostName(pattern) != want {
-			t.Errorf("%s: want %v", pattern, want)
+			t.Errorf("%s: got %v, want %v", pattern, !want, want)
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestReachedIgnoresSystemClock(t *testing.T) {
 	s := new(Topology)
 	s.NoteReached()
 	if at := s.reached.Load(); !strings.Contains(at.String(), " m=") {
-		t.Error(at)
+		t.Errorf("time of the last response: got %v, want a monotonic reading", at)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestNoNodeIsReachedThatIsNotThere(t *testing.T) {
 	}
 	defer s.stop()
 	if s.reachesNode() {
-		t.Error("it is reached")
+		t.Error("a node that does not exist counts as reached")
 	}
 }
 
@@ -258,7 +258,7 @@ func TestTopicNamesInUseStay(t *testing.T) {
 		names.Add(codec.UUID{2, byte(i), byte(i >> 8)}, "other")
 	}
 	if name, _ := names.Get(inUse); name != "orders" || names.all.Len() != maxTopicNames {
-		t.Errorf("%q, %d names", name, names.all.Len())
+		t.Errorf("got name %q and %d names, want orders and a full cache", name, names.all.Len())
 	}
 }
 
@@ -272,7 +272,7 @@ func TestMade(t *testing.T) {
 		{"kafka-{id}:9092", "kafka-1:9093", false}, {"k{id}.z{id}:1", "k7.z7:1", true}, {"k{id}.z{id}:1", "k7.z8:1", false}, {"k{id}0:1", "k70:1", true},
 	} {
 		if got := made(c.pattern, c.addr); got != c.want {
-			t.Errorf("%s makes %s: %v", c.pattern, c.addr, got)
+			t.Errorf("pattern %s matches %s: got %v, want %v", c.pattern, c.addr, got, c.want)
 		}
 	}
 }
@@ -291,7 +291,7 @@ func TestBrokerThatIsNotListed(t *testing.T) {
 		now = now.Add(step.after)
 		n.noteMembers(map[int32]string{step.listed: "any:1"}, now)
 		if _, known := n.addr(2); known != step.known || (len(n.standIns()) > 0) != step.standsIn {
-			t.Errorf("step %d: known: %v; stand-ins: %v", i, known, n.standIns())
+			t.Errorf("step %d: got known = %v and fallbacks %v, want %v and any = %v", i, known, n.standIns(), step.known, step.standsIn)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func TestOutage(t *testing.T) {
 			}
 			time.Sleep(trialTime) // records that were given up never pass
 			if givenUp > c.givenUp || next < len(deliveries) || len(g.Names()) != 0 {
-				t.Errorf("%s: %d of %d records are given up, %d paused groups", name, givenUp, next, len(g.Names()))
+				t.Errorf("%s: got %d of %d records archived and %d paused groups, want at most %d of %d and none", name, givenUp, next, len(g.Names()), c.givenUp, len(deliveries))
 			}
 			g.Work.Wait()
 			if len(g.groups) > 0 {

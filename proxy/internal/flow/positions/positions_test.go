@@ -52,7 +52,7 @@ func TestQuestionIsAwaitedUntilItsAnswer(t *testing.T) {
 	}
 	g.Note("User:alice", "g", Answer{})
 	if g.Awaited("User:alice", "g") {
-		t.Error("the question is awaited after its answer")
+		t.Error("the query is still pending after its response")
 	}
 }
 
