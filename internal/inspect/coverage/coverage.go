@@ -128,13 +128,14 @@ func WithoutDeliveries(stream string, acks uint64, from, to time.Time) Gap {
 // its name begins with sink, the one that is being read.
 func Reported(e *event.Event, sink string) (gap Gap, ok bool) {
 	c := e.Control
+	concernsReadSink := func() bool { return c.Sink == "" || sink != "" && strings.HasPrefix(c.Sink, sink) }
 	switch {
 	case c == nil:
 	case c.Kind == event.KindSkipped:
 		return Gap{Kind: Skipped, What: "events that came too fast to be read"}, true
 	case c.Kind == event.KindMissed:
 		return inStream(Dropped, origin(e), fmt.Sprintf("%d requests that the log missed", c.LostEvents()), e.At(), e.At()), true
-	case c.Kind == event.KindGap && (c.Sink == "" || sink != "" && strings.HasPrefix(c.Sink, sink)):
+	case c.Kind == event.KindGap && concernsReadSink():
 		return dropped(e, "because the log could not keep up"), true
 	case c.Kind == event.KindStart:
 		i := slices.IndexFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff })
@@ -151,7 +152,8 @@ func Reported(e *event.Event, sink string) (gap Gap, ok bool) {
 // the numbers. The gap concerns a reader that has not read the line with the number last of gap.Stream.
 func LostEnd(e *event.Event) (gap Gap, last uint64, ok bool) {
 	c := e.Control
-	if c == nil || c.Kind != event.KindGap || c.Sink == "" || e.RecoveredFrom == "" || c.LastSeq == 0 {
+	isSinkGap := c != nil && c.Kind == event.KindGap && c.Sink != ""
+	if !isSinkGap || e.RecoveredFrom == "" || c.LastSeq == 0 {
 		return Gap{}, 0, false
 	}
 	return dropped(e, fmt.Sprintf("which the sink %.200q did not take", c.Sink)), c.LastSeq, true

@@ -36,7 +36,9 @@ func UnansweredFetches(e *event.Event) (f Fetches, ok bool) {
 		}, true
 	}
 	takesRecords := e.Request.Carrier == "share_fetch" && !e.Request.RenewAck && !e.Request.ClosesSession
-	if e.Type != event.TypeAck || e.Time.Reply != nil && e.Verdict.Reason == "" || !takesRecords || len(e.Ack.Delivery) == 0 {
+	gotResponse := e.Time.Reply != nil && e.Verdict.Reason == ""
+	acksKnownDelivery := e.Type == event.TypeAck && len(e.Ack.Delivery) > 0
+	if gotResponse || !takesRecords || !acksKnownDelivery {
 		return f, false
 	}
 	f = Fetches{Group: e.Target.Group, Stream: origin(e), From: e.At(), To: e.At(), Count: 1}

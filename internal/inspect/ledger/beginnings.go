@@ -94,10 +94,16 @@ func (v *View) Bypassed(c *Account) int64 {
 // The youngest do not count.
 func (v *View) Unreached(c *Account) int64 {
 	p := c.Broker
-	if c.Lowest > 0 || p == nil || p.Start >= 0 || p.Log == nil || p.Log.Arrived == nil {
+	if !c.isUnstarted() || p.Log.Arrived == nil {
 		return 0
 	}
 	return max(p.Log.End-p.Log.Arrived[0]-v.Brokers.FirstSince(p, v.atWorkFrom(c)), 0)
+}
+
+// isUnstarted reports whether the brokers know the partition, and it has neither a delivery nor a start offset.
+func (c *Account) isUnstarted() bool {
+	isReported := c.Broker != nil && c.Broker.Log != nil
+	return isReported && c.Lowest <= 0 && c.Broker.Start < 0
 }
 
 // beginsLate reports whether the first delivery of a partition is no part of its group's start: it is much later, or a member has left before it.
@@ -119,7 +125,7 @@ func (v *View) readsFrom(t *Topic) int64 {
 // HasUnread reports whether a partition has records that the group should read, and has acknowledged none there.
 func (v *View) HasUnread(c *Account) bool {
 	p := c.Broker
-	if c.Lowest > 0 || p == nil || p.Start >= 0 || p.Log == nil || p.Log.End == 0 {
+	if !c.isUnstarted() || p.Log.End == 0 {
 		return false
 	}
 	end, known := v.Brokers.EndAt(p, v.began[c.Topic.Group.Name].delivered)

@@ -155,7 +155,8 @@ func (v *View) BrokersFailed(t *Topic, during Span) bool {
 		near := Span{From: at - margin, To: at + margin}
 		told := v.GroupOf(t) != nil && near.To >= v.End && v.Brokers.StateOutages(t.Group.Name, t.Name) != nil
 		stalled := func(o SharedOutage) bool { return o.Stalled.Overlaps(near) }
-		return told || f.Waited.Overlaps(near) || slices.ContainsFunc(f.Outages, stalled) || t.Work().Between(near.From, near.To).Unconfirmed > 0
+		hasStalled := f.Waited.Overlaps(near) || slices.ContainsFunc(f.Outages, stalled)
+		return told || hasStalled || t.Work().Between(near.From, near.To).Unconfirmed > 0
 	}
 	return f != nil && failedAt(during.From) && failedAt(during.To)
 }
@@ -173,7 +174,8 @@ func (v *View) stallIn(t *Topic, o *SharedOutage) (longest Span) {
 		return o.Span
 	}
 	for _, p := range v.PausesOf(t) {
-		if p.Length() > longest.Length() && !p.Closed && p.Extended(noticedWithin).Overlaps(o.Span) && o.Brokers[p.upstream] {
+		causedByOutage := !p.Closed && p.Extended(noticedWithin).Overlaps(o.Span) && o.Brokers[p.upstream]
+		if causedByOutage && p.Length() > longest.Length() {
 			longest = Span{p.From, max(min(p.To, o.To), p.From), p.Ongoing && o.Ongoing}
 		}
 	}

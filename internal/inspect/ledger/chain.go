@@ -36,7 +36,8 @@ func (a *Ledger) isDuplicate(e *story.Event, p *Partition, m *Member) bool {
 		r = &m.Routes[len(m.Routes)-1]
 		a.routes++
 	}
-	if r.duplicate || r.searched == a.routes || len(e.Lease.Ranges) == 0 || e.Lease.Reason != "" {
+	isAcquisition := len(e.Lease.Ranges) > 0 && e.Lease.Reason == ""
+	if r.duplicate || r.searched == a.routes || !isAcquisition {
 		return r.duplicate
 	}
 	d := &e.Lease.Ranges[0]
@@ -51,7 +52,8 @@ func (a *Ledger) isDuplicate(e *story.Event, p *Partition, m *Member) bool {
 		}
 		twin := other.routeTo(r.broker)
 		meanwhile := other.FirstSeen-Second <= m.LastSeen && m.FirstSeen <= other.LastSeen+Second
-		r.duplicate = r.duplicate || twin != nil && !twin.duplicate && twin.upstream != r.upstream && meanwhile
+		isChained := twin != nil && !twin.duplicate && twin.upstream != r.upstream
+		r.duplicate = r.duplicate || isChained && meanwhile
 	}
 	return r.duplicate
 }

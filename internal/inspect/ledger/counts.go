@@ -243,7 +243,8 @@ func (a *Ledger) addHold(b *Batch, d *part, at, records int64) {
 // countHold counts the first Accept, Release or Reject of a part.
 func (a *Ledger) countHold(b *Batch, d *part, status *story.LeaseStatus, at int64, late bool) {
 	// A member that was cut off before its lock ended has not worked too slowly.
-	afterLock := late && status.Expired && (d.cause == "" || d.cause == CauseLockExpired)
+	endedByLock := d.cause == "" || d.cause == CauseLockExpired
+	afterLock := late && status.Expired && endedByLock
 	if d.is(countedExpiry) {
 		a.addHold(b, d, status.Until, -d.size()) // it stood in for this one
 	} else if afterLock {
@@ -305,7 +306,8 @@ func (a *Ledger) countEnd(b *Batch, d *part, status *story.LeaseStatus, at int64
 	}
 	// An acknowledgement without an answer may have settled the records, whatever the proxy has inferred since.
 	inDoubt := d.is(acked) && status.State == story.Unknown
-	if status.Expired && !inDoubt && !d.is(countedExpiry) && !a.mayBeMarker(b, d) {
+	isNewExpiry := status.Expired && !inDoubt && !d.is(countedExpiry)
+	if isNewExpiry && !a.mayBeMarker(b, d) {
 		a.countExpiry(b, d, status)
 		if !d.is(acked) {
 			a.addHold(b, d, min(at, status.Until), d.size())
@@ -340,7 +342,8 @@ func (a *Ledger) addExpired(b *Batch, d *part, status *story.LeaseStatus, record
 // mayBeMarker reports whether a part that nobody acknowledged may be a transaction marker. Only the line of its delivery
 // would tell, and that is from before the lines that were read.
 func (a *facts) mayBeMarker(b *Batch, d *part) bool {
-	return d.is(unannounced) && !d.is(acked|released) && d.size() == 1 && b.Acquired < b.Member.Origin.first
+	predatesLog := d.is(unannounced) && b.Acquired < b.Member.Origin.first
+	return predatesLog && d.size() == 1 && !d.is(acked|released)
 }
 
 // concerns reports whether a delivery says something about a member's faults of this kind. A record that nobody can
