@@ -1,5 +1,4 @@
-// Package coverage is the one model of what an audit log lacks. Every reader makes its gaps here, so explain, report and
-// the page say the same about one gap. Code decides by Kind, never by the wording.
+// Package coverage is the one model of what is missing from an audit log. Start with [Gap]. Every reader creates its gaps here, so explain, report and the web UI describe a gap alike. Code decides by Kind, never by the wording.
 package coverage
 
 import (
@@ -17,14 +16,14 @@ type Kind uint8
 
 // The kinds of gaps.
 const (
-	OfRecord     Kind = iota // the lines of one record show that another line about it is missing
+	OfRecord     Kind = iota // the events of one record show that another event about it is missing
 	Dropped                  // the proxy reports events that did not reach the log, or one of its sinks
 	Skipped                  // the reader was too slow
 	Killed                   // the next run reports that the log ends without a stop
-	Silent                   // the proxy has stopped writing without a stop; no line states that
-	Hole                     // line numbers are missing
-	Damaged                  // lines cannot be parsed
-	Expired                  // the audit topic no longer has the lines
+	Silent                   // the proxy has stopped writing without a stop; no event states that
+	Hole                     // sequence numbers are missing
+	Damaged                  // events cannot be parsed
+	Expired                  // the audit topic no longer has the events
 	NoDeliveries             // the log has acknowledgements only
 	Offline                  // a part of the audit topic cannot be read now
 )
@@ -86,19 +85,19 @@ func count(n uint64, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// MissingLines returns the gap between two lines of a stream whose numbers do not follow each other.
+// MissingLines returns the gap between two events of a stream whose numbers do not follow each other.
 func MissingLines(stream string, lines uint64, from, to time.Time) Gap {
 	return inStream(Hole, stream, count(lines, "line")+" of "+stream, from, to)
 }
 
-// Silence returns the gap of a stream that was last heard at a time. groups may be nil.
+// Silence returns the gap of a stream that has stopped writing without a stop event. groups may be nil.
 func Silence(stream string, heard time.Time, groups []string) Gap {
 	gap := inStream(Silent, stream, "the last events of "+ProxyOf(stream)+", which has fallen silent", heard, time.Time{})
 	gap.Groups = groups
 	return gap
 }
 
-// DamagedLines returns the gap of lines that cannot be parsed.
+// DamagedLines returns the gap of events that cannot be parsed.
 func DamagedLines(lines int) Gap {
 	return Gap{Kind: Damaged, What: fmt.Sprintf("lines that are damaged and cannot be read (%d)", lines)}
 }
@@ -108,7 +107,7 @@ func DamagedFile(name string) Gap {
 	return Gap{Kind: Damaged, What: "lines of the damaged file " + name}
 }
 
-// ExpiredLines returns the gap of an audit topic whose retention has removed the lines before a time.
+// ExpiredLines returns the gap of an audit topic whose retention has removed the events before a time.
 func ExpiredLines(before time.Time) Gap {
 	return Gap{Kind: Expired, What: "its oldest events, which the audit topic no longer has", To: before}
 }
@@ -148,8 +147,8 @@ func Reported(e *event.Event, sink string) (gap Gap, ok bool) {
 	return Gap{}, false
 }
 
-// LostEnd returns what one sink had lost when an earlier run ended, if an event reports that. Such lines leave no hole in
-// the numbers. The gap concerns a reader that has not read the line with the number last of gap.Stream.
+// LostEnd returns what one sink had lost when an earlier run ended, if an event reports that. Such events leave no hole in
+// the numbers. The gap concerns a reader that has not read the event with the number last of gap.Stream.
 func LostEnd(e *event.Event) (gap Gap, last uint64, ok bool) {
 	c := e.Control
 	isSinkGap := c != nil && c.Kind == event.KindGap && c.Sink != ""
@@ -161,7 +160,7 @@ func LostEnd(e *event.Event) (gap Gap, last uint64, ok bool) {
 
 func origin(e *event.Event) string { return cmp.Or(e.RecoveredFrom, e.Stream.ID) }
 
-// dropped returns the gap of a gap line.
+// dropped returns the gap of a gap event.
 func dropped(e *event.Event, why string) Gap {
 	c := e.Control
 	gap := inStream(Dropped, origin(e), count(c.LostEvents(), "event")+", "+why, c.From, c.To)

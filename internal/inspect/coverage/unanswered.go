@@ -8,8 +8,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Fetches are fetches of a group whose answers no proxy has seen. The broker may have given each of them any record that
-// was waiting, which uses up a delivery without a line.
+// Fetches are fetches of a group whose responses no proxy has seen. The broker may have given each of them any record that
+// was waiting, which uses up a delivery without an event.
 type Fetches struct {
 	Group, Stream string
 	From, To      time.Time
@@ -20,14 +20,13 @@ type Fetches struct {
 }
 
 // source tells fetches apart that must not be added up. A partition has one leader, and a fetch with acknowledgements is in
-// two kinds of line of its proxy.
+// two kinds of event of its proxy.
 type source struct {
 	broker int32
 	inAck  bool
 }
 
-// UnansweredFetches returns the fetches that a line reports. Older logs, and that of a killed proxy, show only those that
-// had acknowledgements.
+// UnansweredFetches returns the fetches that an event reports. Older logs, and the log of a killed proxy, show only fetches that had acknowledgements.
 func UnansweredFetches(e *event.Event) (f Fetches, ok bool) {
 	if c := e.Control; c != nil && c.Kind == event.KindUnanswered && c.Fetches != nil {
 		return Fetches{
@@ -58,7 +57,7 @@ func UnansweredFetches(e *event.Event) (f Fetches, ok bool) {
 // Unanswered has the latest unanswered fetches of one group, oldest first.
 type Unanswered []Fetches
 
-// With returns the list with some more, unless it has them. It keeps nothing of their line in memory.
+// With returns the list with f added, unless it has f already. It copies the strings of f.
 func (all Unanswered) With(f Fetches) Unanswered {
 	const most = 256 // enough for the highest delivery limit at ten brokers
 	same := func(o Fetches) bool { return o.Stream == f.Stream && o.source == f.source && o.From.Equal(f.From) }
@@ -101,5 +100,5 @@ func (all Unanswered) Since(at time.Time, stream string, skew time.Duration) (de
 	return deliveries, limit
 }
 
-// maxCount keeps a damaged line from overflowing a sum.
+// maxCount keeps a damaged event from overflowing a sum.
 const maxCount = 1 << 32

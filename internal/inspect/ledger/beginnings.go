@@ -7,20 +7,18 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-// This file tells the offsets that a group has skipped from those that it had settled before its logs begin. Neither has a line,
-// so only the times of their records can tell.
+// This file distinguishes offsets that a group has skipped from offsets that it had settled before its logs begin. Neither have events, so only the timestamps of their records show the difference.
 
 // justAfter returns a whole second after a time, with a margin for the clocks of producers.
 func justAfter(at int64) int64 { return (at/Second + 2) * Second }
 
 // beginning has the times from which a group is known to be in the logs of the period.
 type beginning struct {
-	logged    int64 // its proxies have written lines since
-	delivered int64 // its first delivery
+	logged    int64 // the first event of its proxies
+	delivered int64
 	startedUp int64 // by then it has begun to read all its partitions
 }
 
-// beginnings returns the beginning of each group.
 func (a *facts) beginnings() map[string]beginning {
 	logged := map[string]int64{}
 	for _, m := range a.members {
@@ -42,7 +40,7 @@ func (a *facts) beginnings() map[string]beginning {
 	return all
 }
 
-// Beginnings returns the times for which a view needs the History of a survey.
+// OffsetLookupTimes returns the times for which a view needs the partitions' end offsets from the brokers.
 func (a *facts) Beginnings() []time.Time {
 	const most = 10 // of each kind, because each time costs a request
 	var logged, delivered, startedUp []int64
@@ -90,8 +88,7 @@ func (v *View) Bypassed(c *Account) int64 {
 	return before.Size()
 }
 
-// Unreached counts the offsets that have arrived while the group was at work, in a partition without a delivery or a stored position.
-// The youngest do not count.
+// Unreached counts the offsets that have arrived while the group was at work, in a partition without a delivery or a stored start offset. The youngest do not count.
 func (v *View) Unreached(c *Account) int64 {
 	p := c.Broker
 	if !c.isUnstarted() || p.Log.Arrived == nil {

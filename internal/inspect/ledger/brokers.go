@@ -20,22 +20,22 @@ var brokerErrors = []*kerr.Error{
 	kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.NotEnoughReplicas, kerr.KafkaStorageError, kerr.FencedLeaderEpoch,
 }
 
-// brokerFailed reports whether a broker has answered an acknowledgement with an error of its own, or has left it waiting.
+// brokerFailed reports whether a broker has refused an acknowledgement with an error of its own, or has left it waiting.
 func brokerFailed(e *story.Event) bool {
-	const patience = 4 * Second // franz-go gives up after five
+	const patience = 4 * Second // franz-go abandons a request after five seconds
 	if e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil {
 		return slices.ContainsFunc(brokerErrors, func(known *kerr.Error) bool { return known.Code == *e.Verdict.ErrorCode })
 	}
 	return e.Time.LostAt != nil && e.RecoveredFrom == "" && e.Time.LostAt.Sub(e.At()).Microseconds() > patience
 }
 
-// outage is what the lines of one proxy say about one of them.
+// outage is a time in which one proxy could not reach a broker.
 type outage struct {
-	from, to int64  // to is 0 until a line has the end
+	from, to int64  // to is 0 until an event has the end
 	broker   string // its address; empty if the proxy reached none
 }
 
-// noteOutage applies the line about the start or the end of an outage. Both have its start, so their order does not matter.
+// noteOutage applies the event about the start or the end of an outage. Both have its start, so their order does not matter.
 func (s *Stream) noteOutage(e *story.Event) {
 	const mostOutages = 64
 	told := outage{from: e.Control.From.UnixMicro()}
@@ -82,7 +82,7 @@ type SharedOutage struct {
 	Stalled          Span            // see stallIn; it may be empty
 }
 
-// outagesOf returns the outages of the proxies that have served a topic: those of single brokers, and then those of all.
+// outagesOf returns the outages of the proxies that have served a topic: first outages of single brokers, then outages of all brokers.
 func (v *View) outagesOf(t *Topic) (joined []SharedOutage) {
 	origins := map[*Stream]bool{}
 	for _, s := range v.Series[t] {
@@ -126,7 +126,7 @@ func (v *View) outagesOf(t *Topic) (joined []SharedOutage) {
 type brokerFailures struct {
 	Outages []SharedOutage
 	// Unanswered counts the deliveries whose lock is long over, and whose running proxy has logged no end. It does that only
-	// while it waits for a broker's answer.
+	// while it waits for a broker's response.
 	Unanswered, Records int64
 	Waited              Span
 }

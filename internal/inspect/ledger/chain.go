@@ -7,8 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
-// A sidecar and the gateway behind it log the same deliveries. They name the same member and the same broker, at different
-// addresses. The log that is read first counts, and of the other only the dead letters do.
+// A sidecar and the gateway behind it log the same deliveries. They name the same member and the same broker, at different addresses. The log that is read first counts. The other log contributes only dead letters.
 
 // route is how a member reaches a broker.
 type route struct {
@@ -25,7 +24,7 @@ func (m *Member) routeTo(broker int32) *route {
 	return nil
 }
 
-// isDuplicate reports whether another proxy's log has the event of a line, too.
+// detectDuplicateFromChainedProxy reports whether another proxy's log has the same event. It remembers the route.
 func (a *Ledger) isDuplicate(e *story.Event, p *Partition, m *Member) bool {
 	if e.Target.BrokerID == nil || m.ID == Others {
 		return false

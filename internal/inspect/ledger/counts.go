@@ -15,12 +15,12 @@ import (
 func Earliest(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // Cell has the counts of a member and a partition in one interval. The samples count by the time of the delivery, so that
-// members are compared on the same input. All else counts by the time of its line.
+// members are compared on the same input. All else counts by the time of its event.
 type Cell struct {
 	Start int64
 	Counts
-	Batches                 int64 // that the member has acknowledged
-	LateBatches             int64 // of these, after the lock
+	Batches                 int64 // batches that the member has acknowledged
+	LateBatches             int64 // batches acknowledged after their lock expired
 	Busy                    int64 // sum of the times that these batches took
 	LastReleased            int64 // records that were released at the delivery limit
 	Unconfirmed             int64 // records whose acknowledgement a broker has failed
@@ -240,13 +240,13 @@ func (a *Ledger) addHold(b *Batch, d *part, at, records int64) {
 	a.periodOf(&b.Member.Client.Periods, at).Holds.Add(hold, records)
 }
 
-// countHold counts the first Accept, Release or Reject of a part.
+// countHold counts the first Accept, Release or Reject of a range.
 func (a *Ledger) countHold(b *Batch, d *part, status *story.LeaseStatus, at int64, late bool) {
 	// A member that was cut off before its lock ended has not worked too slowly.
 	endedByLock := d.cause == "" || d.cause == CauseLockExpired
 	afterLock := late && status.Expired && endedByLock
 	if d.is(countedExpiry) {
-		a.addHold(b, d, status.Until, -d.size()) // it stood in for this one
+		a.addHold(b, d, status.Until, -d.size()) // the lock's duration was counted in place of the real hold time
 	} else if afterLock {
 		a.countExpiry(b, d, status)
 	}
@@ -304,7 +304,7 @@ func (a *Ledger) countEnd(b *Batch, d *part, status *story.LeaseStatus, at int64
 			}
 		}
 	}
-	// An acknowledgement without an answer may have settled the records, whatever the proxy has inferred since.
+	// An acknowledgement without a response may have settled the records, whatever the proxy has inferred since.
 	inDoubt := d.is(acked) && status.State == story.Unknown
 	isNewExpiry := status.Expired && !inDoubt && !d.is(countedExpiry)
 	if isNewExpiry && !a.mayBeMarker(b, d) {
@@ -320,7 +320,7 @@ func (a *Ledger) countExpiry(b *Batch, d *part, status *story.LeaseStatus) {
 	a.addExpired(b, d, status, d.size())
 }
 
-// uncountExpiry takes back an expiry without an acknowledgement, which a stray has refuted.
+// uncountExpiry takes back an expiry without an acknowledgement, which an unmatched ack has refuted.
 func (a *Ledger) uncountExpiry(b *Batch, d *part, status *story.LeaseStatus) {
 	d.flags &^= countedExpiry
 	a.addExpired(b, d, status, -d.size())
@@ -339,8 +339,8 @@ func (a *Ledger) addExpired(b *Batch, d *part, status *story.LeaseStatus, record
 	}
 }
 
-// mayBeMarker reports whether a part that nobody acknowledged may be a transaction marker. Only the line of its delivery
-// would tell, and that is from before the lines that were read.
+// mayBeMarker reports whether a range that nobody acknowledged may be a transaction marker. Only the event of its delivery
+// would tell, and that is from before the events that were read.
 func (a *facts) mayBeMarker(b *Batch, d *part) bool {
 	predatesLog := d.is(unannounced) && b.Acquired < b.Member.Origin.first
 	return predatesLog && d.size() == 1 && !d.is(acked|released)
@@ -421,7 +421,7 @@ type LateBatch struct {
 // keptLateBatches is how many late batches of a topic are kept, to name a lock and a batch size.
 const keptLateBatches = 200
 
-// noteLate notes an acknowledgement after the lock.
+// noteLate records an acknowledgement after the lock.
 func (b *Batch) noteLate(d *part, status *story.LeaseStatus, at int64) {
 	if b.late == nil {
 		b.late = &LateBatch{Member: b.Member, Example: example{d.partition, d.first, at}, Acquired: b.Acquired, Lock: status.Until - b.Acquired}

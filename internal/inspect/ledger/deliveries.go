@@ -10,26 +10,26 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Batch has the records that a member received with one answer of a broker.
+// Batch has the records that a member received with one response of a broker.
 type Batch struct {
 	Member   *Member
 	Acquired int64
 	Lock     int64 // without renewals; 0 if unknown
 	records  int64
-	parts    []part // those that are open, or that a rule still needs
+	parts    []part // ranges that are open, or that a rule still needs
 
 	ended  [FaultKinds]int64 // records so far that could have had each fault
-	faults [FaultKinds]int64 // those that had it
-	took   int64             // until its latest acknowledgement; 0 before the first
+	faults [FaultKinds]int64
+	took   int64 // until its latest acknowledgement; 0 before the first
 	late   *LateBatch
 
-	repeats  bool       // it has records that are not known to have been released before
-	accepted int64      // records so far
+	repeats  bool // it has records that are not known to have been released before
+	accepted int64
 	pace     pace       // as it was counted
-	paced    *Partition // in whose series it was counted
+	paced    *Partition // the partition whose series has counted the pace
 }
 
-// part is a range of a batch whose records have had the same events.
+// deliveryRange is a range of offsets in a batch whose records have had the same events.
 type part struct {
 	partition      *Partition
 	first, last    int64
@@ -37,7 +37,7 @@ type part struct {
 	successorAcked int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
 	count          uint8
 	flags          partFlags
-	cause          Cause // why the records may come again, if a line has told
+	cause          Cause // why the records may come again, if an event says so
 }
 
 type partFlags uint16
@@ -47,8 +47,8 @@ const (
 	acked                             // the member has sent an Accept, a Release or a Reject
 	released                          // it has sent a Release while it held the records
 	renewed                           // the broker has applied a Renew
-	finished                          // no rule needs the part any more
-	// The flags below say what was counted, so that a second line does not count it again.
+	finished                          // no rule needs the range any more
+	// The flags below say what was counted, so that a second event does not count it again.
 	countedEnd
 	countedAnswer
 	countedExpiry
@@ -65,7 +65,7 @@ func (d *part) once(flag partFlags) bool {
 	return !was
 }
 
-// lacksRelease reports whether only the line about the delivery limit tells of a Release. The line of the Release itself,
+// lacksRelease reports whether only the event about the delivery limit tells of a Release. The event of the Release itself,
 // which names the dead letters, was not read.
 func (d *part) lacksRelease() bool { return d.is(released) && !d.is(acked) }
 
@@ -89,7 +89,7 @@ func (m *Member) findBatch(acquired int64) (index int, found bool) {
 	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at int64) int { return cmp.Compare(b.Acquired, at) })
 }
 
-// batchAt returns the batch that was delivered at a time. Call tidy when done with it.
+// getOrAddBatch returns the batch that was delivered at a time. Call removeFinishedRanges when done with it.
 func (m *Member) batchAt(acquired int64) *Batch {
 	i, found := m.findBatch(acquired)
 	if !found {
@@ -98,8 +98,7 @@ func (m *Member) batchAt(acquired int64) *Batch {
 	return m.batches[i]
 }
 
-// tidy removes the finished parts, and the batch if none is left. A part whose share.acquire may still be read stays, as
-// when files come newest first. Otherwise that line would look like another delivery.
+// removeFinishedRanges also removes the batch if no range is left. A range whose share.acquire may still be read stays, as when files come newest first. Otherwise that event would look like another delivery.
 func (a *Ledger) tidy(b *Batch) {
 	before := len(b.parts)
 	b.parts = slices.DeleteFunc(b.parts, func(d part) bool { return d.is(finished) && !d.is(unannounced) })
@@ -115,9 +114,7 @@ func (a *Ledger) tidy(b *Batch) {
 	}
 }
 
-// cut returns the part that begins at first and ends at last or before, and splits a larger one for that. If no part
-// has first, it returns nil. In both cases, end is the last offset for which the answer holds. The part is valid until
-// the next change of the batch.
+// splitOutRange returns the range that begins at first and ends at last or before, and splits a larger range for that. If no range has first, it returns nil. In both cases, end is the last offset for which the result holds. The range is valid until the next change of the batch.
 func (a *Ledger) cut(b *Batch, p *Partition, first, last int64) (d *part, end int64) {
 	// An acknowledgement goes through its offsets in order, so the rest of the latest split is the likely one.
 	for i := len(b.parts) - 1; i >= 0; i-- {
@@ -153,7 +150,6 @@ func (a *Ledger) addPart(b *Batch, like part, first, last int64) *part {
 	return &b.parts[len(b.parts)-1]
 }
 
-// deliver adds a part for a delivery that is new.
 func (a *Ledger) deliver(b *Batch, like part, first, last int64) *part {
 	d := a.addPart(b, like, first, last)
 	p := d.partition
@@ -176,7 +172,7 @@ func (a *Ledger) deliver(b *Batch, like part, first, last int64) *part {
 	return d
 }
 
-// noteLock notes the length of a lock without renewals.
+// noteLock records the length of a lock without renewals.
 func (b *Batch) noteLock(t *Topic, lock int64) {
 	if lock <= 0 {
 		return
@@ -188,7 +184,7 @@ func (b *Batch) noteLock(t *Topic, lock int64) {
 	}
 }
 
-// acquire applies a share.acquire line.
+// acquire applies a share.acquire event.
 func (a *Ledger) acquire(e *story.Event) {
 	p, m := a.subjectOf(e)
 	if m == nil {
@@ -219,7 +215,7 @@ func (a *Ledger) acquire(e *story.Event) {
 
 // countThrottling is for a delivery that a quota has delayed, before its records are added to their batch.
 func (a *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
-	firstOfAnswer := b.records == 0 // each partition of the answer states the same delay
+	firstOfAnswer := b.records == 0 // each partition of the response states the same delay
 	if firstOfAnswer {
 		a.recordFor(p, timeline.Key{Measure: timeline.Throttled, Of: b.Member.Subject}, b.Acquired, e.Lease.ThrottleMs)
 	}
@@ -231,7 +227,7 @@ func (a *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
 	})
 }
 
-// acquireRange applies one range of a share.acquire line. Its markers are no records.
+// acquireRange applies one range of a share.acquire event. Its markers are no records.
 func (a *Ledger) acquireRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
 	if r.Count == 1 {
 		first := int64(r.First) + 1
@@ -248,12 +244,12 @@ func (a *Ledger) acquireRange(e *story.Event, b *Batch, p *Partition, r *event.D
 	}
 }
 
-// acquireRecords adds the parts that the batch lacks. It has those of which a later line was read first.
+// addAcquiredRecords adds the ranges that are missing from the batch. A range is there already if a later event about it was read first.
 func (a *Ledger) acquireRecords(e *story.Event, b *Batch, like part, first, last int64) {
 	for end := first - 1; end < last; first = end + 1 {
 		var d *part
 		d, end = a.cut(b, like.partition, first, last)
-		if d == nil && e.RecoveredFrom != "" { // after a crash, a line can be written again under a new number
+		if d == nil && e.RecoveredFrom != "" { // after a crash, an event can be written again under a new number
 			known := like.partition.History.At(first, end)
 			end = known.Last
 			if known.Value.has(like.count) {
@@ -272,7 +268,7 @@ func (a *Ledger) acquireRecords(e *story.Event, b *Batch, like part, first, last
 	}
 }
 
-// subjectOf returns the partition and the member of a line. The member is nil if the line does not count.
+// subjectOf returns the partition and the member of an event. The member is nil if the event does not count.
 func (a *Ledger) subjectOf(e *story.Event) (*Partition, *Member) {
 	p := a.partitionOf(e)
 	if p == nil {
@@ -286,8 +282,7 @@ func (a *Ledger) subjectOf(e *story.Event) (*Partition, *Member) {
 	return p, m
 }
 
-// eachNamed calls apply for the parts of a delivery that a line names, from first to last. It adds those that the log
-// has not shown yet.
+// forEachRangeOfDelivery calls apply for the ranges of a logged delivery, from first to last. It adds the ranges that the log has not shown yet.
 func (a *Ledger) eachNamed(e *story.Event, b *Batch, p *Partition, named *event.Delivery, first, last int64, apply func(*part)) {
 	like := part{partition: p, count: countOf(named), flags: unannounced}
 	for first <= last {
@@ -301,12 +296,12 @@ func (a *Ledger) eachNamed(e *story.Event, b *Batch, p *Partition, named *event.
 			case !known.Value.has(like.count) || endsDelivery(e, first):
 				d = a.deliver(b, like, first, end)
 			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.Acquired < b.Member.Origin.readSince:
-				d = a.deliver(b, like, first, end) // the count was that of another delivery
+				d = a.deliver(b, like, first, end) // the known delivery count belonged to another delivery
 			case e.Lease.Reason == event.ReasonReleased:
-				// Older releases name the delivery limit only after the Release, whose part is gone by then.
+				// Older releases name the delivery limit only after the Release, whose range is gone by then.
 				d = a.addPart(b, like, first, end)
 				d.flags = acked | released | countedEnd | countedAnswer
-			} // Any other line is about a delivery that has ended.
+			} // Any other event is about a delivery that has ended.
 		}
 		if d != nil {
 			apply(d)
@@ -315,7 +310,7 @@ func (a *Ledger) eachNamed(e *story.Event, b *Batch, p *Partition, named *event.
 	}
 }
 
-// endsDelivery reports whether a line has an acknowledgement that can succeed only once for each delivery.
+// endsDelivery reports whether an event has an acknowledgement that can succeed only once for each delivery.
 func endsDelivery(e *story.Event, offset int64) bool {
 	_, sent := e.Ack.Types(offset)
 	return e.Verdict.State == event.VerdictAccepted && isFinal(sent)
@@ -336,7 +331,7 @@ var lapseCauses = map[string]Cause{
 	event.ReasonRedelivered:      CauseLeaderChanged,
 }
 
-// lapse applies a share.lease_lapsed or share.presumed_archived line.
+// lapse applies a share.lease_lapsed or share.presumed_archived event.
 func (a *Ledger) lapse(e *story.Event) {
 	p, m := a.subjectOf(e)
 	if m == nil {
@@ -385,7 +380,7 @@ func (a *Ledger) applyLapse(e *story.Event, r *event.Delivery, b *Batch, d *part
 	if e.Lease.Expired(*r) {
 		cause = CauseLockExpired
 	}
-	if cause != CauseLockExpired { // countExpiry has that
+	if cause != CauseLockExpired { // countExpiry records an expiry
 		a.record(timeline.LockEnded, e.Lease.Reason, b.Member, d, at)
 	}
 	if e.Type == event.TypePresumedArchived {
