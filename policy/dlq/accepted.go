@@ -99,7 +99,8 @@ func (r *recentLetters) update(at sharePartition, create bool, change func(*rece
 	}
 	r.entries -= p.size()
 	change(p)
-	p.letters, p.accepts = p.letters[max(0, len(p.letters)-recentLettersEach):], p.accepts[max(0, len(p.accepts)-recentAcceptsEach):]
+	p.letters = p.letters[max(0, len(p.letters)-recentLettersEach):]
+	p.accepts = p.accepts[max(0, len(p.accepts)-recentAcceptsEach):]
 	p.late = p.late[max(0, len(p.late)-recentAcceptsEach):]
 	for r.entries += p.size(); r.entries > recentInAll; {
 		r.partitions.RemoveOldest()

@@ -57,7 +57,8 @@ func (b *breakers) count(group string, now time.Time, n int) (open bool) {
 // update adds n records to a group's breaker, and reports whether it is open. The caller holds the lock.
 func (b *breakers) update(group string, one *breaker, now time.Time, n int) (open bool) {
 	before := one.open
-	if one.take(b.config, now, n); one.open != before {
+	one.take(b.config, now, n)
+	if one.open != before {
 		b.tell(group, one.open)
 	}
 	return one.open
@@ -82,14 +83,16 @@ func (b *breaker) take(c *Breaker, now time.Time, n int) {
 	within := b.count <= allowed || now.Sub(b.start) >= 2*c.Window // windows without any records count, too
 	ended := now.Sub(b.start) >= c.Window
 	if ended {
-		b.start, b.count = now, 0
+		b.start = now
+		b.count = 0
 	}
 	b.count += n
 	switch {
 	case !b.open && b.count > allowed:
 		b.open, b.probeDue = true, now.Add(c.Probe)
 	case b.open && ended && !now.Before(b.probeDue):
-		if b.open = !within || b.count > allowed; b.open {
+		b.open = !within || b.count > allowed
+		if b.open {
 			b.probeDue = now.Add(c.Probe)
 		}
 	}

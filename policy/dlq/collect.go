@@ -149,12 +149,14 @@ func (c *Config) unseen(p *policy.Partition) []policy.Range {
 		if asked.Type != policy.Reject || !c.OnReject {
 			continue
 		}
-		next, all := asked.First, false
+		next := asked.First
+		all := false
 		for _, a := range within(p.Acquired, asked) {
 			if a.First > next {
 				unseen = append(unseen, policy.Range{First: next, Last: a.First - 1, Type: asked.Type})
 			}
-			if all = a.Last == asked.Last; all { // prevents an overflow: last may be the highest offset
+			all = a.Last == asked.Last
+			if all { // prevents an overflow: last may be the highest offset
 				break
 			}
 			next = a.Last + 1
@@ -174,7 +176,8 @@ func within(acquired []policy.Acquisition, asked policy.Range) []policy.Acquisit
 		if a.First > asked.Last {
 			break
 		}
-		a.First, a.Last = max(a.First, asked.First), min(a.Last, asked.Last)
+		a.First = max(a.First, asked.First)
+		a.Last = min(a.Last, asked.Last)
 		cut = append(cut, a)
 	}
 	return cut
@@ -212,7 +215,8 @@ func (w *work) letter(p *policy.Partition, it *item) *letter.Letter {
 		Reason: letter.ClientReject, Message: letter.MessageRejected, API: apiNames[r.Carrier], AuditRef: auditRef(r), Time: w.began,
 	}
 	if it.asked == policy.Release {
-		l.Reason, l.Message = letter.ReleaseAtLimit, letter.MessageAtLimit
+		l.Reason = letter.ReleaseAtLimit
+		l.Message = letter.MessageAtLimit
 	}
 	if asked, ok := w.original(p, it.offset); ok && asked != it.asked {
 		l.Reason = letter.ByPolicy

@@ -45,7 +45,8 @@ func (k *checker) sourceSizes(ctx context.Context, topics []kmsg.MetadataRespons
 	k.sources = names
 	k.sizes = map[string]int64{}
 	for name, configs := range k.configs(ctx, names...) {
-		if k.sizes[name], _ = strconv.ParseInt(configs[keyMaxMessage], 10, 64); k.sizes[name] > k.config.MaxRecord {
+		k.sizes[name], _ = strconv.ParseInt(configs[keyMaxMessage], 10, 64)
+		if k.sizes[name] > k.config.MaxRecord {
 			large = append(large, name)
 		}
 	}
@@ -91,7 +92,8 @@ func (k *checker) largestSource(template, topic string) (source string, size int
 	for name, n := range k.sizes {
 		larger := n > size || n == size && name < source
 		if larger && name != topic && matchesTemplate(strings.ReplaceAll(template, topicPlace, name), topic) {
-			source, size = name, n
+			source = name
+			size = n
 		}
 	}
 	return source, size

@@ -69,7 +69,8 @@ func (p *Policy) recheckAll(all []archivedRun) {
 		}
 	}
 	for _, r := range all {
-		if <-reads[r.letter.Group]; int(r.letter.DeliveryCount) >= p.groups.Peek(r.letter.Group).Limit {
+		<-reads[r.letter.Group]
+		if int(r.letter.DeliveryCount) >= p.groups.Peek(r.letter.Group).Limit {
 			p.archive(r)
 		}
 	}

@@ -16,13 +16,15 @@ func (it *item) isAlreadyDeadLetter() bool {
 
 // deadLetter describes the dead letter of an item for the audit log.
 func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
-	payload, reason := letter.Full, ""
+	payload := letter.Full
+	reason := ""
 	if it.missing == string(letter.Omitted) {
 		payload = letter.Omitted
 	} else if it.isAlreadyDeadLetter() {
 		reason = policy.AlreadyDeadLetter
 	} else if it.missing != "" {
-		payload, reason = letter.Unavailable, it.missing
+		payload = letter.Unavailable
+		reason = it.missing
 	}
 	return policy.DeadLetter{TopicID: topic, Partition: partition, First: it.offset, Last: it.last(), Topic: it.topic, Spooled: it.fate == spooled,
 		Payload: string(payload), PayloadReason: reason}
@@ -32,7 +34,8 @@ func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter 
 func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.DeadLetter {
 	if n := len(all) - 1; n >= 0 {
 		before := l
-		if before.First, before.Last = all[n].First, l.First-1; before == all[n] {
+		before.First, before.Last = all[n].First, l.First-1
+		if before == all[n] {
 			all[n].Last = l.Last
 			return all
 		}

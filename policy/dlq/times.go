@@ -20,7 +20,8 @@ func (w *work) times() (produce, late time.Duration) {
 	case gone && spools:
 		late = anyTime
 	case gone:
-		produce, late = budget, 0
+		produce = budget
+		late = 0
 	case !spools:
 		late = 0
 	}
@@ -129,14 +130,16 @@ func (w *work) startTimers(ctx context.Context, produce, fetch, all time.Duratio
 
 // lockLeft returns the shortest remaining time of the locks, or fallback if none is known.
 func lockLeft(parts []part, now time.Time, otherwise time.Duration) time.Duration {
-	left, known := otherwise, false
+	left := otherwise
+	known := false
 	for i := range parts {
 		for _, it := range parts[i].items {
 			if it.lockUntil.IsZero() {
 				continue
 			}
 			if d := it.lockUntil.Sub(now); !known || d < left {
-				left, known = d, true
+				left = d
+				known = true
 			}
 		}
 	}

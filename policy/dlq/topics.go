@@ -110,7 +110,8 @@ const checkEvery = 5 * time.Minute
 
 // checkTopic reports the risks of the topic that a dead letter went to, in the background.
 func (p *Policy) checkTopic(r *letter.Record) {
-	cluster, topic := r.Cluster, r.Topic
+	cluster := r.Cluster
+	topic := r.Topic
 	if !p.notices.Due("settings of "+cluster+"@"+topic, checkEvery) {
 		return
 	}

@@ -136,11 +136,14 @@ func (w *work) brake() {
 	for it := range w.pending() {
 		switch {
 		case pass:
-			it.fate, it.err = forwarded, errBreaker
+			it.fate = forwarded
+			it.err = errBreaker
 		case it.renewing:
-			it.fate, it.err = renewed, errBreaker
+			it.fate = renewed
+			it.err = errBreaker
 		case it.releasable(&w.group):
-			it.fate, it.err = released, errBreaker
+			it.fate = released
+			it.err = errBreaker
 		}
 	}
 }
@@ -268,7 +271,8 @@ func (w *work) tally(v *policy.Verdict) {
 				last += n
 			}
 			if it.missing != "" && !w.policy.config.OmitPayload && it.durable() {
-				bare, missing = bare+n, it.missing
+				bare = bare + n
+				missing = it.missing
 			}
 			if errs[it.fate] == nil {
 				errs[it.fate] = it.err

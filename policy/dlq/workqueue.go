@@ -26,7 +26,8 @@ func (q *workQueue[T]) add(work T) bool {
 	if len(q.waiting) == maxQueued {
 		return false
 	}
-	if q.waiting = append(q.waiting, work); !q.running {
+	q.waiting = append(q.waiting, work)
+	if !q.running {
 		q.running = q.tasks.Run(q.run)
 	}
 	return q.running
@@ -36,7 +37,8 @@ func (q *workQueue[T]) run() {
 	for {
 		q.mu.Lock()
 		all := q.waiting
-		q.waiting, q.running = nil, len(all) > 0
+		q.waiting = nil
+		q.running = len(all) > 0
 		q.mu.Unlock()
 		if len(all) == 0 {
 			return

@@ -134,7 +134,8 @@ func (l *Letter) Headers(p Profile) []policy.RecordHeader {
 	if l.Source != nil {
 		original = l.Source.Headers
 		if before, is := Read(original); is && (before.ID != "" || inheritsID(original)) {
-			original, hops = Original(original), before.Hops+1
+			original = Original(original)
+			hops = before.Hops + 1
 		}
 	}
 	if l.Payload == Omitted {
@@ -204,9 +205,11 @@ func (l *Letter) ours(b *builder, hops int) {
 	b.known(HeaderMember, l.Member)
 	b.known(HeaderClientID, l.ClientID)
 	b.known(HeaderPrincipal, l.Principal)
-	payload, missing := l.Payload, l.Missing
+	payload := l.Payload
+	missing := l.Missing
 	if payload == Omitted {
-		payload, missing = Unavailable, string(Omitted)
+		payload = Unavailable
+		missing = string(Omitted)
 	}
 	b.text(HeaderPayload, string(payload))
 	b.known(HeaderMissing, missing)
@@ -238,7 +241,8 @@ type builder struct {
 
 // add adds a header. values is b.values with the value of the new header appended.
 func (b *builder) add(key string, values []byte) {
-	from, to := len(b.values), len(values)
+	from := len(b.values)
+	to := len(values)
 	b.values = values
 	b.headers = append(b.headers, policy.RecordHeader{Key: key, Value: values[from:to:to]})
 }

@@ -71,5 +71,7 @@ func (l *Letter) ID() string {
 
 // Strip removes the payload, so that only headers are left.
 func (l *Letter) Strip(why string) {
-	l.Payload, l.Missing, l.Source = Unavailable, why, nil
+	l.Payload = Unavailable
+	l.Missing = why
+	l.Source = nil
 }

@@ -42,7 +42,8 @@ type Info struct {
 
 // Read reads the headers of a dead letter from any tool. isDeadLetter reports whether there are headers of ackproxy or of a profile. If a name appears several times, the last one counts. Headers that the record had before ackproxy dead-lettered it are ignored.
 func Read(headers []policy.RecordHeader) (info Info, is bool) {
-	info.Partition, info.Offset = -1, -1
+	info.Partition = -1
+	info.Offset = -1
 	inherited := inheritsID(headers)
 	for _, h := range headers[added(headers):] {
 		isOutdated := inherited && h.Key != HeaderHops && strings.HasPrefix(h.Key, "ackproxy.")
@@ -62,15 +63,20 @@ func Read(headers []policy.RecordHeader) (info Info, is bool) {
 
 // inheritsID reports whether another tool has dead-lettered a record that had ackproxy's headers, as a replayed record does. These headers then describe an earlier dead letter.
 func inheritsID(headers []policy.RecordHeader) bool {
-	id, reason, topicBefore, topicAfter := false, false, false, false
+	id := false
+	reason := false
+	topicBefore := false
+	topicAfter := false
 	for _, h := range headers {
 		switch h.Key {
 		case HeaderID:
-			id, topicAfter = true, false
+			id = true
+			topicAfter = false
 		case HeaderReason:
 			reason = true
 		case kipTopic, springTopic, retryTopic, connectTopic:
-			topicBefore, topicAfter = topicBefore || !id, id
+			topicBefore = topicBefore || !id
+			topicAfter = id
 		}
 	}
 	return topicAfter && (topicBefore || !reason)
@@ -172,7 +178,8 @@ func (i *Info) facts(key, text string) {
 	case HeaderMissing:
 		i.Missing = text
 		if i.Payload == Unavailable && text == string(Omitted) {
-			i.Payload, i.Missing = Omitted, ""
+			i.Payload = Omitted
+			i.Missing = ""
 		}
 	}
 }

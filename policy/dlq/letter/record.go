@@ -167,7 +167,8 @@ func (d *decoder) varint() int64 {
 // errors.
 func (d *decoder) advance(n int) {
 	if n <= 0 {
-		d.bad, d.rest = true, nil
+		d.bad = true
+		d.rest = nil
 		return
 	}
 	d.rest = d.rest[n:]
@@ -178,8 +179,10 @@ func (d *decoder) bytes() []byte {
 	if n == 0 {
 		return nil
 	}
-	if n--; n > uint64(len(d.rest)) {
-		d.bad, d.rest = true, nil
+	n--
+	if n > uint64(len(d.rest)) {
+		d.bad = true
+		d.rest = nil
 		return nil
 	}
 	b := d.rest[:n:n]
@@ -189,7 +192,8 @@ func (d *decoder) bytes() []byte {
 
 // Strip removes the payload: key, value and the record's own headers.
 func (r *Record) Strip(why string) {
-	r.Key, r.Value = nil, nil
+	r.Key = nil
+	r.Value = nil
 	ours := r.Headers[:0:0]
 	for _, h := range r.Headers[added(r.Headers):] {
 		if h.Key == HeaderPayload {

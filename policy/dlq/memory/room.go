@@ -121,7 +121,8 @@ func (h *Hold) Take(ctx context.Context, r *Room, n int64) error {
 }
 
 func (h *Hold) begin(r *Room, n int64) {
-	h.room, h.n = r, n
+	h.room = r
+	h.n = n
 	h.users.Store(1)
 }
 

@@ -113,7 +113,8 @@ func (p *producer) renew(old *kgo.Client) {
 		client.Close()
 		return
 	}
-	p.client, p.made = client, time.Now()
+	p.client = client
+	p.made = time.Now()
 }
 
 // close also creates a client that was never used, so that a late dead letter finds it closed.

@@ -143,7 +143,8 @@ func (s *Sender) Produce(ctx context.Context, l *letter.Record, done func(stripp
 		return
 	}
 	s.ensure(ctx, l.Topic)
-	alone, stripped := l.Size() > smallRecord, false
+	alone := l.Size() > smallRecord
+	stripped := false
 	codec := 0                            // index in codecs
 	if l.Size() > socketBytes-batchRoom { // a broker would close the connection, and not say why
 		codec++
@@ -255,7 +256,8 @@ func (t *turns) leave(topic string) *turn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	one := t.of[topic]
-	if one.users--; one.users == 0 {
+	one.users--
+	if one.users == 0 {
 		delete(t.of, topic)
 	}
 	return one

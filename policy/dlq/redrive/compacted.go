@@ -49,7 +49,8 @@ func versionKey(topicID string, partition int32, key []byte) uint64 {
 // origin returns the id of the record's topic, and when the record was written. Only for the target's own records can
 // the time of the dead letter stand in, since offsets cover the time before it.
 func (k *keyVersions) origin(l *deadLetter) (topicID string, written time.Time) {
-	topicID, written = l.source.TopicID, l.Timestamp
+	topicID = l.source.TopicID
+	written = l.Timestamp
 	if topicID == "" && l.Topic == k.target.name {
 		topicID = k.target.id
 	}
@@ -133,8 +134,10 @@ func (k *keyVersions) raise(key uint64, offset int64) (watched bool) {
 // superseded reports whether replaying the record would undo a later value or a tombstone. chosen has the offsets of the records that the same transaction replays, and gains this one.
 func (k *keyVersions) superseded(l *deadLetter, chosen map[uint64]int64) bool {
 	id, written := k.origin(l)
-	key, own := versionKey(id, l.Partition, l.record.Key), id == k.target.id
-	latest, s := k.latest[keyHash(l.record.Key)], k.read[place{k.target.name, l.Partition}]
+	key := versionKey(id, l.Partition, l.record.Key)
+	own := id == k.target.id
+	latest := k.latest[keyHash(l.record.Key)]
+	s := k.read[place{k.target.name, l.Partition}]
 	elsewhere := !own || int32(latest&(1<<partitionBits-1)) != l.Partition
 	isMissingFromTarget := own && s != nil && k.offsets[key] < l.Offset
 	wasCompactedAway := isMissingFromTarget && l.Offset < s.end && (l.Offset >= s.start || !k.expires)

@@ -53,9 +53,11 @@ func (x *index) find(e *history.Entry) (key indexKey, s state, found bool) {
 		partition     int32
 		offset        int64
 	}{e.Topic, e.Target, e.Partition, e.Offset}
-	a, b := maphash.Comparable(indexSeeds[0], at), maphash.Comparable(indexSeeds[1], at)
+	a := maphash.Comparable(indexSeeds[0], at)
+	b := maphash.Comparable(indexSeeds[1], at)
 	for key = (indexKey{uint32(a), uint32(a >> 32), uint32(b)}); ; key[3] = nextVariant(key[3], id, e.Checksum) {
-		if s, found = x.states[key]; !found || s.matches(id, e.Checksum) {
+		s, found = x.states[key]
+		if !found || s.matches(id, e.Checksum) {
 			s.topicID, s.checksum = cmp.Or(s.topicID, id), cmp.Or(s.checksum, e.Checksum)
 			return key, s, found
 		}

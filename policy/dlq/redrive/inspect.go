@@ -124,12 +124,14 @@ func (s *Summary) Add(r Letter, is bool) {
 	}
 	key.Template = s.template
 	if s.rows[key] == nil && len(s.rows) >= maxRows {
-		key.Template, key.Mixed = "", true
+		key.Template = ""
+		key.Mixed = true
 	}
 	t := s.rows[key]
 	if t == nil {
 		t = &sum{Row: key, ids: make(map[uint64]struct{})}
-		t.Oldest, t.Newest = r.Time, r.Time
+		t.Oldest = r.Time
+		t.Newest = r.Time
 		s.rows[key] = t
 	}
 	t.Letters++

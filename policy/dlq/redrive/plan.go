@@ -60,7 +60,8 @@ func (r *run) openHistory(ctx context.Context) error {
 		createFor = ""
 	}
 	h, denied, err := openHistory(ctx, r.client, createFor, r.warn)
-	if r.history = h; err != nil {
+	r.history = h
+	if err != nil {
 		return err
 	}
 	if h.readable && !h.writable {
@@ -73,7 +74,8 @@ func (r *run) openHistory(ctx context.Context) error {
 		}
 		return historyRequiredError("--reread", denied)
 	}
-	if r.historyDenied = denied != nil; r.historyDenied {
+	r.historyDenied = denied != nil
+	if r.historyDenied {
 		r.warn(fmt.Sprintf("only the committed offsets record what was replayed, so a run with another filter or other flags, or after these offsets have expired, "+
 			"replays records again: allow Read, Write and Create on the topic %s (%v)", history.Topic, denied))
 		if !h.readable {
@@ -156,7 +158,8 @@ func (r *run) warn(text string) {
 	if slices.Contains(r.result.Warnings, text) {
 		return
 	}
-	if r.result.Warnings = append(r.result.Warnings, text); r.Warn != nil {
+	r.result.Warnings = append(r.result.Warnings, text)
+	if r.Warn != nil {
 		r.Warn(text)
 	}
 }

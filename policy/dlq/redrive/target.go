@@ -55,7 +55,8 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 		t.maxBytes = min(n, largestBatch)
 		r.batchBytes = min(r.batchBytes, n)
 	}
-	if t.compacted = strings.Contains(configs["cleanup.policy"], "compact"); t.compacted && !r.Overwrite {
+	t.compacted = strings.Contains(configs["cleanup.policy"], "compact")
+	if t.compacted && !r.Overwrite {
 		t.keys = newKeyVersions(t, strings.Contains(configs["cleanup.policy"], "delete"))
 	}
 	r.targets[name] = t

@@ -137,7 +137,8 @@ func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), 
 
 // enqueue adds entries to the next batch, and makes sure that it is written.
 func (q *Queue) enqueue(entries []io.WriterTo, written func(), at time.Time, bounded bool) (*batch, error) {
-	frames, size := make([]frame, len(entries)), int64(0)
+	frames := make([]frame, len(entries))
+	size := int64(0)
 	for i, e := range entries {
 		var err error
 		if frames[i], err = newFrame(q.marker, at, e); err != nil {
@@ -163,7 +164,9 @@ func (q *Queue) enqueue(entries []io.WriterTo, written func(), at time.Time, bou
 		q.pending = &batch{done: make(chan struct{})}
 	}
 	b := q.pending
-	b.frames, b.size, b.written = append(b.frames, frames...), b.size+size, append(b.written, written)
+	b.frames = append(b.frames, frames...)
+	b.size = b.size + size
+	b.written = append(b.written, written)
 	q.coming += len(frames)
 	if !q.busy {
 		q.busy = true

@@ -76,7 +76,8 @@ func scanSegment(file io.ReaderAt, size int64, m marker, last bool, each func(e 
 	s := &scanner{r: file, size: size, marker: m}
 	at := int64(len(magic))
 	if !s.head() {
-		if found.torn = s.torn(0); found.torn || size <= at {
+		found.torn = s.torn(0)
+		if found.torn || size <= at {
 			found.tail = gap{0, size}
 			return found, nil
 		}
@@ -86,7 +87,8 @@ func scanSegment(file io.ReaderAt, size int64, m marker, last bool, each func(e 
 		if at, err = s.run(at, each); err != nil {
 			return found, err
 		}
-		if found.size = at; at == size {
+		found.size = at
+		if at == size {
 			return found, nil
 		}
 		to, others := s.resync(at)

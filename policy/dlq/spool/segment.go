@@ -226,7 +226,8 @@ func (f *frames) next() (Entry, error) {
 	if !marked || crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(head[4:]) {
 		return Entry{}, errDamaged
 	}
-	f.at, f.left = f.at+frameHead+n, f.left-frameHead-n
+	f.at = f.at + frameHead + n
+	f.left = f.left - frameHead - n
 	return Entry{Time: time.UnixMilli(int64(binary.LittleEndian.Uint64(data))), Data: data[timeSize:]}, nil
 }
 

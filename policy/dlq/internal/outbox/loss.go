@@ -58,8 +58,10 @@ func (s *Outbox) reportLoss(loss spool.Loss) {
 
 func (s *Outbox) reportGone(reports []policy.DeadLetterReport) {
 	for _, r := range reports {
-		r.Spooled, r.Lost = true, true
-		r.Payload, r.PayloadReason = "", ""
+		r.Spooled = true
+		r.Lost = true
+		r.Payload = ""
+		r.PayloadReason = ""
 		s.Report(r)
 	}
 }
