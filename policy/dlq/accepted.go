@@ -16,20 +16,22 @@ import (
 
 // Limits of recentLetters. A redrive replays an evicted dead letter as if no Accept had been seen.
 const (
-	recentInAll       = 50_000
-	recentLettersEach = 10_000 // for a partition: the most records that a broker keeps in flight
-	recentAcceptsEach = 256
+	maxRecentEntries             = 50_000
+	maxRecentLettersPerPartition = 10_000 // for a partition: the most records that a broker keeps in flight
+	maxRecentAcceptsPerPartition = 256
 )
 
-// recentLetters matches dead letters with Accepts of the same or a later delivery of their record. Such a dead letter comes from
-// a Reject that the broker refused, or never got. Either can be seen first: a slow member may reject after another has accepted.
+// recentLetters matches dead letters with Accepts of the same or a later delivery of their record. Such a dead letter
+// comes from a Reject that the broker refused, or never got. Either can be seen first: a slow member may reject after
+// another has accepted.
 type recentLetters struct {
-	// ends has the offset after the highest dead letter, for all partitions that share a slot. A first delivery is usually beyond it, so its Accept needs no lock. Writers hold mu.
-	ends [1024]atomic.Int64
+	// endOffsets has the offset after the highest dead letter, for all partitions that share a slot. A first delivery
+	// is usually beyond it, so its Accept needs no lock. Writers hold mu.
+	endOffsets [1024]atomic.Int64
 
 	mu         sync.Mutex
-	partitions *simplelru.LRU[sharePartition, *recent]
-	entries    int
+	partitions *simplelru.LRU[sharePartition, *recentPartition]
+	entryCount int
 }
 
 type sharePartition struct {
@@ -37,18 +39,18 @@ type sharePartition struct {
 	policy.PartitionID
 }
 
-type recent struct {
-	letters []recentLetter       // sorted by offset
-	accepts []policy.Acquisition // redeliveries only, since a first delivery has no earlier one
-	late    []policy.Acquisition // accepted after their lock
+type recentPartition struct {
+	letters     []recentLetter       // sorted by offset
+	accepts     []policy.Acquisition // redeliveries only, since a first delivery has no earlier one
+	lateAccepts []policy.Acquisition // accepted after their lock
 }
 
 type recentLetter struct {
 	offset         int64
-	acquired       time.Time // when the dead-lettered delivery began
-	written        int64     // the time in the dead letter's header
+	acquiredAt     time.Time // when the dead-lettered delivery began
+	writtenAtMs    int64     // the time in the dead letter's header
 	cluster, topic string
-	late           bool // a late Accept was queued for the history topic
+	acceptedLate   bool // a late Accept was queued for the history topic
 	cancelled      bool // a timely Accept was queued for the history topic
 }
 
@@ -58,74 +60,104 @@ type cancellation struct {
 	entry          history.Entry
 }
 
-func (l *recentLetter) cancel(kind history.Kind, at sharePartition, accepted *policy.Acquisition) cancellation {
-	return cancellation{l.cluster, l.topic, history.Entry{Kind: kind, TopicID: at.Topic.String(), Partition: at.Index,
-		Offset: l.offset, Group: at.group, Value: max(l.written, accepted.Acquired.UnixMilli())}}
+func (l *recentLetter) newCancellation(
+	kind history.Kind,
+	partition sharePartition,
+	accepted *policy.Acquisition,
+) cancellation {
+	return cancellation{
+		cluster: l.cluster,
+		topic:   l.topic,
+		entry: history.Entry{
+			Kind:      kind,
+			TopicID:   partition.Topic.String(),
+			Partition: partition.Index,
+			Offset:    l.offset,
+			Group:     partition.group,
+			Value:     max(l.writtenAtMs, accepted.Acquired.UnixMilli()),
+		},
+	}
 }
 
 func newRecentLetters() *recentLetters {
 	r := &recentLetters{}
-	r.partitions, _ = simplelru.NewLRU(recentInAll, func(_ sharePartition, p *recent) { r.entries -= p.size() }) // fails only for sizes below 1
+	// fails only for sizes below 1
+	r.partitions, _ = simplelru.NewLRU(maxRecentEntries, func(_ sharePartition, p *recentPartition) {
+		r.entryCount -= p.entryCount()
+	})
 	return r
 }
 
-func (p *recent) size() int { return len(p.letters) + len(p.accepts) + len(p.late) }
-
-func (p *recent) find(offset int64) (int, bool) {
-	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int { return cmp.Compare(l.offset, offset) })
+func (p *recentPartition) entryCount() int {
+	return len(p.letters) + len(p.accepts) + len(p.lateAccepts)
 }
 
-// end returns the slot of a partition in endOffsets. Topic ids are random, so they need no hashing.
-func (r *recentLetters) end(at policy.PartitionID) *atomic.Int64 {
-	return &r.ends[(binary.LittleEndian.Uint32(at.Topic[:])+uint32(at.Index))%uint32(len(r.ends))]
+func (p *recentPartition) searchOffset(offset int64) (int, bool) {
+	return slices.BinarySearchFunc(p.letters, offset, func(l recentLetter, offset int64) int {
+		return cmp.Compare(l.offset, offset)
+	})
 }
 
-// mayMatch reports whether the Accept of a delivery can concern a dead letter, now or later.
-func (r *recentLetters) mayMatch(at policy.PartitionID, a *policy.Acquisition) bool {
-	return a.DeliveryCount > 1 || a.First < r.end(at).Load()
+// endOffsetSlot returns the slot of a partition in endOffsets. Topic ids are random, so they need no hashing.
+func (r *recentLetters) endOffsetSlot(at policy.PartitionID) *atomic.Int64 {
+	return &r.endOffsets[(binary.LittleEndian.Uint32(at.Topic[:])+uint32(at.Index))%uint32(len(r.endOffsets))]
 }
 
-// update changes the entries of a partition, and then enforces the limits.
-func (r *recentLetters) update(at sharePartition, create bool, change func(*recent)) {
+// mayMatchAccept reports whether the Accept of a delivery can concern a dead letter, now or later.
+func (r *recentLetters) mayMatchAccept(at policy.PartitionID, a *policy.Acquisition) bool {
+	return a.DeliveryCount > 1 || a.First < r.endOffsetSlot(at).Load()
+}
+
+// updatePartition changes the entries of a partition, and then enforces the limits.
+func (r *recentLetters) updatePartition(partition sharePartition, create bool, change func(*recentPartition)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p, known := r.partitions.Get(at)
+
+	p, known := r.partitions.Get(partition)
 	if !known && !create {
 		return
 	}
 	if !known {
-		p = &recent{}
-		r.partitions.Add(at, p)
+		p = &recentPartition{}
+		r.partitions.Add(partition, p)
 	}
-	r.entries -= p.size()
+
+	r.entryCount -= p.entryCount()
 	change(p)
-	p.letters = p.letters[max(0, len(p.letters)-recentLettersEach):]
-	p.accepts = p.accepts[max(0, len(p.accepts)-recentAcceptsEach):]
-	p.late = p.late[max(0, len(p.late)-recentAcceptsEach):]
-	for r.entries += p.size(); r.entries > recentInAll; {
+	p.letters = p.letters[max(0, len(p.letters)-maxRecentLettersPerPartition):]
+	p.accepts = p.accepts[max(0, len(p.accepts)-maxRecentAcceptsPerPartition):]
+	p.lateAccepts = p.lateAccepts[max(0, len(p.lateAccepts)-maxRecentAcceptsPerPartition):]
+
+	for r.entryCount += p.entryCount(); r.entryCount > maxRecentEntries; {
 		r.partitions.RemoveOldest()
 	}
 }
 
-// written records a dead letter, and returns its cancellation if a later delivery was accepted already.
-func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancellation) {
-	r.update(at, true, func(p *recent) {
-		end := r.end(at.PartitionID)
+// recordDeadLetter records a dead letter, and returns its cancellation if a later delivery was accepted already.
+func (r *recentLetters) recordDeadLetter(partition sharePartition, l recentLetter) (due []cancellation) {
+	r.updatePartition(partition, true, func(p *recentPartition) {
+		end := r.endOffsetSlot(partition.PartitionID)
 		end.Store(max(end.Load(), l.offset+1))
-		i, found := p.find(l.offset)
-		if found && p.letters[i].acquired.After(l.acquired) { // a cancellation covers all earlier dead letters of the record
-			l.acquired = p.letters[i].acquired
+		i, found := p.searchOffset(l.offset)
+		// a cancellation covers all earlier dead letters of the record
+		if found && p.letters[i].acquiredAt.After(l.acquiredAt) {
+			l.acquiredAt = p.letters[i].acquiredAt
 		}
+
 		for j := range p.accepts {
-			if a := &p.accepts[j]; a.First <= l.offset && l.offset <= a.Last && a.Acquired.After(l.acquired) {
-				due = append(due, l.cancel(history.Accepted, at, a))
+			if a := &p.accepts[j]; a.First <= l.offset && l.offset <= a.Last && a.Acquired.After(l.acquiredAt) {
+				due = append(due, l.newCancellation(history.Accepted, partition, a))
 				return
 			}
 		}
-		if j := slices.IndexFunc(p.late, func(a policy.Acquisition) bool { return a.First <= l.offset && l.offset <= a.Last }); j >= 0 {
-			l.late = true
-			due = append(due, l.cancel(history.AcceptedLate, at, &p.late[j]))
+
+		if j := slices.IndexFunc(p.lateAccepts, func(a policy.Acquisition) bool {
+			return a.First <= l.offset && l.offset <= a.Last
+		}); j >= 0 {
+			l.acceptedLate = true
+			due = append(due, l.newCancellation(history.AcceptedLate, partition, &p.lateAccepts[j]))
 		}
+
 		if found {
 			p.letters[i] = l
 		} else {
@@ -135,17 +167,18 @@ func (r *recentLetters) written(at sharePartition, l recentLetter) (due []cancel
 	return due
 }
 
-// accepted records a confirmed Accept of a delivery, and returns the cancellations for the dead letters of that and earlier deliveries.
-func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due []cancellation) {
-	r.update(at, a.DeliveryCount > 1, func(p *recent) {
+// recordAccept records a confirmed Accept of a delivery, and returns the cancellations for the dead letters of that and
+// earlier deliveries.
+func (r *recentLetters) recordAccept(partition sharePartition, a policy.Acquisition) (due []cancellation) {
+	r.updatePartition(partition, a.DeliveryCount > 1, func(p *recentPartition) {
 		if a.DeliveryCount > 1 {
 			p.accepts = append(p.accepts, a)
 		}
-		for i, _ := p.find(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
+		for i, _ := p.searchOffset(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
 			l := &p.letters[i]
-			if a.Acquired.After(l.acquired) || a.Acquired.Equal(l.acquired) && !l.cancelled {
-				due = append(due, l.cancel(history.Accepted, at, &a))
-				l.acquired = a.Acquired // a repeated Accept cancels nothing
+			if a.Acquired.After(l.acquiredAt) || (a.Acquired.Equal(l.acquiredAt) && !l.cancelled) {
+				due = append(due, l.newCancellation(history.Accepted, partition, &a))
+				l.acquiredAt = a.Acquired // a repeated Accept cancels nothing
 				l.cancelled = true
 			}
 		}
@@ -153,59 +186,73 @@ func (r *recentLetters) accepted(at sharePartition, a policy.Acquisition) (due [
 	return due
 }
 
-// acceptedLate records an Accept that came after the lock expired, and returns the entries for the dead letters of its records.
-func (r *recentLetters) acceptedLate(at sharePartition, a policy.Acquisition) (due []cancellation) {
-	r.update(at, true, func(p *recent) {
-		p.late = append(p.late, a)
-		for i, _ := p.find(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
-			if l := &p.letters[i]; !l.late {
-				l.late = true
-				due = append(due, l.cancel(history.AcceptedLate, at, &a))
+// recordLateAccept records an Accept that came after the lock expired, and returns the entries for the dead letters of
+// its records.
+func (r *recentLetters) recordLateAccept(partition sharePartition, a policy.Acquisition) (due []cancellation) {
+	r.updatePartition(partition, true, func(p *recentPartition) {
+		p.lateAccepts = append(p.lateAccepts, a)
+		for i, _ := p.searchOffset(a.First); i < len(p.letters) && p.letters[i].offset <= a.Last; i++ {
+			if l := &p.letters[i]; !l.acceptedLate {
+				l.acceptedLate = true
+				due = append(due, l.newCancellation(history.AcceptedLate, partition, &a))
 			}
 		}
 	})
 	return due
 }
 
-// attempted reports whether a dead letter was begun for any offset from first to last.
-func (r *recentLetters) attempted(at sharePartition, first, last int64) (found bool) {
-	r.update(at, false, func(p *recent) {
-		i, _ := p.find(first)
+// hasAttemptInRange reports whether a dead letter was begun for any offset from first to last.
+func (r *recentLetters) hasAttemptInRange(partition sharePartition, first, last int64) (found bool) {
+	r.updatePartition(partition, false, func(p *recentPartition) {
+		i, _ := p.searchOffset(first)
 		found = i < len(p.letters) && p.letters[i].offset <= last
 	})
 	return found
 }
 
-// remember records the dead letter of an item. Even one that failed may have reached its topic.
-func (p *Policy) remember(at sharePartition, it *item, written time.Time) {
-	if it.durable() {
-		p.written.set(at, it, writtenLetter{exists: true})
+// rememberDeadLetter records the dead letter of an item. Even one that failed may have reached its topic.
+func (p *Policy) rememberDeadLetter(partition sharePartition, it *item, writtenAt time.Time) {
+	if it.isDurable() {
+		p.written.setItemRange(partition, it, writtenLetter{exists: true})
 	}
+
 	if it.topic != "" {
-		p.cancel(p.recent.written(at, recentLetter{
-			offset: it.offset, acquired: it.acquired, written: written.UnixMilli(), cluster: it.cluster, topic: it.topic,
+		p.queueCancellations(p.recent.recordDeadLetter(partition, recentLetter{
+			offset:      it.offset,
+			acquiredAt:  it.acquiredAt,
+			writtenAtMs: writtenAt.UnixMilli(),
+			cluster:     it.cluster,
+			topic:       it.topic,
 		}))
 	}
 }
 
-// cancelDeadLettersOnAccept handles a forwarded Accept from a member that was delivered the records. Brokers return no error to anyone who acknowledges archived records, so only an Accept within the lock cancels dead letters. A later Accept is recorded as late: it shows that the work was done, whatever the broker's response.
-func (p *Policy) observeAccept(r *policy.Request, d *policy.Decided, piece *policy.Piece, confirmed bool) {
-	partition := policy.PartitionID{Topic: d.TopicID, Index: d.Index}
-	isLate := func(a policy.Acquisition) bool { return !a.LockUntil.IsZero() && !r.Received.Before(a.LockUntil) }
-	matters := func(a policy.Acquisition) bool { return p.recent.mayMatch(partition, &a) || isLate(a) }
-	for i := range r.Held {
-		h := &r.Held[i]
-		if h.TopicID != d.TopicID || h.Partition != d.Index || !slices.ContainsFunc(h.Acquired, matters) {
+// cancelDeadLettersOnAccept handles a forwarded Accept from a member that was delivered the records. Brokers return no
+// error to anyone who acknowledges archived records, so only an Accept within the lock cancels dead letters. A later
+// Accept is recorded as late: it shows that the work was done, whatever the broker's response.
+func (p *Policy) cancelDeadLettersOnAccept(
+	req *policy.Request,
+	decided *policy.Decided,
+	piece *policy.Piece,
+	confirmed bool,
+) {
+	partitionID := policy.PartitionID{Topic: decided.TopicID, Index: decided.Index}
+	isLate := func(a policy.Acquisition) bool { return !a.LockUntil.IsZero() && !req.Received.Before(a.LockUntil) }
+	matters := func(a policy.Acquisition) bool { return p.recent.mayMatchAccept(partitionID, &a) || isLate(a) }
+	for i := range req.Held {
+		h := &req.Held[i]
+		if h.TopicID != decided.TopicID || h.Partition != decided.Index || !slices.ContainsFunc(h.Acquired, matters) {
 			continue
 		}
-		at := sharePartition{string(r.GroupID), partition}
-		for _, a := range within(h.Acquired, policy.Range{First: piece.First, Last: piece.Last}) {
+
+		partition := sharePartition{group: string(req.GroupID), PartitionID: partitionID}
+		for _, a := range clipAcquisitions(h.Acquired, policy.Range{First: piece.First, Last: piece.Last}) {
 			switch {
 			case a.Forwarded == policy.Release || a.Forwarded == policy.Reject:
 			case isLate(a):
-				p.cancel(p.recent.acceptedLate(at, a))
-			case confirmed && r.Received.Before(a.LockUntil):
-				p.cancel(p.recent.accepted(at, a))
+				p.queueCancellations(p.recent.recordLateAccept(partition, a))
+			case confirmed && req.Received.Before(a.LockUntil):
+				p.queueCancellations(p.recent.recordAccept(partition, a))
 			}
 		}
 	}

@@ -16,6 +16,7 @@ func BenchmarkDecide(b *testing.B) {
 			for o := range int64(100) {
 				r.kept[o] = policy.Record{Offset: o, Value: value}
 			}
+
 			q := r.request(1, policy.Range{First: 0, Last: 99, Type: kind})
 			b.ReportAllocs()
 			for b.Loop() {

@@ -15,7 +15,8 @@ func TestRenewWithoutALetterStaysARenew(t *testing.T) {
 		q := r.request(1, reject(0, 2))
 		q.Partitions[0].Changed = []policy.Piece{{First: 1, Last: 2, Asked: policy.Renew, Forwarded: policy.Reject}}
 		v := r.decide(q)
-		if len(v.Edits) != 1 || v.Edits[0].First != 2 || v.Edits[0].Type != policy.Renew || v.Close != policy.CloseNever {
+		if len(v.Edits) != 1 || v.Edits[0].First != 2 || v.Edits[0].Type != policy.Renew ||
+			v.Close != policy.CloseNever {
 			t.Errorf("%s: got verdict %+v, want one edit that renews offset 2, and no close", choice, v)
 		}
 	}

@@ -27,24 +27,32 @@ func TestFullDisk(t *testing.T) {
 		}
 		return
 	}
+
 	limit := func(bytes uint64) {
 		if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: bytes, Max: 1 << 30}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	r := newRig(t)
 	usable := func() bool {
-		text, _ := testutil.CollectAndFormat(r.policy.metrics.all, expfmt.TypeTextPlain, "ackproxy_dlq_spool_usable")
+		text, _ := testutil.CollectAndFormat(r.policy.metrics.registry, expfmt.TypeTextPlain,
+			"ackproxy_dlq_spool_usable")
 		return strings.HasSuffix(string(text), "} 1\n")
 	}
+
 	r.down(kerr.TopicAuthorizationFailed)
 	r.start(nil)
 	r.kept[0] = policy.Record{Value: incompressible(10_000)}
 	limit(4096)
+
 	const disk = "the disk of the spool cannot be written"
-	if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "TOPIC_AUTHORIZATION_FAILED; "+disk) || !r.notices.has(disk) || usable() {
-		t.Errorf("full disk: got verdict %+v, usable %v; want 1 released with both causes, a notice, and an unusable spool", v, usable())
+	if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" ||
+		!strings.Contains(v.Reason, "TOPIC_AUTHORIZATION_FAILED; "+disk) || !r.notices.has(disk) || usable() {
+		t.Errorf("full disk: got verdict %+v, usable %v; want 1 released with both causes, a notice, and an unusable spool",
+			v, usable())
 	}
+
 	limit(1 << 30)
 	testkit.Eventually(t, "the spool is usable", usable)
 	if v := r.decide(r.request(2, reject(0, 0))); !hasSpooled(v, 1) {
@@ -56,9 +64,11 @@ func TestFullDisk(t *testing.T) {
 	if err := os.Rename(SpoolDir(r.state, "dlq"), filepath.Join(t.TempDir(), "removed")); err != nil {
 		t.Fatal(err)
 	}
+
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("cannot be written again") && !usable() })
 	limit(1 << 30)
 	testkit.Eventually(t, "the spool is usable", usable)
+
 	if waiting := Spools(r.state); len(waiting) != 1 {
 		t.Errorf("spools with dead letters: got %v, want one", waiting)
 	}

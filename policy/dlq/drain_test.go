@@ -25,11 +25,13 @@ func (r *rig) spoolLarge(further map[string]any, err *kerr.Error) {
 	big := r.kept[0]
 	big.Value = incompressible(700 << 10)
 	r.kept[0] = big
+
 	for o := range int64(3) {
 		if v := r.decide(r.request(1, reject(o, o))); !hasSpooled(v, 1) {
 			r.t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 		}
 	}
+
 	r.cluster.ControlKey(int16(kmsg.Produce), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
 		return refuseAbove(q.(*kmsg.ProduceRequest), 10_000, err)
@@ -55,14 +57,24 @@ func TestRefusedInFullSpool(t *testing.T) {
 	} {
 		t.Run(c.size+" "+c.err.Message, func(t *testing.T) {
 			r := newRig(t)
-			r.spoolLarge(map[string]any{"too_large": "on_failure", "on_failure": []string{"spool", "withhold"}, "budget": "50ms",
-				"spool": map[string]any{"max_bytes": c.size}}, c.err)
+			r.spoolLarge(map[string]any{
+				"too_large":  "on_failure",
+				"on_failure": []string{"spool", "withhold"},
+				"budget":     "50ms",
+				"spool":      map[string]any{"max_bytes": c.size},
+			}, c.err)
+
 			testkit.Eventually(t, "only one letter is left", func() bool { return len(r.spool()) == 1 })
 			got, want := r.distinct("dlq.orders", 2), r.ids(1, 2)
-			if slices.Sort(got); !slices.Equal(got, want) { // they were in one batch with the large one, and are then sent one by one, in any order
+			// they were in one batch with the large one, and are then sent one by one, in any order
+			if slices.Sort(got); !slices.Equal(got, want) {
 				t.Errorf("dead letters: got %v, want %v", got, want)
 			}
-			testkit.Eventually(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("refused") >= 3 })
+
+			testkit.Eventually(t, "all are counted", func() bool {
+				return r.drained("delivered")+r.drained("refused") >= 3
+			})
+
 			if d, f := r.drained("delivered"), r.drained("refused"); d != 2 || f != 1 {
 				t.Errorf("drained: got %v delivered and %v refused, want 2 and 1", d, f)
 			}
@@ -79,7 +91,9 @@ func TestDrainedWithoutPayload(t *testing.T) {
 	r := newRig(t)
 	r.spoolLarge(map[string]any{"budget": "50ms"}, kerr.MessageTooLarge)
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
-	testkit.Eventually(t, "all are counted", func() bool { return r.drained("delivered")+r.drained("without_payload") >= 3 })
+	testkit.Eventually(t, "all are counted", func() bool {
+		return r.drained("delivered")+r.drained("without_payload") >= 3
+	})
 	if d, w := r.drained("delivered"), r.drained("without_payload"); d != 2 || w != 1 {
 		t.Errorf("drained: got %v delivered and %v without payload, want 2 and 1", d, w)
 	}
@@ -93,6 +107,7 @@ func TestPartitionDown(t *testing.T) {
 	up := r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "50ms"})
 	r.keep(2)
+
 	for o := range int64(2) {
 		q := r.request(5, reject(o, o))
 		q.Partitions[0].Index = int32(o)
@@ -100,17 +115,26 @@ func TestPartitionDown(t *testing.T) {
 			t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 		}
 	}
-	down := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Partitions: []int32{0}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+
+	down := r.cluster.Fault(kfake.Fault{
+		Keys:       []kmsg.Key{kmsg.Produce},
+		Partitions: []int32{0},
+		Err:        kerr.TopicAuthorizationFailed,
+		Count:      -1,
+	})
+
 	up()
 	if err := down.Wait(t.Context(), 4); err != nil {
 		t.Fatal(err)
 	}
+
 	down.Remove()
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	ends, err := r.admin().ListEndOffsets(t.Context(), "dlq.orders")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for p := range int32(2) {
 		if end, _ := ends.Lookup("dlq.orders", p); end.Offset != 1 {
 			t.Errorf("partition %d has %d dead letters instead of one", p, end.Offset)
@@ -127,18 +151,27 @@ func TestOrderAtTheEndOfAnOutage(t *testing.T) {
 	r.keep(2)
 	const large = 950 << 10 // it has a request of its own
 	r.kept[0] = policy.Record{Value: incompressible(large)}
+
 	for o := range int64(2) {
 		if v := r.decide(r.request(1, reject(o, o))); !hasSpooled(v, 1) {
 			t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 		}
 	}
+
 	if err := r.policy.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	up()
-	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed, Count: 1, When: func(q kmsg.Request) bool {
-		return len(q.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) > large
-	}})
+	r.cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Produce},
+		Err:   kerr.TopicAuthorizationFailed,
+		Count: 1,
+		When: func(q kmsg.Request) bool {
+			return len(q.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) > large
+		},
+	})
+
 	r.start(nil)
 	if got, want := r.distinct("dlq.orders", 2), r.ids(0, 1); !slices.Equal(got, want) {
 		t.Errorf("dead letters: got %v, want %v", got, want)
@@ -153,29 +186,36 @@ func TestSpoolDamageIsReported(t *testing.T) {
 	r.start(map[string]any{"budget": "50ms"})
 	r.keep(3)
 	r.decide(r.request(5, reject(0, 2)))
+
 	if err := r.policy.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	files, err := filepath.Glob(filepath.Join(SpoolDir(r.state, "dlq"), "*", "*.spool"))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("segment files: got %q, %v; want one", files, err)
 	}
+
 	b, err := os.ReadFile(files[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b[len("ackspl01")+2] ^= 1 // makes the length of the first entry 64 KiB greater
 	if err := os.WriteFile(files[0], b, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	up()
 	r.start(nil)
-	if !r.notices.has(files[0]) || value(r.policy.metrics.damaged) != 1 {
-		t.Errorf("damage: got count %v and notices %q, want 1 and a notice that names the file", value(r.policy.metrics.damaged), r.notices.all)
+	if !r.notices.has(files[0]) || value(r.policy.metrics.spoolDamaged) != 1 {
+		t.Errorf("damage: got count %v and notices %q, want 1 and a notice that names the file",
+			value(r.policy.metrics.spoolDamaged), r.notices.all)
 	}
 	if got, want := r.distinct("dlq.orders", 2), r.ids(1, 2); !slices.Equal(got, want) {
 		t.Errorf("dead letters: got %v, want %v", got, want)
 	}
+
 	kept := strings.TrimSuffix(files[0], ".spool") + ".damaged"
 	testkit.Eventually(t, "the file is kept", func() bool { _, err := os.Stat(kept); return err == nil })
 }

@@ -28,22 +28,29 @@ func TestDroppedLetterStopsNoOther(t *testing.T) {
 		produces.Add(1)
 		return nil, io.EOF, int64(len(q.AppendTo(nil))) > limit.Load()
 	})
+
 	r.start(map[string]any{"budget": "100ms"})
 	r.keep(5)
 	r.kept[0] = policy.Record{Value: incompressible(1_500_000)}
 	r.kept[1] = policy.Record{Offset: 1, Value: incompressible(1_100_000)}
+
 	for offset := range int64(5) {
 		if v := r.decide(r.request(5, reject(offset, offset))); len(v.Edits) > 0 {
 			t.Fatalf("verdict: got %+v, want no edits", v)
 		}
 	}
+
 	r.distinct("dlq.orders", 3)
 	r.ahead.Add(int64(time.Hour))
 	before := produces.Load()
 	testkit.Eventually(t, "more attempts for both", func() bool { return produces.Load() > before+12 })
-	if !slices.ContainsFunc(r.policy.outbox.Spool().Queues(), func(q *spool.Queue) bool { return q.Age() >= time.Hour }) {
+
+	if !slices.ContainsFunc(r.policy.outbox.Spool().Queues(), func(q *spool.Queue) bool {
+		return q.Age() >= time.Hour
+	}) {
 		t.Error("the attempts have reset the age, which the alert needs")
 	}
+
 	for _, offset := range []int64{1, 0} {
 		want := r.kept[offset].Value
 		limit.Store(int64(len(want)) + 100_000)

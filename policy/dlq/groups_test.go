@@ -50,10 +50,12 @@ func (r *rig) describe(now func() groupSettings) {
 			if one.ResourceType == kmsg.ConfigResourceTypeBroker {
 				name = ""
 			}
+
 			values, there := s[one.ResourceType][name]
 			if !there && one.ResourceType == kmsg.ConfigResourceTypeTopic {
 				got.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			}
+
 			for k, v := range values {
 				c := kmsg.NewDescribeConfigsResponseResourceConfig()
 				c.Name, c.Value = k, &v
@@ -61,6 +63,7 @@ func (r *rig) describe(now func() groupSettings) {
 			}
 			answer.Resources = append(answer.Resources, got)
 		}
+
 		return answer, nil, true
 	})
 }
@@ -69,7 +72,8 @@ func (r *rig) describe(now func() groupSettings) {
 func (r *rig) finalize(level int16) {
 	r.cluster.ControlKey(int16(kmsg.ApiVersions), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
-		if q.(*kmsg.ApiVersionsRequest).ClientSoftwareVersion != "dlq" { // not from the policy, but from the Kafka client itself
+		// not from the policy, but from the Kafka client itself
+		if q.(*kmsg.ApiVersionsRequest).ClientSoftwareVersion != "dlq" {
 			return nil, nil, false
 		}
 		answer := q.ResponseKind().(*kmsg.ApiVersionsResponse)
@@ -85,7 +89,12 @@ func TestStandDown(t *testing.T) {
 	group := func(topic string) map[string]string {
 		return map[string]string{settingQueueTopic: topic, settingQueueCopy: "true"}
 	}
-	allowed := map[string]map[string]string{"dlq.g": {settingQueueAllow: "true"}, "plain": {settingQueueAllow: "true"}, "orders": {settingQueueAllow: "true"}}
+	allowed := map[string]map[string]string{
+		"dlq.g":  {settingQueueAllow: "true"},
+		"plain":  {settingQueueAllow: "true"},
+		"orders": {settingQueueAllow: "true"},
+	}
+
 	for _, c := range []struct {
 		name   string
 		level  int16
@@ -99,23 +108,34 @@ func TestStandDown(t *testing.T) {
 	}{
 		{"on and effective", 2, group("dlq.g"), nil, allowed, "when_effective", true, "is set and works", ""},
 		{"never", 2, group("dlq.g"), nil, allowed, "never", false, "is set and works", ""},
-		{"no copy", 2, map[string]string{settingQueueTopic: "dlq.g"}, nil, allowed, "when_effective", false, settingQueueCopy, "no_copy"},
+		{"no copy", 2, map[string]string{settingQueueTopic: "dlq.g"}, nil, allowed, "when_effective", false,
+			settingQueueCopy, "no_copy"},
 		{"off", 2, group(""), nil, allowed, "when_effective", false, "", ""},
 		{"no topic", 2, group("dlq.g"), nil, nil, "when_effective", false, "there is no such topic", "no_topic"},
-		{"no topic, made by the broker", 2, group("dlq.g"), map[string]string{settingQueueAuto: "true"}, nil, "when_effective", true, "works", ""},
+		{"no topic, made by the broker", 2, group("dlq.g"), map[string]string{settingQueueAuto: "true"}, nil,
+			"when_effective", true, "works", ""},
 		{"no prefix", 2, group("plain"), nil, allowed, "when_effective", false, `does not begin with "dlq."`, "prefix"},
-		{"another prefix", 2, group("plain"), map[string]string{settingQueuePrefix: "pl"}, allowed, "when_effective", true, "works", ""},
-		{"no flag", 2, group("dlq.g"), nil, map[string]map[string]string{"dlq.g": {}}, "when_effective", false, settingQueueAllow, "not_allowed"},
-		{"the level", 1, group("dlq.g"), nil, allowed, "when_effective", false, "share.version is finalized at 1", "share_version"},
-		{"the source itself", 2, group("orders"), map[string]string{settingQueuePrefix: ""}, allowed, "when_effective", false, "", "source_topic"},
+		{"another prefix", 2, group("plain"), map[string]string{settingQueuePrefix: "pl"}, allowed, "when_effective",
+			true, "works", ""},
+		{"no flag", 2, group("dlq.g"), nil, map[string]map[string]string{"dlq.g": {}}, "when_effective", false,
+			settingQueueAllow, "not_allowed"},
+		{"the level", 1, group("dlq.g"), nil, allowed, "when_effective", false, "share.version is finalized at 1",
+			"share_version"},
+		{"the source itself", 2, group("orders"), map[string]string{settingQueuePrefix: ""}, allowed, "when_effective",
+			false, "", "source_topic"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
-			r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": c.group}, kmsg.ConfigResourceTypeBroker: {"": c.broker},
-				kmsg.ConfigResourceTypeTopic: c.topics}))
+			r.describe(fixed(groupSettings{
+				kmsg.ConfigResourceTypeGroupConfig: {"g1": c.group},
+				kmsg.ConfigResourceTypeBroker:      {"": c.broker},
+				kmsg.ConfigResourceTypeTopic:       c.topics,
+			}))
+
 			r.finalize(c.level)
 			r.start(map[string]any{"source": r.address(), "stand_down": c.config})
 			r.keep(1)
+
 			v := r.decide(r.request(1, reject(0, 0)))
 			if down := results(v) == "" && v.Reason != ""; down != c.down || !down && !hasProduced(v, 1) {
 				t.Errorf("verdict: got %+v, want stood down = %v, or else 1 produced dead letter", v, c.down)
@@ -123,7 +143,9 @@ func TestStandDown(t *testing.T) {
 			if !r.notices.has(c.notice) {
 				t.Errorf("notices: got %q, want one with %q", r.notices.all, c.notice)
 			}
-			for _, why := range []string{"share_version", "prefix", "no_topic", "not_allowed", "no_copy", "source_topic", "not_seen"} {
+
+			for _, why := range []string{"share_version", "prefix", "no_topic", "not_allowed", "no_copy",
+				"source_topic", "not_seen"} {
 				want := 0.0
 				if why == c.why {
 					want = 1
@@ -138,13 +160,24 @@ func TestStandDown(t *testing.T) {
 
 func TestGroupSettings(t *testing.T) {
 	t.Parallel()
-	group, broker := map[string]string{settingGroupLimit: "3", settingGroupLock: "20000"}, map[string]string{settingBrokerLimit: "7", settingBrokerLock: "40000"}
+	group, broker := map[string]string{settingGroupLimit: "3", settingGroupLock: "20000"}, map[string]string{
+		settingBrokerLimit: "7",
+		settingBrokerLock:  "40000",
+	}
+
 	for name, c := range map[string]struct {
 		groupSettings groupSettings
 		limit         int
 		lock          time.Duration
 	}{
-		"group":  {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group}, kmsg.ConfigResourceTypeBroker: {"": broker}}, 3, 20 * time.Second},
+		"group": {
+			groupSettings{
+				kmsg.ConfigResourceTypeGroupConfig: {"g1": group},
+				kmsg.ConfigResourceTypeBroker:      {"": broker},
+			},
+			3,
+			20 * time.Second,
+		},
 		"broker": {groupSettings{kmsg.ConfigResourceTypeBroker: {"": broker}}, 7, 40 * time.Second},
 		"bounds": {groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": group},
 			kmsg.ConfigResourceTypeBroker: {"": {settingMinLimit: "5", settingMaxLock: "15000"}}}, 5, 15 * time.Second},
@@ -190,20 +223,27 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 				}
 				return nil, nil, now.Load() == "silent"
 			})
-			on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
-				kmsg.ConfigResourceTypeTopic: {"dlq.g": {settingQueueAllow: "true"}}}
+
+			on := groupSettings{
+				kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
+				kmsg.ConfigResourceTypeTopic:       {"dlq.g": {settingQueueAllow: "true"}},
+			}
+
 			r.describe(func() groupSettings {
 				if now.Load() == "off" {
 					return nil
 				}
 				return on
 			})
+
 			r.finalize(2)
 			r.start(map[string]any{"source": r.address(), "stand_down": "when_effective"})
 			r.keep(1)
+
 			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "" || v.Reason == "" {
 				t.Fatalf("verdict with the broker's queue on: got %+v, want only a reason", v)
 			}
+
 			now.Store(how)
 			r.ahead.Store(int64(quiet))
 			for range 2 {
@@ -227,17 +267,25 @@ func TestLimitIsLowered(t *testing.T) {
 			r.cluster.KeepControl()
 			return nil, nil, silent && limit.Load() == "3"
 		})
+
 		r.describe(func() groupSettings {
 			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: limit.Load().(string)}}}
 		})
-		r.start(map[string]any{"source": r.address(), "on_failure": []string{"release", "withhold"}, "group": map[string]any{"delivery_limit": 4}})
+		r.start(map[string]any{
+			"source":     r.address(),
+			"on_failure": []string{"release", "withhold"},
+			"group":      map[string]any{"delivery_limit": 4},
+		})
+
 		r.keep(1)
 		r.decide(r.request(1, reject(0, 0)))
 		limit.Store("3")
 		r.ahead.Store(int64(time.Hour))
+
 		if v := r.decide(r.request(4, release(0, 0))); !hasProduced(v, 1) {
 			t.Errorf("Release, silent=%v: got verdict %+v, want 1 produced dead letter", silent, v)
 		}
+
 		r.down(kerr.NotEnoughReplicas)
 		if v := r.decide(r.request(3, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Action != policy.Withhold {
 			t.Errorf("third delivery, silent=%v: got verdict %+v, want one Withhold", silent, v)
@@ -258,6 +306,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 		r.cluster.KeepControl()
 		return nil, nil, silent.Load()
 	})
+
 	r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: "3"}}}))
 	r.start(map[string]any{"source": r.address(), "budget": "4s"})
 	get := func() (took time.Duration) {
@@ -265,12 +314,15 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 		r.policy.groups.Get(t.Context(), "g1")
 		return time.Since(began)
 	}
+
 	get()
 	silent.Store(true)
 	r.ahead.Store(int64(groups.MaxAge + groups.RetryInterval/2))
+
 	if took := get(); took >= r.policy.groups.MaxWait {
 		t.Errorf("Get during a read that has just begun took %v, want less than MaxWait", took)
 	}
+
 	r.ahead.Store(int64(groups.MaxAge + 2*groups.RetryInterval))
 	if took := get(); took < r.policy.groups.MaxWait {
 		t.Errorf("Get with outdated settings took %v, want at least MaxWait", took)
@@ -278,7 +330,7 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 	if took := get(); took >= r.policy.groups.MaxWait {
 		t.Errorf("Get after a timeout took %v, want less than MaxWait", took)
 	}
-	if g := r.policy.groups.Current("g1"); g.Certain() || g.ComesAgain(2) || g.Limit != 3 {
+	if g := r.policy.groups.Current("g1"); g.IsLimitCertain() || g.WillRedeliver(2) || g.Limit != 3 {
 		t.Errorf("settings: got %+v, want an uncertain limit of 3", g)
 	}
 }
@@ -288,8 +340,11 @@ func TestBusyGroupDoesNotWait(t *testing.T) {
 func TestWaitsAgain(t *testing.T) {
 	t.Parallel()
 	r := newImpatientRig(t)
-	on := groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
-		kmsg.ConfigResourceTypeTopic: {"dlq.g": {settingQueueAllow: "true"}}}
+	on := groupSettings{
+		kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingQueueTopic: "dlq.g", settingQueueCopy: "true"}},
+		kmsg.ConfigResourceTypeTopic:       {"dlq.g": {settingQueueAllow: "true"}},
+	}
+
 	var now atomic.Value
 	now.Store(on)
 	late := make(chan struct{})
@@ -297,14 +352,19 @@ func TestWaitsAgain(t *testing.T) {
 		<-late
 		return now.Load().(groupSettings)
 	})
+
 	r.finalize(2)
 	r.start(map[string]any{"source": r.address()})
 	r.policy.groups.Get(t.Context(), "g1")
 	close(late)
-	testkit.Eventually(t, "they are read", func() bool { g := r.policy.groups.Current("g1"); return g.BrokerQueue.Works("orders") })
+	testkit.Eventually(t, "they are read", func() bool {
+		g := r.policy.groups.Current("g1")
+		return g.BrokerQueue.WorksForTopic("orders")
+	})
+
 	now.Store(groupSettings{})
 	r.ahead.Store(int64(3 * groups.RetryInterval))
-	if g := r.policy.groups.Get(t.Context(), "g1"); g.BrokerQueue.Works("orders") {
+	if g := r.policy.groups.Get(t.Context(), "g1"); g.BrokerQueue.WorksForTopic("orders") {
 		t.Errorf("settings: got %+v, want no working broker queue", g)
 	}
 }
@@ -315,9 +375,12 @@ func TestReleaseAtTheLimit(t *testing.T) {
 	for limit, text := range map[int]string{2: "2 produced", 3: ""} {
 		for _, on := range [][]string{{"reject", "release_at_limit"}, {"reject"}} {
 			r := newRig(t)
-			r.describe(fixed(groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: strconv.Itoa(limit)}}}))
+			r.describe(fixed(groupSettings{
+				kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: strconv.Itoa(limit)}},
+			}))
 			r.start(map[string]any{"source": r.address(), "on": on})
 			r.keep(3)
+
 			want := text
 			if len(on) == 1 {
 				want = ""
@@ -328,10 +391,12 @@ func TestReleaseAtTheLimit(t *testing.T) {
 			if want == "" {
 				continue
 			}
+
 			for _, l := range r.letters("dlq.orders", 2) {
 				if header(l, "ackproxy.dlq.reason") != "release_at_limit" || header(l,
 					"__dlq.errors.message") != "Offset delivery count exceeded the threshold." {
-					t.Errorf("headers: got %v, want the reason release_at_limit and the broker's message for it", l.Headers)
+					t.Errorf("headers: got %v, want the reason release_at_limit and the broker's message for it",
+						l.Headers)
 				}
 			}
 		}
@@ -359,22 +424,27 @@ func TestBreaker(t *testing.T) {
 			}
 			r.rejected(q, 0)
 		}
+
 		held, edits := "2 released", 1
 		if open == "pass" {
 			held, edits = "passed", 0
 		}
+
 		step(0, 1, "2 produced", 0)
 		step(0, 1, "2 produced", 0)
 		step(0, 1, held, edits)
-		if r.policy.brakes.opened(now) != 1 || !r.notices.has("the breaker opened") {
-			t.Errorf("%s: got %d open breakers and notices %q, want 1 and a notice that it opened", open, r.policy.brakes.opened(now), r.notices.all)
+
+		if r.policy.breakers.countOpen(now) != 1 || !r.notices.has("the breaker opened") {
+			t.Errorf("%s: got %d open breakers and notices %q, want 1 and a notice that it opened",
+				open, r.policy.breakers.countOpen(now), r.notices.all)
 		}
 		if open == "release" {
 			step(0, 5, "2 produced", 0) // at the limit, a Release would lose them
 		}
+
 		step(2*time.Second, 1, held, edits) // too early for a probe
 		step(4*time.Second, 1, "2 produced", 0)
-		if r.policy.brakes.opened(now) != 0 || !r.notices.has("the breaker closed") {
+		if r.policy.breakers.countOpen(now) != 0 || !r.notices.has("the breaker closed") {
 			t.Errorf("%s: the probe did not close the breaker with a notice", open)
 		}
 	}
@@ -384,12 +454,13 @@ func TestBreakerClosesWithoutFurtherRejects(t *testing.T) {
 	t.Parallel()
 	b := newBreakers(&Breaker{Rate: 2, Window: time.Second, Probe: 5 * time.Second}, func(string) {})
 	began := time.Now()
-	b.count("billing", began, 10)
+	b.recordRejects("billing", began, 10)
+
 	for _, c := range []struct {
 		after time.Duration
 		want  int
 	}{{time.Second, 1}, {4 * time.Second, 1}, {5 * time.Second, 0}} {
-		if got := b.opened(began.Add(c.after)); got != c.want {
+		if got := b.countOpen(began.Add(c.after)); got != c.want {
 			t.Errorf("after %v, %d breakers are open, want %d", c.after, got, c.want)
 		}
 	}
@@ -399,21 +470,24 @@ func TestMetricsDoNotKeepABreakerOpen(t *testing.T) {
 	t.Parallel()
 	b := newBreakers(&Breaker{Rate: 1, Window: 10 * time.Second, Probe: 30 * time.Second}, func(string) {})
 	began := time.Now()
-	b.count("billing", began, 100)
-	b.count("billing", began.Add(20*time.Second), 100)
-	if open := b.opened(began.Add(32 * time.Second)); open != 1 {
+	b.recordRejects("billing", began, 100)
+	b.recordRejects("billing", began.Add(20*time.Second), 100)
+	if open := b.countOpen(began.Add(32 * time.Second)); open != 1 {
 		t.Errorf("%d breakers are open just after a window above the rate, want 1", open)
 	}
-	if b.count("billing", began.Add(45*time.Second), 0) {
+	if b.recordRejects("billing", began.Add(45*time.Second), 0) {
 		t.Error("the breaker is open after a quiet window, want it closed as if nobody had read the metrics")
 	}
 }
 
 // rejected reports the broker's answer to a request that rejected offsets 0 and 1.
 func (r *rig) rejected(q *policy.Request, code int16) {
-	o := &policy.Outcome{Request: *q, Reply: policy.Reply{Partitions: []policy.PartitionResult{{TopicID: r.topic, Partition: 1, ErrorCode: code}}},
+	o := &policy.Outcome{
+		Request: *q,
+		Reply:   policy.Reply{Partitions: []policy.PartitionResult{{TopicID: r.topic, Partition: 1, ErrorCode: code}}},
 		Decision: &policy.Decision{Partitions: []policy.Decided{{TopicID: r.topic, Index: 1,
-			Pieces: []policy.Piece{{First: 0, Last: 1, Asked: policy.Reject, Forwarded: policy.Reject}}}}}}
+			Pieces: []policy.Piece{{First: 0, Last: 1, Asked: policy.Reject, Forwarded: policy.Reject}}}}},
+	}
 	r.policy.Observe(o)
 }
 
@@ -423,13 +497,16 @@ func TestRefusedRejectsDoNotOpenBreaker(t *testing.T) {
 	r := newRig(t)
 	r.start(map[string]any{"breaker": map[string]any{"rate": 2, "window": "1m", "open": "pass"}})
 	r.keep(2)
+
 	for range 100 {
 		q := r.request(0, reject(0, 1000))
 		r.decide(q)
 		r.rejected(q, kerr.GroupAuthorizationFailed.Code)
 	}
-	if v := r.decide(r.request(1, reject(0, 1))); !hasProduced(v, 2) || r.policy.brakes.opened(time.Now()) != 0 {
-		t.Errorf("got verdict %+v and %d open breakers, want 2 produced dead letters and none open", v, r.policy.brakes.opened(time.Now()))
+
+	if v := r.decide(r.request(1, reject(0, 1))); !hasProduced(v, 2) || r.policy.breakers.countOpen(time.Now()) != 0 {
+		t.Errorf("got verdict %+v and %d open breakers, want 2 produced dead letters and none open",
+			v, r.policy.breakers.countOpen(time.Now()))
 	}
 }
 
@@ -437,17 +514,19 @@ func TestBreakerStaysOpen(t *testing.T) {
 	t.Parallel()
 	c := &Breaker{Rate: 10, Window: time.Second, Probe: 5 * time.Second}
 	now := time.Now()
-	b := &breaker{start: now}
+	b := &breaker{windowStart: now}
 	for i := range 200 { // 20 a second, for ten seconds
-		if b.take(c, now, 1); b.open != (i >= 10) {
+		if b.addRejects(c, now, 1); b.open != (i >= 10) {
 			t.Fatalf("after %d rejects: got open=%v, want open from the 11th on", i+1, b.open)
 		}
 		now = now.Add(50 * time.Millisecond)
 	}
+
 	for range 100 { // 5 a second
-		b.take(c, now, 1)
+		b.addRejects(c, now, 1)
 		now = now.Add(200 * time.Millisecond)
 	}
+
 	if b.open {
 		t.Error("the breaker is still open, want it closed")
 	}
@@ -457,14 +536,18 @@ func TestBreakerStaysOpen(t *testing.T) {
 func TestBreakerAfterQuiet(t *testing.T) {
 	t.Parallel()
 	c := &Breaker{Rate: 10, Window: time.Second, Probe: 5 * time.Second}
-	for quiet, open := range map[time.Duration]bool{1500 * time.Millisecond: true, 4 * time.Second: true, time.Hour: false} {
+	for quiet, open := range map[time.Duration]bool{
+		1500 * time.Millisecond: true,
+		4 * time.Second:         true,
+		time.Hour:               false,
+	} {
 		now := time.Now()
-		b := &breaker{start: now}
-		b.take(c, now, 11)
+		b := &breaker{windowStart: now}
+		b.addRejects(c, now, 11)
 		if !b.open {
 			t.Fatal("the breaker is closed after 11 rejects, want it open")
 		}
-		if b.take(c, now.Add(quiet), 1); b.open != open {
+		if b.addRejects(c, now.Add(quiet), 1); b.open != open {
 			t.Errorf("after %v without rejects: got open=%v, want %v", quiet, b.open, open)
 		}
 	}

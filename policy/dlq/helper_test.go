@@ -99,10 +99,18 @@ func (r *rig) start(further map[string]any) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.policy, err = New(r.t.Context(), "dlq", text, Deps{StateDir: r.state, Notify: r.notices.add, Now: r.now, Deliveries: true, DeadLettered: r.report})
+
+	r.policy, err = New(r.t.Context(), "dlq", text, Deps{
+		StateDir:     r.state,
+		Notify:       r.notices.add,
+		Now:          r.now,
+		Deliveries:   true,
+		DeadLettered: r.report,
+	})
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	r.policy.groups.MaxWait = r.policy.config.Budget / 2 // groupWait is too short for a busy machine
 	r.t.Cleanup(func() { r.policy.Close() })
 }
@@ -113,8 +121,13 @@ func (r *rig) now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load
 // keep makes n records available, as if they had been delivered through the proxy.
 func (r *rig) keep(n int64) {
 	for o := range n {
-		r.kept[o] = policy.Record{Offset: o, Timestamp: 1_700_000_000_000 + o, Key: []byte("k"), Value: []byte{byte('a' + o)},
-			Headers: []policy.RecordHeader{{Key: "h", Value: []byte("orig")}}}
+		r.kept[o] = policy.Record{
+			Offset:    o,
+			Timestamp: 1_700_000_000_000 + o,
+			Key:       []byte("k"),
+			Value:     []byte{byte('a' + o)},
+			Headers:   []policy.RecordHeader{{Key: "h", Value: []byte("orig")}},
+		}
 	}
 }
 
@@ -122,12 +135,23 @@ func (r *rig) keep(n int64) {
 func (r *rig) request(count int16, ranges ...policy.Range) *policy.Request {
 	p := policy.Partition{TopicID: r.topic, Topic: "orders", Index: 1, Ranges: ranges}
 	if count > 0 {
-		p.Acquired = []policy.Acquisition{{First: ranges[0].First, Last: ranges[len(ranges)-1].Last, DeliveryCount: count,
-			Acquired: r.now(), LockUntil: r.now().Add(4 * patientBudget)}} // a quarter of the lock limits the budget
+		p.Acquired = []policy.Acquisition{
+			{First: ranges[0].First, Last: ranges[len(ranges)-1].Last, DeliveryCount: count,
+				Acquired: r.now(), LockUntil: r.now().Add(4 * patientBudget)},
+		} // a quarter of the lock limits the budget
 	}
-	return &policy.Request{Conn: &policy.Conn{ID: "c-1"}, CorrelationID: 7, Principal: policy.Principal{Name: "User:alice"},
-		GroupID: []byte("g1"), MemberID: []byte("m1"), ClientID: []byte("app"), Carrier: policy.ShareAcknowledge,
-		Partitions: []policy.Partition{p}, Records: r.kept}
+
+	return &policy.Request{
+		Conn:          &policy.Conn{ID: "c-1"},
+		CorrelationID: 7,
+		Principal:     policy.Principal{Name: "User:alice"},
+		GroupID:       []byte("g1"),
+		MemberID:      []byte("m1"),
+		ClientID:      []byte("app"),
+		Carrier:       policy.ShareAcknowledge,
+		Partitions:    []policy.Partition{p},
+		Records:       r.kept,
+	}
 }
 
 // hasProduced reports whether a verdict names so many whole dead letters in their topic, and no others.
@@ -138,7 +162,9 @@ func hasProduced(v policy.Verdict, letters int64) bool {
 
 // hasSpooled reports whether a verdict names so many dead letters in the spool, and no others.
 func hasSpooled(v policy.Verdict, letters int64) bool {
-	return countLetters(v) == letters && !slices.ContainsFunc(v.DeadLetters, func(l policy.DeadLetter) bool { return !l.Spooled })
+	return countLetters(v) == letters && !slices.ContainsFunc(v.DeadLetters, func(l policy.DeadLetter) bool {
+		return !l.Spooled
+	})
 }
 
 // results says what a verdict does, from its fields alone. The tests thus do not depend on the wording of its reason.
@@ -155,12 +181,14 @@ func results(v policy.Verdict) string {
 			bare += n
 		}
 	}
+
 	var words []string
 	for i, n := range []int64{produced, spooled, bare} {
 		if n > 0 {
 			words = append(words, fmt.Sprint(n, " ", []string{"produced", "spooled", "without payload"}[i]))
 		}
 	}
+
 	for _, e := range v.Edits {
 		if e.Action == policy.Withhold {
 			words = append(words, "withheld")
@@ -168,6 +196,7 @@ func results(v policy.Verdict) string {
 			words = append(words, fmt.Sprint(e.Last-e.First+1, " released"))
 		}
 	}
+
 	if v.Cause == policy.CauseNoDeadLetter && len(v.Edits) == 0 {
 		words = append(words, "no letter")
 	}
@@ -187,9 +216,11 @@ func countLetters(v policy.Verdict) (letters int64) {
 func reject(first, last int64) policy.Range {
 	return policy.Range{First: first, Last: last, Type: policy.Reject}
 }
+
 func accept(first, last int64) policy.Range {
 	return policy.Range{First: first, Last: last, Type: policy.Accept}
 }
+
 func release(first, last int64) policy.Range {
 	return policy.Range{First: first, Last: last, Type: policy.Release}
 }
@@ -214,8 +245,10 @@ func (r *rig) consume(topic string, enough func([]*kgo.Record) bool) []*kgo.Reco
 		r.t.Fatal(err)
 	}
 	defer cl.Close()
+
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
+
 	var all []*kgo.Record
 	for !enough(all) {
 		all = append(all, cl.PollFetches(ctx).Records()...)

@@ -25,10 +25,16 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 	for _, way := range []string{"topic", "max_record", "spool", "infer"} {
 		t.Run(way, func(t *testing.T) {
 			r := newRig(t)
-			r.start(map[string]any{"infer": true, "max_record": map[bool]string{true: "64KiB", false: "1MiB"}[way == "max_record"]})
-			if _, err := r.admin().AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: keyMaxMessage, Value: new("20000")}}, "dlq.orders"); err != nil {
+			r.start(map[string]any{
+				"infer":      true,
+				"max_record": map[bool]string{true: "64KiB", false: "1MiB"}[way == "max_record"],
+			})
+
+			if _, err := r.admin().AlterTopicConfigs(t.Context(),
+				[]kadm.AlterConfig{{Name: keyMaxMessage, Value: new("20000")}}, "dlq.orders"); err != nil {
 				t.Fatal(err)
 			}
+
 			r.kept[0] = policy.Record{Value: incompressible(100_000)}
 			switch way {
 			case "infer":
@@ -42,9 +48,15 @@ func TestCountedAfterTheLastFallback(t *testing.T) {
 					t.Errorf("want one dead letter without payload, got %+v", v)
 				}
 			}
-			testkit.Eventually(t, "a notice", func() bool { return r.notices.has("without payload, for example for orders/1/0") })
-			if counts := r.policy.metrics.payloads; value(counts[letter.Unavailable]) != 1 || value(counts[letter.Full]) != 0 {
-				t.Errorf("payload counters: got %v unavailable and %v full, want 1 and 0", value(counts[letter.Unavailable]), value(counts[letter.Full]))
+
+			testkit.Eventually(t, "a notice", func() bool {
+				return r.notices.has("without payload, for example for orders/1/0")
+			})
+
+			if counts := r.policy.metrics.payloads; value(counts[letter.Unavailable]) != 1 ||
+				value(counts[letter.Full]) != 0 {
+				t.Errorf("payload counters: got %v unavailable and %v full, want 1 and 0",
+					value(counts[letter.Unavailable]), value(counts[letter.Full]))
 			}
 		})
 	}
@@ -60,25 +72,30 @@ func TestCreateWithinClusterPolicy(t *testing.T) {
 		if q.(*kmsg.CreateTopicsRequest).ValidateOnly { // it only asks for the brokers' default of replicas
 			return nil, nil, false
 		}
+
 		topic, size := q.(*kmsg.CreateTopicsRequest).Topics[0], 0
 		for _, c := range topic.Configs {
 			if c.Name == keyMaxMessage {
 				size, _ = strconv.Atoi(*c.Value)
 			}
 		}
+
 		if size <= 8<<20 {
 			r.cluster.DropControl()
 			sizes <- size
 			return nil, nil, false
 		}
+
 		answer := q.ResponseKind().(*kmsg.CreateTopicsResponse)
 		answer.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: topic.Topic, ErrorCode: kerr.PolicyViolation.Code}}
 		return answer, nil, true
 	})
+
 	r.start(map[string]any{"topic": "dlq.new", "create": map[string]any{}})
 	r.keep(1)
 	r.decide(r.request(1, reject(0, 0)))
 	r.distinct("dlq.new", 1)
+
 	if size := <-sizes; size != 8<<20 {
 		t.Errorf("%s: got %d, want 8 MiB", keyMaxMessage, size)
 	}
@@ -88,13 +105,20 @@ func TestLongestTopicNameFitsTheSpool(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	up := r.down(kerr.TopicAuthorizationFailed)
-	r.start(map[string]any{"create": map[string]any{}, "clusters": map[string]any{"archive": r.address()}, "rules": []any{map[string]any{"cluster": "archive"}}})
+	r.start(map[string]any{
+		"create":   map[string]any{},
+		"clusters": map[string]any{"archive": r.address()},
+		"rules":    []any{map[string]any{"cluster": "archive"}},
+	})
+
 	r.keep(1)
 	q := r.request(1, reject(0, 0))
-	q.Partitions[0].Topic = strings.Repeat("x", maxTopic)
+	q.Partitions[0].Topic = strings.Repeat("x", maxTopicNameLen)
+
 	if v := r.decide(q); !hasSpooled(v, 1) {
 		t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 	}
+
 	up()
 	testkit.Eventually(t, "it is delivered", func() bool { return value(r.policy.metrics.payloads[letter.Full]) == 1 })
 }
@@ -112,6 +136,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 		text, _ := os.ReadFile(filepath.Join(SpoolDir(old.state, "dlq"), "clusters.json"))
 		return strings.Contains(string(text), `"old"`)
 	})
+
 	old.policy.Close()
 
 	other.start(nil)
@@ -122,6 +147,7 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 	if l := other.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
 		t.Errorf("value in the other cluster: got %q, want b", l.Value)
 	}
+
 	other.policy.Close()
 
 	up()
@@ -135,18 +161,22 @@ func TestSpoolBelongsToItsCluster(t *testing.T) {
 func TestWhatCancelsADeadLetter(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*policy.Outcome, *policy.Acquisition){
-		"cancels":          func(*policy.Outcome, *policy.Acquisition) {},
-		"refused":          func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.Partitions[0].ErrorCode = 121 },
-		"no answer":        func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.State = policy.Lost },
-		"only claimed":     func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held = nil },
-		"another group":    func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.GroupID = []byte("g2") },
-		"in a transaction": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Carrier = policy.TxnShareAcknowledge },
+		"cancels":       func(*policy.Outcome, *policy.Acquisition) {},
+		"refused":       func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.Partitions[0].ErrorCode = 121 },
+		"no answer":     func(o *policy.Outcome, _ *policy.Acquisition) { o.Reply.State = policy.Lost },
+		"only claimed":  func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.Held = nil },
+		"another group": func(o *policy.Outcome, _ *policy.Acquisition) { o.Request.GroupID = []byte("g2") },
+		"in a transaction": func(o *policy.Outcome, _ *policy.Acquisition) {
+			o.Request.Carrier = policy.TxnShareAcknowledge
+		},
 		"withheld": func(o *policy.Outcome, _ *policy.Acquisition) {
 			o.Decision.Partitions[0].Pieces[0].Withheld = true
 			o.Decision.Partitions[0].Pieces[0].ErrorCode = codeStorageError
 		},
-		"already settled": func(o *policy.Outcome, _ *policy.Acquisition) { o.Decision.Partitions[0].Pieces[0].Withheld = true },
-		"after the lock":  func(_ *policy.Outcome, a *policy.Acquisition) { a.LockUntil = a.Acquired },
+		"already settled": func(o *policy.Outcome, _ *policy.Acquisition) {
+			o.Decision.Partitions[0].Pieces[0].Withheld = true
+		},
+		"after the lock": func(_ *policy.Outcome, a *policy.Acquisition) { a.LockUntil = a.Acquired },
 		"late and refused": func(o *policy.Outcome, a *policy.Acquisition) {
 			a.LockUntil = a.Acquired
 			a.DeliveryCount = 1
@@ -156,7 +186,9 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			a.LockUntil = a.Acquired
 			a.Forwarded = policy.Reject
 		},
-		"earlier delivery": func(_ *policy.Outcome, a *policy.Acquisition) { a.Acquired = a.Acquired.Add(-time.Minute) },
+		"earlier delivery": func(_ *policy.Outcome, a *policy.Acquisition) {
+			a.Acquired = a.Acquired.Add(-time.Minute)
+		},
 	} {
 		for _, acceptFirst := range []bool{false, true} {
 			r := newRig(t)
@@ -166,7 +198,16 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			q, later := r.request(1, reject(0, 0)), r.now().Add(time.Second)
 			o := r.answered(0, policy.Accept, 0, later)
 			o.Request.Received = later
-			o.Request.Held = []policy.Held{{TopicID: r.topic, Partition: 1, Acquired: []policy.Acquisition{{DeliveryCount: 2, Acquired: later, LockUntil: later.Add(time.Second)}}}}
+			o.Request.Held = []policy.Held{
+				{
+					TopicID:   r.topic,
+					Partition: 1,
+					Acquired: []policy.Acquisition{
+						{DeliveryCount: 2, Acquired: later, LockUntil: later.Add(time.Second)},
+					},
+				},
+			}
+
 			change(o, &o.Request.Held[0].Acquired[0])
 			if acceptFirst {
 				r.policy.Observe(o)
@@ -174,12 +215,19 @@ func TestWhatCancelsADeadLetter(t *testing.T) {
 			if r.decide(q); !acceptFirst {
 				r.policy.Observe(o)
 			}
+
 			var got history.Kind
 			for _, c := range r.policy.cancellations.waiting {
 				got = c.entry.Kind
 			}
-			want := map[string]history.Kind{"cancels": history.Accepted, "after the lock": history.AcceptedLate, "late and refused": history.AcceptedLate,
-				"already settled": history.AcceptedLate}
+
+			want := map[string]history.Kind{
+				"cancels":          history.Accepted,
+				"after the lock":   history.AcceptedLate,
+				"late and refused": history.AcceptedLate,
+				"already settled":  history.AcceptedLate,
+			}
+
 			if got != want[name] {
 				t.Errorf("%s, Accept first %v: got history entry %q, want %q", name, acceptFirst, got, want[name])
 			}
@@ -218,11 +266,13 @@ func TestLapsedBeforeTheLimitIsKnown(t *testing.T) {
 			<-lapsed
 			return groupSettings{kmsg.ConfigResourceTypeGroupConfig: {"g1": {settingGroupLimit: limit}}}
 		})
+
 		r.start(map[string]any{"source": r.address(), "infer": true})
 		r.keep(2)
 		r.policy.Lapsed(r.lapse(0, counts[0]))
 		r.policy.Lapsed(r.lapse(1, counts[1]))
 		close(lapsed)
+
 		if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "b" {
 			t.Errorf("limit %s: got a dead letter with value %q, want b", limit, l.Value)
 		}

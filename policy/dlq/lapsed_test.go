@@ -24,8 +24,25 @@ func value(c prometheus.Counter) float64 {
 // lapse returns the end of a lease for one offset of partition 1, which was delivered for the count-th time.
 func (r *rig) lapse(offset int64, count int16) *policy.Lapse {
 	now := r.now()
-	return &policy.Lapse{Delivery: policy.Delivery{Group: "g1", Member: "m1", TopicID: r.topic, Topic: "orders", Partition: 1, Records: r.kept,
-		Acquired: []policy.Acquisition{{First: offset, Last: offset, DeliveryCount: count, Acquired: now, LockUntil: now.Add(30 * time.Second)}}}}
+	return &policy.Lapse{
+		Delivery: policy.Delivery{
+			Group:     "g1",
+			Member:    "m1",
+			TopicID:   r.topic,
+			Topic:     "orders",
+			Partition: 1,
+			Records:   r.kept,
+			Acquired: []policy.Acquisition{
+				{
+					First:         offset,
+					Last:          offset,
+					DeliveryCount: count,
+					Acquired:      now,
+					LockUntil:     now.Add(30 * time.Second),
+				},
+			},
+		},
+	}
 }
 
 // answered returns the outcome of an acknowledgement of one offset.
@@ -51,18 +68,24 @@ func TestLapsedAtTheLimit(t *testing.T) {
 	refused := r.lapse(0, 5)
 	refused.Acquired[0].Forwarded = policy.Reject // it has its dead letter, although the broker refused the Reject
 	r.policy.Lapsed(refused)
+
 	for offset, count := range []int16{1, 5, 4, 5, 6} {
 		r.policy.Lapsed(r.lapse(int64(offset), count))
 	}
+
 	run := r.lapse(6, 5)
 	run.Acquired[0].Last = 8
 	r.policy.Lapsed(run)
+
 	for _, l := range r.letters("dlq.orders", 6) {
-		if header(l, "ackproxy.dlq.reason") != "lock_expired_at_limit" || header(l, "h") != "orig" || header(l, "ackproxy.api") != "(none)" || header(l, "__dlq.errors.offset") == "0" {
-			t.Errorf("headers: got %v, want lock_expired_at_limit, the original header, no API, and an offset above 0", l.Headers)
+		if header(l, "ackproxy.dlq.reason") != "lock_expired_at_limit" || header(l, "h") != "orig" ||
+			header(l, "ackproxy.api") != "(none)" || header(l, "__dlq.errors.offset") == "0" {
+			t.Errorf("headers: got %v, want lock_expired_at_limit, the original header, no API, and an offset above 0",
+				l.Headers)
 		}
 	}
-	if n := value(r.policy.metrics.lostWithout); n != 0 {
+
+	if n := value(r.policy.metrics.lostWithoutDLQ); n != 0 {
 		t.Errorf("lost records: got %v, want 0", n)
 	}
 }
@@ -75,15 +98,17 @@ func TestLostWithoutDeadLetter(t *testing.T) {
 		r := newRig(t)
 		r.down(kerr.TopicAuthorizationFailed)
 		r.start(map[string]any{"infer": infer, "on_failure": []string{"withhold"}, "source": r.address()})
+
 		if !infer {
 			restarted := r.lapse(3, 5) // nobody knows whether it is lost
 			restarted.Why = policy.BrokerClosed
 			r.policy.Lapsed(restarted)
 		}
+
 		run := r.lapse(0, 5)
 		run.Acquired[0].Last = 2
 		r.policy.Lapsed(run)
-		testkit.Eventually(t, "three are lost", func() bool { return value(r.policy.metrics.lostWithout) == 3 })
+		testkit.Eventually(t, "three are lost", func() bool { return value(r.policy.metrics.lostWithoutDLQ) == 3 })
 	}
 }
 
@@ -99,7 +124,9 @@ func TestLapsedOfUnknownTopic(t *testing.T) {
 	r.policy.Delivered(&l.Delivery)
 	testkit.Eventually(t, "the group's settings are looked for", func() bool { return r.policy.groups.Len() == 1 })
 	r.policy.Lapsed(l)
-	if l := r.letters("dlq.orders", 1)[0]; header(l, "__dlq.errors.topic") != "orders" || header(l, "ackproxy.payload") != "refetched" {
+
+	if l := r.letters("dlq.orders", 1)[0]; header(l, "__dlq.errors.topic") != "orders" ||
+		header(l, "ackproxy.payload") != "refetched" {
 		t.Errorf("headers: got %v, want topic orders and a refetched payload", l.Headers)
 	}
 }
@@ -112,10 +139,14 @@ func TestInferredIntoSpool(t *testing.T) {
 	r.start(map[string]any{"infer": true, "on_failure": []string{"spool", "withhold"}, "budget": "50ms"})
 	r.keep(1)
 	r.policy.Lapsed(r.lapse(0, 5))
-	testkit.Eventually(t, "the letter is spooled", func() bool { return value(r.policy.metrics.fates[spooled]) == 1 })
-	if got := value(r.policy.metrics.fates[forwarded]); got != 0 {
+	testkit.Eventually(t, "the letter is spooled", func() bool {
+		return value(r.policy.metrics.offsetsByState[stateSpooled]) == 1
+	})
+
+	if got := value(r.policy.metrics.offsetsByState[stateForwarded]); got != 0 {
 		t.Errorf("forwarded offsets: got %v, want 0", got)
 	}
+
 	up()
 	r.distinct("dlq.orders", 1)
 }
@@ -124,18 +155,30 @@ func TestInferredIntoSpool(t *testing.T) {
 func TestInferredWithoutSpool(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.start(map[string]any{"infer": true, "source": r.address(), "on_failure": []string{"withhold"}, "topic": "dlq.made",
-		"create": map[string]any{"replication": 1}, "max_record": "64KiB"})
+	r.start(map[string]any{
+		"infer":      true,
+		"source":     r.address(),
+		"on_failure": []string{"withhold"},
+		"topic":      "dlq.made",
+		"create":     map[string]any{"replication": 1},
+		"max_record": "64KiB",
+	})
+
 	r.keep(1)
 	r.kept[1] = policy.Record{Offset: 1, Value: incompressible(1 << 20)} // larger than max_record
 	for offset := range int64(2) {
 		r.policy.Lapsed(r.lapse(offset, 5))
 	}
-	testkit.Eventually(t, "both are produced", func() bool { return value(r.policy.metrics.fates[produced]) == 2 })
+
+	testkit.Eventually(t, "both are produced", func() bool {
+		return value(r.policy.metrics.offsetsByState[stateProduced]) == 2
+	})
+
 	payloads := map[string]string{}
 	for _, l := range r.letters("dlq.made", 2) {
 		payloads[header(l, "__dlq.errors.offset")] = header(l, "ackproxy.payload")
 	}
+
 	if payloads["0"] != "full" || payloads["1"] != "unavailable" {
 		t.Errorf("payloads by offset: got %v, want 0 full and 1 unavailable", payloads)
 	}
@@ -154,7 +197,12 @@ func TestVerdicts(t *testing.T) {
 	r.policy.Observe(o)
 	o.Decision.Close = policy.CloseBefore // nothing was forwarded
 	r.policy.Observe(o)
-	for verdict, want := range map[string]float64{answerAccepted: 1, answerRefused: 1, answerUnknown: 5} {
+
+	for verdict, want := range map[string]float64{
+		brokerResultAccepted: 1,
+		brokerResultRefused:  1,
+		brokerResultUnknown:  5,
+	} {
 		if got := value(r.policy.metrics.verdicts.WithLabelValues(verdict)); got != want {
 			t.Errorf("verdicts_total{%s}: got %v, want %v", verdict, got, want)
 		}

@@ -26,13 +26,15 @@ func TestTimes(t *testing.T) {
 		{30 * s, "spool release withhold", 1, policy.Reject, 2 * s, 13 * s},
 		{6 * s, "spool release withhold", 1, policy.Reject, 1500 * ms, 1500 * ms},
 		{800 * ms, "spool release withhold", 1, policy.Reject, 200 * ms, 200 * ms},
-		{800 * ms, "spool withhold", 4, policy.Reject, 200 * ms, 200 * ms}, // it is withheld, and will be delivered again
+		// it is withheld, and will be delivered again
+		{800 * ms, "spool withhold", 4, policy.Reject, 200 * ms, 200 * ms},
 		{100 * ms, "spool release withhold", 1, policy.Reject, 50 * ms, 50 * ms},
 		{0, "spool release withhold", 1, policy.Reject, 50 * ms, 50 * ms},
-		{800 * ms, "spool release withhold", 5, policy.Reject, 200 * ms, anyTime}, // lost if the spool does not accept it
-		{800 * ms, "spool release withhold", 0, policy.Reject, 200 * ms, anyTime}, // possibly lost
-		{800 * ms, "spool withhold", 5, policy.Release, 200 * ms, anyTime},
-		{800 * ms, "spool forward", 1, policy.Reject, 200 * ms, anyTime},
+		// lost if the spool does not accept it
+		{800 * ms, "spool release withhold", 5, policy.Reject, 200 * ms, unlimitedTimeout},
+		{800 * ms, "spool release withhold", 0, policy.Reject, 200 * ms, unlimitedTimeout}, // possibly lost
+		{800 * ms, "spool withhold", 5, policy.Release, 200 * ms, unlimitedTimeout},
+		{800 * ms, "spool forward", 1, policy.Reject, 200 * ms, unlimitedTimeout},
 		{800 * ms, "release withhold", 1, policy.Reject, 200 * ms, 0},
 		{800 * ms, "release withhold", 5, policy.Reject, 2 * s, 0}, // lost if it is not produced
 		{0, "forward", 1, policy.Reject, 2 * s, 0},
@@ -41,9 +43,16 @@ func TestTimes(t *testing.T) {
 		r.start(map[string]any{"budget": "2s", "on_failure": strings.Fields(c.modes)})
 		now := time.Now()
 		r.policy.deps.Now = func() time.Time { return now }
-		it := &item{asked: c.kind, count: c.count, lockUntil: now.Add(c.left)}
-		w := &work{policy: r.policy, request: &policy.Request{}, parts: []part{{items: []*item{it}}}, group: r.policy.groups.Current("g1")}
-		if produce, late := w.times(); produce != c.produce || late != c.late {
+		it := &item{ackType: c.kind, deliveryCount: c.count, lockExpiresAt: now.Add(c.left)}
+
+		w := &writeJob{
+			policy:     r.policy,
+			request:    &policy.Request{},
+			partitions: []partitionItems{{items: []*item{it}}},
+			group:      r.policy.groups.Current("g1"),
+		}
+
+		if produce, late := w.computeTimeouts(); produce != c.produce || late != c.late {
 			t.Errorf("%+v: got timeouts %v and %v, want %v and %v", c, produce, late, c.produce, c.late)
 		}
 		r.policy.Close()
@@ -60,6 +69,7 @@ func TestSourceDoesNotAnswerInTime(t *testing.T) {
 		r.cluster.KeepControl()
 		return nil, nil, true // handled without an answer
 	})
+
 	r.start(map[string]any{"source": r.address(), "budget": "2s"})
 	r.policy.groups.Get(t.Context(), "g1")                       // the settings were read
 	for _, other := range []time.Duration{0, 20 * time.Second} { // additional lock time of the rejected record

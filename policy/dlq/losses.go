@@ -4,47 +4,51 @@ import (
 	"time"
 )
 
-// lateAckTime is how long after the end of a lock the proxy still knows the delivery. Until then, a late Release or
+// lateAckWindow is how long after the end of a lock the proxy still knows the delivery. Until then, a late Release or
 // Reject gets a dead letter.
-const lateAckTime = time.Minute
+const lateAckWindow = time.Minute
 
-// loss is a range of records that the broker has archived, and whose last delivery ended without a dead letter.
-type loss struct {
+// lostRange is a range of records that the broker has archived, and whose last delivery ended without a dead letter.
+type lostRange struct {
 	sharePartition
 	first, last int64
-	due         time.Time // from then on, no dead letter can come
+	dueAt       time.Time // from then on, no dead letter can come
 }
 
-// noteLoss counts some offsets of a range as lost. A counter cannot go down, and this one pages somebody. So if a late acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
-func (p *Policy) noteLoss(r *archivedRun, first, last int64) {
-	if first > last || r.withheld { // withheld records are counted when their lease lapses
+// countLossNowOrLater counts some offsets of a range as lost. A counter cannot go down, and this one pages somebody. So
+// if a late acknowledgement, or a slow write to the spool, can still bring the dead letters, the count waits for that.
+func (p *Policy) countLossNowOrLater(archived *archivedRange, first, last int64) {
+	if first > last || archived.withheld { // withheld records are counted when their lease lapses
 		return
 	}
-	at := r.partition()
-	l := loss{at, first, last, time.Now().Add(p.lateAckTime)}
-	mayCome := r.late || p.outbox.Spool() != nil && p.recent.attempted(at, first, last)
-	if !mayCome || !p.losses.add(l) {
-		p.countLoss(l)
+	partition := archived.sharePartition()
+	l := lostRange{sharePartition: partition, first: first, last: last, dueAt: time.Now().Add(p.lateAckWindow)}
+	mayCome := archived.mayAckLate || (p.outbox.Spool() != nil && p.recent.hasAttemptInRange(partition, first, last))
+	if !mayCome || !p.losses.tryAdd(l) {
+		p.countLostRecords(l)
 	}
 }
 
-// countLosses counts each loss when it is due, or when the policy is closed.
-func (p *Policy) countLosses(all []loss) {
-	for _, l := range all {
-		p.tasks.Sleep(time.Until(l.due))
-		p.countLoss(l)
+// countLossesWhenDue counts each loss when it is due, or when the policy is closed.
+func (p *Policy) countLossesWhenDue(losses []lostRange) {
+	for _, l := range losses {
+		p.tasks.Sleep(time.Until(l.dueAt))
+		p.countLostRecords(l)
 	}
 }
 
-func (p *Policy) countLoss(l loss) {
+func (p *Policy) countLostRecords(l lostRange) {
 	var lost float64
-	for _, r := range p.written.within(l.sharePartition, l.first, l.last) {
+	for _, r := range p.written.lookupRange(l.sharePartition, l.first, l.last) {
 		if !r.Value.exists {
 			lost += float64(r.Last-r.First) + 1
 		}
 	}
-	p.metrics.lostWithout.Add(lost)
+
+	p.metrics.lostWithoutDLQ.Add(lost)
 	if lost > 0 {
-		p.notices.Say("the broker has archived records that have no dead letter (ackproxy report --records lost lists them)", time.Minute)
+		p.notices.Notify(
+			"the broker has archived records that have no dead letter (ackproxy report --records lost lists them)",
+			time.Minute)
 	}
 }

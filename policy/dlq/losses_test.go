@@ -20,17 +20,19 @@ func TestLateAcknowledgementIsNoLoss(t *testing.T) {
 	expired := r.lapse(0, 5)
 	expired.Acquired[0].Last = 3
 	expired.Client = &policy.Client{}
-	r.policy.lateAckTime = time.Hour
+	r.policy.lateAckWindow = time.Hour
 	r.policy.Lapsed(expired)
-	testkit.Eventually(t, "the loss waits", r.policy.losses.busy)
+	testkit.Eventually(t, "the loss waits", r.policy.losses.isBusy)
 	r.decide(r.request(5, release(1, 1), reject(2, 2)))
 	r.letters("dlq.orders", 2)
-	if n := value(r.policy.metrics.lostWithout); n != 0 {
+
+	if n := value(r.policy.metrics.lostWithoutDLQ); n != 0 {
 		t.Errorf("%v records count as lost without a letter, want none while a late acknowledgement can come", n)
 	}
+
 	r.policy.tasks.End() // ends the wait
-	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
-	if n := value(r.policy.metrics.lostWithout); n != 2 {
+	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.isBusy() })
+	if n := value(r.policy.metrics.lostWithoutDLQ); n != 2 {
 		t.Errorf("%v records count as lost without a letter, want the 2 that got no late acknowledgement", n)
 	}
 }
@@ -42,9 +44,9 @@ func TestLossIsCountedWhenItIsDue(t *testing.T) {
 	r.keep(1)
 	expired := r.lapse(0, 5)
 	expired.Client = &policy.Client{}
-	r.policy.lateAckTime = 50 * time.Millisecond
+	r.policy.lateAckWindow = 50 * time.Millisecond
 	r.policy.Lapsed(expired)
-	testkit.Eventually(t, "one is lost", func() bool { return value(r.policy.metrics.lostWithout) == 1 })
+	testkit.Eventually(t, "one is lost", func() bool { return value(r.policy.metrics.lostWithoutDLQ) == 1 })
 }
 
 // A slow disk takes a dead letter after its request has given up, and after the connection has closed.
@@ -53,21 +55,25 @@ func TestLateLetterIsNoLoss(t *testing.T) {
 	r := newRig(t)
 	r.down(kerr.NotEnoughReplicas)
 	r.start(map[string]any{"budget": "500ms", "spool": map[string]any{"max_bytes": "1MiB"}})
+
 	for offset := range int64(2) {
-		r.kept[offset] = policy.Record{Offset: offset, Value: make([]byte, 2<<20)} // so the request takes both for failed
+		// so the request takes both for failed
+		r.kept[offset] = policy.Record{Offset: offset, Value: make([]byte, 2<<20)}
 	}
-	r.policy.lateAckTime = time.Hour
+
+	r.policy.lateAckWindow = time.Hour
 	r.decide(r.request(5, reject(0, 1)))
 	closed := r.lapse(0, 5)
 	closed.Why = policy.ConnectionClosed
 	closed.Acquired[0].Last = 1
 	r.policy.Lapsed(closed)
-	testkit.Eventually(t, "the lapse is handled", func() bool { return !r.policy.archived.busy() })
+	testkit.Eventually(t, "the lapse is handled", func() bool { return !r.policy.archived.isBusy() })
 	late := letter.Letter{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1, Offset: 1, Payload: letter.Full}
-	r.policy.deliveredFromSpool(&letter.Record{Topic: "dlq.orders", Headers: late.Headers(letter.KIP1191)}, false)
+	r.policy.onDeliveredFromSpool(&letter.Record{Topic: "dlq.orders", Headers: late.Headers(letter.KIP1191)}, false)
 	r.policy.tasks.End() // ends the wait
-	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.busy() })
-	if n := value(r.policy.metrics.lostWithout); n != 1 {
+	testkit.Eventually(t, "the loss is counted", func() bool { return !r.policy.losses.isBusy() })
+
+	if n := value(r.policy.metrics.lostWithoutDLQ); n != 1 {
 		t.Errorf("%v records count as lost without a letter, want only the 1 whose letter has not arrived late", n)
 	}
 }

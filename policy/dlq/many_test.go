@@ -22,32 +22,48 @@ func TestMany(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	turn := 0
-	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1, When: func(kmsg.Request) bool {
-		turn++
-		return turn%3 == 0
-	}})
-	r.start(map[string]any{"memory": "1MiB", "max_record": "128KiB", "budget": "200ms", "create": map[string]any{"replication": 1}})
+	r.cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Produce},
+		Err:   kerr.NotEnoughReplicas,
+		Count: -1,
+		When: func(kmsg.Request) bool {
+			turn++
+			return turn%3 == 0
+		},
+	})
+
+	r.start(map[string]any{
+		"memory":     "1MiB",
+		"max_record": "128KiB",
+		"budget":     "200ms",
+		"create":     map[string]any{"replication": 1},
+	})
+
 	const connections, each, size = 16, 8, 50 << 10
 	value := incompressible(size)
 	for o := range int64(connections * each) {
 		r.kept[o] = policy.Record{Offset: o, Value: append([]byte{byte(o)}, value...)}
 	}
+
 	var rejecting sync.WaitGroup
 	for c := range int64(connections) {
 		rejecting.Go(func() {
 			for i := range int64(each / 4) {
 				first := c*each + 4*i
-				if v, err := r.policy.Decide(context.Background(), r.request(1, reject(first, first+3))); err != nil || len(v.Edits) > 0 {
+				if v, err := r.policy.Decide(context.Background(), r.request(1, reject(first, first+3))); err != nil ||
+					len(v.Edits) > 0 {
 					t.Errorf("Decide: got %+v, %v; want no edits and no error", v, err)
 				}
 			}
 		})
 	}
+
 	rejecting.Wait()
 	got := r.distinct("dlq.orders", connections*each)
 	if len(got) != connections*each {
 		t.Errorf("dead letters: got %d, want %d", len(got), connections*each)
 	}
+
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	r.empty()
 }
@@ -60,6 +76,7 @@ func TestCloseWhileDeciding(t *testing.T) {
 		r.cluster.KeepControl()
 		return nil, nil, true // never answered
 	})
+
 	r.start(map[string]any{"budget": "10s"})
 	r.keep(1)
 	verdicts := make(chan policy.Verdict)
@@ -67,7 +84,8 @@ func TestCloseWhileDeciding(t *testing.T) {
 		v, _ := r.policy.Decide(context.Background(), r.request(5, reject(0, 0)))
 		verdicts <- v
 	}()
-	testkit.Eventually(t, "a letter is under way", func() bool { return r.policy.room.Used() > 0 })
+
+	testkit.Eventually(t, "a letter is under way", func() bool { return r.policy.memory.Used() > 0 })
 	if err := r.policy.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -87,6 +105,7 @@ func TestClientGone(t *testing.T) {
 	time.AfterFunc(50*time.Millisecond, cancel)
 	q := r.request(5, reject(0, 0))
 	q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(time.Hour)
+
 	if v, err := r.policy.Decide(ctx, q); err != nil || len(v.Edits) == 0 && len(r.spool()) == 0 {
 		t.Errorf("Decide: got %+v, %v; want an edit or a spooled dead letter", v, err)
 	}
@@ -97,6 +116,7 @@ func TestMetrics(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	config := []byte(`{"cluster": {"bootstrap": ["127.0.0.1:1"]}}`)
 	deps := Deps{StateDir: t.TempDir(), Metrics: registry}
+
 	p, err := New(t.Context(), "dlq", config, deps)
 	if err != nil {
 		t.Fatal(err)
@@ -104,14 +124,17 @@ func TestMetrics(t *testing.T) {
 	if _, err := New(t.Context(), "dlq", config, deps); err == nil {
 		t.Error("New accepted a second policy with the same name, want an error")
 	}
+
 	other, err := New(t.Context(), "other", config, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	families, err := registry.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var names []string
 	for _, f := range families {
 		names = append(names, f.GetName())
@@ -119,16 +142,20 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s has %d series for two policies, want an even number", f.GetName(), n)
 		}
 	}
-	for _, want := range []string{"offsets_total", "spool_bytes", "spool_refused", "spool_refused_bytes", "spool_usable", "lost_without_dlq_total", "breakers_open"} {
+
+	for _, want := range []string{"offsets_total", "spool_bytes", "spool_refused", "spool_refused_bytes",
+		"spool_usable", "lost_without_dlq_total", "breakers_open"} {
 		if !slices.Contains(names, "ackproxy_dlq_"+want) {
 			t.Errorf("metric %s is missing from %v", want, names)
 		}
 	}
+
 	for _, one := range []*Policy{p, other} {
 		if err := one.Close(); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if families, err := registry.Gather(); err != nil || len(families) > 0 {
 		t.Errorf("remaining metric families: got %d, %v; want none", len(families), err)
 	}

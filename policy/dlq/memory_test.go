@@ -34,10 +34,11 @@ func waits(r *memory.Room) func() bool {
 // empty waits until no room of the policy is in use.
 func (r *rig) empty() {
 	r.t.Helper()
-	rooms := []*memory.Room{r.policy.room, r.policy.late, r.policy.outbox.Memory}
+	rooms := []*memory.Room{r.policy.memory, r.policy.spoolReserve, r.policy.outbox.Memory}
 	if r.policy.source != nil {
 		rooms = append(rooms, r.policy.source.Room)
 	}
+
 	testkit.Eventually(r.t, "nothing is in memory", func() bool {
 		for _, one := range rooms {
 			if one.Used() != 0 {
@@ -66,9 +67,9 @@ type counted struct {
 	n atomic.Int32
 }
 
-func (l *counted) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
-	l.n.Add(1)
-	return l.records.Record(topic, partition, offset)
+func (c *counted) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
+	c.n.Add(1)
+	return c.records.Record(topic, partition, offset)
 }
 
 // TestNoRoom: a request does not hold the record while it waits for memory. If it gets none in time, the dead letter
@@ -82,12 +83,14 @@ func TestNoRoom(t *testing.T) {
 	q.Partitions[0].Acquired[0].LockUntil = time.Now().Add(time.Hour)
 	seen := &counted{records: r.kept}
 	q.Records = seen
-	empty := fill(t, r.policy.room)
+	empty := fill(t, r.policy.memory)
 	verdict := r.deciding(q)
-	testkit.Eventually(t, "a letter waits", waits(r.policy.room))
+	testkit.Eventually(t, "a letter waits", waits(r.policy.memory))
+
 	if n := seen.n.Load(); n != 1 {
 		t.Errorf("record lookups before the wait: got %d, want 1", n)
 	}
+
 	empty()
 	if v := <-verdict; !hasProduced(v, 1) || seen.n.Load() != 2 {
 		t.Errorf("got verdict %+v after %d lookups, want 1 produced dead letter after 2", v, seen.n.Load())
@@ -108,16 +111,20 @@ func TestNoRoomInTime(t *testing.T) {
 			r := newRig(t)
 			r.start(map[string]any{"budget": "50ms"})
 			r.keep(1)
-			fill(t, r.policy.room)
+			fill(t, r.policy.memory)
+
 			if !c.late {
 				r.limit = time.Second // the decision waits for its end
-				fill(t, r.policy.late)
+				fill(t, r.policy.spoolReserve)
 			}
 			if v := r.decide(r.request(1, reject(0, 0))); !strings.HasPrefix(results(v), c.want) {
 				t.Errorf("verdict: got %+v, want %q", v, c.want)
 			}
+
 			if c.late {
-				testkit.Eventually(t, "the place of the late is free", func() bool { return r.policy.late.Used() == 0 })
+				testkit.Eventually(t, "the place of the late is free", func() bool {
+					return r.policy.spoolReserve.Used() == 0
+				})
 			}
 		})
 	}
@@ -135,9 +142,11 @@ func TestNoRoomToFetch(t *testing.T) {
 	verdict := r.deciding(q)
 	testkit.Eventually(t, "a fetch waits", waits(r.policy.source.Room))
 	empty()
+
 	if v := <-verdict; !hasProduced(v, 2) {
 		t.Errorf("verdict: got %+v, want 2 produced dead letters", v)
 	}
+
 	for _, l := range r.letters("dlq.orders", 2) {
 		if header(l, "ackproxy.payload") != "refetched" {
 			t.Errorf("headers: got %v, want a refetched payload", l.Headers)
@@ -157,9 +166,11 @@ func TestNoRoomToDrain(t *testing.T) {
 	r.decide(r.request(1, reject(0, 0)))
 	testkit.Eventually(t, "a drain waits", waits(r.policy.outbox.Memory))
 	up()
+
 	if n := len(r.spool()); n != 1 {
 		t.Errorf("spooled dead letters: got %d, want 1", n)
 	}
+
 	empty()
 	r.letters("dlq.orders", 1)
 	r.empty()
@@ -174,11 +185,13 @@ func TestBacklogMakesRoom(t *testing.T) {
 	r.start(map[string]any{"memory": "1MiB", "max_record": "128KiB"})
 	r.keep(1)
 	r.decide(r.request(1, reject(0, 0)))
-	fill(t, r.policy.late)
+	fill(t, r.policy.spoolReserve)
+
 	const n, size = 40, 50 << 10
 	for o := range int64(n) {
 		r.kept[o] = policy.Record{Offset: o, Value: incompressible(size)}
 	}
+
 	if v := r.decide(r.request(1, reject(0, n-1))); len(v.Edits) > 0 || !hasSpooled(v, 40) {
 		t.Errorf("verdict: got %+v, want no edits and 40 spooled dead letters", v)
 	}
@@ -193,12 +206,13 @@ func TestLapsedWaitsForRoom(t *testing.T) {
 	r := newRig(t)
 	r.start(map[string]any{"infer": true, "on_failure": []string{"withhold"}, "source": r.address()})
 	r.keep(1)
-	empty := fill(t, r.policy.room)
+	empty := fill(t, r.policy.memory)
 	r.policy.Lapsed(r.lapse(0, 5))
-	testkit.Eventually(t, "the letter waits", waits(r.policy.room))
+	testkit.Eventually(t, "the letter waits", waits(r.policy.memory))
 	empty()
+
 	if l := r.letters("dlq.orders", 1)[0]; string(l.Value) != "a" {
 		t.Errorf("value of the dead letter: got %q, want a", l.Value)
 	}
-	testkit.Eventually(t, "its memory is free", func() bool { return r.policy.room.Used() == 0 })
+	testkit.Eventually(t, "its memory is free", func() bool { return r.policy.memory.Used() == 0 })
 }

@@ -27,12 +27,18 @@ func TestUnknownName(t *testing.T) {
 		"the template has it":             {nil, ""},
 		"the target is fixed":             {map[string]any{"topic": "dlq.all"}, "dlq.all"},
 		"the target has the group's name": {map[string]any{"topic": "dlq.{group}"}, "dlq.g1"},
-		"a rule matches by it":            {map[string]any{"topic": "dlq.all", "rules": []any{rule(map[string]any{"topic": "pay.*"}, "dlq.pay")}}, ""},
+		"a rule matches by it": {
+			map[string]any{"topic": "dlq.all", "rules": []any{rule(map[string]any{"topic": "pay.*"}, "dlq.pay")}},
+			"",
+		},
 		"a rule that matches not in any case": {map[string]any{"topic": "dlq.all", "rules": []any{
 			rule(map[string]any{"topic": "pay.*", "group": "other"}, "dlq.pay")}}, "dlq.all"},
 		"an earlier rule matches": {map[string]any{"rules": []any{rule(map[string]any{"group": "g1"}, "dlq.g1"),
 			rule(map[string]any{"topic": "pay.*"}, "dlq.pay")}}, "dlq.g1"},
-		"the rule's template has it": {map[string]any{"topic": "dlq.all", "rules": []any{rule(map[string]any{"group": "g1"}, "dlq.x.{topic}")}}, ""},
+		"the rule's template has it": {
+			map[string]any{"topic": "dlq.all", "rules": []any{rule(map[string]any{"group": "g1"}, "dlq.x.{topic}")}},
+			"",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, kfake.SeedTopics(3, "dlq.all", "dlq.g1", "dlq.pay"))
@@ -40,6 +46,7 @@ func TestUnknownName(t *testing.T) {
 			r.keep(1)
 			q := r.request(1, reject(0, 0))
 			q.Partitions[0].Topic = ""
+
 			v := r.decide(q)
 			if c.target != "" {
 				if !hasProduced(v, 1) {
@@ -50,8 +57,11 @@ func TestUnknownName(t *testing.T) {
 				}
 				return
 			}
-			why := fmt.Sprintf("the name of topic %v is not known: no Metadata answer passed by; configure `source`", r.topic)
-			if len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || !strings.Contains(v.Edits[0].Reason, why) || len(r.spool()) > 0 {
+
+			why := fmt.Sprintf("the name of topic %v is not known: no Metadata answer passed by; configure `source`",
+				r.topic)
+			if len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || !strings.Contains(v.Edits[0].Reason, why) ||
+				len(r.spool()) > 0 {
 				t.Errorf("verdict: got %+v, want one Release with reason %q, and an empty spool", v, why)
 			}
 		})
@@ -77,14 +87,21 @@ func TestUnknownNameIsAskedOnce(t *testing.T) {
 	r := newRig(t)
 	r.start(map[string]any{"source": r.address()})
 	r.keep(3)
-	fault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Err: kerr.UnknownTopicID, Count: -1, When: func(q kmsg.Request) bool {
-		m := q.(*kmsg.MetadataRequest)
-		return len(m.Topics) > 0 && m.Topics[0].TopicID == r.topic
-	}})
+	fault := r.cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Metadata},
+		Err:   kerr.UnknownTopicID,
+		Count: -1,
+		When: func(q kmsg.Request) bool {
+			m := q.(*kmsg.MetadataRequest)
+			return len(m.Topics) > 0 && m.Topics[0].TopicID == r.topic
+		},
+	})
+
 	q := r.request(1, reject(0, 2))
 	q.Partitions[0].Topic = ""
 	v := r.decide(q)
-	if len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || !strings.Contains(v.Edits[0].Reason, "and `source` does not tell it") {
+	if len(v.Edits) != 1 || v.Edits[0].Type != policy.Release ||
+		!strings.Contains(v.Edits[0].Reason, "and `source` does not tell it") {
 		t.Errorf("verdict: got %+v, want one Release because the source does not report the name", v)
 	}
 	if n := fault.Hits(); n != 1 {
@@ -102,10 +119,12 @@ func TestSourceIsSilent(t *testing.T) {
 		m := q.(*kmsg.MetadataRequest)
 		return nil, nil, len(m.Topics) > 0 && m.Topics[0].TopicID == r.topic
 	})
+
 	r.start(map[string]any{"source": r.address(), "topic": "dlq.all", "on_failure": []string{"release", "withhold"}})
 	r.keep(1)
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Topic = ""
+
 	if v := r.decide(q); !hasProduced(v, 1) {
 		t.Errorf("verdict: got %+v, want 1 produced dead letter", v)
 	}
@@ -121,13 +140,14 @@ func TestInferredWithoutName(t *testing.T) {
 	l.Topic = ""
 	r.policy.Lapsed(l)
 	testkit.EventuallyAll(t, func(try *testkit.Attempt) {
-		if n := value(r.policy.metrics.fates[forwarded]); n != 1 {
+		if n := value(r.policy.metrics.offsetsByState[stateForwarded]); n != 1 {
 			try.Errorf("%v count as forwarded, want 1", n)
 		}
-		if n := value(r.policy.metrics.lostWithout); n != 1 {
+		if n := value(r.policy.metrics.lostWithoutDLQ); n != 1 {
 			try.Errorf("%v count as lost, want 1", n)
 		}
 	})
+
 	if n := len(r.spool()); n > 0 {
 		t.Errorf("%d are spooled, want none", n)
 	}

@@ -17,81 +17,92 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
-// configs returns the settings of topics. Those that cannot be read are missing.
-func (k *checker) configs(ctx context.Context, topics ...string) map[string]map[string]string {
-	all := map[string]map[string]string{}
-	answers, _ := kadm.NewClient(k.client).DescribeTopicConfigs(ctx, topics...)
-	for _, a := range answers {
+// describeTopicConfigs returns the settings of topics. Those that cannot be read are missing.
+func (o *onlineChecker) describeTopicConfigs(ctx context.Context, topics ...string) map[string]map[string]string {
+	byTopic := map[string]map[string]string{}
+	results, _ := kadm.NewClient(o.client).DescribeTopicConfigs(ctx, topics...)
+	for _, a := range results {
 		if a.Err == nil {
-			all[a.Name] = map[string]string{}
+			byTopic[a.Name] = map[string]string{}
 			for _, c := range a.Configs {
-				all[a.Name][c.Key] = c.MaybeValue()
+				byTopic[a.Name][c.Key] = c.MaybeValue()
 			}
 		}
 	}
-	return all
+	return byTopic
 }
 
-// sourceSizes reads how large the records of the source topics can be.
-func (k *checker) sourceSizes(ctx context.Context, topics []kmsg.MetadataResponseTopic) {
+// checkSourceBatchSizes reads how large the records of the source topics can be.
+func (o *onlineChecker) checkSourceBatchSizes(ctx context.Context, topics []kmsg.MetadataResponseTopic) {
 	var names, large []string
 	for i := range topics {
 		t := &topics[i]
 		isUserTopic := t.Topic != nil && !t.IsInternal && *t.Topic != history.Topic
-		if isUserTopic && !k.config.isDeadLetterTopic(*t.Topic) {
+		if isUserTopic && !o.config.isDeadLetterTopic(*t.Topic) {
 			names = append(names, *t.Topic)
 		}
 	}
-	k.sources = names
-	k.sizes = map[string]int64{}
-	for name, configs := range k.configs(ctx, names...) {
-		k.sizes[name], _ = strconv.ParseInt(configs[keyMaxMessage], 10, 64)
-		if k.sizes[name] > k.config.MaxRecord {
+
+	o.sourceTopics = names
+	o.maxBatchBytes = map[string]int64{}
+	for name, configs := range o.describeTopicConfigs(ctx, names...) {
+		o.maxBatchBytes[name], _ = strconv.ParseInt(configs[keyMaxMessage], 10, 64)
+		if o.maxBatchBytes[name] > o.config.MaxRecord {
 			large = append(large, name)
 		}
 	}
-	if len(large) > 0 && !k.config.OmitPayload {
-		k.note("max_record", "is below the "+keyMaxMessage+" of "+few(large)+", so the largest records cannot be kept")
+
+	if len(large) > 0 && !o.config.OmitPayload {
+		o.addNote("max_record",
+			"is below the "+keyMaxMessage+" of "+abbreviateNames(large)+", so the largest records cannot be kept")
 	}
 }
 
-// keeps finds the settings with which existing dead-letter topics lose dead letters or their payload.
-func (k *checker) keeps(ctx context.Context, key, template string, topics ...string) {
-	all := k.configs(ctx, topics...)
-	if unread := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return all[name] != nil }); len(unread) > 0 {
-		k.note(key, few(unread)+": cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)")
+// checkTopicsForLossRisks finds the settings with which existing dead-letter topics lose dead letters or their payload.
+func (o *onlineChecker) checkTopicsForLossRisks(ctx context.Context, key, template string, topics ...string) {
+	configs := o.describeTopicConfigs(ctx, topics...)
+	if unread := slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
+		return configs[name] != nil
+	}); len(unread) > 0 {
+		o.addNote(key, abbreviateNames(unread)+
+			": cleanup.policy and size not checked, because the settings cannot be read (allow DescribeConfigs)")
 	}
+
 	for _, topic := range slices.Sorted(slices.Values(topics)) {
-		if err := kafkaclient.CheckAvailable(ctx, k.client, topic); err != nil {
-			k.add(key, topic+": "+err.Error(), "")
+		if err := kafkaclient.CheckAvailable(ctx, o.client, topic); err != nil {
+			o.addError(key, topic+": "+err.Error(), "")
 		}
-		if problem, hint := kafkaclient.ReplicaRisk(ctx, k.client, topic, all[topic]); problem != "" {
-			k.note(key, topic+": "+problem+" ("+hint+")")
+		if problem, hint := kafkaclient.ReplicaRisk(ctx, o.client, topic, configs[topic]); problem != "" {
+			o.addNote(key, topic+": "+problem+" ("+hint+")")
 		}
-		for _, r := range k.config.risks(all[topic]) {
+
+		for _, r := range o.config.findLossRisks(configs[topic]) {
 			if r.severe {
-				k.add(key, topic+": "+r.problem, r.hint)
+				o.addError(key, topic+": "+r.problem, r.hint)
 			} else {
-				k.note(key, topic+": "+r.problem+" ("+r.hint+")")
+				o.addNote(key, topic+": "+r.problem+" ("+r.hint+")")
 			}
 		}
-		source, need := k.largestSource(template, topic)
+
+		source, sourceLimit := o.findSourceWithLargestRecords(template, topic)
 		for _, setting := range []string{keyMaxMessage, "segment.bytes", "max.decompressed.message.bytes"} {
-			has, err := strconv.ParseInt(all[topic][setting], 10, 64)
-			isTooSmall := err == nil && has < need+usualHeaders
-			if isTooSmall && source != "" && !k.config.OmitPayload {
-				k.note(key, fmt.Sprintf("%s: %s=%d is too small for the largest records of %s with their headers (set it to %d)",
-					topic, setting, has, source, need+headerRoom))
+			limit, err := strconv.ParseInt(configs[topic][setting], 10, 64)
+			isTooSmall := err == nil && limit < sourceLimit+typicalHeadersBytes
+			if isTooSmall && source != "" && !o.config.OmitPayload {
+				o.addNote(key,
+					fmt.Sprintf("%s: %s=%d is too small for the largest records of %s with their headers (set it to %d)",
+						topic, setting, limit, source, sourceLimit+maxHeadersBytes))
 			}
 		}
 	}
 }
 
-// largestSource returns the topic with the largest records among those that a template can send to a dead-letter topic.
-func (k *checker) largestSource(template, topic string) (source string, size int64) {
-	for name, n := range k.sizes {
-		larger := n > size || n == size && name < source
-		if larger && name != topic && matchesTemplate(strings.ReplaceAll(template, topicPlace, name), topic) {
+// findSourceWithLargestRecords returns the topic with the largest records among those that a template can send to a
+// dead-letter topic.
+func (o *onlineChecker) findSourceWithLargestRecords(template, topic string) (source string, size int64) {
+	for name, n := range o.maxBatchBytes {
+		larger := n > size || (n == size && name < source)
+		if larger && name != topic && matchesTemplate(strings.ReplaceAll(template, topicPlaceholder, name), topic) {
 			source = name
 			size = n
 		}
@@ -100,16 +111,19 @@ func (k *checker) largestSource(template, topic string) (source string, size int
 }
 
 func matchesTemplate(template, topic string) bool {
-	return pattern.Pattern(strings.ReplaceAll(strings.ReplaceAll(template, topicPlace, "?*"), groupPlace, "?*")).Match(topic)
+	return pattern.Pattern(
+		strings.ReplaceAll(strings.ReplaceAll(template, topicPlaceholder, "?*"), groupPlaceholder, "?*")).Match(topic)
 }
 
-// history checks the permission for the history of redrives.
-func (k *checker) history(ctx context.Context, key string) {
-	t, err := kafkaclient.Topic(ctx, k.client, history.Topic)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) || err == nil && !kafkaclient.Permits(t, kmsg.ACLOperationWrite) {
-		k.note(key, "this user does not write the history, which is optional, so a redrive also replays records that were accepted later")
+// checkHistoryTopic checks the permission for the history of redrives.
+func (o *onlineChecker) checkHistoryTopic(ctx context.Context, key string) {
+	t, err := kafkaclient.Topic(ctx, o.client, history.Topic)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) ||
+		(err == nil && !kafkaclient.Permits(t, kmsg.ACLOperationWrite)) {
+		o.addNote(key,
+			"this user does not write the history, which is optional, so a redrive also replays records that were accepted later")
 	}
-	if problem, hint := kafkaclient.ReplicaRisk(ctx, k.client, history.Topic, nil); problem != "" {
-		k.note(key, history.Topic+": "+problem+" ("+hint+")")
+	if problem, hint := kafkaclient.ReplicaRisk(ctx, o.client, history.Topic, nil); problem != "" {
+		o.addNote(key, history.Topic+": "+problem+" ("+hint+")")
 	}
 }

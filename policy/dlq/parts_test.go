@@ -20,11 +20,13 @@ func TestMoreThanMaxLetters(t *testing.T) {
 			r.down(kerr.NotEnoughReplicas)
 			r.config["budget"] = "100ms"
 		}
+
 		r.start(map[string]any{"max_letters": 10})
 		r.keep(25)
 		q := r.request(5, reject(0, 24))
 		q.Partitions = append(q.Partitions, q.Partitions[0])
 		q.Partitions[1].Index = 2
+
 		v := r.decide(q)
 		if results(v) != "50 "+result || len(v.DeadLetters) != 2 || v.DeadLetters[1].Last != 24 {
 			t.Fatalf("verdict: got %+v, want 50 %s in two ranges, the second up to offset 24", v, result)
@@ -44,13 +46,16 @@ func TestRetrySkipsWrittenLetters(t *testing.T) {
 		r := newRig(t)
 		r.start(map[string]any{"unavailable": "on_failure", "on_failure": []string{"withhold"}})
 		r.keep(15)
+
 		if v := r.decide(r.request(1, reject(0, 24))); results(v) != "15 produced, withheld" {
 			t.Fatalf("verdict: got %+v, want 15 produced and the partition withheld", v)
 		}
+
 		r.keep(25)
 		if v := r.decide(r.request(delivery, reject(0, 24))); len(v.Edits) > 0 || !hasProduced(v, 10) {
 			t.Fatalf("verdict: got %+v, want no edits and 10 produced dead letters", v)
 		}
+
 		r.letters("dlq.orders", 25)
 		r.ahead.Add(int64(time.Hour))
 		if v := r.decide(r.request(1, reject(0, 24))); !hasProduced(v, 25) {
@@ -67,8 +72,9 @@ func TestInferMoreThanMaxLetters(t *testing.T) {
 	expired := r.lapse(0, 5)
 	expired.Acquired[0].Last = 24
 	r.policy.Lapsed(expired)
-	testkit.Eventually(t, "the range is handled", func() bool { return !r.policy.archived.busy() })
-	if n := value(r.policy.metrics.lostWithout); n != 0 {
+	testkit.Eventually(t, "the range is handled", func() bool { return !r.policy.archived.isBusy() })
+
+	if n := value(r.policy.metrics.lostWithoutDLQ); n != 0 {
 		t.Fatalf("lost records: got %v, want 0", n)
 	}
 	r.distinct("dlq.orders", 25)
@@ -96,16 +102,22 @@ func TestLastDeliveryOutlastsItsRequest(t *testing.T) {
 	r.keep(25)
 	ctx, expire := context.WithCancel(t.Context())
 	defer expire()
+
 	q := r.request(5, reject(0, 24))
 	q.Records = slowRecords{q.Records, 10, ctx}
 	go r.policy.Decide(ctx, q)
 	r.distinct("dlq.orders", 10)
 	testkit.Eventually(t, "the first part", func() bool {
-		return r.policy.written.within(sharePartition{string(q.GroupID), policy.PartitionID{Topic: q.Partitions[0].TopicID, Index: q.Partitions[0].Index}}, 9, 9)[0].Value.exists
+		return r.policy.written.lookupRange(sharePartition{string(q.GroupID), policy.PartitionID{
+			Topic: q.Partitions[0].TopicID,
+			Index: q.Partitions[0].Index,
+		}}, 9, 9)[0].Value.exists
 	})
+
 	expire()
 	r.distinct("dlq.orders", 25)
 	r.policy.Finish()
+
 	if v := r.decide(r.request(5, reject(0, 24))); len(v.DeadLetters)+len(v.Edits) > 0 {
 		t.Errorf("verdict for a retry: got %+v, want no dead letters and no edits", v)
 	}

@@ -20,20 +20,30 @@ import (
 // fill writes n records to partition 1 of the source topic, several in each batch.
 func (r *rig) fill(n int, codec kgo.CompressionCodec) []*kgo.Record {
 	r.t.Helper()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(codec))
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	defer cl.Close()
+
 	var all []*kgo.Record
 	for i := range n {
-		all = append(all, &kgo.Record{Topic: "orders", Partition: 1, Key: fmt.Appendf(nil, "key %d", i), Value: bytes.Repeat([]byte("value "), 100),
-			Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{byte(i)}}}, Timestamp: time.UnixMilli(1_700_000_000_000 + int64(i))})
+		all = append(all, &kgo.Record{
+			Topic:     "orders",
+			Partition: 1,
+			Key:       fmt.Appendf(nil, "key %d", i),
+			Value:     bytes.Repeat([]byte("value "), 100),
+			Headers: []kgo.RecordHeader{{Key: "h",
+				Value: []byte{byte(i)}}},
+			Timestamp: time.UnixMilli(1_700_000_000_000 + int64(i)),
+		})
 		if i%5 == 0 {
 			all[i].Value = nil
 		}
 	}
+
 	for some := range slices.Chunk(all, 7) {
 		if err := cl.ProduceSync(r.t.Context(), some...).FirstErr(); err != nil {
 			r.t.Fatal(err)
@@ -44,8 +54,14 @@ func (r *rig) fill(n int, codec kgo.CompressionCodec) []*kgo.Record {
 
 func TestFetchedAgain(t *testing.T) {
 	t.Parallel()
-	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
-		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
+	codecs := map[string]kgo.CompressionCodec{
+		"none":   kgo.NoCompression(),
+		"gzip":   kgo.GzipCompression(),
+		"snappy": kgo.SnappyCompression(),
+		"lz4":    kgo.Lz4Compression(),
+		"zstd":   kgo.ZstdCompression(),
+	}
+
 	for name, codec := range codecs {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -53,15 +69,19 @@ func TestFetchedAgain(t *testing.T) {
 			r.start(map[string]any{"source": r.address(), "timestamp": "original"})
 			q := r.request(1, reject(3, 17))
 			q.Partitions[0].Topic = "" // the proxy has not seen the name either
+
 			if v := r.decide(q); !hasProduced(v, 15) {
 				t.Fatalf("verdict: got %+v, want 15 produced dead letters", v)
 			}
+
 			letters := r.letters("dlq.orders", 15)
 			for i, l := range letters {
 				want := source[i+3]
-				if !bytes.Equal(l.Key, want.Key) || !bytes.Equal(l.Value, want.Value) || (l.Value == nil) != (want.Value == nil) ||
+				if !bytes.Equal(l.Key, want.Key) || !bytes.Equal(l.Value, want.Value) ||
+					(l.Value == nil) != (want.Value == nil) ||
 					header(l, "h") != string(want.Headers[0].Value) || !l.Timestamp.Equal(want.Timestamp) {
-					t.Errorf("dead letter %d (key %q at %v) differs from its source record in key, value, header or timestamp", i, l.Key, l.Timestamp)
+					t.Errorf("dead letter %d (key %q at %v) differs from its source record in key, value, header or timestamp",
+						i, l.Key, l.Timestamp)
 				}
 				if header(l, "ackproxy.payload") != "refetched" || header(l, "__dlq.errors.topic") != "orders" {
 					t.Errorf("dead letter %d: got headers %v, want topic orders and a refetched payload", i, l.Headers)
@@ -90,21 +110,25 @@ func TestUnavailable(t *testing.T) {
 			if c.source {
 				r.config["source"] = r.address()
 			}
+
 			var fault *kfake.FaultHandle
 			if c.fault != nil {
 				fault = r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: c.fault, Count: -1})
 			}
+
 			r.start(nil)
 			count := int16(1)
 			if c.fault != nil && c.fault.Retriable {
 				count = 5 // before the last delivery, see TestFetchFailsForNow
 			}
-			if v := r.decide(r.request(count, reject(c.offset, c.offset))); results(v) != "1 produced, 1 without payload" {
+			if v := r.decide(
+				r.request(count, reject(c.offset, c.offset))); results(v) != "1 produced, 1 without payload" {
 				t.Fatalf("verdict: got %+v, want 1 produced dead letter without payload", v)
 			}
 			if fault != nil {
 				fault.Remove()
 			}
+
 			l := r.letters("dlq.orders", 1)[0]
 			if l.Key != nil || l.Value != nil || header(l, "ackproxy.payload") != "unavailable" ||
 				!bytes.Contains([]byte(header(l, "ackproxy.payload.reason")), []byte(c.why)) {
@@ -146,11 +170,14 @@ func TestFetchFailsForNow(t *testing.T) {
 			r.start(map[string]any{"source": r.address()})
 			breakSource(r)
 			began := time.Now()
-			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" || !strings.Contains(v.Reason, "the record cannot be fetched again now") {
+
+			if v := r.decide(r.request(1, reject(0, 0))); results(v) != "1 released" ||
+				!strings.Contains(v.Reason, "the record cannot be fetched again now") {
 				t.Errorf("verdict: got %+v, want 1 released because the record cannot be fetched now", v)
 			}
 			if took := time.Since(began); took >= patientBudget {
-				t.Errorf("the decision took %v, its whole budget; want it to end with the chain's deadline of %v", took, r.limit)
+				t.Errorf("the decision took %v, its whole budget; want it to end with the chain's deadline of %v",
+					took, r.limit)
 			}
 			if !r.notices.has("rejected records will be delivered again, for example orders/1/0") {
 				t.Error("no notice says that rejected records will be delivered again")
@@ -173,6 +200,7 @@ func TestThrottledFetchIsRepeated(t *testing.T) {
 		}
 		return nil
 	})
+
 	r.decide(r.request(5, reject(1, 1)))
 	if l := r.letters("dlq.orders", 1)[0]; header(l, "ackproxy.payload") != "refetched" {
 		t.Errorf("headers: got %v, want a refetched payload", l.Headers)
@@ -187,18 +215,20 @@ func TestFetchingProlongs(t *testing.T) {
 	r.start(map[string]any{"source": r.address(), "on_failure": []string{"release", "withhold"}})
 	q := r.request(1, reject(0, 0))
 	q.Partitions[0].Acquired[0].LockUntil = r.now().Add(time.Hour)
-	w := &work{policy: r.policy, request: q, group: r.policy.groups.Get(t.Context(), string(q.GroupID))}
-	w.parts = r.policy.config.collect(q, w.group)
-	producing, cancel := w.begin(t.Context(), time.Minute, 0)
+	w := &writeJob{policy: r.policy, request: q, group: r.policy.groups.Get(t.Context(), string(q.GroupID))}
+	w.partitions = r.policy.config.collectItems(q, w.group)
+	producing, cancel := w.startRequestTimers(t.Context(), time.Minute, 0)
 	defer cancel()
-	defer w.allowProlonging(t.Context(), time.Minute)()
-	w.prolonged.last = time.Time{}
-	w.deliver(producing)
+	defer w.enableDeadlineExtension(t.Context(), time.Minute)()
+
+	w.extension.extendedAt = time.Time{}
+	w.produceAll(producing)
 	first, _ := producing.Deadline()
-	next, _ := w.fetching.Deadline()
-	limit, _ := w.prolonged.limit.Deadline()
+	next, _ := w.refetchCtx.Deadline()
+	limit, _ := w.extension.limitCtx.Deadline()
 	if !next.After(first) || time.Until(limit) > 30*time.Minute {
-		t.Errorf("deadline: moved from %v to %v with limit %v, want a later deadline and a limit within 30 minutes", first, next, limit)
+		t.Errorf("deadline: moved from %v to %v with limit %v, want a later deadline and a limit within 30 minutes",
+			first, next, limit)
 	}
 }
 
@@ -208,20 +238,29 @@ func TestBatchAboveTheLimit(t *testing.T) {
 	t.Parallel()
 	batch.SetLimit(2 << 20)
 	defer batch.SetLimit(batch.MaxSize)
+
 	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression()} {
 		r := newRig(t, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "4194304"}))
-		producer, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		producer, err := kgo.NewClient(kgo.SeedBrokers(r.cluster.ListenAddrs()...),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()),
 			kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(4<<20))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer producer.Close()
-		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1, Value: make([]byte, 3<<20)}).FirstErr(); err != nil {
+
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{
+			Topic:     "orders",
+			Partition: 1,
+			Value:     make([]byte, 3<<20),
+		}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
+
 		r.start(map[string]any{"source": r.address()})
 		r.decide(r.request(1, reject(0, 0)))
-		if why := header(r.letters("dlq.orders", 1)[0], "ackproxy.payload.reason"); !strings.Contains(why, "2 MiB under this memory limit") {
+		if why := header(r.letters("dlq.orders", 1)[0], "ackproxy.payload.reason"); !strings.Contains(why,
+			"2 MiB under this memory limit") {
 			t.Errorf("payload reason: got %q, want it to name the limit of 2 MiB", why)
 		}
 	}
@@ -232,7 +271,8 @@ func TestUnavailableFails(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.start(map[string]any{"unavailable": "on_failure"})
-	if v := r.decide(r.request(1, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Type != policy.Release || len(r.spool()) != 0 {
+	if v := r.decide(r.request(1, reject(0, 0))); len(v.Edits) != 1 || v.Edits[0].Type != policy.Release ||
+		len(r.spool()) != 0 {
 		t.Errorf("verdict: got %+v, want one Release and an empty spool", v)
 	}
 }
@@ -243,6 +283,7 @@ func TestLeaderMoves(t *testing.T) {
 	r := newRig(t, kfake.NumBrokers(2))
 	r.fill(2, kgo.NoCompression())
 	r.start(map[string]any{"source": r.address()})
+
 	for offset := range int64(2) {
 		if v := r.decide(r.request(1, reject(offset, offset))); !hasProduced(v, 1) {
 			t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
@@ -252,6 +293,7 @@ func TestLeaderMoves(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, l := range r.letters("dlq.orders", 2) {
 		if header(l, "ackproxy.payload") != "refetched" {
 			t.Errorf("headers: got %v, want a refetched payload", l.Headers)

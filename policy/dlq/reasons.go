@@ -19,53 +19,63 @@ import (
 )
 
 const (
-	maxReason     = 1 << 10 // in bytes
-	maxReasonBody = 8 << 10
-	reasonTimeout = 5 * time.Second
+	maxReasonBytes = 1 << 10 // in bytes
+	maxReasonBody  = 8 << 10
+	reasonTimeout  = 5 * time.Second
 )
 
-// reasonServer stores the reasons that applications post for records that they are about to reject. It listens only on loopback or on a unix socket.
-type reasons struct {
-	known  *lru.Cache[place, string]
-	server *http.Server
-	served sync.WaitGroup
+// reasonServer stores the reasons that applications post for records that they are about to reject. It listens only on
+// loopback or on a unix socket.
+type reasonServer struct {
+	byRecord *lru.Cache[reasonKey, string]
+	server   *http.Server
+	wg       sync.WaitGroup
 }
 
-// place identifies a record of a group. Topic is a name, or an id as text.
-type place struct {
+// reasonKey identifies a record of a group. Topic is a name, or an id as text.
+type reasonKey struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64
 }
 
-// newReasons starts to listen. Without a configuration it returns nil.
-func newReasons(c *Reasons) (*reasons, error) {
+// startReasonServer starts to listen. Without a configuration it returns nil.
+func startReasonServer(c *Reasons) (*reasonServer, error) {
 	if c == nil {
 		return nil, nil
 	}
+
 	network := "tcp"
 	if strings.HasPrefix(c.Listen, "/") {
 		network = "unix"
-		removeDead(c.Listen)
+		removeStaleSocket(c.Listen)
 	}
+
 	l, err := net.Listen(network, c.Listen)
 	if err != nil {
 		return nil, err
 	}
-	r := &reasons{}
-	r.known, _ = lru.New[place, string](c.Keep) // fails only for sizes below 1
+
+	r := &reasonServer{}
+	r.byRecord, _ = lru.New[reasonKey, string](c.Keep) // fails only for sizes below 1
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /v1/reasons", r.post)
-	r.server = &http.Server{Handler: mux, ReadTimeout: reasonTimeout, WriteTimeout: reasonTimeout, IdleTimeout: time.Minute,
-		MaxHeaderBytes: maxReasonBody}
-	r.served.Go(func() { r.server.Serve(l) }) // returns after close is called
+	mux.HandleFunc("POST /v1/reasons", r.handlePost)
+	r.server = &http.Server{
+		Handler:        mux,
+		ReadTimeout:    reasonTimeout,
+		WriteTimeout:   reasonTimeout,
+		IdleTimeout:    time.Minute,
+		MaxHeaderBytes: maxReasonBody,
+	}
+
+	r.wg.Go(func() { r.server.Serve(l) }) // returns after close is called
 	return r, nil
 }
 
-// removeDead removes the socket of a process that was killed. A socket that another process still listens to stays.
-// That process would not notice that it gets no more requests, and would finally remove our socket. net.Listen then
-// reports the conflict.
-func removeDead(path string) {
+// removeStaleSocket removes the socket of a process that was killed. A socket that another process still listens to
+// stays. That process would not notice that it gets no more requests, and would finally remove our socket. net.Listen
+// then reports the conflict.
+func removeStaleSocket(path string) {
 	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != os.ModeSocket {
 		return
 	}
@@ -77,50 +87,68 @@ func removeDead(path string) {
 	}
 }
 
-func (r *reasons) post(w http.ResponseWriter, q *http.Request) {
-	if q.Header.Get("Origin") != "" { // browsers send it with every POST; a web site can make its own name lead to this machine
+func (r *reasonServer) handlePost(w http.ResponseWriter, req *http.Request) {
+	// browsers send it with every POST; a web site can make its own name lead to this machine
+	if req.Header.Get("Origin") != "" {
 		http.Error(w, "web pages cannot give reasons", http.StatusForbidden)
 		return
 	}
-	if kind := q.Header.Get("Content-Type"); !strings.HasPrefix(kind, "application/json") { // web pages cannot send this type without permission
+
+	// web pages cannot send this type without permission
+	if contentType := req.Header.Get("Content-Type"); !strings.HasPrefix(contentType, "application/json") {
 		http.Error(w, "Content-Type: application/json is wanted", http.StatusUnsupportedMediaType)
 		return
 	}
+
 	body := struct {
-		place
+		reasonKey
 		Reason string
-	}{place: place{Partition: -1, Offset: -1}}
-	d := json.NewDecoder(http.MaxBytesReader(w, q.Body, maxReasonBody))
+	}{reasonKey: reasonKey{Partition: -1, Offset: -1}}
+
+	d := json.NewDecoder(http.MaxBytesReader(w, req.Body, maxReasonBody))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&body); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	namesRecord := body.Group != "" && body.Topic != "" && body.Partition >= 0 && body.Offset >= 0
-	if !namesRecord || body.Reason == "" || len(body.Reason) > maxReason {
-		http.Error(w, fmt.Sprintf("group, topic, partition, offset and reason are required, and at most %d bytes of reason", maxReason),
+	if !namesRecord || body.Reason == "" || len(body.Reason) > maxReasonBytes {
+		http.Error(w,
+			fmt.Sprintf("group, topic, partition, offset and reason are required, and at most %d bytes of reason",
+				maxReasonBytes),
 			http.StatusBadRequest)
 		return
 	}
-	r.known.Add(body.place, body.Reason)
+
+	r.byRecord.Add(body.reasonKey, body.Reason)
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// find returns the reason for a record. The reason stays stored, because a client may have to repeat the Reject.
-func (r *reasons) find(l *letter.Letter) (string, bool) {
+// lookupReason returns the reason for a record. The reason stays stored, because a client may have to repeat the
+// Reject.
+func (r *reasonServer) lookupReason(deadLetter *letter.Letter) (string, bool) {
 	if r == nil {
 		return "", false
 	}
-	at := place{l.Group, l.Topic, l.Partition, l.Offset}
-	if text, ok := r.known.Get(at); ok {
+
+	key := reasonKey{
+		Group:     deadLetter.Group,
+		Topic:     deadLetter.Topic,
+		Partition: deadLetter.Partition,
+		Offset:    deadLetter.Offset,
+	}
+
+	if text, ok := r.byRecord.Get(key); ok {
 		return text, true
 	}
-	at.Topic = l.TopicID.String()
-	return r.known.Get(at)
+
+	key.Topic = deadLetter.TopicID.String()
+	return r.byRecord.Get(key)
 }
 
 // close stops listening, and waits a short time for open requests.
-func (r *reasons) close() error {
+func (r *reasonServer) close() error {
 	if r == nil {
 		return nil
 	}
@@ -130,6 +158,6 @@ func (r *reasons) close() error {
 	if err != nil {
 		err = errors.Join(err, r.server.Close())
 	}
-	r.served.Wait()
+	r.wg.Wait()
 	return err
 }

@@ -16,11 +16,14 @@ import (
 func TestReasons(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(testkit.ShortTempDir(t), "reasons.sock")
-	client := &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix",
-			socket)
-	}}}
+	client := &http.Client{
+		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+			return net.Dial("unix",
+				socket)
+		}},
+	}
 	defer client.CloseIdleConnections()
+
 	post := func(kind, body string, status int) {
 		t.Helper()
 		answer, err := client.Post("http://reasons/v1/reasons", kind, strings.NewReader(body))
@@ -32,22 +35,28 @@ func TestReasons(t *testing.T) {
 			t.Errorf("%.80s: got status %d, want %d", body, answer.StatusCode, status)
 		}
 	}
+
 	r := newRig(t)
 	r.start(map[string]any{"reasons": map[string]any{"listen": socket, "keep": 2}})
 	r.keep(4)
 	const kind = "application/json"
-	post(kind, `{"group": "g1", "topic": "orders", "partition": 1, "offset": 0, "reason": "forgotten: two are kept"}`, 204)
+	post(kind, `{"group": "g1", "topic": "orders", "partition": 1, "offset": 0, "reason": "forgotten: two are kept"}`,
+		204)
 	post(kind, `{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "no such customer"}`, 204)
 	post(kind, `{"group": "g1", "topic": "`+r.topic.String()+`", "partition": 1, "offset": 2, "reason": "by id"}`, 204)
 	post(kind, `{"group": "g1", "topic": "orders", "partition": 1, "reason": "no offset"}`, 400)
-	post(kind, `{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "`+strings.Repeat("x", maxReason+1)+`"}`, 400)
+	post(kind, `{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "`+
+		strings.Repeat("x", maxReasonBytes+1)+`"}`, 400)
 	post(kind, `{"group": "`+strings.Repeat("x", maxReasonBody)+`"}`, 400)
 	post(kind, `{"other": 1}`, 400)
-	post("text/plain", `{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "from a web page"}`, 415)
+	post("text/plain", `{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "from a web page"}`,
+		415)
 
 	page, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://reasons/v1/reasons",
-		strings.NewReader(`{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "from a web page"}`))
+		strings.NewReader(
+			`{"group": "g1", "topic": "orders", "partition": 1, "offset": 1, "reason": "from a web page"}`))
 	page.Header = http.Header{"Content-Type": {kind}, "Origin": {"http://reasons"}}
+
 	answer, err := client.Do(page)
 	if err != nil {
 		t.Fatal(err)
@@ -69,24 +78,26 @@ func TestReasons(t *testing.T) {
 func TestReasonsSocket(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(testkit.ShortTempDir(t), "reasons.sock")
-	first, err := newReasons(&Reasons{Listen: socket, Keep: 1})
+	first, err := startReasonServer(&Reasons{Listen: socket, Keep: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if second, err := newReasons(&Reasons{Listen: socket, Keep: 1}); !errors.Is(err, syscall.EADDRINUSE) {
+	if second, err := startReasonServer(&Reasons{Listen: socket, Keep: 1}); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("second listener on the socket: got %v, want EADDRINUSE", err)
 		second.close()
 	}
 	if err := first.close(); err != nil {
 		t.Error(err)
 	}
+
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket, Net: "unix"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.SetUnlinkOnClose(false)
 	l.Close()
-	third, err := newReasons(&Reasons{Listen: socket, Keep: 1})
+	third, err := startReasonServer(&Reasons{Listen: socket, Keep: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,28 +6,37 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// durable reports whether the item has a dead letter that survives a crash.
-func (it *item) durable() bool { return it.fate == produced || it.fate == spooled }
+// isDurable reports whether the item has a dead letter that survives a crash.
+func (it *item) isDurable() bool { return it.state == stateProduced || it.state == stateSpooled }
 
 // isAlreadyDeadLetter reports whether the item was skipped because its record is itself a dead letter.
 func (it *item) isAlreadyDeadLetter() bool {
-	return it.fate == skipped && it.missing == policy.AlreadyDeadLetter
+	return it.state == stateSkipped && it.noPayloadReason == policy.AlreadyDeadLetter
 }
 
-// deadLetter describes the dead letter of an item for the audit log.
-func (it *item) deadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
+// describeDeadLetter describes the dead letter of an item for the audit log.
+func (it *item) describeDeadLetter(topic codec.UUID, partition int32) policy.DeadLetter {
 	payload := letter.Full
 	reason := ""
-	if it.missing == string(letter.Omitted) {
+	if it.noPayloadReason == string(letter.Omitted) {
 		payload = letter.Omitted
 	} else if it.isAlreadyDeadLetter() {
 		reason = policy.AlreadyDeadLetter
-	} else if it.missing != "" {
+	} else if it.noPayloadReason != "" {
 		payload = letter.Unavailable
-		reason = it.missing
+		reason = it.noPayloadReason
 	}
-	return policy.DeadLetter{TopicID: topic, Partition: partition, First: it.offset, Last: it.last(), Topic: it.topic, Spooled: it.fate == spooled,
-		Payload: string(payload), PayloadReason: reason}
+
+	return policy.DeadLetter{
+		TopicID:       topic,
+		Partition:     partition,
+		First:         it.offset,
+		Last:          it.lastOffset(),
+		Topic:         it.topic,
+		Spooled:       it.state == stateSpooled,
+		Payload:       string(payload),
+		PayloadReason: reason,
+	}
 }
 
 // appendDeadLetter appends l, or extends the last range if l continues it.
@@ -43,40 +52,69 @@ func appendDeadLetter(all []policy.DeadLetter, l policy.DeadLetter) []policy.Dea
 	return append(all, l)
 }
 
-// report notifies the program of a dead letter that no verdict names.
-func (p *Policy) report(it *item, l *letter.Letter) {
-	if p.deps.DeadLettered == nil || (!it.durable() && !it.isAlreadyDeadLetter()) {
+// reportDeadLetter notifies the program of a dead letter that no verdict names.
+func (p *Policy) reportDeadLetter(it *item, deadLetter *letter.Letter) {
+	if p.deps.DeadLettered == nil || (!it.isDurable() && !it.isAlreadyDeadLetter()) {
 		return
 	}
-	r := policy.DeadLetterReport{DeadLetter: it.deadLetter(l.TopicID, l.Partition), Group: l.Group, Member: l.Member, SourceTopic: l.Topic,
-		DeliveryCount: l.DeliveryCount}
+
+	r := policy.DeadLetterReport{
+		DeadLetter:    it.describeDeadLetter(deadLetter.TopicID, deadLetter.Partition),
+		Group:         deadLetter.Group,
+		Member:        deadLetter.Member,
+		SourceTopic:   deadLetter.Topic,
+		DeliveryCount: deadLetter.DeliveryCount,
+	}
+
 	r.Policy = p.name
 	p.deps.DeadLettered(r)
 }
 
-// deliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
-func (p *Policy) deliveredFromSpool(r *letter.Record, stripped bool) {
-	p.checkTopic(r)
-	p.stored(r)
+// onDeliveredFromSpool handles a dead letter that has reached its topic. stripped says that it lost its payload there.
+func (p *Policy) onDeliveredFromSpool(r *letter.Record, stripped bool) {
+	p.warnOfTopicRisksAsync(r)
+	p.countProducedLetter(r)
+
 	// Its request may have timed out before the disk write finished, so nothing may know of it yet.
-	i, _ := letter.Read(r.Headers)
-	it := &item{offset: i.Offset, fate: produced, topic: r.Topic}
-	_, it.missing = payloadOf(r)
-	at := sharePartition{i.Group, policy.PartitionID{Topic: i.TopicID, Index: i.Partition}}
-	if !p.written.within(at, i.Offset, i.Offset)[0].Value.exists { // otherwise a retry may be expected
-		p.written.set(at, it, writtenLetter{exists: true})
+	info, _ := letter.Read(r.Headers)
+	it := &item{offset: info.Offset, state: stateProduced, topic: r.Topic}
+	_, it.noPayloadReason = readPayloadHeaders(r)
+
+	partition := sharePartition{
+		group:       info.Group,
+		PartitionID: policy.PartitionID{Topic: info.TopicID, Index: info.Partition},
 	}
+
+	// otherwise a retry may be expected
+	if !p.written.lookupRange(partition, info.Offset, info.Offset)[0].Value.exists {
+		p.written.setItemRange(partition, it, writtenLetter{exists: true})
+	}
+
 	if stripped {
-		p.report(it, &letter.Letter{Group: i.Group, Member: i.Member, Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, DeliveryCount: i.DeliveryCount})
+		p.reportDeadLetter(it, &letter.Letter{
+			Group:         info.Group,
+			Member:        info.Member,
+			Topic:         info.Topic,
+			TopicID:       info.TopicID,
+			Partition:     info.Partition,
+			DeliveryCount: info.DeliveryCount,
+		})
 	}
 }
 
-// leftSpool notifies the program of dead letters that have reached their topic, or are lost.
-func (p *Policy) leftSpool(r policy.DeadLetterReport) {
+// reportSpoolOutcome notifies the program of dead letters that have reached their topic, or are lost.
+func (p *Policy) reportSpoolOutcome(r policy.DeadLetterReport) {
 	if r.Lost { // a retry must write them again; their loss has a counter of its own
-		at := sharePartition{r.Group, policy.PartitionID{Topic: r.TopicID, Index: r.Partition}}
-		p.written.set(at, &item{offset: r.First, more: r.Last - r.First}, writtenLetter{exists: true})
+		partition := sharePartition{
+			group:       r.Group,
+			PartitionID: policy.PartitionID{Topic: r.TopicID, Index: r.Partition},
+		}
+		p.written.setItemRange(partition, &item{
+			offset:       r.First,
+			extraOffsets: r.Last - r.First,
+		}, writtenLetter{exists: true})
 	}
+
 	if p.deps.DeadLettered != nil {
 		r.Policy = p.name
 		p.deps.DeadLettered(r)

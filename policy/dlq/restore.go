@@ -13,8 +13,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/source"
 )
 
-// refetchFailed is in the stored reason of a dead letter whose record could not be read from its topic.
-const refetchFailed = "; fetched again: "
+// refetchFailedMarker is in the stored reason of a dead letter whose record could not be read from its topic.
+const refetchFailedMarker = "; fetched again: "
 
 // payloadRestorer reads the records that a decision had no time for, when their dead letters leave the spool.
 type payloadRestorer struct {
@@ -24,23 +24,27 @@ type payloadRestorer struct {
 
 // CanRestore implements outbox.Restorer.
 func (r payloadRestorer) CanRestore(spooled *letter.Record) bool {
-	kind, reason := payloadOf(spooled)
-	return kind == letter.Unavailable && strings.Contains(reason, refetchFailed) && !recordTooLarge(reason)
+	kind, reason := readPayloadHeaders(spooled)
+	return kind == letter.Unavailable && strings.Contains(reason, refetchFailedMarker) &&
+		!isRecordTooLargeReason(reason)
 }
 
 // Restore implements outbox.Restorer.
 func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*letter.Record, error) {
-	ctx, cancel := kafkaclient.WithAttemptTimeout(ctx, r.client, tryTime)
+	ctx, cancel := kafkaclient.WithAttemptTimeout(ctx, r.client, attemptTimeout)
 	defer cancel()
+
 	r.policy.sourceUrgency.Demand()
 
 	info, _ := letter.Read(spooled.Headers)
 	reader := r.policy.source.Reader(info.TopicID, info.Partition)
 	defer reader.Close()
+
 	record, err := reader.Record(ctx, info.Offset)
 	if source.Temporary(err) || ctx.Err() != nil {
 		return nil, errors.Join(err, ctx.Err())
 	}
+
 	// After an unclean leader election, a later record can have the offset.
 	const clockSkew = 5 * time.Second
 	if err != nil || record.Timestamp > info.Time.Add(clockSkew).UnixMilli() {
@@ -48,19 +52,34 @@ func (r payloadRestorer) Restore(ctx context.Context, spooled *letter.Record) (*
 	}
 
 	complete := &letter.Letter{
-		Group: info.Group, Member: info.Member, ClientID: info.ClientID, Principal: info.Principal,
-		Topic: info.Topic, TopicID: info.TopicID, Partition: info.Partition, Offset: info.Offset,
-		DeliveryCount: info.DeliveryCount, Reason: info.Reason, Message: info.Message, API: info.API,
-		AuditRef: info.AuditRef, Time: info.Time, Payload: letter.Refetched, Source: record,
+		Group:         info.Group,
+		Member:        info.Member,
+		ClientID:      info.ClientID,
+		Principal:     info.Principal,
+		Topic:         info.Topic,
+		TopicID:       info.TopicID,
+		Partition:     info.Partition,
+		Offset:        info.Offset,
+		DeliveryCount: info.DeliveryCount,
+		Reason:        info.Reason,
+		Message:       info.Message,
+		API:           info.API,
+		AuditRef:      info.AuditRef,
+		Time:          info.Time,
+		Payload:       letter.Refetched,
+		Source:        record,
 	}
+
 	var restored item
-	if !r.policy.config.fill(&restored, complete, true) || restored.missing != "" {
+	if !r.policy.config.setRecord(&restored, complete, true) || restored.noPayloadReason != "" {
 		return nil, nil
 	}
+
 	// A routing rule may want this payload in a topic with other readers.
 	if restored.cluster != spooled.Cluster || restored.topic != spooled.Topic {
 		return nil, nil
 	}
+
 	restored.record.Own(len(restored.record.Headers))
 	return &restored.record, nil
 }

@@ -21,10 +21,22 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 		r := newRig(t)
 		source := r.fill(5, kgo.NoCompression())
 		r.kept[2] = policy.Record{Offset: 2, Key: source[2].Key, Value: source[2].Value}
-		fetchFault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: "orders", Err: kerr.KafkaStorageError, Count: -1})
-		produceFault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+		fetchFault := r.cluster.Fault(kfake.Fault{
+			Keys:  []kmsg.Key{kmsg.Fetch},
+			Topic: "orders",
+			Err:   kerr.KafkaStorageError,
+			Count: -1,
+		})
+
+		produceFault := r.cluster.Fault(kfake.Fault{
+			Keys:  []kmsg.Key{kmsg.Produce},
+			Err:   kerr.TopicAuthorizationFailed,
+			Count: -1,
+		})
+
 		r.start(map[string]any{"source": r.address()})
-		if got := results(r.decide(r.request(policy.DefaultDeliveryLimit, reject(1, 4)))); got != "4 spooled, 3 without payload" {
+		if got := results(
+			r.decide(r.request(policy.DefaultDeliveryLimit, reject(1, 4)))); got != "4 spooled, 3 without payload" {
 			t.Fatalf("got %q during the outage, want 4 spooled, 3 without payload", got)
 		}
 
@@ -38,6 +50,7 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 			}
 			wantComplete = 3
 		}
+
 		var reported, reportedComplete atomic.Int64
 		r.report = func(report policy.DeadLetterReport) {
 			if report.Payload == string(letter.Full) {
@@ -45,6 +58,7 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 			}
 			reported.Add(report.Last - report.First + 1)
 		}
+
 		r.start(nil)
 
 		testkit.Eventually(t, "a report of each dead letter", func() bool { return reported.Load() == 4 })
@@ -54,8 +68,10 @@ func TestSpooledDeadLettersGetTheirPayloadBack(t *testing.T) {
 				complete++
 			}
 		}
+
 		if complete != wantComplete || reportedComplete.Load() != wantComplete {
-			t.Errorf("got %d complete dead letters in order, and %d reported, want %d", complete, reportedComplete.Load(), wantComplete)
+			t.Errorf("got %d complete dead letters in order, and %d reported, want %d",
+				complete, reportedComplete.Load(), wantComplete)
 		}
 	}
 }

@@ -22,6 +22,7 @@ func TestClaimedRecords(t *testing.T) {
 		}
 		return nil, nil, false
 	})
+
 	r.start(map[string]any{"source": r.address(), "create": map[string]any{"replication": 1}})
 	r.keep(10)
 	q := r.request(0, accept(0, 2), reject(3, 7), release(8, 9))
@@ -29,10 +30,13 @@ func TestClaimedRecords(t *testing.T) {
 	v := r.decide(q)
 	want := policy.Edit{TopicID: r.topic, Partition: 1, First: 3, Last: 7, Action: policy.Change, Type: policy.Release,
 		Cause: policy.CauseNotHeld}
+
 	for i := range v.Edits {
 		v.Edits[i].Reason = ""
 	}
-	if len(v.Edits) != 1 || v.Edits[0] != want || !strings.Contains(v.Reason, notHeld) || value(r.policy.metrics.notHeld) != 1 {
+
+	if len(v.Edits) != 1 || v.Edits[0] != want || !strings.Contains(v.Reason, reasonNotHeld) ||
+		value(r.policy.metrics.notHeld) != 1 {
 		t.Errorf("verdict: got %+v, want only the edit %+v, explained and counted as not held", v, want)
 	}
 	if asked > 0 || r.policy.groups.Len() > 0 {
@@ -47,6 +51,7 @@ func TestOneLetterForEachDelivery(t *testing.T) {
 	r := newRig(t)
 	r.start(nil)
 	r.keep(2)
+
 	q := r.request(1, reject(0, 1))
 	for _, c := range []struct {
 		before int8

@@ -24,6 +24,7 @@ func TestDeadLettersOfARequestShareAProduceRequest(t *testing.T) {
 		produceRequests.Add(1)
 		return nil, nil, false
 	})
+
 	const perRequest, requests = 500, 10
 	r.keep(perRequest * requests)
 	r.start(map[string]any{"on_failure": []string{"withhold"}})
@@ -39,6 +40,7 @@ func TestDeadLettersOfARequestShareAProduceRequest(t *testing.T) {
 		}
 		fewest = min(fewest, produceRequests.Swap(0))
 	}
+
 	if fewest != 1 {
 		t.Errorf("got at least %d Produce requests for one request's dead letters, want 1", fewest)
 	}
@@ -48,7 +50,7 @@ func TestDeadLettersOfARequestShareAProduceRequest(t *testing.T) {
 func (r *rig) lingerBeyondBudget() {
 	p := r.policy
 	p.linger = time.Minute
-	sender, err := p.sender(&p.config.Cluster)
+	sender, err := p.newSender(&p.config.Cluster)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -16,11 +16,18 @@ import (
 func TestLargeLettersOfOtherTopics(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, kfake.SeedTopics(3, "other", "dlq.other"))
-	refused := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "dlq.orders", Err: kerr.NotEnoughReplicas, Count: -1})
+	refused := r.cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Produce},
+		Topic: "dlq.orders",
+		Err:   kerr.NotEnoughReplicas,
+		Count: -1,
+	})
+
 	r.start(map[string]any{"budget": "5s", "on_failure": []string{"spool", "withhold"}})
 	for o := range int64(2) {
 		r.kept[o] = policy.Record{Offset: o, Value: incompressible(1_000_000)}
 	}
+
 	stuck := r.deciding(r.request(1, reject(0, 0)))
 	other := func(when string) {
 		t.Helper()
@@ -30,11 +37,13 @@ func TestLargeLettersOfOtherTopics(t *testing.T) {
 			t.Errorf("%s: got verdict %+v, want 1 produced dead letter", when, v)
 		}
 	}
+
 	testkit.Eventually(t, "it is produced", func() bool { return refused.Hits() > 0 })
 	other("while another is produced")
 	if v := <-stuck; !hasSpooled(v, 1) {
 		t.Fatalf("verdict: got %+v, want 1 spooled dead letter", v)
 	}
+
 	before := refused.Hits()
 	testkit.Eventually(t, "it is produced by the drainer", func() bool { return refused.Hits() > before })
 	other("while another is drained")

@@ -27,9 +27,11 @@ func TestOldDeadLetterInTheSpool(t *testing.T) {
 			old := r.kept[0]
 			old.Value = incompressible(c.oldBytes)
 			r.kept[0] = old
+
 			if v := r.decide(r.request(1, reject(0, 0))); !hasSpooled(v, 1) {
 				t.Fatalf("verdict %+v, want the first dead letter spooled", v)
 			}
+
 			r.ahead.Store(int64(8 * 24 * time.Hour))
 			if v := r.decide(r.request(1, reject(1, 1))); hasSpooled(v, 1) != c.wantSpooled {
 				t.Errorf("eight days later: verdict %+v, want the dead letter spooled: %v", v, c.wantSpooled)

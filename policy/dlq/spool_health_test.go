@@ -42,15 +42,21 @@ func (r *outageRig) restart() {
 	if r.policy != nil {
 		r.check(r.policy.Close())
 	}
+
 	config, err := json.Marshal(r.config)
 	r.check(err)
-	p, err := New(r.t.Context(), "dlq", config, Deps{StateDir: r.state, Notify: r.notices.add, DeadLettered: func(report policy.DeadLetterReport) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if report.Lost {
-			r.reports = append(r.reports, report)
-		}
-	}})
+	p, err := New(r.t.Context(), "dlq", config, Deps{
+		StateDir: r.state,
+		Notify:   r.notices.add,
+		DeadLettered: func(report policy.DeadLetterReport) {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if report.Lost {
+				r.reports = append(r.reports, report)
+			}
+		},
+	})
+
 	r.check(err)
 	r.policy = p
 	r.t.Cleanup(func() { p.Close() })
@@ -87,7 +93,8 @@ func (r *outageRig) removeState() {
 
 // replaceState puts a link to target in the place of the state directory.
 func (r *outageRig) replaceState(target string) {
-	testkit.Eventually(r.t, "the link is in place", func() bool { // the policy can create the directory between the two steps
+	// the policy can create the directory between the two steps
+	testkit.Eventually(r.t, "the link is in place", func() bool {
 		r.removeState()
 		return os.Symlink(target, r.state) == nil
 	})
@@ -108,16 +115,19 @@ func (r *outageRig) onDisk() (n int) {
 func (r *outageRig) wantLost(first, last int64) {
 	r.t.Helper()
 	want := policy.DeadLetterReport{Group: "g1", Member: "m1", SourceTopic: "orders", DeadLetter: policy.DeadLetter{
-		TopicID: r.topic, Partition: 1, First: first, Last: last, Topic: "dlq.orders", Spooled: true, Lost: true, Policy: "dlq"}}
+		TopicID: r.topic, Partition: 1, First: first, Last: last, Topic: "dlq.orders", Spooled: true, Lost: true,
+		Policy: "dlq"}}
 	testkit.Eventually(r.t, "a report", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return len(r.reports) > 0
 	})
+
 	if !slices.Equal(r.reports, []policy.DeadLetterReport{want}) {
 		r.t.Errorf("reports: got %+v, want only %+v", r.reports, want)
 	}
-	if n := testutil.ToFloat64(r.policy.metrics.spoolLost); n != float64(last-first+1) || !r.notices.has("dead letters are lost from the spool") {
+	if n := testutil.ToFloat64(r.policy.metrics.spoolLost); n != float64(last-first+1) ||
+		!r.notices.has("dead letters are lost from the spool") {
 		r.t.Errorf("lost dead letters: got %v, want %d and a notice", n, last-first+1)
 	}
 }
@@ -128,17 +138,20 @@ func TestStateRemovedWhileIdle(t *testing.T) {
 	r := newOutageRig(t)
 	r.removeState()
 	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("saved again: 3") })
+
 	if n := r.onDisk(); n != 3 {
 		t.Errorf("%d on disk, want the 3 that the notice names", n)
 	}
+
 	testkit.EventuallyAll(t, func(try *testkit.Attempt) { // the repair goes on after its notice
 		if _, err := os.Stat(filepath.Join(r.dir(), "clusters.json")); err != nil {
 			try.Errorf("want the cluster's id to be saved again: %v", err)
 		}
-		if !r.policy.outbox.Usable() {
+		if !r.policy.outbox.IsUsable() {
 			try.Errorf("the spool is not usable")
 		}
 	})
+
 	r.restart()
 	r.up()
 	r.letters("dlq.orders", 3)
@@ -149,13 +162,15 @@ func TestStateCannotBeCreatedAgain(t *testing.T) {
 	r := newOutageRig(t)
 	r.blockState()
 	r.wantResults(reject(3, 3), "1 released", "files of the spool were removed or replaced")
-	if r.policy.outbox.Usable() {
+	if r.policy.outbox.IsUsable() {
 		t.Error("the spool counts as usable, although its directory is blocked")
 	}
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("may be lost if ackproxy stops") })
 
 	r.check(os.Remove(r.state))
-	testkit.Eventually(t, "the repair", func() bool { return r.notices.has("takes dead letters again") && r.policy.outbox.Usable() })
+	testkit.Eventually(t, "the repair", func() bool {
+		return r.notices.has("takes dead letters again") && r.policy.outbox.IsUsable()
+	})
 	r.wantResults(reject(3, 3), "1 spooled")
 	if r.onDisk() != 4 {
 		t.Errorf("dead letters on disk: got %d, want 4", r.onDisk())
@@ -209,16 +224,27 @@ func TestSpoolOfAnotherProxy(t *testing.T) {
 			other.t.Fatal(err)
 		}
 	}
+
 	t.Run("same cluster", func(t *testing.T) {
 		t.Parallel()
 		r := newOutageRig(t)
-		other := &rig{t: t, cluster: r.cluster, state: t.TempDir(), config: r.config, kept: records{}, topic: r.topic, limit: r.limit}
+		other := &rig{
+			t:       t,
+			cluster: r.cluster,
+			state:   t.TempDir(),
+			config:  r.config,
+			kept:    records{},
+			topic:   r.topic,
+			limit:   r.limit,
+		}
+
 		leave(other)
 		r.replaceState(other.state)
 		testkit.Eventually(t, "all are on disk", func() bool { return r.onDisk() == 4 })
 		r.up()
 		r.letters("dlq.orders", 4)
 	})
+
 	t.Run("another cluster", func(t *testing.T) {
 		t.Parallel()
 		r := newOutageRig(t, kfake.ClusterID("own"))
@@ -229,15 +255,21 @@ func TestSpoolOfAnotherProxy(t *testing.T) {
 		testkit.Eventually(t, "a notice", func() bool { return r.notices.has("dead letters for another cluster") })
 		r.up()
 		r.letters("dlq.orders", 3)
-		if r.onDisk() != 1 || r.policy.outbox.Usable() {
-			t.Errorf("got %d dead letters on disk and usable=%v, want 1 and false", r.onDisk(), r.policy.outbox.Usable())
+
+		if r.onDisk() != 1 || r.policy.outbox.IsUsable() {
+			t.Errorf("got %d dead letters on disk and usable=%v, want 1 and false",
+				r.onDisk(), r.policy.outbox.IsUsable())
 		}
 	})
 }
 
 func TestDamagedClustersFile(t *testing.T) {
 	t.Parallel()
-	for name, content := range map[string]string{"empty": "", "zeroed": strings.Repeat("\x00", 90), "cut": `{"version":1,"clus`} {
+	for name, content := range map[string]string{
+		"empty":  "",
+		"zeroed": strings.Repeat("\x00", 90),
+		"cut":    `{"version":1,"clus`,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newOutageRig(t)
@@ -261,7 +293,10 @@ func TestClustersFileRemoved(t *testing.T) {
 		text, _ := os.ReadFile(path)
 		return strings.Contains(string(text), `"own"`)
 	}
+
 	testkit.Eventually(t, "the cluster's id is saved", hasID)
 	r.check(os.Remove(path))
-	testkit.Eventually(t, "it is saved again", func() bool { return hasID() && r.notices.has("clusters.json was removed") })
+	testkit.Eventually(t, "it is saved again", func() bool {
+		return hasID() && r.notices.has("clusters.json was removed")
+	})
 }

@@ -9,14 +9,15 @@ import (
 
 // describeSpool is a proxystatus.Spool.
 func (p *Policy) describeSpool() proxystatus.Letters {
-	letters := proxystatus.Letters{Policy: p.name, Unknown: p.outbox != nil && !p.outbox.Usable()}
+	letters := proxystatus.Letters{Policy: p.name, Unknown: p.outbox != nil && !p.outbox.IsUsable()}
 	store := p.outbox.Spool()
 	if store == nil {
 		return letters
 	}
+
 	var waitingAge, refusedAge time.Duration
 	for _, q := range store.Queues() {
-		if outbox.IsRefused(q.Name()) {
+		if outbox.IsRefusedQueue(q.Name()) {
 			letters.Refused += q.Waiting()
 			refusedAge = max(refusedAge, q.Age())
 		} else {
@@ -24,6 +25,7 @@ func (p *Policy) describeSpool() proxystatus.Letters {
 			waitingAge = max(waitingAge, q.Age())
 		}
 	}
+
 	since := func(age time.Duration) time.Time { return time.Now().Add(-age).UTC().Truncate(time.Second) }
 	if letters.Waiting > 0 {
 		letters.Oldest = since(waitingAge)

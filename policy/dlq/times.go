@@ -7,149 +7,174 @@ import (
 )
 
 const (
-	answerTime = 100 * time.Millisecond // reserved for returning the verdict before the chain's deadline; at most a tenth of the available time
-	anyTime    = time.Hour
-	leastTime  = 50 * time.Millisecond // for producing and for the spool, even if less is left of a lock
+	// reserved for returning the verdict before the chain's deadline; at most a tenth of the available time
+	verdictMargin    = 100 * time.Millisecond
+	unlimitedTimeout = time.Hour
+	minStepTimeout   = 50 * time.Millisecond // for producing and for the spool, even if less is left of a lock
 )
 
-// times returns how long it may take to create and produce the dead letters of a request, and then how long to fetch the remaining records and to write to the spool. Normally both depend on the remaining lock. Other records that the client accepts have to wait as well, and the broker refuses them after their lock has run out. But if a record would be lost without its dead letter, the dead letter is more important, and the lock is ignored.
-func (w *work) times() (produce, late time.Duration) {
-	budget, spools := w.policy.config.Budget, w.policy.outbox.Spool() != nil
-	produce, late = w.withinLock()
-	switch gone := w.loses(); {
-	case gone && spools:
-		late = anyTime
-	case gone:
-		produce = budget
-		late = 0
-	case !spools:
-		late = 0
+// computeTimeouts returns how long it may take to create and produce the dead letters of a request, and then how long
+// to fetch the remaining records and to write to the spool. Normally both depend on the remaining lock. Other records
+// that the client accepts have to wait as well, and the broker refuses them after their lock has run out. But if a
+// record would be lost without its dead letter, the dead letter is more important, and the lock is ignored.
+func (w *writeJob) computeTimeouts() (produceTimeout, spoolTimeout time.Duration) {
+	budget, hasSpool := w.policy.config.Budget, w.policy.outbox.Spool() != nil
+	produceTimeout, spoolTimeout = w.timeoutsWithinLock()
+	switch mayLose := w.mayLoseRecord(); {
+	case mayLose && hasSpool:
+		spoolTimeout = unlimitedTimeout
+	case mayLose:
+		produceTimeout = budget
+		spoolTimeout = 0
+	case !hasSpool:
+		spoolTimeout = 0
 	}
-	return produce, late
+
+	return produceTimeout, spoolTimeout
 }
 
-// withinLock returns the times that depend only on the lock: a quarter of what is left for producing, and half of it
-// for everything. Both are long enough for brokers and a disk that work normally.
-func (w *work) withinLock() (produce, late time.Duration) {
-	left := w.lockLeft(w.policy.deps.Now())
-	produce = min(w.policy.config.Budget, max(left/4, leastTime))
-	return produce, max(left/2-produce, leastTime)
+// timeoutsWithinLock returns the times that depend only on the lock: a quarter of what is left for producing, and half
+// of it for everything. Both are long enough for brokers and a disk that work normally.
+func (w *writeJob) timeoutsWithinLock() (produceTimeout, spoolTimeout time.Duration) {
+	left := w.minRemainingLock(w.policy.deps.Now())
+	produceTimeout = min(w.policy.config.Budget, max(left/4, minStepTimeout))
+	return produceTimeout, max(left/2-produceTimeout, minStepTimeout)
 }
 
-// loses reports whether any record of the request would or might be lost without a dead letter.
-func (w *work) loses() bool {
-	for it := range w.pending() {
-		f := w.policy.choose(it, w.group)
-		if f == forwarded || f != released && !w.group.ComesAgain(it.count) {
+// mayLoseRecord reports whether any record of the request would or might be lost without a dead letter.
+func (w *writeJob) mayLoseRecord() bool {
+	for it := range w.pendingItems() {
+		state := w.policy.chooseFallback(it, w.group)
+		if state == stateForwarded || (state != stateReleased && !w.group.WillRedeliver(it.deliveryCount)) {
 			return true
 		}
 	}
 	return false
 }
 
-// begin starts the timers of a decision. The time for producing ends first, and spoolTimeout is then left for the rest. The chain's deadline may be earlier. Without a deadline, spoolTimeout is at most spoolTime.
-func (w *work) begin(ctx context.Context, produce, late time.Duration) (producing context.Context, cancel context.CancelFunc) {
+// startRequestTimers starts the timers of a decision. The time for producing ends first, and spoolTimeout is then left
+// for the rest. The chain's deadline may be earlier. Without a deadline, spoolTimeout is at most spoolWriteTimeout.
+func (w *writeJob) startRequestTimers(
+	ctx context.Context,
+	produceTimeout, spoolTimeout time.Duration,
+) (produceCtx context.Context, cancel context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok { // the chain's deadline, after which the verdict is ignored
 		left := time.Until(end)
-		produce = min(produce, left/2)
-		reserve := min(answerTime, left/10)
-		if slices.ContainsFunc(w.parts, func(p part) bool { return p.beyond }) { // finishing a full chunk takes time, too
+		produceTimeout = min(produceTimeout, left/2)
+		reserve := min(verdictMargin, left/10)
+		// finishing a full chunk takes time, too
+		if slices.ContainsFunc(w.partitions, func(p partitionItems) bool { return p.exceedsMaxLetters }) {
 			reserve = left / 6
 		}
-		late = min(late, left-produce-reserve)
+		spoolTimeout = min(spoolTimeout, left-produceTimeout-reserve)
 	} else {
-		late = min(late, spoolTime)
+		spoolTimeout = min(spoolTimeout, spoolWriteTimeout)
 	}
-	lastWrite := min(late/2, spoolTime) // for the records that were fetched last
-	return w.startTimers(ctx, produce, produce+late-lastWrite, produce+late)
+
+	lastWrite := min(spoolTimeout/2, spoolWriteTimeout) // for the records that were fetched last
+	return w.startTimers(ctx, produceTimeout, produceTimeout+spoolTimeout-lastWrite, produceTimeout+spoolTimeout)
 }
 
-// prolongation lets the time for producing begin anew with each record that is fetched again. Without a spool, the records of a large fetch would otherwise share the time that is meant for the Produce response.
-type prolongation struct {
-	limit context.Context // half of the lock, or the chain's deadline
-	each  time.Duration
-	last  time.Time
-	stops []context.CancelFunc
+// deadlineExtension lets the time for producing begin anew with each record that is fetched again. Without a spool, the
+// records of a large fetch would otherwise share the time that is meant for the Produce response.
+type deadlineExtension struct {
+	limitCtx    context.Context // half of the lock, or the chain's deadline
+	stepTimeout time.Duration
+	extendedAt  time.Time
+	cancels     []context.CancelFunc
 }
 
-// allowProlonging prepares extendDeadline. The caller must call cancel when the decision is made.
-func (w *work) allowProlonging(ctx context.Context, each time.Duration) (cancel func()) {
-	most := anyTime
-	if !w.loses() {
-		most = w.lockLeft(w.policy.deps.Now()) / 2
+// enableDeadlineExtension prepares extendDeadline. The caller must call cancel when the decision is made.
+func (w *writeJob) enableDeadlineExtension(ctx context.Context, stepTimeout time.Duration) (cancel func()) {
+	maxTotal := unlimitedTimeout
+	if !w.mayLoseRecord() {
+		maxTotal = w.minRemainingLock(w.policy.deps.Now()) / 2
 	}
 	if end, ok := ctx.Deadline(); ok {
 		left := time.Until(end)
-		most = min(most, left-min(answerTime, left/10))
+		maxTotal = min(maxTotal, left-min(verdictMargin, left/10))
 	}
-	if most <= each {
+	if maxTotal <= stepTimeout {
 		return func() {}
 	}
-	limit, stop := context.WithTimeout(ctx, most)
-	p := &prolongation{limit: limit, each: each, last: time.Now(), stops: []context.CancelFunc{stop}}
-	w.prolonged = p
+
+	limit, stop := context.WithTimeout(ctx, maxTotal)
+	p := &deadlineExtension{
+		limitCtx:    limit,
+		stepTimeout: stepTimeout,
+		extendedAt:  time.Now(),
+		cancels:     []context.CancelFunc{stop},
+	}
+
+	w.extension = p
 	return func() {
-		for _, stop := range p.stops {
+		for _, stop := range p.cancels {
 			stop()
 		}
 	}
 }
 
-// prolong returns the context for the next dead letters, after a record was fetched again. A topic that takes nothing
-// still ends the wait in time: its dead letters keep their memory, so no more records are fetched.
-func (w *work) prolong(producing context.Context) context.Context {
-	p := w.prolonged
-	if p == nil || producing.Err() != nil || time.Since(p.last) < p.each/10 { // few timers for many small records
-		return producing
+// extendDeadline returns the context for the next dead letters, after a record was fetched again. A topic that takes
+// nothing still ends the wait in time: its dead letters keep their memory, so no more records are fetched.
+func (w *writeJob) extendDeadline(produceCtx context.Context) context.Context {
+	p := w.extension
+	// few timers for many small records
+	if p == nil || produceCtx.Err() != nil || time.Since(p.extendedAt) < p.stepTimeout/10 {
+		return produceCtx
 	}
-	next, stop := context.WithTimeout(p.limit, p.each)
-	p.stops = append(p.stops, stop)
-	p.last = time.Now()
-	w.all = next
-	w.fetching = next
+	next, stop := context.WithTimeout(p.limitCtx, p.stepTimeout)
+	p.cancels = append(p.cancels, stop)
+	p.extendedAt = time.Now()
+	w.decisionCtx = next
+	w.refetchCtx = next
 	return next
 }
 
-// beginArchived starts the timers for an archived record. No lock and no client wait for it.
-func (w *work) beginArchived() (producing context.Context, cancel context.CancelFunc) {
-	produce := archivedTime
+// startArchivedTimers starts the timers for an archived record. No lock and no client wait for it.
+func (w *writeJob) startArchivedTimers() (produceCtx context.Context, cancel context.CancelFunc) {
+	produceTimeout := archivedChunkTimeout
 	if w.policy.outbox.Spool() != nil { // leave time for the spool
-		produce = min(w.policy.config.Budget, archivedTime/4)
+		produceTimeout = min(w.policy.config.Budget, archivedChunkTimeout/4)
 	}
-	return w.startTimers(w.policy.tasks.Context(), produce, archivedTime/2, archivedTime) // leaves time to write if the source does not respond
+	// leaves time to write if the source does not respond
+	return w.startTimers(w.policy.tasks.Context(), produceTimeout, archivedChunkTimeout/2, archivedChunkTimeout)
 }
 
 // startTimers sets the deadlines for producing, for fetching, and for everything.
-func (w *work) startTimers(ctx context.Context, produce, fetch, all time.Duration) (producing context.Context, cancel context.CancelFunc) {
+func (w *writeJob) startTimers(
+	ctx context.Context,
+	produceTimeout, refetchTimeout, totalTimeout time.Duration,
+) (produceCtx context.Context, cancel context.CancelFunc) {
 	var cancelAll, cancelFetching, cancelProducing context.CancelFunc
-	w.all, cancelAll = context.WithTimeout(ctx, all)
-	w.fetching, cancelFetching = context.WithTimeout(w.all, fetch)
-	producing, cancelProducing = context.WithTimeout(w.all, produce)
-	return producing, func() { cancelProducing(); cancelFetching(); cancelAll() }
+	w.decisionCtx, cancelAll = context.WithTimeout(ctx, totalTimeout)
+	w.refetchCtx, cancelFetching = context.WithTimeout(w.decisionCtx, refetchTimeout)
+	produceCtx, cancelProducing = context.WithTimeout(w.decisionCtx, produceTimeout)
+	return produceCtx, func() { cancelProducing(); cancelFetching(); cancelAll() }
 }
 
-// lockLeft returns the shortest remaining time of the locks, or fallback if none is known.
-func lockLeft(parts []part, now time.Time, otherwise time.Duration) time.Duration {
-	left := otherwise
+// minRemainingItemLock returns the shortest remaining time of the locks, or fallback if none is known.
+func minRemainingItemLock(partitions []partitionItems, now time.Time, fallback time.Duration) time.Duration {
+	left := fallback
 	known := false
-	for i := range parts {
-		for _, it := range parts[i].items {
-			if it.lockUntil.IsZero() {
+	for i := range partitions {
+		for _, it := range partitions[i].items {
+			if it.lockExpiresAt.IsZero() {
 				continue
 			}
-			if d := it.lockUntil.Sub(now); !known || d < left {
+			if d := it.lockExpiresAt.Sub(now); !known || d < left {
 				left = d
 				known = true
 			}
 		}
 	}
+
 	return max(left, 0)
 }
 
-// lockLeft returns the shortest remaining time of all locks that matter: those of rejected records, and those of other
-// acknowledged records that have not run out yet.
-func (w *work) lockLeft(now time.Time) time.Duration {
-	left := lockLeft(w.parts, now, w.group.Lock)
+// minRemainingLock returns the shortest remaining time of all locks that matter: those of rejected records, and those
+// of other acknowledged records that have not run out yet.
+func (w *writeJob) minRemainingLock(now time.Time) time.Duration {
+	left := minRemainingItemLock(w.partitions, now, w.group.Lock)
 	for i := range w.request.Partitions {
 		for _, a := range w.request.Partitions[i].Acquired {
 			if d := a.LockUntil.Sub(now); d > 0 { // otherwise the lock has run out, or is not known

@@ -21,113 +21,153 @@ import (
 const (
 	keyMaxMessage = "max.message.bytes"
 
-	headerRoom     = 64 << 10  // bytes for the headers of a dead letter, with long names and a reason
-	usualHeaders   = 4 << 10   // bytes for the headers with ordinary names
-	largestRequest = 100 << 20 // brokers take no more by default (socket.request.max.bytes), so no source has a larger batch
+	maxHeadersBytes     = 64 << 10 // bytes for the headers of a dead letter, with long names and a reason
+	typicalHeadersBytes = 4 << 10  // bytes for the headers with ordinary names
+	// brokers take no more by default (socket.request.max.bytes), so no source has a larger batch
+	defaultMaxRequestBytes = 100 << 20
 )
 
-// topicConfigs returns the settings for a new topic, the best first. They leave nothing that can lose a dead letter to
-// the broker's defaults. Older brokers and hosted clusters refuse some of them.
+// topicConfigCandidates returns the settings for a new topic, the best first. They leave nothing that can lose a dead
+// letter to the broker's defaults. Older brokers and hosted clusters refuse some of them.
 //
 // The size does not follow that of the source topic, which limits compressed batches, can be raised at any time, and
 // is not the only source of a shared dead-letter topic.
-func (c *Config) topicConfigs() []map[string]*string {
-	all := []map[string]*string{{"retention.ms": new(fmt.Sprint(c.Create.Retention.Milliseconds())), "cleanup.policy": new("delete")}}
-	prefer := func(key string, value any) {
-		next := maps.Clone(all[0])
-		next[key] = new(fmt.Sprint(value))
-		all = append([]map[string]*string{next}, all...)
+func (c *Config) topicConfigCandidates() []map[string]*string {
+	candidates := []map[string]*string{
+		{"retention.ms": new(fmt.Sprint(c.Create.Retention.Milliseconds())), "cleanup.policy": new("delete")},
 	}
-	largest := max(c.MaxRecord, largestRequest) + headerRoom
+	prefer := func(key string, value any) {
+		next := maps.Clone(candidates[0])
+		next[key] = new(fmt.Sprint(value))
+		candidates = append([]map[string]*string{next}, candidates...)
+	}
+
+	maxBatchBytes := max(c.MaxRecord, defaultMaxRequestBytes) + maxHeadersBytes
 	prefer("retention.bytes", -1)
 	prefer(keyMaxMessage, 2<<20)
 	prefer(keyMaxMessage, 8<<20)
 	prefer(keyMaxMessage, 20<<20)
-	prefer(keyMaxMessage, largest)
+	prefer(keyMaxMessage, maxBatchBytes)
 	prefer("segment.bytes", 1<<30) // a batch must fit into one segment
 	prefer("unclean.leader.election.enable", false)
 	prefer("message.timestamp.before.max.ms", int64(math.MaxInt64))
-	prefer("max.decompressed.message.bytes", largest)
+	prefer("max.decompressed.message.bytes", maxBatchBytes)
+
 	if c.defaultRetention {
-		all = append(all, map[string]*string{"cleanup.policy": new("delete")})
+		candidates = append(candidates, map[string]*string{"cleanup.policy": new("delete")})
 	}
-	return all
+	return candidates
 }
 
-// newTopic describes a dead-letter topic.
-func (c *Config) newTopic(name string) kafkaclient.NewTopic {
-	return kafkaclient.NewTopic{Name: name, Partitions: int32(c.Create.Partitions), Replicas: int16(c.Create.Replication), Configs: c.topicConfigs()}
+// newTopicSpec describes a dead-letter topic.
+func (c *Config) newTopicSpec(name string) kafkaclient.NewTopic {
+	return kafkaclient.NewTopic{
+		Name:       name,
+		Partitions: int32(c.Create.Partitions),
+		Replicas:   int16(c.Create.Replication),
+		Configs:    c.topicConfigCandidates(),
+	}
 }
 
 func (p *Policy) createTopic(ctx context.Context, client *kgo.Client, name string) error {
 	if _, err := kafkaclient.Topic(ctx, client, name); err == nil {
 		return nil // any broker knows that, even while the controller is down
 	}
-	made, err := p.config.newTopic(name).Create(ctx, client, false)
+	made, err := p.config.newTopicSpec(name).Create(ctx, client, false)
 	if made.Fallback != "" {
 		p.deps.Notify(made.Fallback)
 	}
 	return err
 }
 
-// risk is a setting of a dead-letter topic that can lose dead letters after they were written.
-type risk struct {
+// lossRisk is a setting of a dead-letter topic that can lose dead letters after they were written.
+type lossRisk struct {
 	problem, hint string
 	severe        bool // it loses dead letters in normal operation
 }
 
-func (c *Config) risks(configs map[string]string) (all []risk) {
+func (c *Config) findLossRisks(configs map[string]string) (risks []lossRisk) {
 	cleanup := configs["cleanup.policy"]
 	if strings.Contains(cleanup, "compact") {
-		all = append(all, risk{"cleanup.policy=" + cleanup + " keeps only the last dead letter of each key, and refuses dead letters without a key",
-			"set cleanup.policy=delete", true})
+		risks = append(risks, lossRisk{
+			problem: "cleanup.policy=" + cleanup +
+				" keeps only the last dead letter of each key, and refuses dead letters without a key",
+			hint:   "set cleanup.policy=delete",
+			severe: true,
+		})
 	}
+
 	if configs["unclean.leader.election.enable"] == "true" {
-		all = append(all, risk{"unclean.leader.election.enable=true can lose dead letters when a broker fails", "set it to false", false})
+		risks = append(risks, lossRisk{
+			problem: "unclean.leader.election.enable=true can lose dead letters when a broker fails",
+			hint:    "set it to false",
+			severe:  false,
+		})
 	}
 	if !strings.Contains(cleanup, "delete") {
-		return all
+		return risks
 	}
+
 	if n, err := strconv.ParseInt(configs["retention.bytes"], 10, 64); err == nil && n >= 0 {
-		all = append(all, risk{fmt.Sprintf("retention.bytes=%d deletes dead letters before their time when many arrive", n), "set it to -1", false})
+		risks = append(risks, lossRisk{
+			problem: fmt.Sprintf("retention.bytes=%d deletes dead letters before their time when many arrive", n),
+			hint:    "set it to -1",
+			severe:  false,
+		})
 	}
+
 	ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64)
 	if err != nil || ms < 0 {
-		return all
+		return risks
 	}
-	if chosen := c.Create != nil && ms == c.Create.Retention.Milliseconds(); !chosen && ms < (24*time.Hour).Milliseconds() {
-		all = append(all, risk{fmt.Sprintf("retention.ms=%d deletes dead letters within a day", ms), "raise it", false})
+
+	if chosen := c.Create != nil && ms == c.Create.Retention.Milliseconds(); !chosen &&
+		ms < (24*time.Hour).Milliseconds() {
+		risks = append(risks, lossRisk{
+			problem: fmt.Sprintf("retention.ms=%d deletes dead letters within a day", ms),
+			hint:    "raise it",
+			severe:  false,
+		})
 	}
+
 	if c.OriginalTimestamp && configs["message.timestamp.type"] != "LogAppendTime" {
-		all = append(all, risk{"with timestamp: original, the dead letter of a record that is older than retention.ms is deleted at once",
-			"write timestamp: now, or set retention.ms=-1", false})
+		risks = append(risks, lossRisk{
+			problem: "with timestamp: original, the dead letter of a record that is older than retention.ms is deleted at once",
+			hint:    "write timestamp: now, or set retention.ms=-1",
+			severe:  false,
+		})
 	}
-	return all
+	return risks
 }
 
-// checkEvery is how often the settings of a dead-letter topic are read while dead letters go there.
-const checkEvery = 5 * time.Minute
+// topicCheckInterval is how often the settings of a dead-letter topic are read while dead letters go there.
+const topicCheckInterval = 5 * time.Minute
 
-// checkTopic reports the risks of the topic that a dead letter went to, in the background.
-func (p *Policy) checkTopic(r *letter.Record) {
+// warnOfTopicRisksAsync reports the risks of the topic that a dead letter went to, in the background.
+func (p *Policy) warnOfTopicRisksAsync(r *letter.Record) {
 	cluster := r.Cluster
 	topic := r.Topic
-	if !p.notices.Due("settings of "+cluster+"@"+topic, checkEvery) {
+	if !p.notices.Allow("settings of "+cluster+"@"+topic, topicCheckInterval) {
 		return
 	}
+
 	p.tasks.Run(func() {
-		ctx, cancel := kafkaclient.WithAttemptTimeout(p.tasks.Context(), p.senders[cluster].Client(), tryTime)
+		ctx, cancel := kafkaclient.WithAttemptTimeout(p.tasks.Context(), p.senders[cluster].Client(), attemptTimeout)
 		defer cancel()
+
 		configs, err := kafkaclient.Configs(ctx, p.senders[cluster].Client(), kmsg.ConfigResourceTypeTopic, topic)
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {
-			p.notices.Say("dead-letter topic "+topic+": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
+			p.notices.Notify("dead-letter topic "+topic+
+				": it is not known whether it keeps dead letters (allow DescribeConfigs on it)", 24*time.Hour)
 		}
-		risks := p.config.risks(configs)
+
+		risks := p.config.findLossRisks(configs)
 		if problem, hint := kafkaclient.ReplicaRisk(ctx, p.senders[cluster].Client(), topic, configs); problem != "" {
-			risks = append(risks, risk{problem: problem, hint: hint})
+			risks = append(risks, lossRisk{problem: problem, hint: hint})
 		}
+
 		for _, r := range risks {
-			p.notices.Say(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
+			p.notices.Notify(fmt.Sprintf("dead-letter topic %s: %s (%s)", topic, r.problem, r.hint), time.Hour)
 		}
 	})
 }

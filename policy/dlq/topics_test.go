@@ -32,11 +32,13 @@ func TestTopicIsMadeAnew(t *testing.T) {
 	r.start(map[string]any{"on_failure": []string{"spool", "withhold"}})
 	r.keep(3)
 	r.kept[3] = policy.Record{Offset: 3, Value: incompressible(1_000_000)} // large dead letters have their own client
+
 	for offset, size := range map[int64]string{0: "small", 3: "large"} {
 		if v := r.decide(r.request(5, reject(offset, offset))); !hasProduced(v, 1) {
 			t.Fatalf("%s record: got verdict %+v, want 1 produced dead letter", size, v)
 		}
 	}
+
 	adm := r.admin()
 	if _, err := adm.DeleteTopic(t.Context(), "dlq.orders"); err != nil {
 		t.Fatal(err)
@@ -44,12 +46,14 @@ func TestTopicIsMadeAnew(t *testing.T) {
 	if _, err := adm.CreateTopic(t.Context(), 2, 1, nil, "dlq.orders"); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, offset := range []int64{1, 3} { // the first ones may fail, and then the policy knows
 		if v := r.decide(r.request(5, reject(offset, offset))); len(v.Edits) != 0 {
 			t.Fatalf("verdict: got %+v, want no edits", v)
 		}
 		testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 	}
+
 	if v := r.decide(r.request(5, reject(2, 2))); !hasProduced(v, 1) {
 		t.Errorf("verdict: got %+v, want 1 produced dead letter", v)
 	}
@@ -60,8 +64,13 @@ func TestTopicIsMadeAnew(t *testing.T) {
 func TestTopicIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.start(map[string]any{"topic": "dlq.made", "create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"},
-		"budget": "5s"}) // enough time for the client to learn that the topic is gone
+	r.start(map[string]any{
+		"topic":      "dlq.made",
+		"create":     map[string]any{"replication": 1},
+		"on_failure": []string{"withhold"},
+		"budget":     "5s",
+	}) // enough time for the client to learn that the topic is gone
+
 	r.keep(2)
 	if v := r.decide(r.request(5, reject(0, 0))); !hasProduced(v, 1) {
 		t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
@@ -69,7 +78,10 @@ func TestTopicIsMadeAgain(t *testing.T) {
 	if _, err := r.admin().DeleteTopic(t.Context(), "dlq.made"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "a letter is produced", func() bool { return hasProduced(r.decide(r.request(5, reject(1, 1))), 1) })
+
+	testkit.Eventually(t, "a letter is produced", func() bool {
+		return hasProduced(r.decide(r.request(5, reject(1, 1))), 1)
+	})
 }
 
 // TestTopicCannotBeMade: the reason says why the topic could not be created, not only that it is missing.
@@ -77,7 +89,13 @@ func TestTopicCannotBeMade(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
-	r.start(map[string]any{"topic": "dlq.made", "budget": "5s", "create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"}})
+	r.start(map[string]any{
+		"topic":      "dlq.made",
+		"budget":     "5s",
+		"create":     map[string]any{"replication": 1},
+		"on_failure": []string{"withhold"},
+	})
+
 	r.keep(1)
 	const want = "UNKNOWN_TOPIC_OR_PARTITION, and the topic could not be made: TOPIC_AUTHORIZATION_FAILED"
 	if v := r.decide(r.request(5, reject(0, 0))); results(v) != "withheld" || !strings.Contains(v.Reason, want) {
@@ -85,11 +103,17 @@ func TestTopicCannotBeMade(t *testing.T) {
 	}
 }
 
-// TestTopicIsThereAlready: if the topic exists, the policy needs neither the permission to create it nor the controller.
+// TestTopicIsThereAlready: if the topic exists, the policy needs neither the permission to create it nor the
+// controller.
 func TestTopicIsThereAlready(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	fault := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+	fault := r.cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.CreateTopics},
+		Err:   kerr.TopicAuthorizationFailed,
+		Count: -1,
+	})
+
 	r.start(map[string]any{"create": map[string]any{"replication": 1}, "on_failure": []string{"withhold"}})
 	r.keep(3)
 	for offset := range int64(3) {
@@ -97,6 +121,7 @@ func TestTopicIsThereAlready(t *testing.T) {
 			t.Fatalf("verdict: got %+v, want 1 produced dead letter", v)
 		}
 	}
+
 	if n := fault.Hits(); n != 0 {
 		t.Errorf("requests to create the topic: got %d, want 0", n)
 	}

@@ -27,15 +27,21 @@ func TestWrongPassword(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write("wrong")
 	cluster := r.address()
 	cluster["sasl"] = map[string]any{"mechanism": "PLAIN", "username": "letters", "password_file": password}
-	r.start(map[string]any{"cluster": cluster, "budget": "1h"}) // a request that waited for the login would wait for ever
+
+	// a request that waited for the login would wait for ever
+	r.start(map[string]any{"cluster": cluster, "budget": "1h"})
 	testkit.Eventually(t, "a notice", func() bool { return r.notices.has("cluster: dead letters cannot be written") })
 	r.keep(1)
-	if v := r.decide(r.request(1, reject(0, 0))); !hasSpooled(v, 1) || !strings.Contains(v.Reason, "the broker closed the connection") {
+
+	if v := r.decide(r.request(1, reject(0, 0))); !hasSpooled(v, 1) ||
+		!strings.Contains(v.Reason, "the broker closed the connection") {
 		t.Errorf("verdict: got %+v, want 1 spooled because the broker closed the connection", v)
 	}
+
 	write("right")
 	testkit.Eventually(t, "the spool is empty", func() bool { return len(r.spool()) == 0 })
 }
@@ -48,14 +54,15 @@ func TestUnreachableBroker(t *testing.T) {
 		err  error
 		want string
 	}{
-		{fmt.Errorf("dial: %w", kerr.SaslAuthenticationFailed), "the brokers refuse the credentials: SASL_AUTHENTICATION_FAILED (see sasl)"},
+		{fmt.Errorf("dial: %w", kerr.SaslAuthenticationFailed),
+			"the brokers refuse the credentials: SASL_AUTHENTICATION_FAILED (see sasl)"},
 		{kerr.UnsupportedSaslMechanism, "the brokers refuse the credentials: UNSUPPORTED_SASL_MECHANISM (see sasl)"},
 		{fmt.Errorf("read: %w", io.EOF), closed},
 		{fmt.Errorf("read: %w", syscall.ECONNRESET), closed},
 		{syscall.ECONNREFUSED, "no broker can be reached: connection refused"},
 		{context.DeadlineExceeded, "no broker can be reached: no answer in time"},
 	} {
-		if got := unreached(c.err); got != c.want {
+		if got := describeConnectError(c.err); got != c.want {
 			t.Errorf("description of the error: got %q, want %q", got, c.want)
 		}
 	}

@@ -16,8 +16,12 @@ func TestLogSaysWhatBecomesOfRejects(t *testing.T) {
 	r.decide(r.request(1, reject(0, 0)))
 	last := r.request(5, reject(1, 1))
 	r.decide(last)
-	r.policy.Lapsed(&policy.Lapse{Why: policy.ConnectionClosed, Delivery: policy.Delivery{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1,
-		Acquired: []policy.Acquisition{{First: 1, Last: 1, DeliveryCount: 5, Dense: true}}}})
+	r.policy.Lapsed(&policy.Lapse{
+		Why: policy.ConnectionClosed,
+		Delivery: policy.Delivery{Group: "g1", Topic: "orders", TopicID: r.topic, Partition: 1,
+			Acquired: []policy.Acquisition{{First: 1, Last: 1, DeliveryCount: 5, Dense: true}}},
+	})
+
 	for _, want := range []string{
 		"dead letters cannot be written (UNKNOWN_TOPIC_OR_PARTITION), so rejected records are released",
 		"are withheld, which also holds up other records",

@@ -16,294 +16,353 @@ import (
 
 const codeStorageError = 56 // KAFKA_STORAGE_ERROR, which is retriable
 
-// save writes dead letters that were not produced to the spool. If the spool refuses one because too many wait there already, it tries to produce it in the remaining time.
-func (w *work) save(ctx context.Context) {
+// spoolUnproduced writes dead letters that were not produced to the spool. If the spool refuses one because too many
+// wait there already, it tries to produce it in the remaining time.
+func (w *writeJob) spoolUnproduced(ctx context.Context) {
 	var failed []*item
-	for it := range w.pending() {
-		if w.policy.wantsSpool(it, w.group) {
+	for it := range w.pendingItems() {
+		if w.policy.shouldSpool(it, w.group) {
 			failed = append(failed, it)
 		}
 	}
-	w.policy.spool(ctx, failed)
+
+	w.policy.writeToSpool(ctx, failed)
 	for _, it := range failed {
-		if it.fate == pending && errors.Is(it.err, errBacklog) && ctx.Err() == nil {
-			w.policy.produceNow(ctx, it)
+		if it.state == statePending && errors.Is(it.err, errSpoolBacklog) && ctx.Err() == nil {
+			w.policy.produceSync(ctx, it)
 		}
 	}
+
 	for _, it := range failed {
-		it.drop()
+		it.freeRecord()
 	}
 }
 
-// spool writes the dead letters of items to the spool. Those that could not be written stay pending. The others no longer
-// need their memory.
-func (p *Policy) spool(ctx context.Context, items []*item) {
+// writeToSpool writes the dead letters of items to the spool. Those that could not be written stay pending. The others
+// no longer need their memory.
+func (p *Policy) writeToSpool(ctx context.Context, items []*item) {
 	letters := make([]outbox.Letter, len(items))
 	for i, it := range items {
-		letters[i] = outbox.Letter{Record: it.record, Hold: &it.hold, Failed: it.err, Done: func(err error) {
-			if err != nil {
-				it.err = err
-				return
-			}
-			it.fate = spooled
-			it.drop()
-		}}
+		letters[i] = outbox.Letter{
+			Record: it.record,
+			Hold:   &it.reservation,
+			Failed: it.err,
+			Done: func(err error) {
+				if err != nil {
+					it.err = err
+					return
+				}
+				it.state = stateSpooled
+				it.freeRecord()
+			},
+		}
 	}
+
 	p.outbox.Save(ctx, letters)
 }
 
-// verdict applies the first possible choice to each offset that has no dead letter.
-func (w *work) verdict() policy.Verdict {
-	var v policy.Verdict
-	for i := range w.parts {
-		p := &w.parts[i]
+// buildVerdict applies the first possible choice to each offset that has no dead letter.
+func (w *writeJob) buildVerdict() policy.Verdict {
+	var verdict policy.Verdict
+	for i := range w.partitions {
+		p := &w.partitions[i]
 		for _, it := range p.items {
-			if it.fate == pending {
-				it.fate = w.policy.choose(it, w.group)
+			if it.state == statePending {
+				it.state = w.policy.chooseFallback(it, w.group)
 			}
+
 			switch {
-			case it.fate == forwarded && v.Cause != policy.CauseNoDeadLetter: // it has no edit that could state its cause
-				v.Cause = causeOf(it.err)
-			case it.fate >= released:
-				v.Cause = policy.CauseNoDeadLetter
+			case it.state == stateForwarded && verdict.Cause != policy.CauseNoDeadLetter:
+				// it has no edit that could state its cause
+				verdict.Cause = causeForError(it.err)
+			case it.state >= stateReleased:
+				verdict.Cause = policy.CauseNoDeadLetter
 			}
-			if it.durable() || it.isAlreadyDeadLetter() {
-				v.DeadLetters = appendDeadLetter(v.DeadLetters, it.deadLetter(p.asked.TopicID, p.asked.Index))
+
+			if it.isDurable() || it.isAlreadyDeadLetter() {
+				verdict.DeadLetters = appendDeadLetter(verdict.DeadLetters,
+					it.describeDeadLetter(p.partition.TopicID, p.partition.Index))
 			}
 		}
-		if p.over {
-			v.Cause = policy.CauseNoDeadLetter
-			w.whole(&v, p, w.policy.choose(&item{}, groups.Settings{}), errTooMany)
+
+		if p.tooManyOffsets {
+			verdict.Cause = policy.CauseNoDeadLetter
+			w.applyToEntirePartition(&verdict, p, w.policy.chooseFallback(&item{}, groups.Settings{}),
+				errTooManyOffsets)
 			continue
 		}
-		w.edits(&v, p)
-		for _, f := range [...]fate{withheld, forwarded, closed} {
-			if p.beyond && p.has(f) {
-				w.policy.metrics.unseen.WithLabelValues(fateNames[f]).Inc()
+
+		w.appendEdits(&verdict, p)
+		for _, state := range [...]itemState{stateWithheld, stateForwarded, stateClosed} {
+			if p.exceedsMaxLetters && p.hasState(state) {
+				w.policy.metrics.partitionsOverLimit.WithLabelValues(itemStateNames[state]).Inc()
 			}
 		}
 	}
-	w.tally(&v)
-	if v.Close != policy.CloseNever {
-		v.Edits = nil // nothing is forwarded
+
+	w.countResultsAndSetReason(&verdict)
+	if verdict.Close != policy.CloseNever {
+		verdict.Edits = nil // nothing is forwarded
 	}
-	if v.Close != policy.CloseNever || len(v.DeadLetters) == 0 && v.Cause == policy.NoCause {
-		v.Cause = policy.CauseNoDeadLetter
+	if verdict.Close != policy.CloseNever || (len(verdict.DeadLetters) == 0 && verdict.Cause == policy.NoCause) {
+		verdict.Cause = policy.CauseNoDeadLetter
 	}
-	return v
+	return verdict
 }
 
-// causeOf returns the cause for a record that has got no dead letter.
-func causeOf(err error) policy.Cause {
-	if errors.Is(err, errBreaker) {
+// causeForError returns the cause for a record that has got no dead letter.
+func causeForError(err error) policy.Cause {
+	if errors.Is(err, errBreakerOpen) {
 		return policy.CauseBreakerOpen
 	}
 	return policy.CauseNoDeadLetter
 }
 
-// unwrittenEffects says what each choice of on_failure means for the operator.
-var unwrittenEffects = map[fate]string{
-	released:  "rejected records are released, and lose their delivery attempts",
-	renewed:   "records that a policy would settle are renewed, and may block their partitions",
-	withheld:  "acknowledgements of their partitions are withheld, which also holds up other records",
-	forwarded: "rejected records are lost",
-	closed:    "connections are closed",
+// fallbackEffects says what each choice of on_failure means for the operator.
+var fallbackEffects = map[itemState]string{
+	stateReleased:  "rejected records are released, and lose their delivery attempts",
+	stateRenewed:   "records that a policy would settle are renewed, and may block their partitions",
+	stateWithheld:  "acknowledgements of their partitions are withheld, which also holds up other records",
+	stateForwarded: "rejected records are lost",
+	stateClosed:    "connections are closed",
 }
 
-// warnUnwritten logs why dead letters reach neither their topic nor the spool. The breaker logs by itself.
-func (p *Policy) warnUnwritten(f fate, err error) {
-	if effect := unwrittenEffects[f]; effect != "" && err != nil && !errors.Is(err, errBreaker) {
-		p.notices.Say(fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(err), effect), time.Minute)
+// warnOfFallback logs why dead letters reach neither their topic nor the spool. The breaker logs by itself.
+func (p *Policy) warnOfFallback(state itemState, err error) {
+	if effect := fallbackEffects[state]; effect != "" && err != nil && !errors.Is(err, errBreakerOpen) {
+		p.notices.Notify(fmt.Sprintf("dead letters cannot be written (%s), so %s", notices.Cause(err), effect),
+			time.Minute)
 	}
 }
 
-// wantsSpool reports whether the spool is the first choice that may work.
-func (p *Policy) wantsSpool(it *item, g groups.Settings) bool {
+// shouldSpool reports whether the spool is the first choice that may work.
+func (p *Policy) shouldSpool(it *item, group groups.Settings) bool {
 	for _, c := range p.config.OnFailure {
 		if c == Spool {
-			return !it.final && it.record.Topic != ""
+			return !it.skipSpool && it.record.Topic != ""
 		}
-		if c != Release || it.releasable(&g) {
+		if c != Release || it.isRedeliveredIfReleased(&group) {
 			return false
 		}
 	}
 	return false
 }
 
-// brake handles offsets while the breaker is open. Records that a Release would lose are still dead-lettered.
-func (w *work) brake() {
+// applyOpenBreaker handles offsets while the breaker is open. Records that a Release would lose are still
+// dead-lettered.
+func (w *writeJob) applyOpenBreaker() {
 	pass := w.policy.config.Breaker.Pass
-	for it := range w.pending() {
+	for it := range w.pendingItems() {
 		switch {
 		case pass:
-			it.fate = forwarded
-			it.err = errBreaker
+			it.state = stateForwarded
+			it.err = errBreakerOpen
 		case it.renewing:
-			it.fate = renewed
-			it.err = errBreaker
-		case it.releasable(&w.group):
-			it.fate = released
-			it.err = errBreaker
+			it.state = stateRenewed
+			it.err = errBreakerOpen
+		case it.isRedeliveredIfReleased(&w.group):
+			it.state = stateReleased
+			it.err = errBreakerOpen
 		}
 	}
 }
 
-// releasable reports whether the record will be delivered again if the Reject becomes a Release.
-func (it *item) releasable(g *groups.Settings) bool {
-	return it.asked == policy.Reject && g.ComesAgain(it.count)
+// isRedeliveredIfReleased reports whether the record will be delivered again if the Reject becomes a Release.
+func (it *item) isRedeliveredIfReleased(group *groups.Settings) bool {
+	return it.ackType == policy.Reject && group.WillRedeliver(it.deliveryCount)
 }
 
-// choose returns what to do with an offset that has no dead letter. The spool has already been tried.
-func (p *Policy) choose(it *item, g groups.Settings) fate {
+// chooseFallback returns what to do with an offset that has no dead letter. The spool has already been tried.
+func (p *Policy) chooseFallback(it *item, group groups.Settings) itemState {
 	if it.renewing { // that harms no other record, and the next Renew is another attempt
-		return renewed
+		return stateRenewed
 	}
+
 	for _, c := range p.config.OnFailure {
 		switch c {
 		case Release: // at the delivery limit, a Release would archive the record
-			if it.releasable(&g) {
-				return released
+			if it.isRedeliveredIfReleased(&group) {
+				return stateReleased
 			}
 		case Withhold:
-			return withheld
+			return stateWithheld
 		case Forward:
-			return forwarded
+			return stateForwarded
 		case Close:
-			return closed
+			return stateClosed
 		}
 	}
-	return withheld
+
+	return stateWithheld
 }
 
-// edits converts the results for a partition's offsets to edits.
-func (w *work) edits(v *policy.Verdict, p *part) {
+// appendEdits converts the results for a partition's offsets to edits.
+func (w *writeJob) appendEdits(verdict *policy.Verdict, p *partitionItems) {
 	for _, it := range p.items {
-		if it.fate >= withheld {
-			if it.fate == forwarded {
+		if it.state >= stateWithheld {
+			if it.state == stateForwarded {
 				continue
 			}
-			w.whole(v, p, it.fate, it.err)
-			if it.fate == withheld { // everything in the partition is withheld, including what would have been released
-				p.replace(released, withheld)
-				p.replace(renewed, withheld)
+			w.applyToEntirePartition(verdict, p, it.state, it.err)
+			// everything in the partition is withheld, including what would have been released
+			if it.state == stateWithheld {
+				p.replaceState(stateReleased, stateWithheld)
+				p.replaceState(stateRenewed, stateWithheld)
 				return
 			}
 		}
 	}
+
 	for _, it := range p.items {
-		if it.fate == renewed {
-			v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: it.offset, Last: it.last(),
-				Type: policy.Renew, Cause: causeOf(it.err), Reason: "no dead letter: " + notices.Cause(it.err)})
+		if it.state == stateRenewed {
+			verdict.Edits = append(verdict.Edits, policy.Edit{
+				TopicID:   p.partition.TopicID,
+				Partition: p.partition.Index,
+				First:     it.offset,
+				Last:      it.lastOffset(),
+				Type:      policy.Renew,
+				Cause:     causeForError(it.err),
+				Reason:    "no dead letter: " + notices.Cause(it.err),
+			})
 		}
-		if it.fate == released {
-			w.release(v, p, it.offset, it.last(), causeOf(it.err), notices.Cause(it.err))
-			w.recheck(p.asked, it, it.last())
+
+		if it.state == stateReleased {
+			w.appendReleaseEdit(verdict, p, it.offset, it.lastOffset(), causeForError(it.err), notices.Cause(it.err))
+			w.queueLimitRecheck(p.partition, it, it.lastOffset())
 		}
 	}
-	for _, r := range p.unseen {
-		w.release(v, p, r.First, r.Last, policy.CauseNotHeld, notHeld)
+
+	for _, r := range p.notHeld {
+		w.appendReleaseEdit(verdict, p, r.First, r.Last, policy.CauseNotHeld, reasonNotHeld)
 	}
 }
 
-// notHeld is the reason for changing a Reject to a Release, so that the broker checks it.
-const notHeld = "the proxy did not see this member receive them"
+// reasonNotHeld is the reason for changing a Reject to a Release, so that the broker checks it.
+const reasonNotHeld = "the proxy did not see this member receive them"
 
-// release changes a range of Rejects to Releases. If the previous edit ends there and has the same reason, that edit is
-// extended.
-func (w *work) release(v *policy.Verdict, p *part, first, last int64, cause policy.Cause, why string) {
-	reason := "released, not rejected: " + why
-	if n := len(v.Edits); n > 0 {
-		prev := &v.Edits[n-1]
-		samePartition := prev.TopicID == p.asked.TopicID && prev.Partition == p.asked.Index
+// appendReleaseEdit changes a range of Rejects to Releases. If the previous edit ends there and has the same reason,
+// that edit is extended.
+func (w *writeJob) appendReleaseEdit(
+	verdict *policy.Verdict,
+	p *partitionItems,
+	first, last int64,
+	cause policy.Cause,
+	detail string,
+) {
+	reason := "released, not rejected: " + detail
+	if n := len(verdict.Edits); n > 0 {
+		prev := &verdict.Edits[n-1]
+		samePartition := prev.TopicID == p.partition.TopicID && prev.Partition == p.partition.Index
 		if samePartition && prev.Last+1 == first && prev.Reason == reason {
 			prev.Last = last
 			return
 		}
 	}
-	v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: first, Last: last,
-		Action: policy.Change, Type: policy.Release, Cause: cause, Reason: reason})
+
+	verdict.Edits = append(verdict.Edits, policy.Edit{
+		TopicID:   p.partition.TopicID,
+		Partition: p.partition.Index,
+		First:     first,
+		Last:      last,
+		Action:    policy.Change,
+		Type:      policy.Release,
+		Cause:     cause,
+		Reason:    reason,
+	})
 }
 
-func (p *part) has(f fate) bool {
-	return slices.ContainsFunc(p.items, func(it *item) bool { return it.fate == f })
+func (p *partitionItems) hasState(state itemState) bool {
+	return slices.ContainsFunc(p.items, func(it *item) bool { return it.state == state })
 }
 
-func (p *part) replace(from, to fate) {
+func (p *partitionItems) replaceState(from, to itemState) {
 	for _, it := range p.items {
-		if it.fate == from {
-			it.fate = to
+		if it.state == from {
+			it.state = to
 		}
 	}
 }
 
-// whole applies a result to all acknowledgements for a partition, including its Accepts. If the Accepts were forwarded,
-// a client that repeats the whole request would have all of it refused.
-func (w *work) whole(v *policy.Verdict, p *part, f fate, err error) {
-	switch f {
-	case closed:
-		v.Close = policy.CloseBefore
-	case withheld:
-		ranges := p.asked.Ranges
-		v.Edits = append(v.Edits, policy.Edit{TopicID: p.asked.TopicID, Partition: p.asked.Index, First: ranges[0].First,
-			Last: ranges[len(ranges)-1].Last, Action: policy.Withhold, ErrorCode: codeStorageError,
-			Cause: policy.CauseNoDeadLetter, Reason: "no dead letter: " + notices.Cause(err)})
+// applyToEntirePartition applies a result to all acknowledgements for a partition, including its Accepts. If the
+// Accepts were forwarded, a client that repeats the whole request would have all of it refused.
+func (w *writeJob) applyToEntirePartition(verdict *policy.Verdict, p *partitionItems, state itemState, err error) {
+	switch state {
+	case stateClosed:
+		verdict.Close = policy.CloseBefore
+	case stateWithheld:
+		ranges := p.partition.Ranges
+		verdict.Edits = append(verdict.Edits, policy.Edit{
+			TopicID:   p.partition.TopicID,
+			Partition: p.partition.Index,
+			First:     ranges[0].First,
+			Last:      ranges[len(ranges)-1].Last,
+			Action:    policy.Withhold,
+			ErrorCode: codeStorageError,
+			Cause:     policy.CauseNoDeadLetter,
+			Reason:    "no dead letter: " + notices.Cause(err),
+		})
 	}
-	if p.over {
-		w.policy.metrics.unseen.WithLabelValues(fateNames[f]).Inc()
+
+	if p.tooManyOffsets {
+		w.policy.metrics.partitionsOverLimit.WithLabelValues(itemStateNames[state]).Inc()
 	}
 }
 
-// tally counts the results, and describes them in the verdict's reason.
-func (w *work) tally(v *policy.Verdict) {
-	var counts [len(fateNames)]int
-	var errs [len(fateNames)]error
-	var over, unseen, last, bare int
-	var missing string
-	for i := range w.parts {
-		unseen += len(w.parts[i].unseen)
-		if w.parts[i].over {
-			over++
+// countResultsAndSetReason counts the results, and describes them in the verdict's reason.
+func (w *writeJob) countResultsAndSetReason(verdict *policy.Verdict) {
+	var counts [len(itemStateNames)]int
+	var errs [len(itemStateNames)]error
+	var oversized, notHeldRanges, releasedAtLimit, withoutPayload int
+	var noPayloadReason string
+	for i := range w.partitions {
+		notHeldRanges += len(w.partitions[i].notHeld)
+		if w.partitions[i].tooManyOffsets {
+			oversized++
 		}
-		for _, it := range w.parts[i].items {
-			n := int(it.more) + 1
-			counts[it.fate] += n
-			if it.asked == policy.Release && it.durable() {
-				last += n
+
+		for _, it := range w.partitions[i].items {
+			n := int(it.extraOffsets) + 1
+			counts[it.state] += n
+			if it.ackType == policy.Release && it.isDurable() {
+				releasedAtLimit += n
 			}
-			if it.missing != "" && !w.policy.config.OmitPayload && it.durable() {
-				bare = bare + n
-				missing = it.missing
+			if it.noPayloadReason != "" && !w.policy.config.OmitPayload && it.isDurable() {
+				withoutPayload = withoutPayload + n
+				noPayloadReason = it.noPayloadReason
 			}
-			if errs[it.fate] == nil {
-				errs[it.fate] = it.err
+			if errs[it.state] == nil {
+				errs[it.state] = it.err
 			}
 		}
 	}
-	var words []string
+
+	var phrases []string
 	for f, n := range counts {
 		if n == 0 {
 			continue
 		}
-		w.policy.metrics.fates[f].Add(float64(n))
-		text := fmt.Sprintf("%d %s", n, fateNames[f])
+		w.policy.metrics.offsetsByState[f].Add(float64(n))
+		text := fmt.Sprintf("%d %s", n, itemStateNames[f])
 		if errs[f] != nil {
 			text += " (" + notices.Cause(errs[f]) + ")"
 		}
-		words = append(words, text)
-		w.policy.warnUnwritten(fate(f), errs[f])
+		phrases = append(phrases, text)
+		w.policy.warnOfFallback(itemState(f), errs[f])
 	}
-	if last > 0 { // the explain command of earlier releases looks for this text
-		words = append(words, fmt.Sprintf("%d for a release at the delivery limit", last))
+
+	if releasedAtLimit > 0 { // the explain command of earlier releases looks for this text
+		phrases = append(phrases, fmt.Sprintf("%d for a release at the delivery limit", releasedAtLimit))
 	}
-	if bare > 0 {
-		words = append(words, fmt.Sprintf("%d without payload (unavailable: %s)", bare, missing))
+	if withoutPayload > 0 {
+		phrases = append(phrases, fmt.Sprintf("%d without payload (unavailable: %s)", withoutPayload, noPayloadReason))
 	}
-	if over > 0 {
-		words = append(words, fmt.Sprintf("%d partitions without dead letters (%s)", over, errTooMany))
+	if oversized > 0 {
+		phrases = append(phrases, fmt.Sprintf("%d partitions without dead letters (%s)", oversized, errTooManyOffsets))
 	}
-	if unseen > 0 {
-		w.policy.metrics.notHeld.Add(float64(unseen))
-		words = append(words, fmt.Sprintf("%d runs of offsets released (%s)", unseen, notHeld))
+	if notHeldRanges > 0 {
+		w.policy.metrics.notHeld.Add(float64(notHeldRanges))
+		phrases = append(phrases, fmt.Sprintf("%d runs of offsets released (%s)", notHeldRanges, reasonNotHeld))
 	}
-	v.Reason = "dead letters: " + strings.Join(words, ", ")
+
+	verdict.Reason = "dead letters: " + strings.Join(phrases, ", ")
 }

@@ -21,8 +21,10 @@ func TestWordingOfReasons(t *testing.T) {
 		}
 	}
 	expect(r.decide(r.request(1, reject(0, 1))).Reason, "dead letters: 2 produced")
-	expect(r.decide(r.request(5, release(2, 2))).Reason, "dead letters: 1 produced, 1 for a release at the delivery limit")
-	expect(r.decide(r.request(0, reject(0, 0))).Edits[0].Reason, "released, not rejected: the proxy did not see this member receive them")
+	expect(r.decide(r.request(5, release(2, 2))).Reason,
+		"dead letters: 1 produced, 1 for a release at the delivery limit")
+	expect(r.decide(r.request(0, reject(0, 0))).Edits[0].Reason,
+		"released, not rejected: the proxy did not see this member receive them")
 
 	inTransaction := r.request(1, reject(0, 0))
 	inTransaction.Carrier = policy.TxnShareAcknowledge

@@ -19,8 +19,8 @@ type workQueue[T any] struct {
 	running bool
 }
 
-// add returns false if the queue is full, or the policy is closed.
-func (q *workQueue[T]) add(work T) bool {
+// tryAdd returns false if the queue is full, or the policy is closed.
+func (q *workQueue[T]) tryAdd(work T) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiting) == maxQueued {
@@ -28,12 +28,12 @@ func (q *workQueue[T]) add(work T) bool {
 	}
 	q.waiting = append(q.waiting, work)
 	if !q.running {
-		q.running = q.tasks.Run(q.run)
+		q.running = q.tasks.Run(q.runUntilEmpty)
 	}
 	return q.running
 }
 
-func (q *workQueue[T]) run() {
+func (q *workQueue[T]) runUntilEmpty() {
 	for {
 		q.mu.Lock()
 		all := q.waiting
@@ -47,7 +47,7 @@ func (q *workQueue[T]) run() {
 	}
 }
 
-func (q *workQueue[T]) busy() bool {
+func (q *workQueue[T]) isBusy() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.running

@@ -68,7 +68,8 @@ const (
 	springMessage       = "kafka_dlt-exception-message"
 	springException     = "kafka_dlt-exception-fqcn"
 	springStackTrace    = "kafka_dlt-exception-stacktrace"
-	springKeyMessage    = "kafka_dlt-key-exception-message" // instead of springMessage if the key could not be deserialized
+	// instead of springMessage if the key could not be deserialized
+	springKeyMessage = "kafka_dlt-key-exception-message"
 )
 
 // Names of the headers of Spring Kafka's @RetryableTopic. They have the same encodings, and share springGroup.
@@ -91,11 +92,12 @@ const (
 	connectException = "__connect.errors.exception.class.name"
 )
 
-// written has the names of all headers that ackproxy may add.
-var written = func() map[string]bool {
+// ackproxyHeaderNames has the names of all headers that ackproxy may add.
+var ackproxyHeaderNames = func() map[string]bool {
 	names := make(map[string]bool)
 	for _, n := range [...]string{
-		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType, HeaderMember, HeaderClientID,
+		HeaderID, HeaderReason, HeaderHops, HeaderTime, HeaderTopicID, HeaderTimestamp, HeaderTimestampType,
+		HeaderMember, HeaderClientID,
 		HeaderPrincipal, HeaderPayload, HeaderMissing, HeaderAPI, HeaderAuditRef, HeaderVersion,
 		kipTopic, kipPartition, kipOffset, kipGroup, kipCount, kipMessage,
 		springTopic, springPartition, springOffset, springTimestamp, springTimestampType, springGroup, springMessage,
@@ -104,11 +106,14 @@ var written = func() map[string]bool {
 	} {
 		names[n] = true
 	}
+
 	return names
 }()
 
-// foreign has the names of the headers that only other tools add to a dead letter. A replayed record must not keep them. Spring never replaces kafka_original-offset, so the record's next dead letter would pass for a duplicate. And it would go on counting from retry_topic-attempts.
-var foreign = map[string]bool{
+// foreignHeaderNames has the names of the headers that only other tools add to a dead letter. A replayed record must
+// not keep them. Spring never replaces kafka_original-offset, so the record's next dead letter would pass for a
+// duplicate. And it would go on counting from retry_topic-attempts.
+var foreignHeaderNames = map[string]bool{
 	springKeyMessage:                 true,
 	"kafka_dlt-exception-cause-fqcn": true,
 	"kafka_dlt-key-exception-fqcn":   true, "kafka_dlt-key-exception-stacktrace": true,
@@ -124,103 +129,118 @@ var foreign = map[string]bool{
 	"__connect.errors.class.name": true, "__connect.errors.exception.stacktrace": true,
 }
 
-// describesFailure reports whether ackproxy or another tool adds a header with this name to dead letters.
-func describesFailure(name string) bool { return written[name] || foreign[name] }
+// isDeadLetterHeader reports whether ackproxy or another tool adds a header with this name to dead letters.
+func isDeadLetterHeader(name string) bool {
+	return ackproxyHeaderNames[name] || foreignHeaderNames[name]
+}
 
-// Headers returns the headers of the dead letter: first the original ones, then the profile's headers, then ackproxy's own. If the record already is a dead letter, the headers from the last time are replaced, and the count of hops goes up.
+// Headers returns the headers of the dead letter: first the original ones, then the profile's headers, then ackproxy's
+// own. If the record already is a dead letter, the headers from the last time are replaced, and the count of hops goes
+// up.
 func (l *Letter) Headers(p Profile) []policy.RecordHeader {
 	var original []policy.RecordHeader
 	hops := 1
 	if l.Source != nil {
 		original = l.Source.Headers
-		if before, is := Read(original); is && (before.ID != "" || inheritsID(original)) {
+		if before, isDeadLetter := Read(original); isDeadLetter && (before.ID != "" || hasInheritedID(original)) {
 			original = Original(original)
 			hops = before.Hops + 1
 		}
 	}
+
 	if l.Payload == Omitted {
 		original = nil
 	}
-	b := builder{headers: make([]policy.RecordHeader, 0, len(original)+usualHeaders), values: make([]byte, 0, usualValueBytes)}
+
+	b := headerBuilder{
+		headers: make([]policy.RecordHeader, 0, len(original)+typicalHeaderCount),
+		values:  make([]byte, 0, typicalValueBytes),
+	}
+
 	b.headers = append(b.headers, original...)
 	switch p {
 	case KIP1191:
-		l.kip1191(&b)
+		l.addKIP1191Headers(&b)
 	case Spring:
-		l.spring(&b)
+		l.addSpringHeaders(&b)
 	case Connect:
-		l.connect(&b)
+		l.addConnectHeaders(&b)
 	}
-	l.ours(&b, hops)
+
+	l.addAckproxyHeaders(&b, hops)
 	return b.headers
 }
 
-func (l *Letter) kip1191(b *builder) {
-	b.text(kipTopic, l.Topic)
-	b.number(kipPartition, int64(l.Partition))
-	b.number(kipOffset, l.Offset)
-	b.text(kipGroup, l.Group)
+func (l *Letter) addKIP1191Headers(b *headerBuilder) {
+	b.addString(kipTopic, l.Topic)
+	b.addDecimal(kipPartition, int64(l.Partition))
+	b.addDecimal(kipOffset, l.Offset)
+	b.addString(kipGroup, l.Group)
 	if l.DeliveryCount > 0 {
-		b.number(kipCount, int64(l.DeliveryCount))
+		b.addDecimal(kipCount, int64(l.DeliveryCount))
 	}
-	b.known(kipMessage, l.Message)
+	b.addIfNotEmpty(kipMessage, l.Message)
 }
 
-func (l *Letter) spring(b *builder) {
-	b.text(springTopic, l.Topic)
-	b.add(springPartition, binary.BigEndian.AppendUint32(b.values, uint32(l.Partition)))
-	b.add(springOffset, binary.BigEndian.AppendUint64(b.values, uint64(l.Offset)))
+func (l *Letter) addSpringHeaders(b *headerBuilder) {
+	b.addString(springTopic, l.Topic)
+	b.addAppendedValue(springPartition, binary.BigEndian.AppendUint32(b.values, uint32(l.Partition)))
+	b.addAppendedValue(springOffset, binary.BigEndian.AppendUint64(b.values, uint64(l.Offset)))
 	if l.Source != nil {
-		b.add(springTimestamp, binary.BigEndian.AppendUint64(b.values, uint64(l.Source.Timestamp)))
-		b.text(springTimestampType, timestampType(l.Source))
+		b.addAppendedValue(springTimestamp, binary.BigEndian.AppendUint64(b.values, uint64(l.Source.Timestamp)))
+		b.addString(springTimestampType, timestampTypeName(l.Source))
 	}
-	b.text(springGroup, l.Group)
-	b.known(springMessage, l.Message)
+	b.addString(springGroup, l.Group)
+	b.addIfNotEmpty(springMessage, l.Message)
 
 	// A listener that declares these headers skips a record without them.
-	b.text(springException, springExceptionClass)
-	b.text(springStackTrace, springExceptionClass+": "+string(l.Reason)+"\n")
+	b.addString(springException, springExceptionClass)
+	b.addString(springStackTrace, springExceptionClass+": "+string(l.Reason)+"\n")
 }
 
 // springExceptionClass stands in for the application's exception, which a proxy never sees. Every listener can load it.
 const springExceptionClass = "org.apache.kafka.common.KafkaException"
 
-func (l *Letter) connect(b *builder) {
-	b.text(connectTopic, l.Topic)
-	b.number(connectPartition, int64(l.Partition))
-	b.number(connectOffset, l.Offset)
-	b.known(connectMessage, l.Message)
+func (l *Letter) addConnectHeaders(b *headerBuilder) {
+	b.addString(connectTopic, l.Topic)
+	b.addDecimal(connectPartition, int64(l.Partition))
+	b.addDecimal(connectOffset, l.Offset)
+	b.addIfNotEmpty(connectMessage, l.Message)
 }
 
-func (l *Letter) ours(b *builder, hops int) {
-	b.text(HeaderID, l.ID())
-	b.text(HeaderReason, string(l.Reason))
-	b.number(HeaderHops, int64(hops))
-	b.add(HeaderTime, l.Time.UTC().AppendFormat(b.values, timeLayout))
-	b.text(HeaderTopicID, l.TopicID.String())
+func (l *Letter) addAckproxyHeaders(b *headerBuilder, hops int) {
+	b.addString(HeaderID, l.ID())
+	b.addString(HeaderReason, string(l.Reason))
+	b.addDecimal(HeaderHops, int64(hops))
+	b.addAppendedValue(HeaderTime, l.Time.UTC().AppendFormat(b.values, timeLayout))
+	b.addString(HeaderTopicID, l.TopicID.String())
+
 	if l.Source != nil {
-		b.number(HeaderTimestamp, l.Source.Timestamp)
-		b.text(HeaderTimestampType, timestampType(l.Source))
+		b.addDecimal(HeaderTimestamp, l.Source.Timestamp)
+		b.addString(HeaderTimestampType, timestampTypeName(l.Source))
 	}
-	b.known(HeaderMember, l.Member)
-	b.known(HeaderClientID, l.ClientID)
-	b.known(HeaderPrincipal, l.Principal)
+
+	b.addIfNotEmpty(HeaderMember, l.Member)
+	b.addIfNotEmpty(HeaderClientID, l.ClientID)
+	b.addIfNotEmpty(HeaderPrincipal, l.Principal)
+
 	payload := l.Payload
 	missing := l.Missing
 	if payload == Omitted {
 		payload = Unavailable
 		missing = string(Omitted)
 	}
-	b.text(HeaderPayload, string(payload))
-	b.known(HeaderMissing, missing)
-	b.known(HeaderAPI, l.API)
-	b.known(HeaderAuditRef, l.AuditRef)
+
+	b.addString(HeaderPayload, string(payload))
+	b.addIfNotEmpty(HeaderMissing, missing)
+	b.addIfNotEmpty(HeaderAPI, l.API)
+	b.addIfNotEmpty(HeaderAuditRef, l.AuditRef)
 }
 
 const timeLayout = "2006-01-02T15:04:05.000Z07:00"
 
-// timestampType returns Kafka's name for the type of the timestamp.
-func timestampType(r *policy.Record) string {
+// timestampTypeName returns Kafka's name for the type of the timestamp.
+func timestampTypeName(r *policy.Record) string {
 	if r.AppendTime {
 		return "LogAppendTime"
 	}
@@ -229,30 +249,35 @@ func timestampType(r *policy.Record) string {
 
 // A headerBuilder starts with the capacity that the default profile needs.
 const (
-	usualHeaders    = 19
-	usualValueBytes = 384
+	typicalHeaderCount = 19
+	typicalValueBytes  = 384
 )
 
-// builder collects headers. All their values are in one piece of memory.
-type builder struct {
+// headerBuilder collects headers. All their values are in one piece of memory.
+type headerBuilder struct {
 	headers []policy.RecordHeader
 	values  []byte
 }
 
-// add adds a header. values is b.values with the value of the new header appended.
-func (b *builder) add(key string, values []byte) {
+// addAppendedValue adds a header. values is b.values with the value of the new header appended.
+func (b *headerBuilder) addAppendedValue(key string, values []byte) {
 	from := len(b.values)
 	to := len(values)
 	b.values = values
 	b.headers = append(b.headers, policy.RecordHeader{Key: key, Value: values[from:to:to]})
 }
 
-func (b *builder) text(key, value string)         { b.add(key, append(b.values, value...)) }
-func (b *builder) number(key string, value int64) { b.add(key, strconv.AppendInt(b.values, value, 10)) }
+func (b *headerBuilder) addString(key, value string) {
+	b.addAppendedValue(key, append(b.values, value...))
+}
 
-// known adds a header unless its value is empty.
-func (b *builder) known(key, value string) {
+func (b *headerBuilder) addDecimal(key string, value int64) {
+	b.addAppendedValue(key, strconv.AppendInt(b.values, value, 10))
+}
+
+// addIfNotEmpty adds a header unless its value is empty.
+func (b *headerBuilder) addIfNotEmpty(key, value string) {
 	if value != "" {
-		b.text(key, value)
+		b.addString(key, value)
 	}
 }

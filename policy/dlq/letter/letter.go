@@ -1,6 +1,9 @@
-// Package letter defines the format of dead letters. Headers say where a record came from and who rejected it. The package also reads these headers, and has a format for dead letters that wait in a spool. Start with [Letter].
+// Package letter defines the format of dead letters. Headers say where a record came from and who rejected it. The
+// package also reads these headers, and has a format for dead letters that wait in a spool. Start with [Letter].
 //
-// A dead letter has the key, the value and all headers of the original record, byte for byte. After the original headers come the headers of one profile, which other tools understand, and then ackproxy's own, which are always the same. If a header name appears several times, the last one counts.
+// A dead letter has the key, the value and all headers of the original record, byte for byte. After the original
+// headers come the headers of one profile, which other tools understand, and then ackproxy's own, which are always the
+// same. If a header name appears several times, the last one counts.
 package letter
 
 import (
@@ -66,12 +69,13 @@ type Letter struct {
 // ID identifies duplicates. It consists of the group, topic id, partition and offset, separated by slashes. Only the
 // group may itself contain slashes.
 func (l *Letter) ID() string {
-	return l.Group + "/" + l.TopicID.String() + "/" + strconv.Itoa(int(l.Partition)) + "/" + strconv.FormatInt(l.Offset, 10)
+	return l.Group + "/" + l.TopicID.String() + "/" + strconv.Itoa(int(l.Partition)) + "/" +
+		strconv.FormatInt(l.Offset, 10)
 }
 
 // Strip removes the payload, so that only headers are left.
-func (l *Letter) Strip(why string) {
+func (l *Letter) Strip(reason string) {
 	l.Payload = Unavailable
-	l.Missing = why
+	l.Missing = reason
 	l.Source = nil
 }

@@ -21,7 +21,11 @@ func example() *Letter {
 		Reason: ClientReject, Message: MessageRejected, API: "ShareFetch", AuditRef: "c-17/311",
 		Time: time.Date(2026, 1, 2, 3, 4, 5, 678_000_000, time.UTC), Payload: Full,
 		Source: &policy.Record{Offset: 1 << 40, Timestamp: 1_700_000_000_123, Key: nil, Value: []byte{},
-			Headers: []policy.RecordHeader{{Key: "h", Value: []byte("orig")}, {Key: "h", Value: nil}, {Key: "", Value: []byte{0xff}}}},
+			Headers: []policy.RecordHeader{
+				{Key: "h", Value: []byte("orig")},
+				{Key: "h", Value: nil},
+				{Key: "", Value: []byte{0xff}},
+			}},
 	}
 }
 
@@ -94,9 +98,28 @@ func TestHeaders(t *testing.T) {
 
 func TestRead(t *testing.T) {
 	l := example()
-	want := Info{ID: l.ID(), Group: l.Group, Topic: "orders", TopicID: l.TopicID, Partition: 3, Offset: 1 << 40, DeliveryCount: 2, Reason: ClientReject,
-		Message: MessageRejected, Hops: 1, Time: l.Time, Timestamp: time.UnixMilli(1_700_000_000_123).UTC(), Member: "m1", ClientID: "app",
-		Principal: "User:alice", API: "ShareFetch", AuditRef: "c-17/311", Payload: Full}
+	want := Info{
+		ID:            l.ID(),
+		Group:         l.Group,
+		Topic:         "orders",
+		TopicID:       l.TopicID,
+		Partition:     3,
+		Offset:        1 << 40,
+		DeliveryCount: 2,
+		Reason:        ClientReject,
+		Message:       MessageRejected,
+		Hops:          1,
+		Time:          l.Time,
+		Timestamp: time.UnixMilli(1_700_000_000_123).
+			UTC(),
+		Member:    "m1",
+		ClientID:  "app",
+		Principal: "User:alice",
+		API:       "ShareFetch",
+		AuditRef:  "c-17/311",
+		Payload:   Full,
+	}
+
 	for p := range golden {
 		headers := l.Headers(p)
 		got, is := Read(headers)
@@ -111,6 +134,7 @@ func TestRead(t *testing.T) {
 			t.Errorf("%v: got original headers %s, want %s", p, show(rest), show(l.Source.Headers))
 		}
 	}
+
 	if _, is := Read(l.Source.Headers); is {
 		t.Error("Read takes an ordinary record for a dead letter")
 	}
@@ -121,14 +145,19 @@ func TestAgain(t *testing.T) {
 	first := example()
 	second := example()
 	second.Topic, second.Source = "dlq.orders", &policy.Record{Headers: first.Headers(Spring)}
+
 	headers := second.Headers(KIP1191)
 	for i, h := range headers {
-		if slices.ContainsFunc(headers[:i], func(o policy.RecordHeader) bool { return o.Key == h.Key && h.Key != "h" }) {
+		if slices.ContainsFunc(headers[:i], func(o policy.RecordHeader) bool {
+			return o.Key == h.Key && h.Key != "h"
+		}) {
 			t.Errorf("header %s appears twice, want once", h.Key)
 		}
 	}
+
 	info, _ := Read(headers)
-	if info.Hops != 2 || info.Topic != "dlq.orders" || !strings.HasPrefix(show(headers), originals+"__dlq.errors.topic") {
+	if info.Hops != 2 || info.Topic != "dlq.orders" ||
+		!strings.HasPrefix(show(headers), originals+"__dlq.errors.topic") {
 		t.Errorf("got %+v, want 2 hops, topic dlq.orders, and the original headers first:\n%s", info, show(headers))
 	}
 }
@@ -136,12 +165,18 @@ func TestAgain(t *testing.T) {
 // TestBrokersLetter: the headers of a dead letter from a broker's own queue are kept.
 func TestBrokersLetter(t *testing.T) {
 	l := example()
-	l.Source.Headers = []policy.RecordHeader{{Key: kipTopic, Value: []byte("other")}, {Key: kipOffset, Value: []byte("x")}}
+	l.Source.Headers = []policy.RecordHeader{
+		{Key: kipTopic, Value: []byte("other")},
+		{Key: kipOffset, Value: []byte("x")},
+	}
+
 	headers := l.Headers(KIP1191)
 	info, _ := Read(headers)
 	if string(headers[0].Value) != "other" || info.Topic != "orders" || info.Offset != 1<<40 || info.Hops != 1 {
-		t.Errorf("got %+v, want the broker's header preserved, topic orders, offset 1<<40 and 1 hop:\n%s", info, show(headers))
+		t.Errorf("got %+v, want the broker's header preserved, topic orders, offset 1<<40 and 1 hop:\n%s",
+			info, show(headers))
 	}
+
 	info, is := Read(l.Source.Headers)
 	if !is || info.ID != "" || info.Topic != "other" || info.Offset != -1 || info.Partition != -1 {
 		t.Errorf("the broker's dead letter: got %+v, want topic other without id, partition or offset", info)
@@ -152,12 +187,14 @@ func TestUnavailable(t *testing.T) {
 	l := example()
 	l.DeliveryCount, l.Message = 0, ""
 	l.Strip("nobody has it")
+
 	text := show(l.Headers(KIP1191))
 	for _, absent := range []string{"h ", kipCount, kipMessage, HeaderTimestamp} {
 		if strings.HasPrefix(text, absent) || strings.Contains(text, "\n"+absent) {
 			t.Errorf("header %s is present, want it absent:\n%s", absent, text)
 		}
 	}
+
 	if !strings.Contains(text, "ackproxy.payload \"unavailable\"\nackproxy.payload.reason \"nobody has it\"\n") {
 		t.Errorf("want an unavailable payload with its reason, got headers:\n%s", text)
 	}
@@ -167,11 +204,30 @@ func TestUnavailable(t *testing.T) {
 func spooledRecords() []Record {
 	return []Record{
 		{},
-		{Cluster: "east", Topic: "dlq.orders", Partition: 7, Timestamp: 1_700_000_000_123, Key: []byte("k"), Value: []byte("v"),
-			Headers: example().Headers(KIP1191)},
-		{Topic: "t", Partition: -1, Timestamp: -1, Key: []byte{}, Headers: []policy.RecordHeader{{Key: "", Value: nil}, {Key: "a", Value: []byte{}}}},
-		{Topic: "long", Key: bytes.Repeat([]byte("k"), short), Value: bytes.Repeat([]byte("v"), 10*short),
-			Headers: slices.Repeat([]policy.RecordHeader{{Key: "h", Value: bytes.Repeat([]byte("x"), short-1)}}, 5)},
+		{
+			Cluster:   "east",
+			Topic:     "dlq.orders",
+			Partition: 7,
+			Timestamp: 1_700_000_000_123,
+			Key:       []byte("k"),
+			Value:     []byte("v"),
+			Headers:   example().Headers(KIP1191),
+		},
+		{
+			Topic:     "t",
+			Partition: -1,
+			Timestamp: -1,
+			Key:       []byte{},
+			Headers:   []policy.RecordHeader{{Key: "", Value: nil}, {Key: "a", Value: []byte{}}},
+		},
+		{
+			Topic: "long",
+			Key:   bytes.Repeat([]byte("k"), maxBufferedField),
+			Value: bytes.Repeat([]byte("v"), 10*maxBufferedField),
+			Headers: slices.Repeat([]policy.RecordHeader{
+				{Key: "h", Value: bytes.Repeat([]byte("x"), maxBufferedField-1)},
+			}, 5),
+		},
 	}
 }
 
@@ -181,14 +237,17 @@ func TestRecord(t *testing.T) {
 		if len(b) > r.Size() {
 			t.Errorf("record %d: Append wrote %d bytes, want at most Size() = %d", i, len(b), r.Size())
 		}
+
 		var written bytes.Buffer
 		if n, err := r.WriteTo(&written); err != nil || n != int64(len(b)) || !bytes.Equal(written.Bytes(), b) {
 			t.Errorf("record %d: WriteTo wrote %d bytes, %v; want the same %d bytes as Append", i, n, err, len(b))
 		}
+
 		got, err := Decode(b)
 		if err != nil || !reflect.DeepEqual(got, r) {
 			t.Errorf("record %d: Decode returned %+v, %v; want %+v", i, got, err, r)
 		}
+
 		for cut := range b {
 			if _, err := Decode(b[:cut]); err == nil {
 				t.Errorf("record %d: Decode accepted %d of %d bytes, want an error", i, cut, len(b))
@@ -201,7 +260,8 @@ func TestStripRecord(t *testing.T) {
 	r := spooledRecords()[1]
 	r.Strip("too large")
 	info, _ := Read(r.Headers)
-	if r.Key != nil || r.Value != nil || len(Original(r.Headers)) != 0 || info.Payload != Unavailable || info.Missing != "too large" ||
+	if r.Key != nil || r.Value != nil || len(Original(r.Headers)) != 0 || info.Payload != Unavailable ||
+		info.Missing != "too large" ||
 		info.Offset != 1<<40 {
 		t.Errorf("after Strip: got %+v, %+v; want no payload, the reason too large, and the same offset", r, info)
 	}
@@ -212,9 +272,11 @@ func FuzzDecode(f *testing.F) {
 	if len(seeds) == 0 {
 		f.Fatal("no seeds")
 	}
+
 	for _, r := range seeds {
 		f.Add(r.Append(nil))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := Decode(b)
 		if err != nil {
@@ -229,20 +291,26 @@ func FuzzDecode(f *testing.F) {
 
 // FuzzRead reads headers with any content, and dead-letters a record that has them.
 func FuzzRead(f *testing.F) {
-	for name := range written {
-		for _, v := range []string{"", "1", "-1", "99999999999999999999", "g/AQAAAAAAAAAAAAAAAAAA_w/3/4", "///", "\x00\x00\x00\x01", "\xff"} {
+	for name := range ackproxyHeaderNames {
+		for _, v := range []string{"", "1", "-1", "99999999999999999999", "g/AQAAAAAAAAAAAAAAAAAA_w/3/4", "///",
+			"\x00\x00\x00\x01", "\xff"} {
 			f.Add(name, []byte(v), HeaderID, []byte("g/AQAAAAAAAAAAAAAAAAAA_w/3/4"))
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, key string, value []byte, other string, otherValue []byte) {
 		headers := []policy.RecordHeader{{Key: key, Value: value}, {Key: other, Value: otherValue}}
 		info, is := Read(headers)
-		if is != (written[key] || written[other]) || info.Hops < 0 || info.Offset < -1 || info.Partition < -1 {
-			t.Fatalf("Read: got %v, %+v; want a dead letter only for known header names, and numbers in range", is, info)
+		if is != (ackproxyHeaderNames[key] || ackproxyHeaderNames[other]) || info.Hops < 0 || info.Offset < -1 ||
+			info.Partition < -1 {
+			t.Fatalf("Read: got %v, %+v; want a dead letter only for known header names, and numbers in range",
+				is, info)
 		}
+
 		l := example()
 		l.Source.Headers = headers
 		got := l.Headers(KIP1191)
+
 		now, _ := Read(got)
 		if now.ID != l.ID() || now.Offset != l.Offset || now.Hops < 1 {
 			t.Fatalf("Read of a new dead letter: got %+v, want its id, its offset and at least 1 hop", now)
@@ -258,9 +326,11 @@ func FuzzRead(f *testing.F) {
 // payload, and say nothing about the dead letter.
 func TestOwnHeaders(t *testing.T) {
 	var own []policy.RecordHeader
-	for _, name := range []string{springTopic, springMessage, springPartition, kipTopic, kipCount, kipMessage, connectTopic, connectMessage, springTopic} {
+	for _, name := range []string{springTopic, springMessage, springPartition, kipTopic, kipCount, kipMessage,
+		connectTopic, connectMessage, springTopic} {
 		own = append(own, policy.RecordHeader{Key: name, Value: []byte("17")})
 	}
+
 	for p := range golden {
 		l := example()
 		l.Message, l.DeliveryCount, l.Source.Headers = "", 0, own
@@ -272,14 +342,17 @@ func TestOwnHeaders(t *testing.T) {
 			if info, _ := Read(headers); info.Message != "" || info.DeliveryCount != 0 || info.Topic != "orders" {
 				t.Errorf("%v: Read returned %+v, want topic orders without message or delivery count", p, info)
 			}
+
 			r := Record{Headers: headers}
 			r.Strip("too large")
 			if text := show(r.Headers); strings.Contains(text, `"17"`) || !strings.Contains(text, "too large") {
 				t.Errorf("%v: after Strip, want the reason and no original header, got\n%s", p, text)
 			}
+
 			info, _ := Read(headers)
 			l.Source = &policy.Record{Headers: Redriven(headers, &info)}
 		}
+
 		if info, _ := Read(l.Source.Headers); info.Hops != 3 {
 			t.Errorf("%v: got %d hops, want 3", p, info.Hops)
 		}

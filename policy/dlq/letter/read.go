@@ -40,76 +40,89 @@ type Info struct {
 	Key     string // of the record; Read cannot set it, since it is not a header
 }
 
-// Read reads the headers of a dead letter from any tool. isDeadLetter reports whether there are headers of ackproxy or of a profile. If a name appears several times, the last one counts. Headers that the record had before ackproxy dead-lettered it are ignored.
-func Read(headers []policy.RecordHeader) (info Info, is bool) {
+// Read reads the headers of a dead letter from any tool. isDeadLetter reports whether there are headers of ackproxy or
+// of a profile. If a name appears several times, the last one counts. Headers that the record had before ackproxy
+// dead-lettered it are ignored.
+func Read(headers []policy.RecordHeader) (info Info, isDeadLetter bool) {
 	info.Partition = -1
 	info.Offset = -1
-	inherited := inheritsID(headers)
-	for _, h := range headers[added(headers):] {
+	inherited := hasInheritedID(headers)
+	for _, h := range headers[firstAddedHeaderIndex(headers):] {
 		isOutdated := inherited && h.Key != HeaderHops && strings.HasPrefix(h.Key, "ackproxy.")
-		if describesFailure(h.Key) && !isOutdated {
-			is = true
-			info.profile(h.Key, h.Value)
-			info.facts(h.Key, string(h.Value))
-			info.actor(h.Key, string(h.Value))
+		if isDeadLetterHeader(h.Key) && !isOutdated {
+			isDeadLetter = true
+			info.parseProfileHeader(h.Key, h.Value)
+			info.parseAckproxyHeader(h.Key, string(h.Value))
+			info.parseClientHeader(h.Key, string(h.Value))
 		}
 	}
+
 	if inherited {
 		info.Hops++
 	}
-	info.place()
-	return info, is
+
+	info.setSourceFromID()
+	return info, isDeadLetter
 }
 
-// inheritsID reports whether another tool has dead-lettered a record that had ackproxy's headers, as a replayed record does. These headers then describe an earlier dead letter.
-func inheritsID(headers []policy.RecordHeader) bool {
-	id := false
-	reason := false
+// hasInheritedID reports whether another tool has dead-lettered a record that had ackproxy's headers, as a replayed
+// record does. These headers then describe an earlier dead letter.
+func hasInheritedID(headers []policy.RecordHeader) bool {
+	hasID := false
+	hasReason := false
 	topicBefore := false
 	topicAfter := false
 	for _, h := range headers {
 		switch h.Key {
 		case HeaderID:
-			id = true
+			hasID = true
 			topicAfter = false
 		case HeaderReason:
-			reason = true
+			hasReason = true
 		case kipTopic, springTopic, retryTopic, connectTopic:
-			topicBefore = topicBefore || !id
-			topicAfter = id
+			topicBefore = topicBefore || !hasID
+			topicAfter = hasID
 		}
 	}
-	return topicAfter && (topicBefore || !reason)
+
+	return topicAfter && (topicBefore || !hasReason)
 }
 
-// added returns the index of the first header that ackproxy has added to the record's own ones. In a dead letter, the profile's headers come first, and the first of these names the topic. In a record that was replayed to its topic, there are only the id and the hops. It returns 0 if that cannot be determined, as in dead letters from other tools.
-func added(headers []policy.RecordHeader) int {
-	ours := false
+// firstAddedHeaderIndex returns the index of the first header that ackproxy has added to the record's own ones. In a
+// dead letter, the profile's headers come first, and the first of these names the topic. In a record that was replayed
+// to its topic, there are only the id and the hops. It returns 0 if that cannot be determined, as in dead letters from
+// other tools.
+func firstAddedHeaderIndex(headers []policy.RecordHeader) int {
+	sawID := false
 	for i, h := range slices.Backward(headers) {
 		switch h.Key {
 		case HeaderID:
 			if i == len(headers)-2 && headers[i+1].Key == HeaderHops {
 				return i
 			}
-			ours = true
+			sawID = true
 		case kipTopic, springTopic, retryTopic, connectTopic:
-			if ours {
+			if sawID {
 				return i
 			}
 			return 0
 		}
 	}
+
 	return 0
 }
 
 // Original returns the record's own headers. From a dead letter of another tool, it removes all headers with a name
 // that ackproxy, a broker, Spring Kafka or Kafka Connect adds to dead letters.
 func Original(headers []policy.RecordHeader) []policy.RecordHeader {
-	at := added(headers)
-	return append(headers[:at:at], slices.DeleteFunc(slices.Clone(headers[at:]), func(h policy.RecordHeader) bool { return describesFailure(h.Key) })...)
+	at := firstAddedHeaderIndex(headers)
+	return append(headers[:at:at], slices.DeleteFunc(slices.Clone(headers[at:]), func(h policy.RecordHeader) bool {
+		return isDeadLetterHeader(h.Key)
+	})...)
 }
 
-// Redriven returns the headers for a record that is replayed to its topic: its own headers, and the id and hops. So the count continues if the record is rejected again.
+// Redriven returns the headers for a record that is replayed to its topic: its own headers, and the id and hops. So the
+// count continues if the record is rejected again.
 func Redriven(headers []policy.RecordHeader, info *Info) []policy.RecordHeader {
 	own := Original(headers)
 	if info.ID == "" {
@@ -119,16 +132,16 @@ func Redriven(headers []policy.RecordHeader, info *Info) []policy.RecordHeader {
 		policy.RecordHeader{Key: HeaderHops, Value: strconv.AppendInt(nil, int64(info.Hops), 10)})
 }
 
-// profile reads the headers of the profiles.
-func (i *Info) profile(key string, value []byte) {
+// parseProfileHeader reads the headers of the profiles.
+func (i *Info) parseProfileHeader(key string, value []byte) {
 	text := string(value)
 	switch key {
 	case kipTopic, springTopic, retryTopic, connectTopic:
 		i.Topic = text
 	case kipPartition, connectPartition:
-		i.Partition = int32(number(text, 32, -1))
+		i.Partition = int32(parseNonNegativeInt(text, 32, -1))
 	case kipOffset, connectOffset:
-		i.Offset = number(text, 64, -1)
+		i.Offset = parseNonNegativeInt(text, 64, -1)
 	case springPartition, retryPartition:
 		if len(value) == 4 {
 			i.Partition = max(int32(binary.BigEndian.Uint32(value)), -1)
@@ -144,7 +157,7 @@ func (i *Info) profile(key string, value []byte) {
 	case kipGroup, springGroup:
 		i.Group = text
 	case kipCount:
-		i.DeliveryCount = int16(number(text, 16, 0))
+		i.DeliveryCount = int16(parseNonNegativeInt(text, 16, 0))
 	case kipMessage, springMessage, springKeyMessage, retryMessage, retryKeyMessage:
 		i.Message = text
 	case connectException: // it comes before the message, which is null for an exception without one
@@ -154,23 +167,23 @@ func (i *Info) profile(key string, value []byte) {
 	}
 }
 
-// facts reads ackproxy's headers about the dead letter.
-func (i *Info) facts(key, text string) {
+// parseAckproxyHeader reads ackproxy's headers about the dead letter.
+func (i *Info) parseAckproxyHeader(key, text string) {
 	switch key {
 	case HeaderID:
 		i.ID = text
 	case HeaderVersion:
-		i.Version = int(number(text, 31, 0))
+		i.Version = int(parseNonNegativeInt(text, 31, 0))
 	case HeaderReason:
 		i.Reason = Reason(text)
 	case HeaderHops:
-		i.Hops = int(number(text, 31, 0))
+		i.Hops = int(parseNonNegativeInt(text, 31, 0))
 	case HeaderTime:
 		i.Time, _ = time.Parse(timeLayout, text)
 	case HeaderTopicID:
-		i.TopicID, _ = topicID(text)
+		i.TopicID, _ = parseTopicID(text)
 	case HeaderTimestamp:
-		i.Timestamp = time.UnixMilli(number(text, 64, 0)).UTC()
+		i.Timestamp = time.UnixMilli(parseNonNegativeInt(text, 64, 0)).UTC()
 	case HeaderTimestampType, springTimestampType, retryTimestampType:
 		i.AppendTime = text == "LogAppendTime"
 	case HeaderPayload:
@@ -184,8 +197,8 @@ func (i *Info) facts(key, text string) {
 	}
 }
 
-// actor reads ackproxy's headers about who rejected the record.
-func (i *Info) actor(key, text string) {
+// parseClientHeader reads ackproxy's headers about who rejected the record.
+func (i *Info) parseClientHeader(key, text string) {
 	switch key {
 	case HeaderMember:
 		i.Member = text
@@ -200,21 +213,22 @@ func (i *Info) actor(key, text string) {
 	}
 }
 
-// place reads the id. It exists with every profile, and takes precedence over the profile's headers.
-func (i *Info) place() {
-	rest, offset, ok1 := cutLast(i.ID)
-	rest, partition, ok2 := cutLast(rest)
-	group, topic, ok3 := cutLast(rest)
+// setSourceFromID reads the id. It exists with every profile, and takes precedence over the profile's headers.
+func (i *Info) setSourceFromID() {
+	rest, offset, ok1 := cutAtLastSlash(i.ID)
+	rest, partition, ok2 := cutAtLastSlash(rest)
+	group, topic, ok3 := cutAtLastSlash(rest)
 	if !ok1 || !ok2 || !ok3 {
 		return
 	}
-	if id, ok := topicID(topic); ok {
+	if id, ok := parseTopicID(topic); ok {
 		i.TopicID = id
 	}
-	i.Group, i.Partition, i.Offset = group, int32(number(partition, 32, -1)), number(offset, 64, -1)
+	i.Group, i.Partition, i.Offset = group, int32(parseNonNegativeInt(partition, 32, -1)),
+		parseNonNegativeInt(offset, 64, -1)
 }
 
-func cutLast(s string) (before, after string, found bool) {
+func cutAtLastSlash(s string) (before, after string, found bool) {
 	at := strings.LastIndexByte(s, '/')
 	if at < 0 {
 		return s, "", false
@@ -222,8 +236,8 @@ func cutLast(s string) (before, after string, found bool) {
 	return s[:at], s[at+1:], true
 }
 
-// topicID is the reverse of codec.UUID.String.
-func topicID(text string) (id codec.UUID, ok bool) {
+// parseTopicID is the reverse of codec.UUID.String.
+func parseTopicID(text string) (id codec.UUID, ok bool) {
 	raw, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(raw) != len(id) {
 		return id, false
@@ -231,11 +245,12 @@ func topicID(text string) (id codec.UUID, ok bool) {
 	return codec.UUID(raw), true
 }
 
-// number reads a decimal number that is not negative and fits in bits. If there is none, it returns fallback.
-func number(text string, bits int, otherwise int64) int64 {
+// parseNonNegativeInt reads a decimal number that is not negative and fits in bits. If there is none, it returns
+// fallback.
+func parseNonNegativeInt(text string, bits int, fallback int64) int64 {
 	n, err := strconv.ParseInt(text, 10, bits)
 	if err != nil || n < 0 {
-		return otherwise
+		return fallback
 	}
 	return n
 }

@@ -1,4 +1,5 @@
-// Package memory limits the memory for dead letters and records that are being processed. A [Room] is a budget, and a [Hold] is a reservation from it.
+// Package memory limits the memory for dead letters and records that are being processed. A [Room] is a budget, and a
+// [Hold] is a reservation from it.
 package memory
 
 import (
@@ -14,11 +15,11 @@ type Room struct {
 
 	mu      sync.Mutex
 	free    int64 // negative if Add has exceeded the budget
-	waiting []*claim
+	waiters []*waiter
 }
 
-type claim struct {
-	n     int64
+type waiter struct {
+	bytes int64
 	ready chan struct{}
 }
 
@@ -31,7 +32,7 @@ func (r *Room) Try(n int64) (taken int64, ok bool) {
 	n = min(n, r.Size)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.waiting) > 0 || r.free < n {
+	if len(r.waiters) > 0 || r.free < n {
 		return 0, false
 	}
 	r.free -= n
@@ -40,28 +41,28 @@ func (r *Room) Try(n int64) (taken int64, ok bool) {
 
 // Take is like Try, but waits. It returns an error if ctx ends first.
 func (r *Room) Take(ctx context.Context, n int64) (int64, error) {
-	c := &claim{min(n, r.Size), make(chan struct{})}
+	w := &waiter{bytes: min(n, r.Size), ready: make(chan struct{})}
 	r.mu.Lock()
-	r.waiting = append(r.waiting, c)
-	r.grant()
+	r.waiters = append(r.waiters, w)
+	r.grantToWaiters()
 	r.mu.Unlock()
 	select {
-	case <-c.ready:
-		return c.n, nil
+	case <-w.ready:
+		return w.bytes, nil
 	case <-ctx.Done():
-		return r.giveUp(ctx, c)
+		return r.cancelWait(ctx, w)
 	}
 }
 
-func (r *Room) giveUp(ctx context.Context, c *claim) (int64, error) {
+func (r *Room) cancelWait(ctx context.Context, w *waiter) (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i := slices.Index(r.waiting, c)
+	i := slices.Index(r.waiters, w)
 	if i < 0 {
-		return c.n, nil // it got the memory in the meantime
+		return w.bytes, nil // it got the memory in the meantime
 	}
-	r.waiting = slices.Delete(r.waiting, i, i+1)
-	r.grant() // the next ones may need less
+	r.waiters = slices.Delete(r.waiters, i, i+1)
+	r.grantToWaiters() // the next ones may need less
 	return 0, ctx.Err()
 }
 
@@ -77,14 +78,14 @@ func (r *Room) Give(n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.free += n
-	r.grant()
+	r.grantToWaiters()
 }
 
-func (r *Room) grant() {
-	for len(r.waiting) > 0 && r.waiting[0].n <= r.free {
-		r.free -= r.waiting[0].n
-		close(r.waiting[0].ready)
-		r.waiting = r.waiting[1:]
+func (r *Room) grantToWaiters() {
+	for len(r.waiters) > 0 && r.waiters[0].bytes <= r.free {
+		r.free -= r.waiters[0].bytes
+		close(r.waiters[0].ready)
+		r.waiters = r.waiters[1:]
 	}
 }
 
@@ -95,18 +96,20 @@ func (r *Room) Used() int64 {
 	return r.Size - r.free
 }
 
-// Hold is a memory reservation for one dead letter. Several parties may use the dead letter at the same time: its request, a Kafka client, and the spool. The memory is returned when the last one has finished. The zero Hold has no memory.
+// Hold is a memory reservation for one dead letter. Several parties may use the dead letter at the same time: its
+// request, a Kafka client, and the spool. The memory is returned when the last one has finished. The zero Hold has no
+// memory.
 type Hold struct {
-	room  *Room
-	n     int64
-	users atomic.Int32
+	budget *Room
+	bytes  int64
+	users  atomic.Int32
 }
 
 // Try takes memory for one user. It never waits, and returns false if there is not enough.
 func (h *Hold) Try(r *Room, n int64) bool {
 	n, ok := r.Try(n)
 	if ok {
-		h.begin(r, n)
+		h.initWithOneUser(r, n)
 	}
 	return ok
 }
@@ -115,14 +118,14 @@ func (h *Hold) Try(r *Room, n int64) bool {
 func (h *Hold) Take(ctx context.Context, r *Room, n int64) error {
 	n, err := r.Take(ctx, n)
 	if err == nil {
-		h.begin(r, n)
+		h.initWithOneUser(r, n)
 	}
 	return err
 }
 
-func (h *Hold) begin(r *Room, n int64) {
-	h.room = r
-	h.n = n
+func (h *Hold) initWithOneUser(r *Room, n int64) {
+	h.budget = r
+	h.bytes = n
 	h.users.Store(1)
 }
 
@@ -131,7 +134,7 @@ func (h *Hold) Use() { h.users.Add(1) }
 
 // End ends the use by one user.
 func (h *Hold) End() {
-	if h.users.Add(-1) == 0 && h.room != nil {
-		h.room.Give(h.n)
+	if h.users.Add(-1) == 0 && h.budget != nil {
+		h.budget.Give(h.bytes)
 	}
 }

@@ -17,13 +17,14 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// A Kafka client repeats a request for ever if its connection breaks. If the size of the request is the cause, that stops
-// all dead letters behind it.
+// A Kafka client repeats a request for ever if its connection breaks. If the size of the request is the cause, that
+// stops all dead letters behind it.
 
-// dropsAllowed is how often a connection may break during an attempt. Once is usual when a broker restarts.
-const dropsAllowed = 1
+// maxDropsPerAttempt is how often a connection may break during an attempt. Once is usual when a broker restarts.
+const maxDropsPerAttempt = 1
 
-// dropWatch is a hook of a Kafka client. It ends the attempts during which Produce requests keep losing their connection.
+// dropWatch is a hook of a Kafka client. It ends the attempts during which Produce requests keep losing their
+// connection.
 type dropWatch struct {
 	attempts sync.Map // the keys are *attempt
 }
@@ -35,26 +36,27 @@ type attempt struct {
 
 // OnBrokerE2E implements kgo.HookBrokerE2E.
 func (w *dropWatch) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
-	dropped := requestsize.Closed(e.Err()) || errors.Is(e.WriteErr, os.ErrDeadlineExceeded)
+	dropped := requestsize.IsClosedByPeer(e.Err()) || errors.Is(e.WriteErr, os.ErrDeadlineExceeded)
 	if key != int16(kmsg.Produce) || !dropped {
 		return
 	}
 	for key := range w.attempts.Range {
-		if a := key.(*attempt); a.drops.Add(1) > dropsAllowed {
+		if a := key.(*attempt); a.drops.Add(1) > maxDropsPerAttempt {
 			a.cancel()
 		}
 	}
 }
 
-// produceWatched is produceAsync for a record in a batch of its own. It may fail with requestsize.ErrDropped.
-func (p *producer) produceWatched(ctx context.Context, r *kgo.Record, done func(error)) {
+// produceWithDropDetection is produceAsync for a record in a batch of its own. It may fail with requestsize.ErrDropped.
+func (p *producer) produceWithDropDetection(ctx context.Context, r *kgo.Record, done func(error)) {
 	ctx, cancel := context.WithCancel(ctx)
 	a := &attempt{cancel: cancel}
 	p.drops.attempts.Store(a, nil)
-	p.produce(ctx, r, func(err error) {
+	p.produceAsync(ctx, r, func(err error) {
 		p.drops.attempts.Delete(a)
-		gaveUp := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || requestsize.Closed(err)
-		if gaveUp && a.drops.Load() > 0 {
+		abandoned := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
+			requestsize.IsClosedByPeer(err)
+		if abandoned && a.drops.Load() > 0 {
 			err = requestsize.ErrDropped
 		}
 		cancel()
@@ -65,13 +67,13 @@ func (p *producer) produceWatched(ctx context.Context, r *kgo.Record, done func(
 // errRequestLimit means that a dead letter is larger than the limit that its broker states.
 var errRequestLimit = fmt.Errorf("%w: %w", requestsize.ErrDropped, kerr.MessageTooLarge)
 
-// explainDrop returns errRequestLimit if that is certain, and otherwise requestsize.ErrDropped.
-func (s *Sender) explainDrop(ctx context.Context, l *letter.Record, codec int) error {
-	limit, err := requestsize.Limit(ctx, s.Client(), l.Topic, l.Partition)
+// diagnoseDroppedRequest returns errRequestLimit if that is certain, and otherwise requestsize.ErrDropped.
+func (s *Sender) diagnoseDroppedRequest(ctx context.Context, deadLetter *letter.Record, codec int) error {
+	limit, err := requestsize.Limit(ctx, s.Client(), deadLetter.Topic, deadLetter.Partition)
 	if err != nil {
 		return requestsize.ErrDropped
 	}
-	data := l.Append(nil)                                 // a few bytes more or less than a batch
+	data := deadLetter.Append(nil)                        // a few bytes more or less than a batch
 	compressor, _ := kgo.DefaultCompressor(codecs[codec]) // fails only for an unknown codec
 	data, _ = compressor.Compress(new(bytes.Buffer), data)
 	if len(data) > limit+requestsize.Envelope {

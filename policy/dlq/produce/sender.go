@@ -22,24 +22,26 @@ import (
 const TooLarge = "the record is too large for the dead-letter topic"
 
 const (
-	smallBatch   = requestsize.Safe - batchRoom // largest batch with several dead letters, in bytes
-	smallRecord  = requestsize.Safe * 9 / 10
-	batchRoom    = 64 << 10 // bytes that a batch may need in addition to its record
-	topicsMade   = 1024     // topics whose state is kept
-	maxBuffered  = 100_000
-	socketBytes  = 100 << 20        // largest request that brokers accept by default, in bytes (socket.request.max.bytes)
-	writeTimeout = 10 * time.Second // time limit for the broker to respond to a produce request
-	overhead     = 2 << 10          // memory for a dead letter in addition to its bytes: its headers, the client's record, and the caller's data
+	maxSharedBatchBytes  = requestsize.Safe - batchOverheadBytes // largest batch with several dead letters, in bytes
+	maxSharedRecordBytes = requestsize.Safe * 9 / 10
+	batchOverheadBytes   = 64 << 10 // bytes that a batch may need in addition to its record
+	maxTrackedTopics     = 1024     // topics whose state is kept
+	maxBuffered          = 100_000
+	// largest request that brokers accept by default, in bytes (socket.request.max.bytes)
+	defaultMaxRequestBytes = 100 << 20
+	writeTimeout           = 10 * time.Second // time limit for the broker to respond to a produce request
+	// memory for a dead letter in addition to its bytes: its headers, the client's record, and the caller's data
+	letterOverheadBytes = 2 << 10
 )
 
 // Cost returns how much memory a dead letter takes until it is written. A dead letter in its own batch counts twice,
 // because it is copied while it is sent, and many topics may do that at the same time.
-func Cost(l *letter.Record) int64 {
-	n := int64(l.Size())
-	if n > smallRecord {
+func Cost(deadLetter *letter.Record) int64 {
+	n := int64(deadLetter.Size())
+	if n > maxSharedRecordBytes {
 		n *= 2
 	}
-	return n + overhead
+	return n + letterOverheadBytes
 }
 
 // Options configure a Sender.
@@ -59,12 +61,13 @@ type Options struct {
 // Only a dead letter that is too large for its topic is compressed: with gzip, which every client library reads, and
 // with zstd if that is not enough.
 type Sender struct {
-	options Options
-	small   *producer
-	alone   []*producer               // one for each of codecs
-	turns   turns                     // serialises the unbatched producers for each topic
-	made    *lru.Cache[string, error] // topics that were created, with the error if that failed
-	out     atomic.Pointer[error]     // why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
+	options       Options
+	batched       *producer
+	unbatched     []*producer               // one for each of codecs
+	topicLocks    topicLocks                // serialises the unbatched producers for each topic
+	createResults *lru.Cache[string, error] // topics that were created, with the error if that failed
+	// why the cluster refused the connection at the last attempt; nil: it did not, or there was no attempt yet
+	connectErr atomic.Pointer[error]
 }
 
 // codecs are tried in this order, until the topic accepts a dead letter.
@@ -73,37 +76,44 @@ var codecs = []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), 
 // New returns a Sender. It does not contact a broker yet.
 func New(o Options) (*Sender, error) {
 	s := &Sender{options: o}
-	s.made, _ = lru.New[string, error](topicsMade) // fails only for sizes below 1
+	s.createResults, _ = lru.New[string, error](maxTrackedTopics) // fails only for sizes below 1
 	var err error
-	if s.small, err = newProducer(o.Run, o.Small...); err != nil {
+	if s.batched, err = newProducer(o.Run, o.Small...); err != nil {
 		return nil, err
 	}
+
 	for _, codec := range codecs {
 		alone, err := newProducer(o.Run, append(slices.Clone(o.Alone), kgo.ProducerBatchCompression(codec))...)
 		if err != nil {
 			s.Close()
 			return nil, err
 		}
-		s.alone = append(s.alone, alone)
+		s.unbatched = append(s.unbatched, alone)
 	}
 	return s, nil
 }
 
-// Clients returns the options for the clients of a Sender. memory limits what they buffer, and maxRecord is the largest dead letter, both in bytes.
-func Clients(cluster []kgo.Opt, memory, largest int64) (small, alone []kgo.Opt) {
+// Clients returns the options for the clients of a Sender. memory limits what they buffer, and maxRecord is the largest
+// dead letter, both in bytes.
+func Clients(cluster []kgo.Opt, memory, maxRecord int64) (small, alone []kgo.Opt) {
 	opts := append(slices.Clone(cluster), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.AllowIdempotentProduceCancellation(),
-		kgo.ProduceRequestTimeout(writeTimeout), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(sourcePartition)),
-		kgo.MaxBufferedRecords(maxBuffered), kgo.MaxBufferedBytes(int(memory+batchRoom)), kgo.ProducerLinger(0),
+		kgo.ProduceRequestTimeout(writeTimeout),
+		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitionBySource)),
+		kgo.MaxBufferedRecords(maxBuffered), kgo.MaxBufferedBytes(int(memory+batchOverheadBytes)),
+		kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
-	batch := int32(largest + batchRoom)
-	small = append(slices.Clone(opts), kgo.ProducerBatchMaxBytes(smallBatch), kgo.BrokerMaxWriteBytes(requestsize.Safe))
-	alone = append(opts, kgo.ProducerBatchMaxBytes(batch), kgo.BrokerMaxWriteBytes(max(socketBytes, batch+batchRoom)))
+
+	batch := int32(maxRecord + batchOverheadBytes)
+	small = append(slices.Clone(opts), kgo.ProducerBatchMaxBytes(maxSharedBatchBytes),
+		kgo.BrokerMaxWriteBytes(requestsize.Safe))
+	alone = append(opts, kgo.ProducerBatchMaxBytes(batch),
+		kgo.BrokerMaxWriteBytes(max(defaultMaxRequestBytes, batch+batchOverheadBytes)))
 	return small, alone
 }
 
-// sourcePartition chooses the partition as brokers do: the original partition modulo the number of partitions in the
+// partitionBySource chooses the partition as brokers do: the original partition modulo the number of partitions in the
 // dead-letter topic.
-func sourcePartition(string) func(*kgo.Record, int) int {
+func partitionBySource(string) func(*kgo.Record, int) int {
 	return func(r *kgo.Record, n int) int { return int(uint32(r.Partition)) % n }
 }
 
@@ -111,25 +121,25 @@ func sourcePartition(string) func(*kgo.Record, int) int {
 func (s *Sender) Try(ctx context.Context) error {
 	err := s.Client().Ping(ctx)
 	if err == nil {
-		s.out.Store(nil)
+		s.connectErr.Store(nil)
 	} else {
-		s.out.Store(&err)
+		s.connectErr.Store(&err)
 	}
 	return err
 }
 
 // Client returns a client for other requests to the cluster. The Sender may replace it, so do not keep it.
 func (s *Sender) Client() *kgo.Client {
-	if !s.small.isStarted() { // it may keep idle connections, which is of no use without dead letters
-		return s.alone[0].get()
+	if !s.batched.isStarted() { // it may keep idle connections, which is of no use without dead letters
+		return s.unbatched[0].getOrCreateClient()
 	}
-	return s.small.get()
+	return s.batched.getOrCreateClient()
 }
 
 // Close stops producing.
 func (s *Sender) Close() {
-	s.small.close()
-	for _, alone := range s.alone {
+	s.batched.close()
+	for _, alone := range s.unbatched {
 		alone.close()
 	}
 }
@@ -137,52 +147,60 @@ func (s *Sender) Close() {
 // Produce starts to produce a dead letter. It calls done when the cluster has stored or refused it, or when ctx has
 // ended. done may be called before Produce returns. If ctx ends first, the dead letter may still be written. If it is
 // too large for the topic, and Options.Strip is set, it is sent again without its payload.
-func (s *Sender) Produce(ctx context.Context, l *letter.Record, done func(stripped bool, err error)) {
-	if out := s.out.Load(); out != nil {
-		done(false, *out)
+func (s *Sender) Produce(ctx context.Context, deadLetter *letter.Record, done func(stripped bool, err error)) {
+	if connectErr := s.connectErr.Load(); connectErr != nil {
+		done(false, *connectErr)
 		return
 	}
-	s.ensure(ctx, l.Topic)
-	alone := l.Size() > smallRecord
+
+	s.ensureTopic(ctx, deadLetter.Topic)
+	alone := deadLetter.Size() > maxSharedRecordBytes
 	stripped := false
-	codec := 0                            // index in codecs
-	if l.Size() > socketBytes-batchRoom { // a broker would close the connection, and not say why
+
+	codec := 0 // index in codecs
+	// a broker would close the connection, and not say why
+	if deadLetter.Size() > defaultMaxRequestBytes-batchOverheadBytes {
 		codec++
 	}
-	var told func(error)
-	told = func(err error) {
-		switch large := errors.Is(err, kerr.MessageTooLarge); {
+
+	var onResult func(error)
+	onResult = func(err error) {
+		switch tooLarge := errors.Is(err, kerr.MessageTooLarge); {
 		case Refused(err) && !alone: // maybe because of its batch
 			alone = true
-			s.produceAlone(ctx, l, codec, told)
-		case errors.Is(err, kerr.InvalidTimestamp) && l.Timestamp != 0: // the original time is in a header, too
-			l.Timestamp = 0
-			s.produceAlone(ctx, l, codec, told)
-		case errors.Is(err, requestsize.ErrDropped) && codec == 0 && ctx.Err() == nil: // gzip does no harm if the size was not the cause
+			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
+		case errors.Is(err, kerr.InvalidTimestamp) && deadLetter.Timestamp != 0:
+			// the original time is in a header, too
+			deadLetter.Timestamp = 0
+			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
+		case errors.Is(err, requestsize.ErrDropped) && codec == 0 && ctx.Err() == nil:
+			// gzip does no harm if the size was not the cause
 			codec++
-			s.produceAlone(ctx, l, codec, told)
-		case (large || errors.Is(err, kerr.RecordListTooLarge)) && codec < len(codecs)-1:
+			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
+		case (tooLarge || errors.Is(err, kerr.RecordListTooLarge)) && codec < len(codecs)-1:
 			codec++
-			s.produceAlone(ctx, l, codec, told)
-		case large && s.options.Strip && !stripped:
+			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
+		case tooLarge && s.options.Strip && !stripped:
 			codec = 0
 			stripped = true
-			l.Strip(TooLarge)
-			s.produceAlone(ctx, l, codec, told)
+			deadLetter.Strip(TooLarge)
+			s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
 		default:
-			done(stripped, s.forget(l.Topic, err))
+			done(stripped, s.recordProduceFailure(deadLetter.Topic, err))
 		}
 	}
+
 	if alone {
-		s.produceAlone(ctx, l, codec, told)
+		s.produceInOwnBatch(ctx, deadLetter, codec, onResult)
 	} else {
-		s.small.produce(ctx, kafkaRecord(l), told)
+		s.batched.produceAsync(ctx, toKafkaRecord(deadLetter), onResult)
 	}
 }
 
 // Refused reports whether a topic will never accept a record, or another one in its batch.
 func Refused(err error) bool {
-	for _, never := range [...]error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp} {
+	for _, never := range [...]error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord,
+		kerr.InvalidTimestamp} {
 		if errors.Is(err, never) {
 			return true
 		}
@@ -190,114 +208,128 @@ func Refused(err error) bool {
 	return false
 }
 
-// produceAlone produces one dead letter, after all earlier ones for the same topic have finished.
-func (s *Sender) produceAlone(ctx context.Context, l *letter.Record, codec int, done func(error)) {
-	runs := s.options.Run(func() {
-		if err := s.turns.take(ctx, l.Topic); err != nil {
+// produceInOwnBatch produces one dead letter, after all earlier ones for the same topic have finished.
+func (s *Sender) produceInOwnBatch(ctx context.Context, deadLetter *letter.Record, codec int, done func(error)) {
+	started := s.options.Run(func() {
+		if err := s.topicLocks.lock(ctx, deadLetter.Topic); err != nil {
 			done(err)
 			return
 		}
-		answer := make(chan error, 1)
-		s.alone[codec].produceWatched(ctx, kafkaRecord(l), func(err error) { answer <- err })
-		err := <-answer
-		s.turns.give(l.Topic)
+
+		result := make(chan error, 1)
+		s.unbatched[codec].produceWithDropDetection(ctx, toKafkaRecord(deadLetter), func(err error) { result <- err })
+		err := <-result
+		s.topicLocks.unlock(deadLetter.Topic)
+
 		if errors.Is(err, requestsize.ErrDropped) && codec > 0 {
-			err = s.explainDrop(ctx, l, codec)
+			err = s.diagnoseDroppedRequest(ctx, deadLetter, codec)
 		}
 		done(err)
 	})
-	if !runs {
+	if !started {
 		done(kgo.ErrClientClosed)
 	}
 }
 
-// turns allows one user at a time for each topic. The zero value is ready to use.
-type turns struct {
-	mu sync.Mutex
-	of map[string]*turn // topics that are in use or waited for
+// topicLocks allows one user at a time for each topic. The zero value is ready to use.
+type topicLocks struct {
+	mu      sync.Mutex
+	byTopic map[string]*topicLock // topics that are in use or waited for
 }
 
-type turn struct {
+type topicLock struct {
 	token chan struct{} // holds one element while the topic is in use
 	users int           // including those that wait
 }
 
-// take waits until nobody else uses the topic. The caller must then call unlock. It returns an error if ctx ends first.
-func (t *turns) take(ctx context.Context, topic string) error {
-	one := t.enter(topic)
+// lock waits until nobody else uses the topic. The caller must then call unlock. It returns an error if ctx ends first.
+func (t *topicLocks) lock(ctx context.Context, topic string) error {
+	entry := t.addUser(topic)
 	select {
-	case one.token <- struct{}{}:
+	case entry.token <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		t.leave(topic)
+		t.removeUser(topic)
 		return ctx.Err()
 	}
 }
 
-func (t *turns) give(topic string) { <-t.leave(topic).token }
+func (t *topicLocks) unlock(topic string) { <-t.removeUser(topic).token }
 
-func (t *turns) enter(topic string) *turn {
+func (t *topicLocks) addUser(topic string) *topicLock {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	one := t.of[topic]
-	if one == nil {
-		if t.of == nil {
-			t.of = make(map[string]*turn)
+
+	entry := t.byTopic[topic]
+	if entry == nil {
+		if t.byTopic == nil {
+			t.byTopic = make(map[string]*topicLock)
 		}
-		one = &turn{token: make(chan struct{}, 1)}
-		t.of[topic] = one
+		entry = &topicLock{token: make(chan struct{}, 1)}
+		t.byTopic[topic] = entry
 	}
-	one.users++
-	return one
+
+	entry.users++
+	return entry
 }
 
-// leave removes a topic that nobody uses any more.
-func (t *turns) leave(topic string) *turn {
+// removeUser removes a topic that nobody uses any more.
+func (t *topicLocks) removeUser(topic string) *topicLock {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	one := t.of[topic]
-	one.users--
-	if one.users == 0 {
-		delete(t.of, topic)
+	entry := t.byTopic[topic]
+	entry.users--
+	if entry.users == 0 {
+		delete(t.byTopic, topic)
 	}
-	return one
+	return entry
 }
 
-func kafkaRecord(l *letter.Record) *kgo.Record {
-	r := &kgo.Record{Topic: l.Topic, Partition: l.Partition, Key: l.Key, Value: l.Value, Headers: make([]kgo.RecordHeader, len(l.Headers))}
-	if l.Timestamp != 0 {
-		r.Timestamp = time.UnixMilli(l.Timestamp)
+func toKafkaRecord(deadLetter *letter.Record) *kgo.Record {
+	r := &kgo.Record{
+		Topic:     deadLetter.Topic,
+		Partition: deadLetter.Partition,
+		Key:       deadLetter.Key,
+		Value:     deadLetter.Value,
+		Headers:   make([]kgo.RecordHeader, len(deadLetter.Headers)),
 	}
-	for i, h := range l.Headers {
+
+	if deadLetter.Timestamp != 0 {
+		r.Timestamp = time.UnixMilli(deadLetter.Timestamp)
+	}
+
+	for i, h := range deadLetter.Headers {
 		r.Headers[i] = kgo.RecordHeader(h)
 	}
 	return r
 }
 
-// ensure creates a topic if that is configured, at most once. It ignores errors, because the topic may exist already.
-// If it does not, producing to it will fail.
-func (s *Sender) ensure(ctx context.Context, topic string) {
-	if s.options.Create == nil || s.made.Contains(topic) {
+// ensureTopic creates a topic if that is configured, at most once. It ignores errors, because the topic may exist
+// already. If it does not, producing to it will fail.
+func (s *Sender) ensureTopic(ctx context.Context, topic string) {
+	if s.options.Create == nil || s.createResults.Contains(topic) {
 		return
 	}
-	err := s.options.Create(ctx, s.small.get(), topic)
+	err := s.options.Create(ctx, s.batched.getOrCreateClient(), topic)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		err = nil
 	}
-	s.made.Add(topic, err)
+	s.createResults.Add(topic, err)
 }
 
-// forget is called after producing to a topic has failed. If the topic is missing, or could not be created, the next call of ensureTopic tries again to create it. In the second case, the returned error says why. After other errors ensureTopic does not try again, because it would wait for the controller, which may be down.
-func (s *Sender) forget(topic string, err error) error {
+// recordProduceFailure is called after producing to a topic has failed. If the topic is missing, or could not be
+// created, the next call of ensureTopic tries again to create it. In the second case, the returned error says why.
+// After other errors ensureTopic does not try again, because it would wait for the controller, which may be down.
+func (s *Sender) recordProduceFailure(topic string, err error) error {
 	if err == nil || errors.Is(err, kerr.MessageTooLarge) {
 		return err
 	}
-	why, _ := s.made.Peek(topic)
-	if why != nil || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
-		s.made.Remove(topic)
+	createErr, _ := s.createResults.Peek(topic)
+	if createErr != nil || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
+		s.createResults.Remove(topic)
 	}
-	if why != nil {
-		err = &NotMadeError{err, why}
+	if createErr != nil {
+		err = &NotMadeError{Err: err, Why: createErr}
 	}
 	return err
 }

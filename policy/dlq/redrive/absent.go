@@ -39,8 +39,9 @@ func addRange[K comparable](sets map[K]*ranges.Set, key K, first, last int64) {
 	sets[key].Set(first, last, true)
 }
 
-func (r *rereader) countAbsent(ref reference, reason absence) {
-	if _, s := r.findState(ref); s.rank > 0 { // replayDeadLetters counts the dead letter, and replays the copy
+func (r *rereader) countAbsentRecord(ref reference, reason absence) {
+	// replayDeadLetters counts the dead letter, and replays the copy
+	if _, state := r.lookupReferenceState(ref); state.payloadRank > 0 {
 		r.fallbacks[ref.sourceRecord] = true
 		r.result.Read--
 		return
@@ -59,23 +60,25 @@ func (r *rereader) countAbsent(ref reference, reason absence) {
 	case absenceTimestamp:
 		r.result.Skipped.Timestamp++
 	case absenceExpired:
-		reported := r.catalog.expired[place{r.source.id, ref.partition}]
+		reported := r.catalog.expired[topicPartition{topic: r.source.id, partition: ref.partition}]
 		if reported != nil && reported.At(ref.offset, ref.offset).Value {
 			r.result.KnownExpired++
 			return
 		}
 		r.result.Skipped.Expired++
 	}
+
 	if ref.offset < math.MaxInt64 { // a forged dead letter can have an offset that no set can hold
 		addRange(r.absent, absentKey{partition: ref.partition, reason: reason}, ref.offset, ref.offset)
 	}
 }
 
-// reportAbsent passes the skipped offsets to Options.Refused, as ranges.
-func (r *rereader) reportAbsent() {
+// reportAbsentRanges passes the skipped offsets to Options.Refused, as ranges.
+func (r *rereader) reportAbsentRanges() {
 	if r.Refused == nil {
 		return
 	}
+
 	keys := slices.SortedFunc(maps.Keys(r.absent), func(a, b absentKey) int {
 		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.reason, b.reason))
 	})
@@ -94,9 +97,9 @@ func (r *rereader) reportAbsent() {
 	}
 }
 
-// saveAbsent writes absent offsets to the history. A scheduled run then fails only once for an expired record, and a
-// report stops asking for the replay of a marker.
-func (r *rereader) saveAbsent(ctx context.Context) error {
+// saveAbsentRangesToHistory writes absent offsets to the history. A scheduled run then fails only once for an expired
+// record, and a report stops asking for the replay of a marker.
+func (r *rereader) saveAbsentRangesToHistory(ctx context.Context) error {
 	var entries []*kgo.Record
 	for key, skipped := range r.absent {
 		var kind history.Kind
@@ -108,13 +111,19 @@ func (r *rereader) saveAbsent(ctx context.Context) error {
 		default:
 			continue
 		}
+
 		for offsets := range skipped.All() {
 			entry := history.Entry{
-				Kind: kind, Topic: r.Reread, TopicID: r.source.id, Partition: key.partition,
-				Offset: offsets.First, Value: offsets.Size(),
+				Kind:      kind,
+				Topic:     r.Reread,
+				TopicID:   r.source.id,
+				Partition: key.partition,
+				Offset:    offsets.First,
+				Value:     offsets.Size(),
 			}
 			entries = append(entries, entry.Record())
 		}
 	}
-	return r.saveEntries(ctx, entries)
+
+	return r.saveHistoryEntries(ctx, entries)
 }

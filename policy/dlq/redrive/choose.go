@@ -18,23 +18,23 @@ type selection struct {
 	records  []*kgo.Record              // one for each of letters
 	codecs   []kgo.CompressionCodecType // one for each of records
 	counts   Result
-	skipped  []skip
+	skipped  []skippedLetter
 	keys     map[indexKey]bool
 	versions map[uint64]int64 // see keyVersions.checkSupersededOrClaim
 	handled  int              // how many of the records that were read it covers; Options.Limit leaves out the rest
 }
 
-// skip is a dead letter that is reported by its id.
-type skip struct {
+// skippedLetter is a dead letter that is reported by its id.
+type skippedLetter struct {
 	id  string
-	why error
+	err error
 }
 
 // newSelection returns an empty selection, after it has read the newest values of compacted targets.
-func (r *run) newSelection(ctx context.Context) (*selection, error) {
+func (r *redriver) newSelection(ctx context.Context) (*selection, error) {
 	for _, t := range r.targets {
 		if t != nil && t.keys != nil {
-			if err := t.keys.update(ctx, r.client, r.Scanning); err != nil {
+			if err := t.keys.scanNewTargetRecords(ctx, r.client, r.Scanning); err != nil {
 				return nil, err
 			}
 		}
@@ -43,89 +43,93 @@ func (r *run) newSelection(ctx context.Context) (*selection, error) {
 	return sel, nil
 }
 
-// choose selects the records to produce, out of the records that were read from the dead-letter topic.
-func (r *run) choose(ctx context.Context, read []*kgo.Record) (*selection, error) {
+// selectRecordsToReplay selects the records to produce, out of the records that were read from the dead-letter topic.
+func (r *redriver) selectRecordsToReplay(ctx context.Context, read []*kgo.Record) (*selection, error) {
 	sel, err := r.newSelection(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, rec := range read {
-		if r.reachesLimit(len(sel.records)) {
+		if r.reachesReplayLimit(len(sel.records)) {
 			break
 		}
 		sel.handled++
 
-		l := r.catalog.read(rec, r.To)
-		if r.isReference(l) && !r.fallbacks[l.sourceRecord()] { // replayFromSource has counted it
+		dead := r.catalog.parseDeadLetter(rec, r.To)
+		if r.needsSourceRecord(dead) && !r.fallbacks[dead.sourceRecord()] { // replayFromSource has counted it
 			continue
 		}
 
 		sel.counts.Read++
 		switch {
-		case l == nil:
+		case dead == nil:
 			sel.counts.Skipped.NoLetter++
-		case l.Version > letter.Version:
+		case dead.Version > letter.Version:
 			sel.counts.Skipped.Newer++
 		default:
-			if err := r.judge(ctx, sel, l); err != nil {
+			if err := r.countOrSelectDeadLetter(ctx, sel, dead); err != nil {
 				return nil, err
 			}
 		}
 	}
+
 	return sel, nil
 }
 
-// reachesLimit reports whether Options.Limit allows no more records after the pending records.
-func (r *run) reachesLimit(pending int) bool {
+// reachesReplayLimit reports whether Options.Limit allows no more records after the pending records.
+func (r *redriver) reachesReplayLimit(pending int) bool {
 	return r.Limit > 0 && r.result.Redriven+int64(pending) >= int64(r.Limit)
 }
 
 // needsReplay reports whether neither an Accept nor a discard has cancelled a dead letter.
-func (r *run) needsReplay(l *deadLetter) bool {
-	return !l.accepted && (!l.discarded || slices.Contains(r.Include, IncludeDiscarded))
+func (r *redriver) needsReplay(dead *deadLetter) bool {
+	return !dead.accepted && (!dead.discarded || slices.Contains(r.Include, IncludeDiscarded))
 }
 
-// holdOffset keeps the committed offset at a dead letter whose fuller duplicate is still to come. The limit may end
-// the run before that duplicate, and the filter may select the record only by this dead letter.
-func (r *run) holdOffset(rec *kgo.Record) {
+// capCommittedOffset keeps the committed offset at a dead letter whose fuller duplicate is still to come. The limit may
+// end the run before that duplicate, and the filter may select the record only by this dead letter.
+func (r *redriver) capCommittedOffset(rec *kgo.Record) {
 	_, held := r.heldOffsets[rec.Partition]
 	if !held && r.Limit > 0 && r.history.writable {
 		r.heldOffsets[rec.Partition] = rec.Offset
 	}
 }
 
-// judge counts a dead letter, and selects it if it is the one that replays its record. That is the fullest one, even if the filter has selected the record by another.
-func (r *run) judge(ctx context.Context, sel *selection, l *deadLetter) error {
-	key, s, _ := r.index.find(&l.source)
-	due := s.flags&(selected|returned) == selected && !sel.keys[key] && l.rank >= s.rank
+// countOrSelectDeadLetter counts a dead letter, and selects it if it is the one that replays its record. That is the
+// fullest one, even if the filter has selected the record by another.
+func (r *redriver) countOrSelectDeadLetter(ctx context.Context, sel *selection, dead *deadLetter) error {
+	key, state, _ := r.index.lookupState(&dead.source)
+	shouldReplay := state.flags&(flagSelected|flagReplayed) == flagSelected && !sel.keys[key] &&
+		dead.payloadRank >= state.payloadRank
 	switch counts := &sel.counts; {
-	case !due && !r.Filter.selects(l, r.now):
+	case !shouldReplay && !r.Filter.matchesDeadLetter(dead, r.now):
 		counts.Filtered++
-	case !due && l.accepted:
+	case !shouldReplay && dead.accepted:
 		counts.Accepted++
-	case !due && !r.needsReplay(l):
+	case !shouldReplay && !r.needsReplay(dead):
 		counts.Discarded++
-	case !due:
+	case !shouldReplay:
 		counts.Duplicates++
-		if s.flags&returned == 0 && !sel.keys[key] {
-			r.holdOffset(l.record)
+		if state.flags&flagReplayed == 0 && !sel.keys[key] {
+			r.capCommittedOffset(dead.record)
 		}
-	case l.rank == 0:
-		counts.skipWithoutPayload(l.Topic, 1)
+	case dead.payloadRank == 0:
+		counts.countSkippedWithoutPayload(dead.Topic, 1)
 	default:
-		return r.selectRecord(ctx, sel, l, key)
+		return r.selectIfTargetAccepts(ctx, sel, dead, key)
 	}
+
 	return nil
 }
 
-// selectRecord selects the record of a dead letter, unless it has too many hops, or its target is missing, would refuse
-// it or has a newer value.
-func (r *run) selectRecord(ctx context.Context, sel *selection, l *deadLetter, key indexKey) error {
+// selectIfTargetAccepts selects the record of a dead letter, unless it has too many hops, or its target is missing,
+// would refuse it or has a newer value.
+func (r *redriver) selectIfTargetAccepts(ctx context.Context, sel *selection, dead *deadLetter, key indexKey) error {
 	counts := &sel.counts
-	t := r.targets[l.source.Target]
+	t := r.targets[dead.source.Target]
 	switch {
-	case r.tooManyHops(l):
+	case r.hasTooManyHops(dead):
 		counts.Skipped.Hops++
 		return nil
 	case t == nil:
@@ -133,60 +137,72 @@ func (r *run) selectRecord(ctx context.Context, sel *selection, l *deadLetter, k
 		return nil
 	}
 
-	record := r.again(t, l)
-	codec, refusal := r.admit(ctx, t, l, record)
+	record := r.buildReplayRecord(t, dead)
+	codec, refusal := r.chooseCodecOrRefuse(ctx, t, dead, record)
 	switch {
-	case refusal != nil && !produce.Refused(refusal) && !errors.Is(refusal, requestsize.ErrDropped): // an outage skips nothing
+	case refusal != nil && !produce.Refused(refusal) && !errors.Is(refusal, requestsize.ErrDropped):
+		// an outage skips nothing
 		return refusal
 	case refusal != nil:
 		counts.Skipped.Refused++
-		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), refusal})
-	case t.keys != nil && t.keys.superseded(l, sel.versions):
+		sel.skipped = append(sel.skipped, skippedLetter{id: r.catalog.deadLetterID(dead), err: refusal})
+	case t.keys != nil && t.keys.checkSupersededOrClaim(dead, sel.versions):
 		counts.Skipped.Superseded++
-		sel.skipped = append(sel.skipped, skip{r.catalog.id(l), ErrSuperseded})
+		sel.skipped = append(sel.skipped, skippedLetter{id: r.catalog.deadLetterID(dead), err: ErrSuperseded})
 	default:
 		counts.Redriven++
-		if l.acceptedLate {
+		if dead.acceptedLate {
 			counts.AcceptedLate++
 		}
 		counts.To[t.name]++
 		sel.keys[key] = true
-		sel.letters = append(sel.letters, l)
+		sel.letters = append(sel.letters, dead)
 		sel.records = append(sel.records, record)
 		sel.codecs = append(sel.codecs, codec)
 	}
+
 	return nil
 }
 
-func (r *run) tooManyHops(l *deadLetter) bool { return r.MaxHops > 0 && l.Hops > r.MaxHops }
+func (r *redriver) hasTooManyHops(dead *deadLetter) bool {
+	return r.MaxHops > 0 && dead.Hops > r.MaxHops
+}
 
-// again returns the record to produce for a dead letter.
-func (r *run) again(t *target, l *deadLetter) *kgo.Record {
-	again := &kgo.Record{Topic: t.name, Partition: t.partition(l.Partition), Key: l.record.Key, Value: l.record.Value}
-	for _, h := range letter.Redriven(l.headers, &letter.Info{ID: r.catalog.id(l), Hops: l.Hops}) {
-		again.Headers = append(again.Headers, kgo.RecordHeader(h))
+// buildReplayRecord returns the record to produce for a dead letter.
+func (r *redriver) buildReplayRecord(t *targetTopic, dead *deadLetter) *kgo.Record {
+	record := &kgo.Record{
+		Topic:     t.name,
+		Partition: t.partitionForSource(dead.Partition),
+		Key:       dead.record.Key,
+		Value:     dead.record.Value,
 	}
-	return again
+	for _, h := range letter.Redriven(dead.headers, &letter.Info{ID: r.catalog.deadLetterID(dead), Hops: dead.Hops}) {
+		record.Headers = append(record.Headers, kgo.RecordHeader(h))
+	}
+	return record
 }
 
 // applyCommittedSelection updates the result and the index after a selection was replayed.
-func (r *run) committed(sel *selection) {
-	r.result.add(&sel.counts)
-	for _, l := range sel.letters {
-		r.bystanders.add(l, r.index.mark(&l.source, returned).groups)
-		lacksHeaders := l.isFromBroker() && l.rank == 1
-		if r.DryRun && lacksHeaders && l.source.Topic != r.Reread { // after a real run, the advice would be too late
-			r.warn("Kafka's own dead letters lack the headers of their records: to replay the headers too, add --reread with the source topic")
+func (r *redriver) applyCommittedSelection(sel *selection) {
+	r.result.addCounts(&sel.counts)
+	for _, dead := range sel.letters {
+		r.bystanders.recordReplay(dead, r.index.setFlagsIfPresent(&dead.source, flagReplayed).groupBits)
+		lacksHeaders := dead.isFromBroker() && dead.payloadRank == 1
+		if r.DryRun && lacksHeaders && dead.source.Topic != r.Reread { // after a real run, the advice would be too late
+			r.warnOnce("Kafka's own dead letters lack the headers of their records: to replay the headers too, add --reread with the source topic")
 		}
 	}
+
 	for i, codec := range sel.codecs {
 		if codec == kgo.CodecZstd {
-			r.warn("a record fits into " + sel.records[i].Topic + " only with zstd, which stops readers without that codec: raise max.message.bytes of the topic to avoid it")
+			r.warnOnce("a record fits into " + sel.records[i].Topic +
+				" only with zstd, which stops readers without that codec: raise max.message.bytes of the topic to avoid it")
 		}
 	}
+
 	for _, s := range sel.skipped {
 		if r.Refused != nil {
-			r.Refused(s.id, s.why)
+			r.Refused(s.id, s.err)
 		}
 	}
 }

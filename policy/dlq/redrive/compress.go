@@ -26,7 +26,12 @@ var (
 	zstdCompressor, _ = kgo.DefaultCompressor(kgo.ZstdCompression())
 )
 
-func compress(codec kgo.CompressionCodecType, dst *bytes.Buffer, src []byte, flags ...kgo.CompressFlag) ([]byte, kgo.CompressionCodecType) {
+func compress(
+	codec kgo.CompressionCodecType,
+	dst *bytes.Buffer,
+	src []byte,
+	flags ...kgo.CompressFlag,
+) ([]byte, kgo.CompressionCodecType) {
 	switch codec {
 	case kgo.CodecGzip:
 		return gzipCompressor.Compress(dst, src, flags...)
@@ -41,33 +46,47 @@ func compress(codec kgo.CompressionCodecType, dst *bytes.Buffer, src []byte, fla
 type switchableCompressor struct{ codec atomic.Int32 }
 
 // Compress implements kgo.Compressor.
-func (c *switchableCompressor) Compress(dst *bytes.Buffer, src []byte, flags ...kgo.CompressFlag) ([]byte, kgo.CompressionCodecType) {
+func (c *switchableCompressor) Compress(
+	dst *bytes.Buffer,
+	src []byte,
+	flags ...kgo.CompressFlag,
+) ([]byte, kgo.CompressionCodecType) {
 	return compress(kgo.CompressionCodecType(c.codec.Load()), dst, src, flags...)
 }
 
-// codecFor returns the first codec, from minCodec on, with which a record fits into the topic and into a request.
-func (r *run) codecFor(ctx context.Context, t *target, record *kgo.Record, least kgo.CompressionCodecType) (kgo.CompressionCodecType, error) {
+// chooseCodecThatFits returns the first codec, from minCodec on, with which a record fits into the topic and into a
+// request.
+func (r *redriver) chooseCodecThatFits(
+	ctx context.Context,
+	t *targetTopic,
+	record *kgo.Record,
+	minCodec kgo.CompressionCodecType,
+) (kgo.CompressionCodecType, error) {
 	limit := cmp.Or(t.maxBytes, defaultMaxBytes)
-	if least == kgo.CodecNone && sizeBound(record) <= min(limit, defaultMaxBytes) {
+	if minCodec == kgo.CodecNone && maxEncodedSize(record) <= min(limit, defaultMaxBytes) {
 		return kgo.CodecNone, nil
 	}
+
 	encoded := encodeRecord(record)
 	var refusal error = kerr.MessageTooLarge
 	for _, codec := range []kgo.CompressionCodecType{kgo.CodecNone, kgo.CodecGzip, kgo.CodecZstd} {
-		if codec < least {
+		if codec < minCodec {
 			continue
 		}
+
 		compressed, _ := compress(codec, new(bytes.Buffer), encoded)
 		size := batchHeaderBytes + min(len(compressed), len(encoded))
 		if size > limit && (t.maxBytes > 0 || codec == kgo.CodecNone) { // without the limit, only the broker can tell
 			continue
 		}
-		takes, err := r.takesRequest(ctx, t, record.Partition, size)
-		if takes || err != nil {
+
+		accepted, err := r.probeBatchSizeAccepted(ctx, t, record.Partition, size)
+		if accepted || err != nil {
 			return codec, err
 		}
 		refusal = requestsize.ErrDropped
 	}
+
 	return kgo.CodecNone, refusal
 }
 
@@ -77,13 +96,13 @@ func encodeRecord(r *kgo.Record) []byte {
 	for _, h := range r.Headers {
 		record.Headers = append(record.Headers, kmsg.Header{Key: h.Key, Value: h.Value})
 	}
-	encoded := record.AppendTo(make([]byte, 0, sizeBound(r)))
+	encoded := record.AppendTo(make([]byte, 0, maxEncodedSize(r)))
 	record.Length = int32(len(encoded) - 1) // without the length itself, whose 0 took one byte
 	return record.AppendTo(encoded[:0])
 }
 
 // produceRecords produces the records of a selection in their order. Each compressed one is produced by itself.
-func (r *run) produceRecords(ctx context.Context, client *kgo.Client, sel *selection) error {
+func (r *redriver) produceRecords(ctx context.Context, client *kgo.Client, sel *selection) error {
 	defer r.compressor.codec.Store(int32(kgo.CodecNone))
 	for first := 0; first < len(sel.records); {
 		codec := sel.codecs[first]
@@ -91,13 +110,15 @@ func (r *run) produceRecords(ctx context.Context, client *kgo.Client, sel *selec
 		for codec == kgo.CodecNone && end < len(sel.records) && sel.codecs[end] == kgo.CodecNone {
 			end++
 		}
+
 		r.compressor.codec.Store(int32(codec))
-		for _, round := range rounds(sel.records[first:end], r.BatchRecords, r.batchBytes) {
+		for _, round := range splitIntoProduceRounds(sel.records[first:end], r.BatchRecords, r.batchBytes) {
 			if err := client.ProduceSync(ctx, round...).FirstErr(); err != nil {
 				return err
 			}
 		}
 		first = end
 	}
+
 	return nil
 }

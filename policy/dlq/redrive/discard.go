@@ -72,7 +72,7 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 	}
 	defer closeAfterInterrupt(ctx, d.client.Close)()
 
-	deadLetters, err := spans(ctx, d.client, d.Topic, nil)
+	deadLetters, err := listSpans(ctx, d.client, d.Topic, nil)
 	if err != nil {
 		return err
 	}
@@ -80,20 +80,21 @@ func (d *discarder) discardAll(ctx context.Context) (err error) {
 		return err
 	}
 
-	err = deadLetters.scan(ctx, d.client, func(rec *kgo.Record) error {
-		d.addRecord(rec)
-		if len(d.pending) < batch {
+	err = deadLetters.forEachRemainingRecord(ctx, d.client, func(rec *kgo.Record) error {
+		d.countAndDiscardIfSelected(rec)
+		if len(d.pending) < maxRecordsPerRead {
 			return nil
 		}
-		return d.writePending(ctx)
+		return d.writePendingEntries(ctx)
 	}, d.Progress)
 	if err != nil {
 		return err
 	}
-	if err := d.checkAtSource(ctx); err != nil {
+	if err := d.discardMatchesFromSource(ctx); err != nil {
 		return err
 	}
-	return d.writePending(ctx)
+
+	return d.writePendingEntries(ctx)
 }
 
 func (d *discarder) readHistory(ctx context.Context) (err error) {
@@ -113,39 +114,39 @@ func (d *discarder) readHistory(ctx context.Context) (err error) {
 	if denied != nil || (!d.DryRun && !log.writable) {
 		return historyRequiredError("a discard", cmp.Or[error](denied, kerr.TopicAuthorizationFailed))
 	}
-	return log.catchUp(ctx, false, d.catalog.add)
+	return log.readToEnd(ctx, false, d.catalog.addHistoryEntry)
 }
 
-func (d *discarder) addRecord(rec *kgo.Record) {
+func (d *discarder) countAndDiscardIfSelected(rec *kgo.Record) {
 	d.result.Read++
-	switch l := d.catalog.read(rec, ""); {
-	case l == nil || l.Version > letter.Version:
+	switch dead := d.catalog.parseDeadLetter(rec, ""); {
+	case dead == nil || dead.Version > letter.Version:
 		d.result.Unreadable++
-	case !d.Filter.selects(l, d.now):
+	case !d.Filter.matchesDeadLetter(dead, d.now):
 		d.result.Filtered++
-		d.addIfUnchecked(l)
+		d.trackIfFilterNeedsPayload(dead)
 	default:
-		d.discard(l)
+		d.queueDiscardEntry(dead)
 	}
 }
 
-func (d *discarder) discard(l *deadLetter) {
-	if d.catalog.isDiscarded(l) {
+func (d *discarder) queueDiscardEntry(dead *deadLetter) {
+	if d.catalog.isDiscarded(dead) {
 		d.result.Duplicates++
 		return
 	}
-	entry := l.source
+	entry := dead.source
 	entry.Kind = history.Discarded
 	entry.Target = ""
-	entry.Group = l.Group
-	entry.Value = cmp.Or(l.Time, d.now).UnixMilli()
+	entry.Group = dead.Group
+	entry.Value = cmp.Or(dead.Time, d.now).UnixMilli()
 	d.catalog.addDiscard(&entry)
 	d.pending = append(d.pending, entry.Record())
 }
 
-func (d *discarder) writePending(ctx context.Context) error {
+func (d *discarder) writePendingEntries(ctx context.Context) error {
 	if !d.DryRun {
-		if err := writeEntries(ctx, d.client.Client, d.pending); err != nil {
+		if err := produceHistoryEntries(ctx, d.client.Client, d.pending); err != nil {
 			return fmt.Errorf("write the discards: %w", err)
 		}
 	}
@@ -161,48 +162,56 @@ type discardKey struct {
 	offset    int64
 }
 
-// discard is a history entry of the kind Discarded.
-type discard struct {
+// discardEntry is a history entry of the kind Discarded.
+type discardEntry struct {
 	group, topicID unique.Handle[string]
 	checksum       uint32
 	failedAt       int64 // milliseconds since 1970
 }
 
-func discardKeyOf(e *history.Entry) discardKey {
-	return discardKey{topic: unique.Make(e.Topic), partition: e.Partition, offset: e.Offset}
+func newDiscardKey(entry *history.Entry) discardKey {
+	return discardKey{topic: unique.Make(entry.Topic), partition: entry.Partition, offset: entry.Offset}
 }
 
-func (c *catalog) addDiscard(e *history.Entry) {
-	key := discardKeyOf(e)
-	d := discard{group: unique.Make(e.Group), topicID: unique.Make(e.TopicID), checksum: e.Checksum, failedAt: e.Value}
+func (c *catalog) addDiscard(entry *history.Entry) {
+	key := newDiscardKey(entry)
+	d := discardEntry{
+		group:    unique.Make(entry.Group),
+		topicID:  unique.Make(entry.TopicID),
+		checksum: entry.Checksum,
+		failedAt: entry.Value,
+	}
 	if !slices.Contains(c.discards[key], d) { // a run reads the history twice
 		c.discards[key] = append(c.discards[key], d)
 	}
 }
 
 // isDiscarded reports whether a discard covers a dead letter. Any group's discard covers a list entry without a group.
-func (c *catalog) isDiscarded(l *deadLetter) bool {
+func (c *catalog) isDiscarded(dead *deadLetter) bool {
 	if len(c.discards) == 0 {
 		return false
 	}
-	anyGroup := l.record == nil && l.Group == ""
-	return slices.ContainsFunc(c.discards[discardKeyOf(&l.source)], func(d discard) bool {
+
+	anyGroup := dead.record == nil && dead.Group == ""
+	return slices.ContainsFunc(c.discards[newDiscardKey(&dead.source)], func(d discardEntry) bool {
 		topicID := d.topicID.Value()
 		switch {
-		case !anyGroup && d.group.Value() != l.Group:
+		case !anyGroup && d.group.Value() != dead.Group:
 			return false
-		case topicID != "" && l.source.TopicID != "":
-			return topicID == l.source.TopicID
-		case d.checksum != 0 && l.source.Checksum != 0:
-			return d.checksum == l.source.Checksum
+		case topicID != "" && dead.source.TopicID != "":
+			return topicID == dead.source.TopicID
+		case d.checksum != 0 && dead.source.Checksum != 0:
+			return d.checksum == dead.source.Checksum
 		}
+
 		// Without an id or a checksum, only the time shows that this is not a later topic's record at the same offset.
-		return topicID == c.topicID(l) || l.recordExistedAt(time.UnixMilli(d.failedAt).Add(producerClockSkew))
+		return topicID == c.sourceTopicID(dead) ||
+			dead.recordExistedAt(time.UnixMilli(d.failedAt).Add(producerClockSkew))
 	})
 }
 
 // recordExistedAt reports whether the record is known to have been produced, or to have failed, before a time.
-func (l *deadLetter) recordExistedAt(t time.Time) bool {
+func (dead *deadLetter) recordExistedAt(t time.Time) bool {
 	isEarlier := func(known time.Time) bool { return known.UnixMilli() > 0 && known.Before(t) }
-	return isEarlier(l.Timestamp) || isEarlier(l.Time)
+	return isEarlier(dead.Timestamp) || isEarlier(dead.Time)
 }

@@ -13,42 +13,44 @@ import (
 
 // This file applies the filter of a discard to the source records of dead letters that lack their key or headers.
 
-// addIfUnchecked counts a dead letter that the filter has passed over only for lack of a field.
-func (d *discarder) addIfUnchecked(l *deadLetter) {
-	excludes := func(t term) bool {
-		isUnknown := t.needsPayload() && l.lacksField(t.key)
-		return !isUnknown && !t.match(l, d.now)
+// trackIfFilterNeedsPayload counts a dead letter that the filter has passed over only for lack of a field.
+func (d *discarder) trackIfFilterNeedsPayload(dead *deadLetter) {
+	excludes := func(t filterTerm) bool {
+		isUnknown := t.needsPayload() && dead.lacksField(t.key)
+		return !isUnknown && !t.match(dead, d.now)
 	}
-	if l.discarded || slices.ContainsFunc(d.Filter.terms, excludes) {
+	if dead.discarded || slices.ContainsFunc(d.Filter.terms, excludes) {
 		return
 	}
 
 	d.result.Unchecked++
-	if l.source.Topic == d.Reread { // the copy leaves out all that points into the fetch response
-		d.unchecked = append(d.unchecked, &deadLetter{Info: l.Info, source: l.source, record: new(kgo.Record)})
+	if dead.source.Topic == d.Reread { // the copy leaves out all that points into the fetch response
+		d.unchecked = append(d.unchecked, &deadLetter{Info: dead.Info, source: dead.source, record: new(kgo.Record)})
 	}
 }
 
-// checkAtSource discards the unchecked dead letters whose record matches the filter.
-func (d *discarder) checkAtSource(ctx context.Context) error {
+// discardMatchesFromSource discards the unchecked dead letters whose record matches the filter.
+func (d *discarder) discardMatchesFromSource(ctx context.Context) error {
 	if d.Reread == "" {
 		return nil
 	}
-	source, err := openSource(ctx, d.client, d.Reread)
+
+	source, err := openSourceTopic(ctx, d.client, d.Reread)
 	if err != nil {
-		return sourceError(d.Reread, err)
+		return explainSourceError(d.Reread, err)
 	}
 
 	slices.SortFunc(d.unchecked, func(a, b *deadLetter) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 	})
+
 	reader := sourceReader{sourceTopic: source}
-	for _, l := range d.unchecked {
-		reader.unread = append(reader.unread, referenceTo(l, ""))
+	for _, dead := range d.unchecked {
+		reader.unread = append(reader.unread, newReference(dead, ""))
 	}
 
 	_, payloadFilter := d.Filter.splitByPayload()
-	for _, l := range d.unchecked {
+	for _, dead := range d.unchecked {
 		_, rec, reason, err := reader.readNext(ctx)
 		if err != nil {
 			return err
@@ -58,14 +60,15 @@ func (d *discarder) checkAtSource(ctx context.Context) error {
 		}
 
 		d.result.Unchecked--
-		payload := &deadLetter{Info: letter.Info{Key: string(rec.Key)}, rank: rankComplete}
+		payload := &deadLetter{Info: letter.Info{Key: string(rec.Key)}, payloadRank: rankComplete}
 		for _, h := range rec.Headers {
 			payload.headers = append(payload.headers, policy.RecordHeader(h))
 		}
-		if payloadFilter.selects(payload, d.now) {
+		if payloadFilter.matchesDeadLetter(payload, d.now) {
 			d.result.Filtered--
-			d.discard(l)
+			d.queueDiscardEntry(dead)
 		}
 	}
+
 	return nil
 }

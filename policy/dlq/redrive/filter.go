@@ -17,11 +17,11 @@ import (
 
 // Filter selects dead letters. The zero value selects all.
 type Filter struct {
-	terms []term
+	terms []filterTerm
 }
 
-// term is one condition, key=value.
-type term struct {
+// filterTerm is one condition, key=value.
+type filterTerm struct {
 	text    string
 	key     string
 	values  []string // a dead letter must match one of them
@@ -30,47 +30,60 @@ type term struct {
 	older   bool // a dead letter that does not match now will match later
 }
 
-// texts has the keys whose values are patterns.
-var texts = map[string]func(*letter.Info) string{
+// textFilterFields has the keys whose values are patterns.
+var textFilterFields = map[string]func(*letter.Info) string{
 	"topic": func(i *letter.Info) string { return i.Topic }, "group": func(i *letter.Info) string { return i.Group },
-	"reason": func(i *letter.Info) string { return string(i.Reason) }, "message": func(i *letter.Info) string { return i.Message },
-	"member": func(i *letter.Info) string { return i.Member }, "client-id": func(i *letter.Info) string { return i.ClientID },
-	"principal": func(i *letter.Info) string { return i.Principal }, "payload": func(i *letter.Info) string { return string(i.Payload) },
+	"reason": func(i *letter.Info) string { return string(i.Reason) }, "message": func(i *letter.Info) string {
+		return i.Message
+	},
+	"member": func(i *letter.Info) string { return i.Member }, "client-id": func(i *letter.Info) string {
+		return i.ClientID
+	},
+	"principal": func(i *letter.Info) string { return i.Principal }, "payload": func(i *letter.Info) string {
+		return string(i.Payload)
+	},
 	"id": func(i *letter.Info) string { return i.ID }, "key": func(i *letter.Info) string { return i.Key },
 }
 
-// numbers has the keys whose values are numbers.
-var numbers = map[string]func(*letter.Info) int64{
-	"partition": func(i *letter.Info) int64 { return int64(i.Partition) }, "offset": func(i *letter.Info) int64 { return i.Offset },
+// numberFilterFields has the keys whose values are numbers.
+var numberFilterFields = map[string]func(*letter.Info) int64{
+	"partition": func(i *letter.Info) int64 { return int64(i.Partition) }, "offset": func(i *letter.Info) int64 {
+		return i.Offset
+	},
 	"hops": func(i *letter.Info) int64 { return int64(i.Hops) },
 }
 
 // Keys returns the keys that a filter can use.
 func Keys() []string {
 	keys := []string{"older", "newer", "template", headerPrefix + "NAME"}
-	for k := range texts {
+	for k := range textFilterFields {
 		keys = append(keys, k)
 	}
-	for k := range numbers {
+	for k := range numberFilterFields {
 		keys = append(keys, k)
 	}
 	slices.Sort(keys)
 	return keys
 }
 
-// ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern. older and newer take a duration such as 90m or 36h, counted from when the record was dead-lettered. key.in=a,b takes several values, as a line of CSV, of which one must match. header.NAME matches the value of any header with that name. key!=value selects what key=value does not select. Conditions that no dead letter can meet are an error. All errors are joined.
-func ParseFilter(all []string) (Filter, error) {
+// ParseFilter reads conditions of the form key=value. A dead letter must meet all of them. Text values are patterns
+// with *, ? and [a-z], and must match the whole text. template takes a Row.Template, and is no pattern. older and newer
+// take a duration such as 90m or 36h, counted from when the record was dead-lettered. key.in=a,b takes several values,
+// as a line of CSV, of which one must match. header.NAME matches the value of any header with that name. key!=value
+// selects what key=value does not select. Conditions that no dead letter can meet are an error. All errors are joined.
+func ParseFilter(conditions []string) (Filter, error) {
 	var f Filter
-	var mistakes []error
-	for _, text := range all {
+	var errs []error
+	for _, text := range conditions {
 		t, err := parseTerm(text)
 		if err != nil {
-			mistakes = append(mistakes, fmt.Errorf("filter %q: %w", text, err))
+			errs = append(errs, fmt.Errorf("filter %q: %w", text, err))
 		}
 		f.terms = append(f.terms, t)
 	}
-	if mistakes != nil {
-		return f, errors.Join(mistakes...)
+
+	if errs != nil {
+		return f, errors.Join(errs...)
 	}
 	return f, f.checkSatisfiable()
 }
@@ -81,58 +94,66 @@ type matcher = func(*deadLetter, time.Time) bool
 // headerPrefix begins the key of a condition on a header.
 const headerPrefix = "header."
 
-func parseTerm(text string) (term, error) {
+func parseTerm(text string) (filterTerm, error) {
 	key, value, ok := strings.Cut(text, "=")
 	if !ok {
-		return term{}, errors.New("not of the form key=value")
+		return filterTerm{}, errors.New("not of the form key=value")
 	}
+
 	key, negated := strings.CutSuffix(key, "!")
 	key, isList := strings.CutSuffix(key, ".in")
-	t := term{text: text, key: key, values: []string{value}, older: key == "older", negated: negated}
+	t := filterTerm{text: text, key: key, values: []string{value}, older: key == "older", negated: negated}
 	if negated && (key == "older" || key == "newer") {
 		return t, errors.New("an age cannot be negated (older= and newer= are opposites)")
 	}
+
 	if isList {
 		if key == "older" || key == "newer" {
 			return t, fmt.Errorf("%s takes one duration (write %[1]s=12h)", key)
 		}
+
 		reader := csv.NewReader(strings.NewReader(value))
 		reader.TrimLeadingSpace = true
 		reader.FieldsPerRecord = -1
+
 		lines, err := reader.ReadAll()
 		t.values = slices.Concat(lines...)
-		if err != nil || len(t.values) == 0 || slices.Contains(t.values, "") { // a stray comma would select all that lack the field
-			return t, fmt.Errorf(`not a list of values, or one is empty (write %s.in=a,b or, as in CSV, %[1]s.in="a,1","b ""2""")`, key)
+		// a stray comma would select all that lack the field
+		if err != nil || len(t.values) == 0 || slices.Contains(t.values, "") {
+			return t, fmt.Errorf(
+				`not a list of values, or one is empty (write %s.in=a,b or, as in CSV, %[1]s.in="a,1","b ""2""")`, key)
 		}
 	}
+
 	var alternatives []matcher
 	for _, value := range t.values {
-		match, err := parseValue(key, value)
+		match, err := parseValueMatcher(key, value)
 		if err != nil {
 			return t, err
 		}
 		alternatives = append(alternatives, match)
 	}
+
 	needsPayload := t.needsPayload()
-	t.match = func(l *deadLetter, now time.Time) bool {
-		if negated && needsPayload && l.lacksField(key) { // an unknown key or header may be the excluded one
+	t.match = func(dead *deadLetter, now time.Time) bool {
+		if negated && needsPayload && dead.lacksField(key) { // an unknown key or header may be the excluded one
 			return false
 		}
-		return negated != slices.ContainsFunc(alternatives, func(match matcher) bool { return match(l, now) })
+		return negated != slices.ContainsFunc(alternatives, func(match matcher) bool { return match(dead, now) })
 	}
 	return t, nil
 }
 
 // needsPayload reports whether the term is about the record's key or one of the record's own headers.
-func (t term) needsPayload() bool {
+func (t filterTerm) needsPayload() bool {
 	name, isHeader := strings.CutPrefix(t.key, headerPrefix)
 	return t.key == "key" || (isHeader && len(letter.Original([]policy.RecordHeader{{Key: name}})) == 1)
 }
 
 // lacksField reports whether the dead letter has no copy of the record's key, or of the record's own headers.
-func (l *deadLetter) lacksField(filterKey string) bool {
-	lacksHeaders := filterKey != "key" && l.rank == 1 && l.isFromBroker()
-	return l.rank == 0 || lacksHeaders
+func (dead *deadLetter) lacksField(filterKey string) bool {
+	lacksHeaders := filterKey != "key" && dead.payloadRank == 1 && dead.isFromBroker()
+	return dead.payloadRank == 0 || lacksHeaders
 }
 
 // splitByPayload separates the terms that can be checked only when the record has been read from its source topic.
@@ -147,44 +168,50 @@ func (f Filter) splitByPayload() (onReference, onPayload Filter) {
 	return onReference, onPayload
 }
 
-func parseValue(key, value string) (matcher, error) {
+func parseValueMatcher(key, value string) (matcher, error) {
 	if name, isHeader := strings.CutPrefix(key, headerPrefix); isHeader && name != "" {
 		matchesHeader := func(h policy.RecordHeader) bool {
-			return h.Key == name && (value == string(h.Value) || like(value, string(h.Value)))
+			return h.Key == name && (value == string(h.Value) || matchesGlob(value, string(h.Value)))
 		}
-		return func(l *deadLetter, _ time.Time) bool { return slices.ContainsFunc(l.headers, matchesHeader) }, nil
+		return func(dead *deadLetter, _ time.Time) bool { return slices.ContainsFunc(dead.headers, matchesHeader) }, nil
 	}
 	if key == "template" {
-		return func(l *deadLetter, _ time.Time) bool { return template(l.Message) == value }, nil
+		return func(dead *deadLetter, _ time.Time) bool { return messageTemplate(dead.Message) == value }, nil
 	}
-	if of := texts[key]; of != nil {
+
+	if field := textFilterFields[key]; field != nil {
 		if _, err := path.Match(value, ""); err != nil && key != "key" { // keys often have brackets and backslashes
 			return nil, fmt.Errorf("%q is not a pattern", value)
 		}
-		return func(l *deadLetter, _ time.Time) bool { return value == of(&l.Info) || like(value, of(&l.Info)) }, nil
+		return func(dead *deadLetter, _ time.Time) bool {
+			return value == field(&dead.Info) || matchesGlob(value, field(&dead.Info))
+		}, nil
 	}
-	if of := numbers[key]; of != nil {
+
+	if field := numberFilterFields[key]; field != nil {
 		n, err := strconv.ParseInt(value, 10, 64)
 		if err != nil {
 			return nil, fmt.Errorf("%q is not a number", value)
 		}
-		return func(l *deadLetter, _ time.Time) bool { return of(&l.Info) == n }, nil
+		return func(dead *deadLetter, _ time.Time) bool { return field(&dead.Info) == n }, nil
 	}
 	if key != "older" && key != "newer" {
 		return nil, fmt.Errorf("there is no key %q (write one of %s)", key, strings.Join(Keys(), ", "))
 	}
+
 	d, err := settings.ParseDuration(value)
 	if err != nil {
 		return nil, err
 	}
-	return func(l *deadLetter, now time.Time) bool {
-		return !l.Time.IsZero() && (now.Sub(l.Time) >= d) == (key == "older")
+
+	return func(dead *deadLetter, now time.Time) bool {
+		return !dead.Time.IsZero() && (now.Sub(dead.Time) >= d) == (key == "older")
 	}, nil
 }
 
-// like reports whether a pattern matches a text. It replaces slashes, which appear in ids, principals and groups,
-// because path.Match treats them as separators.
-func like(pattern, text string) bool {
+// matchesGlob reports whether a pattern matches a text. It replaces slashes, which appear in ids, principals and
+// groups, because path.Match treats them as separators.
+func matchesGlob(pattern, text string) bool {
 	const other = "\x00"
 	ok, err := path.Match(strings.ReplaceAll(pattern, "/", other), strings.ReplaceAll(text, "/", other))
 	return err == nil && ok
@@ -192,12 +219,12 @@ func like(pattern, text string) bool {
 
 // Match reports whether the filter selects a dead letter. Conditions on headers see no header, because info has none.
 func (f Filter) Match(info *letter.Info, now time.Time) bool {
-	return f.selects(&deadLetter{Info: *info, rank: rankComplete}, now)
+	return f.matchesDeadLetter(&deadLetter{Info: *info, payloadRank: rankComplete}, now)
 }
 
-func (f Filter) selects(l *deadLetter, now time.Time) bool {
+func (f Filter) matchesDeadLetter(dead *deadLetter, now time.Time) bool {
 	for _, t := range f.terms {
-		if !t.match(l, now) {
+		if !t.match(dead, now) {
 			return false
 		}
 	}
@@ -206,15 +233,15 @@ func (f Filter) selects(l *deadLetter, now time.Time) bool {
 
 // Young reports whether the only reason for not selecting a dead letter is that it is not old enough yet.
 func (f Filter) Young(info *letter.Info, now time.Time) (young bool) {
-	return f.selectsLater(&deadLetter{Info: *info, rank: rankComplete}, now)
+	return f.willMatchWhenOlder(&deadLetter{Info: *info, payloadRank: rankComplete}, now)
 }
 
-func (f Filter) selectsLater(l *deadLetter, now time.Time) (young bool) {
+func (f Filter) willMatchWhenOlder(dead *deadLetter, now time.Time) (young bool) {
 	for _, t := range f.terms {
-		if t.match(l, now) {
+		if t.match(dead, now) {
 			continue
 		}
-		if !t.older || l.Time.IsZero() {
+		if !t.older || dead.Time.IsZero() {
 			return false
 		}
 		young = true

@@ -10,62 +10,68 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/history"
 )
 
-// index has one state for each source record and target. It keeps only hashes, since there may be millions.
+// recordIndex has one state for each source record and target. It keeps only hashes, since there may be millions.
 //
-// A topic that is created again uses the same offsets for other records. So one position can have several records. Their topic ids tell them apart, or else their checksums: dead letters of brokers, Spring and Connect have no topic id.
-type index struct {
-	states   map[indexKey]state
+// A topic that is created again uses the same offsets for other records. So one position can have several records.
+// Their topic ids tell them apart, or else their checksums: dead letters of brokers, Spring and Connect have no topic
+// id.
+type recordIndex struct {
+	states   map[indexKey]recordState
 	topicIDs map[string]uint32
 }
 
 // indexKey is a hash of 96 bits, and the number of the record among those at the same position.
 type indexKey [4]uint32
 
-// state is what a run knows about a source record.
-type state struct {
+// recordState is what a run knows about a source record.
+type recordState struct {
 	topicID, checksum uint32 // 0: not known
-	groups            uint16 // a bit for each group that has a dead letter; see bystanders
-	rank              uint8  // rank of the fullest dead letter
+	groupBits         uint16 // a bit for each group that has a dead letter; see bystanders
+	payloadRank       uint8  // rank of the fullest dead letter
 	flags             uint8
 }
 
 // The flags of a recordState.
 const (
-	selected = 1 << iota // the filter selects one of its dead letters, which no Accept has cancelled
-	returned             // it is in the target already
+	flagSelected = 1 << iota // the filter selects one of its dead letters, which no Accept has cancelled
+	flagReplayed             // it is in the target already
 )
 
 var indexSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 
-func newIndex() *index {
-	return &index{states: map[indexKey]state{}, topicIDs: map[string]uint32{"": 0}}
+func newRecordIndex() *recordIndex {
+	return &recordIndex{states: map[indexKey]recordState{}, topicIDs: map[string]uint32{"": 0}}
 }
 
-// find returns the state of the record that entry names, with what entry adds to its identity. It stores nothing.
-func (x *index) find(e *history.Entry) (key indexKey, s state, found bool) {
-	id, known := x.topicIDs[e.TopicID]
+// lookupState returns the state of the record that entry names, with what entry adds to its identity. It stores
+// nothing.
+func (i *recordIndex) lookupState(entry *history.Entry) (key indexKey, state recordState, found bool) {
+	id, known := i.topicIDs[entry.TopicID]
 	if !known {
-		id = uint32(len(x.topicIDs))
-		x.topicIDs[strings.Clone(e.TopicID)] = id
+		id = uint32(len(i.topicIDs))
+		i.topicIDs[strings.Clone(entry.TopicID)] = id
 	}
+
 	at := struct {
 		topic, target string
 		partition     int32
 		offset        int64
-	}{e.Topic, e.Target, e.Partition, e.Offset}
+	}{topic: entry.Topic, target: entry.Target, partition: entry.Partition, offset: entry.Offset}
+
 	a := maphash.Comparable(indexSeeds[0], at)
 	b := maphash.Comparable(indexSeeds[1], at)
-	for key = (indexKey{uint32(a), uint32(a >> 32), uint32(b)}); ; key[3] = nextVariant(key[3], id, e.Checksum) {
-		s, found = x.states[key]
-		if !found || s.matches(id, e.Checksum) {
-			s.topicID, s.checksum = cmp.Or(s.topicID, id), cmp.Or(s.checksum, e.Checksum)
-			return key, s, found
+	for key = (indexKey{uint32(a), uint32(a >> 32), uint32(b)}); ; key[3] = nextProbeSlot(key[3], id, entry.Checksum) {
+		state, found = i.states[key]
+		if !found || state.mayBeSameRecord(id, entry.Checksum) {
+			state.topicID, state.checksum = cmp.Or(state.topicID, id), cmp.Or(state.checksum, entry.Checksum)
+			return key, state, found
 		}
 	}
 }
 
-// nextVariant returns the next slot to probe. After a few records at one position, the sequence depends on the record, so that a tool that writes the same offset into all its dead letters does not make the search quadratic.
-func nextVariant(n, id, checksum uint32) uint32 {
+// nextProbeSlot returns the next slot to probe. After a few records at one position, the sequence depends on the
+// record, so that a tool that writes the same offset into all its dead letters does not make the search quadratic.
+func nextProbeSlot(n, id, checksum uint32) uint32 {
 	const linear = 8
 	if n == linear {
 		return cmp.Or(id, checksum) | 1<<31
@@ -73,25 +79,25 @@ func nextVariant(n, id, checksum uint32) uint32 {
 	return n + 1
 }
 
-func (s state) matches(id, checksum uint32) bool {
-	if s.topicID != 0 && id != 0 {
-		return s.topicID == id
+func (state recordState) mayBeSameRecord(id, checksum uint32) bool {
+	if state.topicID != 0 && id != 0 {
+		return state.topicID == id
 	}
-	return s.checksum == 0 || checksum == 0 || s.checksum == checksum
+	return state.checksum == 0 || checksum == 0 || state.checksum == checksum
 }
 
-// mark sets flags of a record if it is in the index, and returns its state.
-func (x *index) mark(e *history.Entry, flags uint8) state {
-	key, s, found := x.find(e)
+// setFlagsIfPresent sets flags of a record if it is in the index, and returns its state.
+func (i *recordIndex) setFlagsIfPresent(entry *history.Entry, flags uint8) recordState {
+	key, state, found := i.lookupState(entry)
 	if found {
-		s.flags |= flags
-		x.states[key] = s
+		state.flags |= flags
+		i.states[key] = state
 	}
-	return s
+	return state
 }
 
-// checksum returns the CRC-32 of the key's length, the key and the value. It is never 0.
-func checksum(key, value []byte) uint32 {
+// checksumKeyAndValue returns the CRC-32 of the key's length, the key and the value. It is never 0.
+func checksumKeyAndValue(key, value []byte) uint32 {
 	sum := crc32.ChecksumIEEE(binary.BigEndian.AppendUint32(nil, uint32(len(key))))
 	return max(1, crc32.Update(crc32.Update(sum, crc32.IEEETable, key), crc32.IEEETable, value))
 }

@@ -94,7 +94,7 @@ type Letter struct {
 // Summary counts dead letters.
 type Summary struct {
 	Others int // records that are not dead letters
-	rows   map[Row]*sum
+	rows   map[Row]*rowTotals
 
 	message, template string // cached from the latest dead letter, because the next often has the same message
 }
@@ -102,7 +102,7 @@ type Summary struct {
 // maxRows is the number of rows from which on a new template gets no row of its own. Messages can contain any text.
 const maxRows = 1000
 
-type sum struct {
+type rowTotals struct {
 	Row
 	ids map[uint64]struct{} // hashes of the ids, because there may be millions; a collision makes the count one too low
 }
@@ -110,60 +110,77 @@ type sum struct {
 var idSeed = maphash.MakeSeed()
 
 // Add counts a record from a dead-letter topic, or an entry from a spool.
-func (s *Summary) Add(r Letter, is bool) {
-	if !is {
+func (s *Summary) Add(r Letter, isDeadLetter bool) {
+	if !isDeadLetter {
 		s.Others++
 		return
 	}
 	if s.rows == nil {
-		s.rows = make(map[Row]*sum)
+		s.rows = make(map[Row]*rowTotals)
 	}
-	key := Row{DLQ: r.DLQ, Where: r.Where, Cluster: r.Cluster, Refused: r.Refused, Topic: r.Topic, Group: r.Group, Reason: r.Reason, Payload: r.Payload}
+
+	key := Row{
+		DLQ:     r.DLQ,
+		Where:   r.Where,
+		Cluster: r.Cluster,
+		Refused: r.Refused,
+		Topic:   r.Topic,
+		Group:   r.Group,
+		Reason:  r.Reason,
+		Payload: r.Payload,
+	}
+
 	if r.Message != s.message {
-		s.message, s.template = r.Message, template(r.Message)
+		s.message, s.template = r.Message, messageTemplate(r.Message)
 	}
+
 	key.Template = s.template
 	if s.rows[key] == nil && len(s.rows) >= maxRows {
 		key.Template = ""
 		key.Mixed = true
 	}
-	t := s.rows[key]
-	if t == nil {
-		t = &sum{Row: key, ids: make(map[uint64]struct{})}
-		t.Oldest = r.Time
-		t.Newest = r.Time
-		s.rows[key] = t
+
+	totals := s.rows[key]
+	if totals == nil {
+		totals = &rowTotals{Row: key, ids: make(map[uint64]struct{})}
+		totals.Oldest = r.Time
+		totals.Newest = r.Time
+		s.rows[key] = totals
 	}
-	t.Letters++
+
+	totals.Letters++
 	if r.Accepted {
-		t.Accepted++
+		totals.Accepted++
 	}
 	if r.Discarded {
-		t.Discarded++
+		totals.Discarded++
 	}
 	if r.AcceptedLate {
-		t.AcceptedLate++
+		totals.AcceptedLate++
 	}
+
 	if r.ReturnedTo != "" {
-		t.Returned++
-		topics := strings.Split(strings.TrimPrefix(t.ReturnedTo+","+r.ReturnedTo, ","), ",")
+		totals.Returned++
+		topics := strings.Split(strings.TrimPrefix(totals.ReturnedTo+","+r.ReturnedTo, ","), ",")
 		slices.Sort(topics)
-		t.ReturnedTo = strings.Join(slices.Compact(topics), ",")
+		totals.ReturnedTo = strings.Join(slices.Compact(topics), ",")
 	}
-	before := len(t.ids)
+
+	before := len(totals.ids)
 	if r.ID != "" {
-		t.ids[maphash.String(idSeed, r.ID)] = struct{}{}
+		totals.ids[maphash.String(idSeed, r.ID)] = struct{}{}
 	}
-	if r.ID == "" || len(t.ids) > before {
-		t.IDs++
+	if r.ID == "" || len(totals.ids) > before {
+		totals.IDs++
 	}
-	t.Bytes += int64(max(r.KeyBytes, 0) + max(r.ValueBytes, 0))
-	t.MaxHops = max(t.MaxHops, r.Hops)
-	if r.Time.Before(t.Oldest) {
-		t.Oldest = r.Time
+
+	totals.Bytes += int64(max(r.KeyBytes, 0) + max(r.ValueBytes, 0))
+	totals.MaxHops = max(totals.MaxHops, r.Hops)
+	if r.Time.Before(totals.Oldest) {
+		totals.Oldest = r.Time
 	}
-	if r.Time.After(t.Newest) {
-		t.Newest = r.Time
+	if r.Time.After(totals.Newest) {
+		totals.Newest = r.Time
 	}
 }
 
@@ -174,38 +191,42 @@ func (s *Summary) Rows() []Row {
 		rows = append(rows, t.Row)
 	}
 	slices.SortFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where), cmp.Compare(a.Cluster, b.Cluster),
+		return cmp.Or(cmp.Compare(b.Letters, a.Letters), cmp.Compare(a.DLQ, b.DLQ), cmp.Compare(b.Where, a.Where),
+			cmp.Compare(a.Cluster, b.Cluster),
 			cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group),
 			cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Payload, b.Payload), cmp.Compare(a.Template, b.Template))
 	})
 	return rows
 }
 
-// Inspect reads a record from a dead-letter topic. chosen reports whether the filter selects it. Records that are not dead letters are always selected.
-func Inspect(r *kgo.Record, f Filter, now time.Time) (l Letter, is, chosen bool) {
+// Inspect reads a record from a dead-letter topic. chosen reports whether the filter selects it. Records that are not
+// dead letters are always selected.
+func Inspect(r *kgo.Record, f Filter, now time.Time) (l Letter, isDeadLetter, chosen bool) {
 	return new(Inspector).Inspect(r, f, now)
 }
 
-// infoOf reads a dead letter's headers, and returns them, too. Dead letters from a broker have no time header, so the
-// time of the record is used.
-func infoOf(r *kgo.Record) (info letter.Info, headers []policy.RecordHeader, is bool) {
+// parseDeadLetterHeaders reads a dead letter's headers, and returns them, too. Dead letters from a broker have no time
+// header, so the time of the record is used.
+func parseDeadLetterHeaders(r *kgo.Record) (info letter.Info, headers []policy.RecordHeader, isDeadLetter bool) {
 	headers = make([]policy.RecordHeader, len(r.Headers))
 	for i, h := range r.Headers {
 		headers[i] = policy.RecordHeader(h)
 	}
-	info, is = letter.Read(headers)
+
+	info, isDeadLetter = letter.Read(headers)
 	lacksFailureHeaders := info.Topic == "" && info.Reason == "" && info.Payload == ""
 	if info.ID != "" && lacksFailureHeaders {
-		is = false // a replayed record, which keeps only the id and the hops
+		isDeadLetter = false // a replayed record, which keeps only the id and the hops
 	}
+
 	info.Key = string(r.Key)
 	if info.Time.IsZero() {
 		info.Time = r.Timestamp
 	}
-	return info, headers, is
+	return info, headers, isDeadLetter
 }
 
-func size(b []byte) int {
+func nullableLen(b []byte) int {
 	if b == nil {
 		return -1
 	}
@@ -213,57 +234,69 @@ func size(b []byte) int {
 }
 
 // Read calls each for every record that the topics contain now, in order within each partition. It reports progress. If
-// a topic does not exist, or is deleted meanwhile, Read still reads the others. IsTopicMissing recognises its error. It also
-// reads all else if partitions have no leader, and then returns an error that names them.
-func Read(ctx context.Context, opts []kgo.Opt, topics []string, each func(*kgo.Record), progress func(done, total int64)) error {
+// a topic does not exist, or is deleted meanwhile, Read still reads the others. IsTopicMissing recognises its error. It
+// also reads all else if partitions have no leader, and then returns an error that names them.
+func Read(
+	ctx context.Context,
+	opts []kgo.Opt,
+	topics []string,
+	each func(*kgo.Record),
+	progress func(done, total int64),
+) error {
 	client, err := kafkaread.NewClient(opts)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+
 	var missing, offline error
-	all := positions{}
-	byTopic := map[string]positions{}
+	all := partitionSpans{}
+	byTopic := map[string]partitionSpans{}
 	for _, topic := range topics {
-		byTopic[topic], err = readableSpans(ctx, client, topic)
+		byTopic[topic], err = listOnlineSpans(ctx, client, topic)
 		if err != nil && !IsTopicMissing(err) {
 			return err
 		}
 		missing = errors.Join(missing, err)
 		maps.Copy(all, byTopic[topic])
 	}
+
 	visit := func(r *kgo.Record) error {
 		each(r)
 		return nil
 	}
+
 	report := func(_, _ int64) {
 		if progress != nil {
-			progress(all.done())
+			progress(all.progress())
 		}
 	}
+
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-		err := byTopic[topic].scan(ctx, client, visit, report)
+		err := byTopic[topic].forEachRemainingRecord(ctx, client, visit, report)
 		if err != nil && !IsTopicMissing(err) {
 			return err
 		}
 		missing = errors.Join(missing, err)
-		if read := byTopic[topic].topic(); read != nil {
+		if read := byTopic[topic].singleTopic(); read != nil {
 			offline = errors.Join(offline, read.Unread())
 		}
 	}
+
 	return cmp.Or(offline, missing)
 }
 
-func readableSpans(ctx context.Context, client *kafkaread.Client, name string) (positions, error) {
+func listOnlineSpans(ctx context.Context, client *kafkaread.Client, name string) (partitionSpans, error) {
 	topic, err := client.Describe(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", name, err)
 	}
 	topic.SkipOffline()
-	return spansOf(ctx, client, topic, nil)
+	return listSpansOfTopic(ctx, client, topic, nil)
 }
 
 // IsTopicMissing reports whether an error says that a topic does not exist, or was deleted while it was in use.
 func IsTopicMissing(err error) bool {
-	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kafkaread.ErrTopicDeleted)
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
+		errors.Is(err, kafkaread.ErrTopicDeleted)
 }

@@ -45,7 +45,7 @@ var listFilterKeys = []string{
 
 var topicIDPattern = regexp.MustCompile(`^([\w-]{22})?$`)
 
-func validateList(list []Range, filter Filter) error {
+func validateRecordList(list []Range, filter Filter) error {
 	for _, t := range filter.terms {
 		if !t.needsPayload() && !slices.Contains(listFilterKeys, t.key) {
 			return fmt.Errorf("filter %q: only dead letters have %s (with --records, write key, header.NAME, %s)",
@@ -67,8 +67,10 @@ func validateList(list []Range, filter Filter) error {
 		case listed.Last-listed.First >= capacity:
 			return listed.errorf("the list has more than %d offsets (split it)", MaxListedRecords)
 		}
+
 		capacity -= listed.Last - listed.First + 1
 	}
+
 	return nil
 }
 
@@ -79,53 +81,61 @@ func (r *Range) errorf(format string, args ...any) error {
 // checkListBounds refuses offsets beyond the end of the log, where a second run would find the copies of the first.
 func (r *rereader) checkListBounds() error {
 	for _, listed := range r.Records {
-		if !r.namesSource(&listed) || cmp.Or(listed.TopicID, r.source.id) != r.source.id {
+		if !r.isRangeOfSourceTopic(&listed) || cmp.Or(listed.TopicID, r.source.id) != r.source.id {
 			continue
 		}
-		if !r.source.hasReached(listed.Partition, listed.Last) {
-			return listed.errorf("partition %d of %s has no offset %d, so nothing was replayed (correct or remove the line)",
+		if !r.source.hasReachedOffset(listed.Partition, listed.Last) {
+			return listed.errorf(
+				"partition %d of %s has no offset %d, so nothing was replayed (correct or remove the line)",
 				listed.Partition, r.Reread, listed.Last)
 		}
 	}
 	return nil
 }
 
-// namesSource accepts the topic id too, because a list has only the id if no proxy knew the topic's name.
-func (r *rereader) namesSource(listed *Range) bool {
+// isRangeOfSourceTopic accepts the topic id too, because a list has only the id if no proxy knew the topic's name.
+func (r *rereader) isRangeOfSourceTopic(listed *Range) bool {
 	return listed.Topic == r.Reread || listed.Topic == r.source.id
 }
 
-// collectRange adds a reference for each selected record of a range.
-func (r *rereader) collectRange(listed *Range) {
-	l := deadLetter{Info: letter.Info{
-		Group: listed.Group, Topic: listed.Topic, Partition: listed.Partition, Time: listed.Time,
-		Member: listed.Member, ClientID: listed.ClientID, Principal: listed.Principal,
+// addReferencesForRange adds a reference for each selected record of a range.
+func (r *rereader) addReferencesForRange(listed *Range) {
+	dead := deadLetter{Info: letter.Info{
+		Group:     listed.Group,
+		Topic:     listed.Topic,
+		Partition: listed.Partition,
+		Time:      listed.Time,
+		Member:    listed.Member,
+		ClientID:  listed.ClientID,
+		Principal: listed.Principal,
 	}}
-	if r.namesSource(listed) {
-		l.Topic = r.Reread
+
+	if r.isRangeOfSourceTopic(listed) {
+		dead.Topic = r.Reread
 	}
-	l.source = history.Entry{Topic: l.Topic, TopicID: listed.TopicID, Partition: l.Partition}
+
+	dead.source = history.Entry{Topic: dead.Topic, TopicID: listed.TopicID, Partition: dead.Partition}
 
 	cause := cmp.Or(listed.Cause, "uncertain")
 	isCertain := !listed.Uncertain && slices.Contains(certainCauses, listed.Cause)
 	isIncluded := isCertain || slices.Contains(r.Include, cause)
 
 	for i := range listed.Last - listed.First + 1 {
-		l.Offset = listed.First + i
-		l.source.Offset = l.Offset
-		l.ID = "" // or the catalog would keep the id of the previous offset
-		l.ID = r.catalog.id(&l)
-		r.catalog.lookUpOutcome(&l)
-		l.acceptedLate = l.acceptedLate || cause == "accepted_late"
+		dead.Offset = listed.First + i
+		dead.source.Offset = dead.Offset
+		dead.ID = "" // or the catalog would keep the id of the previous offset
+		dead.ID = r.catalog.deadLetterID(&dead)
+		r.catalog.setAcceptedAndDiscarded(&dead)
+		dead.acceptedLate = dead.acceptedLate || cause == "accepted_late"
 
 		switch {
-		case !r.countAndSelect(&l):
-		case l.Topic != r.Reread:
-			r.result.skipWithoutPayload(l.Topic, 1)
+		case !r.countAndSelect(&dead):
+		case dead.Topic != r.Reread:
+			r.result.countSkippedWithoutPayload(dead.Topic, 1)
 		case isIncluded:
-			r.addReference(&l, "")
+			r.addReference(&dead, "")
 		default:
-			r.addReference(&l, cause)
+			r.addReference(&dead, cause)
 		}
 	}
 }

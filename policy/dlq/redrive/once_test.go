@@ -20,8 +20,15 @@ import (
 
 // foreign returns the dead letter of another tool for an offset of orders/0.
 func foreign(offset int64, value string, headers ...kgo.RecordHeader) *kgo.Record {
-	r := &kgo.Record{Topic: "dlq.orders", Headers: append(headers, kgo.RecordHeader{Key: "__dlq.errors.topic", Value: []byte("orders")},
-		kgo.RecordHeader{Key: "__dlq.errors.partition", Value: []byte("0")}, kgo.RecordHeader{Key: "__dlq.errors.offset", Value: strconv.AppendInt(nil, offset, 10)})}
+	r := &kgo.Record{
+		Topic: "dlq.orders",
+		Headers: append(headers, kgo.RecordHeader{Key: "__dlq.errors.topic", Value: []byte("orders")},
+			kgo.RecordHeader{Key: "__dlq.errors.partition", Value: []byte("0")}, kgo.RecordHeader{
+				Key:   "__dlq.errors.offset",
+				Value: strconv.AppendInt(nil, offset, 10),
+			}),
+	}
+
 	if value != "" {
 		r.Key, r.Value = []byte("k"), []byte(value)
 	}
@@ -38,6 +45,7 @@ func returns(t *testing.T, n int64, o Options, terms ...string) (r Result) {
 	if o.MaxHops = DefaultMaxHops; o.Topic == "" {
 		o.Topic = "dlq.orders"
 	}
+
 	for _, o.DryRun = range []bool{true, false} {
 		if r, err = Run(t.Context(), o); err != nil || r.Redriven != n || !r.Done {
 			t.Fatalf("%+v, %v; want %d returned", r, err, n)
@@ -59,10 +67,14 @@ func TestFullestLetterOnce(t *testing.T) {
 	opts, cl := brokers(t, "orders", "dlq.orders", "dlq.other")
 	elsewhere := dead(0, func(l *letter.Letter) { l.Group = "other" })
 	elsewhere.Topic = "dlq.other"
-	put(t, cl, foreign(0, ""), dead(0, func(l *letter.Letter) { l.Strip("gone") }), foreign(0, "0"), dead(0, nil), dead(0, nil), elsewhere)
+	put(t, cl, foreign(0, ""), dead(0, func(l *letter.Letter) {
+		l.Strip("gone")
+	}), foreign(0, "0"), dead(0, nil), dead(0, nil), elsewhere)
+
 	if r := returns(t, 1, Options{Client: opts}); r.Duplicates != 4 || r.Skipped.Letters() != 0 {
 		t.Errorf("result: got %+v, want 4 duplicates and none skipped", r)
 	}
+
 	returns(t, 0, Options{Client: opts, Topic: "dlq.other"})
 	put(t, cl, foreign(0, ""), foreign(0, "0"))
 	if r := returns(t, 0, Options{Client: opts}); r.Duplicates != 2 {
@@ -89,25 +101,32 @@ func TestRecreatedTopicHasOtherRecords(t *testing.T) {
 func TestHistorySpansFlags(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "retry", "dlq.orders")
-	put(t, cl, dead(0, func(l *letter.Letter) { l.Source.Key = []byte(`["a"`) }), dead(1, nil), dead(2, func(l *letter.Letter) { l.Topic = "later" }))
+	put(t, cl, dead(0, func(l *letter.Letter) {
+		l.Source.Key = []byte(`["a"`)
+	}), dead(1, nil), dead(2, func(l *letter.Letter) { l.Topic = "later" }))
 	returns(t, 1, Options{Client: opts}, `key=["a"`)
 	returns(t, 1, Options{Client: opts})
+
 	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, "later"); err != nil {
 		t.Fatal(err)
 	}
+
 	returns(t, 1, Options{Client: opts}, "group=billing") // what was skipped
 	returns(t, 3, Options{Client: opts, Group: "afresh"})
 	returns(t, 1, Options{Client: opts, To: "retry"}, "offset=1")
 	put(t, cl, dead(5, nil))
+
 	inspector, err := NewInspector(t.Context(), opts, func(text string) { t.Error(text) })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
 	for _, r := range all(t, opts, "dlq.orders") {
 		l, _, _ := inspector.Inspect(r, Filter{}, time.Now())
 		got = append(got, l.ReturnedTo)
 	}
+
 	if !slices.Equal(got, []string{"orders", "orders,retry", "later", ""}) {
 		t.Errorf("replay targets: got %q, want orders; orders,retry; later; none", got)
 	}
@@ -120,6 +139,7 @@ func TestConcurrentFilters(t *testing.T) {
 	for i := range 3000 {
 		letters = append(letters, dead(i, nil))
 	}
+
 	put(t, cl, letters...)
 	var runs sync.WaitGroup
 	for _, term := range []string{"topic=orders", "group=billing", "hops=1"} {
@@ -130,6 +150,7 @@ func TestConcurrentFilters(t *testing.T) {
 			}
 		})
 	}
+
 	runs.Wait()
 	once(t, all(t, opts, "orders"), len(letters))
 }
@@ -149,6 +170,7 @@ func TestHopsOfOtherTools(t *testing.T) {
 			}
 			put(t, cl, foreign(last.Offset, "poison", last.Headers...))
 		}
+
 		if r := returns(t, 0, Options{Client: opts}); r.Skipped.Hops != 1 {
 			t.Errorf("copies headers %v: got %+v, want 1 skipped for its hops", copiesHeaders, r)
 		}
@@ -160,10 +182,20 @@ func TestAcceptedLater(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders", HistoryTopic)
 	for _, offset := range []int64{0, 3, 6} {
-		e := history.Entry{Kind: history.Accepted, TopicID: codec.UUID{1}.String(), Offset: offset, Group: "billing", Value: time.Now().Add(-time.Minute).UnixMilli()}
+		e := history.Entry{
+			Kind:    history.Accepted,
+			TopicID: codec.UUID{1}.String(),
+			Offset:  offset,
+			Group:   "billing",
+			Value:   time.Now().Add(-time.Minute).UnixMilli(),
+		}
 		put(t, cl, dead(int(offset), nil), e.Record())
 	}
-	put(t, cl, dead(3, func(l *letter.Letter) { l.Group = "other" }), dead(6, func(l *letter.Letter) { l.Time = time.Now() }))
+
+	put(t, cl, dead(3, func(l *letter.Letter) { l.Group = "other" }), dead(6, func(l *letter.Letter) {
+		l.Time = time.Now()
+	}))
+
 	r := returns(t, 2, Options{Client: opts})
 	if got := values(all(t, opts, "orders")); got != "3 6" || r.Accepted != 1 {
 		t.Errorf("got values %s and result %+v, want 3 6 and 1 accepted", got, r)
@@ -173,17 +205,25 @@ func TestAcceptedLater(t *testing.T) {
 func TestAcceptedLateIsReturnedAndCounted(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders", HistoryTopic)
-	e := history.Entry{Kind: history.AcceptedLate, TopicID: codec.UUID{1}.String(), Group: "billing", Value: time.Now().UnixMilli()}
+	e := history.Entry{
+		Kind:    history.AcceptedLate,
+		TopicID: codec.UUID{1}.String(),
+		Group:   "billing",
+		Value:   time.Now().UnixMilli(),
+	}
+
 	put(t, cl, dead(0, nil), dead(3, nil), e.Record())
 	inspector, err := NewInspector(t.Context(), opts, func(warning string) { t.Error(warning) })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var sum Summary
 	for _, rec := range all(t, opts, "dlq.orders") {
 		l, is, _ := inspector.Inspect(rec, Filter{}, time.Now())
 		sum.Add(l, is)
 	}
+
 	if rows := sum.Rows(); len(rows) != 1 || rows[0].AcceptedLate != 1 || rows[0].Accepted != 0 {
 		t.Errorf("rows: got %+v, want one with 1 accepted late and 0 accepted", rows)
 	}
@@ -196,18 +236,26 @@ func TestAcceptedLateIsReturnedAndCounted(t *testing.T) {
 func TestLegacyPosition(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
-	info, _, _ := infoOf(dead(0, nil))
+	info, _, _ := parseDeadLetterHeaders(dead(0, nil))
 	put(t, cl, dead(0, nil), dead(3, nil), dead(0, nil), dead(6, nil), &kgo.Record{Topic: "orders", Value: []byte("0"),
-		Headers: []kgo.RecordHeader{{Key: letter.HeaderID, Value: []byte(info.ID)}, {Key: letter.HeaderHops, Value: []byte("1")}}})
+		Headers: []kgo.RecordHeader{
+			{Key: letter.HeaderID, Value: []byte(info.ID)},
+			{Key: letter.HeaderHops, Value: []byte("1")},
+		}})
+
 	const group = "ackproxy-redrive.dlq.orders"
 	admin := kadm.NewClient(cl)
-	if err := admin.CommitAllOffsets(t.Context(), group, kadm.Offsets{"dlq.orders": {0: {Topic: "dlq.orders", At: 2, LeaderEpoch: -1}}}); err != nil {
+	if err := admin.CommitAllOffsets(t.Context(), group, kadm.Offsets{
+		"dlq.orders": {0: {Topic: "dlq.orders", At: 2, LeaderEpoch: -1}},
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	returns(t, 0, Options{Client: opts}, "offset=0")
 	if _, err := admin.DeleteGroup(t.Context(), group); err != nil {
 		t.Fatal(err)
 	}
+
 	returns(t, 1, Options{Client: opts})
 	returns(t, 1, Options{Client: opts}, "topic=orders")
 	if got := values(all(t, opts, "orders")); got != "0 6 3" {
@@ -221,18 +269,23 @@ func TestNewerFormats(t *testing.T) {
 	newer := dead(0, nil)
 	newer.Headers = append(newer.Headers, kgo.RecordHeader{Key: letter.HeaderVersion, Value: []byte("2")})
 	put(t, cl, newer)
+
 	if r := returns(t, 0, Options{Client: opts}); r.Skipped.Newer != 1 {
 		t.Errorf("newer dead letter: got %+v, want it skipped as newer", r)
 	}
+
 	position := kadm.Offsets{"dlq.orders": {0: {Topic: "dlq.orders", LeaderEpoch: -1, Metadata: positionPrefix + "3"}}}
 	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), "g", position); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Group: "g"}); err == nil || !strings.Contains(err.Error(), "newer ackproxy") {
+	if _, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders", Group: "g"}); err == nil ||
+		!strings.Contains(err.Error(), "newer ackproxy") {
 		t.Errorf("newer position: got %v, want an error about a newer ackproxy", err)
 	}
+
 	put(t, cl, dead(1, nil), &kgo.Record{Topic: HistoryTopic, Key: []byte("v2 x"), Value: []byte("1")})
-	if r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); !errors.Is(err, history.ErrNewer) || r.Redriven != 0 {
+	if r, err := Run(t.Context(), Options{Client: opts, Topic: "dlq.orders"}); !errors.Is(err,
+		history.ErrNewerFormat) || r.Redriven != 0 {
 		t.Errorf("newer history: got %+v, %v; want nothing replayed and the error for a newer format", r, err)
 	}
 }
@@ -241,9 +294,11 @@ func TestNewerFormats(t *testing.T) {
 func TestCompactedOtherTopic(t *testing.T) {
 	t.Parallel()
 	opts, cl := brokers(t, "orders", "dlq.orders")
-	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table"); err != nil {
+	if _, err := kadm.NewClient(cl).
+		CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table"); err != nil {
 		t.Fatal(err)
 	}
+
 	then := time.Now().Add(-2 * time.Hour)
 	of := func(n int, key string) *kgo.Record {
 		return dead(n, func(l *letter.Letter) { l.Source.Key, l.Source.Timestamp = []byte(key), then.UnixMilli() })
@@ -253,6 +308,7 @@ func TestCompactedOtherTopic(t *testing.T) {
 	returns(t, 1, Options{Client: opts, To: "table"})
 	put(t, cl, of(6, "a"), of(12, "a"))
 	returns(t, 1, Options{Client: opts, To: "table"})
+
 	if got := values(all(t, opts, "table")); got != "older newer 9 12" {
 		t.Errorf("values in the target: got %q, want older newer 9 12", got)
 	}
@@ -263,22 +319,27 @@ func TestCompactedOtherTopic(t *testing.T) {
 func TestCompactedBehindOpenTransaction(t *testing.T) {
 	t.Parallel()
 	cluster, opts, cl := broker(t, "orders", "dlq.orders")
-	table, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table")
+	table, err := kadm.NewClient(cl).
+		CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, "table")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other, err := kgo.NewClient(append(opts, kgo.TransactionalID("other"))...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	if err := other.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, other, &kgo.Record{Topic: "table", Key: []byte("unrelated")})
 	put(t, cl, &kgo.Record{Topic: "table", Key: []byte("k"), Value: []byte("newer")}, dead(0, nil))
 	var ending sync.WaitGroup
 	defer ending.Wait()
+
 	cluster.ControlKey(int16(kmsg.Fetch), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		if topics := q.(*kmsg.FetchRequest).Topics; len(topics) > 0 && topics[0].TopicID == table.ID {
 			cluster.DropControl()
@@ -298,6 +359,7 @@ func TestAfreshWithOtherFilters(t *testing.T) {
 	returns(t, 0, again, "group=misspelled")
 	returns(t, 1, again, "offset=1")
 	returns(t, 2, again)
+
 	groups, err := kadm.NewClient(cl).ListGroups(t.Context())
 	if _, taken := groups["again"]; taken || err != nil {
 		t.Errorf("want no group named again, so that applications can use the name; ListGroups error: %v", err)

@@ -18,8 +18,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
-// place identifies a partition.
-type place struct {
+// topicPartition identifies a partition.
+type topicPartition struct {
 	topic     string
 	partition int32
 }
@@ -28,90 +28,120 @@ type place struct {
 type span struct {
 	topic            *kafkaread.Topic
 	start, next, end int64
-	younger          int64 // offsets after a dead letter that is not old enough yet; they were before end until it was found
+	// offsets after a dead letter that is not old enough yet; they were before end until it was found
+	tooYoung int64
 }
 
-// positions has the position in each partition, and its end at the beginning of the run. Later records are not read.
-type positions map[place]*span
+// partitionSpans has the position in each partition, and its end at the beginning of the run. Later records are not
+// read.
+type partitionSpans map[topicPartition]*span
 
-// spans returns what a topic contains now, starting from the committed offsets if there are any. A topic that does not
-// exist is an error.
-func spans(ctx context.Context, client *kafkaread.Client, name string, committed kadm.OffsetResponses) (positions, error) {
+// listSpans returns what a topic contains now, starting from the committed offsets if there are any. A topic that does
+// not exist is an error.
+func listSpans(
+	ctx context.Context,
+	client *kafkaread.Client,
+	name string,
+	committed kadm.OffsetResponses,
+) (partitionSpans, error) {
 	topic, err := client.Describe(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", name, err)
 	}
-	return spansOf(ctx, client, topic, committed)
+	return listSpansOfTopic(ctx, client, topic, committed)
 }
 
-func spansOf(ctx context.Context, client *kafkaread.Client, topic *kafkaread.Topic, committed kadm.OffsetResponses) (positions, error) {
+func listSpansOfTopic(
+	ctx context.Context,
+	client *kafkaread.Client,
+	topic *kafkaread.Topic,
+	committed kadm.OffsetResponses,
+) (partitionSpans, error) {
 	name := topic.Name
 	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
 	if err != nil {
 		return nil, fmt.Errorf("list the first offsets of %s: %w", name, err)
 	}
+
 	ends, err := client.Offsets(ctx, topic, kafkaread.StableEnd)
 	if err != nil {
 		return nil, fmt.Errorf("list the last offsets of %s: %w", name, err)
 	}
-	all := make(positions)
+
+	all := make(partitionSpans)
 	for p, first := range starts {
 		if at, ok := committed.Lookup(name, int32(p)); ok {
 			first = max(first, at.At)
 		}
-		all[place{name, int32(p)}] = &span{topic: topic, start: first, next: first, end: ends[p]}
+		all[topicPartition{topic: name, partition: int32(p)}] = &span{
+			topic: topic,
+			start: first,
+			next:  first,
+			end:   ends[p],
+		}
 	}
+
 	return all, nil
 }
 
-// spansSince returns what a topic contains from a time on.
-func spansSince(ctx context.Context, client *kafkaread.Client, name string, since time.Time) (positions, error) {
-	all, err := spans(ctx, client, name, nil)
+// listSpansSince returns what a topic contains from a time on.
+func listSpansSince(
+	ctx context.Context,
+	client *kafkaread.Client,
+	name string,
+	since time.Time,
+) (partitionSpans, error) {
+	all, err := listSpans(ctx, client, name, nil)
 	if err != nil {
 		return nil, err
 	}
-	firsts, err := client.Offsets(ctx, all.topic(), max(since.UnixMilli(), 0))
+
+	firsts, err := client.Offsets(ctx, all.singleTopic(), max(since.UnixMilli(), 0))
 	if err != nil {
 		return nil, fmt.Errorf("list the offsets of %s by time: %w", name, err)
 	}
-	for at, s := range all {
-		s.next = min(max(s.next, firsts[at.partition]), s.end)
+
+	for tp, s := range all {
+		s.next = min(max(s.next, firsts[tp.partition]), s.end)
 	}
 	return all, nil
 }
 
 // singleTopic returns the topic of the spans, which must all belong to one topic.
-func (p positions) topic() *kafkaread.Topic {
+func (p partitionSpans) singleTopic() *kafkaread.Topic {
 	for _, s := range p {
 		return s.topic
 	}
 	return nil
 }
 
-// skipRemoved leaves out the offsets of a topic that the brokers have removed since the start, at either end.
-func (p positions) skipRemoved(ctx context.Context, client *kafkaread.Client) error {
-	topic := p.topic()
+// skipRemovedOffsets leaves out the offsets of a topic that the brokers have removed since the start, at either end.
+func (p partitionSpans) skipRemovedOffsets(ctx context.Context, client *kafkaread.Client) error {
+	topic := p.singleTopic()
 	if err := client.Retry(ctx, func() error { return client.Refresh(ctx, topic) }); err != nil {
 		return err
 	}
+
 	starts, err := client.Offsets(ctx, topic, kafkaread.Start)
 	if err != nil {
 		return err
 	}
+
 	ends, err := client.Offsets(ctx, topic, kafkaread.End)
 	if err != nil {
 		return err
 	}
-	for at, s := range p {
-		s.end = min(s.end, ends[at.partition])
-		s.next = max(s.next, min(starts[at.partition], s.end))
+
+	for tp, s := range p {
+		s.end = min(s.end, ends[tp.partition])
+		s.next = max(s.next, min(starts[tp.partition], s.end))
 	}
 	return nil
 }
 
-// take marks a record as read. It reports whether the record is within its span and is not a control record.
-func (p positions) take(r *kgo.Record) bool {
-	s := p[place{r.Topic, r.Partition}]
+// advancePast marks a record as read. It reports whether the record is within its span and is not a control record.
+func (p partitionSpans) advancePast(r *kgo.Record) bool {
+	s := p[topicPartition{topic: r.Topic, partition: r.Partition}]
 	if s == nil { // the partition was created after the start
 		return false
 	}
@@ -119,52 +149,58 @@ func (p positions) take(r *kgo.Record) bool {
 	return s.start <= r.Offset && r.Offset < s.end && !r.Attrs.IsControl()
 }
 
-// endWith leaves out the records that have arrived since an earlier reading of the same topic.
-func (p positions) endWith(earlier positions) {
-	for at, s := range p {
-		if earlier[at] == nil {
+// capEndsAt leaves out the records that have arrived since an earlier reading of the same topic.
+func (p partitionSpans) capEndsAt(earlier partitionSpans) {
+	for tp, s := range p {
+		if earlier[tp] == nil {
 			s.end = s.start
 		} else {
-			s.end = min(s.end, earlier[at].end)
+			s.end = min(s.end, earlier[tp].end)
 		}
 	}
 }
 
-// putBack undoes advancePast for records that the run does not handle.
-func (p positions) putBack(records []*kgo.Record) {
+// rewindBefore undoes advancePast for records that the run does not handle.
+func (p partitionSpans) rewindBefore(records []*kgo.Record) {
 	for _, r := range records {
-		s := p[place{r.Topic, r.Partition}]
+		s := p[topicPartition{topic: r.Topic, partition: r.Partition}]
 		s.next = min(s.next, r.Offset)
 	}
 }
 
-// stop ends the reading of a partition before a record, for this run.
-func (p positions) stop(r *kgo.Record) {
-	if s := p[place{r.Topic, r.Partition}]; s != nil && s.next <= r.Offset && r.Offset < s.end {
-		s.younger += s.end - r.Offset
+// endSpanBefore ends the reading of a partition before a record, for this run.
+func (p partitionSpans) endSpanBefore(r *kgo.Record) {
+	if s := p[topicPartition{topic: r.Topic, partition: r.Partition}]; s != nil && s.next <= r.Offset &&
+		r.Offset < s.end {
+		s.tooYoung += s.end - r.Offset
 		s.end = r.Offset
 	}
 }
 
-// younger returns how many offsets endSpanBefore has excluded.
-func (p positions) younger() (n int64) {
+// countTooYoung returns how many offsets endSpanBefore has excluded.
+func (p partitionSpans) countTooYoung() (n int64) {
 	for _, s := range p {
-		n += s.younger
+		n += s.tooYoung
 	}
 	return n
 }
 
-// bound changes a transaction so that it commits only the positions of records that were taken. The client would commit
-// everything that it has polled, including records after the end. Without a history, it commits legacy positions.
-func (p positions) bound(q *kmsg.TxnOffsetCommitRequest, withHistory bool, heldOffsets map[int32]int64) {
-	for i := range q.Topics {
-		t := &q.Topics[i]
+// capCommitOffsets changes a transaction so that it commits only the positions of records that were taken. The client
+// would commit everything that it has polled, including records after the end. Without a history, it commits legacy
+// positions.
+func (p partitionSpans) capCommitOffsets(
+	req *kmsg.TxnOffsetCommitRequest,
+	withHistory bool,
+	heldOffsets map[int32]int64,
+) {
+	for i := range req.Topics {
+		t := &req.Topics[i]
 		t.Partitions = slices.DeleteFunc(t.Partitions, func(c kmsg.TxnOffsetCommitRequestTopicPartition) bool {
-			return p[place{t.Topic, c.Partition}] == nil
+			return p[topicPartition{topic: t.Topic, partition: c.Partition}] == nil
 		})
 		for j := range t.Partitions {
 			c := &t.Partitions[j]
-			c.Offset = min(c.Offset, p[place{t.Topic, c.Partition}].next)
+			c.Offset = min(c.Offset, p[topicPartition{topic: t.Topic, partition: c.Partition}].next)
 			if held, ok := heldOffsets[c.Partition]; ok {
 				c.Offset = min(c.Offset, held)
 			}
@@ -173,11 +209,14 @@ func (p positions) bound(q *kmsg.TxnOffsetCommitRequest, withHistory bool, heldO
 			}
 		}
 	}
-	q.Topics = slices.DeleteFunc(q.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
+
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool {
+		return len(t.Partitions) == 0
+	})
 }
 
-// reached reports whether everything was read.
-func (p positions) reached() bool {
+// isFullyRead reports whether everything was read.
+func (p partitionSpans) isFullyRead() bool {
 	for _, s := range p {
 		if s.next < s.end {
 			return false
@@ -186,8 +225,8 @@ func (p positions) reached() bool {
 	return true
 }
 
-// done returns how many offsets were read, and how many there are in total.
-func (p positions) done() (done, total int64) {
+// progress returns how many offsets were read, and how many there are in total.
+func (p partitionSpans) progress() (done, total int64) {
 	for _, s := range p {
 		total += max(0, s.end-s.start)
 		done += min(s.next, s.end) - min(s.start, s.end)
@@ -195,33 +234,33 @@ func (p positions) done() (done, total int64) {
 	return done, total
 }
 
-func (p positions) copy() positions {
-	c := make(positions, len(p))
-	for at, s := range p {
+func (p partitionSpans) clone() partitionSpans {
+	c := make(partitionSpans, len(p))
+	for tp, s := range p {
 		one := *s
-		c[at] = &one
+		c[tp] = &one
 	}
 	return c
 }
 
-func (p positions) restore(to positions) {
-	for at, s := range p {
-		*to[at] = *s
+func (p partitionSpans) copyInto(dst partitionSpans) {
+	for tp, s := range p {
+		*dst[tp] = *s
 	}
 }
 
-func (p positions) sorted() []place {
-	return slices.SortedFunc(maps.Keys(p), func(a, b place) int {
+func (p partitionSpans) sortedPartitions() []topicPartition {
+	return slices.SortedFunc(maps.Keys(p), func(a, b topicPartition) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	})
 }
 
-// finished returns the partitions that were read to their end.
-func (p positions) finished() map[string][]int32 {
+// finishedPartitions returns the partitions that were read to their end.
+func (p partitionSpans) finishedPartitions() map[string][]int32 {
 	all := map[string][]int32{}
-	for at, s := range p {
+	for tp, s := range p {
 		if s.next >= s.end {
-			all[at.topic] = append(all[at.topic], at.partition)
+			all[tp.topic] = append(all[tp.topic], tp.partition)
 		}
 	}
 	return all
@@ -230,47 +269,59 @@ func (p positions) finished() map[string][]int32 {
 // maxFetches limits the memory for records that are read ahead, however many brokers there are.
 const maxFetches = 3
 
-// reading returns the options for reading committed records. Control records are included, because they also advance
-// the position.
-func (r *run) reading() []kgo.Opt {
+// consumerOptions returns the options for reading committed records. Control records are included, because they also
+// advance the position.
+func (r *redriver) consumerOptions() []kgo.Opt {
 	return append(r.client.FetchLimits(fetchBytes, maxFetches),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(500*time.Millisecond))
 }
 
-// batch is the largest number of records to read at a time.
-const batch = 1000
+// maxRecordsPerRead is the largest number of records to read at a time.
+const maxRecordsPerRead = 1000
 
-// pollTime is how long the consumer may have nothing before the run checks whether its records still exist.
-const pollTime = 3 * time.Second
+// pollTimeout is how long the consumer may have nothing before the run checks whether its records still exist.
+const pollTimeout = 3 * time.Second
 
-// poll returns the next records of the consumer. It returns none if the rest was removed. A quota or a slow link can keep the consumer waiting, so it waits long while the brokers respond to other requests.
-func (r *run) poll(ctx context.Context, s *kgo.GroupTransactSession, positions positions, most int) ([]*kgo.Record, error) {
-	for began := time.Now(); time.Since(began) < kafkaread.QuotaTimeout; {
-		limited, cancel := context.WithTimeout(ctx, pollTime)
-		fetches := s.PollRecords(limited, most)
+// pollRecords returns the next records of the consumer. It returns none if the rest was removed. A quota or a slow link
+// can keep the consumer waiting, so it waits long while the brokers respond to other requests.
+func (r *redriver) pollRecords(
+	ctx context.Context,
+	session *kgo.GroupTransactSession,
+	spans partitionSpans,
+	maxRecords int,
+) ([]*kgo.Record, error) {
+	for startedAt := time.Now(); time.Since(startedAt) < kafkaread.QuotaTimeout; {
+		pollCtx, cancel := context.WithTimeout(ctx, pollTimeout)
+		fetches := session.PollRecords(pollCtx, maxRecords)
 		cancel()
+
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
+
 		for _, failed := range fetches.Errors() {
 			if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](failed.Err); ok {
-				return nil, fmt.Errorf("the batch at %s/%d/%d is too large for the memory limit (run the command with more memory)", large.Topic, large.Partition, large.Offset)
+				return nil, fmt.Errorf(
+					"the batch at %s/%d/%d is too large for the memory limit (run the command with more memory)",
+					large.Topic, large.Partition, large.Offset)
 			}
 			_, truncated := errors.AsType[*kgo.ErrDataLoss](failed.Err) // the consumer goes on by itself
 			if !truncated && !kerr.IsRetriable(failed.Err) && !errors.Is(failed.Err, context.DeadlineExceeded) {
 				return nil, failed.Err
 			}
 		}
+
 		if read := fetches.Records(); len(read) > 0 {
 			return read, nil
 		}
-		if err := positions.skipRemoved(ctx, r.client); err != nil {
+		if err := spans.skipRemovedOffsets(ctx, r.client); err != nil {
 			return nil, fmt.Errorf("read %s: %w", r.Topic, err)
 		}
-		if positions.reached() {
+		if spans.isFullyRead() {
 			return nil, nil
 		}
 	}
+
 	if r.client.Throttled() {
 		return nil, kafkaread.ErrQuota
 	}

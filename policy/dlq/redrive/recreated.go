@@ -22,27 +22,33 @@ func (s sourceRecord) withoutChecksum() sourceRecord {
 	return s
 }
 
-// applyOrDefer applies an entry of the history, unless only the source record can show whether the entry is about it.
-func (r *rereader) applyOrDefer(e *history.Entry) {
-	isInScope := e.Kind == history.Returned && (r.scope == "" || e.Group == r.scope)
-	isSameRoute := e.Topic == r.Reread && e.Target == cmp.Or(r.To, r.Reread)
-	if !isInScope || !isSameRoute || e.TopicID == r.source.id {
-		r.apply(e)
+// applyOrDeferHistoryEntry applies an entry of the history, unless only the source record can show whether the entry is
+// about it.
+func (r *rereader) applyOrDeferHistoryEntry(entry *history.Entry) {
+	isInScope := entry.Kind == history.Replayed && (r.scope == "" || entry.Group == r.scope)
+	isSameRoute := entry.Topic == r.Reread && entry.Target == cmp.Or(r.To, r.Reread)
+	if !isInScope || !isSameRoute || entry.TopicID == r.source.id {
+		r.applyHistoryEntry(entry)
 		return
 	}
 
-	anyIdentity := history.Entry{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Target: e.Target}
-	_, s, isWanted := r.index.find(&anyIdentity)
+	anyIdentity := history.Entry{
+		Topic:     entry.Topic,
+		Partition: entry.Partition,
+		Offset:    entry.Offset,
+		Target:    entry.Target,
+	}
+	_, state, isWanted := r.index.lookupState(&anyIdentity)
 	if !isWanted {
 		return
 	}
-	position := sourceRecord{partition: e.Partition, offset: e.Offset}
-	replay := ambiguousReplay{checksum: e.Checksum, isOldTopic: e.TopicID != "", replayedAt: e.Value}
+	position := sourceRecord{partition: entry.Partition, offset: entry.Offset}
+	replay := ambiguousReplay{checksum: entry.Checksum, isOldTopic: entry.TopicID != "", replayedAt: entry.Value}
 	r.ambiguous[position] = append(r.ambiguous[position], replay)
 
-	needsRecord := e.TopicID == "" && e.Checksum != 0 && s.checksum == 0
+	needsRecord := entry.TopicID == "" && entry.Checksum != 0 && state.checksum == 0
 	if !needsRecord {
-		r.apply(e)
+		r.applyHistoryEntry(entry)
 	}
 }
 
@@ -56,7 +62,8 @@ func (r *rereader) wasReplayedFromOldTopic(ref reference) bool {
 	})
 }
 
-// wasReplayedWithoutID reports whether another tool's dead letter has replayed a record. If the record is gone, so that its checksum is unknown, any replay since its failure counts.
+// wasReplayedWithoutID reports whether another tool's dead letter has replayed a record. If the record is gone, so that
+// its checksum is unknown, any replay since its failure counts.
 func (r *rereader) wasReplayedWithoutID(ref reference, checksum uint32) bool {
 	return slices.ContainsFunc(r.ambiguous[ref.withoutChecksum()], func(replay ambiguousReplay) bool {
 		isSameRecord := replay.checksum == checksum || (checksum == 0 && replay.replayedAt >= ref.failedAt)

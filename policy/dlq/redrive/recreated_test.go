@@ -43,7 +43,7 @@ func TestReplayedReferenceStaysDoneInARecreatedTopic(t *testing.T) {
 	r.replay(listOf(1, 1), 1, Skipped{}) // creates the history
 	r.putBrokerLetters(0)
 	entry := history.Entry{
-		Kind: history.Returned, Topic: "orders", TopicID: codec.UUID{9}.String(), Checksum: 7, Target: "orders",
+		Kind: history.Replayed, Topic: "orders", TopicID: codec.UUID{9}.String(), Checksum: 7, Target: "orders",
 		Value: time.Now().UnixMilli(),
 	}
 	put(t, r.client, entry.Record())

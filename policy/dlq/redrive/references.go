@@ -21,8 +21,8 @@ type sourceRecord struct {
 	checksum  uint32 // of the key and value that a broker has copied; 0: unknown
 }
 
-func (l *deadLetter) sourceRecord() sourceRecord {
-	return sourceRecord{offset: l.Offset, partition: l.Partition, checksum: l.source.Checksum}
+func (dead *deadLetter) sourceRecord() sourceRecord {
+	return sourceRecord{offset: dead.Offset, partition: dead.Partition, checksum: dead.source.Checksum}
 }
 
 // reference points to a failed record in its source topic. It is small, because there may be millions.
@@ -30,11 +30,11 @@ type reference struct {
 	sourceRecord
 	failedAt  int64 // milliseconds since 1970; not positive: unknown
 	timestamp int64 // of the record, in milliseconds since 1970; not positive: unknown
-	origin    unique.Handle[origin]
+	origin    unique.Handle[referenceOrigin]
 }
 
-// origin has the facts that many references share.
-type origin struct {
+// referenceOrigin has the facts that many references share.
+type referenceOrigin struct {
 	group         string
 	topicID       string // empty: unknown
 	excludedCause string // the value that Options.Include lacks; empty: the record may be replayed
@@ -42,39 +42,39 @@ type origin struct {
 }
 
 // isFromBroker reports whether Kafka's own DLQ has written the dead letter.
-func (l *deadLetter) isFromBroker() bool {
+func (dead *deadLetter) isFromBroker() bool {
 	namesTopic := func(h policy.RecordHeader) bool { return h.Key == "__dlq.errors.topic" }
-	return l.ID == "" && slices.ContainsFunc(l.headers, namesTopic)
+	return dead.ID == "" && slices.ContainsFunc(dead.headers, namesTopic)
 }
 
-// isReference reports whether the record of a dead letter is read from Options.Reread. That includes a broker's copy of
-// a record, which lacks the record's headers. l may be nil.
-func (r *run) isReference(l *deadLetter) bool {
-	if l == nil || r.Reread == "" || l.Version > letter.Version {
+// needsSourceRecord reports whether the record of a dead letter is read from Options.Reread. That includes a broker's
+// copy of a record, which lacks the record's headers. dead may be nil.
+func (r *redriver) needsSourceRecord(dead *deadLetter) bool {
+	if dead == nil || r.Reread == "" || dead.Version > letter.Version {
 		return false
 	}
-	return l.source.Topic == r.Reread && (l.rank == 0 || l.isFromBroker())
+	return dead.source.Topic == r.Reread && (dead.payloadRank == 0 || dead.isFromBroker())
 }
 
 // collectReferences finds the selected records that were not replayed yet, in the order of the source topic.
 func (r *rereader) collectReferences(ctx context.Context) error {
 	for i := range r.Records {
-		r.collectRange(&r.Records[i])
+		r.addReferencesForRange(&r.Records[i])
 	}
 	if r.Topic != "" {
-		if err := r.collectDeadLetters(ctx); err != nil {
+		if err := r.collectReferencesFromDLQ(ctx); err != nil {
 			return err
 		}
 	}
 	if groups := r.bystanders[r.Reread]; groups != nil && slices.Contains(groups.names, r.scope) {
-		return r.scopeIsTaken()
+		return r.groupNameInUseError()
 	}
 
-	r.history.next = 0
-	if err := r.history.catchUp(ctx, !r.DryRun, r.applyOrDefer); err != nil {
+	r.history.nextOffset = 0
+	if err := r.history.readToEnd(ctx, !r.DryRun, r.applyOrDeferHistoryEntry); err != nil {
 		return err
 	}
-	if err := r.markLegacyReturns(ctx); err != nil {
+	if err := r.markLegacyReplays(ctx); err != nil {
 		return err
 	}
 
@@ -85,49 +85,51 @@ func (r *rereader) collectReferences(ctx context.Context) error {
 	return nil
 }
 
-// collectDeadLetters reads the topic from its start, because runs without Options.Reread commit offsets past the dead
-// letters that they skip.
-func (r *rereader) collectDeadLetters(ctx context.Context) error {
-	deadLetters, err := spans(ctx, r.client, r.Topic, nil)
+// collectReferencesFromDLQ reads the topic from its start, because runs without Options.Reread commit offsets past the
+// dead letters that they skip.
+func (r *rereader) collectReferencesFromDLQ(ctx context.Context) error {
+	deadLetters, err := listSpans(ctx, r.client, r.Topic, nil)
 	if err != nil {
 		return err
 	}
-	if err := r.adoptLegacyPositions(ctx, deadLetters.copy()); err != nil {
+	if err := r.adoptLegacyPositions(ctx, deadLetters.clone()); err != nil {
 		return err
 	}
+
 	r.collected = deadLetters
 
-	return deadLetters.scan(ctx, r.client, func(rec *kgo.Record) error {
-		l := r.catalog.read(rec, r.To)
-		if l == nil || l.source.Topic != r.Reread {
+	return deadLetters.forEachRemainingRecord(ctx, r.client, func(rec *kgo.Record) error {
+		dead := r.catalog.parseDeadLetter(rec, r.To)
+		if dead == nil || dead.source.Topic != r.Reread {
 			return nil
 		}
-		if l.rank > 0 {
-			key, s, _ := r.index.find(&l.source)
-			s.rank = max(s.rank, l.rank)
-			r.index.states[key] = s
+		if dead.payloadRank > 0 {
+			key, state, _ := r.index.lookupState(&dead.source)
+			state.payloadRank = max(state.payloadRank, dead.payloadRank)
+			r.index.states[key] = state
 		}
-		if r.isReference(l) && r.countAndSelect(l) {
-			r.addReference(l, "")
+
+		if r.needsSourceRecord(dead) && r.countAndSelect(dead) {
+			r.addReference(dead, "")
 		}
 		return nil
 	}, r.Scanning)
 }
 
 // countAndSelect counts a dead letter or a listed record, and reports whether the filter selects it for a replay.
-func (r *rereader) countAndSelect(l *deadLetter) bool {
-	if r.referenceFilter.selectsLater(l, r.now) {
+func (r *rereader) countAndSelect(dead *deadLetter) bool {
+	if r.referenceFilter.willMatchWhenOlder(dead, r.now) {
 		r.result.Younger++
 		return false
 	}
 
 	r.result.Read++
 	switch {
-	case !r.referenceFilter.selects(l, r.now):
+	case !r.referenceFilter.matchesDeadLetter(dead, r.now):
 		r.result.Filtered++
-	case l.accepted:
+	case dead.accepted:
 		r.result.Accepted++
-	case !r.needsReplay(l):
+	case !r.needsReplay(dead):
 		r.result.Discarded++
 	default:
 		return true
@@ -135,39 +137,48 @@ func (r *rereader) countAndSelect(l *deadLetter) bool {
 	return false
 }
 
-func referenceTo(l *deadLetter, excludedCause string) reference {
+func newReference(dead *deadLetter, excludedCause string) reference {
 	return reference{
-		sourceRecord: l.sourceRecord(),
-		failedAt:     l.Time.UnixMilli(),
-		timestamp:    l.Timestamp.UnixMilli(),
-		origin: unique.Make(origin{
-			group: l.Group, topicID: l.source.TopicID, excludedCause: excludedCause, acceptedLate: l.acceptedLate,
+		sourceRecord: dead.sourceRecord(),
+		failedAt:     dead.Time.UnixMilli(),
+		timestamp:    dead.Timestamp.UnixMilli(),
+		origin: unique.Make(referenceOrigin{
+			group:         dead.Group,
+			topicID:       dead.source.TopicID,
+			excludedCause: excludedCause,
+			acceptedLate:  dead.acceptedLate,
 		}),
 	}
 }
 
-func (r *rereader) addReference(l *deadLetter, excludedCause string) {
-	ref := referenceTo(l, excludedCause)
+func (r *rereader) addReference(dead *deadLetter, excludedCause string) {
+	ref := newReference(dead, excludedCause)
 	r.references = append(r.references, ref)
 
-	key, s := r.findState(ref)
-	s.flags |= selected
-	s.groups |= r.bystanders.bit(l)
-	r.index.states[key] = s
+	key, state := r.lookupReferenceState(ref)
+	state.flags |= flagSelected
+	state.groupBits |= r.bystanders.assignGroupBit(dead)
+	r.index.states[key] = state
 }
 
-// findState looks up a reference in the index. A reference with neither a topic id nor a checksum means the present
-// topic, so that the replays of an earlier topic with the same name do not hide its record.
-func (r *rereader) findState(ref reference) (indexKey, state) {
+// lookupReferenceState looks up a reference in the index. A reference with neither a topic id nor a checksum means the
+// present topic, so that the replays of an earlier topic with the same name do not hide its record.
+func (r *rereader) lookupReferenceState(ref reference) (indexKey, recordState) {
 	entry := history.Entry{
-		Topic: r.Reread, TopicID: ref.origin.Value().topicID, Partition: ref.partition, Offset: ref.offset,
-		Checksum: ref.checksum, Target: cmp.Or(r.To, r.Reread),
+		Topic:     r.Reread,
+		TopicID:   ref.origin.Value().topicID,
+		Partition: ref.partition,
+		Offset:    ref.offset,
+		Checksum:  ref.checksum,
+		Target:    cmp.Or(r.To, r.Reread),
 	}
+
 	if entry.TopicID == "" && entry.Checksum == 0 {
 		entry.TopicID = r.source.id
 	}
-	key, s, _ := r.index.find(&entry)
-	return key, s
+
+	key, state, _ := r.index.lookupState(&entry)
+	return key, state
 }
 
 // dropUnwantedReferences counts and removes the references that were replayed already, or that need Options.Include.
@@ -175,9 +186,9 @@ func (r *rereader) dropUnwantedReferences() {
 	causes := map[string]bool{}
 	wanted := r.references[:0]
 	for _, ref := range r.references {
-		_, s := r.findState(ref)
+		_, state := r.lookupReferenceState(ref)
 		switch cause := ref.origin.Value().excludedCause; {
-		case s.flags&returned != 0, r.wasReplayedFromOldTopic(ref):
+		case state.flags&flagReplayed != 0, r.wasReplayedFromOldTopic(ref):
 			r.result.Duplicates++
 		case cause != "":
 			r.result.Skipped.Uncertain++
@@ -186,6 +197,7 @@ func (r *rereader) dropUnwantedReferences() {
 			wanted = append(wanted, ref)
 		}
 	}
+
 	r.references = wanted
 	r.result.UncertainCauses = slices.Sorted(maps.Keys(causes))
 }

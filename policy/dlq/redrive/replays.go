@@ -30,7 +30,9 @@ type Replay struct {
 // firstContactTimeout is short, because a reader of the audit log often cannot reach the cluster of the records.
 const firstContactTimeout = 10 * time.Second
 
-// ReadReplays calls each for every replay, discard and range without a record in the history. Only a replay has a Target. A cluster without the history topic has none. It is an error if the user may not read the history. warn is called with what is missing from the history.
+// ReadReplays calls each for every replay, discard and range without a record in the history. Only a replay has a
+// Target. A cluster without the history topic has none. It is an error if the user may not read the history. warn is
+// called with what is missing from the history.
 func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn func(string)) error {
 	client, err := kafkaread.NewClient(opts)
 	if err != nil {
@@ -40,6 +42,7 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 
 	openCtx, cancel := context.WithTimeout(ctx, firstContactTimeout)
 	defer cancel()
+
 	log, denied, err := openHistory(openCtx, client, "", warn)
 	switch {
 	case denied != nil:
@@ -49,20 +52,21 @@ func ReadReplays(ctx context.Context, opts []kgo.Opt, each func(Replay), warn fu
 	}
 
 	log.topic.SkipOffline()
-	err = log.catchUp(ctx, false, func(e *history.Entry) {
-		replay := Replay{Topic: e.Topic, TopicID: e.TopicID, Partition: e.Partition, Offset: e.Offset}
+	err = log.readToEnd(ctx, false, func(entry *history.Entry) {
+		replay := Replay{Topic: entry.Topic, TopicID: entry.TopicID, Partition: entry.Partition, Offset: entry.Offset}
 		switch {
-		case e.Kind == history.Returned:
-			replay.Target = e.Target
-			replay.Time = time.UnixMilli(e.Value)
-		case e.Kind == history.Discarded && e.Group != "":
-			replay.DiscardedFor = e.Group
-			replay.Time = time.UnixMilli(e.Value)
-		case e.Kind == history.NoRecord && e.Value > 0:
-			replay.NoRecord = e.Value
+		case entry.Kind == history.Replayed:
+			replay.Target = entry.Target
+			replay.Time = time.UnixMilli(entry.Value)
+		case entry.Kind == history.Discarded && entry.Group != "":
+			replay.DiscardedFor = entry.Group
+			replay.Time = time.UnixMilli(entry.Value)
+		case entry.Kind == history.NoRecord && entry.Value > 0:
+			replay.NoRecord = entry.Value
 		default:
 			return
 		}
+
 		each(replay)
 	})
 	return cmp.Or(err, log.topic.Unread())

@@ -20,7 +20,7 @@ const maxPendingBytes = 4 << 20
 
 // rereader replays records from their source topic. It commits no offsets, so only the history prevents duplicates.
 type rereader struct {
-	*run
+	*redriver
 	source                         *sourceTopic
 	referenceFilter, payloadFilter Filter
 
@@ -31,14 +31,14 @@ type rereader struct {
 }
 
 // replayFromSource replays the records of Options.Reread that the list or the dead letters refer to.
-func (r *run) replayFromSource(ctx context.Context) error {
-	source, err := openSource(ctx, r.client, r.Reread)
+func (r *redriver) replayFromSource(ctx context.Context) error {
+	source, err := openSourceTopic(ctx, r.client, r.Reread)
 	if err != nil {
-		return sourceError(r.Reread, err)
+		return explainSourceError(r.Reread, err)
 	}
 	source.ignoreTimestamps = r.IgnoreTimestamps
 
-	reader := &rereader{run: r, source: source, absent: map[absentKey]*ranges.Set{}}
+	reader := &rereader{redriver: r, source: source, absent: map[absentKey]*ranges.Set{}}
 	reader.ambiguous = map[sourceRecord][]ambiguousReplay{}
 	reader.referenceFilter, reader.payloadFilter = r.Filter.splitByPayload()
 	if err := reader.planReferences(ctx); err != nil {
@@ -46,34 +46,37 @@ func (r *run) replayFromSource(ctx context.Context) error {
 	}
 
 	err = reader.replayReferences(ctx)
-	reader.reportAbsent()
+	reader.reportAbsentRanges()
 	if err != nil {
 		return err
 	}
-	return reader.saveAbsent(ctx)
+	return reader.saveAbsentRangesToHistory(ctx)
 }
 
 // resetPlan drops what replayFromSource has planned. It keeps the replays, of which a dry run has no other record.
-func (r *run) resetPlan() {
-	for key, s := range r.index.states {
-		s.flags &^= selected
-		s.rank = 0
-		r.index.states[key] = s
+func (r *redriver) resetPlan() {
+	for key, state := range r.index.states {
+		state.flags &^= flagSelected
+		state.payloadRank = 0
+		r.index.states[key] = state
 	}
+
 	for _, t := range r.targets {
 		if t != nil && t.keys != nil {
 			t.keys = newKeyVersions(t, t.keys.expires)
 		}
 	}
+
 	clear(r.refused)
-	r.single = 0
+	r.singleRecordTxnsLeft = 0
 }
 
 func (r *rereader) planReferences(ctx context.Context) error {
 	if err := r.checkListBounds(); err != nil {
 		return err
 	}
-	target, err := r.target(ctx, cmp.Or(r.To, r.Reread))
+
+	target, err := r.lookupTargetTopic(ctx, cmp.Or(r.To, r.Reread))
 	if err != nil {
 		return err
 	}
@@ -95,10 +98,11 @@ func (r *rereader) planReferences(ctx context.Context) error {
 			return err
 		}
 		if reason == absenceNone && rec.Key != nil {
-			target.keys.watch(r.buildDeadLetter(ref, rec))
+			target.keys.watchKey(r.buildDeadLetter(ref, rec))
 		}
 		r.reportProgress(r.Scanning, &reader)
 	}
+
 	return nil
 }
 
@@ -115,9 +119,9 @@ func (r *rereader) replayReferences(ctx context.Context) error {
 		r.result.Read -= r.result.Remaining
 	}()
 
-	r.begun = time.Now()
+	r.rateStartedAt = time.Now()
 	for len(reader.unread)+len(r.pending) > 0 {
-		if r.reachesLimit(0) {
+		if r.reachesReplayLimit(0) {
 			r.result.Limited = true
 			return nil
 		}
@@ -126,21 +130,22 @@ func (r *rereader) replayReferences(ctx context.Context) error {
 		if r.Limit > 0 {
 			size = min(size, r.Limit-int(r.result.Redriven))
 		}
-		if err := r.fillPending(ctx, &reader, size); err != nil {
+		if err := r.readSourceIntoPending(ctx, &reader, size); err != nil {
 			return err
 		}
 		if err := r.replayPending(ctx, min(size, len(r.pending))); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// fillPending reads records until there are enough for a transaction.
-func (r *rereader) fillPending(ctx context.Context, reader *sourceReader, size int) error {
+// readSourceIntoPending reads records until there are enough for a transaction.
+func (r *rereader) readSourceIntoPending(ctx context.Context, reader *sourceReader, size int) error {
 	pendingBytes := 0
-	for _, l := range r.pending {
-		pendingBytes += sizeBound(l.record)
+	for _, dead := range r.pending {
+		pendingBytes += maxEncodedSize(dead.record)
 	}
 
 	for len(reader.unread) > 0 && len(r.pending) < size && pendingBytes < maxPendingBytes {
@@ -148,33 +153,36 @@ func (r *rereader) fillPending(ctx context.Context, reader *sourceReader, size i
 		if err != nil {
 			return err
 		}
+
 		r.reportProgress(r.Progress, reader)
 		if reason != absenceNone {
-			r.countAbsent(ref, reason)
+			r.countAbsentRecord(ref, reason)
 			continue
 		}
 
-		l := r.buildDeadLetter(ref, rec)
-		if !r.selectFetched(ref, l) {
+		dead := r.buildDeadLetter(ref, rec)
+		if !r.filterFetchedRecord(ref, dead) {
 			continue
 		}
 		if ref.origin.Value().topicID == "" && ref.checksum == 0 {
 			r.warnOfUnverifiedIdentity()
 		}
-		r.pending = append(r.pending, l)
-		pendingBytes += sizeBound(l.record)
+
+		r.pending = append(r.pending, dead)
+		pendingBytes += maxEncodedSize(dead.record)
 	}
+
 	return ctx.Err()
 }
 
-// selectFetched applies the conditions that need the record itself, and counts a record that fails them.
-func (r *rereader) selectFetched(ref reference, l *deadLetter) bool {
+// filterFetchedRecord applies the conditions that need the record itself, and counts a record that fails them.
+func (r *rereader) filterFetchedRecord(ref reference, dead *deadLetter) bool {
 	switch {
-	case !r.payloadFilter.selects(l, r.now):
+	case !r.payloadFilter.matchesDeadLetter(dead, r.now):
 		r.result.Filtered++
-	case l.discarded && !r.needsReplay(l):
+	case dead.discarded && !r.needsReplay(dead):
 		r.result.Discarded++
-	case r.wasReplayedWithoutID(ref, l.source.Checksum):
+	case r.wasReplayedWithoutID(ref, dead.source.Checksum):
 		r.result.Duplicates++
 	default:
 		return true
@@ -187,7 +195,7 @@ func (r *rereader) warnOfUnverifiedIdentity() {
 	if r.Topic == "" {
 		remedy = "remove the lines about the earlier topic"
 	}
-	r.warn("without a topic id, the command cannot be sure that these offsets still have the records that failed: if " +
+	r.warnOnce("without a topic id, the command cannot be sure that these offsets still have the records that failed: if " +
 		r.Reread + " was recreated, " + remedy)
 }
 
@@ -200,25 +208,34 @@ func (r *rereader) buildDeadLetter(ref reference, rec *kgo.Record) *deadLetter {
 		original.Headers = append(original.Headers, header)
 	}
 	facts := letter.Letter{
-		Group: ref.origin.Value().group, Topic: r.Reread, TopicID: r.source.topic.ID, Partition: ref.partition,
-		Offset: ref.offset, Time: r.now, Payload: letter.Refetched, Source: original,
+		Group:     ref.origin.Value().group,
+		Topic:     r.Reread,
+		TopicID:   r.source.topic.ID,
+		Partition: ref.partition,
+		Offset:    ref.offset,
+		Time:      r.now,
+		Payload:   letter.Refetched,
+		Source:    original,
 	}
 
 	built := &kgo.Record{
-		Partition: ref.partition, Offset: ref.offset, Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value),
+		Partition: ref.partition,
+		Offset:    ref.offset,
+		Key:       bytes.Clone(rec.Key),
+		Value:     bytes.Clone(rec.Value),
 	}
 	for _, h := range facts.Headers(letter.KIP1191) {
 		built.Headers = append(built.Headers, kgo.RecordHeader(h))
 	}
 
-	l := r.catalog.read(built, r.To)
-	l.acceptedLate = ref.origin.Value().acceptedLate
+	dead := r.catalog.parseDeadLetter(built, r.To)
+	dead.acceptedLate = ref.origin.Value().acceptedLate
 
-	asListed := *l // a reference without a group stands for every group
+	asListed := *dead // a reference without a group stands for every group
 	asListed.record = nil
 	asListed.Time = time.Time{}
-	l.discarded = r.catalog.isDiscarded(&asListed)
-	return l
+	dead.discarded = r.catalog.isDiscarded(&asListed)
+	return dead
 }
 
 // replayPending replays the first pending records in one transaction. They stay pending if it must be tried again.
@@ -229,31 +246,33 @@ func (r *rereader) replayPending(ctx context.Context, count int) error {
 	}
 
 	var read []*kgo.Record
-	for _, l := range r.pending[:count] {
-		read = append(read, l.record)
-		key, s, _ := r.index.find(&l.source)
-		r.index.states[key] = s
-		if s.flags&returned != 0 || sel.keys[key] {
+	for _, dead := range r.pending[:count] {
+		read = append(read, dead.record)
+		key, state, _ := r.index.lookupState(&dead.source)
+		r.index.states[key] = state
+		if state.flags&flagReplayed != 0 || sel.keys[key] {
 			sel.counts.Duplicates++
-		} else if err := r.selectRecord(ctx, sel, l, key); err != nil {
+		} else if err := r.selectIfTargetAccepts(ctx, sel, dead, key); err != nil {
 			return err
 		}
 	}
 
 	if !r.DryRun && len(sel.records) > 0 {
-		began := time.Now()
-		err, endErr := r.transact(ctx, func() error { return r.write(ctx, r.client.Client, sel) })
-		r.resizeTransactions(time.Since(began))
+		startedAt := time.Now()
+		err, endErr := r.runInTransaction(ctx, func() error {
+			return r.produceSelectionAndHistory(ctx, r.client.Client, sel)
+		})
+		r.resizeTransactions(time.Since(startedAt))
 		if err != nil || endErr != nil {
 			return r.prepareRetry(ctx, read, sel, err, endErr)
 		}
 	}
 
-	r.committed(sel)
+	r.applyCommittedSelection(sel)
 	r.pending = slices.Delete(r.pending, 0, count)
 	if r.DryRun {
-		r.transactionRecords = batch
+		r.transactionRecords = maxRecordsPerRead
 		return nil
 	}
-	return r.pace(ctx)
+	return r.waitForRateLimit(ctx)
 }

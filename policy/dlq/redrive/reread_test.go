@@ -41,7 +41,8 @@ func newSourceRig(t *testing.T, records int) *sourceRig {
 func sourceRecordAt(offset int) *kgo.Record {
 	number := []byte(strconv.Itoa(offset))
 	return &kgo.Record{Topic: "orders", Key: append([]byte("k"), number...), Value: number, Headers: []kgo.RecordHeader{
-		{Key: "n", Value: number}, {Key: "binary", Value: []byte{0, 0xff, '\n'}}, {Key: "null"}, {Key: "empty", Value: []byte{}},
+		{Key: "n", Value: number}, {Key: "binary", Value: []byte{0, 0xff, '\n'}}, {Key: "null"},
+		{Key: "empty", Value: []byte{}},
 	}}
 }
 
@@ -49,7 +50,10 @@ func sourceRecordAt(offset int) *kgo.Record {
 func brokerLetter(group string, offset int) *kgo.Record {
 	return &kgo.Record{Topic: "dlq.orders", Headers: []kgo.RecordHeader{
 		{Key: "__dlq.errors.topic", Value: []byte("orders")}, {Key: "__dlq.errors.partition", Value: []byte("0")},
-		{Key: "__dlq.errors.offset", Value: []byte(strconv.Itoa(offset))}, {Key: "__dlq.errors.group", Value: []byte(group)},
+		{Key: "__dlq.errors.offset", Value: []byte(strconv.Itoa(offset))}, {
+			Key:   "__dlq.errors.group",
+			Value: []byte(group),
+		},
 	}}
 }
 
@@ -95,11 +99,12 @@ func (r *sourceRig) wantCopies(want string) (copies []*kgo.Record) {
 	r.t.Helper()
 	var values []string
 	for _, rec := range all(r.t, r.opts, "orders") {
-		if info, _, _ := infoOf(rec); info.ID != "" {
+		if info, _, _ := parseDeadLetterHeaders(rec); info.ID != "" {
 			copies = append(copies, rec)
 			values = append(values, string(rec.Value))
 		}
 	}
+
 	if got := strings.Join(values, " "); got != want {
 		r.t.Fatalf("got the copies %q, want %q", got, want)
 	}
@@ -128,9 +133,11 @@ func TestAllFormsShareOneHistory(t *testing.T) {
 
 func TestNoOtherRecordReplacesAMissingRecord(t *testing.T) {
 	r := newSourceRig(t, 3)
-	producer, err := kgo.NewClient(append(r.opts, kgo.TransactionalID("a"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	producer, err := kgo.NewClient(
+		append(r.opts, kgo.TransactionalID("a"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	r.check(err)
 	defer producer.Close()
+
 	r.check(producer.BeginTransaction())
 	put(t, producer, sourceRecordAt(3))
 	r.check(producer.EndTransaction(t.Context(), kgo.TryAbort))
@@ -141,15 +148,23 @@ func TestNoOtherRecordReplacesAMissingRecord(t *testing.T) {
 	o.Records = append(o.Records, Range{Topic: "orders", First: 3, Last: 4}, Range{Topic: "orders", First: 6, Last: 6})
 	var named []string
 	o.Refused = func(id string, _ error) { named = append(named, id) }
+
 	if result := r.replay(o, 1, Skipped{Expired: 2}); result.NoRecord != 2 || !slices.Contains(named, "orders/0/0-1") {
 		t.Errorf("got %+v and %v, want 2 without a record, and the expired range", result, named)
 	}
 	if result := r.replay(o, 0, Skipped{}); result.KnownExpired != 2 {
 		t.Errorf("got %+v, want 2 known to be expired", result)
 	}
+
 	r.wantCopies("6")
 
-	markers := Replay{Topic: "orders", TopicID: codec.UUID(r.cluster.TopicInfo("orders").TopicID).String(), Offset: 3, NoRecord: 2}
+	markers := Replay{
+		Topic:    "orders",
+		TopicID:  codec.UUID(r.cluster.TopicInfo("orders").TopicID).String(),
+		Offset:   3,
+		NoRecord: 2,
+	}
+
 	var history []Replay
 	r.check(ReadReplays(t.Context(), r.opts, func(entry Replay) { history = append(history, entry) }, func(string) {}))
 	if !slices.Contains(history, markers) {
@@ -176,7 +191,8 @@ func TestSignsOfARecreatedTopic(t *testing.T) {
 
 	o = listOf(0, 3)
 	o.Client = r.opts
-	if _, err := Run(t.Context(), o); !strings.Contains(fmt.Sprint(err), "line 1: partition 0 of orders has no offset 3") {
+	if _, err := Run(t.Context(), o); !strings.Contains(fmt.Sprint(err),
+		"line 1: partition 0 of orders has no offset 3") {
 		t.Errorf("got %v, want the range refused", err)
 	}
 
@@ -244,6 +260,7 @@ func TestInterruptedAndConcurrentRereads(t *testing.T) {
 	o.To = "retry"
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
+
 	requests := 0
 	r.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if requests++; requests == 30 { // within the second transaction
@@ -251,6 +268,7 @@ func TestInterruptedAndConcurrentRereads(t *testing.T) {
 		}
 		return nil, nil, false
 	})
+
 	if result, err := Run(ctx, o); err == nil || result.Done {
 		t.Fatalf("got %+v, %v; want an interrupted run", result, err)
 	}
@@ -265,6 +283,7 @@ func TestInterruptedAndConcurrentRereads(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	once(t, all(t, r.opts, "retry"), records)
 }
@@ -299,6 +318,7 @@ func TestDiscardCoversARecordInItsGroup(t *testing.T) {
 			t.Fatalf("got %+v, %v; want %d discarded", result, err, want)
 		}
 	}
+
 	discard("key!=k0", false, 0) // the keys are unknown
 	discard("group=billing", true, 3)
 	discard("offset!=2", false, 2)
@@ -319,14 +339,17 @@ func TestLimitLeavesTheRestToTheNextRun(t *testing.T) {
 	for i := 4; i < 40; i++ {
 		put(t, r.client, dead(i, nil))
 	}
+
 	o := r.fromDLQ()
 	o.To = "retry"
 	o.Limit = 3
+
 	for range 3 {
 		if result := r.replay(o, 3, Skipped{}); !result.Limited || result.Done {
 			t.Fatalf("got %+v, want a run that the limit has ended", result)
 		}
 	}
+
 	o.Limit = 0
 	r.replay(o, 31, Skipped{})
 	once(t, all(t, r.opts, "retry"), 40)
@@ -346,9 +369,12 @@ func TestRereadAndDiscardNeedTheHistory(t *testing.T) {
 	r.cluster.ControlKey(int16(kmsg.CreateTopics), func(request kmsg.Request) (kmsg.Response, error, bool) {
 		r.cluster.KeepControl()
 		resp := request.ResponseKind().(*kmsg.CreateTopicsResponse)
-		resp.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: HistoryTopic, ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+		resp.Topics = []kmsg.CreateTopicsResponseTopic{
+			{Topic: HistoryTopic, ErrorCode: kerr.TopicAuthorizationFailed.Code},
+		}
 		return resp, nil, true
 	})
+
 	put(t, r.client, dead(0, nil))
 
 	o := r.fromDLQ()
@@ -368,10 +394,12 @@ func TestDiscardByTheKeyInTheSourceTopic(t *testing.T) {
 	if result, err := Discard(t.Context(), o); err != nil || result.Unchecked != 2 || result.Discarded != 0 {
 		t.Fatalf("got %+v, %v; want 2 unchecked, and none discarded", result, err)
 	}
+
 	o.Reread = "orders"
 	if result, err := Discard(t.Context(), o); err != nil || result.Unchecked != 0 || result.Discarded != 1 {
 		t.Fatalf("got %+v, %v; want none unchecked, and 1 discarded", result, err)
 	}
+
 	r.replay(r.fromDLQ(), 2, Skipped{})
 	r.wantCopies("0 2")
 }

@@ -14,45 +14,52 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/letter"
 )
 
-// enumerations has the keys with a fixed set of values. In dead letters of other tools, they are empty.
-var enumerations = map[string][]string{
-	"reason":  {string(letter.ClientReject), string(letter.ReleaseAtLimit), string(letter.LockExpiredAtLimit), string(letter.ByPolicy)},
+// enumFilterValues has the keys with a fixed set of values. In dead letters of other tools, they are empty.
+var enumFilterValues = map[string][]string{
+	"reason": {string(letter.ClientReject), string(letter.ReleaseAtLimit), string(letter.LockExpiredAtLimit),
+		string(letter.ByPolicy)},
 	"payload": {string(letter.Full), string(letter.Refetched), string(letter.Unavailable), string(letter.Omitted)},
 }
 
 // checkSatisfiable returns an error if no dead letter can match. A run with such a filter would look like a success.
 func (f Filter) checkSatisfiable() error {
 	for _, t := range f.terms {
-		if err := t.checkValues(); err != nil {
+		if err := t.checkValuesPossible(); err != nil {
 			return fmt.Errorf("filter %q: %w", t.text, err)
 		}
 		for _, other := range f.terms {
-			if t.excludes(other) {
-				return fmt.Errorf("no dead letter can match both %q and %q (to choose several values, write %s.in=A,B)", t.text, other.text, t.key)
+			if t.contradicts(other) {
+				return fmt.Errorf("no dead letter can match both %q and %q (to choose several values, write %s.in=A,B)",
+					t.text, other.text, t.key)
 			}
 		}
 	}
-	return f.checkAges()
+
+	return f.checkAgeRangeNotEmpty()
 }
 
-// checkValues refuses values that the key never has.
-func (t term) checkValues() error {
-	known := enumerations[t.key]
+// checkValuesPossible refuses values that the key never has.
+func (t filterTerm) checkValuesPossible() error {
+	known := enumFilterValues[t.key]
 	for _, value := range t.values {
-		if known != nil && value != "" && !slices.ContainsFunc(known, func(one string) bool { return like(value, one) }) {
-			return fmt.Errorf("there is no %s %q (write one of %s; the application's own text is in message)", t.key, value, strings.Join(known, ", "))
+		if known != nil && value != "" && !slices.ContainsFunc(known, func(one string) bool {
+			return matchesGlob(value, one)
+		}) {
+			return fmt.Errorf("there is no %s %q (write one of %s; the application's own text is in message)",
+				t.key, value, strings.Join(known, ", "))
 		}
 		n, _ := strconv.ParseInt(value, 10, 64)
 		unknownPlace := n == -1 && t.key != "hops"
-		if numbers[t.key] != nil && n < 0 && !unknownPlace {
+		if numberFilterFields[t.key] != nil && n < 0 && !unknownPlace {
 			return errors.New("the number must not be negative")
 		}
 	}
+
 	return nil
 }
 
-// excludes reports whether two terms are sure to have no value in common.
-func (t term) excludes(other term) bool {
+// contradicts reports whether two terms are sure to have no value in common.
+func (t filterTerm) contradicts(other filterTerm) bool {
 	if t.key != other.key || t.key == "older" || t.key == "newer" {
 		return false
 	}
@@ -65,8 +72,9 @@ func (t term) excludes(other term) bool {
 	if strings.HasPrefix(t.key, headerPrefix) { // a record can have several headers with one name
 		return false
 	}
+
 	for _, a := range t.values {
-		if slices.ContainsFunc(other.values, func(b string) bool { return mayOverlap(t.key, a, b) }) {
+		if slices.ContainsFunc(other.values, func(b string) bool { return filterValuesMayOverlap(t.key, a, b) }) {
 			return false
 		}
 	}
@@ -75,42 +83,45 @@ func (t term) excludes(other term) bool {
 
 const patternCharacters = `*?[]\`
 
-// mayOverlap reports whether a dead letter may match two values of a key. Of two patterns, it compares only the ends.
-func mayOverlap(key, a, b string) bool {
+// filterValuesMayOverlap reports whether a dead letter may match two values of a key. Of two patterns, it compares only
+// the ends.
+func filterValuesMayOverlap(key, a, b string) bool {
 	switch {
 	case key == "template":
 		return a == b
-	case numbers[key] != nil:
-		x, _ := strconv.ParseInt(a, 10, 64) // parseValue has checked both
+	case numberFilterFields[key] != nil:
+		x, _ := strconv.ParseInt(a, 10, 64) // parseValueMatcher has checked both
 		y, _ := strconv.ParseInt(b, 10, 64)
 		return x == y
-	case a == b || like(a, b) || like(b, a):
+	case a == b || matchesGlob(a, b) || matchesGlob(b, a):
 		return true
-	case isLiteral(a) || isLiteral(b):
+	case isLiteralPattern(a) || isLiteralPattern(b):
 		return false
 	}
-	prefixA, suffixA := literalEnds(a)
-	prefixB, suffixB := literalEnds(b)
+
+	prefixA, suffixA := literalPrefixAndSuffix(a)
+	prefixB, suffixB := literalPrefixAndSuffix(b)
 	samePrefix := strings.HasPrefix(prefixA, prefixB) || strings.HasPrefix(prefixB, prefixA)
 	sameSuffix := strings.HasSuffix(suffixA, suffixB) || strings.HasSuffix(suffixB, suffixA)
 	return samePrefix && sameSuffix
 }
 
-func isLiteral(value string) bool {
+func isLiteralPattern(value string) bool {
 	_, err := path.Match(value, "")
 	return err != nil || !strings.ContainsAny(value, patternCharacters)
 }
 
-func literalEnds(pattern string) (prefix, suffix string) {
-	return pattern[:strings.IndexAny(pattern, patternCharacters)], pattern[strings.LastIndexAny(pattern, patternCharacters)+1:]
+func literalPrefixAndSuffix(pattern string) (prefix, suffix string) {
+	return pattern[:strings.IndexAny(pattern, patternCharacters)],
+		pattern[strings.LastIndexAny(pattern, patternCharacters)+1:]
 }
 
-// checkAges refuses an empty range of ages.
-func (f Filter) checkAges() error {
+// checkAgeRangeNotEmpty refuses an empty range of ages.
+func (f Filter) checkAgeRangeNotEmpty() error {
 	var older time.Duration
 	newer := time.Duration(math.MaxInt64)
 	for _, t := range f.terms {
-		age, _ := settings.ParseDuration(t.values[0]) // parseValue has checked those that count
+		age, _ := settings.ParseDuration(t.values[0]) // parseValueMatcher has checked those that count
 		switch t.key {
 		case "older":
 			older = max(older, age)
@@ -118,8 +129,10 @@ func (f Filter) checkAges() error {
 			newer = min(newer, age)
 		}
 	}
+
 	if older >= newer {
-		return fmt.Errorf("no dead letter can be older than %s and newer than %s (give newer the longer time)", settings.FormatDuration(older), settings.FormatDuration(newer))
+		return fmt.Errorf("no dead letter can be older than %s and newer than %s (give newer the longer time)",
+			settings.FormatDuration(older), settings.FormatDuration(newer))
 	}
 	return nil
 }

@@ -12,8 +12,13 @@ import (
 
 const fetchBytes = 256 << 10 // small, because dead letters unpack to fifty times their size
 
-// committedCursor returns a cursor for the committed records from first up to, but without, end.
-func committedCursor(client *kafkaread.Client, topic *kafkaread.Topic, partition int32, first, end int64) *kafkaread.Cursor {
+// newReadCommittedCursor returns a cursor for the committed records from first up to, but without, end.
+func newReadCommittedCursor(
+	client *kafkaread.Client,
+	topic *kafkaread.Topic,
+	partition int32,
+	first, end int64,
+) *kafkaread.Cursor {
 	c := client.Cursor(topic, partition, first, end)
 	c.MaxBytes = fetchBytes
 	c.Committed = true
@@ -23,30 +28,40 @@ func committedCursor(client *kafkaread.Client, topic *kafkaread.Topic, partition
 
 var errSpanEnded = errors.New("the span has ended")
 
-// scan reads the rest of all spans, one partition after the other. each may end a span early with endSpanBefore. progress is called now and then, and may be nil.
-func (p positions) scan(ctx context.Context, client *kafkaread.Client, each func(*kgo.Record) error, progress func(done, total int64)) error {
+// forEachRemainingRecord reads the rest of all spans, one partition after the other. each may end a span early with
+// endSpanBefore. progress is called now and then, and may be nil.
+func (p partitionSpans) forEachRemainingRecord(
+	ctx context.Context,
+	client *kafkaread.Client,
+	each func(*kgo.Record) error,
+	progress func(done, total int64),
+) error {
 	report := func() {
 		if progress != nil {
-			progress(p.done())
+			progress(p.progress())
 		}
 	}
-	for _, at := range p.sorted() {
-		s := p[at]
-		err := committedCursor(client, s.topic, at.partition, s.next, s.end).Each(ctx, func(r *kgo.Record) error {
-			if r.Offset >= s.end {
-				return errSpanEnded
-			}
-			s.next = r.Offset
-			if r.Offset%batch == 0 {
-				report()
-			}
-			return each(r)
-		})
+
+	for _, tp := range p.sortedPartitions() {
+		s := p[tp]
+		err := newReadCommittedCursor(client, s.topic, tp.partition, s.next, s.end).
+			Each(ctx, func(r *kgo.Record) error {
+				if r.Offset >= s.end {
+					return errSpanEnded
+				}
+				s.next = r.Offset
+				if r.Offset%maxRecordsPerRead == 0 {
+					report()
+				}
+				return each(r)
+			})
 		if err != nil && !errors.Is(err, errSpanEnded) {
-			return fmt.Errorf("read %s: %w", at.topic, err)
+			return fmt.Errorf("read %s: %w", tp.topic, err)
 		}
+
 		s.next = max(s.next, s.end)
 		report()
 	}
+
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 const (
 	// sourceFetchBytes is the size of a fetch that is likely to cover several references.
 	sourceFetchBytes = 384 << 10
-	// nearOffsets is the distance up to which reading on to the next reference is cheaper than another request.
-	nearOffsets = 1000
+	// maxReadAheadGap is the distance up to which reading on to the next reference is cheaper than another request.
+	maxReadAheadGap = 1000
 	// producerClockSkew is how much newer than its own failure a record may seem.
 	producerClockSkew = 5 * time.Second
 )
@@ -43,7 +43,7 @@ type sourceTopic struct {
 	ignoreTimestamps bool
 }
 
-func openSource(ctx context.Context, client *kafkaread.Client, name string) (*sourceTopic, error) {
+func openSourceTopic(ctx context.Context, client *kafkaread.Client, name string) (*sourceTopic, error) {
 	topic, err := client.Describe(ctx, name)
 	if err != nil {
 		return nil, err
@@ -58,8 +58,8 @@ func openSource(ctx context.Context, client *kafkaread.Client, name string) (*so
 	return s, err
 }
 
-// sourceError hides the causes whose usual remedies are about dead-letter topics.
-func sourceError(topic string, err error) error {
+// explainSourceError hides the causes whose usual remedies are about dead-letter topics.
+func explainSourceError(topic string, err error) error {
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("--reread %s: %v (allow Read on that topic)", topic, err)
@@ -69,8 +69,8 @@ func sourceError(topic string, err error) error {
 	return fmt.Errorf("--reread %s: %w", topic, err)
 }
 
-// hasReached reports whether the partition had grown past an offset when the run began.
-func (s *sourceTopic) hasReached(partition int32, offset int64) bool {
+// hasReachedOffset reports whether the partition had grown past an offset when the run began.
+func (s *sourceTopic) hasReachedOffset(partition int32, offset int64) bool {
 	return int(partition) < len(s.ends) && offset < s.ends[partition]
 }
 
@@ -89,7 +89,7 @@ func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, ab
 	ref := r.unread[0]
 	r.unread = r.unread[1:]
 	switch {
-	case cmp.Or(ref.origin.Value().topicID, r.id) != r.id, !r.hasReached(ref.partition, ref.offset):
+	case cmp.Or(ref.origin.Value().topicID, r.id) != r.id, !r.hasReachedOffset(ref.partition, ref.offset):
 		return ref, nil, absenceRecreated, nil
 	case ref.offset < r.starts[ref.partition]:
 		return ref, nil, absenceExpired, nil
@@ -97,7 +97,7 @@ func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, ab
 
 	if r.cursor == nil || r.partition != ref.partition || ref.offset >= r.cursor.Next {
 		if err := r.fetchFrom(ctx, ref); err != nil {
-			return ref, nil, absenceNone, sourceError(r.topic.Name, err)
+			return ref, nil, absenceNone, explainSourceError(r.topic.Name, err)
 		}
 	}
 	for len(r.fetched) > 0 && r.fetched[0].Offset < ref.offset {
@@ -107,7 +107,7 @@ func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, ab
 	// A fetch returns the next record if the requested record is gone.
 	switch {
 	case len(r.fetched) > 0 && r.fetched[0].Offset == ref.offset:
-		return ref, r.fetched[0], r.checkIdentity(ref, r.fetched[0]), nil
+		return ref, r.fetched[0], r.checkRecordIdentity(ref, r.fetched[0]), nil
 	case ref.offset < r.starts[ref.partition]:
 		return ref, nil, absenceExpired, nil
 	}
@@ -119,9 +119,10 @@ func (r *sourceReader) readNext(ctx context.Context) (reference, *kgo.Record, ab
 func (r *sourceReader) fetchFrom(ctx context.Context, ref reference) (err error) {
 	if r.cursor == nil || r.partition != ref.partition {
 		r.partition = ref.partition
-		r.cursor = committedCursor(r.client, r.topic, ref.partition, ref.offset, ref.offset)
+		r.cursor = newReadCommittedCursor(r.client, r.topic, ref.partition, ref.offset, ref.offset)
 		r.cursor.MaxBytes = sourceFetchBytes
 	}
+
 	r.cursor.Next = ref.offset
 	r.cursor.Expired = 0
 	if ref.offset >= r.cursor.End {
@@ -138,6 +139,7 @@ func (r *sourceReader) fetchFrom(ctx context.Context, ref reference) (err error)
 	case r.cursor.Expired > 0:
 		r.starts, err = r.client.Offsets(ctx, r.topic, kafkaread.Start)
 	}
+
 	return err
 }
 
@@ -145,7 +147,7 @@ func (r *sourceReader) fetchFrom(ctx context.Context, ref reference) (err error)
 func (r *sourceReader) lastNearOffset(ref reference) int64 {
 	last := ref.offset
 	for _, next := range r.unread {
-		if next.partition != ref.partition || next.offset-last > nearOffsets {
+		if next.partition != ref.partition || next.offset-last > maxReadAheadGap {
 			break
 		}
 		last = next.offset
@@ -153,13 +155,13 @@ func (r *sourceReader) lastNearOffset(ref reference) int64 {
 	return last
 }
 
-// checkIdentity compares a record with all that its reference knows. Even under one topic id, an unclean leader
+// checkRecordIdentity compares a record with all that its reference knows. Even under one topic id, an unclean leader
 // election can give an offset to another record.
-func (s *sourceTopic) checkIdentity(ref reference, rec *kgo.Record) absence {
+func (s *sourceTopic) checkRecordIdentity(ref reference, rec *kgo.Record) absence {
 	timestamp := rec.Timestamp.UnixMilli()
 	switch {
 	case ref.checksum != 0:
-		if ref.checksum != checksum(rec.Key, rec.Value) {
+		if ref.checksum != checksumKeyAndValue(rec.Key, rec.Value) {
 			return absenceRecreated
 		}
 	case s.ignoreTimestamps:
@@ -172,5 +174,6 @@ func (s *sourceTopic) checkIdentity(ref reference, rec *kgo.Record) absence {
 			return absenceTimestamp
 		}
 	}
+
 	return absenceNone
 }

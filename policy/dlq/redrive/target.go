@@ -16,8 +16,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/internal/requestsize"
 )
 
-// target is a topic that records are replayed to.
-type target struct {
+// targetTopic is a topic that records are replayed to.
+type targetTopic struct {
 	name, id   string
 	partitions int32
 	maxBytes   int                    // maximum size of a batch; 0: not known
@@ -26,12 +26,13 @@ type target struct {
 	keys       *keyVersions // nil: newer values do not matter
 }
 
-// target returns nil if the topic does not exist.
-func (r *run) target(ctx context.Context, name string) (*target, error) {
+// lookupTargetTopic returns nil if the topic does not exist.
+func (r *redriver) lookupTargetTopic(ctx context.Context, name string) (*targetTopic, error) {
 	isForbidden := name == "" || name == r.Topic || name == HistoryTopic || len(name) > maxTopicName
 	if t, known := r.targets[name]; known || isForbidden {
 		return t, nil
 	}
+
 	found, err := kafkaclient.Topic(ctx, r.client, name)
 	if r.To == "" && (errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)) {
 		r.targets[name] = nil
@@ -40,70 +41,88 @@ func (r *run) target(ctx context.Context, name string) (*target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}
-	t := &target{name: name, id: codec.UUID(found.TopicID).String(), partitions: max(1, int32(len(found.Partitions)))}
+
+	t := &targetTopic{
+		name:       name,
+		id:         codec.UUID(found.TopicID).String(),
+		partitions: max(1, int32(len(found.Partitions))),
+	}
+
 	t.probed = map[int32]requestSizes{}
 	configs, err := kafkaclient.Configs(ctx, r.client, kmsg.ConfigResourceTypeTopic, name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		r.warn("if " + name + " is compacted, replayed records can replace newer values: allow DescribeConfigs on that topic to prevent it")
+		r.warnOnce("if " + name +
+			" is compacted, replayed records can replace newer values: allow DescribeConfigs on that topic to prevent it")
 	} else if err != nil {
 		return nil, fmt.Errorf("look up topic %q: %w", name, err)
 	}
+
 	if n, err := strconv.Atoi(configs["max.message.bytes"]); err == nil {
 		if segment, err := strconv.Atoi(configs["segment.bytes"]); err == nil { // a batch must fit into one segment
 			n = min(n, segment)
 		}
-		t.maxBytes = min(n, largestBatch)
+		t.maxBytes = min(n, maxBatchBytes)
 		r.batchBytes = min(r.batchBytes, n)
 	}
+
 	t.compacted = strings.Contains(configs["cleanup.policy"], "compact")
 	if t.compacted && !r.Overwrite {
 		t.keys = newKeyVersions(t, strings.Contains(configs["cleanup.policy"], "delete"))
 	}
+
 	r.targets[name] = t
 	return t, nil
 }
 
-// deletedTarget returns an error if a target of a selection was deleted after it was looked up. The errors of the producer
-// do not tell if another topic has its name now.
-func (r *run) deletedTarget(ctx context.Context, sel *selection) error {
+// checkTargetsStillExist returns an error if a target of a selection was deleted after it was looked up. The errors of
+// the producer do not tell if another topic has its name now.
+func (r *redriver) checkTargetsStillExist(ctx context.Context, sel *selection) error {
 	for name := range sel.counts.To {
 		now, err := r.client.Describe(ctx, name)
-		if IsTopicMissing(err) || err == nil && codec.UUID(now.ID).String() != r.targets[name].id {
+		if IsTopicMissing(err) || (err == nil && codec.UUID(now.ID).String() != r.targets[name].id) {
 			return fmt.Errorf("topic %s: %w", name, kafkaread.ErrTopicDeleted)
 		}
 	}
 	return nil
 }
 
-// partition returns the partition that a record is replayed to.
-func (t *target) partition(source int32) int32 { return max(source, 0) % t.partitions }
+// partitionForSource returns the partition that a record is replayed to.
+func (t *targetTopic) partitionForSource(source int32) int32 { return max(source, 0) % t.partitions }
 
 // requestSizes has the largest request that a leader has taken, and the smallest that it has not, in bytes. 0: none.
-type requestSizes struct{ taken, dropped int }
+type requestSizes struct{ maxAccepted, minDropped int }
 
-// takesRequest reports whether a batch can reach a partition. The client of a transaction would repeat one that cannot
-// until the transaction expires.
-func (r *run) takesRequest(ctx context.Context, t *target, partition int32, batchBytes int) (takes bool, err error) {
+// probeBatchSizeAccepted reports whether a batch can reach a partition. The client of a transaction would repeat one
+// that cannot until the transaction expires.
+func (r *redriver) probeBatchSizeAccepted(
+	ctx context.Context,
+	t *targetTopic,
+	partition int32,
+	batchBytes int,
+) (accepted bool, err error) {
 	size := batchBytes + requestsize.Envelope
 	known := t.probed[partition]
 	switch {
-	case batchBytes <= defaultMaxBytes || size <= known.taken:
+	case batchBytes <= defaultMaxBytes || size <= known.maxAccepted:
 		return true, nil
-	case size > largestBatch-requestsize.Envelope, known.dropped > 0 && size >= known.dropped:
+	case size > maxBatchBytes-requestsize.Envelope, known.minDropped > 0 && size >= known.minDropped:
 		return false, nil
 	}
+
 	err = r.client.Retry(ctx, func() error {
-		takes, err = requestsize.Probe(ctx, r.client.Client, t.name, partition, size)
+		accepted, err = requestsize.Probe(ctx, r.client.Client, t.name, partition, size)
 		return err
 	})
 	if err != nil {
 		return false, fmt.Errorf("check whether the broker of %s takes a request of %d bytes: %w", t.name, size, err)
 	}
-	if takes {
-		known.taken = size
+
+	if accepted {
+		known.maxAccepted = size
 	} else {
-		known.dropped = size
+		known.minDropped = size
 	}
+
 	t.probed[partition] = known
-	return takes, nil
+	return accepted, nil
 }

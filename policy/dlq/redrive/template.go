@@ -15,16 +15,17 @@ const (
 )
 
 var (
-	// compoundID matches the ids that have several words, of which some may have no digit.
-	compoundID = regexp.MustCompile(`[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[\w.+-]+@[\w-]+(\.[\w-]+)+`)
-	word       = regexp.MustCompile(`[\pL\pN]+`)
-	// placeholders matches what is left of a date, an address, an amount with its sign, or a list of numbers.
-	placeholders = regexp.MustCompile(`(\B[-+])?<\*>([-+:.,/_ ]{1,2}<\*>)*`)
+	// compoundIDPattern matches the ids that have several words, of which some may have no digit.
+	compoundIDPattern = regexp.MustCompile(
+		`[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[\w.+-]+@[\w-]+(\.[\w-]+)+`)
+	wordPattern = regexp.MustCompile(`[\pL\pN]+`)
+	// placeholderRunPattern matches what is left of a date, an address, an amount with its sign, or a list of numbers.
+	placeholderRunPattern = regexp.MustCompile(`(\B[-+])?<\*>([-+:.,/_ ]{1,2}<\*>)*`)
 )
 
-// template returns a message with its numbers and ids replaced by a placeholder, so that the messages of one failure are
-// equal. The result is one line of printable text.
-func template(message string) string {
+// messageTemplate returns a message with its numbers and ids replaced by a placeholder, so that the messages of one
+// failure are equal. The result is one line of printable text.
+func messageTemplate(message string) string {
 	const maxBytes = 8 * maxTemplateRunes // keeps the work small; ids shrink, so it is more than the result may have
 	text := strings.Map(func(r rune) rune {
 		if strconv.IsPrint(r) && r != unicode.ReplacementChar {
@@ -32,26 +33,29 @@ func template(message string) string {
 		}
 		return ' '
 	}, message[:min(len(message), maxBytes)])
+
 	text = strings.Join(strings.Fields(text), " ")
 	if strings.ContainsAny(text, "-@") {
-		text = compoundID.ReplaceAllLiteralString(text, placeholder)
+		text = compoundIDPattern.ReplaceAllLiteralString(text, placeholder)
 	}
-	text = word.ReplaceAllStringFunc(text, func(w string) string {
-		if isID(w) {
+
+	text = wordPattern.ReplaceAllStringFunc(text, func(w string) string {
+		if looksLikeNumberOrID(w) {
 			return placeholder
 		}
 		return w
 	})
-	text = placeholders.ReplaceAllLiteralString(text, placeholder)
+
+	text = placeholderRunPattern.ReplaceAllLiteralString(text, placeholder)
 	if runes := []rune(text); len(runes) > maxTemplateRunes {
 		return string(runes[:maxTemplateRunes]) + "..."
 	}
 	return text
 }
 
-// isID reports whether a word is a number or an id. A random id may happen to have no digit. It then has only the letters
-// of hexadecimal numbers, or far more capitals than the name of a class.
-func isID(w string) bool {
+// looksLikeNumberOrID reports whether a word is a number or an id. A random id may happen to have no digit. It then has
+// only the letters of hexadecimal numbers, or far more capitals than the name of a class.
+func looksLikeNumberOrID(w string) bool {
 	const minHex, minRandom = 8, 12
 	if strings.ContainsFunc(w, unicode.IsDigit) {
 		return true
@@ -59,6 +63,7 @@ func isID(w string) bool {
 	if len(w) >= minHex && strings.Trim(w, "abcdefABCDEF") == "" {
 		return true
 	}
+
 	capitals := 0
 	for _, r := range w {
 		if unicode.IsUpper(r) {

@@ -9,10 +9,12 @@ func BenchmarkAppend(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer s.Close()
+
 	q, err := s.Queue("q")
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	entry := make([]byte, 1024)
 	for b.Loop() {
 		if err := q.Append(b.Context(), entry); err != nil {

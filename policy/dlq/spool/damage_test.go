@@ -14,7 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 )
 
-const entryHead = frameHead + markerSize + timeSize
+const entryHead = frameHeaderSize + markerSize + timeSize
 
 // secret is the marker of the segments in tests.
 const secret = marker("\x00k7\x00\xff\x80m\x00")
@@ -59,10 +59,11 @@ func take(t *testing.T, q *Queue) []string {
 // damagedFiles returns the content of the damaged segments that were kept.
 func damagedFiles(t *testing.T, q *Queue) (all [][]byte) {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(q.dir, "*"+damaged))
+	names, err := filepath.Glob(filepath.Join(q.dir, "*"+damagedExtension))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range names {
 		b, err := os.ReadFile(name)
 		if err != nil {
@@ -115,6 +116,7 @@ func TestFlipAnyByte(t *testing.T) {
 	texts := []string{"first", "", "a longer one, with \x00 in it", strings.Repeat("x", 40), "\x00\x00\x00\x00", "last"}
 	whole, starts := image(texts...)
 	other, _ := image("other")
+
 	for at := range whole {
 		flipped := slices.IndexFunc(starts, func(s int) bool { return at < s }) - 1 // -1 means the file header
 		switch {
@@ -123,10 +125,12 @@ func TestFlipAnyByte(t *testing.T) {
 		case flipped < 0:
 			flipped = len(texts) - 1
 		}
+
 		rest := slices.Clone(texts)
 		if flipped >= 0 {
 			rest = slices.Delete(rest, flipped, flipped+1)
 		}
+
 		for _, mask := range []byte{1, 16, 128, 255, max(whole[at], 1)} {
 			b := slices.Clone(whole)
 			b[at] ^= mask
@@ -134,6 +138,7 @@ func TestFlipAnyByte(t *testing.T) {
 			want(t, take(t, q), rest...)
 			wantKept(t, s, q, b)
 			s.Close()
+
 			if mask == 1 {
 				s, q = reopen(t, b, other)
 				want(t, take(t, q), append(slices.Clone(rest), "other")...)
@@ -158,19 +163,23 @@ func TestTornIsQuiet(t *testing.T) {
 			if zeros == 1 && slices.Contains(append(slices.Clone(starts), len(whole)), cut+1) {
 				continue // all bytes are there, but the last one is wrong
 			}
+
 			b, n := append(slices.Clone(whole[:cut]), make([]byte, zeros)...), 0
 			for _, end := range append(slices.Clone(starts[1:]), len(whole)) {
 				if bytes.HasPrefix(b, whole[:end]) {
 					n++
 				}
 			}
+
 			s, q := reopen(t, b)
 			if q.Waiting() != n {
-				t.Fatalf("cut at byte %d with %d zero bytes: got %d waiting entries, want %d", cut, zeros, q.Waiting(), n)
+				t.Fatalf("cut at byte %d with %d zero bytes: got %d waiting entries, want %d",
+					cut, zeros, q.Waiting(), n)
 			}
 			if got := take(t, q); len(got) != n {
 				t.Fatalf("delivered entries: got %q, want %d", got, n)
 			}
+
 			if len(b) > len(magic) && !bytes.HasPrefix(b, []byte(magic)) { // the header is synced before the file grows
 				wantKept(t, s, q, b)
 			} else {
@@ -218,10 +227,12 @@ func TestNotTorn(t *testing.T) {
 	lengthAndData := slices.Clone(whole)
 	lengthAndData[starts[1]+2] ^= 1
 	lengthAndData[starts[1]+entryHead] ^= 1
+
 	for what, b := range map[string][]byte{
-		"another entry behind it":        lengthAndData,
-		"a length that no entry has":     append(slices.Clone(whole), 4, 0, 0, 0, 1, 2, 3, 4),
-		"more than one entry":            []byte(string(whole) + "\x09\x00\x00\x00" + strings.Repeat("\x01", 100) + strings.Repeat("\x00", 100)),
+		"another entry behind it":    lengthAndData,
+		"a length that no entry has": append(slices.Clone(whole), 4, 0, 0, 0, 1, 2, 3, 4),
+		"more than one entry": []byte(string(whole) + "\x09\x00\x00\x00" + strings.Repeat("\x01", 100) +
+			strings.Repeat("\x00", 100)),
 		"a segment of another kind":      append([]byte("acksplxx"), bytes.Repeat([]byte{1}, 100)...),
 		"the head of another kind":       []byte("acksplxx"),
 		"the beginning of no such head":  []byte("acksql"),
@@ -253,6 +264,7 @@ func TestDamagedTwice(t *testing.T) {
 	s, q = reopen(t, b)
 	want(t, take(t, q), "0", "2", "4", "5")
 	wantKept(t, s, q, b)
+
 	if d := s.Damaged(); len(d) != 2 {
 		t.Errorf("reported damage: got %v, want 2 sections", d)
 	}
@@ -268,13 +280,16 @@ func TestDamageBehindPosition(t *testing.T) {
 	if err := errors.Join(q.Done(entries), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	b := slices.Clone(whole)
 	b[starts[0]+2] ^= 1
 	b[starts[0]+entryHead] ^= 1 // also a bit of its data, so that its end cannot be found
 	b[starts[4]+4] ^= 1
+
 	if err := os.WriteFile(segmentName{1, secret}.path(q.dir), b, fileMode); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, s.dir, Options{})
 	q = queue(t, s, "q")
 	want(t, take(t, q), "3")
@@ -321,7 +336,8 @@ func TestForgedEntry(t *testing.T) {
 	t.Parallel()
 	forged := string(appendFrame(nil, newMarker(), "forged"))
 	cut := string(binary.LittleEndian.AppendUint32(nil, 1<<31))
-	for _, data := range []string{forged, "data " + forged + forged + " data", forged + cut, strings.Repeat(forged, 100)} {
+	for _, data := range []string{forged, "data " + forged + forged + " data", forged + cut,
+		strings.Repeat(forged, 100)} {
 		b, starts := image("first", data+" headers", "third")
 		b[starts[1]+3] ^= 1
 		s, q := reopen(t, b)
@@ -353,9 +369,11 @@ func TestSearchIsBounded(t *testing.T) {
 	b[starts[1]+3] ^= 0x40
 	began := time.Now()
 	s, q := reopen(t, b)
+
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("Open took %v, want at most 10s", took)
 	}
+
 	want(t, take(t, q), "first", "third")
 	wantKept(t, s, q, b)
 }
@@ -372,17 +390,21 @@ func FuzzDamage(f *testing.F) {
 		for i, n := range sizes[:min(len(sizes), 20)] {
 			texts = append(texts, strings.Repeat(string(rune('a'+i)), int(n)+1))
 		}
+
 		whole, starts := image(texts...)
 		b := slices.Clone(whole)
 		b[int(at)%len(b)] ^= mask
 		b[int(at2)%len(b)] ^= mask2
+
 		segments := [][]byte{b}
 		if more {
 			other, _ := image("0")
 			segments = append(segments, other)
 		}
+
 		s, q := reopen(t, segments...)
 		defer s.Close()
+
 		got := take(t, q)
 		if more {
 			if len(got) == 0 || got[len(got)-1] != "0" {
@@ -390,6 +412,7 @@ func FuzzDamage(f *testing.F) {
 			}
 			got = got[:len(got)-1]
 		}
+
 		left := texts
 		for _, text := range got {
 			i := slices.Index(left, text)
@@ -398,20 +421,24 @@ func FuzzDamage(f *testing.F) {
 			}
 			left = left[i+1:]
 		}
+
 		if bytes.Equal(b, whole) {
 			want(t, got, texts...)
 			wantQuiet(t, s, q)
 			return
 		}
+
 		flips := 0
 		for i := range b {
 			if b[i] != whole[i] {
 				flips++
 			}
 		}
+
 		if flips == 1 && len(got) < len(texts)-1 {
 			t.Fatalf("one flipped byte in %d entries: got %q, want at most one entry lost", len(texts), got)
 		}
+
 		good := 0
 		for i, start := range starts {
 			end := len(whole)
@@ -422,6 +449,7 @@ func FuzzDamage(f *testing.F) {
 				good++
 			}
 		}
+
 		if flips == 1 || len(got) < good {
 			wantKept(t, s, q, b)
 		}

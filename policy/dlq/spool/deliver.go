@@ -13,65 +13,73 @@ import (
 // position is a place in a queue: the start of an entry, or the end of a segment.
 type position struct {
 	number uint64 // number of the segment; 0: before all segments
-	at     int64  // offset in the segment, in bytes
+	offset int64  // offset in the segment, in bytes
 }
 
-// behind reports whether the position is after the entry at an offset of the numbered segment.
-func (p position) behind(number uint64, at int64) bool {
-	return number < p.number || number == p.number && at < p.at
+// isAfter reports whether the position is after the entry at an offset of the numbered segment.
+func (p position) isAfter(number uint64, offset int64) bool {
+	return number < p.number || (number == p.number && offset < p.offset)
 }
 
 const (
-	positionFile   = "position"
-	checkpointFile = "checkpoint"
-	positionSize   = 20
-	damaged        = ".damaged"
+	positionFile     = "position"
+	checkpointFile   = "checkpoint"
+	positionSize     = 20
+	damagedExtension = ".damaged"
 )
 
 // Next returns the oldest undelivered entries, in order. Together they have at most maxBytes of data, but there is at
 // least one, if the queue has any. The same entries are returned again until Done is called.
 func (q *Queue) Next(maxBytes int) ([]Entry, error) {
-	q.files.Lock()
-	defer q.files.Unlock()
-	var all []Entry
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
+	var entries []Entry
 	for i := range q.segments {
-		s := &q.segments[i]
-		before := len(all)
-		var whole bool
+		seg := &q.segments[i]
+		before := len(entries)
+		var reachedEnd bool
 		var err error
-		all, whole, err = q.readSegment(s, maxBytes, all)
-		if len(all) == 0 && (errors.Is(err, errTorn) || errors.Is(err, errDamaged)) {
-			err = q.rescan(s)
+		entries, reachedEnd, err = q.appendUndeliveredEntries(seg, maxBytes, entries)
+		if len(entries) == 0 && (errors.Is(err, errTorn) || errors.Is(err, errDamaged)) {
+			err = q.rescanAndReportLoss(seg)
 			if err == nil {
-				all, whole, err = q.readSegment(s, maxBytes, all)
+				entries, reachedEnd, err = q.appendUndeliveredEntries(seg, maxBytes, entries)
 			}
 		}
-		if err != nil && len(all) == 0 {
+
+		if err != nil && len(entries) == 0 {
 			return nil, fmt.Errorf("spool: %w", err)
 		}
-		for _, e := range all[before:] {
+
+		for _, e := range entries[before:] {
 			maxBytes -= len(e.Data)
 		}
-		if !whole {
+
+		if !reachedEnd {
 			break
 		}
 	}
-	q.handedOut = len(all) > 0
-	if len(all) == 0 {
-		return nil, q.remove() // damage may have left segments without entries
+
+	q.handedOut = len(entries) > 0
+	if len(entries) == 0 {
+		return nil, q.removeDeliveredSegments() // damage may have left segments without entries
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.oldest = all[0].Time
-	return all, nil
+
+	q.oldestAt = entries[0].Time
+	return entries, nil
 }
 
-// Each calls f for the undelivered entries, oldest first, until f fails. It reads the queue's open files, one entry at a time.
-// Only the goroutine that delivers may call it. f may call Next and Done, and gets the entries that are added meanwhile, too.
+// Each calls f for the undelivered entries, oldest first, until f fails. It reads the queue's open files, one entry at
+// a time. Only the goroutine that delivers may call it. f may call Next and Done, and gets the entries that are added
+// meanwhile, too.
 func (q *Queue) Each(f func(Entry) error) error {
-	var at position
+	var pos position
 	for {
-		e, found, err := q.entryFrom(&at)
+		e, found, err := q.readEntryAndAdvance(&pos)
 		if err != nil {
 			return fmt.Errorf("spool: %w", err)
 		}
@@ -84,191 +92,207 @@ func (q *Queue) Each(f func(Entry) error) error {
 	}
 }
 
-// entryFrom returns the first undelivered entry from a position on, and moves the position past it.
-func (q *Queue) entryFrom(at *position) (e Entry, found bool, err error) {
-	q.files.Lock()
-	defer q.files.Unlock()
+// readEntryAndAdvance returns the first undelivered entry from a position on, and moves the position past it.
+func (q *Queue) readEntryAndAdvance(pos *position) (e Entry, found bool, err error) {
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
 	for i := range q.segments {
-		s := &q.segments[i]
-		e, found, err = q.entryInSegment(s, at)
+		seg := &q.segments[i]
+		e, found, err = q.readEntryInSegment(seg, pos)
 		if errors.Is(err, errTorn) || errors.Is(err, errDamaged) {
-			err = q.rescan(s)
+			err = q.rescanAndReportLoss(seg)
 			if err == nil {
-				e, found, err = q.entryInSegment(s, at)
+				e, found, err = q.readEntryInSegment(seg, pos)
 			}
 		}
 		if found || err != nil {
 			break
 		}
 	}
+
 	return e, found, err
 }
 
-func (q *Queue) entryInSegment(s *segment, at *position) (e Entry, found bool, err error) {
-	if s.waiting == 0 || s.number < at.number {
+func (q *Queue) readEntryInSegment(seg *segment, pos *position) (e Entry, found bool, err error) {
+	if seg.waiting == 0 || seg.number < pos.number {
 		return e, false, nil
 	}
-	from := q.firstWaiting(s)
-	if s.number == at.number {
-		from = max(from, s.skip(at.at))
+
+	from := q.firstUndeliveredOffset(seg)
+	if seg.number == pos.number {
+		from = max(from, seg.nextReadableOffset(pos.offset))
 	}
-	if from >= s.size {
+	if from >= seg.size {
 		return e, false, nil
 	}
-	f := readFrames(s.file, s.marker, from, s.until(from))
-	e, err = f.next()
+
+	f := newFrameReader(seg.file, seg.marker, from, seg.readableSectionEnd(from))
+	e, err = f.readEntry()
 	if err != nil {
-		return e, false, fmt.Errorf("%s, at byte %d: %w", s.path(q.dir), f.at, torn(err))
+		return e, false, fmt.Errorf("%s, at byte %d: %w", seg.path(q.dir), f.offset, mapEOFToTorn(err))
 	}
-	*at = position{s.number, f.at}
+
+	*pos = position{number: seg.number, offset: f.offset}
 	return e, true, nil
 }
 
-// readSegment reads undelivered entries of a segment, and appends them to before. It stops after maxBytes of data, but reads at least one entry if before is empty. reachedEnd is true if the segment has no more entries.
-func (q *Queue) readSegment(s *segment, maxBytes int, before []Entry) (all []Entry, whole bool, err error) {
-	all = before
-	if s.waiting == 0 {
-		return all, true, nil
+// appendUndeliveredEntries reads undelivered entries of a segment, and appends them to before. It stops after maxBytes
+// of data, but reads at least one entry if before is empty. reachedEnd is true if the segment has no more entries.
+func (q *Queue) appendUndeliveredEntries(
+	seg *segment,
+	maxBytes int,
+	before []Entry,
+) (entries []Entry, reachedEnd bool, err error) {
+	entries = before
+	if seg.waiting == 0 {
+		return entries, true, nil
 	}
-	for from := q.firstWaiting(s); from < s.size; {
-		until := s.until(from)
-		f := readFrames(s.file, s.marker, from, until)
-		for f.at < until {
-			e, err := f.next()
+
+	for from := q.firstUndeliveredOffset(seg); from < seg.size; {
+		until := seg.readableSectionEnd(from)
+		f := newFrameReader(seg.file, seg.marker, from, until)
+		for f.offset < until {
+			e, err := f.readEntry()
 			if err != nil {
-				return all, false, fmt.Errorf("%s, at byte %d: %w", s.path(q.dir), f.at, torn(err))
+				return entries, false, fmt.Errorf("%s, at byte %d: %w", seg.path(q.dir), f.offset, mapEOFToTorn(err))
 			}
 			maxBytes -= len(e.Data)
-			if maxBytes < 0 && len(all) > 0 {
-				return all, false, nil
+			if maxBytes < 0 && len(entries) > 0 {
+				return entries, false, nil
 			}
-			all = append(all, e)
+			entries = append(entries, e)
 		}
-		from = s.skip(f.at)
+
+		from = seg.nextReadableOffset(f.offset)
 	}
-	return all, true, nil
+
+	return entries, true, nil
 }
 
-// firstWaiting returns the offset of the first undelivered entry, in a segment that has one.
-func (q *Queue) firstWaiting(s *segment) int64 {
-	if s.number == q.read.number {
-		return s.skip(q.read.at)
+// firstUndeliveredOffset returns the offset of the first undelivered entry, in a segment that has one.
+func (q *Queue) firstUndeliveredOffset(seg *segment) int64 {
+	if seg.number == q.readPos.number {
+		return seg.nextReadableOffset(q.readPos.offset)
 	}
-	return s.skip(0)
+	return seg.nextReadableOffset(0)
 }
 
 // Done marks entries as delivered. They must be the first ones that Next has returned.
 func (q *Queue) Done(entries []Entry) error {
-	q.files.Lock()
-	defer q.files.Unlock()
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
 	q.handedOut = false
 	q.mu.Lock()
 	for _, e := range entries {
-		q.step(int64(len(e.Data)))
+		q.advanceReadPosition(int64(len(e.Data)))
 	}
 	q.mu.Unlock()
 
 	var err error
-	if len(entries) > 0 && q.ownsPosition() { // otherwise a repair writes the position
-		err = q.mark()
+	if len(entries) > 0 && q.ownsPositionFile() { // otherwise a repair writes the position
+		err = q.saveReadPosition()
 	}
-	return errors.Join(err, q.remove())
+	return errors.Join(err, q.removeDeliveredSegments())
 }
 
-// step moves the position past an entry with the given size of data.
-func (q *Queue) step(data int64) {
+// advanceReadPosition moves the position past an entry with the given size of data.
+func (q *Queue) advanceReadPosition(dataSize int64) {
 	for i := range q.segments {
-		s := &q.segments[i]
-		if s.waiting == 0 {
+		seg := &q.segments[i]
+		if seg.waiting == 0 {
 			continue
 		}
-		at := q.firstWaiting(s)
-		q.read = position{s.number, at + s.marker.head() + data}
-		q.store.dropLabel(s, at)
-		s.waiting--
+		offset := q.firstUndeliveredOffset(seg)
+		q.readPos = position{number: seg.number, offset: offset + seg.marker.entryHeaderSize() + dataSize}
+		q.store.dropLabel(seg, offset)
+		seg.waiting--
 		q.waiting--
 		return
 	}
 }
 
-// remove deletes the oldest segments while they have no undelivered entries.
-func (q *Queue) remove() error {
+// removeDeliveredSegments deletes the oldest segments while they have no undelivered entries.
+func (q *Queue) removeDeliveredSegments() error {
 	var errs []error
 	for len(q.segments) > 0 && q.segments[0].waiting == 0 {
-		s := q.segments[0]
+		seg := q.segments[0]
 		if len(q.segments) == 1 {
 			q.mu.Lock()
-			coming := q.coming
+			unwritten := q.unwrittenCount
 			q.mu.Unlock()
-			if coming > 0 && q.file != nil { // the next entries can use this segment
+			if unwritten > 0 && q.file != nil { // the next entries can use this segment
 				break
 			}
-			q.seal()
+			q.sealLastSegment()
 		}
+
 		q.mu.Lock()
 		q.segments = q.segments[1:]
 		q.mu.Unlock()
-		errs = append(errs, q.discard(&s))
+		errs = append(errs, q.closeAndRemoveSegment(&seg))
 	}
+
 	return errors.Join(errs...)
 }
 
-// discard closes a segment that has left the queue, and removes its file. Files in a directory that another process
-// may have locked stay.
-func (q *Queue) discard(s *segment) error {
-	defer s.file.Close()
-	q.store.free(s.size - int64(len(magic)))
-	path := s.path(q.dir)
+// closeAndRemoveSegment closes a segment that has left the queue, and removes its file. Files in a directory that
+// another process may have locked stay.
+func (q *Queue) closeAndRemoveSegment(seg *segment) error {
+	defer seg.file.Close()
+	q.store.releaseBytes(seg.size - int64(len(magic)))
+	path := seg.path(q.dir)
 	switch {
-	case !q.store.Locked() || !isAt(s.file, path):
+	case !q.store.Locked() || !isFileAtPath(seg.file, path):
 		return nil
-	case s.damaged:
-		return keep(path)
+	case seg.damaged:
+		return renameAsDamaged(path)
 	}
 	return os.Remove(path)
 }
 
-// keep renames a damaged segment, so that somebody can examine it. It chooses a name that is not in use.
-func keep(path string) error {
-	base := strings.TrimSuffix(path, extension)
-	name := base + damaged
+// renameAsDamaged renames a damaged segment, so that somebody can examine it. It chooses a name that is not in use.
+func renameAsDamaged(path string) error {
+	base := strings.TrimSuffix(path, segmentExtension)
+	name := base + damagedExtension
 	for i := 2; ; i++ {
 		if _, err := os.Lstat(name); err != nil {
 			return os.Rename(path, name)
 		}
-		name = fmt.Sprintf("%s-%d%s", base, i, damaged)
+		name = fmt.Sprintf("%s-%d%s", base, i, damagedExtension)
 	}
 }
 
 func (p position) encode() []byte {
 	b := binary.LittleEndian.AppendUint64(nil, p.number)
-	b = binary.LittleEndian.AppendUint64(b, uint64(p.at))
+	b = binary.LittleEndian.AppendUint64(b, uint64(p.offset))
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// writeCheckpoint records that everything before the position is delivered. It ignores errors, so that a spool on a full
-// disk is still delivered. Without the checkpoint, entries are at worst delivered twice.
+// writeCheckpoint records that everything before the position is delivered. It ignores errors, so that a spool on a
+// full disk is still delivered. Without the checkpoint, entries are at worst delivered twice.
 func (q *Queue) writeCheckpoint() {
-	_ = q.writePosition(checkpointFile, 0)
+	_ = q.writePositionFile(checkpointFile, 0)
 }
 
-// mark writes the position to its file.
-func (q *Queue) mark() error {
+// saveReadPosition writes the position to its file.
+func (q *Queue) saveReadPosition() error {
 	q.writeCheckpoint()
-	if err := q.writePosition(positionFile, 0); err != nil {
+	if err := q.writePositionFile(positionFile, 0); err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
-	q.marked = q.read
+	q.savedPos = q.readPos
 	return nil
 }
 
-// writePosition overwrites a file in place, which also works on a full disk. flags are further flags for os.OpenFile.
-func (q *Queue) writePosition(file string, flags int) error {
+// writePositionFile overwrites a file in place, which also works on a full disk. flags are further flags for
+// os.OpenFile.
+func (q *Queue) writePositionFile(file string, flags int) error {
 	f, err := os.OpenFile(filepath.Join(q.dir, file), os.O_CREATE|os.O_WRONLY|flags, fileMode)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(q.read.encode())
+	_, err = f.Write(q.readPos.encode())
 	if err == nil {
 		err = f.Truncate(positionSize) // a damaged file may be longer
 	}
@@ -278,8 +302,9 @@ func (q *Queue) writePosition(file string, flags int) error {
 // readPosition reads a position file. If the file is missing or damaged, it returns the zero position.
 func readPosition(dir, file string) position {
 	b, err := os.ReadFile(filepath.Join(dir, file))
-	if err != nil || len(b) != positionSize || crc32.Checksum(b[:16], castagnoli) != binary.LittleEndian.Uint32(b[16:]) {
+	if err != nil || len(b) != positionSize ||
+		crc32.Checksum(b[:16], castagnoli) != binary.LittleEndian.Uint32(b[16:]) {
 		return position{}
 	}
-	return position{binary.LittleEndian.Uint64(b), int64(binary.LittleEndian.Uint64(b[8:]))}
+	return position{number: binary.LittleEndian.Uint64(b), offset: int64(binary.LittleEndian.Uint64(b[8:]))}
 }

@@ -19,26 +19,33 @@ func TestHangingDisk(t *testing.T) {
 	s := open(t, dir, Options{})
 	other := queue(t, s, "@other")
 	appendAll(t, other, "a")
+
 	slow := queueDir(dir, "@slow")
 	if err := os.Mkdir(slow, dirMode); err != nil {
 		t.Fatal(err)
 	}
+
 	pipe := filepath.Join(slow, positionFile)
 	if err := syscall.Mkfifo(pipe, fileMode); err != nil {
 		t.Fatal(err)
 	}
+
 	made := make(chan error, 1)
 	go func() { _, err := s.Queue("@slow"); made <- err }()
-	for s.making.TryLock() { // until the queue is being created, which ends only after somebody has written to the FIFO
-		s.making.Unlock()
+
+	// until the queue is being created, which ends only after somebody has written to the FIFO
+	for s.layoutMu.TryLock() {
+		s.layoutMu.Unlock()
 		runtime.Gosched()
 	}
+
 	looked := make(chan bool, 1)
 	go func() {
 		again, err := s.Queue("@other")
 		bytes, _ := s.Size()
 		looked <- again == other && err == nil && s.Waiting("@other") && !s.Waiting("@slow") && bytes > 0
 	}()
+
 	select {
 	case ok := <-looked:
 		if !ok {
@@ -47,6 +54,7 @@ func TestHangingDisk(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("access to another queue blocks while a queue is being created")
 	}
+
 	for done := false; !done; runtime.Gosched() { // repeated, because the queue may not have opened the FIFO yet
 		w, err := os.OpenFile(pipe, os.O_RDWR, 0)
 		if err != nil {
@@ -59,6 +67,7 @@ func TestHangingDisk(t *testing.T) {
 		default:
 		}
 	}
+
 	if err := os.Remove(pipe); err != nil { // Close reads the position, too
 		t.Fatal(err)
 	}

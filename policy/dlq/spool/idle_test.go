@@ -19,16 +19,19 @@ func TestEmptyDirectoriesAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	delivered := queue(t, s, "delivered")
 	must(delivered.Append(t.Context(), []byte("first")), queue(t, s, "waiting").Append(t.Context(), []byte("waits")))
-	must(os.WriteFile(filepath.Join(queue(t, s, "damaged").dir, "1"+damaged), nil, fileMode))
+	must(os.WriteFile(filepath.Join(queue(t, s, "damaged").dir, "1"+damagedExtension), nil, fileMode))
 	entries, err := delivered.Next(100)
 	must(err, delivered.Done(entries))
+
 	for range 3 {
 		must(s.Repair())
-		now = now.Add(removeAfter)
+		now = now.Add(idleDirTimeout)
 	}
-	if names, _ := queueNames(dir); fmt.Sprint(names) != "[damaged waiting]" {
+
+	if names, _ := listQueueNames(dir); fmt.Sprint(names) != "[damaged waiting]" {
 		t.Errorf("queues: got %v, want [damaged waiting]", names)
 	}
 

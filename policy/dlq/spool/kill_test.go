@@ -31,15 +31,18 @@ func child(dir string) {
 		fmt.Println(err)
 		os.Exit(1)
 	}
+
 	q, err := s.Queue("q")
 	if err != nil {
 		os.Exit(1)
 	}
+
 	start, _ := strconv.Atoi(os.Args[len(os.Args)-1])
 	for i := start; ; i++ {
 		if q.Append(context.Background(), fmt.Appendf(nil, "%d %s", i, strings.Repeat("x", i%500))) != nil {
 			os.Exit(1)
 		}
+
 		fmt.Println("kept", i)
 		if entries, err := q.Next(300); err == nil && i%3 == 0 {
 			for _, e := range entries {
@@ -61,7 +64,8 @@ func number(e Entry) (n int) {
 func last(t *testing.T, dir string, said int) int {
 	t.Helper()
 	err := Read(dir, func(_ string, e Entry) error { said = max(said, number(e)); return nil })
-	if err != nil && (said > 0 || !errors.Is(err, fs.ErrNotExist)) { // it may have been killed before it created the spool
+	// it may have been killed before it created the spool
+	if err != nil && (said > 0 || !errors.Is(err, fs.ErrNotExist)) {
 		t.Fatal(err)
 	}
 	return said
@@ -78,6 +82,7 @@ func TestKill(t *testing.T) {
 		if round > 0 && delivered == 0 { // on a busy machine, a process needs longer to deliver anything
 			longestLife = min(longestLife*3/2, 10*time.Second)
 		}
+
 		cmd := exec.Command(os.Args[0], strconv.Itoa(next))
 		cmd.Env = append(os.Environ(), childDir+"="+dir)
 		out, err := cmd.StdoutPipe()
@@ -87,6 +92,7 @@ func TestKill(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
+
 		kill := time.AfterFunc(5*time.Millisecond+rand.N(longestLife), func() { cmd.Process.Kill() })
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			var n int
@@ -101,15 +107,18 @@ func TestKill(t *testing.T) {
 				t.Fatalf("unexpected output of the child process: %s", lines.Text())
 			}
 		}
+
 		kill.Stop()
 		cmd.Wait() // returns an error, because the process was killed
 		next = last(t, dir, next-1) + 1
 	}
+
 	s := open(t, dir, Options{})
 	entries, err := queue(t, s, "q").Next(1 << 30)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, e := range entries {
 		if n := number(e); n > delivered+1 {
 			t.Fatalf("entry %d follows entry %d, want no gap", n, delivered)
@@ -117,6 +126,7 @@ func TestKill(t *testing.T) {
 			delivered = max(delivered, n)
 		}
 	}
+
 	if delivered != next-1 {
 		t.Errorf("last delivered entry: got %d, want %d", delivered, next-1)
 	}

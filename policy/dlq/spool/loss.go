@@ -20,123 +20,132 @@ type Loss struct {
 	Cause   error
 }
 
-// label identifies an entry after its bytes are gone.
-type label struct {
-	at    int64 // offset of the entry in its segment
-	value any
+// entryLabel identifies an entry after its bytes are gone.
+type entryLabel struct {
+	offset int64 // offset of the entry in its segment
+	value  any
 }
 
-// label returns the label of an entry, or nil if it would not be kept.
-func (s *Store) label(entry io.WriterTo) any {
-	if s.options.Label == nil || s.labels.Load() >= maxLabels {
+// makeEntryLabel returns the label of an entry, or nil if it would not be kept.
+func (s *Store) makeEntryLabel(entry io.WriterTo) any {
+	if s.options.Label == nil || s.labelCount.Load() >= maxLabels {
 		return nil
 	}
 	return s.options.Label(entry)
 }
 
-func (s *Store) keepLabel(in *segment, at int64, value any) {
+func (s *Store) attachLabel(seg *segment, offset int64, value any) {
 	if value != nil {
-		in.labels = append(in.labels, label{at, value})
-		s.labels.Add(1)
+		seg.labels = append(seg.labels, entryLabel{offset: offset, value: value})
+		s.labelCount.Add(1)
 	}
 }
 
 // dropLabel removes the label of a segment's first undelivered entry.
-func (s *Store) dropLabel(in *segment, at int64) {
-	if len(in.labels) > 0 && in.labels[0].at == at {
-		in.labels[0] = label{}
-		in.labels = in.labels[1:]
-		s.labels.Add(-1)
+func (s *Store) dropLabel(seg *segment, offset int64) {
+	if len(seg.labels) > 0 && seg.labels[0].offset == offset {
+		seg.labels[0] = entryLabel{}
+		seg.labels = seg.labels[1:]
+		s.labelCount.Add(-1)
 	}
 }
 
-// rescanChanged counts the entries of segments that somebody else has written to. It leaves the queue alone between Next and Done, because Done relies on the entries' offsets, and they may still be delivered.
-func (q *Queue) rescanChanged() {
-	q.files.Lock()
-	defer q.files.Unlock()
+// rescanModifiedSegments counts the entries of segments that somebody else has written to. It leaves the queue alone
+// between Next and Done, because Done relies on the entries' offsets, and they may still be delivered.
+func (q *Queue) rescanModifiedSegments() {
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
 	if q.handedOut {
 		return
 	}
+
 	found := false
 	for i := range q.segments {
-		s := &q.segments[i]
-		if s.waiting > 0 && s.changed() {
+		seg := &q.segments[i]
+		if seg.waiting > 0 && seg.wasModifiedExternally() {
 			found = true
-			_ = q.rescan(s) // the disk has failed, which Next reports
+			_ = q.rescanAndReportLoss(seg) // the disk has failed, which Next reports
 		}
 	}
+
 	if found {
-		_ = q.remove() // the next process removes or keeps the file
+		_ = q.removeDeliveredSegments() // the next process removes or keeps the file
 	}
 }
 
-// rescan reads a segment again, and reports the entries that are no longer in it.
-func (q *Queue) rescan(s *segment) error {
-	if s == q.last() {
-		q.seal()
+// rescanAndReportLoss reads a segment again, and reports the entries that are no longer in it.
+func (q *Queue) rescanAndReportLoss(seg *segment) error {
+	if seg == q.lastSegment() {
+		q.sealLastSegment()
 	}
-	info, err := s.file.Stat()
-	if err != nil {
-		return err
-	}
-	first := q.firstWaiting(s)
-	readable := map[int64]bool{}
-	found, err := scanFile(s.file, min(info.Size(), s.size), s.marker, false, func(_ Entry, at int64) {
-		if at >= first {
-			readable[at] = true
-		}
-	})
+
+	info, err := seg.file.Stat()
 	if err != nil {
 		return err
 	}
 
-	loss := Loss{File: s.path(q.dir), Entries: s.waiting - len(readable), Cause: errOverwritten}
-	var kept []label
-	for _, l := range s.labels {
-		if readable[l.at] {
+	first := q.firstUndeliveredOffset(seg)
+	readable := map[int64]bool{}
+	found, err := scanSegmentChecked(seg.file, min(info.Size(), seg.size), seg.marker, false,
+		func(_ Entry, offset int64) {
+			if offset >= first {
+				readable[offset] = true
+			}
+		})
+	if err != nil {
+		return err
+	}
+
+	loss := Loss{File: seg.path(q.dir), Entries: seg.waiting - len(readable), Cause: errOverwritten}
+	var kept []entryLabel
+	for _, l := range seg.labels {
+		if readable[l.offset] {
 			kept = append(kept, l)
 		} else {
 			loss.Labels = append(loss.Labels, l.value)
 		}
 	}
+
 	size := max(found.size, int64(len(magic)))
-	q.store.free(s.size - size)
-	q.store.labels.Add(-int64(len(loss.Labels)))
+	q.store.releaseBytes(seg.size - size)
+	q.store.labelCount.Add(-int64(len(loss.Labels)))
 
 	q.mu.Lock()
-	s.written = info
-	s.size = size
-	s.gaps = found.gaps
-	s.damaged = s.damaged || len(found.unreadable()) > 0
-	s.labels = kept
-	s.waiting = len(readable)
+	seg.knownInfo = info
+	seg.size = size
+	seg.gaps = found.gaps
+	seg.damaged = seg.damaged || len(found.damagedSections()) > 0
+	seg.labels = kept
+	seg.waiting = len(readable)
 	q.waiting -= loss.Entries
 	q.mu.Unlock()
 
-	q.store.report(loss)
+	q.store.reportLoss(loss)
 	return nil
 }
 
-// abandon reports the entries that the next process will not find, because the last repair has failed.
-func (q *Queue) abandon(cause error) {
-	q.files.Lock()
-	defer q.files.Unlock()
+// reportUnsavedEntriesLost reports the entries that the next process will not find, because the last repair has failed.
+func (q *Queue) reportUnsavedEntriesLost(cause error) {
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
 	for i := range q.segments {
-		s := &q.segments[i]
-		loss := Loss{File: s.path(q.dir), Entries: s.waiting, Cause: cause}
+		seg := &q.segments[i]
+		loss := Loss{File: seg.path(q.dir), Entries: seg.waiting, Cause: cause}
 		// The name has a random marker, so a file with that name and size is the segment or a copy of it.
 		info, err := os.Stat(loss.File)
-		if err == nil && info.Size() >= s.size {
+		if err == nil && info.Size() >= seg.size {
 			continue
 		}
-		for _, l := range s.labels {
+		for _, l := range seg.labels {
 			loss.Labels = append(loss.Labels, l.value)
 		}
-		q.store.report(loss)
+		q.store.reportLoss(loss)
 	}
 }
 
-func (s *Store) report(loss Loss) {
+func (s *Store) reportLoss(loss Loss) {
 	if loss.Entries > 0 && s.options.Lost != nil {
 		s.options.Lost(loss)
 	}

@@ -25,6 +25,7 @@ func TestDamageAnywhere(t *testing.T) {
 		random.Read(data)
 		texts = append(texts, string(data))
 	}
+
 	whole, starts := image(texts...)
 	ends := append(slices.Clone(starts[1:]), len(whole))
 	wrong := map[string]func(b []byte){
@@ -32,10 +33,12 @@ func TestDamageAnywhere(t *testing.T) {
 		"zero":   func(b []byte) { clear(b) },
 		"forged": func(b []byte) { copy(b, bytes.Repeat(appendFrame(nil, newMarker(), "forged"), len(b)/30+1)) },
 	}
+
 	var places []int
 	for _, at := range append(slices.Clone(starts), len(whole)) {
-		places = append(places, at-512, at-1, at, at+frameHead)
+		places = append(places, at-512, at-1, at, at+frameHeaderSize)
 	}
+
 	for _, size := range []int{1, 24, 512, 70_000} {
 		for _, at := range places {
 			at = min(max(at, 0), len(whole)-1)
@@ -49,9 +52,11 @@ func TestDamageAnywhere(t *testing.T) {
 						rest = append(rest, texts[i])
 					}
 				}
+
 				s, q := reopen(t, b)
 				if got := take(t, q); !slices.Equal(got, rest) {
-					t.Fatalf("%s bytes from %d to %d: got %d entries, want the %d undamaged entries", what, at, to, len(got), len(rest))
+					t.Fatalf("%s bytes from %d to %d: got %d entries, want the %d undamaged entries",
+						what, at, to, len(got), len(rest))
 				}
 				s.Close()
 			}
@@ -84,20 +89,25 @@ func TestUnmarked(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(queueDir(dir, "q"), "0000000000000001.spool")
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), dirMode), os.WriteFile(path, c.segment, fileMode)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), dirMode),
+			os.WriteFile(path, c.segment, fileMode)); err != nil {
 			t.Fatal(err)
 		}
+
 		s := open(t, dir, Options{})
 		q := queue(t, s, "q")
 		appendAll(t, q, "new")
 		texts, entries := next(t, q, 1000)
 		want(t, texts, c.want...)
+
 		if err := errors.Join(q.Done(entries[:1]), s.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		s = open(t, dir, Options{})
 		q = queue(t, s, "q")
 		want(t, take(t, q), c.want[1:]...)
+
 		if len(c.want) < 4 {
 			wantKept(t, s, q, c.segment)
 		} else {

@@ -34,14 +34,17 @@ func TestDiskHangs(t *testing.T) {
 	go func() { ended <- q.Write(ctx, []io.WriterTo{e}, func() { close(done) }) }()
 	<-e.written
 	cancel()
+
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled write on a hanging disk: got %v, want context.Canceled", err)
 	}
+
 	select {
 	case <-done:
 		t.Error("the written callback ran while the entry is still in use")
 	default:
 	}
+
 	close(e.letGo)
 	<-done
 	appendAll(t, q, "next")
@@ -61,19 +64,24 @@ func TestLargest(t *testing.T) {
 			t.Errorf("the largest has %d bytes, want %d", n, least)
 		}
 	}
+
 	is(0)
 	appendAll(t, q, string(make([]byte, 5000)), "x", "y")
 	is(5000)
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, Options{})
 	q = queue(t, s, "q")
 	is(5000)
+
 	_, entries := next(t, q, 10_000)
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
+
 	appendAll(t, q, string(make([]byte, 200)))
 	is(200)
 }

@@ -26,45 +26,45 @@ type Queue struct {
 	dir    string
 	marker marker // the marker for new segments
 
-	// files is held while the queue's files are read or written. It is taken before mu.
-	files     sync.Mutex
-	file      *os.File  // the last segment, for writing; nil: the next write starts a new one
-	segments  []segment // in ascending order; changed under both mutexes
-	number    uint64    // the highest segment number that was ever used
-	read      position  // position of the oldest undelivered entry
-	marked    position  // what the position file should contain
-	suspect   bool      // another process may have used the directory, and no repair has succeeded since
-	handedOut bool      // Next has returned entries, and Done was not called since
+	// filesMu is held while the queue's files are read or written. It is taken before mu.
+	filesMu       sync.Mutex
+	file          *os.File  // the last segment, for writing; nil: the next write starts a new one
+	segments      []segment // in ascending order; changed under both mutexes
+	highestNumber uint64    // the highest segment number that was ever used
+	readPos       position  // position of the oldest undelivered entry
+	savedPos      position  // what the position file should contain
+	needsRepair   bool      // another process may have used the directory, and no repair has succeeded since
+	handedOut     bool      // Next has returned entries, and Done was not called since
 
 	emptySince time.Time // guarded by filesMu; zero after a write
-	removed    bool      // guarded by filesMu; see removeIfIdle
+	removed    bool      // guarded by filesMu; see removeDirIfIdle
 
-	mu      sync.Mutex
-	damage  []Damage // found when segments were opened
-	waiting int
-	largest int64     // size of the largest undelivered entry, or of an earlier one
-	oldest  time.Time // when the oldest undelivered entry was appended, or earlier
-	pending *batch    // entries that wait to be written
-	coming  int       // entries that are pending or being written, and in no segment yet
-	busy    bool      // a goroutine writes batches
-	closed  bool
+	mu             sync.Mutex
+	damage         []Damage // found when segments were opened
+	waiting        int
+	maxEntrySize   int64     // size of the largest undelivered entry, or of an earlier one
+	oldestAt       time.Time // when the oldest undelivered entry was appended, or earlier
+	pending        *batch    // entries that wait to be written
+	unwrittenCount int       // entries that are pending or being written, and in no segment yet
+	writerRunning  bool      // a goroutine writes batches
+	closed         bool
 
-	writing sync.WaitGroup // tracks the goroutine that writes batches
+	writerWG sync.WaitGroup // tracks the goroutine that writes batches
 }
 
 // batch is a group of entries that are written and synced together.
 type batch struct {
-	frames  []frame
-	size    int64    // total size in bytes
-	written []func() // callbacks of the callers
-	done    chan struct{}
-	err     error
+	frames    []frame
+	size      int64    // total size in bytes
+	onWritten []func() // callbacks of the callers
+	done      chan struct{}
+	err       error
 }
 
 // Name returns the name of the queue.
 func (q *Queue) Name() string { return q.name }
 
-func (q *Queue) aside() bool {
+func (q *Queue) isSetAside() bool {
 	return q.store.options.Aside != "" && strings.HasSuffix(q.name, q.store.options.Aside)
 }
 
@@ -80,21 +80,21 @@ func (q *Queue) Waiting() int {
 func (q *Queue) Age() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.age()
+	return q.oldestAgeLocked()
 }
 
-func (q *Queue) age() time.Duration {
+func (q *Queue) oldestAgeLocked() time.Duration {
 	if q.waiting == 0 {
 		return 0
 	}
-	return max(q.store.options.Now().Sub(q.oldest), 0)
+	return max(q.store.options.Now().Sub(q.oldestAt), 0)
 }
 
 // Largest returns an upper limit for the size of undelivered entries, in bytes.
 func (q *Queue) Largest() int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.largest
+	return q.maxEntrySize
 }
 
 // Append writes one entry; see Write.
@@ -109,20 +109,26 @@ func (q *Queue) Append(ctx context.Context, data []byte) error {
 // bytes each time. written is called once, when the entries are no longer needed. If ctx ends first, that may be after
 // Write has returned.
 func (q *Queue) Write(ctx context.Context, entries []io.WriterTo, written func()) error {
-	return q.put(ctx, entries, written, q.store.options.Now(), true)
+	return q.enqueueAndAwaitSync(ctx, entries, written, q.store.options.Now(), true)
 }
 
-// Move writes an entry of another queue in the same store, with its time. The caller then removes it from the other queue. After a
-// crash between these steps, both queues have the entry. MaxBytes and MaxAge do not apply, because the entry is already
-// in the spool and has no other place. So the spool may exceed MaxBytes by the entries that were moved from segments
-// not yet removed: about SegmentBytes, or one entry, for each queue.
+// Move writes an entry of another queue in the same store, with its time. The caller then removes it from the other
+// queue. After a crash between these steps, both queues have the entry. MaxBytes and MaxAge do not apply, because the
+// entry is already in the spool and has no other place. So the spool may exceed MaxBytes by the entries that were moved
+// from segments not yet removed: about SegmentBytes, or one entry, for each queue.
 func (q *Queue) Move(ctx context.Context, e Entry) error {
-	return q.put(ctx, []io.WriterTo{Bytes(e.Data)}, func() {}, e.Time, false)
+	return q.enqueueAndAwaitSync(ctx, []io.WriterTo{Bytes(e.Data)}, func() {}, e.Time, false)
 }
 
 // enqueueAndAwaitSync implements Write and Move.
-func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), at time.Time, bounded bool) error {
-	b, err := q.enqueue(entries, written, at, bounded)
+func (q *Queue) enqueueAndAwaitSync(
+	ctx context.Context,
+	entries []io.WriterTo,
+	written func(),
+	appendedAt time.Time,
+	enforceLimits bool,
+) error {
+	b, err := q.addToPendingBatch(entries, written, appendedAt, enforceLimits)
 	if err != nil {
 		written()
 		return err
@@ -135,48 +141,58 @@ func (q *Queue) put(ctx context.Context, entries []io.WriterTo, written func(), 
 	}
 }
 
-// enqueue adds entries to the next batch, and makes sure that it is written.
-func (q *Queue) enqueue(entries []io.WriterTo, written func(), at time.Time, bounded bool) (*batch, error) {
+// addToPendingBatch adds entries to the next batch, and makes sure that it is written.
+func (q *Queue) addToPendingBatch(
+	entries []io.WriterTo,
+	written func(),
+	appendedAt time.Time,
+	enforceLimits bool,
+) (*batch, error) {
 	frames := make([]frame, len(entries))
 	size := int64(0)
 	for i, e := range entries {
 		var err error
-		if frames[i], err = newFrame(q.marker, at, e); err != nil {
+		if frames[i], err = newFrame(q.marker, appendedAt, e); err != nil {
 			return nil, err
 		}
-		frames[i].label = q.store.label(e)
+		frames[i].label = q.store.makeEntryLabel(e)
 		size += frames[i].size
 	}
-	limit := q.store.ageLimit()
-	if err := q.store.reserve(size, bounded); err != nil {
+
+	limit := q.store.activeAgeLimit()
+	if err := q.store.reserveBytes(size, enforceLimits); err != nil {
 		return nil, err
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	switch {
 	case q.closed:
-		q.store.free(size)
+		q.store.releaseBytes(size)
 		return nil, ErrClosed
-	case bounded && limit > 0 && q.age() > limit:
-		q.store.free(size)
+	case enforceLimits && limit > 0 && q.oldestAgeLocked() > limit:
+		q.store.releaseBytes(size)
 		return nil, ErrAge
 	case q.pending == nil:
 		q.pending = &batch{done: make(chan struct{})}
 	}
+
 	b := q.pending
 	b.frames = append(b.frames, frames...)
 	b.size = b.size + size
-	b.written = append(b.written, written)
-	q.coming += len(frames)
-	if !q.busy {
-		q.busy = true
-		q.writing.Go(q.write)
+	b.onWritten = append(b.onWritten, written)
+	q.unwrittenCount += len(frames)
+
+	if !q.writerRunning {
+		q.writerRunning = true
+		q.writerWG.Go(q.writePendingBatches)
 	}
 	return b, nil
 }
 
-// write writes batches until none is waiting.
-func (q *Queue) write() {
+// writePendingBatches writes batches until none is waiting.
+func (q *Queue) writePendingBatches() {
 	for more := true; more; {
 		q.mu.Lock()
 		b := q.pending
@@ -187,15 +203,15 @@ func (q *Queue) write() {
 		if b.err == ErrDisplaced {
 			b.err = q.repairAndWrite(b)
 		}
-		more = q.finish(b)
+		more = q.completeBatch(b)
 	}
 }
 
 // repairAndWrite writes a batch that has met displaced files. It is enough that this queue was repaired.
 func (q *Queue) repairAndWrite(b *batch) error {
-	q.store.making.Lock()
-	repairErr := q.store.repairForWrite()
-	q.store.making.Unlock()
+	q.store.layoutMu.Lock()
+	repairErr := q.store.repairUnlessJustFailed()
+	q.store.layoutMu.Unlock()
 
 	err := q.writeBatch(b)
 	if err == ErrDisplaced && repairErr != nil {
@@ -206,14 +222,17 @@ func (q *Queue) repairAndWrite(b *batch) error {
 
 // writeBatch appends a batch to the last segment or to a new one. It returns ErrDisplaced itself if a repair may help.
 func (q *Queue) writeBatch(b *batch) error {
-	q.files.Lock()
-	defer q.files.Unlock()
-	q.prepareWrite()
-	if !q.findable() {
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
+	q.recreateDirIfRemoved()
+	if !q.wouldWriteSurviveRestart() {
 		return ErrDisplaced
 	}
-	if q.file == nil || q.last().size >= q.store.options.SegmentBytes || q.last().changed() {
-		err := q.rotate()
+
+	if q.file == nil || q.lastSegment().size >= q.store.options.SegmentBytes ||
+		q.lastSegment().wasModifiedExternally() {
+		err := q.startNewSegment()
 		if errors.Is(err, fs.ErrNotExist) { // the directory was removed after the check
 			return ErrDisplaced
 		}
@@ -222,59 +241,62 @@ func (q *Queue) writeBatch(b *batch) error {
 		}
 	}
 
-	s := q.last()
-	err := q.commit(b.frames, s.size)
+	seg := q.lastSegment()
+	err := q.writeAndSyncFrames(b.frames, seg.size)
 	// The Reject follows this write. So the check is repeated for what happened during the sync.
-	if err == nil && (!q.findable() || s.fileSize() != s.size+b.size) {
-		q.seal()
+	if err == nil && (!q.wouldWriteSurviveRestart() || seg.fileSize() != seg.size+b.size) {
+		q.sealLastSegment()
 		err = ErrDisplaced
 	}
 	if err != nil {
-		q.dropIfEmpty()
+		q.dropLastSegmentIfEmpty()
 		return err
 	}
-	s.noteWritten()
-	q.count(s, b)
+
+	seg.recordFileInfo()
+	q.accountWrittenBatch(seg, b)
 	return nil
 }
 
-func (q *Queue) last() *segment { return &q.segments[len(q.segments)-1] }
+func (q *Queue) lastSegment() *segment { return &q.segments[len(q.segments)-1] }
 
-// seal ends the writing to the last segment, and cuts off bytes that were not confirmed to any caller.
-func (q *Queue) seal() {
+// sealLastSegment ends the writing to the last segment, and cuts off bytes that were not confirmed to any caller.
+func (q *Queue) sealLastSegment() {
 	if q.file == nil {
 		return
 	}
-	if q.last().fileSize() > q.last().size {
-		_ = q.file.Truncate(q.last().size) // if this fails, a refused entry may be delivered, which Write allows
+	if q.lastSegment().fileSize() > q.lastSegment().size {
+		_ = q.file.Truncate(q.lastSegment().size) // if this fails, a refused entry may be delivered, which Write allows
 	}
 	q.file.Close() // everything in it is already synced
 	q.file = nil
 }
 
-// dropIfEmpty removes the last segment if a write has failed before its first entry. Otherwise each failure would
-// leave an open file.
-func (q *Queue) dropIfEmpty() {
-	s := *q.last()
-	if s.size > int64(len(magic)) || s.damaged {
+// dropLastSegmentIfEmpty removes the last segment if a write has failed before its first entry. Otherwise each failure
+// would leave an open file.
+func (q *Queue) dropLastSegmentIfEmpty() {
+	seg := *q.lastSegment()
+	if seg.size > int64(len(magic)) || seg.damaged {
 		return
 	}
 	q.mu.Lock()
 	q.segments = q.segments[:len(q.segments)-1]
 	q.mu.Unlock()
-	_ = q.discard(&s) // the next process removes an empty segment, too
+	_ = q.closeAndRemoveSegment(&seg) // the next process removes an empty segment, too
 }
 
-// rotate closes the last segment, and starts a new one.
-func (q *Queue) rotate() error {
-	q.seal()
-	q.number++ // also after an error: if a file with this number exists, the next attempt uses another number
-	s := segment{segmentName: segmentName{q.number, q.marker}, size: int64(len(magic))}
-	path := s.path(q.dir)
+// startNewSegment closes the last segment, and starts a new one.
+func (q *Queue) startNewSegment() error {
+	q.sealLastSegment()
+	q.highestNumber++ // also after an error: if a file with this number exists, the next attempt uses another number
+	seg := segment{segmentName: segmentName{number: q.highestNumber, marker: q.marker}, size: int64(len(magic))}
+	path := seg.path(q.dir)
+
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, fileMode)
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
+
 	_, err = f.WriteString(magic)
 	if err == nil {
 		err = f.Sync()
@@ -283,29 +305,33 @@ func (q *Queue) rotate() error {
 		err = syncDir(q.dir)
 	}
 	if err == nil {
-		s.file, err = os.Open(path)
+		seg.file, err = os.Open(path)
 	}
 	if err != nil {
 		return fmt.Errorf("spool: %w", errors.Join(err, f.Close(), os.Remove(path)))
 	}
-	s.noteWritten()
+
+	seg.recordFileInfo()
 	q.file = f
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.segments = append(q.segments, s)
+
+	q.segments = append(q.segments, seg)
 	return nil
 }
 
-// commit writes frames and syncs them to disk. If that fails, the segment is never written to again, because a later
-// successful sync would not prove that the earlier bytes are on disk.
-func (q *Queue) commit(frames []frame, at int64) error {
-	w := bufio.NewWriterSize(io.NewOffsetWriter(q.file, at), writeBuffer)
+// writeAndSyncFrames writes frames and syncs them to disk. If that fails, the segment is never written to again,
+// because a later successful sync would not prove that the earlier bytes are on disk.
+func (q *Queue) writeAndSyncFrames(frames []frame, offset int64) error {
+	w := bufio.NewWriterSize(io.NewOffsetWriter(q.file, offset), writeBufferSize)
 	var err error
 	for i := range frames {
 		if err = frames[i].writeTo(w); err != nil {
 			break
 		}
 	}
+
 	if err == nil {
 		err = w.Flush()
 	}
@@ -313,52 +339,60 @@ func (q *Queue) commit(frames []frame, at int64) error {
 		err = q.file.Sync()
 	}
 	if err != nil {
-		err = fmt.Errorf("spool: %w", errors.Join(err, q.file.Truncate(at), q.file.Close()))
+		err = fmt.Errorf("spool: %w", errors.Join(err, q.file.Truncate(offset), q.file.Close()))
 		q.file = nil
 	}
+
 	return err
 }
 
-// count adds the entries of a batch that is on disk to its segment.
-func (q *Queue) count(s *segment, b *batch) {
+// accountWrittenBatch adds the entries of a batch that is on disk to its segment.
+func (q *Queue) accountWrittenBatch(seg *segment, b *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if q.waiting == 0 {
-		q.oldest = q.store.options.Now()
-		q.largest = 0
+		q.oldestAt = q.store.options.Now()
+		q.maxEntrySize = 0
 	}
+
 	for i := range b.frames {
 		f := &b.frames[i]
-		q.store.keepLabel(s, s.size, f.label)
-		s.size += f.size
-		q.largest = max(q.largest, f.size)
+		q.store.attachLabel(seg, seg.size, f.label)
+		seg.size += f.size
+		q.maxEntrySize = max(q.maxEntrySize, f.size)
 	}
-	s.waiting += len(b.frames)
+
+	seg.waiting += len(b.frames)
 	q.waiting += len(b.frames)
-	q.coming -= len(b.frames)
+	q.unwrittenCount -= len(b.frames)
 }
 
-// finish reports the result to the callers, and returns whether another batch is waiting.
-func (q *Queue) finish(b *batch) (more bool) {
+// completeBatch reports the result to the callers, and returns whether another batch is waiting.
+func (q *Queue) completeBatch(b *batch) (more bool) {
 	q.mu.Lock()
-	q.busy = q.pending != nil
-	more = q.busy
+	q.writerRunning = q.pending != nil
+	more = q.writerRunning
+
 	if b.err != nil {
-		q.coming -= len(b.frames)
+		q.unwrittenCount -= len(b.frames)
 	}
 	q.mu.Unlock()
+
 	if b.err != nil {
-		q.store.free(b.size)
+		q.store.releaseBytes(b.size)
 	}
-	for _, written := range b.written {
+
+	for _, written := range b.onWritten {
 		written()
 	}
+
 	close(b.done)
 	return more
 }
 
-// size returns the total size of the segments without their file headers.
-func (q *Queue) size() (n int64) {
+// totalSegmentBytes returns the total size of the segments without their file headers.
+func (q *Queue) totalSegmentBytes() (n int64) {
 	for i := range q.segments {
 		n += q.segments[i].size - int64(len(magic))
 	}
@@ -370,26 +404,30 @@ func (q *Queue) stopWriting() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
-	q.writing.Wait()
+	q.writerWG.Wait()
 
-	q.files.Lock()
-	defer q.files.Unlock()
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
 	q.handedOut = false // no Done follows
 }
 
 func (q *Queue) closeFiles() error {
-	q.files.Lock()
-	defer q.files.Unlock()
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
 	var errs []error
 	if q.file != nil {
 		errs = append(errs, q.file.Close())
 		q.file = nil
 	}
-	for _, s := range q.segments {
-		errs = append(errs, s.file.Close())
+
+	for _, seg := range q.segments {
+		errs = append(errs, seg.file.Close())
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.closed = true
 	return errors.Join(errs...)
 }

@@ -22,34 +22,40 @@ func openQueue(s *Store, name string) (*Queue, error) {
 	if err := syncDir(s.dir); err != nil {
 		return nil, err
 	}
+
 	files, err := readQueueFiles(q.dir)
 	if err == nil {
-		err = files.repair()
+		err = files.renumberSkippedSegments()
 	}
 	if err != nil {
 		return nil, err
 	}
-	q.read = files.position
-	q.marked = files.position
-	q.number = files.highestNumber()
-	if q.read != files.checkpoint {
+
+	q.readPos = files.position
+	q.savedPos = files.position
+	q.highestNumber = files.highestSegmentNumber()
+
+	if q.readPos != files.checkpoint {
 		q.writeCheckpoint()
 	}
+
 	for i, n := range files.segments {
-		if err := q.recover(n, q.read, i == len(files.segments)-1); err != nil {
-			s.free(q.size())
+		if err := q.recoverSegment(n, q.readPos, i == len(files.segments)-1); err != nil {
+			s.releaseBytes(q.totalSegmentBytes())
 			return nil, errors.Join(err, q.closeFiles())
 		}
 	}
-	q.createPosition()
-	if q.waiting > 0 && files.positionDamaged() {
-		s.options.Notify(filepath.Join(q.dir, positionFile) + " is damaged, as after a power cut: no dead letter is lost, but some may be delivered twice")
+
+	q.createPositionFile()
+	if q.waiting > 0 && files.isPositionFileDamaged() {
+		s.options.Notify(filepath.Join(q.dir, positionFile) +
+			" is damaged, as after a power cut: no dead letter is lost, but some may be delivered twice")
 	}
 	return q, nil
 }
 
-// positionDamaged reports whether a position was written, and cannot be read.
-func (f *queueFiles) positionDamaged() bool {
+// isPositionFileDamaged reports whether a position was written, and cannot be read.
+func (f *queueFiles) isPositionFileDamaged() bool {
 	if f.position != (position{}) {
 		return false
 	}
@@ -60,75 +66,85 @@ func (f *queueFiles) positionDamaged() bool {
 	return !bytes.Equal(content, position{}.encode())
 }
 
-// recover adds a segment from another process. The entries before from are delivered.
-func (q *Queue) recover(name segmentName, from position, last bool) error {
+// recoverSegment adds a segment from another process. The entries before from are delivered.
+func (q *Queue) recoverSegment(name segmentName, from position, isLastSegment bool) error {
 	path := name.path(q.dir)
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
+
 	info, err := file.Stat()
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
-	s := segment{segmentName: name, file: file}
+
+	seg := segment{segmentName: name, file: file}
 	if from.number == name.number {
-		s.start = from.at
+		seg.start = from.offset
 	}
+
 	var oldest time.Time
 	var largest int64
-	found, err := scanFile(file, info.Size(), name.marker, last, func(e Entry, at int64) {
-		if from.behind(name.number, at) {
+	found, err := scanSegmentChecked(file, info.Size(), name.marker, isLastSegment, func(e Entry, offset int64) {
+		if from.isAfter(name.number, offset) {
 			return
 		}
-		if s.waiting == 0 {
+		if seg.waiting == 0 {
 			oldest = e.Time
 		}
-		s.waiting++
+		seg.waiting++
 		largest = max(largest, int64(len(e.Data)))
-		q.store.keepLabel(&s, at, q.store.label(Bytes(e.Data)))
+		q.store.attachLabel(&seg, offset, q.store.makeEntryLabel(Bytes(e.Data)))
 	})
 	if err != nil {
 		return errors.Join(err, file.Close())
 	}
+
 	// The header is synced before the first entry. So a longer file without a header has lost what it had.
 	if found.size == 0 && found.tail.to > int64(len(magic)) {
 		found.torn = false
 	}
+
 	switch {
 	case found.torn && found.size == 0: // not even the file header was written
 		return errors.Join(file.Close(), os.Remove(path))
 	case found.torn && len(found.gaps) == 0: // a segment with other damage is kept unchanged
-		if err := truncate(path, found.size); err != nil {
+		if err := truncateAndSync(path, found.size); err != nil {
 			return errors.Join(fmt.Errorf("cutting off a torn tail: %w", err), file.Close())
 		}
 		q.store.options.Notify(fmt.Sprintf("removed %d bytes of an unfinished write from the end of %s. "+
-			"No Reject depended on them, unless the file was cut or the disk has lost data that it had confirmed", found.tail.to-found.tail.from, path))
+			"No Reject depended on them, unless the file was cut or the disk has lost data that it had confirmed",
+			found.tail.to-found.tail.from, path))
 	}
-	unreadable := found.unreadable()
-	s.size = max(found.size, int64(len(magic)))
-	s.gaps = found.gaps
-	s.damaged = len(unreadable) > 0
-	s.noteWritten()
-	q.store.use(s.size - int64(len(magic)))
+
+	unreadable := found.damagedSections()
+	seg.size = max(found.size, int64(len(magic)))
+	seg.gaps = found.gaps
+	seg.damaged = len(unreadable) > 0
+	seg.recordFileInfo()
+	q.store.addUsedBytes(seg.size - int64(len(magic)))
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	for _, g := range unreadable {
 		q.damage = append(q.damage, Damage{File: path, At: g.from, Bytes: g.to - g.from})
 	}
-	if s.waiting > 0 && (q.waiting == 0 || oldest.Before(q.oldest)) {
-		q.oldest = oldest
+
+	if seg.waiting > 0 && (q.waiting == 0 || oldest.Before(q.oldestAt)) {
+		q.oldestAt = oldest
 	}
-	q.waiting += s.waiting
-	q.largest = max(q.largest, largest)
-	q.segments = append(q.segments, s)
+
+	q.waiting += seg.waiting
+	q.maxEntrySize = max(q.maxEntrySize, largest)
+	q.segments = append(q.segments, seg)
 	return nil
 }
 
-// truncate shortens a file, and syncs it before the next segment is written. Otherwise, after another crash, the
+// truncateAndSync shortens a file, and syncs it before the next segment is written. Otherwise, after another crash, the
 // incomplete entry could appear in a segment that is not the last one, and would count as damage.
-func truncate(path string, size int64) error {
+func truncateAndSync(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -162,7 +178,7 @@ func (s *Store) Damaged() []Damage {
 // has the spool open, and changes nothing. It is meant for people: entries that are written or delivered in the
 // meantime may be missing or still present. If the directory is not a spool, the error wraps fs.ErrNotExist.
 func Read(dir string, each func(queue string, e Entry) error) error {
-	names, err := queueNames(dir)
+	names, err := listQueueNames(dir)
 	if err == nil && len(names) == 0 { // a spool with queues needs no other sign: its lock may have been removed
 		_, err = os.Stat(filepath.Join(dir, lockFile))
 	}
@@ -172,8 +188,9 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
+
 	for _, name := range names {
-		err := readQueue(queueDir(dir, name), func(e Entry) error { return each(name, e) })
+		err := forEachUndeliveredInDir(queueDir(dir, name), func(e Entry) error { return each(name, e) })
 		if err != nil && !errors.Is(err, files.ErrSkipDir) {
 			return err
 		}
@@ -181,7 +198,7 @@ func Read(dir string, each func(queue string, e Entry) error) error {
 	return nil
 }
 
-func readQueue(dir string, each func(Entry) error) error {
+func forEachUndeliveredInDir(dir string, each func(Entry) error) error {
 	files, err := readQueueFiles(dir)
 	if errors.Is(err, fs.ErrNotExist) { // the store has just removed an empty queue
 		return nil
@@ -189,15 +206,17 @@ func readQueue(dir string, each func(Entry) error) error {
 	if err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
-	inPlace, requeue := files.split()
+
+	inPlace, requeue := files.splitSegmentsAfterRollback()
 	names := append(inPlace, requeue...)
 	for i, n := range names {
 		var failed error
-		_, err := scan(n.path(dir), n.marker, i == len(names)-1, func(e Entry, at int64) {
-			if failed == nil && (i >= len(inPlace) || !files.position.behind(n.number, at)) {
+		_, err := scanSegmentAtPath(n.path(dir), n.marker, i == len(names)-1, func(e Entry, offset int64) {
+			if failed == nil && (i >= len(inPlace) || !files.position.isAfter(n.number, offset)) {
 				failed = each(e)
 			}
 		})
+
 		switch {
 		case failed != nil:
 			return failed
@@ -205,5 +224,6 @@ func readQueue(dir string, each func(Entry) error) error {
 			return fmt.Errorf("spool: %w", err)
 		}
 	}
+
 	return nil
 }

@@ -11,37 +11,39 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/dirlock"
 )
 
-// retryAfter is how long writes do not repeat a repair that has failed. A repair can copy many bytes before it fails.
-const retryAfter = time.Second
+// repairRetryInterval is how long writes do not repeat a repair that has failed. A repair can copy many bytes before it
+// fails.
+const repairRetryInterval = time.Second
 
 // Repair makes sure that the next process finds all undelivered entries. Call it regularly.
 //
-// If files or directories were removed or replaced, Repair locks the directory again, and writes the segments again from
-// the open files. It takes over the entries that another process has left there. If that fails, the error wraps
+// If files or directories were removed or replaced, Repair locks the directory again, and writes the segments again
+// from the open files. It takes over the entries that another process has left there. If that fails, the error wraps
 // ErrDisplaced, and writes fail until a repair works. Next and Done still work.
 //
 // If a segment was cut or overwritten, Repair reports the entries that are gone to Options.Lost. It also removes the
 // directories of queues that have been empty for a minute.
 func (s *Store) Repair() error {
-	s.making.Lock()
-	defer s.making.Unlock()
+	s.layoutMu.Lock()
+	defer s.layoutMu.Unlock()
 	if s.closed { // it changes only while layoutMu is held
 		return ErrClosed
 	}
 	for _, q := range s.Queues() {
-		q.removeIfIdle()
+		q.removeDirIfIdle()
 	}
-	return s.repair()
+	return s.repairLocked()
 }
 
 // Problem returns the error of the last repair, or nil.
 func (s *Store) Problem() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.problem
+	return s.repairErr
 }
 
-// Locked reports whether the store's lock is still in its directory. If not, another process may be using the directory.
+// Locked reports whether the store's lock is still in its directory. If not, another process may be using the
+// directory.
 func (s *Store) Locked() bool {
 	s.mu.Lock()
 	lock := s.lock
@@ -49,93 +51,105 @@ func (s *Store) Locked() bool {
 	return lock.InPlace()
 }
 
-// isAt reports whether a path leads to an open file.
-func isAt(file *os.File, path string) bool {
+// isFileAtPath reports whether a path leads to an open file.
+func isFileAtPath(file *os.File, path string) bool {
 	open, err := file.Stat()
 	return err == nil && dirlock.LeadsTo(path, open)
 }
 
-// repairForWrite repairs the store, unless that has just failed. The caller holds layoutMu.
-func (s *Store) repairForWrite() error {
+// repairUnlessJustFailed repairs the store, unless that has just failed. The caller holds layoutMu.
+func (s *Store) repairUnlessJustFailed() error {
 	problem := s.Problem()
-	if problem != nil && time.Since(s.failedAt) < retryAfter {
+	if problem != nil && time.Since(s.repairFailedAt) < repairRetryInterval {
 		return problem
 	}
-	return s.repair()
+	return s.repairLocked()
 }
 
-// repair implements Repair. The caller holds layoutMu.
-func (s *Store) repair() error {
+// repairLocked implements Repair. The caller holds layoutMu.
+func (s *Store) repairLocked() error {
 	for _, q := range s.Queues() {
-		q.rescanChanged()
+		q.rescanModifiedSegments()
 	}
-	err := s.restore()
+
+	err := s.restoreDisplacedFiles()
 	if err != nil {
 		err = fmt.Errorf("%w, and cannot be written again: %w", ErrDisplaced, err)
-		s.failedAt = time.Now()
+		s.repairFailedAt = time.Now()
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.problem = err
+
+	s.repairErr = err
 	return err
 }
 
-// restore writes again what was removed or replaced.
-func (s *Store) restore() error {
+// restoreDisplacedFiles writes again what was removed or replaced.
+func (s *Store) restoreDisplacedFiles() error {
 	queues := s.Queues()
 	locked := s.Locked()
-	if locked && !s.unknown && !slices.ContainsFunc(queues, (*Queue).displaced) {
+	if locked && !s.mayHaveUnopenedQueues && !slices.ContainsFunc(queues, (*Queue).hasDisplacedFiles) {
 		writeLayoutVersion(s.dir)
 		return nil
 	}
-	s.unknown = true
-	if err := s.claim(locked); err != nil {
+
+	s.mayHaveUnopenedQueues = true
+	if err := s.relockAndCheckDir(locked); err != nil {
 		return err
 	}
 
 	var errs []error
 	saved := 0
 	for _, q := range queues {
-		n, err := q.restore()
+		n, err := q.restoreFiles()
 		saved += n
 		errs = append(errs, err)
 	}
-	errs = append(errs, s.load())
+
+	errs = append(errs, s.openQueuesOnDisk())
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	s.unknown = false
-	s.options.Notify(fmt.Sprintf("files of the spool in %s were removed or replaced, and are written again; dead letters that were saved again: %d", s.dir, saved))
+
+	s.mayHaveUnopenedQueues = false
+	s.options.Notify(fmt.Sprintf("files of the spool in %s were removed or replaced, and are written again; dead letters that were saved again: %d",
+		s.dir, saved))
 	return nil
 }
 
-// claim checks that the store may use what is in its directory now, and locks the directory if it is not locked.
-func (s *Store) claim(locked bool) error {
+// relockAndCheckDir checks that the store may use what is in its directory now, and locks the directory if it is not
+// locked.
+func (s *Store) relockAndCheckDir(locked bool) error {
 	if locked {
-		return s.checkContent()
+		return s.checkDirReclaimable()
 	}
+
 	lock, err := lockDir(s.dir)
 	if err != nil {
 		return err
 	}
-	if err := s.checkContent(); err != nil {
+	if err := s.checkDirReclaimable(); err != nil {
 		return errors.Join(err, lock.Close())
 	}
+
 	// Another process may have used the files. Writes must wait until their queue is restored.
 	for _, q := range s.Queues() {
-		q.files.Lock()
-		q.suspect = true
-		q.files.Unlock()
+		q.filesMu.Lock()
+		q.needsRepair = true
+		q.filesMu.Unlock()
 	}
+
 	s.mu.Lock()
 	former := s.lock
 	s.lock = lock
 	s.mu.Unlock()
+
 	former.Close()
 	return nil
 }
 
-func (s *Store) checkContent() error {
+func (s *Store) checkDirReclaimable() error {
 	if err := checkVersions(s.dir); err != nil {
 		return err
 	}
@@ -145,50 +159,55 @@ func (s *Store) checkContent() error {
 	return s.options.Reclaim()
 }
 
-// ownsPosition reports whether the queue's directory is locked, and has the position that this process has written.
-func (q *Queue) ownsPosition() bool {
-	if q.suspect || !q.store.Locked() {
+// ownsPositionFile reports whether the queue's directory is locked, and has the position that this process has written.
+func (q *Queue) ownsPositionFile() bool {
+	if q.needsRepair || !q.store.Locked() {
 		return false
 	}
 	info, err := os.Stat(q.dir)
-	return err == nil && info.IsDir() && readPosition(q.dir, positionFile) == q.marked
+	return err == nil && info.IsDir() && readPosition(q.dir, positionFile) == q.savedPos
 }
 
-// findable reports whether the next process would deliver an entry that is written now.
-func (q *Queue) findable() bool {
-	return q.ownsPosition() && (q.file == nil || isAt(q.last().file, q.last().path(q.dir)))
+// wouldWriteSurviveRestart reports whether the next process would deliver an entry that is written now.
+func (q *Queue) wouldWriteSurviveRestart() bool {
+	return q.ownsPositionFile() && (q.file == nil || isFileAtPath(q.lastSegment().file, q.lastSegment().path(q.dir)))
 }
 
-// displaced reports whether one of the queue's files is not as this process has left it.
-func (q *Queue) displaced() bool {
-	q.files.Lock()
-	defer q.files.Unlock()
+// hasDisplacedFiles reports whether one of the queue's files is not as this process has left it.
+func (q *Queue) hasDisplacedFiles() bool {
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
 	if q.removed {
 		return false
 	}
-	return !q.findable() || slices.ContainsFunc(q.segments, func(s segment) bool { return s.waiting > 0 && !isAt(s.file, s.path(q.dir)) })
+	return !q.wouldWriteSurviveRestart() || slices.ContainsFunc(q.segments, func(seg segment) bool {
+		return seg.waiting > 0 && !isFileAtPath(seg.file, seg.path(q.dir))
+	})
 }
 
-// restore makes the queue's directory match the queue. It returns how many entries it has saved again.
-func (q *Queue) restore() (saved int, err error) {
-	q.files.Lock()
-	defer q.files.Unlock()
+// restoreFiles makes the queue's directory match the queue. It returns how many entries it has saved again.
+func (q *Queue) restoreFiles() (saved int, err error) {
+	q.filesMu.Lock()
+	defer q.filesMu.Unlock()
+
 	q.removed = false // another process may have left entries there
-	if !q.findable() {
-		q.seal()
-		q.suspect = true
+	if !q.wouldWriteSurviveRestart() {
+		q.sealLastSegment()
+		q.needsRepair = true
 	}
 	if err := os.MkdirAll(q.dir, dirMode); err != nil {
 		return 0, err
 	}
+
 	files, err := readQueueFiles(q.dir)
 	if err != nil {
 		return 0, err
 	}
+
 	var foreign, obsolete []segmentName
 	for _, name := range files.segments {
 		switch {
-		case slices.ContainsFunc(q.segments, func(s segment) bool { return s.segmentName == name }):
+		case slices.ContainsFunc(q.segments, func(seg segment) bool { return seg.segmentName == name }):
 		case name.marker == q.marker: // this process has written it, so its entries are delivered or in an open file
 			obsolete = append(obsolete, name)
 		default:
@@ -198,84 +217,97 @@ func (q *Queue) restore() (saved int, err error) {
 
 	// The order matters after a crash. The position passes no foreign segment before that has a higher number, and no
 	// copy is removed before the segments are saved.
-	q.number = max(q.number, files.highestNumber())
+	q.highestNumber = max(q.highestNumber, files.highestSegmentNumber())
+
 	for i, name := range foreign {
-		if err := q.adopt(name, &files, i == len(foreign)-1); err != nil {
+		if err := q.adoptForeignSegment(name, &files, i == len(foreign)-1); err != nil {
 			return 0, err
 		}
 	}
-	if files.position != q.read {
+
+	if files.position != q.readPos {
 		q.writeCheckpoint()
-		if err := q.writePosition(positionFile, os.O_SYNC); err != nil {
+		if err := q.writePositionFile(positionFile, os.O_SYNC); err != nil {
 			return 0, err
 		}
 	}
-	q.marked = q.read
+
+	q.savedPos = q.readPos
 	for i := range q.segments {
-		s := &q.segments[i]
-		if s.waiting == 0 || isAt(s.file, s.path(q.dir)) {
+		seg := &q.segments[i]
+		if seg.waiting == 0 || isFileAtPath(seg.file, seg.path(q.dir)) {
 			continue
 		}
-		if err := q.saveAgain(s); err != nil {
+		if err := q.rewriteSegmentFromOpenFile(seg); err != nil {
 			return saved, err
 		}
-		saved += s.waiting
+		saved += seg.waiting
 	}
+
 	for _, name := range obsolete {
 		_ = os.Remove(name.path(q.dir)) // at worst, the next process delivers its entries again
 	}
+
 	if err := errors.Join(syncDir(q.dir), syncDir(q.store.dir)); err != nil {
 		return saved, err
 	}
-	q.suspect = false
+
+	q.needsRepair = false
 	return saved, nil
 }
 
-// adopt appends a segment of another process to the queue.
-func (q *Queue) adopt(name segmentName, files *queueFiles, last bool) error {
-	q.seal()
-	q.number++
-	renamed := segmentName{q.number, name.marker}
+// adoptForeignSegment appends a segment of another process to the queue.
+func (q *Queue) adoptForeignSegment(name segmentName, files *queueFiles, isLastSegment bool) error {
+	q.sealLastSegment()
+	q.highestNumber++
+	renamed := segmentName{number: q.highestNumber, marker: name.marker}
+
 	// The position on disk may be about another segment with the same number. In doubt, entries are delivered twice.
 	var from position
-	if files.position != q.marked && files.position.number == name.number && files.atEntry(name) {
-		from = position{renamed.number, files.position.at}
+	if files.position != q.savedPos && files.position.number == name.number && files.isPositionAtEntryStart(name) {
+		from = position{number: renamed.number, offset: files.position.offset}
 	}
 	if err := os.Rename(name.path(q.dir), renamed.path(q.dir)); err != nil {
 		return err
 	}
-	return q.recover(renamed, from, last)
+	return q.recoverSegment(renamed, from, isLastSegment)
 }
 
-// saveAgain copies a segment from its open file to its path. Delivered entries are copied, too, so that offsets stay.
-func (q *Queue) saveAgain(s *segment) error {
-	if s == q.last() {
-		q.seal()
+// rewriteSegmentFromOpenFile copies a segment from its open file to its path. Delivered entries are copied, too, so
+// that offsets stay.
+func (q *Queue) rewriteSegmentFromOpenFile(seg *segment) error {
+	if seg == q.lastSegment() {
+		q.sealLastSegment()
 	}
-	path := s.path(q.dir)
+
+	path := seg.path(q.dir)
 	temporary := path + ".new"
 	copied, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_RDWR, fileMode)
 	if err != nil {
 		return err
 	}
-	wasChanged := s.changed()
-	_, err = io.Copy(copied, io.NewSectionReader(s.file, 0, s.size))
+
+	wasChanged := seg.wasModifiedExternally()
+	_, err = io.Copy(copied, io.NewSectionReader(seg.file, 0, seg.size))
 	if err == nil {
 		err = copied.Sync()
 	}
 	if err == nil {
 		err = os.Rename(temporary, path)
 	}
+
 	if err != nil {
 		copied.Close()
 		os.Remove(temporary)
 		return err
 	}
-	s.file.Close()
-	s.file = copied
-	s.written = nil
+
+	seg.file.Close()
+	seg.file = copied
+	seg.knownInfo = nil
+
 	if !wasChanged { // otherwise the entries must still be counted again
-		s.noteWritten()
+		seg.recordFileInfo()
 	}
 	return nil
 }

@@ -45,6 +45,7 @@ func openWatched(t *testing.T, dir string) *watched {
 			}
 		},
 	})
+
 	w.q = queue(t, w.Store, "q")
 	return w
 }
@@ -101,7 +102,7 @@ var displacements = map[string]func(*testing.T, *watched){
 		}
 	},
 	"last segment replaced": func(t *testing.T, w *watched) {
-		path := w.q.last().path(w.q.dir)
+		path := w.q.lastSegment().path(w.q.dir)
 		must(t, os.Remove(path))
 		must(t, os.WriteFile(path, []byte(magic), fileMode))
 	},
@@ -134,19 +135,22 @@ func TestDisplacedFilesAreWrittenAgain(t *testing.T) {
 				case "Close":
 					must(t, w.Close())
 				}
+
 				want(t, afterKill(t, w.dir), waiting...)
 				w.wantNotice(t, "removed or replaced")
 				w.wantLost(t)
+
 				if by == "Close" {
 					return
 				}
 				if _, err := Open(w.dir, Options{}); !errors.Is(err, ErrLocked) {
 					t.Errorf("second Open: got %v, want ErrLocked", err)
 				}
+
 				want(t, take(t, w.q), waiting...)
 				want(t, afterKill(t, w.dir))
-				if n, _ := w.Size(); n != 0 || w.labels.Load() != 0 {
-					t.Errorf("after delivery: got %d bytes and %d labels, want none", n, w.labels.Load())
+				if n, _ := w.Size(); n != 0 || w.labelCount.Load() != 0 {
+					t.Errorf("after delivery: got %d bytes and %d labels, want none", n, w.labelCount.Load())
 				}
 			})
 		}
@@ -255,7 +259,7 @@ func TestNewerSpoolInOurPlaceIsUntouched(t *testing.T) {
 	if err := w.Repair(); !errors.Is(err, ErrNewerFormat) {
 		t.Fatal(err)
 	}
-	if names, _ := queueNames(w.dir); len(names) > 0 {
+	if names, _ := listQueueNames(w.dir); len(names) > 0 {
 		t.Errorf("queues in the newer spool: got %v, want none", names)
 	}
 }
@@ -276,6 +280,7 @@ func TestOverwrittenEntriesAreReported(t *testing.T) {
 			return errors.Join(err, f.Close())
 		}
 	}
+
 	for name, c := range map[string]struct {
 		segment    int
 		harm       func(path string) error
@@ -295,9 +300,11 @@ func TestOverwrittenEntriesAreReported(t *testing.T) {
 				w := newWatched(t)
 				must(t, c.harm(segmentsOf(t, w.q)[c.segment]))
 				appendAll(t, w.q, "f")
+
 				if repair {
 					must(t, w.Repair())
 				}
+
 				want(t, afterKill(t, w.dir), strings.Fields(c.left)...)
 				var delivered []string
 				for w.q.Waiting() > 0 {
@@ -305,10 +312,11 @@ func TestOverwrittenEntriesAreReported(t *testing.T) {
 					must(t, w.q.Done(entries))
 					delivered = append(delivered, texts...)
 				}
+
 				want(t, delivered, strings.Fields(c.left)...)
 				w.wantLost(t, strings.Fields(c.lost)...)
-				if n, _ := w.Size(); n != 0 || w.labels.Load() != 0 {
-					t.Errorf("after delivery: got %d bytes and %d labels, want none", n, w.labels.Load())
+				if n, _ := w.Size(); n != 0 || w.labelCount.Load() != 0 {
+					t.Errorf("after delivery: got %d bytes and %d labels, want none", n, w.labelCount.Load())
 				}
 			})
 		}
@@ -336,6 +344,7 @@ func TestPowerCut(t *testing.T) {
 		must(t, err)
 		must(t, os.WriteFile(path, make([]byte, info.Size()), fileMode))
 	}
+
 	t.Run("files that are not synced", func(t *testing.T) {
 		w := newWatched(t)
 		must(t, w.Close())
@@ -346,6 +355,7 @@ func TestPowerCut(t *testing.T) {
 		want(t, take(t, w.q), "a", "b", "c", "d", "e")
 		w.wantNotice(t, "position is damaged")
 	})
+
 	t.Run("a disk that lies about syncs", func(t *testing.T) {
 		w := newWatched(t)
 		must(t, w.Close())
@@ -378,6 +388,7 @@ func TestDisplacedUnderLoad(t *testing.T) {
 	t.Parallel()
 	w := openWatched(t, filepath.Join(t.TempDir(), "spool"))
 	trash := t.TempDir()
+
 	var accepted sync.Map
 	var writers sync.WaitGroup
 	for writer := range 4 {
@@ -390,6 +401,7 @@ func TestDisplacedUnderLoad(t *testing.T) {
 			}
 		})
 	}
+
 	finished := make(chan struct{})
 	go func() { writers.Wait(); close(finished) }()
 
@@ -401,9 +413,11 @@ func TestDisplacedUnderLoad(t *testing.T) {
 			running = false
 		default:
 		}
+
 		if random.IntN(3) == 0 {
 			must(t, os.Rename(w.dir, filepath.Join(trash, fmt.Sprint(round))))
 		}
+
 		entries, _ := w.q.Next(4) // removing a delivered file fails if the directory has just gone
 		_ = w.q.Done(entries)
 		for _, e := range entries {
@@ -411,9 +425,11 @@ func TestDisplacedUnderLoad(t *testing.T) {
 		}
 		must(t, w.Repair())
 	}
+
 	for _, text := range afterKill(t, w.dir) {
 		delivered[text]++
 	}
+
 	n := 0
 	for text := range accepted.Range {
 		n++
@@ -421,6 +437,7 @@ func TestDisplacedUnderLoad(t *testing.T) {
 			t.Errorf("%s was delivered %d times, want once", text, times)
 		}
 	}
+
 	if n == 0 {
 		t.Error("no entry was accepted")
 	}

@@ -32,22 +32,39 @@ func TestRollback(t *testing.T) {
 	old1, old2 := segmentName{number: 1}.path(""), segmentName{number: 2}.path("")
 	at := func(number uint64, offset int) []byte { return position{number, int64(offset)}.encode() }
 	afterX := len(unmarked("x"))
+
 	for name, c := range map[string]struct {
 		files   files
 		removed bool // a file was removed after the position was written
 		want    string
 	}{
-		"position inside an entry":    {files{new1: abc, positionFile: at(1, afterX)}, false, "abc"},
-		"position at the end":         {files{new1: abc, positionFile: at(1, len(abc))}, false, "abc"},
-		"position after the end":      {files{new1: abc, positionFile: at(1, 5000)}, false, "abc"},
-		"position matches by chance":  {files{new1: abc, positionFile: at(1, starts[1])}, true, "abc"},
-		"several numbers used":        {files{new1: abc, new2: d, positionFile: at(7, afterX)}, true, "abcd"},
-		"nothing delivered":           {files{new1: abc, new2: d, old1: unmarked("x")}, false, "abcdx"},
-		"partly delivered":            {files{new1: abc, old1: unmarked("x", "y"), positionFile: at(1, afterX)}, false, "yabc"},
-		"upgrade, then rollback":      {files{old1: unmarked("x", "y"), new2: abc, old2: unmarked("z"), positionFile: at(1, afterX)}, false, "yabcz"},
-		"position after a checkpoint": {files{new1: abc, checkpointFile: at(1, starts[1]), positionFile: at(2, afterX)}, true, "abc"},
-		"no rollback, no checkpoint":  {files{new1: abc, positionFile: at(1, starts[1])}, false, "bc"},
-		"no rollback":                 {files{new1: abc, checkpointFile: at(1, starts[1]), positionFile: at(1, starts[1])}, true, "bc"},
+		"position inside an entry":   {files{new1: abc, positionFile: at(1, afterX)}, false, "abc"},
+		"position at the end":        {files{new1: abc, positionFile: at(1, len(abc))}, false, "abc"},
+		"position after the end":     {files{new1: abc, positionFile: at(1, 5000)}, false, "abc"},
+		"position matches by chance": {files{new1: abc, positionFile: at(1, starts[1])}, true, "abc"},
+		"several numbers used":       {files{new1: abc, new2: d, positionFile: at(7, afterX)}, true, "abcd"},
+		"nothing delivered":          {files{new1: abc, new2: d, old1: unmarked("x")}, false, "abcdx"},
+		"partly delivered": {
+			files{new1: abc, old1: unmarked("x", "y"), positionFile: at(1, afterX)},
+			false,
+			"yabc",
+		},
+		"upgrade, then rollback": {
+			files{old1: unmarked("x", "y"), new2: abc, old2: unmarked("z"), positionFile: at(1, afterX)},
+			false,
+			"yabcz",
+		},
+		"position after a checkpoint": {
+			files{new1: abc, checkpointFile: at(1, starts[1]), positionFile: at(2, afterX)},
+			true,
+			"abc",
+		},
+		"no rollback, no checkpoint": {files{new1: abc, positionFile: at(1, starts[1])}, false, "bc"},
+		"no rollback": {
+			files{new1: abc, checkpointFile: at(1, starts[1]), positionFile: at(1, starts[1])},
+			true,
+			"bc",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, changed := stored(t, c.files), time.Now().Add(-time.Hour)
@@ -57,8 +74,12 @@ func TestRollback(t *testing.T) {
 			if err := os.Chtimes(queueDir(dir, "q"), changed, changed); err != nil {
 				t.Fatal(err)
 			}
+
 			read := ""
-			if err := Read(dir, func(_ string, e Entry) error { read += string(e.Data); return nil }); err != nil || read != c.want {
+			if err := Read(dir, func(_ string, e Entry) error {
+				read += string(e.Data)
+				return nil
+			}); err != nil || read != c.want {
 				t.Errorf("Read gives %q instead of %q: %v", read, c.want, err)
 			}
 			if got := deliverWithRestarts(t, dir); got != c.want+"!" {
@@ -81,11 +102,13 @@ func deliverWithRestarts(t *testing.T, dir string) (delivered string) {
 			wantQuiet(t, s, q)
 			break
 		}
+
 		delivered += texts[0]
 		if err := q.Done(entries); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return delivered
 }
 
@@ -99,7 +122,11 @@ func TestNewerFormatIsUntouched(t *testing.T) {
 		"another-name.spool":            "ackspl10",
 	} {
 		// Open would cut off the incomplete entry.
-		dir := stored(t, map[string][]byte{name: []byte(content), segmentName{2, secret}.path(""): known[:len(known)-1]})
+		dir := stored(t, map[string][]byte{
+			name:                            []byte(content),
+			segmentName{2, secret}.path(""): known[:len(known)-1],
+		})
+
 		before := contents(t, dir)
 		if _, err := Open(dir, Options{}); !errors.Is(err, ErrNewerFormat) {
 			t.Errorf("%s: Open returned %v, want ErrNewerFormat", name, err)
@@ -125,5 +152,6 @@ func contents(t *testing.T, dir string) map[string]string {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	return all
 }

@@ -31,17 +31,19 @@ func TestReadErrorEndsTheScan(t *testing.T) {
 	q := queue(t, s, "q")
 	appendAll(t, q, "first", "second", "third")
 	paths, _ := filepath.Glob(filepath.Join(q.dir, "*.spool"))
+
 	whole, err := os.ReadFile(paths[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, data := range map[string][]byte{
 		"whole": whole, "torn": whole[:len(whole)-2], "torn header": whole[:3],
 		"damaged": bytes.Replace(whole, []byte("second"), []byte("broken"), 1),
 	} {
 		for failing := 1; ; failing++ {
 			disk := &flakyDisk{ReaderAt: bytes.NewReader(data), failing: failing}
-			found, err := scanFile(disk, int64(len(data)), q.marker, true, func(Entry, int64) {})
+			found, err := scanSegmentChecked(disk, int64(len(data)), q.marker, true, func(Entry, int64) {})
 			if disk.reads < failing {
 				break
 			}

@@ -46,8 +46,9 @@ import (
 
 // Options limit a Store.
 type Options struct {
-	MaxBytes     int64            // total size of all segments; Write refuses to exceed it, but Move does not
-	MaxAge       time.Duration    // greatest age of the oldest entry in a queue; an older one makes the queue refuse new entries; 0: no limit
+	MaxBytes int64 // total size of all segments; Write refuses to exceed it, but Move does not
+	// greatest age of the oldest entry in a queue; an older one makes the queue refuse new entries; 0: no limit
+	MaxAge       time.Duration
 	MaxAgeAbove  int64            // MaxAge applies only while the segments have more bytes than this; 0: always
 	SegmentBytes int64            // size at which a new segment is started; 0: 16 MiB
 	Now          func() time.Time // nil: time.Now
@@ -80,39 +81,39 @@ var (
 )
 
 const (
-	lockFile       = dirlock.File
-	queuePrefix    = "q-"
-	defaultSegment = 16 << 20
-	dirMode        = 0o700
-	fileMode       = 0o600
+	lockFile            = dirlock.File
+	queuePrefix         = "q-"
+	defaultSegmentBytes = 16 << 20
+	dirMode             = 0o700
+	fileMode            = 0o600
 )
 
 // Store is an open spool. It is safe for concurrent use.
 type Store struct {
-	dir     string
-	options Options
-	labels  atomic.Int64 // number of labels in all segments
-	closing sync.Mutex   // held during Close
+	dir        string
+	options    Options
+	labelCount atomic.Int64 // number of labels in all segments
+	closeMu    sync.Mutex   // held during Close
 
-	// making is held while a queue is created or the store is repaired, which may take long if the disk hangs. It is
+	// layoutMu is held while a queue is created or the store is repaired, which may take long if the disk hangs. It is
 	// taken before the mutexes of a queue.
-	making   sync.Mutex
-	unknown  bool      // guarded by layoutMu
-	failedAt time.Time // guarded by layoutMu
+	layoutMu              sync.Mutex
+	mayHaveUnopenedQueues bool      // guarded by layoutMu
+	repairFailedAt        time.Time // guarded by layoutMu
 
-	mu      sync.Mutex    // never held during disk access
-	lock    *dirlock.Lock // Repair replaces it
-	problem error         // result of the last repair
-	queues  map[string]*Queue
-	bytes   int64 // size of all segments, and of entries that are being written
-	closed  bool
+	mu        sync.Mutex    // never held during disk access
+	lock      *dirlock.Lock // Repair replaces it
+	repairErr error         // result of the last repair
+	queues    map[string]*Queue
+	bytes     int64 // size of all segments, and of entries that are being written
+	closed    bool
 }
 
 // Open opens and locks the spool in a directory, and creates it if necessary. It returns ErrLocked if another process
 // uses the spool, and ErrNewerFormat if a newer program has written to it.
 func Open(dir string, options Options) (*Store, error) {
 	if options.SegmentBytes == 0 {
-		options.SegmentBytes = defaultSegment
+		options.SegmentBytes = defaultSegmentBytes
 	}
 	if options.Now == nil {
 		options.Now = time.Now
@@ -120,12 +121,14 @@ func Open(dir string, options Options) (*Store, error) {
 	if options.Notify == nil {
 		options.Notify = func(string) {}
 	}
+
 	lock, err := lockDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
 	}
+
 	s := &Store{dir: dir, options: options, lock: lock, queues: make(map[string]*Queue)}
-	if err := s.load(); err != nil {
+	if err := s.openQueuesOnDisk(); err != nil {
 		return nil, errors.Join(fmt.Errorf("spool: %w", err), s.closeFiles())
 	}
 	return s, nil
@@ -136,6 +139,7 @@ func lockDir(dir string) (*dirlock.Lock, error) {
 	if runtime.GOOS == "windows" { // the spool renames and removes open files
 		return nil, fmt.Errorf("%s: %w", dir, errors.ErrUnsupported)
 	}
+
 	lock, err := dirlock.Acquire(dir, os.O_RDWR)
 	if errors.Is(err, dirlock.ErrLocked) {
 		err = ErrLocked
@@ -143,6 +147,7 @@ func lockDir(dir string) (*dirlock.Lock, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
+
 	// The directory and its parent may be new. Errors are ignored, because the directories above need not be readable.
 	parent := filepath.Dir(dir)
 	_ = syncDir(parent)
@@ -150,45 +155,51 @@ func lockDir(dir string) (*dirlock.Lock, error) {
 	return lock, nil
 }
 
-// load opens the queues in the directory that are not open yet.
-func (s *Store) load() error {
+// openQueuesOnDisk opens the queues in the directory that are not open yet.
+func (s *Store) openQueuesOnDisk() error {
 	if err := checkVersions(s.dir); err != nil {
 		return err
 	}
+
 	writeLayoutVersion(s.dir)
-	names, err := queueNames(s.dir)
+	names, err := listQueueNames(s.dir)
 	if err != nil {
 		return err
 	}
+
 	for _, name := range names {
 		if s.queues[name] != nil {
 			continue
 		}
+
 		q, err := openQueue(s, name)
 		if err != nil {
 			return err
 		}
-		err = q.remove()
-		s.add(q)
+
+		err = q.removeDeliveredSegments()
+		s.addQueue(q)
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-func (s *Store) add(q *Queue) {
+func (s *Store) addQueue(q *Queue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queues[q.name] = q
 }
 
-// queueNames returns the names of the queues in a directory.
-func queueNames(dir string) ([]string, error) {
+// listQueueNames returns the names of the queues in a directory.
+func listQueueNames(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
+
 	var names []string
 	for _, e := range entries {
 		if len(e.Name()) > len(queuePrefix) && e.Name()[:len(queuePrefix)] == queuePrefix && e.IsDir() {
@@ -204,32 +215,37 @@ func queueDir(dir, name string) string { return filepath.Join(dir, queuePrefix+u
 
 // Queue returns the queue with this name, and creates it if necessary. Only creating a queue waits for the disk.
 func (s *Store) Queue(name string) (*Queue, error) {
-	if q, err := s.opened(name); q != nil || err != nil {
+	if q, err := s.lookupOpenQueue(name); q != nil || err != nil {
 		return q, err
 	}
-	s.making.Lock()
-	defer s.making.Unlock()
-	if q, err := s.opened(name); q != nil || err != nil {
+
+	s.layoutMu.Lock()
+	defer s.layoutMu.Unlock()
+
+	if q, err := s.lookupOpenQueue(name); q != nil || err != nil {
 		return q, err
 	}
-	if s.unknown || !s.Locked() {
-		if err := s.repairForWrite(); err != nil {
+
+	if s.mayHaveUnopenedQueues || !s.Locked() {
+		if err := s.repairUnlessJustFailed(); err != nil {
 			return nil, err
 		}
-		if q, err := s.opened(name); q != nil || err != nil { // the repair may have found it
+		if q, err := s.lookupOpenQueue(name); q != nil || err != nil { // the repair may have found it
 			return q, err
 		}
 	}
+
 	q, err := openQueue(s, name)
 	if err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
 	}
-	s.add(q)
+
+	s.addQueue(q)
 	return q, nil
 }
 
-// opened returns the queue with this name, or nil if it does not exist yet.
-func (s *Store) opened(name string) (*Queue, error) {
+// lookupOpenQueue returns the queue with this name, or nil if it does not exist yet.
+func (s *Store) lookupOpenQueue(name string) (*Queue, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -261,11 +277,11 @@ func (s *Store) Waiting(name string) bool {
 // Aside returns the number of entries that were set aside, and their size in bytes.
 func (s *Store) Aside() (entries int, bytes int64) {
 	for _, q := range s.Queues() {
-		if !q.aside() {
+		if !q.isSetAside() {
 			continue
 		}
 		q.mu.Lock()
-		entries, bytes = entries+q.waiting, bytes+q.size()
+		entries, bytes = entries+q.waiting, bytes+q.totalSegmentBytes()
 		q.mu.Unlock()
 	}
 	return entries, bytes
@@ -275,7 +291,7 @@ func (s *Store) Aside() (entries int, bytes int64) {
 // not count for the age.
 func (s *Store) Size() (bytes int64, oldest time.Duration) {
 	for _, q := range s.Queues() {
-		if !q.aside() {
+		if !q.isSetAside() {
 			oldest = max(oldest, q.Age())
 		}
 	}
@@ -284,22 +300,22 @@ func (s *Store) Size() (bytes int64, oldest time.Duration) {
 	return s.bytes, oldest
 }
 
-// reserve claims n bytes. If enforceLimits is true, it returns an error if that would exceed the limit.
-func (s *Store) reserve(n int64, bounded bool) error {
+// reserveBytes claims n bytes. If enforceLimits is true, it returns an error if that would exceed the limit.
+func (s *Store) reserveBytes(n int64, enforceLimits bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
 		return ErrClosed
-	case bounded && s.bytes+n > s.options.MaxBytes:
+	case enforceLimits && s.bytes+n > s.options.MaxBytes:
 		return ErrFull
 	}
 	s.bytes += n
 	return nil
 }
 
-// ageLimit returns the MaxAge that applies now, or 0.
-func (s *Store) ageLimit() time.Duration {
+// activeAgeLimit returns the MaxAge that applies now, or 0.
+func (s *Store) activeAgeLimit() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.bytes <= s.options.MaxAgeAbove {
@@ -308,14 +324,14 @@ func (s *Store) ageLimit() time.Duration {
 	return s.options.MaxAge
 }
 
-// use claims n bytes that are on disk already.
-func (s *Store) use(n int64) {
+// addUsedBytes claims n bytes that are on disk already.
+func (s *Store) addUsedBytes(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bytes += n
 }
 
-func (s *Store) free(n int64) {
+func (s *Store) releaseBytes(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.bytes -= n
@@ -324,21 +340,24 @@ func (s *Store) free(n int64) {
 // Close waits until everything is written, repairs the spool a last time, closes all files, and unlocks the spool.
 // Entries that the next process would not find are reported as lost. Close may be called more than once.
 func (s *Store) Close() error {
-	s.closing.Lock()
-	defer s.closing.Unlock()
+	s.closeMu.Lock()
+	defer s.closeMu.Unlock()
+
 	if !s.setClosed() {
 		return nil
 	}
+
 	// A queue that is writing may need a repair, so layoutMu is not held yet.
 	for _, q := range s.Queues() {
 		q.stopWriting()
 	}
 
-	s.making.Lock()
-	defer s.making.Unlock()
-	if err := s.repair(); err != nil {
+	s.layoutMu.Lock()
+	defer s.layoutMu.Unlock()
+
+	if err := s.repairLocked(); err != nil {
 		for _, q := range s.Queues() {
-			q.abandon(err)
+			q.reportUnsavedEntriesLost(err)
 		}
 	}
 	return s.closeFiles()
@@ -346,8 +365,8 @@ func (s *Store) Close() error {
 
 // setClosed waits for a queue that is being created, and refuses later ones. It reports whether the store was open.
 func (s *Store) setClosed() bool {
-	s.making.Lock()
-	defer s.making.Unlock()
+	s.layoutMu.Lock()
+	defer s.layoutMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wasOpen := !s.closed

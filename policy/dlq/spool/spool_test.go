@@ -68,7 +68,7 @@ func want(t *testing.T, got []string, want ...string) {
 // segmentsOf returns the files of a queue.
 func segmentsOf(t *testing.T, q *Queue) []string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(q.dir, "*"+extension))
+	files, err := filepath.Glob(filepath.Join(q.dir, "*"+segmentExtension))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,35 +81,44 @@ func TestOrderAndRestart(t *testing.T) {
 	s := open(t, dir, Options{SegmentBytes: 40}) // starts a new segment after about two entries
 	q := queue(t, s, "@dlq.orders")
 	appendAll(t, q, "a", "bb", "ccc", "dddd", "eeeee")
+
 	if n := len(segmentsOf(t, q)); n < 3 {
 		t.Fatalf("segments: got %d, want at least 3", n)
 	}
+
 	texts, _ := next(t, q, 1)
 	want(t, texts, "a")
 	texts, entries := next(t, q, 6)
 	want(t, texts, "a", "bb", "ccc")
+
 	if err := q.Done(entries[:2]); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, Options{SegmentBytes: 40})
 	q = queue(t, s, "@dlq.orders")
 	if q.Waiting() != 3 {
 		t.Fatalf("waiting entries after reopening: got %d, want 3", q.Waiting())
 	}
+
 	appendAll(t, q, "f")
 	texts, entries = next(t, q, 1000)
 	want(t, texts, "ccc", "dddd", "eeeee", "f")
+
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
+
 	texts, _ = next(t, q, 1000)
 	want(t, texts)
 	if n, age := s.Size(); n != 0 || age != 0 || len(segmentsOf(t, q)) != 0 || q.Waiting() != 0 {
-		t.Errorf("after delivery: got %d bytes of age %v in %d segments, want an empty spool", n, age, len(segmentsOf(t, q)))
+		t.Errorf("after delivery: got %d bytes of age %v in %d segments, want an empty spool",
+			n, age, len(segmentsOf(t, q)))
 	}
+
 	appendAll(t, q, "g")
 	texts, _ = next(t, q, 1000)
 	want(t, texts, "g")
@@ -121,19 +130,24 @@ func TestTornTail(t *testing.T) {
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
 	appendAll(t, q, "first", "second")
+
 	whole, err := os.ReadFile(segmentsOf(t, q)[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for cut := range whole {
 		dir := t.TempDir()
 		path := filepath.Join(queueDir(dir, "q"), filepath.Base(segmentsOf(t, q)[0]))
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), dirMode), os.WriteFile(path, whole[:cut], fileMode)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), dirMode),
+			os.WriteFile(path, whole[:cut], fileMode)); err != nil {
 			t.Fatal(err)
 		}
+
 		s := open(t, dir, Options{})
 		q := queue(t, s, "q")
 		appendAll(t, q, "third")
+
 		texts, _ := next(t, q, 1000)
 		switch one := len(magic) + entryHead + len("first"); {
 		case cut < one:
@@ -151,26 +165,32 @@ func TestDamageIsKept(t *testing.T) {
 	q := queue(t, s, "q")
 	appendAll(t, q, "first", "second", "third")
 	path := segmentsOf(t, q)[0]
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	whole[len(magic)+2*entryHead+len("first")] ^= 1 // in "second"
 	if err := os.WriteFile(path, whole, fileMode); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, Options{})
 	q = queue(t, s, "q")
 	appendAll(t, q, "fourth")
 	texts, entries := next(t, q, 1000)
 	want(t, texts, "first", "third", "fourth")
+
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
-	kept, err := filepath.Glob(filepath.Join(q.dir, "*"+damaged))
+
+	kept, err := filepath.Glob(filepath.Join(q.dir, "*"+damagedExtension))
 	if err != nil || len(kept) != 1 {
 		t.Fatalf("damaged files: got %v, %v; want one", kept, err)
 	}
@@ -198,18 +218,22 @@ func TestBounds(t *testing.T) {
 	s := open(t, t.TempDir(), Options{MaxBytes: 110, MaxAge: time.Minute, Now: func() time.Time { return now }})
 	q, other := queue(t, s, "q"), queue(t, s, "other")
 	appendAll(t, q, string(make([]byte, 60)))
+
 	if err := other.Append(t.Context(), make([]byte, 60)); !errors.Is(err, ErrFull) {
 		t.Fatalf("Append beyond MaxBytes: got %v, want ErrFull", err)
 	}
+
 	now = now.Add(2 * time.Minute)
 	if err := q.Append(t.Context(), nil); !errors.Is(err, ErrAge) {
 		t.Fatalf("Append beyond MaxAge: got %v, want ErrAge", err)
 	}
+
 	appendAll(t, other, "x") // another queue is not affected
 	_, entries := next(t, q, 1)
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
+
 	appendAll(t, q, string(make([]byte, 50))) // there is room again
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -225,6 +249,7 @@ func TestAside(t *testing.T) {
 	t.Parallel()
 	now, dir := time.Now(), t.TempDir()
 	o := Options{MaxBytes: 100, MaxAge: time.Minute, Now: func() time.Time { return now }, Aside: "!no"}
+
 	s := open(t, dir, o)
 	for range 2 {
 		if err := queue(t, s, "q!no").Move(t.Context(), Entry{Data: make([]byte, 60)}); err != nil {
@@ -232,6 +257,7 @@ func TestAside(t *testing.T) {
 		}
 		now = now.Add(2 * time.Minute)
 	}
+
 	check := func() {
 		t.Helper()
 		if n, age := s.Size(); n != 2*(60+entryHead) || age != 0 {
@@ -244,10 +270,12 @@ func TestAside(t *testing.T) {
 			t.Errorf("Append to a full spool: got %v, want ErrFull", err)
 		}
 	}
+
 	check()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, o)
 	check()
 }
@@ -259,6 +287,7 @@ func TestMove(t *testing.T) {
 	s := open(t, t.TempDir(), Options{MaxBytes: 100, MaxAge: time.Hour, Now: func() time.Time { return now }})
 	q, aside := queue(t, s, "q"), queue(t, s, "q!refused")
 	appendAll(t, q, string(make([]byte, 60)))
+
 	_, entries := next(t, q, 1000)
 	for range 2 {
 		if err := aside.Move(t.Context(), entries[0]); err != nil {
@@ -266,6 +295,7 @@ func TestMove(t *testing.T) {
 		}
 		now = now.Add(2 * time.Hour)
 	}
+
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
@@ -284,10 +314,12 @@ func TestMoveAndCrash(t *testing.T) {
 	s := open(t, dir, Options{})
 	q := queue(t, s, "q")
 	appendAll(t, q, "a", "b")
+
 	_, entries := next(t, q, 1000)
 	if err := errors.Join(queue(t, s, "q!refused").Move(t.Context(), entries[0]), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, dir, Options{})
 	texts, _ := next(t, queue(t, s, "q"), 1000)
 	want(t, texts, "a", "b")
@@ -302,12 +334,15 @@ func TestDiskFails(t *testing.T) {
 	q := queue(t, s, "q")
 	appendAll(t, q, "a")
 	q.file.Close()
+
 	if err := q.Append(t.Context(), []byte("b")); !errors.Is(err, os.ErrClosed) {
 		t.Fatalf("Append to a closed file: got %v, want os.ErrClosed", err)
 	}
+
 	appendAll(t, q, "c")
 	texts, entries := next(t, q, 1000)
 	want(t, texts, "a", "c")
+
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
@@ -323,6 +358,7 @@ func TestManyAppend(t *testing.T) {
 	q := queue(t, s, "q")
 	const writers, each = 8, 25
 	var writing sync.WaitGroup
+
 	for w := range writers {
 		writing.Go(func() {
 			for i := range each {
@@ -333,6 +369,7 @@ func TestManyAppend(t *testing.T) {
 			}
 		})
 	}
+
 	last := map[int]int{}
 	for seen := 0; seen < writers*each; {
 		texts, entries := next(t, q, 64)
@@ -344,6 +381,7 @@ func TestManyAppend(t *testing.T) {
 			}
 			last[w] = i
 		}
+
 		if err := q.Done(entries); err != nil {
 			t.Fatal(err)
 		}
@@ -351,6 +389,7 @@ func TestManyAppend(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 	}
+
 	writing.Wait()
 	if n, _ := s.Size(); n != 0 || q.Waiting() != 0 {
 		t.Errorf("after delivery: got %d bytes and %d entries, want none", n, q.Waiting())
@@ -362,20 +401,24 @@ func TestDeliveredBeforeTheWriteReturns(t *testing.T) {
 	t.Parallel()
 	s := open(t, t.TempDir(), Options{})
 	q := queue(t, s, "q")
-	q.busy = true // the test takes the steps of the writing goroutine
-	b, err := q.enqueue([]io.WriterTo{Bytes("1")}, func() {}, time.Now(), true)
+	q.writerRunning = true // the test takes the steps of the writing goroutine
+
+	b, err := q.addToPendingBatch([]io.WriterTo{Bytes("1")}, func() {}, time.Now(), true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	q.pending = nil
 	if err := q.writeBatch(b); err != nil {
 		t.Fatal(err)
 	}
+
 	_, entries := next(t, q, 64)
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
-	q.finish(b)
+
+	q.completeBatch(b)
 	if n, _ := s.Size(); n != 0 {
 		t.Errorf("spool size after delivery: got %d bytes, want 0", n)
 	}
@@ -387,15 +430,21 @@ func TestRead(t *testing.T) {
 	s := open(t, dir, Options{})
 	appendAll(t, queue(t, s, "east@dlq.a"), "1", "2", "3")
 	appendAll(t, queue(t, s, "@dlq.b!refused"), "4")
+
 	q := queue(t, s, "east@dlq.a")
 	_, entries := next(t, q, 1)
 	if err := q.Done(entries); err != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
-	if err := Read(dir, func(name string, e Entry) error { got = append(got, name+" "+string(e.Data)); return nil }); err != nil {
+	if err := Read(dir, func(name string, e Entry) error {
+		got = append(got, name+" "+string(e.Data))
+		return nil
+	}); err != nil {
 		t.Fatal(err)
 	}
+
 	slices.Sort(got)
 	want(t, got, "@dlq.b!refused 4", "east@dlq.a 2", "east@dlq.a 3")
 }
@@ -415,16 +464,19 @@ func appendFrame(to []byte, m marker, text string) []byte {
 func FuzzSegment(f *testing.F) {
 	entry := appendFrame([]byte(magic), secret, "first")
 	seeds := [][]byte{nil, []byte(magic), entry, appendFrame(entry, secret, ""), entry[:len(entry)-1],
-		append(slices.Clone(entry), 0xff, 0xff, 0xff, 0xff), append([]byte(magic), make([]byte, 64)...), []byte("ackspl02")}
+		append(slices.Clone(entry), 0xff, 0xff, 0xff, 0xff), append([]byte(magic), make([]byte, 64)...),
+		[]byte("ackspl02")}
 	for _, s := range seeds {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		dir := t.TempDir()
 		path := segmentName{7, secret}.path(queueDir(dir, "q"))
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), dirMode), os.WriteFile(path, b, fileMode)); err != nil {
 			t.Fatal(err)
 		}
+
 		s, err := Open(dir, Options{MaxBytes: 1 << 30})
 		if errors.Is(err, ErrNewerFormat) && !bytes.HasPrefix(b, []byte(magic)) {
 			return
@@ -432,9 +484,11 @@ func FuzzSegment(f *testing.F) {
 			t.Fatal(err)
 		}
 		defer s.Close()
+
 		q := queue(t, s, "q")
 		before := q.Waiting()
 		appendAll(t, q, "last")
+
 		texts, entries := next(t, q, 1<<20)
 		if len(texts) != before+1 || texts[before] != "last" {
 			t.Fatalf("want the %d earlier entries and then last, got %q", before, texts)

@@ -14,7 +14,8 @@ import (
 
 // ErrNewerFormat means that a newer program has written to the spool. Open and Read then leave all of it untouched:
 // delivering the known part could move the position past entries that this program does not see.
-var ErrNewerFormat = errors.New("a newer ackproxy has written it, so the spool is left untouched (run that ackproxy to deliver it)")
+var ErrNewerFormat = errors.New(
+	"a newer ackproxy has written it, so the spool is left untouched (run that ackproxy to deliver it)")
 
 const (
 	versionFile = "version"
@@ -33,31 +34,35 @@ func checkVersions(dir string) error {
 		return err
 	}
 	if version > layoutVersion {
-		return newerFormat(dir, version, layoutVersion)
+		return newerFormatError(dir, version, layoutVersion)
 	}
-	queues, err := queueNames(dir)
+
+	queues, err := listQueueNames(dir)
 	if err != nil {
 		return err
 	}
+
 	for _, name := range queues {
 		files, err := os.ReadDir(queueDir(dir, name))
 		if err != nil && !errors.Is(err, os.ErrNotExist) { // a store may just have removed an empty queue
 			return err
 		}
+
 		for _, f := range files {
-			if !strings.HasSuffix(f.Name(), extension) {
+			if !strings.HasSuffix(f.Name(), segmentExtension) {
 				continue
 			}
 			path := filepath.Join(queueDir(dir, name), f.Name())
 			if version := readSegmentVersion(path); version > segmentVersion {
-				return newerFormat(path, version, segmentVersion)
+				return newerFormatError(path, version, segmentVersion)
 			}
 		}
 	}
+
 	return nil
 }
 
-func newerFormat(path string, found, known int) error {
+func newerFormatError(path string, found, known int) error {
 	return fmt.Errorf("%s has format version %d, and this program knows %d: %w", path, found, known, ErrNewerFormat)
 }
 
@@ -85,20 +90,24 @@ func readSegmentVersion(path string) int {
 		return 0
 	}
 	defer f.Close()
+
 	header := make([]byte, len(magic))
 	if _, err := io.ReadFull(f, header); err != nil || !strings.HasPrefix(string(header), magicPrefix) {
 		return 0
 	}
+
 	// One flipped bit before intact entries is damage. A newer program would also have changed the version file.
-	if bits.OnesCount64(binary.BigEndian.Uint64(header)^binary.BigEndian.Uint64([]byte(magic))) == 1 && hasEntries(path) {
+	if bits.OnesCount64(binary.BigEndian.Uint64(header)^binary.BigEndian.Uint64([]byte(magic))) == 1 &&
+		segmentHasEntries(path) {
 		return 0
 	}
+
 	version, _ := strconv.Atoi(string(header[len(magicPrefix):]))
 	return version
 }
 
-func hasEntries(path string) (found bool) {
-	n, _ := parseSegment(filepath.Base(path))
-	_, err := scan(path, n.marker, true, func(Entry, int64) { found = true })
+func segmentHasEntries(path string) (found bool) {
+	n, _ := parseSegmentName(filepath.Base(path))
+	_, err := scanSegmentAtPath(path, n.marker, true, func(Entry, int64) { found = true })
 	return found && err == nil
 }

@@ -1,4 +1,6 @@
-// Package history defines the compacted topic that remembers what became of dead letters: which records a redrive has replayed, and which records their group accepted after all. One topic serves a whole cluster, because the dead letters of one record can be in several topics. Start with [Entry].
+// Package history defines the compacted topic that remembers what became of dead letters: which records a redrive has
+// replayed, and which records their group accepted after all. One topic serves a whole cluster, because the dead
+// letters of one record can be in several topics. Start with [Entry].
 //
 // A key is text with spaces between its fields, and the value is a decimal number:
 //
@@ -23,11 +25,11 @@ type Kind string
 // The kinds.
 const (
 	// Replayed: the record was written to Target. Group is the --group of the run, if it had one. Value is the time.
-	Returned Kind = "returned"
+	Replayed Kind = "returned"
 	// Accepted: Group accepted the record. This cancels the group's dead letters up to the time in Value.
 	Accepted Kind = "accepted"
-	// AcceptedLate: a member of Group finished the record, and accepted it after its lock. This describes the group's dead
-	// letters up to the time in Value, and cancels none. Earlier releases ignore a kind that they do not know.
+	// AcceptedLate: a member of Group finished the record, and accepted it after its lock. This describes the group's
+	// dead letters up to the time in Value, and cancels none. Earlier releases ignore a kind that they do not know.
 	AcceptedLate Kind = "accepted_late"
 	// Copies: Value records from Offset on were written by a redrive. Target is the number of their hops. Brokers do
 	// not copy headers to their dead letters, so headers alone cannot carry that number.
@@ -38,7 +40,8 @@ const (
 	Discarded Kind = "discarded"
 	// Expired: a redrive has reported that retention deleted Value records from Offset on before their replay.
 	Expired Kind = "expired"
-	// NoRecord: a redrive has found only markers, or aborted or compacted records, at Value listed offsets from Offset on.
+	// NoRecord: a redrive has found only markers, or aborted or compacted records, at Value listed offsets from Offset
+	// on.
 	NoRecord Kind = "no_record"
 )
 
@@ -55,31 +58,42 @@ type Entry struct {
 
 const version = 1
 
-// ErrNewer means that an entry has a later version of the format.
-var ErrNewer = errors.New("a newer ackproxy has written to " + Topic + " (use that version)")
+// ErrNewerFormat means that an entry has a later version of the format.
+var ErrNewerFormat = errors.New("a newer ackproxy has written to " + Topic + " (use that version)")
 
 var errMalformed = errors.New("not an entry")
 
 // Record returns the entry as a record. All entries go to partition 0, whose order decides between concurrent runs.
 func (e *Entry) Record() *kgo.Record {
-	key := fmt.Appendf(nil, "v%d %s %s %s %d %d %x %s %s", version, e.Kind, e.Topic, e.TopicID, e.Partition, e.Offset, e.Checksum, e.Target, e.Group)
+	key := fmt.Appendf(nil, "v%d %s %s %s %d %d %x %s %s",
+		version, e.Kind, e.Topic, e.TopicID, e.Partition, e.Offset, e.Checksum, e.Target, e.Group)
 	return &kgo.Record{Topic: Topic, Key: key, Value: strconv.AppendInt(nil, e.Value, 10)}
 }
 
 // Parse is the reverse of Entry.Record.
 func Parse(r *kgo.Record) (Entry, error) {
-	f := strings.SplitN(string(r.Key), " ", 9)
-	number, marked := strings.CutPrefix(f[0], "v")
+	fields := strings.SplitN(string(r.Key), " ", 9)
+	number, marked := strings.CutPrefix(fields[0], "v")
 	switch v, _ := strconv.Atoi(number); {
 	case marked && v > version:
-		return Entry{}, ErrNewer
-	case v != version || len(f) != 9:
+		return Entry{}, ErrNewerFormat
+	case v != version || len(fields) != 9:
 		return Entry{}, errMalformed
 	}
-	partition, err1 := strconv.ParseInt(f[4], 10, 32)
-	offset, err2 := strconv.ParseInt(f[5], 10, 64)
-	checksum, err3 := strconv.ParseUint(f[6], 16, 32)
+
+	partition, err1 := strconv.ParseInt(fields[4], 10, 32)
+	offset, err2 := strconv.ParseInt(fields[5], 10, 64)
+	checksum, err3 := strconv.ParseUint(fields[6], 16, 32)
 	value, err4 := strconv.ParseInt(string(r.Value), 10, 64)
-	return Entry{Kind: Kind(f[1]), Topic: f[2], TopicID: f[3], Partition: int32(partition), Offset: offset, Checksum: uint32(checksum),
-		Target: f[7], Group: f[8], Value: value}, cmp.Or(err1, err2, err3, err4)
+	return Entry{
+		Kind:      Kind(fields[1]),
+		Topic:     fields[2],
+		TopicID:   fields[3],
+		Partition: int32(partition),
+		Offset:    offset,
+		Checksum:  uint32(checksum),
+		Target:    fields[7],
+		Group:     fields[8],
+		Value:     value,
+	}, cmp.Or(err1, err2, err3, err4)
 }

@@ -29,11 +29,12 @@ func Cause(err error) string {
 		return coded.Message
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
 		return "no answer in time"
-	case HungUp(err):
+	case IsHangUp(err):
 		return "the broker closed the connection"
 	}
+
 	return err.Error()
 }
 
-// HungUp reports whether a broker has closed the connection.
-func HungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+// IsHangUp reports whether a broker has closed the connection.
+func IsHangUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }

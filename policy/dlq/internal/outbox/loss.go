@@ -11,14 +11,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq/spool"
 )
 
-// letterLabel names the record of a dead letter in the spool. It stays in memory, so that the audit log can name the record if the dead letter is lost from the disk.
+// letterLabel names the record of a dead letter in the spool. It stays in memory, so that the audit log can name the
+// record if the dead letter is lost from the disk.
 type letterLabel struct {
 	report unique.Handle[policy.DeadLetterReport] // without offsets, so that many labels share it
 	offset int64
 }
 
-// labelOf returns the letterLabel of an entry of the spool, or nil if the entry cannot be read.
-func labelOf(entry io.WriterTo) any {
+// newLetterLabel returns the letterLabel of an entry of the spool, or nil if the entry cannot be read.
+func newLetterLabel(entry io.WriterTo) any {
 	var record letter.Record
 	switch entry := entry.(type) {
 	case *letter.Record:
@@ -26,71 +27,83 @@ func labelOf(entry io.WriterTo) any {
 	case spool.Bytes:
 		record, _ = letter.Decode(entry) // after an error, there are no headers
 	}
+
 	info, ok := letter.Read(record.Headers)
 	if !ok {
 		return nil
 	}
+
 	payload := letter.Full
 	if info.Missing != "" || info.Payload == letter.Omitted {
 		payload = info.Payload
 	}
+
 	report := policy.DeadLetterReport{
-		DeadLetter:  policy.DeadLetter{TopicID: info.TopicID, Partition: info.Partition, Topic: record.Topic, Payload: string(payload), PayloadReason: info.Missing},
+		DeadLetter: policy.DeadLetter{
+			TopicID:       info.TopicID,
+			Partition:     info.Partition,
+			Topic:         record.Topic,
+			Payload:       string(payload),
+			PayloadReason: info.Missing,
+		},
 		Group:       info.Group,
 		Member:      info.Member,
 		SourceTopic: info.Topic,
 	}
-	return letterLabel{unique.Make(report), info.Offset}
+	return letterLabel{report: unique.Make(report), offset: info.Offset}
 }
 
 // reportLoss counts and logs dead letters that are gone from the spool, and names their records to the audit log.
-func (s *Outbox) reportLoss(loss spool.Loss) {
-	s.LostTotal.Add(float64(loss.Entries))
-	reports := joinLabels(loss.Labels)
-	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records are not redelivered", loss.Entries, loss.File, loss.Cause)
+func (o *Outbox) reportLoss(loss spool.Loss) {
+	o.LostTotal.Add(float64(loss.Entries))
+	reports := mergeLabelsIntoReports(loss.Labels)
+	text := fmt.Sprintf("dead letters are lost from the spool: %d in %s: %v. Unless their Rejects have failed, the records are not redelivered",
+		loss.Entries, loss.File, loss.Cause)
 	if len(reports) > 0 {
 		first := reports[0]
-		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s", first.SourceTopic, first.Partition, first.First, first.Group)
+		text += fmt.Sprintf(". The first is for %s/%d/%d in the group %s",
+			first.SourceTopic, first.Partition, first.First, first.Group)
 	}
-	s.Notify(text)
-	s.reportGone(reports)
+	o.Notify(text)
+	o.reportAsLost(reports)
 }
 
-func (s *Outbox) reportGone(reports []policy.DeadLetterReport) {
+func (o *Outbox) reportAsLost(reports []policy.DeadLetterReport) {
 	for _, r := range reports {
 		r.Spooled = true
 		r.Lost = true
 		r.Payload = ""
 		r.PayloadReason = ""
-		s.Report(r)
+		o.Report(r)
 	}
 }
 
 // ReportRemaining names the dead letters of a spool that is about to be deleted. If only the container restarts, and
 // they reach their topic after all, a later report corrects that.
-func (s *Outbox) ReportRemaining() {
-	if s.Spool() == nil {
+func (o *Outbox) ReportRemaining() {
+	if o.Spool() == nil {
 		return
 	}
+
 	var labels []any
-	err := spool.Read(s.Dir, func(_ string, e spool.Entry) error {
-		if label := labelOf(spool.Bytes(e.Data)); label != nil {
+	err := spool.Read(o.Dir, func(_ string, entry spool.Entry) error {
+		if label := newLetterLabel(spool.Bytes(entry.Data)); label != nil {
 			labels = append(labels, label)
 		}
 		return nil
 	})
 	if err != nil {
-		s.Notify("the dead letters that remain cannot all be named: " + err.Error())
+		o.Notify("the dead letters that remain cannot all be named: " + err.Error())
 	}
 	if len(labels) > 0 {
-		s.reportLoss(spool.Loss{Entries: len(labels), File: s.Dir, Labels: labels, Cause: errEphemeral})
+		o.reportLoss(spool.Loss{Entries: len(labels), File: o.Dir, Labels: labels, Cause: errEphemeral})
 	}
 }
 
 var errEphemeral = errors.New("ackproxy stops, and the directory is deleted with the pod")
 
-// joinLabels joins labels with consecutive offsets.
-func joinLabels(labels []any) (reports []policy.DeadLetterReport) {
+// mergeLabelsIntoReports joins labels with consecutive offsets.
+func mergeLabelsIntoReports(labels []any) (reports []policy.DeadLetterReport) {
 	var previous letterLabel
 	for _, value := range labels {
 		label := value.(letterLabel)
@@ -104,5 +117,6 @@ func joinLabels(labels []any) (reports []policy.DeadLetterReport) {
 		}
 		previous = label
 	}
+
 	return reports
 }

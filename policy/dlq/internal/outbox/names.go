@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Shorten cuts a name to a length. A hash at its end keeps different names apart.
-func Shorten(name string, length int) string {
+// ShortenWithHash cuts a name to a length. A hash at its end keeps different names apart.
+func ShortenWithHash(name string, length int) string {
 	if len(name) <= length {
 		return name
 	}

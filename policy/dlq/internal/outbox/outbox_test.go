@@ -17,10 +17,15 @@ import (
 func openTestOutbox(t *testing.T) (*Outbox, *[]string) {
 	said := new([]string)
 	s := Open(Config{
-		Dir: t.TempDir(), Limits: spool.Options{MaxBytes: 1 << 20, MaxAge: time.Hour, Now: time.Now}, Tasks: tasks.New(t.Context()),
+		Dir: t.TempDir(), Limits: spool.Options{
+			MaxBytes: 1 << 20,
+			MaxAge:   time.Hour,
+			Now:      time.Now,
+		}, Tasks: tasks.New(t.Context()),
 		Notify:       func(text string) { *said = append(*said, text) },
 		DrainedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "drained"}, []string{"result"}),
 	})
+
 	s.Tasks.End() // otherwise they would deliver what a test appends
 	s.Tasks.Wait()
 	s.Tasks = tasks.New(t.Context())
@@ -37,18 +42,21 @@ func TestSetAsideInOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, text := range []string{"a", "b", "c"} {
 		if err := q.Append(t.Context(), []byte(text)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	entries, err := q.Next(100)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d, down := &drainer{Outbox: s, queue: q}, errors.New("down")
 	outcomes := []outcome{{result: Delivered}, {err: down}, {Refused, errTopicLimit}}
-	if n, err := d.remove(entries, outcomes); n != 1 || !errors.Is(err, down) {
+	if n, err := d.removeFinishedPrefix(entries, outcomes); n != 1 || !errors.Is(err, down) {
 		t.Fatalf("removed entries: got %d, %v; want 1 and the error down", n, err)
 	}
 	if refused := testutil.ToFloat64(s.DrainedTotal.WithLabelValues(Refused)); refused != 0 || q.Waiting() != 2 {
@@ -64,17 +72,21 @@ func TestDrainReportsEachCause(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := &drainer{Outbox: s, queue: q}
 	first, second := errors.New("no answer"), errors.New("no room")
 	for _, err := range []error{first, first, second, first, second, nil, nil, second} {
-		d.say(err)
+		d.logOutageChange(err)
 	}
-	for range 10 * maxCauses {
-		d.say(errors.New("at " + time.Now().String()))
+
+	for range 10 * maxLoggedCauses {
+		d.logOutageChange(errors.New("at " + time.Now().String()))
 	}
+
 	const waits = "dead letters for dlq.orders wait in the spool: "
-	want := []string{waits + "no answer", waits + "no room", "dead letters for dlq.orders are delivered from the spool again", waits + "no room"}
-	if !slices.Equal((*said)[:4], want) || len(*said) != 3+maxCauses {
-		t.Errorf("notices: got %d, %q; want %d, beginning with %q", len(*said), *said, 3+maxCauses, want)
+	want := []string{waits + "no answer", waits + "no room",
+		"dead letters for dlq.orders are delivered from the spool again", waits + "no room"}
+	if !slices.Equal((*said)[:4], want) || len(*said) != 3+maxLoggedCauses {
+		t.Errorf("notices: got %d, %q; want %d, beginning with %q", len(*said), *said, 3+maxLoggedCauses, want)
 	}
 }

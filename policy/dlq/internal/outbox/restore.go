@@ -21,10 +21,10 @@ type Restorer interface {
 	Restore(ctx context.Context, spooled *letter.Record) (*letter.Record, error)
 }
 
-// restoreFirst shortens a batch, so that a dead letter that gets its payload back is alone in memory. It returns that dead
-// letter if it is the first. If the source does not work, the whole batch goes on as it is.
-func (d *drainer) restoreFirst(entries []spool.Entry) (batch []spool.Entry, restored *letter.Record) {
-	isPartlyDelivered := slices.ContainsFunc(d.done, func(a attempt) bool { return a.result != "" })
+// restoreFirstPayload shortens a batch, so that a dead letter that gets its payload back is alone in memory. It returns
+// that dead letter if it is the first. If the source does not work, the whole batch goes on as it is.
+func (d *drainer) restoreFirstPayload(entries []spool.Entry) (batch []spool.Entry, restored *letter.Record) {
+	isPartlyDelivered := slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.result != "" })
 	isOutOfTime := d.Urgency.Hurried() || d.restoreTime > maxRestoreTime
 	if d.Restorer == nil || isOutOfTime || isPartlyDelivered { // a shorter batch would forget those results
 		return entries, nil
@@ -35,7 +35,7 @@ func (d *drainer) restoreFirst(entries []spool.Entry) (batch []spool.Entry, rest
 		if err != nil || !d.Restorer.CanRestore(&spooled) {
 			continue
 		}
-		if !d.HasRoom(&spooled) {
+		if !d.HasCapacity(&spooled) {
 			break
 		}
 		if i > 0 {
@@ -44,18 +44,21 @@ func (d *drainer) restoreFirst(entries []spool.Entry) (batch []spool.Entry, rest
 
 		d.roundTrip.Store(0) // no acknowledgement should wait for this queue now
 		startedAt := time.Now()
-		restored, err := d.restoreUntilShutdown(&spooled)
+		restored, err := d.restorePayloadUnlessShutdown(&spooled)
 		if err != nil {
 			break
 		}
+
 		d.restoreTime += time.Since(startedAt)
 		return entries[:1], restored
 	}
+
 	return entries, nil
 }
 
-// restoreUntilShutdown leaves the time of a shutdown to the delivery, because the spool may be deleted afterwards.
-func (d *drainer) restoreUntilShutdown(spooled *letter.Record) (*letter.Record, error) {
+// restorePayloadUnlessShutdown leaves the time of a shutdown to the delivery, because the spool may be deleted
+// afterwards.
+func (d *drainer) restorePayloadUnlessShutdown(spooled *letter.Record) (*letter.Record, error) {
 	const pollInterval = 100 * time.Millisecond
 	ctx, cancel := context.WithCancel(d.Tasks.Context())
 	defer cancel()

@@ -5,46 +5,48 @@ import (
 	"time"
 )
 
-const settleLook = 5 * time.Millisecond
+const inFlightPollInterval = 5 * time.Millisecond
 
-// sending counts the attempts to deliver from the spool that are under way. An attempt lasts until its dead letters have left
-// their queue.
-type sending struct {
+// inFlightAttempts counts the attempts to deliver from the spool that are under way. An attempt lasts until its dead
+// letters have left their queue.
+type inFlightAttempts struct {
 	mu       sync.Mutex
 	attempts int
 	closed   bool
 }
 
-// begin reports whether an attempt may begin. The caller must then call end.
-func (s *sending) begin() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed {
-		s.attempts++
+// tryBegin reports whether an attempt may begin. The caller must then call end.
+func (a *inFlightAttempts) tryBegin() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.closed {
+		a.attempts++
 	}
-	return !s.closed
+	return !a.closed
 }
 
-func (s *sending) end() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.attempts--
+func (a *inFlightAttempts) end() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.attempts--
 }
 
-// close lets no further attempt begin, and returns how many are under way.
-func (s *sending) close() (attempts int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.closed = true
-	return s.attempts
+// closeAndCount lets no further attempt begin, and returns how many are under way.
+func (a *inFlightAttempts) closeAndCount() (attempts int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.closed = true
+	return a.attempts
 }
 
-// Settle ends the delivery of the spool, and waits for the dead letters that are on their way: the next process would write them again. After BeginFlush it does not wait, because the spool has had its time, and the rest of the stop is for the audit log.
-func (s *Outbox) Settle(longest time.Duration) {
-	if s == nil || s.flushing.Load() {
+// StopAndAwaitInFlight ends the delivery of the spool, and waits for the dead letters that are on their way: the next
+// process would write them again. After BeginFlush it does not wait, because the spool has had its time, and the rest
+// of the stop is for the audit log.
+func (o *Outbox) StopAndAwaitInFlight(timeout time.Duration) {
+	if o == nil || o.flushing.Load() {
 		return
 	}
-	for end := time.Now().Add(longest); s.sending.close() > 0 && time.Now().Before(end); {
-		time.Sleep(settleLook)
+	for end := time.Now().Add(timeout); o.inFlight.closeAndCount() > 0 && time.Now().Before(end); {
+		time.Sleep(inFlightPollInterval)
 	}
 }

@@ -10,14 +10,16 @@ import (
 func TestSettleLeavesTheEndOfAGracePeriodToTheAuditLog(t *testing.T) {
 	t.Parallel()
 	s := new(Outbox)
-	s.sending.begin()
-	defer s.sending.end()
-	s.Hurry()
+	s.inFlight.tryBegin()
+	defer s.inFlight.end()
+
+	s.BeginFlush()
 	settled := make(chan struct{})
 	go func() {
 		defer close(settled)
-		s.Settle(time.Hour)
+		s.StopAndAwaitInFlight(time.Hour)
 	}()
+
 	select {
 	case <-settled:
 	case <-time.After(testkit.Patience):

@@ -1,4 +1,5 @@
-// Package requestsize finds out whether brokers take a request of some size. Above socket.request.max.bytes, a broker closes the connection without a response, which looks like an outage.
+// Package requestsize finds out whether brokers take a request of some size. Above socket.request.max.bytes, a broker
+// closes the connection without a response, which looks like an outage.
 package requestsize
 
 import (
@@ -22,19 +23,20 @@ const (
 	// Envelope is more than a request needs beside its only batch, in bytes.
 	Envelope = 1 << 10
 
-	setting = "socket.request.max.bytes"
+	keyMaxRequestBytes = "socket.request.max.bytes"
 )
 
 // ErrDropped means that connections broke while a large request was sent. It does not prove that the size is the cause.
-var ErrDropped = errors.New("the connection breaks when a record of this size is sent (see " + setting + " of the brokers)")
+var ErrDropped = errors.New("the connection breaks when a record of this size is sent (see " + keyMaxRequestBytes +
+	" of the brokers)")
 
-// Closed reports whether the other side has closed a connection.
-func Closed(err error) bool {
+// IsClosedByPeer reports whether the other side has closed a connection.
+func IsClosedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// leader returns the leader of a partition, whose number is taken modulo the number of partitions.
-func leader(ctx context.Context, client *kgo.Client, topic string, partition int32) (int, error) {
+// findPartitionLeader returns the leader of a partition, whose number is taken modulo the number of partitions.
+func findPartitionLeader(ctx context.Context, client *kgo.Client, topic string, partition int32) (int, error) {
 	found, err := kafkaclient.Topic(ctx, client, topic)
 	if err != nil {
 		return 0, err
@@ -49,24 +51,28 @@ func leader(ctx context.Context, client *kgo.Client, topic string, partition int
 
 // Limit returns the limit that the leader of a partition states, in bytes. It needs DescribeConfigs on the cluster.
 func Limit(ctx context.Context, client *kgo.Client, topic string, partition int32) (int, error) {
-	id, err := leader(ctx, client, topic, partition)
+	id, err := findPartitionLeader(ctx, client, topic, partition)
 	if err != nil {
 		return 0, err
 	}
-	configs, err := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, strconv.Itoa(id), setting)
+	configs, err := kafkaclient.Configs(ctx, client, kmsg.ConfigResourceTypeBroker, strconv.Itoa(id),
+		keyMaxRequestBytes)
 	if err != nil {
 		return 0, err
 	}
-	return strconv.Atoi(configs[setting])
+	return strconv.Atoi(configs[keyMaxRequestBytes])
 }
 
-// Probe reports whether the leader of a partition takes a request of so many bytes. It writes nothing, and needs no permission. It returns false only if the broker hangs up on each such request, and responds to small requests before and after each.
+// Probe reports whether the leader of a partition takes a request of so many bytes. It writes nothing, and needs no
+// permission. It returns false only if the broker hangs up on each such request, and responds to small requests before
+// and after each.
 func Probe(ctx context.Context, client *kgo.Client, topic string, partition int32, size int) (bool, error) {
 	const attempts, unknownTag = 3, 1 << 13
-	id, err := leader(ctx, client, topic, partition)
+	id, err := findPartitionLeader(ctx, client, topic, partition)
 	if err != nil {
 		return false, err
 	}
+
 	send := func(padding int) error {
 		q := kmsg.NewPtrProduceRequest()
 		q.Acks = -1
@@ -74,6 +80,7 @@ func Probe(ctx context.Context, client *kgo.Client, topic string, partition int3
 		_, err := client.Broker(id).Request(ctx, q)
 		return err
 	}
+
 	for range attempts {
 		if err := send(0); err != nil {
 			return false, err

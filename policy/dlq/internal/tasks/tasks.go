@@ -9,10 +9,10 @@ import (
 
 // Group has the goroutines of a policy. They end when the policy is closed.
 type Group struct {
-	ctx     context.Context // canceled by End
-	cancel  context.CancelFunc
-	mu      sync.Mutex // guards the start of goroutines
-	running sync.WaitGroup
+	ctx    context.Context // canceled by End
+	cancel context.CancelFunc
+	mu     sync.Mutex // guards the start of goroutines
+	wg     sync.WaitGroup
 }
 
 // New returns a group whose context has the values of ctx, but does not end with it.
@@ -23,35 +23,35 @@ func New(ctx context.Context) *Group {
 }
 
 // Run runs f on a goroutine. Wait waits for it. After End, it does nothing and returns false.
-func (t *Group) Run(f func()) (runs bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.ctx.Err() != nil {
+func (g *Group) Run(f func()) (started bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.ctx.Err() != nil {
 		return false
 	}
-	t.running.Go(f)
+	g.wg.Go(f)
 	return true
 }
 
 // Context returns the context that End cancels.
-func (t *Group) Context() context.Context { return t.ctx }
+func (g *Group) Context() context.Context { return g.ctx }
 
 // End cancels the context, and lets no more goroutines start.
-func (t *Group) End() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.cancel()
+func (g *Group) End() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.cancel()
 }
 
 // Wait waits for all goroutines.
-func (t *Group) Wait() { t.running.Wait() }
+func (g *Group) Wait() { g.wg.Wait() }
 
 // Sleep waits for d. It returns false if the policy is closed first.
-func (t *Group) Sleep(d time.Duration) bool {
+func (g *Group) Sleep(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
-	case <-t.ctx.Done():
+	case <-g.ctx.Done():
 		return false
 	}
 }
