@@ -69,7 +69,9 @@ func SpanOfLimit(l *limitlog.Limit) Span { return Span{l.From, l.To, l.State == 
 func (v *View) limitedTime(l *limitlog.Limit, m *Member) (during Span) {
 	for _, p := range l.Parts {
 		_, met := p.Members[m.ID]
-		if met || p.Proxy == m.Client.Proxy && (l.AllMembers || l.MembersOmitted && hasClient(&p, m.Client.ID)) {
+		mayBeOmitted := func() bool { return l.MembersOmitted && hasClient(&p, m.Client.ID) }
+		coveredOnProxy := p.Proxy == m.Client.Proxy && (l.AllMembers || mayBeOmitted())
+		if met || coveredOnProxy {
 			during = during.With(Span{p.From, p.To, p.State == limitlog.InForce})
 		}
 	}

@@ -18,7 +18,7 @@ type Holding struct {
 
 // justLeft is how long a record can still count as blocking after its holder has left, if the partition has not gone on.
 // People stop consumers before they collect logs, and collect them one after the other.
-const justLeft = 5 * 60_000_000
+const justLeft = 5 * Minute
 
 // heldRecords returns by partition what is held now, and what was held until just now.
 func (v *View) heldRecords() map[*Partition][]Holding {
@@ -57,7 +57,8 @@ func (v *View) heldUntil(m *Member, d *part) (until int64, counts bool) {
 	default:
 		return 0, true
 	}
-	return until, v.Options.Window == 0 && !d.is(acked) && v.End-until <= justLeft && d.partition.LastDelivery <= until
+	stillBlocks := v.End-until <= justLeft && d.partition.LastDelivery <= until
+	return until, v.Options.Window == 0 && !d.is(acked) && stillBlocks
 }
 
 // redeliveredMarker is a marker that was redelivered while many later offsets had been delivered.
@@ -92,7 +93,8 @@ func (v *View) abandonedDeliveries() map[*Partition][]Abandoned {
 		for _, b := range m.batches {
 			for i := range b.parts {
 				d := &b.parts[i]
-				if d.is(finished|acked) || v.mayBeMarker(b, d) || d.size() == 1 && d.partition.markers.At(d.first, d.first).Value {
+				isMarker := d.size() == 1 && d.partition.markers.At(d.first, d.first).Value
+				if d.is(finished|acked) || v.mayBeMarker(b, d) || isMarker {
 					continue
 				}
 				status := d.lease.Status()

@@ -100,7 +100,8 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 		if before >= now {
 			// After a reset of its group, a record gets another letter. A window does not know whether it still counts the first.
 			isNew := !r.Value.counted || a.Options.Window > 0 && p.History.At(r.First, r.First).Value.twice > 0
-			if e.Type == event.TypeAck && now.kept() && inPeriod && isNew {
+			reportsDeadLetter := e.Type == event.TypeAck && now.kept()
+			if reportsDeadLetter && inPeriod && isNew {
 				r.Value.counted = true
 				a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
 				a.periodOf(&p.Topic.Periods, at).Letters += r.Size()
@@ -112,7 +113,8 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 			r.Value.inferredAt = told.inferredAt
 		}
 		wasCounted := r.Value.counted
-		r.Value.counted = now.kept() && (wasCounted || inPeriod && !before.kept())
+		isNewInPeriod := inPeriod && !before.kept()
+		r.Value.counted = now.kept() && (wasCounted || isNewInPeriod)
 		a.Used.Marks += p.ends.Set(r.First, r.Last, r.Value)
 		if at <= a.until {
 			a.recordFor(p, timeline.Key{Measure: timeline.DeadLetters, Detail: letterStates[now], Of: timeline.Group}, at, r.Size())

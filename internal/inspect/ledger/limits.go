@@ -212,7 +212,7 @@ func (s *Series) widen(width int64) {
 }
 
 // lateAckWithin is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
-const lateAckWithin = 20_000_000
+const lateAckWithin = 20 * Second
 
 // total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their verdicts. Only
 // their ranges are lost by that. Deliveries that are undecided go only if the others do not make enough room.
@@ -267,7 +267,9 @@ func (b *Batch) undecided() (records int64) {
 	for i := range b.parts {
 		d := &b.parts[i]
 		status := d.lease.Status()
-		if d.is(finished) || status.Last || status.Ended && d.is(released) || status.Cause == story.InTransaction {
+		wasReleased := status.Ended && d.is(released)
+		isDecided := d.is(finished) || status.Last || wasReleased
+		if isDecided || status.Cause == story.InTransaction {
 			continue
 		}
 		for r := range d.partition.History.Within(d.first, d.last) {

@@ -289,7 +289,7 @@ var hashSeed = maphash.MakeSeed()
 // IsGone reports whether a member has left, or its proxy has ended.
 func (v *View) IsGone(m *Member) bool {
 	// The lines about its last records can follow the close by a moment.
-	const afterClose = 1_000_000
+	const afterClose = Second
 	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt)+afterClose >= m.LastSeen
 }
 
