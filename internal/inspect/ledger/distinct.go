@@ -2,8 +2,7 @@ package ledger
 
 import "slices"
 
-// byCount counts deliveries by their delivery count. A record has only one delivery with each count, so this tells how many
-// records they were of, and can still be added up over intervals and members.
+// deliveriesByCount counts deliveries by their delivery count. A record has only one delivery with each count, so this gives the number of distinct records, and can still be added up over intervals and members.
 type byCount struct {
 	first [8]uint32
 	later uint32
@@ -24,8 +23,7 @@ func (b *byCount) merge(o *byCount) {
 	b.later += o.later
 }
 
-// Records returns how many records the deliveries were of, at least. That is exact if their deliveries in this time have a
-// count in common, as when all begin with the first.
+// Records returns a lower bound for the number of distinct records. That is exact if their deliveries in this time have a count in common, as when all begin with the first.
 func (b *byCount) Records() int64 {
 	const highestLimit = 25 // that brokers allow
 	laterCounts := int64(highestLimit - len(b.first))
@@ -47,7 +45,7 @@ func (d *distinctCounts) merge(o *distinctCounts) {
 	d.unconfirmed.merge(&o.unconfirmed)
 }
 
-// RecordsWith returns how many records the faulty deliveries of a sample were of. c has the cells of its time.
+// RecordsWith returns the number of distinct records among the faulty deliveries of a sample. c must cover the sample's time.
 func (c *Cell) RecordsWith(f Fault, s *Sample) int64 {
 	records := s.Faulty // only first Releases count, and a Reject is for good
 	switch f {

@@ -23,7 +23,7 @@ func (a *Ledger) noteFetchLimit(e *story.Event) {
 // findFetchLimits sets the limits that reach into the period.
 func (v *View) findFetchLimits() {
 	hasEnded := func(id string) bool { return v.Streams[id] == nil || v.hasEnded(v.Streams[id]) }
-	// The brokers' answers are about their present, so a limit explains them only if it was still reported then.
+	// The brokers' responses are about their present, so a limit explains them only if it was still reported then.
 	fleet := limitlog.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing, Fetched: v.proxiesFetchedSince}
 	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *limitlog.Limit) bool { return l.To < v.From })
 	v.LimitsByGroup = map[string][]*limitlog.Limit{}
@@ -34,7 +34,7 @@ func (v *View) findFetchLimits() {
 	}
 }
 
-// ProxiesServing returns the proxies that have had members of a group between two times, not each once.
+// ProxiesServing returns the proxies that have had members of a group between two times, with duplicates.
 func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
 	for _, m := range v.ByGroup[group] {
 		if m.LastSeen >= from && m.FirstSeen <= to && !(v.IsGone(m) && to >= v.End) {
@@ -90,13 +90,13 @@ func hasClient(p *limitlog.Part, clientID string) bool {
 	return false
 }
 
-// Applies reports whether a limit has applied to a member in some time.
+// Applies reports whether a limit has applied to a member during a span.
 func (v *View) Applies(l *limitlog.Limit, m *Member, during Span) bool {
 	limited := v.limitedTime(l, m)
 	return limited.From > 0 && limited.Overlaps(during)
 }
 
-// LimitsOn returns the limits that have applied to a member in some time.
+// LimitsOn returns the limits that have applied to a member during a span.
 func (v *View) LimitsOn(m *Member, during Span) []*limitlog.Limit {
 	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[m.Group]), func(l *limitlog.Limit) bool { return !v.Applies(l, m, during) })
 }

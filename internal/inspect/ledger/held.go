@@ -42,7 +42,7 @@ func (v *View) heldRecords() map[*Partition][]Holding {
 	return held
 }
 
-// heldUntil returns holding.until for a part, and whether it is a holding at all.
+// holdingEnd returns Holding.Until for a range, and whether the range is a Holding at all.
 func (v *View) heldUntil(m *Member, d *part) (until int64, counts bool) {
 	status := d.lease.Status()
 	switch {

@@ -13,16 +13,16 @@ import (
 
 // ending says whether a record has ended badly, and what has become of its dead letter.
 type ending struct {
-	discarded  bool // it was rejected or given up
+	discarded  bool // it was rejected or archived
 	letter     letter
 	acceptedAt int64 // when it was accepted although it was discarded, after a reset of its group; otherwise 0
 	// discardedAt is set only if an Accept was read before, and may have happened later.
 	discardedAt int64
-	counted     bool  // its letter is among the new ones of the period
-	inferredAt  uint8 // the delivery count for which a policy wrote the letter without an acknowledgement; 0 if none did
+	counted     bool  // its dead letter is among the new ones of the period
+	inferredAt  uint8 // the delivery count for which a policy wrote the dead letter without an acknowledgement; 0 if none did
 }
 
-// letter is the state of a record's dead letter. Of several lines, the one with the highest value counts.
+// deadLetterState is ordered: if several events report a dead letter, the highest value counts.
 type letter uint8
 
 const (
@@ -53,7 +53,6 @@ func letterOf(l *event.DeadLetters) letter {
 	return letterProduced
 }
 
-// addLetters notes the dead letters that a line names.
 func (a *Ledger) addLetters(e *story.Event) {
 	if len(e.DeadLetters) == 0 {
 		return
@@ -83,7 +82,7 @@ func (a *Ledger) addLetters(e *story.Event) {
 	}
 }
 
-// noteLetters applies what a line says about the dead letters of some records.
+// noteLetters applies what an event says about the dead letters of some records.
 func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, last int64) {
 	at, now := e.At().UnixMicro(), told.letter
 	var spooled int64 // how many more wait than before
@@ -98,7 +97,7 @@ func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, l
 		before := r.Value.letter
 		inPeriod := a.Since <= at && at <= a.until
 		if before >= now {
-			// After a reset of its group, a record gets another letter. A window does not know whether it still counts the first.
+			// After a reset of its group, a record gets another dead letter. A window does not know whether it still counts the first.
 			isNew := !r.Value.counted || a.Options.Window > 0 && p.History.At(r.First, r.First).Value.twice > 0
 			reportsDeadLetter := e.Type == event.TypeAck && now.kept()
 			if reportsDeadLetter && inPeriod && isNew {
@@ -145,7 +144,7 @@ func (p *Partition) Accepted(first, last int64) ranges.Run[bool] {
 	return ranges.Run[bool]{First: first, Last: end.Last, Value: h.Value.settled > 0 && end.Value.isAccepted()}
 }
 
-// heldBackLetters sums up the latest run of requests whose Rejects have got no dead letters.
+// heldBackLetters sums up the latest streak of requests whose Rejects have got no dead letters.
 type heldBackLetters struct {
 	First, Last, Requests int64
 	Why                   string
@@ -174,10 +173,10 @@ func (a *Ledger) noteLetterFailure(e *story.Event, t *Topic) {
 	}
 }
 
-// passesReject reports whether the broker has got a Reject without a dead letter in a line. The line of each partition repeats what
+// passesReject reports whether the broker has got a Reject without a dead letter in an event. The event of each partition repeats what
 // a policy says about the whole request.
 func passesReject(e *story.Event) bool {
-	var starts []int64 // a run of such Rejects begins with a range, or after letters
+	var starts []int64 // a run of such Rejects begins with a range, or after dead letters
 	for _, r := range slices.Concat(e.Ack.Asked, e.Ack.Forwarded.Ranges) {
 		starts = append(starts, int64(r.First))
 	}

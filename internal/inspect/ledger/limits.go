@@ -10,22 +10,22 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
-// limits bound what a Ledger keeps. A healthy log in the order of time stays far below all but that of the cells.
+// memoryLimits bound what a Ledger keeps. A healthy log in the order of time reaches only the limit of the cells.
 type limits struct {
 	Usage
 	Outcomes                           int
 	partitions, Members, streams, gaps int
 }
 
-// Usage counts the things whose number grows with the lines.
+// Usage counts the things whose number grows with the events.
 type Usage struct {
 	Parts      int // about 350 bytes each, with their batch
 	Cells      int // 700 bytes
-	TotalCells int // likewise
-	Runs       int // of histories, 24 bytes
-	Marks      int // runs of markers, letters and releases, about 24 bytes
+	TotalCells int // 700 bytes
+	Runs       int // runs in histories, 24 bytes
+	Marks      int // runs of markers, dead letters and releases, about 24 bytes
 	Bursts     int // 72 bytes
-	Numbers    int // runs of line numbers, 24 bytes
+	Numbers    int // runs of sequence numbers, 24 bytes
 }
 
 func limitsFor(o Options) limits {
@@ -33,7 +33,7 @@ func limitsFor(o Options) limits {
 		Usage:    Usage{Parts: 60_000, Cells: 16_000, TotalCells: 8_000, Runs: 2_500_000, Marks: 400_000, Bursts: 70_000, Numbers: 200_000},
 		Outcomes: 60_000, partitions: 50_000, Members: 10_000, streams: 50_000, gaps: 1000,
 	}
-	if o.Window > 0 { // lines come in the order of time
+	if o.Window > 0 { // events come in the order of time
 		l.Runs = 250_000
 		l.Marks = 100_000
 	}
@@ -48,9 +48,9 @@ func limitsFor(o Options) limits {
 
 // dropped says what the limits have cost.
 type dropped struct {
-	Lines     int64 // that were not applied
+	Lines     int64 // events that were not applied
 	Undecided int64 // records that were forgotten before the log said whether they came again
-	last      int64 // time
+	last      int64
 }
 
 func (d *dropped) add(at int64, counter *int64, n int64) {
@@ -60,7 +60,7 @@ func (d *dropped) add(at int64, counter *int64, n int64) {
 
 func (p *Partition) marks() int { return p.markers.Len() + p.ends.Len() + p.released.Len() }
 
-// enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each line on average.
+// enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each event on average.
 func (a *Ledger) enforceLimits() {
 	if a.Used.Cells > a.Limits.Cells {
 		a.widenLargest(a.seriesOfMembers(), &a.Used.Cells, &a.Limits.Cells)
@@ -85,7 +85,7 @@ func (a *Ledger) enforceLimits() {
 	}
 }
 
-// seriesOfMembers and seriesOfTopics return series by the width that they share.
+// memberSeriesByWidth groups the series of members by the interval width that they share.
 func (a *Ledger) seriesOfMembers() map[*int64][]*Series {
 	all := map[*int64][]*Series{}
 	for _, m := range a.members {
@@ -120,7 +120,7 @@ func (a *Ledger) shortenHistories() {
 	}
 }
 
-// shortenMarks does the same for markers, letters and releases.
+// evictOldMarks drops the lower half of long lists of markers, endings and releases.
 func (a *Ledger) shortenMarks() {
 	a.total(a.Used.Parts, len(a.outcomes))
 	average := a.Used.Marks / len(a.partitions)
@@ -214,7 +214,7 @@ func (s *Series) widen(width int64) {
 // lateAckWithin is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
 const lateAckWithin = 20 * Second
 
-// total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their verdicts. Only
+// total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their classifications. Only
 // their ranges are lost by that. Deliveries that are undecided go only if the others do not make enough room.
 func (a *Ledger) total(parts, outcomes int) {
 	v := &View{facts: &a.facts, End: a.end, From: a.Since}
@@ -262,7 +262,7 @@ func (a *Ledger) total(parts, outcomes int) {
 	}
 }
 
-// undecided returns the records of a batch of which a later line can still say that they came again.
+// undecided returns the records of a batch of which a later event can still say that they came again.
 func (b *Batch) undecided() (records int64) {
 	for i := range b.parts {
 		d := &b.parts[i]
@@ -281,7 +281,7 @@ func (b *Batch) undecided() (records int64) {
 	return records
 }
 
-// oldest returns the batches with the oldest last lines, until they have this many parts.
+// oldest returns the batches with the oldest last events, until they have rangeCount ranges.
 func oldest(batches []*Batch, parts int) []*Batch {
 	changed := make(map[*Batch]int64, len(batches))
 	for _, b := range batches {
@@ -355,7 +355,7 @@ func (a *Ledger) forgetBefore(from int64) {
 	withLetters := a.keepLetters(from)
 	for id, s := range a.Streams {
 		s.served.forgetBefore(from)
-		s.waited.forgetBefore(from - 2*Minute) // a member waits for up to a minute beyond its last line
+		s.waited.forgetBefore(from - 2*Minute) // a member waits for up to a minute beyond its last event
 		if s.Last < from && !streams[s] && !withLetters[s] {
 			a.Used.Numbers -= s.read.Len()
 			delete(a.Streams, id)

@@ -11,8 +11,7 @@ import (
 // certainCauses say that a record was not accepted, and that the broker does not deliver it again.
 var certainCauses = []Cause{CauseRejected, CauseDeliveryLimit, CauseLetterLost, CauseNoPayload, CauseSkipped}
 
-// Records returns the records with a fate, each once, in the order of their groups, topics, partitions and offsets.
-// Replayed records stay in the list. The list is complete only with Options.KeepRecords.
+// Records returns the records with an outcome, each once, in the order of their groups, topics, partitions and offsets. Replayed records stay in the list. The list is complete only with Options.KeepRecords.
 func (a *Ledger) Records(kind Fate, o Outside) []Range {
 	o.ignoresReplays = true
 	list := rangeList{view: a.View(o), kind: kind, ranges: []Range{}}
@@ -36,7 +35,7 @@ func (a *Ledger) Records(kind Fate, o Outside) []Range {
 	return list.ranges
 }
 
-// rangeList collects the ranges of one fate.
+// rangeList collects the ranges of one outcome.
 type rangeList struct {
 	view   *View
 	kind   Fate
@@ -86,7 +85,7 @@ func (l *rangeList) addUnknownEnds(c *Account) {
 	}
 }
 
-// add appends the records of a verdict, divided by their dead letters and replays. Its member may be nil.
+// add appends the records of a classification, divided by their dead letters and replays. Its member may be nil.
 func (l *rangeList) add(v verdict) {
 	t := v.partition.Topic
 	r := Range{

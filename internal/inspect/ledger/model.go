@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// The things in this file are created only for lines that name a delivery, or a dead letter of ours. So nothing that a
+// The things in this file are created only for events that name a delivery, or a dead letter of ours. So nothing that a
 // client merely claims takes memory, or appears in a report.
 
 // group is a share group.
@@ -23,28 +23,28 @@ type group struct {
 	Name         string
 	Topics       map[string]*Topic // by id
 	activity     *activity
-	HighestCount int // of any delivery
+	HighestCount int // the highest delivery count that was seen
 }
 
 // Topic is a topic in a group.
 type Topic struct {
 	Group    *group
 	ID, Name string
-	Lock     int64 // of the latest delivery that states one
+	Lock     int64 // from the latest delivery that states a lock duration
 	LockAt   int64
 	Periods  periods
 	Late     []*LateBatch     // the latest ones
-	firstAt  int64            // time of its first line
+	firstAt  int64            // time of its first event
 	spools   map[string]spool // by proxy
 
 	// Total has the sum of its members' series, in intervals that stay short however many those are.
 	Total             Series
-	Width, TotalWidth int64 // of the intervals of those series, and of total
+	Width, TotalWidth int64 // interval widths of the members' series, and of Total
 
-	announced     bool // it has share.acquire lines
+	announced     bool
 	Blind         bool // it has acknowledgements from a log without deliveries
-	AcksOnly      bool // it has some from a log that shows no delivery without an acknowledgement
-	limitKnown    bool // a line has the delivery limit from the brokers
+	AcksOnly      bool // it has acknowledgements from a log that shows no unacknowledged delivery
+	limitKnown    bool // an event has the delivery limit from the brokers
 	Refusal       refusal
 	BareLetter    bareLetter
 	LetterFailure heldBackLetters // because they could not be written
@@ -72,23 +72,23 @@ type Partition struct {
 
 	RedeliveredMarker *redeliveredMarker // nil if there was none
 	ends              ranges.Map[ending]
-	// released has the records whose latest delivery was released. Such a delivery needs no part.
+	// released has the records whose latest delivery was released. Such a delivery needs no deliveryRange.
 	released ranges.Map[pending]
 
-	latestSeries *Series // a line counts in it several times
+	latestSeries *Series // an event counts in it several times
 	bursts       []burst // oldest first
-	// leader is the broker of the latest line, or -1. The subjects in the timeline are with and without it.
+	// leader is the broker of the latest event, or -1. The subjects in the timeline are with and without it.
 	leader                           int32
 	atBroker, subject, brokerSubject timeline.Handle
 
-	forgottenBelow int64 // the history of lower offsets had to make room
-	unmarkedBelow  int64 // so had their markers and letters
+	forgottenBelow int64
+	unmarkedBelow  int64 // applies to markers and endings
 
 	logBegins      int64 // one more than the lowest offset whose first share.acquire was read, also before the period
-	laterBegins    int64 // the same, for those after the period
-	Highest        int64 // offset that was delivered
+	laterBegins    int64 // one more than the lowest offset that was first delivered after the period
+	Highest        int64 // the highest offset that was delivered
 	Advanced       int64 // the latest first delivery of a record
-	advancedBefore int64 // the same, before Options.Since
+	advancedBefore int64 // the latest first delivery before Options.Since
 	LastDelivery   int64
 	LastAccept     int64
 	lastLine       int64
@@ -120,11 +120,11 @@ type Member struct {
 	Host        string
 	Software    string
 	Subject     timeline.Handle
-	fetchedAt   int64 // of the latest delivery that fetches has
+	fetchedAt   int64 // the latest delivery that was counted as a fetch
 	fetchedFrom int32
 	Routes      []route
 
-	batches []*Batch      // that still have parts, by the time of their delivery
+	batches []*Batch      // batches that still have ranges, by the time of their delivery
 	Series  []*Series     // one for each partition, by its serial
 	highest map[int]int64 // the highest offset that it has received, by the serial of its partition
 
@@ -157,7 +157,7 @@ func compareMembers(a, b *Member) int {
 // Others stands for the ids of members and clients beyond the limits.
 const Others = "(others)"
 
-// partitionOf returns the partition of a line, or nil if there are too many.
+// partitionOf returns the partition of an event, or nil if there are too many.
 func (a *Ledger) partitionOf(e *story.Event) *Partition {
 	p := a.partitions[keyOf(&e.Target)]
 	if p == nil {
@@ -215,8 +215,7 @@ func (a *Ledger) findMember(key memberKey) *Member {
 	return nil
 }
 
-// memberOf returns the member of a line, or nil if there are far too many. Beyond the limit, the new members of a client
-// share one entry, and beyond one and a half times the limit, those of a proxy do.
+// memberOf returns the member of an event, or nil if there are far too many. Beyond the limit, the new members of a client share one entry, and beyond one and a half times the limit, the new members of a proxy do.
 func (a *Ledger) memberOf(e *story.Event) *Member {
 	key := memberKeyOf(e)
 	m := a.findMember(key)
@@ -263,7 +262,7 @@ func (a *Ledger) newMember(key memberKey, origin *Stream, address string) *Membe
 	return m
 }
 
-// noteClose notes that a member has closed its session, if the broker has confirmed that.
+// noteClose records that a member has closed its session, if the broker has confirmed that.
 func (a *Ledger) noteClose(e *story.Event) {
 	if !e.Request.ClosesSession || e.Verdict.State != event.VerdictAccepted {
 		return
@@ -288,12 +287,12 @@ var hashSeed = maphash.MakeSeed()
 
 // IsGone reports whether a member has left, or its proxy has ended.
 func (v *View) IsGone(m *Member) bool {
-	// The lines about its last records can follow the close by a moment.
+	// The events about its last records can follow the close by a moment.
 	const afterClose = Second
 	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt)+afterClose >= m.LastSeen
 }
 
-// isEmpty reports whether a group had no member when the brokers were first asked. Then none of its lines are on their way.
+// isEmpty reports whether a group had no member when the brokers were first queried. Then none of its events are on their way.
 func (v *View) isEmpty(group string) bool {
 	if v.Brokers == nil {
 		return false
@@ -302,7 +301,7 @@ func (v *View) isEmpty(group string) bool {
 	return g != nil && g.Described && len(g.Members) == 0
 }
 
-// hasLeftGroup reports whether the brokers, after the last line of a member, have described its group without it.
+// hasLeftGroup reports whether the brokers, after the last event of a member, have described its group without it.
 func (v *View) hasLeftGroup(m *Member) bool {
 	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == Others {
 		return false
@@ -312,7 +311,7 @@ func (v *View) hasLeftGroup(m *Member) bool {
 }
 
 // IsUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
-// while it holds nothing leaves no line.
+// while it holds nothing leaves no event.
 func (v *View) IsUnlisted(m *Member) bool {
 	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == Others {
 		return false
