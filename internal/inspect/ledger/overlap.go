@@ -55,7 +55,8 @@ func (a *Ledger) noteSecondAck(m *Member, p *Partition, first, last int64) {
 // eachExpired calls do for the parts from first to last whose lock has expired without an acknowledgement.
 func (a *Ledger) eachExpired(b *Batch, p *Partition, first, last int64, do func(*part)) {
 	wanted := func(d part) bool {
-		return d.partition == p && d.first <= last && first <= d.last && d.is(countedExpiry) && !d.is(acked)
+		overlaps := d.partition == p && d.first <= last && first <= d.last
+		return overlaps && d.is(countedExpiry) && !d.is(acked)
 	}
 	for first <= last && slices.ContainsFunc(b.parts, wanted) {
 		d, end := a.cut(b, p, first, last)

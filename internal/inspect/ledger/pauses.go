@@ -157,7 +157,8 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			}
 			unusual := (interrupted || flowed >= min(Minute, p.Length())) && deliveries*(p.Length()/Second) >= fewestMissed*(flowed/Second)
 			inOtherLog := after.lowest-before.highest > fewestMissed
-			if p.To <= v.From || p.Length() < shortestPause || !unusual || inOtherLog {
+			isReportable := p.To > v.From && p.Length() >= shortestPause
+			if !isReportable || !unusual || inOtherLog {
 				continue
 			}
 			middle := (p.From + p.To) / 2 / Second
@@ -166,9 +167,10 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				p.Fetched = p.Fetched || answered != nil && answered.At(middle, middle).Value
 			}
 			p.Closed = before.to <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit before it
-			complete := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others && t.announced
+			tracksAllFetches := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others
+			complete := tracksAllFetches && t.announced && p.Member.Origin.logsFetches
 			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
-			p.KnowsFetches = p.Member.Origin.logsFetches && complete && due && !v.lacksLines(p.Member, p.Span)
+			p.KnowsFetches = complete && due && !v.lacksLines(p.Member, p.Span)
 			p.Waited = p.Ongoing && v.settledAfterWaiting(c, p.To)
 			all = append(all, p)
 		}

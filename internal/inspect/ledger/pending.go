@@ -42,7 +42,8 @@ type pending struct {
 // isOver reports whether the broker will not deliver the records again, although no member has accepted them.
 func (p *pending) isOver(end ending) bool {
 	letteredAtLimit := p.state == returned && end.inferredAt == p.count // a policy may know of a limit that the log does not
-	return end.discarded || p.state == givenUp || p.state == givenUpUnnamed || letteredAtLimit
+	isArchived := p.state == givenUp || p.state == givenUpUnnamed
+	return end.discarded || isArchived || letteredAtLimit
 }
 
 func limitOf(status *story.LeaseStatus) uint8 {
@@ -82,12 +83,13 @@ func (v *View) stateOf(b *Batch, d *part, status *story.LeaseStatus, ended bool)
 		return inFlight
 	}
 	result := v.resultOf(d)
+	isLastDelivery := d.lease.AtLimit() || status.Last
 	switch {
 	case d.lacksRelease():
 		return givenUpUnnamed
 	case result.Cause == story.BrokerGone:
 		return cutOff
-	case result.State.Settled() && (d.lease.AtLimit() || status.Last) && !v.mayBeMarker(b, d):
+	case result.State.Settled() && isLastDelivery && !v.mayBeMarker(b, d):
 		return givenUp
 	case result.State == story.Acquired, result.State == story.Unknown:
 		return inDoubt
@@ -174,7 +176,8 @@ func (v *View) waitedAtStart(c *Account, r ranges.Run[pending]) bool {
 	p := &r.Value
 	atLimit := int64(p.count) == v.ConfigOf(c.Topic).Number(sharelag.DeliveryLimit) || p.isOver(c.ends.At(r.First, r.Last).Value)
 	passedBefore := c.advancedBefore > p.at+story.Noticed.Microseconds()
-	return v.Since > 0 && p.state.waits() && !atLimit && !passedBefore && !v.mayBeGivenUp(c.Topic, p)
+	expectedAgain := p.state.waits() && !atLimit && !passedBefore
+	return v.Since > 0 && expectedAgain && !v.mayBeGivenUp(c.Topic, p)
 }
 
 // addVanished adds those of some waiting records that were deleted or passed over.
@@ -230,7 +233,8 @@ func (v *View) settledWithoutLine(c *Account, r ranges.Run[pending]) bool {
 	noticed := story.Noticed.Microseconds()
 	due := v.changedAt(c.Topic, &r.Value) + noticed
 	logged := c.Advanced > due && v.Asked-v.End < noticed || v.wouldBeLogged(c)
-	return logged && v.Asked > due && c.hasSettled(r.Last) && v.doubtOf(c.Topic, &r.Value) != story.LinesMissing
+	settledAtBroker := v.Asked > due && c.hasSettled(r.Last)
+	return logged && settledAtBroker && v.doubtOf(c.Topic, &r.Value) != story.LinesMissing
 }
 
 // neverAgain returns the verdicts for records that their proxy could not know to be lost. Their topic was deleted, the
@@ -242,21 +246,26 @@ func (v *View) neverAgain() (all []verdict) {
 		for _, c := range accounts {
 			for r := range c.pending.All() {
 				last := r.Value
-				isHighest := int(last.count) == t.Group.HighestCount
+				isHighestRedelivery := int(last.count) == t.Group.HighestCount && last.count > 1
+				limitUnknown := told == 0 && !t.limitKnown
+				mayBeAtUnknownLimit := limitUnknown && isHighestRedelivery
+				isOpen := last.state.waits() || last.state == inFlight || last.state == cutOff
+				isVerifiable := allLogs && r.First >= c.logStart()
+
 				at := v.changedAt(t, &last)
 				found := verdict{outcome: outcome{c.Partition, last.member, r.First, r.Last, at, last.count, 0}, kind: FateGivenUp, cause: CauseDeliveryLimit}
 				switch {
-				case at < v.From || !last.state.waits() && last.state != inFlight && last.state != cutOff:
+				case at < v.From || !isOpen:
 					continue
 				case v.Deleted[t] && !v.passed(c, r):
 					found.cause = CauseTopicDeleted
 					all = appendLost(all, found)
 					continue
-				case v.mayBeGivenUp(t, &last) && allLogs && v.settledWithoutLine(c, r) && r.First >= c.logStart():
+				case v.mayBeGivenUp(t, &last) && isVerifiable && v.settledWithoutLine(c, r):
 				case last.state != returned:
 					continue
 				case int64(last.count) == told && (v.Options.Window == 0 || v.End > last.at+story.Noticed.Microseconds()): // a dead letter may follow
-				case told == 0 && allLogs && !t.limitKnown && isHighest && last.count > 1 && v.passed(c, r):
+				case mayBeAtUnknownLimit && allLogs && v.passed(c, r):
 					// Without the brokers, the highest count is the limit only if no other log can have the next delivery.
 					found.assumed = int(last.count)
 				default:
@@ -279,7 +288,8 @@ func (c *Account) logStart() int64 {
 // have gone, because an audit topic is often on another cluster.
 func (v *View) dropsTopic(t *Topic) bool {
 	g := v.GroupOf(t)
-	if g == nil || t.ID == "" || v.Asked <= t.LockAt || v.Brokers.Err != nil || v.Brokers.NoStateTopic != "" {
+	hasFreshSnapshot := g != nil && t.ID != "" && v.Asked > t.LockAt
+	if !hasFreshSnapshot || v.Brokers.Err != nil || v.Brokers.NoStateTopic != "" {
 		return false
 	}
 	if slices.ContainsFunc(g.Partitions, func(p sharelag.Partition) bool { return p.TopicID == t.ID }) {
@@ -300,10 +310,12 @@ func (v *View) Forgot(c *Account) bool {
 	}
 	if v.Brokers.Lacks(c.Topic.Group.Name) {
 		p := v.Brokers.WithoutGroup(c.Topic.ID, c.Index)
-		return p != nil && !v.hasMembers(c.Topic) && (p.Log == nil || p.Log.End > c.Top())
+		mayHaveNewRecords := p != nil && (p.Log == nil || p.Log.End > c.Top())
+		return mayHaveNewRecords && !v.hasMembers(c.Topic)
 	}
 	p := c.Broker
-	return p != nil && p.Start < 0 && v.GroupOf(c.Topic).Problem == "" && p.Log != nil && p.Log.End > c.Top()
+	hasNewRecords := p != nil && p.Log != nil && p.Log.End > c.Top()
+	return hasNewRecords && p.Start < 0 && v.GroupOf(c.Topic).Problem == ""
 }
 
 // hasMembers reports whether the logs show a member that still works on a topic.

@@ -94,7 +94,11 @@ func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 // noteRefusedAck adds a member's acknowledgement that was refused, unless that is about its lock or a failing broker.
 func (a *Ledger) noteRefusedAck(e *story.Event) {
 	verdict, at := &e.Verdict, e.At().UnixMicro()
-	if verdict.State != event.VerdictRefused || verdict.ErrorCode == nil || *verdict.ErrorCode == invalidRecordState || brokerFailed(e) || at < a.Since {
+	isRefused := verdict.State == event.VerdictRefused && verdict.ErrorCode != nil
+	if !isRefused || at < a.Since {
+		return
+	}
+	if *verdict.ErrorCode == invalidRecordState || brokerFailed(e) {
 		return
 	}
 	key := refusalKey{e.Target.Group, e.Target.Topic, e.Actor.Principal, "", verdict.ErrorName, *verdict.ErrorCode}
@@ -157,8 +161,10 @@ func (v *View) refusalsByGroup() map[string][]*Refusals {
 			r.Alike = r.Alike || r.Principal == "" && clientIDs[inGroup{r.group, c.ID}]
 		}
 		// Two clients whose users are unknown may have different rights.
-		sameRights := r.Principal != "" || confirmed && (r.Alike || r.Code != kerr.TopicAuthorizationFailed.Code)
-		r.Own = confirmed && v.ByGroup[r.group] == nil || users[inGroup{r.group, r.Principal}] && sameRights
+		mayBeMember := r.Alike || r.Code != kerr.TopicAuthorizationFailed.Code
+		sameRights := r.Principal != "" || confirmed && mayBeMember
+		isFromMember := users[inGroup{r.group, r.Principal}] && sameRights
+		r.Own = confirmed && v.ByGroup[r.group] == nil || isFromMember
 		all[r.group] = append(all[r.group], &r)
 	}
 	for _, r := range v.refusals {
@@ -187,7 +193,8 @@ func (v *View) addGroupsWithoutRecords() {
 		names = append(names, l.Group)
 	}
 	for _, name := range names {
-		selected := v.Options.Topic == "" || v.Options.Group != "" && v.LimitsByGroup[name] != nil ||
+		isSelectedAndLimited := v.Options.Group != "" && v.LimitsByGroup[name] != nil
+		selected := v.Options.Topic == "" || isSelectedAndLimited ||
 			slices.ContainsFunc(v.Refused[name], func(r *Refusals) bool { return r.Topic != "" || v.Options.Group != "" })
 		if !known[name] && v.GroupsByName[name] == nil && selected {
 			v.Accounts[&Topic{Group: &group{Name: name}}] = nil

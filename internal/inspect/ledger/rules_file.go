@@ -29,7 +29,10 @@ func (s *rulesSource) noteRules(e *story.Event) {
 // ProxiesWithoutRulesFile returns the running proxies of a group that are known to have no rules file.
 func (v *View) ProxiesWithoutRulesFile(group string) (proxies []string) {
 	for proxy, s := range v.latestRuns(group) {
-		if s != nil && !v.hasEnded(s) && (s.noRules || s.inlineRules) && !s.rulesFile {
+		if s == nil || v.hasEnded(s) {
+			continue
+		}
+		if (s.noRules || s.inlineRules) && !s.rulesFile {
 			proxies = append(proxies, proxy)
 		}
 	}
