@@ -19,7 +19,7 @@ import (
 // overlappedBatches is how many of a member's batches are searched for expired deliveries of the same records.
 const overlappedBatches = 16
 
-// noteSuccessorAck notes the time of an acknowledgement in the member's earlier deliveries of the records that expired.
+// noteSuccessorAck records the time of an acknowledgement in the member's earlier deliveries of the records that expired.
 func (a *Ledger) noteSuccessorAck(b *Batch, d *part, at int64) {
 	end, _ := b.Member.findBatch(b.Acquired)
 	for _, earlier := range b.Member.batches[max(0, end-overlappedBatches):end] {
@@ -52,7 +52,7 @@ func (a *Ledger) noteSecondAck(m *Member, p *Partition, first, last int64) {
 	}
 }
 
-// eachExpired calls do for the parts from first to last whose lock has expired without an acknowledgement.
+// eachExpired calls do for the ranges from first to last whose lock has expired without an acknowledgement.
 func (a *Ledger) eachExpired(b *Batch, p *Partition, first, last int64, do func(*part)) {
 	wanted := func(d part) bool {
 		overlaps := d.partition == p && d.first <= last && first <= d.last

@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
-// This file keeps the times in which a partition had deliveries, and a member had answers to its fetches. The cells cannot
+// This file keeps the times in which a partition had deliveries, and a member had responses to its fetches. The cells cannot
 // tell those, because their intervals grow with the log.
 
 // shortestPause is above what a restart of a proxy, a member or a broker takes.
@@ -31,7 +31,7 @@ type session struct {
 
 // join adds a burst that does not begin earlier.
 func (b *burst) join(later *burst) {
-	if later.to != b.to { // or else it is another range of the same answer
+	if later.to != b.to { // or else it is another range of the same response
 		b.deliveries += later.deliveries
 	}
 	if later.to >= b.to {
@@ -86,11 +86,11 @@ func (p *Partition) forgetShortPauses() {
 	p.bursts = kept
 }
 
-// fetches has the seconds around which brokers have answered fetches, by a hash of group, member and broker.
+// fetches has the seconds around which brokers have responded to fetches, by a hash of group, member and broker.
 type fetches struct {
 	answered    map[uint64]*ranges.Set
 	runs        int
-	forgottenAt int64 // when they had to make room
+	forgottenAt int64 // when the memory limit last cleared everything
 }
 
 func sessionHash(group, member string, broker int32) uint64 {
@@ -116,10 +116,10 @@ func (a *Ledger) noteFetches(hash uint64, from, to int64) {
 type Pause struct {
 	Span
 	Partition    *Partition
-	session             // of the delivery before it
+	session             // the session of the last delivery before the pause
 	upstream     string // the address of that broker
 	Closed       bool   // the member closed its session in it
-	Fetched      bool   // brokers answered the fetches of that member, or of the next, in its middle
+	Fetched      bool   // brokers responded to the fetches of that member, or of the next, in its middle
 	KnowsFetches bool   // the log would show that
 	Waited       bool   // it goes on in the log, and the brokers say that records have waited in it, and are settled by now
 }
@@ -169,7 +169,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			p.Closed = before.to <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit before it
 			tracksAllFetches := v.Options.Topic == "" && p.From > v.fetches.forgottenAt && p.Member.ID != Others
 			complete := tracksAllFetches && t.announced && p.Member.Origin.logsFetches
-			due := !p.Ongoing || p.Length() >= 3*Minute // the line about its middle comes up to a minute late
+			due := !p.Ongoing || p.Length() >= 3*Minute // the event about its middle comes up to a minute late
 			p.KnowsFetches = complete && due && !v.lacksLines(p.Member, p.Span)
 			p.Waited = p.Ongoing && v.settledAfterWaiting(c, p.To)
 			all = append(all, p)
@@ -182,11 +182,11 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 // no longer shows them, and the log does not show them yet.
 func (v *View) settledAfterWaiting(c *Account, end int64) bool {
 	recent := slices.IndexFunc(c.Holes, func(h hole) bool { return h.First == c.Top() && (h.Kind == holeRecent || h.Kind == HoleLate) })
-	if recent < 0 { // other holes have their own verdict
+	if recent < 0 { // other holes have their own classification
 		return false
 	}
 	settled := c.Holes[recent]
-	log := c.earlier.Log // the first survey is the closest to the end of the log
+	log := c.earlier.Log // the first snapshot is the closest to the end of the log
 	for age, younger := range log.Arrived {
 		if v.Asked-sharelag.Ages[age].Microseconds() <= end-shortestPause {
 			lastOld := min(log.End-younger-1, settled.Last)
@@ -206,7 +206,7 @@ func (v *View) unlimitedPart(p *Pause, next *Member) Span {
 	return v.LongestUnlimited(next, unlimited)
 }
 
-// lacksLines reports whether the log of a member's proxy has a gap in a time.
+// lacksLines reports whether the log of a member's proxy has a gap in a span.
 func (v *View) lacksLines(m *Member, during Span) bool {
 	return slices.ContainsFunc(slices.Concat(v.GapsByProxy[m.Client.Proxy], v.GapsByProxy[""]), func(g coverage.Gap) bool {
 		return g.From.UnixMicro() <= during.To && (g.To.IsZero() || g.To.UnixMicro() >= during.From)

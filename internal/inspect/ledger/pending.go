@@ -13,17 +13,17 @@ import (
 
 // This file follows the records that no acknowledgement has settled. Package story has the rules for their state.
 
-// offsetState is the state of such a record, by its own lines.
+// offsetState is the state of an unsettled record, judging by its own events.
 type offsetState uint8
 
 const (
 	inDoubt offsetState = iota
 	inFlight
 	returned       // it waits for its next delivery
-	moved          // likewise, and the broker may have forgotten this delivery
+	moved          // it waits, and the broker may have forgotten this delivery
 	cutOff         // the broker's connection ended during its last delivery, so it comes again only after a restart
 	givenUp        // that was its last delivery
-	givenUpUnnamed // likewise, and the line that would name its dead letter was not read
+	givenUpUnnamed // archived, and the event that would name its dead letter was not read
 )
 
 func (s offsetState) waits() bool { return s == returned || s == moved }
@@ -31,12 +31,12 @@ func (s offsetState) waits() bool { return s == returned || s == moved }
 // pending is the latest delivery of records that no acknowledgement has settled.
 type pending struct {
 	member  *Member // nil if no delivery is kept
-	at      int64   // its end
+	at      int64
 	count   uint8
-	limit   uint8 // in its lines; 0 if they have none, or only assume it
+	limit   uint8 // 0 if the events have no limit, or only assume one
 	state   offsetState
 	repeats bool // the next delivery has the same count
-	overdue bool // no line has its end, although its lock is long over
+	overdue bool // no event has its end, although its lock is long over
 }
 
 // isOver reports whether the broker will not deliver the records again, although no member has accepted them.
@@ -53,7 +53,7 @@ func limitOf(status *story.LeaseStatus) uint8 {
 	return uint8(min(max(status.Limit, 0), maxCount))
 }
 
-// addPending adds the records of a part whose latest delivery it is.
+// addUnsettledRange adds the records of a range to the account, where this is their latest delivery.
 func (v *View) addPending(c *Account, b *Batch, d *part) {
 	if d.is(finished) {
 		return
@@ -96,17 +96,17 @@ func (v *View) stateOf(b *Batch, d *part, status *story.LeaseStatus, ended bool)
 	case status.Moved, d.cause == CauseBrokerClosed:
 		return moved
 	}
-	return returned // neverAgain has those for which only the brokers know that the limit is lower
+	return returned // classifyUnloggedLosses handles a lower limit that only the brokers know
 }
 
-// resultOf returns the state of the records of a part, if it is their latest delivery and the log lacks nothing.
+// resultOf returns the state of the records of a range, if it is their latest delivery and the log lacks nothing.
 func (v *View) resultOf(d *part) story.Result {
 	t := d.partition.Topic
 	told := v.ConfigOf(t).Number(sharelag.DeliveryLimit)
 	return d.lease.Result(&story.Scope{Group: t.Group.Name, HighestCount: t.Group.HighestCount, Limit: int(told)})
 }
 
-// scopeOf returns what the logs and the brokers say about a topic, beyond the lines of one record.
+// scopeOf returns what the logs and the brokers say about a topic, beyond the events of one record.
 func (v *View) scopeOf(t *Topic) *story.Scope {
 	if in := v.scopes[t]; in != nil {
 		return in
@@ -128,7 +128,7 @@ func (v *View) scopeOf(t *Topic) *story.Scope {
 	return in
 }
 
-// doubtOf returns why other lines than its own leave the state of a record unknown, or NoCause.
+// doubtOf returns why other events than its own leave the state of a record unknown, or NoCause.
 func (v *View) doubtOf(t *Topic, p *pending) story.Cause {
 	open := story.Open{Stream: p.member.Origin.ID, Changed: p.at, Count: int(p.count), Limit: int(p.limit), Held: p.state == inFlight}
 	if p.repeats {
@@ -137,7 +137,7 @@ func (v *View) doubtOf(t *Topic, p *pending) story.Cause {
 	return open.Doubt(v.scopeOf(t))
 }
 
-// mayBeGivenUp reports whether the last delivery of a record may have ended without a line that could tell.
+// mayBeGivenUp reports whether the last delivery of a record may have ended without an event that could tell.
 func (v *View) mayBeGivenUp(t *Topic, p *pending) bool {
 	return p.state == cutOff || p.state.waits() && v.doubtOf(t, p) == story.UnansweredFetch
 }
@@ -180,7 +180,6 @@ func (v *View) waitedAtStart(c *Account, r ranges.Run[pending]) bool {
 	return v.Since > 0 && expectedAgain && !v.mayBeGivenUp(c.Topic, p)
 }
 
-// addVanished adds those of some waiting records that were deleted or passed over.
 func (v *View) addVanished(c *Account, r ranges.Run[pending]) {
 	deleted := c.markUnknown(r.First, min(r.Last, c.logStart()-1))
 	c.DeletedWaiting += deleted
@@ -192,7 +191,7 @@ func (v *View) addVanished(c *Account, r ranges.Run[pending]) {
 	}
 }
 
-// markUnknown marks and counts the offsets that have a record, and are neither settled nor known to be given up.
+// markUnknown marks and counts the offsets that have a record, and are neither settled nor known to be archived.
 func (c *Account) markUnknown(first, last int64) (records int64) {
 	for first <= last {
 		h := c.History.At(first, last)
@@ -207,7 +206,7 @@ func (c *Account) markUnknown(first, last int64) (records int64) {
 	return records
 }
 
-// noteUnanswered keeps the unanswered fetches that a line reports.
+// noteUnanswered keeps the unanswered fetches that an event reports.
 func (a *Ledger) noteUnanswered(e *story.Event) {
 	f, ok := coverage.UnansweredFetches(&e.Event)
 	if !ok || a.Options.Group != "" && f.Group != a.Options.Group {
@@ -237,7 +236,7 @@ func (v *View) settledWithoutLine(c *Account, r ranges.Run[pending]) bool {
 	return logged && settledAtBroker && v.doubtOf(c.Topic, &r.Value) != story.LinesMissing
 }
 
-// neverAgain returns the verdicts for records that their proxy could not know to be lost. Their topic was deleted, the
+// neverAgain returns the classifications for records that their proxy could not know to be lost. Their topic was deleted, the
 // group's delivery limit is lower than the proxy assumed, or their last delivery has ended unseen.
 func (v *View) neverAgain() (all []verdict) {
 	for t, accounts := range v.Accounts {
@@ -283,9 +282,7 @@ func (c *Account) logStart() int64 {
 	return cmp.Or(cmp.Or(c.Broker, &sharelag.Partition{}).Log, &sharelag.Log{}).Start
 }
 
-// dropsTopic reports whether the brokers have answered for the group of a topic, and no longer have the topic in it. They cannot
-// tell a deletion from a lack of rights, or from another cluster. Brokers without the group at all count only once its members
-// have gone, because an audit topic is often on another cluster.
+// dropsTopic reports whether the brokers have described the group of a topic, and no longer have the topic in it. They cannot tell a deletion from a lack of rights, or from another cluster. Brokers without the group at all count only once its members have gone, because an audit topic is often on another cluster.
 func (v *View) dropsTopic(t *Topic) bool {
 	g := v.GroupOf(t)
 	hasFreshSnapshot := g != nil && t.ID != "" && v.Asked > t.LockAt
@@ -323,7 +320,7 @@ func (v *View) hasMembers(t *Topic) bool {
 	return slices.ContainsFunc(v.ByGroup[t.Group.Name], func(m *Member) bool { return m.WorksOn(t) && !v.IsGone(m) })
 }
 
-// TopicsWithoutGroup returns the names of the topics whose groups the brokers lack. Forgot needs their ends.
+// TopicsWithoutGroup returns the names of the topics whose groups the brokers lack. BrokersLostStartOffset needs their ends.
 func (a *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []string) {
 	for _, g := range a.GroupsByName {
 		for _, t := range g.Topics {

@@ -48,7 +48,7 @@ func (a *Ledger) countAction(t *Topic, at int64, key PolicyAction, records int64
 	*p.actions[key] += records
 }
 
-// countChange counts a part whose acknowledgement the broker has applied.
+// countChange counts a range whose acknowledgement the broker has applied.
 func (a *Ledger) countChange(e *story.Event, d *part) {
 	if change := e.ChangeAt(d.first); change != nil {
 		key := PolicyAction{Policy: change.Name, Rule: story.RuleOf(change), Action: change.Action}
@@ -120,7 +120,7 @@ func (a *Ledger) noteAlreadySettled(e *story.Event) {
 // strikeKey is a rule that has injected faults. The group is empty unless a member was hit.
 type strikeKey struct{ Rule, Group string }
 
-// Strike counts the lines of a proxy in which a rule has acted.
+// Strike counts the events of a proxy in which a rule has acted.
 type Strike struct {
 	Span
 	Times int64
@@ -163,7 +163,7 @@ func (a *Ledger) notePolicies(e *story.Event, m *Member, t *Topic) {
 	}
 }
 
-// countDelays counts all acknowledgements of a line for each rule that has delayed its request, because they have all waited.
+// countDelays counts all acknowledgements of an event for each rule that has delayed its request, because they have all waited.
 func (a *Ledger) countDelays(did *event.Action, m *Member, t *Topic, at, records int64) {
 	for _, rule := range story.DelayingRules(did) {
 		a.activityOf(m.Group).Add(timeline.Key{Measure: timeline.Policy, Detail: did.Name + " " + rule + " delay", Of: m.Subject}, at, records)

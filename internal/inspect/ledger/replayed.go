@@ -52,7 +52,7 @@ func (p *Partition) replayKey() replays.Partition {
 	return replays.Partition{Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index}
 }
 
-// markReplayed changes the verdicts of lost records that were replayed to FateReplayed.
+// markReplayed changes the classifications of lost records that were replayed to FateReplayed.
 func (v *View) markReplayed(verdicts []verdict) (marked []verdict) {
 	for _, rest := range verdicts {
 		if rest.kind != FateLost {

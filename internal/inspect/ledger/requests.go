@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// refusalKey tells the errors apart with which brokers have answered the clients of a group.
+// refusalKey distinguishes the errors that brokers have returned to the clients of a group.
 type refusalKey struct {
 	group, Topic, Principal string
 	API                     string // empty for acknowledgements
@@ -41,7 +41,7 @@ type Refusals struct {
 	Alike bool
 }
 
-// addRequests applies a share.requests line.
+// addRequests applies a share.requests event.
 func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 	r, at := e.Requests, e.At().UnixMicro()
 	if r == nil || r.Count <= 0 || r.Count > maxRange {

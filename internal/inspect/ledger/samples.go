@@ -20,7 +20,7 @@ const (
 
 // These are no faults of a member, and have no samples of their own.
 const (
-	Unaccepted = FaultKinds + iota // of all deliveries, where the samples of faults leave out retries
+	Unaccepted = FaultKinds + iota // counts all deliveries, whereas the samples of faults leave out retries
 	Unconfirmed
 	Throttled
 )
@@ -87,7 +87,7 @@ func (s *Sample) TimePerBatch() float64 {
 	return math.Exp(s.Pace.perBatch / float64(max(s.Batches, 1)))
 }
 
-// Variance returns that of the logarithms of the times for a record.
+// Variance returns the variance of the logarithms of the times for a record.
 func (s *Sample) Variance() float64 {
 	n := float64(s.Batches)
 	return (s.Pace.perRecordSquared - n*s.MeanLog()*s.MeanLog()) / max(n-1, 1)
@@ -178,7 +178,7 @@ func SumCells(cells []Cell) (total Cell) {
 	return total
 }
 
-// Since returns the sum of the intervals that begin in a time, with both ends.
+// Since returns the sum of the intervals that begin in a span, with both ends.
 func (w *Work) Since(from, to int64) Cell {
 	first := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start >= from })
 	end := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start > to })

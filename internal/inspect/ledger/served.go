@@ -8,11 +8,11 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
-// This file tells which groups a gap in the log may be about. The answer must not depend on the group that a report selects.
+// This file tells which groups a gap in the log may be about. The result must not depend on the group that a report selects.
 
 const mostServedGroups = 1000 // of one run
 
-// groupTimes has groups with the time of their latest line.
+// groupTimes has groups with the time of their latest event.
 type groupTimes map[string]int64
 
 func (g groupTimes) has(group string) bool {
@@ -24,11 +24,11 @@ func (g groupTimes) forgetBefore(from int64) {
 	maps.DeleteFunc(g, func(_ string, at int64) bool { return at < from })
 }
 
-// noteGroup adds a line of a group to s.served or s.waited.
+// noteGroup adds an event of a group to s.served or s.waited.
 func (s *Stream) noteGroup(in *groupTimes, group string, at int64) {
 	latest, known := (*in)[group]
 	switch {
-	case known && at < latest+Second: // an assignment replaces the key, which would take a copy for each line
+	case known && at < latest+Second: // an assignment replaces the key, which would take a copy for each event
 	case !known && len(*in) >= mostServedGroups:
 		s.servedMore = true
 	default:
@@ -68,10 +68,10 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 			extend(coverage.ProxyOf(s.ID), group)
 		}
 	}
-	for proxy, group := range v.limitReports.ByProxy() { // a member that is taken out sends no fetch
+	for proxy, group := range v.limitReports.ByProxy() { // a member that is removed sends no fetch
 		extend(proxy, group)
 	}
-	for stream, groups := range v.SilentGroups { // their deliveries may be older than the lines that were read
+	for stream, groups := range v.SilentGroups { // their deliveries may be older than the events that were read
 		for _, group := range groups {
 			extend(coverage.ProxyOf(stream), group)
 		}
@@ -84,7 +84,7 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 	return all
 }
 
-// MayHaveServed reports whether, by the lines, a group may have used a proxy in any of its runs, even without a delivery.
+// MayHaveServed reports whether, by the events, a group may have used a proxy in any of its runs, even without a delivery.
 func (a *Ledger) MayHaveServed(proxy, group string) bool {
 	for _, s := range a.Streams {
 		used := s.served.has(group) || s.waited.has(group) || s.servedMore
@@ -125,7 +125,7 @@ func (v *View) Concerns(gap *coverage.Gap) bool {
 		return groups == nil || slices.Contains(groups, v.Options.Group)
 	}
 	known := func(name string) bool { return v.GroupsByName[name] != nil || v.Activities[name] != nil }
-	mayBeUnread := len(gap.Groups) == 0 && v.Options.Topic == "" // its deliveries may be from before the lines that were parsed
+	mayBeUnread := len(gap.Groups) == 0 && v.Options.Topic == "" // its deliveries may be from before the events that were parsed
 	byHeartbeat := len(gap.Groups) > 0 && gap.Kind == coverage.Silent
 	return groups == nil || mayBeUnread || byHeartbeat || slices.ContainsFunc(groups, known)
 }
