@@ -159,7 +159,8 @@ func (m *Member) noteReceived(p *Partition, offset int64) {
 func (b *Batch) awaits(p *Partition, s stray) bool {
 	for i := range b.parts {
 		d := &b.parts[i]
-		if d.partition == p && d.first <= s.last && s.first <= d.last && !d.is(acked|finished) {
+		overlaps := d.partition == p && d.first <= s.last && s.first <= d.last
+		if overlaps && !d.is(acked|finished) {
 			return true
 		}
 	}
@@ -197,7 +198,8 @@ func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
 	at := max(s.at, b.Acquired)
 	// A Release comes before its redelivery, whatever the clocks of two proxies say.
 	what := s.what.Value()
-	if status.Moved && what.sent == event.AckRelease && what.stream != b.Member.Origin.ID && at < status.Changed+skew {
+	releasedElsewhere := what.sent == event.AckRelease && what.stream != b.Member.Origin.ID
+	if status.Moved && releasedElsewhere && at < status.Changed+skew {
 		at = min(at, status.Changed-1)
 	}
 	if at > status.Until || status.Ended && at >= status.Changed {

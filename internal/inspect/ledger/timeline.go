@@ -259,7 +259,8 @@ func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []in
 		if known && knownBefore {
 			table.Add(timeline.Key{Measure: timeline.Arrived, Of: subject}, start, max(end-before, 0))
 		}
-		if !known || len(c.progress) == 0 || v.OneProxy && c.Balance.Unknown > 0 {
+		missesOtherProxies := v.OneProxy && c.Balance.Unknown > 0
+		if !known || len(c.progress) == 0 || missesOtherProxies {
 			continue
 		}
 		delivered := c.beginning() - 1

@@ -119,7 +119,8 @@ func (r *report) part(key reportKey, f Fleet) Part {
 		p.To = max(f.Now, r.reported, p.From)
 		p.State = InForce
 	}
-	if p.State == Unknown && key.endsWithProxy() && (r.atStop || f.HasEnded(key.stream)) {
+	hasProxyEnded := func() bool { return r.atStop || f.HasEnded(key.stream) }
+	if p.State == Unknown && key.endsWithProxy() && hasProxyEnded() {
 		p.State = Ended
 	}
 	if p.State == InForce && key.Expires != 0 && key.Expires <= f.Now { // the line about its end is on its way
@@ -131,7 +132,8 @@ func (r *report) part(key reportKey, f Fleet) Part {
 
 // goesOnAt reports whether a part that begins at a time continues the limit. A proxy's successor needs a while to start.
 func (l *Limit) goesOnAt(at int64) bool {
-	return at <= l.To || l.State == InForce || l.State == Unknown && at-l.To <= RepeatedWithin.Microseconds()
+	awaitsSuccessor := l.State == Unknown && at-l.To <= RepeatedWithin.Microseconds()
+	return at <= l.To || l.State == InForce || awaitsSuccessor
 }
 
 // hasUnseenLeave reports whether a proxy has missed the heartbeats of a member that no other proxy has taken out.
@@ -143,7 +145,8 @@ func (l *Limit) hasUnseenLeave() bool {
 		for id := range p.Members {
 			hasTakenOut := func(other Part) bool {
 				_, met := other.Members[id]
-				return met && !other.leaveUnseen && other.From <= p.To && p.From <= other.To
+				overlaps := other.From <= p.To && p.From <= other.To
+				return met && !other.leaveUnseen && overlaps
 			}
 			if !slices.ContainsFunc(l.Parts, hasTakenOut) {
 				return true
@@ -200,7 +203,8 @@ func (l *Limit) wasLeftBehind(f Fleet) bool {
 // names. Only a pause shows whether it does, since it then makes members leave.
 func (l *Limit) wouldApplyOn(proxy string) bool {
 	hadIt := slices.ContainsFunc(l.Parts, func(p Part) bool { return p.Proxy == proxy && p.atStop })
-	return hadIt || l.Pause && !l.Leave && !slices.Contains(l.NotOn, proxy)
+	pausesAllProxies := l.Pause && !l.Leave
+	return hadIt || pausesAllProxies && !slices.Contains(l.NotOn, proxy)
 }
 
 func compareLimits(a, b *Limit) int {

@@ -82,9 +82,11 @@ func (rs *Reports) statedBy(l *Limit, all []*Limit, f Fleet) map[string]bool {
 	for stream, run := range rs.stated {
 		r, has := run.rules[ruleName{l.Policy, l.Rule}]
 		stays := r.last == run.latest
+		hasRuleNow := func() bool { return stays && !f.HasEnded(stream) }
+		hadRuleDuringLimit := r.first <= l.To && (stays || r.last >= l.From-clockSkew.Microseconds())
 		switch {
 		case !has, r.dryRun != l.DryRun:
-		case l.State == InForce && stays && !f.HasEnded(stream), l.State != InForce && r.first <= l.To && (stays || r.last >= l.From-clockSkew.Microseconds()):
+		case l.State == InForce && hasRuleNow(), l.State != InForce && hadRuleDuringLimit:
 			proxies[coverage.ProxyOf(stream)] = true
 		}
 	}

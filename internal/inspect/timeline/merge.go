@@ -29,7 +29,8 @@ func (s *Series) Merged() *Series {
 	}
 	for rest := s.Rows; len(rest) > 0; {
 		first, n := rest[0], 1
-		for n < len(rest) && rest[n].measure == first.measure && rest[n].Detail == first.Detail && rest[n].By == first.By {
+		inSameSection := func(r *Row) bool { return r.measure == first.measure && r.Detail == first.Detail && r.By == first.By }
+		for n < len(rest) && inSameSection(&rest[n]) {
 			n++
 		}
 		section := rest[:n]
@@ -41,7 +42,8 @@ func (s *Series) Merged() *Series {
 		if n > fewRows || !detailed {
 			section = mergeAlike(section)
 		}
-		if !detailed && len(section) == 1 && distinct(section[0].subjects) == distinct(slices.Concat(all[first.By], section[0].subjects)) && all[first.By] != nil {
+		coversAllSubjects := len(section) == 1 && all[first.By] != nil && distinct(section[0].subjects) == distinct(slices.Concat(all[first.By], section[0].subjects))
+		if !detailed && coversAllSubjects {
 			last := len(merged.Rows) - 1
 			if last >= 0 && merged.Rows[last].measure == first.measure && merged.Rows[last].Detail == first.Detail {
 				continue // the rows by pod have the same records
@@ -117,7 +119,8 @@ func distance(a, b *Row, eventSize float64) (d float64) {
 	for i := range a.Values {
 		if a.measure.aggregate != sum {
 			ratio := math.Abs(math.Log(float64(valueOf(a.Values[i])+timeMargin) / float64(valueOf(b.Values[i])+timeMargin)))
-			if ratio > math.Log(timeRatio) && (a.Values[i] != nil && b.Values[i] != nil || a.measure.aggregate == level) {
+			isComparable := a.Values[i] != nil && b.Values[i] != nil || a.measure.aggregate == level
+			if isComparable && ratio > math.Log(timeRatio) {
 				d += ratio
 			}
 			continue

@@ -50,9 +50,8 @@ func (r *Recorder) Series(topics map[string]string) *Series {
 		one := Row{Name: k.Measure.name, Detail: k.Detail, By: of.By, Label: label(of), measure: k.Measure, subjects: []Subject{of}}
 		one.Values, one.events = r.values(k, len(s.Columns))
 		// That nothing arrives or waits is worth a row.
-		shown := slices.ContainsFunc(one.Values, func(n *int64) bool {
-			return n != nil && (*n != 0 || k.Measure.aggregate >= median || k.Measure == Arrived || k.Measure == Lag)
-		})
+		showsZero := k.Measure.aggregate >= median || k.Measure == Arrived || k.Measure == Lag
+		shown := slices.ContainsFunc(one.Values, func(n *int64) bool { return n != nil && (*n != 0 || showsZero) })
 		if shown && (of.Topic == "" || topics[of.Topic] != "") {
 			s.Rows = append(s.Rows, one)
 		}
@@ -135,7 +134,8 @@ func (r *Row) Is(m *Measure) bool { return r.measure == m }
 func (s *Series) Total(m *Measure, detail string) []*int64 {
 	var rows []Row
 	for _, r := range s.Rows {
-		if r.measure == m && r.Detail == detail && (rows == nil || r.By == rows[0].By) {
+		isSameKind := rows == nil || r.By == rows[0].By
+		if r.measure == m && r.Detail == detail && isSameKind {
 			rows = append(rows, r)
 		}
 	}
