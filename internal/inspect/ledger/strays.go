@@ -12,12 +12,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// A member can fetch through one proxy, and acknowledge through another. One log then has deliveries that seem to expire, and the
-// other has acknowledgements without deliveries: strays. A broker applies those if their member holds the records. So this file
-// gives each stray that the broker has accepted to the earliest open delivery to its member, whichever line is read first.
+// A member can fetch through one proxy, and acknowledge through another. One log then has deliveries that seem to expire, and the other has acknowledgements without deliveries: unmatched acks. A broker applies them if their member holds the records. So this file matches each one that the broker has accepted to its member's earliest open delivery, whichever event is read first.
 
 const (
-	// maxStrays limits those that wait for their delivery. Without the other log, they wait in vain.
+	// maxStrays limits the acknowledgements that wait for their delivery. Without the other log, they wait in vain.
 	maxStrays = 1 << 18
 	skew      = int64(story.MaxSkew / 1000)
 )
@@ -36,15 +34,15 @@ type stray struct {
 	what            unique.Handle[strayAction]
 }
 
-// strayAction is what a stray does.
+// strayAction is what an unmatched ack does.
 type strayAction struct {
-	stream        string // that has its line
+	stream        string // the stream that has the event
 	asked, sent   string
-	policy, cause string // of the change from one to the other
+	policy, cause string // who has changed the type, and why
 	closesSession bool
 }
 
-// strays has what is needed to match them.
+// unmatchedAckIndex has the acknowledgements that wait for their delivery, and the members that could have received it.
 type strays struct {
 	waiting   map[strayKey][]stray // by time
 	count     int
@@ -82,7 +80,7 @@ func (a *Ledger) addStrays(e *story.Event) {
 	}
 }
 
-// applyToMember applies the strays of one line to the deliveries that have been read, and returns what is left of them.
+// applyToMember applies the unmatched acks of one event to the deliveries that have been read, and returns what is left of them.
 func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	if len(rest) == 0 {
 		return nil
@@ -117,7 +115,7 @@ func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	return rest
 }
 
-// applyWaitingStrays applies the strays that were read before their delivery. maxStrays bounds the search.
+// applyWaitingStrays applies the unmatched acks that were read before their delivery. maxStrays bounds the search.
 func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
 	if a.strays.count == 0 {
 		return
@@ -155,7 +153,7 @@ func (m *Member) noteReceived(p *Partition, offset int64) {
 	m.highest[p.serial] = max(m.highest[p.serial], offset)
 }
 
-// awaits reports whether the batch has a record of a stray that has no acknowledgement yet.
+// awaits reports whether the batch has a record of an unmatched ack that has no acknowledgement yet.
 func (b *Batch) awaits(p *Partition, s stray) bool {
 	for i := range b.parts {
 		d := &b.parts[i]
@@ -177,7 +175,7 @@ func (b *Batch) awaitsUntil(p *Partition) (until int64) {
 	return until
 }
 
-// applyStray applies a stray to the parts of a batch that their member held at its time, and returns what is left of it.
+// applyStray applies an unmatched ack to the ranges of a batch that their member held at its time, and returns what is left of it.
 func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
 	if !b.awaits(p, s) {
 		return []stray{s}
@@ -192,7 +190,7 @@ func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
 	return rest
 }
 
-// applyStrayToPart reports whether the stray belongs to the part.
+// tryMatchAckToRange applies the acknowledgement if it belongs to the range, and reports whether it does.
 func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
 	status := d.lease.Status()
 	at := max(s.at, b.Acquired)
@@ -212,7 +210,7 @@ func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
 	return true
 }
 
-// event returns the line that the proxy of the delivery would have written.
+// event returns the event that the proxy of the delivery would have written.
 func (s stray) event(b *Batch, d *part, status *story.LeaseStatus, at int64) *story.Event {
 	what := s.what.Value()
 	first, last := event.Offset(d.first), event.Offset(d.last)
@@ -238,7 +236,7 @@ func (s stray) event(b *Batch, d *part, status *story.LeaseStatus, at int64) *st
 	return e
 }
 
-// uncountLapse takes back the end that the proxy of the delivery has inferred, if its line was read first.
+// uncountLapse takes back the end that the proxy of the delivery has inferred, if its event was read first.
 func (a *Ledger) uncountLapse(b *Batch, d *part, status *story.LeaseStatus) {
 	reason := lapseReasons[d.cause]
 	switch {
@@ -250,7 +248,7 @@ func (a *Ledger) uncountLapse(b *Batch, d *part, status *story.LeaseStatus) {
 	d.cause = ""
 }
 
-// lapseReasons inverts lapseCauses. A stray that the broker has accepted was not sent to a former leader.
+// lapseReasons inverts lapseCauses. An unmatched ack that the broker has accepted was not sent to a former leader.
 var lapseReasons = map[Cause]string{
 	CauseSessionClosed:    event.ReasonSessionClosed,
 	CauseConnectionClosed: event.ReasonConnectionClosed,
@@ -264,7 +262,7 @@ func firstStrayFrom(all []stray, at int64) int {
 	return i
 }
 
-// keep lets a stray wait for its delivery.
+// keep lets an unmatched ack wait for its delivery.
 func (all *strays) keep(key strayKey, s stray) {
 	if all.waiting == nil {
 		all.waiting = map[strayKey][]stray{}

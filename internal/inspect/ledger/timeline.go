@@ -17,8 +17,8 @@ import (
 // activity is the timeline of a group, which need not have had a delivery.
 type activity struct {
 	*timeline.Recorder
-	proxies map[string]int64 // that have logged its requests, with the latest time
-	fetched map[string]int64 // through which it has had a delivery or an empty answer, with the latest time
+	proxies map[string]int64 // when each proxy last logged a request of the group
+	fetched map[string]int64 // when the group last got a delivery or an empty response through each proxy
 }
 
 func (of *activity) noteFetched(proxy string, at int64) {
@@ -63,7 +63,7 @@ func (p *Partition) noteBroker(id int32) {
 	}
 }
 
-// record counts the records of a part, for its pod and for its partition.
+// record counts the records of a range, for its pod and for its partition.
 func (a *Ledger) record(what *timeline.Measure, detail string, m *Member, d *part, at int64) {
 	a.recordBoth(timeline.Key{Measure: what, Detail: detail}, m, d.partition, at, d.size())
 }
@@ -99,7 +99,7 @@ func (a *Ledger) recordHold(b *Batch, d *part, at int64) {
 	of.Observe(timeline.Key{Measure: timeline.MedianHold, Of: d.partition.subject}, at, hold, d.size())
 }
 
-// recordAnswer keeps the answers apart that have also waited for records, or for a policy.
+// addResponseTimeToTimeline has separate rows for responses that have also waited for records, or for a policy.
 func (a *Ledger) recordAnswer(e *story.Event, p *Partition) {
 	end, at := cmp.Or(e.Time.Reply, e.Time.LostAt), e.At().UnixMicro()
 	if end == nil || at < a.Since || e.RecoveredFrom != "" {
@@ -127,7 +127,7 @@ func (a *Ledger) recordErrors(e *story.Event, m *Member, p *Partition) {
 	}
 }
 
-// control is a line about a proxy itself.
+// control is an event about a proxy itself.
 type control struct {
 	at   int64
 	text string
@@ -237,8 +237,7 @@ func (v *View) addMembers(table *timeline.Recorder, members []*Member, from int6
 	return proxies
 }
 
-// addArrivals adds what the brokers tell of a partition. They know only the present lag. The earlier one is the distance
-// from the log's highest delivery to the end that the partition had.
+// addArrivals adds what the brokers report about a partition. They know only the present lag. The earlier one is the distance from the log's highest delivery to the end that the partition had.
 func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []int64, to int64) {
 	if c.Broker == nil || c.Broker.Log == nil {
 		return
@@ -251,7 +250,7 @@ func (v *View) addArrivals(table *timeline.Recorder, c *Account, boundaries []in
 	}
 	for i, start := range boundaries[:len(boundaries)-1] {
 		at := min(boundaries[i+1], to)
-		if start >= answered || at > answered+slack { // what has arrived since the brokers' answer is not known
+		if start >= answered || at > answered+slack { // what has arrived since the brokers' response is not known
 			break
 		}
 		before, knownBefore := v.Brokers.EndAt(c.Broker, start)

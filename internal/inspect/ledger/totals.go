@@ -4,7 +4,7 @@ import (
 	"cmp"
 )
 
-// totalKey says which verdicts are added up.
+// totalKey says which classifications are added up.
 type totalKey struct {
 	Topic  *Topic
 	Kind   Fate
@@ -13,7 +13,7 @@ type totalKey struct {
 	period int64 // its start, so that old totals can be forgotten
 }
 
-// Total is the sum of verdicts.
+// Total is the sum of classifications.
 type Total struct {
 	Records, Ranges int64
 	Since           int64
@@ -59,7 +59,7 @@ func (a *facts) addVerdicts(totals map[totalKey]*Total, verdicts []verdict) {
 	}
 }
 
-// allTotals returns the totals of the deliveries that are kept, and of those that had to make room.
+// allTotals returns the totals of all deliveries, including evicted ones.
 func (v *View) allTotals(verdicts []verdict) map[totalKey]*Total {
 	all := map[totalKey]*Total{}
 	for key, t := range v.totals {

@@ -18,7 +18,7 @@ type Balance struct {
 	Unseen     int64 `json:"unseen"`
 	Unknown    int64 `json:"unknown"`
 
-	Unread int64 `json:"-"` // the part of InFlight whose deliveries are newer than the lines that were read
+	Unread int64 `json:"-"` // the part of InFlight whose deliveries are newer than the events that were read
 }
 
 // Record names a record.
@@ -31,13 +31,13 @@ type Record struct {
 // Counts are numbers of records. A record counts once for each delivery. Transaction markers do not count.
 type Counts struct {
 	Delivered   int64 `json:"delivered"`
-	Redelivered int64 `json:"redelivered"` // of these, with a delivery count above 1
+	Redelivered int64 `json:"redelivered"` // delivered with a count above 1
 	Accepted    int64 `json:"accepted"`    // this and the next two as the broker applied them
 	Released    int64 `json:"released"`
 	Rejected    int64 `json:"rejected"`
 	Refused     int64 `json:"refused"` // the broker refused the acknowledgement
 	Expired     int64 `json:"expired"` // the lock expired
-	Late        int64 `json:"late"`    // of these, acknowledged afterwards
+	Late        int64 `json:"late"`    // expired, and acknowledged afterwards
 	Held        int64 `json:"held"`    // at the end
 }
 
@@ -55,7 +55,7 @@ type Range struct {
 	ClientID   string    `json:"client_id"`
 	MemberID   string    `json:"member_id"`
 	Delivery   int       `json:"delivery,omitempty"` // its count
-	Time       time.Time `json:"time"`               // of its end
+	Time       time.Time `json:"time"`               // when it ended
 	DeadLetter bool      `json:"dead_letter"`
 
 	Kind    Fate   `json:"kind"`
@@ -79,19 +79,19 @@ const (
 	CauseBrokerClosed     Cause = "broker_closed"
 	CauseLeaderChanged    Cause = "leader_changed"
 	CauseAckRefused       Cause = "ack_refused"    // the broker refused an acknowledgement that came in time
-	CauseAckUnanswered    Cause = "ack_unanswered" // the acknowledgement had no answer, or its transaction did not commit
+	CauseAckUnanswered    Cause = "ack_unanswered" // the acknowledgement had no response, or its transaction did not commit
 	CausePolicy           Cause = "policy"         // a policy withheld or delayed the acknowledgement, or made it a Release
 	CauseReplayed         Cause = "replayed"       // the record had been settled, as before a reset of the group
-	CauseEndNotLogged     Cause = "end_not_logged" // no line ends the delivery, as on a killed pod; also a cause of Lost
+	CauseEndNotLogged     Cause = "end_not_logged" // no event ends the delivery, as on a killed pod; also a cause of Lost
 )
 
-// Causes of Lost. The first is also that of Rejected.
+// Causes of OutcomeLost. The first is also the cause of OutcomeRejected.
 const (
 	CauseRejected      Cause = "rejected"
-	CauseDeliveryLimit Cause = "delivery_limit" // the broker gave the record up after its last delivery
+	CauseDeliveryLimit Cause = "delivery_limit" // the broker archived the record after its last delivery
 	CauseLetterLost    Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
 	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
-	CauseAcceptedLate  Cause = "accepted_late"  // given up at the limit, but a member had finished it and accepted it after its lock
+	CauseAcceptedLate  Cause = "accepted_late"  // archived at the limit, but a member had finished it and accepted it after its lock
 	CauseTopicDeleted  Cause = "topic_deleted"  // its topic was deleted before the record was settled
 	CauseNoPayload     Cause = "no_payload"     // its dead letter has only headers
 
@@ -108,13 +108,12 @@ const (
 // String returns the form that "ackproxy explain" takes.
 func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
 
-// Times are in microseconds.
 const (
 	Second = int64(time.Second / time.Microsecond)
 	Minute = 60 * Second
 	// Lasting is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
 	Lasting = 20 * Second
-	// DefaultLock is that of brokers. It stands in where no line states the lock.
+	// DefaultLock is the brokers' default. It stands in where no event states the lock.
 	DefaultLock = 30 * Second
 	// SmallestWindow is the lowest value of group.share.partition.max.record.locks.
 	SmallestWindow = 100
@@ -148,14 +147,14 @@ func TimeOf(micros int64) time.Time {
 // Fate is what has become of a record.
 type Fate string
 
-// The fates.
+// The outcomes.
 const (
 	FateRepeated Fate = "repeated"
 	FateLost     Fate = "lost"
 	FateRejected Fate = "rejected"
 	FateUnseen   Fate = "unseen"
 	FateGivenUp  Fate = "given_up"
-	FateSpooled  Fate = "spooled" // no line says that its dead letter has left the spool
+	FateSpooled  Fate = "spooled" // no event says that its dead letter has left the spool
 	FateUnknown  Fate = "unknown"
 	FateReplayed Fate = "replayed" // it was lost, and a redrive has written it to its topic again
 )

@@ -8,9 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
-// Brokers store the position of a group in a partition only with the first acknowledgement. If a paused group loses its sessions
-// before that, it begins anew at the end of the partition. No line tells of that, and the skipped records look like those from
-// before the group. This file finds where that has happened, or may have.
+// Brokers store the start offset of a group in a partition only with the first acknowledgement. If a paused group loses its sessions before that, it begins anew at the end of the partition. No event shows that, and the skipped records look like records from before the group. This file finds where that has happened, or may have.
 
 // PauseRisk says in which partitions of a topic a pause may have cost records.
 type PauseRisk struct {
@@ -18,9 +16,9 @@ type PauseRisk struct {
 	// Skipped has the partitions in which the group has gone on behind such records, and Offsets counts those.
 	Skipped []int32
 	Offsets int64
-	// Undelivered has the partitions with such records and no delivery, and Unchecked those of which the brokers have not told.
+	// Undelivered has the partitions with such records and no delivery, and Unchecked the partitions that the brokers have not reported.
 	Undelivered, Unchecked []int32
-	// Unnamed says that further partitions may be among the last.
+	// Unnamed says that further partitions may be unchecked.
 	Unnamed bool
 	// Replayed counts the skipped offsets that were replayed, and NoRecord the ones without a record. Neither are in Offsets.
 	Replayed, NoRecord int64
@@ -28,12 +26,12 @@ type PauseRisk struct {
 	skippedRanges []outcome
 }
 
-// StartsAtEarliest reports whether the brokers say that a group skips nothing if it loses a position.
+// StartsAtEarliest reports whether the brokers say that a group skips nothing if it loses a start offset.
 func (v *View) StartsAtEarliest(name string) bool {
 	return v.offsetReset(&Topic{Group: &group{Name: name}}) == "earliest"
 }
 
-// PauseRiskOf returns that for the pauses of the period, and for the rates and easings whose lines name partitions.
+// PauseRiskOf returns the risk of the pauses of the period, and for the rates and slow starts whose events name partitions.
 func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 	var pauses []*limitlog.Limit
 	for _, l := range v.LimitsByGroup[t.Group.Name] {
@@ -48,7 +46,7 @@ func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 	paused := risk.Since
 	risk.Since = Earliest(paused, v.began[t.Group.Name].delivered)
 	named, complete := unstoredIn(t, pauses)
-	// The present setting does not clear a partition that a line names: it may have been changed after the skip.
+	// The present setting does not clear a partition that an event names: it may have been changed after the skip.
 	othersMaySkip := !complete && !v.OneProxy && !v.StartsAtEarliest(t.Group.Name)
 	for _, c := range v.Accounts[t] {
 		delivered := c.advancedBefore > 0 || c.Lowest > 0 && c.passedAt(c.Lowest-1) <= paused
@@ -70,7 +68,7 @@ func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 	return risk
 }
 
-// unstoredIn returns the partitions of a topic that lines name, and whether those are all.
+// unstoredIn returns the partitions of a topic that events name, and whether those are all.
 func unstoredIn(t *Topic, pauses []*limitlog.Limit) (named map[int32]bool, complete bool) {
 	named = map[int32]bool{}
 	complete = true

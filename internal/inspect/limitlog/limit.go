@@ -11,10 +11,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// RepeatedWithin is how soon a proxy repeats the line about a limit that lasts. It does so each minute.
+// RepeatedWithin is how soon a proxy repeats the event about a limit that lasts. It does so each minute.
 const RepeatedWithin = 2 * time.Minute
 
-// clockSkew is how long after the end of a limit another proxy's line can be, and still be about the time before.
+// clockSkew is how long after the end of a limit another proxy's event can be, and still be about the time before.
 const clockSkew = 5 * time.Second
 
 // State says whether a limit lasts.
@@ -32,27 +32,27 @@ var stateOrder = []State{InForce, Unknown, Ended}
 // Part is a limit on one run of a proxy.
 type Part struct {
 	Proxy       string
-	From, To    int64 // To is the present while it is in force
+	From, To    int64 // To is the present while it is active
 	State       State
-	Members     map[string]string // client ids by member id, of those that it has met
-	atStop      bool              // its proxy has stopped cleanly while it was in force
+	Members     map[string]string // client ids of the limited members, by member id
+	atStop      bool              // its proxy has stopped cleanly while it was active
 	leaveUnseen bool
 }
 
 // Limit is a time in which some proxies had the same terms for a group.
 type Limit struct {
 	Terms
-	From, To       int64 // To is the present while it is in force
-	Reported       int64 // the time of the latest line
+	From, To       int64 // To is the present while it is active
+	Reported       int64 // the time of the latest event
 	State          State
 	Fetches        int64
 	Parts          []Part
 	MembersOmitted bool
 	LeaveUnseen    bool
-	Note           string // of its rule
-	// NotOn has the proxies that have served the group without this limit: lately, if it is in force.
+	Note           string // the note of its rule
+	// NotOn has the proxies that have served the group without this limit: lately, if it is active.
 	NotOn     []string
-	Positions Positions // of a pause, a rate or an easing
+	Positions Positions // only for a pause, a rate or a slow start
 }
 
 // Fleet is what a reader knows about the proxies.
@@ -62,12 +62,11 @@ type Fleet struct {
 	HasEnded func(stream string) bool
 	// Serving returns the proxies that have served a group between two times.
 	Serving func(group string, from, to int64) []string
-	// Fetched returns the proxies through which a broker has answered a fetch of a group without an error, from a time on. Only
-	// then does a proxy report its limits. It is nil if the reader does not know that.
+	// Fetched returns the proxies through which a broker has responded to a fetch of a group without an error, from a time on. Only then does a proxy report its limits. It is nil if the reader does not know that.
 	Fetched func(group string, from int64) []string
 }
 
-// Limits returns those in force first, then the latest first. Dry runs come last.
+// Limits returns the active limits first, then the latest first. Dry runs come last.
 func (rs *Reports) Limits(f Fleet) []*Limit {
 	keys := slices.SortedFunc(maps.Keys(rs.all), func(a, b reportKey) int {
 		return cmp.Or(cmp.Compare(a.from, b.from), strings.Compare(a.stream, b.stream))
@@ -123,7 +122,7 @@ func (r *report) part(key reportKey, f Fleet) Part {
 	if p.State == Unknown && key.endsWithProxy() && hasProxyEnded() {
 		p.State = Ended
 	}
-	if p.State == InForce && key.Expires != 0 && key.Expires <= f.Now { // the line about its end is on its way
+	if p.State == InForce && key.Expires != 0 && key.Expires <= f.Now { // the event about its end is on its way
 		p.To = max(key.Expires, p.From)
 		p.State = Ended
 	}
@@ -136,7 +135,7 @@ func (l *Limit) goesOnAt(at int64) bool {
 	return at <= l.To || l.State == InForce || awaitsSuccessor
 }
 
-// hasUnseenLeave reports whether a proxy has missed the heartbeats of a member that no other proxy has taken out.
+// hasUnseenLeave reports whether a proxy has missed the heartbeats of a member that no other proxy has removed.
 func (l *Limit) hasUnseenLeave() bool {
 	for _, p := range l.Parts {
 		if !p.leaveUnseen {
@@ -169,7 +168,7 @@ func (l *Limit) add(p Part, r *report) {
 }
 
 func (l *Limit) findOtherProxies(f Fleet) {
-	if !l.AllMembers || l.Reason == event.ReasonEasing { // each proxy ends an easing by itself
+	if !l.AllMembers || l.Reason == event.ReasonEasing { // each proxy ends a slow start by itself
 		return
 	}
 	from := l.From
@@ -186,8 +185,7 @@ func (l *Limit) findOtherProxies(f Fleet) {
 	l.NotOn = slices.Compact(others)
 }
 
-// wasLeftBehind reports whether the proxies of a limit have stopped, and a successor has passed fetches of the group without it. So it
-// is if a rule is removed with a restart.
+// wasLeftBehind reports whether the proxies of a limit have stopped, and a successor has passed fetches of the group without it. That happens if a rule is removed with a restart.
 func (l *Limit) wasLeftBehind(f Fleet) bool {
 	mayRun := func(p Part) bool { return p.State == Unknown && !p.atStop }
 	if l.State != Unknown || f.Fetched == nil || slices.ContainsFunc(l.Parts, mayRun) {
@@ -199,7 +197,7 @@ func (l *Limit) wasLeftBehind(f Fleet) bool {
 	return slices.ContainsFunc(f.Fetched(l.Group, l.To+clockSkew.Microseconds()), l.wouldApplyOn)
 }
 
-// wouldApplyOn reports whether a proxy would report the limit if that were still in force. A rule can select proxies by their
+// wouldApplyOn reports whether a proxy would report the limit if that were still active. A rule can select proxies by their
 // names. Only a pause shows whether it does, since it then makes members leave.
 func (l *Limit) wouldApplyOn(proxy string) bool {
 	hadIt := slices.ContainsFunc(l.Parts, func(p Part) bool { return p.Proxy == proxy && p.atStop })
@@ -223,7 +221,7 @@ func compareLimits(a, b *Limit) int {
 	)
 }
 
-// CurrentParts returns the parts in force, or all if the limit is over.
+// CurrentParts returns the active parts, or all if the limit is over.
 func (l *Limit) CurrentParts() []Part {
 	return slices.DeleteFunc(slices.Clone(l.Parts), func(p Part) bool { return l.State == InForce && p.State != InForce })
 }
@@ -232,7 +230,7 @@ func (l *Limit) CurrentParts() []Part {
 // that makes members leave selects some.
 func (l *Limit) CoversGroup() bool { return l.AllMembers && !l.Leave && len(l.NotOn) == 0 }
 
-// HasMet reports whether a line names a member.
+// HasMet reports whether an event names a member.
 func (l *Limit) HasMet(memberID string) bool {
 	return slices.ContainsFunc(l.Parts, func(p Part) bool {
 		_, met := p.Members[memberID]

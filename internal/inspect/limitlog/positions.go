@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// maxUnstored limits the partitions that a report keeps. A line names far fewer.
+// maxUnstored limits the partitions that a report keeps. An event names far fewer.
 const maxUnstored = 1024
 
 // Partition names a partition.
@@ -17,17 +17,17 @@ type Partition struct {
 	Index int32
 }
 
-// Positions says where a paused group has had no stored position, at any time of the pause.
+// Positions says where a paused group has had no stored start offset, at any time of the pause.
 type Positions struct {
-	Asked      bool // a line has an answer of the brokers
+	Asked      bool // an event has a response of the brokers
 	Incomplete bool // there may be more
 	Unstored   map[Partition]bool
 
-	Latest   *event.Positions // nil unless Asked
+	Latest   *event.Positions // nil unless Queried
 	latestAt int64
 }
 
-// add takes the positions of a line, and returns how many bytes it keeps of them.
+// add takes the start offsets of an event, and returns how many bytes it keeps of them.
 func (p *Positions) add(line *event.Positions, at int64) (bytes int) {
 	if line == nil {
 		return 0
@@ -65,7 +65,7 @@ func (p *Positions) join(other *Positions) {
 	}
 }
 
-// PauseStarts returns when the pauses of groups have begun, and the other limits that name unstored positions, in no order.
+// PauseStarts returns when the pauses of groups have begun, and the other limits that name unstored start offsets, in no order.
 func (rs *Reports) PauseStarts() (all []int64) {
 	first := map[Terms]int64{} // the proxies of a group begin the same pause one after the other
 	for key, r := range rs.all {

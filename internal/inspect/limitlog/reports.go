@@ -1,5 +1,4 @@
-// Package limitlog is the one model of the pauses and limits that proxies put on deliveries. Reports keeps what each
-// proxy has said, in any order, and a Limit joins that for all proxies. Times are in microseconds.
+// Package limitlog is the one model of the pauses and limits that proxies put on deliveries. Start with [Reports], which keeps what each proxy has reported, in any order. A [Limit] joins the reports of all proxies.
 package limitlog
 
 import (
@@ -19,7 +18,7 @@ const (
 	maxBytes = 16 << 20
 	// entryBytes is about the size of a report or a member, without its texts.
 	entryBytes = 256
-	maxMembers = 256 // of a report
+	maxMembers = 256 // per report
 )
 
 // Terms say who limits the fetches of a group, and how.
@@ -41,7 +40,7 @@ type Terms struct {
 	Expires int64 `json:"-"` // 0 if the rule has no end
 }
 
-// TermsOf returns the terms in a line about a limit. They share its memory.
+// TermsOf returns the terms in an event about a limit. They share its memory.
 func TermsOf(c *event.Control) Terms {
 	l := c.Limit
 	t := Terms{
@@ -64,15 +63,15 @@ func (t *Terms) ByPolicy() bool {
 	return t.Reason == event.ReasonPolicyDown || t.Reason == event.ReasonPolicyFailed
 }
 
-// endsWithProxy reports whether only the memory of its proxy keeps a limit in force.
+// endsWithProxy reports whether only the memory of its proxy keeps a limit active.
 func (t *Terms) endsWithProxy() bool {
 	return t.Reason == event.ReasonEasing || t.Reason == event.ReasonQuota || t.Reason == event.ReasonHoldsRecords
 }
 
-// IsKind reports whether control lines of a kind are about a limit.
+// IsKind reports whether control events of a kind are about a limit.
 func IsKind(kind string) bool { return kind == event.KindLimited || kind == event.KindLimitEnded }
 
-// IsLasting reports whether a line is about the limit of a rule or a policy, or about what follows from that. The others concern single fetches, and
+// IsLasting reports whether an event is about the limit of a rule or a policy, or about what follows from that. The others concern single fetches, and
 // explain no stall.
 func IsLasting(c *event.Control) bool {
 	if c == nil || c.Limit == nil || !IsKind(c.Kind) {
@@ -90,8 +89,8 @@ type reportKey struct {
 
 // report is what one run of a proxy has said about one limit.
 type report struct {
-	reported int64 // the time of its latest line
-	to       int64 // 0 until a line has the end
+	reported int64 // the time of its latest event
+	to       int64 // 0 until an event has the end
 	atStop   bool
 	fetches  int64
 	members  map[string]string // client ids by member id
@@ -102,7 +101,7 @@ type report struct {
 	positions   Positions
 }
 
-// Reports collects the lines about limits. The zero value has none.
+// Reports collects the events about limits. The zero value has none.
 type Reports struct {
 	all   map[reportKey]*report
 	bytes int
@@ -111,7 +110,7 @@ type Reports struct {
 	statedRules int
 }
 
-// Parse returns the event of a line if that is about a limit, and else nil. It does not parse the others.
+// Parse returns an event if it is about a limit, and else nil. It does not parse other events.
 func Parse(text []byte) *event.Event {
 	line := auditline.Scan(text)
 	if !IsKind(string(line.ControlKind())) {
@@ -124,14 +123,14 @@ func Parse(text []byte) *event.Event {
 	return e
 }
 
-// AddLine is Add for the text of a line.
+// AddLine is Add for the text of an event.
 func (rs *Reports) AddLine(text []byte) {
 	if e := Parse(text); e != nil {
 		rs.Add(e)
 	}
 }
 
-// Add takes a line of any kind, and keeps none of its memory.
+// Add takes an event of any kind, and keeps none of its memory.
 func (rs *Reports) Add(e *event.Event) {
 	c := e.Control
 	if !IsLasting(c) {
@@ -226,7 +225,7 @@ func (rs *Reports) Forget(before int64, hasEnded func(stream string) bool) {
 	}
 }
 
-// ByProxy yields each proxy that has reported a limit with the group of that, in no order and not each pair once.
+// ByProxy yields the proxy and the group of each reported limit, in no order and with duplicates.
 func (rs *Reports) ByProxy() iter.Seq2[string, string] {
 	return func(yield func(proxy, group string) bool) {
 		for key := range rs.all {
@@ -237,7 +236,7 @@ func (rs *Reports) ByProxy() iter.Seq2[string, string] {
 	}
 }
 
-// Groups returns the groups that have had a limit, in no order and not each once.
+// Groups returns the groups that have had a limit, in no order and with duplicates.
 func (rs *Reports) Groups() (groups []string) {
 	for key := range rs.all {
 		groups = append(groups, key.Group)

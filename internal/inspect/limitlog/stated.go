@@ -19,7 +19,7 @@ type ruleName struct{ policy, rule string }
 
 // statedRule is what the statuses of one run say about a rule.
 type statedRule struct {
-	first, last int64 // the times of those that have it
+	first, last int64 // the first and the last status that list the rule
 	dryRun      bool
 	note        string
 }
@@ -76,7 +76,7 @@ func (rs *Reports) forgetStated(before int64, hasEnded func(stream string) bool)
 	}
 }
 
-// statedBy returns the proxies that have had the rule of a limit in force: now, or else at some time during it.
+// statedBy returns the proxies that have had the rule of a limit active: now, or else at some time during it.
 func (rs *Reports) statedBy(l *Limit, all []*Limit, f Fleet) map[string]bool {
 	proxies := map[string]bool{}
 	for stream, run := range rs.stated {

@@ -10,11 +10,11 @@ import (
 // the histograms of libraries it can take values back, which a late acknowledgement needs.
 type Histogram struct {
 	buckets     []bucket
-	droppedBits int // of precision, to save memory
+	droppedBits int // bits of precision that were dropped to save memory
 }
 
 type bucket struct {
-	highest int64 // value in it, so that a quantile is a value that has occurred
+	highest int64 // the highest value in the bucket, so that a quantile is a value that has occurred
 	count   int64
 }
 
@@ -48,7 +48,7 @@ func (h *Histogram) Merge(o *Histogram) {
 	}
 }
 
-// shrink gives up precision until at most so many buckets are left.
+// reducePrecision drops bits until at most maxBuckets are left.
 func (h *Histogram) shrink(buckets int) {
 	for len(h.buckets) > buckets && h.droppedBits < precisionBits-1 {
 		coarser := Histogram{droppedBits: h.droppedBits + 1}
