@@ -1,5 +1,4 @@
-// Package timeline counts what happens to a share group over time. It has no rule, and judges nothing. Times are in
-// microseconds.
+// Package timeline counts what happens to a share group over time, and draws no conclusions. Start with [Recorder], which produces a [Series].
 package timeline
 
 import (
@@ -23,8 +22,8 @@ type aggregate uint8
 const (
 	sum     aggregate = iota
 	level             // a gauge, which is recorded as its changes
-	median            // of times, which the rows show in milliseconds
-	maximum           // likewise
+	median            // for durations in microseconds, which the rows show in milliseconds
+	maximum           // for durations, too
 )
 
 var measures int
@@ -171,12 +170,12 @@ func wider(width int64) int64 {
 	return 2 * width
 }
 
-// Add counts something, or notes a time for a maximum.
+// Add counts something, or records a duration for a maximum.
 func (r *Recorder) Add(k Key, at, value int64) {
 	r.cellAt(k, at).add(k.Measure, &cell{value: value, events: 1})
 }
 
-// Observe notes a time for a median, so many times.
+// Observe records a duration for a median, count times.
 func (r *Recorder) Observe(k Key, at, value, count int64) {
 	c := r.cellAt(k, at)
 	c.events++
