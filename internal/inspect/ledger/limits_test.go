@@ -45,7 +45,7 @@ func (a *Ledger) readAndCount(t *testing.T, log []byte) {
 	}
 	a.View(Outside{})
 	if a.Used != a.counted() {
-		t.Errorf("%+v are counted, and %+v kept", a.Used, a.counted())
+		t.Errorf("memory usage: got the counters %+v, want what is really kept, %+v", a.Used, a.counted())
 	}
 }
 
@@ -73,6 +73,6 @@ func TestWindowForgetsEverything(t *testing.T) {
 	left := len(a.members) + len(a.clients) + len(a.partitions) + len(a.GroupsByName) + len(a.Streams) + len(a.outcomes) + len(a.totals) + len(a.Gaps) +
 		len(a.Activities) + len(a.refusals) + len(a.claims)
 	if left > 0 || a.Used != (Usage{}) || a.timelineBudget != (timeline.Budget{}) {
-		t.Errorf("%d things, %+v", left, a.Used)
+		t.Errorf("after the window: got %d entries and the usage %+v, want nothing left", left, a.Used)
 	}
 }

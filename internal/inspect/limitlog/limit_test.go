@@ -75,7 +75,7 @@ func TestWindowKeepsTheStartOfALimitThatLasts(t *testing.T) {
 	rs := reportsOf(l.Lines())
 	rs.Forget(logtest.Time(1400).UnixMicro(), func(string) bool { return false })
 	if got, want := limitsAt(rs, 2000), "in_force 10-2000"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("limits after the eviction: got %q, want %q", got, want)
 	}
 	rs.Forget(logtest.Time(3000).UnixMicro(), func(string) bool { return false })
 	if len(rs.all) != 0 || rs.bytes != 0 {

@@ -21,7 +21,7 @@ func TestAnyPeriodHasAboutADozenColumns(t *testing.T) {
 			sum += valueOf(n)
 		}
 		if len(s.Columns) < 6 || len(s.Columns) > mostColumns || sum != 101 || len(r.rows[key].cells) > 36 {
-			t.Errorf("%d s: %d columns with %d events, from %d cells", length/second, len(s.Columns), sum, len(r.rows[key].cells))
+			t.Errorf("%d s: got %d columns with %d events, from %d cells; want 6 to 14 columns, 101 events, at most 36 cells", length/second, len(s.Columns), sum, len(r.rows[key].cells))
 		}
 	}
 }
@@ -33,7 +33,7 @@ func TestRowsBeyondTheBudgetKeepTheirSum(t *testing.T) {
 	}
 	table, _ := r.Columns(0, start)
 	if rows := table.Series(nil).Rows; len(rows) != 4 || *rows[0].Values[0] != 97 || rows[0].Detail != "name" {
-		t.Errorf("%+v", rows)
+		t.Errorf("rows: got %+v, want four, the first with its detail and the sum 97", rows)
 	}
 }
 
@@ -43,6 +43,6 @@ func TestGaugeSurvivesTheEndOfTheWindow(t *testing.T) {
 	r.Forget(start + 400*second)
 	table, _ := r.Columns(start+400*second, start+1000*second)
 	if values := table.Series(nil).Rows[0].Values; *values[0] != 7 || *values[len(values)-1] != 0 {
-		t.Errorf("%d, then %d", *values[0], *values[len(values)-1])
+		t.Errorf("gauge: got %d, then %d; want 7, then 0", *values[0], *values[len(values)-1])
 	}
 }
