@@ -23,7 +23,8 @@ func (s *Server) accept(on *topology.Route, socket net.Conn) {
 			err = fmt.Errorf("%w %q: %v", admission.ErrServerName, s.cfg.SNI.BrokerHost(client.Node), err)
 		}
 	}
-	if client.HealthCheck && (errors.Is(err, admission.ErrServerName) || errors.Is(err, admission.ErrNoServerName)) { // it needs no name to try a TLS handshake
+	isNameError := errors.Is(err, admission.ErrServerName) || errors.Is(err, admission.ErrNoServerName)
+	if client.HealthCheck && isNameError { // a health check needs no server name to try a TLS handshake
 		err = admission.ErrHealthCheck
 	}
 	if err != nil {

@@ -78,7 +78,8 @@ func (d *drainWatch) check(c *conn) error {
 
 	// The kernel of a frozen broker still answers TCP.
 	watched := d.ran - w.ran
-	if idle || watched < catchUp || w.begun && canSave { // an answer that has begun may wait for the client
+	mayWaitForClient := w.begun && canSave // a response that has begun may be blocked by the client
+	if idle || watched < catchUp || mayWaitForClient {
 		return nil
 	}
 	earlier := max(0, c.link.BrokerQuiet()-time.Since(w.since))

@@ -16,7 +16,8 @@ import (
 // the request's body. The gate must then let the fetch take no records.
 func (r *requests) interceptFetch(x *exchange, body int) (failed []frames.FetchError) {
 	req, d := &x.outcome.Request, x.outcome.Decision
-	if x.key != codec.KeyShareFetch || x.member == nil || x.closesSession || d.Close == policy.CloseBefore || d.Undelivered() {
+	isOpenFetch := x.key == codec.KeyShareFetch && x.member != nil && !x.closesSession
+	if !isOpenFetch || d.Close == policy.CloseBefore || d.Undelivered() {
 		return nil
 	}
 	guest := r.c.srv.cfg.Policies.Interceptor(x.key)

@@ -29,7 +29,8 @@ func (c *Config) lends() bool {
 // borrowed returns an error if the broker would serve the request with the proxy's identity instead of the client's.
 // This ends when the broker has accepted the client's own login.
 func (r *requests) borrowed(key int16) error {
-	if !r.c.srv.lending || key == codec.KeyApiVersions || isSASL(key) || r.c.principal.Load().VerifiedBy == "broker" {
+	precedesAuth := key == codec.KeyApiVersions || isSASL(key)
+	if !r.c.srv.lending || precedesAuth || r.c.principal.Load().VerifiedBy == "broker" {
 		return nil
 	}
 	return fmt.Errorf("%w: all clients share the certificate of the proxy (upstream.tls.cert); clients must authenticate with SASL first, or listen.bootstrap must be a loopback address without the PROXY protocol", certs.ErrIdentity)
