@@ -12,8 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
-// accept admits a client, dials the broker that it wants, and starts the connection. It owns socket. on is the route of the
-// listener.
+// accept admits a client, dials the broker that it wants, and starts the connection. It owns socket. route is the listener's route.
 func (s *Server) accept(on *topology.Route, socket net.Conn) {
 	client, err := s.admission.Admit(s.ctx, socket)
 	named := on
@@ -61,7 +60,7 @@ func (s *Server) accept(on *topology.Route, socket net.Conn) {
 	}
 }
 
-// refuse ends a client that cannot be served, and counts and logs why.
+// refuseClient disconnects a client that cannot be served, and counts and logs the reason.
 func (s *Server) refuse(in *admission.Client, on *topology.Route, err error) {
 	in.Refuse(err)
 	what, who, why := "upstream not reached: clients are refused", on.Name, admission.Reason(err)
@@ -69,7 +68,7 @@ func (s *Server) refuse(in *admission.Client, on *topology.Route, err error) {
 		s.metrics.refused.WithLabelValues(why).Inc()
 	}
 	switch {
-	case errors.Is(err, admission.ErrTotalLimit), errors.Is(err, admission.ErrRateLimit): // one line for all clients
+	case errors.Is(err, admission.ErrTotalLimit), errors.Is(err, admission.ErrRateLimit): // one log message for all clients
 		what = "client refused"
 	case why != "", errors.Is(err, certs.ErrIdentity), errors.Is(err, admission.ErrHandshake):
 		what, who = "client refused", in.Address.String()
@@ -79,7 +78,7 @@ func (s *Server) refuse(in *admission.Client, on *topology.Route, err error) {
 	}
 }
 
-// limitPrincipal applies the limit after the broker has answered a step of a login.
+// enforcePrincipalConnLimit applies the limit on connections per principal, after the broker has responded to a SASL step.
 func (c *conn) limitPrincipal() error {
 	err := c.permit.SetPrincipal(c.principal.Load().Name)
 	if err != nil {

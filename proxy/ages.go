@@ -19,8 +19,7 @@ var unansweredDesc = prometheus.NewDesc("ackproxy_share_unanswered_seconds",
 var absentDesc = prometheus.NewDesc("ackproxy_share_absent_seconds",
 	"Time since a member closed a connection with unacknowledged records, if it has sent only heartbeats since, or 0.", []string{"group", "topic"}, nil)
 
-// ageCollector reads the leases when Prometheus asks, so connections do no work for it. Its labels are safe: only a
-// broker's answer creates a lease.
+// ageCollector reads the leases when Prometheus scrapes, so connections do no work for it. Its labels are safe: only a broker's answer creates a lease.
 type ageCollector struct{ srv *Server }
 
 // Describe implements prometheus.Collector.

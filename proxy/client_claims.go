@@ -28,8 +28,7 @@ func (c *conn) noteClientID(id []byte) {
 	}
 }
 
-// learnClientID notes the client id of a request with any key. p is what has arrived of a frame of the given size. The
-// client id is an old-style nullable string in every version. It returns false if p ends before the client id does.
+// parseClientID remembers the client id of a request with any key. prefix is the part of the frame that has arrived. The client id is an old-style nullable string in every version. It returns false if prefix ends before the client id does.
 func (r *requests) learnClientID(p []byte, frame int) bool {
 	const start = 14
 	if len(p) < start {

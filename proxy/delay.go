@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// delay is a wait that policies have asked for. Closing interrupt shortens it from full to least.
+// delay is a wait that policies have asked for. Closing interrupt shortens it from full to minimum.
 type delay struct {
 	full, least time.Duration
 	interrupt   <-chan struct{}
@@ -24,7 +24,7 @@ func (d delay) wait(h *relay.Half) error {
 	return err
 }
 
-// delayRequest corrects the decision if the delay ends early, because readers of the audit conclude from it whether a lock had expired.
+// delayRequest waits for the decision's DelayForward. If the delay ends early, it corrects the decision, because readers of the audit log conclude from the delay whether a lock had expired.
 func (r *requests) delayRequest(d *policy.Decision) error {
 	began := time.Now()
 	if err := (delay{d.DelayForward, d.MinDelayForward, d.Interrupt}).wait(r.h); err != nil {

@@ -6,15 +6,13 @@ import (
 )
 
 const (
-	// longestLook is the most that counts of the time between two looks. In the rest, the proxy itself did not run.
+	// maxPollGap limits how much of the time between two polls counts. For the rest of it, the proxy itself did not run.
 	longestLook = 5 * drainLook
 	// catchUp lets the proxy read the answers that came while it did not run.
 	catchUp = 2 * longestLook
 )
 
-// drainWatch finds the connections that a drain would wait for in vain, while all other members pause. A cut can lose
-// records on their last delivery, so it needs evidence from the connection itself. A probe that fails is not enough: a
-// healthy broker may be unable to take new connections.
+// drainWatch finds the connections that a drain would wait for in vain, while all other members pause. Aborting a connection can lose records on their last delivery, so it needs evidence from the connection itself. A probe that fails is not enough: a healthy broker may be unable to take new connections.
 type drainWatch struct {
 	timeout time.Duration // Config.DialTimeout
 	looked  time.Time
@@ -26,7 +24,7 @@ type drainWatch struct {
 type answerWait struct {
 	awaited
 	since time.Time
-	ran   time.Duration // drainWatch.ran at that time
+	ran   time.Duration // drainWatch.runTime at that time
 }
 
 func newDrainWatch(timeout time.Duration) *drainWatch {
@@ -50,7 +48,7 @@ func (d *drainWatch) look(now time.Time, conns []*conn) {
 	}
 }
 
-// check returns the reason to give a connection up, or nil.
+// abortReason updates the wait of a connection, and returns the reason to abort the connection, or nil.
 func (d *drainWatch) check(c *conn) error {
 	w, known := d.waits[c]
 	if !known {
@@ -76,7 +74,7 @@ func (d *drainWatch) check(c *conn) error {
 		return fmt.Errorf("%w: the %s has not responded at the TCP level for %v", errGivenUp, side, silence.Round(time.Second))
 	}
 
-	// The kernel of a frozen broker still answers TCP.
+	// The kernel of a frozen broker still responds at the TCP level.
 	watched := d.ran - w.ran
 	mayWaitForClient := w.begun && canSave // a response that has begun may be blocked by the client
 	if idle || watched < catchUp || mayWaitForClient {

@@ -17,7 +17,7 @@ type failureRuns struct {
 	byPolicy sync.Map // of *atomic.Int64
 }
 
-// note takes the result of a decision or a probe. A plugin that is down starts afresh with its next process.
+// recordResult extends or resets a policy's streak after a decision or a probe. A plugin that is down starts afresh with its next process.
 func (f *failureRuns) note(name string, err error) {
 	if errors.Is(err, policy.ErrTooMuch) { // that says nothing about the policy
 		return

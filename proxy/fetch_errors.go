@@ -12,8 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
-// interceptFetch lets the interceptor fail partitions of a ShareFetch, after the policies have decided. body is the offset of
-// the request's body. The gate must then let the fetch take no records.
+// interceptFetch lets the interceptor fail partitions of a ShareFetch, after the policies have decided. The gate must then let the fetch take no records.
 func (r *requests) interceptFetch(x *exchange, body int) (failed []frames.FetchError) {
 	req, d := &x.outcome.Request, x.outcome.Decision
 	isOpenFetch := x.key == codec.KeyShareFetch && x.member != nil && !x.closesSession
@@ -61,9 +60,9 @@ func fetchErrorName(code int16) string {
 	return fmt.Sprint(code)
 }
 
-// addToTrail tells observers what else the guest has done. Decision.Replies would tell them that acknowledgements have failed.
+// addInterceptorToTrail records a further action of the interceptor for the observers. An entry in Decision.Replies would wrongly mean that acknowledgements have failed.
 func addToTrail(d *policy.Decision, guest, reason string, rules []string) {
-	if len(d.Trail) == 0 || d.Trail[len(d.Trail)-1].Policy != guest { // it was invited just now
+	if len(d.Trail) == 0 || d.Trail[len(d.Trail)-1].Policy != guest { // the interceptor was added to the chain just now
 		d.Trail = append(d.Trail, policy.Step{Policy: guest})
 	}
 	step := &d.Trail[len(d.Trail)-1]
@@ -77,7 +76,7 @@ func addToTrail(d *policy.Decision, guest, reason string, rules []string) {
 	d.Rules[guest] = slices.Concat(d.Rules[guest], rules)
 }
 
-// failFetch notes the errors for the response and for the gate.
+// failFetch stores the errors for the response and for the gate.
 func (x *exchange) failFetch(failed []frames.FetchError) {
 	if len(failed) == 0 {
 		return

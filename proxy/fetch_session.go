@@ -19,7 +19,7 @@ const maxSessionPartitions = 1024
 type fetchSession struct {
 	member     *leases.Member
 	partitions []policy.PartitionID // sorted
-	incomplete bool                 // there were too many
+	incomplete bool                 // there were more than maxSessionPartitions
 	exempt     int                  // so many of the next fetches get no fetch error
 }
 
@@ -60,8 +60,7 @@ func (s *fetchSession) remove(p policy.PartitionID) {
 	}
 }
 
-// noteFailure exempts the next fetch, so that the other partitions get records, and sometimes one more. The broker chooses the
-// first partition of a fetch by its epoch, so with a fixed rhythm some partitions would never come first.
+// exemptNextFetches exempts the next one or two fetches from injected errors, so that the other partitions get records. The broker chooses the first partition of a fetch by its epoch, so with a fixed rhythm some partitions would never come first.
 func (s *fetchSession) noteFailure(epoch int32) {
 	s.exempt = 1
 	repeatable := rand.New(rand.NewPCG(uint64(epoch), 0))
@@ -70,7 +69,7 @@ func (s *fetchSession) noteFailure(epoch int32) {
 	}
 }
 
-// mayFail reports whether a fetch may get an error. Call it once for each fetch that asks for records.
+// admitErrorInjection reports whether a fetch may get an injected error, and uses up one exemption. Call it once for each fetch that requests records.
 func (s *fetchSession) mayFail() bool {
 	if s.exempt > 0 {
 		s.exempt--

@@ -9,8 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// identify notes who the client is by its certificate. If the client logs in with SASL, that name replaces this one, as
-// it does for the broker.
+// setCertPrincipal records the principal of the client's certificate. If the client authenticates with SASL, that name replaces this one, as it does for the broker.
 func (c *conn) identify(who *policy.Principal) {
 	c.certified = who
 	c.info.Certificate = who.Name
@@ -26,8 +25,7 @@ func (c *Config) lends() bool {
 	return c.BrokerTLS != nil && c.BrokerTLS.Lends() && remote
 }
 
-// borrowed returns an error if the broker would serve the request with the proxy's identity instead of the client's.
-// This ends when the broker has accepted the client's own login.
+// borrowed returns an error if the broker would serve the request with the proxy's identity instead of the client's. This ends when the broker has accepted the client's own credentials.
 func (r *requests) borrowed(key int16) error {
 	precedesAuth := key == codec.KeyApiVersions || isSASL(key)
 	if !r.c.srv.lending || precedesAuth || r.c.principal.Load().VerifiedBy == "broker" {
