@@ -75,7 +75,8 @@ func (s *storage) wroteAfter(last *Event) bool {
 		return last.At().Before(run.Stored)
 	}
 	// A file that had no room ends early, too. Then the journal still has the count of the loss.
-	return run.Stopped && last.Stream.Seq < run.Last() && len(s.leftovers.Records) == 0 && s.leftovers.Unsaved.Events == 0
+	journalIsEmpty := len(s.leftovers.Records) == 0 && s.leftovers.Unsaved.Events == 0
+	return run.Stopped && last.Stream.Seq < run.Last() && journalIsEmpty
 }
 
 // previousRun says how the previous run has ended by the head, for a sink that cannot be read back.

@@ -43,7 +43,8 @@ func (e *Event) DeadLetter(offset int64) (found *DeadLetters) {
 	covers := func(s Span) bool { return int64(s.First) <= offset && offset <= int64(s.Last) }
 	for i := range e.DeadLetters {
 		l := &e.DeadLetters[i]
-		better := found == nil || found.LacksPayload() || found.Payload == PayloadOmitted && !l.LacksPayload()
+		replacesOmitted := found != nil && found.Payload == PayloadOmitted && !l.LacksPayload()
+		better := found == nil || found.LacksPayload() || replacesOmitted
 		if better && slices.ContainsFunc(l.Ranges, covers) {
 			found = l
 		}
