@@ -26,8 +26,7 @@ type Config struct {
 	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic then
 	// wait for it, at most 5 seconds. If it is nil, no event waits.
 	ExpectsTopicName func(codec.UUID) bool
-	// RequiresLogin reports whether the brokers are known to serve nobody without a SASL login. It is called only during a
-	// flood of requests without a login or an answer, and must not wait. If it is nil, only a member's login tells that.
+	// RequiresLogin reports whether the brokers are known to require SASL authentication. It is called only during a flood of unauthenticated requests that get no response, and must not wait. If it is nil, the requirement is inferred only from members that have authenticated.
 	RequiresLogin func() bool
 
 	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and lines wait for their sink
@@ -61,7 +60,7 @@ type Config struct {
 	// recently used one.
 	MaxSeries int
 	Policies  *policy.Chain // the metrics for their edits start at 0; may be nil
-	// Configured describes all policies in the start line. If it is nil, the line says nothing about them.
+	// Configured describes all policies in the start event. If it is nil, the event says nothing about them.
 	Configured []event.Policy
 
 	// OnError is called when a sink or the journal fails or was repaired, and when events were lost because the queue was

@@ -19,8 +19,7 @@ func (s *storage) lastDigests(outputs []*output) []journal.Run {
 		return runs
 	}
 
-	// The sinks may have taken more than the head has noted, each up to a line of its own. A digest verifies all its lines
-	// or none, so one ends wherever a sink ends.
+	// The sinks may have taken more than the head has recorded, each up to a line of its own. A digest verifies all its lines or none, so one ends wherever a sink ends.
 	var lasts []uint64
 	for _, o := range outputs {
 		lasts = append(lasts, o.lastLines[offered.Stream])

@@ -24,7 +24,7 @@ type (
 	Upstream = kafkaclient.Upstream
 	// TLS has the certificates for a Cluster.
 	TLS = kafkaclient.TLS
-	// SASL has the login for a Cluster.
+	// SASL has the credentials for a Cluster.
 	SASL = kafkaclient.SASL
 )
 
@@ -35,7 +35,7 @@ type Create struct {
 	Retention         time.Duration `yaml:"retention" default:"7d" min:"1m" help:"how long Kafka keeps the audit events; the index is kept one day longer"`
 }
 
-// noteWritten tells what the user has written under create from what was left out.
+// recordExplicitCreateSettings distinguishes the keys that the user has set under create from their defaults.
 func (s *Sink) noteWritten(m *settings.Mistakes, key string) {
 	if s.Create == nil {
 		return
@@ -61,7 +61,7 @@ func (s *Sink) checkKafka() error {
 	return nil
 }
 
-// Resolve returns the sink with what its cluster takes from the upstream. Other than Kafka sinks stay as they are.
+// Resolve returns the sink with what its cluster takes from the upstream. Sinks of other types stay as they are.
 func (s Sink) Resolve(up *Upstream) Sink {
 	if s.Type == Kafka {
 		s.Cluster = new(cmp.Or(s.Cluster, &Cluster{}).Resolve(up))

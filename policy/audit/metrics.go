@@ -16,7 +16,7 @@ type metrics struct {
 	suppressed     prometheus.Counter
 	intentFailures prometheus.Counter
 	backlogBytes   *prometheus.GaugeVec   // by stream and sink
-	backlogFill    *prometheus.GaugeVec   // likewise
+	backlogFill    *prometheus.GaugeVec   // by stream and sink
 	sendErrors     *prometheus.CounterVec // by stream and sink
 }
 

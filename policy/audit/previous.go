@@ -13,7 +13,7 @@ import (
 // tailSize is enough for one whole line and one incomplete line.
 const tailSize = 2 * line.MaxLine
 
-// noteLastLine notes the last whole line of a text, and returns it. It returns nil if that is no audit line.
+// parseAndTrackLastLine parses the last complete line of a text, and records its sequence number. It returns nil if that line is no audit event.
 func (o *output) noteLastLine(text []byte) *Event {
 	whole := text[:max(bytes.LastIndexByte(text, '\n'), 0)]
 	last := whole[bytes.LastIndexByte(whole, '\n')+1:]
@@ -79,7 +79,7 @@ func (s *storage) wroteAfter(last *Event) bool {
 	return run.Stopped && last.Stream.Seq < run.Last() && journalIsEmpty
 }
 
-// previousRun says how the previous run has ended by the head, for a sink that cannot be read back.
+// previousRun says how the previous run has ended according to the head file, for a sink that cannot be read back.
 func previousRun(name string, run *journal.Run) Previous {
 	switch {
 	case run.Stream == "":

@@ -31,7 +31,7 @@ type reporter struct {
 	stop chan struct{}
 	done chan struct{}
 
-	mu       sync.Mutex // whoever reports writes the map
+	mu       sync.Mutex // guards reportedAt
 	reported map[string]time.Time
 }
 
@@ -57,7 +57,7 @@ func newReporter(onError func(error)) *reporter {
 	return r
 }
 
-// report never waits.
+// reportAsync never waits. It drops the error if too many are queued.
 func (r *reporter) report(err error) {
 	select {
 	case r.errs <- err:
@@ -65,8 +65,7 @@ func (r *reporter) report(err error) {
 	}
 }
 
-// throttled is report for errors that may repeat. It passes on each text at most once in reportEvery. Texts that differ
-// only in numbers count as one.
+// throttled is reportAsync for errors that may repeat. It passes on each text at most once in reportEvery. Texts that differ only in numbers count as one.
 func (r *reporter) throttled(err error) {
 	r.unlessRepeated(strings.Map(withoutDigit, err.Error()), err)
 }

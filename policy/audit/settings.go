@@ -92,8 +92,7 @@ func (s *Sink) check() error {
 	return settings.Check(s, "type")
 }
 
-// CheckSinks checks a list of sinks without opening them. It joins all errors. Each is a *policy.ConfigError whose key
-// is the place in the list, such as "[2]".
+// CheckSinks checks a list of sinks without opening them. It joins all errors. Each is a *policy.ConfigError whose key is the index in the list, such as "[2]".
 func CheckSinks(sinks []Sink) error {
 	var wrong []error
 	taken := map[string]bool{}
@@ -128,7 +127,7 @@ func (c *LogConfig) Validate(m *settings.Mistakes, key string) {
 	}
 }
 
-// ReadConfig reads a LogConfig, and returns its sinks. Every mistake is reported as a *policy.ConfigError.
+// ReadConfig reads a LogConfig, and returns its sinks. Every validation error is reported as a *policy.ConfigError.
 func ReadConfig(config []byte) ([]Sink, error) {
 	c, m := settings.Read[LogConfig](config)
 	if err := m.Err(); err != nil {

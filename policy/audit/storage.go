@@ -20,13 +20,13 @@ import (
 type storage struct {
 	dir       *journal.Dir  // nil: nothing is kept on disk
 	head      *journal.Head // may be nil
-	previous  journal.Run   // what the head had
+	previous  journal.Run   // the run that head contained at startup
 	leftovers *journal.Leftovers
 
 	offeredHead *journal.Head // nil if head is
-	offered     journal.Run   // what it had
+	offered     journal.Run   // the run that offeredHead contained at startup
 
-	intents  bool // they are written
+	intents  bool
 	required bool // what cannot be journalled is withheld
 	broken   bool // intents are wanted, but the journal could not be opened
 	report   func(error)
@@ -119,7 +119,7 @@ func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now 
 	if err != nil && s.required {
 		return j, fmt.Errorf("audit journal: %w", err)
 	}
-	if err != nil && s.dir.IsOpen() { // otherwise open has reported it
+	if err != nil && s.dir.IsOpen() { // otherwise openDirAndReadLeftovers has reported it
 		s.report(fmt.Errorf("%w; until that is repaired, a crash loses the last audit events", err))
 	}
 	return j, nil
@@ -127,7 +127,7 @@ func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now 
 
 // recoveredRecords returns the records whose lines the previous run has not brought to every sink.
 func recoveredRecords(l *journal.Leftovers, outputs []*output, now time.Time) (records [][]byte) {
-	written := uint64(math.MaxUint64) // the sinks may have more than the journal has noted
+	written := uint64(math.MaxUint64) // the sinks may have more than the journal has recorded
 	for _, o := range outputs {
 		written = min(written, o.lastLines[l.Stream])
 	}

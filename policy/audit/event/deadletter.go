@@ -7,7 +7,7 @@ type DeadLetters struct {
 	Policy        string `json:"policy"`
 	Topic         string `json:"topic,omitempty"`
 	State         string `json:"state,omitempty"`   // LetterProduced, LetterSpooled, LetterLost or LetterExisting
-	Payload       string `json:"payload,omitempty"` // PayloadFull, or what the letters have instead
+	Payload       string `json:"payload,omitempty"` // PayloadFull, or what the dead letters have instead
 	PayloadReason string `json:"payload_reason,omitempty"`
 	DeliveryCount int    `json:"delivery_count,omitempty"` // in share.dead_letter only, if it is known
 	Ranges        []Span `json:"ranges,omitempty"`
@@ -23,19 +23,18 @@ type Span struct {
 const (
 	LetterProduced = "produced"
 	LetterSpooled  = "spooled"
-	LetterLost     = "lost"     // the letters were spooled, and will never reach their topic
+	LetterLost     = "lost"     // the dead letters were spooled, and will never reach their topic
 	LetterExisting = "existing" // the records are themselves dead letters in Topic, so none was written
 	PayloadFull    = "full"
 	PayloadOmitted = "omitted" // the configuration leaves the payload out
 )
 
-// LacksPayload reports whether the letters are known not to have the whole record, although they should.
+// LacksPayload reports whether the dead letters are known not to have the whole record, although they should.
 func (l *DeadLetters) LacksPayload() bool {
 	return l.Payload != "" && l.Payload != PayloadFull && l.Payload != PayloadOmitted
 }
 
-// DeadLetter returns what the event says about the dead letter of an offset, or nil. If several policies wrote one, it
-// prefers a letter with a payload.
+// DeadLetter returns what the event says about the dead letter of an offset, or nil. If several policies wrote one, it prefers a dead letter with a payload.
 func (e *Event) DeadLetter(offset int64) (found *DeadLetters) {
 	if e.DeadLetters == nil {
 		return e.deadLetterFromReason(offset)
