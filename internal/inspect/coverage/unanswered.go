@@ -82,7 +82,8 @@ func (all Unanswered) Since(at time.Time, stream string, skew time.Duration) (de
 		stream string
 		source
 	}
-	bySource, byBroker := map[key]int64{}, map[int32]int64{}
+	bySource := map[key]int64{}
+	byBroker := map[int32]int64{}
 	for _, f := range all[first:] {
 		if f.Stream == stream && f.To.Before(at) {
 			continue

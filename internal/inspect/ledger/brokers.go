@@ -150,7 +150,8 @@ func (v *View) brokerFailuresOf(t *Topic) *brokerFailures {
 // BrokersFailed reports whether brokers were failing a topic within a lock of both ends of a time. What a member did
 // not do then says nothing about the member.
 func (v *View) BrokersFailed(t *Topic, during Span) bool {
-	f, margin := v.Failures[t], max(t.Lock, DefaultLock)
+	f := v.Failures[t]
+	margin := max(t.Lock, DefaultLock)
 	failedAt := func(at int64) bool {
 		near := Span{From: at - margin, To: at + margin}
 		told := v.GroupOf(t) != nil && near.To >= v.End && v.Brokers.StateOutages(t.Group.Name, t.Name) != nil

@@ -84,7 +84,8 @@ func (a *Ledger) addLetters(e *story.Event) {
 
 // noteLetters applies what an event says about the dead letters of some records.
 func (a *Ledger) noteLetters(e *story.Event, p *Partition, told ending, first, last int64) {
-	at, now := e.At().UnixMicro(), told.letter
+	at := e.At().UnixMicro()
+	now := told.letter
 	var spooled int64 // how many more wait than before
 	for r := range p.ends.Within(first, last) {
 		if now == letterExisting { // it is no new dead letter, so nothing counts it

@@ -327,8 +327,11 @@ func (a *Ledger) forgetBefore(from int64) {
 		a.Dropped = dropped{}
 	}
 
-	clients, streams, topics := map[*Client]bool{}, map[*Stream]bool{}, map[*Topic]bool{}
-	partitions, proxies := map[*Partition]bool{}, map[string]bool{}
+	clients := map[*Client]bool{}
+	streams := map[*Stream]bool{}
+	topics := map[*Topic]bool{}
+	partitions := map[*Partition]bool{}
+	proxies := map[string]bool{}
 	for key, m := range a.members {
 		a.forgetOf(m, from)
 		if m.LastSeen < from && len(m.batches) == 0 && len(m.Series) == 0 {

@@ -267,7 +267,8 @@ func (a *Ledger) noteClose(e *story.Event) {
 	if !e.Request.ClosesSession || e.Verdict.State != event.VerdictAccepted {
 		return
 	}
-	key, at := memberKeyOf(e), e.At().UnixMicro()
+	key := memberKeyOf(e)
+	at := e.At().UnixMicro()
 	if m := a.findMember(key); m != nil {
 		m.ClosedAt = max(m.ClosedAt, at)
 		return

@@ -137,7 +137,9 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				p.Span = Span{From: before.to, To: after.from}
 			}
 			if paused > flowed || before.to-before.from >= Minute {
-				flowed, deliveries, paused = 0, 0, 0
+				flowed = 0
+				deliveries = 0
+				paused = 0
 			}
 			flowed += before.to - before.from
 			deliveries += before.deliveries

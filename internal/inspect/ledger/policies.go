@@ -105,7 +105,8 @@ type settledRenew struct {
 }
 
 func (a *Ledger) noteAlreadySettled(e *story.Event) {
-	m, p := a.findMember(memberKeyOf(e)), a.partitions[keyOf(&e.Target)]
+	m := a.findMember(memberKeyOf(e))
+	p := a.partitions[keyOf(&e.Target)]
 	if m == nil || p == nil {
 		return
 	}
@@ -139,7 +140,8 @@ func (a *Ledger) notePolicies(e *story.Event, m *Member, t *Topic) {
 		if m == nil {
 			continue
 		}
-		records, change := min(max(int64(e.Ack.Records), 1), maxRange), ""
+		records := min(max(int64(e.Ack.Records), 1), maxRange)
+		change := ""
 		if did.Action == "pass" {
 			a.countDelays(did, m, t, at, records)
 			continue

@@ -73,7 +73,8 @@ func (a *Ledger) addRequests(e *story.Event, s *Stream) {
 	if a.Activities[e.Target.Group] == nil && (!confirmed || len(a.Activities) >= a.Limits.Members) {
 		return
 	}
-	of, proxy := a.activityOf(e.Target.Group), coverage.ProxyOf(s.ID)
+	of := a.activityOf(e.Target.Group)
+	proxy := coverage.ProxyOf(s.ID)
 	if !confirmed {
 		key.Detail += " (unconfirmed)"
 		key.Of = podSubject(proxy, "", "")
@@ -107,7 +108,8 @@ func (a *Ledger) noteRefusedAck(e *story.Event) {
 
 func (a *Ledger) addRefusals(e *story.Event, confirmed bool, more *Refusals) {
 	const mostClaims, mostClients = 200, 8
-	all, limit := a.refusals, a.Limits.Members
+	all := a.refusals
+	limit := a.Limits.Members
 	if !confirmed {
 		all = a.claims
 		more.Topic = ""
@@ -150,7 +152,8 @@ func (r *Refusals) extendRun(more Span) {
 
 func (v *View) refusalsByGroup() map[string][]*Refusals {
 	type inGroup struct{ group, name string }
-	users, clientIDs := map[inGroup]bool{}, map[inGroup]bool{}
+	users := map[inGroup]bool{}
+	clientIDs := map[inGroup]bool{}
 	for _, m := range v.Members {
 		users[inGroup{m.Group, m.Principal}] = true
 		clientIDs[inGroup{m.Group, m.Client.ID}] = true

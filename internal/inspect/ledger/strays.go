@@ -87,7 +87,8 @@ func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
 	}
 	line := rest[0]
 	for _, s := range rest {
-		line.first, line.last = min(line.first, s.first), max(line.last, s.last)
+		line.first = min(line.first, s.first)
+		line.last = max(line.last, s.last)
 	}
 	if highest, received := m.highest[p.serial]; !received || line.first > highest {
 		return rest // without the other log, this spares a search of all its batches
@@ -213,7 +214,8 @@ func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
 // event returns the event that the proxy of the delivery would have written.
 func (s stray) event(b *Batch, d *part, status *story.LeaseStatus, at int64) *story.Event {
 	what := s.what.Value()
-	first, last := event.Offset(d.first), event.Offset(d.last)
+	first := event.Offset(d.first)
+	last := event.Offset(d.last)
 	e := new(story.Event)
 	e.Type = event.TypeAck
 	e.Stream.ID = b.Member.Origin.ID

@@ -94,14 +94,16 @@ func (a *Ledger) recordBatch(b *Batch, p *Partition) {
 }
 
 func (a *Ledger) recordHold(b *Batch, d *part, at int64) {
-	of, hold := d.partition.timeline(), max(at-b.Acquired, 0)
+	of := d.partition.timeline()
+	hold := max(at-b.Acquired, 0)
 	of.Observe(timeline.Key{Measure: timeline.MedianHold, Of: b.Member.Subject}, at, hold, d.size())
 	of.Observe(timeline.Key{Measure: timeline.MedianHold, Of: d.partition.subject}, at, hold, d.size())
 }
 
 // addResponseTimeToTimeline has separate rows for responses that have also waited for records, or for a policy.
 func (a *Ledger) recordAnswer(e *story.Event, p *Partition) {
-	end, at := cmp.Or(e.Time.Reply, e.Time.LostAt), e.At().UnixMicro()
+	end := cmp.Or(e.Time.Reply, e.Time.LostAt)
+	at := e.At().UnixMicro()
 	if end == nil || at < a.Since || e.RecoveredFrom != "" {
 		return
 	}
@@ -172,7 +174,8 @@ func (a *Ledger) noteReader(e *story.Event) {
 func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 	group := topics[0].Group.Name
 	of := cmp.Or(v.Activities[group], &activity{Recorder: timeline.New(nil, v.Options.Window.Microseconds())})
-	to, names := v.End, map[string]string{}
+	to := v.End
+	names := map[string]string{}
 	for _, t := range topics {
 		to = max(to, v.PresentOf(t))
 		names[t.ID] = t.Title()

@@ -56,7 +56,9 @@ func (rs *Reports) AddStatus(stream string, at int64, status *proxystatus.Status
 			}
 			known.first = min(cmp.Or(known.first, at), at)
 			if at >= known.last {
-				known.last, known.dryRun, known.note = at, r.DryRun, r.Note
+				known.last = at
+				known.dryRun = r.DryRun
+				known.note = r.Note
 			}
 			run.rules[name] = known
 		}
@@ -106,7 +108,8 @@ func (rs *Reports) NoteOf(policy, rule string, by int64) (note string) {
 	var latest int64
 	for _, stream := range slices.Sorted(maps.Keys(rs.stated)) {
 		if r := rs.stated[stream].rules[ruleName{policy, rule}]; r.last > latest && r.first <= by+clockSkew.Microseconds() {
-			latest, note = r.last, r.note
+			latest = r.last
+			note = r.note
 		}
 	}
 	return note

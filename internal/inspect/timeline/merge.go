@@ -28,7 +28,8 @@ func (s *Series) Merged() *Series {
 		}
 	}
 	for rest := s.Rows; len(rest) > 0; {
-		first, n := rest[0], 1
+		first := rest[0]
+		n := 1
 		inSameSection := func(r *Row) bool { return r.measure == first.measure && r.Detail == first.Detail && r.By == first.By }
 		for n < len(rest) && inSameSection(&rest[n]) {
 			n++

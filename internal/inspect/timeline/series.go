@@ -39,7 +39,8 @@ func (r *Recorder) Series(topics map[string]string) *Series {
 		s.Columns = append(s.Columns, time.UnixMicro(at).UTC())
 	}
 	keys := slices.SortedFunc(maps.Keys(r.rows), func(a, b Key) int {
-		x, y := a.Of.Value(), b.Of.Value()
+		x := a.Of.Value()
+		y := b.Of.Value()
 		return cmp.Or(a.Measure.order-b.Measure.order, cmp.Compare(a.Detail, b.Detail), cmp.Compare(y.By, x.By),
 			cmp.Compare(x.Proxy, y.Proxy), cmp.Compare(x.ClientID, y.ClientID), cmp.Compare(x.Host, y.Host),
 			cmp.Compare(topics[x.Topic], topics[y.Topic]), cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Broker, y.Broker))
@@ -95,7 +96,9 @@ func valueOf(n *int64) int64 {
 
 // labeller returns a function that names a subject with no more words than tell it from the others.
 func labeller(keys []Key, topics map[string]string) func(Subject) string {
-	clients, hosts, severalHosts := map[string]bool{}, map[[2]string]string{}, map[[2]string]bool{}
+	clients := map[string]bool{}
+	hosts := map[[2]string]string{}
+	severalHosts := map[[2]string]bool{}
 	for _, k := range keys {
 		s := k.Of.Value()
 		pod := [2]string{s.Proxy, s.ClientID}
