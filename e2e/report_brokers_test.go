@@ -48,7 +48,7 @@ func TestBrokersAlone(t *testing.T) {
 		defer func() { t.Logf("the last report: %+v", r) }()
 		testkit.Within(t, time.Minute, text, func() bool {
 			survey = sharelag.Ask(ctx, c.Client(), name)
-			r = findings.New(ledger.Options{}).Snapshot(ledger.Outside{Brokers: survey})
+			r = findings.New(ledger.Options{}).Snapshot(ledger.ExternalFacts{Brokers: survey})
 			return len(r.Findings) == 1 && strings.Contains(r.Findings[0].Text, text) && r.Topics[0].Lag != nil && *r.Topics[0].Lag == lag
 		})
 	}

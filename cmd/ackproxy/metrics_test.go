@@ -194,7 +194,7 @@ func optionalSeries() (text string) {
 			text += m[1] + " 0\n"
 		}
 	}
-	for _, cause := range []ledger.Cause{ledger.CauseRejected, ledger.CauseDeliveryLimit, ledger.CauseLetterLost, ledger.CauseEndNotLogged} {
+	for _, cause := range []ledger.Cause{ledger.CauseRejected, ledger.CauseDeliveryLimit, ledger.CauseDeadLetterLost, ledger.CauseEndNotLogged} {
 		text += fmt.Sprintf("ackproxy_fleet_lost_records{cause=%q} 1\n", cause)
 	}
 	text += fmt.Sprintf("ackproxy_fleet_ongoing_findings{cause=%q} 1\n", findings.CauseDeadLetterTopic)

@@ -12,5 +12,6 @@ func IsAcksOnly(stream string) bool { return strings.HasSuffix(stream, auditline
 
 // AcksOnly returns the gap of a stream that has only acknowledgements.
 func AcksOnly(stream string, from, to time.Time) Gap {
-	return inStream(NoDeliveries, stream, "all deliveries that were not acknowledged, because a plugin wrote it", from, to)
+	return newStreamGap(NoDeliveries, stream, "all deliveries that were not acknowledged, because a plugin wrote it",
+		from, to)
 }

@@ -1,4 +1,5 @@
-// Package coverage is the one model of what is missing from an audit log. Start with [Gap]. Every reader creates its gaps here, so explain, report and the web UI describe a gap alike. Code decides by Kind, never by the wording.
+// Package coverage is the one model of what is missing from an audit log. Start with [Gap]. Every reader creates its
+// gaps here, so explain, report and the web UI describe a gap alike. Code decides by Kind, never by the wording.
 package coverage
 
 import (
@@ -47,17 +48,17 @@ func ProxyOf(stream string) string {
 	return stream
 }
 
-// Of reports whether the missing events may be from a stream.
-func (g *Gap) Of(stream string) bool {
+// MayConcernStream reports whether the missing events may be from a stream.
+func (g *Gap) MayConcernStream(stream string) bool {
 	if g.Stream != "" {
 		return g.Stream == stream
 	}
 	return g.Proxy == "" || g.Proxy == ProxyOf(stream)
 }
 
-// Concerns reports whether events of a group may be missing: the gap names the group, or is of one of the streams that
-// have served it.
-func (g *Gap) Concerns(group string, streams map[string]bool) bool {
+// MayConcernGroup reports whether events of a group may be missing: the gap names the group, or is of one of the
+// streams that have served it.
+func (g *Gap) MayConcernGroup(group string, streams map[string]bool) bool {
 	switch {
 	case g.Kind == Offline, g.Kind == Damaged:
 		return true
@@ -66,15 +67,16 @@ func (g *Gap) Concerns(group string, streams map[string]bool) bool {
 	case g.Stream != "":
 		return streams[g.Stream]
 	}
+
 	for stream := range streams {
-		if g.Of(stream) {
+		if g.MayConcernStream(stream) {
 			return true
 		}
 	}
 	return false
 }
 
-func inStream(kind Kind, stream, what string, from, to time.Time) Gap {
+func newStreamGap(kind Kind, stream, what string, from, to time.Time) Gap {
 	return Gap{Kind: kind, What: what, From: from, To: to, Stream: stream, Proxy: ProxyOf(stream)}
 }
 
@@ -85,14 +87,15 @@ func count(n uint64, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// MissingLines returns the gap between two events of a stream whose numbers do not follow each other.
-func MissingLines(stream string, lines uint64, from, to time.Time) Gap {
-	return inStream(Hole, stream, count(lines, "line")+" of "+stream, from, to)
+// MissingEvents returns the gap between two events of a stream whose numbers do not follow each other.
+func MissingEvents(stream string, events uint64, from, to time.Time) Gap {
+	return newStreamGap(Hole, stream, count(events, "line")+" of "+stream, from, to)
 }
 
 // Silence returns the gap of a stream that has stopped writing without a stop event. groups may be nil.
-func Silence(stream string, heard time.Time, groups []string) Gap {
-	gap := inStream(Silent, stream, "the last events of "+ProxyOf(stream)+", which has fallen silent", heard, time.Time{})
+func Silence(stream string, lastSeenAt time.Time, groups []string) Gap {
+	gap := newStreamGap(Silent, stream, "the last events of "+ProxyOf(stream)+", which has fallen silent",
+		lastSeenAt, time.Time{})
 	gap.Groups = groups
 	return gap
 }
@@ -107,63 +110,68 @@ func DamagedFile(name string) Gap {
 	return Gap{Kind: Damaged, What: "lines of the damaged file " + name}
 }
 
-// ExpiredLines returns the gap of an audit topic whose retention has removed the events before a time.
-func ExpiredLines(before time.Time) Gap {
+// ExpiredEvents returns the gap of an audit topic whose retention has removed the events before a time.
+func ExpiredEvents(before time.Time) Gap {
 	return Gap{Kind: Expired, What: "its oldest events, which the audit topic no longer has", To: before}
 }
 
-// OfflineLines returns the gap of an audit topic of which a part cannot be read. It concerns all groups, and all time up to now.
-func OfflineLines(why string, now time.Time) Gap {
-	return Gap{Kind: Offline, What: "events for now, because " + why, To: now}
+// OfflineEvents returns the gap of an audit topic of which a part cannot be read. It concerns all groups, and all time
+// up to now.
+func OfflineEvents(reason string, now time.Time) Gap {
+	return Gap{Kind: Offline, What: "events for now, because " + reason, To: now}
 }
 
 // WithoutDeliveries returns the gap of a stream that has acknowledgements, and no deliveries.
 func WithoutDeliveries(stream string, acks uint64, from, to time.Time) Gap {
-	what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote", count(acks, "acknowledgement"))
-	return inStream(NoDeliveries, stream, what, from, to)
+	what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote",
+		count(acks, "acknowledgement"))
+	return newStreamGap(NoDeliveries, stream, what, from, to)
 }
 
 // Reported returns the gap that a control event reports, if it reports one. What a single sink has lost counts only if
 // its name begins with sink, the one that is being read.
 func Reported(e *event.Event, sink string) (gap Gap, ok bool) {
 	c := e.Control
-	concernsReadSink := func() bool { return c.Sink == "" || sink != "" && strings.HasPrefix(c.Sink, sink) }
+	concernsReadSink := func() bool { return c.Sink == "" || (sink != "" && strings.HasPrefix(c.Sink, sink)) }
 	switch {
 	case c == nil:
 	case c.Kind == event.KindSkipped:
 		return Gap{Kind: Skipped, What: "events that came too fast to be read"}, true
 	case c.Kind == event.KindMissed:
-		return inStream(Dropped, origin(e), fmt.Sprintf("%d requests that the log missed", c.LostEvents()), e.At(), e.At()), true
+		return newStreamGap(Dropped, originStream(e), fmt.Sprintf("%d requests that the log missed", c.LostEvents()),
+			e.At(), e.At()), true
 	case c.Kind == event.KindGap && concernsReadSink():
-		return dropped(e, "because the log could not keep up"), true
+		return droppedEventsGap(e, "because the log could not keep up"), true
 	case c.Kind == event.KindStart:
 		i := slices.IndexFunc(c.Previous, func(p event.Previous) bool { return p.Ended == event.CutOff })
 		if i >= 0 {
-			gap = inStream(Killed, c.Previous[i].Stream, "the last events before ackproxy was killed", e.At(), e.At())
-			gap.Proxy = cmp.Or(gap.Proxy, ProxyOf(origin(e)))
+			gap = newStreamGap(Killed, c.Previous[i].Stream, "the last events before ackproxy was killed",
+				e.At(), e.At())
+			gap.Proxy = cmp.Or(gap.Proxy, ProxyOf(originStream(e)))
 			return gap, true
 		}
 	}
+
 	return Gap{}, false
 }
 
-// LostEnd returns what one sink had lost when an earlier run ended, if an event reports that. Such events leave no hole in
-// the numbers. The gap concerns a reader that has not read the event with the number last of gap.Stream.
+// LostEnd returns what one sink had lost when an earlier run ended, if an event reports that. Such events leave no hole
+// in the numbers. The gap concerns a reader that has not read the event with the number last of gap.Stream.
 func LostEnd(e *event.Event) (gap Gap, last uint64, ok bool) {
 	c := e.Control
 	isSinkGap := c != nil && c.Kind == event.KindGap && c.Sink != ""
 	if !isSinkGap || e.RecoveredFrom == "" || c.LastSeq == 0 {
 		return Gap{}, 0, false
 	}
-	return dropped(e, fmt.Sprintf("which the sink %.200q did not take", c.Sink)), c.LastSeq, true
+	return droppedEventsGap(e, fmt.Sprintf("which the sink %.200q did not take", c.Sink)), c.LastSeq, true
 }
 
-func origin(e *event.Event) string { return cmp.Or(e.RecoveredFrom, e.Stream.ID) }
+func originStream(e *event.Event) string { return cmp.Or(e.RecoveredFrom, e.Stream.ID) }
 
-// dropped returns the gap of a gap event.
-func dropped(e *event.Event, why string) Gap {
+// droppedEventsGap returns the gap of a gap event.
+func droppedEventsGap(e *event.Event, reason string) Gap {
 	c := e.Control
-	gap := inStream(Dropped, origin(e), count(c.LostEvents(), "event")+", "+why, c.From, c.To)
+	gap := newStreamGap(Dropped, originStream(e), count(c.LostEvents(), "event")+", "+reason, c.From, c.To)
 	if len(c.Groups) > 0 && !c.GroupsTruncated {
 		gap.Groups = c.Groups
 	}

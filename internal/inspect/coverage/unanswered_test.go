@@ -6,11 +6,12 @@ import (
 )
 
 func TestUnansweredFetchesAreCountedOnce(t *testing.T) {
-	inControl, inAck, elsewhere := source{broker: 1}, source{broker: 1, inAck: true}, source{broker: 2}
+	inControl, inAck, elsewhere := fetchSource{broker: 1}, fetchSource{broker: 1, inAck: true}, fetchSource{broker: 2}
 	type line struct {
 		stream string
-		source source
+		source fetchSource
 	}
+
 	for name, c := range map[string]struct {
 		lines []line
 		want  int64
@@ -27,7 +28,7 @@ func TestUnansweredFetchesAreCountedOnce(t *testing.T) {
 			at := start.Add(time.Duration(i+1) * time.Second)
 			all = all.With(Fetches{Stream: l.stream, From: at, To: at, Count: 1, source: l.source})
 		}
-		if got, _ := all.Since(start, "a/1", 0); got != c.want {
+		if got, _ := all.DeliveriesUsedSince(start, "a/1", 0); got != c.want {
 			t.Errorf("%s: they may have used up %d deliveries, want %d", name, got, c.want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // rulesOf returns all rules that a report on a log suggests.
 func rulesOf(l *Log, until float64) (rules string, r *Report) {
-	r = reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.Outside{})
+	r = reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.ExternalFacts{})
 	for _, f := range r.Findings {
 		if f.Remedy != nil {
 			rules += strings.Join(f.Remedy.Rules, " ")

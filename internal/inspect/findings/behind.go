@@ -45,7 +45,7 @@ type backlog struct {
 
 // behind returns the answer for a topic, or its finding.
 func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
-	g := v.GroupOf(t)
+	g := v.BrokerGroup(t)
 	if g == nil {
 		return notChecked("%s", cmp.Or(v.NotAsked, "This needs the brokers: add --upstream HOST:PORT.")), result{}
 	}
@@ -79,9 +79,9 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	}
 	row.PartitionsWithoutLag = b.unstarted
 	b.repeats = row.Repeated > 0
-	b.now = v.PresentOf(t)
+	b.now = v.LogCompleteUntil(t)
 	whole := !v.OneProxy || g.Described && strangers(v, t, g) == nil
-	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.Asked
+	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.QueriedAt
 	addRates(v, b, w, row)
 	row.LagTrend = b.trend()
 	a, findings := judgeBacklog(v, b)
@@ -159,7 +159,7 @@ func addLag(v *ledger.View, b *backlog) (problem string) {
 // uncommitted counts the offsets that the group's members cannot get because a producer's transaction is open.
 func (b *backlog) uncommitted(c *ledger.Account) int64 {
 	p := c.Broker
-	wentOn := max(c.Top(), p.Passed()) > p.Log.End-p.Log.Uncommitted
+	wentOn := max(c.DeliveredEnd(), p.Passed()) > p.Log.End-p.Log.Uncommitted
 	if wentOn || b.assigned == 0 || b.group.Config[sharelag.IsolationLevel] == "read_uncommitted" {
 		return 0
 	}
@@ -192,16 +192,16 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 	}
 	// The brokers tell the lag and the end at different instants, so they can show progress where there is none.
 	quietFor := b.now - b.lastDelivery(v)
-	latest := w.Between(b.now-sharelag.Ages[ledger.Age10s].Microseconds(), b.now+1)
+	latest := w.SumOverlapping(b.now-sharelag.Ages[ledger.Age10s].Microseconds(), b.now+1)
 	if latest.Batches == 0 && quietFor > max(usualFactor*int64(row.Hold.P90Ms*1000), sharelag.Ages[ledger.Age10s].Microseconds()) {
 		b.stalled = true
 	}
 	// The log covers a longer time, which evens out large batches. The shortest time with a few of them is the latest rate.
 	b.measuredFor = slices.Max(sharelag.Ages)
 	for _, age := range sharelag.Ages {
-		from := max(b.now-age.Microseconds(), v.Begin, min(unlimitedSince(v, b.topic.Group.Name), b.now-ledger.Lasting))
+		from := max(b.now-age.Microseconds(), v.Begin, min(unlimitedSince(v, b.topic.Group.Name), b.now-ledger.MinTroubleDuration))
 		from -= from % w.Width
-		recent := w.Since(from, b.now)
+		recent := w.SumStartingIn(from, b.now)
 		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.LastReleased) * 1e6 / float64(max(b.now-from, 1))
 		// One acknowledgement can stand for all the work of a long hold.
 		if recent.Batches >= 4*int64(max(b.assigned, 1)) && age >= 2*b.longHold {
@@ -316,7 +316,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
 		// A pause of the producers, or an old answer of the brokers, is no ground for a long forecast.
 		grewLately := float64(b.arrived[ledger.Age1m]) > b.finishRate*sharelag.Ages[ledger.Age1m].Seconds()
-		if left.Microseconds() > 10*ledger.Minute && (grewLately || v.End-v.Brokers.At.UnixMicro() > ledger.Lasting) {
+		if left.Microseconds() > 10*ledger.Minute && (grewLately || v.End-v.Brokers.At.UnixMicro() > ledger.MinTroubleDuration) {
 			return notChecked("It has not drained for long enough to tell. Look again in a minute."), nil
 		}
 		return ok("It drains in about %s: %s arrive, and %s are finished.", Duration(left.Round(time.Second)), perSecond(b.arrivalRate), perSecond(b.finishRate)), nil

@@ -30,7 +30,7 @@ func recentLimits(v *ledger.View, group string) []*limitlog.Limit {
 // unlimitedSince returns when the last limit that throttled a group has ended, or 0.
 func unlimitedSince(v *ledger.View, group string) (at int64) {
 	for _, l := range v.LimitsByGroup[group] {
-		if throttles(l) && l.State != limitlog.InForce {
+		if throttles(l) && l.State != limitlog.Active {
 			at = max(at, l.To)
 		}
 	}
@@ -72,7 +72,7 @@ func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all
 	}
 	for _, s := range v.Series[t] {
 		m := s.Member
-		takesOut := func(l *limitlog.Limit) bool { return l.Leave && v.Applies(l, m, ledger.SpanOfLimit(l)) }
+		takesOut := func(l *limitlog.Limit) bool { return l.Leave && v.LimitApplies(l, m, ledger.SpanOfLimit(l)) }
 		leftBefore := v.IsGone(m) && max(m.LastSeen, m.ClosedAt) < began
 		switch {
 		case slices.ContainsFunc(limits, takesOut):
@@ -86,11 +86,11 @@ func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all
 
 // appliesToListed reports whether a limit applies to a member that the brokers list. It may have had no delivery in the log.
 func appliesToListed(v *ledger.View, l *limitlog.Limit, listed *sharelag.Member) bool {
-	if l.CoversGroup() || l.HasMet(listed.ID) {
+	if l.CoversGroup() || l.NamesMember(listed.ID) {
 		return true
 	}
 	return slices.ContainsFunc(v.ByGroup[l.Group], func(m *ledger.Member) bool {
-		return m.ID == listed.ID && v.Applies(l, m, ledger.SpanOfLimit(l))
+		return m.ID == listed.ID && v.LimitApplies(l, m, ledger.SpanOfLimit(l))
 	})
 }
 
@@ -105,7 +105,7 @@ func (b *backlog) withoutLimited(v *ledger.View, a answer, all []Finding) (answe
 		a = notChecked("The deliveries were paused or limited within the last minute. Look again in a minute.")
 	}
 	all = slices.DeleteFunc(all, explained)
-	inForce := func(l *limitlog.Limit) bool { return l.State == limitlog.InForce }
+	inForce := func(l *limitlog.Limit) bool { return l.State == limitlog.Active }
 	for i := range all {
 		if _, slow := all[i].Causes[CauseTooSlow]; slow && slices.ContainsFunc(v.LimitsByGroup[all[i].Group], inForce) {
 			all[i].addEvidence("A limit is active, and may be the reason: see limited.")

@@ -27,7 +27,7 @@ func TestOneLargeBatchDoesNotShowThatABacklogDrains(t *testing.T) {
 		*g.Partitions[0].Lag -= settled
 	}
 	latest.Earlier = earlier
-	got := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{Brokers: latest, OneProxy: true}).Topics[0]
+	got := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{Brokers: latest, OneProxy: true}).Topics[0]
 	if got.Checks[KeepsUp] == OK {
 		t.Errorf("keeps up is ok: %s; want another answer", got.Reasons[KeepsUp])
 	}

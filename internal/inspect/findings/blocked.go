@@ -34,7 +34,7 @@ func blocked(v *ledger.View) (found []Finding) {
 	usual := map[*ledger.Topic]*timeline.Histogram{}
 	idle := map[*ledger.Topic]bool{}
 	for p, all := range held {
-		if !v.Shows(p.Topic) {
+		if !v.IsSelected(p.Topic) {
 			continue
 		}
 		if usual[p.Topic] == nil {
@@ -50,7 +50,7 @@ func blocked(v *ledger.View) (found []Finding) {
 			idle[p.Topic] = hasIdleMember(v, p.Topic, held)
 		}
 		s.othersQuiet = len(v.Accounts[p.Topic]) > 1 && !slices.ContainsFunc(v.Accounts[p.Topic], func(c *ledger.Account) bool {
-			return c.Partition != p && (held[c.Partition] != nil || c.Advanced > max(p.Advanced, s.since)+s.lock)
+			return c.Partition != p && (held[c.Partition] != nil || c.AdvancedAt > max(p.AdvancedAt, s.since)+s.lock)
 		})
 		s.peerIsIdle = idle[p.Topic] || s.peerHasFinishedWork(v)
 		if s.blocks() {
@@ -83,7 +83,7 @@ type stall struct {
 }
 
 func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
-	s := &stall{Holding: all[0], partition: p, now: v.End, window: v.ConfigOf(p.Topic).Number(sharelag.Window)}
+	s := &stall{Holding: all[0], partition: p, now: v.End, window: v.GroupConfig(p.Topic).Number(sharelag.Window)}
 	for _, h := range all {
 		if h.Until == 0 {
 			s.held += h.Size
@@ -99,12 +99,12 @@ func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
 	s.since = s.Batch.Acquired
 	end := cmp.Or(s.Until, v.End)
 	s.age = end - s.since
-	still := ledger.Span{From: max(p.Advanced, s.since), To: end}
+	still := ledger.Span{From: max(p.AdvancedAt, s.since), To: end}
 	if s.span() < cmp.Or(s.window, defaultWindow) { // a full window stops the partition with or without a limit
 		still = v.LongestUnlimited(s.Batch.Member, still)
 	}
 	s.still = still.Length()
-	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil && v.PresentOf(p.Topic) > v.Asked-ledger.HistoricAfter {
+	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil && v.LogCompleteUntil(p.Topic) > v.QueriedAt-ledger.HistoricAfter {
 		s.asked = true
 		s.settled = told.Start > s.First
 		s.lag = *told.Lag
@@ -119,7 +119,7 @@ func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
 func (s *stall) span() int64 { return s.partition.Highest - s.First + 1 }
 
 // hasRoom reports whether the broker's window is certain not to be full.
-func (s *stall) hasRoom() bool { return s.span() < max(s.window, ledger.SmallestWindow) }
+func (s *stall) hasRoom() bool { return s.span() < max(s.window, ledger.MinRecordLocks) }
 
 // starves reports whether another member gets nothing although records wait. A broker's lag can be some acknowledgements
 // behind, so it proves that only beyond the offsets in flight.
@@ -160,7 +160,7 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 
 // peerHasFinishedWork reports whether another member has been ready for more records during the stall. It may hold some just now.
 func (s *stall) peerHasFinishedWork(v *ledger.View) bool {
-	during := ledger.Span{From: max(s.partition.Advanced, s.since) + s.lock, Ongoing: true}
+	during := ledger.Span{From: max(s.partition.AdvancedAt, s.since) + s.lock, Ongoing: true}
 	return slices.ContainsFunc(v.Series[s.partition.Topic], func(peer *ledger.Series) bool {
 		m := peer.Member
 		return m.ID != s.Batch.Member.ID && peer.During(during).Batches > 0 && !v.IsGone(m) && !isWithheld(v, m, v.Present())

@@ -16,7 +16,7 @@ func TestBreakerPassesAPartOfARange(t *testing.T) {
 	for _, withLetter := range []int64{1000, 1009} {
 		l := thousandAccepted()
 		l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "reject", Accepted, passes, Letters(withLetter, withLetter, ""))
-		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.Outside{})); !strings.Contains(got, "breaker_open") {
+		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})); !strings.Contains(got, "breaker_open") {
 			t.Errorf("only %d has a letter: got %q, want the cause breaker_open", withLetter, got)
 		}
 	}
@@ -29,7 +29,7 @@ func TestBreakerConcernsOnlyRejectsWithoutLetters(t *testing.T) {
 	l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "accept", Accepted, passes)
 	kept := l.Member("pod-a").Deliver(112, 1010, 1010, 1)
 	kept.Ack(113, "reject", Accepted, passes, kept.Letters())
-	if got := causes(reportOn(l.String(), ledger.Options{}, ledger.Outside{})); got != "" {
+	if got := causes(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})); got != "" {
 		t.Errorf("got %q, want no finding for a topic with only Accepts, and Rejects that have dead letters", got)
 	}
 }
@@ -59,7 +59,7 @@ func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 			ranges := fmt.Sprintf(`"ranges":[{"first":%d,"last":%d,"from":"reject","to":"release"}]`, first, first+9)
 			d.Ack(at+0.1, "release", Accepted, `"policy":[{"name":"dlq","action":"change",`+ranges+`,`+c.facts+`}]`)
 		}
-		r := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+		r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})
 		got, all := causes(r), fmt.Sprint(r)
 		blamesBoth := strings.Contains(got, string(CauseBreakerOpen)) && strings.Contains(got, string(CauseDeadLetterTopic))
 		if !strings.Contains(got, string(c.want)) || blamesBoth || !strings.Contains(all, c.text) || strings.Contains(all, "With the policy dlq") {
@@ -81,7 +81,7 @@ func TestBreakerCountsEachRecordOnce(t *testing.T) {
 	m.Deliver(112, 1000, 1009, 1).Ack(113, "release", Accepted, released(1000, 1009))
 	again := `"delivery":[{"first":1005,"last":1009,"count":2,"acquired":` + l.Stamp(112) + `},{"first":1000,"last":1004,`
 	text := strings.Replace(l.String(), `"delivery":[{"first":1000,"last":1009,`, again, 1)
-	for _, f := range ofKind(reportOn(text, ledger.Options{}, ledger.Outside{}), Failing) {
+	for _, f := range ofKind(reportOn(text, ledger.Options{}, ledger.ExternalFacts{}), Failing) {
 		if f.Causes[CauseBreakerOpen] == 10 {
 			return
 		}

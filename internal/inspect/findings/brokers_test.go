@@ -22,7 +22,7 @@ type standing struct {
 }
 
 // brokers returns the surveys of a group with one member.
-func (s standing) brokers(m Consumer) ledger.Outside {
+func (s standing) brokers(m Consumer) ledger.ExternalFacts {
 	survey := func(at int64) *sharelag.Survey {
 		all := flow{arrive: s.arrive, members: 1, config: s.config}.survey(at)
 		g := all.Groups["billing"]
@@ -40,7 +40,7 @@ func (s standing) brokers(m Consumer) ledger.Outside {
 	}
 	latest := survey(s.at + 5)
 	latest.Earlier = survey(s.at)
-	return ledger.Outside{Brokers: latest}
+	return ledger.ExternalFacts{Brokers: latest}
 }
 
 // thousandAccepted returns the log of a member that accepts the offsets 0 to 999 in 100 seconds.
@@ -108,7 +108,7 @@ func TestRecordsBeforeThePeriodsFirstDelivery(t *testing.T) {
 	healthy := flow{arrive: 10, finish: 10, members: 1, logStart: 2000}
 	away := healthy.log(func(second int64) bool { return second/100 == 1 })
 	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(healthy.brokers()), "finding ok ok unseen", "1,000 records of orders were deleted")
-	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(ledger.Outside{}), "finding ok not_checked unseen", "passed 1,000 records")
+	checkAnswers(t, read(t, New(ledger.Options{Since: Time(150)}), away.Lines()).Snapshot(ledger.ExternalFacts{}), "finding ok not_checked unseen", "passed 1,000 records")
 
 	onlyAfter := healthy.log(func(second int64) bool { return second < 200 })
 	checkAnswers(t, read(t, New(ledger.Options{}), onlyAfter.Lines()).Snapshot(healthy.brokers()), "not_checked ok ok", "Only older logs")
@@ -129,7 +129,7 @@ func TestTopicThatWasCreatedAgain(t *testing.T) {
 	m.Deliver(30, 0, 9, 1).Ack(31, "accept")
 	a := New(ledger.Options{})
 	addAll(a, []byte(strings.ReplaceAll(l.String(), `"second"`, `"orders"`)))
-	r := a.Snapshot(ledger.Outside{})
+	r := a.Snapshot(ledger.ExternalFacts{})
 	checkAnswers(t, r, "finding not_checked not_checked lost [topic_deleted:5]", "")
 	if r.Topics[1].Checks[Accounted] != OK {
 		t.Errorf("the new topic: %+v", r.Topics[1])

@@ -101,7 +101,7 @@ func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger
 		return
 	}
 	expired := largestAbandoned(v, t, during)
-	earlier := t.Work().Between(0, during.From).Samples[ledger.Slowness]
+	earlier := t.Work().SumOverlapping(0, during.From).Samples[ledger.Slowness]
 	needed := float64(expired) * earlier.TimePerRecord()
 	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
 	if len(late) == 0 && earlier.Batches >= minFaultyBatches && isLarger && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock)) {

@@ -49,10 +49,10 @@ func (f flow) survey(at int64) *sharelag.Survey {
 	return &sharelag.Survey{At: Time(float64(at)), Groups: map[string]*sharelag.Group{"billing": g}, Topics: map[string]sharelag.Config{"orders": f.topic}}
 }
 
-func (f flow) brokers() ledger.Outside {
+func (f flow) brokers() ledger.ExternalFacts {
 	s := f.survey(305)
 	s.Earlier = f.survey(300)
-	return ledger.Outside{Brokers: s}
+	return ledger.ExternalFacts{Brokers: s}
 }
 
 // log writes a batch for each second, except for those that skip names.
@@ -76,20 +76,20 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
 	a.Deliver(2, 10, 99, 1).Ack(3, "accept")
 	a.Line("share.dead_letter", 30, d.Part(0, 5).Letters())
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
-	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.FateSpooled, ledger.Outside{})
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
+	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.OutcomeSpooled, ledger.ExternalFacts{})
 	if len(listed) != 1 || listed[0].First != 6 || listed[0].Last != 9 || listed[0].Proxy != "pod-a" {
 		t.Errorf("spooled: %+v", listed)
 	}
 
 	a.Line("share.dead_letter", 31, Letters(6, 9, "too large"))
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), "finding not_checked not_checked lost [no_payload:4]", "too large")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), "finding not_checked not_checked lost [no_payload:4]", "too large")
 }
 
 // The line of a Release names the dead letters. A log that begins after it, as a rotated file may, proves no loss.
 func TestLogBeginsAfterTheLastRelease(t *testing.T) {
 	t.Parallel()
-	for name, outside := range map[string]ledger.Outside{
+	for name, outside := range map[string]ledger.ExternalFacts{
 		"alone":            {},
 		"with the brokers": flow{backlog: 100, config: sharelag.Config{sharelag.DeliveryLimit: "5"}}.brokers(),
 	} {
@@ -123,7 +123,7 @@ func TestHoleBeforeTheLogIsNotUnseen(t *testing.T) {
 		a := l.Member("pod-a")
 		c.old(a.Deliver(0, 0, 9, 1), a)
 		a.Deliver(13, 20, 29, 1).Ack(14, "accept")
-		if got := read(t, New(ledger.Options{}), l.Written()[c.skipped:]).Snapshot(ledger.Outside{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
+		if got := read(t, New(ledger.Options{}), l.Written()[c.skipped:]).Snapshot(ledger.ExternalFacts{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
 			t.Errorf("%s: %v, want 20 accepted and %d unseen", name, got, c.unseen)
 		}
 	}
@@ -136,7 +136,7 @@ func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	a := l.Member("pod-a")
 	a.Deliver(0, 0, 9, 1).Ack(1, "release")
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")
-	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked || !strings.Contains(row.Reasons[Accounted], "10 wait only if") {
 		t.Errorf("%+v", row)
 	}
@@ -146,7 +146,7 @@ func TestFailedPolicyIsNoted(t *testing.T) {
 	t.Parallel()
 	l := new(Log)
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept", Accepted, `"policy":[{"name":"validate","action":"failed"}]`)
-	if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
+	if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
 		t.Error(r.Notes)
 	}
 }
@@ -214,7 +214,7 @@ func TestHoles(t *testing.T) {
 	t.Parallel()
 	middle := func(second int64) bool { return second/10 == 10 }
 	healthy := flow{arrive: 10, finish: 10, members: 1}
-	with := func(change func(*flow)) ledger.Outside {
+	with := func(change func(*flow)) ledger.ExternalFacts {
 		f := healthy
 		change(&f)
 		return f.brokers()
@@ -222,13 +222,13 @@ func TestHoles(t *testing.T) {
 	for name, c := range map[string]struct {
 		skip       func(int64) bool
 		options    ledger.Options
-		outside    ledger.Outside
+		outside    ledger.ExternalFacts
 		want, text string
 	}{
-		"files":                  {middle, ledger.Options{}, ledger.Outside{}, "finding ok not_checked unseen", "passed 100 records"},
-		"one proxy":              {middle, ledger.Options{}, ledger.Outside{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
-		"before the period":      {middle, ledger.Options{Since: Time(200)}, ledger.Outside{}, "ok ok not_checked", "1,000 accepted"},
-		"a line on its way":      {func(s int64) bool { return s == 298 }, ledger.Options{Sink: "kafka:"}, ledger.Outside{}, "ok ok not_checked", "10 newer than the log"},
+		"files":                  {middle, ledger.Options{}, ledger.ExternalFacts{}, "finding ok not_checked unseen", "passed 100 records"},
+		"one proxy":              {middle, ledger.Options{}, ledger.ExternalFacts{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
+		"before the period":      {middle, ledger.Options{Since: Time(200)}, ledger.ExternalFacts{}, "ok ok not_checked", "1,000 accepted"},
+		"a line on its way":      {func(s int64) bool { return s == 298 }, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 newer than the log"},
 		"no proxy":               {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
 		"retention":              {middle, ledger.Options{}, with(func(f *flow) { f.logStart = 2000 }), "finding ok ok unseen", "100 records of orders were deleted"},
 		"compaction":             {middle, ledger.Options{}, with(func(f *flow) { f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"} }), "not_checked ok ok", "compacted"},
@@ -324,7 +324,7 @@ func TestAnswersFromTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var l Log
 			c.write(newTraffic(1), l.Member("pod-a"), l.Member("pod-b"))
-			checkAnswers(t, read(t, New(c.options), l.Lines()).Snapshot(ledger.Outside{}), c.want, c.text)
+			checkAnswers(t, read(t, New(c.options), l.Lines()).Snapshot(ledger.ExternalFacts{}), c.want, c.text)
 		})
 	}
 }
@@ -338,7 +338,7 @@ func TestAcknowledgementThatABrokerNeverGot(t *testing.T) {
 	l.Member("pod-b").Deliver(60, 0, 9, 1).Ack(61, "accept")
 	a := New(ledger.Options{})
 	addAll(a, []byte(strings.Replace(l.String(), `"forwarded":"same"`, `"forwarded":[]`, 1)))
-	if got := brief(a.Snapshot(ledger.Outside{})); got != "repeated [broker_closed:10]" {
+	if got := brief(a.Snapshot(ledger.ExternalFacts{})); got != "repeated [broker_closed:10]" {
 		t.Error(got)
 	}
 }
@@ -355,13 +355,13 @@ func TestLowerDeliveryLimit(t *testing.T) {
 	w.work(m, 4, 60, 1, 5, 0)
 	a := New(ledger.Options{})
 	addAll(a, []byte(strings.ReplaceAll(l.String(), `"limit_source":"broker"`, `"limit_source":"assumed"`)))
-	limit := func(n string) ledger.Outside {
-		return ledger.Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}}}}
+	limit := func(n string) ledger.ExternalFacts {
+		return ledger.ExternalFacts{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}}}}
 	}
-	checkAnswers(t, a.Snapshot(ledger.Outside{}), "finding ok not_checked lost [delivery_limit:5]", "limit of 3 is an assumption")
+	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{}), "finding ok not_checked lost [delivery_limit:5]", "limit of 3 is an assumption")
 	checkAnswers(t, a.Snapshot(limit("3")), "finding ok not_checked lost [delivery_limit:5]", "")
 	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "5 were given back")
-	checkAnswers(t, a.Snapshot(ledger.Outside{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
+	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
 }
 
 func TestRecordsAfterThePeriodAreNotUnknown(t *testing.T) {
@@ -412,7 +412,7 @@ func TestRepeatingABatchIsNotKeepingUp(t *testing.T) {
 	p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Lag: &lag, Log: &sharelag.Log{End: 70, Arrived: []int64{0, 0, 70, 70, 70}}}
 	member := sharelag.Member{ID: m.ID, Subscribed: []string{"orders"}, Assigned: map[string][]int32{"orders": {0}}}
 	g := &sharelag.Group{Described: true, State: "Stable", Members: []sharelag.Member{member}, Partitions: []sharelag.Partition{p}}
-	outside := ledger.Outside{Brokers: &sharelag.Survey{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}}}
+	outside := ledger.ExternalFacts{Brokers: &sharelag.Survey{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}}}
 	row := read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside).Topics[0]
 	if row.Checks[KeepsUp] != NotChecked || !strings.Contains(row.Reasons[KeepsUp], "come again") {
 		t.Errorf("keeps_up is %s: %s; want it not checked, because the records have come again", row.Checks[KeepsUp], row.Reasons[KeepsUp])

@@ -168,7 +168,7 @@ func judge(strata []stratum, suspects int) (all []comparison) {
 		if e.Ongoing {
 			sinceThen = compare(strata[e.first:])
 		}
-		large := sinceThen.own.Rate()-sinceThen.peerRate >= minRecentExcess && (e.Ongoing || e.To-e.From >= ledger.Lasting)
+		large := sinceThen.own.Rate()-sinceThen.peerRate >= minRecentExcess && (e.Ongoing || e.To-e.From >= ledger.MinTroubleDuration)
 		if c.stands(tries) && (large && sinceThen.stands(tries) || farMore(whole.own.Rate(), whole.peerRate)) {
 			all = append(all, c)
 			rest = append(rest, strata[next:e.first]...)

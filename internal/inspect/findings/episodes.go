@@ -12,7 +12,7 @@ import (
 // spanOfEvents returns the span of single events in a topic. They have ended once the next one is long overdue.
 func spanOfEvents(v *ledger.View, t *ledger.Topic, first, last, events int64) ledger.Span {
 	overdue := min(5*(last-first)/max(events-1, 1), longestPause)
-	return ledger.Span{From: first, To: last + 1, Ongoing: v.PresentOf(t)-last < max(overdue, 2*t.Lock, ledger.Minute)}
+	return ledger.Span{From: first, To: last + 1, Ongoing: v.LogCompleteUntil(t)-last < max(overdue, 2*t.Lock, ledger.Minute)}
 }
 
 // longestPause is the longest time between two events of the same trouble.
@@ -42,7 +42,7 @@ func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (
 				e.own.Add(&since)
 				since = ledger.Sample{}
 			}
-			recovered := strata[i].end-e.To >= ledger.Lasting && evidenceOf(f, &e.own, &since) >= minEvidence
+			recovered := strata[i].end-e.To >= ledger.MinTroubleDuration && evidenceOf(f, &e.own, &since) >= minEvidence
 			e.Ongoing = sum > 0 && !recovered
 		}
 		if e.Ongoing && f != ledger.Slowness && e.isContradictedBy(strata) {

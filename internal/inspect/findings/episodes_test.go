@@ -77,7 +77,7 @@ func TestNothingHidesAnIncident(t *testing.T) {
 				a := New(ledger.Options{})
 				a.Limits.Cells = cells
 				a.Limits.TotalCells = cells / 2
-				r := read(t, a, lines).Snapshot(ledger.Outside{})
+				r := read(t, a, lines).Snapshot(ledger.ExternalFacts{})
 				if r.Topics[0].Checks[Succeeds] == OK || cells == 2000 && len(ofKind(r, c.kind)) != 1 || Worst(r.Topics[1:])[Succeeds] != OK {
 					t.Errorf("seed %d, %+v, %d cells: %d findings, %v", seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
 				}
@@ -93,7 +93,7 @@ func TestEachEpisodeHasItsTime(t *testing.T) {
 		for _, c := range incidentKinds {
 			var l Log
 			writeGroup(&l, "billing", seed, 2000, 3, c.during(300, 1560), c.during(1800, 2000))
-			found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), c.kind)
+			found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), c.kind)
 			if len(found) != 2 || !near(found[0].Since, 300) || !near(found[0].Until, 1560) || !near(found[1].Since, 1800) || !found[1].Ongoing {
 				t.Errorf("seed %d, %+v: %+v", seed, c, found)
 			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected far"}, func(past string) bool { return strings.Contains(found[0].Text, past) }) {
@@ -112,7 +112,7 @@ func TestIncidentOutlastsTheWindow(t *testing.T) {
 			writeGroup(&l, "billing", seed, 2100, 3, c.during(300, 1800))
 			a := New(ledger.Options{Window: 10 * time.Minute})
 			for lines := range slices.Chunk(l.Lines(), 40) {
-				r := read(t, a, lines).Snapshot(ledger.Outside{})
+				r := read(t, a, lines).Snapshot(ledger.ExternalFacts{})
 				ongoing := slices.ContainsFunc(ofKind(r, c.kind), func(f Finding) bool { return f.Ongoing })
 				if now := r.To.Sub(Time(0)).Seconds(); 450 < now && now < 1800 && !ongoing || now > 1950 && ongoing {
 					t.Errorf("seed %d, %+v at %.0f: %+v", seed, c, now, r.Findings)
@@ -138,7 +138,7 @@ func TestPoisonExplainsOnlyItsOwnTime(t *testing.T) {
 			d.Expire()
 		}
 	}
-	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if poison, failing := ofKind(r, Poison), ofKind(r, Failing); len(poison) != 1 || poison[0].Ongoing || len(failing) != 1 || !failing[0].Ongoing {
 		t.Errorf("%+v", r.Findings)
 	}
@@ -152,7 +152,7 @@ func TestSlownessNeedsHarm(t *testing.T) {
 	} {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 2, incidents...)
-		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
 			t.Errorf("%s: %s %v", name, brief(r), r.Notes)
 		}
 	}
@@ -174,7 +174,7 @@ func TestLongJobsAreUsual(t *testing.T) {
 	}
 	a := New(ledger.Options{})
 	a.Limits.Cells = 400
-	if r := read(t, a, l.Lines()).Snapshot(ledger.Outside{OneProxy: true}); r.Checks[Succeeds] != OK {
+	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{OneProxy: true}); r.Checks[Succeeds] != OK {
 		t.Error(r.Topics[0].Reasons[Succeeds])
 	}
 }
@@ -188,7 +188,7 @@ func TestPodsThatHangTogetherAreNoOutliers(t *testing.T) {
 		w.deliver(m, 61, 1).Expire()
 		m.Control(200, `"kind":"digest"`)
 	}
-	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), "ok not_checked not_checked", "The last deliveries failed")
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked", "The last deliveries failed")
 }
 
 func TestBurstEndsOnAQuietTopic(t *testing.T) {
@@ -201,7 +201,7 @@ func TestBurstEndsOnAQuietTopic(t *testing.T) {
 		w.deliver(m, at, 1).Ack(at+0.01, "reject")
 	}
 	for now, goesOn := range map[float64]bool{310: true, 380: false} {
-		found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{Now: Time(now)}), Failing)
+		found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{Now: Time(now)}), Failing)
 		if len(found) != 1 || found[0].Ongoing != goesOn {
 			t.Errorf("at %.0f: %+v", now, found)
 		}
@@ -217,7 +217,7 @@ func TestGapConcernsOnlyTheGroupsOfItsProxy(t *testing.T) {
 		newTraffic(1).work(m, 0, 100, 2, 1, 0)
 	}
 	l.Control("gateway", 50, `"kind":"missed"`)
-	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	for i, want := range []Answer{NotChecked, NotChecked, OK} {
 		if got := r.Topics[i]; got.Checks[Accounted] != want {
 			t.Errorf("group %s: %s", got.Group, got.Reasons[Accounted])
@@ -236,7 +236,7 @@ func TestHolesInAnAuditTopic(t *testing.T) {
 	}
 	for missing, want := range map[string]Answer{"at 50": OK, "at 300": NotChecked, "at 580": OK} {
 		lines := slices.DeleteFunc(l.Lines(), func(line string) bool { return strings.Contains(line, missing) })
-		r := read(t, New(ledger.Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(ledger.ExternalFacts{})
 		if r.Checks[Accounted] != want {
 			t.Errorf("without the line %s: %s", missing, r.Topics[0].Reasons[Accounted])
 		}
@@ -280,7 +280,7 @@ func TestRetriesAfterABurstAreNoOutage(t *testing.T) {
 	for i := range int64(60) {
 		m.Deliver(3+float64(i)/3, 1000+i, 1000+i, 1).Ack(3.1+float64(i)/3, "accept")
 	}
-	if failing := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{}), Failing); len(failing) > 0 {
+	if failing := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), Failing); len(failing) > 0 {
 		t.Errorf("%+v", failing)
 	}
 }
@@ -290,7 +290,7 @@ func TestSmallRiseOfRejectsIsNamed(t *testing.T) {
 	for rejects, named := range map[float64]bool{0.01: false, 0.05: true} {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 0.1, incident{from: 400, to: 600, pods: podsOfGroup, rejects: rejects})
-		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		const text = "rose from"
 		if strings.Contains(fmt.Sprint(r.Notes), text) != named || strings.Contains(r.Topics[0].Reasons[Succeeds], text) != named {
 			t.Errorf("%v: %q, %q", rejects, r.Notes, r.Topics[0].Reasons[Succeeds])
@@ -317,7 +317,7 @@ func TestReleasesOfAClosingMemberAreNoFault(t *testing.T) {
 			}
 			log.WriteString(line)
 		}
-		if r := reportOn(log.String(), ledger.Options{}, ledger.Outside{}); len(ofKind(r, Outlier)) != outliers {
+		if r := reportOn(log.String(), ledger.Options{}, ledger.ExternalFacts{}); len(ofKind(r, Outlier)) != outliers {
 			t.Errorf("closes: %v, want %d outliers in %+v", closes, outliers, r.Findings)
 		}
 	}
@@ -335,7 +335,7 @@ func TestPeakOfALastingRiseHasNotEnded(t *testing.T) {
 			d.Ack(at+0.01, "accept")
 		}
 	}
-	checkAnswers(t, reportOn(m.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked failing", "Afterwards it was 10 %")
+	checkAnswers(t, reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked failing", "Afterwards it was 10 %")
 }
 
 func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
@@ -358,7 +358,7 @@ func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
 	for at := 160.0; at < 190; at++ {
 		work(at, 0.01, 1)
 	}
-	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.Outside{}), Slow)
+	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil {
 		t.Errorf("%+v", found)
 	}
@@ -377,7 +377,7 @@ func TestQuietPartitionRecoversWithItsTopic(t *testing.T) {
 			m.Deliver(float64(at), at/2, at/2, 1).Ack(float64(at)+took, "accept")
 		}
 	}
-	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.Outside{}), Slow)
+	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil || found[0].Ongoing {
 		t.Errorf("%+v", found)
 	}
@@ -394,7 +394,7 @@ func TestSlowPodThatOutlastsItsLockIsNotHarmless(t *testing.T) {
 		w.deliver(slow, float64(at), 5).Ack(float64(at)+0.5, "accept")
 	}
 	w.deliver(slow, 10, 600).Ack(70, "accept", Refused)
-	if r := reportOn(l.String(), ledger.Options{}, ledger.Outside{}); len(ofKind(r, Outlier)) != 1 {
+	if r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}); len(ofKind(r, Outlier)) != 1 {
 		t.Errorf("%+v %q", r.Findings, r.Notes)
 	}
 }
@@ -460,7 +460,7 @@ func TestShortOutageUnderRetries(t *testing.T) {
 			}
 			m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
 		}
-		r := read(t, New(ledger.Options{}), m.Log.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), m.Log.Lines()).Snapshot(ledger.ExternalFacts{})
 		if failing := ofKind(r, Failing); len(failing) != c.want {
 			t.Errorf("%s: got %+v, want %d findings of the kind failing", name, failing, c.want)
 		}
@@ -472,7 +472,7 @@ func TestFileReportsAKillAfterThePeriod(t *testing.T) {
 	l := thousandAccepted() // up to the time 100
 	l.Control("next-run", 200, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/1"}]`)
 	for until, want := range map[float64]Answer{50: OK, 150: NotChecked} {
-		if got := reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.Outside{}).Checks[Accounted]; got != want {
+		if got := reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.ExternalFacts{}).Checks[Accounted]; got != want {
 			t.Errorf("until %v, accounted is %s, want %s", until, got, want)
 		}
 	}
@@ -484,7 +484,7 @@ func TestPeriodLiesBetweenTheLastLineOfAKilledProxyAndItsRestart(t *testing.T) {
 	l.Member("pod-b").Requests(0, 20, 40, EmptyFetches)
 	l.Control("next-run", 200, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-b/1"}]`)
 	period := ledger.Options{Since: Time(30), Until: Time(90)}
-	if got := reportOn(l.String(), period, ledger.Outside{}).Checks[Accounted]; got != NotChecked {
+	if got := reportOn(l.String(), period, ledger.ExternalFacts{}).Checks[Accounted]; got != NotChecked {
 		t.Errorf("accounted is %s, want %s, because the proxy may have been killed in the period", got, NotChecked)
 	}
 }
@@ -493,7 +493,7 @@ func TestKilledRunWhoseFileIsMissing(t *testing.T) {
 	t.Parallel()
 	l := thousandAccepted()
 	l.Control("next-run", 5000, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-b/1"}]`)
-	if got := reportOn(l.String(), ledger.Options{Until: Time(90)}, ledger.Outside{}).Checks[Accounted]; got != NotChecked {
+	if got := reportOn(l.String(), ledger.Options{Until: Time(90)}, ledger.ExternalFacts{}).Checks[Accounted]; got != NotChecked {
 		t.Errorf("accounted is %s, want %s, because that run may have worked in the period", got, NotChecked)
 	}
 }
@@ -517,7 +517,7 @@ func TestLongPartialOutageHidesNoShortOne(t *testing.T) {
 		}
 		m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
 	}
-	if failing := ofKind(read(t, New(ledger.Options{}), m.Lines()).Snapshot(ledger.Outside{}), Failing); len(failing) != 2 {
+	if failing := ofKind(read(t, New(ledger.Options{}), m.Lines()).Snapshot(ledger.ExternalFacts{}), Failing); len(failing) != 2 {
 		t.Errorf("got %+v, want both outages", failing)
 	}
 }
@@ -531,7 +531,7 @@ func TestWindowKeepsTheGroupsThatWaitedAtASilentProxy(t *testing.T) {
 	mail.In("mail").Deliver(349, 0, 9, 1).Ack(349.5, "accept")
 	l.Member("pod-b").Deliver(920, 0, 9, 1).Ack(921, "accept")
 	a := read(t, New(ledger.Options{Window: 10 * time.Minute, Sink: "kafka:"}), l.Lines())
-	r := a.Snapshot(ledger.Outside{Now: Time(930), Silent: map[string]time.Time{"pod-a/1": Time(350)}})
+	r := a.Snapshot(ledger.ExternalFacts{Now: Time(930), Silent: map[string]time.Time{"pod-a/1": Time(350)}})
 	if got := r.Topics[0]; got.Group != "billing" || got.Checks[Accounted] != NotChecked {
 		t.Errorf("accounted of %s is %s, want %s for billing", got.Group, got.Checks[Accounted], NotChecked)
 	}

@@ -43,7 +43,7 @@ func found(findings ...Finding) result { return result{findings: findings} }
 
 // Snapshot returns the findings and tables for the lines so far. The result shares no memory with the ledger. It takes
 // time in proportion to what that holds, so call it about once a second at most.
-func (a *Analyzer) Snapshot(o ledger.Outside) *Report {
+func (a *Analyzer) Snapshot(o ledger.ExternalFacts) *Report {
 	v := a.View(o)
 	a.latest = v
 	a.topicsOf = map[string][]*ledger.Topic{}
@@ -107,7 +107,7 @@ func inOrder(all []Finding, now int64) []Finding {
 		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" && slices.Index(Kinds, all[j].Kind) < effects; j++ {
 			other := &all[j]
 			causes := other.Kind != Limited // a limit loses and repeats nothing, and behind knows its own
-			if causes && other.isAbout(f.Group, f.Topic) && other.span.From > 0 && other.span.Extended(ledger.Lasting).Overlaps(start) {
+			if causes && other.isAbout(f.Group, f.Topic) && other.span.From > 0 && other.span.Extended(ledger.MinTroubleDuration).Overlaps(start) {
 				f.EffectOf = other.Kind
 			}
 		}

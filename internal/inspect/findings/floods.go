@@ -71,7 +71,7 @@ func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
 	for _, b := range batches[max(0, len(batches)-most):] {
 		f := latest[b.member]
 		if f == nil || b.acquired > f.To {
-			pace := t.Work().Between(0, b.acquired).Samples[ledger.Slowness]
+			pace := t.Work().SumOverlapping(0, b.acquired).Samples[ledger.Slowness]
 			if pace.Batches < minFaultyBatches {
 				continue
 			}

@@ -71,7 +71,7 @@ func brief(r *Report) string {
 }
 
 // expect checks the findings of a log in each order of its lines, and returns the report for the order of time.
-func expect(t *testing.T, l *Log, o ledger.Options, outside ledger.Outside, want string) (byTime *Report) {
+func expect(t *testing.T, l *Log, o ledger.Options, outside ledger.ExternalFacts, want string) (byTime *Report) {
 	t.Helper()
 	for order, lines := range orders(l.Lines()) {
 		r := read(t, New(o), lines).Snapshot(outside)

@@ -16,7 +16,7 @@ func incomplete(v *ledger.View) (found []Finding) {
 	for proxy, gaps := range v.GapsByProxy {
 		f := gapFinding(v, proxy, gaps)
 		f.Group = v.Options.Group
-		f.groups = v.GroupsOf(gaps...)
+		f.groups = v.GroupsAffectedBy(gaps...)
 		if len(f.groups) == 1 {
 			f.Group = f.groups[0]
 		}
@@ -33,7 +33,7 @@ func claimedGaps(v *ledger.View) (notes []string) {
 		}
 	}
 	for _, gap := range v.Gaps {
-		if v.Options.Group == "" && !v.Concerns(&gap) {
+		if v.Options.Group == "" && !v.IsAffectedBy(&gap) {
 			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.", name(gap.Proxy)))
 		}
 	}
@@ -65,7 +65,7 @@ func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
 	}
 	for _, gap := range gaps {
 		f.span.To = max(f.span.To, gap.To.UnixMicro())
-		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End-f.span.To < ledger.Lasting
+		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End-f.span.To < ledger.MinTroubleDuration
 	}
 	subject := "The log"
 	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy
@@ -93,7 +93,7 @@ func droppedFinding(v *ledger.View) []Finding {
 		Text:   "The log has more than the analysis keeps in memory, so findings may be missing.",
 		Advice: "Choose a group, a topic or a shorter time.",
 	}
-	if n := v.Dropped.Lines; n > 0 {
+	if n := v.Dropped.Events; n > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", count(n, "line")))
 	}
 	if n := v.Dropped.Undecided; n > 0 {

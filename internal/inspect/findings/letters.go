@@ -9,11 +9,11 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		waiting += c.Spooled
 	}
 	r.findings = waitingLetters(v, t, waiting)
-	if failure := &t.LetterFailure; failure.Last >= v.From && failure.Last-failure.First >= ledger.Lasting {
+	if failure := &t.DeadLetterFailure; failure.Last >= v.From && failure.Last-failure.First >= ledger.MinTroubleDuration {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
 		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
-		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Why))
+		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Reason))
 		f.Advice = "Each redelivery of these records counts as a delivery attempt. ackproxy validate --online checks the topic."
 		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
@@ -25,7 +25,7 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 func missingPayloads(v *ledger.View) (found []Finding) {
 	totals := map[*ledger.Topic]*ledger.Total{}
 	for key, total := range v.Sums {
-		if key.Kind == ledger.FateLost && key.Cause == CauseNoPayload {
+		if key.Kind == ledger.OutcomeLost && key.Cause == CauseNoPayload {
 			ledger.AddTotal(totals, key.Topic, total)
 		}
 	}
@@ -35,7 +35,7 @@ func missingPayloads(v *ledger.View) (found []Finding) {
 		f := about(Lost, t, during, "%s of %s %s no payload.",
 			count(total.Records, "dead letter"), name(t.Title()), verb(total.Records, "has", "have"))
 		f.topicID = t.ID
-		f.addEvidence("The reason for the latest: %s.", visible(t.BareLetter.Reason))
+		f.addEvidence("The reason for the latest: %s.", visible(t.NoPayloadExample.Reason))
 		f.Text += describeHandledLosses(v, t)
 		f.Advice = replayAdvice(v)
 		f.Example = total.Latest.Partition.Record(total.Latest.Offset)
@@ -75,7 +75,7 @@ func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 		oldest = 1
 	}
 	stuck, othersWork := t.StuckSince(oldest, since)
-	if waiting == 0 || len(stuck) == 0 || v.PresentOf(t)-since < ledger.Lasting+t.TotalWidth || v.Offline() {
+	if waiting == 0 || len(stuck) == 0 || v.LogCompleteUntil(t)-since < ledger.MinTroubleDuration+t.TotalWidth || v.Offline() {
 		return nil
 	}
 	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))

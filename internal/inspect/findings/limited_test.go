@@ -144,7 +144,7 @@ func TestLimitExplainsAStallInHindsight(t *testing.T) {
 		q.Member(c.proxy).Limited(c.from+30, c.to+30, event.ReasonRule, c.terms).End(c.to + 30)
 		q.resume(120, 120)
 		q.flow(30)
-		r := reportOn(q.String(), ledger.Options{}, ledger.Outside{})
+		r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{})
 		all := fmt.Sprint(r)
 		if got := causes(r); got != c.want || !strings.Contains(all, c.stall) || c.stall == "" && strings.Contains(all, "had no delivery") {
 			t.Errorf("%s: got %q, want %q with the stall %q in\n%+v", name, got, c.want, c.stall, r)
@@ -167,7 +167,7 @@ func TestLongJobInAPause(t *testing.T) {
 		a.Deliver(1, 0, 0, 1).Renew(200)
 		a.Deliver(2, 1, c.behind, 1).Ack(3, "accept")
 		a.Limited(4, 200, event.ReasonRule, c.terms)
-		if got := causes(reportOn(a.String(), ledger.Options{}, ledger.Outside{})); got != c.want {
+		if got := causes(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{})); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -194,7 +194,7 @@ func TestRateDoesNotMakeAMemberSlow(t *testing.T) {
 			a.Deliver(float64(i), i, i, 1).Ack(float64(i)+hold, "accept")
 		}
 		a.Limited(100, 200, event.ReasonRule, c.terms)
-		if got := causes(reportOn(a.String(), ledger.Options{}, ledger.Outside{})); got != c.want {
+		if got := causes(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{})); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -209,7 +209,7 @@ func TestCappedPeersMakeNoOutlier(t *testing.T) {
 			w.deliver(l.Member("pod-b"), at+1, 5).Ack(at+1.1, "accept")
 		}
 		l.Member("pod-b").Limited(0, 200, event.ReasonRule, terms)
-		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.Outside{})); got != want {
+		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})); got != want {
 			t.Errorf("%s: got %q, want %q", terms, got, want)
 		}
 	}
@@ -230,7 +230,7 @@ func TestPauseThatBeganBeforeThePeriod(t *testing.T) {
 		"another topic": {ledger.Options{Topic: "mail"}, 0},
 		"before it":     {ledger.Options{Until: Time(90)}, 0},
 	} {
-		r := reportOn(l.String(), c.Options, ledger.Outside{})
+		r := reportOn(l.String(), c.Options, ledger.ExternalFacts{})
 		if len(r.Limits) != c.want || len(r.Findings) != c.want {
 			t.Errorf("%s: want %d limits and findings in %+v", name, c.want, r)
 		} else if c.want > 0 && (!r.Limits[0].Since.Equal(Time(100)) || r.Checks[KeepsUp] != Found) {
@@ -243,7 +243,7 @@ func TestLossInAPauseIsNotItsEffect(t *testing.T) {
 	a := new(Log).Member("pod-a")
 	a.Deliver(1, 0, 9, 1).Ack(5, "reject")
 	a.Limited(2, 30, event.ReasonRule, PauseByRule)
-	if lost := ofKind(reportOn(a.String(), ledger.Options{}, ledger.Outside{}), Lost); len(lost) != 1 || lost[0].EffectOf != "" {
+	if lost := ofKind(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{}), Lost); len(lost) != 1 || lost[0].EffectOf != "" {
 		t.Errorf("want a loss that is no effect of the pause, got %+v", lost)
 	}
 }
@@ -252,7 +252,7 @@ func TestRuleThatOnlyDelaysIsNamed(t *testing.T) {
 	a := new(Log).Member("pod-a")
 	const notes = "rule skip makes no Release of a last delivery (orders/0); rule back; off delays the request; rule b delays the request"
 	a.Deliver(1, 0, 9, 1).Ack(2, "release", Accepted, `"policy":[{"name":"rules","action":"pass","reason":"`+notes+`"},{"action":"delay","forward_ms":500}]`)
-	got := strings.Join(reportOn(a.String(), ledger.Options{}, ledger.Outside{}).Notes, "\n")
+	got := strings.Join(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{}).Notes, "\n")
 	want := "Rule b delayed 10 acknowledgements of orders in group billing.\n" + `Rule "back; off" delayed 10 acknowledgements of orders in group billing.`
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -317,7 +317,7 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		c.then(b)
 		b.Control(300, `"kind":"digest"`)
 		var states []string
-		for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.Outside{}).Limits {
+		for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}).Limits {
 			states = append(states, string(limit.State))
 		}
 		if got := strings.Join(states, " "); got != c.want {
@@ -336,7 +336,7 @@ func TestLimitOfTheNextMemberExplainsAStall(t *testing.T) {
 	q.Limited(142, 210, event.ReasonRule, terms).End(210)
 	q.resume(115, 115)
 	q.flow(30)
-	if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); causes(r) != "limited:rule" {
+	if r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}); causes(r) != "limited:rule" {
 		t.Errorf("got %q, want only the limit, in\n%+v", causes(r), r.Findings)
 	}
 }
@@ -351,7 +351,7 @@ func TestTrialsOfAPauseAreNoLimitsOfTheirOwn(t *testing.T) {
 	a.Limited(200, 300, event.ReasonPolicyFailed, trial)
 	a.Control(300, `"kind":"digest"`)
 	var got []string
-	for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.Outside{}).Limits {
+	for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}).Limits {
 		got = append(got, fmt.Sprint(limit.State, " pause=", limit.Pause))
 	}
 	if got, want := strings.Join(got, ", "), "in_force pause=false, ended pause=true"; got != want {
@@ -367,7 +367,7 @@ func TestGroupThatIsScaledToZeroInAPauseHasNoStall(t *testing.T) {
 	q.replace()
 	q.resume(115, 115)
 	q.flow(30)
-	r := reportOn(q.String(), ledger.Options{}, ledger.Outside{})
+	r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{})
 	if causes(r) != "limited:rule" || !strings.Contains(fmt.Sprint(r), "closed its session") {
 		t.Errorf("got %q, want only the limit, and a remark on the closed session, in\n%+v", causes(r), r)
 	}
@@ -390,7 +390,7 @@ func TestLimitsExcuseNoOtherStall(t *testing.T) {
 		meanwhile(q)
 		q.resume(115, 115)
 		q.flow(30)
-		if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); causes(r) != "limited:rule slow:stalled" {
+		if r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}); causes(r) != "limited:rule slow:stalled" {
 			t.Errorf("%s: got %q, want the limit and the stall, in\n%+v", name, causes(r), r.Findings)
 		}
 	}
@@ -404,7 +404,7 @@ func TestStandingFitLockIsNoFinding(t *testing.T) {
 	m := l.Member("pod-a")
 	newTraffic(1).work(m, 0, 100, 1, 5, 0)
 	m.Limited(0, 100, event.ReasonRule, fitLockByRule)
-	r := expect(t, l, ledger.Options{}, ledger.Outside{}, "")
+	r := expect(t, l, ledger.Options{}, ledger.ExternalFacts{}, "")
 	if len(r.Limits) != 1 || r.Checks[KeepsUp] != NotChecked {
 		t.Errorf("the report has %d limits, and keeps_up is %s; want 1, and not_checked without brokers", len(r.Limits), r.Checks[KeepsUp])
 	}

@@ -26,7 +26,7 @@ func TestHealthyLogTakesNoRoom(t *testing.T) {
 		pods[(i+1)%3].Deliver(at+0.5, d.First, d.First, 2).Ack(at+0.6, "accept")
 	}
 	for order, lines := range orders(l.Lines()) {
-		if u := read(t, New(ledger.Options{}), lines).Used; u.Parts != 0 || u.Runs != 1 || u.Numbers != 3 {
+		if u := read(t, New(ledger.Options{}), lines).Used; u.Ranges != 0 || u.Runs != 1 || u.SequenceRuns != 3 {
 			t.Errorf("%s: %+v", order, u)
 		}
 	}
@@ -36,18 +36,18 @@ func TestHealthyLogTakesNoRoom(t *testing.T) {
 func TestLimitsKeepTheTotals(t *testing.T) {
 	l, truth := Random(1, 500)
 	lines := l.Lines()
-	whole := read(t, New(ledger.Options{}), lines).Snapshot(ledger.Outside{})
+	whole := read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{})
 	small := New(ledger.Options{})
-	small.Limits.Usage = ledger.Usage{Parts: 200, Cells: 100, Runs: 400, Marks: 100, Numbers: 10}
+	small.Limits.Usage = ledger.Usage{Ranges: 200, Cells: 100, Runs: 400, Marks: 100, SequenceRuns: 10}
 	small.Limits.Outcomes = 50
 	limits := small.Limits.Usage
 	for _, line := range lines {
 		u := read(t, small, []string{line}).Used
-		if u.Parts > limits.Parts || u.Cells > limits.Cells || u.Runs > limits.Runs || u.Marks > limits.Marks {
+		if u.Ranges > limits.Ranges || u.Cells > limits.Cells || u.Runs > limits.Runs || u.Marks > limits.Marks {
 			t.Fatalf("%+v", u)
 		}
 	}
-	got, want := small.Snapshot(ledger.Outside{}).Topics[0], whole.Topics[0]
+	got, want := small.Snapshot(ledger.ExternalFacts{}).Topics[0], whole.Topics[0]
 	if got.Counts != want.Counts || got.Repeated != int64(len(truth["repeated"])) || got.Lost != int64(len(truth["lost"])) || got.GivenUp != want.GivenUp {
 		t.Errorf("\n got %+v\nwant %+v", got, want)
 	}
@@ -60,8 +60,8 @@ func TestLimitsAreReported(t *testing.T) {
 		w.deliver(l.Member("pod-a"), float64(i), 1).Lapse(float64(i)+0.5, "connection_closed")
 	}
 	a := New(ledger.Options{})
-	a.Limits.Parts = 20
-	if r := read(t, a, l.Lines()).Snapshot(ledger.Outside{}); brief(r) != "log_incomplete " {
+	a.Limits.Ranges = 20
+	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}); brief(r) != "log_incomplete " {
 		t.Errorf("%+v", r.Findings)
 	}
 }
@@ -76,7 +76,7 @@ func TestManyMembers(t *testing.T) {
 	}
 	a := New(ledger.Options{})
 	a.Limits.Members = 10
-	if r := read(t, a, l.Lines()).Snapshot(ledger.Outside{}); len(r.Members) > 20 || r.Topics[0].Accepted != 100 || len(r.Findings) > 0 {
+	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}); len(r.Members) > 20 || r.Topics[0].Accepted != 100 || len(r.Findings) > 0 {
 		t.Errorf("%d members: %+v", len(r.Members), r)
 	}
 }
@@ -87,15 +87,15 @@ func TestWindow(t *testing.T) {
 	a := New(ledger.Options{Window: 10 * time.Minute})
 	for i, line := range l.Lines() {
 		if read(t, a, []string{line}); i%50 == 0 {
-			a.Snapshot(ledger.Outside{})
+			a.Snapshot(ledger.ExternalFacts{})
 		}
 	}
-	now := ledger.Outside{Now: Time(300)}
+	now := ledger.ExternalFacts{Now: Time(300)}
 	got, want := a.Snapshot(now), read(t, New(ledger.Options{}), l.Lines()).Snapshot(now)
 	if !reflect.DeepEqual(got.Findings, want.Findings) || !reflect.DeepEqual(got.Members, want.Members) || len(got.Findings) < 3 {
 		t.Errorf("snapshots on the way have changed the result:\n%+v\n%+v", got.Findings, want.Findings)
 	}
-	r := a.Snapshot(ledger.Outside{Now: Time(1000)})
+	r := a.Snapshot(ledger.ExternalFacts{Now: Time(1000)})
 	if len(r.Findings)+len(r.Members)+len(r.Topics) > 0 {
 		t.Errorf("after the window: %+v", r)
 	}
@@ -106,13 +106,13 @@ func analyze(t *testing.T, log []byte) {
 	for _, o := range []ledger.Options{{}, {Window: time.Minute, KeepRecords: true}} {
 		a := New(o)
 		addAll(a, log)
-		if _, err := json.Marshal(a.Snapshot(ledger.Outside{})); err != nil {
+		if _, err := json.Marshal(a.Snapshot(ledger.ExternalFacts{})); err != nil {
 			t.Error(err)
 		}
 		if s := a.Series("billing"); s != nil {
 			s.Merged()
 		}
-		a.Records(ledger.FateRepeated, ledger.Outside{})
+		a.Records(ledger.OutcomeRepeated, ledger.ExternalFacts{})
 	}
 }
 

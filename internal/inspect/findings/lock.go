@@ -33,7 +33,7 @@ func shortLock(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Member]bool)
 	seen := occasions(late)
 	for _, enough := range recurring {
 		for i, last := range seen[min(enough.occasions-1, len(seen)):] {
-			during := t.Work().Between(seen[i].Acquired, last.Acquired+last.Hold+1)
+			during := t.Work().SumOverlapping(seen[i].Acquired, last.Acquired+last.Hold+1)
 			// Large batches are few, and have most of the records.
 			byRecords := float64(during.Late) / float64(max(during.Late+during.Accepted, 1))
 			if max(float64(during.LateBatches)/float64(max(during.Batches, 1)), byRecords) >= enough.share {

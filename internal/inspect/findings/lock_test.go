@@ -16,7 +16,7 @@ func TestAdvisedLockIsOneThatBrokersAllow(t *testing.T) {
 		for i := range 3 {
 			w.late(l.Member("pod-a"), float64(i)*(takes+5), 100, takes)
 		}
-		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		if brief(r) != string(LockTooShort) {
 			t.Fatalf("work of %v s has the findings %q, want %s", takes, brief(r), LockTooShort)
 		}

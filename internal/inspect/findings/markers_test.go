@@ -39,7 +39,7 @@ func TestUnacknowledgedMarker(t *testing.T) {
 		if c.resumes {
 			work(100, marker+1+c.behind, 5000)
 		}
-		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		got := ""
 		for _, f := range ofKind(r, Blocked) {
 			got += fmt.Sprint(*f.Offset, f.Ongoing)

@@ -46,7 +46,7 @@ func (d *deviation) peersAreHeldUp(v *ledger.View) bool {
 		}
 		present[s.Member] = true
 		for _, h := range v.Held[s.Partition] {
-			heldUp[s.Member] = heldUp[s.Member] || h.Batch.Member == s.Member && v.PresentOf(t)-h.Batch.Acquired > long
+			heldUp[s.Member] = heldUp[s.Member] || h.Batch.Member == s.Member && v.LogCompleteUntil(t)-h.Batch.Acquired > long
 		}
 		for _, a := range v.Abandoned[s.Partition] { // its lock has expired meanwhile
 			heldUp[s.Member] = heldUp[s.Member] || a.Batch.Member == s.Member && a.Cause == ledger.CauseLockExpired && a.End >= s.Member.LastSeen-t.Lock

@@ -72,7 +72,7 @@ func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sam
 	for _, s := range slow {
 		p := v.Brokers.Partition(s.Member.Group, s.Topic.ID, s.Partition.Index)
 		backlog := p.HasLag() && p.Log.Arrived != nil && *p.Lag-p.Log.Arrived[ledger.Age30s] >= enoughRecords
-		if isWithheld(v, s.Member, during.With(ledger.Span{From: during.From - ledger.Lasting})) { // the backlog is the limit's, and outlasts it
+		if isWithheld(v, s.Member, during.With(ledger.Span{From: during.From - ledger.MinTroubleDuration})) { // the backlog is the limit's, and outlasts it
 			backlog = false
 		}
 		if isWithheld(v, s.Member, during) { // acknowledgements wait for empty fetches

@@ -16,7 +16,7 @@ func TestReplayHasItsOwnTimeInAnyOrderOfFiles(t *testing.T) {
 	after.flow(100)
 	for _, lines := range [][]string{slices.Concat(before.Lines(), after.Lines()), slices.Concat(after.Lines(), before.Lines())} {
 		for since, want := range map[float64]int64{0: 100, 103: 100, 155: 50} {
-			found := ofKind(read(t, New(ledger.Options{Since: Time(since)}), lines).Snapshot(ledger.Outside{}), Repeated)
+			found := ofKind(read(t, New(ledger.Options{Since: Time(since)}), lines).Snapshot(ledger.ExternalFacts{}), Repeated)
 			if len(found) != 1 || found[0].Records != want || !found[0].Since.Equal(Time(max(since, 105))) {
 				t.Errorf("since %v: %+v", since, found)
 			}

@@ -17,7 +17,7 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 		text := fmt.Sprintf("Partition %d of %s had no delivery for %s, from %s%s.", p.Partition.Index, name(t.Title()), duration(p.Length()), clock(p.From), tense(p.Span, " to the end", ""))
 		member := titleOf(v, p.Member.Client.ClientKey)
 		switch {
-		case p.Length() < ledger.Lasting && (p.Fetched || p.Closed || p.Ongoing):
+		case p.Length() < ledger.MinTroubleDuration && (p.Fetched || p.Closed || p.Ongoing):
 			continue
 		case p.Fetched:
 			text += " The broker kept responding to fetches."
@@ -27,7 +27,7 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 			r.doubts = append(r.doubts, text+" The log has no completed fetch of "+member+" in the middle of that time.")
 		case p.Waited:
 			r.doubts = append(r.doubts, text+" Records have waited there, and the log does not show yet who has settled them. Look again in a minute.")
-		case p.KnowsFetches && p.Length() >= ledger.Lasting:
+		case p.KnowsFetches && p.Length() >= ledger.MinTroubleDuration:
 			i := slices.IndexFunc(r.findings, func(f Finding) bool { return f.span.Overlaps(p.Span) })
 			if i >= 0 {
 				r.findings[i].Partition = nil
@@ -50,10 +50,10 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 // blockedByMarkers finds partitions that stand still behind a transaction marker. The broker's window stays at a marker that
 // nobody acknowledges, until that has used up its deliveries.
 func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
-	window := cmp.Or(v.ConfigOf(t).Number(sharelag.Window), defaultWindow)
+	window := cmp.Or(v.GroupConfig(t).Number(sharelag.Window), defaultWindow)
 	for _, p := range v.PausesOf(t) {
 		m := p.Partition.RedeliveredMarker
-		if m == nil || m.Ahead < window || p.From < m.From || p.From >= m.Until || p.To > m.Until+ledger.Lasting {
+		if m == nil || m.Ahead < window || p.From < m.From || p.From >= m.Until || p.To > m.Until+ledger.MinTroubleDuration {
 			continue
 		}
 		record := p.Partition.Record(m.Offset)

@@ -80,7 +80,7 @@ func TestPauses(t *testing.T) {
 			c.meanwhile(q)
 			q.resume(60, 60)
 			q.flow(30)
-			r := expect(t, q.Log, ledger.Options{}, ledger.Outside{}, c.want)
+			r := expect(t, q.Log, ledger.Options{}, ledger.ExternalFacts{}, c.want)
 			if text := fmt.Sprint(r.Findings, r.Topics[0].Reasons); !strings.Contains(text, c.text) || len(r.Topics[0].Pauses) != 1 {
 				t.Error(text)
 			}
@@ -92,7 +92,7 @@ func TestOlderLogNamesAPauseWithoutItsCause(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
 	q.resume(60, 60)
-	r := reportOn(strings.Replace(q.String(), `,"empty_fetches":true`, "", 1), ledger.Options{}, ledger.Outside{})
+	r := reportOn(strings.Replace(q.String(), `,"empty_fetches":true`, "", 1), ledger.Options{}, ledger.ExternalFacts{})
 	checkAnswers(t, r, "ok ok not_checked", "had no delivery for 60 s")
 }
 
@@ -103,7 +103,7 @@ func TestPollingOnAScheduleIsNoPause(t *testing.T) {
 		q.resume(120, 600)
 		q.flow(5)
 	}
-	expect(t, q.Log, ledger.Options{Since: Time(300)}, ledger.Outside{}, "")
+	expect(t, q.Log, ledger.Options{Since: Time(300)}, ledger.ExternalFacts{}, "")
 }
 
 func TestStallInAnyPeriod(t *testing.T) {
@@ -127,7 +127,7 @@ func TestStallInAnyPeriod(t *testing.T) {
 	} {
 		a := New(c.Options)
 		a.Limits.Cells = 50
-		found := ofKind(read(t, a, q.Lines()).Snapshot(ledger.Outside{}), Slow)
+		found := ofKind(read(t, a, q.Lines()).Snapshot(ledger.ExternalFacts{}), Slow)
 		if len(found) != c.want {
 			t.Errorf("%s: %+v", name, found)
 		}
@@ -150,7 +150,7 @@ func TestFaultsWithDifferentCausesDoNotRecur(t *testing.T) {
 		d.Ack(q.at+0.1, "accept", timedOut)
 	}
 	q.flow(200)
-	found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.Outside{}), Broker)
+	found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), Broker)
 	if len(found) != 2 || found[0].Ongoing || found[1].Ongoing {
 		t.Errorf("both have ended: %+v", found)
 	}
@@ -181,7 +181,7 @@ func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
 		d := q.take(1)
 		d.Ack(q.at+0.1, "reject", Accepted, d.Letters())
 	}
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "Rejects rose from 0 % to 10 %")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked", "Rejects rose from 0 % to 10 %")
 }
 
 func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
@@ -190,7 +190,7 @@ func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
 	q.next += 60
 	q.resume(60, 1)
 	q.flow(30)
-	r := reportOn(q.String(), ledger.Options{}, ledger.Outside{OneProxy: true})
+	r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{OneProxy: true})
 	if len(r.Findings)+len(r.Notes) > 0 {
 		t.Errorf("%+v %q", r.Findings, r.Notes)
 	}
@@ -206,7 +206,7 @@ func TestQuietQueuesDoNotDisplaceAStall(t *testing.T) {
 	}
 	a := New(ledger.Options{})
 	a.Limits.Bursts = 40
-	r := read(t, a, q.Lines()).Snapshot(ledger.Outside{})
+	r := read(t, a, q.Lines()).Snapshot(ledger.ExternalFacts{})
 	if a.Used.Bursts > 50 || brief(r) != "slow" {
 		t.Errorf("%d bursts, %+v", a.Used.Bursts, r.Findings)
 	}
@@ -226,7 +226,7 @@ func TestOutageDoesNotExplainAnEarlierMove(t *testing.T) {
 		q.flow(quiet)
 		q.Control(q.at+40, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(q.at))
 		q.flow(80)
-		expect(t, q.Log, ledger.Options{}, ledger.Outside{OneProxy: true}, "")
+		expect(t, q.Log, ledger.Options{}, ledger.ExternalFacts{OneProxy: true}, "")
 	}
 }
 
@@ -246,7 +246,7 @@ func TestManyExpiredLocksAreNoSuccess(t *testing.T) {
 	busy.Partition = 1
 	busy.Deliver(100, 0, 99, 1).Lapse(160, "lock_expired")
 	q.flow(80)
-	if r := reportOn(q.String(), ledger.Options{}, ledger.Outside{}); r.Checks[Succeeds] == OK {
+	if r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}); r.Checks[Succeeds] == OK {
 		t.Error(r.Topics[0].Reasons)
 	}
 }
@@ -261,7 +261,7 @@ func TestCloseIsReadBeforeItsMember(t *testing.T) {
 	q.resume(60, 60)
 	lines := q.Lines()
 	a := read(t, New(ledger.Options{}), lines[closing:])
-	if r := read(t, a, lines[:closing]).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
+	if r := read(t, a, lines[:closing]).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
 		t.Errorf("%+v", r.Findings)
 	}
 }
@@ -273,7 +273,7 @@ func TestOutageOfOneBrokerDoesNotLengthenThatOfAll(t *testing.T) {
 	q.Control(190, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(130))
 	q.resume(42, 42)
 	q.flow(100)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked broker; slow", "to any broker for 40 s")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked broker; slow", "to any broker for 40 s")
 }
 
 func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
@@ -282,9 +282,9 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 	other := &steadyQueue{Consumer: q.Member("pod-b")}
 	other.Partition = 1
 	other.flow(300)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok not_checked not_checked", "no completed fetch")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked", "no completed fetch")
 	q.Requests(101, 250, 300, EmptyFetches)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.Outside{}), "ok ok not_checked", "kept responding")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked", "kept responding")
 }
 
 // The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log lacks the end.
@@ -331,7 +331,7 @@ func TestOutagesInARow(t *testing.T) {
 		q.resume(70, 70)
 		q.flow(20)
 	}
-	if found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.Outside{}), Broker); len(found) != 4 {
+	if found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), Broker); len(found) != 4 {
 		t.Errorf("%d of 4 outages are named: %+v", len(found), found)
 	}
 }

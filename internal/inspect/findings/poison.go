@@ -30,7 +30,7 @@ func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, 
 			}
 			f := poisonFinding(v, c, records, own, spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
 			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.", count(max(others, 0), "batch"))
-			if c.GivenUp.At(records.First, records.First).Value {
+			if c.Archived.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End-last.End < ledger.Minute
 			} else if c.AwaitsDelivery(records.First) { // no member may be left to get it
 				f.span.Ongoing = true
@@ -91,7 +91,7 @@ func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*
 // recordStandsOut reports whether other records have fared better at that time, and with those members.
 func recordStandsOut(v *ledger.View, t *ledger.Topic, own []ledger.Abandoned, around ledger.Span, others int64) bool {
 	first := own[0].Batch.Member
-	all := t.Work().Since(around.From, around.To)
+	all := t.Work().SumStartingIn(around.From, around.To)
 	switch {
 	case len(own) < 3 && own[len(own)-1].Batch.Member == first:
 		return false
@@ -101,7 +101,7 @@ func recordStandsOut(v *ledger.View, t *ledger.Topic, own []ledger.Abandoned, ar
 		return d.Batch.Member.Subject != first.Subject || d.Cause != ledger.CauseLockExpired
 	}):
 		ofPod := v.WorkOn(t).Without(func(s *ledger.Series) bool { return s.Member.Client != first.Client })
-		return ofPod.Since(around.From, around.To+t.Width).Samples[ledger.Slowness].Batches > 0 && all.Samples[ledger.Slowness].Batches > others
+		return ofPod.SumStartingIn(around.From, around.To+t.Width).Samples[ledger.Slowness].Batches > 0 && all.Samples[ledger.Slowness].Batches > others
 	}
 	return others <= 0 || all.Samples[ledger.Slowness].Batches > others
 }
@@ -144,7 +144,7 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 			}
 		}
 	}
-	if batches < minFaultyBatches || during.Length() < ledger.Lasting || t.Work().Between(during.From, v.End+1).Late > 0 {
+	if batches < minFaultyBatches || during.Length() < ledger.MinTroubleDuration || t.Work().SumOverlapping(during.From, v.End+1).Late > 0 {
 		return result{}
 	}
 	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", count(batches, "batch"), name(t.Title()))

@@ -73,12 +73,12 @@ type Injection struct {
 
 func injections(v *ledger.View) (all []Injection) {
 	type sum struct {
-		ledger.Strike
+		ledger.Injection
 		groups, proxies map[string]bool
 	}
 	byRule := map[string]*sum{}
 	for _, s := range v.Streams {
-		for key, struck := range s.Strikes {
+		for key, struck := range s.Injections {
 			if struck.To < v.From {
 				continue
 			}

@@ -17,7 +17,7 @@ func blockedBesideAPeer(l *Log, group string) []Finding {
 	m.Deliver(1, 10, 10, 1).Renew(200)
 	peer.Deliver(2, 11, 2009, 1).Ack(3, "accept")
 	peer.Requests(130, 190, 100, EmptyFetches)
-	return ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Blocked)
+	return ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Blocked)
 }
 
 func TestNameOfABlockedGroupBecomesNoPattern(t *testing.T) {
@@ -51,7 +51,7 @@ func TestMemberIsNotBlamedForAnInjectedHold(t *testing.T) {
 	m := l.Member("pod-a")
 	m.Deliver(1, 0, 0, 1).AnsweredAfter(12).Ack(2, "accept", Refused, `"policy":[{"action":"delay","forward_ms":11000}]`)
 	l.Member("pod-b").Deliver(12, 0, 0, 2).Ack(15, "accept")
-	found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Repeated)
+	found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Repeated)
 	if len(found) != 1 || found[0].Causes[ledger.CausePolicy] != 1 {
 		t.Errorf("%+v", found)
 	}

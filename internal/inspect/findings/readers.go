@@ -49,7 +49,7 @@ func hasMember(members []*ledger.Member, id string) bool {
 // rule has taken out.
 func withoutReader(v *ledger.View, group string, topics []string, leaving []*ledger.Member) []string {
 	takeOuts := slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
-		return !l.Leave || l.State != limitlog.InForce
+		return !l.Leave || l.State != limitlog.Active
 	})
 	read := map[string]bool{}
 	listed, known := listedMembers(v, group)
@@ -65,7 +65,7 @@ func withoutReader(v *ledger.View, group string, topics []string, leaving []*led
 		}
 	}
 	for _, m := range v.ByGroup[group] {
-		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return v.Applies(l, m, v.Present()) })
+		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return v.LimitApplies(l, m, v.Present()) })
 		if !known && !hasMember(leaving, m.ID) && !v.IsGone(m) && !takenOut {
 			for _, s := range m.Series {
 				read[s.Topic.Title()] = true
@@ -79,7 +79,7 @@ func withoutReader(v *ledger.View, group string, topics []string, leaving []*led
 func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) ledger.Span {
 	extended := during
 	for _, m := range members {
-		for _, l := range v.LimitsOn(m, during.Extended(ledger.Lasting)) {
+		for _, l := range v.LimitsOn(m, during.Extended(ledger.MinTroubleDuration)) {
 			if l.Leave {
 				extended.To = max(extended.To, l.To)
 			}
@@ -90,6 +90,6 @@ func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) 
 
 // isTakenOut reports whether a take-out that has met a member is still in force.
 func isTakenOut(v *ledger.View, m *ledger.Member) bool {
-	keepsOut := func(l *limitlog.Limit) bool { return l.Leave && !l.DryRun && l.State == limitlog.InForce }
+	keepsOut := func(l *limitlog.Limit) bool { return l.Leave && !l.DryRun && l.State == limitlog.Active }
 	return slices.ContainsFunc(v.LimitsOn(m, ledger.Span{From: m.LastSeen, Ongoing: true}), keepsOut)
 }

@@ -26,7 +26,7 @@ var causeTexts = map[ledger.Cause]string{
 	ledger.CauseEndNotLogged:     "no audit event ends the delivery: the pod was killed, or the log ends first",
 	ledger.CauseRejected:         "rejected",
 	ledger.CauseDeliveryLimit:    "archived by the broker at the delivery limit",
-	ledger.CauseLetterLost:       "the dead letter was lost from the spool",
+	ledger.CauseDeadLetterLost:   "the dead letter was lost from the spool",
 	ledger.CauseAcceptedLate:     "archived at the delivery limit, although a member had finished the work and accepted late",
 	ledger.CauseTopicDeleted:     "not settled when the topic was deleted",
 	ledger.CauseSkipped:          "acknowledged as a gap, although there was a record",
@@ -36,7 +36,7 @@ var causeTexts = map[ledger.Cause]string{
 func recordFindings(v *ledger.View, kind Kind) (found []Finding) {
 	topics := map[*ledger.Topic]map[ledger.Cause]map[*ledger.Client]*ledger.Total{}
 	for key, t := range v.Sums {
-		if key.Kind != ledger.Fate(kind) || key.Cause == CauseNoPayload { // missingPayloads has that cause
+		if key.Kind != ledger.Outcome(kind) || key.Cause == CauseNoPayload { // missingPayloads has that cause
 			continue
 		}
 		if topics[key.Topic] == nil {

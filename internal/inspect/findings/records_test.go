@@ -167,7 +167,7 @@ func TestRepeatedAndLost(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
 			c.write(l.Member("pod-a"), l.Member("pod-b"))
-			expect(t, &l, ledger.Options{}, ledger.Outside{}, c.want)
+			expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, c.want)
 		})
 	}
 }
@@ -183,25 +183,25 @@ func TestPeriod(t *testing.T) {
 	d.Expire()
 	a.Line("share.dead_letter", 30, d.Letters())
 
-	r := expect(t, &l, ledger.Options{Since: Time(50)}, ledger.Outside{}, "repeated [connection_closed:5]")
+	r := expect(t, &l, ledger.Options{Since: Time(50)}, ledger.ExternalFacts{}, "repeated [connection_closed:5]")
 	if want := (ledger.Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 || r.Members[0].Counts != want {
 		t.Errorf("%+v", r.Members)
 	}
-	expect(t, &l, ledger.Options{Until: Time(20)}, ledger.Outside{}, "repeated [connection_closed:5]")
-	expect(t, &l, ledger.Options{Until: Time(1.5)}, ledger.Outside{}, "")
+	expect(t, &l, ledger.Options{Until: Time(20)}, ledger.ExternalFacts{}, "repeated [connection_closed:5]")
+	expect(t, &l, ledger.Options{Until: Time(1.5)}, ledger.ExternalFacts{}, "")
 
 	// The report ends between the redelivery and the line about the lock.
 	l = Log{}
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Expire()
 	l.Member("pod-b").Deliver(10.1, 0, 9, 2)
-	expect(t, &l, ledger.Options{Until: Time(11)}, ledger.Outside{}, "repeated [lock_expired:10]")
+	expect(t, &l, ledger.Options{Until: Time(11)}, ledger.ExternalFacts{}, "repeated [lock_expired:10]")
 }
 
 // A file that begins after a delivery lacks the only line that says that the offset is a marker.
 func TestLogBeginsAfterTheDeliveryOfAMarker(t *testing.T) {
 	var l Log
 	l.Member("pod-a").Deliver(0, 7, 7, Limit, 7).Expire()
-	if r := read(t, New(ledger.Options{}), l.Lines()[1:]).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
+	if r := read(t, New(ledger.Options{}), l.Lines()[1:]).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
 		t.Error(brief(r))
 	}
 }
@@ -214,11 +214,11 @@ func TestTopicIsNamedLater(t *testing.T) {
 	l.Member("pod-a").Deliver(2, 10, 10, 1).Ack(3, "accept")
 	a.Topic = "refunds"
 	a.Deliver(4, 0, 2, 1).Ack(5, "reject")
-	r := expect(t, &l, ledger.Options{Topic: "orders"}, ledger.Outside{}, "lost [rejected:10]")
+	r := expect(t, &l, ledger.Options{Topic: "orders"}, ledger.ExternalFacts{}, "lost [rejected:10]")
 	if r.Findings[0].Topic != "orders" || len(r.Topics) != 1 || r.Members[0].Delivered != 11 {
 		t.Errorf("%+v", r)
 	}
-	expect(t, &l, ledger.Options{Topic: TopicID("refunds")}, ledger.Outside{}, "lost [rejected:3]")
+	expect(t, &l, ledger.Options{Topic: TopicID("refunds")}, ledger.ExternalFacts{}, "lost [rejected:3]")
 }
 
 // A line names at most four deliveries, however many it acknowledges.
@@ -230,7 +230,7 @@ func TestOmittedDeliveries(t *testing.T) {
 	}
 	a.Line("share.ack", 4, `"ack":{"delivery":[{"first":0,"last":1,"count":1,"acquired":"2026-01-15T09:00:00Z","lock_ms":10000}],"delivery_omitted":2,`+
 		`"asked":[{"first":0,"last":4,"type":"accept"},{"first":5,"last":5,"type":"reject"}],"forwarded":"same"},`+Accepted)
-	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if want := (ledger.Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
 		t.Errorf("%+v: %s", r.Members[0].Counts, brief(r))
 	}
@@ -244,7 +244,7 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 	first.Lapse(10, "redelivered")
 	analyzer := New(ledger.Options{})
 	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
-	if got := brief(analyzer.Snapshot(ledger.Outside{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
+	if got := brief(analyzer.Snapshot(ledger.ExternalFacts{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
 		t.Error(got)
 	}
 }
@@ -255,7 +255,7 @@ func TestLinesThatAreRecoveredAgain(t *testing.T) {
 	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`, Accepted, NoAnswer).Replace(l.String())
 	a := New(ledger.Options{})
 	addAll(a, []byte(l.String()+again))
-	if r := a.Snapshot(ledger.Outside{}); len(r.Findings) > 0 || r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
+	if r := a.Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 || r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
 		t.Errorf("%+v", r)
 	}
 }
@@ -280,7 +280,7 @@ func TestClaimsChangeNothing(t *testing.T) {
 				other.Claim(at, 0, 9, "reject", Accepted)
 			}
 		}
-		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		r.Lines = 0
 		return r
 	}
@@ -297,7 +297,7 @@ func TestRandomLogs(t *testing.T) {
 			a := read(t, New(ledger.Options{KeepRecords: true}), lines)
 			for kind, want := range truth {
 				got := map[int64]bool{}
-				for _, r := range a.Records(ledger.Fate(kind), ledger.Outside{}) {
+				for _, r := range a.Records(ledger.Outcome(kind), ledger.ExternalFacts{}) {
 					for offset := r.First; offset <= r.Last; offset++ {
 						if got[offset] {
 							t.Errorf("seed %d, %s: %d is %s twice", seed, order, offset, kind)
@@ -309,7 +309,7 @@ func TestRandomLogs(t *testing.T) {
 					t.Errorf("seed %d, %s: %d records are %s, and not %d", seed, order, len(got), kind, len(want))
 				}
 			}
-			r := a.Snapshot(ledger.Outside{})
+			r := a.Snapshot(ledger.ExternalFacts{})
 			if first == nil {
 				first = r
 			}

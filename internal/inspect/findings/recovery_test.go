@@ -58,7 +58,7 @@ func TestBlockedStaysWhileThePeerWorks(t *testing.T) {
 		}
 		p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Start: hanging.First, Lag: new(int64(100))}
 		brokers := &sharelag.Survey{At: Time(until), Groups: map[string]*sharelag.Group{"billing": {Partitions: []sharelag.Partition{p}}}}
-		r := reportOn(l.String(), ledger.Options{}, ledger.Outside{Brokers: brokers})
+		r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{Brokers: brokers})
 		if found := ofKind(r, Blocked); len(found) != 1 || found[0].Remedy == nil {
 			t.Errorf("at %v: got %+v, want blocked with a remedy", until, found)
 		}

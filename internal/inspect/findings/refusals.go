@@ -33,7 +33,7 @@ func lastServed(v *ledger.View, group string) (at int64) {
 func refusedAlike(v *ledger.View, t *ledger.Topic) (all result) {
 	served := lastServed(v, t.Group.Name)
 	for _, r := range v.Refused[t.Group.Name] {
-		if r.Alike && !r.Own && !isRoutine(r.Code) && (served < r.From || r.To-served >= ledger.Minute) {
+		if r.HasMemberClientID && !r.ConcernsGroup && !isRoutine(r.Code) && (served < r.From || r.To-served >= ledger.Minute) {
 			all.doubts = append(all.doubts, refusalText(r)+" They had the client id of a member, and nothing has been delivered since.")
 		}
 	}
@@ -49,9 +49,9 @@ func refusedRequests(v *ledger.View) (all []Finding) {
 			f.span.Ongoing = v.End-r.To < ledger.Minute || served < r.To+ledger.Minute && v.End-served >= ledger.Minute // some clients give up at once
 			if isRoutine(r.Code) {
 				f.Kind = Broker
-				f.span = ledger.Span{From: r.Run.From, To: r.Run.To, Ongoing: v.End-r.Run.To < ledger.Lasting}
+				f.span = ledger.Span{From: r.Streak.From, To: r.Streak.To, Ongoing: v.End-r.Streak.To < ledger.MinTroubleDuration}
 			}
-			if r.Own && f.span.To > v.From {
+			if r.ConcernsGroup && f.span.To > v.From {
 				f.Evidence = []string{senders(v, r)}
 				all = append(all, f.withCause(CauseRefused, 0))
 			}
@@ -100,7 +100,7 @@ func claimedRefusals(v *ledger.View) (notes []string) {
 	})
 	for _, group := range groups {
 		for _, r := range v.Refused[group] {
-			if r.Own || isRoutine(r.Code) && r.Run.To == 0 {
+			if r.ConcernsGroup || isRoutine(r.Code) && r.Streak.To == 0 {
 				continue
 			}
 			if len(notes) == most {

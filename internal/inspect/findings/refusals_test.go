@@ -41,7 +41,7 @@ func TestRefusedRequests(t *testing.T) {
 				m.Requests(float64(70+10*i), float64(80+10*i), 20, c.answer)
 			}
 			for _, lines := range orders(l.Lines()) {
-				checkAnswers(t, read(t, New(ledger.Options{}), lines).Snapshot(ledger.Outside{}), c.want, c.text)
+				checkAnswers(t, read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{}), c.want, c.text)
 			}
 		})
 	}
@@ -51,19 +51,19 @@ func TestGroupThatNeverGotARecord(t *testing.T) {
 	t.Parallel()
 	var l Log
 	l.Member("pod-a").Requests(0, 10, 5, refused("ShareGroupHeartbeat", 81, "GROUP_MAX_SIZE_REACHED", true))
-	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), "not_checked finding not_checked failing", "GROUP_MAX_SIZE_REACHED")
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), "not_checked finding not_checked failing", "GROUP_MAX_SIZE_REACHED")
 }
 
 func TestInventedGroupsAreOnlyAFewNotes(t *testing.T) {
 	t.Parallel()
 	l := thousandAccepted()
-	calm := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+	calm := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})
 	for i := range 1000 {
 		m := l.Member("pod-a")
 		m.Group = fmt.Sprint("invented\x1b", i)
 		m.Requests(1, 2, 5, refused("FindCoordinator", 30, "GROUP_AUTHORIZATION_FAILED", false))
 	}
-	r := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+	r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})
 	if !reflect.DeepEqual(r.Topics, calm.Topics) || len(r.Findings) > 0 || len(r.Notes) != 11 || strings.Contains(r.Notes[0], "\x1b") {
 		t.Errorf("%+v", r)
 	}
@@ -73,7 +73,7 @@ func TestRefusedAcceptIsNoSuccess(t *testing.T) {
 	t.Parallel()
 	l := thousandAccepted()
 	l.Member("pod-a").Deliver(100, 1000, 1001, 1).Ack(101, "accept", Unauthorized)
-	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.Outside{}), "ok finding not_checked failing", "GROUP_AUTHORIZATION_FAILED")
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked failing", "GROUP_AUTHORIZATION_FAILED")
 }
 
 func TestRefusalsWithoutAUser(t *testing.T) {
@@ -90,7 +90,7 @@ func TestRefusalsWithoutAUser(t *testing.T) {
 		m := l.Member("pod-b")
 		m.Client += c.suffix
 		m.Requests(110, 120, 20, c.answer)
-		checkAnswers(t, reportOn(strings.ReplaceAll(l.String(), m.Principal, ""), ledger.Options{}, ledger.Outside{}), c.want, "AUTHORIZATION_FAILED")
+		checkAnswers(t, reportOn(strings.ReplaceAll(l.String(), m.Principal, ""), ledger.Options{}, ledger.ExternalFacts{}), c.want, "AUTHORIZATION_FAILED")
 	}
 }
 
@@ -100,5 +100,5 @@ func TestRefusalsOfSeveralPodsJoinInAnyOrder(t *testing.T) {
 	for i, at := range []float64{10, 70, 25, 85} {
 		l.Member(fmt.Sprint("pod-", i)).Requests(at, at+10, 20, refused("ShareGroupHeartbeat", 15, "COORDINATOR_NOT_AVAILABLE", true))
 	}
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Written()).Snapshot(ledger.Outside{}), "ok finding not_checked broker", "COORDINATOR_NOT_AVAILABLE")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Written()).Snapshot(ledger.ExternalFacts{}), "ok finding not_checked broker", "COORDINATOR_NOT_AVAILABLE")
 }

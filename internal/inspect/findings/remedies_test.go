@@ -114,7 +114,7 @@ func remedyCases() map[string]remedyCase {
 
 func (c remedyCase) finding(t *testing.T, name string) Finding {
 	t.Helper()
-	found := ofKind(reportOn(c.log.String(), ledger.Options{}, ledger.Outside{}), c.kind)
+	found := ofKind(reportOn(c.log.String(), ledger.Options{}, ledger.ExternalFacts{}), c.kind)
 	if len(found) != 1 {
 		t.Fatalf("%s: want one finding of the kind %s, got %+v", name, c.kind, found)
 	}
@@ -156,7 +156,7 @@ func TestOutageSoonAfterTheStartSuggestsAPause(t *testing.T) {
 		w.work(m, 0, 1, 1, 5, 0)
 		w.work(m, 10, 35, 1, 10, 1)
 	}
-	r := expect(t, l, ledger.Options{}, ledger.Outside{}, "failing")
+	r := expect(t, l, ledger.Options{}, ledger.ExternalFacts{}, "failing")
 	if len(r.Findings) == 0 || !strings.Contains(fmt.Sprint(r.Findings[0].Remedy), "pause: true") {
 		t.Errorf("the findings are %+v, want one that suggests a pause", r.Findings)
 	}

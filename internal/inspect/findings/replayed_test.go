@@ -12,7 +12,7 @@ import (
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-func wantList(t *testing.T, l *Log, o ledger.Options, outside ledger.Outside, kind ledger.Fate, want string) {
+func wantList(t *testing.T, l *Log, o ledger.Options, outside ledger.ExternalFacts, kind ledger.Outcome, want string) {
 	t.Helper()
 	o.KeepRecords = true
 	var lines []string
@@ -42,15 +42,15 @@ func TestOnlyAReplayToTheSourceEndsALoss(t *testing.T) {
 	replayed.AddDiscard(orders, 2, "billing", Time(11))
 	replayed.AddDiscard(orders, 3, "shipping", Time(11))
 	const handled = " 1 lost record was discarded on purpose. 1 lost record was already replayed to another topic."
-	if text := expect(t, l, o, ledger.Outside{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text, handled) {
+	if text := expect(t, l, o, ledger.ExternalFacts{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text, handled) {
 		t.Errorf("got the finding %q, want it to end with %q", text, handled)
 	}
-	wantList(t, l, o, ledger.Outside{}, ledger.FateLost, "0-0 rejected false orders; 1-1 rejected false retry; 2-3 rejected false")
+	wantList(t, l, o, ledger.ExternalFacts{}, ledger.OutcomeLost, "0-0 rejected false orders; 1-1 rejected false retry; 2-3 rejected false")
 
 	for offset := range int64(4) {
 		replayed.Add(replays.Partition{Topic: "orders"}, offset, "orders", Time(30))
 	}
-	if r := expect(t, l, o, ledger.Outside{}, ""); r.Checks[Accounted] != OK || r.Topics[0].Balance.Replayed != 4 {
+	if r := expect(t, l, o, ledger.ExternalFacts{}, ""); r.Checks[Accounted] != OK || r.Topics[0].Balance.Replayed != 4 {
 		t.Errorf("got %+v, want 4 replayed, and all accounted for", r.Topics[0])
 	}
 }
@@ -66,10 +66,10 @@ func TestAllReadersAgreeOnAMissingPayload(t *testing.T) {
 	m.Deliver(800, 1, 9, 1).Ack(801, "accept")
 
 	for _, o := range []ledger.Options{{}, {Since: Time(600)}, {Window: 10 * time.Minute}} {
-		if r := expect(t, l, o, ledger.Outside{}, "lost [no_payload:1]"); r.Checks[Accounted] != Found {
+		if r := expect(t, l, o, ledger.ExternalFacts{}, "lost [no_payload:1]"); r.Checks[Accounted] != Found {
 			t.Errorf("%+v: accounted is %s, want a finding", o, r.Checks[Accounted])
 		}
-		wantList(t, l, o, ledger.Outside{}, ledger.FateLost, "0-0 no_payload false")
+		wantList(t, l, o, ledger.ExternalFacts{}, ledger.OutcomeLost, "0-0 no_payload false")
 	}
 }
 
@@ -77,7 +77,7 @@ func TestRejectedDeadLetterIsNotLost(t *testing.T) {
 	t.Parallel()
 	l := new(Log)
 	l.Member("pod-a").Deliver(1, 0, 2, 1).Ack(2, "reject", Accepted, strings.Replace(Letters(0, 1, ""), "produced", "existing", 1))
-	row := expect(t, l, ledger.Options{}, ledger.Outside{}, "lost [rejected:1]").Topics[0]
+	row := expect(t, l, ledger.Options{}, ledger.ExternalFacts{}, "lost [rejected:1]").Topics[0]
 	if row.Balance.DeadLetter != 2 || row.DeadLettered != 0 {
 		t.Errorf("got %+v, want 2 records with a dead letter, and no new dead letter", row)
 	}
@@ -100,7 +100,7 @@ func TestOnlyRecentDeliveriesKeepAFailureOngoing(t *testing.T) {
 			w.deliver(m, at, 100).Ack(at+0.05, "accept")
 		}
 
-		found := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{Now: Time(c.now)}).Findings
+		found := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{Now: Time(c.now)}).Findings
 		if len(found) == 0 || found[0].Kind != Failing || found[0].Ongoing != c.ongoing {
 			t.Errorf("%s: got %+v, want a failure with ongoing = %v", name, found, c.ongoing)
 		}
@@ -113,7 +113,7 @@ func TestListsMarkAnAssumedLimit(t *testing.T) {
 	last := l.Member("pod-a").Deliver(1, 0, 9, 5)
 	last.Ack(2, "release")
 	last.Lapse(2, "released")
-	wantList(t, l, ledger.Options{}, ledger.Outside{}, ledger.FateLost, "0-9 delivery_limit true")
+	wantList(t, l, ledger.Options{}, ledger.ExternalFacts{}, ledger.OutcomeLost, "0-9 delivery_limit true")
 }
 
 func TestKilledAtALimitThatOnlyTheBrokersKnow(t *testing.T) {
@@ -122,11 +122,11 @@ func TestKilledAtALimitThatOnlyTheBrokersKnow(t *testing.T) {
 	m := l.Member("pod-a")
 	m.Deliver(1, 0, 9, 1).Ack(2, "release")
 	m.Deliver(3, 0, 9, 2)
-	outside := ledger.Outside{Now: Time(100)}
-	wantList(t, l, ledger.Options{}, outside, ledger.FateLost, "")
-	wantList(t, l, ledger.Options{}, outside, ledger.FateUnknown, "0-9 end_not_logged true")
+	outside := ledger.ExternalFacts{Now: Time(100)}
+	wantList(t, l, ledger.Options{}, outside, ledger.OutcomeLost, "")
+	wantList(t, l, ledger.Options{}, outside, ledger.OutcomeUnknown, "0-9 end_not_logged true")
 
 	billing := &sharelag.Group{Config: sharelag.Config{sharelag.DeliveryLimit: "2"}}
 	outside.Brokers = &sharelag.Survey{At: Time(100), Groups: map[string]*sharelag.Group{"billing": billing}}
-	wantList(t, l, ledger.Options{}, outside, ledger.FateLost, "0-9 end_not_logged true")
+	wantList(t, l, ledger.Options{}, outside, ledger.OutcomeLost, "0-9 end_not_logged true")
 }

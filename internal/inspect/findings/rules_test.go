@@ -16,51 +16,51 @@ import (
 
 func TestBlocked(t *testing.T) {
 	const blocked = "blocked orders/0/0 pod-a"
-	backlog := func(start, lag int64) ledger.Outside {
+	backlog := func(start, lag int64) ledger.ExternalFacts {
 		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag}}}
-		return ledger.Outside{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
+		return ledger.ExternalFacts{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
 	}
 	// In each case, pod-a renews offset 0 from time 0 until the log ends. The lock is 10 s.
 	for _, c := range []struct {
 		name    string
 		end     float64
 		others  func(w *traffic, b Consumer)
-		outside ledger.Outside
+		outside ledger.ExternalFacts
 		want    string
 	}{
-		{"the window has filled", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.Outside{}, blocked},
-		{"not for long yet", 35, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.Outside{}, ""},
-		{"the partition goes on", 600, func(w *traffic, b Consumer) { w.work(b, 0, 600, 5, 1, 0) }, ledger.Outside{}, ""},
+		{"the window has filled", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.ExternalFacts{}, blocked},
+		{"not for long yet", 35, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.ExternalFacts{}, ""},
+		{"the partition goes on", 600, func(w *traffic, b Consumer) { w.work(b, 0, 600, 5, 1, 0) }, ledger.ExternalFacts{}, ""},
 		{"only redeliveries go on", 60, func(w *traffic, b Consumer) {
 			w.work(b, 0, 20, 1, 10, 0)
 			b.Deliver(55, w.next, w.next, 2).Ack(56, "accept")
-		}, ledger.Outside{}, blocked},
-		{"the last record", 60, func(*traffic, Consumer) {}, ledger.Outside{}, ""},
-		{"the last record, for very long", 120, func(*traffic, Consumer) {}, ledger.Outside{}, blocked},
+		}, ledger.ExternalFacts{}, blocked},
+		{"the last record", 60, func(*traffic, Consumer) {}, ledger.ExternalFacts{}, ""},
+		{"the last record, for very long", 120, func(*traffic, Consumer) {}, ledger.ExternalFacts{}, blocked},
 		{"the broker says that nothing waits", 600, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 1), ""},
 		{"the broker says that it is settled", 600, func(*traffic, Consumer) {}, backlog(1, 500), ""},
 		{"the broker says that records wait", 45, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 501), blocked},
 		{"another member gets none of them", 35, func(w *traffic, b Consumer) { w.work(b, 0, 1, 1, 10, 0) }, backlog(0, 501), blocked},
 		{"the only member is busy", 90, func(*traffic, Consumer) {}, backlog(0, 501), ""},
 		{"the lag is some acknowledgements behind", 600, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, backlog(0, 16), ""},
-		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, ledger.Outside{}, ""},
+		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, ledger.ExternalFacts{}, ""},
 		{"all partitions are quiet", 50, func(w *traffic, b Consumer) {
 			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 5, 1, 10, 0)
-		}, ledger.Outside{}, ""},
+		}, ledger.ExternalFacts{}, ""},
 		{"other partitions go on", 50, func(w *traffic, b Consumer) {
 			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
 			w.work(b, 0, 50, 1, 10, 0)
-		}, ledger.Outside{}, blocked},
+		}, ledger.ExternalFacts{}, blocked},
 		{"jobs take that long", 200, func(w *traffic, b Consumer) {
 			d := w.deliver(b, 1, 1)
 			d.Renew(150)
 			d.Ack(151, "accept")
 		}, backlog(0, 501), ""},
 		{"its proxy has long been silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
-			ledger.Outside{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
+			ledger.ExternalFacts{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
@@ -89,7 +89,7 @@ func TestBlockedSinceBeforeTheLog(t *testing.T) {
 		"since":  read(t, New(ledger.Options{Since: Time(1100)}), lines),
 		"window": read(t, New(ledger.Options{Window: time.Minute}), lines),
 	} {
-		r := a.Snapshot(ledger.Outside{})
+		r := a.Snapshot(ledger.ExternalFacts{})
 		if brief(r) != "blocked orders/0/0 pod-a" || r.Findings[0].AgeMs != 1200_000 || !r.Members[0].HeldSince.Equal(Time(0)) {
 			t.Errorf("%s: %+v", name, r)
 		}
@@ -104,12 +104,12 @@ func TestBlockedUntilTheConsumersStop(t *testing.T) {
 	d.Renew(600)
 	d.Lapse(601, "session_closed")
 	l.Control("pod-a", 602, `"kind":"stop"`)
-	if r := expect(t, &l, ledger.Options{}, ledger.Outside{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
+	if r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
 		t.Errorf("%+v", r)
 	}
-	expect(t, &l, ledger.Options{Window: time.Hour}, ledger.Outside{}, "")
+	expect(t, &l, ledger.Options{Window: time.Hour}, ledger.ExternalFacts{}, "")
 	l.Member("pod-b").Deliver(603, 0, 0, 2).Ack(604, "accept")
-	expect(t, &l, ledger.Options{}, ledger.Outside{}, "")
+	expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "")
 }
 
 func TestLongJobThatHasFinished(t *testing.T) {
@@ -119,8 +119,8 @@ func TestLongJobThatHasFinished(t *testing.T) {
 	w.work(l.Member("pod-b"), 0, 20, 1, 10, 0)
 	d.Renew(600)
 	d.Ack(601, "accept")
-	expect(t, &l, ledger.Options{}, ledger.Outside{}, "")
-	expect(t, &l, ledger.Options{Until: Time(300)}, ledger.Outside{}, "blocked orders/0/0 pod-a")
+	expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "")
+	expect(t, &l, ledger.Options{Until: Time(300)}, ledger.ExternalFacts{}, "blocked orders/0/0 pod-a")
 }
 
 // late adds a batch that outlasts the lock. With a time of 0, it is never acknowledged.
@@ -309,8 +309,8 @@ func TestPeers(t *testing.T) {
 				var l Log
 				c.write(newTraffic(seed), threePods(&l))
 				if seed == 0 {
-					expect(t, &l, ledger.Options{}, ledger.Outside{}, c.want)
-				} else if got := brief(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})); got != c.want {
+					expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, c.want)
+				} else if got := brief(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})); got != c.want {
 					t.Errorf("seed %d: %q", seed, got)
 				}
 			}
@@ -325,7 +325,7 @@ func TestOutlierSince(t *testing.T) {
 		w.work(pods[0], 0, began, 4, 10, 0.02)
 		w.work(pods[0], began, 1800, 4, 10, 0.5)
 		w.work(pods[1], 0, 1800, 4, 10, 0.02)
-		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		if brief(r) != "outlier pod-a/worker" || r.Findings[0].Since.Sub(Time(began)).Abs() > 20*time.Second {
 			t.Errorf("from %v s: %+v", began, r.Findings)
 		}
@@ -346,7 +346,7 @@ func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
 			m.Deliver(at+10, d.First, d.Last, 2).Ack(at+14, "accept")
 			m.Claim(at+28, d.First, d.Last, "accept", verdict)
 		}
-		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.Outside{})
+		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		if brief(r) != want || verdict != Unauthorized && (r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
 			t.Errorf("%s: %+v", brief(r), r.Topics)
 		}
@@ -360,7 +360,7 @@ func TestEnoughLock(t *testing.T) {
 		for i, takes := range []float64{13, 24, 17} {
 			w.late(l.Member("pod-a"), float64(30*i), size, takes)
 		}
-		r := expect(t, &l, ledger.Options{}, ledger.Outside{}, "lock_too_short")
+		r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "lock_too_short")
 		if !strings.Contains(r.Findings[0].Text, want) || r.Topics[0].Hold.P50Ms != 17000 || r.Topics[0].Late != int64(3*size) {
 			t.Errorf("%+v", r)
 		}
@@ -396,7 +396,7 @@ func TestLogIncomplete(t *testing.T) {
 			w.work(l.Member("pod-a"), 0, 10, 5, 1, 0)
 			w.work(l.Member("pod-b"), 0, 3600, 600, 1, 0)
 			c.write(&l)
-			expect(t, &l, c.options, ledger.Outside{}, c.want)
+			expect(t, &l, c.options, ledger.ExternalFacts{}, c.want)
 		})
 	}
 }
@@ -413,11 +413,11 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"pod-a/next","seq":2},"time":{"event":"2026-01-15T09:01:41Z"},`+
 		`"control":{"kind":"gap","reason":"sink_error","sink":"std\u001bout","first_seq":%d,"last_seq":%d,"lost":{"share.ack":10},`+
 		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9, last.Stream.Seq, last.Stream.ID)
-	r := read(t, New(ledger.Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(ledger.ExternalFacts{})
 	if !strings.Contains(fmt.Sprint(r.Findings), `10 events, which the sink "std\x1bout" did not take`) {
 		t.Errorf("the sink that lost them: %+v", r.Findings)
 	}
-	if r := read(t, New(ledger.Options{}), append(lines, gap)).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
+	if r := read(t, New(ledger.Options{}), append(lines, gap)).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
 		t.Errorf("another sink: %+v", r.Findings)
 	}
 }
@@ -427,11 +427,11 @@ func TestMissingFile(t *testing.T) {
 	newTraffic(1).work(l.Member("pod-a"), 0, 100, 5, 1, 0)
 	lines := l.Lines()
 	lines = append(lines[:10:10], lines[20:]...)
-	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{})
 	if brief(r) != "unseen; log_incomplete pod-a" || !strings.Contains(r.Findings[1].Text, "10 lines") {
 		t.Errorf("%+v", r.Findings)
 	}
-	if r := read(t, New(ledger.Options{Since: Time(80)}), lines).Snapshot(ledger.Outside{}); len(r.Findings) > 0 {
+	if r := read(t, New(ledger.Options{Since: Time(80)}), lines).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
 		t.Errorf("after the hole: %+v", r.Findings)
 	}
 }

@@ -35,7 +35,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 	}
 	say("Clients: %s.", clients.phrases())
 	say("Other groups that read its topics: %s.", neighbours(v, topics).phrases())
-	g := v.GroupOf(topics[0])
+	g := v.BrokerGroup(topics[0])
 	if g == nil {
 		return s
 	}

@@ -274,7 +274,7 @@ func (s *simulation) report(t *testing.T, seed uint64) *Report {
 	if seed%3 == 0 {
 		lines = orders(lines)["by proxy"]
 	}
-	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.Outside{})
+	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{})
 	if got, want := r.Topics[0].Balance, s.ledger(); got != want {
 		t.Errorf("seed %d:\n got %+v\nwant %+v", seed, got, want)
 	}
@@ -381,7 +381,7 @@ func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 		s.to = simulated
 		s.run()
 		survey, waiting, unseen := s.brokers()
-		r := read(t, New(ledger.Options{}), s.log.Lines()).Snapshot(ledger.Outside{Brokers: survey})
+		r := read(t, New(ledger.Options{}), s.log.Lines()).Snapshot(ledger.ExternalFacts{Brokers: survey})
 		b := r.Topics[0].Balance
 		switch {
 		case b.Waiting != waiting || b.Unseen+b.Unknown != unseen:

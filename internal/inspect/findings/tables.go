@@ -11,12 +11,12 @@ import (
 
 // tables returns a report with only its pods and members, and the rows of its topics without their answers.
 func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
-	r := &Report{From: ledger.TimeOf(v.Begin), To: ledger.TimeOf(v.End), Lines: v.Lines, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
+	r := &Report{From: ledger.TimeOf(v.Begin), To: ledger.TimeOf(v.End), Lines: v.Events, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
 	if v.Begin > 0 && v.Begin < v.From {
 		r.From = ledger.TimeOf(v.From)
 	}
 	for _, s := range v.Streams {
-		if s.Lines > 0 {
+		if s.Events > 0 {
 			r.Proxies = append(r.Proxies, coverage.ProxyOf(s.ID))
 		}
 	}
@@ -42,7 +42,7 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 	for p, all := range v.Held {
 		for _, h := range all {
 			m := h.Batch.Member
-			if h.Until == 0 && v.Shows(p.Topic) {
+			if h.Until == 0 && v.IsSelected(p.Topic) {
 				if members[m] == nil {
 					members[m] = memberRow(v, m)
 				}
@@ -57,7 +57,7 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 	var previous *ledger.Client
 	for _, m := range v.Members {
 		for _, s := range m.Series {
-			if !v.Shows(s.Topic) || len(s.Cells) == 0 {
+			if !v.IsSelected(s.Topic) || len(s.Cells) == 0 {
 				continue
 			}
 			if members[m] == nil {
@@ -82,19 +82,19 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 	}
 	for key, t := range v.Sums {
 		switch key.Kind {
-		case ledger.FateRepeated:
+		case ledger.OutcomeRepeated:
 			row(key.Topic).Repeated += t.Records
-		case ledger.FateLost:
+		case ledger.OutcomeLost:
 			row(key.Topic).Lost += t.Records
-		case ledger.FateReplayed:
+		case ledger.OutcomeReplayed:
 			row(key.Topic).Replayed += t.Records
-		case ledger.FateGivenUp:
+		case ledger.OutcomeArchived:
 			row(key.Topic).GivenUp += t.Records
 		}
 	}
 	for t, accounts := range v.Accounts {
 		limited := v.LimitsByGroup[t.Group.Name] != nil
-		if topics[t] != nil || limited || t.Blind || v.GroupOf(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.Own }) {
+		if topics[t] != nil || limited || t.Blind || v.BrokerGroup(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.ConcernsGroup }) {
 			row(t).addAccounts(v, accounts)
 		}
 	}
@@ -148,7 +148,7 @@ func notes(v *ledger.View) []string {
 	}
 	var outage *ledger.SharedOutage // the latest without a finding
 	for _, t := range v.Topics() {
-		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts(), v.NoteOf)...)
+		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts(), v.RuleNote)...)
 		for _, o := range v.Failures[t].Outages {
 			if o.Stalled.To == 0 && (outage == nil || o.From > outage.From) {
 				outage = &o
@@ -156,7 +156,7 @@ func notes(v *ledger.View) []string {
 		}
 		var late int64
 		for _, c := range v.Accounts[t] {
-			late += c.LateLetters
+			late += c.LateDeadLetters
 		}
 		if late > 0 {
 			notes = append(notes, fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",

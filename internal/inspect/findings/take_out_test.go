@@ -47,7 +47,7 @@ func TestTakeOutLeavesEachTopicAReader(t *testing.T) {
 		for _, pod := range c.takenOut {
 			l.Member(pod).Limited(100, 100, event.ReasonRule, PodByRule)
 		}
-		var outside ledger.Outside
+		var outside ledger.ExternalFacts
 		if c.members != nil {
 			outside = standing{at: 100}.brokers(l.Member("pod-0"))
 			outside.Brokers.Groups["billing"].Members = c.members
@@ -68,7 +68,7 @@ func TestTakeOutNamesTopicsWithoutAReader(t *testing.T) {
 		l := badPod(func(int, *Consumer) {})
 		readsMail(l.Member(mailReader), newTraffic(2))
 		l.Member("pod-0").Limited(100, 100, event.ReasonRule, PodByRule)
-		r := reportOn(l.String(), ledger.Options{}, ledger.Outside{})
+		r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})
 		if got := r.Limits[0].Text; !strings.HasSuffix(got, want) {
 			t.Errorf("%s reads mail: got %q, want it to end with %q", mailReader, got, want)
 		}
@@ -93,7 +93,7 @@ func TestRepairedPodIsNoLongerAnOutlier(t *testing.T) {
 	work("pod-0", 1, 201, 260, 0)
 	work("pod-1", 1, 261, 320, 0)
 	for _, until := range []float64{230, 320} {
-		found := ofKind(reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.Outside{}), Outlier)
+		found := ofKind(reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.ExternalFacts{}), Outlier)
 		if len(found) != 1 || found[0].Ongoing || found[0].Or != "" {
 			t.Errorf("at %v: want one outlier that has ended, and no doubt about the partition that its peer has had; got %+v", until, found)
 		}
@@ -107,7 +107,7 @@ func TestOutlierWhosePeersHaveStopped(t *testing.T) {
 		w.work(l.Member("pod-1"), 0, 100, 2, 10, 0)
 		l.Member("pod-1").Close(100, Accepted)
 		w.work(l.Member("pod-0"), 0, 200, 2, 10, releases)
-		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Outlier)
+		found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Outlier)
 		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || (found[0].Rule != "") != (releases == 1) {
 			t.Errorf("it releases %v: want one outlier with the advice %q, and a rule only if all work fails; got %+v", releases, want, found)
 		}
@@ -119,7 +119,7 @@ func TestTakeOutEndsTheOutlier(t *testing.T) {
 	for pod, goesOn := range map[string]bool{"pod-0": false, "pod-1": true} {
 		l := badPod(func(int, *Consumer) {})
 		l.Member(pod).Limited(100, 100, event.ReasonRule, PodByRule)
-		if found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.Outside{}), Outlier); len(found) != 1 || found[0].Ongoing != goesOn {
+		if found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Outlier); len(found) != 1 || found[0].Ongoing != goesOn {
 			t.Errorf("with %s taken out: got %+v, want one outlier that goes on: %v", pod, found, goesOn)
 		}
 	}

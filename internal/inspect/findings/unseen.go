@@ -39,10 +39,10 @@ func unseen(v *ledger.View, t *ledger.Topic) result {
 			}
 			f.Records += h.Last - h.First + 1
 			f.Causes[cause] += h.Last - h.First + 1
-			if h.First < c.Top() {
+			if h.First < c.DeliveredEnd() {
 				since = ledger.Earliest(since, h.At)
 			} else {
-				since = ledger.Earliest(since, c.Advanced) // nobody knows when, but it was after the last delivery
+				since = ledger.Earliest(since, c.AdvancedAt) // nobody knows when, but it was after the last delivery
 			}
 			last = max(last, h.At)
 			places++
@@ -58,7 +58,7 @@ func unseen(v *ledger.View, t *ledger.Topic) result {
 	if n := f.Causes[ledger.CauseDeleted]; n > 0 {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.", Number(n)))
 	}
-	switch g := v.GroupOf(t); {
+	switch g := v.BrokerGroup(t); {
 	case g == nil:
 		f.Evidence = append(f.Evidence, "With --upstream, the brokers can tell whether the topic still has them.")
 	case f.Causes[ledger.CauseNotLogged] == 0:

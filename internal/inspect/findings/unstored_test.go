@@ -43,7 +43,7 @@ func TestWhatFollowsAPause(t *testing.T) {
 			}
 			a.Add(e)
 		}
-		r := a.Snapshot(ledger.Outside{})
+		r := a.Snapshot(ledger.ExternalFacts{})
 		if len(r.Findings) != 1 || !r.Findings[0].Ongoing || r.Checks[Accounted] != c.accounted {
 			t.Fatalf("%s: accounted is %s, with the findings %+v; want %s, and one that goes on", name, r.Checks[Accounted], r.Findings, c.accounted)
 		}

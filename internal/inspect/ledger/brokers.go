@@ -16,17 +16,22 @@ import (
 
 // brokerErrors are the errors for an acknowledgement that no client causes.
 var brokerErrors = []*kerr.Error{
-	kerr.UnknownServerError, kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.RequestTimedOut, kerr.CoordinatorLoadInProgress,
-	kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.NotEnoughReplicas, kerr.KafkaStorageError, kerr.FencedLeaderEpoch,
+	kerr.UnknownServerError, kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.RequestTimedOut,
+	kerr.CoordinatorLoadInProgress,
+	kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.NotEnoughReplicas, kerr.KafkaStorageError,
+	kerr.FencedLeaderEpoch,
 }
 
-// brokerFailed reports whether a broker has refused an acknowledgement with an error of its own, or has left it waiting.
-func brokerFailed(e *story.Event) bool {
-	const patience = 4 * Second // franz-go abandons a request after five seconds
+// isBrokerFailure reports whether a broker has refused an acknowledgement with an error of its own, or has left it
+// waiting.
+func isBrokerFailure(e *story.Event) bool {
+	const responseTimeout = 4 * Second // franz-go abandons a request after five seconds
 	if e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil {
-		return slices.ContainsFunc(brokerErrors, func(known *kerr.Error) bool { return known.Code == *e.Verdict.ErrorCode })
+		return slices.ContainsFunc(brokerErrors, func(known *kerr.Error) bool {
+			return known.Code == *e.Verdict.ErrorCode
+		})
 	}
-	return e.Time.LostAt != nil && e.RecoveredFrom == "" && e.Time.LostAt.Sub(e.At()).Microseconds() > patience
+	return e.Time.LostAt != nil && e.RecoveredFrom == "" && e.Time.LostAt.Sub(e.At()).Microseconds() > responseTimeout
 }
 
 // outage is a time in which one proxy could not reach a broker.
@@ -35,16 +40,20 @@ type outage struct {
 	broker   string // its address; empty if the proxy reached none
 }
 
-// noteOutage applies the event about the start or the end of an outage. Both have its start, so their order does not matter.
-func (s *Stream) noteOutage(e *story.Event) {
-	const mostOutages = 64
-	told := outage{from: e.Control.From.UnixMicro()}
+// recordOutageEvent applies the event about the start or the end of an outage. Both have its start, so their order does
+// not matter.
+func (s *Stream) recordOutageEvent(e *story.Event) {
+	const maxOutages = 64
+	reported := outage{from: e.Control.From.UnixMicro()}
 	if e.Control.Reason != event.ReasonAllBrokers {
-		told.broker = strings.Clone(e.Control.Detail)
+		reported.broker = strings.Clone(e.Control.Detail)
 	}
-	i := slices.IndexFunc(s.outages, func(o outage) bool { return o.from == told.from && o.broker == told.broker })
+
+	i := slices.IndexFunc(s.outages, func(o outage) bool {
+		return o.from == reported.from && o.broker == reported.broker
+	})
 	if i < 0 {
-		s.outages = append(s.outages[max(len(s.outages)+1-mostOutages, 0):], told)
+		s.outages = append(s.outages[max(len(s.outages)+1-maxOutages, 0):], reported)
 		i = len(s.outages) - 1
 	}
 	if e.Control.Kind == event.KindReachable {
@@ -52,8 +61,9 @@ func (s *Stream) noteOutage(e *story.Event) {
 	}
 }
 
-// noticedWithin is how long after a pause its outage may begin: a proxy may probe a broker only after its client has moved on.
-const noticedWithin = 6 * Second
+// outageDetectionDelay is how long after a pause its outage may begin: a proxy may probe a broker only after its client
+// has moved on.
+const outageDetectionDelay = 6 * Second
 
 func (v *View) outageStartsByBroker() map[string][]int64 {
 	all := map[string][]int64{}
@@ -72,52 +82,63 @@ func (v *View) outageStartsByBroker() map[string][]int64 {
 func (v *View) beginsWithOutage(p *Pause) bool {
 	starts := v.outageStarts[p.upstream]
 	i, _ := slices.BinarySearch(starts, p.From)
-	return i < len(starts) && starts[i] <= min(p.To, p.From+Minute)+noticedWithin
+	return i < len(starts) && starts[i] <= min(p.To, p.From+Minute)+outageDetectionDelay
 }
 
 // SharedOutage sums up outages that overlap.
 type SharedOutage struct {
 	Span
 	Proxies, Brokers map[string]bool // brokers has the empty address if a proxy reached none
-	Stalled          Span            // see stallIn; it may be empty
+	Stalled          Span            // see longestStallInOutage; it may be empty
 }
 
-// outagesOf returns the outages of the proxies that have served a topic: first outages of single brokers, then outages of all brokers.
-func (v *View) outagesOf(t *Topic) (joined []SharedOutage) {
+// mergedOutagesOfTopic returns the outages of the proxies that have served a topic: first outages of single brokers,
+// then outages of all brokers.
+func (v *View) mergedOutagesOfTopic(t *Topic) (joined []SharedOutage) {
 	origins := map[*Stream]bool{}
 	for _, s := range v.Series[t] {
 		origins[s.Member.Origin] = true
 	}
+
 	var all []SharedOutage
 	for s := range origins {
 		for _, o := range s.outages {
-			during := Span{o.from, o.to, false}
+			during := Span{From: o.from, To: o.to, Ongoing: false}
 			if o.to == 0 && v.hasEnded(s) {
 				during.To = s.Last
 			} else if o.to == 0 {
-				during = Span{o.from, v.End, true}
+				during = Span{From: o.from, To: v.End, Ongoing: true}
 			}
-			one := SharedOutage{Span: during, Proxies: map[string]bool{coverage.ProxyOf(s.ID): true}, Brokers: map[string]bool{o.broker: true}}
+
+			one := SharedOutage{
+				Span:    during,
+				Proxies: map[string]bool{coverage.ProxyOf(s.ID): true},
+				Brokers: map[string]bool{o.broker: true},
+			}
 			if during.To > v.From {
 				all = append(all, one)
 			}
 		}
 	}
+
 	slices.SortFunc(all, func(a, b SharedOutage) int {
 		return cmp.Or(cmp.Compare(fmt.Sprint(a.Brokers[""]), fmt.Sprint(b.Brokers[""])), cmp.Compare(a.From, b.From))
 	})
+
 	for _, o := range all {
-		if len(joined) == 0 || joined[len(joined)-1].Brokers[""] != o.Brokers[""] || !joined[len(joined)-1].Overlaps(o.Span) {
+		if len(joined) == 0 || joined[len(joined)-1].Brokers[""] != o.Brokers[""] ||
+			!joined[len(joined)-1].Overlaps(o.Span) {
 			joined = append(joined, o)
 			continue
 		}
 		last := &joined[len(joined)-1]
-		last.Span = Span{last.From, max(last.To, o.To), last.Ongoing || o.Ongoing}
+		last.Span = Span{From: last.From, To: max(last.To, o.To), Ongoing: last.Ongoing || o.Ongoing}
 		maps.Copy(last.Proxies, o.Proxies)
 		maps.Copy(last.Brokers, o.Brokers)
 	}
+
 	for i := range joined {
-		joined[i].Stalled = v.stallIn(t, &joined[i])
+		joined[i].Stalled = v.longestStallInOutage(t, &joined[i])
 	}
 	return joined
 }
@@ -125,25 +146,27 @@ func (v *View) outagesOf(t *Topic) (joined []SharedOutage) {
 // brokerFailures is what shows that brokers have failed the members of a topic.
 type brokerFailures struct {
 	Outages []SharedOutage
-	// Unanswered counts the deliveries whose lock is long over, and whose running proxy has logged no end. It does that only
-	// while it waits for a broker's response.
+	// Unanswered counts the deliveries whose lock is long over, and whose running proxy has logged no end. It does that
+	// only while it waits for a broker's response.
 	Unanswered, Records int64
 	Waited              Span
 }
 
 func (v *View) brokerFailuresOf(t *Topic) *brokerFailures {
-	f := &brokerFailures{Outages: v.outagesOf(t)}
-	for _, c := range v.Accounts[t] {
-		for r := range c.pending.All() {
+	f := &brokerFailures{Outages: v.mergedOutagesOfTopic(t)}
+	for _, account := range v.Accounts[t] {
+		for r := range account.unsettled.All() {
 			p := r.Value
-			if p.overdue && p.at >= v.From && v.isComplete(p.member.Origin, p.at+story.Noticed.Microseconds()) {
+			if p.overdue && p.endedAt >= v.From &&
+				v.isStreamCompleteUntil(p.member.Origin, p.endedAt+story.Noticed.Microseconds()) {
 				f.Unanswered++
 				f.Records += r.Size()
-				f.Waited = Span{From: Earliest(f.Waited.From, p.at-t.Lock), To: max(f.Waited.To, p.at)}
+				f.Waited = Span{From: Earliest(f.Waited.From, p.endedAt-t.Lock), To: max(f.Waited.To, p.endedAt)}
 				f.Waited.Ongoing = v.End-f.Waited.To <= HistoricAfter
 			}
 		}
 	}
+
 	return f
 }
 
@@ -154,30 +177,35 @@ func (v *View) BrokersFailed(t *Topic, during Span) bool {
 	margin := max(t.Lock, DefaultLock)
 	failedAt := func(at int64) bool {
 		near := Span{From: at - margin, To: at + margin}
-		told := v.GroupOf(t) != nil && near.To >= v.End && v.Brokers.StateOutages(t.Group.Name, t.Name) != nil
+		brokersReportOutage := v.BrokerGroup(t) != nil && near.To >= v.End &&
+			v.Brokers.StateOutages(t.Group.Name, t.Name) != nil
 		stalled := func(o SharedOutage) bool { return o.Stalled.Overlaps(near) }
 		hasStalled := f.Waited.Overlaps(near) || slices.ContainsFunc(f.Outages, stalled)
-		return told || hasStalled || t.Work().Between(near.From, near.To).Unconfirmed > 0
+		return brokersReportOutage || hasStalled || t.Work().SumOverlapping(near.From, near.To).Unconfirmed > 0
 	}
 	return f != nil && failedAt(during.From) && failedAt(during.To)
 }
 
-// stallIn returns the part of an outage in which a partition, or for all brokers a proxy, had no delivery. Brokers that
-// restart in turn hand their partitions over first, and open connections outlive a failure of DNS.
-func (v *View) stallIn(t *Topic, o *SharedOutage) (longest Span) {
+// longestStallInOutage returns the part of an outage in which a partition, or for all brokers a proxy, had no delivery.
+// Brokers that restart in turn hand their partitions over first, and open connections outlive a failure of DNS.
+func (v *View) longestStallInOutage(t *Topic, o *SharedOutage) (longest Span) {
 	idle := maps.Clone(o.Proxies)
 	for _, s := range v.Series[t] {
-		if (&Work{Cells: s.Cells}).Since(o.From+Lasting/2, o.To-Lasting/2-t.Width).Delivered > 0 { // its ends are not exact
+		// its ends are not exact
+		if (&Work{Cells: s.Cells}).SumStartingIn(o.From+MinTroubleDuration/2,
+			o.To-MinTroubleDuration/2-t.Width).Delivered > 0 {
 			delete(idle, s.Member.Client.Proxy)
 		}
 	}
+
 	if o.Brokers[""] && len(idle) > 0 {
 		return o.Span
 	}
+
 	for _, p := range v.PausesOf(t) {
-		causedByOutage := !p.Closed && p.Extended(noticedWithin).Overlaps(o.Span) && o.Brokers[p.upstream]
+		causedByOutage := !p.Closed && p.Extended(outageDetectionDelay).Overlaps(o.Span) && o.Brokers[p.upstream]
 		if causedByOutage && p.Length() > longest.Length() {
-			longest = Span{p.From, max(min(p.To, o.To), p.From), p.Ongoing && o.Ongoing}
+			longest = Span{From: p.From, To: max(min(p.To, o.To), p.From), Ongoing: p.Ongoing && o.Ongoing}
 		}
 	}
 	return longest

@@ -7,52 +7,59 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
-// A sidecar and the gateway behind it log the same deliveries. They name the same member and the same broker, at different addresses. The log that is read first counts. The other log contributes only dead letters.
+// A sidecar and the gateway behind it log the same deliveries. They name the same member and the same broker, at
+// different addresses. The log that is read first counts. The other log contributes only dead letters.
 
-// route is how a member reaches a broker.
-type route struct {
-	broker    int32
-	upstream  string
-	duplicate bool
-	searched  int // the Ledger's number of routes at the latest search for the other log
+// brokerRoute is how a member reaches a broker.
+type brokerRoute struct {
+	broker             int32
+	upstream           string
+	duplicate          bool
+	routeCountAtSearch int // the Ledger's number of routes at the latest search for the other log
 }
 
-func (m *Member) routeTo(broker int32) *route {
-	if i := slices.IndexFunc(m.Routes, func(r route) bool { return r.broker == broker }); i >= 0 {
+func (m *Member) routeToBroker(broker int32) *brokerRoute {
+	if i := slices.IndexFunc(m.Routes, func(r brokerRoute) bool { return r.broker == broker }); i >= 0 {
 		return &m.Routes[i]
 	}
 	return nil
 }
 
 // detectDuplicateFromChainedProxy reports whether another proxy's log has the same event. It remembers the route.
-func (a *Ledger) isDuplicate(e *story.Event, p *Partition, m *Member) bool {
+func (ledger *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partition, m *Member) bool {
 	if e.Target.BrokerID == nil || m.ID == Others {
 		return false
 	}
-	r := m.routeTo(*e.Target.BrokerID)
+
+	r := m.routeToBroker(*e.Target.BrokerID)
 	if r == nil {
-		m.Routes = append(m.Routes, route{broker: *e.Target.BrokerID, upstream: strings.Clone(e.Target.Upstream)})
+		m.Routes = append(m.Routes, brokerRoute{broker: *e.Target.BrokerID, upstream: strings.Clone(e.Target.Upstream)})
 		r = &m.Routes[len(m.Routes)-1]
-		a.routes++
+		ledger.routeCount++
 	}
+
 	isAcquisition := len(e.Lease.Ranges) > 0 && e.Lease.Reason == ""
-	if r.duplicate || r.searched == a.routes || !isAcquisition {
+	if r.duplicate || r.routeCountAtSearch == ledger.routeCount || !isAcquisition {
 		return r.duplicate
 	}
+
 	d := &e.Lease.Ranges[0]
 	first := int64(d.First)
-	if !validDelivery(d) || first > p.Highest || !p.History.At(first, first).Value.has(countOf(d)) {
+	if !isValidDelivery(d) || first > p.Highest ||
+		!p.History.At(first, first).Value.hasDeliveryCount(clampedDeliveryCount(d)) {
 		return false
 	}
-	r.searched = a.routes
-	for _, other := range a.members {
+
+	r.routeCountAtSearch = ledger.routeCount
+	for _, other := range ledger.members {
 		if other.ID != m.ID || other.Group != m.Group || other.Origin == m.Origin {
 			continue
 		}
-		twin := other.routeTo(r.broker)
-		meanwhile := other.FirstSeen-Second <= m.LastSeen && m.FirstSeen <= other.LastSeen+Second
-		isChained := twin != nil && !twin.duplicate && twin.upstream != r.upstream
-		r.duplicate = r.duplicate || isChained && meanwhile
+		otherRoute := other.routeToBroker(r.broker)
+		overlapsInTime := other.FirstSeen-Second <= m.LastSeen && m.FirstSeen <= other.LastSeen+Second
+		isChained := otherRoute != nil && !otherRoute.duplicate && otherRoute.upstream != r.upstream
+		r.duplicate = r.duplicate || (isChained && overlapsInTime)
 	}
+
 	return r.duplicate
 }

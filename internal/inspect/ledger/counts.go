@@ -14,8 +14,8 @@ import (
 // Earliest returns the earlier of two times, of which 0 is none.
 func Earliest(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// Cell has the counts of a member and a partition in one interval. The samples count by the time of the delivery, so that
-// members are compared on the same input. All else counts by the time of its event.
+// Cell has the counts of a member and a partition in one interval. The samples count by the time of the delivery, so
+// that members are compared on the same input. All else counts by the time of its event.
 type Cell struct {
 	Start int64
 	Counts
@@ -28,7 +28,7 @@ type Cell struct {
 	Spooled                 int64 // dead letters; only in the total of a topic
 	Samples                 [FaultKinds]Sample
 	Distinct                distinctCounts
-	extent                  extent
+	extent                  deliveredOffsets
 }
 
 // Add adds another cell.
@@ -42,8 +42,9 @@ func (c *Cell) Add(o *Cell) {
 	c.throttled += o.throttled
 	c.ThrottleTime += o.ThrottleTime
 	c.Spooled += o.Spooled
-	c.extent.add(&o.extent)
+	c.extent.merge(&o.extent)
 	c.Distinct.merge(&o.Distinct)
+
 	for f := range c.Samples {
 		c.Samples[f].Add(&o.Samples[f])
 	}
@@ -68,10 +69,10 @@ type Series struct {
 	Topic     *Topic
 	Partition *Partition
 	Cells     []Cell
-	Examples  [FaultKinds]example // the latest record with each fault
+	Examples  [FaultKinds]recordExample // the latest record with each fault
 }
 
-type example struct {
+type recordExample struct {
 	Partition  *Partition
 	Offset, At int64
 }
@@ -79,17 +80,19 @@ type example struct {
 // Sum adds up all intervals.
 func (s *Series) Sum() Cell { return SumCells(s.Cells) }
 
-func (s *Series) noteExample(f Fault, e example) {
-	if e.At > s.Examples[f].At {
-		s.Examples[f] = e
+func (s *Series) keepLatestExample(fault Fault, e recordExample) {
+	if e.At > s.Examples[fault].At {
+		s.Examples[fault] = e
 	}
 }
 
-func (m *Member) seriesOf(p *Partition) *Series {
+func (m *Member) getOrAddSeries(p *Partition) *Series {
 	if s := p.latestSeries; s != nil && s.Member == m && len(s.Cells) > 0 { // one without cells may have been forgotten
 		return s
 	}
-	i, found := slices.BinarySearchFunc(m.Series, p.serial, func(s *Series, serial int) int { return s.Partition.serial - serial })
+	i, found := slices.BinarySearchFunc(m.Series, p.serial, func(s *Series, serial int) int {
+		return s.Partition.serial - serial
+	})
 	if !found {
 		m.Series = slices.Insert(m.Series, i, &Series{Member: m, Topic: p.Topic, Partition: p})
 	}
@@ -97,20 +100,21 @@ func (m *Member) seriesOf(p *Partition) *Series {
 	return m.Series[i]
 }
 
-// count lets change edit the cells of a member and of its topic, unless the time is before Options.Since.
-func (a *Ledger) count(m *Member, d *part, at int64, change func(*Cell)) {
-	if at >= a.Since {
-		t := d.partition.Topic
-		change(m.seriesOf(d.partition).cellAt(at, t.Width, &a.Used.Cells))
-		change(a.totalAt(t, at))
+// updateMemberAndTopicCells lets change edit the cells of a member and of its topic, unless the time is before
+// Options.Since.
+func (ledger *Ledger) updateMemberAndTopicCells(m *Member, delivery *deliveryRange, at int64, change func(*Cell)) {
+	if at >= ledger.Since {
+		t := delivery.partition.Topic
+		change(m.getOrAddSeries(delivery.partition).getOrAddCell(at, t.Width, &ledger.Used.Cells))
+		change(ledger.topicTotalCellAt(t, at))
 	}
 }
 
-func (a *Ledger) totalAt(t *Topic, at int64) *Cell {
-	return t.Total.cellAt(at, t.TotalWidth, &a.Used.TotalCells)
+func (ledger *Ledger) topicTotalCellAt(t *Topic, at int64) *Cell {
+	return t.Total.getOrAddCell(at, t.TotalWidth, &ledger.Used.TotalCells)
 }
 
-func (s *Series) cellAt(at, width int64, used *int) *Cell {
+func (s *Series) getOrAddCell(at, width int64, used *int) *Cell {
 	start := at - at%width
 	i := len(s.Cells) - 1
 	if i < 0 || s.Cells[i].Start != start {
@@ -123,8 +127,8 @@ func (s *Series) cellAt(at, width int64, used *int) *Cell {
 	return &s.Cells[i]
 }
 
-// period has what is kept for a topic or a client, and not for each member.
-type period struct {
+// periodTotals has what is kept for a topic or a client, and not for each member.
+type periodTotals struct {
 	start    int64
 	Holds    timeline.Histogram
 	Accepted []int64 // by delivery count, from 1
@@ -133,34 +137,37 @@ type period struct {
 }
 
 // periods has one period for a finite log. With Options.Window it has about ten, so that old ones can be forgotten.
-type periods []*period
+type periods []*periodTotals
 
-func (a *facts) periodWidth() int64 { return a.Options.Window.Microseconds() / PeriodsInWindow }
+func (l *ledgerState) periodWidth() int64 { return l.Options.Window.Microseconds() / PeriodsInWindow }
 
 // PeriodsInWindow is in how many steps a window forgets its totals.
 const PeriodsInWindow = 10
 
-func (a *Ledger) periodOf(all *periods, at int64) *period {
+func (ledger *Ledger) getOrAddPeriod(all *periods, at int64) *periodTotals {
 	start := int64(0)
-	if width := a.periodWidth(); width > 0 {
+	if width := ledger.periodWidth(); width > 0 {
 		start = at - at%width
 	}
+
 	for _, p := range slices.Backward(*all) {
 		if p.start == start {
 			return p
 		}
 	}
+
 	const maxPeriods = 16 // a backlog can be much longer than the window
 	if len(*all) >= maxPeriods {
-		oldest := slices.MinFunc(*all, func(a, b *period) int { return cmp.Compare(a.start, b.start) })
-		*all = slices.DeleteFunc(*all, func(p *period) bool { return p == oldest })
+		oldest := slices.MinFunc(*all, func(a, b *periodTotals) int { return cmp.Compare(a.start, b.start) })
+		*all = slices.DeleteFunc(*all, func(p *periodTotals) bool { return p == oldest })
 	}
-	*all = append(*all, &period{start: start})
+
+	*all = append(*all, &periodTotals{start: start})
 	return (*all)[len(*all)-1]
 }
 
 // Sum adds up all periods.
-func (all periods) Sum() (total period) {
+func (all periods) Sum() (total periodTotals) {
 	for _, p := range all {
 		total.Holds.Merge(&p.Holds)
 		total.Letters += p.Letters
@@ -171,273 +178,336 @@ func (all periods) Sum() (total period) {
 	return total
 }
 
-func (p *period) addAccepted(count int, records int64) {
+func (p *periodTotals) addAccepted(count int, records int64) {
 	for len(p.Accepted) < count {
 		p.Accepted = append(p.Accepted, 0)
 	}
 	p.Accepted[count-1] += records
 }
 
-func (a *Ledger) countDelivery(b *Batch, d *part) { a.addDelivered(b, d, d.size()) }
-
-// uncountDelivery takes back offsets that have turned out to have no record.
-func (a *Ledger) uncountDelivery(b *Batch, d *part) {
-	b.records -= d.size()
-	a.addDelivered(b, d, -d.size())
+func (ledger *Ledger) countDelivery(b *Batch, delivery *deliveryRange) {
+	ledger.addDeliveredCounts(b, delivery, delivery.size())
 }
 
-func (a *Ledger) addDelivered(b *Batch, d *part, records int64) {
-	a.recordBoth(timeline.Key{Measure: timeline.Delivered}, b.Member, d.partition, b.Acquired, records)
-	if d.count > 1 {
-		a.recordFor(d.partition, timeline.Key{Measure: timeline.Redelivered, Of: timeline.Group}, b.Acquired, records)
+// uncountDelivery takes back offsets that have turned out to have no record.
+func (ledger *Ledger) uncountDelivery(b *Batch, delivery *deliveryRange) {
+	b.records -= delivery.size()
+	ledger.addDeliveredCounts(b, delivery, -delivery.size())
+}
+
+func (ledger *Ledger) addDeliveredCounts(b *Batch, delivery *deliveryRange, records int64) {
+	ledger.addToPodAndPartitionRows(timeline.Key{Measure: timeline.Delivered}, b.Member, delivery.partition,
+		b.Acquired, records)
+	if delivery.deliveryCount > 1 {
+		ledger.addToTimeline(delivery.partition, timeline.Key{
+			Measure: timeline.Redelivered,
+			Of:      timeline.Group,
+		}, b.Acquired, records)
 	}
-	a.count(b.Member, d, b.Acquired, func(c *Cell) {
+
+	ledger.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
 		c.Delivered += records
-		c.extent.add(&extent{Lowest: d.first + 1})
-		if d.count > 1 {
+		c.extent.merge(&deliveredOffsets{Lowest: delivery.first + 1})
+		if delivery.deliveryCount > 1 {
 			c.Redelivered += records
 		}
 	})
 }
 
-// countAnswer counts an acknowledgement that the broker has applied.
-func (a *Ledger) countAnswer(m *Member, d *part, state story.State, at int64) {
-	if state == story.Accepted && at >= a.Since {
-		d.partition.LastAccept = max(d.partition.LastAccept, at)
-		if d.count > 0 {
-			a.periodOf(&d.partition.Topic.Periods, at).addAccepted(int(d.count), d.size())
+// countAppliedAck counts an acknowledgement that the broker has applied.
+func (ledger *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state story.State, at int64) {
+	if state == story.Accepted && at >= ledger.Since {
+		delivery.partition.LastAccept = max(delivery.partition.LastAccept, at)
+		if delivery.deliveryCount > 0 {
+			ledger.getOrAddPeriod(&delivery.partition.Topic.Periods, at).
+				addAccepted(int(delivery.deliveryCount), delivery.size())
 		}
 	}
+
 	switch state {
 	case story.Accepted:
-		a.recordFor(d.partition, timeline.Key{Measure: timeline.Accepted, Of: timeline.Group}, at, d.size())
+		ledger.addToTimeline(delivery.partition, timeline.Key{
+			Measure: timeline.Accepted,
+			Of:      timeline.Group,
+		}, at, delivery.size())
 	case story.Released:
-		a.record(timeline.Released, "", m, d, at)
+		ledger.addRangeToTimeline(timeline.Released, "", m, delivery, at)
 	case story.Rejected:
-		a.record(timeline.Rejected, "", m, d, at)
+		ledger.addRangeToTimeline(timeline.Rejected, "", m, delivery, at)
 	}
-	a.count(m, d, at, func(c *Cell) {
+
+	ledger.updateMemberAndTopicCells(m, delivery, at, func(c *Cell) {
 		switch state {
 		case story.Accepted:
-			c.Accepted += d.size()
+			c.Accepted += delivery.size()
 		case story.Released:
-			c.Released += d.size()
-			c.Distinct.failed.add(d.count, d.size())
+			c.Released += delivery.size()
+			c.Distinct.failed.add(delivery.deliveryCount, delivery.size())
 		case story.Rejected:
-			c.Rejected += d.size()
-			c.Distinct.failed.add(d.count, d.size())
+			c.Rejected += delivery.size()
+			c.Distinct.failed.add(delivery.deliveryCount, delivery.size())
 		}
 	})
 }
 
-// addHold adds a hold time for some records, or takes it back if their number is negative.
-func (a *Ledger) addHold(b *Batch, d *part, at, records int64) {
-	if at < a.Since {
+// addHoldTime adds a hold time for some records, or takes it back if their number is negative.
+func (ledger *Ledger) addHoldTime(b *Batch, delivery *deliveryRange, at, records int64) {
+	if at < ledger.Since {
 		return
 	}
 	hold := max(at-b.Acquired, 0)
-	a.periodOf(&d.partition.Topic.Periods, at).Holds.Add(hold, records)
-	a.periodOf(&b.Member.Client.Periods, at).Holds.Add(hold, records)
+	ledger.getOrAddPeriod(&delivery.partition.Topic.Periods, at).Holds.Add(hold, records)
+	ledger.getOrAddPeriod(&b.Member.Client.Periods, at).Holds.Add(hold, records)
 }
 
-// countHold counts the first Accept, Release or Reject of a range.
-func (a *Ledger) countHold(b *Batch, d *part, status *story.LeaseStatus, at int64, late bool) {
+// countHoldTimeAtAck counts the first Accept, Release or Reject of a range.
+func (ledger *Ledger) countHoldTimeAtAck(
+	b *Batch,
+	delivery *deliveryRange,
+	status *story.LeaseStatus,
+	at int64,
+	late bool,
+) {
 	// A member that was cut off before its lock ended has not worked too slowly.
-	endedByLock := d.cause == "" || d.cause == CauseLockExpired
+	endedByLock := delivery.cause == "" || delivery.cause == CauseLockExpired
 	afterLock := late && status.Expired && endedByLock
-	if d.is(countedExpiry) {
-		a.addHold(b, d, status.Until, -d.size()) // the lock's duration was counted in place of the real hold time
+	if delivery.hasAnyFlag(flagCountedExpiry) {
+		// the lock's duration was counted in place of the real hold time
+		ledger.addHoldTime(b, delivery, status.Until, -delivery.size())
 	} else if afterLock {
-		a.countExpiry(b, d, status)
+		ledger.countExpiry(b, delivery, status)
 	}
-	if at < a.Since {
+
+	if at < ledger.Since {
 		return
 	}
-	a.addHold(b, d, at, d.size())
-	a.recordHold(b, d, at)
-	took := max(b.took, at-b.Acquired, 1)
-	a.count(b.Member, d, at, func(c *Cell) {
-		if b.took == 0 {
+
+	ledger.addHoldTime(b, delivery, at, delivery.size())
+	ledger.addHoldTimeToTimeline(b, delivery, at)
+	took := max(b.holdTime, at-b.Acquired, 1)
+	ledger.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
+		if b.holdTime == 0 {
 			c.Batches++
 		}
-		c.Busy += took - b.took
+
+		c.Busy += took - b.holdTime
 		if !afterLock {
 			return
 		}
-		c.Late += d.size()
-		c.Distinct.Late.add(d.count, d.size())
+
+		c.Late += delivery.size()
+		c.Distinct.Late.add(delivery.deliveryCount, delivery.size())
 		if b.late == nil {
 			c.LateBatches++
 		}
 	})
-	b.took = took
+
+	b.holdTime = took
 	if afterLock {
-		b.noteLate(d, status, at)
-		a.record(timeline.Late, "", b.Member, d, at)
+		b.recordLateAck(delivery, status, at)
+		ledger.addRangeToTimeline(timeline.Late, "", b.Member, delivery, at)
 	}
 }
 
-// countEnd counts a delivery once it has ended.
-func (a *Ledger) countEnd(b *Batch, d *part, status *story.LeaseStatus, at int64) {
+// countDeliveryEnd counts a delivery once it has ended.
+func (ledger *Ledger) countDeliveryEnd(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, at int64) {
 	if !status.Ended && !status.Expired {
 		return
 	}
-	if d.once(countedEnd) {
-		d.partition.timeline().Raise(d.partition.inFlight(), max(b.Acquired, a.Since), min(at, cmp.Or(status.Until, at)), d.size())
-		a.count(b.Member, d, b.Acquired, func(c *Cell) {
-			for f := range Slowness {
-				if !f.concerns(d) {
+
+	if delivery.setFlagOnce(flagCountedEnd) {
+		delivery.partition.timelineRecorder().RaiseGauge(delivery.partition.inFlightTimelineKey(),
+			max(b.Acquired, ledger.Since), min(at, cmp.Or(status.Until, at)), delivery.size())
+		ledger.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
+			for fault := range Slowness {
+				if !fault.appliesToDelivery(delivery) {
 					continue
 				}
-				s, size := &c.Samples[f], float64(d.size())
-				s.Records += d.size()
-				if b.ended[f] == 0 {
+				s, size := &c.Samples[fault], float64(delivery.size())
+				s.Records += delivery.size()
+				if b.endedRecords[fault] == 0 {
 					s.AllBatches++
 				}
-				s.recordsSquared += (2*float64(b.ended[f]) + size) * size
-				s.faultyTimesRecords += float64(b.faults[f]) * size
+				s.recordsSquared += (2*float64(b.endedRecords[fault]) + size) * size
+				s.faultyTimesRecords += float64(b.faultyRecords[fault]) * size
 			}
 		})
-		for f := range Slowness {
-			if f.concerns(d) {
-				b.ended[f] += d.size()
+
+		for fault := range Slowness {
+			if fault.appliesToDelivery(delivery) {
+				b.endedRecords[fault] += delivery.size()
 			}
 		}
 	}
+
 	// An acknowledgement without a response may have settled the records, whatever the proxy has inferred since.
-	inDoubt := d.is(acked) && status.State == story.Unknown
-	isNewExpiry := status.Expired && !inDoubt && !d.is(countedExpiry)
-	if isNewExpiry && !a.mayBeMarker(b, d) {
-		a.countExpiry(b, d, status)
-		if !d.is(acked) {
-			a.addHold(b, d, min(at, status.Until), d.size())
+	inDoubt := delivery.hasAnyFlag(flagAcked) && status.State == story.Unknown
+	isNewExpiry := status.Expired && !inDoubt && !delivery.hasAnyFlag(flagCountedExpiry)
+	if isNewExpiry && !ledger.mayBeTransactionMarker(b, delivery) {
+		ledger.countExpiry(b, delivery, status)
+		if !delivery.hasAnyFlag(flagAcked) {
+			ledger.addHoldTime(b, delivery, min(at, status.Until), delivery.size())
 		}
 	}
 }
 
-func (a *Ledger) countExpiry(b *Batch, d *part, status *story.LeaseStatus) {
-	d.flags |= countedExpiry
-	a.addExpired(b, d, status, d.size())
+func (ledger *Ledger) countExpiry(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
+	delivery.flags |= flagCountedExpiry
+	ledger.addExpiredCounts(b, delivery, status, delivery.size())
 }
 
 // uncountExpiry takes back an expiry without an acknowledgement, which an unmatched ack has refuted.
-func (a *Ledger) uncountExpiry(b *Batch, d *part, status *story.LeaseStatus) {
-	d.flags &^= countedExpiry
-	a.addExpired(b, d, status, -d.size())
-	a.addHold(b, d, status.Until, -d.size())
+func (ledger *Ledger) uncountExpiry(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
+	delivery.flags &^= flagCountedExpiry
+	ledger.addExpiredCounts(b, delivery, status, -delivery.size())
+	ledger.addHoldTime(b, delivery, status.Until, -delivery.size())
 }
 
-func (a *Ledger) addExpired(b *Batch, d *part, status *story.LeaseStatus, records int64) {
+func (ledger *Ledger) addExpiredCounts(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, records int64) {
 	at := max(status.Until, b.Acquired)
-	a.recordBoth(timeline.Key{Measure: timeline.LockEnded, Detail: event.ReasonLockTimeout}, b.Member, d.partition, at, records)
-	a.count(b.Member, d, at, func(c *Cell) {
+	ledger.addToPodAndPartitionRows(timeline.Key{
+		Measure: timeline.LockEnded,
+		Detail:  event.ReasonLockTimeout,
+	}, b.Member, delivery.partition, at, records)
+
+	ledger.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
 		c.Expired += records
-		c.Distinct.failed.add(d.count, records)
+		c.Distinct.failed.add(delivery.deliveryCount, records)
 	})
-	if !d.is(acked) { // or else the member was in time, and something else went wrong
-		a.addFaults(b, d, Expiring, records)
+
+	if !delivery.hasAnyFlag(flagAcked) { // or else the member was in time, and something else went wrong
+		ledger.addFaults(b, delivery, Expiring, records)
 	}
 }
 
-// mayBeMarker reports whether a range that nobody acknowledged may be a transaction marker. Only the event of its delivery
-// would tell, and that is from before the events that were read.
-func (a *facts) mayBeMarker(b *Batch, d *part) bool {
-	predatesLog := d.is(unannounced) && b.Acquired < b.Member.Origin.first
-	return predatesLog && d.size() == 1 && !d.is(acked|released)
+// mayBeTransactionMarker reports whether a range that nobody acknowledged may be a transaction marker. Only the event
+// of its delivery would tell, and that is from before the events that were read.
+func (l *ledgerState) mayBeTransactionMarker(b *Batch, delivery *deliveryRange) bool {
+	predatesLog := delivery.hasAnyFlag(flagNoAcquireEvent) && b.Acquired < b.Member.Origin.firstAt
+	return predatesLog && delivery.size() == 1 && !delivery.hasAnyFlag(flagAcked|flagReleased)
 }
 
-// concerns reports whether a delivery says something about a member's faults of this kind. A record that nobody can
-// process is released again and again, often by the same member, so only its first Release counts.
-func (f Fault) concerns(d *part) bool { return f != Releasing || d.count == 1 }
+// appliesToDelivery reports whether a delivery says something about a member's faults of this kind. A record that
+// nobody can process is released again and again, often by the same member, so only its first Release counts.
+func (fault Fault) appliesToDelivery(delivery *deliveryRange) bool {
+	return fault != Releasing || delivery.deliveryCount == 1
+}
 
-func (a *Ledger) countFault(b *Batch, d *part, f Fault) { a.addFaults(b, d, f, d.size()) }
+func (ledger *Ledger) countFault(b *Batch, delivery *deliveryRange, fault Fault) {
+	ledger.addFaults(b, delivery, fault, delivery.size())
+}
 
 // addFaults adds a fault for some records, or takes it back if their number is negative.
-func (a *Ledger) addFaults(b *Batch, d *part, f Fault, records int64) {
-	if !f.concerns(d) {
+func (ledger *Ledger) addFaults(b *Batch, delivery *deliveryRange, fault Fault, records int64) {
+	if !fault.appliesToDelivery(delivery) {
 		return
 	}
-	before := b.faults[f]
-	b.faults[f] += records
-	a.count(b.Member, d, b.Acquired, func(c *Cell) {
-		s := &c.Samples[f]
+
+	before := b.faultyRecords[fault]
+	b.faultyRecords[fault] += records
+	ledger.updateMemberAndTopicCells(b.Member, delivery, b.Acquired, func(c *Cell) {
+		s := &c.Samples[fault]
 		s.Faulty += records
-		if f == Expiring {
-			c.Distinct.leftToExpire.add(d.count, records)
+		if fault == Expiring {
+			c.Distinct.leftToExpire.add(delivery.deliveryCount, records)
 		}
+
 		s.FaultySquared += float64(2*before+records) * float64(records)
-		s.faultyTimesRecords += float64(b.ended[f]) * float64(records)
+		s.faultyTimesRecords += float64(b.endedRecords[fault]) * float64(records)
 		s.First = Earliest(s.First, b.Acquired)
+
 		switch {
 		case before == 0:
 			s.Batches++
-		case b.faults[f] == 0:
+		case b.faultyRecords[fault] == 0:
 			s.Batches--
 		}
+
 		if records > 0 {
-			b.Member.seriesOf(d.partition).noteExample(f, example{d.partition, d.first, b.Acquired})
+			b.Member.getOrAddSeries(delivery.partition).keepLatestExample(fault, recordExample{
+				Partition: delivery.partition,
+				Offset:    delivery.first,
+				At:        b.Acquired,
+			})
 		}
 	})
 }
 
-// countPace counts records that a member has worked on and accepted. Failures do not count, because they often are
-// immediate, or a time-out. Nor does a long job count again after its lock has expired.
-func (a *Ledger) countPace(b *Batch, d *part, at int64) {
-	if b.Acquired < a.Since || b.repeats {
+// countProcessingTime counts records that a member has worked on and accepted. Failures do not count, because they
+// often are immediate, or a time-out. Nor does a long job count again after its lock has expired.
+func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at int64) {
+	if b.Acquired < ledger.Since || b.hasRepeats {
 		return
 	}
-	if b.paced == nil {
-		b.paced = d.partition
+	if b.pacePartition == nil {
+		b.pacePartition = delivery.partition
 	}
+
 	took := float64(max(at-b.Acquired, 1))
-	perRecord := math.Log(took / float64(b.accepted+d.size()))
-	now := pace{math.Log(took), perRecord, perRecord * perRecord}
-	a.count(b.Member, &part{partition: b.paced}, b.Acquired, func(c *Cell) {
+	perRecord := math.Log(took / float64(b.acceptedRecords+delivery.size()))
+	now := logTimeSums{perBatch: math.Log(took), PerRecord: perRecord, perRecordSquared: perRecord * perRecord}
+	ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: b.pacePartition}, b.Acquired, func(c *Cell) {
 		s := &c.Samples[Slowness]
-		if b.accepted == 0 {
+		if b.acceptedRecords == 0 {
 			s.Batches++
 			s.AllBatches++
 			s.First = Earliest(s.First, b.Acquired)
 		}
 		s.Pace.add(&b.pace, -1)
-		s.Records += d.size()
+		s.Records += delivery.size()
 		s.Pace.add(&now, 1)
 	})
-	b.accepted += d.size()
+
+	b.acceptedRecords += delivery.size()
 	b.pace = now
-	b.Member.seriesOf(b.paced).noteExample(Slowness, example{d.partition, d.first, b.Acquired})
+	b.Member.getOrAddSeries(b.pacePartition).keepLatestExample(Slowness, recordExample{
+		Partition: delivery.partition,
+		Offset:    delivery.first,
+		At:        b.Acquired,
+	})
 }
 
 // LateBatch is a batch that its member finished after the lock had expired.
 type LateBatch struct {
 	Member   *Member
-	Example  example
+	Example  recordExample
 	Acquired int64
 	Hold     int64 // until its last acknowledgement
 	Lock     int64 // with renewals
 	Records  int64
 }
 
-// keptLateBatches is how many late batches of a topic are kept, to name a lock and a batch size.
-const keptLateBatches = 200
+// maxLateBatches is how many late batches of a topic are kept, to name a lock and a batch size.
+const maxLateBatches = 200
 
-// noteLate records an acknowledgement after the lock.
-func (b *Batch) noteLate(d *part, status *story.LeaseStatus, at int64) {
+// recordLateAck records an acknowledgement after the lock.
+func (b *Batch) recordLateAck(delivery *deliveryRange, status *story.LeaseStatus, at int64) {
 	if b.late == nil {
-		b.late = &LateBatch{Member: b.Member, Example: example{d.partition, d.first, at}, Acquired: b.Acquired, Lock: status.Until - b.Acquired}
-		t := d.partition.Topic
-		if len(t.Late) >= 2*keptLateBatches {
-			t.Late = longestAndLatest(t.Late)
+		b.late = &LateBatch{
+			Member: b.Member,
+			Example: recordExample{
+				Partition: delivery.partition,
+				Offset:    delivery.first,
+				At:        at,
+			},
+			Acquired: b.Acquired,
+			Lock:     status.Until - b.Acquired,
+		}
+
+		t := delivery.partition.Topic
+		if len(t.Late) >= 2*maxLateBatches {
+			t.Late = keepLongestAndLatestBatches(t.Late)
 		}
 		t.Late = append(t.Late, b.late)
 	}
+
 	b.late.Hold = max(b.late.Hold, at-b.Acquired)
 	b.late.Records = b.records
 }
 
-// longestAndLatest halves a list, and keeps the batch that decides which lock is enough.
-func longestAndLatest(all []*LateBatch) []*LateBatch {
-	old := all[:len(all)-keptLateBatches]
+// keepLongestAndLatestBatches halves a list, and keeps the batch that decides which lock is enough.
+func keepLongestAndLatestBatches(all []*LateBatch) []*LateBatch {
+	old := all[:len(all)-maxLateBatches]
 	longest := slices.MaxFunc(old, func(a, b *LateBatch) int { return cmp.Compare(a.Hold, b.Hold) })
 	return append([]*LateBatch{longest}, all[len(old):]...)
 }

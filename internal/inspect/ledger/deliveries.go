@@ -16,81 +16,87 @@ type Batch struct {
 	Acquired int64
 	Lock     int64 // without renewals; 0 if unknown
 	records  int64
-	parts    []part // ranges that are open, or that a rule still needs
+	ranges   []deliveryRange // ranges that are open, or that a rule still needs
 
-	ended  [FaultKinds]int64 // records so far that could have had each fault
-	faults [FaultKinds]int64
-	took   int64 // until its latest acknowledgement; 0 before the first
-	late   *LateBatch
+	endedRecords  [FaultKinds]int64 // records so far that could have had each fault
+	faultyRecords [FaultKinds]int64
+	holdTime      int64 // until its latest acknowledgement; 0 before the first
+	late          *LateBatch
 
-	repeats  bool // it has records that are not known to have been released before
-	accepted int64
-	pace     pace       // as it was counted
-	paced    *Partition // the partition whose series has counted the pace
+	hasRepeats      bool // it has records that are not known to have been released before
+	acceptedRecords int64
+	pace            logTimeSums // as it was counted
+	pacePartition   *Partition  // the partition whose series has counted the pace
 }
 
 // deliveryRange is a range of offsets in a batch whose records have had the same events.
-type part struct {
-	partition      *Partition
-	first, last    int64
-	lease          story.Lease
-	successorAcked int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
-	count          uint8
-	flags          partFlags
-	cause          Cause // why the records may come again, if an event says so
+type deliveryRange struct {
+	partition        *Partition
+	first, last      int64
+	lease            story.Lease
+	successorAckedAt int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
+	deliveryCount    uint8
+	flags            rangeFlags
+	cause            Cause // why the records may come again, if an event says so
 }
 
-type partFlags uint16
+type rangeFlags uint16
 
 const (
-	unannounced partFlags = 1 << iota // its share.acquire has not been read
-	acked                             // the member has sent an Accept, a Release or a Reject
-	released                          // it has sent a Release while it held the records
-	renewed                           // the broker has applied a Renew
-	finished                          // no rule needs the range any more
+	flagNoAcquireEvent rangeFlags = 1 << iota // its share.acquire has not been read
+	flagAcked                                 // the member has sent an Accept, a Release or a Reject
+	flagReleased                              // it has sent a Release while it held the records
+	flagRenewed                               // the broker has applied a Renew
+	flagFinished                              // no rule needs the range any more
 	// The flags below say what was counted, so that a second event does not count it again.
-	countedEnd
-	countedAnswer
-	countedExpiry
-	countedRefusal
-	countedUnconfirmed
+	flagCountedEnd
+	flagCountedAppliedAck
+	flagCountedExpiry
+	flagCountedRefusal
+	flagCountedUnconfirmed
 )
 
-func (d *part) is(oneOf partFlags) bool { return d.flags&oneOf != 0 }
+func (delivery *deliveryRange) hasAnyFlag(oneOf rangeFlags) bool { return delivery.flags&oneOf != 0 }
 
-// once sets a flag, and reports whether it was not set before.
-func (d *part) once(flag partFlags) bool {
-	was := d.is(flag)
-	d.flags |= flag
+// setFlagOnce sets a flag, and reports whether it was not set before.
+func (delivery *deliveryRange) setFlagOnce(flag rangeFlags) bool {
+	was := delivery.hasAnyFlag(flag)
+	delivery.flags |= flag
 	return !was
 }
 
-// lacksRelease reports whether only the event about the delivery limit tells of a Release. The event of the Release itself,
-// which names the dead letters, was not read.
-func (d *part) lacksRelease() bool { return d.is(released) && !d.is(acked) }
-
-func (d *part) size() int64 { return d.last - d.first + 1 }
-
-// maxRange is more records than a broker delivers at once. A longer range is damage, and would overflow the counts.
-const maxRange = 1 << 32
-
-func validRange(first, last event.Offset) bool {
-	return 0 <= first && first <= last && last <= ranges.Max && last-first < maxRange
+// isReleaseEventMissing reports whether only the event about the delivery limit tells of a Release. The event of the
+// Release itself, which names the dead letters, was not read.
+func (delivery *deliveryRange) isReleaseEventMissing() bool {
+	return delivery.hasAnyFlag(flagReleased) && !delivery.hasAnyFlag(flagAcked)
 }
 
-func validDelivery(d *event.Delivery) bool { return validRange(d.First, d.Last) && d.Count > 0 }
+func (delivery *deliveryRange) size() int64 { return delivery.last - delivery.first + 1 }
 
-// maxCount is the highest delivery count that is told apart. Brokers allow 25 at most.
-const maxCount = 250
+// maxRangeSize is more records than a broker delivers at once. A longer range is damage, and would overflow the counts.
+const maxRangeSize = 1 << 32
 
-func countOf(d *event.Delivery) uint8 { return uint8(min(max(d.Count, 0), maxCount)) }
+func isValidRange(first, last event.Offset) bool {
+	return 0 <= first && first <= last && last <= ranges.Max && last-first < maxRangeSize
+}
+
+func isValidDelivery(d *event.Delivery) bool { return isValidRange(d.First, d.Last) && d.Count > 0 }
+
+// maxDeliveryCount is the highest delivery count that is told apart. Brokers allow 25 at most.
+const maxDeliveryCount = 250
+
+func clampedDeliveryCount(d *event.Delivery) uint8 {
+	return uint8(min(max(d.Count, 0), maxDeliveryCount))
+}
 
 func (m *Member) findBatch(acquired int64) (index int, found bool) {
-	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at int64) int { return cmp.Compare(b.Acquired, at) })
+	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at int64) int {
+		return cmp.Compare(b.Acquired, at)
+	})
 }
 
 // getOrAddBatch returns the batch that was delivered at a time. Call removeFinishedRanges when done with it.
-func (m *Member) batchAt(acquired int64) *Batch {
+func (m *Member) getOrAddBatch(acquired int64) *Batch {
 	i, found := m.findBatch(acquired)
 	if !found {
 		m.batches = slices.Insert(m.batches, i, &Batch{Member: m, Acquired: acquired})
@@ -98,14 +104,18 @@ func (m *Member) batchAt(acquired int64) *Batch {
 	return m.batches[i]
 }
 
-// removeFinishedRanges also removes the batch if no range is left. A range whose share.acquire may still be read stays, as when files come newest first. Otherwise that event would look like another delivery.
-func (a *Ledger) tidy(b *Batch) {
-	before := len(b.parts)
-	b.parts = slices.DeleteFunc(b.parts, func(d part) bool { return d.is(finished) && !d.is(unannounced) })
-	a.Used.Parts -= before - len(b.parts)
-	if len(b.parts) > 0 {
-		if cap(b.parts) > 4*len(b.parts) {
-			b.parts = slices.Clone(b.parts)
+// removeFinishedRanges also removes the batch if no range is left. A range whose share.acquire may still be read stays,
+// as when files come newest first. Otherwise that event would look like another delivery.
+func (ledger *Ledger) removeFinishedRanges(b *Batch) {
+	before := len(b.ranges)
+	b.ranges = slices.DeleteFunc(b.ranges, func(delivery deliveryRange) bool {
+		return delivery.hasAnyFlag(flagFinished) && !delivery.hasAnyFlag(flagNoAcquireEvent)
+	})
+	ledger.Used.Ranges -= before - len(b.ranges)
+
+	if len(b.ranges) > 0 {
+		if cap(b.ranges) > 4*len(b.ranges) {
+			b.ranges = slices.Clone(b.ranges)
 		}
 		return
 	}
@@ -114,11 +124,13 @@ func (a *Ledger) tidy(b *Batch) {
 	}
 }
 
-// splitOutRange returns the range that begins at first and ends at last or before, and splits a larger range for that. If no range has first, it returns nil. In both cases, end is the last offset for which the result holds. The range is valid until the next change of the batch.
-func (a *Ledger) cut(b *Batch, p *Partition, first, last int64) (d *part, end int64) {
+// splitOutRange returns the range that begins at first and ends at last or before, and splits a larger range for that.
+// If no range has first, it returns nil. In both cases, end is the last offset for which the result holds. The range is
+// valid until the next change of the batch.
+func (ledger *Ledger) splitOutRange(b *Batch, p *Partition, first, last int64) (delivery *deliveryRange, end int64) {
 	// An acknowledgement goes through its offsets in order, so the rest of the latest split is the likely one.
-	for i := len(b.parts) - 1; i >= 0; i-- {
-		found := &b.parts[i]
+	for i := len(b.ranges) - 1; i >= 0; i-- {
+		found := &b.ranges[i]
 		if found.partition != p || found.last < first {
 			continue
 		}
@@ -126,54 +138,60 @@ func (a *Ledger) cut(b *Batch, p *Partition, first, last int64) (d *part, end in
 			last = min(last, found.first-1)
 			continue
 		}
+
 		whole := *found
 		found.first = first
 		found.last = min(last, whole.last)
 		end = found.last
+
 		if whole.first < first {
-			a.addPart(b, whole, whole.first, first-1)
+			ledger.addRange(b, whole, whole.first, first-1)
 		}
 		if whole.last > end {
-			a.addPart(b, whole, end+1, whole.last)
+			ledger.addRange(b, whole, end+1, whole.last)
 		}
-		return &b.parts[i], end
+		return &b.ranges[i], end
 	}
+
 	return nil, last
 }
 
-func (a *Ledger) addPart(b *Batch, like part, first, last int64) *part {
-	like.first = first
-	like.last = last
-	b.parts = append(b.parts, like)
-	b.Member.noteReceived(like.partition, last)
-	a.Used.Parts++
-	return &b.parts[len(b.parts)-1]
+func (ledger *Ledger) addRange(b *Batch, template deliveryRange, first, last int64) *deliveryRange {
+	template.first = first
+	template.last = last
+	b.ranges = append(b.ranges, template)
+	b.Member.raiseHighestOffset(template.partition, last)
+	ledger.Used.Ranges++
+	return &b.ranges[len(b.ranges)-1]
 }
 
-func (a *Ledger) deliver(b *Batch, like part, first, last int64) *part {
-	d := a.addPart(b, like, first, last)
-	p := d.partition
-	b.records += d.size()
+func (ledger *Ledger) addNewDelivery(b *Batch, template deliveryRange, first, last int64) *deliveryRange {
+	delivery := ledger.addRange(b, template, first, last)
+	p := delivery.partition
+	b.records += delivery.size()
 	p.Highest = max(p.Highest, last)
 	p.LastDelivery = max(p.LastDelivery, b.Acquired)
-	if d.count == 1 {
-		p.Advanced = max(p.Advanced, b.Acquired)
+
+	if delivery.deliveryCount == 1 {
+		p.AdvancedAt = max(p.AdvancedAt, b.Acquired)
 	}
-	if d.count == 1 && b.Acquired < a.Since {
-		p.advancedBefore = max(p.advancedBefore, b.Acquired)
+	if delivery.deliveryCount == 1 && b.Acquired < ledger.Since {
+		p.advancedBeforePeriodAt = max(p.advancedBeforePeriodAt, b.Acquired)
 	}
-	p.Topic.Group.HighestCount = max(p.Topic.Group.HighestCount, int(d.count))
-	a.noteDelivery(b, d)
-	a.countDelivery(b, d)
-	a.addToBursts(b, d)
-	if b.records == d.size() {
-		a.recordBatch(b, p)
+
+	p.Topic.Group.HighestCount = max(p.Topic.Group.HighestCount, int(delivery.deliveryCount))
+	ledger.addDeliveryToHistory(b, delivery)
+	ledger.countDelivery(b, delivery)
+	ledger.addToBursts(b, delivery)
+
+	if b.records == delivery.size() {
+		ledger.addBatchToTimeline(b, p)
 	}
-	return d
+	return delivery
 }
 
-// noteLock records the length of a lock without renewals.
-func (b *Batch) noteLock(t *Topic, lock int64) {
+// recordLockDuration records the length of a lock without renewals.
+func (b *Batch) recordLockDuration(t *Topic, lock int64) {
 	if lock <= 0 {
 		return
 	}
@@ -184,139 +202,174 @@ func (b *Batch) noteLock(t *Topic, lock int64) {
 	}
 }
 
-// acquire applies a share.acquire event.
-func (a *Ledger) acquire(e *story.Event) {
-	p, m := a.subjectOf(e)
+// applyAcquireEvent applies a share.acquire event.
+func (ledger *Ledger) applyAcquireEvent(e *story.Event) {
+	p, m := ledger.resolvePartitionAndMember(e)
 	if m == nil {
 		return
 	}
+
 	for _, offset := range e.Lease.Markers {
-		if validRange(offset, offset) {
-			a.noteMarkers(p, int64(offset), int64(offset))
+		if isValidRange(offset, offset) {
+			ledger.markOffsetsWithoutRecord(p, int64(offset), int64(offset))
 		}
 	}
-	b := m.batchAt(e.At().UnixMicro())
-	b.noteLock(p.Topic, e.Lease.LockTimeoutMs*1000)
-	p.Topic.announced = true
+
+	b := m.getOrAddBatch(e.At().UnixMicro())
+	b.recordLockDuration(p.Topic, e.Lease.LockTimeoutMs*1000)
+	p.Topic.hasAcquireEvents = true
+
 	if e.Lease.LimitSource == event.LimitFromBroker {
 		p.Topic.limitKnown = true
 	}
 	if e.Lease.ThrottleMs > 0 {
-		a.countThrottling(e, b, p)
+		ledger.countThrottling(e, b, p)
 	}
+
 	for i := range e.Lease.Ranges {
-		if r := &e.Lease.Ranges[i]; validDelivery(r) {
-			a.acquireRange(e, b, p, r)
+		if r := &e.Lease.Ranges[i]; isValidDelivery(r) {
+			ledger.applyAcquiredRange(e, b, p, r)
 		}
 	}
-	a.applyWaitingStrays(b, p)
-	a.tidy(b)
+
+	ledger.matchWaitingAcksToBatch(b, p)
+	ledger.removeFinishedRanges(b)
 }
 
 // countThrottling is for a delivery that a quota has delayed, before its records are added to their batch.
-func (a *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
-	firstOfAnswer := b.records == 0 // each partition of the response states the same delay
-	if firstOfAnswer {
-		a.recordFor(p, timeline.Key{Measure: timeline.Throttled, Of: b.Member.Subject}, b.Acquired, e.Lease.ThrottleMs)
+func (ledger *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
+	firstInResponse := b.records == 0 // each partition of the response states the same delay
+	if firstInResponse {
+		ledger.addToTimeline(p, timeline.Key{
+			Measure: timeline.Throttled,
+			Of:      b.Member.Subject,
+		}, b.Acquired, e.Lease.ThrottleMs)
 	}
-	a.count(b.Member, &part{partition: p}, b.Acquired, func(c *Cell) {
+
+	ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
 		c.throttled += int64(e.Lease.Records)
-		if firstOfAnswer {
+		if firstInResponse {
 			c.ThrottleTime += e.Lease.ThrottleMs * 1000
 		}
 	})
 }
 
-// acquireRange applies one range of a share.acquire event. Its markers are no records.
-func (a *Ledger) acquireRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
+// applyAcquiredRange applies one range of a share.acquire event. Its markers are no records.
+func (ledger *Ledger) applyAcquiredRange(e *story.Event, b *Batch, p *Partition, r *event.Delivery) {
 	if r.Count == 1 {
 		first := int64(r.First) + 1
-		p.logBegins = Earliest(p.logBegins, first)
-		a.count(b.Member, &part{partition: p}, b.Acquired, func(c *Cell) { c.extent.add(&extent{first, first, int64(r.Last) + 1, b.Acquired}) })
+		p.firstLoggedOffset = Earliest(p.firstLoggedOffset, first)
+		ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
+			c.extent.merge(&deliveredOffsets{
+				Lowest:               first,
+				lowestFirstDelivery:  first,
+				highestFirstDelivery: int64(r.Last) + 1,
+				highestAt:            b.Acquired,
+			})
+		})
 	}
+
 	for offsets := range p.markers.Within(int64(r.First), int64(r.Last)) {
 		isMarker := offsets.Value
 		if !isMarker {
-			a.acquireRecords(e, b, part{partition: p, count: countOf(r)}, offsets.First, offsets.Last)
+			ledger.addAcquiredRecords(e, b, deliveryRange{
+				partition:     p,
+				deliveryCount: clampedDeliveryCount(r),
+			}, offsets.First, offsets.Last)
 		} else if r.Count > 1 {
-			p.noteRedeliveredMarker(b, offsets.First, int64(r.Count))
+			p.recordRedeliveredMarker(b, offsets.First, int64(r.Count))
 		}
 	}
 }
 
-// addAcquiredRecords adds the ranges that are missing from the batch. A range is there already if a later event about it was read first.
-func (a *Ledger) acquireRecords(e *story.Event, b *Batch, like part, first, last int64) {
+// addAcquiredRecords adds the ranges that are missing from the batch. A range is there already if a later event about
+// it was read first.
+func (ledger *Ledger) addAcquiredRecords(e *story.Event, b *Batch, template deliveryRange, first, last int64) {
 	for end := first - 1; end < last; first = end + 1 {
-		var d *part
-		d, end = a.cut(b, like.partition, first, last)
-		if d == nil && e.RecoveredFrom != "" { // after a crash, an event can be written again under a new number
-			known := like.partition.History.At(first, end)
+		var delivery *deliveryRange
+		delivery, end = ledger.splitOutRange(b, template.partition, first, last)
+		if delivery == nil && e.RecoveredFrom != "" { // after a crash, an event can be written again under a new number
+			known := template.partition.History.At(first, end)
 			end = known.Last
-			if known.Value.has(like.count) {
+			if known.Value.hasDeliveryCount(template.deliveryCount) {
 				continue
 			}
 		}
-		if d == nil {
-			d = a.deliver(b, like, first, end)
+
+		if delivery == nil {
+			delivery = ledger.addNewDelivery(b, template, first, end)
 		}
-		d.lease.Apply(e, first)
-		if d.is(unannounced) { // it is no marker after all, so an expiry counts now
-			d.flags &^= unannounced
-			status := d.lease.Status()
-			a.countEnd(b, d, &status, status.Changed)
+
+		delivery.lease.Apply(e, first)
+		if delivery.hasAnyFlag(flagNoAcquireEvent) { // it is no marker after all, so an expiry counts now
+			delivery.flags &^= flagNoAcquireEvent
+			status := delivery.lease.Status()
+			ledger.countDeliveryEnd(b, delivery, &status, status.Changed)
 		}
 	}
 }
 
-// subjectOf returns the partition and the member of an event. The member is nil if the event does not count.
-func (a *Ledger) subjectOf(e *story.Event) (*Partition, *Member) {
-	p := a.partitionOf(e)
+// resolvePartitionAndMember returns the partition and the member of an event. The member is nil if the event does not
+// count.
+func (ledger *Ledger) resolvePartitionAndMember(e *story.Event) (*Partition, *Member) {
+	p := ledger.getOrAddPartition(e)
 	if p == nil {
 		return nil, nil
 	}
-	m := a.memberOf(e)
-	if m != nil && a.isDuplicate(e, p, m) {
-		a.addLetters(e)
+	m := ledger.getOrAddMember(e)
+	if m != nil && ledger.detectDuplicateFromChainedProxy(e, p, m) {
+		ledger.recordDeadLettersOfEvent(e)
 		return p, nil
 	}
 	return p, m
 }
 
-// forEachRangeOfDelivery calls apply for the ranges of a logged delivery, from first to last. It adds the ranges that the log has not shown yet.
-func (a *Ledger) eachNamed(e *story.Event, b *Batch, p *Partition, named *event.Delivery, first, last int64, apply func(*part)) {
-	like := part{partition: p, count: countOf(named), flags: unannounced}
+// forEachRangeOfDelivery calls apply for the ranges of a logged delivery, from first to last. It adds the ranges that
+// the log has not shown yet.
+func (ledger *Ledger) forEachRangeOfDelivery(
+	e *story.Event,
+	b *Batch,
+	p *Partition,
+	logged *event.Delivery,
+	first, last int64,
+	apply func(*deliveryRange),
+) {
+	template := deliveryRange{partition: p, deliveryCount: clampedDeliveryCount(logged), flags: flagNoAcquireEvent}
 	for first <= last {
-		d, end := a.cut(b, p, first, last)
-		if d == nil {
+		delivery, end := ledger.splitOutRange(b, p, first, last)
+		if delivery == nil {
 			marker := p.markers.At(first, end)
 			known := p.History.At(first, marker.Last)
 			end = known.Last
 			switch {
 			case marker.Value:
-			case !known.Value.has(like.count) || endsDelivery(e, first):
-				d = a.deliver(b, like, first, end)
-			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased && b.Acquired < b.Member.Origin.readSince:
-				d = a.deliver(b, like, first, end) // the known delivery count belonged to another delivery
+			case !known.Value.hasDeliveryCount(template.deliveryCount) || hasAppliedFinalAck(e, first):
+				delivery = ledger.addNewDelivery(b, template, first, end)
+			case e.Type != event.TypeAck && e.Lease.Reason != event.ReasonReleased &&
+				b.Acquired < b.Member.Origin.readSince:
+				// the known delivery count belonged to another delivery
+				delivery = ledger.addNewDelivery(b, template, first, end)
 			case e.Lease.Reason == event.ReasonReleased:
 				// Older releases name the delivery limit only after the Release, whose range is gone by then.
-				d = a.addPart(b, like, first, end)
-				d.flags = acked | released | countedEnd | countedAnswer
+				delivery = ledger.addRange(b, template, first, end)
+				delivery.flags = flagAcked | flagReleased | flagCountedEnd | flagCountedAppliedAck
 			} // Any other event is about a delivery that has ended.
 		}
-		if d != nil {
-			apply(d)
+
+		if delivery != nil {
+			apply(delivery)
 		}
 		first = end + 1
 	}
 }
 
-// endsDelivery reports whether an event has an acknowledgement that can succeed only once for each delivery.
-func endsDelivery(e *story.Event, offset int64) bool {
-	_, sent := e.Ack.Types(offset)
-	return e.Verdict.State == event.VerdictAccepted && isFinal(sent)
+// hasAppliedFinalAck reports whether an event has an acknowledgement that can succeed only once for each delivery.
+func hasAppliedFinalAck(e *story.Event, offset int64) bool {
+	_, forwardedType := e.Ack.Types(offset)
+	return e.Verdict.State == event.VerdictAccepted && isFinalAckType(forwardedType)
 }
 
-func isFinal(ackType string) bool {
+func isFinalAckType(ackType string) bool {
 	return ackType == event.AckAccept || ackType == event.AckRelease || ackType == event.AckReject
 }
 
@@ -331,62 +384,74 @@ var lapseCauses = map[string]Cause{
 	event.ReasonRedelivered:      CauseLeaderChanged,
 }
 
-// lapse applies a share.lease_lapsed or share.presumed_archived event.
-func (a *Ledger) lapse(e *story.Event) {
-	p, m := a.subjectOf(e)
+// applyLapseEvent applies a share.lease_lapsed or share.presumed_archived event.
+func (ledger *Ledger) applyLapseEvent(e *story.Event) {
+	p, m := ledger.resolvePartitionAndMember(e)
 	if m == nil {
 		return
 	}
 	if e.Lease.Reason == event.ReasonConnectionClosed {
 		m.leftAt = max(m.leftAt, e.At().UnixMicro())
 	}
+
 	for i := range e.Lease.Ranges {
 		r := &e.Lease.Ranges[i]
-		if !validDelivery(r) {
+		if !isValidDelivery(r) {
 			continue
 		}
+
 		if !r.Acquired.IsZero() {
-			b := m.batchAt(r.Acquired.UnixMicro())
-			a.eachNamed(e, b, p, r, int64(r.First), int64(r.Last), func(d *part) { a.applyLapse(e, r, b, d) })
-			a.tidy(b)
+			b := m.getOrAddBatch(r.Acquired.UnixMicro())
+			ledger.forEachRangeOfDelivery(e, b, p, r, int64(r.First), int64(r.Last), func(delivery *deliveryRange) {
+				ledger.applyLapseToRange(e, r, b, delivery)
+			})
+			ledger.removeFinishedRanges(b)
 			continue
 		}
+
 		for first := int64(r.First); first <= int64(r.Last); {
-			b, end := m.latestWith(p, countOf(r), first, int64(r.Last))
+			b, end := m.latestBatchWithOffset(p, clampedDeliveryCount(r), first, int64(r.Last))
 			if b != nil {
-				var d *part
-				d, end = a.cut(b, p, first, end)
-				a.applyLapse(e, r, b, d)
+				var delivery *deliveryRange
+				delivery, end = ledger.splitOutRange(b, p, first, end)
+				ledger.applyLapseToRange(e, r, b, delivery)
 			}
 			first = end + 1
 		}
 	}
 }
 
-func (a *Ledger) applyLapse(e *story.Event, r *event.Delivery, b *Batch, d *part) {
+func (ledger *Ledger) applyLapseToRange(e *story.Event, r *event.Delivery, b *Batch, delivery *deliveryRange) {
 	at := e.At().UnixMicro()
-	d.lease.Apply(e, d.first)
+	delivery.lease.Apply(e, delivery.first)
 	if e.Lease.Reason == event.ReasonReleased {
-		d.flags &^= finished
-		if d.once(released) && !d.is(acked) {
-			a.noteRelease(d)
+		delivery.flags &^= flagFinished
+		if delivery.setFlagOnce(flagReleased) && !delivery.hasAnyFlag(flagAcked) {
+			ledger.addReleaseToHistory(delivery)
 		}
 		return
 	}
-	if d.first < d.partition.forgottenBelow {
-		a.Dropped.add(at, &a.Dropped.Undecided, d.size())
+
+	if delivery.first < delivery.partition.historyEvictedBelow {
+		ledger.Dropped.add(at, &ledger.Dropped.Undecided, delivery.size())
 	}
+
 	cause := lapseCauses[e.Lease.Reason]
 	if e.Lease.Expired(*r) {
 		cause = CauseLockExpired
 	}
 	if cause != CauseLockExpired { // countExpiry records an expiry
-		a.record(timeline.LockEnded, e.Lease.Reason, b.Member, d, at)
+		ledger.addRangeToTimeline(timeline.LockEnded, e.Lease.Reason, b.Member, delivery, at)
 	}
+
 	if e.Type == event.TypePresumedArchived {
-		a.recordFor(d.partition, timeline.Key{Measure: timeline.LastDelivery, Of: timeline.Group}, at, d.size())
+		ledger.addToTimeline(delivery.partition, timeline.Key{
+			Measure: timeline.LastDelivery,
+			Of:      timeline.Group,
+		}, at, delivery.size())
 	}
-	d.cause = cmp.Or(d.cause, cause)
-	status := d.lease.Status()
-	a.countEnd(b, d, &status, at)
+
+	delivery.cause = cmp.Or(delivery.cause, cause)
+	status := delivery.lease.Status()
+	ledger.countDeliveryEnd(b, delivery, &status, at)
 }

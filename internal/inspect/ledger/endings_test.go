@@ -23,7 +23,8 @@ var (
 )
 
 var classOfState = map[story.State]Balance{
-	story.Accepted: accepted, story.DeadLettered: deadLetter, story.Rejected: lost, story.Archived: lost, story.Acquired: held,
+	story.Accepted: accepted, story.DeadLettered: deadLetter, story.Rejected: lost, story.Archived: lost,
+	story.Acquired: held,
 	story.Released: waiting, story.Lapsed: waiting, story.NoRecord: noRecord, story.Unknown: unknown,
 }
 
@@ -92,8 +93,10 @@ var endings = map[string]struct {
 	"held":    {func(delivery) {}, held, held},
 	"renewed": {acks("renew"), held, held},
 
-	"accepted":                    {acks("accept"), accepted, accepted},
-	"accepted after a letter":     {inOrder(acks("renew", logtest.NoAnswer, written), func(d delivery) { d.Ack(d.At+2, "accept") }), accepted, accepted},
+	"accepted": {acks("accept"), accepted, accepted},
+	"accepted after a letter": {inOrder(acks("renew", logtest.NoAnswer, written), func(d delivery) {
+		d.Ack(d.At+2, "accept")
+	}), accepted, accepted},
 	"rejected":                    {acks("reject"), lost, lost},
 	"rejected with a letter":      {acks("reject", logtest.Accepted, written), deadLetter, deadLetter},
 	"rejected, letter in a spool": {acks("reject", logtest.Accepted, spooled), deadLetter, deadLetter},
@@ -123,19 +126,28 @@ var endings = map[string]struct {
 	"Accept after the lock, no error":  {acksAfterLock("accept", logtest.Accepted), unknown, lost},
 	"Accept after the lapse, refused":  {inOrder(expires, acksAfterLapse("accept", logtest.Refused)), waiting, lost},
 	"Accept after the lapse, no error": {inOrder(expires, acksAfterLapse("accept", logtest.Accepted)), unknown, lost},
-	"Reject with a letter, refused":    {inOrder(acks("reject", logtest.Refused, written), expires), waiting, deadLetter},
+	"Reject with a letter, refused": {inOrder(acks("reject", logtest.Refused, written), expires),
+		waiting, deadLetter},
 
-	"Reject refused, letter lost":    {inOrder(acks("reject", logtest.Refused, spooled), expires, losesLetter), waiting, lost},
-	"Reject unanswered, letter lost": {inOrder(acks("reject", logtest.NoAnswer, spooled), lapses(event.ReasonBrokerClosed), losesLetter), unknown, unknown},
-	"Renew unanswered, letter lost":  {inOrder(acks("renew", logtest.NoAnswer, spooled), losesLetter), held, held},
+	"Reject refused, letter lost": {inOrder(acks("reject", logtest.Refused, spooled), expires, losesLetter),
+		waiting, lost},
+	"Reject unanswered, letter lost": {inOrder(acks("reject", logtest.NoAnswer, spooled),
+		lapses(event.ReasonBrokerClosed), losesLetter), unknown, unknown},
+	"Renew unanswered, letter lost": {inOrder(acks("renew", logtest.NoAnswer, spooled), losesLetter), held, held},
 
-	"Accept timed out":                 {inOrder(acks("accept", timedOut), expires), unknown, unknown},
-	"Accept unanswered":                {inOrder(acks("accept", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), unknown, unknown},
-	"Reject unanswered":                {inOrder(acks("reject", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), unknown, unknown},
-	"Reject with a letter, unanswered": {inOrder(acks("reject", logtest.NoAnswer, written), lapses(event.ReasonBrokerClosed)), unknown, unknown},
-	"Release unanswered, broker gone":  {inOrder(acks("release", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), waiting, unknown},
-	"Release unanswered, member gone":  {inOrder(acks("release", logtest.NoAnswer), lapses(event.ReasonConnectionClosed)), waiting, lost},
-	"Renew unanswered, broker gone":    {inOrder(acks("renew", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)), waiting, unknown},
+	"Accept timed out": {inOrder(acks("accept", timedOut), expires), unknown, unknown},
+	"Accept unanswered": {inOrder(acks("accept", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)),
+		unknown, unknown},
+	"Reject unanswered": {inOrder(acks("reject", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)),
+		unknown, unknown},
+	"Reject with a letter, unanswered": {inOrder(acks("reject", logtest.NoAnswer, written),
+		lapses(event.ReasonBrokerClosed)), unknown, unknown},
+	"Release unanswered, broker gone": {inOrder(acks("release", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)),
+		waiting, unknown},
+	"Release unanswered, member gone": {inOrder(acks("release", logtest.NoAnswer),
+		lapses(event.ReasonConnectionClosed)), waiting, lost},
+	"Renew unanswered, broker gone": {inOrder(acks("renew", logtest.NoAnswer), lapses(event.ReasonBrokerClosed)),
+		waiting, unknown},
 
 	"released, enough unanswered fetches":  {inOrder(releases, unansweredFetches(4)), unknown, lost},
 	"held during unanswered fetches":       {unansweredFetches(4), held, held},
@@ -145,10 +157,11 @@ var endings = map[string]struct {
 // expectClass checks that the balance and the story of the offset 0 both have it in a class.
 func expectClass(t *testing.T, l *logtest.Log, want Balance) {
 	t.Helper()
-	v := viewOf(t, l, Options{}, Outside{})
+	v := viewOf(t, l, Options{}, ExternalFacts{})
 	expectBalance(t, v, want)
 	known := lostRecords(v)
 	delete(known, CauseEndNotLogged)
+
 	if len(known) != int(want.Lost) {
 		t.Errorf("the known losses are %v, want %d", known, want.Lost)
 	}
@@ -160,6 +173,7 @@ func expectClass(t *testing.T, l *logtest.Log, want Balance) {
 			end = e.At()
 		}
 	}
+
 	s := story.Tell(0, events, story.Log{End: end})[0]
 	if got := classOfState[s.State]; got != want {
 		t.Errorf("the story ends as %s (%s), which is %+v, want %+v", s.State, s.Cause, got, want)
@@ -216,8 +230,8 @@ func TestWindowDoesNotCountOnALetterToCome(t *testing.T) {
 	d := deliverAgain(l.Member("pod-a"), 0, 0, logtest.Limit)
 	d.Expire()
 	window := Options{Window: 10 * time.Minute}
-	expectBalance(t, viewOf(t, l, window, Outside{Now: logtest.Time(d.Until + 5)}), unknown)
-	expectBalance(t, viewOf(t, l, window, Outside{Now: logtest.Time(d.Until + 60)}), lost)
+	expectBalance(t, viewOf(t, l, window, ExternalFacts{Now: logtest.Time(d.Until + 5)}), unknown)
+	expectBalance(t, viewOf(t, l, window, ExternalFacts{Now: logtest.Time(d.Until + 60)}), lost)
 }
 
 func TestResetGivesTheSameEndingInAnyOrderOfLogs(t *testing.T) {
@@ -234,13 +248,17 @@ func TestResetGivesTheSameEndingInAnyOrderOfLogs(t *testing.T) {
 		earlier, later := new(logtest.Log), new(logtest.Log)
 		c.first(earlier.Member("pod-a").Deliver(1, 0, 0, 1))
 		c.second(later.Member("pod-b").Deliver(100, 0, 0, 1))
-		for order, logs := range map[string][]*logtest.Log{"in order": {earlier, later}, "the later log first": {later, earlier}} {
+
+		for order, logs := range map[string][]*logtest.Log{
+			"in order":            {earlier, later},
+			"the later log first": {later, earlier},
+		} {
 			t.Run(name+", "+order, func(t *testing.T) {
 				a := New(Options{})
 				for _, e := range append(parse(t, logs[0]), parse(t, logs[1])...) {
 					a.Add(e)
 				}
-				v := a.View(Outside{})
+				v := a.View(ExternalFacts{})
 				expectBalance(t, v, c.want)
 				expectLost(t, v, CauseRejected, c.want.Lost)
 			})
@@ -256,6 +274,7 @@ func TestDeliveryAfterASecondResetIsNoAccept(t *testing.T) {
 	m.Deliver(101.1, 1, 1, 1).Ack(101.2, "accept")
 	again.Ack(101, "reject")
 	m.Deliver(200, 0, 0, 1)
+
 	a := New(Options{})
 	for _, line := range l.Written() {
 		e, err := story.Parse([]byte(line))
@@ -264,7 +283,7 @@ func TestDeliveryAfterASecondResetIsNoAccept(t *testing.T) {
 		}
 		a.Add(e)
 	}
-	expectLost(t, a.View(Outside{}), CauseRejected, 1)
+	expectLost(t, a.View(ExternalFacts{}), CauseRejected, 1)
 }
 
 func TestResetOfTheGroupGivesAnotherEnding(t *testing.T) {

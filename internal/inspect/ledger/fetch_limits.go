@@ -14,9 +14,9 @@ import (
 
 // This file tells whose deliveries the proxies have paused or limited, and when.
 
-func (a *Ledger) noteFetchLimit(e *story.Event) {
-	if l := e.Control.Limit; l != nil && (a.Options.Group == "" || l.Group == a.Options.Group) {
-		a.limitReports.Add(&e.Event)
+func (ledger *Ledger) recordFetchLimitEvent(e *story.Event) {
+	if l := e.Control.Limit; l != nil && (ledger.Options.Group == "" || l.Group == ledger.Options.Group) {
+		ledger.limitReports.Add(&e.Event)
 	}
 }
 
@@ -24,8 +24,16 @@ func (a *Ledger) noteFetchLimit(e *story.Event) {
 func (v *View) findFetchLimits() {
 	hasEnded := func(id string) bool { return v.Streams[id] == nil || v.hasEnded(v.Streams[id]) }
 	// The brokers' responses are about their present, so a limit explains them only if it was still reported then.
-	fleet := limitlog.Fleet{Now: max(v.End, v.Asked), HasEnded: hasEnded, Serving: v.ProxiesServing, Fetched: v.proxiesFetchedSince}
-	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *limitlog.Limit) bool { return l.To < v.From })
+	fleet := limitlog.Fleet{
+		Now:      max(v.End, v.QueriedAt),
+		HasEnded: hasEnded,
+		Serving:  v.ProxiesServing,
+		Fetched:  v.proxiesFetchedSince,
+	}
+
+	v.FetchLimits = slices.DeleteFunc(v.limitReports.Limits(fleet), func(l *limitlog.Limit) bool {
+		return l.To < v.From
+	})
 	v.LimitsByGroup = map[string][]*limitlog.Limit{}
 	for _, l := range v.FetchLimits {
 		if !l.DryRun {
@@ -41,8 +49,10 @@ func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
 			proxies = append(proxies, m.Client.Proxy)
 		}
 	}
-	if of := v.Activities[group]; of != nil && to >= v.End { // of idle members, only the latest time is known
-		for proxy, at := range of.proxies {
+
+	// of idle members, only the latest time is known
+	if groupActivity := v.Activities[group]; groupActivity != nil && to >= v.End {
+		for proxy, at := range groupActivity.proxies {
 			if at >= from {
 				proxies = append(proxies, proxy)
 			}
@@ -52,8 +62,8 @@ func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
 }
 
 func (v *View) proxiesFetchedSince(group string, from int64) (proxies []string) {
-	if of := v.Activities[group]; of != nil {
-		for proxy, at := range of.fetched {
+	if groupActivity := v.Activities[group]; groupActivity != nil {
+		for proxy, at := range groupActivity.fetched {
 			if at >= from {
 				proxies = append(proxies, proxy)
 			}
@@ -63,25 +73,28 @@ func (v *View) proxiesFetchedSince(group string, from int64) (proxies []string) 
 }
 
 // SpanOfLimit returns the time of a limit.
-func SpanOfLimit(l *limitlog.Limit) Span { return Span{l.From, l.To, l.State == limitlog.InForce} }
+func SpanOfLimit(l *limitlog.Limit) Span {
+	return Span{From: l.From, To: l.To, Ongoing: l.State == limitlog.Active}
+}
 
-// limitedTime returns when a limit applied to a member. That may be never.
-func (v *View) limitedTime(l *limitlog.Limit, m *Member) (during Span) {
+// spanOfLimitOnMember returns when a limit applied to a member. That may be never.
+func (v *View) spanOfLimitOnMember(l *limitlog.Limit, m *Member) (during Span) {
 	for _, p := range l.Parts {
 		_, met := p.Members[m.ID]
-		mayBeOmitted := func() bool { return l.MembersOmitted && hasClient(&p, m.Client.ID) }
+		mayBeOmitted := func() bool { return l.MembersOmitted && partHasClientID(&p, m.Client.ID) }
 		coveredOnProxy := p.Proxy == m.Client.Proxy && (l.AllMembers || mayBeOmitted())
 		if met || coveredOnProxy {
-			during = during.With(Span{p.From, p.To, p.State == limitlog.InForce})
+			during = during.With(Span{From: p.From, To: p.To, Ongoing: p.State == limitlog.Active})
 		}
 	}
+
 	if l.CoversGroup() && v.IsGone(m) { // it applies to whoever has replaced the member
 		return SpanOfLimit(l)
 	}
 	return during
 }
 
-func hasClient(p *limitlog.Part, clientID string) bool {
+func partHasClientID(p *limitlog.ProxyLimit, clientID string) bool {
 	for _, met := range p.Members {
 		if met == clientID {
 			return true
@@ -90,42 +103,46 @@ func hasClient(p *limitlog.Part, clientID string) bool {
 	return false
 }
 
-// Applies reports whether a limit has applied to a member during a span.
-func (v *View) Applies(l *limitlog.Limit, m *Member, during Span) bool {
-	limited := v.limitedTime(l, m)
+// LimitApplies reports whether a limit has applied to a member during a span.
+func (v *View) LimitApplies(l *limitlog.Limit, m *Member, during Span) bool {
+	limited := v.spanOfLimitOnMember(l, m)
 	return limited.From > 0 && limited.Overlaps(during)
 }
 
 // LimitsOn returns the limits that have applied to a member during a span.
 func (v *View) LimitsOn(m *Member, during Span) []*limitlog.Limit {
-	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[m.Group]), func(l *limitlog.Limit) bool { return !v.Applies(l, m, during) })
+	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[m.Group]), func(l *limitlog.Limit) bool {
+		return !v.LimitApplies(l, m, during)
+	})
 }
 
 // Present is the span of what goes on at the end of the period.
-func (v *View) Present() Span { return Span{From: max(v.End, v.Asked), Ongoing: true} }
+func (v *View) Present() Span { return Span{From: max(v.End, v.QueriedAt), Ongoing: true} }
 
 // LongestUnlimited returns the longest part of a time in which no limit has kept records from a member.
 func (v *View) LongestUnlimited(m *Member, during Span) Span {
 	var withheld ranges.Set
 	for _, l := range v.LimitsByGroup[m.Group] {
-		if limited := v.limitedTime(l, m); l.Withholds() && limited.From > 0 && limited.Overlaps(during) {
+		if limited := v.spanOfLimitOnMember(l, m); l.Withholds() && limited.From > 0 && limited.Overlaps(during) {
 			withheld.Set(limited.From, min(limited.To, ranges.Max), true)
 		}
 	}
+
 	if withheld.Len() == 0 {
 		return during
 	}
+
 	longest := Span{From: during.From, To: during.From}
 	for r := range withheld.Within(during.From, during.To) {
 		if !r.Value && r.Last-r.First > longest.Length() {
-			longest = Span{r.First, r.Last, during.Ongoing && r.Last == during.To}
+			longest = Span{From: r.First, To: r.Last, Ongoing: during.Ongoing && r.Last == during.To}
 		}
 	}
 	return longest
 }
 
-// addFetchLimits adds the seconds of each column in which a proxy had a limit for the group.
-func (v *View) addFetchLimits(table *timeline.Recorder, group string, boundaries []int64) {
+// addFetchLimitsToTimeline adds the seconds of each column in which a proxy had a limit for the group.
+func (v *View) addFetchLimitsToTimeline(table *timeline.Recorder, group string, boundaries []int64) {
 	for _, l := range v.LimitsByGroup[group] {
 		who := "rule " + l.Rule
 		if l.ByPolicy() {
@@ -133,17 +150,25 @@ func (v *View) addFetchLimits(table *timeline.Recorder, group string, boundaries
 		} else if l.Reason != event.ReasonRule {
 			who = strings.ReplaceAll(l.Reason, "_", " ")
 		}
+
 		measure := timeline.Limited
 		if l.Pause {
 			measure = timeline.Paused
 		}
+
 		for i, start := range boundaries[:len(boundaries)-1] {
 			if length := min(l.To, boundaries[i+1]) - max(l.From, start); length > 0 {
-				table.Add(timeline.Key{Measure: measure, Detail: who, Of: timeline.Group}, start, (length+Second-1)/Second)
+				table.Add(timeline.Key{
+					Measure: measure,
+					Detail:  who,
+					Of:      timeline.Group,
+				}, start, (length+Second-1)/Second)
 			}
 		}
 	}
 }
 
-// NoteOf returns the note of a rule, or "".
-func (v *View) NoteOf(policy, rule string) string { return v.limitReports.NoteOf(policy, rule, v.End) }
+// RuleNote returns the note of a rule, or "".
+func (v *View) RuleNote(policy, rule string) string {
+	return v.limitReports.RuleNote(policy, rule, v.End)
+}

@@ -16,37 +16,45 @@ type Holding struct {
 	Renewed bool
 }
 
-// justLeft is how long a record can still count as blocking after its holder has left, if the partition has not gone on.
-// People stop consumers before they collect logs, and collect them one after the other.
-const justLeft = 5 * Minute
+// holderLeftGrace is how long a record can still count as blocking after its holder has left, if the partition has not
+// gone on. People stop consumers before they collect logs, and collect them one after the other.
+const holderLeftGrace = 5 * Minute
 
 // heldRecords returns by partition what is held now, and what was held until just now.
 func (v *View) heldRecords() map[*Partition][]Holding {
 	held := map[*Partition][]Holding{}
 	for _, m := range v.Members {
 		for _, b := range m.batches {
-			for i := range b.parts {
-				d := &b.parts[i]
-				until, counts := v.heldUntil(m, d)
+			for i := range b.ranges {
+				delivery := &b.ranges[i]
+				until, counts := v.holdingEnd(m, delivery)
 				if !counts {
 					continue
 				}
-				for r := range d.partition.History.Within(d.first, d.last) {
-					if r.Value.Highest <= d.count || r.Value.twice > 0 {
-						held[d.partition] = append(held[d.partition], Holding{b, r.First, r.Size(), until, d.is(renewed)})
+
+				for r := range delivery.partition.History.Within(delivery.first, delivery.last) {
+					if r.Value.Highest <= delivery.deliveryCount || r.Value.repeatedCount > 0 {
+						held[delivery.partition] = append(held[delivery.partition], Holding{
+							Batch:   b,
+							First:   r.First,
+							Size:    r.Size(),
+							Until:   until,
+							Renewed: delivery.hasAnyFlag(flagRenewed),
+						})
 					}
 				}
 			}
 		}
 	}
+
 	return held
 }
 
 // holdingEnd returns Holding.Until for a range, and whether the range is a Holding at all.
-func (v *View) heldUntil(m *Member, d *part) (until int64, counts bool) {
-	status := d.lease.Status()
+func (v *View) holdingEnd(m *Member, delivery *deliveryRange) (until int64, isHolding bool) {
+	status := delivery.lease.Status()
 	switch {
-	case d.is(finished) || status.Expired:
+	case delivery.hasAnyFlag(flagFinished) || status.Expired:
 		return 0, false
 	case status.State == story.Lapsed && !status.Last:
 		until = status.Changed
@@ -57,8 +65,9 @@ func (v *View) heldUntil(m *Member, d *part) (until int64, counts bool) {
 	default:
 		return 0, true
 	}
-	stillBlocks := v.End-until <= justLeft && d.partition.LastDelivery <= until
-	return until, v.Options.Window == 0 && !d.is(acked) && stillBlocks
+
+	stillBlocks := v.End-until <= holderLeftGrace && delivery.partition.LastDelivery <= until
+	return until, v.Options.Window == 0 && !delivery.hasAnyFlag(flagAcked) && stillBlocks
 }
 
 // redeliveredMarker is a marker that was redelivered while many later offsets had been delivered.
@@ -70,12 +79,17 @@ type redeliveredMarker struct {
 	From, Until int64
 }
 
-// noteRedeliveredMarker keeps the latest marker of a partition that may have filled the window.
-func (p *Partition) noteRedeliveredMarker(b *Batch, offset, deliveries int64) {
+// recordRedeliveredMarker keeps the latest marker of a partition that may have filled the window.
+func (p *Partition) recordRedeliveredMarker(b *Batch, offset, deliveries int64) {
 	lock := cmp.Or(b.Lock, DefaultLock)
-	m := &redeliveredMarker{Offset: offset, Ahead: p.Highest - offset + 1, Client: b.Member.Client.ClientKey, Until: b.Acquired + lock}
+	m := &redeliveredMarker{
+		Offset: offset,
+		Ahead:  p.Highest - offset + 1,
+		Client: b.Member.Client.ClientKey,
+		Until:  b.Acquired + lock,
+	}
 	m.From = m.Until - deliveries*lock
-	if m.Ahead >= SmallestWindow && (p.RedeliveredMarker == nil || p.RedeliveredMarker.Until < m.Until) {
+	if m.Ahead >= MinRecordLocks && (p.RedeliveredMarker == nil || p.RedeliveredMarker.Until < m.Until) {
 		p.RedeliveredMarker = m
 	}
 }
@@ -91,23 +105,33 @@ func (v *View) abandonedDeliveries() map[*Partition][]Abandoned {
 	all := map[*Partition][]Abandoned{}
 	for _, m := range v.Members {
 		for _, b := range m.batches {
-			for i := range b.parts {
-				d := &b.parts[i]
-				isMarker := d.size() == 1 && d.partition.markers.At(d.first, d.first).Value
-				if d.is(finished|acked) || v.mayBeMarker(b, d) || isMarker {
+			for i := range b.ranges {
+				delivery := &b.ranges[i]
+				isMarker := delivery.size() == 1 && delivery.partition.markers.At(delivery.first, delivery.first).Value
+				if delivery.hasAnyFlag(flagFinished|flagAcked) || v.mayBeTransactionMarker(b, delivery) || isMarker {
 					continue
 				}
-				status := d.lease.Status()
-				end, ended := v.endOf(b, &status)
-				if !ended || end < v.From || v.BrokersFailed(d.partition.Topic, Span{From: b.Acquired, To: end}) {
+
+				status := delivery.lease.Status()
+				end, ended := v.deliveryEndTime(b, &status)
+				if !ended || end < v.From ||
+					v.BrokersFailed(delivery.partition.Topic, Span{From: b.Acquired, To: end}) {
 					continue
 				}
-				switch cause := v.causeOf(b, d, &status, end); cause {
+
+				switch cause := v.redeliveryCause(b, delivery, &status, end); cause {
 				case CauseLockExpired, CauseConnectionClosed, CauseEndNotLogged:
-					all[d.partition] = append(all[d.partition], Abandoned{b, d.first, d.last, end, cause})
+					all[delivery.partition] = append(all[delivery.partition], Abandoned{
+						Batch: b,
+						First: delivery.first,
+						Last:  delivery.last,
+						End:   end,
+						Cause: cause,
+					})
 				}
 			}
 		}
 	}
+
 	return all
 }

@@ -21,7 +21,7 @@ func parse(t *testing.T, l *logtest.Log) (events []*story.Event) {
 	return events
 }
 
-func viewOf(t *testing.T, l *logtest.Log, o Options, outside Outside) *View {
+func viewOf(t *testing.T, l *logtest.Log, o Options, outside ExternalFacts) *View {
 	t.Helper()
 	a := New(o)
 	for _, e := range parse(t, l) {
@@ -50,7 +50,8 @@ func expectBalance(t *testing.T, v *View, want Balance) {
 // survey returns what the brokers say about partition 0 of orders in the group billing.
 func survey(at float64, start, lag, end int64) *sharelag.Survey {
 	p := sharelag.Partition{
-		Group: "billing", Topic: "orders", TopicID: logtest.TopicID("orders"), Start: start, Lag: &lag, Log: &sharelag.Log{End: end},
+		Group: "billing", Topic: "orders", TopicID: logtest.TopicID("orders"), Start: start, Lag: &lag,
+		Log: &sharelag.Log{End: end},
 	}
 	g := &sharelag.Group{Described: true, State: "Empty", Partitions: []sharelag.Partition{p}}
 	return &sharelag.Survey{At: logtest.Time(at), Groups: map[string]*sharelag.Group{"billing": g}}

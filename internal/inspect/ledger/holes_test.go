@@ -30,12 +30,15 @@ func viewWithTimes(t *testing.T, l *logtest.Log, reset string, start int64, time
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	brokers := survey(80, start, 0, int64(len(times)))
 	g := brokers.Groups["billing"]
 	g.Config = sharelag.Config{sharelag.OffsetReset: reset}
+
 	g.Partitions[0].Log.Arrived = make([]int64, len(sharelag.Ages))
 	for _, at := range times {
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: logtest.Time(at)}).FirstErr(); err != nil {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: logtest.Time(at)}).
+			FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		for i, age := range sharelag.Ages {
@@ -44,15 +47,18 @@ func viewWithTimes(t *testing.T, l *logtest.Log, reset string, start int64, time
 			}
 		}
 	}
+
 	if start < 0 {
 		g.Partitions[0].Lag = nil
 	}
+
 	a := New(Options{})
 	for _, e := range parse(t, l) {
 		a.Add(e)
 	}
-	brokers.AddHistory(t.Context(), client, a.Beginnings(), nil)
-	v := a.View(Outside{Brokers: brokers})
+
+	brokers.AddHistory(t.Context(), client, a.OffsetLookupTimes(), nil)
+	v := a.View(ExternalFacts{Brokers: brokers})
 	return v, v.Accounts[v.Topics()[0]][0]
 }
 
@@ -83,13 +89,15 @@ func TestFirstRecordsOfAPartitionAreSkipped(t *testing.T) {
 			gone.Deliver(10, 0, 0, 1).Ack(11, "accept")
 			gone.Control(12, `"kind":"stop"`)
 		}
+
 		l.Member("pod-a").Deliver(c.deliveredAt, 3, 3, 1).Ack(c.deliveredAt+1, "accept")
 		v, account := viewWithTimes(t, l, c.reset, 4, -50, 5, 10.5, c.deliveredAt)
-		if got := v.Bypassed(account); got != c.want {
+		if got := v.CountBypassed(account); got != c.want {
 			t.Errorf("%s: %d offsets were skipped, want %d", name, got, c.want)
 		}
+
 		v.OneProxy = true
-		if got := v.Bypassed(account); got != c.want {
+		if got := v.CountBypassed(account); got != c.want {
 			t.Errorf("%s, in the log of one proxy: %d offsets were skipped, want %d", name, got, c.want)
 		}
 	}
@@ -110,7 +118,7 @@ func TestRecordsInAPartitionThatWasNeverRead(t *testing.T) {
 func TestRecordsThatHaveNotReachedAGroupAtWork(t *testing.T) {
 	const beforeTheGroup, whileAtWork, justNow = -50, 50, 78
 	v, account := viewWithTimes(t, atWorkFrom10(), "latest", -1, beforeTheGroup, whileAtWork, justNow)
-	if got := v.Unreached(account); got != 1 {
+	if got := v.CountUnreached(account); got != 1 {
 		t.Errorf("%d offsets have not reached the group, want only the one that arrived while it was at work", got)
 	}
 }

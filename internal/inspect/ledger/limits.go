@@ -11,7 +11,7 @@ import (
 )
 
 // memoryLimits bound what a Ledger keeps. A healthy log in the order of time reaches only the limit of the cells.
-type limits struct {
+type memoryLimits struct {
 	Usage
 	Outcomes                           int
 	partitions, Members, streams, gaps int
@@ -19,76 +19,92 @@ type limits struct {
 
 // Usage counts the things whose number grows with the events.
 type Usage struct {
-	Parts      int // about 350 bytes each, with their batch
-	Cells      int // 700 bytes
-	TotalCells int // 700 bytes
-	Runs       int // runs in histories, 24 bytes
-	Marks      int // runs of markers, dead letters and releases, about 24 bytes
-	Bursts     int // 72 bytes
-	Numbers    int // runs of sequence numbers, 24 bytes
+	Ranges       int // about 350 bytes each, with their batch
+	Cells        int // 700 bytes
+	TotalCells   int // 700 bytes
+	Runs         int // runs in histories, 24 bytes
+	Marks        int // runs of markers, dead letters and releases, about 24 bytes
+	Bursts       int // 72 bytes
+	SequenceRuns int // runs of sequence numbers, 24 bytes
 }
 
-func limitsFor(o Options) limits {
-	l := limits{
-		Usage:    Usage{Parts: 60_000, Cells: 16_000, TotalCells: 8_000, Runs: 2_500_000, Marks: 400_000, Bursts: 70_000, Numbers: 200_000},
-		Outcomes: 60_000, partitions: 50_000, Members: 10_000, streams: 50_000, gaps: 1000,
+func memoryLimitsFor(o Options) memoryLimits {
+	l := memoryLimits{
+		Usage: Usage{
+			Ranges:       60_000,
+			Cells:        16_000,
+			TotalCells:   8_000,
+			Runs:         2_500_000,
+			Marks:        400_000,
+			Bursts:       70_000,
+			SequenceRuns: 200_000,
+		},
+		Outcomes:   60_000,
+		partitions: 50_000,
+		Members:    10_000,
+		streams:    50_000,
+		gaps:       1000,
 	}
+
 	if o.Window > 0 { // events come in the order of time
 		l.Runs = 250_000
 		l.Marks = 100_000
 	}
 	if o.KeepRecords {
-		l.Parts = math.MaxInt
+		l.Ranges = math.MaxInt
 		l.Outcomes = math.MaxInt
 		l.Marks = math.MaxInt
 		l.Runs = math.MaxInt
 	}
+
 	return l
 }
 
-// dropped says what the limits have cost.
-type dropped struct {
-	Lines     int64 // events that were not applied
+// droppedCounts says what the limits have cost.
+type droppedCounts struct {
+	Events    int64 // events that were not applied
 	Undecided int64 // records that were forgotten before the log said whether they came again
-	last      int64
+	lastAt    int64
 }
 
-func (d *dropped) add(at int64, counter *int64, n int64) {
+func (d *droppedCounts) add(at int64, counter *int64, n int64) {
 	*counter += n
-	d.last = max(d.last, at)
+	d.lastAt = max(d.lastAt, at)
 }
 
-func (p *Partition) marks() int { return p.markers.Len() + p.ends.Len() + p.released.Len() }
+func (p *Partition) countMarks() int { return p.markers.Len() + p.endings.Len() + p.released.Len() }
 
-// enforceLimits makes room. Each step halves what it shrinks, so its cost is constant for each event on average.
-func (a *Ledger) enforceLimits() {
-	if a.Used.Cells > a.Limits.Cells {
-		a.widenLargest(a.seriesOfMembers(), &a.Used.Cells, &a.Limits.Cells)
+// enforceMemoryLimits makes room. Each step halves what it shrinks, so its cost is constant for each event on average.
+func (ledger *Ledger) enforceMemoryLimits() {
+	if ledger.Used.Cells > ledger.Limits.Cells {
+		ledger.widenIntervalsOfLargestSeries(ledger.memberSeriesByWidth(), &ledger.Used.Cells, &ledger.Limits.Cells)
 	}
-	if a.Used.TotalCells > a.Limits.TotalCells {
-		a.widenLargest(a.seriesOfTopics(), &a.Used.TotalCells, &a.Limits.TotalCells)
+	if ledger.Used.TotalCells > ledger.Limits.TotalCells {
+		ledger.widenIntervalsOfLargestSeries(ledger.topicSeriesByWidth(), &ledger.Used.TotalCells,
+			&ledger.Limits.TotalCells)
 	}
-	if a.Used.Parts > a.Limits.Parts || len(a.outcomes) > a.Limits.Outcomes {
-		a.total(a.Used.Parts/2, len(a.outcomes)/2)
+	if ledger.Used.Ranges > ledger.Limits.Ranges || len(ledger.deliveryEnds) > ledger.Limits.Outcomes {
+		ledger.foldOldestIntoTotals(ledger.Used.Ranges/2, len(ledger.deliveryEnds)/2)
 	}
-	if a.Used.Runs > a.Limits.Runs {
-		a.shortenHistories()
+	if ledger.Used.Runs > ledger.Limits.Runs {
+		ledger.evictOldHistoryRanges()
 	}
-	if a.Used.Marks > a.Limits.Marks {
-		a.shortenMarks()
+
+	if ledger.Used.Marks > ledger.Limits.Marks {
+		ledger.evictOldMarks()
 	}
-	if a.Used.Bursts > a.Limits.Bursts+2*len(a.partitions) {
-		a.joinBursts()
+	if ledger.Used.Bursts > ledger.Limits.Bursts+2*len(ledger.partitions) {
+		ledger.mergeBurstsToSaveMemory()
 	}
-	if a.Used.Numbers > a.Limits.Numbers {
-		a.shortenLineNumbers()
+	if ledger.Used.SequenceRuns > ledger.Limits.SequenceRuns {
+		ledger.evictOldSequenceNumbers()
 	}
 }
 
 // memberSeriesByWidth groups the series of members by the interval width that they share.
-func (a *Ledger) seriesOfMembers() map[*int64][]*Series {
+func (ledger *Ledger) memberSeriesByWidth() map[*int64][]*Series {
 	all := map[*int64][]*Series{}
-	for _, m := range a.members {
+	for _, m := range ledger.members {
 		for _, s := range m.Series {
 			all[&s.Topic.Width] = append(all[&s.Topic.Width], s)
 		}
@@ -96,9 +112,9 @@ func (a *Ledger) seriesOfMembers() map[*int64][]*Series {
 	return all
 }
 
-func (a *Ledger) seriesOfTopics() map[*int64][]*Series {
+func (ledger *Ledger) topicSeriesByWidth() map[*int64][]*Series {
 	all := map[*int64][]*Series{}
-	for _, g := range a.GroupsByName {
+	for _, g := range ledger.GroupsByName {
 		for _, t := range g.Topics {
 			all[&t.TotalWidth] = []*Series{&t.Total}
 		}
@@ -106,95 +122,96 @@ func (a *Ledger) seriesOfTopics() map[*int64][]*Series {
 	return all
 }
 
-// shortenHistories forgets the lower half of each history that is longer than the average.
-func (a *Ledger) shortenHistories() {
-	a.total(a.Used.Parts, len(a.outcomes)) // while their histories are there
-	average := a.Used.Runs / len(a.partitions)
-	for _, p := range a.partitions {
+// evictOldHistoryRanges forgets the lower half of each history that is longer than the average.
+func (ledger *Ledger) evictOldHistoryRanges() {
+	ledger.foldOldestIntoTotals(ledger.Used.Ranges, len(ledger.deliveryEnds)) // while their histories are there
+	average := ledger.Used.Runs / len(ledger.partitions)
+	for _, p := range ledger.partitions {
 		if p.History.Len() < max(average, 1) {
 			continue
 		}
-		a.Used.Runs -= p.History.Len()
-		p.forgottenBelow = max(p.forgottenBelow, p.History.DropLowerHalf())
-		a.Used.Runs += p.History.Len()
+		ledger.Used.Runs -= p.History.Len()
+		p.historyEvictedBelow = max(p.historyEvictedBelow, p.History.DropLowerHalf())
+		ledger.Used.Runs += p.History.Len()
 	}
 }
 
 // evictOldMarks drops the lower half of long lists of markers, endings and releases.
-func (a *Ledger) shortenMarks() {
-	a.total(a.Used.Parts, len(a.outcomes))
-	average := a.Used.Marks / len(a.partitions)
-	a.Used.Marks = 0
-	for _, p := range a.partitions {
+func (ledger *Ledger) evictOldMarks() {
+	ledger.foldOldestIntoTotals(ledger.Used.Ranges, len(ledger.deliveryEnds))
+	average := ledger.Used.Marks / len(ledger.partitions)
+	ledger.Used.Marks = 0
+	for _, p := range ledger.partitions {
 		if p.markers.Len() >= average/2 {
-			p.unmarkedBelow = max(p.unmarkedBelow, p.markers.DropLowerHalf())
+			p.marksEvictedBelow = max(p.marksEvictedBelow, p.markers.DropLowerHalf())
 		}
-		if p.ends.Len() >= average/2 {
-			p.unmarkedBelow = max(p.unmarkedBelow, p.ends.DropLowerHalf())
+		if p.endings.Len() >= average/2 {
+			p.marksEvictedBelow = max(p.marksEvictedBelow, p.endings.DropLowerHalf())
 		}
 		if p.released.Len() >= average/2 {
 			p.released.DropLowerHalf()
 		}
-		a.Used.Marks += p.marks()
+		ledger.Used.Marks += p.countMarks()
 	}
 }
 
-func (a *Ledger) joinBursts() {
-	average := a.Used.Bursts / len(a.partitions)
-	a.Used.Bursts = 0
-	for _, p := range a.partitions {
+func (ledger *Ledger) mergeBurstsToSaveMemory() {
+	average := ledger.Used.Bursts / len(ledger.partitions)
+	ledger.Used.Bursts = 0
+	for _, p := range ledger.partitions {
 		if len(p.bursts) >= average {
-			p.forgetShortPauses()
+			p.mergeBurstsAcrossShortPauses()
 		}
-		a.Used.Bursts += len(p.bursts)
+		ledger.Used.Bursts += len(p.bursts)
 	}
 }
 
-func (a *Ledger) shortenLineNumbers() {
-	a.Used.Numbers = 0
-	for _, s := range a.Streams {
-		s.read.DropLowerHalf()
-		a.Used.Numbers += s.read.Len()
+func (ledger *Ledger) evictOldSequenceNumbers() {
+	ledger.Used.SequenceRuns = 0
+	for _, s := range ledger.Streams {
+		s.readSequences.DropLowerHalf()
+		ledger.Used.SequenceRuns += s.readSequences.Len()
 	}
 }
 
-// widenLargest doubles intervals until a quarter of the room is free. all has the series by the width that they share. Those
-// with the most cells go first, so a large group takes no precision from a small one.
-func (a *Ledger) widenLargest(all map[*int64][]*Series, used, limit *int) {
+// widenIntervalsOfLargestSeries doubles intervals until a quarter of the room is free. all has the series by the width
+// that they share. Those with the most cells go first, so a large group takes no precision from a small one.
+func (ledger *Ledger) widenIntervalsOfLargestSeries(all map[*int64][]*Series, used, limit *int) {
 	const widest = 1 << 50 // 35 years
 	for share := *limit; *used > *limit*3/4; share = share * 3 / 4 {
 		if share == 0 { // wider intervals do not help against many series, and a window needs several
 			*limit = max(*limit, 2**used)
 			return
 		}
+
 		for width, sharing := range all {
-			for cellsOf(sharing) > max(share, 2*len(sharing)) && *width < cmp.Or(a.periodWidth(), widest) {
+			for countCells(sharing) > max(share, 2*len(sharing)) && *width < cmp.Or(ledger.periodWidth(), widest) {
 				*width *= 2
-				*used -= cellsOf(sharing)
+				*used -= countCells(sharing)
 				for _, s := range sharing {
-					s.widen(*width)
+					s.mergeCellsToWidth(*width)
 				}
-				*used += cellsOf(sharing)
+				*used += countCells(sharing)
 			}
 		}
 	}
 }
 
-func cellsOf(all []*Series) (n int) {
+func countCells(all []*Series) (n int) {
 	for _, s := range all {
 		n += len(s.Cells)
 	}
 	return n
 }
 
-// forget drops the cells that end before a time, and returns their number.
-func (s *Series) forget(from, width int64) int {
+// evictCellsBefore drops the cells that end before a time, and returns their number.
+func (s *Series) evictCellsBefore(from, width int64) int {
 	before := len(s.Cells)
 	s.Cells = slices.DeleteFunc(s.Cells, func(c Cell) bool { return c.Start+width <= from })
 	return before - len(s.Cells)
 }
 
-func (s *Series) widen(width int64) {
+func (s *Series) mergeCellsToWidth(width int64) {
 	wider := s.Cells[:0] // in place, because a copy of all cells would set the peak of the memory
 	for i := range s.Cells {
 		c := &s.Cells[i]
@@ -205,100 +222,109 @@ func (s *Series) widen(width int64) {
 			wider = append(wider, *c)
 		}
 	}
+
 	s.Cells = wider
 	if cap(wider) > 4*len(wider) { // a member that has left never fills the room again
 		s.Cells = slices.Clone(wider)
 	}
 }
 
-// lateAckWithin is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
-const lateAckWithin = 20 * Second
+// lateAckGrace is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
+const lateAckGrace = 20 * Second
 
-// total replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of their classifications. Only
-// their ranges are lost by that. Deliveries that are undecided go only if the others do not make enough room.
-func (a *Ledger) total(parts, outcomes int) {
-	v := &View{facts: &a.facts, End: a.end, From: a.Since}
-	v.Now = TimeOf(a.end)
+// foldOldestIntoTotals replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of
+// their classifications. Only their ranges are lost by that. Deliveries that are undecided go only if the others do not
+// make enough room.
+func (ledger *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
+	v := &View{ledgerState: &ledger.ledgerState, End: ledger.end, From: ledger.Since}
+	v.Now = TimeOf(ledger.end)
 	var decided, undecided []*Batch
-	for _, m := range a.members {
+	for _, m := range ledger.members {
 		for _, b := range m.batches {
-			if b.changed()+lateAckWithin < m.Origin.Last && b.undecided() == 0 {
+			if b.lastActivityTime()+lateAckGrace < m.Origin.Last && b.countUndecidedRecords() == 0 {
 				decided = append(decided, b)
 			} else {
 				undecided = append(undecided, b)
 			}
 		}
 	}
-	chosen := oldest(decided, parts)
-	left := a.Used.Parts - partsOf(chosen)
-	if excess := left - a.Limits.Parts*3/4; excess > 0 {
-		chosen = append(chosen, oldest(undecided, excess)...)
+
+	chosen := selectOldestBatches(decided, rangeCount)
+	left := ledger.Used.Ranges - countRanges(chosen)
+	if excess := left - ledger.Limits.Ranges*3/4; excess > 0 {
+		chosen = append(chosen, selectOldestBatches(undecided, excess)...)
 	}
 
-	a.orderEndings()
-	verdicts := v.verdicts(chosen, a.outcomes[:outcomes])
-	a.addVerdicts(a.totals, v.markReplayed(verdicts))
-	for _, one := range verdicts {
-		if one.kind == FateGivenUp && one.cause != CauseEndNotLogged {
-			a.noteDiscarded(one.partition, one.first, one.last, one.at)
+	ledger.fixEndingsReadOutOfOrder()
+	classifications := v.classifyDeliveries(chosen, ledger.deliveryEnds[:outcomeCount])
+	ledger.addClassificationsToTotals(ledger.totals, v.markReplayed(classifications))
+
+	for _, item := range classifications {
+		if item.kind == OutcomeArchived && item.cause != CauseEndNotLogged {
+			ledger.markDiscarded(item.partition, item.first, item.last, item.at)
 		}
-		for r := range one.partition.History.Within(one.first, one.last) {
-			if one.kind == FateRepeated {
+		for r := range item.partition.History.Within(item.first, item.last) {
+			if item.kind == OutcomeRepeated {
 				r.Value.totalled = true
-				a.setHistory(one.partition, r)
+				ledger.setHistory(item.partition, r)
 			}
 		}
 	}
-	a.outcomes = slices.Delete(a.outcomes, 0, outcomes)
+
+	ledger.deliveryEnds = slices.Delete(ledger.deliveryEnds, 0, outcomeCount)
 	for _, b := range chosen {
-		if n := b.undecided(); n > 0 {
-			a.Dropped.add(a.end, &a.Dropped.Undecided, n)
+		if n := b.countUndecidedRecords(); n > 0 {
+			ledger.Dropped.add(ledger.end, &ledger.Dropped.Undecided, n)
 		}
-		a.Used.Parts -= len(b.parts)
-		b.parts = nil
+		ledger.Used.Ranges -= len(b.ranges)
+		b.ranges = nil
 	}
-	for _, m := range a.members {
-		m.batches = slices.DeleteFunc(m.batches, func(b *Batch) bool { return b.parts == nil })
+
+	for _, m := range ledger.members {
+		m.batches = slices.DeleteFunc(m.batches, func(b *Batch) bool { return b.ranges == nil })
 	}
 }
 
-// undecided returns the records of a batch of which a later event can still say that they came again.
-func (b *Batch) undecided() (records int64) {
-	for i := range b.parts {
-		d := &b.parts[i]
-		status := d.lease.Status()
-		wasReleased := status.Ended && d.is(released)
-		isDecided := d.is(finished) || status.Last || wasReleased
+// countUndecidedRecords returns the records of a batch of which a later event can still say that they came again.
+func (b *Batch) countUndecidedRecords() (records int64) {
+	for i := range b.ranges {
+		delivery := &b.ranges[i]
+		status := delivery.lease.Status()
+		wasReleased := status.Ended && delivery.hasAnyFlag(flagReleased)
+
+		isDecided := delivery.hasAnyFlag(flagFinished) || status.Last || wasReleased
 		if isDecided || status.Cause == story.InTransaction {
 			continue
 		}
-		for r := range d.partition.History.Within(d.first, d.last) {
-			if !r.Value.follows(d.count) {
+
+		for r := range delivery.partition.History.Within(delivery.first, delivery.last) {
+			if !r.Value.hasDeliveryAfter(delivery.deliveryCount) {
 				records += r.Size()
 			}
 		}
 	}
+
 	return records
 }
 
-// oldest returns the batches with the oldest last events, until they have rangeCount ranges.
-func oldest(batches []*Batch, parts int) []*Batch {
+// selectOldestBatches returns the batches with the oldest last events, until they have rangeCount ranges.
+func selectOldestBatches(batches []*Batch, rangeCount int) []*Batch {
 	changed := make(map[*Batch]int64, len(batches))
 	for _, b := range batches {
-		changed[b] = b.changed()
+		changed[b] = b.lastActivityTime()
 	}
 	slices.SortFunc(batches, func(a, b *Batch) int { return cmp.Compare(changed[a], changed[b]) })
 	n := 0
-	for ; n < len(batches) && parts > 0; n++ {
-		parts -= len(batches[n].parts)
+	for ; n < len(batches) && rangeCount > 0; n++ {
+		rangeCount -= len(batches[n].ranges)
 	}
 	return batches[:n:n]
 }
 
-// changed returns the time of the last event of a batch, or the end of its lock if that is later.
-func (b *Batch) changed() (at int64) {
-	for i := range b.parts {
-		status := b.parts[i].lease.Status()
+// lastActivityTime returns the time of the last event of a batch, or the end of its lock if that is later.
+func (b *Batch) lastActivityTime() (at int64) {
+	for i := range b.ranges {
+		status := b.ranges[i].lease.Status()
 		at = max(at, status.Changed)
 		if !status.Ended {
 			at = max(at, status.Until)
@@ -307,123 +333,142 @@ func (b *Batch) changed() (at int64) {
 	return at
 }
 
-func partsOf(batches []*Batch) (n int) {
+func countRanges(batches []*Batch) (n int) {
 	for _, b := range batches {
-		n += len(b.parts)
+		n += len(b.ranges)
 	}
 	return n
 }
 
-// forgetBefore drops what has left the window.
-func (a *Ledger) forgetBefore(from int64) {
-	oldPeriod := func(p *period) bool { return p.start+a.periodWidth() <= from }
-	a.outcomes = slices.DeleteFunc(a.outcomes, func(o outcome) bool { return o.at < from })
-	a.Gaps = slices.DeleteFunc(a.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
-	maps.DeleteFunc(a.totals, func(key totalKey, _ *Total) bool { return key.period+a.periodWidth() <= from })
-	a.limitReports.Forget(from, func(id string) bool { return a.Streams[id] == nil || a.Streams[id].Stopped || a.Streams[id].Killed })
-	a.strays.forgetBefore(from)
-	maps.DeleteFunc(a.unanswered, func(_ string, all coverage.Unanswered) bool { return all[len(all)-1].To.UnixMicro() < from })
-	if a.Dropped.last < from {
-		a.Dropped = dropped{}
+// evictBefore drops what has left the window.
+func (ledger *Ledger) evictBefore(from int64) {
+	oldPeriod := func(p *periodTotals) bool { return p.start+ledger.periodWidth() <= from }
+	ledger.deliveryEnds = slices.DeleteFunc(ledger.deliveryEnds, func(o deliveryEnd) bool { return o.at < from })
+	ledger.Gaps = slices.DeleteFunc(ledger.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
+	maps.DeleteFunc(ledger.totals, func(key totalKey, _ *Total) bool { return key.period+ledger.periodWidth() <= from })
+	ledger.limitReports.EvictBefore(from, func(id string) bool {
+		return ledger.Streams[id] == nil || ledger.Streams[id].Stopped || ledger.Streams[id].Killed
+	})
+	ledger.unmatchedAcks.evictBefore(from)
+	maps.DeleteFunc(ledger.unanswered, func(_ string, all coverage.Unanswered) bool {
+		return all[len(all)-1].To.UnixMicro() < from
+	})
+
+	if ledger.Dropped.lastAt < from {
+		ledger.Dropped = droppedCounts{}
 	}
 
 	clients := map[*Client]bool{}
 	streams := map[*Stream]bool{}
 	topics := map[*Topic]bool{}
+
 	partitions := map[*Partition]bool{}
 	proxies := map[string]bool{}
-	for key, m := range a.members {
-		a.forgetOf(m, from)
+	for key, m := range ledger.members {
+		ledger.evictMemberDataBefore(m, from)
 		if m.LastSeen < from && len(m.batches) == 0 && len(m.Series) == 0 {
-			delete(a.members, key)
-			a.strays.forgetReceiver(m)
+			delete(ledger.members, key)
+			ledger.unmatchedAcks.removeReceiver(m)
 			continue
 		}
+
 		clients[m.Client] = true
 		streams[m.Origin] = true
 		proxies[m.Client.Proxy] = true
+
 		for _, s := range m.Series {
 			partitions[s.Partition] = true
 		}
+
 		for _, b := range m.batches {
-			for i := range b.parts {
-				partitions[b.parts[i].partition] = true
+			for i := range b.ranges {
+				partitions[b.ranges[i].partition] = true
 			}
 		}
 	}
-	maps.DeleteFunc(a.clients, func(_ ClientKey, c *Client) bool {
+
+	maps.DeleteFunc(ledger.clients, func(_ ClientKey, c *Client) bool {
 		c.Periods = slices.DeleteFunc(c.Periods, oldPeriod)
 		return !clients[c]
 	})
-	withLetters := a.keepLetters(from)
-	for id, s := range a.Streams {
-		s.served.forgetBefore(from)
-		s.waited.forgetBefore(from - 2*Minute) // a member waits for up to a minute beyond its last event
+
+	withLetters := ledger.retainRunsWithDeadLetters(from)
+	for id, s := range ledger.Streams {
+		s.served.evictBefore(from)
+		s.waited.evictBefore(from - 2*Minute) // a member waits for up to a minute beyond its last event
 		if s.Last < from && !streams[s] && !withLetters[s] {
-			a.Used.Numbers -= s.read.Len()
-			delete(a.Streams, id)
+			ledger.Used.SequenceRuns -= s.readSequences.Len()
+			delete(ledger.Streams, id)
 		}
 	}
-	for key, p := range a.partitions {
-		if p.lastLine+a.periodWidth() >= from || partitions[p] {
+
+	for key, p := range ledger.partitions {
+		if p.lastEventAt+ledger.periodWidth() >= from || partitions[p] {
 			topics[p.Topic] = true
-			a.forgetBursts(p, from-a.Options.Window.Microseconds())
+			ledger.evictBurstsBefore(p, from-ledger.Options.Window.Microseconds())
 			continue
 		}
-		a.Used.Runs -= p.History.Len()
-		a.Used.Marks -= p.marks()
-		a.Used.Bursts -= len(p.bursts)
-		delete(a.partitions, key)
+		ledger.Used.Runs -= p.History.Len()
+		ledger.Used.Marks -= p.countMarks()
+		ledger.Used.Bursts -= len(p.bursts)
+		delete(ledger.partitions, key)
 	}
-	maps.DeleteFunc(a.GroupsByName, func(_ string, g *group) bool {
+
+	maps.DeleteFunc(ledger.GroupsByName, func(_ string, g *group) bool {
 		maps.DeleteFunc(g.Topics, func(_ string, t *Topic) bool {
 			t.Periods = slices.DeleteFunc(t.Periods, oldPeriod)
 			t.Late = slices.DeleteFunc(t.Late, func(b *LateBatch) bool { return b.Acquired+b.Hold < from })
-			maps.DeleteFunc(t.spools, func(proxy string, s spool) bool { return max(s.spooledAt, s.producedAt) < from && !proxies[proxy] })
-			a.Used.TotalCells -= t.Total.forget(from, t.TotalWidth)
+			maps.DeleteFunc(t.spools, func(proxy string, s spoolActivity) bool {
+				return max(s.spooledAt, s.producedAt) < from && !proxies[proxy]
+			})
+
+			ledger.Used.TotalCells -= t.Total.evictCellsBefore(from, t.TotalWidth)
 			if !topics[t] {
-				a.Used.TotalCells -= len(t.Total.Cells)
+				ledger.Used.TotalCells -= len(t.Total.Cells)
 			}
-			// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old cells stay
-			// as they are, because a wide interval begins where a narrow one does.
-			if a.Used.Cells < a.Limits.Cells/4 {
+
+			// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old
+			// cells stay as they are, because a wide interval begins where a narrow one does.
+			if ledger.Used.Cells < ledger.Limits.Cells/4 {
 				t.Width = max(t.Width/2, Second)
 			}
-			if a.Used.TotalCells < a.Limits.TotalCells/4 {
+			if ledger.Used.TotalCells < ledger.Limits.TotalCells/4 {
 				t.TotalWidth = max(t.TotalWidth/2, Second)
 			}
 			return !topics[t]
 		})
 		return len(g.Topics) == 0
 	})
-	maps.DeleteFunc(a.Activities, func(group string, of *activity) bool {
+
+	maps.DeleteFunc(ledger.Activities, func(group string, groupActivity *groupTimeline) bool {
 		isOld := func(_ string, at int64) bool { return at < from }
-		maps.DeleteFunc(of.proxies, isOld)
-		maps.DeleteFunc(of.fetched, isOld)
-		return of.Forget(from) && a.GroupsByName[group] == nil
+		maps.DeleteFunc(groupActivity.proxies, isOld)
+		maps.DeleteFunc(groupActivity.fetched, isOld)
+		return groupActivity.EvictBefore(from) && ledger.GroupsByName[group] == nil
 	})
+
 	oldRefusals := func(_ refusalKey, r *Refusals) bool { return r.To < from }
-	maps.DeleteFunc(a.refusals, oldRefusals)
-	maps.DeleteFunc(a.claims, oldRefusals)
+	maps.DeleteFunc(ledger.refusals, oldRefusals)
+	maps.DeleteFunc(ledger.unconfirmedRefusals, oldRefusals)
 }
 
-// forgetBursts keeps the burst before a time, because it tells when a pause began, and what was usual.
-func (a *Ledger) forgetBursts(p *Partition, from int64) {
-	old := max(p.burstsUpTo(from)-1, 0)
+// evictBurstsBefore keeps the burst before a time, because it tells when a pause began, and what was usual.
+func (ledger *Ledger) evictBurstsBefore(p *Partition, from int64) {
+	old := max(p.countBurstsStartedBy(from)-1, 0)
 	p.bursts = slices.Delete(p.bursts, 0, old)
-	a.Used.Bursts -= old
+	ledger.Used.Bursts -= old
 }
 
-func (a *Ledger) forgetOf(m *Member, from int64) {
+func (ledger *Ledger) evictMemberDataBefore(m *Member, from int64) {
 	m.batches = slices.DeleteFunc(m.batches, func(b *Batch) bool {
-		if b.changed() >= from {
+		if b.lastActivityTime() >= from {
 			return false
 		}
-		a.Used.Parts -= len(b.parts)
+		ledger.Used.Ranges -= len(b.ranges)
 		return true
 	})
 	m.Series = slices.DeleteFunc(m.Series, func(s *Series) bool {
-		a.Used.Cells -= s.forget(from, s.Topic.Width)
+		ledger.Used.Cells -= s.evictCellsBefore(from, s.Topic.Width)
 		return len(s.Cells) == 0
 	})
 }

@@ -11,48 +11,51 @@ import (
 )
 
 // counted counts what a Ledger really keeps.
-func (a *Ledger) counted() (u Usage) {
-	for _, m := range a.members {
+func (ledger *Ledger) counted() (u Usage) {
+	for _, m := range ledger.members {
 		for _, b := range m.batches {
-			u.Parts += len(b.parts)
+			u.Ranges += len(b.ranges)
 		}
 		for _, s := range m.Series {
 			u.Cells += len(s.Cells)
 		}
 	}
-	for _, g := range a.GroupsByName {
+
+	for _, g := range ledger.GroupsByName {
 		for _, t := range g.Topics {
 			u.TotalCells += len(t.Total.Cells)
 		}
 	}
-	for _, p := range a.partitions {
+
+	for _, p := range ledger.partitions {
 		u.Runs += p.History.Len()
 		u.Bursts += len(p.bursts)
-		u.Marks += p.markers.Len() + p.ends.Len() + p.released.Len()
+		u.Marks += p.markers.Len() + p.endings.Len() + p.released.Len()
 	}
-	for _, s := range a.Streams {
-		u.Numbers += s.read.Len()
+
+	for _, s := range ledger.Streams {
+		u.SequenceRuns += s.readSequences.Len()
 	}
 	return u
 }
 
-func (a *Ledger) readAndCount(t *testing.T, log []byte) {
+func (ledger *Ledger) readAndCount(t *testing.T, log []byte) {
 	t.Helper()
 	for line := range bytes.Lines(log) {
 		if e, err := story.Parse(line); err == nil {
-			a.Add(e)
+			ledger.Add(e)
 		}
 	}
-	a.View(Outside{})
-	if a.Used != a.counted() {
-		t.Errorf("memory usage: got the counters %+v, want what is really kept, %+v", a.Used, a.counted())
+	ledger.View(ExternalFacts{})
+	if ledger.Used != ledger.counted() {
+		t.Errorf("memory usage: got the counters %+v, want what is really kept, %+v", ledger.Used, ledger.counted())
 	}
 }
 
 func TestMemoryIsCounted(t *testing.T) {
 	l, _ := logtest.Random(1, 500)
 	small := New(Options{})
-	small.Limits.Usage = Usage{Parts: 200, Cells: 100, Runs: 400, Marks: 100, Numbers: 10}
+	small.Limits.Usage = Usage{Ranges: 200, Cells: 100, Runs: 400, Marks: 100, SequenceRuns: 10}
 	small.Limits.Outcomes = 50
 	small.readAndCount(t, []byte(l.String()))
 	for seed := range uint64(20) {
@@ -67,11 +70,14 @@ func TestWindowForgetsEverything(t *testing.T) {
 	for _, confirmed := range []string{"true", "false"} {
 		l.Member("pod-0").Requests(10, 20, 5, `"api":"ShareFetch","error_code":29,"confirmed":`+confirmed)
 	}
+
 	a := New(Options{Window: 10 * time.Minute})
 	a.readAndCount(t, []byte(l.String()))
-	a.View(Outside{Now: logtest.Time(1000)})
-	left := len(a.members) + len(a.clients) + len(a.partitions) + len(a.GroupsByName) + len(a.Streams) + len(a.outcomes) + len(a.totals) + len(a.Gaps) +
-		len(a.Activities) + len(a.refusals) + len(a.claims)
+	a.View(ExternalFacts{Now: logtest.Time(1000)})
+
+	left := len(a.members) + len(a.clients) + len(a.partitions) + len(a.GroupsByName) + len(a.Streams) +
+		len(a.deliveryEnds) + len(a.totals) + len(a.Gaps) +
+		len(a.Activities) + len(a.refusals) + len(a.unconfirmedRefusals)
 	if left > 0 || a.Used != (Usage{}) || a.timelineBudget != (timeline.Budget{}) {
 		t.Errorf("after the window: got %d entries and the usage %+v, want nothing left", left, a.Used)
 	}

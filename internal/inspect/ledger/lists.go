@@ -9,21 +9,23 @@ import (
 // This file writes the lists of "report --records".
 
 // certainCauses say that a record was not accepted, and that the broker does not deliver it again.
-var certainCauses = []Cause{CauseRejected, CauseDeliveryLimit, CauseLetterLost, CauseNoPayload, CauseSkipped}
+var certainCauses = []Cause{CauseRejected, CauseDeliveryLimit, CauseDeadLetterLost, CauseNoPayload, CauseSkipped}
 
-// Records returns the records with an outcome, each once, in the order of their groups, topics, partitions and offsets. Replayed records stay in the list. The list is complete only with Options.KeepRecords.
-func (a *Ledger) Records(kind Fate, o Outside) []Range {
+// Records returns the records with an outcome, each once, in the order of their groups, topics, partitions and offsets.
+// Replayed records stay in the list. The list is complete only with Options.KeepRecords.
+func (ledger *Ledger) Records(kind Outcome, o ExternalFacts) []Range {
 	o.ignoresReplays = true
-	list := rangeList{view: a.View(o), kind: kind, ranges: []Range{}}
-	list.addVerdicts()
+	list := rangeList{view: ledger.View(o), kind: kind, ranges: []Range{}}
+	list.addClassifiedRanges()
+
 	for _, t := range list.view.Topics() {
-		if kind == FateLost {
+		if kind == OutcomeLost {
 			list.addSkippedInPause(t)
 		}
-		for _, c := range list.view.Accounts[t] {
-			list.addHoles(c)
-			if kind == FateUnknown {
-				list.addUnknownEnds(c)
+		for _, account := range list.view.Accounts[t] {
+			list.addHoles(account)
+			if kind == OutcomeUnknown {
+				list.addUnknownEnds(account)
 			}
 		}
 	}
@@ -38,62 +40,74 @@ func (a *Ledger) Records(kind Fate, o Outside) []Range {
 // rangeList collects the ranges of one outcome.
 type rangeList struct {
 	view   *View
-	kind   Fate
+	kind   Outcome
 	ranges []Range
 }
 
-func (l *rangeList) addVerdicts() {
-	all := l.view.verdictList
-	if l.kind == FateSpooled {
-		all = stillSpooled(all)
+func (l *rangeList) addClassifiedRanges() {
+	all := l.view.classifications
+	if l.kind == OutcomeSpooled {
+		all = classifyStillSpooled(all)
 	}
-	all = slices.DeleteFunc(all, func(v verdict) bool { return v.kind != l.kind })
-	slices.SortFunc(all, func(a, b verdict) int {
+	all = slices.DeleteFunc(all, func(item classification) bool { return item.kind != l.kind })
+	slices.SortFunc(all, func(a, b classification) int {
 		return cmp.Or(comparePartitions(a.partition, b.partition), cmp.Compare(a.first, b.first))
 	})
-	for _, v := range all {
-		l.add(v)
+	for _, item := range all {
+		l.add(item)
 	}
 }
 
 func (l *rangeList) addSkippedInPause(t *Topic) {
 	for _, skipped := range l.view.PauseRiskOf(t).skippedRanges {
-		l.add(verdict{outcome: skipped, cause: CauseSkippedInPause})
+		l.add(classification{deliveryEnd: skipped, cause: CauseSkippedInPause})
 	}
 }
 
-func (l *rangeList) addHoles(c *Account) {
-	for _, h := range c.Holes {
-		offsets := outcome{partition: c.Partition, first: h.First, last: h.Last, at: h.At}
+func (l *rangeList) addHoles(account *Account) {
+	for _, h := range account.Holes {
+		offsets := deliveryEnd{partition: account.Partition, first: h.First, last: h.Last, at: h.At}
 		switch {
-		case l.kind == FateUnseen && HoleCauses[h.Kind] != "":
-			l.add(verdict{outcome: offsets, cause: HoleCauses[h.Kind]})
-		case l.kind == FateUnknown && h.Kind >= HoleOtherProxy:
-			l.add(verdict{outcome: offsets, cause: CauseNotLogged})
+		case l.kind == OutcomeUnseen && HoleCauses[h.Kind] != "":
+			l.add(classification{deliveryEnd: offsets, cause: HoleCauses[h.Kind]})
+		case l.kind == OutcomeUnknown && h.Kind >= HoleOtherProxy:
+			l.add(classification{deliveryEnd: offsets, cause: CauseNotLogged})
 		}
 	}
 }
 
-func (l *rangeList) addUnknownEnds(c *Account) {
-	for unknown := range c.unknown.All() {
-		for latest := range c.pending.Within(unknown.First, unknown.Last) {
-			l.add(verdict{cause: CauseEndNotLogged, outcome: outcome{
-				partition: c.Partition, first: latest.First, last: latest.Last,
-				member: latest.Value.member, count: latest.Value.count, at: cmp.Or(latest.Value.at, c.LastDelivery),
+func (l *rangeList) addUnknownEnds(account *Account) {
+	for unknown := range account.unknown.All() {
+		for latest := range account.unsettled.Within(unknown.First, unknown.Last) {
+			l.add(classification{cause: CauseEndNotLogged, deliveryEnd: deliveryEnd{
+				partition:     account.Partition,
+				first:         latest.First,
+				last:          latest.Last,
+				member:        latest.Value.member,
+				deliveryCount: latest.Value.deliveryCount,
+				at:            cmp.Or(latest.Value.endedAt, account.LastDelivery),
 			}})
 		}
 	}
 }
 
 // add appends the records of a classification, divided by their dead letters and replays. Its member may be nil.
-func (l *rangeList) add(v verdict) {
-	t := v.partition.Topic
+func (l *rangeList) add(item classification) {
+	t := item.partition.Topic
 	r := Range{
-		Kind: l.kind, Group: t.Group.Name, Topic: t.Title(), TopicID: t.ID, Partition: v.partition.Index,
-		Cause: v.cause, Delivery: int(v.count), Time: TimeOf(v.at),
-		AssumedLimit: v.assumed, Uncertain: v.assumed > 0 || !slices.Contains(certainCauses, v.cause),
+		Kind:         l.kind,
+		Group:        t.Group.Name,
+		Topic:        t.Title(),
+		TopicID:      t.ID,
+		Partition:    item.partition.Index,
+		Cause:        item.cause,
+		Delivery:     int(item.deliveryCount),
+		Time:         TimeOf(item.at),
+		AssumedLimit: item.assumedLimit,
+		Uncertain:    item.assumedLimit > 0 || !slices.Contains(certainCauses, item.cause),
 	}
-	if m := v.member; m != nil {
+
+	if m := item.member; m != nil {
 		r.Proxy = m.Client.Proxy
 		r.ClientID = m.Client.ID
 		r.MemberID = m.ID
@@ -102,11 +116,11 @@ func (l *rangeList) add(v verdict) {
 		}
 	}
 
-	for r.First = v.first; r.First <= v.last; r.First = r.Last + 1 {
-		end := v.partition.ends.At(r.First, v.last)
-		targets, last := l.view.replayTargets(v.partition, r.First, end.Last)
+	for r.First = item.first; r.First <= item.last; r.First = r.Last + 1 {
+		end := item.partition.endings.At(r.First, item.last)
+		targets, last := l.view.replayTargets(item.partition, r.First, end.Last)
 		r.Last = last
-		r.DeadLetter = end.Value.letter.kept()
+		r.DeadLetter = end.Value.deadLetter.exists()
 		r.ReplayedTo = strings.Join(targets, ",")
 		l.appendOrExtend(r)
 	}

@@ -22,7 +22,7 @@ import (
 type group struct {
 	Name         string
 	Topics       map[string]*Topic // by id
-	activity     *activity
+	activity     *groupTimeline
 	HighestCount int // the highest delivery count that was seen
 }
 
@@ -33,22 +33,22 @@ type Topic struct {
 	Lock     int64 // from the latest delivery that states a lock duration
 	LockAt   int64
 	Periods  periods
-	Late     []*LateBatch     // the latest ones
-	firstAt  int64            // time of its first event
-	spools   map[string]spool // by proxy
+	Late     []*LateBatch             // the latest ones
+	firstAt  int64                    // time of its first event
+	spools   map[string]spoolActivity // by proxy
 
 	// Total has the sum of its members' series, in intervals that stay short however many those are.
 	Total             Series
 	Width, TotalWidth int64 // interval widths of the members' series, and of Total
 
-	announced     bool
-	Blind         bool // it has acknowledgements from a log without deliveries
-	AcksOnly      bool // it has acknowledgements from a log that shows no unacknowledged delivery
-	limitKnown    bool // an event has the delivery limit from the brokers
-	Refusal       refusal
-	BareLetter    bareLetter
-	LetterFailure heldBackLetters // because they could not be written
-	Breaker       heldBackLetters
+	hasAcquireEvents  bool
+	Blind             bool // it has acknowledgements from a log without deliveries
+	AcksOnly          bool // it has acknowledgements from a log that shows no unacknowledged delivery
+	limitKnown        bool // an event has the delivery limit from the brokers
+	Refusal           ackRefusal
+	NoPayloadExample  noPayloadExample
+	DeadLetterFailure deadLetterFailures // because they could not be written
+	Breaker           deadLetterFailures
 }
 
 // Title returns the name, or else the id.
@@ -59,7 +59,9 @@ type partitionKey struct {
 	index          int32
 }
 
-func keyOf(t *event.Target) partitionKey { return partitionKey{t.Group, t.TopicID, t.Partition} }
+func partitionKeyOf(t *event.Target) partitionKey {
+	return partitionKey{group: t.Group, topicID: t.TopicID, index: t.Partition}
+}
 
 // Partition is a partition in a group.
 type Partition struct {
@@ -67,38 +69,47 @@ type Partition struct {
 	Index  int32
 	serial int // orders the series of a member
 
-	History ranges.Map[history]
+	History ranges.Map[deliveryHistory]
 	markers ranges.Set // offsets without a record
 
 	RedeliveredMarker *redeliveredMarker // nil if there was none
-	ends              ranges.Map[ending]
+	endings           ranges.Map[recordEnding]
 	// released has the records whose latest delivery was released. Such a delivery needs no deliveryRange.
-	released ranges.Map[pending]
+	released ranges.Map[unsettledDelivery]
 
-	latestSeries *Series // an event counts in it several times
-	bursts       []burst // oldest first
+	latestSeries *Series         // an event counts in it several times
+	bursts       []deliveryBurst // oldest first
 	// leader is the broker of the latest event, or -1. The subjects in the timeline are with and without it.
 	leader                           int32
 	atBroker, subject, brokerSubject timeline.Handle
 
-	forgottenBelow int64
-	unmarkedBelow  int64 // applies to markers and endings
+	historyEvictedBelow int64
+	marksEvictedBelow   int64 // applies to markers and endings
 
-	logBegins      int64 // one more than the lowest offset whose first share.acquire was read, also before the period
-	laterBegins    int64 // one more than the lowest offset that was first delivered after the period
-	Highest        int64 // the highest offset that was delivered
-	Advanced       int64 // the latest first delivery of a record
-	advancedBefore int64 // the latest first delivery before Options.Since
-	LastDelivery   int64
-	LastAccept     int64
-	lastLine       int64
+	// one more than the lowest offset whose first share.acquire was read, also before the period
+	firstLoggedOffset      int64
+	firstOffsetAfterPeriod int64 // one more than the lowest offset that was first delivered after the period
+	Highest                int64 // the highest offset that was delivered
+	AdvancedAt             int64 // the latest first delivery of a record
+	advancedBeforePeriodAt int64 // the latest first delivery before Options.Since
+	LastDelivery           int64
+	LastAccept             int64
+	lastEventAt            int64
 }
 
-// Floor returns the lowest offset about which nothing was forgotten.
-func (p *Partition) Floor() int64 { return max(p.forgottenBelow, p.unmarkedBelow) }
+// LowestRetainedOffset returns the lowest offset about which nothing was forgotten.
+func (p *Partition) LowestRetainedOffset() int64 {
+	return max(p.historyEvictedBelow, p.marksEvictedBelow)
+}
 
 // Record names the record at an offset.
-func (p *Partition) Record(offset int64) *Record { return &Record{p.Topic.Title(), p.Index, offset} }
+func (p *Partition) Record(offset int64) *Record {
+	return &Record{
+		Topic:     p.Topic.Title(),
+		Partition: p.Index,
+		Offset:    offset,
+	}
+}
 
 // ClientKey identifies a Client.
 type ClientKey struct{ Group, Proxy, ID string }
@@ -122,11 +133,11 @@ type Member struct {
 	Subject     timeline.Handle
 	fetchedAt   int64 // the latest delivery that was counted as a fetch
 	fetchedFrom int32
-	Routes      []route
+	Routes      []brokerRoute
 
-	batches []*Batch      // batches that still have ranges, by the time of their delivery
-	Series  []*Series     // one for each partition, by its serial
-	highest map[int]int64 // the highest offset that it has received, by the serial of its partition
+	batches        []*Batch      // batches that still have ranges, by the time of their delivery
+	Series         []*Series     // one for each partition, by its serial
+	highestOffsets map[int]int64 // the highest offset that it has received, by the serial of its partition
 
 	SettledRenew *settledRenew // nil unless it still works on a record that a policy has settled
 
@@ -157,40 +168,50 @@ func compareMembers(a, b *Member) int {
 // Others stands for the ids of members and clients beyond the limits.
 const Others = "(others)"
 
-// partitionOf returns the partition of an event, or nil if there are too many.
-func (a *Ledger) partitionOf(e *story.Event) *Partition {
-	p := a.partitions[keyOf(&e.Target)]
+// getOrAddPartition returns the partition of an event, or nil if there are too many.
+func (ledger *Ledger) getOrAddPartition(e *story.Event) *Partition {
+	p := ledger.partitions[partitionKeyOf(&e.Target)]
 	if p == nil {
-		if len(a.partitions) >= a.Limits.partitions {
-			a.Dropped.add(e.At().UnixMicro(), &a.Dropped.Lines, 1)
+		if len(ledger.partitions) >= ledger.Limits.partitions {
+			ledger.Dropped.add(e.At().UnixMicro(), &ledger.Dropped.Events, 1)
 			return nil
 		}
-		t := a.topicOf(&e.Target)
-		a.serial++
-		p = &Partition{Topic: t, Index: e.Target.Partition, serial: a.serial, Highest: -1}
-		a.partitions[partitionKey{t.Group.Name, t.ID, p.Index}] = p
+		t := ledger.getOrAddTopic(&e.Target)
+		ledger.lastPartitionSerial++
+		p = &Partition{Topic: t, Index: e.Target.Partition, serial: ledger.lastPartitionSerial, Highest: -1}
+		ledger.partitions[partitionKey{group: t.Group.Name, topicID: t.ID, index: p.Index}] = p
 	}
-	p.noteBroker(brokerOf(e))
+
+	p.updateLeader(brokerIDOf(e))
 	if p.Topic.Name == "" {
 		p.Topic.Name = strings.Clone(e.Target.Topic)
 	}
+
 	p.Topic.firstAt = Earliest(p.Topic.firstAt, e.At().UnixMicro())
-	p.lastLine = max(p.lastLine, e.At().UnixMicro())
+	p.lastEventAt = max(p.lastEventAt, e.At().UnixMicro())
 	return p
 }
 
-func (a *Ledger) topicOf(target *event.Target) *Topic {
-	g := a.GroupsByName[target.Group]
+func (ledger *Ledger) getOrAddTopic(target *event.Target) *Topic {
+	g := ledger.GroupsByName[target.Group]
 	if g == nil {
 		g = &group{Name: strings.Clone(target.Group), Topics: map[string]*Topic{}}
-		g.activity = a.activityOf(g.Name)
-		a.GroupsByName[g.Name] = g
+		g.activity = ledger.getOrAddGroupTimeline(g.Name)
+		ledger.GroupsByName[g.Name] = g
 	}
+
 	t := g.Topics[target.TopicID]
 	if t == nil {
-		t = &Topic{Group: g, ID: strings.Clone(target.TopicID), Width: Second, TotalWidth: Second, spools: map[string]spool{}}
+		t = &Topic{
+			Group:      g,
+			ID:         strings.Clone(target.TopicID),
+			Width:      Second,
+			TotalWidth: Second,
+			spools:     map[string]spoolActivity{},
+		}
 		g.Topics[t.ID] = t
 	}
+
 	return t
 }
 
@@ -203,11 +224,11 @@ func memberKeyOf(e *story.Event) memberKey {
 }
 
 // findMember returns a member that is known, or nil. One whose connections have different client ids keeps the first.
-func (a *Ledger) findMember(key memberKey) *Member {
-	if m := a.members[key]; m != nil || key.ID == "" {
+func (ledger *Ledger) findMember(key memberKey) *Member {
+	if m := ledger.members[key]; m != nil || key.ID == "" {
 		return m
 	}
-	for _, m := range a.strays.receivers[memberName{key.Group, key.ID}] {
+	for _, m := range ledger.unmatchedAcks.receivers[memberName{group: key.Group, id: key.ID}] {
 		if m.stream == key.stream && m.Principal == key.Principal {
 			return m
 		}
@@ -215,69 +236,83 @@ func (a *Ledger) findMember(key memberKey) *Member {
 	return nil
 }
 
-// memberOf returns the member of an event, or nil if there are far too many. Beyond the limit, the new members of a client share one entry, and beyond one and a half times the limit, the new members of a proxy do.
-func (a *Ledger) memberOf(e *story.Event) *Member {
+// getOrAddMember returns the member of an event, or nil if there are far too many. Beyond the limit, the new members of
+// a client share one entry, and beyond one and a half times the limit, the new members of a proxy do.
+func (ledger *Ledger) getOrAddMember(e *story.Event) *Member {
 	key := memberKeyOf(e)
-	m := a.findMember(key)
-	if m == nil && len(a.members) >= a.Limits.Members {
+	m := ledger.findMember(key)
+	if m == nil && len(ledger.members) >= ledger.Limits.Members {
 		key.ID = Others
-		m = a.members[key]
+		m = ledger.members[key]
 	}
-	if m == nil && len(a.members) >= a.Limits.Members*3/2 {
+	if m == nil && len(ledger.members) >= ledger.Limits.Members*3/2 {
 		key.clientID = Others
-		m = a.members[key]
+		m = ledger.members[key]
 	}
+
 	at := e.At().UnixMicro()
 	if m == nil {
-		origin := a.streamOf(key.stream)
-		if origin == nil || len(a.members) >= a.Limits.Members*2 {
-			a.Dropped.add(at, &a.Dropped.Lines, 1)
+		origin := ledger.getOrAddStream(key.stream)
+		if origin == nil || len(ledger.members) >= ledger.Limits.Members*2 {
+			ledger.Dropped.add(at, &ledger.Dropped.Events, 1)
 			return nil
 		}
-		m = a.newMember(key, origin, e.Actor.Address)
+		m = ledger.addMember(key, origin, e.Actor.Address)
 		m.NoAddress = e.Actor.AddressSource == "omitted"
 		m.FirstSeen = at
 		m.Software = strings.Clone(e.Actor.Claimed.Software)
 		origin.logsFetches = origin.logsFetches || release.Of(e.Proxy.Version).Has(release.FetchLines)
 	}
+
 	m.FirstSeen = min(m.FirstSeen, at)
 	m.LastSeen = max(m.LastSeen, at)
 	return m
 }
 
-func (a *Ledger) newMember(key memberKey, origin *Stream, address string) *Member {
-	key = memberKey{strings.Clone(key.Group), origin.ID, strings.Clone(key.ID), strings.Clone(key.clientID), strings.Clone(key.Principal)}
-	of := ClientKey{key.Group, coverage.ProxyOf(key.stream), key.clientID}
-	if a.clients[of] == nil {
-		a.clients[of] = &Client{ClientKey: of}
+func (ledger *Ledger) addMember(key memberKey, origin *Stream, address string) *Member {
+	key = memberKey{
+		Group:     strings.Clone(key.Group),
+		stream:    origin.ID,
+		ID:        strings.Clone(key.ID),
+		clientID:  strings.Clone(key.clientID),
+		Principal: strings.Clone(key.Principal),
 	}
-	m := &Member{memberKey: key, Client: a.clients[of], Origin: origin}
+
+	of := ClientKey{Group: key.Group, Proxy: coverage.ProxyOf(key.stream), ID: key.clientID}
+	if ledger.clients[of] == nil {
+		ledger.clients[of] = &Client{ClientKey: of}
+	}
+
+	m := &Member{memberKey: key, Client: ledger.clients[of], Origin: origin}
 	if key.ID != Others {
 		m.Host = strings.Clone(hostOf(address))
 	}
+
 	m.Subject = podSubject(of.Proxy, of.ID, m.Host)
-	m.ClosedAt = a.earlyCloses[maphash.Comparable(hashSeed, key)]
-	a.members[key] = m
-	a.strays.addReceiver(m)
+	m.ClosedAt = ledger.earlyCloses[maphash.Comparable(hashSeed, key)]
+	ledger.members[key] = m
+	ledger.unmatchedAcks.addReceiver(m)
 	return m
 }
 
-// noteClose records that a member has closed its session, if the broker has confirmed that.
-func (a *Ledger) noteClose(e *story.Event) {
+// recordSessionClose records that a member has closed its session, if the broker has confirmed that.
+func (ledger *Ledger) recordSessionClose(e *story.Event) {
 	if !e.Request.ClosesSession || e.Verdict.State != event.VerdictAccepted {
 		return
 	}
+
 	key := memberKeyOf(e)
 	at := e.At().UnixMicro()
-	if m := a.findMember(key); m != nil {
+	if m := ledger.findMember(key); m != nil {
 		m.ClosedAt = max(m.ClosedAt, at)
 		return
 	}
-	if len(a.earlyCloses) >= a.Limits.Members { // most are of members that never got a record
-		clear(a.earlyCloses)
+	if len(ledger.earlyCloses) >= ledger.Limits.Members { // most are of members that never got a record
+		clear(ledger.earlyCloses)
 	}
+
 	hash := maphash.Comparable(hashSeed, key)
-	a.earlyCloses[hash] = max(a.earlyCloses[hash], at)
+	ledger.earlyCloses[hash] = max(ledger.earlyCloses[hash], at)
 }
 
 func hostOf(address string) string {
@@ -293,30 +328,35 @@ func (v *View) IsGone(m *Member) bool {
 	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt)+afterClose >= m.LastSeen
 }
 
-// isEmpty reports whether a group had no member when the brokers were first queried. Then none of its events are on their way.
-func (v *View) isEmpty(group string) bool {
+// isGroupEmpty reports whether a group had no member when the brokers were first queried. Then none of its events are
+// on their way.
+func (v *View) isGroupEmpty(group string) bool {
 	if v.Brokers == nil {
 		return false
 	}
-	g := v.firstSurvey().Groups[group]
+	g := v.firstBrokerSnapshot().Groups[group]
 	return g != nil && g.Described && len(g.Members) == 0
 }
 
 // hasLeftGroup reports whether the brokers, after the last event of a member, have described its group without it.
 func (v *View) hasLeftGroup(m *Member) bool {
-	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == Others {
+	if v.Brokers == nil || v.QueriedAt < m.LastSeen || m.ID == Others {
 		return false
 	}
-	g := v.firstSurvey().Groups[m.Group]
-	return g != nil && g.Described && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.ID })
+	g := v.firstBrokerSnapshot().Groups[m.Group]
+	return g != nil && g.Described && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool {
+		return listed.ID == m.ID
+	})
 }
 
 // IsUnlisted reports whether the brokers list other members of a group, and no longer this one. A member that is killed
 // while it holds nothing leaves no event.
 func (v *View) IsUnlisted(m *Member) bool {
-	if v.Brokers == nil || v.Asked < m.LastSeen || m.ID == Others {
+	if v.Brokers == nil || v.QueriedAt < m.LastSeen || m.ID == Others {
 		return false
 	}
 	g := v.Brokers.Groups[m.Group]
-	return g != nil && len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool { return listed.ID == m.ID })
+	return g != nil && len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(listed sharelag.Member) bool {
+		return listed.ID == m.ID
+	})
 }

@@ -17,188 +17,220 @@ import (
 type offsetState uint8
 
 const (
-	inDoubt offsetState = iota
-	inFlight
-	returned       // it waits for its next delivery
-	moved          // it waits, and the broker may have forgotten this delivery
-	cutOff         // the broker's connection ended during its last delivery, so it comes again only after a restart
-	givenUp        // that was its last delivery
-	givenUpUnnamed // archived, and the event that would name its dead letter was not read
+	stateUnknown offsetState = iota
+	stateInFlight
+	stateAvailable   // it waits for its next delivery
+	stateLeaderMoved // it waits, and the broker may have forgotten this delivery
+	// the broker's connection ended during its last delivery, so it comes again only after a restart
+	stateBrokerClosed
+	stateArchived         // that was its last delivery
+	stateArchivedUnlogged // archived, and the event that would name its dead letter was not read
 )
 
-func (s offsetState) waits() bool { return s == returned || s == moved }
+func (s offsetState) awaitsRedelivery() bool { return s == stateAvailable || s == stateLeaderMoved }
 
-// pending is the latest delivery of records that no acknowledgement has settled.
-type pending struct {
-	member  *Member // nil if no delivery is kept
-	at      int64
-	count   uint8
-	limit   uint8 // 0 if the events have no limit, or only assume one
-	state   offsetState
-	repeats bool // the next delivery has the same count
-	overdue bool // no event has its end, although its lock is long over
+// unsettledDelivery is the latest delivery of records that no acknowledgement has settled.
+type unsettledDelivery struct {
+	member        *Member // nil if no delivery is kept
+	endedAt       int64
+	deliveryCount uint8
+	deliveryLimit uint8 // 0 if the events have no limit, or only assume one
+	state         offsetState
+	countRepeats  bool // the next delivery has the same count
+	overdue       bool // no event has its end, although its lock is long over
 }
 
-// isOver reports whether the broker will not deliver the records again, although no member has accepted them.
-func (p *pending) isOver(end ending) bool {
-	letteredAtLimit := p.state == returned && end.inferredAt == p.count // a policy may know of a limit that the log does not
-	isArchived := p.state == givenUp || p.state == givenUpUnnamed
+// isFinal reports whether the broker will not deliver the records again, although no member has accepted them.
+func (d *unsettledDelivery) isFinal(end recordEnding) bool {
+	// a policy may know of a limit that the log does not
+	letteredAtLimit := d.state == stateAvailable && end.inferredAtCount == d.deliveryCount
+	isArchived := d.state == stateArchived || d.state == stateArchivedUnlogged
 	return end.discarded || isArchived || letteredAtLimit
 }
 
-func limitOf(status *story.LeaseStatus) uint8 {
+func knownDeliveryLimit(status *story.LeaseStatus) uint8 {
 	if status.LimitAssumed {
 		return 0
 	}
-	return uint8(min(max(status.Limit, 0), maxCount))
+	return uint8(min(max(status.Limit, 0), maxDeliveryCount))
 }
 
 // addUnsettledRange adds the records of a range to the account, where this is their latest delivery.
-func (v *View) addPending(c *Account, b *Batch, d *part) {
-	if d.is(finished) {
+func (v *View) addUnsettledRange(account *Account, b *Batch, delivery *deliveryRange) {
+	if delivery.hasAnyFlag(flagFinished) {
 		return
 	}
-	status := d.lease.Status()
-	end, ended := v.endOf(b, &status)
-	now := pending{member: b.Member, at: end, count: d.count, limit: limitOf(&status), repeats: status.Moved}
-	now.overdue = status.Overdue(v.Now) && !d.is(acked) && d.cause == ""
-	now.state = v.stateOf(b, d, &status, ended)
-	for r := range d.partition.History.Within(d.first, d.last) {
-		if r.Value.settled > 0 || r.Value.Highest > d.count && r.Value.twice == 0 {
+
+	status := delivery.lease.Status()
+	end, ended := v.deliveryEndTime(b, &status)
+	latest := unsettledDelivery{
+		member:        b.Member,
+		endedAt:       end,
+		deliveryCount: delivery.deliveryCount,
+		deliveryLimit: knownDeliveryLimit(&status),
+		countRepeats:  status.Moved,
+	}
+
+	latest.overdue = status.Overdue(v.Now) && !delivery.hasAnyFlag(flagAcked) && delivery.cause == ""
+	latest.state = v.unsettledStateOf(b, delivery, &status, ended)
+	for r := range delivery.partition.History.Within(delivery.first, delivery.last) {
+		if r.Value.settledAtCount > 0 || (r.Value.Highest > delivery.deliveryCount && r.Value.repeatedCount == 0) {
 			continue
 		}
-		for known := range c.pending.Within(r.First, r.Last) {
-			if now.state == inFlight || known.Value.state != inFlight && known.Value.at <= end {
-				c.pending.Set(known.First, known.Last, now)
+		for known := range account.unsettled.Within(r.First, r.Last) {
+			if latest.state == stateInFlight || (known.Value.state != stateInFlight && known.Value.endedAt <= end) {
+				account.unsettled.Set(known.First, known.Last, latest)
 			}
 		}
-		if now.state == inFlight { // it may be from before the period
-			c.Lowest = Earliest(c.Lowest, r.First+1)
+		if latest.state == stateInFlight { // it may be from before the period
+			account.Lowest = Earliest(account.Lowest, r.First+1)
 		}
 	}
 }
 
-func (v *View) stateOf(b *Batch, d *part, status *story.LeaseStatus, ended bool) offsetState {
+func (v *View) unsettledStateOf(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, ended bool) offsetState {
 	if status.State == story.Acquired && !ended && !v.hasEnded(b.Member.Origin) {
-		return inFlight
+		return stateInFlight
 	}
-	result := v.resultOf(d)
-	isLastDelivery := d.lease.AtLimit() || status.Last
+
+	result := v.leaseResultOf(delivery)
+	isLastDelivery := delivery.lease.AtLimit() || status.Last
 	switch {
-	case d.lacksRelease():
-		return givenUpUnnamed
+	case delivery.isReleaseEventMissing():
+		return stateArchivedUnlogged
 	case result.Cause == story.BrokerGone:
-		return cutOff
-	case result.State.Settled() && isLastDelivery && !v.mayBeMarker(b, d):
-		return givenUp
+		return stateBrokerClosed
+	case result.State.Settled() && isLastDelivery && !v.mayBeTransactionMarker(b, delivery):
+		return stateArchived
 	case result.State == story.Acquired, result.State == story.Unknown:
-		return inDoubt
-	case status.Moved, d.cause == CauseBrokerClosed:
-		return moved
+		return stateUnknown
+	case status.Moved, delivery.cause == CauseBrokerClosed:
+		return stateLeaderMoved
 	}
-	return returned // classifyUnloggedLosses handles a lower limit that only the brokers know
+
+	return stateAvailable // classifyUnloggedLosses handles a lower limit that only the brokers know
 }
 
-// resultOf returns the state of the records of a range, if it is their latest delivery and the log lacks nothing.
-func (v *View) resultOf(d *part) story.Result {
-	t := d.partition.Topic
-	told := v.ConfigOf(t).Number(sharelag.DeliveryLimit)
-	return d.lease.Result(&story.Scope{Group: t.Group.Name, HighestCount: t.Group.HighestCount, Limit: int(told)})
+// leaseResultOf returns the state of the records of a range, if it is their latest delivery and the log lacks nothing.
+func (v *View) leaseResultOf(delivery *deliveryRange) story.Result {
+	t := delivery.partition.Topic
+	brokerLimit := v.GroupConfig(t).Number(sharelag.DeliveryLimit)
+	return delivery.lease.Result(&story.Scope{
+		Group:        t.Group.Name,
+		HighestCount: t.Group.HighestCount,
+		Limit:        int(brokerLimit),
+	})
 }
 
-// scopeOf returns what the logs and the brokers say about a topic, beyond the events of one record.
-func (v *View) scopeOf(t *Topic) *story.Scope {
-	if in := v.scopes[t]; in != nil {
-		return in
+// cachedTopicScope returns what the logs and the brokers say about a topic, beyond the events of one record.
+func (v *View) cachedTopicScope(t *Topic) *story.Scope {
+	if scope := v.scopes[t]; scope != nil {
+		return scope
 	}
-	in := &story.Scope{Group: t.Group.Name, HighestCount: t.Group.HighestCount, Streams: map[string]bool{}}
-	in.Limit = int(v.ConfigOf(t).Number(sharelag.DeliveryLimit))
-	in.Unanswered = v.unanswered[t.Group.Name]
+
+	scope := &story.Scope{Group: t.Group.Name, HighestCount: t.Group.HighestCount, Streams: map[string]bool{}}
+	scope.Limit = int(v.GroupConfig(t).Number(sharelag.DeliveryLimit))
+	scope.Unanswered = v.unanswered[t.Group.Name]
+
 	for _, m := range v.ByGroup[t.Group.Name] {
-		in.Streams[m.Origin.ID] = true
+		scope.Streams[m.Origin.ID] = true
 	}
+
 	for gaps := range maps.Values(v.GapsByProxy) {
 		for _, gap := range gaps {
-			if gap.Concerns(in.Group, in.Streams) {
-				in.Lacks = append(in.Lacks, gap)
+			if gap.MayConcernGroup(scope.Group, scope.Streams) {
+				scope.Lacks = append(scope.Lacks, gap)
 			}
 		}
 	}
-	v.scopes[t] = in
-	return in
+
+	v.scopes[t] = scope
+	return scope
 }
 
-// doubtOf returns why other events than its own leave the state of a record unknown, or NoCause.
-func (v *View) doubtOf(t *Topic, p *pending) story.Cause {
-	open := story.Open{Stream: p.member.Origin.ID, Changed: p.at, Count: int(p.count), Limit: int(p.limit), Held: p.state == inFlight}
-	if p.repeats {
+// causeOfUnknownState returns why other events than its own leave the state of a record unknown, or NoCause.
+func (v *View) causeOfUnknownState(t *Topic, p *unsettledDelivery) story.Cause {
+	open := story.Open{
+		Stream:  p.member.Origin.ID,
+		Changed: p.endedAt,
+		Count:   int(p.deliveryCount),
+		Limit:   int(p.deliveryLimit),
+		Held:    p.state == stateInFlight,
+	}
+	if p.countRepeats {
 		open.Count--
 	}
-	return open.Doubt(v.scopeOf(t))
+	return open.Doubt(v.cachedTopicScope(t))
 }
 
-// mayBeGivenUp reports whether the last delivery of a record may have ended without an event that could tell.
-func (v *View) mayBeGivenUp(t *Topic, p *pending) bool {
-	return p.state == cutOff || p.state.waits() && v.doubtOf(t, p) == story.UnansweredFetch
+// mayBeArchivedUnseen reports whether the last delivery of a record may have ended without an event that could tell.
+func (v *View) mayBeArchivedUnseen(t *Topic, p *unsettledDelivery) bool {
+	return p.state == stateBrokerClosed ||
+		(p.state.awaitsRedelivery() && v.causeOfUnknownState(t, p) == story.UnansweredFetch)
 }
 
-// changedAt returns the latest time at which something may have happened to a record.
-func (v *View) changedAt(t *Topic, p *pending) int64 {
-	if fetches := v.unanswered[t.Group.Name]; p.state.waits() && v.mayBeGivenUp(t, p) {
-		return max(p.at, fetches[len(fetches)-1].To.UnixMicro())
+// latestPossibleChange returns the latest time at which something may have happened to a record.
+func (v *View) latestPossibleChange(t *Topic, p *unsettledDelivery) int64 {
+	if fetches := v.unanswered[t.Group.Name]; p.state.awaitsRedelivery() && v.mayBeArchivedUnseen(t, p) {
+		return max(p.endedAt, fetches[len(fetches)-1].To.UnixMicro())
 	}
-	return p.at
+	return p.endedAt
 }
 
-// addEarlierDoubts adds the records that were delivered before the period, and whose end has become unknown in it.
-func (v *View) addEarlierDoubts(c *Account) {
-	for r := range c.pending.Within(0, c.beforePeriod()) {
+// countUnknownFromBeforePeriod adds the records that were delivered before the period, and whose end has become unknown
+// in it.
+func (v *View) countUnknownFromBeforePeriod(account *Account) {
+	for r := range account.unsettled.Within(0, account.lastOffsetBeforePeriod()) {
 		if r.Value.member == nil {
 			continue
 		}
-		if v.waitedAtStart(c, r) {
-			v.addVanished(c, r)
+		if v.awaitedRedeliveryAtPeriodStart(account, r) {
+			v.countDeletedOrPassedAsUnknown(account, r)
 		}
-		undecided := v.mayBeGivenUp(c.Topic, &r.Value)
-		if !undecided && r.Value.state != inDoubt || v.changedAt(c.Topic, &r.Value) < v.From {
+
+		undecided := v.mayBeArchivedUnseen(account.Topic, &r.Value)
+		if (!undecided && r.Value.state != stateUnknown) || v.latestPossibleChange(account.Topic, &r.Value) < v.From {
 			continue
 		}
-		records := c.markUnknown(r.First, r.Last)
-		c.Balance.Unknown += records
+
+		records := account.markUnknown(r.First, r.Last)
+		account.Balance.Unknown += records
 		if undecided {
-			c.Undecided += records
+			account.Undecided += records
 		}
 	}
 }
 
-// waitedAtStart reports whether records from before the period still waited for their next delivery when it began.
-func (v *View) waitedAtStart(c *Account, r ranges.Run[pending]) bool {
+// awaitedRedeliveryAtPeriodStart reports whether records from before the period still waited for their next delivery
+// when it began.
+func (v *View) awaitedRedeliveryAtPeriodStart(account *Account, r ranges.Run[unsettledDelivery]) bool {
 	p := &r.Value
-	atLimit := int64(p.count) == v.ConfigOf(c.Topic).Number(sharelag.DeliveryLimit) || p.isOver(c.ends.At(r.First, r.Last).Value)
-	passedBefore := c.advancedBefore > p.at+story.Noticed.Microseconds()
-	expectedAgain := p.state.waits() && !atLimit && !passedBefore
-	return v.Since > 0 && expectedAgain && !v.mayBeGivenUp(c.Topic, p)
+	atLimit := int64(p.deliveryCount) == v.GroupConfig(account.Topic).Number(sharelag.DeliveryLimit) ||
+		p.isFinal(account.endings.At(r.First, r.Last).Value)
+	passedBefore := account.advancedBeforePeriodAt > p.endedAt+story.Noticed.Microseconds()
+	expectedAgain := p.state.awaitsRedelivery() && !atLimit && !passedBefore
+	return v.Since > 0 && expectedAgain && !v.mayBeArchivedUnseen(account.Topic, p)
 }
 
-func (v *View) addVanished(c *Account, r ranges.Run[pending]) {
-	deleted := c.markUnknown(r.First, min(r.Last, c.logStart()-1))
-	c.DeletedWaiting += deleted
-	c.Balance.Unknown += deleted
-	if v.passed(c, r) {
-		passed := c.markUnknown(max(r.First, c.logStart()), r.Last)
-		c.PassedWaiting += passed
-		c.Balance.Unknown += passed
+func (v *View) countDeletedOrPassedAsUnknown(account *Account, r ranges.Run[unsettledDelivery]) {
+	deleted := account.markUnknown(r.First, min(r.Last, account.logStartOffset()-1))
+	account.DeletedWaiting += deleted
+	account.Balance.Unknown += deleted
+	if v.hasGroupMovedPast(account, r) {
+		passed := account.markUnknown(max(r.First, account.logStartOffset()), r.Last)
+		account.PassedWaiting += passed
+		account.Balance.Unknown += passed
 	}
 }
 
 // markUnknown marks and counts the offsets that have a record, and are neither settled nor known to be archived.
-func (c *Account) markUnknown(first, last int64) (records int64) {
+func (account *Account) markUnknown(first, last int64) (records int64) {
 	for first <= last {
-		h := c.History.At(first, last)
-		marker := c.markers.At(first, h.Last)
-		gone := c.GivenUp.At(first, marker.Last)
-		if h.Value.settled == 0 && !marker.Value && !gone.Value {
-			c.unknown.Set(gone.First, gone.Last, true)
+		h := account.History.At(first, last)
+		marker := account.markers.At(first, h.Last)
+		gone := account.Archived.At(first, marker.Last)
+		if h.Value.settledAtCount == 0 && !marker.Value && !gone.Value {
+			account.unknown.Set(gone.First, gone.Last, true)
 			records += gone.Size()
 		}
 		first = gone.Last + 1
@@ -206,86 +238,111 @@ func (c *Account) markUnknown(first, last int64) (records int64) {
 	return records
 }
 
-// noteUnanswered keeps the unanswered fetches that an event reports.
-func (a *Ledger) noteUnanswered(e *story.Event) {
+// recordUnansweredFetches keeps the unanswered fetches that an event reports.
+func (ledger *Ledger) recordUnansweredFetches(e *story.Event) {
 	f, ok := coverage.UnansweredFetches(&e.Event)
-	if !ok || a.Options.Group != "" && f.Group != a.Options.Group {
+	if !ok || (ledger.Options.Group != "" && f.Group != ledger.Options.Group) {
 		return
 	}
-	if a.unanswered[f.Group] == nil && len(a.unanswered) >= a.Limits.Members {
-		a.Dropped.add(e.At().UnixMicro(), &a.Dropped.Lines, 1)
+	if ledger.unanswered[f.Group] == nil && len(ledger.unanswered) >= ledger.Limits.Members {
+		ledger.Dropped.add(e.At().UnixMicro(), &ledger.Dropped.Events, 1)
 		return
 	}
-	all := a.unanswered[f.Group].With(f)
-	a.unanswered[all[0].Group] = all
+	all := ledger.unanswered[f.Group].With(f)
+	ledger.unanswered[all[0].Group] = all
 }
 
-// passed reports whether the broker has gone on without records that were given back. It always delivers the lowest
-// available offsets first, so they would have come again before any new record.
-func (v *View) passed(c *Account, r ranges.Run[pending]) bool {
-	due := r.Value.at + story.Noticed.Microseconds()
-	return c.Advanced > due || v.Asked > due && c.hasSettled(r.Last)
+// hasGroupMovedPast reports whether the broker has gone on without records that were given back. It always delivers the
+// lowest available offsets first, so they would have come again before any new record.
+func (v *View) hasGroupMovedPast(account *Account, r ranges.Run[unsettledDelivery]) bool {
+	due := r.Value.endedAt + story.Noticed.Microseconds()
+	return account.AdvancedAt > due || (v.QueriedAt > due && account.brokerReportsSettled(r.Last))
 }
 
-// settledWithoutLine reports whether the brokers call records settled, and a further delivery of them would be in the logs.
-func (v *View) settledWithoutLine(c *Account, r ranges.Run[pending]) bool {
+// isSettledWithoutEvent reports whether the brokers call records settled, and a further delivery of them would be in
+// the logs.
+func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDelivery]) bool {
 	noticed := story.Noticed.Microseconds()
-	due := v.changedAt(c.Topic, &r.Value) + noticed
-	logged := c.Advanced > due && v.Asked-v.End < noticed || v.wouldBeLogged(c)
-	settledAtBroker := v.Asked > due && c.hasSettled(r.Last)
-	return logged && settledAtBroker && v.doubtOf(c.Topic, &r.Value) != story.LinesMissing
+	due := v.latestPossibleChange(account.Topic, &r.Value) + noticed
+	logged := (account.AdvancedAt > due && v.QueriedAt-v.End < noticed) || v.logsWouldShowRecentDeliveries(account)
+	settledAtBroker := v.QueriedAt > due && account.brokerReportsSettled(r.Last)
+	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.LinesMissing
 }
 
-// neverAgain returns the classifications for records that their proxy could not know to be lost. Their topic was deleted, the
-// group's delivery limit is lower than the proxy assumed, or their last delivery has ended unseen.
-func (v *View) neverAgain() (all []verdict) {
+// classifyUnloggedLosses returns the classifications for records that their proxy could not know to be lost. Their
+// topic was deleted, the group's delivery limit is lower than the proxy assumed, or their last delivery has ended
+// unseen.
+func (v *View) classifyUnloggedLosses() (all []classification) {
 	for t, accounts := range v.Accounts {
-		told := v.ConfigOf(t).Number(sharelag.DeliveryLimit)
-		allLogs := !v.OneProxy && !slices.ContainsFunc(accounts, func(c *Account) bool { return c.balanceOfHoles().Unseen > 0 })
-		for _, c := range accounts {
-			for r := range c.pending.All() {
+		brokerLimit := v.GroupConfig(t).Number(sharelag.DeliveryLimit)
+		allLogs := !v.OneProxy && !slices.ContainsFunc(accounts, func(account *Account) bool {
+			return account.balanceOfHoles().Unseen > 0
+		})
+		for _, account := range accounts {
+			for r := range account.unsettled.All() {
 				last := r.Value
-				isHighestRedelivery := int(last.count) == t.Group.HighestCount && last.count > 1
-				limitUnknown := told == 0 && !t.limitKnown
+				isHighestRedelivery := int(last.deliveryCount) == t.Group.HighestCount && last.deliveryCount > 1
+				limitUnknown := brokerLimit == 0 && !t.limitKnown
 				mayBeAtUnknownLimit := limitUnknown && isHighestRedelivery
-				isOpen := last.state.waits() || last.state == inFlight || last.state == cutOff
-				isVerifiable := allLogs && r.First >= c.logStart()
+				isOpen := last.state.awaitsRedelivery() || last.state == stateInFlight ||
+					last.state == stateBrokerClosed
+				isVerifiable := allLogs && r.First >= account.logStartOffset()
 
-				at := v.changedAt(t, &last)
-				found := verdict{outcome: outcome{c.Partition, last.member, r.First, r.Last, at, last.count, 0}, kind: FateGivenUp, cause: CauseDeliveryLimit}
+				at := v.latestPossibleChange(t, &last)
+				found := classification{
+					deliveryEnd: deliveryEnd{
+						partition:     account.Partition,
+						member:        last.member,
+						first:         r.First,
+						last:          r.Last,
+						at:            at,
+						deliveryCount: last.deliveryCount,
+						kind:          0,
+					},
+					kind:  OutcomeArchived,
+					cause: CauseDeliveryLimit,
+				}
+
 				switch {
 				case at < v.From || !isOpen:
 					continue
-				case v.Deleted[t] && !v.passed(c, r):
+				case v.Deleted[t] && !v.hasGroupMovedPast(account, r):
 					found.cause = CauseTopicDeleted
-					all = appendLost(all, found)
+					all = appendLostIfNoDeadLetter(all, found)
 					continue
-				case v.mayBeGivenUp(t, &last) && isVerifiable && v.settledWithoutLine(c, r):
-				case last.state != returned:
+				case v.mayBeArchivedUnseen(t, &last) && isVerifiable && v.isSettledWithoutEvent(account, r):
+				case last.state != stateAvailable:
 					continue
-				case int64(last.count) == told && (v.Options.Window == 0 || v.End > last.at+story.Noticed.Microseconds()): // a dead letter may follow
-				case mayBeAtUnknownLimit && allLogs && v.passed(c, r):
-					// Without the brokers, the highest count is the limit only if no other log can have the next delivery.
-					found.assumed = int(last.count)
+				case int64(last.deliveryCount) == brokerLimit &&
+					(v.Options.Window == 0 || v.End > last.endedAt+story.Noticed.Microseconds()):
+					// a dead letter may follow
+				case mayBeAtUnknownLimit && allLogs && v.hasGroupMovedPast(account, r):
+					// Without the brokers, the highest count is the limit only if no other log can have the next
+					// delivery.
+					found.assumedLimit = int(last.deliveryCount)
 				default:
 					continue
 				}
-				all = appendLost(append(all, found), found)
+
+				all = appendLostIfNoDeadLetter(append(all, found), found)
 			}
 		}
 	}
+
 	return all
 }
 
-// logStart returns the lowest offset that the partition is known to have kept.
-func (c *Account) logStart() int64 {
-	return cmp.Or(cmp.Or(c.Broker, &sharelag.Partition{}).Log, &sharelag.Log{}).Start
+// logStartOffset returns the lowest offset that the partition is known to have kept.
+func (account *Account) logStartOffset() int64 {
+	return cmp.Or(cmp.Or(account.Broker, &sharelag.Partition{}).Log, &sharelag.Log{}).Start
 }
 
-// dropsTopic reports whether the brokers have described the group of a topic, and no longer have the topic in it. They cannot tell a deletion from a lack of rights, or from another cluster. Brokers without the group at all count only once its members have gone, because an audit topic is often on another cluster.
-func (v *View) dropsTopic(t *Topic) bool {
-	g := v.GroupOf(t)
-	hasFreshSnapshot := g != nil && t.ID != "" && v.Asked > t.LockAt
+// isTopicMissingFromGroup reports whether the brokers have described the group of a topic, and no longer have the topic
+// in it. They cannot tell a deletion from a lack of rights, or from another cluster. Brokers without the group at all
+// count only once its members have gone, because an audit topic is often on another cluster.
+func (v *View) isTopicMissingFromGroup(t *Topic) bool {
+	g := v.BrokerGroup(t)
+	hasFreshSnapshot := g != nil && t.ID != "" && v.QueriedAt > t.LockAt
 	if !hasFreshSnapshot || v.Brokers.Err != nil || v.Brokers.NoStateTopic != "" {
 		return false
 	}
@@ -295,34 +352,37 @@ func (v *View) dropsTopic(t *Topic) bool {
 	if !g.Missing {
 		return g.Described && g.Problem == ""
 	}
-	waits := func(c *Account) bool { return c.pending.Len() > 0 }
-	return !v.hasMembers(t) && slices.ContainsFunc(v.Accounts[t], waits)
+
+	waits := func(account *Account) bool { return account.unsettled.Len() > 0 }
+	return !v.hasActiveMembers(t) && slices.ContainsFunc(v.Accounts[t], waits)
 }
 
-// Forgot reports whether the brokers no longer have the offsets of a group in a partition, although it has settled records there,
-// and further ones may have arrived. With the default of share.auto.offset.reset, the group skips those.
-func (v *View) Forgot(c *Account) bool {
-	if c.LastAccept == 0 || v.Asked <= c.LastAccept+story.Noticed.Microseconds() {
+// BrokersLostStartOffset reports whether the brokers no longer have the offsets of a group in a partition, although it
+// has settled records there, and further ones may have arrived. With the default of share.auto.offset.reset, the group
+// skips those.
+func (v *View) BrokersLostStartOffset(account *Account) bool {
+	if account.LastAccept == 0 || v.QueriedAt <= account.LastAccept+story.Noticed.Microseconds() {
 		return false
 	}
-	if v.Brokers.Lacks(c.Topic.Group.Name) {
-		p := v.Brokers.WithoutGroup(c.Topic.ID, c.Index)
-		mayHaveNewRecords := p != nil && (p.Log == nil || p.Log.End > c.Top())
-		return mayHaveNewRecords && !v.hasMembers(c.Topic)
+	if v.Brokers.Lacks(account.Topic.Group.Name) {
+		p := v.Brokers.WithoutGroup(account.Topic.ID, account.Index)
+		mayHaveNewRecords := p != nil && (p.Log == nil || p.Log.End > account.DeliveredEnd())
+		return mayHaveNewRecords && !v.hasActiveMembers(account.Topic)
 	}
-	p := c.Broker
-	hasNewRecords := p != nil && p.Log != nil && p.Log.End > c.Top()
-	return hasNewRecords && p.Start < 0 && v.GroupOf(c.Topic).Problem == ""
+	p := account.Broker
+	hasNewRecords := p != nil && p.Log != nil && p.Log.End > account.DeliveredEnd()
+	return hasNewRecords && p.Start < 0 && v.BrokerGroup(account.Topic).Problem == ""
 }
 
-// hasMembers reports whether the logs show a member that still works on a topic.
-func (v *View) hasMembers(t *Topic) bool {
+// hasActiveMembers reports whether the logs show a member that still works on a topic.
+func (v *View) hasActiveMembers(t *Topic) bool {
 	return slices.ContainsFunc(v.ByGroup[t.Group.Name], func(m *Member) bool { return m.WorksOn(t) && !v.IsGone(m) })
 }
 
-// TopicsWithoutGroup returns the names of the topics whose groups the brokers lack. BrokersLostStartOffset needs their ends.
-func (a *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []string) {
-	for _, g := range a.GroupsByName {
+// TopicsWithoutGroup returns the names of the topics whose groups the brokers lack. BrokersLostStartOffset needs their
+// ends.
+func (ledger *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []string) {
+	for _, g := range ledger.GroupsByName {
 		for _, t := range g.Topics {
 			if t.Name != "" && lacks(g.Name) {
 				names = append(names, t.Name)
@@ -332,16 +392,17 @@ func (a *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names []stri
 	return names
 }
 
-// OldestWait returns how long the oldest record that is not settled has waited, at least. The brokers tell that only if the group
-// has gone in order. The log knows the earlier records that it has had, and not settled.
-func (v *View) OldestWait(c *Account) (wait int64) {
-	if !c.Broker.HasLag() || *c.Broker.Lag == 0 {
+// OldestWait returns how long the oldest record that is not settled has waited, at least. The brokers tell that only if
+// the group has gone in order. The log knows the earlier records that it has had, and not settled.
+func (v *View) OldestWait(account *Account) (wait int64) {
+	if !account.Broker.HasLag() || *account.Broker.Lag == 0 {
 		return 0
 	}
-	wait = c.Broker.Waited.Microseconds()
-	for r := range c.pending.Within(max(c.Broker.Start, c.Broker.Log.Start), c.Top()-1) {
-		if r.Value.state == inFlight || r.Value.state.waits() && !v.passed(c, r) {
-			return max(wait, v.Asked-min(c.passedAt(r.First), r.Value.at))
+	wait = account.Broker.Waited.Microseconds()
+	for r := range account.unsettled.Within(max(account.Broker.Start, account.Broker.Log.Start),
+		account.DeliveredEnd()-1) {
+		if r.Value.state == stateInFlight || (r.Value.state.awaitsRedelivery() && !v.hasGroupMovedPast(account, r)) {
+			return max(wait, v.QueriedAt-min(account.timeOffsetWasPassed(r.First), r.Value.endedAt))
 		}
 	}
 	return wait

@@ -12,7 +12,7 @@ import (
 func lostRecords(v *View) map[Cause]int64 {
 	byCause := map[Cause]int64{}
 	for key, total := range v.Sums {
-		if key.Kind == FateLost {
+		if key.Kind == OutcomeLost {
 			byCause[key.Cause] += total.Records
 		}
 	}
@@ -41,13 +41,22 @@ var unseenEnds = map[string]func(logtest.Consumer){
 func TestUnseenEndOfLastDelivery(t *testing.T) {
 	for name, script := range unseenEnds {
 		for situation, c := range map[string]struct {
-			outside Outside
+			outside ExternalFacts
 			want    Balance
 		}{
-			"without brokers":              {Outside{}, Balance{Accepted: 1, Unknown: 1}},
-			"the brokers still have it":    {Outside{Brokers: survey(62, 0, 1, 2)}, Balance{Accepted: 1, Unknown: 1}},
-			"the brokers have given it up": {Outside{Brokers: survey(62, 2, 0, 2)}, Balance{Accepted: 1, Lost: 1}},
-			"another proxy may have it":    {Outside{Brokers: survey(62, 2, 0, 2), OneProxy: true}, Balance{Accepted: 1, Unknown: 1}},
+			"without brokers": {ExternalFacts{}, Balance{Accepted: 1, Unknown: 1}},
+			"the brokers still have it": {
+				ExternalFacts{Brokers: survey(62, 0, 1, 2)},
+				Balance{Accepted: 1, Unknown: 1},
+			},
+			"the brokers have given it up": {
+				ExternalFacts{Brokers: survey(62, 2, 0, 2)},
+				Balance{Accepted: 1, Lost: 1},
+			},
+			"another proxy may have it": {
+				ExternalFacts{Brokers: survey(62, 2, 0, 2), OneProxy: true},
+				Balance{Accepted: 1, Unknown: 1},
+			},
 		} {
 			t.Run(name+", "+situation, func(t *testing.T) {
 				l := new(logtest.Log)
@@ -70,9 +79,9 @@ func TestUnseenEndInAPeriodWithoutTheDelivery(t *testing.T) {
 		m.Deliver(60, 1, 1, 1).Ack(61, "accept")
 		period := Options{Since: logtest.Time(5.5)}
 		t.Run(name, func(t *testing.T) {
-			expectBalance(t, viewOf(t, l, period, Outside{}), Balance{Accepted: 1, Unknown: 1})
-			expectLost(t, viewOf(t, l, period, Outside{Brokers: survey(62, 2, 0, 2)}), CauseDeliveryLimit, 1)
-			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(30)}, Outside{}), Balance{Accepted: 1})
+			expectBalance(t, viewOf(t, l, period, ExternalFacts{}), Balance{Accepted: 1, Unknown: 1})
+			expectLost(t, viewOf(t, l, period, ExternalFacts{Brokers: survey(62, 2, 0, 2)}), CauseDeliveryLimit, 1)
+			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(30)}, ExternalFacts{}), Balance{Accepted: 1})
 		})
 	}
 }
@@ -106,7 +115,7 @@ func TestTopicIsDeletedUnderAMember(t *testing.T) {
 			m.Close(5, logtest.Accepted)
 			brokers := survey(20, 0, 0, 0)
 			change(brokers.Groups["billing"])
-			if got := balanceOf(viewOf(t, l, Options{}, Outside{Brokers: brokers})); got.Lost+got.Unknown != 6 {
+			if got := balanceOf(viewOf(t, l, Options{}, ExternalFacts{Brokers: brokers})); got.Lost+got.Unknown != 6 {
 				t.Errorf("the balance is %+v, want six records that are lost or unknown", got)
 			}
 		})
@@ -118,7 +127,7 @@ func TestRetentionDeletesWaitingRecords(t *testing.T) {
 	l.Member("pod-a").Deliver(1, 0, 5, 1).Ack(2, "release")
 	brokers := survey(3, 4, 2, 6)
 	brokers.Groups["billing"].Partitions[0].Log.Start = 4
-	expectBalance(t, viewOf(t, l, Options{}, Outside{Brokers: brokers}), Balance{Unknown: 4, Waiting: 2})
+	expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{Brokers: brokers}), Balance{Unknown: 4, Waiting: 2})
 }
 
 // Without a member, no line can be on its way, however new the log is.
@@ -128,17 +137,21 @@ func TestBrokersOfAnEmptyGroupContradictTheLog(t *testing.T) {
 		brokers *sharelag.Survey
 		want    Balance
 	}{
-		"its holder was killed":     {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1) }, survey(4, 1, 1, 2), unknown},
-		"a reset skips a Release":   {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1).Ack(3.5, "release") }, survey(4, 2, 0, 2), unknown},
+		"its holder was killed": {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1) }, survey(4, 1, 1, 2), unknown},
+		"a reset skips a Release": {func(m logtest.Consumer) {
+			m.Deliver(3, 1, 1, 1).Ack(3.5, "release")
+		}, survey(4, 2, 0, 2), unknown},
 		"a reset skips new records": {func(logtest.Consumer) {}, survey(4, 2, 0, 2), unknown},
-		"a Release still waits":     {func(m logtest.Consumer) { m.Deliver(3, 1, 1, 1).Ack(3.5, "release") }, survey(4, 1, 1, 2), waiting},
+		"a Release still waits": {func(m logtest.Consumer) {
+			m.Deliver(3, 1, 1, 1).Ack(3.5, "release")
+		}, survey(4, 1, 1, 2), waiting},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := new(logtest.Log)
 			l.Member("pod-a").Deliver(1, 0, 0, 1).Ack(2, "accept")
 			c.script(l.Member("pod-a"))
 			c.want.Accepted = 1
-			expectBalance(t, viewOf(t, l, Options{}, Outside{Brokers: c.brokers}), c.want)
+			expectBalance(t, viewOf(t, l, Options{}, ExternalFacts{Brokers: c.brokers}), c.want)
 		})
 	}
 }
@@ -147,8 +160,8 @@ func TestBrokersHaveForgottenTheGroup(t *testing.T) {
 	l := new(logtest.Log)
 	l.Member("pod-a").Deliver(1, 0, 49, 1).Ack(2, "accept")
 	for start, want := range map[int64]bool{-1: true, 50: false} {
-		v := viewOf(t, l, Options{}, Outside{Brokers: survey(60, start, 40, 90)})
-		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != want {
+		v := viewOf(t, l, Options{}, ExternalFacts{Brokers: survey(60, start, 40, 90)})
+		if got := v.BrokersLostStartOffset(v.Accounts[v.Topics()[0]][0]); got != want {
 			t.Errorf("with the start offset %d, Forgot is %v, want %v", start, got, want)
 		}
 	}
@@ -160,9 +173,10 @@ func TestWindowNeedsNoNewSurveyForALoss(t *testing.T) {
 	deliverAgain(l.Member("pod-a"), 0, 3, 2).Ack(3, "release")
 	brokers := survey(0.5, 0, 4, 4)
 	brokers.Groups["billing"].Config = sharelag.Config{sharelag.DeliveryLimit: "2"}
-	v := viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(15)})
+	v := viewOf(t, l, Options{Window: 10 * time.Minute}, ExternalFacts{Brokers: brokers, Now: logtest.Time(15)})
 	expectLost(t, v, CauseDeliveryLimit, 4)
-	expectBalance(t, viewOf(t, l, Options{Window: 10 * time.Minute}, Outside{Brokers: brokers, Now: logtest.Time(4)}), Balance{Unknown: 4})
+	expectBalance(t, viewOf(t, l, Options{Window: 10 * time.Minute},
+		ExternalFacts{Brokers: brokers, Now: logtest.Time(4)}), Balance{Unknown: 4})
 }
 
 func TestGroupIsDeletedWithABacklog(t *testing.T) {
@@ -180,15 +194,18 @@ func TestGroupIsDeletedWithABacklog(t *testing.T) {
 		l := new(logtest.Log)
 		m := l.Member("pod-a")
 		m.Deliver(1, 0, 29, 1).Ack(2, "accept")
+
 		if c.leaves {
 			m.Control(3, `"kind":"stop"`)
 		}
+
 		brokers := &sharelag.Survey{
 			At: logtest.Time(60), Groups: map[string]*sharelag.Group{"billing": {Missing: true}},
 			Ends: []sharelag.Partition{{TopicID: logtest.TopicID(c.topic), Log: c.log}},
 		}
-		v := viewOf(t, l, Options{}, Outside{Brokers: brokers})
-		if got := v.Forgot(v.Accounts[v.Topics()[0]][0]); got != c.want {
+
+		v := viewOf(t, l, Options{}, ExternalFacts{Brokers: brokers})
+		if got := v.BrokersLostStartOffset(v.Accounts[v.Topics()[0]][0]); got != c.want {
 			t.Errorf("%s: Forgot is %t, want %t", name, got, c.want)
 		}
 	}
@@ -208,7 +225,7 @@ func TestWaitingRecordsVanishInThePeriod(t *testing.T) {
 			m.Deliver(1, 0, 2, 1).Ack(2, "release")
 			m.Deliver(c.passedAt, 3, 3, 1).Ack(c.passedAt+1, "accept")
 			m.Deliver(120, 4, 4, 1).Ack(121, "accept")
-			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{}), c.want)
+			expectBalance(t, viewOf(t, l, Options{Since: logtest.Time(100)}, ExternalFacts{}), c.want)
 		})
 	}
 }
@@ -218,7 +235,8 @@ func TestSomeWaitingRecordsAreDeletedInThePeriod(t *testing.T) {
 	l.Member("pod-a").Deliver(1, 0, 99, 1).Ack(2, "release")
 	brokers := survey(120, 50, 50, 100)
 	brokers.Groups["billing"].Partitions[0].Log.Start = 50
-	if got := balanceOf(viewOf(t, l, Options{Since: logtest.Time(100)}, Outside{Brokers: brokers})); got.Unknown != 50 {
+	if got := balanceOf(
+		viewOf(t, l, Options{Since: logtest.Time(100)}, ExternalFacts{Brokers: brokers})); got.Unknown != 50 {
 		t.Errorf("the balance is %+v, want 50 unknown", got)
 	}
 }

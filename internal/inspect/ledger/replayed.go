@@ -9,23 +9,24 @@ import (
 
 // This file applies the history of redrives. Only a replay to the source topic is known to reach the group.
 
-func (a *facts) replayHistory() *replays.History {
-	if a.Options.Replays == nil {
+func (l *ledgerState) replayHistory() *replays.History {
+	if l.Options.Replays == nil {
 		return nil
 	}
-	return a.Options.Replays()
+	return l.Options.Replays()
 }
 
 // KnowsReplays reports whether the history of redrives could be read.
 func (v *View) KnowsReplays() bool { return v.replayHistory() != nil }
 
 // replayTargets returns the topics to which the offset first was replayed, and up to which offset that is the same.
-func (a *facts) replayTargets(p *Partition, first, last int64) (targets []string, sameUpTo int64) {
-	return a.replayHistory().Targets(p.replayKey(), first, last, TimeOf(p.Topic.firstAt))
+func (l *ledgerState) replayTargets(p *Partition, first, last int64) (targets []string, sameUpTo int64) {
+	return l.replayHistory().Targets(p.replayKey(), first, last, TimeOf(p.Topic.firstAt))
 }
 
-// replayedAt reports whether the offset first was replayed to its own topic, and up to which offset that is the same.
-func (v *View) replayedAt(p *Partition, first, last int64) ranges.Run[bool] {
+// lookUpReplayedRange reports whether the offset first was replayed to its own topic, and up to which offset that is
+// the same.
+func (v *View) lookUpReplayedRange(p *Partition, first, last int64) ranges.Run[bool] {
 	if v.ignoresReplays {
 		return ranges.Run[bool]{First: first, Last: last}
 	}
@@ -33,11 +34,11 @@ func (v *View) replayedAt(p *Partition, first, last int64) ranges.Run[bool] {
 	return ranges.Run[bool]{First: first, Last: last, Value: slices.Contains(targets, p.Topic.Name)}
 }
 
-// countReplayed counts the offsets of a range that were replayed to their own topic, and the others at which a redrive has
-// found no record.
+// countReplayed counts the offsets of a range that were replayed to their own topic, and the others at which a redrive
+// has found no record.
 func (v *View) countReplayed(p *Partition, first, last int64) (count, noRecord int64) {
 	for first <= last {
-		replayed := v.replayedAt(p, first, last)
+		replayed := v.lookUpReplayedRange(p, first, last)
 		if replayed.Value {
 			count += replayed.Size()
 		} else {
@@ -52,23 +53,25 @@ func (p *Partition) replayKey() replays.Partition {
 	return replays.Partition{Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index}
 }
 
-// markReplayed changes the classifications of lost records that were replayed to FateReplayed.
-func (v *View) markReplayed(verdicts []verdict) (marked []verdict) {
-	for _, rest := range verdicts {
-		if rest.kind != FateLost {
+// markReplayed changes the classifications of lost records that were replayed to OutcomeReplayed.
+func (v *View) markReplayed(classifications []classification) (marked []classification) {
+	for _, rest := range classifications {
+		if rest.kind != OutcomeLost {
 			marked = append(marked, rest)
 			continue
 		}
+
 		for rest.first <= rest.last {
-			replayed := v.replayedAt(rest.partition, rest.first, rest.last)
-			one := rest.narrowed(replayed.First, replayed.Last)
+			replayed := v.lookUpReplayedRange(rest.partition, rest.first, rest.last)
+			item := rest.withOffsets(replayed.First, replayed.Last)
 			if replayed.Value {
-				one.kind = FateReplayed
+				item.kind = OutcomeReplayed
 			}
-			marked = append(marked, one)
+			marked = append(marked, item)
 			rest.first = replayed.Last + 1
 		}
 	}
+
 	return marked
 }
 
@@ -84,16 +87,19 @@ func (v *View) UpstreamOf(t *Topic) string {
 	return ""
 }
 
-// HandledLosses counts the lost records of a topic that an operator has discarded, or has replayed only to another topic.
+// HandledLosses counts the lost records of a topic that an operator has discarded, or has replayed only to another
+// topic.
 func (v *View) HandledLosses(t *Topic) (discarded, replayedElsewhere int64) {
-	for _, lost := range v.verdictList {
+	for _, lost := range v.classifications {
 		p := lost.partition
-		if lost.kind != FateLost || p.Topic != t {
+		if lost.kind != OutcomeLost || p.Topic != t {
 			continue
 		}
+
 		for first := lost.first; first <= lost.last; {
 			targets, last := v.replayTargets(p, first, lost.last)
-			isDiscarded, last := v.replayHistory().IsDiscarded(t.Group.Name, p.replayKey(), first, last, TimeOf(t.firstAt))
+			isDiscarded, last := v.replayHistory().
+				IsDiscarded(t.Group.Name, p.replayKey(), first, last, TimeOf(t.firstAt))
 			switch {
 			case slices.Contains(targets, t.Name):
 			case len(targets) > 0:
@@ -104,5 +110,6 @@ func (v *View) HandledLosses(t *Topic) (discarded, replayedElsewhere int64) {
 			first = last + 1
 		}
 	}
+
 	return discarded, replayedElsewhere
 }

@@ -11,11 +11,11 @@ import (
 // rulesSource is what a run of a proxy has said about where its rules are. That cannot change without a restart.
 type rulesSource struct{ noRules, inlineRules, rulesFile bool }
 
-func (s *rulesSource) noteRuleSets(sets []proxystatus.RuleSet) {
+func (s *rulesSource) recordWhetherRulesExist(sets []proxystatus.RuleSet) {
 	s.noRules = sets != nil && len(sets) == 0
 }
 
-func (s *rulesSource) noteRules(e *story.Event) {
+func (s *rulesSource) recordRulesLocation(e *story.Event) {
 	var line struct{ Control struct{ File *string } }
 	switch err := json.Unmarshal(e.Line, &line); {
 	case err != nil, line.Control.File == nil:
@@ -28,7 +28,7 @@ func (s *rulesSource) noteRules(e *story.Event) {
 
 // ProxiesWithoutRulesFile returns the running proxies of a group that are known to have no rules file.
 func (v *View) ProxiesWithoutRulesFile(group string) (proxies []string) {
-	for proxy, s := range v.latestRuns(group) {
+	for proxy, s := range v.latestRunByProxy(group) {
 		if s == nil || v.hasEnded(s) {
 			continue
 		}

@@ -33,8 +33,9 @@ type Sample struct {
 	Batches    int64 // with faulty records
 	// These sums over the batches show how much the faults cluster.
 	FaultySquared, recordsSquared, faultyTimesRecords float64
-	First                                             int64 // time of the first delivery with the fault; 0 if there is none
-	Pace                                              pace
+	// time of the first delivery with the fault; 0 if there is none
+	First int64
+	Pace  logTimeSums
 }
 
 // Add adds another sample.
@@ -65,15 +66,15 @@ func (s *Sample) Remove(o *Sample) {
 // Rate returns the share of the records that have the fault.
 func (s *Sample) Rate() float64 { return min(float64(s.Faulty)/float64(max(s.Records, 1)), 1) }
 
-// pace has sums over batches of the logarithms of their times, in microseconds.
-type pace struct {
+// logTimeSums has sums over batches of the logarithms of their times, in microseconds.
+type logTimeSums struct {
 	perBatch, PerRecord, perRecordSquared float64
 }
 
-func (p *pace) add(o *pace, sign float64) {
-	p.perBatch += sign * o.perBatch
-	p.PerRecord += sign * o.PerRecord
-	p.perRecordSquared += sign * o.perRecordSquared
+func (s *logTimeSums) add(o *logTimeSums, sign float64) {
+	s.perBatch += sign * o.perBatch
+	s.PerRecord += sign * o.PerRecord
+	s.perRecordSquared += sign * o.perRecordSquared
 }
 
 // MeanLog returns the logarithm of TimePerRecord.
@@ -99,8 +100,8 @@ func (s *Sample) Trials() int64 {
 	return int64(min(math.Ceil(records*records/max(s.recordsSquared, 1)), float64(s.AllBatches)))
 }
 
-// Dispersion returns the variance of the faults between batches, in units of what independent records would give. If all
-// records have the fault, there is nothing to measure, and it returns unknown.
+// Dispersion returns the variance of the faults between batches, in units of what independent records would give. If
+// all records have the fault, there is nothing to measure, and it returns unknown.
 func (s *Sample) Dispersion(unknown float64) float64 {
 	p := s.Rate()
 	switch p {
@@ -114,17 +115,23 @@ func (s *Sample) Dispersion(unknown float64) float64 {
 }
 
 // SampleOf also serves the faults that have no sample of their own.
-func (c *Cell) SampleOf(f Fault) Sample {
-	switch f {
+func (c *Cell) SampleOf(fault Fault) Sample {
+	switch fault {
 	case Unaccepted:
 		// Only first deliveries are trials, because one bad record fails many times.
 		return Sample{Faulty: c.Failed(), Records: c.Failed() + c.Accepted, AllBatches: c.Samples[Releasing].AllBatches}
 	case Unconfirmed:
-		return Sample{Faulty: c.Unconfirmed, Records: c.Unconfirmed + c.Accepted + c.Released + c.Rejected, Batches: min(c.Unconfirmed, c.Batches), AllBatches: c.Batches}
+		return Sample{
+			Faulty:     c.Unconfirmed,
+			Records:    c.Unconfirmed + c.Accepted + c.Released + c.Rejected,
+			Batches:    min(c.Unconfirmed, c.Batches),
+			AllBatches: c.Batches,
+		}
 	case Throttled:
 		return Sample{Faulty: c.throttled, Records: c.Delivered, AllBatches: c.Batches}
 	}
-	return c.Samples[f]
+
+	return c.Samples[fault]
 }
 
 // Failed counts the deliveries that were released, rejected or left to expire.
@@ -157,11 +164,13 @@ func (w *Work) Without(excluded func(*Series) bool) *Work {
 			byStart[s.Cells[i].Start] = 0
 		}
 	}
+
 	rest.Cells = make([]Cell, len(byStart))
 	for i, start := range slices.Sorted(maps.Keys(byStart)) {
 		rest.Cells[i].Start = start
 		byStart[start] = i
 	}
+
 	for _, s := range rest.Series {
 		for i := range s.Cells {
 			rest.Cells[byStart[s.Cells[i].Start]].Add(&s.Cells[i])
@@ -178,22 +187,22 @@ func SumCells(cells []Cell) (total Cell) {
 	return total
 }
 
-// Since returns the sum of the intervals that begin in a span, with both ends.
-func (w *Work) Since(from, to int64) Cell {
+// SumStartingIn returns the sum of the intervals that begin in a span, with both ends.
+func (w *Work) SumStartingIn(from, to int64) Cell {
 	first := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start >= from })
 	end := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start > to })
 	return SumCells(w.Cells[first:max(first, end)])
 }
 
-// Between returns the sum of the intervals that overlap a time.
-func (w *Work) Between(from, to int64) Cell { return w.Since(from-w.Width+1, to-1) }
+// SumOverlapping returns the sum of the intervals that overlap a time.
+func (w *Work) SumOverlapping(from, to int64) Cell { return w.SumStartingIn(from-w.Width+1, to-1) }
 
 // During returns the sum of the intervals that overlap a span.
-func (s *Series) During(time Span) Cell {
-	if time.Ongoing {
-		time.To = math.MaxInt64
+func (s *Series) During(span Span) Cell {
+	if span.Ongoing {
+		span.To = math.MaxInt64
 	}
-	return (&Work{Cells: s.Cells, Width: s.Topic.Width}).Between(time.From, time.To)
+	return (&Work{Cells: s.Cells, Width: s.Topic.Width}).SumOverlapping(span.From, span.To)
 }
 
 // WorkOn returns the work on a topic, with its series.

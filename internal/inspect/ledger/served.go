@@ -8,9 +8,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
-// This file tells which groups a gap in the log may be about. The result must not depend on the group that a report selects.
+// This file tells which groups a gap in the log may be about. The result must not depend on the group that a report
+// selects.
 
-const mostServedGroups = 1000 // of one run
+const maxServedGroups = 1000 // of one run
 
 // groupTimes has groups with the time of their latest event.
 type groupTimes map[string]int64
@@ -20,17 +21,17 @@ func (g groupTimes) has(group string) bool {
 	return known
 }
 
-func (g groupTimes) forgetBefore(from int64) {
+func (g groupTimes) evictBefore(from int64) {
 	maps.DeleteFunc(g, func(_ string, at int64) bool { return at < from })
 }
 
-// noteGroup adds an event of a group to s.served or s.waited.
-func (s *Stream) noteGroup(in *groupTimes, group string, at int64) {
+// recordGroupActivity adds an event of a group to s.served or s.waited.
+func (s *Stream) recordGroupActivity(in *groupTimes, group string, at int64) {
 	latest, known := (*in)[group]
 	switch {
 	case known && at < latest+Second: // an assignment replaces the key, which would take a copy for each event
-	case !known && len(*in) >= mostServedGroups:
-		s.servedMore = true
+	case !known && len(*in) >= maxServedGroups:
+		s.hasTooManyGroups = true
 	default:
 		if *in == nil {
 			*in = groupTimes{}
@@ -39,9 +40,9 @@ func (s *Stream) noteGroup(in *groupTimes, group string, at int64) {
 	}
 }
 
-// servedByProxy returns the groups of each proxy that has delivered records, including those whose members only wait there.
-// It leaves out a proxy with too many.
-func (v *View) servedByProxy() map[string]map[string]bool {
+// servedGroupsByProxy returns the groups of each proxy that has delivered records, including those whose members only
+// wait there. It leaves out a proxy with too many.
+func (v *View) servedGroupsByProxy() map[string]map[string]bool {
 	all := map[string]map[string]bool{}
 	add := func(proxy, group string) {
 		if all[proxy] == nil {
@@ -49,50 +50,59 @@ func (v *View) servedByProxy() map[string]map[string]bool {
 		}
 		all[proxy][group] = true
 	}
+
 	for _, s := range v.Streams {
 		for group := range s.served {
 			add(coverage.ProxyOf(s.ID), group)
 		}
 	}
+
 	for key := range v.clients {
 		add(key.Proxy, key.Group)
 	}
+
 	// What follows is never the whole list of a proxy. One that is not listed may have served any group.
 	extend := func(proxy, group string) {
 		if all[proxy] != nil {
 			add(proxy, group)
 		}
 	}
+
 	for _, s := range v.Streams {
 		for group := range s.waited {
 			extend(coverage.ProxyOf(s.ID), group)
 		}
 	}
+
 	for proxy, group := range v.limitReports.ByProxy() { // a member that is removed sends no fetch
 		extend(proxy, group)
 	}
+
 	for stream, groups := range v.SilentGroups { // their deliveries may be older than the events that were read
 		for _, group := range groups {
 			extend(coverage.ProxyOf(stream), group)
 		}
 	}
+
 	for _, s := range v.Streams {
-		if s.servedMore {
+		if s.hasTooManyGroups {
 			delete(all, coverage.ProxyOf(s.ID))
 		}
 	}
 	return all
 }
 
-// MayHaveServed reports whether, by the events, a group may have used a proxy in any of its runs, even without a delivery.
-func (a *Ledger) MayHaveServed(proxy, group string) bool {
-	for _, s := range a.Streams {
-		used := s.served.has(group) || s.waited.has(group) || s.servedMore
+// MayHaveServed reports whether, by the events, a group may have used a proxy in any of its runs, even without a
+// delivery.
+func (ledger *Ledger) MayHaveServed(proxy, group string) bool {
+	for _, s := range ledger.Streams {
+		used := s.served.has(group) || s.waited.has(group) || s.hasTooManyGroups
 		if used && coverage.ProxyOf(s.ID) == proxy {
 			return true
 		}
 	}
-	for limiting, limited := range a.limitReports.ByProxy() {
+
+	for limiting, limited := range ledger.limitReports.ByProxy() {
 		if limiting == proxy && limited == group {
 			return true
 		}
@@ -100,8 +110,9 @@ func (a *Ledger) MayHaveServed(proxy, group string) bool {
 	return false
 }
 
-// GroupsOf returns the sorted names of the groups whose events may be missing in some gaps. It returns nil if they may be any group's.
-func (v *View) GroupsOf(gaps ...coverage.Gap) []string {
+// GroupsAffectedBy returns the sorted names of the groups whose events may be missing in some gaps. It returns nil if
+// they may be any group's.
+func (v *View) GroupsAffectedBy(gaps ...coverage.Gap) []string {
 	groups := map[string]bool{}
 	for _, gap := range gaps {
 		switch {
@@ -115,17 +126,20 @@ func (v *View) GroupsOf(gaps ...coverage.Gap) []string {
 			maps.Copy(groups, v.served[gap.Proxy])
 		}
 	}
+
 	return slices.Sorted(maps.Keys(groups))
 }
 
-// Concerns reports whether a gap may be about a group of the report. Anybody can flood the log under an invented name.
-func (v *View) Concerns(gap *coverage.Gap) bool {
-	groups := v.GroupsOf(*gap)
+// IsAffectedBy reports whether a gap may be about a group of the report. Anybody can flood the log under an invented
+// name.
+func (v *View) IsAffectedBy(gap *coverage.Gap) bool {
+	groups := v.GroupsAffectedBy(*gap)
 	if v.Options.Group != "" {
 		return groups == nil || slices.Contains(groups, v.Options.Group)
 	}
 	known := func(name string) bool { return v.GroupsByName[name] != nil || v.Activities[name] != nil }
-	mayBeUnread := len(gap.Groups) == 0 && v.Options.Topic == "" // its deliveries may be from before the events that were parsed
+	// its deliveries may be from before the events that were parsed
+	mayBeUnread := len(gap.Groups) == 0 && v.Options.Topic == ""
 	byHeartbeat := len(gap.Groups) > 0 && gap.Kind == coverage.Silent
 	return groups == nil || mayBeUnread || byHeartbeat || slices.ContainsFunc(groups, known)
 }

@@ -12,179 +12,204 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// A member can fetch through one proxy, and acknowledge through another. One log then has deliveries that seem to expire, and the other has acknowledgements without deliveries: unmatched acks. A broker applies them if their member holds the records. So this file matches each one that the broker has accepted to its member's earliest open delivery, whichever event is read first.
+// A member can fetch through one proxy, and acknowledge through another. One log then has deliveries that seem to
+// expire, and the other has acknowledgements without deliveries: unmatched acks. A broker applies them if their member
+// holds the records. So this file matches each one that the broker has accepted to its member's earliest open delivery,
+// whichever event is read first.
 
 const (
-	// maxStrays limits the acknowledgements that wait for their delivery. Without the other log, they wait in vain.
-	maxStrays = 1 << 18
-	skew      = int64(story.MaxSkew / 1000)
+	// maxUnmatchedAcks limits the acknowledgements that wait for their delivery. Without the other log, they wait in
+	// vain.
+	maxUnmatchedAcks = 1 << 18
+	maxClockSkew     = int64(story.MaxSkew / 1000)
 )
 
 // memberName is what a broker knows a member by.
 type memberName struct{ group, id string }
 
-type strayKey struct {
+type unmatchedAckKey struct {
 	partitionKey
 	memberID string
 }
 
-// stray is a range of one acknowledgement.
-type stray struct {
+// unmatchedAck is a range of one acknowledgement.
+type unmatchedAck struct {
 	at, first, last int64
-	what            unique.Handle[strayAction]
+	action          unique.Handle[ackAction]
 }
 
-// strayAction is what an unmatched ack does.
-type strayAction struct {
-	stream        string // the stream that has the event
-	asked, sent   string
-	policy, cause string // who has changed the type, and why
-	closesSession bool
+// ackAction is what an unmatched ack does.
+type ackAction struct {
+	stream                 string // the stream that has the event
+	ackType, forwardedType string
+	policy, cause          string // who has changed the type, and why
+	closesSession          bool
 }
 
 // unmatchedAckIndex has the acknowledgements that wait for their delivery, and the members that could have received it.
-type strays struct {
-	waiting   map[strayKey][]stray // by time
+type unmatchedAckIndex struct {
+	waiting   map[unmatchedAckKey][]unmatchedAck // by time
 	count     int
 	receivers map[memberName][]*Member
 }
 
-// addStrays takes the ranges of an accepted acknowledgement for which its proxy knew no delivery.
-func (a *Ledger) addStrays(e *story.Event) {
-	var rest []stray
+// addUnmatchedAcks takes the ranges of an accepted acknowledgement for which its proxy knew no delivery.
+func (ledger *Ledger) addUnmatchedAcks(e *story.Event) {
+	var rest []unmatchedAck
 	for first, last := range e.AckedRanges() {
 		_, named := event.Find(e.Ack.Delivery, first)
-		what := strayAction{stream: e.Origin(), closesSession: e.Request.ClosesSession}
-		what.asked, what.sent = e.Ack.Types(first)
-		if named || what.sent == "" {
+		action := ackAction{stream: e.Origin(), closesSession: e.Request.ClosesSession}
+		action.ackType, action.forwardedType = e.Ack.Types(first)
+		if named || action.forwardedType == "" {
 			continue
 		}
 		if change := e.ChangeAt(first); change != nil {
-			what.policy = change.Name
-			what.cause, _ = change.Facts()
+			action.policy = change.Name
+			action.cause, _ = change.Facts()
 		}
-		rest = append(rest, stray{e.At().UnixMicro(), first, last, unique.Make(what)})
+		rest = append(rest, unmatchedAck{at: e.At().UnixMicro(), first: first, last: last, action: unique.Make(action)})
 	}
-	key := strayKey{keyOf(&e.Target), e.Actor.MemberID}
-	if p := a.partitions[key.partitionKey]; p != nil {
-		for _, m := range a.strays.receivers[memberName{key.group, key.memberID}] {
-			rest = a.applyToMember(m, p, rest)
+
+	key := unmatchedAckKey{partitionKey: partitionKeyOf(&e.Target), memberID: e.Actor.MemberID}
+	if p := ledger.partitions[key.partitionKey]; p != nil {
+		for _, m := range ledger.unmatchedAcks.receivers[memberName{group: key.group, id: key.memberID}] {
+			rest = ledger.matchAcksToMember(m, p, rest)
 		}
 	}
-	if len(rest) > 0 && a.strays.count >= maxStrays {
-		a.Dropped.add(rest[0].at, &a.Dropped.Lines, 1)
+	if len(rest) > 0 && ledger.unmatchedAcks.count >= maxUnmatchedAcks {
+		ledger.Dropped.add(rest[0].at, &ledger.Dropped.Events, 1)
 		return
 	}
-	for _, s := range rest {
-		a.strays.keep(key, s)
+
+	for _, ack := range rest {
+		ledger.unmatchedAcks.addWaiting(key, ack)
 	}
 }
 
-// applyToMember applies the unmatched acks of one event to the deliveries that have been read, and returns what is left of them.
-func (a *Ledger) applyToMember(m *Member, p *Partition, rest []stray) []stray {
+// matchAcksToMember applies the unmatched acks of one event to the deliveries that have been read, and returns what is
+// left of them.
+func (ledger *Ledger) matchAcksToMember(m *Member, p *Partition, rest []unmatchedAck) []unmatchedAck {
 	if len(rest) == 0 {
 		return nil
 	}
-	line := rest[0]
-	for _, s := range rest {
-		line.first = min(line.first, s.first)
-		line.last = max(line.last, s.last)
+
+	bounds := rest[0]
+	for _, ack := range rest {
+		bounds.first = min(bounds.first, ack.first)
+		bounds.last = max(bounds.last, ack.last)
 	}
-	if highest, received := m.highest[p.serial]; !received || line.first > highest {
+
+	if highest, received := m.highestOffsets[p.serial]; !received || bounds.first > highest {
 		return rest // without the other log, this spares a search of all its batches
 	}
+
 	const renewals = 4 // a batch may be held for longer than one lock
-	from, _ := m.findBatch(line.at - renewals*p.Topic.Lock)
+	from, _ := m.findBatch(bounds.at - renewals*p.Topic.Lock)
 	var changed []*Batch
 	for _, b := range m.batches[from:] {
-		if len(rest) == 0 || b.Acquired > line.at+skew {
+		if len(rest) == 0 || b.Acquired > bounds.at+maxClockSkew {
 			break
 		}
-		if !b.awaits(p, line) {
+		if !b.hasUnackedRecordOf(p, bounds) {
 			continue
 		}
-		var left []stray
-		for _, s := range rest {
-			left = append(left, a.applyStray(b, p, s)...)
+
+		var left []unmatchedAck
+		for _, ack := range rest {
+			left = append(left, ledger.matchAckToBatch(b, p, ack)...)
 		}
+
 		rest = left
 		changed = append(changed, b)
 	}
+
 	for _, b := range changed {
-		a.tidy(b)
+		ledger.removeFinishedRanges(b)
 	}
 	return rest
 }
 
-// applyWaitingStrays applies the unmatched acks that were read before their delivery. maxStrays bounds the search.
-func (a *Ledger) applyWaitingStrays(b *Batch, p *Partition) {
-	if a.strays.count == 0 {
+// matchWaitingAcksToBatch applies the unmatched acks that were read before their delivery. maxUnmatchedAcks bounds the
+// search.
+func (ledger *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
+	if ledger.unmatchedAcks.count == 0 {
 		return
 	}
-	key := strayKey{partitionKey{p.Topic.Group.Name, p.Topic.ID, p.Index}, b.Member.ID}
-	all := a.strays.waiting[key]
-	until := b.awaitsUntil(p)
-	for i := firstStrayFrom(all, b.Acquired-skew); i < len(all) && all[i].at <= until; {
-		if !b.awaits(p, all[i]) {
+
+	key := unmatchedAckKey{
+		partitionKey: partitionKey{group: p.Topic.Group.Name, topicID: p.Topic.ID, index: p.Index},
+		memberID:     b.Member.ID,
+	}
+
+	all := ledger.unmatchedAcks.waiting[key]
+	until := b.lastUnackedLockExpiry(p)
+	for i := indexOfFirstAckFrom(all, b.Acquired-maxClockSkew); i < len(all) && all[i].at <= until; {
+		if !b.hasUnackedRecordOf(p, all[i]) {
 			i++
 			continue
 		}
-		rest := a.applyStray(b, p, all[i])
-		a.strays.count += len(rest) - 1
+
+		rest := ledger.matchAckToBatch(b, p, all[i])
+		ledger.unmatchedAcks.count += len(rest) - 1
 		if len(rest) == 0 { // moving the few before it is cheaper than moving all after it
 			copy(all[1:], all[:i])
 			all = all[1:]
 		} else {
 			all = slices.Replace(all, i, i+1, rest...)
 		}
+
 		i += len(rest)
-		until = b.awaitsUntil(p)
+		until = b.lastUnackedLockExpiry(p)
 	}
+
 	if len(all) == 0 {
-		delete(a.strays.waiting, key)
+		delete(ledger.unmatchedAcks.waiting, key)
 	} else {
-		a.strays.waiting[key] = all
+		ledger.unmatchedAcks.waiting[key] = all
 	}
 }
 
-func (m *Member) noteReceived(p *Partition, offset int64) {
-	if m.highest == nil {
-		m.highest = map[int]int64{}
+func (m *Member) raiseHighestOffset(p *Partition, offset int64) {
+	if m.highestOffsets == nil {
+		m.highestOffsets = map[int]int64{}
 	}
-	m.highest[p.serial] = max(m.highest[p.serial], offset)
+	m.highestOffsets[p.serial] = max(m.highestOffsets[p.serial], offset)
 }
 
-// awaits reports whether the batch has a record of an unmatched ack that has no acknowledgement yet.
-func (b *Batch) awaits(p *Partition, s stray) bool {
-	for i := range b.parts {
-		d := &b.parts[i]
-		overlaps := d.partition == p && d.first <= s.last && s.first <= d.last
-		if overlaps && !d.is(acked|finished) {
+// hasUnackedRecordOf reports whether the batch has a record of an unmatched ack that has no acknowledgement yet.
+func (b *Batch) hasUnackedRecordOf(p *Partition, ack unmatchedAck) bool {
+	for i := range b.ranges {
+		delivery := &b.ranges[i]
+		overlaps := delivery.partition == p && delivery.first <= ack.last && ack.first <= delivery.last
+		if overlaps && !delivery.hasAnyFlag(flagAcked|flagFinished) {
 			return true
 		}
 	}
 	return false
 }
 
-// awaitsUntil returns the end of the last lock on a record that has no acknowledgement yet, or 0.
-func (b *Batch) awaitsUntil(p *Partition) (until int64) {
-	for i := range b.parts {
-		if d := &b.parts[i]; d.partition == p && !d.is(acked|finished) {
-			until = max(until, d.lease.Status().Until)
+// lastUnackedLockExpiry returns the end of the last lock on a record that has no acknowledgement yet, or 0.
+func (b *Batch) lastUnackedLockExpiry(p *Partition) (until int64) {
+	for i := range b.ranges {
+		if delivery := &b.ranges[i]; delivery.partition == p && !delivery.hasAnyFlag(flagAcked|flagFinished) {
+			until = max(until, delivery.lease.Status().Until)
 		}
 	}
 	return until
 }
 
-// applyStray applies an unmatched ack to the ranges of a batch that their member held at its time, and returns what is left of it.
-func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
-	if !b.awaits(p, s) {
-		return []stray{s}
+// matchAckToBatch applies an unmatched ack to the ranges of a batch that their member held at its time, and returns
+// what is left of it.
+func (ledger *Ledger) matchAckToBatch(b *Batch, p *Partition, ack unmatchedAck) (rest []unmatchedAck) {
+	if !b.hasUnackedRecordOf(p, ack) {
+		return []unmatchedAck{ack}
 	}
-	for first := s.first; first <= s.last; {
-		d, end := a.cut(b, p, first, s.last)
-		if d == nil || d.is(acked|finished) || !a.applyStrayToPart(b, d, s) {
-			rest = append(rest, stray{s.at, first, end, s.what})
+
+	for first := ack.first; first <= ack.last; {
+		delivery, end := ledger.splitOutRange(b, p, first, ack.last)
+		if delivery == nil || delivery.hasAnyFlag(flagAcked|flagFinished) ||
+			!ledger.tryMatchAckToRange(b, delivery, ack) {
+			rest = append(rest, unmatchedAck{at: ack.at, first: first, last: end, action: ack.action})
 		}
 		first = end + 1
 	}
@@ -192,62 +217,82 @@ func (a *Ledger) applyStray(b *Batch, p *Partition, s stray) (rest []stray) {
 }
 
 // tryMatchAckToRange applies the acknowledgement if it belongs to the range, and reports whether it does.
-func (a *Ledger) applyStrayToPart(b *Batch, d *part, s stray) bool {
-	status := d.lease.Status()
-	at := max(s.at, b.Acquired)
+func (ledger *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack unmatchedAck) bool {
+	status := delivery.lease.Status()
+	at := max(ack.at, b.Acquired)
+
 	// A Release comes before its redelivery, whatever the clocks of two proxies say.
-	what := s.what.Value()
-	releasedElsewhere := what.sent == event.AckRelease && what.stream != b.Member.Origin.ID
-	if status.Moved && releasedElsewhere && at < status.Changed+skew {
+	action := ack.action.Value()
+	releasedElsewhere := action.forwardedType == event.AckRelease && action.stream != b.Member.Origin.ID
+	if status.Moved && releasedElsewhere && at < status.Changed+maxClockSkew {
 		at = min(at, status.Changed-1)
 	}
-	if at > status.Until || status.Ended && at >= status.Changed {
+	if at > status.Until || (status.Ended && at >= status.Changed) {
 		return false
 	}
-	if what.sent != event.AckRenew {
-		a.uncountLapse(b, d, &status)
+	if action.forwardedType != event.AckRenew {
+		ledger.uncountLapse(b, delivery, &status)
 	}
-	a.applyAck(s.event(b, d, &status, at), b, d)
+
+	ledger.applyAckToRange(ack.toAckEvent(b, delivery, &status, at), b, delivery)
 	return true
 }
 
-// event returns the event that the proxy of the delivery would have written.
-func (s stray) event(b *Batch, d *part, status *story.LeaseStatus, at int64) *story.Event {
-	what := s.what.Value()
-	first := event.Offset(d.first)
-	last := event.Offset(d.last)
+// toAckEvent returns the event that the proxy of the delivery would have written.
+func (ack unmatchedAck) toAckEvent(
+	b *Batch,
+	delivery *deliveryRange,
+	status *story.LeaseStatus,
+	at int64,
+) *story.Event {
+	action := ack.action.Value()
+	first := event.Offset(delivery.first)
+	last := event.Offset(delivery.last)
 	e := new(story.Event)
 	e.Type = event.TypeAck
 	e.Stream.ID = b.Member.Origin.ID
 	e.Time.Request = TimeOf(at)
 	e.Time.Reply = &e.Time.Request
 	e.Actor.MemberID = b.Member.ID
-	e.Request.ClosesSession = what.closesSession
+	e.Request.ClosesSession = action.closesSession
 	e.Verdict.State = event.VerdictAccepted
-	e.Ack.Asked = []event.Range{{First: first, Last: last, Type: what.asked}}
-	e.Ack.Forwarded.Ranges = []event.Range{{First: first, Last: last, Type: what.sent}}
-	e.Ack.Delivery = []event.Delivery{{First: first, Last: last, Count: int(d.count), Acquired: TimeOf(b.Acquired)}}
+	e.Ack.Asked = []event.Range{{First: first, Last: last, Type: action.ackType}}
+	e.Ack.Forwarded.Ranges = []event.Range{{First: first, Last: last, Type: action.forwardedType}}
+	e.Ack.Delivery = []event.Delivery{
+		{First: first, Last: last, Count: int(delivery.deliveryCount), Acquired: TimeOf(b.Acquired)},
+	}
 	e.Ack.LockTimeoutMs = int32(b.Lock / 1000)
 	e.Ack.DeliveryLimit = status.Limit
+
 	if !status.LimitAssumed {
 		e.Ack.LimitSource = event.LimitFromBroker
 	}
-	if what.policy != "" {
-		e.Policy = []event.Action{{Name: what.policy, Action: "change", Cause: what.cause, Ranges: []event.EditRange{{First: first, Last: last}}}}
+
+	if action.policy != "" {
+		e.Policy = []event.Action{
+			{
+				Name:   action.policy,
+				Action: "change",
+				Cause:  action.cause,
+				Ranges: []event.EditRange{{First: first, Last: last}},
+			},
+		}
 	}
+
 	return e
 }
 
 // uncountLapse takes back the end that the proxy of the delivery has inferred, if its event was read first.
-func (a *Ledger) uncountLapse(b *Batch, d *part, status *story.LeaseStatus) {
-	reason := lapseReasons[d.cause]
+func (ledger *Ledger) uncountLapse(b *Batch, delivery *deliveryRange, status *story.LeaseStatus) {
+	reason := lapseReasons[delivery.cause]
 	switch {
-	case d.is(countedExpiry):
-		a.uncountExpiry(b, d, status)
+	case delivery.hasAnyFlag(flagCountedExpiry):
+		ledger.uncountExpiry(b, delivery, status)
 	case status.Ended && reason != "":
-		a.recordBoth(timeline.Key{Measure: timeline.LockEnded, Detail: reason}, b.Member, d.partition, status.Changed, -d.size())
+		ledger.addToPodAndPartitionRows(timeline.Key{Measure: timeline.LockEnded, Detail: reason}, b.Member,
+			delivery.partition, status.Changed, -delivery.size())
 	}
-	d.cause = ""
+	delivery.cause = ""
 }
 
 // lapseReasons inverts lapseCauses. An unmatched ack that the broker has accepted was not sent to a former leader.
@@ -259,43 +304,47 @@ var lapseReasons = map[Cause]string{
 	CauseLeaderChanged:    event.ReasonRedelivered,
 }
 
-func firstStrayFrom(all []stray, at int64) int {
-	i, _ := slices.BinarySearchFunc(all, at, func(s stray, at int64) int { return cmp.Compare(s.at, at) })
+func indexOfFirstAckFrom(all []unmatchedAck, at int64) int {
+	i, _ := slices.BinarySearchFunc(all, at, func(ack unmatchedAck, at int64) int { return cmp.Compare(ack.at, at) })
 	return i
 }
 
-// keep lets an unmatched ack wait for its delivery.
-func (all *strays) keep(key strayKey, s stray) {
+// addWaiting lets an unmatched ack wait for its delivery.
+func (all *unmatchedAckIndex) addWaiting(key unmatchedAckKey, ack unmatchedAck) {
 	if all.waiting == nil {
-		all.waiting = map[strayKey][]stray{}
+		all.waiting = map[unmatchedAckKey][]unmatchedAck{}
 	}
-	key = strayKey{partitionKey{strings.Clone(key.group), strings.Clone(key.topicID), key.index}, strings.Clone(key.memberID)}
+	key = unmatchedAckKey{partitionKey: partitionKey{
+		group:   strings.Clone(key.group),
+		topicID: strings.Clone(key.topicID),
+		index:   key.index,
+	}, memberID: strings.Clone(key.memberID)}
 	list := all.waiting[key]
-	all.waiting[key] = slices.Insert(list, firstStrayFrom(list, s.at+1), s)
+	all.waiting[key] = slices.Insert(list, indexOfFirstAckFrom(list, ack.at+1), ack)
 	all.count++
 }
 
-func (all *strays) addReceiver(m *Member) {
+func (all *unmatchedAckIndex) addReceiver(m *Member) {
 	if all.receivers == nil {
 		all.receivers = map[memberName][]*Member{}
 	}
-	name := memberName{m.Group, m.ID}
+	name := memberName{group: m.Group, id: m.ID}
 	all.receivers[name] = append(all.receivers[name], m)
 }
 
-func (all *strays) forgetReceiver(m *Member) {
-	name := memberName{m.Group, m.ID}
+func (all *unmatchedAckIndex) removeReceiver(m *Member) {
+	name := memberName{group: m.Group, id: m.ID}
 	all.receivers[name] = slices.DeleteFunc(all.receivers[name], func(other *Member) bool { return other == m })
 	if len(all.receivers[name]) == 0 {
 		delete(all.receivers, name)
 	}
 }
 
-func (all *strays) forgetBefore(at int64) {
+func (all *unmatchedAckIndex) evictBefore(at int64) {
 	for key, list := range all.waiting {
-		old := firstStrayFrom(list, at)
+		old := indexOfFirstAckFrom(list, at)
 		all.waiting[key] = list[old:]
 		all.count -= old
 	}
-	maps.DeleteFunc(all.waiting, func(_ strayKey, list []stray) bool { return len(list) == 0 })
+	maps.DeleteFunc(all.waiting, func(_ unmatchedAckKey, list []unmatchedAck) bool { return len(list) == 0 })
 }

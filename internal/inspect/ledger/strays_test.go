@@ -23,12 +23,14 @@ func inEachOrder(t *testing.T, l *logtest.Log, check func(*testing.T, *View)) {
 	for name, direction := range map[string]int{"by time": 0, "deliveries first": 1, "acknowledgements first": -1} {
 		t.Run(name, func(t *testing.T) {
 			events := parse(t, l)
-			slices.SortStableFunc(events, func(a, b *story.Event) int { return direction * strings.Compare(a.Stream.ID, b.Stream.ID) })
+			slices.SortStableFunc(events, func(a, b *story.Event) int {
+				return direction * strings.Compare(a.Stream.ID, b.Stream.ID)
+			})
 			a := New(Options{})
 			for _, e := range events {
 				a.Add(e)
 			}
-			check(t, a.View(Outside{}))
+			check(t, a.View(ExternalFacts{}))
 		})
 	}
 }
@@ -59,9 +61,16 @@ func TestAcknowledgementsThroughAnotherProxyCount(t *testing.T) {
 			inEachOrder(t, l, func(t *testing.T, v *View) {
 				expectBalance(t, v, Balance{Accepted: 9, Waiting: 1})
 				total := totalOf(v)
-				if want := (Counts{Delivered: 11, Redelivered: 1, Accepted: 9, Released: 1, Expired: 1}); total.Counts != want {
+				if want := (Counts{
+					Delivered:   11,
+					Redelivered: 1,
+					Accepted:    9,
+					Released:    1,
+					Expired:     1,
+				}); total.Counts != want {
 					t.Errorf("the counts are %+v, want %+v", total.Counts, want)
 				}
+
 				if s := total.Samples[Expiring]; s.Faulty != 1 || s.Batches != 1 || s.FaultySquared != 1 {
 					t.Errorf("the sample of expired locks is %+v, want one record in one batch", s)
 				}
@@ -82,6 +91,7 @@ func TestRecordReleasedThroughAnotherProxyIsLostAtTheLimit(t *testing.T) {
 			d.Expire()
 		}
 	}
+
 	inEachOrder(t, l, func(t *testing.T, v *View) {
 		expectBalance(t, v, lost)
 		if total := totalOf(v); total.Released != logtest.Limit || total.Expired != 0 {
@@ -117,7 +127,8 @@ func TestOnlyTheHoldersAcceptedAcknowledgementCounts(t *testing.T) {
 	}
 }
 
-// The member gets its records again as their lock expires, and answers both deliveries. The second answer is no stray in time.
+// The member gets its records again as their lock expires, and answers both deliveries. The second answer is no stray
+// in time.
 func TestSecondAnswerAtTheSameProxyStaysLate(t *testing.T) {
 	for _, answer := range []string{event.AckAccept, event.AckRelease} {
 		l := new(logtest.Log)
@@ -134,7 +145,8 @@ func TestSecondAnswerAtTheSameProxyStaysLate(t *testing.T) {
 	}
 }
 
-// Deliveries that nobody acknowledges, and acknowledgements that wait for later deliveries, must not hide the right ones.
+// Deliveries that nobody acknowledges, and acknowledgements that wait for later deliveries, must not hide the right
+// ones.
 func TestStraysOfABusyMember(t *testing.T) {
 	const unanswered, answered = 1100, 1100
 	l := new(logtest.Log)
@@ -142,11 +154,13 @@ func TestStraysOfABusyMember(t *testing.T) {
 	for offset := range int64(unanswered) {
 		fetching.Deliver(10+float64(offset)/1000, 2*offset, 2*offset, 1)
 	}
+
 	const first = 2 * unanswered
 	fetching.Deliver(14, first, first+answered-1, 1).Expire()
 	for offset := range int64(answered) {
 		acknowledging.Claim(15+float64(offset)/1000, first+offset, first+offset, event.AckAccept, logtest.Accepted)
 	}
+
 	inEachOrder(t, l, func(t *testing.T, v *View) {
 		if total := totalOf(v); total.Accepted != answered {
 			t.Errorf("the counts are %+v, want %d Accepts", total.Counts, answered)

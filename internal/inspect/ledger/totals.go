@@ -7,7 +7,7 @@ import (
 // totalKey says which classifications are added up.
 type totalKey struct {
 	Topic  *Topic
-	Kind   Fate
+	Kind   Outcome
 	Cause  Cause
 	Client *Client
 	period int64 // its start, so that old totals can be forgotten
@@ -17,7 +17,7 @@ type totalKey struct {
 type Total struct {
 	Records, Ranges int64
 	Since           int64
-	Latest          example
+	Latest          recordExample
 	Partition       *Partition // nil if there are several
 	AssumedLimit    int
 }
@@ -28,14 +28,18 @@ func (t *Total) Add(o *Total) {
 		*t = *o
 		return
 	}
+
 	t.Records += o.Records
 	t.Ranges += o.Ranges
 	t.Since = min(t.Since, o.Since)
 	t.AssumedLimit = max(t.AssumedLimit, o.AssumedLimit)
+
 	if t.Partition != o.Partition {
 		t.Partition = nil
 	}
-	newer := cmp.Or(cmp.Compare(o.Latest.At, t.Latest.At), cmp.Compare(t.Latest.Partition.Index, o.Latest.Partition.Index), cmp.Compare(t.Latest.Offset, o.Latest.Offset))
+
+	newer := cmp.Or(cmp.Compare(o.Latest.At, t.Latest.At),
+		cmp.Compare(t.Latest.Partition.Index, o.Latest.Partition.Index), cmp.Compare(t.Latest.Offset, o.Latest.Offset))
 	if newer > 0 {
 		t.Latest = o.Latest
 	}
@@ -49,24 +53,36 @@ func AddTotal[K comparable](all map[K]*Total, key K, t *Total) {
 	all[key].Add(t)
 }
 
-func (a *facts) addVerdicts(totals map[totalKey]*Total, verdicts []verdict) {
-	for _, v := range verdicts {
-		key := totalKey{Topic: v.partition.Topic, Kind: v.kind, Cause: v.cause, Client: v.member.Client}
-		if width := a.periodWidth(); width > 0 {
-			key.period = v.at - v.at%width
+func (l *ledgerState) addClassificationsToTotals(totals map[totalKey]*Total, classifications []classification) {
+	for _, item := range classifications {
+		key := totalKey{Topic: item.partition.Topic, Kind: item.kind, Cause: item.cause, Client: item.member.Client}
+		if width := l.periodWidth(); width > 0 {
+			key.period = item.at - item.at%width
 		}
-		AddTotal(totals, key, &Total{v.last - v.first + 1, 1, v.at, example{v.partition, v.first, v.at}, v.partition, v.assumed})
+
+		AddTotal(totals, key, &Total{
+			Records: item.last - item.first + 1,
+			Ranges:  1,
+			Since:   item.at,
+			Latest: recordExample{
+				Partition: item.partition,
+				Offset:    item.first,
+				At:        item.at,
+			},
+			Partition:    item.partition,
+			AssumedLimit: item.assumedLimit,
+		})
 	}
 }
 
 // allTotals returns the totals of all deliveries, including evicted ones.
-func (v *View) allTotals(verdicts []verdict) map[totalKey]*Total {
+func (v *View) allTotals(classifications []classification) map[totalKey]*Total {
 	all := map[totalKey]*Total{}
 	for key, t := range v.totals {
-		if v.Shows(key.Topic) {
+		if v.IsSelected(key.Topic) {
 			AddTotal(all, key, t)
 		}
 	}
-	v.addVerdicts(all, verdicts)
+	v.addClassificationsToTotals(all, classifications)
 	return all
 }

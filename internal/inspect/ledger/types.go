@@ -58,8 +58,8 @@ type Range struct {
 	Time       time.Time `json:"time"`               // when it ended
 	DeadLetter bool      `json:"dead_letter"`
 
-	Kind    Fate   `json:"kind"`
-	TopicID string `json:"topic_id"`
+	Kind    Outcome `json:"kind"`
+	TopicID string  `json:"topic_id"`
 	// Uncertain says that the records may have been processed, or may still be delivered.
 	Uncertain    bool   `json:"uncertain"`
 	AssumedLimit int    `json:"assumed_limit,omitempty"` // the cause holds only with this delivery limit
@@ -78,24 +78,29 @@ const (
 	CauseProxyStopped     Cause = "proxy_stopped"
 	CauseBrokerClosed     Cause = "broker_closed"
 	CauseLeaderChanged    Cause = "leader_changed"
-	CauseAckRefused       Cause = "ack_refused"    // the broker refused an acknowledgement that came in time
-	CauseAckUnanswered    Cause = "ack_unanswered" // the acknowledgement had no response, or its transaction did not commit
-	CausePolicy           Cause = "policy"         // a policy withheld or delayed the acknowledgement, or made it a Release
-	CauseReplayed         Cause = "replayed"       // the record had been settled, as before a reset of the group
-	CauseEndNotLogged     Cause = "end_not_logged" // no event ends the delivery, as on a killed pod; also a cause of Lost
+	CauseAckRefused       Cause = "ack_refused" // the broker refused an acknowledgement that came in time
+	// the acknowledgement had no response, or its transaction did not commit
+	CauseAckUnanswered Cause = "ack_unanswered"
+	// a policy withheld or delayed the acknowledgement, or made it a Release
+	CausePolicy   Cause = "policy"
+	CauseReplayed Cause = "replayed" // the record had been settled, as before a reset of the group
+	// no event ends the delivery, as on a killed pod; also a cause of Lost
+	CauseEndNotLogged Cause = "end_not_logged"
 )
 
 // Causes of OutcomeLost. The first is also the cause of OutcomeRejected.
 const (
-	CauseRejected      Cause = "rejected"
-	CauseDeliveryLimit Cause = "delivery_limit" // the broker archived the record after its last delivery
-	CauseLetterLost    Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
-	CauseSkipped       Cause = "skipped"        // the client said that the offset has no record, but it had one
-	CauseAcceptedLate  Cause = "accepted_late"  // archived at the limit, but a member had finished it and accepted it after its lock
-	CauseTopicDeleted  Cause = "topic_deleted"  // its topic was deleted before the record was settled
-	CauseNoPayload     Cause = "no_payload"     // its dead letter has only headers
+	CauseRejected       Cause = "rejected"
+	CauseDeliveryLimit  Cause = "delivery_limit" // the broker archived the record after its last delivery
+	CauseDeadLetterLost Cause = "letter_lost"    // its dead letter was spooled, and never reached its topic
+	CauseSkipped        Cause = "skipped"        // the client said that the offset has no record, but it had one
+	// archived at the limit, but a member had finished it and accepted it after its lock
+	CauseAcceptedLate Cause = "accepted_late"
+	CauseTopicDeleted Cause = "topic_deleted" // its topic was deleted before the record was settled
+	CauseNoPayload    Cause = "no_payload"    // its dead letter has only headers
 
-	// CauseSkippedInPause is only in lists: after a pause without a saved start offset, the group began behind the record.
+	// CauseSkippedInPause is only in lists: after a pause without a saved start offset, the group began behind the
+	// record.
 	CauseSkippedInPause Cause = "skipped_in_pause"
 )
 
@@ -111,12 +116,12 @@ func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Par
 const (
 	Second = int64(time.Second / time.Microsecond)
 	Minute = 60 * Second
-	// Lasting is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
-	Lasting = 20 * Second
+	// MinTroubleDuration is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
+	MinTroubleDuration = 20 * Second
 	// DefaultLock is the brokers' default. It stands in where no event states the lock.
 	DefaultLock = 30 * Second
-	// SmallestWindow is the lowest value of group.share.partition.max.record.locks.
-	SmallestWindow = 100
+	// MinRecordLocks is the lowest value of group.share.partition.max.record.locks.
+	MinRecordLocks = 100
 )
 
 // Span is the time of some trouble.
@@ -134,7 +139,7 @@ func (s Span) Overlaps(o Span) bool {
 func (s Span) Length() int64 { return s.To - s.From }
 
 // Extended returns the span with a later end.
-func (s Span) Extended(by int64) Span { return Span{s.From, s.To + by, s.Ongoing} }
+func (s Span) Extended(by int64) Span { return Span{From: s.From, To: s.To + by, Ongoing: s.Ongoing} }
 
 // TimeOf returns a time in UTC, and the zero time for 0.
 func TimeOf(micros int64) time.Time {
@@ -144,19 +149,19 @@ func TimeOf(micros int64) time.Time {
 	return time.UnixMicro(micros).UTC()
 }
 
-// Fate is what has become of a record.
-type Fate string
+// Outcome is what has become of a record.
+type Outcome string
 
 // The outcomes.
 const (
-	FateRepeated Fate = "repeated"
-	FateLost     Fate = "lost"
-	FateRejected Fate = "rejected"
-	FateUnseen   Fate = "unseen"
-	FateGivenUp  Fate = "given_up"
-	FateSpooled  Fate = "spooled" // no event says that its dead letter has left the spool
-	FateUnknown  Fate = "unknown"
-	FateReplayed Fate = "replayed" // it was lost, and a redrive has written it to its topic again
+	OutcomeRepeated Outcome = "repeated"
+	OutcomeLost     Outcome = "lost"
+	OutcomeRejected Outcome = "rejected"
+	OutcomeUnseen   Outcome = "unseen"
+	OutcomeArchived Outcome = "given_up"
+	OutcomeSpooled  Outcome = "spooled" // no event says that its dead letter has left the spool
+	OutcomeUnknown  Outcome = "unknown"
+	OutcomeReplayed Outcome = "replayed" // it was lost, and a redrive has written it to its topic again
 )
 
 // Indexes of sharelag.Ages.
@@ -168,5 +173,5 @@ const (
 
 // With returns the span that covers both. The zero value covers nothing.
 func (s Span) With(o Span) Span {
-	return Span{Earliest(s.From, o.From), max(s.To, o.To), s.Ongoing || o.Ongoing}
+	return Span{From: Earliest(s.From, o.From), To: max(s.To, o.To), Ongoing: s.Ongoing || o.Ongoing}
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 )
 
-// Brokers store the start offset of a group in a partition only with the first acknowledgement. If a paused group loses its sessions before that, it begins anew at the end of the partition. No event shows that, and the skipped records look like records from before the group. This file finds where that has happened, or may have.
+// Brokers store the start offset of a group in a partition only with the first acknowledgement. If a paused group loses
+// its sessions before that, it begins anew at the end of the partition. No event shows that, and the skipped records
+// look like records from before the group. This file finds where that has happened, or may have.
 
 // PauseRisk says in which partitions of a topic a pause may have cost records.
 type PauseRisk struct {
@@ -16,65 +18,73 @@ type PauseRisk struct {
 	// Skipped has the partitions in which the group has gone on behind such records, and Offsets counts those.
 	Skipped []int32
 	Offsets int64
-	// Undelivered has the partitions with such records and no delivery, and Unchecked the partitions that the brokers have not reported.
+	// Undelivered has the partitions with such records and no delivery, and Unchecked the partitions that the brokers
+	// have not reported.
 	Undelivered, Unchecked []int32
 	// Unnamed says that further partitions may be unchecked.
 	Unnamed bool
-	// Replayed counts the skipped offsets that were replayed, and NoRecord the ones without a record. Neither are in Offsets.
+	// Replayed counts the skipped offsets that were replayed, and NoRecord the ones without a record. Neither are in
+	// Offsets.
 	Replayed, NoRecord int64
 
-	skippedRanges []outcome
+	skippedRanges []deliveryEnd
 }
 
 // StartsAtEarliest reports whether the brokers say that a group skips nothing if it loses a start offset.
 func (v *View) StartsAtEarliest(name string) bool {
-	return v.offsetReset(&Topic{Group: &group{Name: name}}) == "earliest"
+	return v.autoOffsetReset(&Topic{Group: &group{Name: name}}) == "earliest"
 }
 
-// PauseRiskOf returns the risk of the pauses of the period, and for the rates and slow starts whose events name partitions.
+// PauseRiskOf returns the risk of the pauses of the period, and for the rates and slow starts whose events name
+// partitions.
 func (v *View) PauseRiskOf(t *Topic) (risk PauseRisk) {
 	var pauses []*limitlog.Limit
 	for _, l := range v.LimitsByGroup[t.Group.Name] {
-		if l.Pause || len(l.Positions.Unstored) > 0 {
+		if l.Pause || len(l.StartOffsets.Unstored) > 0 {
 			pauses = append(pauses, l)
 			risk.Since = Earliest(risk.Since, l.From)
 		}
 	}
+
 	if pauses == nil {
 		return PauseRisk{}
 	}
+
 	paused := risk.Since
-	risk.Since = Earliest(paused, v.began[t.Group.Name].delivered)
-	named, complete := unstoredIn(t, pauses)
+	risk.Since = Earliest(paused, v.startsByGroup[t.Group.Name].firstDeliveryAt)
+	named, complete := partitionsWithoutStartOffset(t, pauses)
+
 	// The present setting does not clear a partition that an event names: it may have been changed after the skip.
 	othersMaySkip := !complete && !v.OneProxy && !v.StartsAtEarliest(t.Group.Name)
-	for _, c := range v.Accounts[t] {
-		delivered := c.advancedBefore > 0 || c.Lowest > 0 && c.passedAt(c.Lowest-1) <= paused
-		suspect := named[c.Index] || othersMaySkip
-		first, known := v.firstArrival(c, risk.Since)
+	for _, account := range v.Accounts[t] {
+		delivered := account.advancedBeforePeriodAt > 0 ||
+			(account.Lowest > 0 && account.timeOffsetWasPassed(account.Lowest-1) <= paused)
+		suspect := named[account.Index] || othersMaySkip
+		first, known := v.firstOffsetSince(account, risk.Since)
 		switch {
-		case delivered || !suspect || c.Lowest == 1:
-			delete(named, c.Index)
+		case delivered || !suspect || account.Lowest == 1:
+			delete(named, account.Index)
 		case known:
-			risk.add(v, c, first)
-			delete(named, c.Index)
-		case c.Broker != nil:
-			named[c.Index] = true
+			risk.addPartition(v, account, first)
+			delete(named, account.Index)
+		case account.Broker != nil:
+			named[account.Index] = true
 		}
 	}
+
 	risk.Unchecked = slices.Sorted(maps.Keys(named))
-	incomplete := func(l *limitlog.Limit) bool { return l.Positions.Incomplete }
-	risk.Unnamed = v.GroupOf(t) == nil && slices.ContainsFunc(pauses, incomplete)
+	incomplete := func(l *limitlog.Limit) bool { return l.StartOffsets.Incomplete }
+	risk.Unnamed = v.BrokerGroup(t) == nil && slices.ContainsFunc(pauses, incomplete)
 	return risk
 }
 
-// unstoredIn returns the partitions of a topic that events name, and whether those are all.
-func unstoredIn(t *Topic, pauses []*limitlog.Limit) (named map[int32]bool, complete bool) {
+// partitionsWithoutStartOffset returns the partitions of a topic that events name, and whether those are all.
+func partitionsWithoutStartOffset(t *Topic, pauses []*limitlog.Limit) (named map[int32]bool, complete bool) {
 	named = map[int32]bool{}
 	complete = true
 	for _, l := range pauses {
-		complete = complete && l.Positions.Asked && !l.Positions.Incomplete
-		for p := range l.Positions.Unstored {
+		complete = complete && l.StartOffsets.Queried && !l.StartOffsets.Incomplete
+		for p := range l.StartOffsets.Unstored {
 			if p.Topic == t.Name {
 				named[p.Index] = true
 			}
@@ -83,30 +93,37 @@ func unstoredIn(t *Topic, pauses []*limitlog.Limit) (named map[int32]bool, compl
 	return named, complete
 }
 
-// firstArrival returns the first offset that has arrived in a partition from a time on, or else its end.
-func (v *View) firstArrival(c *Account, since int64) (offset int64, known bool) {
-	if c.Broker == nil || c.Broker.Log == nil {
+// firstOffsetSince returns the first offset that has arrived in a partition from a time on, or else its end.
+func (v *View) firstOffsetSince(account *Account, since int64) (offset int64, known bool) {
+	if account.Broker == nil || account.Broker.Log == nil {
 		return 0, false
 	}
-	if c.Broker.Log.End == 0 {
+	if account.Broker.Log.End == 0 {
 		return 0, true
 	}
-	return v.Brokers.EndAt(c.Broker, since)
+	return v.Brokers.EndAt(account.Broker, since)
 }
 
-func (r *PauseRisk) add(v *View, c *Account, first int64) {
-	begins := cmp.Or(c.Lowest, c.Broker.Start+1) - 1 // where the group has begun; negative: nowhere yet
+func (r *PauseRisk) addPartition(v *View, account *Account, first int64) {
+	begins := cmp.Or(account.Lowest, account.Broker.Start+1) - 1 // where the group has begun; negative: nowhere yet
 	switch {
 	case begins > first:
-		r.skippedRanges = append(r.skippedRanges, outcome{partition: c.Partition, first: first, last: begins - 1, at: r.Since})
-		replayed, noRecord := v.countReplayed(c.Partition, first, begins-1)
+		r.skippedRanges = append(r.skippedRanges, deliveryEnd{
+			partition: account.Partition,
+			first:     first,
+			last:      begins - 1,
+			at:        r.Since,
+		})
+
+		replayed, noRecord := v.countReplayed(account.Partition, first, begins-1)
 		r.Replayed += replayed
 		r.NoRecord += noRecord
+
 		if left := begins - first - replayed - noRecord; left > 0 {
-			r.Skipped = append(r.Skipped, c.Index)
+			r.Skipped = append(r.Skipped, account.Index)
 			r.Offsets += left
 		}
-	case begins < 0 && c.Broker.Log.End > first:
-		r.Undelivered = append(r.Undelivered, c.Index)
+	case begins < 0 && account.Broker.Log.End > first:
+		r.Undelivered = append(r.Undelivered, account.Index)
 	}
 }

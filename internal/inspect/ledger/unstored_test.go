@@ -14,7 +14,8 @@ const (
 	notTold         = `,"positions":{"unknown":true}`
 )
 
-// pausedFrom12 returns a log in which the group is paused from 12 to 20. It then gets an offset of partition 0, unless that is negative.
+// pausedFrom12 returns a log in which the group is paused from 12 to 20. It then gets an offset of partition 0, unless
+// that is negative.
 func pausedFrom12(positions string, first int64) *logtest.Log {
 	l := atWorkFrom10()
 	m := l.Member("pod-a")
@@ -30,7 +31,8 @@ func TestRecordsThatAPauseMayHaveCost(t *testing.T) {
 	for name, c := range map[string]struct {
 		positions, reset string
 		first            int64
-		told, alone      string // skipped, their number, undelivered, unchecked and unnamed, with the brokers and without
+		// skipped, their number, undelivered, unchecked and unnamed, with the brokers and without
+		told, alone string
 	}{
 		"all have come":                   {namesPartition0, "latest", 1, "[] 0 [] [] false", "[] 0 [] [0] false"},
 		"all have come, from the oldest":  {namesPartition0, "latest", 0, "[] 0 [] [] false", "[] 0 [] [] false"},
@@ -46,14 +48,17 @@ func TestRecordsThatAPauseMayHaveCost(t *testing.T) {
 			r := v.PauseRiskOf(v.Topics()[0])
 			return fmt.Sprint(r.Skipped, " ", r.Offsets, " ", r.Undelivered, " ", r.Unchecked, " ", r.Unnamed)
 		}
+
 		start := int64(4)
 		if c.first < 0 {
 			start = -1
 		}
+
 		told, _ := viewWithTimes(t, pausedFrom12(c.positions, c.first), c.reset, start, 2, 12.1, 15, 24)
-		alone := viewOf(t, pausedFrom12(c.positions, c.first), Options{}, Outside{})
+		alone := viewOf(t, pausedFrom12(c.positions, c.first), Options{}, ExternalFacts{})
 		if describe(told) != c.told || describe(alone) != c.alone {
-			t.Errorf("%s: the risk is %s with the brokers, and %s without; want %s and %s", name, describe(told), describe(alone), c.told, c.alone)
+			t.Errorf("%s: the risk is %s with the brokers, and %s without; want %s and %s",
+				name, describe(told), describe(alone), c.told, c.alone)
 		}
 	}
 }

@@ -36,10 +36,10 @@ func TestBalanceOfRandomLogs(t *testing.T) {
 		for i, e := range parse(t, l) {
 			a.Add(e)
 			if i%50 == 0 {
-				a.View(Outside{})
+				a.View(ExternalFacts{})
 			}
 		}
-		expectBalance(t, a.View(Outside{}), want)
+		expectBalance(t, a.View(ExternalFacts{}), want)
 	}
 }
 
@@ -47,8 +47,8 @@ func TestRecordsAreCountedOnce(t *testing.T) {
 	const records = 151
 	l := new(logtest.Log)
 	deliverAgain(l.Member("pod-a"), 0, records-1, logtest.Limit).Ack(6, "release")
-	v := viewOf(t, l, Options{}, Outside{})
-	all := v.Topics()[0].Work().Between(0, v.End+Second)
+	v := viewOf(t, l, Options{}, ExternalFacts{})
+	all := v.Topics()[0].Work().SumOverlapping(0, v.End+Second)
 	if all.Released != records*logtest.Limit {
 		t.Errorf("%d deliveries were released, want %d", all.Released, records*logtest.Limit)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// RepeatedWithin is how soon a proxy repeats the event about a limit that lasts. It does so each minute.
-const RepeatedWithin = 2 * time.Minute
+// MaxRepeatInterval is how soon a proxy repeats the event about a limit that lasts. It does so each minute.
+const MaxRepeatInterval = 2 * time.Minute
 
 // clockSkew is how long after the end of a limit another proxy's event can be, and still be about the time before.
 const clockSkew = 5 * time.Second
@@ -22,15 +22,15 @@ type State string
 
 // The states.
 const (
-	InForce State = "in_force"
+	Active  State = "in_force"
 	Unknown State = "unknown" // its proxies have stopped, or no longer report it
 	Ended   State = "ended"
 )
 
-var stateOrder = []State{InForce, Unknown, Ended}
+var stateOrder = []State{Active, Unknown, Ended}
 
-// Part is a limit on one run of a proxy.
-type Part struct {
+// ProxyLimit is a limit on one run of a proxy.
+type ProxyLimit struct {
 	Proxy       string
 	From, To    int64 // To is the present while it is active
 	State       State
@@ -46,13 +46,13 @@ type Limit struct {
 	Reported       int64 // the time of the latest event
 	State          State
 	Fetches        int64
-	Parts          []Part
+	Parts          []ProxyLimit
 	MembersOmitted bool
 	LeaveUnseen    bool
 	Note           string // the note of its rule
 	// NotOn has the proxies that have served the group without this limit: lately, if it is active.
-	NotOn     []string
-	Positions Positions // only for a pause, a rate or a slow start
+	NotOn        []string
+	StartOffsets StartOffsets // only for a pause, a rate or a slow start
 }
 
 // Fleet is what a reader knows about the proxies.
@@ -62,7 +62,8 @@ type Fleet struct {
 	HasEnded func(stream string) bool
 	// Serving returns the proxies that have served a group between two times.
 	Serving func(group string, from, to int64) []string
-	// Fetched returns the proxies through which a broker has responded to a fetch of a group without an error, from a time on. Only then does a proxy report its limits. It is nil if the reader does not know that.
+	// Fetched returns the proxies through which a broker has responded to a fetch of a group without an error, from a
+	// time on. Only then does a proxy report its limits. It is nil if the reader does not know that.
 	Fetched func(group string, from int64) []string
 }
 
@@ -73,66 +74,80 @@ func (rs *Reports) Limits(f Fleet) []*Limit {
 	})
 	var all []*Limit
 	latest := map[Terms]*Limit{}
+
 	for _, key := range keys {
 		r := rs.all[key]
-		part := r.part(key, f)
+		part := r.toProxyLimit(key, f)
 		l := latest[key.Terms]
-		if l == nil || !l.goesOnAt(part.From) {
+		if l == nil || !l.continuesAt(part.From) {
 			l = &Limit{Terms: key.Terms, From: part.From}
 			latest[key.Terms] = l
 			all = append(all, l)
 		}
-		l.add(part, r)
+		l.addProxyLimit(part, r)
 	}
+
 	for _, l := range all {
-		l.findOtherProxies(f)
+		l.findProxiesWithoutLimit(f)
 		l.LeaveUnseen = l.hasUnseenLeave()
 		if l.Reason == event.ReasonRule {
-			l.Note = rs.NoteOf(l.Policy, l.Rule, l.To)
+			l.Note = rs.RuleNote(l.Policy, l.Rule, l.To)
 		}
 		if l.Reason == event.ReasonRule && len(l.NotOn) > 0 {
-			having := rs.statedBy(l, all, f)
+			having := rs.proxiesWithRuleInStatus(l, all, f)
 			l.NotOn = slices.DeleteFunc(l.NotOn, func(proxy string) bool { return having[proxy] })
 		}
 	}
+
 	for _, l := range latest {
-		if l.wasLeftBehind(f) {
+		if l.wasLiftedByRestart(f) {
 			l.State = Ended
 		}
 	}
+
 	slices.SortFunc(all, compareLimits)
 	return all
 }
 
-func (r *report) part(key reportKey, f Fleet) Part {
-	p := Part{Proxy: coverage.ProxyOf(key.stream), From: key.from, To: r.to, State: Ended, Members: r.members, leaveUnseen: r.leaveUnseen}
+func (r *limitReport) toProxyLimit(key reportKey, f Fleet) ProxyLimit {
+	p := ProxyLimit{
+		Proxy:       coverage.ProxyOf(key.stream),
+		From:        key.from,
+		To:          r.to,
+		State:       Ended,
+		Members:     r.members,
+		leaveUnseen: r.leaveUnseen,
+	}
+
 	switch {
 	case r.atStop:
 		p.State = Unknown
 		p.atStop = true
 	case r.to > 0:
-	case f.HasEnded(key.stream) || f.Now-r.reported > RepeatedWithin.Microseconds():
-		p.To = max(r.reported, p.From)
+	case f.HasEnded(key.stream) || f.Now-r.reportedAt > MaxRepeatInterval.Microseconds():
+		p.To = max(r.reportedAt, p.From)
 		p.State = Unknown
 	default:
-		p.To = max(f.Now, r.reported, p.From)
-		p.State = InForce
+		p.To = max(f.Now, r.reportedAt, p.From)
+		p.State = Active
 	}
+
 	hasProxyEnded := func() bool { return r.atStop || f.HasEnded(key.stream) }
 	if p.State == Unknown && key.endsWithProxy() && hasProxyEnded() {
 		p.State = Ended
 	}
-	if p.State == InForce && key.Expires != 0 && key.Expires <= f.Now { // the event about its end is on its way
+	if p.State == Active && key.Expires != 0 && key.Expires <= f.Now { // the event about its end is on its way
 		p.To = max(key.Expires, p.From)
 		p.State = Ended
 	}
 	return p
 }
 
-// goesOnAt reports whether a part that begins at a time continues the limit. A proxy's successor needs a while to start.
-func (l *Limit) goesOnAt(at int64) bool {
-	awaitsSuccessor := l.State == Unknown && at-l.To <= RepeatedWithin.Microseconds()
-	return at <= l.To || l.State == InForce || awaitsSuccessor
+// continuesAt reports whether a part that begins at a time continues the limit. A proxy's successor needs a while to
+// start.
+func (l *Limit) continuesAt(at int64) bool {
+	awaitsSuccessor := l.State == Unknown && at-l.To <= MaxRepeatInterval.Microseconds()
+	return at <= l.To || l.State == Active || awaitsSuccessor
 }
 
 // hasUnseenLeave reports whether a proxy has missed the heartbeats of a member that no other proxy has removed.
@@ -141,8 +156,9 @@ func (l *Limit) hasUnseenLeave() bool {
 		if !p.leaveUnseen {
 			continue
 		}
+
 		for id := range p.Members {
-			hasTakenOut := func(other Part) bool {
+			hasTakenOut := func(other ProxyLimit) bool {
 				_, met := other.Members[id]
 				overlaps := other.From <= p.To && p.From <= other.To
 				return met && !other.leaveUnseen && overlaps
@@ -152,57 +168,62 @@ func (l *Limit) hasUnseenLeave() bool {
 			}
 		}
 	}
+
 	return false
 }
 
-func (l *Limit) add(p Part, r *report) {
-	if p.State == InForce || l.State != InForce && p.To >= l.To {
+func (l *Limit) addProxyLimit(p ProxyLimit, r *limitReport) {
+	if p.State == Active || (l.State != Active && p.To >= l.To) {
 		l.State = p.State
 	}
 	l.Parts = append(l.Parts, p)
 	l.To = max(l.To, p.To)
-	l.Reported = max(l.Reported, r.reported)
+	l.Reported = max(l.Reported, r.reportedAt)
 	l.Fetches += r.fetches
-	l.MembersOmitted = l.MembersOmitted || r.omitted
-	l.Positions.join(&r.positions)
+	l.MembersOmitted = l.MembersOmitted || r.membersOmitted
+	l.StartOffsets.merge(&r.startOffsets)
 }
 
-func (l *Limit) findOtherProxies(f Fleet) {
+func (l *Limit) findProxiesWithoutLimit(f Fleet) {
 	if !l.AllMembers || l.Reason == event.ReasonEasing { // each proxy ends a slow start by itself
 		return
 	}
+
 	from := l.From
-	if l.State == InForce {
-		from = max(from, f.Now-RepeatedWithin.Microseconds())
+	if l.State == Active {
+		from = max(from, f.Now-MaxRepeatInterval.Microseconds())
 	}
-	own := map[string]bool{}
+
+	hasLimit := map[string]bool{}
 	for _, p := range l.Parts {
 		// A proxy that has stopped had the limit to its end, but one that has lifted it serves the group again.
-		own[p.Proxy] = own[p.Proxy] || l.State != InForce || p.State != Ended
+		hasLimit[p.Proxy] = hasLimit[p.Proxy] || l.State != Active || p.State != Ended
 	}
-	others := slices.DeleteFunc(f.Serving(l.Group, from, l.To), func(proxy string) bool { return own[proxy] })
+
+	others := slices.DeleteFunc(f.Serving(l.Group, from, l.To), func(proxy string) bool { return hasLimit[proxy] })
 	slices.Sort(others)
 	l.NotOn = slices.Compact(others)
 }
 
-// wasLeftBehind reports whether the proxies of a limit have stopped, and a successor has passed fetches of the group without it. That happens if a rule is removed with a restart.
-func (l *Limit) wasLeftBehind(f Fleet) bool {
-	mayRun := func(p Part) bool { return p.State == Unknown && !p.atStop }
+// wasLiftedByRestart reports whether the proxies of a limit have stopped, and a successor has passed fetches of the
+// group without it. That happens if a rule is removed with a restart.
+func (l *Limit) wasLiftedByRestart(f Fleet) bool {
+	mayRun := func(p ProxyLimit) bool { return p.State == Unknown && !p.atStop }
 	if l.State != Unknown || f.Fetched == nil || slices.ContainsFunc(l.Parts, mayRun) {
 		return false
 	}
 	if !l.AllMembers { // the successor's members may be others
 		return false
 	}
-	return slices.ContainsFunc(f.Fetched(l.Group, l.To+clockSkew.Microseconds()), l.wouldApplyOn)
+	return slices.ContainsFunc(f.Fetched(l.Group, l.To+clockSkew.Microseconds()), l.wouldApplyOnProxy)
 }
 
-// wouldApplyOn reports whether a proxy would report the limit if that were still active. A rule can select proxies by their
-// names. Only a pause shows whether it does, since it then makes members leave.
-func (l *Limit) wouldApplyOn(proxy string) bool {
-	hadIt := slices.ContainsFunc(l.Parts, func(p Part) bool { return p.Proxy == proxy && p.atStop })
+// wouldApplyOnProxy reports whether a proxy would report the limit if that were still active. A rule can select proxies
+// by their names. Only a pause shows whether it does, since it then makes members leave.
+func (l *Limit) wouldApplyOnProxy(proxy string) bool {
+	hadIt := slices.ContainsFunc(l.Parts, func(p ProxyLimit) bool { return p.Proxy == proxy && p.atStop })
 	pausesAllProxies := l.Pause && !l.Leave
-	return hadIt || pausesAllProxies && !slices.Contains(l.NotOn, proxy)
+	return hadIt || (pausesAllProxies && !slices.Contains(l.NotOn, proxy))
 }
 
 func compareLimits(a, b *Limit) int {
@@ -212,6 +233,7 @@ func compareLimits(a, b *Limit) int {
 		}
 		return slices.Index(stateOrder, l.State)
 	}
+
 	return cmp.Or(
 		cmp.Compare(rank(a), rank(b)),
 		cmp.Compare(b.From, a.From),
@@ -222,17 +244,19 @@ func compareLimits(a, b *Limit) int {
 }
 
 // CurrentParts returns the active parts, or all if the limit is over.
-func (l *Limit) CurrentParts() []Part {
-	return slices.DeleteFunc(slices.Clone(l.Parts), func(p Part) bool { return l.State == InForce && p.State != InForce })
+func (l *Limit) CurrentParts() []ProxyLimit {
+	return slices.DeleteFunc(slices.Clone(l.Parts), func(p ProxyLimit) bool {
+		return l.State == Active && p.State != Active
+	})
 }
 
-// CoversGroup reports whether the limit is for each member, and no proxy is known to serve the group without it. A limit
-// that makes members leave selects some.
+// CoversGroup reports whether the limit is for each member, and no proxy is known to serve the group without it. A
+// limit that makes members leave selects some.
 func (l *Limit) CoversGroup() bool { return l.AllMembers && !l.Leave && len(l.NotOn) == 0 }
 
-// HasMet reports whether an event names a member.
-func (l *Limit) HasMet(memberID string) bool {
-	return slices.ContainsFunc(l.Parts, func(p Part) bool {
+// NamesMember reports whether an event names a member.
+func (l *Limit) NamesMember(memberID string) bool {
+	return slices.ContainsFunc(l.Parts, func(p ProxyLimit) bool {
 		_, met := p.Members[memberID]
 		return met
 	})

@@ -46,11 +46,25 @@ func TestLimitsAreJoined(t *testing.T) {
 		"no longer repeated": {func(l *logtest.Log) { pause(l, "a", 10, 450) }, "unknown 10-430"},
 		"killed":             {func(l *logtest.Log) { pause(l, "killed", 10, 600) }, "unknown 10-550"},
 		"stopped":            {func(l *logtest.Log) { pause(l, "a", 10, 590).EndAtStop(590) }, "unknown 10-590"},
-		"a successor":        {func(l *logtest.Log) { pause(l, "a", 10, 90).EndAtStop(90); pause(l, "b", 120, 600) }, "in_force 10-600"},
-		"a late successor":   {func(l *logtest.Log) { pause(l, "a", 10, 90).EndAtStop(90); pause(l, "b", 400, 600) }, "in_force 400-600, unknown 10-90"},
-		"twice":              {func(l *logtest.Log) { pause(l, "a", 10, 90).End(90); pause(l, "a", 120, 600) }, "in_force 120-600, ended 10-90"},
-		"lifted on only one": {func(l *logtest.Log) { pause(l, "a", 10, 600); pause(l, "b", 20, 90).End(90) }, "in_force 10-600"},
-		"brief":              {func(l *logtest.Log) { l.Member("a").Limited(10, 600, event.ReasonDrain, `"pause":true`) }, ""},
+		"a successor": {func(l *logtest.Log) {
+			pause(l, "a", 10, 90).EndAtStop(90)
+			pause(l, "b", 120, 600)
+		}, "in_force 10-600"},
+		"a late successor": {func(l *logtest.Log) {
+			pause(l, "a", 10, 90).EndAtStop(90)
+			pause(l, "b", 400, 600)
+		}, "in_force 400-600, unknown 10-90"},
+		"twice": {func(l *logtest.Log) {
+			pause(l, "a", 10, 90).End(90)
+			pause(l, "a", 120, 600)
+		}, "in_force 120-600, ended 10-90"},
+		"lifted on only one": {func(l *logtest.Log) {
+			pause(l, "a", 10, 600)
+			pause(l, "b", 20, 90).End(90)
+		}, "in_force 10-600"},
+		"brief": {func(l *logtest.Log) {
+			l.Member("a").Limited(10, 600, event.ReasonDrain, `"pause":true`)
+		}, ""},
 		"expired": {func(l *logtest.Log) {
 			l.Member("a").Limited(10, 580, event.ReasonRule, logtest.PauseByRule+`,"until":`+l.Stamp(590))
 		}, "ended 10-590"},
@@ -73,11 +87,13 @@ func TestWindowKeepsTheStartOfALimitThatLasts(t *testing.T) {
 	l.Member("b").Limited(100, 2000, event.ReasonRule, logtest.PauseByRule)
 	l.Member("b").Limited(100, 200, event.ReasonRule, logtest.CapByRule).End(200)
 	rs := reportsOf(l.Lines())
-	rs.Forget(logtest.Time(1400).UnixMicro(), func(string) bool { return false })
+	rs.EvictBefore(logtest.Time(1400).UnixMicro(), func(string) bool { return false })
+
 	if got, want := limitsAt(rs, 2000), "in_force 10-2000"; got != want {
 		t.Errorf("limits after the eviction: got %q, want %q", got, want)
 	}
-	rs.Forget(logtest.Time(3000).UnixMicro(), func(string) bool { return false })
+
+	rs.EvictBefore(logtest.Time(3000).UnixMicro(), func(string) bool { return false })
 	if len(rs.all) != 0 || rs.bytes != 0 {
 		t.Errorf("%d reports and %d bytes are left, want none", len(rs.all), rs.bytes)
 	}
@@ -85,12 +101,16 @@ func TestWindowKeepsTheStartOfALimitThatLasts(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	var rs Reports
-	e := event.Event{Control: &event.Control{Kind: event.KindLimited, Reason: event.ReasonRule, Limit: &event.FetchLimit{}}}
+	e := event.Event{
+		Control: &event.Control{Kind: event.KindLimited, Reason: event.ReasonRule, Limit: &event.FetchLimit{}},
+	}
 	const size = 1 << 16
+
 	for i := range 4 * maxBytes / size {
 		e.Control.Limit.Group = fmt.Sprint(i, strings.Repeat("g", size))
 		rs.Add(&e)
 	}
+
 	if kept := len(rs.all) * size; kept == 0 || kept > maxBytes {
 		t.Errorf("%d bytes of names are kept, want some, and at most %d", kept, maxBytes)
 	}

@@ -1,4 +1,5 @@
-// Package limitlog is the one model of the pauses and limits that proxies put on deliveries. Start with [Reports], which keeps what each proxy has reported, in any order. A [Limit] joins the reports of all proxies.
+// Package limitlog is the one model of the pauses and limits that proxies put on deliveries. Start with [Reports],
+// which keeps what each proxy has reported, in any order. A [Limit] joins the reports of all proxies.
 package limitlog
 
 import (
@@ -44,9 +45,20 @@ type Terms struct {
 func TermsOf(c *event.Control) Terms {
 	l := c.Limit
 	t := Terms{
-		Group: l.Group, Reason: c.Reason, Policy: l.Policy, Rule: l.Rule, Match: l.Match, Pause: l.Pause, Leave: l.Leave,
-		MaxRecords: l.MaxRecords, FitLock: l.FitLock, RatePerMember: l.RatePerMember, DryRun: l.DryRun, AllMembers: l.AllMembers,
+		Group:         l.Group,
+		Reason:        c.Reason,
+		Policy:        l.Policy,
+		Rule:          l.Rule,
+		Match:         l.Match,
+		Pause:         l.Pause,
+		Leave:         l.Leave,
+		MaxRecords:    l.MaxRecords,
+		FitLock:       l.FitLock,
+		RatePerMember: l.RatePerMember,
+		DryRun:        l.DryRun,
+		AllMembers:    l.AllMembers,
 	}
+
 	if !l.Until.IsZero() {
 		t.Expires = l.Until.UnixMicro()
 	}
@@ -68,13 +80,13 @@ func (t *Terms) endsWithProxy() bool {
 	return t.Reason == event.ReasonEasing || t.Reason == event.ReasonQuota || t.Reason == event.ReasonHoldsRecords
 }
 
-// IsKind reports whether control events of a kind are about a limit.
-func IsKind(kind string) bool { return kind == event.KindLimited || kind == event.KindLimitEnded }
+// IsLimitKind reports whether control events of a kind are about a limit.
+func IsLimitKind(kind string) bool { return kind == event.KindLimited || kind == event.KindLimitEnded }
 
-// IsLasting reports whether an event is about the limit of a rule or a policy, or about what follows from that. The others concern single fetches, and
-// explain no stall.
+// IsLasting reports whether an event is about the limit of a rule or a policy, or about what follows from that. The
+// others concern single fetches, and explain no stall.
 func IsLasting(c *event.Control) bool {
-	if c == nil || c.Limit == nil || !IsKind(c.Kind) {
+	if c == nil || c.Limit == nil || !IsLimitKind(c.Kind) {
 		return false
 	}
 	t := Terms{Reason: c.Reason}
@@ -87,33 +99,33 @@ type reportKey struct {
 	from   int64
 }
 
-// report is what one run of a proxy has said about one limit.
-type report struct {
-	reported int64 // the time of its latest event
-	to       int64 // 0 until an event has the end
-	atStop   bool
-	fetches  int64
-	members  map[string]string // client ids by member id
-	omitted  bool
-	bytes    int
+// limitReport is what one run of a proxy has said about one limit.
+type limitReport struct {
+	reportedAt     int64 // the time of its latest event
+	to             int64 // 0 until an event has the end
+	atStop         bool
+	fetches        int64
+	members        map[string]string // client ids by member id
+	membersOmitted bool
+	bytes          int
 
-	leaveUnseen bool
-	positions   Positions
+	leaveUnseen  bool
+	startOffsets StartOffsets
 }
 
 // Reports collects the events about limits. The zero value has none.
 type Reports struct {
-	all   map[reportKey]*report
+	all   map[reportKey]*limitReport
 	bytes int
 
-	stated      map[string]*statedRules // by stream
-	statedRules int
+	statusByStream  map[string]*statusRules // by stream
+	statusRuleCount int
 }
 
 // Parse returns an event if it is about a limit, and else nil. It does not parse other events.
 func Parse(text []byte) *event.Event {
 	line := auditline.Scan(text)
-	if !IsKind(string(line.ControlKind())) {
+	if !IsLimitKind(string(line.ControlKind())) {
 		return nil
 	}
 	e, err := event.Parse(text)
@@ -136,91 +148,99 @@ func (rs *Reports) Add(e *event.Event) {
 	if !IsLasting(c) {
 		return
 	}
+
 	at := e.At().UnixMicro()
-	key := reportKey{TermsOf(c), e.Stream.ID, c.From.UnixMicro()}
+	key := reportKey{Terms: TermsOf(c), stream: e.Stream.ID, from: c.From.UnixMicro()}
 	if key.from <= 0 {
 		key.from = at
 	}
-	r := rs.reportOf(key)
-	r.reported = max(r.reported, at)
+
+	r := rs.getOrAddReport(key)
+	r.reportedAt = max(r.reportedAt, at)
 	r.fetches = max(r.fetches, c.Limit.Fetches)
-	r.omitted = r.omitted || c.Limit.MembersOmitted
-	if at == r.reported {
+	r.membersOmitted = r.membersOmitted || c.Limit.MembersOmitted
+
+	if at == r.reportedAt {
 		r.leaveUnseen = c.Limit.LeaveUnseen
 	}
 	if c.Kind == event.KindLimitEnded {
 		r.to = max(cmp.Or(c.To, e.At()).UnixMicro(), key.from)
 		r.atStop = c.Limit.AtStop
 	}
-	rs.charge(r, r.positions.add(c.Limit.Positions, at))
+
+	rs.addMemoryUsage(r, r.startOffsets.addFromEvent(c.Limit.Positions, at))
 	for _, m := range c.Members {
 		rs.addMember(r, m)
 	}
+
 	for rs.bytes > maxBytes {
-		rs.forgetOlderHalf()
+		rs.evictOlderHalf()
 	}
 }
 
-func (rs *Reports) reportOf(key reportKey) *report {
+func (rs *Reports) getOrAddReport(key reportKey) *limitReport {
 	if r := rs.all[key]; r != nil {
 		return r
 	}
-	r := &report{members: map[string]string{}}
-	rs.charge(r, entryBytes)
+
+	r := &limitReport{members: map[string]string{}}
+	rs.addMemoryUsage(r, entryBytes)
 	for _, text := range []*string{&key.Group, &key.Reason, &key.Policy, &key.Rule, &key.Match, &key.stream} {
 		*text = strings.Clone(*text)
-		rs.charge(r, len(*text))
+		rs.addMemoryUsage(r, len(*text))
 	}
+
 	if rs.all == nil {
-		rs.all = map[reportKey]*report{}
+		rs.all = map[reportKey]*limitReport{}
 	}
+
 	rs.all[key] = r
 	return r
 }
 
-func (rs *Reports) addMember(r *report, m event.LimitedMember) {
+func (rs *Reports) addMember(r *limitReport, m event.LimitedMember) {
 	if _, known := r.members[m.MemberID]; known {
 		return
 	}
 	if len(r.members) == maxMembers {
-		r.omitted = true
+		r.membersOmitted = true
 		return
 	}
 	r.members[strings.Clone(m.MemberID)] = strings.Clone(m.ClientID)
-	rs.charge(r, entryBytes+len(m.MemberID)+len(m.ClientID))
+	rs.addMemoryUsage(r, entryBytes+len(m.MemberID)+len(m.ClientID))
 }
 
-func (rs *Reports) charge(r *report, bytes int) {
+func (rs *Reports) addMemoryUsage(r *limitReport, bytes int) {
 	r.bytes += bytes
 	rs.bytes += bytes
 }
 
-func (rs *Reports) forgetOlderHalf() {
+func (rs *Reports) evictOlderHalf() {
 	keys := slices.SortedFunc(maps.Keys(rs.all), func(a, b reportKey) int {
-		return cmp.Compare(rs.all[a].reported, rs.all[b].reported)
+		return cmp.Compare(rs.all[a].reportedAt, rs.all[b].reportedAt)
 	})
 	for _, key := range keys[:(len(keys)+1)/2] {
-		rs.forget(key)
+		rs.evictReport(key)
 	}
 }
 
-func (rs *Reports) forget(key reportKey) {
+func (rs *Reports) evictReport(key reportKey) {
 	rs.bytes -= rs.all[key].bytes
 	delete(rs.all, key)
 }
 
-// Forget drops the limits of which no proxy has said anything since a time. Until then, it keeps the reports of proxies
-// that have stopped, because they tell since when the limit has lasted.
-func (rs *Reports) Forget(before int64, hasEnded func(stream string) bool) {
-	rs.forgetStated(before, hasEnded)
+// EvictBefore drops the limits of which no proxy has said anything since a time. Until then, it keeps the reports of
+// proxies that have stopped, because they tell since when the limit has lasted.
+func (rs *Reports) EvictBefore(before int64, hasEnded func(stream string) bool) {
+	rs.evictStatusRulesBefore(before, hasEnded)
 	recent := map[Terms]bool{}
 	for key, r := range rs.all {
-		recent[key.Terms] = recent[key.Terms] || r.reported >= before
+		recent[key.Terms] = recent[key.Terms] || r.reportedAt >= before
 	}
 	for key, r := range rs.all {
 		lifted := r.to > 0 && !r.atStop
-		if r.reported < before && (lifted || !recent[key.Terms]) {
-			rs.forget(key)
+		if r.reportedAt < before && (lifted || !recent[key.Terms]) {
+			rs.evictReport(key)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (s *searcher) line(text []byte) {
 	s.place(&line)
 	if line.Control {
 		switch kind := string(line.ControlKind()); {
-		case limitlog.IsKind(kind):
+		case limitlog.IsLimitKind(kind):
 			s.addLimit(text)
 		case kind != event.KindDigest && kind != proxystatus.Kind:
 			s.lines = append(s.lines, bytes.Clone(text))

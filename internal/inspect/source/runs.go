@@ -90,7 +90,7 @@ func (l *Search) Holes() (holes []coverage.Gap) {
 		before := runs[0]
 		for _, r := range runs[1:] {
 			if r.first > before.last+1 {
-				holes = append(holes, coverage.MissingLines(unquoted(stream), r.first-before.last-1, before.to.time(), r.from.time()))
+				holes = append(holes, coverage.MissingEvents(unquoted(stream), r.first-before.last-1, before.to.time(), r.from.time()))
 			}
 			if r.last > before.last {
 				before = r

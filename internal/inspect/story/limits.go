@@ -52,7 +52,7 @@ func (l *Log) limitsOn(group string, test func(*limitlog.Limit) bool) (found []*
 func (s *Story) waitsFor(l *limitlog.Limit) bool {
 	first := s.Events[0].At().UnixMicro()
 	if !s.State.Settled() {
-		return l.State == limitlog.InForce || l.To >= first
+		return l.State == limitlog.Active || l.To >= first
 	}
 	return !l.DryRun && len(s.Deliveries) > 1 && l.To >= first && l.From <= s.Last.Began().UnixMicro()
 }
@@ -63,14 +63,14 @@ func (u *Undelivered) Limits() []*limitlog.Limit {
 		return nil
 	}
 	return u.Log.limitsOn(u.Record.Group, func(l *limitlog.Limit) bool {
-		return l.State == limitlog.InForce || u.Progress.Started() && l.To >= u.Progress.Highest.At.UnixMicro()
+		return l.State == limitlog.Active || u.Progress.Started() && l.To >= u.Progress.Highest.At.UnixMicro()
 	})
 }
 
 // isLimited reports whether a limit in force on the group passes a test.
 func (u *Undelivered) isLimited(test func(*limitlog.Limit) bool) bool {
 	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *limitlog.Limit) bool {
-		return l.Group == u.Record.Group && l.State == limitlog.InForce && !l.DryRun && test(l)
+		return l.Group == u.Record.Group && l.State == limitlog.Active && !l.DryRun && test(l)
 	})
 }
 

@@ -31,20 +31,20 @@ func (o *Open) Doubt(in *Scope) Cause {
 // hiddenBy reports whether the missing events may have changed the state. While a member holds the record, only its own
 // proxy sees what happens. Afterwards, any proxy of the group may deliver it.
 func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
-	own, changed := gap.Of(o.Stream), o.Changed
+	own, changed := gap.MayConcernStream(o.Stream), o.Changed
 	if !own {
 		changed -= MaxSkew.Microseconds()
 	}
 	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && gap.To.UnixMicro() < changed {
 		return false
 	}
-	return (own || !o.Held) && gap.Concerns(in.Group, in.Streams)
+	return (own || !o.Held) && gap.MayConcernGroup(in.Group, in.Streams)
 }
 
 // mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left. If no limit is
 // known, it may be as low as the highest delivery count that was seen.
 func (o *Open) mayBeUsedUp(in *Scope) bool {
-	taken, stated := in.Unanswered.Since(time.UnixMicro(o.Changed), o.Stream, MaxSkew)
+	taken, stated := in.Unanswered.DeliveriesUsedSince(time.UnixMicro(o.Changed), o.Stream, MaxSkew)
 	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, lowestLimit), in.HighestCount))
 	return taken > 0 && int64(o.Count)+taken >= int64(limit)
 }

@@ -231,7 +231,7 @@ func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: time.UnixMicro(latest.Until).UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
 	}
 	for _, gap := range log.Lacks {
-		if !s.State.Settled() && latest.open().hiddenBy(&gap, &in) || gap.Concerns(in.Group, in.Streams) && s.overlaps(&gap) {
+		if !s.State.Settled() && latest.open().hiddenBy(&gap, &in) || gap.MayConcernGroup(in.Group, in.Streams) && s.overlaps(&gap) {
 			s.Lacks = append(s.Lacks, gap)
 		}
 	}
@@ -254,7 +254,7 @@ func (s *Story) overlaps(gap *coverage.Gap) bool {
 		return false
 	}
 	for i, d := range s.Deliveries { // another proxy can only have had a delivery that the story lacks
-		if d.Count != i+1 || gap.Of(d.To.Origin()) {
+		if d.Count != i+1 || gap.MayConcernStream(d.To.Origin()) {
 			return true
 		}
 	}

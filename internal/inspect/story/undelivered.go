@@ -180,7 +180,7 @@ func (u *Undelivered) FindLacks(gaps []coverage.Gap) {
 		tooLate := !to.IsZero() && gap.From.After(to) && !gap.From.Equal(gap.To) // a crash has only the time of the next start
 		ofAnyRun := gap                                                          // a run may have died with its first lines about the group
 		ofAnyRun.Stream = ""
-		if ofAnyRun.Concerns(in.Group, in.Streams) && !tooEarly && !tooLate {
+		if ofAnyRun.MayConcernGroup(in.Group, in.Streams) && !tooEarly && !tooLate {
 			u.Lacks = append(u.Lacks, gap)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Histogram counts values in buckets that are at most 1/64 of their value wide. It stores only the buckets in use. Unlike
-// the histograms of libraries it can take values back, which a late acknowledgement needs.
+// Histogram counts values in buckets that are at most 1/64 of their value wide. It stores only the buckets in use.
+// Unlike the histograms of libraries it can take values back, which a late acknowledgement needs.
 type Histogram struct {
 	buckets     []bucket
 	droppedBits int // bits of precision that were dropped to save memory
@@ -20,8 +20,8 @@ type bucket struct {
 
 const precisionBits = 7
 
-// bucketOf returns the number of the bucket for a value. All values up to 128 apart from each other may share one.
-func (h *Histogram) bucketOf(value int64) int {
+// bucketIndex returns the number of the bucket for a value. All values up to 128 apart from each other may share one.
+func (h *Histogram) bucketIndex(value int64) int {
 	const smallestShift = 7
 	shift := max(bits.Len64(uint64(value))-precisionBits+h.droppedBits, smallestShift)
 	return shift<<precisionBits + int(value>>shift)
@@ -29,7 +29,9 @@ func (h *Histogram) bucketOf(value int64) int {
 
 // Add adds a value so many times, or takes it back if count is negative.
 func (h *Histogram) Add(value, count int64) {
-	i, found := slices.BinarySearchFunc(h.buckets, h.bucketOf(value), func(b bucket, wanted int) int { return h.bucketOf(b.highest) - wanted })
+	i, found := slices.BinarySearchFunc(h.buckets, h.bucketIndex(value), func(b bucket, wanted int) int {
+		return h.bucketIndex(b.highest) - wanted
+	})
 	switch {
 	case found && h.buckets[i].count+count <= 0:
 		h.buckets = slices.Delete(h.buckets, i, i+1)
@@ -37,7 +39,7 @@ func (h *Histogram) Add(value, count int64) {
 		h.buckets[i].count += count
 		h.buckets[i].highest = max(h.buckets[i].highest, value)
 	case count > 0:
-		h.buckets = slices.Insert(h.buckets, i, bucket{value, count})
+		h.buckets = slices.Insert(h.buckets, i, bucket{highest: value, count: count})
 	}
 }
 
@@ -49,8 +51,8 @@ func (h *Histogram) Merge(o *Histogram) {
 }
 
 // reducePrecision drops bits until at most maxBuckets are left.
-func (h *Histogram) shrink(buckets int) {
-	for len(h.buckets) > buckets && h.droppedBits < precisionBits-1 {
+func (h *Histogram) reducePrecision(maxBuckets int) {
+	for len(h.buckets) > maxBuckets && h.droppedBits < precisionBits-1 {
 		coarser := Histogram{droppedBits: h.droppedBits + 1}
 		coarser.Merge(h)
 		*h = coarser

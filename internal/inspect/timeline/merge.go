@@ -9,11 +9,12 @@ import (
 )
 
 const (
-	// fewRows of deliveries or hold times are shown one by one, and no section has more than mostRows.
-	fewRows, mostRows = 6, 8
+	// maxUnmergedRows of deliveries or hold times are shown one by one, and no section has more than maxRows.
+	maxUnmergedRows, maxRows = 6, 8
 	// Counts differ from this ratio on, if that is beyond so many standard deviations of chance.
 	countRatio, deviations = 1.5, 3
-	// Times and gauges differ from this ratio on, after a margin was added to both. A single column must differ by its square.
+	// Times and gauges differ from this ratio on, after a margin was added to both. A single column must differ by its
+	// square.
 	timeRatio, timeMargin = 2.5, 20
 )
 
@@ -23,27 +24,36 @@ func (s *Series) Merged() *Series {
 	merged.Rows = []Row{}
 	all := map[string][]Subject{}
 	for _, r := range s.Rows {
-		if r.measure == Delivered || r.measure == MedianAnswer || r.measure == Arrived {
+		if r.measure == Delivered || r.measure == MedianResponse || r.measure == Arrived {
 			all[r.By] = append(all[r.By], r.subjects...)
 		}
 	}
+
 	for rest := s.Rows; len(rest) > 0; {
 		first := rest[0]
 		n := 1
-		inSameSection := func(r *Row) bool { return r.measure == first.measure && r.Detail == first.Detail && r.By == first.By }
+		inSameSection := func(r *Row) bool {
+			return r.measure == first.measure && r.Detail == first.Detail && r.By == first.By
+		}
+
 		for n < len(rest) && inSameSection(&rest[n]) {
 			n++
 		}
+
 		section := rest[:n]
 		rest = rest[n:]
-		if first.measure == Lock && isConstant(first.Values) {
+		if first.measure == Lock && areNonZeroValuesEqual(first.Values) {
 			continue
 		}
-		detailed := first.measure == Delivered || first.measure == MedianHold && first.By == ByPod
-		if n > fewRows || !detailed {
-			section = mergeAlike(section)
+
+		detailed := first.measure == Delivered || (first.measure == MedianHold && first.By == ByPod)
+		if n > maxUnmergedRows || !detailed {
+			section = mergeSimilarRows(section)
 		}
-		coversAllSubjects := len(section) == 1 && all[first.By] != nil && distinct(section[0].subjects) == distinct(slices.Concat(all[first.By], section[0].subjects))
+
+		coversAllSubjects := len(section) == 1 && all[first.By] != nil &&
+			countDistinctSubjects(section[0].subjects) == countDistinctSubjects(
+				slices.Concat(all[first.By], section[0].subjects))
 		if !detailed && coversAllSubjects {
 			last := len(merged.Rows) - 1
 			if last >= 0 && merged.Rows[last].measure == first.measure && merged.Rows[last].Detail == first.Detail {
@@ -51,18 +61,20 @@ func (s *Series) Merged() *Series {
 			}
 			section[0].Label = ""
 		}
+
 		merged.Rows = append(merged.Rows, section...)
 	}
+
 	return &merged
 }
 
-func isConstant(values []*int64) bool {
-	values = slices.DeleteFunc(slices.Clone(values), func(n *int64) bool { return valueOf(n) == 0 })
+func areNonZeroValuesEqual(values []*int64) bool {
+	values = slices.DeleteFunc(slices.Clone(values), func(n *int64) bool { return valueOrZero(n) == 0 })
 	return !slices.ContainsFunc(values, func(n *int64) bool { return *n != *values[0] })
 }
 
-// distinct counts subjects. A partition is the same under each leader.
-func distinct(subjects []Subject) int {
+// countDistinctSubjects counts subjects. A partition is the same under each leader.
+func countDistinctSubjects(subjects []Subject) int {
 	set := map[Subject]bool{}
 	for _, s := range subjects {
 		if s.By == ByPartition {
@@ -73,92 +85,102 @@ func distinct(subjects []Subject) int {
 	return len(set)
 }
 
-// mergeAlike joins the rows that are like the typical one. Then it takes the oddest of the rest, with those like it.
-func mergeAlike(section []Row) (merged []Row) {
+// mergeSimilarRows joins the rows that are like the typical one. Then it takes the oddest of the rest, with those like
+// it.
+func mergeSimilarRows(section []Row) (merged []Row) {
 	var total, events int64
 	for _, r := range section {
 		events += r.events
 		for _, n := range r.Values {
-			total += valueOf(n)
+			total += valueOrZero(n)
 		}
 	}
+
 	eventSize := max(float64(total)/float64(events), 1)
-	typical := combine(section, middle)
+	typical := combineByColumn(section, medianOf)
 	oddness := map[string]float64{}
 	for _, r := range section {
-		oddness[r.Label] = distance(&r, &typical, eventSize)
+		oddness[r.Label] = rowDistance(&r, &typical, eventSize)
 	}
+
 	for model := typical; len(section) > 0; {
 		var alike, rest []Row
 		for _, r := range section {
-			if distance(&r, &model, eventSize) == 0 {
+			if rowDistance(&r, &model, eventSize) == 0 {
 				alike = append(alike, r)
 			} else {
 				rest = append(rest, r)
 			}
 		}
-		if len(merged) == mostRows-1 && len(section) > 1 {
-			others := join(section)
+
+		if len(merged) == maxRows-1 && len(section) > 1 {
+			others := mergeRows(section)
 			others.Label = fmt.Sprintf("%d others, not alike", len(section))
 			return append(merged, others)
 		}
 		if len(alike) > 0 {
-			merged = append(merged, join(alike))
+			merged = append(merged, mergeRows(alike))
 		}
+
 		section = rest
 		if len(rest) > 0 {
 			model = slices.MaxFunc(rest, func(a, b Row) int { return cmp.Compare(oddness[a.Label], oddness[b.Label]) })
 		}
 	}
+
 	slices.SortStableFunc(merged, func(a, b Row) int { return cmp.Compare(a.Label, b.Label) })
 	return merged
 }
 
-// distance returns 0 for rows that look alike. Counts are compared over every run of columns, so that a small difference
-// that lasts shows, too. They vary more by chance if each event has many records.
-func distance(a, b *Row, eventSize float64) (d float64) {
+// rowDistance returns 0 for rows that look alike. Counts are compared over every run of columns, so that a small
+// difference that lasts shows, too. They vary more by chance if each event has many records.
+func rowDistance(a, b *Row, eventSize float64) (d float64) {
 	for i := range a.Values {
-		if a.measure.aggregate != sum {
-			ratio := math.Abs(math.Log(float64(valueOf(a.Values[i])+timeMargin) / float64(valueOf(b.Values[i])+timeMargin)))
-			isComparable := a.Values[i] != nil && b.Values[i] != nil || a.measure.aggregate == level
+		if a.measure.aggregate != aggregateSum {
+			ratio := math.Abs(
+				math.Log(float64(valueOrZero(a.Values[i])+timeMargin) / float64(valueOrZero(b.Values[i])+timeMargin)))
+			isComparable := (a.Values[i] != nil && b.Values[i] != nil) || a.measure.aggregate == aggregateGauge
 			if isComparable && ratio > math.Log(timeRatio) {
 				d += ratio
 			}
 			continue
 		}
+
 		size := eventSize
 		if a.measure == Arrived || a.measure == Lag { // one event has a whole column
 			size = 4
 		}
+
 		var x, y float64
 		for j := i; j < len(a.Values); j++ {
-			x += float64(valueOf(a.Values[j]))
-			y += float64(valueOf(b.Values[j]))
+			x += float64(valueOrZero(a.Values[j]))
+			y += float64(valueOrZero(b.Values[j]))
 			if z := math.Abs(x-y) / math.Sqrt((x+y)*size); z > deviations && max(x, y) > countRatio*min(x, y) {
 				d = max(d, z)
 			}
 		}
 	}
+
 	if d < 2*math.Log(timeRatio) {
 		return 0
 	}
 	return d
 }
 
-func middle(values []int64) int64 {
+func medianOf(values []int64) int64 {
 	slices.Sort(values)
 	return values[(len(values)-1)/2]
 }
 
-func total(values []int64) (n int64) {
+func sumOf(values []int64) (n int64) {
 	for _, v := range values {
 		n += v
 	}
 	return n
 }
 
-// combine returns a row with a function of each column.
-func combine(rows []Row, of func([]int64) int64) Row {
+// combineByColumn returns a row with a function of each column.
+func combineByColumn(rows []Row, reduce func([]int64) int64) Row {
 	combined := rows[0]
 	combined.Values = make([]*int64, len(rows[0].Values))
 	for i := range combined.Values {
@@ -166,25 +188,33 @@ func combine(rows []Row, of func([]int64) int64) Row {
 		recorded := false
 		for _, r := range rows {
 			recorded = recorded || r.Values[i] != nil
-			if r.Values[i] != nil || r.measure.aggregate < median {
-				values = append(values, valueOf(r.Values[i]))
+			if r.Values[i] != nil || r.measure.aggregate < aggregateMedian {
+				values = append(values, valueOrZero(r.Values[i]))
 			}
 		}
 		if recorded {
-			combined.Values[i] = new(of(values))
+			combined.Values[i] = new(reduce(values))
 		}
 	}
+
 	return combined
 }
 
-// join adds up counts. The records in flight have a limit for each partition, so the fullest one counts.
-func join(rows []Row) Row {
-	by := [...]func([]int64) int64{sum: total, median: middle, maximum: slices.Max[[]int64], level: slices.Max[[]int64]}
-	joined := combine(rows, by[rows[0].measure.aggregate])
+// mergeRows adds up counts. The records in flight have a limit for each partition, so the fullest one counts.
+func mergeRows(rows []Row) Row {
+	by := [...]func([]int64) int64{
+		aggregateSum:    sumOf,
+		aggregateMedian: medianOf,
+		aggregateMax:    slices.Max[[]int64],
+		aggregateGauge:  slices.Max[[]int64],
+	}
+
+	joined := combineByColumn(rows, by[rows[0].measure.aggregate])
 	joined.subjects = nil
 	var labels []string
 	first := rows[0].subjects[0]
 	oneBroker := first.By == ByPartition && first.Broker >= 0
+
 	for _, r := range rows {
 		joined.subjects = append(joined.subjects, r.subjects...)
 		oneBroker = oneBroker && r.subjects[0].Broker == first.Broker
@@ -196,6 +226,7 @@ func join(rows []Row) Row {
 		}
 		labels = append(labels, label)
 	}
+
 	const longestList = 32
 	labels = slices.Compact(labels)
 	joined.Label = strings.Join(labels, " + ")

@@ -38,64 +38,79 @@ func (r *Recorder) Series(topics map[string]string) *Series {
 	for at := r.first; at <= r.last; at += r.width {
 		s.Columns = append(s.Columns, time.UnixMicro(at).UTC())
 	}
+
 	keys := slices.SortedFunc(maps.Keys(r.rows), func(a, b Key) int {
 		x := a.Of.Value()
 		y := b.Of.Value()
 		return cmp.Or(a.Measure.order-b.Measure.order, cmp.Compare(a.Detail, b.Detail), cmp.Compare(y.By, x.By),
 			cmp.Compare(x.Proxy, y.Proxy), cmp.Compare(x.ClientID, y.ClientID), cmp.Compare(x.Host, y.Host),
-			cmp.Compare(topics[x.Topic], topics[y.Topic]), cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Broker, y.Broker))
+			cmp.Compare(topics[x.Topic], topics[y.Topic]), cmp.Compare(x.Topic, y.Topic),
+			cmp.Compare(x.Partition, y.Partition), cmp.Compare(x.Broker, y.Broker))
 	})
-	label := labeller(keys, topics)
+
+	label := newSubjectLabeller(keys, topics)
 	for _, k := range keys {
 		of := k.Of.Value()
-		one := Row{Name: k.Measure.name, Detail: k.Detail, By: of.By, Label: label(of), measure: k.Measure, subjects: []Subject{of}}
-		one.Values, one.events = r.values(k, len(s.Columns))
+		one := Row{
+			Name:     k.Measure.name,
+			Detail:   k.Detail,
+			By:       of.By,
+			Label:    label(of),
+			measure:  k.Measure,
+			subjects: []Subject{of},
+		}
+
+		one.Values, one.events = r.columnValues(k, len(s.Columns))
 		// That nothing arrives or waits is worth a row.
-		showsZero := k.Measure.aggregate >= median || k.Measure == Arrived || k.Measure == Lag
+		showsZero := k.Measure.aggregate >= aggregateMedian || k.Measure == Arrived || k.Measure == Lag
+
 		shown := slices.ContainsFunc(one.Values, func(n *int64) bool { return n != nil && (*n != 0 || showsZero) })
 		if shown && (of.Topic == "" || topics[of.Topic] != "") {
 			s.Rows = append(s.Rows, one)
 		}
 	}
+
 	return s
 }
 
-func (r *Recorder) values(k Key, columns int) (values []*int64, events int64) {
+func (r *Recorder) columnValues(k Key, columns int) (values []*int64, events int64) {
 	values = make([]*int64, columns)
-	for i := 0; i < columns && k.Measure.aggregate == level; i++ {
+	for i := 0; i < columns && k.Measure.aggregate == aggregateGauge; i++ {
 		values[i] = new(int64)
 	}
+
 	for _, c := range r.rows[k].cells {
 		column := int((c.start - r.first) / r.width)
 		events += c.events
 		switch {
-		case k.Measure.aggregate == level: // it returns to 0 in the end, so the later changes tell its value
+		case k.Measure.aggregate == aggregateGauge: // it returns to 0 in the end, so the later changes tell its value
 			for i := range min(column, columns) {
 				*values[i] -= c.value
 			}
 		case column < 0 || column >= columns:
-		case k.Measure.aggregate == median:
-			values[column] = millis(c.times.Quantile(0.5))
-		case k.Measure.aggregate == maximum:
-			values[column] = millis(c.value)
+		case k.Measure.aggregate == aggregateMedian:
+			values[column] = roundToMillis(c.times.Quantile(0.5))
+		case k.Measure.aggregate == aggregateMax:
+			values[column] = roundToMillis(c.value)
 		default:
 			values[column] = &c.value
 		}
 	}
+
 	return values, events
 }
 
-func millis(micros int64) *int64 { return new(int64(math.Round(float64(micros) / 1000))) }
+func roundToMillis(micros int64) *int64 { return new(int64(math.Round(float64(micros) / 1000))) }
 
-func valueOf(n *int64) int64 {
+func valueOrZero(n *int64) int64 {
 	if n == nil {
 		return 0
 	}
 	return *n
 }
 
-// labeller returns a function that names a subject with no more words than tell it from the others.
-func labeller(keys []Key, topics map[string]string) func(Subject) string {
+// newSubjectLabeller returns a function that names a subject with no more words than tell it from the others.
+func newSubjectLabeller(keys []Key, topics map[string]string) func(Subject) string {
 	clients := map[string]bool{}
 	hosts := map[[2]string]string{}
 	severalHosts := map[[2]string]bool{}
@@ -108,6 +123,7 @@ func labeller(keys []Key, topics map[string]string) func(Subject) string {
 			hosts[pod] = s.Host
 		}
 	}
+
 	delete(clients, "")
 	return func(s Subject) string {
 		switch {
@@ -118,6 +134,7 @@ func labeller(keys []Key, topics map[string]string) func(Subject) string {
 		case s.By == ByBroker && s.Broker >= 0:
 			return fmt.Sprint("broker ", s.Broker)
 		}
+
 		label := cmp.Or(s.Proxy, s.By)
 		if len(clients) > 1 && s.ClientID != "" {
 			label = s.ClientID + " on " + label
@@ -132,8 +149,8 @@ func labeller(keys []Key, topics map[string]string) func(Subject) string {
 // Is reports whether the row has a measure.
 func (r *Row) Is(m *Measure) bool { return r.measure == m }
 
-// Total adds up the rows of a count, or returns nil if there are none. Rows by pod and by partition have the same records, so
-// only one kind counts.
+// Total adds up the rows of a count, or returns nil if there are none. Rows by pod and by partition have the same
+// records, so only one kind counts.
 func (s *Series) Total(m *Measure, detail string) []*int64 {
 	var rows []Row
 	for _, r := range s.Rows {
@@ -145,13 +162,15 @@ func (s *Series) Total(m *Measure, detail string) []*int64 {
 	if rows == nil {
 		return nil
 	}
-	return combine(rows, total).Values
+	return combineByColumn(rows, sumOf).Values
 }
 
 // ColumnsWith returns the columns with a value in the rows of a measure whose detail begins with a text.
 func (s *Series) ColumnsWith(m *Measure, prefix string) (columns []time.Time) {
 	for i, start := range s.Columns {
-		if slices.ContainsFunc(s.Rows, func(r Row) bool { return r.measure == m && r.Values[i] != nil && strings.HasPrefix(r.Detail, prefix) }) {
+		if slices.ContainsFunc(s.Rows, func(r Row) bool {
+			return r.measure == m && r.Values[i] != nil && strings.HasPrefix(r.Detail, prefix)
+		}) {
 			columns = append(columns, start)
 		}
 	}

@@ -1,4 +1,5 @@
-// Package timeline counts what happens to a share group over time, and draws no conclusions. Start with [Recorder], which produces a [Series].
+// Package timeline counts what happens to a share group over time, and draws no conclusions. Start with [Recorder],
+// which produces a [Series].
 package timeline
 
 import (
@@ -20,49 +21,49 @@ type Measure struct {
 type aggregate uint8
 
 const (
-	sum     aggregate = iota
-	level             // a gauge, which is recorded as its changes
-	median            // for durations in microseconds, which the rows show in milliseconds
-	maximum           // for durations, too
+	aggregateSum    aggregate = iota
+	aggregateGauge            // a gauge, which is recorded as its changes
+	aggregateMedian           // for durations in microseconds, which the rows show in milliseconds
+	aggregateMax              // for durations, too
 )
 
-var measures int
+var measureCount int
 
-func measure(name string, a aggregate) *Measure {
-	measures++
-	return &Measure{name, a, measures}
+func defineMeasure(name string, a aggregate) *Measure {
+	measureCount++
+	return &Measure{name: name, aggregate: a, order: measureCount}
 }
 
 // The measures, in the order of their rows.
 var (
-	Paused        = measure("paused, s", sum)
-	Limited       = measure("limited, s", sum)
-	Arrived       = measure("arrived", sum)
-	Lag           = measure("lag", sum)
-	InFlight      = measure("in flight", level)
-	Delivered     = measure("delivered", sum)
-	Redelivered   = measure("redelivered", sum)
-	Batches       = measure("batches", sum)
-	EmptyFetches  = measure("empty fetches", sum)
-	Accepted      = measure("accepted", sum)
-	Released      = measure("released", sum)
-	Rejected      = measure("rejected", sum)
-	Renewed       = measure("renewed", sum)
-	Errors        = measure("error", sum)
-	LockEnded     = measure("lock ended", sum)
-	Late          = measure("acknowledged late", sum)
-	LastDelivery  = measure("at delivery limit", sum)
-	DeadLetters   = measure("dead letters", sum)
-	Policy        = measure("policy", sum)
-	NewMembers    = measure("new members", sum)
-	MembersLeft   = measure("members left", sum)
-	MedianHold    = measure("median hold, ms", median)
-	LongestHold   = measure("longest hold, ms", maximum)
-	Lock          = measure("lock, ms", maximum)
-	MedianAnswer  = measure("median answer, ms", median)
-	LongestAnswer = measure("longest answer, ms", maximum)
-	Throttled     = measure("throttled, ms", sum)
-	Proxy         = measure("proxy", sum)
+	Paused          = defineMeasure("paused, s", aggregateSum)
+	Limited         = defineMeasure("limited, s", aggregateSum)
+	Arrived         = defineMeasure("arrived", aggregateSum)
+	Lag             = defineMeasure("lag", aggregateSum)
+	InFlight        = defineMeasure("in flight", aggregateGauge)
+	Delivered       = defineMeasure("delivered", aggregateSum)
+	Redelivered     = defineMeasure("redelivered", aggregateSum)
+	Batches         = defineMeasure("batches", aggregateSum)
+	EmptyFetches    = defineMeasure("empty fetches", aggregateSum)
+	Accepted        = defineMeasure("accepted", aggregateSum)
+	Released        = defineMeasure("released", aggregateSum)
+	Rejected        = defineMeasure("rejected", aggregateSum)
+	Renewed         = defineMeasure("renewed", aggregateSum)
+	Errors          = defineMeasure("error", aggregateSum)
+	LockEnded       = defineMeasure("lock ended", aggregateSum)
+	Late            = defineMeasure("acknowledged late", aggregateSum)
+	LastDelivery    = defineMeasure("at delivery limit", aggregateSum)
+	DeadLetters     = defineMeasure("dead letters", aggregateSum)
+	Policy          = defineMeasure("policy", aggregateSum)
+	NewMembers      = defineMeasure("new members", aggregateSum)
+	MembersLeft     = defineMeasure("members left", aggregateSum)
+	MedianHold      = defineMeasure("median hold, ms", aggregateMedian)
+	LongestHold     = defineMeasure("longest hold, ms", aggregateMax)
+	Lock            = defineMeasure("lock, ms", aggregateMax)
+	MedianResponse  = defineMeasure("median answer, ms", aggregateMedian)
+	LongestResponse = defineMeasure("longest answer, ms", aggregateMax)
+	Throttled       = defineMeasure("throttled, ms", aggregateSum)
+	Proxy           = defineMeasure("proxy", aggregateSum)
 )
 
 // The details of Lag.
@@ -113,13 +114,13 @@ const (
 	second = 1_000_000
 	// rowLimit is in rows of counts, of up to 35 cells. A row of medians takes as much as medianCost of those.
 	rowLimit, medianCost, cellBuckets = 40_000, 16, 32
-	fewestColumns, mostColumns        = 7, 14
+	minColumns, maxColumns            = 7, 14
 	// detailReserve lets a new error keep its name, although the rows of healthy pods came first.
 	detailReserve = 4000
 )
 
-func (m *Measure) cost() int {
-	if m.aggregate == median {
+func (m *Measure) memoryCost() int {
+	if m.aggregate == aggregateMedian {
 		return medianCost
 	}
 	return 1
@@ -144,7 +145,7 @@ const (
 func WindowBoundaries(now time.Time, window time.Duration) (all []time.Time) {
 	const short, long = youngStep * time.Microsecond, windowStep * time.Microsecond
 	for at := now.Truncate(short); now.Sub(at) <= window+2*long; at = at.Add(-short) {
-		if now.Sub(at) <= (fewestColumns+1)*long || at.Truncate(long).Equal(at) {
+		if now.Sub(at) <= (minColumns+1)*long || at.Truncate(long).Equal(at) {
 			all = append(all, at)
 		}
 	}
@@ -160,8 +161,8 @@ func New(budget *Budget, window int64) *Recorder {
 	return r
 }
 
-// wider returns the next width of the intervals. It is a multiple, and a round time.
-func wider(width int64) int64 {
+// nextIntervalWidth returns the next width of the intervals. It is a multiple, and a round time.
+func nextIntervalWidth(width int64) int64 {
 	for _, seconds := range [...]int64{5, 10, 30, 60, 300, 600, 1800, 3600, 3 * 3600} {
 		if seconds*second > width {
 			return seconds * second
@@ -172,15 +173,15 @@ func wider(width int64) int64 {
 
 // Add counts something, or records a duration for a maximum.
 func (r *Recorder) Add(k Key, at, value int64) {
-	r.cellAt(k, at).add(k.Measure, &cell{value: value, events: 1})
+	r.getOrAddCell(k, at).merge(k.Measure, &cell{value: value, events: 1})
 }
 
 // Observe records a duration for a median, count times.
 func (r *Recorder) Observe(k Key, at, value, count int64) {
-	c := r.cellAt(k, at)
+	c := r.getOrAddCell(k, at)
 	c.events++
 	c.times.Add(value, count)
-	c.times.shrink(cellBuckets)
+	c.times.reducePrecision(cellBuckets)
 }
 
 // Spread divides a count among the intervals of the time in which it was made.
@@ -194,36 +195,38 @@ func (r *Recorder) Spread(k Key, from, to, count int64) {
 		count -= share
 		from = end
 	}
+
 	if count > 0 {
 		r.Add(k, to, count)
 	}
 }
 
-// Raise adds to a gauge for some time.
-func (r *Recorder) Raise(k Key, from, to, value int64) {
+// RaiseGauge adds to a gauge for some time.
+func (r *Recorder) RaiseGauge(k Key, from, to, value int64) {
 	if from/r.width < to/r.width {
 		r.Add(k, from, value)
 		r.Add(k, to, -value)
 	}
 }
 
-func (c *cell) add(m *Measure, o *cell) {
+func (c *cell) merge(m *Measure, o *cell) {
 	c.events += o.events
 	switch {
 	case o.times != nil:
 		c.times.Merge(o.times)
-		c.times.shrink(cellBuckets)
-	case m.aggregate == maximum:
+		c.times.reducePrecision(cellBuckets)
+	case m.aggregate == aggregateMax:
 		c.value = max(c.value, o.value)
 	default:
 		c.value += o.value
 	}
 }
 
-func (r *Recorder) cellAt(k Key, at int64) *cell {
+func (r *Recorder) getOrAddCell(k Key, at int64) *cell {
 	if r.budget != nil && (at > r.last || at < r.first) {
-		r.extend(at)
+		r.extendTimeRange(at)
 	}
+
 	found := r.rows[k]
 	if found == nil && r.budget != nil && r.budget.used >= rowLimit {
 		if k.Of != Group {
@@ -234,61 +237,66 @@ func (r *Recorder) cellAt(k Key, at int64) *cell {
 		}
 		found = r.rows[k]
 	}
+
 	if found == nil {
 		found = new(row)
 		k.Detail = strings.Clone(k.Detail)
 		r.rows[k] = found
 		if r.budget != nil {
-			r.budget.used += k.Measure.cost()
+			r.budget.used += k.Measure.memoryCost()
 		}
 	}
+
 	if r.window > 0 && int64(len(found.cells)) > r.window/r.width+2 { // a backlog can be much longer than the window
 		found.cells = slices.Delete(found.cells, 0, 1)
 	}
-	return found.cellAt(k.Measure, at-at%r.width)
+	return found.getOrAddCell(k.Measure, at-at%r.width)
 }
 
-func (w *row) cellAt(m *Measure, start int64) *cell {
-	if n := len(w.cells); n > 0 && w.cells[n-1].start == start {
-		return &w.cells[n-1]
+func (r *row) getOrAddCell(m *Measure, start int64) *cell {
+	if n := len(r.cells); n > 0 && r.cells[n-1].start == start {
+		return &r.cells[n-1]
 	}
-	i, found := slices.BinarySearchFunc(w.cells, start, func(c cell, start int64) int { return cmp.Compare(c.start, start) })
+
+	i, found := slices.BinarySearchFunc(r.cells, start, func(c cell, start int64) int {
+		return cmp.Compare(c.start, start)
+	})
 	if !found {
-		w.cells = slices.Insert(w.cells, i, cell{start: start})
-		if m.aggregate == median {
-			w.cells[i].times = new(Histogram)
+		r.cells = slices.Insert(r.cells, i, cell{start: start})
+		if m.aggregate == aggregateMedian {
+			r.cells[i].times = new(Histogram)
 		}
 	}
-	return &w.cells[i]
+	return &r.cells[i]
 }
 
-func (r *Recorder) extend(at int64) {
+func (r *Recorder) extendTimeRange(at int64) {
 	r.first = min(cmp.Or(r.first, at), at)
 	r.last = max(r.last, at)
-	for (r.window == 0 || r.width < windowStep) && (r.last-r.first)/fewestColumns >= wider(r.width) {
-		r.width = wider(r.width)
-		r.rows = r.resampled(r.width)
+	for (r.window == 0 || r.width < windowStep) && (r.last-r.first)/minColumns >= nextIntervalWidth(r.width) {
+		r.width = nextIntervalWidth(r.width)
+		r.rows = r.resampledRows(r.width)
 	}
 }
 
-func (r *Recorder) resampled(width int64) map[Key]*row {
+func (r *Recorder) resampledRows(width int64) map[Key]*row {
 	rows := make(map[Key]*row, len(r.rows))
 	for k, narrow := range r.rows {
 		wide := new(row)
 		for _, c := range narrow.cells {
-			wide.cellAt(k.Measure, c.start-c.start%width).add(k.Measure, &c)
+			wide.getOrAddCell(k.Measure, c.start-c.start%width).merge(k.Measure, &c)
 		}
 		rows[k] = wide
 	}
 	return rows
 }
 
-// Forget drops what has ended before a time, and reports whether nothing is left.
-func (r *Recorder) Forget(before int64) (empty bool) {
+// EvictBefore drops what has ended before a time, and reports whether nothing is left.
+func (r *Recorder) EvictBefore(before int64) (empty bool) {
 	maps.DeleteFunc(r.rows, func(k Key, w *row) bool {
 		w.cells = slices.DeleteFunc(w.cells, func(c cell) bool { return c.start+r.width <= before })
 		if len(w.cells) == 0 {
-			r.budget.used -= k.Measure.cost()
+			r.budget.used -= k.Measure.memoryCost()
 		}
 		return len(w.cells) == 0
 	})
@@ -299,20 +307,23 @@ func (r *Recorder) Forget(before int64) (empty bool) {
 // intervals. They begin with the first thing that was recorded, and not before from.
 func (r *Recorder) Columns(from, to int64) (table *Recorder, boundaries []int64) {
 	from = min(max(from, r.first), to)
-	fits := func(step int64) bool { return to/step-from/step < mostColumns }
+	fits := func(step int64) bool { return to/step-from/step < maxColumns }
 	step := r.width
 	for !fits(2 * step) {
-		step = wider(step)
+		step = nextIntervalWidth(step)
 	}
+
 	if !fits(step) {
 		step *= 2
 	}
+
 	from -= from % step
 	for at := from; at <= to+step; at += step {
 		boundaries = append(boundaries, at)
 	}
-	table = &Recorder{rows: r.resampled(step), width: step, first: from, last: to}
-	longest := map[*Measure]*Measure{MedianHold: LongestHold, MedianAnswer: LongestAnswer}
+
+	table = &Recorder{rows: r.resampledRows(step), width: step, first: from, last: to}
+	longest := map[*Measure]*Measure{MedianHold: LongestHold, MedianResponse: LongestResponse}
 	for k, w := range r.rows {
 		for _, c := range w.cells {
 			if c.times != nil && k.Of.Value().By != ByPartition {

@@ -14,14 +14,17 @@ func TestAnyPeriodHasAboutADozenColumns(t *testing.T) {
 		for i := range int64(101) {
 			r.Add(key, start+length/100*(i*37%101), 1)
 		}
+
 		table, _ := r.Columns(0, start+length)
 		s := table.Series(nil)
 		var sum int64
 		for _, n := range s.Rows[0].Values {
-			sum += valueOf(n)
+			sum += valueOrZero(n)
 		}
-		if len(s.Columns) < 6 || len(s.Columns) > mostColumns || sum != 101 || len(r.rows[key].cells) > 36 {
-			t.Errorf("%d s: got %d columns with %d events, from %d cells; want 6 to 14 columns, 101 events, at most 36 cells", length/second, len(s.Columns), sum, len(r.rows[key].cells))
+
+		if len(s.Columns) < 6 || len(s.Columns) > maxColumns || sum != 101 || len(r.rows[key].cells) > 36 {
+			t.Errorf("%d s: got %d columns with %d events, from %d cells; want 6 to 14 columns, 101 events, at most 36 cells",
+				length/second, len(s.Columns), sum, len(r.rows[key].cells))
 		}
 	}
 }
@@ -39,8 +42,8 @@ func TestRowsBeyondTheBudgetKeepTheirSum(t *testing.T) {
 
 func TestGaugeSurvivesTheEndOfTheWindow(t *testing.T) {
 	r := New(new(Budget), 600*second)
-	r.Raise(Key{Measure: InFlight, Of: Group}, start, start+900*second, 7)
-	r.Forget(start + 400*second)
+	r.RaiseGauge(Key{Measure: InFlight, Of: Group}, start, start+900*second, 7)
+	r.EvictBefore(start + 400*second)
 	table, _ := r.Columns(start+400*second, start+1000*second)
 	if values := table.Series(nil).Rows[0].Values; *values[0] != 7 || *values[len(values)-1] != 0 {
 		t.Errorf("gauge: got %d, then %d; want 7, then 0", *values[0], *values[len(values)-1])

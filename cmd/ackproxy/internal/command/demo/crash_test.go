@@ -30,7 +30,7 @@ func (x *examiner) Write(lines []byte) (int, error) {
 			x.analyzer.Add(e)
 		}
 	}
-	x.latest = x.analyzer.Snapshot(ledger.Outside{}).Findings
+	x.latest = x.analyzer.Snapshot(ledger.ExternalFacts{}).Findings
 	outlier := func(f findings.Finding) bool { return f.Kind == findings.Outlier && f.ClientID == memberName(3) }
 	crash := func(f findings.Finding) bool { return f.Kind == findings.Repeated && f.ClientID == crashName+onPurpose }
 	if slices.ContainsFunc(x.latest, outlier) && slices.ContainsFunc(x.latest, crash) {

@@ -31,7 +31,7 @@ type parsedLine struct {
 	damaged bool
 	event   *story.Event
 
-	skipped      ledger.Skipped
+	skipped      ledger.SkippedEvent
 	group, topic string // of the first skipped delivery from a partition
 }
 
@@ -183,7 +183,7 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	if !old && !late && string(line.Type) == event.TypeAcquire && target.hasNewClient(text) {
 		return false // the timeline names the other readers of a topic
 	}
-	to.skipped = ledger.Skipped{Stream: p.streamID(&line), Seq: line.Seq, At: at, Group: target.group, HasDelivery: line.HasDelivery(), Old: old}
+	to.skipped = ledger.SkippedEvent{Stream: p.streamID(&line), Seq: line.Seq, At: at, Group: target.group, HasDelivery: line.HasDelivery(), Old: old}
 	if !target.delivered && to.skipped.HasDelivery && string(line.Type) != event.TypeAck {
 		to.group = target.group
 		to.topic = target.topic

@@ -36,7 +36,7 @@ const (
 // analysis is a log that has been read.
 type analysis struct {
 	*findings.Analyzer
-	outside      ledger.Outside
+	outside      ledger.ExternalFacts
 	since, until time.Time
 	first, last  time.Time // of all lines, whatever the period is
 	lines        int64
@@ -338,10 +338,10 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 		a.outside.Now = read.End
 	}
 	if read.Offline != "" {
-		a.outside.Lacks = append(a.outside.Lacks, coverage.OfflineLines(read.Offline, time.Now()))
+		a.outside.Lacks = append(a.outside.Lacks, coverage.OfflineEvents(read.Offline, time.Now()))
 	}
 	if read.Expired.After(a.since) {
-		a.outside.Lacks = append(a.outside.Lacks, coverage.ExpiredLines(read.Expired))
+		a.outside.Lacks = append(a.outside.Lacks, coverage.ExpiredEvents(read.Expired))
 	}
 	if read.RunsErr != nil {
 		a.outside.Unread = "Silent proxies may not be noticed: " + read.RunsErr.Error() + ". Choose a shorter time."

@@ -85,7 +85,7 @@ func TestSkippingChangesNothing(t *testing.T) {
 					parsing.add([]byte(line))
 				}
 				parsing.finish()
-				return a.Snapshot(ledger.Outside{})
+				return a.Snapshot(ledger.ExternalFacts{})
 			}
 			got, want := report(wanted), report(selection{})
 			if (got.Checks[findings.Accounted] == findings.OK) != (name == "whole") {

@@ -24,7 +24,7 @@ type listedRange struct {
 }
 
 func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis, brokersNote string) error {
-	listed := log.Records(ledger.Fate(o.records), log.outside)
+	listed := log.Records(ledger.Outcome(o.records), log.outside)
 	report := log.Snapshot(log.outside)
 	if scope := o.scope(cmd, log); scope != "" {
 		cmd.PrintErrln(scope)
@@ -74,7 +74,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 		gaps = append(gaps, brokersNote)
 	}
 
-	kind := ledger.Fate(o.records)
+	kind := ledger.Outcome(o.records)
 	for _, t := range report.Topics {
 		addGap := func(offsets int64, format string) {
 			if offsets > 0 {
@@ -83,10 +83,10 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 				gaps = append(gaps, fmt.Sprintf(format, subject))
 			}
 		}
-		if kind != ledger.FateUnknown {
+		if kind != ledger.OutcomeUnknown {
 			addGap(t.Balance.Unknown, "The end of %s is unknown. See --records unknown.")
 		}
-		if kind == ledger.FateLost {
+		if kind == ledger.OutcomeLost {
 			addGap(t.Balance.Unseen, "The log has no delivery of %s. See --records unseen.")
 			addGap(t.Spooled, "The dead letters of %s are not known to have left a spool. See --records spooled.")
 			gaps = append(gaps, t.UnlistedSkips...)

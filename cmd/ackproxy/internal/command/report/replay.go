@@ -32,7 +32,7 @@ func (o *options) readReplays(cmd *cobra.Command) *replays.History {
 }
 
 // replayCommands returns the commands that list a topic's records of a kind, and replay them.
-func (o *options) replayCommands(cmd *cobra.Command, a *analysis, kind ledger.Fate, t *findings.Topic) []string {
+func (o *options) replayCommands(cmd *cobra.Command, a *analysis, kind ledger.Outcome, t *findings.Topic) []string {
 	file := string(kind) + ".jsonl"
 	list := o.withLog(cmd, append(o.listArguments(cmd, a, string(kind), t.Group, t.Topic), "-o", "json"), nil)
 	list, readsStdin := strings.CutSuffix(list, sameInputRemark)
@@ -56,7 +56,7 @@ func (o *options) replayCommandsFor(cmd *cobra.Command, a *analysis, r *findings
 	}
 	for i := range r.Topics {
 		if t := &r.Topics[i]; t.Group == f.Group && t.Topic == f.Topic && !t.Deleted {
-			return o.replayCommands(cmd, a, ledger.FateLost, t)
+			return o.replayCommands(cmd, a, ledger.OutcomeLost, t)
 		}
 	}
 	return nil
@@ -64,27 +64,27 @@ func (o *options) replayCommandsFor(cmd *cobra.Command, a *analysis, r *findings
 
 // recovery has the commands for records that may be lost, although no finding can say so.
 type recovery struct {
-	Group    string      `json:"group"`
-	Topic    string      `json:"topic"`
-	Kind     ledger.Fate `json:"kind"` // of the list
-	Text     string      `json:"text"`
-	Commands []string    `json:"replay_commands"`
+	Group    string         `json:"group"`
+	Topic    string         `json:"topic"`
+	Kind     ledger.Outcome `json:"kind"` // of the list
+	Text     string         `json:"text"`
+	Commands []string       `json:"replay_commands"`
 }
 
 func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Report) (all []recovery) {
 	for i := range r.Topics {
 		t := &r.Topics[i]
-		add := func(kind ledger.Fate, format string) {
+		add := func(kind ledger.Outcome, format string) {
 			all = append(all, recovery{
 				Group: t.Group, Topic: t.Topic, Kind: kind, Commands: o.replayCommands(cmd, a, kind, t),
 				Text: fmt.Sprintf(format, term.Visible(t.Group), term.Visible(t.Topic)),
 			})
 		}
 		if t.SkippedInPause > 0 {
-			add(ledger.FateLost, "To bring back what group %s has skipped in %s during a pause:")
+			add(ledger.OutcomeLost, "To bring back what group %s has skipped in %s during a pause:")
 		}
 		if t.Spooled > 0 {
-			add(ledger.FateSpooled, "If the spool with the dead letters of group %s from %s is lost:")
+			add(ledger.OutcomeSpooled, "If the spool with the dead letters of group %s from %s is lost:")
 		}
 	}
 	return all

@@ -210,7 +210,7 @@ func (p *printer) ranges(all []ledger.Range, kind string) {
 		if r.DeadLetter {
 			letter = "yes"
 		}
-		if kind == string(ledger.FateSpooled) {
+		if kind == string(ledger.OutcomeSpooled) {
 			letter = "spooled"
 		}
 		records += r.Last - r.First + 1
@@ -226,7 +226,7 @@ func describeCause(r *ledger.Range) string {
 	text := string(r.Cause)
 	if r.AssumedLimit > 0 {
 		text += fmt.Sprintf(" (uncertain: assumes a limit of %d)", r.AssumedLimit)
-	} else if r.Uncertain && r.Kind == ledger.FateLost {
+	} else if r.Uncertain && r.Kind == ledger.OutcomeLost {
 		text += " (uncertain)"
 	}
 	if r.ReplayedTo != "" {

@@ -81,7 +81,7 @@ func (p *printer) limits(all []findings.FetchLimit) {
 	}
 	for _, l := range shown {
 		style := term.Plain
-		if l.State == limitlog.InForce && !l.DryRun {
+		if l.State == limitlog.Active && !l.DryRun {
 			style = term.Bold + ";" + term.Yellow
 		}
 		p.paragraph(style, "", "", l.Text)

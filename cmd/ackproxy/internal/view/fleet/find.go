@@ -116,7 +116,7 @@ func (s *Search) Offline() []coverage.Gap {
 		return nil
 	}
 	now := slices.MaxFunc([]time.Time{time.Now(), s.Found.End}, time.Time.Compare) // the asker's clock may be behind
-	return []coverage.Gap{coverage.OfflineLines(s.Found.Offline, now)}
+	return []coverage.Gap{coverage.OfflineEvents(s.Found.Offline, now)}
 }
 
 // Silent returns the gaps of the silent proxies that can have had the record. The likeliest come first.

@@ -15,11 +15,11 @@ import (
 
 func TestGroupsThatAreHeldBack(t *testing.T) {
 	limits := []findings.FetchLimit{
-		{State: limitlog.InForce, Terms: limitlog.Terms{Group: "paused by 0.8.0", Pause: true, AllMembers: true}},
+		{State: limitlog.Active, Terms: limitlog.Terms{Group: "paused by 0.8.0", Pause: true, AllMembers: true}},
 		{State: limitlog.Ended, Terms: limitlog.Terms{Group: "resumed", Pause: true, AllMembers: true}},
-		{State: limitlog.InForce, Terms: limitlog.Terms{Group: "capped", MaxRecords: 5, AllMembers: true}},
-		{State: limitlog.InForce, Terms: limitlog.Terms{Group: "dry", Pause: true, DryRun: true, AllMembers: true}},
-		{State: limitlog.InForce, Terms: limitlog.Terms{Group: "one pod out", Pause: true, Leave: true, AllMembers: true}},
+		{State: limitlog.Active, Terms: limitlog.Terms{Group: "capped", MaxRecords: 5, AllMembers: true}},
+		{State: limitlog.Active, Terms: limitlog.Terms{Group: "dry", Pause: true, DryRun: true, AllMembers: true}},
+		{State: limitlog.Active, Terms: limitlog.Terms{Group: "one pod out", Pause: true, Leave: true, AllMembers: true}},
 	}
 	status := &proxystatus.Status{Groups: []proxystatus.Group{
 		{Name: "all out", Limit: proxystatus.Paused}, {Name: "slowed", Limit: proxystatus.Rate}, {Name: "one pod out", Limit: proxystatus.TakeOut}, {Name: "free"},

@@ -128,7 +128,7 @@ func collectHeldBack(out chan<- prometheus.Metric, limits []findings.FetchLimit,
 		}
 	}
 	for _, l := range limits {
-		if l.State == limitlog.InForce && l.Withholds() && l.AllMembers && !l.Leave {
+		if l.State == limitlog.Active && l.Withholds() && l.AllMembers && !l.Leave {
 			add(l.Group)
 		}
 	}

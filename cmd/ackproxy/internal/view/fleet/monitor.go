@@ -207,7 +207,7 @@ func (m *monitor) summary() summary {
 	s, now := summary{Status: m.currentStatus(), lines: m.lines, runsErr: m.runs.Err()}, m.now()
 	silent := func(r *roster.Run) bool { return m.isSilent(r, time.Time{}) }
 	if s.Offline != "" {
-		s.lacks = append(s.lacks, coverage.OfflineLines(s.Offline, now))
+		s.lacks = append(s.lacks, coverage.OfflineEvents(s.Offline, now))
 	}
 	replicas := m.runs.Replicas()
 	for r := range m.runs.All() {

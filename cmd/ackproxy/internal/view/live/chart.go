@@ -43,7 +43,7 @@ func chartOf(s *timeline.Series, r *findings.Report, group string) *chartView {
 	for i := range r.Limits {
 		if l := &r.Limits[i]; l.Group == group && !l.DryRun {
 			b := band{Label: limitLabel(l), From: l.Since.UnixMilli(), Limit: true, Pause: l.Pause}
-			if l.State != limitlog.InForce {
+			if l.State != limitlog.Active {
 				b.To = l.Until.UnixMilli()
 			}
 			c.Bands = append(c.Bands, b)
@@ -140,7 +140,7 @@ func limitsInForce(r *findings.Report) map[string]string {
 	words, kinds := map[string]string{}, map[string]int{}
 	for i := range r.Limits {
 		l := &r.Limits[i]
-		if worst, has := kinds[l.Group]; l.State != limitlog.InForce || l.DryRun || has && worst <= kindOf(l) {
+		if worst, has := kinds[l.Group]; l.State != limitlog.Active || l.DryRun || has && worst <= kindOf(l) {
 			continue
 		}
 		kinds[l.Group] = kindOf(l)

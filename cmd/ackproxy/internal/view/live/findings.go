@@ -84,7 +84,7 @@ func (f *feed) report(now time.Time, cfg *Config) *findings.Report {
 	if now.Sub(a.at) < max(findingsInterval, 10*a.took) {
 		return a.latest
 	}
-	outside := ledger.Outside{
+	outside := ledger.ExternalFacts{
 		Silent: map[string]time.Time{}, SilentGroups: map[string][]string{}, OneProxy: cfg.Sink == "", CompleteSince: a.began,
 		NotAsked: "This needs the brokers: run ackproxy live, or ackproxy report, with --upstream HOST:PORT.",
 	}
