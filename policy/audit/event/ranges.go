@@ -21,7 +21,9 @@ func (a *Ack) Types(offset int64) (asked, sent string) {
 
 func typeOf(ranges []Range, offset int64) string {
 	for i := range ranges {
-		if r := &ranges[i]; !r.Superseded && r.Type != "" && int64(r.First) <= offset && offset <= int64(r.Last) {
+		r := &ranges[i]
+		applies := !r.Superseded && r.Type != ""
+		if applies && int64(r.First) <= offset && offset <= int64(r.Last) {
 			return r.Type
 		}
 	}

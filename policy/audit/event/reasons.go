@@ -79,7 +79,9 @@ func (e *Event) deadLetterFromReason(offset int64) *DeadLetters {
 		if !a.hasOlderCount() || !written.MatchString(a.Reason) || unwritten.MatchString(a.Reason) {
 			continue
 		}
-		if _, sent := e.Ack.Types(offset); sent == AckReject || sent == AckRelease && atLimit.MatchString(a.Reason) && e.Ack.mayBeLast(offset) {
+		_, sent := e.Ack.Types(offset)
+		releasedAtLimit := sent == AckRelease && atLimit.MatchString(a.Reason) && e.Ack.mayBeLast(offset)
+		if sent == AckReject || releasedAtLimit {
 			return &DeadLetters{Policy: a.Name}
 		}
 	}

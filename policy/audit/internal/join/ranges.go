@@ -128,12 +128,15 @@ func Coalesce(dst, all []record.Delivery) []record.Delivery {
 }
 
 func continues(a, b *record.Delivery) bool {
-	return a.Last+1 == b.First && a.Count == b.Count && b.Acquired.Sub(a.Acquired) == 0 && a.Locked == b.Locked && a.Lock == b.Lock
+	sameLock := a.Locked == b.Locked && a.Lock == b.Lock
+	sameDelivery := a.Count == b.Count && b.Acquired.Sub(a.Acquired) == 0 && sameLock
+	return a.Last+1 == b.First && sameDelivery
 }
 
 // Within returns the deliveries that overlap a range.
 func Within(all []record.Delivery, first, last int64) []record.Delivery {
-	if len(all) == 0 || len(all) == 1 && all[0].Last >= first && all[0].First <= last { // nearly always
+	isSingleOverlap := len(all) == 1 && all[0].Last >= first && all[0].First <= last
+	if len(all) == 0 || isSingleOverlap { // nearly always
 		return all
 	}
 	start := sort.Search(len(all), func(i int) bool { return all[i].Last >= first })
