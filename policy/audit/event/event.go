@@ -1,5 +1,4 @@
-// Package event is the stored format of the audit log: its types, its names and its parser. It uses only the standard
-// library. "make docs" copies the comment at the end of each field into docs/reference/audit.md.
+// Package event is the stored format of the audit log: its types, its names and its parser. Start with [Event]. It uses only the standard library. "make docs" copies the comment at the end of each field into docs/reference/audit.md.
 package event
 
 import (
@@ -10,8 +9,7 @@ import (
 	"time"
 )
 
-// Event is a parsed line of the log. It has the members that tools need to compare and search. Absent and null members
-// are zero values, or nil for pointers.
+// Event is a parsed line of the log. It has the fields that tools need to compare and search. Absent and null fields are zero values, or nil for pointers.
 type Event struct {
 	V      int    `json:"v"`    // the version of the format
 	Type   string `json:"type"` // the type of the event
@@ -109,7 +107,7 @@ type Requests struct {
 	LongestMs    float64   `json:"longest_ms"`    // the longest time from a request to its response
 }
 
-// Ack says what was asked, and what of it was forwarded to the broker.
+// Ack says what the client acknowledged, and what of it was forwarded to the broker.
 type Ack struct {
 	Mode          string    `json:"mode"`            // always "not_observable"
 	Asked         []Range   `json:"asked"`           // the client's ranges: "accept", "release", "reject", "renew", "gap" (no record) or "other(n)"
@@ -141,7 +139,7 @@ type Lease struct {
 	Limit
 }
 
-// Limit is the delivery limit of the group, as the proxy knew it. Lines about first deliveries do not have it.
+// Limit is the delivery limit of the group, as the proxy knew it. Events about first deliveries do not have it.
 type Limit struct {
 	DeliveryLimit int    `json:"delivery_limit"` // the group's delivery limit, from the second delivery on
 	LimitSource   string `json:"limit_source"`   // "broker", "configured" or "assumed"

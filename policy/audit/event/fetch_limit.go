@@ -2,8 +2,7 @@ package event
 
 import "time"
 
-// FetchLimit says how the proxy limits the fetches of a group. Control.Reason says why, and Control.From since when. The line is
-// repeated each minute, and soon after the limit has met another member.
+// FetchLimit says how the proxy limits the fetches of a group. Control.Reason says why, and Control.From since when. The event is repeated each minute, and soon after the limit has met another member.
 type FetchLimit struct {
 	Group  string `json:"group"`
 	Policy string `json:"policy,omitempty"` // that has the rule, is down, or has failed
@@ -27,8 +26,7 @@ type FetchLimit struct {
 	Positions *Positions `json:"positions,omitempty"` // of a pause, once the proxy has asked a broker
 }
 
-// Positions names the partitions in which the brokers have stored no position of a paused group. Such a group can skip the
-// records that wait there.
+// Positions names the partitions in which the brokers have stored no start offset for a paused group. Such a group can skip the records that wait there.
 type Positions struct {
 	Unstored []TopicPartitions `json:"unstored,omitempty"`
 	Omitted  int               `json:"omitted,omitempty"` // further partitions that did not fit in the line

@@ -1,6 +1,6 @@
 package event
 
-// Version is the version of the format, the member "v" of every line. New members do not change it.
+// Version is the version of the format, the field "v" of every line. New fields do not change it.
 const Version = 1
 
 // Prefix is how every line of this version begins.

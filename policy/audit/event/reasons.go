@@ -72,7 +72,7 @@ func (e *Event) DeadLettersUnnamed() bool {
 	})
 }
 
-// deadLetterFromReason finds a letter if a policy wrote one for every record of the request that needed one.
+// deadLetterFromReason finds a dead letter if a policy wrote one for every record of the request that needed one.
 func (e *Event) deadLetterFromReason(offset int64) *DeadLetters {
 	for i := range e.Policy {
 		a := &e.Policy[i]

@@ -1,8 +1,6 @@
-// Package fair has the one rule by which connections share room: in the journal, and in the backlog of each sink.
+// Package fair has the one rule by which connections share capacity: in the journal, and in the backlog of each sink. Start with [Quota].
 //
-// A connection may use eight times as much as is still free. So one that floods leaves a ninth for all others, and many
-// equal ones can use nearly everything. What neither a delivery nor the broker has confirmed may be invented. Of that,
-// a connection may use a third of what is free, and all connections together half of the room.
+// A connection may use eight times as much as is still free. So one that floods leaves a ninth for all others, and many equal ones can use nearly everything. What neither a delivery nor the broker has confirmed may be invented. Of that, a connection may use a third of what is free, and all connections together half of the capacity.
 package fair
 
 // Owner says whom something is charged to.
@@ -11,7 +9,7 @@ type Owner struct {
 	Confirmed  bool
 }
 
-// Grant is room that is in use. The zero value is none.
+// Grant is capacity that is in use. The zero value is none.
 type Grant struct {
 	Bytes int64
 
@@ -33,7 +31,7 @@ type account struct {
 	refused bool // its last request did not fit
 }
 
-// Ledger keeps the accounts for one room. It is not safe for concurrent use.
+// Quota keeps the accounts of the connections that share one capacity. It is not safe for concurrent use.
 type Ledger struct {
 	Limit int64 // bytes; it may change
 
@@ -48,7 +46,7 @@ func (l *Ledger) Used() int64 { return l.used }
 // Idle reports whether so little is in use that nobody needs an account. That is the usual state, and costs no lookup.
 func (l *Ledger) Idle() bool { return l.used < l.Limit/8 }
 
-// Allows reports whether an owner may use n more bytes.
+// Allows reports whether an owner may use n more bytes, and remembers a refusal. It charges nothing.
 func (l *Ledger) Allows(owner Owner, n int64) bool {
 	if l.used+n < l.Limit/8 {
 		return true
@@ -87,7 +85,7 @@ func (l *Ledger) Charge(owner Owner, n int64) Grant {
 	return Grant{Bytes: n, owner: owner, tracked: true}
 }
 
-// Return frees the room of a grant.
+// Return frees the capacity of a grant.
 func (l *Ledger) Return(g Grant) {
 	l.used -= g.Bytes
 	if !g.owner.Confirmed {
@@ -105,8 +103,7 @@ func (l *Ledger) Return(g Grant) {
 	}
 }
 
-// Shrink frees room because what the grants stand for now takes only a fraction of it. It returns one grant for each
-// account in their place.
+// Shrink frees capacity because what the grants stand for now takes only a fraction of it. It returns one grant for each account in their place.
 func (l *Ledger) Shrink(grants []Grant, fraction float64) []Grant {
 	sums := map[Grant]int64{}
 	for _, g := range grants {

@@ -10,10 +10,10 @@ import (
 
 // findings collects the anomalies of one partition, each once.
 type findings struct {
-	all        []string // of the whole request
-	start      int      // where those of this partition begin
+	all        []string // the anomalies of the whole request
+	start      int      // index of this partition's first anomaly
 	deliveries []record.Delivery
-	received   record.Time // when the request came
+	received   record.Time
 }
 
 // findAnomalies compares the acknowledgements for a partition with each other, and with the known deliveries.
@@ -68,8 +68,7 @@ func (f *findings) add(anomaly string) {
 	}
 }
 
-// repetition judges a partition that the request names more than once. Entries conflict if an earlier one differs from
-// the last, and was therefore not applied.
+// repetition returns the anomaly for a partition that the request names more than once. Entries conflict if an earlier one differs from the last, and was therefore not applied.
 func (r *request) repetition(first *entry) string {
 	last := &r.entries[first.last]
 	for e := first; e != last; e = &r.entries[e.next] {

@@ -18,7 +18,7 @@ const (
 	Impossible
 )
 
-// EffectOf judges a record. joined is nil unless it is an exchange.
+// EffectOf returns whether a record's request can have changed anything. joined is nil unless it is an exchange.
 func EffectOf(r *record.Record, joined *Result) Effect {
 	x := &r.Exchange
 	if joined == nil || x.Kind == policy.CoverageGap || x.Kind == policy.GroupRequest {

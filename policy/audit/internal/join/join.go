@@ -1,5 +1,4 @@
-// Package join matches what a request acknowledges with the known deliveries, the policies' decision and the broker's
-// answer. Lines and metrics are both made from its result, so they cannot disagree.
+// Package join matches what a request acknowledges with the known deliveries, the policies' decision and the broker's answer. Events and metrics are both made from its result, so they cannot disagree. Start with [Joiner] and [Result].
 package join
 
 import (
@@ -33,7 +32,7 @@ func (r *Result) OnlySettled() bool {
 type Partition struct {
 	record.Target
 	TopicName  string               // empty if it is unknown
-	Deliveries []record.Delivery    // those that are known
+	Deliveries []record.Delivery    // the known deliveries
 	Held       bool                 // the member is known to hold records of the partition
 	Limit      policy.DeliveryLimit // zero if all deliveries are first ones
 	// Confirmed says that the broker has confirmed group and topic: it has delivered records of the partition to this
@@ -48,13 +47,13 @@ type Partition struct {
 // Ack is one share.ack event.
 type Ack struct {
 	Ranges  []Range
-	Totals  Totals // of the ranges that apply
+	Totals  Totals // counts only the ranges that apply
 	Verdict Verdict
 	Unsent  bool // nothing of it was forwarded
 	Changed bool // a part was forwarded with another type
 }
 
-// Summary covers all that a large request asks.
+// Summary covers all that a large request acknowledges.
 type Summary struct {
 	Extent
 	Rest    Totals // the records that only the summary covers

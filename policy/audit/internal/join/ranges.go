@@ -22,19 +22,19 @@ func (s Span) Records() int64 {
 	return math.MaxInt64
 }
 
-// Range is one element of what a client asked: a span, or a whole batch that breaks the array rule.
+// Range is one element of what a client acknowledged: a span, or a whole batch that breaks the array rule.
 type Range struct {
 	Span
 	Malformed  bool
 	Superseded bool          // a later entry of the same partition replaces it
-	Types      []byte        // of a malformed batch
+	Types      []byte        // set only for a malformed batch
 	Piece      *policy.Piece // what policies did with it; nil if they edited nothing in the partition
 }
 
 // Applies reports whether the broker's answer is about the range's records.
 func (r *Range) Applies() bool { return !r.Malformed && !r.Superseded }
 
-// Edit returns what a policy did with the range. ok is false if it was forwarded as it was asked.
+// Edit returns what a policy did with the range. ok is false if it was forwarded unchanged.
 func (r *Range) Edit() (action policy.Action, ok bool) {
 	switch {
 	case r.Piece == nil:

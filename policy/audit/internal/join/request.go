@@ -12,8 +12,8 @@ const (
 	maxWeight       = 8192
 	partitionWeight = 768
 	rangeWeight     = 64
-	typeWeight      = 10  // of a type in a malformed batch
-	maxNameWeight   = 384 // of each name that the client has sent
+	typeWeight      = 10  // for each type in a malformed batch
+	maxNameWeight   = 384 // for each name that the client has sent
 	editedWeight    = 3   // a factor, because each range appears as asked, as forwarded, and as edited
 )
 
@@ -40,7 +40,7 @@ type Extent struct {
 	Records     Totals // in the other batches
 
 	batches int
-	weight  int // of the batches
+	weight  int // total weight of the batches
 }
 
 func (x *Extent) add(b batch) {
@@ -72,11 +72,11 @@ type entry struct {
 	first  bool
 	last   int                         // index of the last entry
 	held   *record.Held                // nil: no delivery is known
-	row    *policy.PartitionResult     // of the answer; of several, the first with an error; nil: there is none
+	row    *policy.PartitionResult     // the response's row; if there are several, the first with an error; nil: there is none
 	edited *policy.Decided             // nil if everything was forwarded unchanged
 	reply  *policy.ReplyEdit           // the error that a policy has put into the row
-	asked  codec.Array[codec.AckBatch] // of the last entry; only in a large request
-	pieces []policy.Piece              // those of edited; in a large request, only the parts with known deliveries, or already settled
+	asked  codec.Array[codec.AckBatch] // the last entry's batches; only in a large request
+	pieces []policy.Piece              // the edited pieces; in a large request, only the parts with known deliveries, or already settled
 }
 
 // refused reports whether the broker's row has an error.
@@ -90,9 +90,9 @@ type request struct {
 
 	index   map[record.Target]int // positions of first entries; nil while there are few
 	latest  int                   // where the last search ended; rows often have the same order as the entries
-	batches []batch               // memory for those of the entries
-	pieces  []policy.Piece        // of all entries of a large request
-	cut     []policy.Piece        // memory for a cutter
+	batches []batch               // memory for the entries' batches
+	pieces  []policy.Piece        // the pieces of all entries of a large request
+	cut     []policy.Piece        // memory for a pieceClipper
 }
 
 func (r *request) read(x *record.Exchange, actor *record.Actor) {

@@ -15,7 +15,7 @@ const (
 	Refused
 	Unknown
 	NotSent // the acknowledgement was not forwarded to the broker
-	States  // their number
+	States
 )
 
 var stateNames = [States]string{event.VerdictAccepted, event.VerdictRefused, event.VerdictUnknown, event.VerdictNotSent}
@@ -26,7 +26,7 @@ func (s State) String() string { return stateNames[s] }
 // Answerer is the value of verdict.answered_by.
 type Answerer uint8
 
-// Who can answer.
+// The values of Responder.
 const (
 	Nobody Answerer = iota
 	Broker
