@@ -198,17 +198,19 @@ func (w *walker) slowCompact(name string, t Type, v *[]byte) {
 		return
 	}
 	*v = nil
-	switch limit := t.limit(); {
+	limit := t.limit()
+	exceedsLimit := n > 0 && int64(n)-1 > int64(limit)
+	switch {
 	case t.nullable() && n > 1<<31: // brokers read it as a negative number, and subtract one
 		w.tolerate(name, at, "negative length %d read as null", int(int32(n))-1)
 	case n == 0 && !t.nullable():
 		w.fail(name, at, "null for a non-nullable "+t.noun())
 		return
-	case n > 0 && int64(n)-1 > int64(limit) && (t != CompactInt8Array || n > 1<<31):
+	case exceedsLimit && (t != CompactInt8Array || n > 1<<31):
 		w.fail(name, at, t.noun()+" of %d, more than %d", int(n-1), limit)
 		return
 	case n > 0:
-		if int64(n)-1 > int64(limit) {
+		if exceedsLimit {
 			w.tolerate(name, at, t.noun()+" of %d, more than %d", int(n-1), limit)
 		}
 		if *v = w.take(name, int(n-1)); *v == nil {

@@ -117,11 +117,11 @@ func (t *telling) one(ctx context.Context, topic codec.UUID, partition int32, of
 // add appends a record and sends full chunks.
 func (t *telling) add(ctx context.Context, r *policyv1.Record) error {
 	m := &policyv1.Records{Records: []*policyv1.Record{r}} // consecutive messages with one record each equal one message with all records
-	if n := proto.Size(m); t.sent+n > wire.MaxRecords {
+	n := proto.Size(m)
+	if t.sent+n > wire.MaxRecords {
 		return errTooMany
-	} else {
-		t.sent += n
 	}
+	t.sent += n
 	var err error
 	if t.data, err = (proto.MarshalOptions{}).MarshalAppend(t.data, m); err != nil {
 		return fmt.Errorf("encode a record: %w", err)

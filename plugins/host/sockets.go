@@ -70,7 +70,8 @@ func sweep(dir string, before time.Time) {
 	all, _ := os.ReadDir(dir)
 	for _, d := range all {
 		info, err := d.Info()
-		if err != nil || !d.IsDir() || !socketsName.MatchString(d.Name()) || info.ModTime().After(before) {
+		isSocketDir := d.IsDir() && socketsName.MatchString(d.Name())
+		if err != nil || !isSocketDir || info.ModTime().After(before) {
 			continue
 		}
 		path := filepath.Join(dir, d.Name())
