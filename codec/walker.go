@@ -18,12 +18,12 @@ type walker struct {
 	in      []byte // when reading: the input, up to the end of the current section
 	pos     int    // when reading: offset of the next byte
 	out     []byte // when appending: the output
-	version int16  // of the message; 0 within an Array, whose elements depend only on their layout
+	version int16  // the message's version; 0 within an Array, whose elements depend only on their layout
 	layout  layout
 
 	appending, strict, stopped bool
 
-	care *care // for careful walks: problems, names and the tracer; otherwise nil
+	care *care // for diagnostic walks: problems, names and the tracer; otherwise nil
 }
 
 // layout says which optional fields the elements of an array have. These fields exist only in some messages.

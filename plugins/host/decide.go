@@ -23,8 +23,7 @@ const (
 	envelope = 64       // maximum overhead of a message, in bytes
 )
 
-// decisions is one stream of decisions. The goroutines send and receive serve it, and end with it. The caller of ask
-// sends the request itself if that cannot block.
+// decisionStream is one stream of decisions. runSendLoop and runReceiveLoop serve it, and end with it. The caller of requestDecision sends the request itself if that cannot block.
 type decisions struct {
 	stream grpc.BidiStreamingClient[policyv1.DecideRequest, policyv1.DecideResponse]
 	ended  <-chan struct{} // from the session
@@ -56,7 +55,7 @@ type question struct {
 	group    string
 	size     int // in bytes
 	deadline time.Time
-	sent     int                           // value of decisions.sent after this request; 0 if it was not sent
+	sent     int                           // value of decisionStream.sentBytes after this request; 0 if it was not sent
 	answer   chan *policyv1.DecideResponse // has room for a request for records and for the answer after it
 
 	telling bool // records are being sent to the plugin
@@ -71,8 +70,7 @@ func newDecisions(s *session, stream grpc.BidiStreamingClient[policyv1.DecideReq
 	}
 }
 
-// ask asks for one decision. r is the translation of the request. Waiting for room in the queue counts as part of the
-// time.
+// ask gets one decision from the plugin. r is the translation of original. Waiting for room in the queue counts as part of the time.
 func (d *decisions) ask(ctx context.Context, r *policyv1.Request, of *policy.Request) (v policy.Verdict, err error) {
 	size := proto.Size(r) + envelope
 	if size > d.limit {
@@ -201,8 +199,7 @@ func (d *decisions) send() {
 	}
 }
 
-// sendOne sends one message, unless its deadline has passed. If sending fails, receive reports the reason. The caller
-// holds d.sending.
+// sendOne sends one message, unless its deadline has passed. If sending fails, runReceiveLoop reports the reason. The caller holds sendMu.
 func (d *decisions) sendOne(a ask) error {
 	if m := d.message(a); m != nil {
 		return d.stream.Send(m)

@@ -11,8 +11,7 @@ import (
 // the proxy itself is no hang of the plugin.
 const hangChecks = 5
 
-// watchDecisions ends the session if the plugin has missed several decisions, and answers none within patience, not even late.
-// Health checks do not show that: another thread answers them. One missed decision is no evidence, since a plugin may drop it.
+// watchDecisions ends the session if the plugin has missed several decisions, and responds to none within timeout, not even late. Health checks do not show that: another thread serves them. One missed decision is no evidence, since a plugin may drop it.
 func (s *session) watchDecisions(patience time.Duration) {
 	t := time.NewTicker(patience / hangChecks)
 	defer t.Stop()

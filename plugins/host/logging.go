@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// chatter passes the messages of go-plugin on at debug level. supervise logs everything important itself.
+// chatter passes the messages of go-plugin on at debug level. superviseProcess logs everything important itself.
 func chatter(log zerolog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Debug})
 	l.RegisterSink(&sink{log})

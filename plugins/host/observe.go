@@ -36,8 +36,8 @@ type outcomes struct {
 	bytes       atomic.Int64
 	taken       atomic.Uint64
 	dropped     atomic.Uint64
-	failed      atomic.Uint64 // part of taken
-	unconfirmed atomic.Int64  // sent to the present process, and not taken
+	failed      atomic.Uint64 // part of confirmed
+	unconfirmed atomic.Int64  // sent to the present process, and not confirmed
 	refusing    atomic.Bool   // the plugin cannot start
 	told        uint64        // part of dropped that the plugin knows about; only the sending goroutine uses it
 }
@@ -93,7 +93,7 @@ func (q *outcomes) drop() {
 	}
 }
 
-// observation is one stream of outcomes. The goroutines send and receive serve it, and end with it.
+// observation is one stream of outcomes. runSendLoop and receiveConfirmations serve it, and end with it.
 type observation struct {
 	*outcomes
 	stream  grpc.BidiStreamingClient[policyv1.ObserveRequest, policyv1.ObserveResponse]
@@ -104,9 +104,9 @@ type observation struct {
 	topicName func(codec.UUID) (string, bool) // may be nil
 
 	batch *policyv1.ObserveRequest
-	size  int           // size of batch, in bytes
+	size  int
 	sent  atomic.Uint64 // number of outcomes
-	took  uint64        // outcomes that the plugin has confirmed; only receive uses it
+	took  uint64        // outcomes that the plugin has confirmed; only receiveConfirmations uses it
 }
 
 // send sends batches until the session ends or the plugin is closed.
@@ -133,7 +133,7 @@ func (v *observation) send() {
 	}
 }
 
-// gather adds the outcomes that come during linger.
+// gather adds the outcomes that come during batchLinger.
 func (v *observation) gather() error {
 	t := time.NewTimer(linger)
 	defer t.Stop()
@@ -152,7 +152,7 @@ func (v *observation) gather() error {
 	return nil
 }
 
-// add translates and releases an outcome. If the batch is full, add sends it.
+// add translates and releases an outcome. If the batch is full, it is sent.
 func (v *observation) add(o *policy.Outcome) error {
 	if err := v.awaitNames(o); err != nil {
 		v.release(o)
@@ -239,7 +239,7 @@ func (v *observation) nameTopics(m *policyv1.Outcome) {
 
 func (v *observation) flush() error {
 	dropped := v.dropped.Load()
-	if len(v.batch.Outcomes) == 0 && dropped == v.told { // a loss is told even if no outcome follows it
+	if len(v.batch.Outcomes) == 0 && dropped == v.told { // a loss is reported even if no outcome follows it
 		return nil
 	}
 	v.batch.Dropped = dropped - v.told
@@ -278,7 +278,7 @@ func (v *observation) receive() error {
 	}
 }
 
-// settle counts unconfirmed outcomes as dropped. Call it when send and receive have returned.
+// settle counts unconfirmed outcomes as dropped. Call it when runSendLoop and receiveConfirmations have returned.
 func (v *observation) settle() {
 	v.unconfirmed.Store(0)
 	v.dropped.Add(v.sent.Load() - v.took + uint64(len(v.batch.Outcomes)))

@@ -35,8 +35,8 @@ type output struct {
 	budget int
 	filled time.Time // when budget was last increased
 	missed int       // number of lines that were not logged
-	read   int       // bytes since the last pause
-	last   string    // last line with text, which often explains why the process ended
+	read   int
+	last   string // last line with text, which often explains why the process ended
 }
 
 func newOutput(log zerolog.Logger) *output {
@@ -146,7 +146,7 @@ func readLine(line []byte) (zerolog.Level, string) {
 	return level, printable(message)
 }
 
-// printable removes control characters, so that a plugin cannot control the terminal that shows the log.
+// printable replaces control characters, so that a plugin cannot control the terminal that shows the log.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' || unicode.IsPrint(r) {

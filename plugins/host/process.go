@@ -246,7 +246,7 @@ func (p *process) Stderr() io.ReadCloser { return io.NopCloser(strings.NewReader
 // Name returns the path of the program.
 func (p *process) Name() string { return p.cmd.Path }
 
-// Diagnose returns nothing, because complaint says everything.
+// Diagnose returns nothing, because failureCause says everything.
 func (p *process) Diagnose(context.Context) string { return "" }
 
 // ID returns the process id, or "none" before the start.

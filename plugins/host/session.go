@@ -34,7 +34,7 @@ var passed = []string{"PATH", "LANG", "LC_ALL", "TZ", "TMPDIR"}
 // session is one run of a process, with its streams.
 type session struct {
 	process   *process
-	socketDir string // of this process alone
+	socketDir string // used by this process alone
 	client    *goplugin.Client
 	conn      *grpc.ClientConn // from the client
 	api       policyv1.PolicyServiceClient
@@ -242,7 +242,7 @@ func (s *session) serve(p *Plugin) {
 	}
 }
 
-// watchHealth ends the session if the process no longer answers.
+// watchHealth ends the session if the process no longer responds.
 func (s *session) watchHealth(every time.Duration) {
 	t := time.NewTicker(every)
 	defer t.Stop()
