@@ -89,7 +89,9 @@ func unfinished(path string) bool {
 	entries, _ := os.ReadDir(path) // take reports errors
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		info, err := e.Info()
-		return e.IsDir() || err == nil && info.Size() > 0 && (e.Name() == recordsName || e.Name() == legacyName)
+		isRecordFile := e.Name() == recordsName || e.Name() == legacyName
+		hasContent := err == nil && info.Size() > 0
+		return e.IsDir() || (isRecordFile && hasContent)
 	})
 }
 

@@ -397,7 +397,8 @@ func (j *Journal) Check() error {
 	if file != nil { // connections go on meanwhile
 		why = damage(file.file, size)
 	}
-	if file != nil && why == nil || file == nil && !needed {
+	isIntact := file != nil && why == nil
+	if isIntact || (file == nil && !needed) {
 		return nil
 	}
 
