@@ -15,7 +15,7 @@ import (
 
 const (
 	segmentSuffix = ".jsonl"
-	// segmentsPerBacklog sets the size of a segment. Room becomes free one segment at a time.
+	// segmentsPerBacklog sets the size of a segment. Space becomes free one segment at a time.
 	segmentsPerBacklog = 16
 	// maxSegment limits the time that the compression of one segment takes.
 	maxSegment     = 32 << 20
@@ -37,13 +37,13 @@ type Backlog struct {
 	position *file // nil until there is a position to store
 
 	segments []*segment // oldest first, so the compressed ones come before the others
-	next     uint64     // number of the next segment
-	waiting  int64      // of all segments
-	diskSize int64      // of all segments
-	lost     error      // why the next run would not find the segments; nil if it would
+	next     uint64
+	waiting  int64 // total for all segments
+	diskSize int64 // total for all segments
+	lost     error // why the next run would not find the segments; nil if it would
 
 	codec          frameCodec
-	compressFailed bool // since the last Check
+	compressFailed bool // since the last Repair
 }
 
 type segment struct {
@@ -328,7 +328,7 @@ func (b *Backlog) restore(s *segment) error {
 // Waiting returns the size of the lines that are not sent yet.
 func (b *Backlog) Waiting() int64 { return b.waiting }
 
-// WaitingOnDisk returns the room that those lines take.
+// WaitingOnDisk returns the disk space of the unsent lines.
 func (b *Backlog) WaitingOnDisk() int64 {
 	if len(b.segments) == 0 || b.segments[0].compressed {
 		return b.diskSize
@@ -339,7 +339,7 @@ func (b *Backlog) WaitingOnDisk() int64 {
 // Limit returns the most bytes that the backlog takes.
 func (b *Backlog) Limit() int64 { return b.limit }
 
-// Durable reports whether the next run would find the lines, as of the last Check. It asks the disk.
+// Durable reports whether the next run would find the lines, as of the last Repair. It tries a write to the disk.
 func (b *Backlog) Durable() bool { return b.lost == nil && b.dir.writable() }
 
 // Path returns the directory that has all of the backlog.

@@ -26,7 +26,7 @@ const (
 // ErrFull means that there is no room.
 var ErrFull = errors.New("the journal is full")
 
-// versionNumber tells the version of another release from what a power cut leaves of a file.
+// versionNumber distinguishes the version of another release from what a power cut leaves of a file.
 var versionNumber = regexp.MustCompile(`^v?[0-9][!-~]*$`)
 
 // VersionError means that a newer release has written a journal.
@@ -65,7 +65,7 @@ func (d *Dir) Open() error {
 		return nil
 	}
 	return d.takeFree(func(path string) bool {
-		return !unfinished(path) || readOwner(path).related(d.Owner) // take then says why takeOwn has failed
+		return !unfinished(path) || readOwner(path).related(d.Owner) // lockAndSwitchTo then reports why lockBestMatchingDir has failed
 	})
 }
 
@@ -86,7 +86,7 @@ func (d *Dir) candidate(i int) string {
 
 // unfinished reports whether a journal has a backlog, or may have records without lines.
 func unfinished(path string) bool {
-	entries, _ := os.ReadDir(path) // take reports errors
+	entries, _ := os.ReadDir(path) // lockAndSwitchTo reports errors
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		info, err := e.Info()
 		isRecordFile := e.Name() == recordsName || e.Name() == legacyName
@@ -95,8 +95,7 @@ func unfinished(path string) bool {
 	})
 }
 
-// claim makes sure that this process holds the lock of a directory that exists. If the lock was removed, another
-// process may have the directory by now, and claim moves on to the next.
+// claim makes sure that this process holds the lock of a directory that exists. If the lock was removed, another process may have the directory by now, and this process moves on to the next.
 func (d *Dir) claim() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

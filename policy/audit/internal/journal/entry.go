@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// usualEntry is the room for data that an entry has in itself, in bytes.
+	// usualEntry is the size of the data buffer inside an entry.
 	usualEntry = 512
 	// maxPooledEntry is the most data that an unused entry keeps memory for.
 	maxPooledEntry = 4 << 10
@@ -16,8 +16,7 @@ const (
 	longestList = 32
 )
 
-// Entry is a record with its place in the journal. Its creator owns it until it hands it to the Journal. The sequencer
-// may read it, and set Line, from Take until it calls Sequenced.
+// Entry is a record with its place in the journal. Its creator owns it until it hands it to the Journal. The sequencer may read it, and set LastSeq, from Take until it calls MarkSequenced.
 type Entry struct {
 	// Data begins with room for the commit marks. The creator appends the record.
 	Data  []byte
@@ -73,7 +72,7 @@ func (e *Entry) Free() {
 	list.flush()
 }
 
-// freeList frees many entries at once. The caller must call flush.
+// freeList frees many entries at once. The caller must call returnToPool.
 type freeList struct {
 	first *Entry
 	count int

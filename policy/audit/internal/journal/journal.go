@@ -12,7 +12,9 @@
 // Nothing is synced to disk, because a sync takes milliseconds and records are written on the request path. So the
 // journal survives kill -9, but not a power failure. That is also why it does not use the spool of dead letters.
 //
-// Somebody may remove or replace any of these files. Each part has a method Check, which notices that and repairs it.
+// Somebody may remove or replace any of these files. Each part has a Repair method, which notices and undoes that.
+//
+// Start with [Journal].
 package journal
 
 import (
@@ -36,7 +38,7 @@ const answerRoom = 64
 // Config configures a Journal.
 type Config struct {
 	Dir         *Dir   // nil: records are only in memory
-	Stream      string // of this run
+	Stream      string // id of this run's stream
 	Intents     bool   // every record gets a copy in the file; otherwise only losses, and recovered ones
 	FileBytes   int64
 	MemoryBytes int64    // limit of the records that wait for the sequencer
@@ -136,8 +138,7 @@ func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	return err
 }
 
-// Unsaved notes that a request with so many events is forwarded although Intend has failed. If the process ends before
-// they have lines, the next one knows their number.
+// Unsaved records that a request with the given number of events is forwarded although Intend has failed. If the process ends before they have lines, the next one knows their number.
 func (j *Journal) Unsaved(request *policy.Outcome, events uint64, at time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -223,7 +224,7 @@ func (j *Journal) AddOwn(e *Entry) {
 	j.push(e, 0)
 }
 
-// Drop notes the events of an entry that Add has refused, and frees the entry.
+// Drop counts the events of an entry that Add has refused, and frees the entry.
 func (j *Journal) Drop(e *Entry, events *tally.Tally) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -247,8 +248,7 @@ func (j *Journal) push(e *Entry, size int64) {
 	}
 }
 
-// worthWaking reports whether so many entries are queued, or so large ones that connections would soon be slowed. The
-// caller holds j.mu.
+// worthWaking reports whether the given number of entries is queued, or entries so large that connections would soon be slowed. The caller holds j.mu.
 func (j *Journal) worthWaking(entries int) bool {
 	return j.queue.len() >= entries || j.queue.len() > 0 && j.memory.Used() > j.pauseAt/2
 }
@@ -280,8 +280,7 @@ func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
 	return dst
 }
 
-// Sleep returns a channel that gets a token when there are so many entries to take. It returns nil if there are now.
-// Dropped events count as one entry.
+// Sleep returns a channel that gets a token when the given number of entries is queued. It returns nil if that is already so. Dropped events count as one entry.
 func (j *Journal) Sleep(entries int) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -292,8 +291,7 @@ func (j *Journal) Sleep(entries int) <-chan struct{} {
 	return j.wake
 }
 
-// Hold saves a record of the log itself without queueing it. If the process ends, the next one writes its line. The
-// entry replaces an earlier one. Either may be nil. The caller must pass the result to Hold or Sequenced.
+// Hold saves a record of the log itself without queueing it. If the process ends, the next one writes its line. The entry replaces an earlier one. Either may be nil. The caller must pass the result to SaveUnqueued or MarkSequenced.
 func (j *Journal) Hold(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -314,7 +312,7 @@ func (j *Journal) hold(record []byte, earlier *Entry) *Entry {
 	return e
 }
 
-// HoldDropped is Hold for the record that counts all dropped events which Take has returned.
+// HoldDropped is SaveUnqueued for the record that counts all dropped events which Take has returned.
 func (j *Journal) HoldDropped(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -351,8 +349,7 @@ func (j *Journal) Sequenced(entries []*Entry) {
 	}
 }
 
-// Handed says that the sinks' cursors have the lines of all entries that were taken, except for so many that the
-// sequencer still keeps.
+// Handed says that the sinks' cursors have the lines of all entries that were taken, except for the given number that the sequencer retains.
 func (j *Journal) Handed(kept int) {
 	j.kept = kept
 	j.taken.Store(int64(kept))
@@ -423,7 +420,7 @@ func (j *Journal) Durable() bool {
 	return j.records != nil && j.records.file != nil
 }
 
-// Keeps reports whether the next run would find an entry. It asks the disk, so it is for the end of a run.
+// Keeps reports whether the next run would find an entry. It tries a write to the disk, so it is for the end of a run.
 func (j *Journal) Keeps(e *Entry) bool {
 	j.mu.Lock()
 	saved := e != nil && len(e.blocks) > 0 && j.records.file != nil

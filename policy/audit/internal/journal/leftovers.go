@@ -14,7 +14,7 @@ import (
 
 // Leftovers is the work that the previous process has left in a directory.
 type Leftovers struct {
-	Stream  string     // of that process
+	Stream  string     // id of that process's stream
 	Records []Leftover // oldest first
 	Unsaved Unsaved
 	Intents [][]byte // from a release that kept them as lines, oldest first
@@ -69,7 +69,7 @@ func (d *Dir) parseRecords(content []byte, l *Leftovers) error {
 
 	type place struct{ number, index uint64 }
 	data := make(map[place][]byte)
-	lines := make(map[uint64]uint64) // of the open entries, by their numbers
+	lines := make(map[uint64]uint64) // for the open entries, by entry number
 	for at := headerSize; at+blockSize <= len(content); at += blockSize {
 		number := le.Uint64(content[at:])
 		tag := le.Uint64(content[at+tagAt:])

@@ -24,8 +24,7 @@ func (f *mappedFile) store(b []byte, at int64) error {
 	return err
 }
 
-// change lets write change the first size bytes of the file in memory. It returns false if they are not mapped, or if the
-// kernel answers with SIGBUS: the disk is full or broken, or somebody has cut the file.
+// change lets write change the first size bytes of the file in memory. It returns false if they are not mapped, or if the kernel raises SIGBUS: the disk is full or broken, or somebody has cut the file.
 func (f *mappedFile) change(size int64, write func(memory []byte)) (ok bool) {
 	if size > int64(len(f.memory)) || f.faulted {
 		return false

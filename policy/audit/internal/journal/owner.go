@@ -20,7 +20,7 @@ type Owner struct {
 	Sinks []string `json:"sinks"` // sorted
 	// Hint tells proxies with the same sinks apart. It may change between two runs of one proxy.
 	Hint string `json:"hint,omitempty"`
-	// StateDir tells that the journal was moved or copied. The files of its sinks may then have moved, too.
+	// StateDir reveals that the journal was moved or copied. The files of its sinks may then have moved, too.
 	StateDir string `json:"state_dir"`
 }
 

@@ -48,7 +48,7 @@ const (
 	marksSize = 2 * markSize
 
 	growBy = 64 << 10
-	// reservedBlocks are for answers and notes, so that a full file does not keep a loss from being noted.
+	// reservedBlocks are for responses and loss counts, so that a full file does not keep a loss from being recorded.
 	reservedBlocks = 64
 )
 
@@ -68,16 +68,16 @@ type Unsaved struct {
 type records struct {
 	dir    *Dir
 	stream string
-	limit  int64       // of the file, in bytes
-	ledger fair.Ledger // of the blocks that are not reserved
+	limit  int64
+	ledger fair.Ledger // covers the blocks that are not reserved
 
 	file   *mappedFile // nil: there is none, and err says why
 	err    error
-	size   int64    // of the file
-	free   []int32  // blocks
-	owners []*Entry // by their first block
-	count  int      // of the entries with blocks
-	number uint64   // of the latest entry
+	size   int64 // file size in bytes
+	free   []int32
+	owners []*Entry
+	count  int // entries that have blocks
+	number uint64
 
 	settled uint64
 	unsaved Unsaved
@@ -118,7 +118,7 @@ func (r *records) force(e *Entry) error {
 	return nil
 }
 
-// grow enlarges the file until n blocks are free.
+// grow enlarges the file until the given number of blocks is free.
 func (r *records) grow(n int, beyondLimit bool) error {
 	for len(r.free) < n {
 		size := r.size + growBy
@@ -141,7 +141,7 @@ func (r *records) grow(n int, beyondLimit bool) error {
 	return nil
 }
 
-// place gives an entry n free blocks, and writes it.
+// place gives an entry free blocks, and writes it.
 func (r *records) place(e *Entry, n int) {
 	r.number++
 	r.count++
@@ -238,7 +238,7 @@ func putHeader(block []byte, e *Entry, index int) {
 	le.PutUint64(block[tagAt:], tag)
 }
 
-// store writes to the file. After an error, the file is given up, and Journal.Check creates a new one.
+// store writes to the file. After an error, the file is abandoned, and Journal.Repair creates a new one.
 func (r *records) store(b []byte, at int64) {
 	if r.file == nil {
 		return
@@ -255,7 +255,7 @@ func (r *records) storeNumber(n uint64, at int64) {
 
 func (r *records) abandon(why error) {
 	if r.file != nil {
-		_ = r.file.Close() // why is the error that matters
+		_ = r.file.Close() // cause is the error that matters
 	}
 	r.file = nil
 	r.err = why
@@ -369,8 +369,7 @@ func damage(f *file, size int64) error {
 	return nil
 }
 
-// close closes the file. If the next process would find nothing in it, it becomes the draft of that process.
-// So that has room to count its losses, even if the disk fills in between.
+// close closes the file. If the next process would find nothing in it, it becomes the temporary file of that process, which then has space to count its losses, even if the disk fills in between.
 func (r *records) close() error {
 	f := r.file
 	r.file = nil

@@ -13,7 +13,7 @@ const (
 	maxDeliveries = 4
 )
 
-// partition writes the events for one partition of a request. top is the verdict for the whole request.
+// partition writes the events for one partition of a request. topLevel is the verdict for the whole request.
 func (f *Formatter) partition(p *join.Partition, top *join.Verdict) {
 	at := f.record.Exchange.At()
 	f.findEffects(top, p.Answer)
