@@ -255,7 +255,9 @@ func runs(batches codec.Array[codec.AckBatch], most int) (ranges []*policyv1.Ran
 	last := int64(-1)
 	for b := range batches.All() {
 		n := uint64(len(b.Types))
-		if b.FirstOffset <= last || b.LastOffset < b.FirstOffset || n == 0 || n > 1 && n != uint64(b.LastOffset-b.FirstOffset)+1 {
+		isAscending := b.FirstOffset > last && b.LastOffset >= b.FirstOffset
+		hasValidTypeCount := n == 1 || (n > 1 && n == uint64(b.LastOffset-b.FirstOffset)+1)
+		if !isAscending || !hasValidTypeCount {
 			return nil, true
 		}
 		last = b.LastOffset
