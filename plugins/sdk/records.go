@@ -19,7 +19,7 @@ type wanting struct {
 	d      *deciding
 	ctx    context.Context // context of the decision
 	id     uint64
-	asking sync.Mutex // one record at a time, because the host answers one request after the other
+	asking sync.Mutex // one record at a time, because the host serves one request after the other
 	chunks chan *policyv1.RecordsChunk
 }
 

@@ -29,10 +29,7 @@ import (
 // the error of open. Errors of the network and time-outs count as ErrUnavailable by themselves.
 var ErrUnavailable = errors.New("unavailable")
 
-// Serve runs a plugin. open creates the policy from its configuration, which is JSON, or {} if there is none. An error
-// of open refuses the configuration, unless it is an ErrUnavailable. The operator sees its text.
-// Serve never returns: it runs until ackproxy stops
-// the process or is gone.
+// Serve runs a plugin. open creates the policy from its configuration, which is JSON, or {} if there is none. An error from open refuses the configuration, unless it is an ErrUnavailable. The operator sees its text. Serve never returns: it runs until ackproxy stops the process or is gone.
 //
 // The policy can implement more interfaces:
 //

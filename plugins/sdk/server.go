@@ -45,7 +45,7 @@ func (s *service) GRPCClient(context.Context, *goplugin.GRPCBroker, *grpc.Client
 	return nil, errors.New("not a client")
 }
 
-// server answers the host.
+// server implements the gRPC service that the host calls.
 type server struct {
 	policyv1.UnimplementedPolicyServiceServer
 	open           func([]byte) (parts, error)
@@ -124,7 +124,7 @@ func (s *server) parts() (parts, error) {
 	return parts{}, status.Error(codes.FailedPrecondition, "not configured")
 }
 
-// Decide answers requests as they come. A policy that neither waits nor reads records gets one at a time.
+// Decide serves requests as they come. A policy that neither waits nor reads records gets one at a time.
 func (s *server) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, policyv1.DecideResponse]) error {
 	p, err := s.parts()
 	if err == nil && p.policy == nil {

@@ -19,7 +19,7 @@ func FromClient(c *policy.Client, nodes []policy.Node) *policyv1.EndpointsReques
 	return m
 }
 
-// ToClient translates back.
+// ClientFromProto is the inverse of ClientToProto.
 func ToClient(m *policyv1.EndpointsRequest) (*policy.Client, []policy.Node) {
 	c := &policy.Client{
 		Conn: toConn(m.GetConnection()), Principal: toPrincipal(m.GetPrincipal()), ClientID: m.GetClientId(), Software: m.GetSoftware(),
@@ -40,7 +40,7 @@ func FromTable(t *policy.Table) *policyv1.EndpointsResponse {
 	return m
 }
 
-// ToTable translates back. It refuses a table that has a broker twice.
+// ToTable is the inverse of TableToProto. It refuses a table that has a broker twice.
 func ToTable(m *policyv1.EndpointsResponse) (policy.Table, error) {
 	t := policy.Table{Host: m.GetHost(), PortBase: m.GetPortBase()}
 	for _, e := range m.GetNodes() {

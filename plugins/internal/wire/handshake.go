@@ -9,8 +9,7 @@ import "math"
 const (
 	CookieKey   = "ACKPROXY_PLUGIN"
 	CookieValue = "share-group-policy"
-	// Service is the name of the policy service in go-plugin, and PluginService the name of go-plugin's own health
-	// service.
+	// Service is the name of the policy service in go-plugin, and HealthService the name of go-plugin's own health service.
 	Service       = "policy"
 	HealthService = "plugin"
 )

@@ -10,8 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// FromOutcome translates an outcome, with the frame of its request if frame is true. The result shares no memory with
-// o.
+// FromOutcome translates an outcome, with the frame of its request if withFrame is true. The result shares no memory with o.
 func FromOutcome(o *policy.Outcome, frame bool) (*policyv1.Outcome, error) {
 	m := &policyv1.Outcome{
 		Kind: policyv1.OutcomeKind(o.Kind) + 1, Request: fromRequest(&o.Request, frame), Reply: fromReply(&o.Request, &o.Reply), Note: text(o.Note),
@@ -136,7 +135,7 @@ func toPieces(pieces []*policyv1.Piece) (all []policy.Piece) {
 	return all
 }
 
-// ToOutcome translates back. The outcome needs no Release.
+// ToOutcome is the inverse of OutcomeToProto. The outcome needs no Release.
 func ToOutcome(m *policyv1.Outcome) (*policy.Outcome, error) {
 	asked := m.GetRequest()
 	if asked == nil {
@@ -249,8 +248,7 @@ func asked(topics codec.Array[codec.AckTopic]) ([]*policyv1.Partition, error) {
 	return made, nil
 }
 
-// runs joins neighbouring offsets with the same type. It returns nil, and malformed is false, if there would be more
-// than most ranges.
+// runs joins neighbouring offsets with the same type. It returns nil, and malformed is false, if there would be more than maxCount ranges.
 func runs(batches codec.Array[codec.AckBatch], most int) (ranges []*policyv1.Range, malformed bool) {
 	last := int64(-1)
 	for b := range batches.All() {

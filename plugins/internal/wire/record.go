@@ -59,7 +59,7 @@ func FromRecord(topic codec.UUID, partition int32, offset int64, r *policy.Recor
 	return m
 }
 
-// ToRecord translates back.
+// ToRecord is the inverse of RecordToProto.
 func ToRecord(m *policyv1.Record) policy.Record {
 	r := policy.Record{
 		Offset: m.GetOffset(), Timestamp: m.GetTimestamp(), AppendTime: m.GetAppendTime(), Transactional: m.GetTransactional(), Key: m.Key, Value: m.Value,

@@ -21,7 +21,7 @@ const maxRanges = 1 << 17
 // ErrTooLarge means that a request or an outcome is too large for a plugin.
 var ErrTooLarge = fmt.Errorf("too large for the plugin: %w", policy.ErrTooMuch)
 
-// FromRequest translates a request, with its frame if frame is true. The result shares no memory with r.
+// FromRequest translates a request, with its frame if withFrame is true. The result shares no memory with r.
 func FromRequest(r *policy.Request, frame bool) (*policyv1.Request, error) {
 	m := fromRequest(r, frame)
 	ranges := 0
@@ -91,8 +91,7 @@ func fromPartition(p *policy.Partition) *policyv1.Partition {
 	return m
 }
 
-// ToRequest translates back. If m has a frame, the request is decoded from it, so that the result is the same as in the
-// proxy.
+// ToRequest is the inverse of RequestToProto. If m has a frame, the request is decoded from it, so that the result is the same as in the proxy.
 func ToRequest(m *policyv1.Request) (*policy.Request, error) {
 	if m == nil {
 		return nil, errors.New("no request")

@@ -1,4 +1,4 @@
-// Package sdktest sends requests to a policy in a unit test, without a proxy, a broker or a second process.
+// Package sdktest sends requests to a policy in a unit test, without a proxy, a broker or a second process. Start with [Request.Send].
 package sdktest
 
 import (
@@ -32,7 +32,7 @@ type Request struct {
 	Principal string   // as in User:alice
 	Records   []Record // with ascending offsets
 
-	BrokerError int16 // the broker's answer, which only Observe sees; 0: it has applied the acknowledgements
+	BrokerError int16 // the broker's error code, which only Observe sees; 0: it has applied the acknowledgements
 }
 
 // Send asks a policy about the request as the proxy does, and then shows it the outcome if it is a policy.Observer. The
