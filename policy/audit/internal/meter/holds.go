@@ -142,7 +142,7 @@ func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition
 		if !counts {
 			continue
 		}
-		for endsHold(r.Type) && len(rest) > 0 && rest[0].Applies() && endsHold(rest[0].Type) && r.Last < rest[0].First && r.Last+1 == rest[0].First {
+		for len(rest) > 0 && continuesHoldEnd(r, &rest[0]) {
 			r.Last = rest[0].Last // the three types count alike
 			rest = rest[1:]
 		}
@@ -161,6 +161,12 @@ func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition
 			}
 		}
 	}
+}
+
+// continuesHoldEnd reports whether next directly follows span, and both end the hold of their records.
+func continuesHoldEnd(span join.Span, next *join.Range) bool {
+	bothEndHold := endsHold(span.Type) && next.Applies() && endsHold(next.Type)
+	return bothEndHold && span.Last < next.First && span.Last+1 == next.First
 }
 
 func endsHold(typ int8) bool {
