@@ -9,13 +9,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// maxMembers limits the size of a control event's members, so that its line stays below MaxLine.
+// maxMembers limits the size of a control event's fields, so that its line stays below MaxLine.
 const maxMembers = 6 << 10
 
-// Members collects the members of the "control" object of a control event.
+// Members collects the fields of the "control" object of a control event.
 type Members struct{ encoded, omitted buffer }
 
-// Add adds a member. If encoding/json cannot encode the value, or if it does not fit, its name is listed in "omitted".
+// Add adds a field. If encoding/json cannot encode the value, or if it does not fit, its name is listed in "omitted".
 func (m *Members) Add(name string, value any) {
 	var encoded bytes.Buffer
 	encoder := json.NewEncoder(&encoded)
@@ -33,7 +33,7 @@ func (m *Members) Add(name string, value any) {
 	}
 }
 
-// Bytes returns the members in the form of record.Control.
+// Bytes returns the fields in the form of record.Control.
 func (m *Members) Bytes() []byte {
 	if m.omitted.len() == 0 {
 		return m.encoded.b

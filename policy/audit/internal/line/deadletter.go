@@ -12,11 +12,11 @@ import (
 
 // Limits of the member "dead_letters", in bytes.
 const (
-	lettersInAck  = 1024 // the rest goes to share.dead_letter lines
+	lettersInAck  = 1024 // the rest goes to share.dead_letter events
 	lettersInLine = 4096
 )
 
-// deadLetterReport writes the event for letters that no verdict names.
+// deadLetterReport writes the event for dead letters that no verdict names.
 func (f *Formatter) deadLetterReport() {
 	report := &f.record.DeadLetter
 	target := record.Target{Topic: report.TopicID, Partition: report.Partition}
@@ -24,8 +24,7 @@ func (f *Formatter) deadLetterReport() {
 	f.deadLetters(target, name, []policy.DeadLetter{report.DeadLetter}, report.DeliveryCount, report.At.Wall())
 }
 
-// findLetters formats the member "dead_letters" for the share.ack of a partition, and returns the letters that do not
-// fit. An empty list says that the request's letters are for other partitions.
+// findLetters formats the member "dead_letters" for the share.ack of a partition, and returns the dead letters that do not fit. An empty list says that the request's dead letters are for other partitions.
 func (f *Formatter) findLetters(target record.Target) (overflow []policy.DeadLetter) {
 	f.letters.truncate(0)
 	d := f.record.Exchange.Decision
@@ -46,7 +45,7 @@ func (f *Formatter) findLetters(target record.Target) (overflow []policy.DeadLet
 	return f.letters.deadLetters(own, 0, lettersInAck)
 }
 
-// deadLetters writes as many share.dead_letter events as the letters need.
+// deadLetters writes as many share.dead_letter events as the dead letters need.
 func (f *Formatter) deadLetters(target record.Target, topicName string, letters []policy.DeadLetter, count int16, at time.Time) {
 	for len(letters) > 0 {
 		f.beginEvent(tally.DeadLetter, at, f.record.Actor.Group)
@@ -65,7 +64,7 @@ func alike(a, b policy.DeadLetter) bool {
 	return a == b
 }
 
-// deadLetters appends the member "dead_letters" with as many letters as fit in room bytes, and returns the rest.
+// deadLetters appends the member "dead_letters" with as many dead letters as fit in maxBytes, and returns the rest.
 func (b *buffer) deadLetters(letters []policy.DeadLetter, count int16, room int) []policy.DeadLetter {
 	end := b.len() + room
 	b.raw(`,"dead_letters":[`)

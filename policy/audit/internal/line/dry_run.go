@@ -61,7 +61,7 @@ func groupDryRuns(runs []policy.DryRun, target record.Target) (all []dryRun) {
 	return all
 }
 
-// dryRun appends an element with its first range, and with the others as far as they fit in room bytes.
+// dryRun appends an element with its first range, and with the others as far as they fit in maxBytes.
 func (b *buffer) dryRun(group *dryRun, room int) {
 	end := b.len() + room - len("]}")
 	first := group.runs[0]

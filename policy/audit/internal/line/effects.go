@@ -17,8 +17,7 @@ var CloseNames = [...]string{
 	policy.CloseBefore: "before", policy.CloseAfter: "after", policy.CloseReplied: "replied", policy.CloseTruncated: "truncated",
 }
 
-// findEffects formats what policies did in addition to editing ranges: errors in the answer, delays, a closed
-// connection, and failures. Each element begins with a comma. answer is the error for the event's partition, or nil.
+// findEffects formats what policies did in addition to editing ranges: errors in the answer, delays, a closed connection, and failures. Each element begins with a comma. injected is the error for the event's partition, or nil.
 func (f *Formatter) findEffects(top *join.Verdict, answer *policy.ReplyEdit) {
 	b := &f.effects
 	b.truncate(0)

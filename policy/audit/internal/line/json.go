@@ -23,7 +23,7 @@ var plain = func() (t [256]bool) {
 	return t
 }()
 
-// buffer builds JSON. Most methods take what stands before the value, such as `,"first":`.
+// buffer builds JSON. Most methods take the prefix of the value, such as `,"first":`.
 type buffer struct{ b []byte }
 
 func (b *buffer) len() int          { return len(b.b) }
@@ -51,7 +51,7 @@ func (b *buffer) text(before, s string) {
 	b.b = appendText(b.b, s)
 }
 
-// short is text with the limit maxShort. It is for texts that may appear several times in a line.
+// short is writeString with the limit maxShort. It is for texts that may appear several times in a line.
 func (b *buffer) short(before, s string) {
 	b.raw(before)
 	b.b = appendEscaped(b.b, s, maxShort)
@@ -151,9 +151,7 @@ func appendText[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(dst, '"')
 }
 
-// appendEscaped appends s as a JSON string. Bytes that are not UTF-8 become U+FFFD. Control characters and the
-// separators U+2028 and U+2029 are escaped, because some readers and terminals would interpret them. Text beyond most
-// bytes is cut, and the missing bytes are counted.
+// appendEscaped appends s as a JSON string. Bytes that are not UTF-8 become U+FFFD. Control characters and the separators U+2028 and U+2029 are escaped, because some readers and terminals would interpret them. Text beyond maxBytes is cut, and the missing bytes are counted.
 func appendEscaped[T ~string | ~[]byte](dst []byte, s T, most int) []byte {
 	dst = append(dst, '"')
 	start := len(dst)

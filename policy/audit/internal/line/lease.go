@@ -130,8 +130,7 @@ func (f *Formatter) ended(e *leaseEvent, ranges []record.Delivery) {
 	out.deliveryLimit(e.limit)
 }
 
-// deliveryRanges appends ranges that were delivered. ended is when they were acknowledged or lapsed, and zero in an
-// event about the delivery itself.
+// deliveryRanges appends ranges that were delivered. endedAt is when they were acknowledged or lapsed, and zero in an event about the delivery itself.
 func (f *Formatter) deliveryRanges(b *buffer, all []record.Delivery, ended record.Time) {
 	start := b.len()
 	for i := range all {

@@ -26,7 +26,7 @@ func appendMillis(dst []byte, d time.Duration) []byte {
 	return appendDecimals(dst, micros%1000, 1000)
 }
 
-// appendDecimals appends a point and the decimals of the fraction part/whole. whole is a power of ten.
+// appendDecimals appends a point and the decimals of the fraction numerator/denominator. denominator is a power of ten.
 func appendDecimals(dst []byte, part, whole uint64) []byte {
 	point := len(dst)
 	dst = appendUint(dst, whole+part) // the leading 1 keeps the zeros after it

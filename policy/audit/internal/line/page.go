@@ -36,7 +36,7 @@ type pager struct {
 	edit                     edit // the element of "policy" that gets edited, without ranges
 }
 
-// paginate returns at least one page. Each has at most room bytes, or a single range.
+// paginate returns at least one page. Each has at most maxBytes, or a single range.
 func (p *pager) paginate(a *join.Ack, room int) []page {
 	if cap(p.pages) > 16 {
 		p.pages = nil

@@ -14,7 +14,7 @@ import (
 // The metrics in this file count only offsets that a broker has delivered over the connection that mentions them. So a
 // client's claim changes none of them.
 
-// These margins are those of the readers of the log, so that both count the same locks.
+// These margins match the readers of the log, so that both count the same locks.
 const (
 	// lockTolerance is how late a broker's timer may be. An acknowledgement without an error is in time within it.
 	lockTolerance = 250 * time.Millisecond
@@ -69,8 +69,7 @@ func (v *holdVecs) delete(group, topic string) {
 	v.late.DeleteLabelValues(group, topic)
 }
 
-// Needs reports whether a delivery changes any metric. The usual one does not, so a log without share.acquire lines can
-// leave it out.
+// Needs reports whether a delivery changes any metric. The usual one does not, so a log without share.acquire events can leave it out.
 func (m *Meter) Needs(d *policy.Delivery) bool {
 	isRedelivery := func(a policy.Acquisition) bool { return a.DeliveryCount > 1 }
 	return m != nil && (len(d.Markers) > 0 || slices.ContainsFunc(d.Acquired, isRedelivery))
@@ -81,7 +80,7 @@ func plausible(d *record.Delivery) bool {
 	return 0 <= d.First && d.First <= d.Last && d.Last-d.First < policy.MostCounted
 }
 
-// countDelivery counts redeliveries, and notes the transaction markers.
+// countDelivery counts redeliveries, and records the transaction markers.
 func (m *Meter) countDelivery(s *series, lease *record.Lease) {
 	for i := range lease.Deliveries {
 		d := &lease.Deliveries[i]
@@ -200,8 +199,7 @@ func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.De
 	if records == 0 {
 		return
 	}
-	// A slow member often gets its own expired records again. Its acknowledgement then seems to be in time for the new
-	// delivery, but it is the answer to the old one.
+	// A slow member often gets its own expired records again. Its acknowledgement then seems to be in time for the new delivery, but it belongs to the old delivery.
 	var answered int64
 	if late || d.Count > 1 {
 		answered = m.answer(key.ofMember(exchange.Actor.Member), d)
@@ -237,7 +235,7 @@ func lockUsed(x *record.Exchange, d *record.Delivery, held time.Duration) float6
 	return max(0, 1-left.Seconds()/lock.Seconds())
 }
 
-// noteGap notes offsets that the member has reported as empty.
+// noteGap records offsets that the member has reported as empty.
 func (m *Meter) noteGap(key deliveryKey, d *record.Delivery, applied bool) {
 	if applied && !m.counted.has(key) {
 		return

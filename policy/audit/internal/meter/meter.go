@@ -1,5 +1,4 @@
-// Package meter has the metrics of acknowledgements and deliveries. It counts each record before any sink sees it, so no sink can hold
-// up or change a count.
+// Package meter has the metrics of acknowledgements and deliveries. A [Meter] counts each record before any sink sees it, so no sink can hold up or change a count.
 package meter
 
 import (

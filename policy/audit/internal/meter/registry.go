@@ -11,7 +11,7 @@ import (
 // error.
 type Registry struct {
 	Registerer prometheus.Registerer // nil: nothing is registered
-	Err        error                 // of all registrations so far
+	Err        error                 // the errors of all registrations so far
 
 	registered []prometheus.Collector
 }

@@ -47,7 +47,7 @@ func (m *Meter) find(group []byte, topic string) *series {
 	return s
 }
 
-// found is a result of find.
+// found is a result of getSeriesCached.
 type found struct {
 	series *series
 	group  []byte
