@@ -21,7 +21,7 @@ func TestNoAllocations(t *testing.T) {
 			got = 0
 			var m ShareAcknowledgeRequest
 			if o, p := m.Decode(body, 0, 2); o != Exact {
-				t.Error(o, p)
+				t.Errorf("Decode() = %v, %v, want exact", o, p)
 			}
 			for topic := range m.Topics.All() {
 				for p := range topic.Partitions.All() {
@@ -34,7 +34,7 @@ func TestNoAllocations(t *testing.T) {
 			}
 		})
 		if allocs != 0 || got != want || want == 0 {
-			t.Errorf("%s: %v allocations, %d batches of %d", name, allocs, got, want)
+			t.Errorf("%s: got %v allocations and %d batches, want 0 and %d", name, allocs, got, want)
 		}
 	}
 }
@@ -52,10 +52,10 @@ func TestHeadersAllocateNothing(t *testing.T) {
 	frame := requestFrame(KeyShareAcknowledge, 2, nil)
 	if n := testing.AllocsPerRun(10, func() {
 		if _, _, o, _ := DecodeRequestHeader(frame, 0); o != Exact {
-			t.Error(o)
+			t.Errorf("decode outcome: got %v, want exact", o)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("allocations: got %v, want 0", n)
 	}
 }
 
@@ -66,9 +66,9 @@ func TestManyBatchesCostTheirBytes(t *testing.T) {
 	// The count is that of the whole process. The average of several runs is rounded down, so it leaves out what the runtime does once.
 	if n := testing.AllocsPerRun(10, func() {
 		if o, p := m.Decode(body, 0, 2); o != Exact {
-			t.Error(o, p)
+			t.Errorf("Decode() = %v, %v, want exact", o, p)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("allocations: got %v, want 0", n)
 	}
 }

@@ -53,7 +53,7 @@ func BenchmarkDecodeShareAcknowledge(b *testing.B) {
 		run("ours", func() {
 			var m ShareAcknowledgeRequest
 			if o, _ := m.Decode(body, 0, 2); o != Exact {
-				b.Fatal(o)
+				b.Fatalf("decode outcome: got %v, want exact", o)
 			}
 		})
 		run("kmsg", func() {
@@ -65,7 +65,7 @@ func BenchmarkDecodeShareAcknowledge(b *testing.B) {
 		run("ours-iterate", func() {
 			var m ShareAcknowledgeRequest
 			if o, _ := m.Decode(body, 0, 2); o != Exact {
-				b.Fatal(o)
+				b.Fatalf("decode outcome: got %v, want exact", o)
 			}
 			for t := range m.Topics.All() {
 				for p := range t.Partitions.All() {

@@ -25,7 +25,7 @@ func visit[T element](c *counter, a Array[T], f func(*counter, T)) {
 		f(c, e)
 	}
 	if n != a.Len() {
-		c.t.Fatalf("%d elements of %d", n, a.Len())
+		c.t.Fatalf("iterated %d elements, want %d", n, a.Len())
 	}
 }
 
@@ -35,7 +35,7 @@ func (c *counter) tags(t Tags) {
 		n++
 	}
 	if n != t.Len() {
-		c.t.Fatalf("%d tags of %d", n, t.Len())
+		c.t.Fatalf("iterated %d tags, want %d", n, t.Len())
 	}
 }
 

@@ -24,7 +24,7 @@ func mustDecode(t *testing.T, body []byte, version int16) ShareAcknowledgeReques
 	t.Helper()
 	var m ShareAcknowledgeRequest
 	if o, p := m.Decode(body, 0, version); o != Exact {
-		t.Fatal(o, p)
+		t.Fatalf("Decode() = %v, %v, want exact", o, p)
 	}
 	return m
 }
@@ -52,13 +52,13 @@ func TestStripBatches(t *testing.T) {
 		for p := range topic.Partitions.All() {
 			wantTags(t, p.Tags, 6, "partition")
 			if p.Batches.Len() != 0 {
-				t.Errorf("%d batches left", p.Batches.Len())
+				t.Errorf("batches left: got %d, want 0", p.Batches.Len())
 			}
 		}
 	}
 	wantTags(t, got.Tags, 7, "message")
 	if got.ShareSessionEpoch != 7 || string(got.GroupID) != "g" || string(got.MemberID) != "m" {
-		t.Errorf("%+v", got)
+		t.Errorf("edited request: got %+v, want epoch 7, group g and member m", got)
 	}
 	if after := m.Append(nil, 2); !bytes.Equal(before, after) {
 		t.Error("the edit changed what it was made from")
@@ -86,7 +86,7 @@ func TestAppendCopies(t *testing.T) {
 	buffer := append(slices.Clone(body), make([]byte, 100)...) // space where the next frame would be
 	before := slices.Clone(buffer)
 	if o, p := fetch.Decode(buffer[:len(body)], 0, 0); o != Exact {
-		t.Fatal(o, p)
+		t.Fatalf("Decode() = %v, %v, want exact", o, p)
 	}
 	fetch.Topics.Append(AckTopic{TopicID: UUID{2}})
 	if !bytes.Equal(buffer, before) || fetch.Topics.Len() != 2 {
@@ -122,7 +122,7 @@ func TestElementsChangeCarrier(t *testing.T) {
 		for topic := range topics.All() {
 			for p := range topic.Partitions.All() {
 				if p.PartitionIndex != 4 {
-					t.Errorf("partition %d", p.PartitionIndex)
+					t.Errorf("partition: got %d, want 4", p.PartitionIndex)
 				}
 				return p.PartitionMaxBytes
 			}
@@ -131,10 +131,10 @@ func TestElementsChangeCarrier(t *testing.T) {
 	}
 	var v0, v1 ShareFetchRequest
 	if o, p := v0.Decode(fetch.Append(nil, 0), 0, 0); o != Exact || maxBytes(v0.Topics) != 1<<20 {
-		t.Error("v0", o, p, maxBytes(v0.Topics))
+		t.Errorf("v0: got %v, %v and PartitionMaxBytes %d, want exact and 1 MiB", o, p, maxBytes(v0.Topics))
 	}
 	if o, p := v1.Decode(v0.Append(nil, 1), 0, 1); o != Exact || maxBytes(v1.Topics) != 0 {
-		t.Error("v1 from v0", o, p, maxBytes(v1.Topics))
+		t.Errorf("v1 from v0: got %v, %v and PartitionMaxBytes %d, want exact and 0", o, p, maxBytes(v1.Topics))
 	}
 	ack := mustDecode(t, (&ShareAcknowledgeRequest{Topics: v0.Topics}).Append(nil, 1), 1)
 	if maxBytes(ack.Topics) != 0 {
@@ -160,12 +160,12 @@ func TestLeaderChangesCarrier(t *testing.T) {
 	want := []int32{2, 17, -1, -1}
 	var back TxnShareAcknowledgeResponse
 	if o, p := back.Decode(txn.Append(nil, 0), 0, 0); o != Exact || !slices.Equal(leaders(back.Responses), want) {
-		t.Fatal(o, p, leaders(back.Responses))
+		t.Fatalf("got %v, %v and leaders %v, want exact and %v", o, p, leaders(back.Responses), want)
 	}
 	var ack ShareAcknowledgeResponse
 	body := (&ShareAcknowledgeResponse{Responses: back.Responses}).Append(nil, 2)
 	if o, p := ack.Decode(body, 0, 2); o != Exact || !slices.Equal(leaders(ack.Responses), want) {
-		t.Fatal(o, p, leaders(ack.Responses))
+		t.Fatalf("got %v, %v and leaders %v, want exact and %v", o, p, leaders(ack.Responses), want)
 	}
 }
 
@@ -176,13 +176,13 @@ func TestCreatedResults(t *testing.T) {
 	var m, back ShareFetchResponse
 	m.Responses.Append(topic)
 	if o, p := back.Decode(m.Append(nil, 2), 0, 2); o != Exact {
-		t.Fatal(o, p)
+		t.Fatalf("Decode() = %v, %v, want exact", o, p)
 	}
 	for topic := range back.Responses.All() {
 		for r := range topic.Partitions.All() {
 			if r.PartitionIndex != 3 || r.AcknowledgeErrorCode != 121 || r.ErrorCode != 0 || r.Records == nil || len(r.Records) > 0 ||
 				r.CurrentLeader.LeaderID != -1 || r.CurrentLeader.LeaderEpoch != -1 {
-				t.Errorf("%+v", r)
+				t.Errorf("result: got %+v, want partition 3 with only acknowledge code 121, empty records and no leader", r)
 			}
 		}
 	}
@@ -209,7 +209,7 @@ func TestBreak(t *testing.T) {
 		break
 	}
 	if !slices.Equal(offsets, []int64{1, 2}) || !slices.Equal(tags, []uint32{1}) {
-		t.Error(offsets, tags)
+		t.Errorf("got offsets %v and tags %v, want [1 2] and [1]", offsets, tags)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestRangesAreNotExpanded(t *testing.T) {
 		for p := range topic.Partitions.All() {
 			list := slices.Collect(p.Batches.All())
 			if len(list) != 2 || list[0].LastOffset != math.MaxInt64-1 || list[1].FirstOffset != math.MinInt64 || list[1].Types == nil {
-				t.Errorf("%+v", list)
+				t.Errorf("batches: got %+v, want both ranges as they were encoded", list)
 			}
 		}
 	}
@@ -233,14 +233,14 @@ func TestAppendRefusesOtherVersions(t *testing.T) {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Errorf("version %d was written", version)
+					t.Errorf("Append of version %d did not panic", version)
 				}
 			}()
 			(&ShareFetchRequest{}).Append(nil, version)
 		}()
 		var m ShareFetchRequest
 		if o, p := m.Decode(nil, 0, version); o != Opaque || p != nil {
-			t.Errorf("version %d is %v, %v", version, o, p)
+			t.Errorf("version %d: got %v, %v, want opaque without a problem", version, o, p)
 		}
 	}
 }

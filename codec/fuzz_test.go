@@ -96,10 +96,10 @@ func checkBody[M message, P coder[M]](t *testing.T, body []byte, version int16, 
 	var m2 M
 	o2, p2, n := decodeCarefully(&m2, body, at, version, tr)
 	if o != o2 || !reflect.DeepEqual(p, p2) {
-		t.Fatalf("%v %v, but carefully %v %v", o, p, o2, p2)
+		t.Fatalf("Decode() = %v, %v, but the diagnostic walk gives %v, %v", o, p, o2, p2)
 	}
 	if (o == Exact) != (p == nil) || p != nil && (p.At < at || p.At > at+len(body) || p.Reason == "") {
-		t.Fatalf("%v with problem %v", o, p)
+		t.Fatalf("got %v with problem %v, want a problem inside the body unless it is exact", o, p)
 	}
 	c := counter{t: t, left: len(body)}
 	count(&c, &m)
@@ -114,18 +114,18 @@ func checkBody[M message, P coder[M]](t *testing.T, body []byte, version int16, 
 	checkKmsg(t, o, body, again, version, other)
 	if o == Exact {
 		if !bytes.Equal(again, body) {
-			t.Fatalf("exact, but\n   %x\n-> %x", body, again)
+			t.Fatalf("an exact body encodes differently:\n   %x\n-> %x", body, again)
 		}
 		checkAllocs[M, P](t, body, version, count)
 		return
 	}
 	if bytes.Equal(again, body) {
-		t.Fatalf("tolerated for %v, but exact", p)
+		t.Fatalf("a body that is tolerated for %v encodes to the same bytes", p)
 	}
 	tr2 := newTreeTracer(t)
 	var m3 M
 	if o, p, _ := decodeCarefully(&m3, again, 0, version, tr2); o != Exact {
-		t.Fatalf("%x\n-> %x is %v: %v", body, again, o, p)
+		t.Fatalf("%x\n-> %x is %v, want exact: %v", body, again, o, p)
 	}
 	wantEqual(t, "fields of the canonical form", withoutDefaults(tr2.section("fields")), withoutDefaults(tr.section("fields")))
 }
@@ -141,10 +141,10 @@ func checkKmsg(t *testing.T, o Outcome, body, canonical []byte, version int16, o
 		return
 	}
 	if err := other.ReadFrom(body); err != nil {
-		t.Fatalf("%v, but kmsg: %v", o, err)
+		t.Fatalf("the body is %v, but kmsg fails: %v", o, err)
 	}
 	if theirs := other.AppendTo(nil); !bytes.Equal(theirs, canonical) {
-		t.Fatalf("%v, but\nours %x\nkmsg %x", o, canonical, theirs)
+		t.Fatalf("the body is %v, but the encodings differ:\nours %x\nkmsg %x", o, canonical, theirs)
 	}
 }
 
@@ -174,7 +174,7 @@ func checkAllocs[M message, P coder[M]](t *testing.T, body []byte, version int16
 	var m M // it escapes here, because it is decoded through a type parameter
 	allocs := testing.AllocsPerRun(8, func() {
 		if o, _ := P(&m).Decode(body, 0, version); o != Exact {
-			t.Error(o)
+			t.Errorf("decode outcome: got %v, want exact", o)
 		}
 		c.left = len(body)
 		count(&c, &m)
@@ -220,7 +220,7 @@ func FuzzRequestHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, frame []byte, txnKey int16) {
 		h, body, o, p := DecodeRequestHeader(frame, txnKey)
 		if (p == nil) != (o == Exact || o == Opaque) {
-			t.Fatalf("%v with problem %v", o, p)
+			t.Fatalf("got %v with problem %v, want a problem only if tolerated or anomalous", o, p)
 		}
 		checkInspection(t, frame, txnKey, o)
 		if o == Anomalous {
@@ -228,17 +228,17 @@ func FuzzRequestHeader(f *testing.F) {
 		}
 		again := h.Append(nil)
 		if exact := bytes.Equal(again, frame[4:body]); exact != (o != Tolerated) {
-			t.Fatalf("%v, but\n   %x\n-> %x", o, frame[4:body], again)
+			t.Fatalf("the header is %v, want a different encoding only if tolerated:\n   %x\n-> %x", o, frame[4:body], again)
 		}
 		whole := append(make([]byte, 4), again...)
 		SetSize(whole)
 		h2, _, o2, p2 := DecodeRequestHeader(whole, txnKey)
 		if o2 != Exact && o2 != Opaque {
-			t.Fatalf("%x\n-> %x is %v: %v", frame, whole, o2, p2)
+			t.Fatalf("%x\n-> %x is %v, want exact or opaque: %v", frame, whole, o2, p2)
 		}
 		if h2.APIKey != h.APIKey || h2.APIVersion != h.APIVersion || h2.CorrelationID != h.CorrelationID ||
 			h2.Version != h.Version || !bytes.Equal(h2.ClientID, h.ClientID) || (h2.ClientID == nil) != (h.ClientID == nil) {
-			t.Fatalf("%+v\n-> %+v", h, h2)
+			t.Fatalf("the header changed in a round trip: %+v\n-> %+v", h, h2)
 		}
 	})
 }
@@ -252,10 +252,10 @@ func checkInspection(t *testing.T, frame []byte, txnKey int16, header Outcome) {
 			t.Fatal("not everything that was opened was closed")
 		}
 		if (i.Problem == nil) != (i.Outcome == Exact || i.Outcome == Opaque) {
-			t.Fatalf("%v with problem %v", i.Outcome, i.Problem)
+			t.Fatalf("got %v with problem %v, want a problem only if tolerated or anomalous", i.Outcome, i.Problem)
 		}
 		if kind == Request && header != Opaque && i.Outcome < header {
-			t.Fatalf("%v, but its header is %v", i.Outcome, header)
+			t.Fatalf("the frame is %v, want no better than its header, which is %v", i.Outcome, header)
 		}
 		if i.Outcome == Exact {
 			tr.done(len(frame))

@@ -44,7 +44,7 @@ func goldenFrames(t testing.TB) []golden {
 		d := json.NewDecoder(bytes.NewReader(text))
 		d.UseNumber()
 		if err := d.Decode(&file); err != nil {
-			t.Fatal(name, err)
+			t.Fatalf("decode %s: %v", name, err)
 		}
 		if len(file.Vectors) < atLeast {
 			t.Fatalf("%s holds %d frames, want at least %d", name, len(file.Vectors), atLeast)
@@ -55,7 +55,7 @@ func goldenFrames(t testing.TB) []golden {
 		g := &all[i]
 		var err error
 		if g.frame, err = hex.DecodeString(g.Hex); err != nil || len(g.frame) != g.FrameBytes {
-			t.Fatal(g.Name, len(g.frame), err)
+			t.Fatalf("%s: got %d bytes and error %v, want %d bytes", g.Name, len(g.frame), err, g.FrameBytes)
 		}
 	}
 	return all
@@ -103,7 +103,7 @@ func TestGoldenDecodedFrames(t *testing.T) {
 				t.Fatalf("outcome %v, want %v: %v", i.Outcome, want, i.Problem)
 			}
 			if unread := i.Outcome == Anomalous && i.Problem.Field == "Size"; !unread && (i.API != g.API || i.APIKey != g.Key || i.APIVersion != g.Version) {
-				t.Errorf("%s, key %d, version %d", i.API, i.APIKey, i.APIVersion)
+				t.Errorf("got %s, key %d, version %d, want %s, %d, %d", i.API, i.APIKey, i.APIVersion, g.API, g.Key, g.Version)
 			}
 			checkProblem(t, &g, i)
 			if got := hex.EncodeToString(i.Trailing); got != g.Trailing {
@@ -143,14 +143,14 @@ func checkProblem(t *testing.T, g *golden, i Inspection) {
 	}
 	p := i.Problem
 	if p == nil {
-		t.Fatal("no problem")
+		t.Fatal("got no problem for a frame that is not exact")
 	}
 	want := strings.Replace(g.Reason, "left after body", "left after the body", 1)
 	if !strings.Contains(p.Reason, want) {
 		t.Errorf("reason %q, want %q in it", p.Reason, want)
 	}
 	if p.At < 0 || p.At > len(g.frame) {
-		t.Errorf("byte %d of %d", p.At, len(g.frame))
+		t.Errorf("the problem is at byte %d, want it within %d bytes", p.At, len(g.frame))
 	}
 }
 
@@ -194,7 +194,7 @@ func reencode(t *testing.T, what string, body []byte, version int16) []byte {
 		t.Fatal("no message for", what)
 	}
 	if o, p := m.Decode(body, 0, version); o > Tolerated {
-		t.Fatal(o, p)
+		t.Fatalf("Decode() = %v, %v, want exact or tolerated", o, p)
 	}
 	return m.Append(nil, version)
 }
@@ -211,7 +211,7 @@ func TestGoldenOtherFrames(t *testing.T) {
 			tr := newTreeTracer(t)
 			i := Inspect(g.frame, g.query(), tr)
 			if i.Outcome != Opaque || i.Problem != nil {
-				t.Fatalf("%v: %v", i.Outcome, i.Problem)
+				t.Fatalf("Inspect() = %v, %v, want opaque without a problem", i.Outcome, i.Problem)
 			}
 			if i.API != g.API || i.Header.Version != g.HeaderVersion {
 				t.Errorf("%s, header version %d, want %s and %d", i.API, i.Header.Version, g.API, g.HeaderVersion)
@@ -223,6 +223,6 @@ func TestGoldenOtherFrames(t *testing.T) {
 		})
 	}
 	if others < 40 {
-		t.Fatalf("only %d frames of other APIs", others)
+		t.Fatalf("frames of other APIs: got %d, want at least 40", others)
 	}
 }

@@ -80,24 +80,24 @@ func TestInspectBadFrame(t *testing.T) {
 		tr := newTreeTracer(t)
 		i := Inspect(frame, Query{}, tr)
 		if i.Outcome != Anomalous || i.Problem.At > n || i.Problem.Field == "" {
-			t.Fatalf("%d bytes: %v %v", n, i.Outcome, i.Problem)
+			t.Fatalf("%d bytes: got %v, %v, want anomalous at a field within them", n, i.Outcome, i.Problem)
 		}
 		tr.done(min(tr.next, i.Problem.At))
 		fields, _ := tr.section("fields").(map[string]any)
 		if group, ok := fields["GroupId"]; ok != (n >= 17) || ok && group != "g" {
-			t.Errorf("%d bytes: group %v", n, group)
+			t.Errorf("%d bytes: got group %v, want g from 17 bytes on", n, group)
 		}
 	}
 	frame := bytes.Clone(whole)
 	frame[3]++
 	tr := newTreeTracer(t)
 	if i := Inspect(frame, Query{}, tr); i.Outcome != Anomalous || i.Problem.Field != "Size" {
-		t.Error(i.Outcome, i.Problem)
+		t.Errorf("Inspect() = %v, %v, want anomalous at Size", i.Outcome, i.Problem)
 	}
 	tr.done(len(frame))
 	for n := range 4 {
 		if i := Inspect(whole[:n], Query{}, nil); i.Outcome != Anomalous || i.Problem.Field != "Size" {
-			t.Error(n, i.Outcome, i.Problem)
+			t.Errorf("%d bytes: got %v, %v, want anomalous at Size", n, i.Outcome, i.Problem)
 		}
 	}
 }
@@ -114,10 +114,10 @@ func TestInspectHeaderAndBody(t *testing.T) {
 		SetSize(frame)
 		i := Inspect(frame, Query{}, nil)
 		if i.Problem == nil || i.Problem.Field != want || (i.Outcome == Tolerated) != (want == "ClientId") {
-			t.Errorf("%x: %v %v", body, i.Outcome, i.Problem)
+			t.Errorf("%x: got %v, %v, want a problem at %q", body, i.Outcome, i.Problem, want)
 		}
 		if trailing := i.Outcome == Tolerated && len(body) == 9; (len(i.Trailing) == 1) != trailing {
-			t.Errorf("%x: trailing %x", body, i.Trailing)
+			t.Errorf("%x: got trailing bytes %x, want one = %v", body, i.Trailing, trailing)
 		}
 	}
 }

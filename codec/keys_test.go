@@ -61,7 +61,7 @@ func TestKeys(t *testing.T) {
 		KeyUnregisterController: "UnregisterController",
 	} {
 		if Name(key) != name || !Known(key) {
-			t.Errorf("key %d is %q", key, Name(key))
+			t.Errorf("Name(%d) = %q, want %q", key, Name(key), name)
 		}
 	}
 	if KeyShareFetch != 78 || KeyShareAcknowledge != 79 || KeyAddRaftVoter != 80 || KeyUnregisterController != 94 {
@@ -71,14 +71,14 @@ func TestKeys(t *testing.T) {
 		_, request := RequestHeaderVersion(key, 0)
 		_, response := ResponseHeaderVersion(key, 0)
 		if Known(key) || Name(key) != "" || MaxVersion(key) != -1 || request || response {
-			t.Errorf("key %d is known", key)
+			t.Errorf("key %d is known, want it unknown", key)
 		}
 	}
 	if _, ok := RequestHeaderVersion(KeyShareFetch, -1); ok {
 		t.Error("a negative version has a header")
 	}
 	if v, ok := RequestHeaderVersion(KeyApiVersions, 99); !ok || v != 2 {
-		t.Error("ApiVersions of an unknown version has header", v)
+		t.Errorf("header version of ApiVersions v99: got %d, want 2", v)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestImports(t *testing.T) {
 		}
 	}
 	if files < 10 {
-		t.Fatalf("only %d files were looked at", files)
+		t.Fatalf("checked files: got %d, want at least 10", files)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestTexts(t *testing.T) {
 		(&Problem{Reason: "r", At: 4}).Error():             "r at byte 4",
 	} {
 		if got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("text: got %q, want %q", got, want)
 		}
 	}
 	for ty := Bool; ty <= TagHeader; ty++ {

@@ -117,23 +117,23 @@ func differ[M message, P coder[M]](t *testing.T, highest int16, newKmsg func() k
 
 		var m M
 		if o, p := P(&m).Decode(body, 0, version); o != Exact {
-			t.Fatalf("v%d %v: %v\n%x", version, o, p, body)
+			t.Fatalf("v%d: Decode() = %v, %v, want exact\n%x", version, o, p, body)
 		}
 		if ours := P(&m).Append(nil, version); !bytes.Equal(ours, body) {
-			t.Fatalf("v%d\nkmsg %x\nours %x", version, body, ours)
+			t.Fatalf("v%d: the encodings differ:\nkmsg %x\nours %x", version, body, ours)
 		}
 		rebuild(&m)
 		ours := P(&m).Append([]byte("before"), version)[len("before"):]
 		if !bytes.Equal(ours, body) {
-			t.Fatalf("v%d rebuilt\nkmsg %x\nours %x", version, body, ours)
+			t.Fatalf("v%d: the rebuilt encoding differs:\nkmsg %x\nours %x", version, body, ours)
 		}
 		back := newKmsg()
 		back.SetVersion(version)
 		if err := back.ReadFrom(ours); err != nil {
-			t.Fatal(version, err)
+			t.Fatalf("v%d: kmsg cannot read our encoding: %v", version, err)
 		}
 		if again := back.AppendTo(nil); !bytes.Equal(again, ours) {
-			t.Fatalf("v%d\nours %x\nkmsg %x", version, ours, again)
+			t.Fatalf("v%d: kmsg encodes our bytes differently:\nours %x\nkmsg %x", version, ours, again)
 		}
 	}
 }

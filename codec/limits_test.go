@@ -95,10 +95,10 @@ func TestLimits(t *testing.T) {
 			o, p := m.Decode(c.body, 0, 1)
 			want := Problem{Reason: c.reason, At: c.at, Field: c.field}
 			if o != c.outcome || p != nil && *p != want || (p == nil) != (c.outcome == Exact) {
-				t.Fatalf("%v %+v\nwant %v %+v", o, p, c.outcome, want)
+				t.Fatalf("Decode() = %v %+v\nwant %v %+v", o, p, c.outcome, want)
 			}
 			if again := m.Append(nil, 1); o == Exact && !bytes.Equal(again, c.body) {
-				t.Error("comes out otherwise")
+				t.Error("an exact body encodes to different bytes")
 			}
 		})
 	}
@@ -109,7 +109,7 @@ func TestProblemAtCountsFromTheFrame(t *testing.T) {
 	var m ShareAcknowledgeRequest
 	_, p := m.Decode(cat(0, 0, zeros[:4], 0), 31, 1)
 	if p == nil || p.At != 37 || p.Error() != "null for a non-nullable array at byte 37 (Topics)" {
-		t.Error(p)
+		t.Errorf("problem: got %v, want a null array at byte 37 (Topics)", p)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestBool(t *testing.T) {
 	for b, want := range map[int]Outcome{0: Exact, 1: Exact, 2: Tolerated, 255: Tolerated} {
 		var m ShareAcknowledgeRequest
 		if o, p := m.Decode(cat(0, 0, zeros[:4], b, 1, 0), 0, 2); o != want || m.IsRenewAck != (b != 0) {
-			t.Errorf("byte %d is %v, %v: %v", b, m.IsRenewAck, o, p)
+			t.Errorf("byte %d: got %v, %v (%v), want %v, %v", b, m.IsRenewAck, o, p, b != 0, want)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestKnownTags(t *testing.T) {
 				t.Fatalf("%v, want %v: %v", o, c.outcome, p)
 			}
 			if p != nil && p.Field != "Responses[0].Partitions[0]."+c.field {
-				t.Errorf("field %s", p.Field)
+				t.Errorf("field of the problem: got %s, want the first partition's %s", p.Field, c.field)
 			}
 			for topic := range m.Responses.All() {
 				for r := range topic.Partitions.All() {
@@ -204,7 +204,7 @@ func TestRequestHeaders(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h, body, o, p := DecodeRequestHeader(c.frame, 95)
 			if o != c.outcome || o != Anomalous && (h.Version != c.version || body != c.body || len(h.ClientID) > 0) {
-				t.Errorf("%v %v, header %+v, body at %d", o, p, h, body)
+				t.Errorf("got %v (%v), header %+v and body at %d, want %v, version %d and %d", o, p, h, body, c.outcome, c.version, c.body)
 			}
 		})
 	}
@@ -217,10 +217,10 @@ func TestResponseHeaders(t *testing.T) {
 	plain := cat(zeros[:4], 0, 0, 0, 9)
 	SetSize(plain)
 	if h, body, o, p := decode(plain, 0); o != Exact || h.CorrelationID != 9 || body != 8 {
-		t.Error(h, body, o, p)
+		t.Errorf("got header %v, body at %d, %v (%v), want correlation id 9, 8, exact", h, body, o, p)
 	}
 	if _, _, o, p := decode(plain, 1); o != Anomalous || p.Field != "_tags" || p.At != 8 {
-		t.Error(o, p)
+		t.Errorf("got %v, %v, want anomalous at _tags, byte 8", o, p)
 	}
 	tagged := ResponseHeader{CorrelationID: 9, Version: 1}
 	tagged.Tags.Append(2, []byte("b"))
@@ -229,6 +229,6 @@ func TestResponseHeaders(t *testing.T) {
 	SetSize(frame)
 	h, body, o, p := decode(frame, 1)
 	if o != Exact || body != len(frame) || h.Tags.Len() != 2 {
-		t.Error(h, body, o, p)
+		t.Errorf("got header %v, body at %d, %v (%v), want 2 tags, the frame's end, exact", h, body, o, p)
 	}
 }

@@ -21,7 +21,7 @@ func TestDecodeClearsMessage(t *testing.T) {
 		body := c.fresh.Append(nil, 0)
 		c.fresh.Decode(body, 0, 0)
 		if o, p := c.used.Decode(body, 0, 0); o != Exact || !reflect.DeepEqual(c.used, c.fresh) {
-			t.Errorf("%v, %v: %+v, want %+v", o, p, c.used, c.fresh)
+			t.Errorf("reused message (%v, %v): got %+v, want %+v", o, p, c.used, c.fresh)
 		}
 	}
 }

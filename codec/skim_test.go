@@ -64,7 +64,7 @@ func TestSkim(t *testing.T) {
 		s[0].steps = c.steps
 		end, ok := s.skim([]byte(c.bytes), 0, 1, 0)
 		if ok != c.ok || ok && end != len(c.bytes) {
-			t.Errorf("%s: %d of %d, %v", name, end, len(c.bytes), ok)
+			t.Errorf("%s: skipped %d of %d bytes with ok = %v, want %v", name, end, len(c.bytes), ok, c.ok)
 		}
 	}
 }
@@ -77,6 +77,6 @@ func TestLearnBool(t *testing.T) {
 	l.Field(Field{Type: Int8, Len: 1})
 	want := learner{{kind: fixed, size: 1}, {kind: boolean}, {kind: fixed, size: 1}}
 	if !reflect.DeepEqual(l, want) {
-		t.Errorf("%+v", l)
+		t.Errorf("steps: got %+v, want %+v", l, want)
 	}
 }

@@ -21,7 +21,7 @@ func TestPolicy(t *testing.T) {
 		}
 		p, err := plugintest.Start(t, spec, config)
 		if err == nil && (!p.Decides() || !p.Observes() || !p.Traits().Records || !p.Traits().Waits) {
-			t.Errorf("decides %v, observes %v, traits %+v", p.Decides(), p.Observes(), p.Traits())
+			t.Errorf("got decides %v, observes %v, traits %+v, want both, with Records and Waits", p.Decides(), p.Observes(), p.Traits())
 		}
 		return p, p, err
 	})
@@ -32,6 +32,6 @@ func TestInferIsRefused(t *testing.T) {
 	spec := plugintest.Build(t, "github.com/ackproxy/ackproxy/plugins/dlq")
 	_, err := plugintest.Start(t, spec, `{"cluster": {"bootstrap": ["k:1"]}, "source": {"bootstrap": ["k:1"]}, "on_failure": ["withhold"], "infer": true}`)
 	if err == nil || !strings.Contains(err.Error(), "infer: as a plugin, the policy does not see deliveries (remove it, or use builtin: dlq instead of the plugin)") {
-		t.Errorf("%v", err)
+		t.Errorf("Start() = %v, want infer refused", err)
 	}
 }

@@ -15,7 +15,7 @@ func TestPolicy(t *testing.T) {
 	policytest.Endpoints(t, func(t *testing.T, config string) (policy.EndpointPolicy, error) {
 		p, err := plugintest.Start(t, spec, config)
 		if err == nil && (!p.MapsEndpoints() || p.Decides() || p.Observes()) {
-			t.Errorf("maps endpoints %v, decides %v, observes %v", p.MapsEndpoints(), p.Decides(), p.Observes())
+			t.Errorf("got maps endpoints %v, decides %v, observes %v, want only the first", p.MapsEndpoints(), p.Decides(), p.Observes())
 		}
 		return p, err
 	})

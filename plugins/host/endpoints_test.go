@@ -46,7 +46,7 @@ func TestEndpoints(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "maps", nil))
 	if !p.MapsEndpoints() || p.Decides() || p.Observes() || p.Traits() != (policy.Traits{Waits: true, Prompt: true, Budget: 3 * time.Second}) {
-		t.Errorf("%v %v %v %+v", p.MapsEndpoints(), p.Decides(), p.Observes(), p.Traits())
+		t.Errorf("got maps endpoints %v, decides %v, observes %v, traits %+v, want only the first, with a budget of 3s", p.MapsEndpoints(), p.Decides(), p.Observes(), p.Traits())
 	}
 	ask := func(order string, within time.Duration) (policy.Table, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), within)
@@ -59,21 +59,21 @@ func TestEndpoints(t *testing.T) {
 		t.Helper()
 		want := policy.Table{Host: "User:a.client:1.s/1." + what, PortBase: 5, Nodes: map[int32]policy.Endpoint{7: {Host: "up:1", Port: 9}}}
 		if got, err := ask(what, testkit.Patience); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%+v, %v, want %+v", got, err, want)
+			t.Errorf("Endpoints() = %+v, %v, want %+v", got, err, want)
 		}
 	}
 	well("id")
 	well("")
 	for order, want := range map[string]string{"fail": "no mood", "panic": "panic: at the disco"} {
 		if got, err := ask(order, testkit.Patience); err == nil || err.Error() != want || got.Nodes != nil {
-			t.Errorf("%s: %+v, %v", order, got, err)
+			t.Errorf("%s: got %+v, %v, want only the error %q", order, got, err, want)
 		}
 	}
 	if _, err := ask("sleep", 50*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("a sleeper: %v", err)
+		t.Errorf("sleeping plugin: got %v, want DeadlineExceeded", err)
 	}
 	if _, err := ask("exit", testkit.Patience); err == nil {
-		t.Error("one that ended has answered")
+		t.Error("got no error from a plugin that has exited")
 	}
 	testkit.Eventually(t, "another process", func() bool {
 		_, err := ask("id", testkit.Patience)
@@ -87,7 +87,7 @@ func TestEndpointsOfOthers(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	if got, err := p.Endpoints(t.Context(), &policy.Client{}, nil); err != nil || !reflect.DeepEqual(got, policy.Table{}) || p.MapsEndpoints() {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Endpoints() = %+v, %v, want an empty table from a plugin that maps none", got, err)
 	}
 	s := spec(t, "raw", nil)
 	s.Config = []byte("maps")

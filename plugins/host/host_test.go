@@ -23,10 +23,10 @@ func TestDecidesAsInProcess(t *testing.T) {
 	p := start(t, spec(t, "sdk", &tried{Budget: 70 * time.Millisecond}))
 	got, err := decide(p, "g", testkit.Patience)
 	if want := release(request("g")); err != nil || !reflect.DeepEqual(got, want) || len(want.Edits) != 1 {
-		t.Errorf("%+v, %v; in process %+v", got, err, want)
+		t.Errorf("Decide() = %+v, %v, want %+v as in process", got, err, want)
 	}
 	if p.Traits() != (policy.Traits{Waits: true, Prompt: true, Budget: 70 * time.Millisecond}) || !p.Decides() || !p.Observes() || p.Name() != t.Name() {
-		t.Errorf("%+v decides=%v observes=%v", p.Traits(), p.Decides(), p.Observes())
+		t.Errorf("got traits %+v, decides %v, observes %v, want a budget of 70ms and both", p.Traits(), p.Decides(), p.Observes())
 	}
 }
 
@@ -38,7 +38,7 @@ func TestFailuresAreIndependent(t *testing.T) {
 	for range 50 {
 		asleep.Go(func() {
 			if _, err := decide(p, "sleep", 50*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("a sleeper: %v", err)
+				t.Errorf("sleeping decision: got %v, want DeadlineExceeded", err)
 			}
 		})
 	}
@@ -48,15 +48,15 @@ func TestFailuresAreIndependent(t *testing.T) {
 			within = 200 * time.Millisecond
 		}
 		if _, err := decide(p, order, within); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", order, err)
+			t.Errorf("%s: got %v, want an error with %q", order, err, want)
 		}
 	}
 	if v, err := decide(p, "g", testkit.Patience); err != nil || len(v.Edits) != 1 {
-		t.Errorf("beside them: %+v, %v", v, err)
+		t.Errorf("decision beside the failures: got %+v, %v, want one edit", v, err)
 	}
 	asleep.Wait()
 	if now := p.session.Load().process.ID(); now != pid {
-		t.Errorf("another process, %s after %s", now, pid)
+		t.Errorf("pid: got %s, want still %s", now, pid)
 	}
 }
 
@@ -80,10 +80,10 @@ func TestOutcomesArriveInOrder(t *testing.T) {
 	}
 	testkit.Eventually(t, "all observed", func() bool { return p.Stats().Observed == n })
 	if v, err := decide(p, "seen", testkit.Patience); err != nil || v.Reason != fmt.Sprintf("seen=%d dropped=0 disorder=0", n) {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want all outcomes seen in order", v.Reason, err)
 	}
 	if s := p.Stats(); s.Dropped != 0 || s.Queued != 0 || p.outcomes.bytes.Load() != 0 {
-		t.Errorf("%+v, %d bytes", s, p.outcomes.bytes.Load())
+		t.Errorf("got stats %+v and %d queued bytes, want nothing dropped or queued", s, p.outcomes.bytes.Load())
 	}
 }
 
@@ -104,13 +104,13 @@ func TestObserverThatHangs(t *testing.T) {
 		t.Errorf("a decision meanwhile: %v", err)
 	}
 	if s := p.Stats(); s.Dropped < n/2 || p.outcomes.bytes.Load() > maxOutcomeBytes {
-		t.Errorf("%+v, %d bytes", s, p.outcomes.bytes.Load())
+		t.Errorf("got stats %+v and %d queued bytes, want at least half dropped and the limit kept", s, p.outcomes.bytes.Load())
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)
 	}
 	if s := p.Stats(); s.Dropped+s.Observed != n || p.outcomes.bytes.Load() != 0 {
-		t.Errorf("%d outcomes, but %+v, %d bytes", n, s, p.outcomes.bytes.Load())
+		t.Errorf("want all %d outcomes dropped or observed, got %+v and %d queued bytes", n, s, p.outcomes.bytes.Load())
 	}
 }
 
@@ -145,7 +145,7 @@ func TestDroppedOutcomesAreReported(t *testing.T) {
 	o.Release()
 	testkit.Eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
 	if v, err := decide(p, "seen", testkit.Patience); err != nil || v.Reason != "seen=1 dropped=2 disorder=0" {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want seen=1 dropped=2 disorder=0", v.Reason, err)
 	}
 }
 
@@ -166,17 +166,17 @@ func TestCloseLetsThePluginFinish(t *testing.T) {
 		t.Error(err)
 	}
 	if s := p.Stats(); s.Observed != 100 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want 100 observed", s)
 	}
 	if _, err := os.Stat(mark); err != nil {
 		t.Error("the policy was not closed: ", err)
 	}
 	if _, err := decide(p, "g", time.Second); !errors.Is(err, ErrDown) || p.Ready() == nil {
-		t.Errorf("after Close: %v, ready %v", err, p.Ready())
+		t.Errorf("after Close: got error %v and Ready() = %v, want ErrDown and an error", err, p.Ready())
 	}
 	p.Observe(&policy.Outcome{})
 	if err := p.Close(); err != nil {
-		t.Error("a second time: ", err)
+		t.Errorf("second Close: %v", err)
 	}
 }
 
@@ -191,12 +191,12 @@ func TestEnvironmentIsAllowed(t *testing.T) {
 		switch name, _, _ := strings.Cut(v, "="); name {
 		case "PATH", "LANG", "LC_ALL", "TZ", "TMPDIR", "ACKPROXY_TEST_NAMED":
 		default:
-			t.Error(v)
+			t.Errorf("the plugin gets %s, want only allowed variables", v)
 		}
 	}
 	v, err := decide(start(t, s), "environment", testkit.Patience)
 	if err != nil || strings.Contains(v.Reason, "hush") || !strings.Contains(v.Reason, "LANG=C") {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("environment: got %q, %v, want LANG=C and no secret", v.Reason, err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestTooLarge(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := decide(p, "g", testkit.Patience); err != nil {
-		t.Error("afterwards: ", err)
+		t.Errorf("decision after the oversized request: %v", err)
 	}
 }
 
@@ -225,10 +225,10 @@ func TestObserverOnly(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "observer", nil))
 	if p.Decides() || !p.Observes() {
-		t.Errorf("decides %v, observes %v", p.Decides(), p.Observes())
+		t.Errorf("got decides %v, observes %v, want false, true", p.Decides(), p.Observes())
 	}
 	if v, err := decide(p, "g", testkit.Patience); err != nil || !reflect.DeepEqual(v, policy.Verdict{}) {
-		t.Errorf("%+v, %v", v, err)
+		t.Errorf("Decide() = %+v, %v, want an empty verdict", v, err)
 	}
 	p.Observe(&policy.Outcome{})
 	testkit.Eventually(t, "observed", func() bool { return p.Stats().Observed == 1 })
@@ -244,6 +244,6 @@ func TestDecisionsCountInTheQueue(t *testing.T) {
 		q.add(o)
 	}
 	if n := len(q.queue); n == 0 || n > 64 || q.dropped.Load() == 0 {
-		t.Errorf("%d outcomes of 3 MiB are queued", n)
+		t.Errorf("queued outcomes of 3 MiB: got %d, want 1 to 64 and the rest dropped", n)
 	}
 }

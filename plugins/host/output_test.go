@@ -28,7 +28,7 @@ func TestOutput(t *testing.T) {
 		}
 		o.flush()
 		if got := strings.ReplaceAll(strings.TrimSpace(log.String()), "\n", "|"); got != c.want {
-			t.Errorf("%.60q: %.300s, want %.300s", c.printed, got, c.want)
+			t.Errorf("log for %.60q: got %.300s, want %.300s", c.printed, got, c.want)
 		}
 	}
 }
@@ -61,6 +61,6 @@ func TestOutputIsBounded(t *testing.T) {
 		o.Write(line[:1000]) // without a newline
 	}
 	if cap(o.line) > 2*maxLine {
-		t.Errorf("%d bytes are kept", cap(o.line))
+		t.Errorf("line buffer: got %d bytes, want at most %d", cap(o.line), 2*maxLine)
 	}
 }

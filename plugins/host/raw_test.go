@@ -90,11 +90,11 @@ func TestInvalidAnswers(t *testing.T) {
 		"nothing": "neither a verdict nor an error", "half an edit": "neither change nor withhold", "short id": "3 bytes", "bad type": "unknown type 9",
 	} {
 		if v, err := decide(p, order, testkit.Patience); err == nil || !strings.Contains(err.Error(), want) || v.Edits != nil {
-			t.Errorf("%s: %+v, %v", order, v, err)
+			t.Errorf("%s: got %+v, %v, want only an error with %q", order, v, err, want)
 		}
 	}
 	if v, err := decide(p, "twice", testkit.Patience); err != nil || v.Reason != "twice" {
-		t.Errorf("%+v, %v", v, err)
+		t.Errorf("Decide() = %+v, %v, want the reason twice", v, err)
 	}
 	testkit.Eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
 	ctx, giveUp := context.WithTimeout(t.Context(), testkit.Patience) // without a deadline, it would get the short default budget
@@ -110,10 +110,10 @@ func TestInvalidAnswers(t *testing.T) {
 		t.Errorf("the question has ended with %v, want it to wait until it is cancelled", err)
 	}
 	if v, err := decide(p, "g", testkit.Patience); err != nil || v.Reason != "g" {
-		t.Errorf("afterwards: %+v, %v", v, err)
+		t.Errorf("next decision: got %+v, %v, want the reason g", v, err)
 	}
 	if s := p.Stats(); s.Starts != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want one start", s)
 	}
 }
 
@@ -122,12 +122,12 @@ func TestStreamThatEndsIsANewProcess(t *testing.T) {
 	p := start(t, spec(t, "raw", nil))
 	for i, order := range []string{"end", "huge"} {
 		if _, err := decide(p, order, testkit.Patience); !errors.Is(err, ErrDown) {
-			t.Errorf("%s: %v", order, err)
+			t.Errorf("%s: got %v, want ErrDown", order, err)
 		}
 		testkit.Eventually(t, "a new one", func() bool { return p.Stats().Starts == uint64(i+2) && p.Ready() == nil })
 	}
 	if v, err := decide(p, "g", testkit.Patience); err != nil || v.Reason != "g" {
-		t.Errorf("%+v, %v", v, err)
+		t.Errorf("Decide() = %+v, %v, want the reason g", v, err)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestStartsThatFail(t *testing.T) {
 				p.Close()
 			}
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%v", err)
+				t.Errorf("Start() = %v, want an error with %q", err, want)
 			}
 		})
 	}
@@ -193,7 +193,7 @@ func TestStartsThatFail(t *testing.T) {
 func TestNoConfiguration(t *testing.T) {
 	t.Parallel()
 	if got := start(t, spec(t, "raw", nil)).Declared().Program; got != "{}" {
-		t.Errorf("the plugin got %q", got)
+		t.Errorf("configuration: got %q, want {}", got)
 	}
 }
 
@@ -249,11 +249,11 @@ func TestPluginThatNeverReads(t *testing.T) {
 			}
 		})
 		if p.session.Load() == nil {
-			t.Fatal(p.Ready())
+			t.Fatalf("the plugin has no session: %v", p.Ready())
 		}
 	}
 	calls.Wait()
 	if d := p.session.Load().decisions; len(d.waiting) != 0 {
-		t.Errorf("%d questions are kept that nobody asks", len(d.waiting))
+		t.Errorf("pending decisions after all calls: got %d, want 0", len(d.waiting))
 	}
 }

@@ -94,7 +94,7 @@ func TestRecordsGoToAPlugin(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "records", nil))
 	if !p.Traits().Records {
-		t.Fatalf("%+v", p.Traits())
+		t.Fatalf("traits: got %+v, want Records", p.Traits())
 	}
 	large := bytes.Repeat([]byte("0123456789abcde\n"), 5<<16)
 	s := shelf{
@@ -114,7 +114,7 @@ func TestRecordsGoToAPlugin(t *testing.T) {
 	}
 	r := wanting(0, 4, nil)
 	if v, err := p.Decide(t.Context(), r); err != nil || !strings.Contains(v.Reason, errNoRecords.Error()) {
-		t.Errorf("where none are kept: %+v, %v", v, err)
+		t.Errorf("without records: got %+v, %v, want errNoRecords in the reason", v, err)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestRecordsOfOneDecisionAreBounded(t *testing.T) {
 	defer cancel()
 	v, err := p.Decide(ctx, wanting(0, 4, s))
 	if err != nil || strings.Count(v.Reason, "nil=") != 2*3 || strings.Count(v.Reason, errTooMany.Error()) != 2 {
-		t.Errorf("%v: %s", err, v.Reason)
+		t.Errorf("got error %v and reason %s, want 3 records and 2 refusals", err, v.Reason)
 	}
 }
 
@@ -206,22 +206,22 @@ func TestUnusualRecordRequests(t *testing.T) {
 		return p.Decide(ctx, r)
 	}
 	if v, err := ask("all", 40); err != nil || v.Reason != `30 records, more than ten chunks true, error ""` {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want 30 records in more than ten chunks", v.Reason, err)
 	}
 	if v, err := ask("all", math.MaxInt64); err != nil || v.Reason != fmt.Sprintf("30 records, more than ten chunks true, error %q", errTooMany) {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want 30 records and then the limit's error", v.Reason, err)
 	}
 	if v, err := ask("impatient", 40); err != nil || v.Reason != "impatient" {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want the reason impatient", v.Reason, err)
 	}
 	if v, err := ask("again", math.MaxInt64); err == nil || !strings.Contains(err.Error(), "before the last ones have come") {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want the overlapping request for records refused", v.Reason, err)
 	}
 	if v, err := ask("afterwards", 40); err != nil || v.Reason != "afterwards" {
-		t.Errorf("%q, %v", v.Reason, err)
+		t.Errorf("got %q, %v, want the reason afterwards", v.Reason, err)
 	}
 	if s := p.Stats(); s.Starts != 1 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want one start", s)
 	}
 }
 

@@ -30,11 +30,11 @@ func TestLongTemporaryDirectory(t *testing.T) {
 			t.Setenv("TMPDIR", dir)
 			p := start(t, s)
 			if inside := strings.HasPrefix(p.sockets.dir, dir); inside != (length <= maxSocketDir) {
-				t.Errorf("the sockets are in %s", p.sockets.dir)
+				t.Errorf("the sockets are in %s, want TMPDIR only if it is short enough", p.sockets.dir)
 			}
 			found, _ := filepath.Glob(p.sockets.dir + "/*/plugin*")
 			if len(found) != 1 || len(found[0]) > 103 {
-				t.Errorf("the sockets are %q", found)
+				t.Errorf("sockets: got %q, want one path of at most 103 bytes", found)
 			}
 		})
 	}
@@ -71,7 +71,7 @@ func TestOldSocketsAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all, _ := os.ReadDir(dir); len(all) != 6 {
-		t.Errorf("new ones were removed: %v", all)
+		t.Errorf("directories: got %v, want all 6 recent ones kept", all)
 	}
 	ours, err := lockDir(within("ackproxy-2"))
 	if err != nil {

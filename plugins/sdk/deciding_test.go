@@ -44,7 +44,7 @@ func TestManyDecisionsWantRecords(t *testing.T) {
 		case m := <-l.sent:
 			return m
 		case <-time.After(time.Minute):
-			t.Fatal("it says nothing")
+			t.Fatal("the plugin has sent nothing within a minute")
 			return nil
 		}
 	}
@@ -63,11 +63,11 @@ func TestManyDecisionsWantRecords(t *testing.T) {
 	for range decisions {
 		wish := next()
 		if wish.GetRecords() == nil {
-			t.Fatalf("%v is no wish", wish)
+			t.Fatalf("got %v, want a request for records", wish)
 		}
 		asked <- &policyv1.DecideRequest{Id: wish.GetId(), Records: &policyv1.RecordsChunk{Last: true, Error: "there is none"}}
 		if answer := next(); answer.GetId() != wish.GetId() || answer.GetError() != "there is none" {
-			t.Errorf("%v after the wish of %d", answer, wish.GetId())
+			t.Errorf("got %v, want the chunk's error for decision %d", answer, wish.GetId())
 		}
 	}
 	d.running.Wait()

@@ -34,7 +34,7 @@ func TestClientsAndTables(t *testing.T) {
 	}
 	for _, table := range []policy.Table{{}, {Host: "{id}.z", PortBase: 7, Nodes: map[int32]policy.Endpoint{1: {Host: "a", Port: 1}, -2: {}}}} {
 		if got, err := ToTable(across(t, FromTable(&table), &policyv1.EndpointsResponse{})); err != nil || !reflect.DeepEqual(got, table) {
-			t.Errorf("%+v, %v, want %+v", got, err, table)
+			t.Errorf("table after a round trip: got %+v, %v, want %+v", got, err, table)
 		}
 	}
 	if _, err := ToTable(&policyv1.EndpointsResponse{Nodes: []*policyv1.NodeEndpoint{{Id: 1, Host: "a"}, {Id: 1, Host: "b"}}}); err == nil {

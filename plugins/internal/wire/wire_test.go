@@ -43,7 +43,7 @@ func frames(t testing.TB) (all [][]byte) {
 		}
 	}
 	if len(all) < 20 {
-		t.Fatalf("only %d frames", len(all))
+		t.Fatalf("golden frames: got %d, want at least 20", len(all))
 	}
 	return all
 }
@@ -124,7 +124,7 @@ func TestOutcomesOfGoldenFrames(t *testing.T) {
 		}
 		if d := got.Decision; d != nil {
 			if got := d.Trail[1].Err; got == nil || got.Error() != "late" {
-				t.Errorf("the trail's error is %v", got)
+				t.Errorf("the trail's error: got %v, want late", got)
 			}
 			d.Trail[1].Err = o.Decision.Trail[1].Err
 		}
@@ -133,7 +133,7 @@ func TestOutcomesOfGoldenFrames(t *testing.T) {
 		}
 	}
 	if read < 20 {
-		t.Fatalf("only %d frames were read", read)
+		t.Fatalf("frames read: got %d, want at least 20", read)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestInvalidText(t *testing.T) {
 	}
 	m = across(t, m, &policyv1.Request{})
 	if m.GetGroupId() != "g\uFFFD" || m.MemberId == nil || m.GetMemberId() != "" || m.ClientId != nil || m.GetPrincipal().GetName() != "\uFFFD" {
-		t.Errorf("%v", m)
+		t.Errorf("got %v, want invalid UTF-8 replaced, an empty member id and a null client id", m)
 	}
 }
 
@@ -213,10 +213,10 @@ func TestAskedWhereNoPolicyDecides(t *testing.T) {
 	} {
 		m, err := FromOutcome(&policy.Outcome{Request: policy.Request{Topics: batches(bs...)}}, false)
 		if err != nil || len(m.Request.Partitions) != 1 {
-			t.Fatal(m, err)
+			t.Fatalf("got %v, %v, want one partition", m, err)
 		}
 		if got := show(m.Request.Partitions[0]); got != strings.TrimSpace(want) {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("ranges: got %q, want %q", got, want)
 		}
 	}
 }
@@ -265,11 +265,11 @@ func TestVerdicts(t *testing.T) {
 	}
 	got, err := ToVerdict(across(t, FromVerdict(&want), &policyv1.Verdict{}))
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("verdict after a round trip: got %+v, %v, want %+v", got, err, want)
 	}
 	long, err := ToVerdict(&policyv1.Verdict{Reason: strings.Repeat("ä", maxReason)})
 	if err != nil || long.Reason != strings.Repeat("ä", maxReason/2) {
-		t.Errorf("%d bytes of reason, %v", len(long.Reason), err)
+		t.Errorf("got %d bytes of reason and error %v, want %d bytes", len(long.Reason), err, maxReason)
 	}
 }
 
@@ -293,11 +293,11 @@ func TestInvalidVerdicts(t *testing.T) {
 		"16385 edits":            {Edits: make([]*policyv1.Edit, maxEdits+1)},
 	} {
 		if _, err := ToVerdict(m); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
+			t.Errorf("got error %v, want %q in it", err, want)
 		}
 	}
 	if v, err := ToVerdict(nil); err != nil || !reflect.DeepEqual(v, policy.Verdict{}) {
-		t.Errorf("an absent verdict: %+v, %v", v, err)
+		t.Errorf("absent verdict: got %+v, %v, want the zero value", v, err)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestMoreEditsThanAreTaken(t *testing.T) {
 	}
 	m := FromVerdict(&v)
 	if size := proto.Size(m); size > DefaultMessage/2 {
-		t.Errorf("an answer of %d bytes", size)
+		t.Errorf("verdict size: got %d bytes, want at most %d", size, DefaultMessage/2)
 	}
 	if _, err := ToVerdict(m); !errors.Is(err, policy.ErrTooMuch) {
 		t.Error(err)
@@ -338,7 +338,7 @@ func FuzzVerdict(f *testing.F) {
 		}
 		again, err := ToVerdict(FromVerdict(&v))
 		if err != nil || !reflect.DeepEqual(v, again) {
-			t.Errorf("%+v, then %+v, %v", v, again, err)
+			t.Errorf("the verdict changed in a round trip: %+v, then %+v, %v", v, again, err)
 		}
 	})
 }
