@@ -50,7 +50,8 @@ type waiting struct {
 
 // hold reports whether a record has to wait. If so, it keeps the entry.
 func (u *unnamed) hold(e *journal.Entry, r *record.Record, joined *join.Result, now func() time.Time) bool {
-	if u.expects == nil || r.Origin != "" || r.Kind != record.KindExchange && r.Kind != record.KindLease {
+	namesTopics := r.Kind == record.KindExchange || r.Kind == record.KindLease
+	if u.expects == nil || r.Origin != "" || !namesTopics {
 		return false
 	}
 	missing, confirmed := u.missing(r, joined)

@@ -274,13 +274,14 @@ func (f *File) follow() (fs.FileInfo, error) {
 		f.missingSince = time.Now()
 	}
 
+	recentlyRenamed := missing && time.Since(f.missingSince) < renamedFor
 	switch {
 	case own.Mode().IsRegular() && unlinked(own):
 		return f.replaceRemoved(own)
 	case f.open.lines.begun > 0: // the rest of the line belongs in the old file
 		f.reopen.CompareAndSwap(false, asked)
 		return own, nil
-	case !asked && (!own.Mode().IsRegular() || missing && time.Since(f.missingSince) < renamedFor):
+	case !asked && (!own.Mode().IsRegular() || recentlyRenamed):
 		return own, nil
 	}
 	if err := f.switchFile(own); err != nil {

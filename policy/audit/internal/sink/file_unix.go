@@ -48,10 +48,11 @@ func whyNotRenamable(path string) string {
 		return ""
 	}
 	user := uint32(os.Geteuid())
+	isRootOrOwner := user == 0 || user == file.Uid || user == dir.Uid
 	switch {
 	case mayWrite(parent) != nil:
 		return "this user may not write its directory"
-	case dir.Mode&unix.S_ISVTX != 0 && user != 0 && user != file.Uid && user != dir.Uid:
+	case dir.Mode&unix.S_ISVTX != 0 && !isRootOrOwner:
 		return "it belongs to another user, in a sticky directory"
 	}
 	return pinned(path)
