@@ -164,7 +164,7 @@ func (d *Decoder) step() (s policy.Step) {
 	return s
 }
 
-// letter replaces l by the letter after it.
+// readNextDeadLetter overwrites l with the next dead letter, which may repeat strings of l.
 func (d *Decoder) letter(l *policy.DeadLetter) {
 	copy(l.TopicID[:], d.nullable())
 	l.Partition = int32(d.int())

@@ -17,7 +17,7 @@ const (
 	maxIdentities = 1 << 15
 	maxTexts      = 1024
 	maxCachedSize = 1024 // bytes of an identity or a text
-	maxElements   = 4096 // of a slice
+	maxElements   = 4096 // elements of a slice
 )
 
 // ErrUnreadable means that a record is incomplete, or has a section that this release does not know.
@@ -26,7 +26,7 @@ var ErrUnreadable = errors.New("a record cannot be read")
 // Decoder decodes records. A usual record needs no allocation. The zero value is ready, and is for one goroutine.
 type Decoder struct {
 	data   []byte
-	at     int // of the next byte
+	at     int // position of the next byte
 	failed bool
 
 	record         Record
@@ -35,7 +35,7 @@ type Decoder struct {
 	pieces         []policy.Piece
 	identities     map[string]*Identity // by their encoded form
 	texts          map[string]string
-	lastText       string // of texts; a topic's name is mostly the only one in a record
+	lastText       string // the latest hit in texts; a topic's name is mostly the only one in a record
 }
 
 // Decode returns a record that is valid until the next call, and while data does not change.
@@ -297,7 +297,7 @@ func (d *Decoder) take(n uint64) []byte {
 // zeros stands in for a field that a record lacks.
 var zeros [sha256.Size]byte
 
-// fixed is take for a field of a fixed size. It returns that many bytes even if the record ends.
+// fixed is readBytes for a field of a fixed size. It returns that many bytes even if the record ends.
 func (d *Decoder) fixed(n int) []byte {
 	start := d.at
 	d.at += n

@@ -1,4 +1,4 @@
-// Package record defines what the journal holds: the facts from which lines are made, in a compact binary form.
+// Package record defines what the journal holds: the facts from which lines are made, in a compact binary form. Start with [Record].
 //
 // A record is a sequence of sections, each of which begins with its tag. An exchange has a request, and later an answer.
 // Any record gets an origin if a later run takes it over. Numbers are varints, and texts have their length in front.
@@ -66,7 +66,7 @@ type Identity struct {
 	Software  string
 	// Cache is for whoever reads the records of one Decoder. It lasts as long as the Decoder remembers the identity.
 	Cache Cache
-	// Confirmed is for the same reader: it has noted that the broker serves this connection.
+	// Confirmed is for the same reader: it has seen that the broker serves this connection.
 	Confirmed bool
 }
 

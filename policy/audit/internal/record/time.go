@@ -2,7 +2,7 @@ package record
 
 import "time"
 
-// epoch is where steady readings begin.
+// epoch is where monotonic readings begin.
 var epoch = time.Now()
 
 // Time keeps both readings of a time.Time, which cannot be stored with its monotonic one. So durations stay right if the

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// kindSuppressed is the line that counts the rest of a flood. It is no gap, because no record's story lacks anything.
+	// kindSuppressed is the event that counts the rest of a flood. It is no gap, because no record's history lacks anything.
 	kindSuppressed = "suppressed"
-	// suppressedEvery is the shortest time between two such lines.
+	// suppressedEvery is the shortest time between two such events.
 	suppressedEvery = 10 * time.Second
 	maxConfirmed    = 1 << 14
 )
@@ -33,17 +33,17 @@ const (
 //	harmless  was refused at once, or got no answer and has     yes                  counted as suppressed
 //	          no login where the brokers need one
 //
-// The doubtful pay so that the harmless get fewer lines beside them.
+// Records of the unknown tier are charged so that harmless records get fewer lines beside them.
 type flood struct {
 	mu sync.Mutex
-	// confirmed has the connections that have received or settled records. Their refused requests tell of expired locks.
+	// confirmed has the connections that have received or settled records. Their refused requests reveal expired locks.
 	confirmed *simplelru.LRU[string, struct{}]
-	// The broker has served a member with a login, or one without.
+	// The broker has served an authenticated member, or an unauthenticated member.
 	servedLogin, servedAnonymous bool
 	events                       tally.Tally // since the last line
-	client                       string      // the address of the latest, or else its connection
+	client                       string      // the address of the latest suppressed client, or else its connection
 
-	// Only the sequencer uses the rest. Clients without a login cannot use up the rate of those with one.
+	// Only the sequencer uses the fields below. Unauthenticated clients cannot use up the rate of authenticated clients.
 	loggedIn, anonymous *fair.Rate
 	note                *journal.Entry // keeps events across a crash
 	noted               uint64
@@ -65,7 +65,7 @@ func newFlood() *flood {
 
 func hasLogin(r *record.Record) bool { return r.Actor.Principal.VerifiedBy == "broker" }
 
-// confirm notes the connection of a record, if that proves its rights. Naming another member's delivery proves nothing.
+// confirm marks the connection of a record, if that proves its rights. Naming another member's delivery proves nothing.
 func (f *flood) confirm(r *record.Record, joined *join.Result) {
 	identity := r.Actor.Identity
 	if identity == nil || identity.Confirmed || identity.Conn == nil {
@@ -126,7 +126,7 @@ func (s *Sequencer) tierOf(r *record.Record, joined *join.Result) tier {
 	return doubtful
 }
 
-// pay takes the size of a record's lines from the rate of its client, and reports whether that had room.
+// pay takes the size of a record's lines from the rate of its client, and reports whether the rate allowed it.
 func (f *flood) pay(r *record.Record, size int, now time.Time) bool {
 	switch {
 	case !hasLogin(r):
@@ -183,7 +183,7 @@ func (s *Sequencer) countSuppressed(r *record.Record, events *tally.Tally) {
 	s.flood.client = cmp.Or(r.Actor.Conn.Client, r.Actor.Conn.ID)
 }
 
-// noteSuppressed keeps the count in the journal, and writes its line when that is due.
+// noteSuppressed keeps the count in the journal, and writes its event when that is due.
 func (s *Sequencer) noteSuppressed(ending bool) {
 	f := s.flood
 	f.mu.Lock()

@@ -25,7 +25,7 @@ type unnamed struct {
 	maxBytes int64
 
 	queues map[string]*queue // by connection; none is empty
-	count  int               // of all records
+	count  int               // records in all queues
 	bytes  int64
 	added  uint64 // how many records have ever waited
 }
@@ -34,13 +34,13 @@ type unnamed struct {
 type queue struct {
 	records []waiting // oldest first
 	bytes   int64
-	ordered bool // one of them is
+	ordered bool // at least one record is ordered
 }
 
 // waiting is a record that waits.
 type waiting struct {
 	entry   *journal.Entry
-	number  uint64       // its place in the order of all connections
+	number  uint64       // its position in the order of all connections
 	missing []codec.UUID // empty if it waits only for an earlier record
 	// ordered says that the later records of its connection stay behind it. That is so for a topic that the broker has
 	// confirmed: an acknowledgement must not be counted before its delivery.

@@ -9,7 +9,7 @@ import (
 
 // formatWriter writes audit events in one format.
 type formatWriter interface {
-	// writeTo is destination.write. It counts the bytes of the original events, because the cursor has those.
+	// writeTo is destination.writeLines. It counts the bytes of the original events, because the cursor has those.
 	writeTo(to io.Writer, lines []byte) (int, error)
 }
 

@@ -40,7 +40,7 @@ type File struct {
 	rotator *rotator // nil: ackproxy does not rotate the file
 	reopen  atomic.Bool
 
-	// mu guards open, which the sink's goroutine replaces and Close ends.
+	// mu guards current, which the sink's goroutine replaces and Close ends.
 	mu     sync.Mutex
 	open   *openFile
 	closed bool
@@ -190,9 +190,7 @@ func (f *File) Torn() bool { return f.open.torn }
 // Shared reports whether another process was writing the file when it was opened. Call it before Run.
 func (f *File) Shared() bool { return f.open.shared }
 
-// Resume compares the first lines of the backlog with the end of the file, because the previous run may have written more
-// than it has noted. It returns the size of the lines that the file has already. If the file ends within the line after
-// them, the sink completes that line. Call it before Run.
+// Resume compares the first lines of the backlog with the end of the file, because the previous run may have written more than it has recorded. It returns the size of the lines that the file has already. If the file ends within the line after them, the sink completes that line. Call it before Run.
 func (f *File) Resume(waiting []byte) (written int) {
 	tail := f.Tail()
 	whole := bytes.LastIndexByte(tail, '\n') + 1
@@ -241,7 +239,7 @@ func (f *File) write(lines []byte) (int, error) {
 		open.torn = false
 	}
 	n, err := open.lines.writeTo(open, lines)
-	if err != nil && f.rotator != nil { // check is not called while writes fail
+	if err != nil && f.rotator != nil { // checkExternalChanges is not called while writes fail
 		f.rotator.retry()
 	}
 	return n, err
@@ -334,7 +332,7 @@ func (f *File) switchFile(old fs.FileInfo) error {
 	return nil
 }
 
-// rotate starts a new file if that is due before n more bytes. If the old one cannot be renamed, it gets the lines.
+// rotate starts a new file if that is due before the next write. If the old one cannot be renamed, it gets the lines.
 func (f *File) rotate(own fs.FileInfo, n int) {
 	if !f.missingSince.IsZero() || !f.rotator.rename(own, n) {
 		return
