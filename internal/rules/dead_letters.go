@@ -79,7 +79,8 @@ func (p *Policy) MayHaveRetried(record wiring.RetryRecord) bool {
 }
 
 func (p *Policy) mayHaveRetried(r *Rule, record wiring.RetryRecord) bool {
-	if !r.retries() || p.IsDry(r) || r.Until != nil && time.Since(r.Until.utc) > retriedAfterEnd {
+	endedLongAgo := r.Until != nil && time.Since(r.Until.utc) > retriedAfterEnd
+	if !r.retries() || p.IsDry(r) || endedLongAgo {
 		return false
 	}
 	s := r.Match.selector()

@@ -97,10 +97,14 @@ func (s *Set) mayMatch(request *policy.Request, d *delivered) bool {
 
 // mayMatch checks all but keys, headers, and a topic whose name is not known.
 func (r *prepared) mayMatch(request *policy.Request, d *delivered) bool {
-	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) || d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
+	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) {
 		return false
 	}
-	if !r.MatchesMember(request) || r.Match.API != nil && !slices.Contains(r.Match.API, request.Carrier) || r.Expired() {
+	if d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
+		return false
+	}
+	matchesAPI := r.Match.API == nil || slices.Contains(r.Match.API, request.Carrier)
+	if !r.MatchesMember(request) || !matchesAPI || r.Expired() {
 		return false
 	}
 	for i := range d.acquired {
