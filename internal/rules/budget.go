@@ -13,12 +13,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// A delay stops the member's whole connection. While all its work fails, that costs nothing. Otherwise good records wait, and a
-// record that always fails would cost them a delay in each of its deliveries. At first the two look alike: a run of records fails
-// without an Accept. So a member that also accepts has three accounts for delays, by the evidence for an outage. Records that
-// always fail can empty the first two, and still leave the third for an outage. Only a long run needs none.
+// A delay stops the member's whole connection. While all its work fails, that costs nothing. Otherwise good records wait, and a record that always fails would cost them a delay in each of its deliveries. At first the two look alike: a streak of records fails without an Accept. So a member that also accepts has three accounts for delays, by the evidence for an outage. Records that always fail can empty the first two, and still leave the third for an outage. Only a long streak needs none.
 const (
-	noRun = iota // the request is about no record of the present run
+	noRun = iota // the request is about no record of the present streak
 	oneRecord
 	several
 	accounts
@@ -38,8 +35,7 @@ const (
 
 	// longRun is how many first deliveries must fail in a row for delays without a limit. They keep an outage from burning a backlog.
 	longRun = 10
-	// Bad records can come in runs, too. That shows only afterwards: the next Accept is not for a record that has failed. For
-	// badRunMemory, a run must then be twice as long.
+	// Bad records can come in streaks, too. That shows only afterwards: the next Accept is not for a record that has failed. For badRunMemory, a streak must then be twice as long.
 	badRunMemory = 10 * time.Minute
 
 	// The share of failures is that of about the last second, and counts for little below sampleSize records.
@@ -47,7 +43,7 @@ const (
 	sampleSize = 30
 
 	maxBudgets = 1 << 14 // members; one that is forgotten starts anew
-	maxDelays  = 64      // that a budget remembers one by one
+	maxDelays  = 64      // how many delays a budget remembers one by one
 )
 
 // budgets has a budget for each member that a rule with a delay has matched.
@@ -78,7 +74,7 @@ func (b *budgets) find(r *policy.Request) *budget {
 	return found
 }
 
-// of is find, but begins a budget if there is none.
+// of is findForMember, but creates a budget if there is none.
 func (b *budgets) of(r *policy.Request) *budget {
 	if found := b.find(r); found != nil {
 		return found
@@ -101,7 +97,7 @@ type budget struct {
 	first, failed float64 // its recent first deliveries, and those of them that have failed
 	spent         [accounts]time.Duration
 
-	badRun   int64 // the length of the longest run of bad records
+	badRun   int64 // the length of the longest streak of bad records
 	badRunAt time.Time
 
 	run    run
@@ -212,7 +208,7 @@ func (b *budget) advance(r *policy.Request) {
 	b.busyUntil = later(b.busyUntil, r.Received)
 }
 
-// endRun is for an Accept. recovered says that a record was accepted that had failed before.
+// endFailureStreak is called for an Accept. recovered says that a record was accepted that had failed before.
 func (b *budget) endRun(recovered bool) {
 	switch r := &b.run; {
 	case !recovered && r.length >= longRun:
@@ -239,10 +235,10 @@ func (b *budget) continuesRun(r *policy.Request) bool {
 // grant is a delay that a budget allows.
 type grant struct {
 	delay   time.Duration
-	account int // accounts: none
+	account int // accountCount: no account is charged
 }
 
-// fullestAccount returns the most that a request can get from one account. whole is what one record needs to survive.
+// fullestAccount returns the most that a request can get from one account. neededDelay is what one record needs to survive.
 func (b *budget) fullestAccount(r *policy.Request, whole time.Duration, other otherWork) grant {
 	size := smallBudget
 	if b.first < 2*sampleSize || b.failed >= manyFailures*(b.first+sampleSize) {

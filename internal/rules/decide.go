@@ -237,8 +237,7 @@ func (e *evaluation) isLast(count int16) bool {
 	return count >= policy.MinDeliveryLimit && int(count) == e.limit().Count
 }
 
-// againstRelease returns why a record with this delivery count may not come again after a Release, or "". The broker would then
-// give it up without a dead letter.
+// againstRelease returns why a record with this delivery count may not come again after a Release, or "". The broker would then archive it without a dead letter.
 func (e *evaluation) againstRelease(count int16) string {
 	switch {
 	case count < policy.MinDeliveryLimit:
@@ -277,7 +276,7 @@ func (e *evaluation) addDryRun(rule *prepared, s span, to int8, delay time.Durat
 
 func (e *evaluation) skip(rule *prepared, s span, why string) {
 	e.count(rule, s, why)
-	e.note(fmt.Sprintf("%s %s (%s/%d)", rule.reason, skipReasons[why], s.Topic, s.Index)) // the line of each partition has all notes
+	e.note(fmt.Sprintf("%s %s (%s/%d)", rule.reason, skipReasons[why], s.Topic, s.Index)) // the audit event of each partition has all notes
 }
 
 func (e *evaluation) note(text string) {

@@ -37,7 +37,7 @@ func longestDelay(r *policy.Request) (longest time.Duration, other otherWork) {
 		return 0, other
 	}
 	longest = maxDelay
-	lock := time.Duration(math.MaxInt64) // of the group; a record that was renewed seems to have a longer one
+	lock := time.Duration(math.MaxInt64) // the group's lock duration; a record that was renewed seems to have a longer one
 	var delivered time.Time
 	var redelivered bool
 	for i := range r.Partitions {

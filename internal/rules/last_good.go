@@ -63,7 +63,7 @@ func absolute(path string) string {
 	return path
 }
 
-// saveLastGood copies a file whose rules are in force.
+// saveLastGood copies a file whose rules are active.
 func (p *Policy) saveLastGood(file snapshot) {
 	if p.options.StateDir == "" {
 		return

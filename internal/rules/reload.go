@@ -23,7 +23,7 @@ func read(path string) snapshot {
 	return snapshot{path: path, text: string(text)}
 }
 
-// parse also warns of losses, unless letters is nil.
+// parse also warns of losses, unless dlq is nil.
 func (s snapshot) parse(letters *Letters) (set *Set, warnings []error, err error) {
 	if s.failure != "" {
 		return nil, nil, fmt.Errorf("%s cannot be read: %s", s.path, s.failure)

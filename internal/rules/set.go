@@ -12,16 +12,16 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Set is the rules that are in force together. It never changes once it is.
+// Set is the rules that are active together. It never changes once it is active.
 type Set struct {
 	File   string // empty if the rules are in the configuration
-	SHA256 string // of the file, or of the configuration
+	SHA256 string // checksum of the file, or of the configuration
 	Rules  []Rule
 
 	// These have only the rules for this proxy.
-	prepared    []prepared // for acknowledgements
-	types       typeSet    // of all those
-	readRecords []*Rule    // those with a key or a header
+	prepared    []prepared
+	types       typeSet // the types that any of ackRules matches
+	readRecords []*Rule // the rules with a key or a header
 	delays      bool
 	forFetches  []fetchRule
 	ended       []fetchRule // removed pauses and limits; limit.Until is their end

@@ -5,7 +5,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings/pattern"
 )
 
-// Status names the rules that are in force on this proxy now.
+// Status names the rules that are active on this proxy now.
 func (p *Policy) Status() proxystatus.RuleSet {
 	set := p.set.Load()
 	status := proxystatus.RuleSet{Policy: p.name, SHA256: set.SHA256, Stale: p.broken.Load(), InForce: []proxystatus.Rule{}}
@@ -27,7 +27,7 @@ func (p *Policy) File() string {
 	return ""
 }
 
-// LimitsOn appends what the rules in force do to all members of a group that use this proxy.
+// LimitsOn appends what the active rules do to all members of a group that use this proxy.
 func (p *Policy) LimitsOn(to []proxystatus.Limit, group string) []proxystatus.Limit {
 	for _, r := range p.set.Load().forFetches {
 		switch l := &r.limit; {
