@@ -84,7 +84,9 @@ func (r *rotator) compressAndExpire() error {
 		if i > 0 && !f.rotated.Equal(files[i-1].rotated) { // a file and its compressed copy count as one
 			newer++
 		}
-		expired := r.MaxFiles > 0 && newer >= r.MaxFiles || maxAge > 0 && time.Since(f.rotated) > maxAge
+		tooMany := r.MaxFiles > 0 && newer >= r.MaxFiles
+		tooOld := maxAge > 0 && time.Since(f.rotated) > maxAge
+		expired := tooMany || tooOld
 		if expired || r.needsCompression(f) {
 			errs = append(errs, r.retire(f.path, expired))
 		}

@@ -95,7 +95,8 @@ func (s *Stream) digest(kind string, members []byte, beforeLines bool) {
 	for i, c := range s.cursors {
 		in := &c.intake
 		admitted[i] = in.takes
-		in.takes = in.hasLines || !in.hasHoles || beforeLines && in.takes
+		coversNextLines := beforeLines && in.takes
+		in.takes = in.hasLines || !in.hasHoles || coversNextLines
 		in.hasLines = false
 		in.hasHoles = false
 	}

@@ -132,7 +132,8 @@ func (c *Cursor) TakeGap(ending bool) *journal.Entry {
 		return nil
 	}
 	hasRoom := c.intake.roomy() || time.Since(l.since) >= gapWithin && c.intake.ledger.Used() < c.room()
-	if !ending && (!l.progressed || !hasRoom || time.Since(l.reported) < gapEvery) {
+	isDue := l.progressed && hasRoom && time.Since(l.reported) >= gapEvery
+	if !ending && !isDue {
 		return nil
 	}
 	gap := tally.Gap{Tally: l.tally, Reason: tally.SinkError, Sink: c.cfg.Name, Detail: l.detail}
@@ -190,5 +191,6 @@ func (c *Cursor) blocked(now time.Time) bool {
 	}
 	stalled := c.health.err == nil && now.Sub(c.health.progress) >= secureAfter
 	slow := c.health.err == nil && c.waiting >= c.room()/8
-	return onlyInMemory || slow || stalled && c.waiting >= c.cfg.Backlog.Limit()/8
+	stalledWithBacklog := stalled && c.waiting >= c.cfg.Backlog.Limit()/8
+	return onlyInMemory || slow || stalledWithBacklog
 }

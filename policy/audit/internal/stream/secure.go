@@ -41,7 +41,8 @@ func (c *Cursor) flush(seq uint64, now time.Time) (starved bool) {
 	c.flushed = seq
 
 	unsafeBytes, since := c.unsafe()
-	if unsafeBytes > 0 && (c.cfg.Remote || unsafeBytes > c.stream.cfg.UnsafeBytes || now.Sub(since) >= secureAfter) {
+	mustPersist := c.cfg.Remote || unsafeBytes > c.stream.cfg.UnsafeBytes || now.Sub(since) >= secureAfter
+	if unsafeBytes > 0 && mustPersist {
 		c.secure()
 	}
 	c.saveNote()
@@ -52,7 +53,8 @@ func (c *Cursor) flush(seq uint64, now time.Time) (starved bool) {
 	c.cfg.Fill.Set(min(float64(in.ledger.Used())/float64(max(in.ledger.Limit, 1)), 1))
 	in.blocked = c.blocked(now)
 	safe := c.safe()
-	starved = fresh && !c.cfg.Remote && c.waiting > min(starvedAt, in.ledger.Limit/16) && now.Sub(c.health.progress) < secureAfter
+	worksButLags := c.waiting > min(starvedAt, in.ledger.Limit/16) && now.Sub(c.health.progress) < secureAfter
+	starved = fresh && !c.cfg.Remote && worksButLags
 	c.mu.Unlock()
 
 	if fresh {
