@@ -78,7 +78,7 @@ func (r *rotator) announce(excess []oldFile, keep int64) {
 	}
 }
 
-// shorten replaces an old file by its last lines, which take about keep bytes on disk.
+// shorten replaces an old file by its last lines, which take about keepBytes on disk.
 func (r *rotator) shorten(path string, keep int64) error {
 	return r.withLock(path, func(f *os.File, info fs.FileInfo) error {
 		if info.Size() <= keep { // another process was faster

@@ -84,7 +84,7 @@ func (r *rotator) limit(lines []byte) []byte {
 	return lines[:bytes.LastIndexByte(lines[:most], '\n')+1]
 }
 
-// due returns why a file must be rotated before n more bytes, or "".
+// due returns why a file must be rotated before a write of nextBytes, or "".
 func (r *rotator) due(info fs.FileInfo, n int) string {
 	switch {
 	case info.Size() == 0:
@@ -106,7 +106,7 @@ func (r *rotator) rename(own fs.FileInfo, n int) bool {
 	if err == nil {
 		// Another process may have rotated the file by now.
 		if named, statErr := os.Stat(r.path); statErr != nil || !os.SameFile(named, own) {
-			_ = os.Remove(name) // tidy ignores an empty file
+			_ = os.Remove(name) // the cleanup ignores an empty file
 			return true
 		}
 		err = os.Rename(r.path, name)
@@ -155,7 +155,7 @@ func (r *rotator) tidy() {
 	}
 }
 
-// retry is tidy if a file was in use the last time.
+// retry requests another cleanup if a file was in use the last time.
 func (r *rotator) retry() {
 	if r.unfinished.Swap(false) {
 		r.tidy()

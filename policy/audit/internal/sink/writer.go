@@ -25,7 +25,7 @@ type lineWriter struct {
 
 func mayHang(info fs.FileInfo) bool { return info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 }
 
-// writeTo is destination.write.
+// writeTo is destination.writeLines.
 func (w *lineWriter) writeTo(to io.Writer, lines []byte) (int, error) {
 	if w.piecewise && len(lines) > pipeAtomic {
 		end := bytes.LastIndexByte(lines[:pipeAtomic], '\n')
@@ -85,7 +85,7 @@ func StdoutPath() string {
 	return path
 }
 
-// StdoutTail returns the end of that file, or nil.
+// StdoutTail returns the end of the file at StdoutPath, or nil.
 func StdoutTail() []byte {
 	f, err := os.Open(StdoutPath())
 	if err != nil {

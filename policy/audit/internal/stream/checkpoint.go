@@ -23,7 +23,7 @@ type checkpoint struct {
 	head    *journal.Head // may be nil
 	offered *journal.Head // nil if head is
 	run     journal.Run   // its hashes go beyond settled
-	marks   []mark        // of the digests after settled
+	marks   []mark        // the digests after settled
 }
 
 func newCheckpoint(cfg Config) *checkpoint {
@@ -98,7 +98,7 @@ func (c *checkpoint) check() error {
 	if c.head == nil || c.settled == 0 { // the file still belongs to the previous run
 		return nil
 	}
-	_ = c.offered.Check(c.offeredRun()) // as in add
+	_ = c.offered.Check(c.offeredRun()) // as in takeNewHashes
 	run := c.settledRun()
 	return c.head.Check(&run)
 }

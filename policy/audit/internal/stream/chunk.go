@@ -15,18 +15,17 @@ const chunkSize = 64 << 10
 // chunk is a sequence of lines that wait for one sink.
 type chunk struct {
 	text   []byte // nil once the lines are in the backlog
-	size   int64  // of the lines that are not sent; they are the end of text
+	size   int64  // bytes that are not sent; they are the end of text
 	events uint64
 	tally  tally.Tally
 	// reports has what gap lines in the chunk count for this sink. If the chunk is lost, the next gap must count it again.
 	reports tally.Tally
-	// recovered has the records of such lines from earlier runs. Once the chunk is counted, they go back to the journal,
-	// as held, until it is written or stored.
+	// recovered has the records of such lines from earlier runs. Once the chunk is counted, they go back to the journal, as savedGaps, until it is written or stored.
 	recovered  [][]byte
 	held       []*journal.Entry
 	grants     []fair.Grant
 	added      time.Time
-	counted    bool // the note in the journal includes it
+	counted    bool // the loss record in the journal counts it
 	compressed bool // its grants are for the size on disk
 }
 
@@ -83,7 +82,7 @@ func (c *chunk) hold(j *journal.Journal) {
 	c.recovered = nil
 }
 
-// release undoes hold, because the lines are safe.
+// release undoes saveRecoveredGaps, because the lines are safe.
 func (c *chunk) release(j *journal.Journal) {
 	for _, e := range c.held {
 		j.Hold(nil, e)

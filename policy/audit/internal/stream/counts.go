@@ -21,7 +21,7 @@ type Stats struct {
 	Held        uint64 // they wait for a sink that fails, or in memory for a remote one
 	Dropped     uint64 // at least one sink will not get them
 	HeadSeq     uint64
-	MemoryBytes int64 // of the lines that wait in memory for sinks on this machine
+	MemoryBytes int64 // size of the lines that wait in memory for sinks on this machine
 }
 
 // counts derives the number of written events from those that are kept and those that wait.
@@ -75,7 +75,7 @@ func (c *counts) refresh() (s Stats) {
 // Stats returns the current counts. Any goroutine may call it.
 func (s *Stream) Stats() Stats { return s.counts.refresh() }
 
-// HasBacklog reports whether lines wait in the backlog of a sink, also such that are no events. Any goroutine may call it.
+// HasBacklog reports whether lines wait in the backlog of a sink, including lines that are no events. Any goroutine may call it.
 func (s *Stream) HasBacklog() bool {
 	s.counts.mu.Lock()
 	defer s.counts.mu.Unlock()

@@ -53,7 +53,7 @@ type Cursor struct {
 	waiting    int64        // bytes in both
 	consumed   int64        // bytes that have left both
 	flushed    uint64       // the last line that the sink was given, or has lost
-	returned   []fair.Grant // of lines that are sent; the sequencer returns them to the ledger
+	returned   []fair.Grant // the sequencer returns them to the quota
 	backlogErr error        // why the last lines could not be stored
 	closed     bool
 	loss       loss
@@ -151,7 +151,7 @@ func (c *Cursor) PeekFrom(position int64, buf []byte) (lines []byte, next int64)
 	return lines, c.consumed + skip + int64(len(lines))
 }
 
-// Stalled reports whether lines wait for a sink that fails, or has taken none for so long. Any goroutine may call it.
+// Stalled reports whether lines wait for a sink that fails, or has taken none within timeout. Any goroutine may call it.
 func (c *Cursor) Stalled(patience time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

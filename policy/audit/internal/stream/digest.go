@@ -17,7 +17,7 @@ const digestAt = 1000
 type digests struct {
 	first  uint64 // number of the first of them
 	hashes []byte
-	due    time.Time // of the next digest; zero: there is nothing to cover but the last digest
+	due    time.Time // when the next digest is due; zero: there is nothing to cover but the last digest
 
 	// What the checkpoint has not seen yet.
 	newHashes []byte
@@ -59,9 +59,7 @@ func (s *Stream) DigestIfDue() {
 // DigestDue returns when the next digest is due, or the zero time.
 func (s *Stream) DigestDue() time.Time { return s.digests.due }
 
-// separateHoles keeps the lines that a sink has and those that it lacks in different digests, because a digest with holes
-// verifies none of its lines. So a flood does not make the lines of other connections unverifiable. That takes up to two
-// digests for a line, so it is given up while a sink has little room left.
+// separateHoles keeps the lines that a sink has and those that it lacks in different digests, because a digest with holes verifies none of its lines. So a flood does not make the lines of other connections unverifiable. That takes up to two digests for a line, so it is skipped while a sink has little room left.
 func (s *Stream) separateHoles() {
 	if s.cfg.DigestEvery == 0 {
 		return
@@ -118,7 +116,7 @@ func (s *Stream) digest(kind string, members []byte, beforeLines bool) {
 	}
 }
 
-// DigestPrevious writes the digests that a crash has kept the previous run from writing. members are for their lines.
+// DigestPrevious writes the digests that a crash has kept the previous run from writing. fields are added to their events.
 func (s *Stream) DigestPrevious(run journal.Run, members []byte) {
 	for !run.Stopped && len(run.Hashes) > 0 {
 		s.AdmitAll()

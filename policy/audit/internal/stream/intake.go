@@ -11,9 +11,9 @@ const usualLines = 1024
 // intake is the sequencer's side of a cursor. Only the sequencer uses it, so a line needs no lock.
 type intake struct {
 	sink   string
-	ledger fair.Ledger // of all lines that wait for the sink
+	ledger fair.Ledger // covers all lines that wait for the sink
 
-	blocked  bool // as of the last flush; see Cursor.blocked
+	blocked  bool // as of the last flush; see Cursor.isBlocked
 	takes    bool // the sink gets the lines that come next
 	hasLines bool // it has got some since the last digest
 	hasHoles bool // it has lost some since then, or that digest

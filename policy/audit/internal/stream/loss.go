@@ -32,15 +32,15 @@ type loss struct {
 	progressed bool      // the sink has taken lines since then
 	reported   time.Time // when the last gap line was written
 
-	// note is a gap record in the journal, for the tally and the counted lines. It becomes a line only after a crash.
+	// journalEntry is the loss record: a gap record in the journal, for the tally and the counted lines. It becomes an event only after a crash.
 	note    *journal.Entry
-	changed bool // the note is out of date
+	changed bool // journalEntry is out of date
 }
 
 // health is the state of a sink.
 type health struct {
-	err      error     // of the last write; nil if it worked
-	failure  error     // of the latest write that has failed since no line waited
+	err      error     // error of the last write; nil if it worked
+	failure  error     // the latest write error since the sink last caught up
 	progress time.Time // when the sink last took lines, or had none to take
 	reported time.Time
 	troubled bool   // a failure was reported, and the recovery was not
@@ -99,7 +99,7 @@ func (c *Cursor) atRisk() (t tally.Tally) {
 	return t
 }
 
-// saveNote brings the note up to date. The caller holds c.mu.
+// saveNote brings the loss record in the journal up to date. The caller holds c.mu.
 func (c *Cursor) saveNote() {
 	l := &c.loss
 	if !l.changed {
@@ -179,8 +179,7 @@ func (s *Stream) Blocked() bool {
 	return len(s.cursors) > 0
 }
 
-// blocked reports whether the sink's lines are piling up where they are not safe. An outage of a remote sink does not
-// count: its lines beyond the backlog are given up. The caller holds c.mu.
+// blocked reports whether the sink's lines are piling up where they are not safe. An outage of a remote sink does not count: its lines beyond the backlog are dropped. The caller holds c.mu.
 func (c *Cursor) blocked(now time.Time) bool {
 	if c.cfg.Backlog == nil {
 		return false

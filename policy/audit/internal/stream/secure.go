@@ -8,9 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/journal"
 )
 
-// A line in memory is not safe: only its record in the journal would survive a crash, and the next run would write it to
-// all sinks, also to those that have it. So lines that a sink has not taken soon are secured. They go to the backlog, or,
-// if that has no room, a note in the journal counts them.
+// A line in memory is not safe: only its record in the journal would survive a crash, and the next run would write it to all sinks, also to those that have it. So lines that a sink has not taken soon are persisted. They go to the backlog, or, if that has no room, a loss record in the journal counts them.
 const (
 	secureAfter = 100 * time.Millisecond
 	// starvedAt is the size of waiting lines from which the sequencer lets the sink's goroutine run.
@@ -97,7 +95,7 @@ func (c *Cursor) unsafe() (bytes int64, since time.Time) {
 	return bytes, since
 }
 
-// safe returns the last line up to which all are written, in the backlog, or in the note. The caller holds c.mu.
+// safe returns the last line up to which all are written, in the backlog, or in the loss record. The caller holds c.mu.
 func (c *Cursor) safe() uint64 {
 	safe := c.flushed
 	for i := len(c.memory) - 1; i >= 0 && !c.memory[i].counted; i-- {

@@ -1,5 +1,4 @@
-// Package stream has the lines of one run, from their numbers to the cursors of the sinks. It adds the digests, decides
-// which sink has room for which line, and keeps the tally of what a sink has lost. It never waits for a sink.
+// Package stream has the lines of one run, from their numbers to the cursors of the sinks. It adds the digests, decides which sink has room for which line, and keeps the tally of what a sink has lost. It never waits for a sink. Start with [Stream] and [Cursor].
 package stream
 
 import (
@@ -45,8 +44,8 @@ type Stream struct {
 	counts     *counts
 	digests    digests
 
-	seq   uint64     // of the last line
-	owner fair.Owner // of the lines that come next
+	seq   uint64     // sequence number of the last line
+	owner fair.Owner // who is charged for the next lines
 	kept  uint64     // events that no sink has lost
 }
 
