@@ -7,7 +7,7 @@ type Backlog struct{ check func() bool }
 // NewBacklog returns a Backlog that asks check.
 func NewBacklog(check func() bool) Backlog { return Backlog{check} }
 
-func (b Backlog) linesWait() bool { return b.check() }
+func (b Backlog) hasWaitingEvents() bool { return b.check() }
 
 // LinesWait asks the Backlog of a log.
-func LinesWait(log interface{ linesWait() bool }) bool { return log.linesWait() }
+func LinesWait(log interface{ hasWaitingEvents() bool }) bool { return log.hasWaitingEvents() }

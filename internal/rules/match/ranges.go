@@ -48,7 +48,8 @@ func span(in string, most int64, hint string) (low, high int64, err error) {
 	if err == nil && strings.TrimSpace(to) != "" {
 		high, err = strconv.ParseInt(strings.TrimSpace(to), 10, 64)
 	}
-	if err != nil || low < 0 || high < low || high > most {
+	isInOrder := 0 <= low && low <= high && high <= most
+	if err != nil || !isInOrder {
 		return 0, 0, settings.Bad(hint, "%q is not a range from a lower number to a higher one", in)
 	}
 	return low, high, nil

@@ -279,7 +279,8 @@ func (p *period) isUnused(now time.Time) bool {
 
 func (p *period) repeats(now time.Time) bool {
 	since := now.Sub(p.reported)
-	if p.outdated || p.newMember && !p.AllMembers && !p.Reason.brief() {
+	mustNameNewMember := p.newMember && !p.AllMembers && !p.Reason.brief()
+	if p.outdated || mustNameNewMember {
 		return since >= memberInterval
 	}
 	return since >= repeatInterval && now.Sub(p.last) < abandonedAfter
@@ -327,7 +328,8 @@ var beginnings = map[Reason]struct {
 // log tells the operator of the limits that last. Failed policies and drains have log lines of their own.
 func (t *Tracker) log(l *line) {
 	reason := Reason(l.Reason)
-	if reason.brief() || reason == PolicyFailed || reason == Drain || l.Limit.AtStop {
+	isLoggedElsewhere := reason == PolicyFailed || reason == Drain
+	if reason.brief() || isLoggedElsewhere || l.Limit.AtStop {
 		return
 	}
 	log := t.Log.With().Str("group", l.Limit.Group).Str("reason", l.Reason).Str("policy", l.Limit.Policy).Logger()

@@ -181,7 +181,8 @@ func (c *Counter) Sweep(now time.Time, final bool) {
 	for k, e := range c.entries {
 		e.mu.Lock()
 		unused := now.Sub(e.count.To) >= interval
-		if e.reportable(now) && (final || unused || !now.Before(e.due)) {
+		isDue := final || unused || !now.Before(e.due)
+		if e.reportable(now) && isDue {
 			due = append(due, e.take(now))
 		} else if unused && !now.Before(e.due) {
 			e.removed = true
