@@ -2,7 +2,7 @@ package wiring
 
 import "time"
 
-// Census tells which groups a proxy serves, and what their members hold.
+// Census reports which groups a proxy serves, and what their members hold.
 type Census interface {
 	// Groups returns the groups that have had a share session through the proxy within an hour, or are limited, by their names.
 	Groups() []Group
@@ -25,7 +25,7 @@ type Holder struct {
 	Group, MemberID, ClientID string
 
 	Records int64
-	Since   time.Time // the delivery of the oldest of those
+	Since   time.Time // when the oldest of its records was delivered
 	// Overdue says that it has lost records with their lock or its connection, and may still be at work on them.
 	Overdue bool
 }

@@ -1,4 +1,4 @@
-// Package match selects acknowledgements for the rules of the policies chaos and rules.
+// Package match selects acknowledgements for the rules of the policies chaos and rules. Start with [Selector].
 package match
 
 import (

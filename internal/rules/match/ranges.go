@@ -36,8 +36,7 @@ func (c *Counts) UnmarshalText(b []byte) error {
 	return err
 }
 
-// span reads a range of whole numbers such as 10..20. Both must be from 0 to most. If the second number is missing, it
-// is most. A single number is a range with one element.
+// span reads a range of whole numbers such as 10..20. Both must be from 0 to maxValue. If the second number is missing, it is maxValue. A single number is a range with one element.
 func span(in string, most int64, hint string) (low, high int64, err error) {
 	from, to, two := strings.Cut(in, "..")
 	if !two {

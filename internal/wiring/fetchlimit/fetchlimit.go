@@ -1,5 +1,4 @@
-// Package fetchlimit describes the limits that the proxy puts on the fetches of share groups, and keeps track of those in force.
-// The policy rules makes limits, the proxy applies them, and the audit log states them.
+// Package fetchlimit describes the limits that the proxy puts on the fetches of share groups, and keeps track of the active ones. The policy rules makes limits, the proxy applies them, and the audit log states them. Start with [Limit], then [Tracker].
 package fetchlimit
 
 import (
@@ -38,11 +37,11 @@ func (r Reason) brief() bool { return r == Delay || r == Undelivered || r == Mem
 // Limit is one reason to let fetches take fewer records than they ask for. Equal values are the same limit.
 type Limit struct {
 	Reason Reason
-	Policy string // that has the rule, is down, or has failed
+	Policy string // the policy that has the rule, is down, or has failed
 	Rule   string
 	Match  string // the conditions of the rule, in words
 
-	// Member is whom slow start or the end of a take-out concerns. For all members, it has only the group.
+	// Member is whom slow start or the end of a member removal concerns. For all members, it has only the group.
 	Member MemberKey
 
 	Pause      bool
@@ -58,15 +57,13 @@ type Limit struct {
 	AnyMember  bool // it selects members, but only by *
 }
 
-// IsRate reports whether a limit is a rate in force. It counts as a limit only for fetches that find it used up. Otherwise a
-// generous rate would be blamed for a group that is slow by itself.
+// IsRate reports whether a limit is an enforced rate. It counts as a limit only for fetches that find it used up. Otherwise a generous rate would be blamed for a group that is slow by itself.
 func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
 
 // IsPause reports whether a limit keeps all records from its members until its cause is over.
 func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
 
-// KeepsWaiting reports whether a limit lets records wait that members could take. A partition may then go for long without the
-// acknowledgement that stores its position.
+// KeepsWaiting reports whether a limit lets records wait that members could take. A partition may then go for long without the acknowledgement that stores its start offset.
 func (l *Limit) KeepsWaiting() bool { return l.IsPause() || l.IsRate() || l.Reason == Easing }
 
 // SlowStart returns the limit that follows a pause or a limit. With NoEase, the result only ends an earlier slow start.
@@ -79,13 +76,13 @@ func (l *Limit) Supersedes(other *Limit) bool {
 	return l.Ended.After(other.Ended) || l.NoEase && l.Ended.Equal(other.Ended)
 }
 
-// Positions and TopicPartitions say where a paused group has no stored position, in the form of the audit log.
+// Positions and TopicPartitions say where a paused group has no stored start offset, in the form of the audit log.
 type (
 	Positions       = event.Positions
 	TopicPartitions = event.TopicPartitions
 )
 
-// NameUnstored returns the partitions without a stored position as Kafka's tools take them, as in "orders:1,2".
+// NameUnstored returns the partitions without a stored start offset as Kafka's tools take them, as in "orders:1,2".
 func NameUnstored(p *event.Positions) string {
 	var topics []string
 	for _, t := range p.Unstored {
@@ -121,6 +118,6 @@ type Hooks struct {
 	Rules []Rules
 	// DownPolicy names a policy that pauses all deliveries because its process is down.
 	DownPolicy func() string
-	// Report is told of the start and the end of each limit, and each minute in between. It may wait.
+	// Report is called at the start and the end of each limit, and each minute in between. It may wait.
 	Report func(kind string, c *event.Control)
 }

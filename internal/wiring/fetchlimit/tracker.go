@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	checkInterval  = 250 * time.Millisecond // between two looks at whether the limits are still in force
-	repeatInterval = time.Minute            // readers may lack the earlier lines
-	memberInterval = 2 * time.Second        // the least time between two lines that add members
+	checkInterval  = 250 * time.Millisecond // between two checks whether the limits are still active
+	repeatInterval = time.Minute            // readers may lack the earlier events
+	memberInterval = 2 * time.Second        // the least time between two events that add members
 	briefEnd       = 30 * time.Second       // without a fetch, after which a brief limit or a rate has ended
 	abandonedAfter = 10 * time.Minute       // without a fetch, after which a cap has ended, and a pause is no longer repeated
 
 	maxPerPrincipal = 1024 // pauses that the fetches of one principal can begin, and as many other limits
-	maxMembers      = 16   // that a line names
+	maxMembers      = 16   // members that an event names
 	maxName         = 100  // characters of a member's names
 )
 
@@ -35,13 +35,12 @@ type MemberKey struct{ Principal, Group, ID string }
 // Key returns what identifies the member. Its client id may differ between its connections.
 func (m Member) Key() MemberKey { return MemberKey{m.Principal, m.Group, m.ID} }
 
-// Tracker knows which limits are in force for which groups, and reports their starts and ends. Set the fields before the first
-// call. It is safe for concurrent use.
+// Tracker knows which limits are active for which groups, and reports their starts and ends. Set the fields before the first call. It is safe for concurrent use.
 type Tracker struct {
-	// InForce reports whether the cause of a limit still exists. It is not asked about brief limits.
+	// InForce reports whether the cause of a limit still exists. It is not called for brief limits.
 	InForce func(l Limit, group string) bool
 	Report  func(kind string, c *event.Control) // may be nil
-	// Positions returns what is known about the positions of a group whose records wait, or nil. It must not call the Tracker, and may be nil.
+	// Positions returns what is known about the start offsets of a group whose records wait, or nil. It must not call the Tracker, and may be nil.
 	Positions func(group string) *event.Positions
 	Log       zerolog.Logger
 
@@ -49,11 +48,11 @@ type Tracker struct {
 
 	mu       sync.Mutex
 	active   map[key]*period
-	begun    map[quota]int  // how many of them count against each
-	waiting  map[string]int // how many of them keep records waiting, by group
-	warned   time.Time      // of a quota that is used up
+	begun    map[quota]int  // how many active periods count against each quota
+	waiting  map[string]int // how many active periods keep records waiting, by group
+	warned   time.Time      // when a used-up quota was last logged
 	closed   bool
-	stop     chan struct{} // nil unless watch runs
+	stop     chan struct{} // nil unless runReportLoop runs
 	watching sync.WaitGroup
 }
 
@@ -68,17 +67,17 @@ type quota struct {
 	pauses    bool
 }
 
-// period is the time in which a limit is in force for a group.
+// period is the time in which a limit is active for a group.
 type period struct {
 	key
 	quota       quota
-	from, last  time.Time // of the first and the latest fetch
+	from, last  time.Time
 	fetches     int64
 	members     map[event.LimitedMember]time.Time // with their latest fetch
 	omitted     time.Time                         // the latest fetch of a member without room in members
 	reported    time.Time                         // zero: never
-	newMember   bool                              // since then
-	outdated    bool                              // the positions or leaveUnseen have changed since then
+	newMember   bool                              // a member was added since reportedAt
+	outdated    bool                              // the start offsets or leaveUnseen have changed since reportedAt
 	leaveUnseen map[string]bool                   // by member id; at most maxMembers
 }
 
@@ -117,10 +116,10 @@ func (t *Tracker) NoteLeave(l Limit, m Member, seen bool) {
 	p.outdated = p.outdated || before != (len(p.leaveUnseen) > 0)
 }
 
-// AnyWaits reports whether a limit in force keeps the records of any group waiting. It takes no lock.
+// AnyWaits reports whether an active limit keeps the records of any group waiting. It takes no lock.
 func (t *Tracker) AnyWaits() bool { return t.anyWaits.Load() }
 
-// Waits reports that for one group.
+// GroupWaits reports whether an active limit keeps the records of a group waiting.
 func (t *Tracker) Waits(group string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -139,7 +138,7 @@ func (t *Tracker) countWaiting(p *period, change int) {
 	t.anyWaits.Store(len(t.waiting) > 0)
 }
 
-// Repeat lets the limits that name the positions of a group be reported again, because those have changed.
+// Repeat lets the limits that name the start offsets of a group be reported again, because those have changed.
 func (t *Tracker) Repeat(group string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -222,7 +221,7 @@ func (t *Tracker) check() bool {
 	return len(t.active) > 0
 }
 
-// periods returns the limits in force, the oldest first.
+// periods returns the active limits, the oldest first.
 func (t *Tracker) periods() []*period {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -235,7 +234,7 @@ type line struct {
 	first bool
 }
 
-// advance returns the lines that are due for a period, and forgets it at its end.
+// advance returns the events that are due for a period, and forgets it at its end.
 func (t *Tracker) advance(p *period, inForce, stopping bool) (due []line) {
 	now := time.Now()
 	t.mu.Lock()
@@ -325,7 +324,7 @@ var beginnings = map[Reason]struct {
 		"to about three quarters of the quota. Each fetch transfers a whole producer batch, so raise the batch size limit or the quota"},
 }
 
-// log tells the operator of the limits that last. Failed policies and drains have log lines of their own.
+// logEvent logs the start or the end of a lasting limit.
 func (t *Tracker) log(l *line) {
 	reason := Reason(l.Reason)
 	isLoggedElsewhere := reason == PolicyFailed || reason == Drain
@@ -355,14 +354,14 @@ func (t *Tracker) log(l *line) {
 	}
 }
 
-// Each calls f for each limit in force, with its group.
+// Each calls f for each active limit, with its group.
 func (t *Tracker) Each(f func(l Limit, group string)) {
 	for _, p := range t.periods() {
 		f(p.Limit, p.group)
 	}
 }
 
-// Close reports the end of all limits. Later calls of Note have no effect.
+// Close reports the end of all limits. Later calls of RecordLimited have no effect.
 func (t *Tracker) Close() {
 	t.mu.Lock()
 	first := !t.closed

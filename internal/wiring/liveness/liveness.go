@@ -1,4 +1,4 @@
-// Package liveness notices parts of the process that make no progress.
+// Package liveness notices parts of the process that make no progress. Start with [Watchdog].
 package liveness
 
 import (
@@ -27,7 +27,7 @@ type Watchdog struct {
 	stop chan struct{}
 	once sync.Once
 
-	mu    sync.Mutex // guards parts
+	mu    sync.Mutex // guards components
 	parts []*part
 }
 

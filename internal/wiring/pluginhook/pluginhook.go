@@ -20,7 +20,7 @@ func OrNone(h Hooks) Hooks {
 	return h
 }
 
-// IsStock reports whether hooks are those of a stock plugin.
+// IsStock reports whether the hooks belong to a stock plugin.
 func IsStock(h Hooks) bool {
 	_, absent := h.(none)
 	return !absent

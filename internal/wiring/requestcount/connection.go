@@ -17,7 +17,7 @@ const MaxText = 400
 type Connection struct {
 	Counter *Counter
 	allowed string // the latest group that the broker has let this connection use
-	member  *entry // of the latest fetch
+	member  *entry
 }
 
 // Answered notes the result of a request or of one partition, and counts it if it is an error. It sets r.Confirmed.

@@ -1,5 +1,4 @@
-// Package requestcount counts the brokers' errors, and fetches without records, over intervals and across connections.
-// The proxy counts, and the audit log writes the counts as share.requests lines.
+// Package requestcount counts the brokers' errors, and fetches without records, over intervals and across connections. The proxy counts, and the audit log writes the counts as share.requests events. Start with [Counter] and [Connection].
 package requestcount
 
 import (
@@ -25,7 +24,7 @@ type Source struct {
 	Group, Member string
 }
 
-// Result is what a broker has answered.
+// Result is the result of a request, as the broker gave it.
 type Result struct {
 	API, Code int16
 	Partition policy.PartitionID // zero for the whole request
@@ -46,7 +45,7 @@ type Count struct {
 	Source
 	Result
 	Message  string
-	From, To time.Time // of the first and the last answer
+	From, To time.Time // the times of the first and the last response
 	Answers  int64
 	Longest  time.Duration
 }
@@ -78,7 +77,6 @@ type key struct {
 	clientID, group, member string
 }
 
-// ownerOf returns the principal, or else the host.
 func ownerOf(s *Source) string {
 	if s.Client.Principal.Name != "" {
 		return s.Client.Principal.Name

@@ -10,8 +10,8 @@ type entry struct {
 	mu      sync.Mutex
 	count   Count
 	began   time.Time // when the first request since the last delivery was sent
-	due     time.Time // of the next report
-	removed bool      // the Counter has forgotten it
+	due     time.Time
+	removed bool // the Counter has forgotten it
 }
 
 func (e *entry) add(sent, answered time.Time) {
