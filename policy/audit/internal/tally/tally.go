@@ -1,4 +1,4 @@
-// Package tally counts events. Every loss is a Tally, and becomes a gap line.
+// Package tally counts audit events. Every loss is a [Tally], and becomes a gap event.
 package tally
 
 import (
@@ -26,7 +26,7 @@ const (
 	PolicyAction
 	DeadLetter
 	Requests
-	Types // their number
+	Types
 )
 
 var names = [Types]string{
