@@ -59,7 +59,7 @@ func TestMatchHasTheKeysOfChaos(t *testing.T) {
 	t.Parallel()
 	for _, key := range settings.Keys(chaos.Match{}) {
 		if !slices.ContainsFunc(settings.Keys(Match{}), func(k settings.Key) bool { return k.Name == key.Name }) {
-			t.Error("missing:", key.Name)
+			t.Errorf("Match lacks the key %s of chaos.Match", key.Name)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestReload(t *testing.T) {
 			swap(step.text)
 			time.Sleep(step.stays)
 			if got := forwarded(r.decide(request("j", 1))); got != step.want || r.rules.broken.Load() != step.broken || len(sets) != step.sets {
-				t.Errorf("%.30q: %s, broken %v, %d sets", step.text, got, r.rules.broken.Load(), len(sets))
+				t.Errorf("%.30q: got %s, broken %v, %d sets, want %s, %v, %d", step.text, got, r.rules.broken.Load(), len(sets), step.want, step.broken, step.sets)
 			}
 		}
 		if n := r.log.count("the previous rules stay active"); n != 4 {
@@ -122,7 +122,7 @@ func TestTruncatedFileIsRefused(t *testing.T) {
 	t.Parallel()
 	for text, valid := range map[string]bool{"": false, "# generated\n": false, "rules:\n# - turned off\n": true, "rules: []\n": true} {
 		if _, found := Parse([]byte(text)); (found.Err() == nil) != valid {
-			t.Errorf("%q: %v", text, found.Err())
+			t.Errorf("%q: got error %v, want valid = %v", text, found.Err(), valid)
 		}
 	}
 }

@@ -166,7 +166,7 @@ func TestMatch(t *testing.T) {
 	} {
 		r := newRig(t, strings.Replace(retry, "reject", "reject, "+conditions, 1), Options{})
 		if got := forwarded(r.decide(request("jjjaj", 2))); got != want {
-			t.Errorf("%s: %s, want %s", conditions, got, want)
+			t.Errorf("%s: forwarded %s, want %s", conditions, got, want)
 		}
 		if reads := strings.Contains(conditions, "key") || strings.Contains(conditions, "header"); r.chain.ReadsRecords() != reads {
 			t.Errorf("%s: records must be kept only if a rule needs them", conditions)
@@ -187,11 +187,11 @@ func TestFirstRuleDecidesAndDryRunsGoOn(t *testing.T) {
 		d.DryRuns[i].Reason = ""
 	}
 	if forwarded(d) != "jljj" || d.Partitions[0].Pieces[0].Rule != "rest" || len(d.DryRuns) != 1 || d.DryRuns[0] != want {
-		t.Errorf("%+v", d)
+		t.Errorf("decision: got %+v, want jljj by the rule rest, and the dry run %+v", d, want)
 	}
 	d = newRig(t, config, Options{DryRun: true}).decide(request("lll", 1))
 	if d.Edited() || d.Disturbs() || len(d.DryRuns) != 4 {
-		t.Errorf("with dry_run for the policy: %+v", d)
+		t.Errorf("with dry_run for the policy: got %+v, want only 4 dry runs", d)
 	}
 }
 
@@ -202,11 +202,11 @@ func TestNoRejectOnAGuess(t *testing.T) {
 - {name: drop, match: {type: release}, do: {change: reject}}
 - {name: retry, match: {type: reject}, do: {change: release}}`, Options{})
 	if got := forwarded(r.decide(request("llllll", 1))) + " " + forwarded(r.decide(request("jjjjjj", 1))); got != "ljjjjl jlllll" {
-		t.Errorf("without the last record: %s", got)
+		t.Errorf("without the last record: forwarded %s, want ljjjjl jlllll", got)
 	}
 	r.topic = ""
 	if got := forwarded(r.decide(request("llj", 1))); got != "lll" || r.log.count("the rule spare is skipped") != 1 {
-		t.Errorf("without the name of the topic: %s", got)
+		t.Errorf("without the name of the topic: forwarded %s, want lll and one warning", got)
 	}
 }
 
@@ -216,16 +216,16 @@ func TestClaimsHaveNoEffect(t *testing.T) {
 	q := request("jj", 1)
 	q.Topics = topics(codec.AckBatch{LastOffset: math.MaxInt64 - 1, Types: []byte{byte(policy.Reject)}})
 	if pieces := r.decide(q).Partitions[0].Pieces; len(pieces) != 2 || pieces[0].Last != 1 || pieces[1].Forwarded != policy.Reject {
-		t.Errorf("%+v", pieces)
+		t.Errorf("pieces: got %+v, want offsets up to 1, and the rest still rejected", pieces)
 	}
 	q.Held = nil
 	if d := r.decide(q); d.Edited() || d.Disturbs() {
-		t.Errorf("without a delivery: %+v", d)
+		t.Errorf("without a delivery: got %+v, want no effect", d)
 	}
 	q = request("jj", 1)
 	q.Carrier = policy.TxnShareAcknowledge
 	if d := r.decide(q); d.Edited() || d.Disturbs() {
-		t.Errorf("in a transaction: %+v", d)
+		t.Errorf("in a transaction: got %+v, want no effect", d)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestNoReleaseOfALastDelivery(t *testing.T) {
 			got += forwarded(r.decide(request("j", count+1)))
 		}
 		if warnings := r.log.count("audit.delivery_limits"); got != c.want || warnings != c.warnings {
-			t.Errorf("%s: %s and %d warnings", name, got, warnings)
+			t.Errorf("%s: got %s and %d warnings, want %s and %d", name, got, warnings, c.want, c.warnings)
 		}
 	}
 }
@@ -313,7 +313,7 @@ func TestDelay(t *testing.T) {
 				c.change(q)
 			}
 			if got := newRig(t, config, Options{}, policy.Member{Policy: slow(c.wait)}).decide(q).DelayForward; got != c.want {
-				t.Errorf("%s: %v, want %v", name, got, c.want)
+				t.Errorf("%s: got delay %v, want %v", name, got, c.want)
 			}
 		})
 	}

@@ -75,7 +75,7 @@ func TestEachKeySelects(t *testing.T) {
 			return !newRig(t, ruleWith("reject", key, value), Options{}).decide(request("j", 1)).Edited()
 		}
 		if !slices.ContainsFunc(values[:], sparesRecord) {
-			t.Errorf("prepared.mayMatch and prepared.matches ignore %s, so a rule acts on all records", key)
+			t.Errorf("preparedRule.mayMatch and preparedRule.matchesSpan ignore %s, so a rule acts on all records", key)
 		}
 
 		sparesMember := func(value string) bool {

@@ -115,7 +115,7 @@ func TestOnePrincipalCannotFillTheLog(t *testing.T) {
 			t.Errorf("%d lines without another fetch, want %d at most", len(r.lines), most)
 		}
 		if !slices.ContainsFunc(r.lines, func(c event.Control) bool { return c.Limit.Group == "other" }) {
-			t.Error("the limit of another principal has no line")
+			t.Error("the limit of another principal has no event")
 		}
 		for _, c := range r.lines {
 			if len(c.Members) > maxMembers || len(c.Members[len(c.Members)-1].ClientID) > maxName {

@@ -45,7 +45,7 @@ func TestErrorsSpanConnections(t *testing.T) {
 		c.Sweep(at(second), second == 24)
 	}
 	if !slices.Equal(got.answers, []int64{1, 10, 10, 4}) {
-		t.Error(got.answers)
+		t.Errorf("responses in each count: got %v, want [1 10 10 4]", got.answers)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestConfirmed(t *testing.T) {
 		answerOnce(c, one.later, find, 30, 1)
 		c.Sweep(at(1), true)
 		if last := got.counts[len(got.counts)-1]; last.Code != 30 || last.Confirmed != one.want {
-			t.Errorf("%s: %+v", name, last)
+			t.Errorf("%s: got %+v, want code 30 and Confirmed = %v", name, last, one.want)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestInventedNames(t *testing.T) {
 			named[count.Group] = count.Member != ""
 		}
 		if sum != invented+2 || len(got.counts) > most+3 || !named["full"] || principals == 1 && !named["denied"] {
-			t.Errorf("%d principals: %d answers in %d counts; named: %v, %v", principals, sum, len(got.counts), named["full"], named["denied"])
+			t.Errorf("%d principals: got %d responses in %d counts, named %v, %v, want %d in at most %d, with names", principals, sum, len(got.counts), named["full"], named["denied"], invented+2, most+3)
 		}
 		c.Sweep(at(10), false)
 		if len(c.entries)+len(c.used) > 0 {
@@ -119,7 +119,7 @@ func TestFetchesWithoutRecords(t *testing.T) {
 			c.Sweep(at(second), false)
 		}
 		if !slices.Equal(got.answers, one.want) || slices.ContainsFunc(got.counts, func(c *Count) bool { return c.Longest != time.Second }) {
-			t.Errorf("%s: %v", name, got.answers)
+			t.Errorf("%s: got counts %v, want %v, each with a latency of 1s", name, got.answers, one.want)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func TestFetchAfterPause(t *testing.T) {
 	conn.Fetched(source("a", "g"), false, at(0), at(30))
 	c.Sweep(at(30), false)
 	if len(got.counts) != 1 || got.counts[0].Longest != 30*time.Second {
-		t.Error(got.counts)
+		t.Errorf("counts: got %v, want one with a latency of 30s", got.counts)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestFetchAllocatesNothing(t *testing.T) {
 		conn.Fetched(&onStack, false, at(0), at(0))
 		conn.Fetched(&onStack, true, at(0), at(0))
 	}); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("allocations: got %v, want 0", n)
 	}
 }
 
