@@ -40,11 +40,11 @@ func TestOmitAddresses(t *testing.T) {
 		text := strings.Join(lines, "\n")
 		for _, kind := range []string{"share.ack", "share.acquire", "share.lease_lapsed", "share.requests", "suppressed"} {
 			if !strings.Contains(text, `"`+kind+`"`) {
-				t.Errorf("no line %s", kind)
+				t.Errorf("the log has no %s event", kind)
 			}
 		}
 		if inLog := strings.Contains(text, host); inLog == cfg.OmitAddresses || onDisk == cfg.OmitAddresses {
-			t.Errorf("omitted %v: in the log %v, in the journal %v", cfg.OmitAddresses, inLog, onDisk)
+			t.Errorf("OmitAddresses=%v: address in the log %v, in the journal %v; want it in both unless omitted", cfg.OmitAddresses, inLog, onDisk)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func file50k(b *testing.B, before func(*Auditor)) {
 	}
 	b.ReportMetric(float64(n)/time.Since(begin).Seconds(), "events/s")
 	if n := a.Stats().Dropped; n > 0 {
-		b.Errorf("%d events dropped", n)
+		b.Errorf("dropped events: got %d, want 0", n)
 	}
 }
 

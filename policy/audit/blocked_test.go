@@ -87,7 +87,7 @@ func TestBlockedSinkDelaysNoOther(t *testing.T) {
 	slow.open()
 	stop(t, a)
 	if !slices.Equal(slow.lines(), good.lines()) {
-		t.Errorf("the slow sink has %d lines, the other %d", len(slow.lines()), len(good.lines()))
+		t.Errorf("the slow sink has %d lines and the other %d, want identical lines", len(slow.lines()), len(good.lines()))
 	}
 }
 
@@ -99,10 +99,10 @@ func TestOnlySinkBlocks(t *testing.T) {
 	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{MaxBytes: 1 << 30}, QueueBytes: 1 << 20, Registerer: reg})
 	acknowledge(t, a, 0, int64(n))
 	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted"); got != float64(n) {
-		t.Errorf("%v records in the metrics", got)
+		t.Errorf("acknowledged records in the metrics: got %v, want %d", got, n)
 	}
 	if s := a.Stats(); s.Written != 0 || s.Dropped != 0 || metric(t, reg, "ackproxy_audit_backlog_bytes", "writer", "audit") == 0 {
-		t.Errorf("%+v, or the backlog is not measured", s)
+		t.Errorf("stats: got %+v, want nothing written or dropped, and a backlog gauge above 0", s)
 	}
 	if fill := metric(t, reg, "ackproxy_audit_backlog_fill_ratio", "writer", "audit"); fill <= 0 || fill >= 1 {
 		t.Errorf("the waiting lines take %v of the room, want a part of it", fill)
@@ -112,11 +112,11 @@ func TestOnlySinkBlocks(t *testing.T) {
 	got := accountOf(t, "writer", v.lines())
 	for i, e := range got.events {
 		if e.Stream.Seq != uint64(i+1) || e.Control == nil && e.Verdict.State != "accepted" {
-			t.Fatalf("line %d: %+v", i+1, e)
+			t.Fatalf("line %d: got %+v, want that sequence number and an accepted verdict", i+1, e)
 		}
 	}
 	if got.acks != n {
-		t.Errorf("%d lines", got.acks)
+		t.Errorf("share.ack events: got %d, want %d", got.acks, n)
 	}
 }
 
@@ -153,20 +153,20 @@ func TestBlockedAtTheEnd(t *testing.T) {
 				cfg.StateDir = crashed(t, cfg.StateDir)
 			}
 			if err := giveUp(a); err == nil || !strings.Contains(err.Error(), "for the next start") {
-				t.Errorf("Close: %v", err)
+				t.Errorf("Close: got %v, want an error that events wait for the next start", err)
 			}
 
 			cfg.Sinks[0].W = &next
 			stop(t, opened(t, cfg))
 			got := accountOf(t, "writer", next.lines())
 			if got.acks+got.lost != n || len(got.offsets) != got.acks || got.lost > 0 != c.loses {
-				t.Errorf("%d lines for %d offsets, and %d lost, of %d", got.acks, len(got.offsets), got.lost, n)
+				t.Errorf("got %d events for %d offsets and %d lost, want %d in all, no duplicates, and loss=%v", got.acks, len(got.offsets), got.lost, n, c.loses)
 			}
 			if c.loses && (got.gaps[0].Reason != "sink_error" || !strings.Contains(got.gaps[0].Detail, "blocked")) {
-				t.Errorf("%+v", got.gaps[0])
+				t.Errorf("gap: got %+v, want a sink_error about a blocked sink", got.gaps[0])
 			}
 			if other := accountOf(t, "", good.lines()); other.acks != n {
-				t.Errorf("the other sink has %d lines", other.acks)
+				t.Errorf("share.ack events in the other sink: got %d, want %d", other.acks, n)
 			}
 		})
 	}
@@ -193,7 +193,7 @@ func TestGapOutlastsBlockedRuns(t *testing.T) {
 	got := accountOf(t, "writer", out.lines())
 	own := slices.DeleteFunc(got.events, func(e *Event) bool { return e.RecoveredFrom != first.id || e.Control == nil })
 	if len(own) != 1 || own[0].Control.LastSeq != n+2 || got.acks+got.lost != n {
-		t.Errorf("%d lines and %d lost, of %d; the gaps: %+v", got.acks, got.lost, n, got.gaps)
+		t.Errorf("got %d events and %d lost, want %d in all and one gap up to the first run's last line; gaps: %+v", got.acks, got.lost, n, got.gaps)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestStalledPipe(t *testing.T) {
 	all.Write(<-read)
 	// One write of up to four lines may have been under way at the stop.
 	if got := accountOf(t, "", all.lines()); len(got.offsets) != n || got.acks > n+4 || len(first) > 1<<17 {
-		t.Errorf("%d lines for %d offsets, %d bytes of them before the stop", got.acks, len(got.offsets), len(first))
+		t.Errorf("got %d events for %d offsets, %d bytes before the stop; want %d offsets, at most 4 duplicates and 128 KiB", got.acks, len(got.offsets), len(first), n)
 	}
 }
 
@@ -263,7 +263,7 @@ func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
 	testkit.Eventually(t, "room for intents", func() bool { return intend(a, accept(t, 1)) == nil })
 	stop(t, a)
 	if got := accountOf(t, "writer", v.lines()); forwarded == 5000 || got.acks != forwarded || got.lost > 0 {
-		t.Errorf("%d were forwarded, with %d lines and %d lost", forwarded, got.acks, got.lost)
+		t.Errorf("got %d forwarded, %d logged and %d lost; want fewer than 5000 forwarded, all of them logged", forwarded, got.acks, got.lost)
 	}
 }
 
@@ -281,7 +281,7 @@ func TestRequiredNeedsRoomOnDisk(t *testing.T) {
 		}
 	}
 	if forwarded > 1000 { // the backlog has room for about 700 lines
-		t.Errorf("%d were forwarded", forwarded)
+		t.Errorf("forwarded requests: got %d, want at most 1000", forwarded)
 	}
 }
 
@@ -309,13 +309,13 @@ func TestCloseGivesUp(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond)
 	defer cancel()
 	if err := a.Close(ctx); !errors.Is(err, ctx.Err()) {
-		t.Errorf("%v", err)
+		t.Errorf("Close: got %v, want the context's error", err)
 	}
 	if err := giveUp(a); !strings.Contains(err.Error(), "3 events not written, and lost") {
-		t.Errorf("%v", err)
+		t.Errorf("second Close: got %v, want an error about 3 lost events", err)
 	}
 	a.Observe(accept(t, 1))
 	if s := a.Stats(); s.Dropped != 1 {
-		t.Errorf("observed after the close: %+v", s)
+		t.Errorf("stats after an Observe that follows Close: got %+v, want 1 dropped", s)
 	}
 }

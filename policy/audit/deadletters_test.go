@@ -22,13 +22,13 @@ func TestDeadLettersByOffset(t *testing.T) {
 		lines, events := logged(t, Config{}, func(a *Auditor) { a.Observe(o) })
 		for i, e := range events {
 			if len(lines[i]) >= maxLine || e.Target.Partition == 5 && e.DeadLetter(0) != nil {
-				t.Errorf("too long, or about another partition: %s", lines[i])
+				t.Errorf("the line is too long, or names a dead letter of another partition: %s", lines[i])
 			}
 		}
 		for offset := range last + 1 {
 			i := slices.IndexFunc(events, func(e *Event) bool { return e.DeadLetter(offset) != nil })
 			if (i >= 0) != (offset%2 == 0) || i >= 0 && (events[i].DeadLetter(offset).State == "spooled") != (offset%100 == 0) {
-				t.Fatalf("offset %d of %d: line %d", offset, last, i)
+				t.Fatalf("offset %d of %d: got its dead letter in event %d, want one only for even offsets, spooled for each 100th", offset, last, i)
 			}
 		}
 	}
@@ -43,7 +43,7 @@ func TestDeadLetterReport(t *testing.T) {
 	for _, want := range []string{`"type":"share.dead_letter"`, `"group":"g","topic":"refunds"`,
 		`"dead_letters":[{"policy":"dlq","topic":"dlq.refunds","state":"produced","payload":"unavailable","payload_reason":"too large","delivery_count":5,"ranges":[{"first":7,"last":7}]}]`} {
 		if len(lines) != 1 || !strings.Contains(lines[0], want) {
-			t.Errorf("no %s in %q", want, lines)
+			t.Errorf("want one event with %s, got %q", want, lines)
 		}
 	}
 }
@@ -53,6 +53,6 @@ func TestPrincipalClaim(t *testing.T) {
 	o := four(t, 0)
 	o.Request.Principal.Claim = "preferred_username"
 	if _, events := logged(t, Config{}, func(a *Auditor) { a.Observe(o) }); events[0].Actor.PrincipalClaim != "preferred_username" {
-		t.Errorf("%+v", events[0].Actor)
+		t.Errorf("actor: got %+v, want the claim preferred_username", events[0].Actor)
 	}
 }

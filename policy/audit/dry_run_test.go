@@ -25,7 +25,7 @@ func TestDryRunsInLines(t *testing.T) {
 		named, omitted := 0, 0
 		for i, e := range events {
 			if len(lines[i]) > 8<<10 {
-				t.Errorf("a line of %d bytes", len(lines[i]))
+				t.Errorf("line length: got %d bytes, want it within the limit of 8 KiB", len(lines[i]))
 			}
 			for _, a := range e.Policy {
 				omitted += a.Omitted
@@ -35,7 +35,7 @@ func TestDryRunsInLines(t *testing.T) {
 			}
 		}
 		if named+omitted != rules || named < min(rules, 20) {
-			t.Errorf("of %d rules, %d are named and %d omitted", rules, named, omitted)
+			t.Errorf("of %d rules, %d are named and %d omitted; want all counted, and the first 20 named", rules, named, omitted)
 		}
 	}
 }

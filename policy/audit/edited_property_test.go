@@ -68,7 +68,7 @@ func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64)
 			for o := r.First; o <= r.Last; o++ {
 				f, ok := here[o]
 				if !ok || f.forwarded != "" {
-					t.Fatalf("offset %d is forwarded without being asked, or twice", o)
+					t.Fatalf("offset %d is forwarded twice, or without being acknowledged", o)
 				}
 				f.forwarded = r.Type
 				here[o] = f
@@ -79,7 +79,7 @@ func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64)
 				for o := r.First; o <= r.Last; o++ {
 					f, ok := here[o]
 					if !ok || f.asked != r.From || f.forwarded != r.To || f.by != "" || (a.Action == "withhold") != (r.To == "") {
-						t.Fatalf("%s of offset %d from %q to %q, and the lists say %+v", a.Action, o, r.From, r.To, f)
+						t.Fatalf("%s of offset %d from %q to %q contradicts the event's ranges: %+v", a.Action, o, r.From, r.To, f)
 					}
 					f.by = a.Name + a.Reason
 					here[o] = f
@@ -88,10 +88,10 @@ func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64)
 		}
 		for o, f := range here {
 			if _, twice := all[o]; twice {
-				t.Fatalf("offset %d stands in two lines", o)
+				t.Fatalf("offset %d appears in two lines, want one", o)
 			}
 			if (e.Verdict.State == "not_sent") != (f.forwarded == "") {
-				t.Fatalf("offset %d: %s, forwarded %q", o, e.Verdict.State, f.forwarded)
+				t.Fatalf("offset %d: got state %s and forwarded %q, want not_sent exactly if nothing was forwarded", o, e.Verdict.State, f.forwarded)
 			}
 			all[o] = f
 		}
@@ -162,15 +162,15 @@ func TestEditsCover(t *testing.T) {
 		}
 		ids, count := numbered(t, events), countOf(t, o)
 		if int(count[tally.Ack]+count[tally.Summary]) != len(ids) {
-			t.Fatalf("round %d: %d events, and %v would be counted as lost", round, len(ids), count)
+			t.Fatalf("round %d: %d events were written, but the tally for a loss is %v; want them equal", round, len(ids), count)
 		}
 		if last := events[len(events)-1]; superseded+2*int(count[tally.Summary]) != 2*(len(entries)-1) || count[tally.Summary] == 1 && last.Type != "share.summary" {
-			t.Fatalf("round %d: %d ranges superseded, then %s", round, superseded, last.Type)
+			t.Fatalf("round %d: got %d superseded ranges and a final %s, want 2 ranges or a final summary for a repeated entry", round, superseded, last.Type)
 		}
 		most = max(most, len(lines))
 	}
 	if most < 6 {
-		t.Errorf("%d lines at most: no rounds with parts", most)
+		t.Errorf("the longest round has %d lines, want at least 6 to cover events with parts", most)
 	}
 }
 
@@ -181,13 +181,13 @@ func numbered(t testing.TB, events []*Event) (ids []string) {
 		if i == 0 || e.ID != events[i-1].ID {
 			ids = append(ids, e.ID)
 			if e.Stream.Part > 1 || (e.Stream.Part == 0) != (e.Stream.Parts == 0) {
-				t.Fatalf("%s begins with part %d of %d", e.ID, e.Stream.Part, e.Stream.Parts)
+				t.Fatalf("event %s begins with part %d of %d, want the first part", e.ID, e.Stream.Part, e.Stream.Parts)
 			}
 		} else if e.Stream.Part != events[i-1].Stream.Part+1 || e.Stream.Parts != events[i-1].Stream.Parts {
-			t.Fatalf("%s: %+v after %+v", e.ID, e.Stream, events[i-1].Stream)
+			t.Fatalf("event %s: got %+v after %+v, want consecutive parts", e.ID, e.Stream, events[i-1].Stream)
 		}
 		if last := i == len(events)-1 || e.ID != events[i+1].ID; last != (e.Stream.Part == e.Stream.Parts) {
-			t.Fatalf("%s: %+v, the last: %v", e.ID, e.Stream, last)
+			t.Fatalf("event %s: got %+v with last=%v, want part == parts only on its last line", e.ID, e.Stream, last)
 		}
 	}
 	return ids
@@ -239,7 +239,7 @@ func TestWrittenEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := a.Stats(); s.Written != 4 || s.HeadSeq < 20 { // start, two halves, stop
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want 4 written events in at least 20 lines", s)
 	}
 }
 
@@ -271,7 +271,7 @@ func TestLongTexts(t *testing.T) {
 				records += e.Ack.Records
 			}
 			if records != n || len(numbered(t, events)) != 1 {
-				t.Errorf("%d records in %d lines", records, len(events))
+				t.Errorf("got %d records in %d lines, want %d records in one event", records, len(events), n)
 			}
 		})
 	}

@@ -112,12 +112,12 @@ func TestPassReasons(t *testing.T) {
 		got = append(got, a.Name+" "+a.Action+" "+a.Reason)
 	}
 	if want := []string{"retry change not poison", "letters change not held", "letters pass dead letters: 5 produced", "gone failed "}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("policy actions: got %q, want %q", got, want)
 	}
 	o.Decision.Trail = slices.Repeat([]policy.Step{{Policy: "letters", Reason: strings.Repeat("x", 100)}}, 1000)
 	_, events = audit(t, o)
 	if n := len(events[0].Policy); n < 3 || n > 20 {
-		t.Errorf("%d elements", n)
+		t.Errorf("policy actions: got %d, want 3 to 20", n)
 	}
 }
 
@@ -155,11 +155,11 @@ func TestWithheldVerdict(t *testing.T) {
 			if v.ErrorCode != nil {
 				code = fmt.Sprint(*v.ErrorCode)
 				if v.ErrorName != ErrorName(*v.ErrorCode) {
-					t.Errorf("error name %s", v.ErrorName)
+					t.Errorf("error name: got %s, want %s", v.ErrorName, ErrorName(*v.ErrorCode))
 				}
 			}
 			if got := fmt.Sprint(v.State, " ", v.Scope, " ", v.AnsweredBy, " ", code, " ", v.Reason); got != c.want {
-				t.Errorf("%s, want %s", got, c.want)
+				t.Errorf("verdict: got %s, want %s", got, c.want)
 			}
 		})
 	}
@@ -209,7 +209,7 @@ func TestAnswers(t *testing.T) {
 				}
 			}
 			if got != c.want {
-				t.Errorf("%q, want %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 			if v, want := events[0].Verdict, events[len(events)-1].Verdict; v.State != want.State || v.AnsweredBy != want.AnsweredBy || v.ErrorName != want.ErrorName {
 				t.Errorf("verdict %+v, want the broker's %+v", v, want)
@@ -237,7 +237,7 @@ func TestWithheldRepeated(t *testing.T) {
 	}{{true, 15, 1}, {true, 13, 1}, {false, 2, 0}} {
 		e := events[i]
 		if e.Ack.Asked[0].Superseded != want.superseded || e.Ack.Records != want.records || len(e.Anomalies) != want.anomalies {
-			t.Errorf("event %d: %+v, anomalies %q", i, e.Ack, e.Anomalies)
+			t.Errorf("event %d: got %+v with anomalies %q, want %+v", i, e.Ack, e.Anomalies, want)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestManyFailures(t *testing.T) {
 			omitted += a.Omitted
 		}
 		if shown < 2 || shown+omitted != 40 {
-			t.Errorf("%d failures shown, %d omitted", shown, omitted)
+			t.Errorf("failures: got %d shown and %d omitted, want at least 2 shown and 40 in all", shown, omitted)
 		}
 	}
 }
@@ -285,18 +285,18 @@ func TestStruckWithoutAcknowledgements(t *testing.T) {
 			lines, events := audit(t, o)
 			if c.typ == "" {
 				if len(events) != 0 {
-					t.Errorf("%s", lines)
+					t.Errorf("events: got %s, want none", lines)
 				}
 				return
 			}
 			if len(events) != 1 || events[0].Type != c.typ || events[0].Verdict.State != c.state || len(events[0].Policy) != 1 {
-				t.Fatalf("%s", lines)
+				t.Fatalf("events: got %s, want one %s with state %s and one policy action", lines, c.typ, c.state)
 			}
 			if lost := countOf(t, o); lost[tally.PolicyAction] != 1 {
-				t.Errorf("lost: %v", lost)
+				t.Errorf("tally for a loss: got %v, want 1 policy.action", lost)
 			}
 			if a := events[0].Policy[0]; name == "answered" && (a.Reason != "why" || a.ErrorCode != 133) {
-				t.Errorf("%+v", a)
+				t.Errorf("action: got %+v, want reason why and error code 133", a)
 			}
 		})
 	}

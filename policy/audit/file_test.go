@@ -54,7 +54,7 @@ func TestRotationByAge(t *testing.T) {
 	os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour))
 	stop(t, opened(t, cfg))
 	if old, _ := filepath.Glob(path + "-*"); len(old) != 2 || !strings.HasSuffix(old[0], "-time.gz") || !strings.HasSuffix(old[1], "-time") {
-		t.Errorf("after the next rotation: %v", old)
+		t.Errorf("files after the next rotation: got %v, want one gzipped and a newer plain one", old)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the new file has other permissions than the old one: %v, %v", info, err)
@@ -75,7 +75,7 @@ func TestRotationKeepsTheNewestFiles(t *testing.T) {
 	stop(t, a)
 	got := accountOf(t, "", allLines(t, path))
 	if _, err := os.Stat(foreign); err != nil || got.acks != 3 || got.offsets[7]+got.offsets[8]+got.offsets[9] != 3 {
-		t.Errorf("offsets %v; another file: %v", got.offsets, err)
+		t.Errorf("got offsets %v, want only 7 to 9; the unrelated file must remain, Stat error: %v", got.offsets, err)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestFileCannotBeRotated(t *testing.T) {
 	acknowledge(t, a, 0, 500)
 	stop(t, a)
 	if got := accountOf(t, "", fileLines(t, path)); got.acks != 500 || !strings.Contains(said.String(), "cannot be rotated") {
-		t.Errorf("%d lines; reports: %s", got.acks, &said)
+		t.Errorf("got %d events and reports %s, want 500 and a report that rotation failed", got.acks, &said)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestFileIsRemovedOrReplaced(t *testing.T) {
 			acknowledge(t, a, 5, 25)
 			stop(t, a)
 			if got := accountOf(t, "", fileLines(t, path)); got.acks != 20 || !strings.Contains(said.String(), "removed or replaced") {
-				t.Errorf("%s: %d lines; reports: %s", name, got.acks, &said)
+				t.Errorf("%s: got %d events and reports %s, want 20 and a report of the removal", name, got.acks, &said)
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func TestFileIsRenamed(t *testing.T) {
 		acknowledge(t, a, 5, 8)
 		stop(t, a)
 		if old, fresh := accountOf(t, "", fileLines(t, path+".1")), accountOf(t, "", fileLines(t, path)); old.acks != 5 || fresh.acks != 3 {
-			t.Errorf("%d lines in the old file, %d in the new", old.acks, fresh.acks)
+			t.Errorf("got %d events in the old file and %d in the new, want 5 and 3", old.acks, fresh.acks)
 		}
 	})
 }
@@ -150,7 +150,7 @@ func TestPreviousInANewFile(t *testing.T) {
 	os.Rename(path, path+".1")
 	stop(t, opened(t, cfg))
 	if p := accountOf(t, "", fileLines(t, path)).events[0].Control.Previous[0]; p.Ended != Unknown || p.Stream != first.id || p.Seq != 2 {
-		t.Errorf("%+v", p)
+		t.Errorf("previous run: got %+v, want the first run up to line 2, with an unknown end", p)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestPreviousInASharedFile(t *testing.T) {
 	var said reports
 	stop(t, opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add}))
 	if p := accountOf(t, "", fileLines(t, path)[1:]).events[0].Control.Previous[0]; p.Ended != Unknown || !strings.Contains(said.String(), "another process") {
-		t.Errorf("%+v; reports: %s", p, &said)
+		t.Errorf("got previous run %+v and reports %s, want an unknown end and a report of another process", p, &said)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestBacklogResumesInTheFile(t *testing.T) {
 		t.Fatalf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if p := accountOf(t, "", got).events[12].Control.Previous[0]; p.Ended != Stopped || p.Seq != 12 || p.Torn {
-		t.Errorf("%+v", p)
+		t.Errorf("previous run: got %+v, want stopped at line 12 and not torn", p)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestProcessesShareARotatedFile(t *testing.T) {
 			child := exec.Command(os.Args[0], "-test.run=^TestProcessesShareARotatedFile$")
 			child.Env = append(os.Environ(), sharedFileVariable+"="+path)
 			if out, err := child.CombinedOutput(); err != nil {
-				t.Errorf("%v: %s", err, out)
+				t.Errorf("the child process failed: %v: %s", err, out)
 			}
 		})
 	}
@@ -227,6 +227,6 @@ func TestProcessesShareARotatedFile(t *testing.T) {
 	got := accountOf(t, "", slices.DeleteFunc(allLines(t, path), func(l string) bool { return l == "" }))
 	compressed, _ := filepath.Glob(path + "-*.zst")
 	if got.acks != processes*each || len(got.events) != processes*(each+2) || len(compressed) < 20 {
-		t.Errorf("%d acknowledgements in %d lines, with %d compressed files", got.acks, len(got.events), len(compressed))
+		t.Errorf("got %d acknowledgements in %d lines and %d compressed files, want %d, %d and at least 20", got.acks, len(got.events), len(compressed), processes*each, processes*(each+2))
 	}
 }

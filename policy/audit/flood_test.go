@@ -34,7 +34,7 @@ func TestFloodIsSummarised(t *testing.T) {
 		partitions, n := size[0], size[1]
 		lines, events := audit(t, flood(t, partitions, n))
 		if len(lines) != 1 {
-			t.Fatalf("%d lines", len(lines))
+			t.Fatalf("lines: got %d, want 1", len(lines))
 		}
 		e, s := events[0], events[0].Ack
 		if e.Type != "share.summary" || s.Partitions != partitions || s.First != 0 || int(s.Last) != n-1 ||
@@ -42,7 +42,7 @@ func TestFloodIsSummarised(t *testing.T) {
 			t.Errorf("%s\nwant %d partitions with %d offsets", lines[0], partitions, n)
 		}
 		if len(e.Request.FrameSHA256) != 64 || e.Verdict.State != "unknown" || e.Verdict.Reason != "summarised" || e.Target.Group != "orders" {
-			t.Errorf("%s", lines[0])
+			t.Errorf("summary: got %s, want a frame hash, group orders, and an unknown verdict with reason summarised", lines[0])
 		}
 	}
 }
@@ -81,18 +81,18 @@ func TestJunkHidesNothing(t *testing.T) {
 			var got []string
 			for _, e := range events[:len(events)-1] {
 				if e.Type != "share.ack" || e.Target.Partition != 4 || e.Target.Topic != "orders.v1" {
-					t.Errorf("%+v", e)
+					t.Errorf("event: got %+v, want a share.ack for partition 4 of orders.v1", e)
 				}
 				got = append(got, unfold(e.Ack.Asked)...)
 			}
 			if s := strings.Join(got, ", "); s != c.want {
-				t.Errorf("%s, want %s", s, c.want)
+				t.Errorf("acknowledged offsets: got %s, want %s", s, c.want)
 			}
 			if last := events[len(events)-1]; last.Type != "share.summary" {
-				t.Errorf("a %s at the end", last.Type)
+				t.Errorf("last event: got %s, want share.summary", last.Type)
 			}
 			if n := countOf(t, o); int(n[tally.Ack]) != len(events)-1 || n[tally.Summary] != 1 {
-				t.Errorf("%v events would be counted as lost", n)
+				t.Errorf("tally for a loss: got %v, want %d share.ack and 1 summary", n, len(events)-1)
 			}
 		})
 	}
@@ -106,7 +106,7 @@ func TestOutOfOrder(t *testing.T) {
 	o.Request.Held = []policy.Held{{TopicID: ordersID, Partition: 4, Acquired: []policy.Acquisition{{First: 0, Last: 9}}}}
 	_, events := audit(t, o)
 	if len(events) != 2 || len(events[0].Ack.Asked) > 10 || events[1].Type != "share.summary" {
-		t.Errorf("%d events, %d ranges", len(events), len(events[0].Ack.Asked))
+		t.Errorf("got %d events, the first with %d ranges; want at most 10 ranges, followed by one summary", len(events), len(events[0].Ack.Asked))
 	}
 }
 
@@ -131,7 +131,7 @@ func TestFloodLosesOwnEvents(t *testing.T) {
 		a.Observe(honest)
 	}
 	if s := a.Stats(); s.Dropped == 0 || s.QueuedBytes > 1<<20 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want dropped events and at most 1 MiB queued", s)
 	}
 	resume()
 	stop(t, a)
@@ -147,7 +147,7 @@ func TestFloodLosesOwnEvents(t *testing.T) {
 		if e.Control != nil && e.Control.Kind == "gap" {
 			gaps++
 			if e.Control.Lost["share.ack"] != 0 || e.Control.Lost["share.summary"] != a.Stats().Dropped {
-				t.Errorf("lost %v of %d", e.Control.Lost, a.Stats().Dropped)
+				t.Errorf("lost events: got %v, want %d summaries and no share.ack", e.Control.Lost, a.Stats().Dropped)
 			}
 		}
 	}

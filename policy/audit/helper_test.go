@@ -168,7 +168,7 @@ func (b *buffer) wait(t testing.TB, n int) {
 		select {
 		case <-changed:
 		case <-late:
-			t.Fatalf("%d lines, still waiting for %d", have, n)
+			t.Fatalf("timed out with %d lines, want %d", have, n)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func settle(t testing.TB, a *Auditor) {
 	t.Helper()
 	for begun := time.Now(); a.Stats().Queued > 0; runtime.Gosched() { // a pause would count in the benchmarks
 		if time.Since(begun) > testkit.Patience {
-			t.Fatalf("still queued: %+v", a.Stats())
+			t.Fatalf("timed out with events still queued: %+v", a.Stats())
 		}
 	}
 }
@@ -250,19 +250,19 @@ func audit(t testing.TB, outcomes ...*policy.Outcome) (lines []string, events []
 	for i, l := range all {
 		e, err := ParseLine([]byte(l))
 		if err != nil {
-			t.Fatalf("line %d: %v\n%s", i, err, l)
+			t.Fatalf("cannot parse line %d: %v\n%s", i, err, l)
 		}
 		if e.Stream.Seq != uint64(i+1) {
-			t.Fatalf("line %d has sequence number %d", i, e.Stream.Seq)
+			t.Fatalf("sequence number: got %d, want %d", e.Stream.Seq, i+1)
 		}
 		if len(l) >= maxLine {
-			t.Fatalf("line %d is %d bytes long", i, len(l))
+			t.Fatalf("line %d has %d bytes, want fewer than %d", i, len(l), maxLine)
 		}
 		events = append(events, e)
 	}
 	if n := len(events); n < 2 || events[0].Control == nil || events[0].Control.Kind != "start" ||
 		events[n-1].Control == nil || events[n-1].Control.Kind != "stop" {
-		t.Fatalf("not between start and stop:\n%s", out.String())
+		t.Fatalf("want a log that begins with start and ends with stop, got:\n%s", out.String())
 	}
 	return all[1 : len(all)-1], events[1 : len(events)-1]
 }
@@ -351,7 +351,7 @@ func accountOf(t testing.TB, sink string, lines []string) account {
 	for _, l := range lines {
 		e, err := ParseLine([]byte(l))
 		if err != nil {
-			t.Fatalf("%v: %s", err, l)
+			t.Fatalf("cannot parse the line: %v\n%s", err, l)
 		}
 		a.events = append(a.events, e)
 		switch c := e.Control; {

@@ -167,10 +167,10 @@ func TestHoldMetrics(t *testing.T) {
 				c.play(h)
 				stop(t, h.a)
 				if got := holdCountsOf(t, reg); got != c.want {
-					t.Errorf("%+v, want %+v", got, c.want)
+					t.Errorf("hold metrics: got %+v, want %+v", got, c.want)
 				}
 				if bytes.Contains(lines.b.Bytes(), []byte("share.acquire")) != log.acquisitions {
-					t.Errorf("acquisitions is %v, and the log has\n%s", log.acquisitions, lines.b.Bytes())
+					t.Errorf("want share.acquire events only with acquisitions, which is %v; got\n%s", log.acquisitions, lines.b.Bytes())
 				}
 			})
 		}

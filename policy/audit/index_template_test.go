@@ -86,7 +86,7 @@ func jsonTypes(t *testing.T, lines []string) map[string][]string {
 	for _, line := range lines {
 		var document any
 		if err := json.Unmarshal([]byte(line), &document); err != nil {
-			t.Fatalf("%v: %s", err, line)
+			t.Fatalf("cannot parse the line: %v\n%s", err, line)
 		}
 		visit("", document)
 	}

@@ -59,7 +59,7 @@ func recovered(t *testing.T, dir string) (events []*Event) {
 	for i, line := range out.lines() {
 		e, err := ParseLine([]byte(line))
 		if err != nil || e.Stream.Seq != uint64(i+1) || len(line) >= maxLine {
-			t.Fatalf("line %d: %v: %s", i+1, err, line)
+			t.Fatalf("line %d is invalid, misnumbered or too long: %v: %s", i+1, err, line)
 		}
 		if e.RecoveredFrom != "" {
 			events = append(events, e)
@@ -85,11 +85,11 @@ func TestOpenIntentsBecomeLines(t *testing.T) {
 	for _, e := range recovered(t, dir) {
 		records[e.Target.Partition] += e.Ack.Records
 		if e.Verdict.State != "unknown" || e.Verdict.Reason != "proxy_killed" || e.RecoveredFrom != a.id || len(e.Ack.Delivery) == 0 {
-			t.Errorf("%+v", e)
+			t.Errorf("recovered event: got %+v, want verdict unknown with proxy_killed, its origin and its delivery", e)
 		}
 	}
 	if records[0] != 1 || records[1] != 700 {
-		t.Errorf("recovered records by partition: %v", records)
+		t.Errorf("recovered records by partition: got %v, want 1 and 700", records)
 	}
 	if again := recovered(t, dir); len(again) > 0 {
 		t.Errorf("%d lines were recovered twice", len(again))
@@ -106,7 +106,7 @@ func TestNothingIsJournalled(t *testing.T) {
 			stop(t, a)
 		})
 		if files, _ := os.ReadDir(cfg.StateDir); len(files) > 0 {
-			t.Errorf("%v: %v", cfg.Sinks, files)
+			t.Errorf("sinks %v: got state files %v, want none", cfg.Sinks, files)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestNewerJournalIsLeftAlone(t *testing.T) {
 	cfg.Journal.Intents = IntentsRequired
 	_, refused := New(cfg)
 	if files, _ := os.ReadDir(dir); len(files) != 1 || refused == nil || said == nil || !strings.Contains(said.Error(), `version "2"`) {
-		t.Errorf("files %v; best_effort: %v; required: %v", files, said, refused)
+		t.Errorf("got files %v, best_effort report %v, required error %v; want 1 file, a report of version 2, and an error", files, said, refused)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestTwoProxiesShareAStateDir(t *testing.T) {
 	intend(a, accept(t, 1))
 	stop(t, opened(t, cfg))
 	if n := len(recovered(t, crashed(t, cfg.StateDir))); n != 1 {
-		t.Errorf("the first proxy has %d open intents", n)
+		t.Errorf("open intents of the first proxy: got %d, want 1", n)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestClaimsLeaveRoomForOthers(t *testing.T) {
 		own++
 	}
 	if !fit(accept(t, 2), "other") || claims != 239 || own < 150 { // an intent takes 512 bytes of 239 KiB
-		t.Errorf("%d claims and %d intents of one member had room, or another member had none", claims, own)
+		t.Errorf("%d unconfirmed and %d confirmed intents fit, want 239, at least 150, and space for another member", claims, own)
 	}
 }
 
@@ -229,13 +229,13 @@ func TestWhatDoesNotFitIsCounted(t *testing.T) {
 	}
 	stop(t, a)
 	if got := accountOf(t, "", out.lines()); got.acks != n || len(recovered(t, cfg.StateDir)) > 0 {
-		t.Errorf("%d lines without a crash, or some came again", got.acks)
+		t.Errorf("without a crash: got %d events, want %d and none recovered", got.acks, n)
 	}
 
 	var after buffer
 	stop(t, opened(t, Config{StateDir: early, Sinks: []Sink{{Type: Writer, W: &after}}}))
 	if got := accountOf(t, "", after.lines()); got.acks+got.lost != n || len(got.gaps) != 1 || got.gaps[0].Reason != "journal_full" {
-		t.Errorf("%d lines and %d lost of %d: %+v", got.acks, got.lost, n, got.gaps)
+		t.Errorf("got %d events and %d lost, want %d in all and one journal_full gap; gaps: %+v", got.acks, got.lost, n, got.gaps)
 	}
 }
 
@@ -257,7 +257,7 @@ func TestZeroedJournal(t *testing.T) {
 		os.WriteFile(path, make([]byte, len(text)), 0o600)
 		stop(t, opened(t, cfg))
 		if got := accountOf(t, "", out.lines()); got.acks != intents || name != "head" && !strings.Contains(said.String(), "power cut") {
-			t.Errorf("%s: %d lines; reports: %s", name, got.acks, &said)
+			t.Errorf("%s: got %d events and reports %s, want %d and, except for head, a report of a power cut", name, got.acks, &said, intents)
 		}
 	}
 }
@@ -302,12 +302,12 @@ func TestJournalIsRepaired(t *testing.T) {
 			var out buffer
 			stop(t, opened(t, Config{StateDir: crashed(t, cfg.StateDir), Sinks: []Sink{{Type: Writer, W: &out}}}))
 			if got := accountOf(t, "", out.lines()); len(got.offsets) != 3 {
-				t.Errorf("after a crash: %v; reports: %s", got.offsets, &said)
+				t.Errorf("offsets after a crash: got %v, want 3; reports: %s", got.offsets, &said)
 			}
 			other := opened(t, Config{StateDir: cfg.StateDir, Sinks: []Sink{{Type: Writer, W: io.Discard}}})
 			defer stop(t, other)
 			if path := other.storage.dir.Path(""); path != journal+".1" {
-				t.Errorf("a second process uses %s", path)
+				t.Errorf("journal of a second process: got %s, want %s.1", path, journal)
 			}
 		})
 	}
@@ -328,7 +328,7 @@ func TestJournalIsOpenedLater(t *testing.T) {
 		said.wait(t, "written again")
 		intend(a, accept(t, 1))
 		if n := len(recovered(t, crashed(t, cfg.StateDir))); n != 1 {
-			t.Errorf("%d lines were recovered", n)
+			t.Errorf("recovered events: got %d, want 1", n)
 		}
 	})
 }
@@ -342,6 +342,6 @@ func TestUnfinishedJournalComesFirst(t *testing.T) {
 	stop(t, first)
 	stop(t, second)
 	if n := len(recovered(t, cfg.StateDir)); n != 1 {
-		t.Errorf("%d lines were recovered", n)
+		t.Errorf("recovered events: got %d, want 1", n)
 	}
 }

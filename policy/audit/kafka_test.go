@@ -47,7 +47,7 @@ func stored(t *testing.T, s Sink, a *Auditor) (lines []string) {
 		for r := range client.PollFetches(ctx).RecordsAll() {
 			e, err := ParseLine(r.Value)
 			if err != nil || e.Control == nil && string(r.Key) != "EREREREREREREREREREREQ/0" {
-				t.Fatalf("%v: %s has the key %s", err, r.Value, r.Key)
+				t.Fatalf("parse error %v for %s with key %s; want a valid event keyed by topic id and partition", err, r.Value, r.Key)
 			}
 			if !seen[string(r.Value)] {
 				lines = append(lines, string(r.Value))
@@ -58,7 +58,7 @@ func stored(t *testing.T, s Sink, a *Auditor) (lines []string) {
 			}
 		}
 	}
-	t.Fatal("the topic has no stop")
+	t.Fatal("the topic has no stop event")
 	return nil
 }
 
@@ -93,7 +93,7 @@ func TestKafkaOutage(t *testing.T) {
 			}
 			if restarts {
 				if err := a.Close(t.Context()); !errors.As(err, new(*SinkError)) || !strings.Contains(err.Error(), "for the next start") {
-					t.Errorf("Close: %v", err)
+					t.Errorf("Close: got %v, want an error that events wait for the next start", err)
 				}
 				cfg.Sinks = []Sink{s}
 				a = opened(t, cfg)
@@ -102,7 +102,7 @@ func TestKafkaOutage(t *testing.T) {
 			down.Store(false)
 			stop(t, a)
 			if got := accountOf(t, s.String(), stored(t, s, a)); got.acks < 250 || got.acks > 900 || got.acks+got.lost != n {
-				t.Errorf("%d lines and %d lost, of %d", got.acks, got.lost, n)
+				t.Errorf("got %d events and %d lost, want 250 to 900 events and %d in all", got.acks, got.lost, n)
 			}
 		})
 	}
@@ -138,15 +138,15 @@ func TestFloodDuringAnOutage(t *testing.T) {
 			stop(t, a)
 
 			if file := accountOf(t, "file:"+path, fileLines(t, path)); file.acks != flood+honest || len(file.gaps) > 0 {
-				t.Errorf("the file has %d lines, and the gaps %+v", file.acks, file.gaps)
+				t.Errorf("file: got %d events and gaps %+v, want %d and no gap", file.acks, file.gaps, flood+honest)
 			}
 			lines := stored(t, s, a)
 			topic := accountOf(t, s.String(), lines)
 			if topic.byConn["c-17"] != honest || topic.lost == 0 || topic.acks+topic.lost != flood+honest || topic.gaps[0].Reason != "sink_error" {
-				t.Errorf("the topic has %v, and %d lost in %+v", topic.byConn, topic.lost, topic.gaps)
+				t.Errorf("topic: got %v, and %d lost in %+v; want all events of c-17, and the flood's loss counted as sink_error", topic.byConn, topic.lost, topic.gaps)
 			}
 			if n := verifiable(t, lines, "c-17"); name == "without deliveries" && n != honest {
-				t.Errorf("%d honest lines have a digest without holes", n)
+				t.Errorf("events of c-17 in a digest without holes: got %d, want %d", n, honest)
 			}
 		})
 	}

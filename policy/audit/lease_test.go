@@ -32,12 +32,12 @@ func logged(t *testing.T, cfg Config, tell func(*Auditor)) (lines []string, even
 	for _, l := range lines {
 		e, err := ParseLine([]byte(l))
 		if err != nil {
-			t.Fatalf("%v\n%s", err, l)
+			t.Fatalf("cannot parse the line: %v\n%s", err, l)
 		}
 		events = append(events, e)
 	}
 	if s := a.Stats(); s.Queued != 0 || s.QueuedBytes != 0 {
-		t.Errorf("left in the queue: %+v", s)
+		t.Errorf("stats: got %+v, want an empty queue", s)
 	}
 	return lines, events
 }
@@ -82,11 +82,11 @@ func TestLeaseEvents(t *testing.T) {
 			for _, e := range events {
 				got = append(got, told(e))
 				if want := map[bool]string{true: "confirmed", false: "inferred"}[e.Lease.Reason == "redelivered"]; e.Type != "share.acquire" && e.Lease.Confidence != want {
-					t.Errorf("%s: %s", e.Lease.Reason, e.Lease.Confidence)
+					t.Errorf("confidence for %s: got %s, want %s", e.Lease.Reason, e.Lease.Confidence, want)
 				}
 			}
 			if !slices.Equal(got, c.want) {
-				t.Errorf("%q\nwant %q", got, c.want)
+				t.Errorf("events: got %q, want %q", got, c.want)
 			}
 		})
 	}
@@ -102,10 +102,10 @@ func TestLeaseLinesAreSeparate(t *testing.T) {
 		a.Delivered(&unknown)
 	})
 	if a := events[0].Actor; a.Principal != "User:orders-svc" || a.MemberID != "m1" || *a.Claimed.ClientID != "orders-1" || events[0].Target.Group != "orders" {
-		t.Errorf("%+v", a)
+		t.Errorf("first actor: got %+v, want User:orders-svc, member m1 and client orders-1, in group orders", a)
 	}
 	if a := events[1].Actor; a.Principal != "" || a.MemberID != "m" || a.Claimed.ClientID != nil || a.Claimed.Software != "" || events[1].Target.Group != "g" {
-		t.Errorf("%+v", a)
+		t.Errorf("second actor: got %+v, want only member m, in group g", a)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestThrottleIsLogged(t *testing.T) {
 		a.Delivered(&plain)
 	})
 	if events[0].Lease.ThrottleMs != 1500 || events[1].Lease.ThrottleMs != 0 {
-		t.Errorf("%+v, then %+v", events[0].Lease, events[1].Lease)
+		t.Errorf("leases: got %+v and %+v, want throttles of 1500 and 0 ms", events[0].Lease, events[1].Lease)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestReleasedAtTheLimit(t *testing.T) {
 			got = strings.TrimPrefix(told(last), "share.presumed_archived released")
 		}
 		if got != c.want {
-			t.Errorf("%q, want %q", got, c.want)
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }
@@ -168,11 +168,11 @@ func TestManyLeases(t *testing.T) {
 	for i, e := range events {
 		records[e.Type] += e.Lease.Records
 		if len(lines[i]) >= maxLine {
-			t.Fatalf("a line of %d bytes", len(lines[i]))
+			t.Fatalf("line length: got %d bytes, want it within the limit of 8 KiB", len(lines[i]))
 		}
 	}
 	if records["share.acquire"] != 1000 || records["share.presumed_archived"] != 1000 {
-		t.Errorf("%v", records)
+		t.Errorf("records by event type: got %v, want 1000 acquired and 1000 presumed archived", records)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestLeasesAreFair(t *testing.T) {
 		}
 	}
 	if written["c-17"] != honestLines || dropped == 0 || lost != dropped || written["c-1"]+lost != 10_000 {
-		t.Errorf("written %v, dropped %d, named as lost %d", written, dropped, lost)
+		t.Errorf("got written %v, %d dropped and %d in gaps; want losses only for c-1, all counted in gaps", written, dropped, lost)
 	}
 }
 
@@ -242,7 +242,7 @@ func TestAnomalies(t *testing.T) {
 		}
 		_, events := audit(t, o)
 		if got := strings.Join(events[0].Anomalies, " "); got != c.want {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+			t.Errorf("%s: got anomalies %q, want %q", name, got, c.want)
 		}
 	}
 }
@@ -260,9 +260,9 @@ func TestDeliveriesOfAnAck(t *testing.T) {
 	_, events := audit(t, o)
 	a := events[0].Ack
 	if len(a.Delivery) != 4 || a.DeliveryOmitted != 2 || a.Delivery[0].LockMs != nil {
-		t.Fatalf("%+v", a)
+		t.Fatalf("ack: got %+v, want 4 deliveries, 2 omitted, and no lock for the first", a)
 	}
 	if d := a.Delivery[2]; d.First != 20 || d.Last != 39 || d.Count != 2 || d.HeldMs != 2112.278 || *d.LockMs != 30000 || !d.Acquired.Equal(noon.Add(-2112278*time.Microsecond)) {
-		t.Errorf("%+v", d)
+		t.Errorf("third delivery: got %+v, want offsets 20-39, count 2, held 2112.278 ms of a 30 s lock", d)
 	}
 }

@@ -81,7 +81,7 @@ func TestMadeUpRange(t *testing.T) {
 	}
 	stop(t, a)
 	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted"); got != policy.MostCounted+1 {
-		t.Errorf("%v records", got)
+		t.Errorf("counted records: got %v, want MostCounted+1", got)
 	}
 }
 
@@ -136,21 +136,21 @@ func TestInventedGroups(t *testing.T) {
 	stop(t, a)
 	for _, group := range []string{"orders", "late"} {
 		if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", group, "orders.v1", "accept", "accepted"); got != 1 {
-			t.Errorf("%v records of %s", got, group)
+			t.Errorf("got %v accepted records for group %s, want 1", got, group)
 		}
 	}
 	if got := metric(t, reg, "ackproxy_share_ack_errors_total", "INVALID_RECORD_STATE", "orders", "orders.v1"); got != 1 {
-		t.Errorf("%v partitions of orders refused", got)
+		t.Errorf("refused partitions of orders: got %v, want 1", got)
 	}
 	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "_unconfirmed", "_unconfirmed", "accept", "refused"); got != 500 {
-		t.Errorf("%v unconfirmed records refused", got)
+		t.Errorf("refused unconfirmed records: got %v, want 500", got)
 	}
 	// Each group and topic has series for accepted and refused. Unconfirmed ones also have a series for unknown.
 	if n, _ := seriesOf(t, reg, "ackproxy_share_acks_total"); n != before+2+3 && n != 2+2+3 {
-		t.Errorf("%d series, %d before", n, before)
+		t.Errorf("acknowledgement series: got %d, want 7, or 5 more than the earlier %d", n, before)
 	}
 	if n, sum := seriesOf(t, reg, "ackproxy_share_anomalies_total"); n != len(join.AnomalyNames) || sum != 750+250+750 { // the last ones have no known delivery
-		t.Errorf("%d series of anomalies that sum up to %v", n, sum)
+		t.Errorf("anomalies: got %d series with sum %v, want one for each kind and 1750", n, sum)
 	}
 }
 
@@ -212,10 +212,10 @@ func TestSeriesFromStart(t *testing.T) {
 	a.Observe(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 0)))
 	stop(t, a)
 	if n, sum := seriesOf(t, reg, "ackproxy_share_acks_total"); n != 2 || sum != 1 {
-		t.Errorf("%d series of acknowledgements that sum up to %v: no refusals from 0 on", n, sum)
+		t.Errorf("acknowledgements: got %d series with sum %v, want 2 (refused starts at 0) and 1", n, sum)
 	}
 	if n, _ := seriesOf(t, reg, "ackproxy_share_ack_errors_total"); n != 2 {
-		t.Errorf("%d series of errors", n)
+		t.Errorf("error series: got %d, want 2", n)
 	}
 }
 
@@ -236,13 +236,13 @@ func TestSharedRegisterer(t *testing.T) {
 	stop(t, first)
 	stop(t, second)
 	if got := records(); got != 1 {
-		t.Errorf("%v records after two auditors saw one", got)
+		t.Errorf("records after two auditors saw the same one: got %v, want 1", got)
 	}
 	third := start(t, Config{Registerer: reg, Sinks: []Sink{{Type: Writer, W: &b1}}})
 	third.Observe(o)
 	stop(t, third)
 	if got := records(); got != 2 {
-		t.Errorf("%v records after a restart", got)
+		t.Errorf("records after a restart: got %v, want 2", got)
 	}
 	for name, want := range map[string]float64{"audit": 6, "mine": 3} {
 		if got := metric(t, reg, "ackproxy_audit_events_total", "written", name); got != want {
@@ -258,11 +258,11 @@ func TestForeignMetric(t *testing.T) {
 	foreign := prometheus.NewGauge(prometheus.GaugeOpts{Name: "ackproxy_audit_head_seq", Help: "not ours"})
 	reg.MustRegister(foreign)
 	if _, err := New(Config{Registerer: reg}); err == nil {
-		t.Fatal("no error")
+		t.Fatal("New succeeded despite a conflicting metric, want an error")
 	}
 	mine := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "ackproxy_audit_events_total", Help: "Audit events that were written (written) or lost (dropped)."}, []string{"stream", "result"})
 	if err := reg.Register(mine); err != nil {
-		t.Errorf("left behind: %v", err)
+		t.Errorf("the failed New left a metric registered: %v", err)
 	}
 }

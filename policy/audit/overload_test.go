@@ -63,7 +63,7 @@ func TestFullQueue(t *testing.T) {
 	wg.Wait()
 	s := a.Stats()
 	if s.QueuedBytes > 50<<10 || s.Dropped == 0 || s.Queued == 0 {
-		t.Fatalf("after a stall: %+v", s)
+		t.Fatalf("stats after a stall: got %+v, want queued and dropped events, and at most 50 KiB queued", s)
 	}
 	resume()
 	stop(t, a)
@@ -78,20 +78,20 @@ func TestFullQueue(t *testing.T) {
 		t.Errorf("%v records in the metrics, want %d", records, wantAcks)
 	}
 	if len(said.all) != 1 || !strings.Contains(said.String(), "queue was full") {
-		t.Errorf("reports: %s", &said)
+		t.Errorf("reports: got %s, want one about the full queue", &said)
 	}
 	s = a.Stats()
 	if s.Queued != 0 || s.QueuedBytes != 0 || s.Dropped != lost["share.ack"]+lost["share.undecodable"] || gaps == 0 {
-		t.Errorf("at the end: %+v, %d gaps", s, gaps)
+		t.Errorf("final stats: got %+v and %d gaps, want an empty queue and all dropped events in gaps", s, gaps)
 	}
 	if got := metric(t, reg, "ackproxy_audit_events_total", "written", "audit"); got != float64(s.Written) || s.Written != uint64(len(v.lines())) {
-		t.Errorf("%v events written in the metric, %d in Stats, %d lines", got, s.Written, len(v.lines()))
+		t.Errorf("written events: got %v in the metric, %d in Stats and %d lines, want them equal", got, s.Written, len(v.lines()))
 	}
 	if got := metric(t, reg, "ackproxy_audit_events_total", "dropped", "audit"); got != float64(s.Dropped) {
 		t.Errorf("%v events dropped in the metric, want %d", got, s.Dropped)
 	}
 	if got := metric(t, reg, "ackproxy_audit_head_seq", "audit"); got != float64(len(v.lines())) {
-		t.Errorf("head sequence %v after %d lines", got, len(v.lines()))
+		t.Errorf("head sequence: got %v, want %d", got, len(v.lines()))
 	}
 }
 
@@ -105,7 +105,7 @@ func count(t *testing.T, lines []string) (acks, bad uint64, lost map[string]uint
 			t.Fatal(err)
 		}
 		if e.Stream.Seq != uint64(i+1) {
-			t.Fatalf("line %d has number %d", i+1, e.Stream.Seq)
+			t.Fatalf("line %d has sequence number %d, want them equal", i+1, e.Stream.Seq)
 		}
 		switch {
 		case e.Type == "share.ack":
@@ -115,7 +115,7 @@ func count(t *testing.T, lines []string) (acks, bad uint64, lost map[string]uint
 		case e.Control != nil && e.Control.Kind == "gap":
 			gaps++
 			if e.Control.From.IsZero() || e.Control.To.Before(e.Control.From) || len(e.Control.Groups) == 0 {
-				t.Errorf("gap %+v", e.Control)
+				t.Errorf("gap: got %+v, want a time range and groups", e.Control)
 			}
 			for typ, n := range e.Control.Lost {
 				lost[typ] += n
@@ -149,7 +149,7 @@ func TestGapInPlace(t *testing.T) {
 
 	lines := v.lines()
 	if kept == 0 || len(lines) != 2+kept+1+1+1 {
-		t.Fatalf("%d lines:\n%s", len(lines), strings.Join(lines, "\n"))
+		t.Fatalf("lines: got %d, want 5 more than the %d queued events (at least 1):\n%s", len(lines), kept, strings.Join(lines, "\n"))
 	}
 	e, err := ParseLine([]byte(lines[2+kept]))
 	if err != nil {
@@ -157,13 +157,13 @@ func TestGapInPlace(t *testing.T) {
 	}
 	c := e.Control
 	if c == nil || c.Kind != "gap" || c.Reason != "queue_full" || c.Lost["share.ack"] != 16 || len(c.Lost) != 1 {
-		t.Fatalf("%s", lines[2+kept])
+		t.Fatalf("got %s, want a queue_full gap of 16 share.ack events", lines[2+kept])
 	}
 	if !c.From.Equal(seen[kept].Request.Received) || !c.To.Equal(seen[len(seen)-1].Request.Received) {
-		t.Errorf("from %v to %v", c.From, c.To)
+		t.Errorf("gap: got %v to %v, want the times of the first and last dropped request", c.From, c.To)
 	}
 	if len(c.Groups) != 16 || c.GroupsTruncated || c.Groups[0] != string(seen[kept].Request.GroupID) {
-		t.Errorf("groups %q, truncated %v", c.Groups, c.GroupsTruncated)
+		t.Errorf("gap: got groups %q, truncated %v; want all 16, beginning with the first dropped request's", c.Groups, c.GroupsTruncated)
 	}
 }
 
@@ -178,13 +178,13 @@ func TestLargeOutcome(t *testing.T) {
 	a.Observe(large)
 	a.Observe(large)
 	if s := a.Stats(); s.Dropped != 2 || s.QueuedBytes > 3000 { // a share.ack and a summary
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want 2 dropped and at most 3000 bytes queued", s)
 	}
 	other := share(t, orders(0, batch(0, 0, 1)))
 	other.Request.Conn.ID = "c-18"
 	a.Observe(other)
 	if s := a.Stats(); s.Dropped != 2 {
-		t.Errorf("another connection has no room: %+v", s)
+		t.Errorf("stats after another connection's request: got %+v, want still 2 dropped", s)
 	}
 	resume()
 	stop(t, a)

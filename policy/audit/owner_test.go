@@ -33,7 +33,7 @@ func TestStartTakesTheJournalOfItsSinks(t *testing.T) {
 		text := strings.Join(fileLines(t, filepath.Join(logs, name)), "\n")
 		for j, a := range running {
 			if has := strings.Contains(text, `"recovered_from":"`+a.id); has != (i == j) {
-				t.Errorf("the log %s has the acknowledgement of %s: %v", name, names[j], has)
+				t.Errorf("log %s has the acknowledgement of %s: got %v, want it only in that proxy's own log", name, names[j], has)
 			}
 		}
 	}
@@ -46,10 +46,10 @@ func TestCleanStopKeepsTheRoom(t *testing.T) {
 	stop(t, opened(t, cfg))
 	kept, err := os.Stat(filepath.Join(cfg.StateDir, "audit/audit/records.new"))
 	if err != nil || kept.Size() == 0 {
-		t.Fatal(kept, err)
+		t.Fatalf("records.new after a clean stop: got %v, %v; want a file that is not empty", kept, err)
 	}
 	defer stop(t, opened(t, cfg))
 	if used, err := os.Stat(filepath.Join(cfg.StateDir, "audit/audit/records")); err != nil || !os.SameFile(kept, used) {
-		t.Error("the journal is in another file", err)
+		t.Errorf("the journal does not reuse records.new; Stat error: %v", err)
 	}
 }

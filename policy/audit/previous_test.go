@@ -59,7 +59,7 @@ func TestPrevious(t *testing.T) {
 			}
 			c.want.Sink = "file:" + path
 			if p := e.Control.Previous; len(p) != 1 || p[0] != c.want {
-				t.Errorf("%+v, want %+v", p, c.want)
+				t.Errorf("previous run: got %+v, want %+v", p, c.want)
 			}
 		})
 	}
@@ -84,7 +84,7 @@ func TestPipe(t *testing.T) {
 	stop(t, start(t, Config{Sinks: sinks}))
 	line, err := bufio.NewReader(r).ReadString('\n')
 	if err != nil || !strings.Contains(line, `"previous":[{"sink":"file:`+path+`","ended":"unknown"}]`) {
-		t.Errorf("%s%v", line, err)
+		t.Errorf("start event: got %s, %v; want a previous run with an unknown end", line, err)
 	}
 }
 
@@ -103,12 +103,12 @@ func TestWrittenIsOnDisk(t *testing.T) {
 		return metric(t, reg, "ackproxy_audit_queue_bytes", "audit") == float64(len(good.String()))
 	})
 	if n := written(); n != 0 {
-		t.Errorf("%v events written while the disk is full", n)
+		t.Errorf("events written while the disk is full: got %v, want 0", n)
 	}
 	d.make(-1)
 	stop(t, a)
 	if n, waits := written(), metric(t, reg, "ackproxy_audit_queue_bytes", "audit"); n != 101 || waits != 0 || len(d.lines()) != 101 {
-		t.Errorf("%v events written, %v bytes wait, and there are %d lines", n, waits, len(d.lines()))
+		t.Errorf("got %v events written, %v bytes waiting and %d lines; want 101, 0 and 101", n, waits, len(d.lines()))
 	}
 }
 
@@ -126,6 +126,6 @@ func TestPreviousOnStdout(t *testing.T) {
 	}
 	want := Previous{Sink: Stdout, Ended: Stopped, Stream: first.id, Seq: uint64(linesOfFirst)}
 	if got := e.Control.Previous; len(got) != 1 || got[0] != want {
-		t.Errorf("got %+v, want %+v", got, want)
+		t.Errorf("previous run: got %+v, want %+v", got, want)
 	}
 }

@@ -71,7 +71,7 @@ func TestRangesCover(t *testing.T) {
 			got = append(got, unfold(e.Ack.Asked)...)
 			records += int64(e.Ack.Records)
 			if e.ID != events[0].ID || len(events) > 1 && (e.Stream.Part != i+1 || e.Stream.Parts != len(events)) {
-				t.Fatalf("part %d of %d has id %s and says %d of %d", i+1, len(events), e.ID, e.Stream.Part, e.Stream.Parts)
+				t.Fatalf("part %d of %d: got id %s and part %d of %d, want the first line's id and matching numbers", i+1, len(events), e.ID, e.Stream.Part, e.Stream.Parts)
 			}
 		}
 		for _, b := range batches {
@@ -130,17 +130,17 @@ func TestManyRanges(t *testing.T) {
 	_, events := audit(t, o, after)
 	n := len(events) - 1
 	if n < 20 || events[0].Stream.Parts != n || events[n].Stream.Part != 0 || events[n].ID <= events[0].ID {
-		t.Fatalf("%d lines for 5,000 ranges, %+v, then %+v", n, events[0].Stream, events[n].Stream)
+		t.Fatalf("5,000 ranges: got %d lines, %+v, then %+v; want one event with at least 20 parts, then a new event", n, events[0].Stream, events[n].Stream)
 	}
 	ranges := 0
 	for _, e := range events[:n] {
 		ranges += len(e.Ack.Asked)
 		if e.Verdict.State != "refused" {
-			t.Errorf("part %d: %s", e.Stream.Part, e.Verdict.State)
+			t.Errorf("verdict of part %d: got %s, want refused", e.Stream.Part, e.Verdict.State)
 		}
 	}
 	if ranges != 5000 {
-		t.Errorf("%d ranges", ranges)
+		t.Errorf("ranges: got %d, want 5000", ranges)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestMostTypes(t *testing.T) {
 	}
 	last := events[len(events)-1]
 	if sum != n || last.Ack.Asked[0].TypesCount != n || last.Stream.Part != 0 {
-		t.Errorf("%d records, then %+v", sum, last.Ack.Asked)
+		t.Errorf("got %d records, then %+v; want %d, then one line with as many types", sum, last.Ack.Asked, n)
 	}
 }
 

@@ -32,10 +32,10 @@ func TestLongOutage(t *testing.T) {
 	down.Store(false)
 	stop(t, a)
 	if got := accountOf(t, s.String(), stored(t, s, a)); len(got.offsets) != n || len(got.gaps) > 0 {
-		t.Errorf("%d of %d lines, %d lost", len(got.offsets), n, got.lost)
+		t.Errorf("offsets in the topic: got %d, want %d and no gap; %d lost", len(got.offsets), n, got.lost)
 	}
 	if left, _ := filepath.Glob(cfg.StateDir + "/audit/audit/compressed*"); left != nil {
-		t.Errorf("%v stays", left)
+		t.Errorf("compressed backlog: got %v, want it removed", left)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestCopyUnsent(t *testing.T) {
 	giveUp(a)
 	got := accountOf(t, "", out.lines())
 	if got.acks != 1000 || len(got.offsets) != 1000 || got.offsets[9] != 0 || got.events[1000].Control.Kind != "stop" {
-		t.Errorf("%d lines about %d offsets", got.acks, len(got.offsets))
+		t.Errorf("copy: got %d events for %d offsets, want 1000 each, without offset 9, and then stop", got.acks, len(got.offsets))
 	}
 }
 
@@ -85,7 +85,7 @@ func TestMaxTotal(t *testing.T) {
 			total += info.Size()
 		}
 		if total > limit || len(files) < 6 || keepsAll != (len(files) > 24) {
-			t.Errorf("%s: %d bytes in %d files", compress, total, len(files))
+			t.Errorf("%s: got %d bytes in %d files, want at most %d in at least 6 files (more than 24: %v)", compress, total, len(files), limit, keepsAll)
 		}
 		if !keepsAll {
 			kept := accountOf(t, "", fileLines(t, files...)).offsets
@@ -164,10 +164,10 @@ func TestRateOfAFlood(t *testing.T) {
 				}
 			}
 			if written+counted != requests*partitions || c.limited != (counted > 0) || a.Stats().Dropped > 0 || a.Stats().HeadSeq != uint64(len(lines)) {
-				t.Errorf("%d written and %d counted: %+v", written, counted, a.Stats())
+				t.Errorf("got %d written and %d suppressed, %+v; want %d in all, suppression=%v, and none dropped", written, counted, a.Stats(), requests*partitions, c.limited)
 			}
 			if !slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, `"logged in"`) }) {
-				t.Error("the flood hides the request of a client with a login")
+				t.Error("the flood hides the request of an authenticated client")
 			}
 		})
 	}
@@ -185,6 +185,6 @@ func TestFloodThatFillsTheQueueIsNoGap(t *testing.T) {
 	resume()
 	stop(t, a)
 	if log := out.String(); strings.Contains(log, `"kind":"gap"`) || !strings.Contains(log, `"kind":"suppressed"`) {
-		t.Errorf("%+v", a.Stats())
+		t.Errorf("want a suppressed event and no gap in the log; stats: %+v", a.Stats())
 	}
 }

@@ -34,7 +34,7 @@ func TestReader(t *testing.T) {
 		if e.Request.Carrier == "share_fetch" && e.Verdict.State == "refused" {
 			if *e.Verdict.ErrorCode != 121 || e.Actor.MemberID != "m1" || *e.Actor.Claimed.ClientID != "orders-1" || *e.Target.BrokerID != 2 ||
 				*e.Verdict.ErrorMessage != "The record state is invalid. \"x\"\n" || *e.Time.TookMs != 6.624 || !e.Time.Request.Equal(noon) {
-				t.Errorf("%+v", e)
+				t.Errorf("refused fetch: got %+v, want error 121 with its message, member m1, client orders-1, broker 2, 6.624 ms from noon", e)
 			}
 		}
 	}
@@ -49,13 +49,13 @@ func TestReaderErrors(t *testing.T) {
 	t.Parallel()
 	r := NewReader(strings.NewReader("{\"v\":1,\"ack\":{\"records\":\"12\"}}\n{\"ack\":{\"records\":\"x\"}}\n{\"v\":"))
 	if e, err := r.Next(); err != nil || e.Ack.Records != 12 {
-		t.Errorf("%+v, %v", e, err)
+		t.Errorf("first line: got %+v, %v; want 12 records", e, err)
 	}
 	if _, err := r.Next(); err == nil || !strings.Contains(err.Error(), "offset") {
-		t.Errorf("%v", err)
+		t.Errorf("invalid count: got %v, want an error about an offset", err)
 	}
 	if _, err := r.Next(); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("%v", err)
+		t.Errorf("incomplete line: got %v, want io.ErrUnexpectedEOF", err)
 	}
 }
 
@@ -80,10 +80,10 @@ func TestReaderEdits(t *testing.T) {
 		{Forwarded{Same: true}, nil},
 	} {
 		if e := events[i]; !reflect.DeepEqual(e.Ack.Forwarded, want.forwarded) || !reflect.DeepEqual(e.Policy, want.policy) {
-			t.Errorf("event %d: %+v\n%+v", i, e.Ack.Forwarded, e.Policy)
+			t.Errorf("event %d: got forwarded %+v and policy %+v, want %+v", i, e.Ack.Forwarded, e.Policy, want)
 		}
 	}
 	if _, err := ParseLine([]byte(`{"ack":{"forwarded":"other"}}`)); err == nil || !strings.Contains(err.Error(), "forwarded") {
-		t.Errorf("%v", err)
+		t.Errorf("ParseLine: got %v, want an error about forwarded", err)
 	}
 }

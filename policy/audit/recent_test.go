@@ -17,7 +17,7 @@ func follow(t *testing.T, f *Follower) (seqs []uint64, missed uint64) {
 		for line := range bytes.Lines(lines) {
 			e, err := ParseLine(line)
 			if err != nil {
-				t.Fatalf("%v\n%s", err, line)
+				t.Fatalf("cannot parse the line: %v\n%s", err, line)
 			}
 			seqs = append(seqs, e.Stream.Seq)
 		}
@@ -46,7 +46,7 @@ func TestFollow(t *testing.T) {
 		settle(t, a)
 		if i == 0 {
 			if lines, _, _ := early.Next(); len(lines) == 0 {
-				t.Error("nothing to read")
+				t.Error("the follower got no lines, want the first events")
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func TestFollow(t *testing.T) {
 			t.Errorf("%s: %d lines %v, want the last %d of %d", name, len(seqs), seqs, kept, len(all))
 		}
 		if name == "early" && missed != uint64(len(all)-kept)-2 { // it had read two lines
-			t.Errorf("%d missed of %d, %d kept", missed, len(all), kept)
+			t.Errorf("missed lines: got %d, want %d", missed, len(all)-kept-2)
 		}
 	}
 }
@@ -85,18 +85,18 @@ func TestFollowWithoutSink(t *testing.T) {
 	}
 	tell()
 	if a.Stats().HeadSeq != 0 {
-		t.Error("lines for nobody")
+		t.Error("lines were written without a sink or a follower")
 	}
 	f := a.Follow()
 	tell()
 	lines, _, _ := f.Next()
 	if n := bytes.Count(lines, []byte("\n")); n != 3 {
-		t.Errorf("%d lines:\n%s", n, lines)
+		t.Errorf("followed lines: got %d, want 3:\n%s", n, lines)
 	}
 	f.Close()
 	tell()
 	if s := a.Stats(); s.HeadSeq != 3 || s.Written != 0 || s.Dropped != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want HeadSeq 3 and nothing written or dropped", s)
 	}
 	stop(t, a)
 }

@@ -32,7 +32,7 @@ func TestRequestLines(t *testing.T) {
 		refused := strings.Contains(text, begin+`"error_code":29,"error_name":"TOPIC_AUTHORIZATION_FAILED","confirmed":true`)
 		empty := strings.Contains(text, begin+`"confirmed":true,"longest_ms":1000.000}`)
 		if refused != cfg.Requests || empty != (cfg.Requests && cfg.Acquisitions) {
-			t.Errorf("requests %v, acquisitions %v: %s", cfg.Requests, cfg.Acquisitions, text)
+			t.Errorf("requests %v, acquisitions %v: want errors logged with requests, and empty fetches with both; got %s", cfg.Requests, cfg.Acquisitions, text)
 		}
 	}
 }
@@ -47,9 +47,9 @@ func TestUnconfirmedRequestsShareRateAndSeries(t *testing.T) {
 		a.Counted(fetchCount("honest", 29, true))
 	})
 	if len(lines) >= invented || !strings.Contains(strings.Join(lines, ""), `"group":"honest"`) {
-		t.Errorf("%d lines", len(lines))
+		t.Errorf("lines: got %d, want fewer than %d, including group honest", len(lines), invented)
 	}
 	if n, sum := seriesOf(t, reg, "ackproxy_share_request_errors_total"); n != 3 || sum != 3*(invented+1) {
-		t.Errorf("%d series count %v errors", n, sum)
+		t.Errorf("request errors: got %d series with sum %v, want 3 and %d", n, sum, 3*(invented+1))
 	}
 }

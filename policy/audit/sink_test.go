@@ -26,13 +26,13 @@ func TestParseSink(t *testing.T) {
 	} {
 		var got Sink
 		if err := got.UnmarshalText([]byte(in)); err != nil || got != want || got.String() != in {
-			t.Errorf("%s: %+v, %v", in, got, err)
+			t.Errorf("UnmarshalText(%s): got %+v, %v; want %+v", in, got, err, want)
 		}
 	}
 	for _, in := range []string{"", "file", "file:", "stdout:", "none:x", "kafka", "writer", "/var/log/a.log"} {
 		var got Sink
 		if err := got.UnmarshalText([]byte(in)); err == nil || !strings.Contains(err.Error(), "write stdout, file:PATH, kafka:TOPIC or none") {
-			t.Errorf("%q: %+v, %v", in, got, err)
+			t.Errorf("UnmarshalText(%q): got %+v, %v; want an error that lists the valid forms", in, got, err)
 		}
 	}
 }
@@ -52,12 +52,12 @@ func TestCheckSinks(t *testing.T) {
 	} {
 		err := CheckSinks(c.sinks)
 		if (err == nil) != (c.want == nil) {
-			t.Errorf("%v: %v", c.sinks, err)
+			t.Errorf("CheckSinks(%v): got %v, want errors %q", c.sinks, err, c.want)
 			continue
 		}
 		for _, w := range c.want {
 			if !strings.Contains(err.Error(), w) {
-				t.Errorf("%v: %v, without %q", c.sinks, err, w)
+				t.Errorf("CheckSinks(%v): got %v, want it to contain %q", c.sinks, err, w)
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func TestFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m := info.Mode().Perm(); runtime.GOOS != "windows" && (m&^0o640 != 0 || m&0o600 != 0o600) { // the umask may remove some permissions
-		t.Errorf("mode %v", m)
+		t.Errorf("file mode: got %v, want 0640 or 0600", m)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestOneWriter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := New(Config{Sinks: []Sink{{Type: File, Path: link}}}); err == nil || !strings.Contains(err.Error(), "two writers") {
-		t.Errorf("a second writer: %v", err)
+		t.Errorf("second writer: got %v, want an error about two writers", err)
 	}
 	stop(t, a)
 	stop(t, start(t, Config{Sinks: []Sink{{Type: File, Path: link}}}))
@@ -113,7 +113,7 @@ func TestNewClosesSinks(t *testing.T) {
 	good := Sink{Type: File, Path: filepath.Join(dir, "audit.log")}
 	_, err := New(Config{Sinks: []Sink{good, {Type: File, Path: filepath.Join(dir, "no", "dir.log")}}})
 	if !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%v", err)
+		t.Errorf("New: got %v, want os.ErrNotExist", err)
 	}
 	stop(t, start(t, Config{Sinks: []Sink{good}}))
 }
@@ -294,14 +294,14 @@ func TestDiskFull(t *testing.T) {
 	good.wait(t, n+1)
 	settle(t, a)
 	if s := a.Stats(); s.Held == 0 || s.Dropped == 0 || s.Written+s.Held+s.Dropped != n+1 {
-		t.Errorf("while the disk is full: %+v", s)
+		t.Errorf("stats while the disk is full: got %+v, want held and dropped events, and %d in all", s, n+1)
 	}
 	d.make(-1)
 	good.wait(t, n+2) // until the gap event is written
 	stop(t, a)
 
 	if got := len(good.lines()); got != n+3 {
-		t.Errorf("the good sink has %d lines", got)
+		t.Errorf("lines in the working sink: got %d, want %d", got, n+3)
 	}
 	next, acks, gaps, lost := uint64(1), uint64(0), 0, uint64(0)
 	for _, l := range d.lines() {
@@ -313,7 +313,7 @@ func TestDiskFull(t *testing.T) {
 			gaps++
 			lost = c.Lost["share.ack"]
 			if c.Reason != "sink_error" || c.Sink != "writer" || c.FirstSeq != next || lost != c.LastSeq-c.FirstSeq+1 || !c.GroupsTruncated {
-				t.Errorf("after %d: %s", next-1, l)
+				t.Errorf("gap after line %d: got %s, want a sink_error of writer for the lines that follow, with truncated groups", next-1, l)
 			}
 			next = c.LastSeq + 1
 		}
@@ -326,7 +326,7 @@ func TestDiskFull(t *testing.T) {
 		next++
 	}
 	if gaps != 1 || acks+lost != n {
-		t.Errorf("%d gaps, %d written, %d lost", gaps, acks, lost)
+		t.Errorf("got %d gaps, %d written and %d lost; want 1 gap and %d events in all", gaps, acks, lost, n)
 	}
 	for i, w := range d.writes {
 		if w[len(w)-1] != '\n' {
@@ -339,7 +339,7 @@ func TestDiskFull(t *testing.T) {
 	}
 	recovery := reports[len(reports)-1]
 	if !errors.Is(recovery, ErrHandled) || !strings.Contains(recovery.Error(), fmt.Sprintf("works again, and its backlog is empty (%d events lost", lost)) {
-		t.Errorf("the recovery: %v", recovery)
+		t.Errorf("last report: got %v, want a handled recovery with %d events lost", recovery, lost)
 	}
 }
 
@@ -352,10 +352,10 @@ func TestDiskStaysFull(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
 	if err := a.Close(ctx); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "3 events not written") {
-		t.Errorf("%v", err)
+		t.Errorf("Close: got %v, want ENOSPC with 3 events not written", err)
 	}
 	if s := a.Stats(); s.Written != 0 || s.Held != 3 {
-		t.Errorf("%+v", s)
+		t.Errorf("stats: got %+v, want 0 written and 3 held", s)
 	}
 }
 
@@ -373,7 +373,7 @@ func TestWholeLines(t *testing.T) {
 	stop(t, a)
 	for i, w := range d.writes {
 		if w[len(w)-1] != '\n' || len(w) > 256<<10 {
-			t.Errorf("write %d has %d bytes and ends in %q", i, len(w), w[len(w)-1])
+			t.Errorf("write %d has %d bytes and ends in %q, want whole lines of at most 256 KiB", i, len(w), w[len(w)-1])
 		}
 	}
 }
@@ -384,6 +384,6 @@ func TestStdoutBehindAWriter(t *testing.T) {
 	var b buffer
 	stop(t, start(t, Config{Sinks: []Sink{{Type: Stdout, W: &b}}}))
 	if lines := b.lines(); len(lines) != 2 || !strings.Contains(lines[0], `"sinks":["stdout"]`) {
-		t.Errorf("%q", lines)
+		t.Errorf("lines: got %q, want 2, the first naming the sink stdout", lines)
 	}
 }

@@ -18,7 +18,7 @@ func TestErrorNames(t *testing.T) {
 		121: "INVALID_RECORD_STATE", 133: "SHARE_SESSION_LIMIT_REACHED", 254: "", 255: "", 30000: "", -2: "", math.MinInt16: "",
 	} {
 		if got := ErrorName(code); got != want {
-			t.Errorf("%d: %q, want %q", code, got, want)
+			t.Errorf("ErrorName(%d): got %q, want %q", code, got, want)
 		}
 	}
 }
@@ -48,13 +48,13 @@ func FuzzLine(f *testing.F) {
 			}
 		}
 		if len(events) < 3 {
-			t.Fatalf("%d events", len(events))
+			t.Fatalf("events: got %d, want at least 3", len(events))
 		}
 		if want := strings.ToValidUTF8(string(group), ""); len(group) < 50 && want == string(group) && events[0].Target.Group != want {
 			t.Errorf("group %q, want %q", events[0].Target.Group, want)
 		}
 		if r := events[0].Ack.Asked[0]; first > last && (int64(r.First) != first || int64(r.Last) != last) {
-			t.Errorf("asked %d to %d, said %d to %d", first, last, r.First, r.Last)
+			t.Errorf("inverted range %d to %d was logged as %d to %d, want it unchanged", first, last, r.First, r.Last)
 		}
 	})
 }

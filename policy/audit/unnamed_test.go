@@ -71,7 +71,7 @@ func (l *lateName) want(t *testing.T, want ...string) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("%q, want %q", got, want)
+		t.Fatalf("events: got %q, want %q", got, want)
 	}
 }
 
@@ -86,14 +86,14 @@ func TestLinesWaitForTheName(t *testing.T) {
 	l.ack(t, "c-18", ordersID, 0)
 	l.want(t, "share.ack c-18 orders.v1")
 	if queued := l.Stats().Queued; queued < 3 {
-		t.Errorf("%d events count as queued", queued)
+		t.Errorf("queued events: got %d, want at least 3", queued)
 	}
 	l.known.Store(true)
 	l.want(t, "share.ack c-18 orders.v1", "share.acquire c-17 refunds", "share.ack c-17 refunds", "share.ack c-17 orders.v1")
 	settle(t, l.Auditor)
 	families, err := l.metrics.Gather()
 	if text := fmt.Sprint(families); err != nil || strings.Contains(text, "_unknown") || !strings.Contains(text, "refunds") {
-		t.Errorf("%v\n%s", err, text)
+		t.Errorf("want metrics for topic refunds and none for _unknown, got error %v and\n%s", err, text)
 	}
 }
 

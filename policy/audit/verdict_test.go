@@ -50,11 +50,11 @@ func TestVerdicts(t *testing.T) {
 			}
 			e, v := events[0], events[0].Verdict
 			if e.Type != "share.ack" || v.State != c.state || v.Scope != c.scope || v.ErrorName != c.errorName || v.Reason != c.reason {
-				t.Errorf("%s %+v", e.Type, v)
+				t.Errorf("got %s with verdict %+v, want share.ack with %q %q %q %q", e.Type, v, c.state, c.scope, c.errorName, c.reason)
 			}
 			known := c.state != "unknown"
 			if known != (v.ErrorCode != nil) || known && *v.ErrorCode != c.code || known != (v.AnsweredBy == "broker") {
-				t.Errorf("code %v, answered by %q", v.ErrorCode, v.AnsweredBy)
+				t.Errorf("got code %v from %q, want %d from the broker unless the state is unknown", v.ErrorCode, v.AnsweredBy, c.code)
 			}
 			var want []string
 			if c.anomaly != "" {
@@ -87,19 +87,19 @@ func TestOneEventAPartition(t *testing.T) {
 	}
 	first, second := events[0], events[1]
 	if first.Verdict.State != "refused" || second.Verdict.State != "accepted" {
-		t.Errorf("verdicts %s and %s", first.Verdict.State, second.Verdict.State)
+		t.Errorf("verdicts: got %s and %s, want refused and accepted", first.Verdict.State, second.Verdict.State)
 	}
 	if first.Target.Topic != "orders.v1" || first.Target.TopicNameFrom != "metadata-cache" || first.Target.TopicID != ordersID.String() {
-		t.Errorf("target %+v", first.Target)
+		t.Errorf("first target: got %+v, want orders.v1 from the metadata cache, with its id", first.Target)
 	}
 	if second.Target.Topic != "" || second.Target.TopicNameFrom != "unknown" || second.Target.TopicID != otherID.String() {
-		t.Errorf("target %+v", second.Target)
+		t.Errorf("second target: got %+v, want only the topic id", second.Target)
 	}
 	if len(second.Ack.Asked) != 2 || second.Ack.Records != 5 || second.Ack.Mode != "not_observable" {
-		t.Errorf("ack %+v", second.Ack)
+		t.Errorf("second ack: got %+v, want 2 ranges, 5 records and mode not_observable", second.Ack)
 	}
 	if first.Request.API != "ShareFetch" || first.Request.Carrier != "share_fetch" || first.ID == second.ID {
-		t.Errorf("request %+v, ids %s %s", first.Request, first.ID, second.ID)
+		t.Errorf("got request %+v and ids %s, %s; want a ShareFetch and different ids", first.Request, first.ID, second.ID)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestRepeatedPartition(t *testing.T) {
 			_, events := audit(t, answered(share(t, c.entries...), row(ordersID, 4, 0), row(ordersID, 5, 0)))
 			e := events[0]
 			if !slices.Equal(e.Anomalies, []string{c.anomaly}) || e.Ack.Records != c.records || e.Verdict.State != "accepted" {
-				t.Errorf("anomalies %q, records %d, %s", e.Anomalies, e.Ack.Records, e.Verdict.State)
+				t.Errorf("got anomalies %q, %d records, %s; want %q, %d, accepted", e.Anomalies, e.Ack.Records, e.Verdict.State, c.anomaly, c.records)
 			}
 			n, superseded := 0, 0
 			for _, p := range c.entries {
@@ -169,7 +169,7 @@ func TestManyPartitions(t *testing.T) {
 			want = "unknown"
 		}
 		if int(e.Target.Partition) != i || e.Verdict.State != want || (e.Ack.Asked[0].Type == "reject") != (i == 2) {
-			t.Errorf("event %d: partition %d %s, %d ranges", i, e.Target.Partition, e.Verdict.State, len(e.Ack.Asked))
+			t.Errorf("event %d: got partition %d, %s, %+v; want that partition, %s, and a reject only in partition 2", i, e.Target.Partition, e.Verdict.State, e.Ack.Asked, want)
 		}
 	}
 }
@@ -194,10 +194,10 @@ func TestNoEvent(t *testing.T) {
 	for i, want := range []struct{ typ, state string }{{"share.session", "accepted"}, {"share.session", "refused"}, {"share.ack", "accepted"}} {
 		e := events[i]
 		if e.Type != want.typ || e.Verdict.State != want.state || !e.Request.ClosesSession || *e.Request.SessionEpoch != -1 {
-			t.Errorf("event %d: %s %s, closes_session %v", i, e.Type, e.Verdict.State, e.Request.ClosesSession)
+			t.Errorf("event %d: got %s %s, closes_session %v; want %v, closing with epoch -1", i, e.Type, e.Verdict.State, e.Request.ClosesSession, want)
 		}
 	}
 	if s := events[1].Verdict.Scope; s != "request" {
-		t.Errorf("scope %s", s)
+		t.Errorf("scope: got %s, want request", s)
 	}
 }

@@ -30,13 +30,13 @@ func TestShares(t *testing.T) {
 			grants = append(grants, fill(l, Owner{fmt.Sprint(i), c.confirmed})...)
 		}
 		if l.Used() < c.least || l.Used() > c.most {
-			t.Errorf("%+v: %d bytes", c, l.Used())
+			t.Errorf("%+v: got %d bytes in use, want %d to %d", c, l.Used(), c.least, c.most)
 		}
 		for _, g := range grants {
 			l.Return(g)
 		}
 		if l.Used() != 0 || l.unconfirmed != 0 || len(l.accounts) != 0 {
-			t.Errorf("%+v: left are %+v", c, l)
+			t.Errorf("%+v: after all grants are returned, got %+v, want nothing in use", c, l)
 		}
 	}
 }
@@ -51,6 +51,6 @@ func TestRefusalLasts(t *testing.T) {
 		l.Return(grants[len(grants)-1-returned])
 	}
 	if returned < 100 || returned > 500 {
-		t.Errorf("allowed again after %d of %d", returned, len(grants))
+		t.Errorf("admitted again after %d of %d grants were returned, want 100 to 500", returned, len(grants))
 	}
 }

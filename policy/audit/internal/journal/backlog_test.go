@@ -77,6 +77,6 @@ func TestZerosInABacklog(t *testing.T) {
 		}
 	}
 	if want := `["one\n" "9 bytes, torn false" "four\n" "2 bytes, torn true"]`; fmt.Sprintf("%q", got) != want {
-		t.Errorf("%q, want %s", got, want)
+		t.Errorf("backlog content: got %q, want %s", got, want)
 	}
 }

@@ -24,6 +24,6 @@ func TestSegmentStaysUntilItsCopyIsSynced(t *testing.T) {
 	plain := b.segments[0].path()
 	_, err = b.Compress()
 	if _, gone := os.Stat(plain); gone != nil || !errors.Is(err, syscall.EINVAL) {
-		t.Errorf("%v; the plain segment: %v", err, gone)
+		t.Errorf("got Compress error %v and Stat error %v, want EINVAL and the plain segment still there", err, gone)
 	}
 }

@@ -32,6 +32,6 @@ func TestACutHeadIsWrittenAgain(t *testing.T) {
 		}
 	}
 	if _, found, err := dir.Head(); err != nil || !bytes.Equal(found.Hashes, run.Hashes) {
-		t.Errorf("the next run finds %+v (%v)", found, err)
+		t.Errorf("head for the next run: got %+v, %v; want all hashes", found, err)
 	}
 }

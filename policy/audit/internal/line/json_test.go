@@ -26,7 +26,7 @@ func TestAppendText(t *testing.T) {
 		strings.Repeat("\x01", 100):  `"` + strings.Repeat(`\u0001`, 64) + `…(+36 bytes)"`,
 	} {
 		if got := string(appendText(nil, in)); got != want {
-			t.Errorf("%q: %s, want %s", in, got, want)
+			t.Errorf("JSON for %q: got %s, want %s", in, got, want)
 		}
 		if got := string(appendText(nil, []byte(in))); got != want {
 			t.Errorf("%q as bytes: %s, want %s", in, got, want)
@@ -41,7 +41,7 @@ func TestAppendMillis(t *testing.T) {
 		var b buffer
 		b.millis("", d)
 		if got := string(b.b); got != want {
-			t.Errorf("%v: %s, want %s", d, got, want)
+			t.Errorf("milliseconds for %v: got %s, want %s", d, got, want)
 		}
 	}
 }
@@ -57,11 +57,11 @@ func TestTimes(t *testing.T) {
 	for _, at := range []time.Time{noon, noon.Add(time.Microsecond), noon.Add(-time.Hour), noon.Add(time.Second).In(zone), time.Unix(0, 0), time.Unix(-5, 999)} {
 		want := at.UTC().Format(`"2006-01-02T15:04:05.000000Z"`)
 		if got := format(at); got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("formatted time: got %s, want %s", got, want)
 		}
 	}
 	if got := format(time.Time{}); got != "null" {
-		t.Errorf("the zero time is %s", got)
+		t.Errorf("zero time: got %s, want null", got)
 	}
 }
 
@@ -73,15 +73,15 @@ func TestIDs(t *testing.T) {
 		g.next(noon.Add(time.Duration(i%7-i%3) * time.Millisecond))
 		id := string(g.append(nil))
 		if len(id) != 26 || id <= last || id[0] > '7' {
-			t.Fatalf("%q after %q", id, last)
+			t.Fatalf("got id %q after %q, want a valid, greater ULID", id, last)
 		}
 		last = id
 	}
 	if want := newIDs([10]byte{}); string(want.append(nil)) != strings.Repeat("0", 26) {
-		t.Error("the id of nothing is not all zeros")
+		t.Error("the id for a zero seed is not all zeros")
 	}
 	g = ids{ms: 1<<48 - 1, hi: 1<<16 - 1, lo: math.MaxUint64}
 	if got := string(g.append(nil)); got != "7"+strings.Repeat("Z", 25) {
-		t.Errorf("the highest id is %s", got)
+		t.Errorf("highest id: got %s, want 7 and 25 times Z", got)
 	}
 }

@@ -43,6 +43,6 @@ func TestCountedDeliveriesAreBounded(t *testing.T) {
 		})
 	}
 	if all.weight > maxWeight || all.has(deliveryKey{acquired: 0}) || !all.has(deliveryKey{acquired: n - 1}) {
-		t.Errorf("%d entries weigh %d", all.entries.Len(), all.weight)
+		t.Errorf("%d entries weigh %d, want at most %d, with the oldest evicted and the newest present", all.entries.Len(), all.weight, maxWeight)
 	}
 }

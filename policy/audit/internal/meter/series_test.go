@@ -18,6 +18,6 @@ func TestLabels(t *testing.T) {
 	m := New(&Registry{}, 2, nil, nil)
 	defer m.Close()
 	if s := m.find([]byte("a\x1b"), "t"); s != m.find([]byte("a\x1c"), "t") || s == m.find([]byte("a"), "t") {
-		t.Error("series are not found by label")
+		t.Error("want names to share a series exactly if they have the same label")
 	}
 }

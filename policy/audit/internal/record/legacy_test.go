@@ -53,14 +53,14 @@ func TestPlainExchangeOfAnEarlierRelease(t *testing.T) {
 		}
 	}
 	if want := []string{"9 0 10 14 [1]", "9 0 15 15 [3]", "9 1 10 14 [1]", "9 1 15 15 [3]"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("batches: got %q, want %q", got, want)
 	}
 	if r.Kind != KindExchange || string(r.Actor.Group) != "billing" || x.APIKey != 78 || x.CorrelationID != 7 || x.SessionEpoch != 3 || len(x.Held) != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("record: got %+v, want an exchange of billing with key 78, correlation id 7, epoch 3 and 1 held partition", r)
 	}
 	for size := range len(e.b) {
 		if _, err := d.Decode(e.b[:size]); !errors.Is(err, ErrUnreadable) {
-			t.Fatalf("the first %d bytes: %v", size, err)
+			t.Fatalf("Decode of the first %d bytes: got %v, want ErrUnreadable", size, err)
 		}
 	}
 }

@@ -38,11 +38,11 @@ func TestIncompleteRecords(t *testing.T) {
 	var d Decoder
 	for i, whole := range samples() {
 		if r, err := d.Decode(whole); err != nil || r.Kind != Kind(i+1) {
-			t.Errorf("kind %d: %v", i+1, err)
+			t.Errorf("Decode: want a record of kind %d, got another kind or the error %v", i+1, err)
 		}
 		for n := range whole {
 			if _, err := d.Decode(whole[:n]); err == nil {
-				t.Errorf("kind %d: %d of %d bytes were read", i+1, n, len(whole))
+				t.Errorf("kind %d: Decode accepted %d of %d bytes, want an error", i+1, n, len(whole))
 			}
 		}
 	}
@@ -61,11 +61,11 @@ func FuzzDecode(f *testing.F) {
 		}
 		for topic := range r.Exchange.Acknowledged.All() {
 			if topic.Partitions.Len() > len(data) {
-				t.Errorf("%d partitions in %d bytes", topic.Partitions.Len(), len(data))
+				t.Errorf("decoded %d partitions from %d bytes, want at most one for each byte", topic.Partitions.Len(), len(data))
 			}
 		}
 		if n := len(d.deliveries) + len(d.pieces) + len(r.Exchange.Held); n > len(data) {
-			t.Errorf("%d elements in %d bytes", n, len(data))
+			t.Errorf("decoded %d elements from %d bytes, want at most one for each byte", n, len(data))
 		}
 	})
 }

@@ -50,11 +50,11 @@ func TestConfirmedRecordsKeepTheirOrder(t *testing.T) {
 	leave(u.releaseAll())
 	for connection, want := range sent {
 		if !slices.Equal(got[connection], want) {
-			t.Errorf("connection %s: %d of %d records have left, or in another order", connection, len(got[connection]), len(want))
+			t.Errorf("connection %s: got %d released records, want %d in their original order", connection, len(got[connection]), len(want))
 		}
 	}
 	if u.count != 0 || u.bytes != 0 || len(u.queues) != 0 {
-		t.Errorf("%d records and %d bytes are left", u.count, u.bytes)
+		t.Errorf("after releasing all: got %d records and %d bytes, want none", u.count, u.bytes)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestWhenAStopGivesUp(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 			defer cancel()
 			if k.isStuck(ctx) {
-				t.Error("it gives up although nothing is being sent")
+				t.Error("the send counts as stuck although nothing is being sent")
 			}
 			k.waitingSince.Store(new(time.Now().Add(-c.waited)))
 			if got := k.isStuck(ctx); got != c.want || ctx.Err() != nil {

@@ -48,12 +48,12 @@ func TestLimitOnALogThatWasNeverRotated(t *testing.T) {
 			f.Close(t.Context())
 			stored := old()
 			if !announced || len(stored) < limit/2 || len(stored) > limit {
-				t.Fatalf("%d bytes stay; announced beforehand: %v", len(stored), announced)
+				t.Fatalf("got %d remaining bytes and announced=%v, want between half the limit and the limit, announced beforehand", len(stored), announced)
 			}
 			text, _ := decode(bytes.NewReader(stored))
 			kept, err := io.ReadAll(text)
 			if err != nil || !bytes.HasSuffix(history, append([]byte("\n"), kept...)) {
-				t.Errorf("other text than the last whole lines stays: %v", err)
+				t.Errorf("the remaining text is not the log's last complete lines; read error: %v", err)
 			}
 		})
 	}
