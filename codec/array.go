@@ -182,7 +182,7 @@ func walkCarefully[T element](w *walker, a *Array[T], n int) {
 	w.care.path[here].index = -1
 }
 
-// openArray starts an array. leave ends it.
+// openArray starts an array. leaveNested ends it.
 func (w *walker) openArray(f Field) {
 	w.openField(f)
 	w.care.path = append(w.care.path, level{name: f.Name, index: -1})

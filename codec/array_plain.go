@@ -33,7 +33,7 @@ func readPlain(element any, b []byte, l layout) int {
 	return end + 1
 }
 
-// plainArray reads the array at b[at], if skim accepts it.
+// plainArray reads the array at b[at], if trySkipElements accepts it.
 func plainArray[T element](b []byte, at int, s *shape, l layout) (a Array[T], end int, ok bool) {
 	if length, start, _ := plainLength(b, at); length > 0 {
 		if end, ok = s.skim(b, start, length-1, l); ok {

@@ -2,7 +2,7 @@ package codec
 
 import "fmt"
 
-// care is the additional state of a careful walk: its position, the first problem, and the tracer.
+// care is the additional state of a diagnostic walk: its position, the first problem, and the tracer.
 type care struct {
 	at      int     // offset of the walked bytes in the frame
 	path    []level // the arrays and structs that are open
@@ -58,7 +58,7 @@ func (c *care) value(f Field, end int) {
 	c.tracer.Field(c.placed(f))
 }
 
-// open reports a field with parts to the tracer. close reports its end.
+// open reports a field with parts to the tracer. traceClose reports its end.
 func (c *care) open(f Field) {
 	c.tracer.Open(c.placed(f))
 	c.depth++
@@ -82,8 +82,7 @@ func (c *care) placed(f Field) Field {
 	return f
 }
 
-// enter and leave must surround the fields of a struct that is not an element of an array. enter returns false if the
-// walk has stopped.
+// enterStruct and leaveNested must surround the fields of a struct that is not an element of an array. enterStruct returns false if the walk has stopped.
 func (w *walker) enter(name string) bool {
 	if w.care != nil && !w.stopped {
 		w.openField(Field{Name: name, At: w.pos, Type: Struct})

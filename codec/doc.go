@@ -1,6 +1,4 @@
-// Package codec reads and writes the frames of the Kafka protocol that concern share groups (KIP-932). These are the
-// headers of every API, and the requests and responses ShareFetch, ShareAcknowledge, AddRaftVoter, and the proposed
-// TxnShareAcknowledge (KIP-1289). It uses only the standard library.
+// Package codec reads and writes the frames of the Kafka protocol that concern share groups (KIP-932). These are the headers of every API, and the requests and responses ShareFetch, ShareAcknowledge, AddRaftVoter, and the proposed TxnShareAcknowledge (KIP-1289). It uses only the standard library. Start with a message such as [ShareFetchRequest], or with [Inspect] for a whole frame.
 //
 // # Outcomes
 //
@@ -27,11 +25,7 @@
 //
 // # Walks
 //
-// Each struct has a method walk, which lists its fields in the order of the protocol, with simple conditions for
-// versions. The same method is used to read, to append and to trace: the walker decides which. Decode first makes a
-// fast and strict walk. Only if that fails does it walk again, carefully, to find the name and place of the problem.
-// When the program starts, it learns from these methods how to skip over elements (see shape), so that nothing has to
-// be defined twice.
+// Each struct has a method walkFields, which lists its fields in the order of the protocol, with simple conditions for versions. The same method is used to read, to append and to trace: the walker decides which. Decode first makes a fast and strict walk. Only if that fails does it walk again, with diagnostics, to find the name and place of the problem. When the program starts, it learns from these methods how to skip over elements (see shape), so that nothing has to be defined twice.
 //
 // # How to add a message
 //

@@ -39,7 +39,7 @@ func (h *RequestHeader) outcome(o Outcome) Outcome {
 	return o
 }
 
-// walkHeader reads a header with a careful walk.
+// walkHeaderWithDiagnostics reads a header, and returns the walker with its position and any problem.
 func walkHeader(payload []byte, tr Tracer, walk func(*walker)) *walker {
 	w := &walker{in: payload, care: &care{at: 4, tracer: tr}}
 	w.openField(Field{Name: "header", Type: Struct})

@@ -38,10 +38,7 @@ type Inspection struct {
 	Problem    *Problem
 }
 
-// Inspect decodes a whole frame, including its size prefix. It reports every field to tr, which may be nil. If the
-// frame is bad, it stops at the first byte that cannot be read. The first fields are an int32 "Size" and the structs
-// "header" and "fields". Inspect is slow, because it always makes a careful walk. A proxy should use the Decode
-// functions.
+// Inspect decodes a whole frame, including its size prefix. It reports every field to tr, which may be nil. If the frame is bad, it stops at the first byte that cannot be read. The first fields are an int32 "Size" and the structs "header" and "fields". Inspect is slow, because it always makes a walk with diagnostics. A proxy should use the Decode functions.
 func Inspect(frame []byte, q Query, tr Tracer) Inspection {
 	i := Inspection{Kind: q.Kind, APIKey: q.APIKey, APIVersion: q.APIVersion, Header: RequestHeader{Version: -1}}
 	bad := checkSize(frame, tr)
@@ -116,7 +113,7 @@ func (i *Inspection) inspectBody(body []byte, q Query, tr Tracer) {
 	}
 }
 
-// reader reads the body of one message with a careful walk.
+// reader reads the body of one message with a diagnostic walk.
 type reader func(body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int)
 
 func readerOf[M message](body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int) {

@@ -34,8 +34,7 @@ func walkMessage(w *walker, m any) {
 // another package calls them. It knows that the methods do not keep m, but it does not know that about this generic
 // function.
 
-// decode reads a body that begins at offset at of its frame. It first makes a fast, strict walk. If that fails, it
-// makes a careful walk to find out why. m is empty unless the outcome is Exact or Tolerated.
+// decode reads a body that begins at bodyOffset of its frame. It first makes a fast, strict walk. If that fails, it makes a diagnostic walk to find out why. m is empty unless the outcome is Exact or Tolerated.
 func decode[M message](m *M, body []byte, at int, version, highest int16) (Outcome, *Problem) {
 	*m = *new(M) // needed because a walk does not touch fields that the version lacks
 	if version < 0 || version > highest {
@@ -50,7 +49,7 @@ func decode[M message](m *M, body []byte, at int, version, highest int16) (Outco
 	return o, p
 }
 
-// decodeCarefully also returns how many bytes the message took.
+// decodeWithDiagnostics decodes a body, locates its first problem, and returns how many bytes the message took.
 func decodeCarefully[M message](m *M, body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int) {
 	*m = *new(M)
 	w := walker{in: body, version: version, care: &care{at: at, tracer: tr}}

@@ -46,7 +46,7 @@ func (w *walker) uvarint(name string) (uint32, bool) {
 	return 0, false
 }
 
-// count reads the length of a compact array. Each element takes at least size bytes.
+// count reads the length of a compact array. Each element takes at least minElementSize bytes.
 func (w *walker) count(name string, size int) (int, bool) {
 	if p := w.pos; p < len(w.fast) {
 		if n := int(w.fast[p]) - 1; n >= 0 && n < 0x7f && n*size < len(w.fast)-p {

@@ -46,8 +46,8 @@ func learn[T element](s *shape, smallest T) {
 // step is one part to skip over.
 type step struct {
 	kind stepKind
-	size int    // for fixed
-	elem *shape // for elements
+	size int    // for stepFixed
+	elem *shape // for stepArray
 }
 
 type stepKind uint8
@@ -94,8 +94,7 @@ func (l *learner) Open(f Field) {
 // Close does nothing.
 func (l *learner) Close(int) {}
 
-// skim skips n elements from offset p of b, and returns where they end. It knows only the most common encodings. For
-// anything else it returns false, and a walk is needed.
+// skim skips n elements from offset pos of b, and returns where they end. It knows only the most common encodings. For anything else it returns false, and a walk is needed.
 func (s *shape) skim(b []byte, p, n int, l layout) (int, bool) {
 	steps := s[l%layouts].steps
 	for ; n > 0; n-- {
@@ -134,7 +133,7 @@ func (s *shape) skim(b []byte, p, n int, l layout) (int, bool) {
 	return p, p <= len(b)
 }
 
-// most returns the greatest common value for the byte of a boolean or of tags.
+// maxPlainByte returns the highest value that the byte of a boolean, or a tag count, may have without needing a walk.
 func (s *step) most() byte {
 	if s.kind == boolean {
 		return 1

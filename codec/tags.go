@@ -61,8 +61,7 @@ func (w *walker) tags(t *Tags) {
 
 func (w *walker) slowTags(t *Tags) { w.tagsAnd(t, false, nil) }
 
-// tagsAnd walks the tagged fields of a struct that knows tag 0. field walks that one. set says whether to write it; it
-// is left out if it has its default value. TxnShareAcknowledgeResponse documents which input is accepted.
+// tagsAnd walks the tagged fields of a struct that knows tag 0. walkField walks that one. isSet says whether to write it; it is left out if it has its default value. TxnShareAcknowledgeResponse documents which input is accepted.
 func (w *walker) tagsAnd(t *Tags, set bool, field func()) {
 	if w.appending {
 		w.appendTags(*t, set, field)
