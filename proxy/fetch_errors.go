@@ -14,7 +14,8 @@ import (
 
 // interceptFetch lets the interceptor fail partitions of a ShareFetch, after the policies have decided. The gate must then let the fetch take no records.
 func (r *requests) interceptFetch(x *exchange, body int) (failed []frames.FetchError) {
-	req, d := &x.outcome.Request, x.outcome.Decision
+	req := &x.outcome.Request
+	d := x.outcome.Decision
 	isOpenFetch := x.key == codec.KeyShareFetch && x.member != nil && !x.closesSession
 	if !isOpenFetch || d.Close == policy.CloseBefore || d.Undelivered() {
 		return nil

@@ -59,7 +59,8 @@ func (s *Server) noteOffered(k kmsg.ApiVersionsResponseApiKey, upstream string) 
 // noteNewer logs, once for each API, that a request had a version which the proxy does not know. Call it when the broker
 // has served the request: any client can claim a version.
 func (r *responses) noteNewer() {
-	s, x := r.c.srv, &r.x
+	s := r.c.srv
+	x := &r.x
 	cost := costOfNewer(x.key)
 	if cost == "" {
 		return

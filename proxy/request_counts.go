@@ -31,7 +31,8 @@ func (r *requests) noteSource(x *exchange, p []byte, frame int) bool {
 	id = id[:min(len(id), requestcount.MaxText)]
 	x.source = &requestcount.Source{Client: policy.Client{Conn: r.c.info, Principal: *r.c.principal.Load(), Software: r.software, ClientID: string(id)}}
 	if len(group)+len(member) <= maxCountedNames {
-		x.source.Group, x.source.Member = string(group), string(member)
+		x.source.Group = string(group)
+		x.source.Member = string(member)
 	}
 	return true
 }

@@ -76,7 +76,8 @@ func (r *requests) awaitStep() error {
 	if !step.bare || !step.accepted {
 		return nil
 	}
-	if r.sasl.bare = codec.BareTokens(step.mechanism); r.sasl.bare > 0 {
+	r.sasl.bare = codec.BareTokens(step.mechanism)
+	if r.sasl.bare > 0 {
 		return nil
 	}
 	if !r.c.srv.cfg.SASLv0Relay {
@@ -110,7 +111,8 @@ func (r *requests) token(x *exchange, token []byte) {
 	step := &saslStep{mechanism: r.sasl.mechanism}
 	name, last := saslName(r.sasl.mechanism, token, r.oauthClaim())
 	if strings.HasPrefix(r.sasl.mechanism, "SCRAM-") && delegated(token) {
-		name, r.sasl.source = "", "delegation_token"
+		name = ""
+		r.sasl.source = "delegation_token"
 	}
 	if name != "" && len(name) <= longestName {
 		r.sasl.name = "User:" + name

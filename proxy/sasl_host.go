@@ -16,7 +16,8 @@ var hostLogins = map[string]string{
 
 // warnOfHostBoundMechanism warns when the broker accepts one of hostBoundMechanisms, until such an authentication has succeeded. There is no failure to wait for: a client that gets no ticket sends nothing more. With endpoint policies it logs nothing, because the broker's own name may have been advertised.
 func (r *responses) warnHostLogin(mechanism string) {
-	s, cause := r.c.srv, hostLogins[mechanism]
+	s := r.c.srv
+	cause := hostLogins[mechanism]
 	mayFail := cause != "" && len(s.cfg.Endpoints) == 0 && !s.hostLogin.Load()
 	if !mayFail || s.quiet("sasl", mechanism) {
 		return

@@ -61,7 +61,8 @@ func isUnseen(holder leases.Holder, req *policy.Request) bool {
 
 // reportUnseenAcks counts and logs accepted acknowledgements of records that did not come through this proxy. No policy can act on those records, and nothing else shows that.
 func (r *responses) noteUnseen(o *policy.Outcome) {
-	s, req := r.c.srv, &o.Request
+	s := r.c.srv
+	req := &o.Request
 	at, _, _ := firstAcknowledged(req)
 	if code, answered := o.Reply.Code(at.Topic, at.Index); !answered || code != 0 {
 		return
@@ -88,7 +89,8 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 
 // warnIfReordered warns if an error code suggests that one request has overtaken another. A broker needs the requests of a session in order, and the proxy keeps their order only within a connection.
 func (r *responses) warnOfOvertaking(code int16) {
-	s, x := r.c.srv, &r.x
+	s := r.c.srv
+	x := &r.x
 	if code != kerr.InvalidShareSessionEpoch.Code && code != kerr.ShareSessionNotFound.Code || !s.cfg.Policies.Asks(true) {
 		return
 	}
@@ -111,7 +113,8 @@ func markSiblings(all []*conn) {
 		host, id, upstream string
 	}
 	clients := make([]client, len(all))
-	holding, holdingOver := map[client]bool{}, map[*leases.Connection]bool{}
+	holding := map[client]bool{}
+	holdingOver := map[*leases.Connection]bool{}
 	for i, c := range all {
 		host, _, _ := net.SplitHostPort(c.info.Client)
 		clients[i] = client{*c.principal.Load(), host, string(c.knownClientID()), c.info.Upstream}

@@ -69,7 +69,8 @@ func (r *requests) trackSession(x *exchange, req *policy.Request, frame []byte, 
 
 // consultIfWanted calls runPolicies, unless nobody wants to know of the request. The leases then assume that the broker agrees. The leases of another connection wait for the response, or a drain could end the session there before this request has arrived.
 func (r *requests) consultIfWanted(x *exchange, o *policy.Outcome, frame []byte, body int, acknowledges bool) ([]byte, error) {
-	s, req := r.c.srv, &o.Request
+	s := r.c.srv
+	req := &o.Request
 	decides := s.cfg.Policies.Asks(acknowledges)
 	settles := acknowledges || req.ClosesSession()
 	needsResult := settles && (len(s.cfg.Observers) > 0 || x.isSpread())
@@ -82,17 +83,20 @@ func (r *requests) consultIfWanted(x *exchange, o *policy.Outcome, frame []byte,
 		return nil, nil
 	}
 	if len(frame) > maxEarlyCopy {
-		form, problem := req.Decode, req.Problem
+		form := req.Decode
+		problem := req.Problem
 		req.Frame = append(req.Frame, frame...)
 		frames.ReadRequest(req, req.Carrier, req.Frame, body, x.version)
-		req.Decode, req.Problem = form, problem
+		req.Decode = form
+		req.Problem = problem
 	}
 	return r.consult(x, o, body, acknowledges, decides)
 }
 
 // consult passes a share request to the policies and the audit. It returns the frame to forward instead, or nil.
 func (r *requests) consult(x *exchange, o *policy.Outcome, body int, acknowledges, decides bool) ([]byte, error) {
-	s, req := r.c.srv, &o.Request
+	s := r.c.srv
+	req := &o.Request
 
 	// The outcome stays with the exchange until the answer has come. It says which of the offsets this member was delivered.
 	o.Retain()
