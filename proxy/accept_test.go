@@ -38,8 +38,10 @@ func TestFailedDialsAreLogged(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				s.refuse(client, &topology.Route{Name: "broker 1"}, errors.Join(&net.OpError{Op: c.op, Net: "tcp", Err: c.err}))
+				s.refuseClient(client, &topology.Route{Name: "broker 1"},
+					errors.Join(&net.OpError{Op: c.op, Net: "tcp", Err: c.err}))
 			}
+
 			if got := strings.Count(log.String(), "upstream not reached: clients are refused"); got != c.lines {
 				t.Errorf("%d lines, want %d:\n%s", got, c.lines, log)
 			}

@@ -51,6 +51,7 @@ func (l *looker) look(r *policy.Request, p *policy.Partition, offset int64, typ 
 			found = fmt.Sprintf("count %d", a.DeliveryCount)
 		}
 	}
+
 	if l.records {
 		record, err := r.Records.Record(p.TopicID, p.Index, offset)
 		if err != nil {
@@ -61,6 +62,7 @@ func (l *looker) look(r *policy.Request, p *policy.Partition, offset int64, typ 
 	} else if r.Records != nil {
 		found += " and records that nobody asked for"
 	}
+
 	l.seen[fmt.Sprintf("%d/%d as %d", p.Index, offset, typ)] = found
 }
 
@@ -78,9 +80,11 @@ func (*deliveryBook) Lapsed(*policy.Lapse) {}
 func (b *deliveryBook) Delivered(d *policy.Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if d.Group != "g" || d.Member == "" || d.Topic != "orders" || d.Records == nil {
 		b.odd = append(b.odd, fmt.Sprintf("%+v", d))
 	}
+
 	for _, a := range d.Acquired {
 		if a.LockUntil.Sub(a.Acquired) < time.Second || time.Since(a.Acquired) > time.Minute {
 			b.odd = append(b.odd, fmt.Sprintf("%+v", a))
@@ -106,34 +110,42 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 	const records = 300
 	k := cluster(t, 2, "orders")
 	l := &looker{records: withRecords, seen: map[string]string{}}
+
 	chain, err := policy.NewChain(policy.Member{Policy: l})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w := &deliveryBook{most: map[string]int16{}}
 	s := start(t, Config{Upstream: k.ListenAddrs(), Policies: chain, Observers: []policy.Observer{w}}, src)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
-	p := client(t, kgo.SeedBrokers(s.Addr()), kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+
+	p := client(t, kgo.SeedBrokers(s.Addr()), kgo.DefaultProduceTopic("orders"),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	var all []*kgo.Record
 	for i := range records {
 		r := kgo.StringRecord(fmt.Sprint(i, strings.Repeat("x", i*10))) // gives answers below and above 64 KiB
 		r.Key, r.Headers = []byte("k"), []kgo.RecordHeader{{Key: "h", Value: []byte{byte(i)}}}
 		all = append(all, r)
 	}
+
 	for batch := range slices.Chunk(all, 20) { // on a busy machine, a round trip for each record would use up the time
 		if err := p.ProduceSync(ctx, batch...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	earliest(ctx, t, p, "g")
-	c := client(t, kgo.SeedBrokers(s.Addr()), kgo.ConsumeTopics("orders"), kgo.ShareGroup("g"), kgo.FetchMaxWait(50*time.Millisecond))
+	c := client(t, kgo.SeedBrokers(s.Addr()), kgo.ConsumeTopics("orders"), kgo.ShareGroup("g"),
+		kgo.FetchMaxWait(50*time.Millisecond))
 	want := map[string]string{}
 	for settled := 0; settled < records; {
 		fs := c.PollFetches(ctx)
 		if err := fs.Err0(); err != nil {
 			t.Fatalf("poll: %v, after %d settled records", err, settled)
 		}
+
 		for _, r := range fs.Records() {
 			typ, how := policy.Accept, kgo.AckAccept
 			switch {
@@ -143,12 +155,16 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 			case r.Offset%7 == 0:
 				typ, how = policy.Reject, kgo.AckReject
 			}
+
 			settled++
 			w.mu.Lock()
-			if told := w.most[fmt.Sprintf("%d/%d", r.Partition, r.Offset)]; told < int16(r.DeliveryCount()) || len(w.odd) > 0 {
-				t.Errorf("delivery %d of %d/%d: the observer was told of %d; %v", r.DeliveryCount(), r.Partition, r.Offset, told, w.odd)
+			if told := w.most[fmt.Sprintf("%d/%d", r.Partition, r.Offset)]; told < int16(r.DeliveryCount()) ||
+				len(w.odd) > 0 {
+				t.Errorf("delivery %d of %d/%d: the observer was told of %d; %v",
+					r.DeliveryCount(), r.Partition, r.Offset, told, w.odd)
 			}
 			w.mu.Unlock()
+
 			r.Ack(how)
 			found := fmt.Sprintf("count %d", r.DeliveryCount())
 			if withRecords {
@@ -157,17 +173,21 @@ func deliveries(t *testing.T, src source, withRecords bool) {
 			want[fmt.Sprintf("%d/%d as %d", r.Partition, r.Offset, typ)] = found
 		}
 	}
+
 	if err := c.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	for what, found := range want {
 		if l.seen[what] != found {
 			t.Errorf("%s: found %.200q, want %.200q", what, l.seen[what], found)
 		}
 	}
+
 	if spans, bytes := s.leases.Size(); spans != 0 || bytes != 0 {
 		t.Errorf("%d spans and %d bytes are kept of what was settled", spans, bytes)
 	}
@@ -184,14 +204,18 @@ func TestHostileDeliveries(t *testing.T) {
 	r.AcquisitionLockTimeoutMillis = math.MinInt32
 	part := kmsg.NewShareFetchResponseTopicPartition()
 	part.Records = bytes.Repeat([]byte{0xff}, 1000)
+
 	for i := range int64(ranges) {
 		a := kmsg.NewShareFetchResponseTopicPartitionAcquiredRecord()
-		a.FirstOffset, a.LastOffset = (i*7919)%ranges-5, (i*104729)%ranges*i // in random order, and many with First above Last
+		// in random order, and many with First above Last
+		a.FirstOffset, a.LastOffset = (i*7919)%ranges-5, (i*104729)%ranges*i
 		part.AcquiredRecords = append(part.AcquiredRecords, a)
 	}
+
 	topic := kmsg.NewShareFetchResponseTopic()
 	topic.Partitions = append(topic.Partitions, part, part)
 	r.Topics = append(r.Topics, topic)
+
 	want := reply(r, 7)
 	for name, keep := range map[string]int64{"held": 1 << 30, "streamed": -1} {
 		t.Run(name, func(t *testing.T) {
@@ -199,7 +223,13 @@ func TestHostileDeliveries(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s := start(t, Config{Upstream: []string{script(t, answering(func([]byte) []byte { return want }))}, Policies: chain, KeepRecords: keep}, nil)
+
+			s := start(t, Config{
+				Upstream:    []string{script(t, answering(func([]byte) []byte { return want }))},
+				Policies:    chain,
+				KeepRecords: keep,
+			}, nil)
+
 			c := dial(t, s)
 			if _, err := c.Write(shareFetch(7, 0)); err != nil {
 				t.Fatal(err)
@@ -242,11 +272,19 @@ func TestKeptAnswersShareRoom(t *testing.T) {
 			_, _ = c.Write(want[1<<20:])
 			_, _ = io.Copy(io.Discard, c)
 		})
+
 		chain, err := policy.NewChain(policy.Member{Policy: &looker{records: true}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := start(t, Config{Upstream: []string{broker}, Policies: chain, KeepRecords: 8 << 20, MaxBuffered: 10 << 20}, src)
+
+		s := start(t, Config{
+			Upstream:    []string{broker},
+			Policies:    chain,
+			KeepRecords: 8 << 20,
+			MaxBuffered: 10 << 20,
+		}, src)
+
 		var clients sync.WaitGroup
 		for range n {
 			c := dial(t, s)
@@ -259,8 +297,9 @@ func TestKeptAnswersShareRoom(t *testing.T) {
 				}
 			})
 		}
+
 		clients.Wait()
-		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.bufferedBytes() == 0 })
 	})
 }
 
@@ -281,14 +320,18 @@ func TestDeliveriesEndWithTheConnection(t *testing.T) {
 			r := kmsg.NewPtrShareFetchResponse()
 			r.SetVersion(2)
 			part := kmsg.NewShareFetchResponseTopicPartition()
-			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{FirstOffset: 3, LastOffset: 9, DeliveryCount: 1}}
+			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
+				{FirstOffset: 3, LastOffset: 9, DeliveryCount: 1},
+			}
 			topic := kmsg.NewShareFetchResponseTopic()
 			topic.Partitions = append(topic.Partitions, part)
 			r.Topics = append(r.Topics, topic)
+
 			chain, err := policy.NewChain(policy.Member{Policy: &looker{}})
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			broker := script(t, answering(func(f []byte) []byte { return reply(r, idOf(f, false)) }))
 			s := start(t, Config{Upstream: []string{broker}, Policies: chain}, src)
 			opener, other := dial(t, s), dial(t, s)
@@ -300,13 +343,23 @@ func TestDeliveriesEndWithTheConnection(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			other.Close()
-			testkit.Eventually(t, "the other connection is gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 1 })
+			testkit.Eventually(t, "the other connection is gone", func() bool {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				return len(s.conns) == 1
+			})
+
 			if spans, _ := s.leases.Size(); spans != 2 {
 				t.Errorf("%d spans after the end of a connection that opened nothing, want both: the broker has released neither", spans)
 			}
+
 			opener.Close()
-			testkit.Eventually(t, "what was delivered is forgotten", func() bool { spans, _ := s.leases.Size(); return spans == 0 })
+			testkit.Eventually(t, "what was delivered is forgotten", func() bool {
+				spans, _ := s.leases.Size()
+				return spans == 0
+			})
 		})
 	}
 }

@@ -18,10 +18,12 @@ func gaugeSum(t *testing.T, c prometheus.Collector, name, labelValue string) (su
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(c)
+
 	families, err := registry.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, family := range families {
 		for _, series := range family.Metric {
 			for _, label := range series.Label {
@@ -39,7 +41,9 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 	good := script(t, answering(echo))
 	dead := testkit.UnusedAddress(t)
 	outages := make(chan Outage, 10)
-	config := Config{Upstream: []string{good}, Nodes: map[int32]string{1: good, 2: dead}, OnOutage: func(o Outage) { outages <- o }}
+	config := Config{Upstream: []string{good}, Nodes: map[int32]string{1: good, 2: dead}, OnOutage: func(o Outage) {
+		outages <- o
+	}}
 	s := start(t, config, func(s *Server) { s.topology.ProbeInterval = 10 * time.Millisecond })
 	unreachable := func(upstream string) float64 {
 		return gaugeSum(t, s.metrics.routes, "ackproxy_upstream_unreachable", upstream)
@@ -50,16 +54,20 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 			c.Close()
 		}
 	}
+
 	connect(1)
 	connect(2)
 	testkit.Eventually(t, "the dead broker", func() bool { return unreachable(dead) == 1 })
+
 	if got := unreachable(good); got != 0 {
 		t.Errorf("the good broker is unreachable: %v", got)
 	}
+
 	began := <-outages
 	if began.Upstream != dead || began.AllBrokers || began.Ended {
 		t.Errorf("start of the outage: got %+v, want an open outage of only %s", began, dead)
 	}
+
 	for range 100 { // however often clients try, it is one outage, so the next report must be its end
 		connect(2)
 	}
@@ -69,6 +77,7 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer returned.Close()
+
 	connect(2)
 	testkit.Eventually(t, "its return", func() bool { return unreachable(dead) == 0 })
 	if ended := <-outages; ended != (Outage{Upstream: dead, Since: began.Since, Ended: true}) {
@@ -85,18 +94,24 @@ func TestUnreachableBrokerIsNamed(t *testing.T) {
 func TestHangingMemberIsAbsent(t *testing.T) {
 	t.Parallel()
 	broker := cluster(t, 1, "orders")
-	broker.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest", "share.heartbeat.interval.ms": "200"})
+	broker.SetGroupConfigs("billing", map[string]string{
+		"share.auto.offset.reset":     "earliest",
+		"share.heartbeat.interval.ms": "200",
+	})
+
 	s := start(t, Config{Upstream: broker.ListenAddrs()}, nil)
 	member := client(t, kgo.SeedBrokers(s.Addr()), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
 		kgo.ConnIdleTimeout(time.Second), kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(100*time.Millisecond))
 	if err := member.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	poll := func() int {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		return member.PollFetches(ctx).NumRecords()
 	}
+
 	absent := func() float64 { return gaugeSum(t, s.metrics.ages, "ackproxy_share_absent_seconds", "billing") }
 
 	testkit.Eventually(t, "the record", func() bool { return poll() > 0 })

@@ -20,11 +20,15 @@ func memberFrames() (request, answer []byte) {
 	q, a := kmsg.NewPtrShareFetchRequest(), kmsg.NewPtrShareFetchResponse()
 	q.Version, q.GroupID, q.MemberID, q.ShareSessionEpoch = 1, new("billing"), new("member"), 1
 	q.Topics = []kmsg.ShareFetchRequestTopic{{Partitions: []kmsg.ShareFetchRequestTopicPartition{{
-		AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{LastOffset: 99, AcknowledgeTypes: []int8{1}}},
+		AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+			{LastOffset: 99, AcknowledgeTypes: []int8{1}},
+		},
 	}}}}
+
 	a.Version, a.AcquisitionLockTimeoutMillis = 1, 30_000
 	a.Topics = []kmsg.ShareFetchResponseTopic{{Partitions: []kmsg.ShareFetchResponseTopicPartition{{
-		Records: []byte{}, AcquiredRecords: []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 99, DeliveryCount: 1}},
+		Records:         []byte{},
+		AcquiredRecords: []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 99, DeliveryCount: 1}},
 	}}}}
 	return kmsg.NewRequestFormatter().AppendRequest(nil, q, 1), reply(a, 1)
 }
@@ -47,6 +51,7 @@ func TestDefaultPathAllocations(t *testing.T) {
 			const runs, requests = 20, 200
 			a := defaultAuditor(t, c.events > 0)
 			e := newExchanger(t, a)
+
 			got := testing.AllocsPerRun(runs, func() {
 				for range requests {
 					e.exchange(t, c.request, c.answer)
@@ -61,21 +66,32 @@ func TestDefaultPathAllocations(t *testing.T) {
 			if s := a.Stats(); s.Dropped > 0 || s.Written < uint64(c.events*runs*requests) {
 				t.Errorf("the audit log has not done its work: %+v", s)
 			}
+
 			t.Logf("%.2f allocations for a request", got)
 		})
 	}
 }
 
 func defaultAuditor(t *testing.T, withFile bool) *audit.Auditor {
-	cfg := audit.Config{StateDir: t.TempDir(), Acquisitions: true, Requests: true, Digest: audit.Digest{Every: time.Minute}, Registerer: prometheus.NewRegistry(),
-		TopicName: func(codec.UUID) (string, bool) { return "orders", true }, OnError: func(err error) { t.Error(err) }}
+	cfg := audit.Config{
+		StateDir:     t.TempDir(),
+		Acquisitions: true,
+		Requests:     true,
+		Digest:       audit.Digest{Every: time.Minute},
+		Registerer:   prometheus.NewRegistry(),
+		TopicName:    func(codec.UUID) (string, bool) { return "orders", true },
+		OnError:      func(err error) { t.Error(err) },
+	}
+
 	if withFile {
 		cfg.Sinks = []audit.Sink{{Type: audit.File, Path: filepath.Join(cfg.StateDir, "audit.jsonl")}}
 	}
+
 	a, err := audit.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { a.Close(context.Background()) })
 	return a
 }

@@ -21,18 +21,28 @@ func apiVersions(version, shareVersion int16) *kmsg.ApiVersionsResponse {
 	m := kmsg.NewPtrApiVersionsResponse()
 	m.SetVersion(version)
 	m.ThrottleMillis = 12
+
 	for key := range int16(101) {
 		k := kmsg.NewApiVersionsResponseApiKey()
 		k.ApiKey, k.MaxVersion = key, max(codec.MaxVersion(key), 0)+3
 		k.UnknownTags.Set(7, []byte("of a key"))
 		m.ApiKeys = append(m.ApiKeys, k)
 	}
-	m.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: "metadata.version", MinVersion: 1, MaxVersion: 30}}
-	if version >= 4 { // in earlier versions, brokers leave out features that start at 0
-		m.SupportedFeatures = append(m.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: "share.version", MaxVersion: shareVersion})
+
+	m.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
+		{Name: "metadata.version", MinVersion: 1, MaxVersion: 30},
 	}
+	if version >= 4 { // in earlier versions, brokers leave out features that start at 0
+		m.SupportedFeatures = append(m.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
+			Name:       "share.version",
+			MaxVersion: shareVersion,
+		})
+	}
+
 	m.FinalizedFeaturesEpoch = 99
-	m.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "share.version", MinVersionLevel: shareVersion, MaxVersionLevel: shareVersion}}
+	m.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
+		{Name: "share.version", MinVersionLevel: shareVersion, MaxVersionLevel: shareVersion},
+	}
 	m.ZkMigrationReady = true
 	m.UnknownTags.Set(77, []byte("of the answer"))
 	return m
@@ -41,8 +51,12 @@ func apiVersions(version, shareVersion int16) *kmsg.ApiVersionsResponse {
 // asOffered returns what the client gets for an ApiVersions answer.
 func asOffered(t *testing.T, c *conn, version int16, frame []byte) []byte {
 	t.Helper()
-	r := &responses{c: c, x: exchange{key: codec.KeyApiVersions, version: version, need: needVersions}}
-	instead, err := r.Whole(slices.Clone(frame))
+	r := &responseHandler{
+		conn:     c,
+		exchange: exchange{key: codec.KeyApiVersions, version: version, flags: flagFilterAPIVersions},
+	}
+
+	instead, err := r.HandleFrame(slices.Clone(frame))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +66,18 @@ func asOffered(t *testing.T, c *conn, version int16, frame []byte) []byte {
 	return instead
 }
 
-var mustRead = map[int16]bool{0: true, 1: true, 3: true, 10: true, 17: true, 36: true, 60: true, 76: true, 78: true, 79: true}
+var mustRead = map[int16]bool{
+	0:  true,
+	1:  true,
+	3:  true,
+	10: true,
+	17: true,
+	36: true,
+	60: true,
+	76: true,
+	78: true,
+	79: true,
+}
 
 // TestClamp: only the necessary parts of an ApiVersions answer change, in every version.
 func TestClamp(t *testing.T) {
@@ -70,20 +95,30 @@ func TestClamp(t *testing.T) {
 		{cfg: Config{TxnKey: 93}, hidden: []int16{93}},
 		{cfg: Config{TxnKey: 93, TxnArm: ArmAlways}, armed: true, hidden: []int16{95}, clamp: map[int16]int16{93: 0}},
 		{cfg: Config{TxnKey: 97, HideUnknownAPIs: true}, hidden: []int16{95, 96, 97, 98, 99, 100}},
-		{cfg: Config{TxnKey: 97, HideUnknownAPIs: true}, armed: true, hidden: []int16{95, 96, 98, 99, 100}, clamp: map[int16]int16{97: 0}},
+		{
+			cfg:    Config{TxnKey: 97, HideUnknownAPIs: true},
+			armed:  true,
+			hidden: []int16{95, 96, 98, 99, 100},
+			clamp:  map[int16]int16{97: 0},
+		},
 	} {
 		s := stub(t, c.cfg)
 		for version := range int16(6) {
 			conn := stubConn(s)
-			conn.broker.armed.Store(c.armed)
+			conn.broker.txnAckEnabled.Store(c.armed)
 			conn.broker.txnCapable.Store(c.armed && version < 3) // later versions show it themselves
+
 			level := int16(2)
 			if c.armed {
 				level = 3
 			}
+
 			m := apiVersions(version, level)
 			frame := reply(m, 5)
-			m.ApiKeys = slices.DeleteFunc(m.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return slices.Contains(c.hidden, k.ApiKey) })
+			m.ApiKeys = slices.DeleteFunc(m.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+				return slices.Contains(c.hidden, k.ApiKey)
+			})
+
 			for i := range m.ApiKeys {
 				if highest, ok := c.clamp[m.ApiKeys[i].ApiKey]; ok {
 					m.ApiKeys[i].MaxVersion = highest
@@ -91,6 +126,7 @@ func TestClamp(t *testing.T) {
 					m.ApiKeys[i].MaxVersion -= 3
 				}
 			}
+
 			if got, want := asOffered(t, conn, version, frame), reply(m, 5); !bytes.Equal(got, want) {
 				t.Errorf("%+v armed %v v%d: got\n%x, want\n%x", c.cfg.TxnKey, c.armed, version, got, want)
 			}
@@ -125,28 +161,34 @@ func TestVersionsPass(t *testing.T) {
 			frames[g.Name], version[g.Name] = g.Bytes, g.Version
 		}
 	}
+
 	if len(frames) < 9 {
 		t.Fatalf("golden responses: got %d, want at least 9", len(frames))
 	}
+
 	for name, frame := range frames {
 		if got := asOffered(t, stubConn(s), version[name], frame); !bytes.Equal(got, frame) {
 			t.Errorf("%s: %x became %x, want it unchanged", name, frame, got)
 		}
 	}
-	if n := testutil.ToFloat64(s.metrics.decode.WithLabelValues("ApiVersions", "response")); n != 0 {
+
+	if n := testutil.ToFloat64(s.metrics.decodeErrors.WithLabelValues("ApiVersions", "response")); n != 0 {
 		t.Errorf("decode errors: got %v, want 0", n)
 	}
+
 	clear(frames)
 	// Answers that cannot be read are counted.
 	future := apiVersions(5, 2)
 	frames["v6 with another layout"] = sized(append([]byte{0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 3}, []byte("nobody knows")...))
 	frames["empty"], frames["one byte"] = frameOf([]byte{0, 0, 0, 1}), frameOf([]byte{0, 0, 0, 1, 0})
 	frames["cut"] = sized(reply(future, 1)[:100])
+
 	for name, frame := range frames {
 		if got := asOffered(t, stubConn(s), 6, frame); !bytes.Equal(got, frame) {
 			t.Errorf("%s: %x became %x, want it unchanged", name, frame, got)
 		}
 	}
+
 	byteLeft := sized(append(reply(future, 1), 0))
 	if got := asOffered(t, stubConn(s), 5, byteLeft); !bytes.Equal(got, byteLeft) {
 		t.Errorf("v5 with a byte left: %x became %x", byteLeft, got)
@@ -160,12 +202,14 @@ func TestArming(t *testing.T) {
 		m.ApiKeys = slices.DeleteFunc(m.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
 		return m
 	}
+
 	failed := apiVersions(5, 0)
 	failed.ErrorCode, failed.ApiKeys = 129, nil
 	finalizedOnly := apiVersions(4, 3)
 	finalizedOnly.SupportedFeatures = nil
 	supportedOnly := apiVersions(4, 3)
 	supportedOnly.FinalizedFeatures = nil
+
 	steps := []struct {
 		what    string
 		version int16
@@ -184,16 +228,19 @@ func TestArming(t *testing.T) {
 		{"supported 3, not finalized", 4, supportedOnly, true},
 		{"v4 with finalized only", 4, finalizedOnly, false},
 	}
-	for arm, want := range map[Arm]func(bool) bool{ArmAuto: func(b bool) bool { return b }, ArmAlways: func(bool) bool { return true }, ArmNever: func(bool) bool { return false }} {
+
+	for arm, want := range map[Arm]func(bool) bool{ArmAuto: func(b bool) bool { return b }, ArmAlways: func(bool) bool {
+		return true
+	}, ArmNever: func(bool) bool { return false }} {
 		s := stub(t, Config{TxnArm: arm})
 		c := stubConn(s)
 		for _, step := range steps {
 			asOffered(t, c, step.version, reply(step.m, 1))
-			if got := s.brokerAt(c.info.Upstream).armed.Load(); got != want(step.armed) {
+			if got := s.getOrCreateBrokerState(c.info.Upstream).txnAckEnabled.Load(); got != want(step.armed) {
 				t.Errorf("%s, after %s: armed = %v, want %v", arm, step.what, got, want(step.armed))
 			}
 		}
-		if arm == ArmAuto && s.brokerAt("another:9092").armed.Load() {
+		if arm == ArmAuto && s.getOrCreateBrokerState("another:9092").txnAckEnabled.Load() {
 			t.Error("another broker is armed, too")
 		}
 	}
@@ -213,11 +260,15 @@ func TestVersionsNotOffered(t *testing.T) {
 			}
 			ended++
 		}
-		if err := s.offered(key, highest, s.brokerAt("b")); err != nil {
+		if err := s.checkAPIVersion(key, highest, s.getOrCreateBrokerState("b")); err != nil {
 			t.Error(err)
 		}
 	}
-	testkit.Eventually(t, "every one counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("version")) == ended })
+
+	testkit.Eventually(t, "every one counted", func() bool {
+		return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("version")) == ended
+	})
+
 	for _, key := range []int16{2, 12, 18, 10001} {
 		c := dial(t, s)
 		c.Write(bare(key, 99))
@@ -225,7 +276,8 @@ func TestVersionsNotOffered(t *testing.T) {
 			t.Errorf("key %d v99: want response 1 (error: %v)", key, err)
 		}
 	}
-	if err := s.offered(3, 99, s.brokerAt("b")); !errors.Is(err, errVersion) {
+
+	if err := s.checkAPIVersion(3, 99, s.getOrCreateBrokerState("b")); !errors.Is(err, errVersion) {
 		t.Error(fmt.Sprint("an error without its reason: ", err))
 	}
 }

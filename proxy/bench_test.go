@@ -25,8 +25,8 @@ func (idle) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 
 
 // exchanger passes requests and answers through both directors of a connection, without sockets.
 type exchanger struct {
-	up   *requests
-	down *responses
+	up   *requestHandler
+	down *responseHandler
 }
 
 func newExchanger(b testing.TB, observers ...policy.Observer) *exchanger {
@@ -35,14 +35,14 @@ func newExchanger(b testing.TB, observers ...policy.Observer) *exchanger {
 		b.Fatal(err)
 	}
 	b.Cleanup(s.topology.CloseListeners)
-	c := newConn(s, s.node(topology.BootstrapNode), idle{}, idle{}, s.brokerAt("b"))
-	return &exchanger{&requests{c: c, h: &c.link.Up}, c.answers}
+	c := newConn(s, s.node(topology.BootstrapNode), idle{}, idle{}, s.getOrCreateBrokerState("b"))
+	return &exchanger{&requestHandler{conn: c, half: &c.link.Up}, c.responses}
 }
 
 func (e *exchanger) pass(b testing.TB, d relay.Handler, frame []byte) {
-	act, err := d.Begin(frame, len(frame))
+	act, err := d.BeginFrame(frame, len(frame))
 	if err == nil && act != relay.Forward {
-		_, err = d.Whole(frame)
+		_, err = d.HandleFrame(frame)
 	}
 	if err != nil {
 		b.Fatal(err)
@@ -77,26 +77,35 @@ func BenchmarkExchange(b *testing.B) {
 
 // BenchmarkAnswers measures the work for answers that the proxy edits or reads.
 func BenchmarkAnswers(b *testing.B) {
-	metadata, fetch, acks := kmsg.NewPtrMetadataResponse(), kmsg.NewPtrShareFetchResponse(), kmsg.NewPtrShareAcknowledgeResponse()
+	metadata, fetch, acks := kmsg.NewPtrMetadataResponse(), kmsg.NewPtrShareFetchResponse(),
+		kmsg.NewPtrShareAcknowledgeResponse()
 	for id := range int32(3) {
 		id, host := id+1, fmt.Sprint("b", id, upstreamHosts)
 		metadata.Brokers = append(metadata.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: host, Port: 9092})
-		acks.NodeEndpoints = append(acks.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: id, Host: host, Port: 9092})
+		acks.NodeEndpoints = append(acks.NodeEndpoints,
+			kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: id, Host: host, Port: 9092})
 	}
+
 	part := kmsg.ShareFetchResponseTopicPartition{Records: make([]byte, 1000)}
 	part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 9, DeliveryCount: 1}}
 	fetch.Topics = []kmsg.ShareFetchResponseTopic{{Partitions: []kmsg.ShareFetchResponseTopicPartition{part}}}
 	moved := *fetch
 	moved.NodeEndpoints = []kmsg.ShareFetchResponseNodeEndpoint{{NodeID: 1, Host: "b1" + upstreamHosts, Port: 9092}}
-	for name, m := range map[string]kmsg.Response{"Metadata": metadata, "ShareFetch": fetch, "ShareFetch, moved": &moved, "ShareAcknowledge, moved": acks} {
+
+	for name, m := range map[string]kmsg.Response{
+		"Metadata":                metadata,
+		"ShareFetch":              fetch,
+		"ShareFetch, moved":       &moved,
+		"ShareAcknowledge, moved": acks,
+	} {
 		b.Run(name, func(b *testing.B) {
 			m.SetVersion(codec.MaxVersion(m.Key()))
 			frame := reply(m, 1)
-			r := &responses{c: stubConn(stub(b, Config{}))}
+			r := &responseHandler{conn: stubConn(stub(b, Config{}))}
 			b.ReportAllocs()
 			for b.Loop() {
-				r.x = exchange{key: m.Key(), version: m.GetVersion(), need: needEndpoints}
-				if _, err := r.Whole(frame); err != nil {
+				r.exchange = exchange{key: m.Key(), version: m.GetVersion(), flags: flagRewriteAddresses}
+				if _, err := r.HandleFrame(frame); err != nil {
 					b.Fatal(err)
 				}
 			}

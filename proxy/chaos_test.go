@@ -51,29 +51,35 @@ func struck(t *testing.T, rules string, src source, settings ...kfake.Opt) (*con
 		c.takes.Store(r.(*kmsg.ShareFetchRequest).MaxRecords)
 		return nil, nil, false
 	})
+
 	k.SetGroupConfigs("g", map[string]string{"share.auto.offset.reset": "earliest"})
 	chain, err := policy.NewChain()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	seen := new(recorder)
 	s := start(t, Config{Upstream: k.ListenAddrs(), Policies: chain, Observers: []policy.Observer{seen}}, src)
 	p := client(t, kgo.SeedBrokers(s.Addr()))
 	for i := range 2 * struckRecords {
-		if err := p.ProduceSync(t.Context(), &kgo.Record{Topic: []string{"a", "b"}[i%2], Value: fmt.Append(nil, i)}).FirstErr(); err != nil {
+		if err := p.ProduceSync(t.Context(), &kgo.Record{Topic: []string{"a", "b"}[i%2], Value: fmt.Append(nil, i)}).
+			FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	c.peer, c.admin = dial(t, s), kadm.NewClient(p)
 	md := kmsg.NewPtrMetadataRequest()
 	for _, name := range []string{"a", "b"} {
 		md.Topics = append(md.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(name)})
 	}
+
 	known := kmsg.NewPtrMetadataResponse()
 	c.ask(md, 12, known)
 	for _, topic := range known.Topics {
 		c.topics[*topic.Topic] = topic.TopicID
 	}
+
 	c.leave = arm(t, chain, rules, s)
 	return c, seen, s
 }
@@ -99,10 +105,12 @@ func (c *consumer) send(req kmsg.Request, version int16, resp kmsg.Response) boo
 	if _, err := c.peer.Write(request(req, version, c.id)); err != nil {
 		return false
 	}
+
 	frame, err := readFrame(c.peer)
 	if err != nil {
 		return false
 	}
+
 	resp.SetVersion(version)
 	if err := resp.ReadFrom(frame[9:]); err != nil || idOf(frame, true) != c.id {
 		c.t.Fatalf("response: error %v, frame %x, want a valid one with correlation id %d", err, frame, c.id)
@@ -122,14 +130,22 @@ func (c *consumer) ask(req kmsg.Request, version int16, resp kmsg.Response) {
 func (c *consumer) fetch(accept map[string][2]int64) (*kmsg.ShareFetchRequest, *kmsg.ShareFetchResponse) {
 	group, member := "g", "member"
 	r := kmsg.NewPtrShareFetchRequest()
-	r.GroupID, r.MemberID, r.ShareSessionEpoch, r.MaxBytes, r.MaxRecords, r.BatchSize = &group, &member, c.epoch, 1<<20, 100, 100
+	r.GroupID, r.MemberID, r.ShareSessionEpoch, r.MaxBytes, r.MaxRecords, r.BatchSize = &group, &member, c.epoch,
+		1<<20, 100, 100
+
 	for name, id := range c.topics {
 		p := kmsg.NewShareFetchRequestTopicPartition()
 		if a, ok := accept[name]; ok {
-			p.AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{FirstOffset: a[0], LastOffset: a[1], AcknowledgeTypes: []int8{1}}}
+			p.AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+				{FirstOffset: a[0], LastOffset: a[1], AcknowledgeTypes: []int8{1}},
+			}
 		}
-		r.Topics = append(r.Topics, kmsg.ShareFetchRequestTopic{TopicID: id, Partitions: []kmsg.ShareFetchRequestTopicPartition{p}})
+		r.Topics = append(r.Topics, kmsg.ShareFetchRequestTopic{
+			TopicID:    id,
+			Partitions: []kmsg.ShareFetchRequestTopicPartition{p},
+		})
 	}
+
 	c.epoch++
 	return r, kmsg.NewPtrShareFetchResponse()
 }
@@ -139,6 +155,7 @@ func (c *consumer) take() {
 	c.t.Helper()
 	req, resp := c.fetch(nil)
 	c.ask(req, 2, resp)
+
 	n := 0
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
@@ -147,6 +164,7 @@ func (c *consumer) take() {
 			}
 		}
 	}
+
 	if n != 2*struckRecords || resp.ErrorCode != 0 {
 		c.t.Fatalf("fetch: got %d records, want %d and no error: %+v", n, 2*struckRecords, resp)
 	}
@@ -173,18 +191,25 @@ func (c *consumer) accept(on policy.Carrier) (whole int16, codes map[string]int1
 		r, answer := kmsg.NewPtrShareAcknowledgeRequest(), kmsg.NewPtrShareAcknowledgeResponse()
 		r.GroupID, r.MemberID, r.ShareSessionEpoch = req.GroupID, req.MemberID, req.ShareSessionEpoch
 		for _, topic := range req.Topics {
-			b := kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(topic.Partitions[0].AcknowledgementBatches[0])
-			r.Topics = append(r.Topics, kmsg.ShareAcknowledgeRequestTopic{TopicID: topic.TopicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{
-				{AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{b}}}})
+			b := kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch(
+				topic.Partitions[0].AcknowledgementBatches[0])
+			r.Topics = append(r.Topics, kmsg.ShareAcknowledgeRequestTopic{
+				TopicID: topic.TopicID,
+				Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{
+					{AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{b}}},
+			})
 		}
+
 		if !c.send(r, 2, answer) {
 			return 0, nil
 		}
+
 		for _, topic := range answer.Topics {
 			got[topic.TopicID] = topic.Partitions[0].ErrorCode
 		}
 		whole = answer.ErrorCode
 	}
+
 	codes = map[string]int16{}
 	for name, id := range c.topics {
 		codes[name] = got[id]
@@ -199,8 +224,10 @@ func TestFaultOfOnePartition(t *testing.T) {
 	for phase, settled := range map[string]string{"request": "a 0, b 4", "response": "a 4, b 4"} {
 		for _, on := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge} {
 			t.Run(phase+" "+on.String(), func(t *testing.T) {
-				c, seen, _ := struck(t, `{rules: [{name: only-a, match: {topic: a}, when: {once: true}, phase: `+phase+`, do: {error: GROUP_ID_NOT_FOUND}}]}`, nil)
+				c, seen, _ := struck(t, `{rules: [{name: only-a, match: {topic: a}, when: {once: true}, phase: `+phase+
+					`, do: {error: GROUP_ID_NOT_FOUND}}]}`, nil)
 				c.take()
+
 				if whole, codes := c.accept(on); whole != 0 || codes["a"] != 69 || codes["b"] != 0 {
 					t.Errorf("with the fault: got top-level code %d and codes %v, want only 69 for a", whole, codes)
 				}
@@ -208,8 +235,10 @@ func TestFaultOfOnePartition(t *testing.T) {
 					t.Errorf("settled: %s, want %s", now, settled)
 				}
 				if whole, codes := c.accept(on); whole != 0 || codes["a"] != 0 || c.settled() != "a 4, b 4" {
-					t.Errorf("after the fault: got codes %d, %v and settled %q, want no error and a 4, b 4", whole, codes, c.settled())
+					t.Errorf("after the fault: got codes %d, %v and settled %q, want no error and a 4, b 4",
+						whole, codes, c.settled())
 				}
+
 				testkit.Eventually(t, "the observers know", func() bool { return len(seen.seen()) >= 2 })
 				for _, o := range seen.seen() {
 					for _, r := range o.Reply.Partitions {
@@ -233,16 +262,22 @@ func TestFaultOfRequest(t *testing.T) {
 	}{{"request", "INVALID_REQUEST", 42, "a 0, b 0"}, {"response", "UNKNOWN_SERVER_ERROR", -1, "a 4, b 4"}} {
 		for _, on := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge} {
 			t.Run(tc.phase+" "+on.String(), func(t *testing.T) {
-				c, _, _ := struck(t, `{rules: [{name: all, match: {acknowledgements: some}, when: {once: true}, phase: `+tc.phase+`, do: {top_level_error: `+tc.name+`}}]}`, nil)
+				c, _, _ := struck(t,
+					`{rules: [{name: all, match: {acknowledgements: some}, when: {once: true}, phase: `+
+						tc.phase+`, do: {top_level_error: `+tc.name+`}}]}`, nil)
 				c.take()
+
 				if whole, _ := c.accept(on); whole != tc.code || c.settled() != tc.settled {
 					t.Errorf("struck: %d, settled: %s, want %s", whole, c.settled(), tc.settled)
 				}
 				if n := c.takes.Load(); on == policy.ShareFetch && n != 0 {
 					t.Errorf("the broker hands out %d records that the client does not get", n)
 				}
-				if whole, codes := c.accept(on); whole != 0 || c.settled() != "a 4, b 4" { // the share sessions of the broker and the client are still in step
-					t.Errorf("after the fault: got codes %d, %v and settled %q, want no error and a 4, b 4", whole, codes, c.settled())
+
+				// the share sessions of the broker and the client are still in step
+				if whole, codes := c.accept(on); whole != 0 || c.settled() != "a 4, b 4" {
+					t.Errorf("after the fault: got codes %d, %v and settled %q, want no error and a 4, b 4",
+						whole, codes, c.settled())
 				}
 			})
 		}
@@ -252,11 +287,14 @@ func TestFaultOfRequest(t *testing.T) {
 // TestFaultWithoutAcknowledgements makes a fetch fail that acknowledges nothing.
 func TestFaultWithoutAcknowledgements(t *testing.T) {
 	t.Parallel()
-	c, seen, _ := struck(t, `{rules: [{name: full, match: {api: ShareFetch, acknowledgements: none}, when: {once: true}, do: {top_level_error: SHARE_SESSION_LIMIT_REACHED}}]}`, nil)
+	c, seen, _ := struck(t,
+		`{rules: [{name: full, match: {api: ShareFetch, acknowledgements: none}, when: {once: true}, do: {top_level_error: SHARE_SESSION_LIMIT_REACHED}}]}`, nil)
 	req, resp := c.fetch(nil)
 	c.ask(req, 2, resp)
-	if c.takes.Load() != 0 || resp.ErrorCode != 133 || len(seen.seen()) != 1 || len(seen.seen()[0].Decision.Replies) != 1 {
-		t.Errorf("got response %+v and outcomes %+v, want error 133, no records and one outcome with one reply edit", resp, seen.seen())
+	if c.takes.Load() != 0 || resp.ErrorCode != 133 || len(seen.seen()) != 1 ||
+		len(seen.seen()[0].Decision.Replies) != 1 {
+		t.Errorf("got response %+v and outcomes %+v, want error 133, no records and one outcome with one reply edit",
+			resp, seen.seen())
 	}
 }
 
@@ -271,7 +309,9 @@ func TestFaultDisconnects(t *testing.T) {
 			{"response", "no_answer: 1ms", "a 4, b 4"},
 		} {
 			t.Run(tc.phase+" "+tc.do+" "+name, func(t *testing.T) {
-				c, _, _ := struck(t, `{rules: [{name: cut, match: {acknowledgements: some}, when: {once: true}, phase: `+tc.phase+`, do: {`+tc.do+`}}]}`, src)
+				c, _, _ := struck(t,
+					`{rules: [{name: cut, match: {acknowledgements: some}, when: {once: true}, phase: `+
+						tc.phase+`, do: {`+tc.do+`}}]}`, src)
 				c.take()
 				if _, codes := c.accept(policy.ShareAcknowledge); codes != nil || c.settled() != tc.settled {
 					t.Errorf("answered %v, settled: %s, want %s", codes, c.settled(), tc.settled)
@@ -285,10 +325,16 @@ func TestFaultDisconnects(t *testing.T) {
 func TestFaultHolds(t *testing.T) {
 	t.Parallel()
 	c, _, _ := struck(t, `{rules: [{name: late, match: {topic: a}, when: {once: true}, do: {hold: 500ms}}]}`, nil,
-		kfake.BrokerConfigs(map[string]string{"group.share.record.lock.duration.ms": "1000", "share.record.lock.sweep.interval.ms": "10"}))
+		kfake.BrokerConfigs(map[string]string{
+			"group.share.record.lock.duration.ms": "1000",
+			"share.record.lock.sweep.interval.ms": "10",
+		}))
+
 	c.take()
-	if whole, codes := c.accept(policy.ShareAcknowledge); whole != 0 || codes["a"] != 121 || codes["b"] != 121 || c.settled() != "a 0, b 0" {
-		t.Errorf("got codes %d, %v and settled %q, want 121 for both topics and nothing settled", whole, codes, c.settled())
+	if whole, codes := c.accept(policy.ShareAcknowledge); whole != 0 || codes["a"] != 121 || codes["b"] != 121 ||
+		c.settled() != "a 0, b 0" {
+		t.Errorf("got codes %d, %v and settled %q, want 121 for both topics and nothing settled",
+			whole, codes, c.settled())
 	}
 }
 
@@ -298,17 +344,21 @@ func TestUnarmedDecidesNothing(t *testing.T) {
 	c, seen, s := struck(t, `{rules: [{name: x, match: {group: nobody}, do: {disconnect: true}}]}`, nil)
 	c.take()
 	c.accept(policy.ShareAcknowledge)
+
 	n := len(seen.seen())
 	if n != 2 || seen.seen()[0].Decision == nil {
 		t.Fatalf("armed: got %d outcomes, want 2, the first with a decision: %+v", n, seen.seen())
 	}
+
 	c.leave()
 	if s.cfg.Policies.Asks(true) || s.cfg.Policies.Asks(false) {
 		t.Error("the chain still wants requests after the fault was removed")
 	}
+
 	c.accept(policy.ShareAcknowledge)
 	req, resp := c.fetch(nil)
 	c.ask(req, 2, resp)
+
 	if all := seen.seen(); len(all) != n+1 || all[n].Decision != nil {
 		t.Errorf("unarmed: got %d more outcomes, want 1 without a decision: %+v", len(all)-n, all[n:])
 	}
@@ -318,7 +368,8 @@ func TestUnarmedDecidesNothing(t *testing.T) {
 // rule matches pass unread.
 func TestFaultOfHeartbeat(t *testing.T) {
 	t.Parallel()
-	c, seen, _ := struck(t, `{rules: [{name: unknown, match: {api: ShareGroupHeartbeat}, when: {nth: 2}, phase: response, do: {top_level_error: UNKNOWN_MEMBER_ID}}]}`, nil)
+	c, seen, _ := struck(t,
+		`{rules: [{name: unknown, match: {api: ShareGroupHeartbeat}, when: {nth: 2}, phase: response, do: {top_level_error: UNKNOWN_MEMBER_ID}}]}`, nil)
 	beat := func(epoch int32) *kmsg.ShareGroupHeartbeatResponse {
 		req, resp := kmsg.NewPtrShareGroupHeartbeatRequest(), kmsg.NewPtrShareGroupHeartbeatResponse()
 		req.GroupID, req.MemberID, req.MemberEpoch = "g", "AAAAAAAAAAAAAAAAAAAAAg", epoch
@@ -328,6 +379,7 @@ func TestFaultOfHeartbeat(t *testing.T) {
 		c.ask(req, 1, resp)
 		return resp
 	}
+
 	joined := beat(0)
 	if joined.ErrorCode != 0 || joined.MemberEpoch == 0 || len(seen.seen()) != 0 {
 		t.Fatalf("join: got %+v and %d outcomes, want a member epoch and no outcomes", joined, len(seen.seen()))
@@ -335,7 +387,8 @@ func TestFaultOfHeartbeat(t *testing.T) {
 	if told := beat(joined.MemberEpoch); told.ErrorCode != 25 || told.ErrorMessage == nil || told.Assignment != nil {
 		t.Errorf("heartbeat response: got %+v, want error 25 with a message and no assignment", told)
 	}
-	if all := seen.seen(); len(all) != 1 || all[0].Kind != policy.GroupRequest || all[0].Reply.ErrorCode != 0 || string(all[0].Request.GroupID) != "g" {
+	if all := seen.seen(); len(all) != 1 || all[0].Kind != policy.GroupRequest || all[0].Reply.ErrorCode != 0 ||
+		string(all[0].Request.GroupID) != "g" {
 		t.Errorf("outcomes: got %+v, want one successful group request of g", all)
 	}
 	if again := beat(joined.MemberEpoch); again.ErrorCode != 0 { // the broker still knows the member

@@ -18,8 +18,8 @@ func (c *conn) knownClientID() []byte {
 	return nil
 }
 
-// noteClientID remembers the client id of a request, unless it is null.
-func (c *conn) noteClientID(id []byte) {
+// rememberClientID remembers the client id of a request, unless it is null.
+func (c *conn) rememberClientID(id []byte) {
 	if id == nil {
 		return
 	}
@@ -28,29 +28,33 @@ func (c *conn) noteClientID(id []byte) {
 	}
 }
 
-// parseClientID remembers the client id of a request with any key. prefix is the part of the frame that has arrived. The client id is an old-style nullable string in every version. It returns false if prefix ends before the client id does.
-func (r *requests) learnClientID(p []byte, frame int) bool {
+// parseClientID remembers the client id of a request with any key. prefix is the part of the frame that has arrived.
+// The client id is an old-style nullable string in every version. It returns false if prefix ends before the client id
+// does.
+func (r *requestHandler) parseClientID(prefix []byte, frameSize int) bool {
 	const start = 14
-	if len(p) < start {
-		return frame < start
+	if len(prefix) < start {
+		return frameSize < start
 	}
-	length := int(int16(binary.BigEndian.Uint16(p[start-2:])))
+
+	length := int(int16(binary.BigEndian.Uint16(prefix[start-2:])))
 	end := start + length
-	if length < 0 || end > frame {
+	if length < 0 || end > frameSize {
 		return true
 	}
-	if len(p) < end {
+	if len(prefix) < end {
 		return false
 	}
-	r.c.noteClientID(p[start:end])
+
+	r.conn.rememberClientID(prefix[start:end])
 	return true
 }
 
-// learnSoftware reads the client's software name and version from ApiVersions. A body that cannot be read is left to
-// the broker.
-func (r *requests) learnSoftware(body []byte) {
+// parseClientSoftware reads the client's software name and version from ApiVersions. A body that cannot be read is left
+// to the broker.
+func (r *requestHandler) parseClientSoftware(body []byte) {
 	name, version, ok := frames.ClientSoftware(body, r.version)
-	if ok && len(name)+len(version) < longestName {
+	if ok && len(name)+len(version) < maxNameLen {
 		r.software = name + "/" + version
 	}
 }

@@ -18,7 +18,8 @@ import (
 // remembering starts a server that has saved a broker of the cluster "ours" as node 2. saved returns its state file.
 func remembering(t *testing.T, bootstrap, broker string) (s *Server, saved func() string) {
 	file := filepath.Join(t.TempDir(), "nodes.json")
-	os.WriteFile(file, fmt.Appendf(nil, `{"version":1,"nodes":{"2":%q},"cluster_id":"ours","upstream":[%q]}`, broker, bootstrap), 0o600)
+	os.WriteFile(file, fmt.Appendf(nil, `{"version":1,"nodes":{"2":%q},"cluster_id":"ours","upstream":[%q]}`, broker,
+		bootstrap), 0o600)
 	s, _ = probed(t, Config{StateDir: filepath.Dir(file), DialTimeout: testkit.Patience}, bootstrap)
 	return s, func() string {
 		text, _ := os.ReadFile(file)
@@ -39,7 +40,12 @@ func answerAt(addr string, request []byte) string {
 
 func TestRememberedAddressIsChecked(t *testing.T) {
 	t.Parallel()
-	requests := map[string][]byte{"small": opaque(1, 0), "large": opaque(1, 1<<20), "acks=0": request(&kmsg.ProduceRequest{}, 7, 1)}
+	requests := map[string][]byte{
+		"small":  opaque(1, 0),
+		"large":  opaque(1, 1<<20),
+		"acks=0": request(&kmsg.ProduceRequest{}, 7, 1),
+	}
+
 	for cluster, want := range map[string]string{"ours": "ours", "other": "closed"} {
 		for _, login := range []bool{false, true} {
 			for _, node := range []int32{-1, 2} {
@@ -47,6 +53,7 @@ func TestRememberedAddressIsChecked(t *testing.T) {
 					if kind == "acks=0" && cluster == "ours" {
 						continue // it has no answer
 					}
+
 					t.Run(fmt.Sprintf("%s login=%v node=%d %s", cluster, login, node, kind), func(t *testing.T) {
 						_, broker := namedCluster(t, cluster, login, 2)
 						s, saved := remembering(t, testkit.UnusedAddress(t), broker)
@@ -56,6 +63,7 @@ func TestRememberedAddressIsChecked(t *testing.T) {
 						if err := s.Ready(); !login && (err == nil) != (cluster == "ours") {
 							t.Errorf("Ready() = %v, want nil only for our cluster", err)
 						}
+
 						s.Shutdown(t.Context())
 						if strings.Contains(saved(), broker) != (cluster == "ours") {
 							t.Errorf("saved state: got %s, want the broker in it only for our cluster", saved())
@@ -73,9 +81,11 @@ func TestRemovedBrokerIsForgotten(t *testing.T) {
 	_, removed := namedCluster(t, "other", false, 1, 2)
 	s, saved := remembering(t, bootstrap, removed)
 	testkit.Eventually(t, "the saved brokers", func() bool { return strings.Contains(saved(), `"1":`) })
+
 	if strings.Contains(saved(), removed) {
 		t.Errorf("the saved state still has the removed broker: %s", saved())
 	}
+
 	answerTo(dialNode(t, s, 2), request(kmsg.NewPtrMetadataRequest(), 9, 1))
 	for node, want := range map[int32]string{1: "ours", 2: "ours bootstrap"} {
 		if got := answerTo(dialNode(t, s, node), opaque(1, 0)); got != want {
@@ -106,7 +116,8 @@ func TestAddressChangesItsCluster(t *testing.T) {
 	s, log := probed(t, Config{DialTimeout: testkit.Patience}, ours.ListenAddrs()[0])
 	ours.Close()
 	testkit.Broker(t, kfake.ClusterID("other"), kfake.Ports(port+1))
-	if answerAt(s.Addr(), request(kmsg.NewPtrApiVersionsRequest(), 0, 1)) != "closed" || !strings.Contains(log.String(), "another cluster answers") {
+	if answerAt(s.Addr(), request(kmsg.NewPtrApiVersionsRequest(), 0, 1)) != "closed" ||
+		!strings.Contains(log.String(), "another cluster answers") {
 		t.Errorf("a client was sent to the other cluster\n%s", log)
 	}
 }
@@ -116,7 +127,8 @@ func TestAbsentBrokerKeepsItsPort(t *testing.T) {
 	t.Parallel()
 	bootstrap, _ := namedCluster(t, "ours", true, 1, 2)
 	dir := t.TempDir()
-	os.WriteFile(filepath.Join(dir, "nodes.json"), fmt.Appendf(nil, `{"version":1,"absent":[2],"cluster_id":"ours","upstream":[%q]}`, bootstrap), 0o600)
+	os.WriteFile(filepath.Join(dir, "nodes.json"),
+		fmt.Appendf(nil, `{"version":1,"absent":[2],"cluster_id":"ours","upstream":[%q]}`, bootstrap), 0o600)
 	s, _ := probed(t, Config{StateDir: dir, DialTimeout: testkit.Patience}, bootstrap)
 	for _, want := range []string{"closed", "ours"} {
 		if got := answerAt(s.node(2).Advertised.String(), opaque(1, 0)); got != want {

@@ -55,12 +55,15 @@ func TestSilentBrokerIsNotDialledAgain(t *testing.T) {
 	s := start(t, Config{Upstream: []string{addr}, DialTimeout: 500 * time.Millisecond}, nil)
 	earlier := servedClient(t, s)
 	restore := silence()
+
 	if isAnswered(dial(t, s)) {
 		t.Fatal("the broker is not silent")
 	}
-	if _, _, err := s.topology.Dial(s.topology.Route(topology.BootstrapNode), &admission.Anonymous); !errors.Is(err, failover.ErrUnreachable) {
+	if _, _, err := s.topology.Dial(s.topology.Route(topology.BootstrapNode), &admission.Anonymous); !errors.Is(err,
+		failover.ErrUnreachable) {
 		t.Errorf("the next client waits for its own dial: %v", err)
 	}
+
 	restore()
 	servedClient(t, s)
 	if !isAnswered(earlier) {
@@ -86,7 +89,7 @@ func TestKnownBrokerStandsInForBootstrap(t *testing.T) {
 	addr, _ := mortalBroker(t)
 	s := start(t, Config{Upstream: []string{silent}, Nodes: map[int32]string{0: addr}, DialTimeout: time.Second}, nil)
 	c := servedClient(t, s)
-	s.closeRerouted()
+	s.closeReroutedConns()
 	if !isAnswered(c) {
 		t.Error("the connection counts as misrouted")
 	}
@@ -95,7 +98,7 @@ func TestKnownBrokerStandsInForBootstrap(t *testing.T) {
 func awaitRequest(t *testing.T, s *Server) {
 	t.Helper()
 	testkit.Eventually(t, "the request", func() bool {
-		return slices.ContainsFunc(s.connections(), func(c *conn) bool { return c.pending.takes() })
+		return slices.ContainsFunc(s.snapshotConns(), func(c *conn) bool { return c.inFlight.hasAcquiringFetch() })
 	})
 }
 
@@ -103,11 +106,18 @@ func TestDrainGivesUpSilentBroker(t *testing.T) {
 	t.Parallel()
 	addr, silence := mortalBroker(t)
 	seen := new(recorder)
-	s := start(t, Config{Upstream: []string{addr}, DialTimeout: time.Second, DrainTimeout: testkit.Patience, Observers: []policy.Observer{seen}}, nil)
+	s := start(t, Config{
+		Upstream:     []string{addr},
+		DialTimeout:  time.Second,
+		DrainTimeout: testkit.Patience,
+		Observers:    []policy.Observer{seen},
+	}, nil)
+
 	member := servedClient(t, s)
 	silence()
 	member.Write(fetchFor(2, 1, 9))
 	awaitRequest(t, s)
+
 	if err := s.Shutdown(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -129,17 +139,26 @@ func TestDrainAndClientsThatHaveLeft(t *testing.T) {
 		}
 		return reply(&kmsg.ShareFetchResponse{Version: 1}, idOf(f, false))
 	}))
+
 	seen := new(recorder)
-	s := start(t, Config{Upstream: []string{broker}, DialTimeout: time.Hour, DrainTimeout: time.Hour, Observers: []policy.Observer{seen}}, nil)
+	s := start(t, Config{
+		Upstream:     []string{broker},
+		DialTimeout:  time.Hour,
+		DrainTimeout: time.Hour,
+		Observers:    []policy.Observer{seen},
+	}, nil)
+
 	for _, acked := range []int64{-1, 9} {
 		member := dial(t, s)
 		member.Write(fetchFor(1, 1, acked))
 		<-fetches
 		member.Close()
 	}
+
 	stopped := stopping(t.Context(), s)
-	testkit.Eventually(t, "the end of the plain fetch", func() bool { return len(s.connections()) == 1 })
+	testkit.Eventually(t, "the end of the plain fetch", func() bool { return len(s.snapshotConns()) == 1 })
 	close(due)
+
 	err := <-stopped
 	if all := seen.seen(); err != nil || len(all) != 1 || all[0].Reply.State != policy.Answered {
 		t.Errorf("the verdict is missing: %+v, %v", all, err)
@@ -162,10 +181,11 @@ func TestOnlyDeadPeersAreEnded(t *testing.T) {
 		}
 		return echo(f)
 	}))
-	impatient := func(s *Server) { s.deadPeerAfter = time.Second }
+
+	impatient := func(s *Server) { s.deadPeerTimeout = time.Second }
 	s := start(t, Config{Upstream: []string{broker}}, impatient)
 	idle, polling, notReading, vanished := dial(t, s), dial(t, s), dial(t, s), dial(t, s)
-	testkit.Eventually(t, "all clients", func() bool { return len(s.connections()) == 4 })
+	testkit.Eventually(t, "all clients", func() bool { return len(s.snapshotConns()) == 4 })
 	polling.Write(opaque(longPoll, 1))
 	notReading.Write(opaque(large, 1))
 	vanished.(*net.TCPConn).SetLinger(0)
@@ -178,8 +198,10 @@ func TestOnlyDeadPeersAreEnded(t *testing.T) {
 	silence()
 	orphan.Write(opaque(3, 1))
 	orphan.Close()
-	testkit.Eventually(t, "the end of the dead broker's connection", func() bool { return len(other.connections()) == 0 })
-	testkit.Eventually(t, "the end of the dead client's connection", func() bool { return len(s.connections()) < 4 })
+	testkit.Eventually(t, "the end of the dead broker's connection", func() bool {
+		return len(other.snapshotConns()) == 0
+	})
+	testkit.Eventually(t, "the end of the dead client's connection", func() bool { return len(s.snapshotConns()) < 4 })
 
 	close(due)
 	idle.Write(opaque(3, 1))
@@ -190,22 +212,25 @@ func TestOnlyDeadPeersAreEnded(t *testing.T) {
 	}
 }
 
-// holdingMember returns a member that holds records of a broker on the network. The broker serves only that connection, and
-// answers no further request.
+// holdingMember returns a member that holds records of a broker on the network. The broker serves only that connection,
+// and answers no further request.
 func holdingMember(t *testing.T, network *testkit.Network, cfg Config) (s *Server, member net.Conn) {
 	ln, err := network.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { ln.Close() })
 	cfg.Upstream = []string{ln.Addr().String()}
 	cfg.DrainTimeout = testkit.Patience
 	s = start(t, cfg, func(s *Server) { s.cfg.DialTimeout = time.Second }) // for the drain alone
 	member = dial(t, s)
+
 	socket, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tokens := make(chan struct{}, 1)
 	t.Cleanup(func() { close(tokens) })
 	t.Cleanup(func() { socket.Close() })
@@ -235,10 +260,12 @@ func TestDrainNeedsEvidenceFromTheConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, member := holdingMember(t, new(testkit.Network), Config{})
-			c := s.connections()[0]
+			c := s.snapshotConns()[0]
 			member.Write(pending)
 			stopping(t.Context(), s)
-			testkit.Eventually(t, "a long silence", func() bool { return c.broker.health.Silence() > 2*s.cfg.DialTimeout })
+			testkit.Eventually(t, "a long silence", func() bool {
+				return c.broker.health.Silence() > 2*s.cfg.DialTimeout
+			})
 			if err := c.link.Err(); err != nil {
 				t.Error(err)
 			}
@@ -253,15 +280,18 @@ func TestDrainOwnsItsCuts(t *testing.T) {
 			t.Parallel()
 			var network testkit.Network
 			log, book := new(heard), new(lapseReason)
+
 			s, member := holdingMember(t, &network, Config{Log: zerolog.New(log), Observers: []policy.Observer{book}})
 			if silent {
 				network.Silence(t, s.cfg.Upstream[0])
 			} else {
 				member.Write(fetchFor(2, 1, -1))
 			}
+
 			err := s.Shutdown(t.Context())
 			if err != nil || book.why != policy.ProxyStopped || !strings.Contains(log.String(), "ackproxy has cut") {
-				t.Errorf("got error %v and lapse reason %v, want nil, ProxyStopped and the cut logged\n%s", err, book.why, log)
+				t.Errorf("got error %v and lapse reason %v, want nil, ProxyStopped and the cut logged\n%s",
+					err, book.why, log)
 			}
 		})
 	}
@@ -280,10 +310,10 @@ func TestDrainDoesNotCountItsOwnPause(t *testing.T) {
 	s, member := holdingMember(t, new(testkit.Network), Config{})
 	member.Write(fetchFor(2, 1, 9))
 	awaitRequest(t, s)
-	conns := s.connections()
+	conns := s.snapshotConns()
 	watch := newDrainWatch(time.Nanosecond)
-	watch.look(time.Now(), conns)
-	watch.look(time.Now().Add(time.Hour), conns)
+	watch.closeStalledConns(time.Now(), conns)
+	watch.closeStalledConns(time.Now().Add(time.Hour), conns)
 	if err := conns[0].link.Err(); err != nil {
 		t.Error(err)
 	}

@@ -61,9 +61,11 @@ func asks(t *testing.T, frame []byte) map[int64]int8 {
 	t.Helper()
 	m := kmsg.NewPtrShareAcknowledgeRequest()
 	m.SetVersion(1)
+
 	if err := m.ReadFrom(frame[14+4+1:]); err != nil { // the client id is "test", and there are no tags
 		t.Fatal(err)
 	}
+
 	all := map[int64]int8{}
 	for _, topic := range m.Topics {
 		for _, p := range topic.Partitions {
@@ -74,6 +76,7 @@ func asks(t *testing.T, frame []byte) map[int64]int8 {
 			}
 		}
 	}
+
 	return all
 }
 
@@ -95,12 +98,20 @@ func TestVerdictsReachBrokerAndClient(t *testing.T) {
 		want    map[int64]int8 // what the broker gets; the client accepts offsets 0 to 2
 		code    int16          // what the client gets
 	}{
-		"forward":        {policy.Verdict{}, map[int64]int8{0: 1, 1: 1, 2: 1}, 0},
-		"change":         {edit(1, 1, policy.Change, policy.Release), map[int64]int8{0: 1, 1: 2, 2: 1}, 0},
-		"withhold some":  {edit(0, 1, policy.Withhold, 0), map[int64]int8{2: 1}, 121},
-		"withhold all":   {edit(0, 9, policy.Withhold, 0), map[int64]int8{}, 121},
-		"another answer": {policy.Verdict{Replies: []policy.ReplyEdit{{TopicID: [16]byte{1}, ErrorCode: 124}}}, map[int64]int8{0: 1, 1: 1, 2: 1}, 124},
-		"delays":         {policy.Verdict{DelayForward: time.Millisecond, DelayReply: time.Millisecond}, map[int64]int8{0: 1, 1: 1, 2: 1}, 0},
+		"forward":       {policy.Verdict{}, map[int64]int8{0: 1, 1: 1, 2: 1}, 0},
+		"change":        {edit(1, 1, policy.Change, policy.Release), map[int64]int8{0: 1, 1: 2, 2: 1}, 0},
+		"withhold some": {edit(0, 1, policy.Withhold, 0), map[int64]int8{2: 1}, 121},
+		"withhold all":  {edit(0, 9, policy.Withhold, 0), map[int64]int8{}, 121},
+		"another answer": {
+			policy.Verdict{Replies: []policy.ReplyEdit{{TopicID: [16]byte{1}, ErrorCode: 124}}},
+			map[int64]int8{0: 1, 1: 1, 2: 1},
+			124,
+		},
+		"delays": {
+			policy.Verdict{DelayForward: time.Millisecond, DelayReply: time.Millisecond},
+			map[int64]int8{0: 1, 1: 1, 2: 1},
+			0,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBothCalls(t, func(t *testing.T, src source, waits bool) {
@@ -112,14 +123,26 @@ func TestVerdictsReachBrokerAndClient(t *testing.T) {
 					}
 					return shareAckReply(idOf(f, false), 0)
 				}))
+
 				seen := &recorder{}
-				p := fixed{waits: waits, budget: 20 * time.Second, decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return c.verdict, nil }}
-				client := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, policy.FailForward, p), Observers: []policy.Observer{seen}}, src))
+				p := fixed{
+					waits:  waits,
+					budget: 20 * time.Second,
+					decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return c.verdict, nil },
+				}
+
+				client := dial(t, start(t, Config{
+					Upstream:  []string{addr},
+					Policies:  chainOf(t, policy.FailForward, p),
+					Observers: []policy.Observer{seen},
+				}, src))
+
 				for id := range int32(3) { // in one write, to check that the order stays the same while a policy waits
 					if _, err := client.Write(shareAck(id, 1, 3)); err != nil {
 						t.Fatal(err)
 					}
 				}
+
 				for id := range int32(3) {
 					f, err := readFrame(client)
 					if err != nil {
@@ -128,16 +151,19 @@ func TestVerdictsReachBrokerAndClient(t *testing.T) {
 					if idOf(f, true) != id || codeTold(t, f) != c.code {
 						t.Fatalf("answer %d to %d with code %d, want %d", idOf(f, true), id, codeTold(t, f), c.code)
 					}
+
 					asked := asks(t, <-got)
 					if len(asked) != len(c.want) {
 						t.Fatalf("the broker was asked %v, want %v", asked, c.want)
 					}
+
 					for o, kind := range c.want {
 						if asked[o] != kind {
 							t.Fatalf("the broker was asked %v, want %v", asked, c.want)
 						}
 					}
 				}
+
 				testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 3 })
 				for _, o := range seen.seen() {
 					if o.Decision == nil || len(o.Decision.Trail) != 1 {
@@ -168,20 +194,37 @@ func TestFailureModes(t *testing.T) {
 				}
 				return shareAckReply(idOf(f, false), 0)
 			}))
-			c := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, mode, fixed{waits: waits, decide: fail})}, src))
+
+			c := dial(t, start(t, Config{
+				Upstream: []string{addr},
+				Policies: chainOf(t, mode, fixed{waits: waits, decide: fail}),
+			}, src))
+
 			c.Write(shareAck(1, 1, 3))
 			if f, err := readFrame(c); err != nil || codeTold(t, f) != want {
 				t.Errorf("%v: got frame %x and error %v, want code %d", mode, f, err, want)
 			}
 		}
+
 		var forwarded atomic.Bool
-		addr := script(t, answering(func(f []byte) []byte { forwarded.Store(true); return shareAckReply(idOf(f, false), 0) }))
+		addr := script(t, answering(func(f []byte) []byte {
+			forwarded.Store(true)
+			return shareAckReply(idOf(f, false), 0)
+		}))
+
 		seen := &recorder{}
-		c := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chainOf(t, policy.FailClose, fixed{waits: waits, decide: fail}), Observers: []policy.Observer{seen}}, src))
+		c := dial(t, start(t, Config{
+			Upstream:  []string{addr},
+			Policies:  chainOf(t, policy.FailClose, fixed{waits: waits, decide: fail}),
+			Observers: []policy.Observer{seen},
+		}, src))
+
 		c.Write(shareAck(1, 1, 3))
 		if p, err := closedBy(c); err != nil || len(p) > 0 || forwarded.Load() {
-			t.Errorf("got %d bytes, error %v, forwarded %v, want a close with nothing sent", len(p), err, forwarded.Load())
+			t.Errorf("got %d bytes, error %v, forwarded %v, want a close with nothing sent",
+				len(p), err, forwarded.Load())
 		}
+
 		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 		if o := seen.seen()[0]; o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
 			t.Errorf("outcome: got %+v, want CloseBefore and a lost reply", o)
@@ -220,12 +263,17 @@ func TestWhileAPolicyWaits(t *testing.T) {
 		// Each subtest has its own, because a policy can still be called after its server has stopped.
 		waiting := func(t *testing.T) (chain *policy.Chain, asked chan struct{}) {
 			asked = make(chan struct{}, 1)
-			return chainOf(t, policy.FailForward, fixed{waits: true, budget: time.Hour, decide: func(ctx context.Context, _ *policy.Request) (policy.Verdict, error) {
-				asked <- struct{}{}
-				<-ctx.Done()
-				return policy.Verdict{}, ctx.Err()
-			}}), asked
+			return chainOf(t, policy.FailForward, fixed{
+				waits:  true,
+				budget: time.Hour,
+				decide: func(ctx context.Context, _ *policy.Request) (policy.Verdict, error) {
+					asked <- struct{}{}
+					<-ctx.Done()
+					return policy.Verdict{}, ctx.Err()
+				},
+			}), asked
 		}
+
 		t.Run("what came before", func(t *testing.T) {
 			chain, _ := waiting(t)
 			c := dial(t, start(t, Config{Upstream: []string{script(t, answering(echo))}, Policies: chain}, src))
@@ -234,37 +282,49 @@ func TestWhileAPolicyWaits(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
+
 		t.Run("reset", func(t *testing.T) {
 			chain, asked := waiting(t)
 			ended := make(chan struct{})
 			seen := &recorder{}
-			s := start(t, Config{Upstream: []string{script(t, func(c peer) { io.Copy(io.Discard, c); close(ended) })}, Policies: chain,
-				Observers: []policy.Observer{seen}}, src)
+			s := start(t, Config{
+				Upstream:  []string{script(t, func(c peer) { io.Copy(io.Discard, c); close(ended) })},
+				Policies:  chain,
+				Observers: []policy.Observer{seen},
+			}, src)
+
 			c := dial(t, s)
 			c.Write(shareAck(2, 1, 1))
 			<-asked
 			c.SetLinger(0)
 			c.Close()
+
 			if !seesResets(t) { // the proxy cannot see the reset, so the wait goes on
 				s.mu.Lock()
 				for c := range s.conns {
-					go c.fail(relay.ErrClosed)
+					go c.closeWithError(relay.ErrClosed)
 				}
 				s.mu.Unlock()
 			}
+
 			select {
 			case <-ended:
 			case <-time.After(time.Minute):
 				t.Fatal("the broker's side goes on")
 			}
+
 			testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 			if d := seen.seen()[0].Decision; !d.Gone {
 				t.Errorf("decision: got %+v, want Gone", d)
 			}
 		})
+
 		t.Run("the broker ends", func(t *testing.T) {
 			chain, _ := waiting(t)
-			s := start(t, Config{Upstream: []string{script(t, func(c peer) { c.CloseWrite(); io.Copy(io.Discard, c) })}, Policies: chain}, src)
+			s := start(t, Config{
+				Upstream: []string{script(t, func(c peer) { c.CloseWrite(); io.Copy(io.Discard, c) })},
+				Policies: chain,
+			}, src)
 			c := dial(t, s)
 			c.Write(shareAck(2, 1, 1))
 			if p, err := closedBy(c); err != nil || len(p) > 0 {
@@ -283,18 +343,27 @@ func TestDelayEndsWithTheConnection(t *testing.T) {
 			asked <- struct{}{}
 			return policy.Verdict{DelayForward: time.Hour}, nil
 		}}
+
 		seen := &recorder{}
-		s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Policies: chainOf(t, policy.FailForward, p), Observers: []policy.Observer{seen}}, src)
+		s := start(t, Config{
+			Upstream:  []string{script(t, answering(echo))},
+			Policies:  chainOf(t, policy.FailForward, p),
+			Observers: []policy.Observer{seen},
+		}, src)
+
 		c := dial(t, s)
 		c.Write(shareAck(2, 1, 1))
 		<-asked
+
 		s.mu.Lock()
 		for c := range s.conns {
-			go c.fail(relay.ErrClosed)
+			go c.closeWithError(relay.ErrClosed)
 		}
 		s.mu.Unlock()
+
 		testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
-		if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
+		if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore ||
+			o.Reply.State != policy.Lost {
 			t.Errorf("got decision %+v and reply %+v, want Gone, CloseBefore and Lost", o.Decision, o.Reply)
 		}
 	})
@@ -311,21 +380,31 @@ func TestForwardedIsCounted(t *testing.T) {
 			}
 			return v, nil
 		}}
-		c := dial(t, start(t, Config{Upstream: []string{script(t, answering(echo))}, Policies: chainOf(t, policy.FailForward, p), Registerer: reg}, src))
+
+		c := dial(t, start(t, Config{
+			Upstream:   []string{script(t, answering(echo))},
+			Policies:   chainOf(t, policy.FailForward, p),
+			Registerer: reg,
+		}, src))
+
 		c.Write(append(append(opaque(1, 10), shareAck(2, 1, 1)...), shareAck(3, 1, 1)...))
 		closedBy(c)
 		got := map[string]float64{}
+
 		all, err := reg.Gather()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, f := range all {
 			for _, m := range f.GetMetric() {
 				got[f.GetName()] += m.GetCounter().GetValue()
 			}
 		}
+
 		if got["ackproxy_requests_total"] != 3 || got["ackproxy_requests_forwarded_total"] != 2 {
-			t.Errorf("requests: got %v received and %v forwarded, want 3 and 2", got["ackproxy_requests_total"], got["ackproxy_requests_forwarded_total"])
+			t.Errorf("requests: got %v received and %v forwarded, want 3 and 2",
+				got["ackproxy_requests_total"], got["ackproxy_requests_forwarded_total"])
 		}
 	})
 }
@@ -334,16 +413,23 @@ func TestForwardedIsCounted(t *testing.T) {
 func TestFailureSeriesFromStart(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	s, err := New(Config{Upstream: []string{"127.0.0.1:1"}, Bootstrap: "127.0.0.1:0", Advertise: "127.0.0.1", Registerer: reg,
-		Policies: chainOf(t, policy.FailRespond, fixed{})})
+	s, err := New(Config{
+		Upstream:   []string{"127.0.0.1:1"},
+		Bootstrap:  "127.0.0.1:0",
+		Advertise:  "127.0.0.1",
+		Registerer: reg,
+		Policies:   chainOf(t, policy.FailRespond, fixed{}),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Shutdown(t.Context())
+
 	all, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]bool{}
 	for _, f := range all {
 		for _, m := range f.GetMetric() {
@@ -354,7 +440,9 @@ func TestFailureSeriesFromStart(t *testing.T) {
 			got[name] = m.GetCounter().GetValue() == 0
 		}
 	}
-	for _, want := range []string{"policy_failures_total respond fixed", "policy_failures_total close fixed", "connections_closed_total frame_limit",
+
+	for _, want := range []string{"policy_failures_total respond fixed", "policy_failures_total close fixed",
+		"connections_closed_total frame_limit",
 		"connections_total dial_error broker"} {
 		if !got["ackproxy_"+want] {
 			t.Errorf("series %q is missing", want)
@@ -376,13 +464,19 @@ func TestTooLateToBeForwarded(t *testing.T) {
 				c.CloseWrite()
 				io.Copy(io.Discard, c)
 			})}}
+
 			if policies {
-				cfg.Policies = chainOf(t, policy.FailForward, fixed{waits: true, budget: time.Hour, decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
-					close(asked)
-					<-decided
-					return policy.Verdict{Reason: "written"}, nil
-				}})
+				cfg.Policies = chainOf(t, policy.FailForward, fixed{
+					waits:  true,
+					budget: time.Hour,
+					decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
+						close(asked)
+						<-decided
+						return policy.Verdict{Reason: "written"}, nil
+					},
+				})
 			}
+
 			c := dial(t, start(t, cfg, src))
 			if policies {
 				c.Write(shareAck(2, 1, 1))
@@ -390,12 +484,15 @@ func TestTooLateToBeForwarded(t *testing.T) {
 			if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 				t.Fatal(err)
 			}
+
 			close(decided)
 			if !policies {
 				c.Write(shareAck(2, 1, 1))
 			}
+
 			testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
-			if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore || o.Reply.State != policy.Lost {
+			if o := seen.seen()[0]; !o.Decision.Gone || o.Decision.Close != policy.CloseBefore ||
+				o.Reply.State != policy.Lost {
 				t.Errorf("got decision %+v and reply %+v, want Gone, CloseBefore and Lost", o.Decision, o.Reply)
 			}
 		}
@@ -420,34 +517,48 @@ func TestClientResetsDuringADelay(t *testing.T) {
 			onBothCalls(t, func(t *testing.T, src source, waits bool) {
 				t.Parallel()
 				delayed, got := make(chan struct{}, 2), make(chan int, 1)
-				p := fixed{waits: waits, budget: 20 * time.Second, decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
-					if c.verdict.DelayForward > 0 {
-						delayed <- struct{}{}
-					}
-					return c.verdict, nil
-				}}
+				p := fixed{
+					waits:  waits,
+					budget: 20 * time.Second,
+					decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
+						if c.verdict.DelayForward > 0 {
+							delayed <- struct{}{}
+						}
+						return c.verdict, nil
+					},
+				}
+
 				seen := &recorder{}
 				s := start(t, Config{Upstream: []string{script(t, func(b peer) {
 					n := 0
-					answering(func(f []byte) []byte { n++; delayed <- struct{}{}; return shareAckReply(idOf(f, false), 0) })(b)
+					answering(func(f []byte) []byte {
+						n++
+						delayed <- struct{}{}
+						return shareAckReply(idOf(f, false), 0)
+					})(b)
 					got <- n
 				})}, Policies: chainOf(t, policy.FailForward, p), Observers: []policy.Observer{seen}}, src)
+
 				client := dial(t, s)
 				if !seesResets(t) {
 					return
 				}
+
 				client.Write(shareAck(2, 1, 1))
 				if c.half {
 					client.CloseWrite()
 				}
+
 				<-delayed
 				time.Sleep(100 * time.Millisecond)
 				client.SetLinger(0)
 				client.Close()
 				testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 })
+
 				if n := <-got; n != c.requests {
 					t.Errorf("the broker got %d requests, want %d", n, c.requests)
 				}
+
 				testkit.Eventually(t, "observed", func() bool { return len(seen.seen()) == 1 })
 				if d := seen.seen()[0].Decision; d.Gone != (c.verdict.DelayForward > 0) {
 					t.Errorf("decision: got %+v, want Gone only if the request was delayed", d)
@@ -465,19 +576,23 @@ func TestHalfClosedClientsGetDelayedAnswers(t *testing.T) {
 		p := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
 			return policy.Verdict{DelayReply: time.Second}, nil
 		}}
-		s := start(t, Config{Upstream: []string{script(t, answering(func(f []byte) []byte { return shareAckReply(idOf(f, false), 0) }))},
-			Policies: chainOf(t, policy.FailForward, p)}, src)
+		s := start(t, Config{
+			Upstream: []string{script(t, answering(func(f []byte) []byte { return shareAckReply(idOf(f, false), 0) }))},
+			Policies: chainOf(t, policy.FailForward, p),
+		}, src)
+
 		c := dial(t, s)
 		c.Write(shareAck(2, 1, 1))
 		c.CloseWrite()
+
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 2 {
 			t.Fatal(err)
 		}
 	})
 }
 
-// seesResets reports whether the proxy can notice a reset by the client during a wait. That works only on Linux, and only if the
-// proxy knows that the connection is TCP.
+// seesResets reports whether the proxy can notice a reset by the client during a wait. That works only on Linux, and
+// only if the proxy knows that the connection is TCP.
 func seesResets(t *testing.T) bool {
 	return runtime.GOOS == "linux" && !strings.Contains(t.Name(), "net.Conn")
 }

@@ -7,29 +7,36 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// delay is a wait that policies have asked for. Closing interrupt shortens it from full to minimum.
-type delay struct {
-	full, least time.Duration
-	interrupt   <-chan struct{}
+// interruptibleDelay is a wait that policies have asked for. Closing interrupt shortens it from full to minimum.
+type interruptibleDelay struct {
+	full, minimum time.Duration
+	interrupt     <-chan struct{}
 }
 
-func replyDelay(d *policy.Decision) delay { return delay{d.DelayReply, d.MinDelayReply, d.Interrupt} }
+func newResponseDelay(decision *policy.Decision) interruptibleDelay {
+	return interruptibleDelay{full: decision.DelayReply, minimum: decision.MinDelayReply, interrupt: decision.Interrupt}
+}
 
-func (d delay) wait(h *relay.Half) error {
+func (d interruptibleDelay) wait(half *relay.Half) error {
 	began := time.Now()
-	err := h.DelayUnless(d.interrupt, d.full)
-	if left := d.least - time.Since(began); err == nil && left > 0 {
-		return h.Delay(left)
+	err := half.DelayUnless(d.interrupt, d.full)
+	if left := d.minimum - time.Since(began); err == nil && left > 0 {
+		return half.Delay(left)
 	}
 	return err
 }
 
-// delayRequest waits for the decision's DelayForward. If the delay ends early, it corrects the decision, because readers of the audit log conclude from the delay whether a lock had expired.
-func (r *requests) delayRequest(d *policy.Decision) error {
+// delayRequest waits for the decision's DelayForward. If the delay ends early, it corrects the decision, because
+// readers of the audit log conclude from the delay whether a lock had expired.
+func (r *requestHandler) delayRequest(decision *policy.Decision) error {
 	began := time.Now()
-	if err := (delay{d.DelayForward, d.MinDelayForward, d.Interrupt}).wait(r.h); err != nil {
+	if err := (interruptibleDelay{
+		full:      decision.DelayForward,
+		minimum:   decision.MinDelayForward,
+		interrupt: decision.Interrupt,
+	}).wait(r.half); err != nil {
 		return err
 	}
-	d.DelayForward = min(d.DelayForward, max(time.Since(began), time.Millisecond))
+	decision.DelayForward = min(decision.DelayForward, max(time.Since(began), time.Millisecond))
 	return nil
 }

@@ -32,6 +32,7 @@ func TestOnlyDelaysOfTheGuestEnd(t *testing.T) {
 		if _, err := chain.Invite(policy.Member{Policy: delaying(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
+
 		c.peer = dial(t, start(t, Config{Upstream: first.cfg.Upstream, Policies: chain}, src))
 		c.take()
 		began := time.Now()

@@ -22,11 +22,17 @@ func fetchFor(id, epoch int32, acked int64) []byte {
 	r := kmsg.NewPtrShareFetchRequest()
 	group, member := "g", "m"
 	r.GroupID, r.MemberID, r.ShareSessionEpoch, r.MaxRecords, r.MaxWaitMillis = &group, &member, epoch, 500, 500
+
 	part := kmsg.NewShareFetchRequestTopicPartition()
 	if acked >= 0 {
-		part.AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{LastOffset: acked, AcknowledgeTypes: []int8{policy.Accept}}}
+		part.AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+			{LastOffset: acked, AcknowledgeTypes: []int8{policy.Accept}},
+		}
 	}
-	r.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchRequestTopicPartition{part}}}
+
+	r.Topics = []kmsg.ShareFetchRequestTopic{
+		{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchRequestTopicPartition{part}},
+	}
 	return request(r, 1, id)
 }
 
@@ -39,34 +45,43 @@ func handsOut(seen chan<- string, lockMs int32) func(peer) {
 			q, r := kmsg.NewPtrShareFetchRequest(), kmsg.NewPtrShareFetchResponse()
 			q.SetVersion(1)
 			r.SetVersion(1)
+
 			if err := q.ReadFrom(f[14+4+1:]); err != nil { // the client id is "test", and there are no tags
 				seen <- err.Error()
 				return nil
 			}
+
 			r.AcquisitionLockTimeoutMillis = lockMs
 			part := kmsg.NewShareFetchResponseTopicPartition()
 			what := "fetch of nothing"
 			if q.MaxRecords > 0 {
-				part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 9, DeliveryCount: 1}}
+				part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 9,
+					DeliveryCount: 1}}
 				what = "fetch"
 			}
+
 			if len(q.Topics[0].Partitions[0].AcknowledgementBatches) > 0 {
 				what += " with acknowledgements"
 			}
+
 			seen <- what
-			r.Topics = []kmsg.ShareFetchResponseTopic{{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchResponseTopicPartition{part}}}
+			r.Topics = []kmsg.ShareFetchResponseTopic{
+				{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchResponseTopicPartition{part}},
+			}
 			return reply(r, id)
 		case codec.KeyShareAcknowledge:
 			q, r := kmsg.NewPtrShareAcknowledgeRequest(), kmsg.NewPtrShareAcknowledgeResponse()
 			q.SetVersion(1)
 			r.SetVersion(1)
-			if err := q.ReadFrom(f[14+4+1:]); err != nil || q.ShareSessionEpoch != -1 || *q.GroupID != "g" || *q.MemberID != "m" || len(q.Topics) > 0 {
+			if err := q.ReadFrom(f[14+4+1:]); err != nil || q.ShareSessionEpoch != -1 || *q.GroupID != "g" ||
+				*q.MemberID != "m" || len(q.Topics) > 0 {
 				seen <- "a ShareAcknowledge that ends no session"
 				return nil
 			}
 			seen <- "end of session"
 			return reply(r, id)
 		}
+
 		return echo(f)
 	})
 }
@@ -87,10 +102,15 @@ func TestDrainEmptiesMembers(t *testing.T) {
 		for _, successors := range []bool{false, true} {
 			t.Run(map[bool]string{true: "successors", false: "alone"}[successors], func(t *testing.T) {
 				seen := make(chan string, 100)
-				cfg := Config{Upstream: []string{script(t, handsOut(seen, 60_000))}, DrainTimeout: time.Minute, Successors: successors}
+				cfg := Config{
+					Upstream:     []string{script(t, handsOut(seen, 60_000))},
+					DrainTimeout: time.Minute,
+					Successors:   successors,
+				}
 				if successors {
 					cfg.Observers = []policy.Observer{new(recorder)}
 				}
+
 				s := start(t, cfg, src)
 				member := dial(t, s)
 				ask := func(request []byte, want string) {
@@ -106,10 +126,12 @@ func TestDrainEmptiesMembers(t *testing.T) {
 						t.Fatalf("got error %v and frame %x, want the response to the request", err, f)
 					}
 				}
+
 				ask(fetchFor(1, 0, -1), "fetch")
 				stopped := stopping(t.Context(), s)
-				testkit.Eventually(t, "the drain begins", func() bool { return s.stage.Load() != inService })
+				testkit.Eventually(t, "the drain begins", func() bool { return s.stage.Load() != stageServing })
 				ask(fetchFor(2, 1, -1), "fetch of nothing")
+
 				if successors {
 					testkit.Eventually(t, "no new connections", func() bool { return !reachable(s) })
 				} else {
@@ -119,9 +141,11 @@ func TestDrainEmptiesMembers(t *testing.T) {
 						t.Fatal("a new client is not served: ", err, f)
 					}
 				}
+
 				ask(fetchFor(3, 2, 9), "fetch of nothing with acknowledgements")
-				testkit.Eventually(t, "connections close", func() bool { return s.stage.Load() == parting })
+				testkit.Eventually(t, "connections close", func() bool { return s.stage.Load() == stageClosing })
 				ask(fetchFor(4, 3, -1), "end of session")
+
 				if rest, err := closedBy(member); err != nil || len(rest) > 0 {
 					t.Errorf("%d bytes, %v: want an end", len(rest), err)
 				}
@@ -148,26 +172,34 @@ func TestDrainWithoutAcknowledgement(t *testing.T) {
 	for name, lockMs := range map[string]int32{"its lock ends": 300, "the deadline comes first": 60_000} {
 		t.Run(name, func(t *testing.T) {
 			seen := make(chan string, 100)
-			s := start(t, Config{Upstream: []string{script(t, handsOut(seen, lockMs))}, Observers: []policy.Observer{new(recorder)},
-				DrainTimeout: map[bool]time.Duration{true: time.Minute, false: 500 * time.Millisecond}[lockMs == 300]}, sources["loop"])
+			s := start(t, Config{
+				Upstream:     []string{script(t, handsOut(seen, lockMs))},
+				Observers:    []policy.Observer{new(recorder)},
+				DrainTimeout: map[bool]time.Duration{true: time.Minute, false: 500 * time.Millisecond}[lockMs == 300],
+			},
+				sources["loop"])
+
 			member := dial(t, s)
 			member.Write(fetchFor(1, 0, -1))
 			if _, err := readFrame(member); err != nil {
 				t.Fatal(err)
 			}
+
 			err := <-stopping(t.Context(), s)
 			if lockMs == 300 && err != nil {
 				t.Error(err)
 			}
-			if lockMs != 300 && (!errors.Is(err, errDrained) || !strings.HasSuffix(err.Error(), "1 connections; 10 records will be delivered again, in the groups g (unless this was their last delivery)")) {
+			if lockMs != 300 && (!errors.Is(err, errDrainTimeout) ||
+				!strings.HasSuffix(err.Error(),
+					"1 connections; 10 records will be delivered again, in the groups g (unless this was their last delivery)")) {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// A client that holds no records cannot prolong a drain by always having another request under way, even if it claims to
-// be a member.
+// A client that holds no records cannot prolong a drain by always having another request under way, even if it claims
+// to be a member.
 func TestDrainWithoutPause(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{DrainTimeout: 20 * time.Second, Upstream: []string{script(t, answering(func(f []byte) []byte {
@@ -180,11 +212,13 @@ func TestDrainWithoutPause(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		return echo(f)
 	}))}}, nil)
+
 	c := dial(t, s)
 	c.Write(fetchFor(1, 0, -1))
 	if _, err := readFrame(c); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() {
 		for id := int32(2); ; id++ {
 			if _, err := c.Write(opaque(id, 0)); err != nil {
@@ -195,6 +229,7 @@ func TestDrainWithoutPause(t *testing.T) {
 			}
 		}
 	}()
+
 	if err := <-stopping(t.Context(), s); err != nil {
 		t.Error(err)
 	}
@@ -208,6 +243,7 @@ func TestDrainIgnoresBadFetches(t *testing.T) {
 	early.GroupID, early.MemberID = kmsg.StringPtr("g"), kmsg.StringPtr("m")
 	cut := fetchFor(1, 0, -1)
 	cut[3] -= 8
+
 	for name, fetch := range map[string][]byte{"version 0": request(early, 0, 1), "cut off": cut[:len(cut)-8]} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, Config{DrainTimeout: 20 * time.Second, Upstream: []string{script(t, func(c peer) {
@@ -215,12 +251,14 @@ func TestDrainIgnoresBadFetches(t *testing.T) {
 				asked <- true
 				<-asked
 			})}}, nil)
+
 			c := dial(t, s)
 			c.Write(fetch)
 			<-asked
 			stopped := stopping(t.Context(), s)
-			testkit.Eventually(t, "connections close", func() bool { return s.stage.Load() == parting })
+			testkit.Eventually(t, "connections close", func() bool { return s.stage.Load() == stageClosing })
 			asked <- true
+
 			if err := <-stopped; err != nil {
 				t.Error(err)
 			}
@@ -234,10 +272,15 @@ func TestDrainWithoutABroker(t *testing.T) {
 	onBoth(t, func(t *testing.T, src source) {
 		t.Parallel()
 		hands := handsOut(make(chan string, 100), 60_000)
-		s := start(t, Config{Observers: []policy.Observer{new(recorder)}, DrainTimeout: 30 * time.Second, Upstream: []string{script(t, func(c peer) {
-			answered := &once{peer: c}
-			hands(answered)
-		})}}, src)
+		s := start(t, Config{
+			Observers:    []policy.Observer{new(recorder)},
+			DrainTimeout: 30 * time.Second,
+			Upstream: []string{script(t, func(c peer) {
+				answered := &once{peer: c}
+				hands(answered)
+			})},
+		}, src)
+
 		member := dial(t, s)
 		member.Write(fetchFor(1, 0, -1))
 		if _, err := readFrame(member); err != nil {
@@ -258,16 +301,16 @@ type once struct {
 	written bool
 }
 
-func (c *once) Read(p []byte) (int, error) {
-	if c.written {
+func (o *once) Read(p []byte) (int, error) {
+	if o.written {
 		return 0, io.EOF
 	}
-	return c.peer.Read(p)
+	return o.peer.Read(p)
 }
 
-func (c *once) Write(p []byte) (int, error) {
-	c.written = true
-	return c.peer.Write(p)
+func (o *once) Write(p []byte) (int, error) {
+	o.written = true
+	return o.peer.Write(p)
 }
 
 // Requests that are under way are answered before their connection closes. Requests that a client sends in the meantime
@@ -281,13 +324,16 @@ func TestDrainAnswersPendingRequests(t *testing.T) {
 			<-answer
 			return echo(f)
 		}))}}, src)
+
 		c, idle := dial(t, s), dial(t, s)
 		c.Write(opaque(1, 0))
 		<-asked
 		stopped := stopping(t.Context(), s)
+
 		if rest, err := closedBy(idle); err != nil || len(rest) > 0 {
 			t.Errorf("%d bytes, %v: want an end", len(rest), err)
 		}
+
 		c.Write(opaque(2, 0))
 		answer <- true
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
@@ -299,6 +345,7 @@ func TestDrainAnswersPendingRequests(t *testing.T) {
 		if err := <-stopped; err != nil {
 			t.Error(err)
 		}
+
 		close(asked)
 		if others := slices.Collect(func(yield func(int32) bool) {
 			for id := range asked {

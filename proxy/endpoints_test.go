@@ -26,17 +26,21 @@ func stub(t testing.TB, cfg Config) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.Bootstrap, cfg.Advertise = "127.0.0.1:0", "proxy.test"
 	cfg.BrokerPortsBase = taken.Addr().(*net.TCPAddr).Port - 7
 	cfg.BrokerPorts = anyPorts
+
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		s.Shutdown(context.Background())
 		taken.Close()
 	})
+
 	openThree(t, s)
 	return s
 }
@@ -60,13 +64,13 @@ func stubConn(s *Server) *conn { return connOver(s, idle{}, idle{}) }
 
 // connOver returns a connection that is not started.
 func connOver(s *Server, client, broker net.Conn) *conn {
-	return newConn(s, s.node(topology.BootstrapNode), client, broker, s.brokerAt("upstream:9092"))
+	return newConn(s, s.node(topology.BootstrapNode), client, broker, s.getOrCreateBrokerState("upstream:9092"))
 }
 
 // through returns what a client gets for an answer.
 func through(s *Server, x exchange, frame []byte) ([]byte, error) {
-	r := &responses{c: stubConn(s), x: x}
-	instead, err := r.Whole(frame)
+	r := &responseHandler{conn: stubConn(s), exchange: x}
+	instead, err := r.HandleFrame(frame)
 	if instead == nil {
 		instead = frame
 	}
@@ -87,9 +91,12 @@ const upstreamHosts = ".upstream.example"
 func addresses(s *Server) []addressed {
 	own := s.node(topology.BootstrapNode).Advertised.Port
 	return []addressed{
-		{1, "b1" + upstreamHosts, 31281, true}, {2, "b2" + upstreamHosts, 31282, true}, {3, "b3" + upstreamHosts, 31283, true},
-		{-5, "b-5" + upstreamHosts, 31284, false}, {60000, "b60000" + upstreamHosts, 31285, false}, {7, "b7" + upstreamHosts, 31286, false},
-		{8, "proxy.test", own, false}, {9, "localhost", own, false}, {10, "127.0.0.1", s.node(2).Advertised.Port, false},
+		{1, "b1" + upstreamHosts, 31281, true}, {2, "b2" + upstreamHosts, 31282, true},
+		{3, "b3" + upstreamHosts, 31283, true},
+		{-5, "b-5" + upstreamHosts, 31284, false}, {60000, "b60000" + upstreamHosts, 31285, false},
+		{7, "b7" + upstreamHosts, 31286, false},
+		{8, "proxy.test", own, false}, {9, "localhost", own, false},
+		{10, "127.0.0.1", s.node(2).Advertised.Port, false},
 	}
 }
 
@@ -116,6 +123,7 @@ func mapped(s *Server, all []addressed, m kmsg.Response, version int16) {
 		d.Brokers = nil
 		return
 	}
+
 	if f, ok := m.(*kmsg.FindCoordinatorResponse); ok {
 		one := func(code *int16, id *int32, host *string, port *int32) {
 			switch a := find(all, *id, *host, *port); {
@@ -128,6 +136,7 @@ func mapped(s *Server, all []addressed, m kmsg.Response, version int16) {
 				}
 			}
 		}
+
 		one(&f.ErrorCode, &f.NodeID, &f.Host, &f.Port)
 		for i := range f.Coordinators {
 			c := &f.Coordinators[i]
@@ -135,6 +144,7 @@ func mapped(s *Server, all []addressed, m kmsg.Response, version int16) {
 		}
 		return
 	}
+
 	gone := map[int64]bool{}
 	mapLists(s, all, reflect.ValueOf(m).Elem(), gone)
 	dropLeaders(reflect.ValueOf(m).Elem(), gone)
@@ -143,13 +153,16 @@ func mapped(s *Server, all []addressed, m kmsg.Response, version int16) {
 func mapLists(s *Server, all []addressed, v reflect.Value, gone map[int64]bool) {
 	for i := range v.NumField() {
 		list := v.Field(i)
-		if list.Kind() != reflect.Slice || list.Type().Elem().Kind() != reflect.Struct || list.Len() == 0 || !list.Index(0).FieldByName("Host").IsValid() {
+		if list.Kind() != reflect.Slice || list.Type().Elem().Kind() != reflect.Struct || list.Len() == 0 ||
+			!list.Index(0).FieldByName("Host").IsValid() {
 			continue
 		}
+
 		kept := reflect.MakeSlice(list.Type(), 0, 0)
 		for j := range list.Len() {
 			e := list.Index(j)
-			a := find(all, int32(e.FieldByName("NodeID").Int()), e.FieldByName("Host").String(), int32(e.FieldByName("Port").Int()))
+			a := find(all, int32(e.FieldByName("NodeID").Int()), e.FieldByName("Host").String(),
+				int32(e.FieldByName("Port").Int()))
 			if !a.ours {
 				gone[e.FieldByName("NodeID").Int()] = true
 				continue
@@ -158,6 +171,7 @@ func mapLists(s *Server, all []addressed, v reflect.Value, gone map[int64]bool) 
 			e.FieldByName("Port").SetInt(int64(s.node(a.id).Advertised.Port))
 			kept = reflect.Append(kept, e)
 		}
+
 		list.Set(kept)
 	}
 }
@@ -186,7 +200,8 @@ func noUpstream(t *testing.T, p []byte, all []addressed) {
 		t.Errorf("an upstream host got through: %q", p)
 	}
 	for _, a := range all {
-		if strings.HasSuffix(a.host, upstreamHosts) && bytes.Contains(p, binary.BigEndian.AppendUint32(nil, uint32(a.port))) {
+		if strings.HasSuffix(a.host, upstreamHosts) &&
+			bytes.Contains(p, binary.BigEndian.AppendUint32(nil, uint32(a.port))) {
 			t.Errorf("upstream port %d got through: %x", a.port, p)
 		}
 	}
@@ -199,7 +214,8 @@ func TestEndpoints(t *testing.T) {
 	s := stub(t, Config{})
 	all := addresses(s)
 	for _, span := range []struct{ key, from, to int16 }{
-		{codec.KeyMetadata, 0, 13}, {codec.KeyFindCoordinator, 0, 6}, {codec.KeyDescribeCluster, 0, 2}, {codec.KeyProduce, 10, 13},
+		{codec.KeyMetadata, 0, 13}, {codec.KeyFindCoordinator, 0, 6}, {codec.KeyDescribeCluster, 0, 2},
+		{codec.KeyProduce, 10, 13},
 		{codec.KeyFetch, 16, 18}, {codec.KeyShareFetch, 0, 2}, {codec.KeyShareAcknowledge, 0, 2},
 	} {
 		for version := span.from; version <= span.to; version++ {
@@ -220,13 +236,21 @@ func randomAnswer(t *testing.T, s *Server, rnd *rand.Rand, all []addressed, key,
 	frame := reply(m, 77)
 	mapped(s, all, m, version)
 	want := reply(m, 77)
-	got, err := through(s, exchange{correlationID: 77, key: key, version: version, need: needOf(key, version)}, bytes.Clone(frame))
+
+	got, err := through(s, exchange{
+		correlationID: 77,
+		key:           key,
+		version:       version,
+		flags:         defaultResponseFlags(key, version),
+	}, bytes.Clone(frame))
 	if err != nil {
 		t.Fatalf("rewrite: %v\n%x", err, frame)
 	}
+
 	noUpstream(t, got, all)
 	if key == codec.KeyProduce || key == codec.KeyFetch {
-		got = rewritten(t, got, m) // their leaders are overwritten in place, but kmsg leaves out a tagged field with its default value
+		// their leaders are overwritten in place, but kmsg leaves out a tagged field with its default value
+		got = rewritten(t, got, m)
 	}
 	if !bytes.Equal(got, want) {
 		t.Fatalf("answer\n%x became\n%x, want\n%x", frame, got, want)
@@ -247,8 +271,12 @@ func rewritten(t *testing.T, frame []byte, m kmsg.Response) []byte {
 // Answers in versions without endpoints pass unread.
 func TestVersionsWithoutEndpoints(t *testing.T) {
 	t.Parallel()
-	for _, x := range []exchange{{key: codec.KeyProduce, version: 9}, {key: codec.KeyFetch, version: 15}, {key: codec.KeyHeartbeat, version: 4}} {
-		if n := needOf(x.key, x.version); n != 0 {
+	for _, x := range []exchange{
+		{key: codec.KeyProduce, version: 9},
+		{key: codec.KeyFetch, version: 15},
+		{key: codec.KeyHeartbeat, version: 4},
+	} {
+		if n := defaultResponseFlags(x.key, x.version); n != 0 {
 			t.Errorf("%s v%d: got response flags %b, want none", codec.Name(x.key), x.version, n)
 		}
 	}

@@ -16,12 +16,14 @@ func pair(t *testing.T) (a, b net.Conn) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	if a, err = net.Dial("tcp", ln.Addr().String()); err == nil {
 		b, err = ln.Accept()
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { a.Close(); b.Close() })
 	return a, b
 }
@@ -35,8 +37,8 @@ func TestStopsBeforeTheFirstAnswer(t *testing.T) {
 			addr, connected := script(t, answering(echo)), make(chan struct{})
 			s := start(t, Config{Upstream: []string{addr}}, func(s *Server) {
 				src(s)
-				wrap := s.wrap
-				s.wrap = func(c net.Conn) net.Conn { // called after the broker was dialled
+				wrap := s.wrapConn
+				s.wrapConn = func(c net.Conn) net.Conn { // called after the broker was dialled
 					<-connected
 					s.mu.Lock()
 					s.stopped = true
@@ -44,10 +46,12 @@ func TestStopsBeforeTheFirstAnswer(t *testing.T) {
 					return wrap(c)
 				}
 			})
+
 			c := dial(t, s)
 			close(connected)
 			wantReset(t, c)
 		})
+
 		t.Run("while the broker thinks", func(t *testing.T) {
 			asked := make(chan struct{})
 			addr := script(t, answering(func([]byte) []byte { close(asked); return nil }))
@@ -55,7 +59,7 @@ func TestStopsBeforeTheFirstAnswer(t *testing.T) {
 			c := dial(t, s)
 			c.Write(opaque(1, 10))
 			<-asked
-			if err := s.Shutdown(t.Context()); !errors.Is(err, errDrained) {
+			if err := s.Shutdown(t.Context()); !errors.Is(err, errDrainTimeout) {
 				t.Error(err)
 			}
 			wantReset(t, c)

@@ -23,7 +23,7 @@ func TestFailingPolicies(t *testing.T) {
 	} {
 		s := &Server{metrics: new(metrics)}
 		for _, err := range c.results {
-			s.metrics.failureRuns.note("mine", err)
+			s.metrics.failureStreaks.recordResult("mine", err)
 		}
 		if got := s.FailingPolicies(); len(got) != c.want {
 			t.Errorf("after %v: %q fail, want %d", c.results, got, c.want)

@@ -20,15 +20,18 @@ func (c *consumer) fetchErrors(req *kmsg.ShareFetchRequest, resp *kmsg.ShareFetc
 	if resp.ErrorCode != 0 {
 		c.t.Fatalf("the whole fetch has the error %d", resp.ErrorCode)
 	}
+
 	names := map[[16]byte]string{c.topics["a"]: "a", c.topics["b"]: "b"}
 	var all []string
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			if p.ErrorCode != 0 || p.AcknowledgeErrorCode != 0 {
-				all = append(all, fmt.Sprintf("%s: fetch %d, acknowledge %d", names[topic.TopicID], p.ErrorCode, p.AcknowledgeErrorCode))
+				all = append(all, fmt.Sprintf("%s: fetch %d, acknowledge %d",
+					names[topic.TopicID], p.ErrorCode, p.AcknowledgeErrorCode))
 			}
 		}
 	}
+
 	slices.Sort(all)
 	return strings.Join(all, "; ")
 }
@@ -50,7 +53,8 @@ func TestFetchErrorKeepsTheResultsOfAcknowledgements(t *testing.T) {
 		want, settled   string
 	}{
 		{"accepted", "", struckRecords - 1, "a: fetch 2, acknowledge 0", "a 4, b 0"},
-		{"withheld", ", {name: other, do: {error: KAFKA_STORAGE_ERROR}}", struckRecords - 1, "a: fetch 2, acknowledge 56", "a 0, b 0"},
+		{"withheld", ", {name: other, do: {error: KAFKA_STORAGE_ERROR}}", struckRecords - 1,
+			"a: fetch 2, acknowledge 56", "a 0, b 0"},
 		{"refused", "", -1, "a: fetch 2, acknowledge 42", "a 0, b 0"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -81,12 +85,17 @@ func TestFetchErrorFollowsTheSession(t *testing.T) {
 			c := holdingConsumer(t, "{rules: ["+corruptA+"], protect: {"+tc.protect+"}}")
 			req, resp := c.fetch(nil)
 			req.Topics = nil
+
 			if tc.forgotten != "" {
-				req.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{{TopicID: c.topics[tc.forgotten], Partitions: []int32{0}}}
+				req.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{
+					{TopicID: c.topics[tc.forgotten], Partitions: []int32{0}},
+				}
 			}
+
 			got := c.fetchErrors(req, resp)
 			if got != tc.want || (c.takes.Load() == 0) != (got != "") {
-				t.Errorf("got %q for a fetch of %d records, want %q, and 0 records only with an error", got, c.takes.Load(), tc.want)
+				t.Errorf("got %q for a fetch of %d records, want %q, and 0 records only with an error",
+					got, c.takes.Load(), tc.want)
 			}
 		})
 	}
@@ -98,12 +107,13 @@ func TestFetchErrorsLetEachPartitionComeFirst(t *testing.T) {
 		var s fetchSession
 		first := map[int32]bool{}
 		for epoch := range 20 * partitions {
-			if s.mayFail() {
-				s.noteFailure(epoch)
+			if s.admitErrorInjection() {
+				s.exemptNextFetches(epoch)
 			} else {
 				first[epoch%partitions] = true
 			}
 		}
+
 		if len(first) != int(partitions) {
 			t.Errorf("%d partitions come first in a fetch that passes, want all %d", len(first), partitions)
 		}
@@ -114,9 +124,9 @@ func TestFetchSessionIsBounded(t *testing.T) {
 	t.Parallel()
 	var s fetchSession
 	for index := range int32(2 * maxSessionPartitions) {
-		s.add(policy.PartitionID{Index: index})
+		s.addPartition(policy.PartitionID{Index: index})
 	}
-	if len(s.partitions) != maxSessionPartitions || s.mayFail() {
+	if len(s.partitions) != maxSessionPartitions || s.admitErrorInjection() {
 		t.Errorf("got %d partitions, want %d and no faults", len(s.partitions), maxSessionPartitions)
 	}
 }

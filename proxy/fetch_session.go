@@ -14,37 +14,43 @@ import (
 // maxSessionPartitions limits the memory of a connection, because a client can name any partitions.
 const maxSessionPartitions = 1024
 
-// fetchSession follows the partitions of the share session on one connection. A ShareFetch names only those that it adds,
-// removes or acknowledges, and a fault may be armed long after that. Only the request loop uses it.
+// fetchSession follows the partitions of the share session on one connection. A ShareFetch names only those that it
+// adds, removes or acknowledges, and a fault may be armed long after that. Only the request loop uses it.
 type fetchSession struct {
-	member     *leases.Member
-	partitions []policy.PartitionID // sorted
-	incomplete bool                 // there were more than maxSessionPartitions
-	exempt     int                  // so many of the next fetches get no fetch error
+	member        *leases.Member
+	partitions    []policy.PartitionID // sorted
+	incomplete    bool                 // there were more than maxSessionPartitions
+	exemptFetches int                  // so many of the next fetches get no fetch error
 }
 
 func comparePartitions(a, b policy.PartitionID) int {
 	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Index, b.Index))
 }
 
-// update applies a ShareFetch as the broker does.
-func (s *fetchSession) update(member *leases.Member, req *policy.Request, forgotten codec.Array[codec.ForgottenTopic]) {
+// applyFetch applies a ShareFetch as the broker does.
+func (s *fetchSession) applyFetch(
+	member *leases.Member,
+	req *policy.Request,
+	forgotten codec.Array[codec.ForgottenTopic],
+) {
 	if member != s.member || req.SessionEpoch == 0 {
-		*s = fetchSession{member: member, partitions: s.partitions[:0], exempt: s.exempt}
+		*s = fetchSession{member: member, partitions: s.partitions[:0], exemptFetches: s.exemptFetches}
 	}
+
 	for topic := range req.Topics.All() {
 		for partition := range topic.Partitions.All() {
-			s.add(policy.PartitionID{Topic: topic.TopicID, Index: partition.PartitionIndex})
+			s.addPartition(policy.PartitionID{Topic: topic.TopicID, Index: partition.PartitionIndex})
 		}
 	}
+
 	for topic := range forgotten.All() {
 		for index := range topic.Partitions.All() {
-			s.remove(policy.PartitionID{Topic: topic.TopicID, Index: index})
+			s.removePartition(policy.PartitionID{Topic: topic.TopicID, Index: index})
 		}
 	}
 }
 
-func (s *fetchSession) add(p policy.PartitionID) {
+func (s *fetchSession) addPartition(p policy.PartitionID) {
 	switch at, found := slices.BinarySearchFunc(s.partitions, p, comparePartitions); {
 	case found:
 	case len(s.partitions) == maxSessionPartitions:
@@ -54,25 +60,28 @@ func (s *fetchSession) add(p policy.PartitionID) {
 	}
 }
 
-func (s *fetchSession) remove(p policy.PartitionID) {
+func (s *fetchSession) removePartition(p policy.PartitionID) {
 	if at, found := slices.BinarySearchFunc(s.partitions, p, comparePartitions); found {
 		s.partitions = slices.Delete(s.partitions, at, at+1)
 	}
 }
 
-// exemptNextFetches exempts the next one or two fetches from injected errors, so that the other partitions get records. The broker chooses the first partition of a fetch by its epoch, so with a fixed rhythm some partitions would never come first.
-func (s *fetchSession) noteFailure(epoch int32) {
-	s.exempt = 1
+// exemptNextFetches exempts the next one or two fetches from injected errors, so that the other partitions get records.
+// The broker chooses the first partition of a fetch by its epoch, so with a fixed rhythm some partitions would never
+// come first.
+func (s *fetchSession) exemptNextFetches(epoch int32) {
+	s.exemptFetches = 1
 	repeatable := rand.New(rand.NewPCG(uint64(epoch), 0))
 	if repeatable.IntN(3) == 0 {
-		s.exempt = 2
+		s.exemptFetches = 2
 	}
 }
 
-// admitErrorInjection reports whether a fetch may get an injected error, and uses up one exemption. Call it once for each fetch that requests records.
-func (s *fetchSession) mayFail() bool {
-	if s.exempt > 0 {
-		s.exempt--
+// admitErrorInjection reports whether a fetch may get an injected error, and uses up one exemption. Call it once for
+// each fetch that requests records.
+func (s *fetchSession) admitErrorInjection() bool {
+	if s.exemptFetches > 0 {
+		s.exemptFetches--
 		return false
 	}
 	return !s.incomplete // a topic that is not known may be protected

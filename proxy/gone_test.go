@@ -29,28 +29,39 @@ func TestConnectionEndsBeforeRequest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			seen, asked := &recorder{}, false
-			p := fixed{waits: tc.waits, budget: time.Hour, decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
-				asked = true
-				return policy.Verdict{DelayForward: time.Hour}, nil
-			}}
+			p := fixed{
+				waits:  tc.waits,
+				budget: time.Hour,
+				decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
+					asked = true
+					return policy.Verdict{DelayForward: time.Hour}, nil
+				},
+			}
+
 			s := stub(t, Config{Observers: []policy.Observer{seen}, Policies: chainOf(t, policy.FailForward, p)})
 			var c *conn
 			input := io.Reader(bytes.NewReader(append(opaque(1, 10), shareAck(2, 1, 1)...)))
 			if tc.broken == nil { // the connection ends between the two requests
-				input = io.MultiReader(io.LimitReader(input, int64(len(opaque(1, 10)))), readerFunc(func([]byte) (int, error) {
-					c.pending.close()
-					return 0, io.EOF
-				}), input)
+				input = io.MultiReader(io.LimitReader(input, int64(len(opaque(1, 10)))),
+					readerFunc(func([]byte) (int, error) {
+						c.inFlight.close()
+						return 0, io.EOF
+					}), input)
 			}
-			c = connOver(s, dribble{r: input}, collector{w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken })})
+
+			c = connOver(s, dribble{r: input}, collector{
+				w: writerFunc(func(p []byte) (int, error) { return len(p), tc.broken }),
+			})
 			if err := c.link.Up.Run(); !errors.Is(err, tc.want) {
 				t.Fatalf("Run() = %v, want %v", err, tc.want)
 			}
+
 			all := seen.seen()
 			if len(all) != 1 || asked != tc.asked {
 				t.Fatalf("got %d outcomes and policy called = %v, want 1 and %v", len(all), asked, tc.asked)
 			}
-			if o := all[0]; o.Reply.State != policy.Lost || o.Decision == nil || !o.Decision.Gone || o.Decision.Close != policy.CloseBefore {
+			if o := all[0]; o.Reply.State != policy.Lost || o.Decision == nil || !o.Decision.Gone ||
+				o.Decision.Close != policy.CloseBefore {
 				t.Errorf("got decision %+v and reply %+v, want Gone, CloseBefore and Lost", o.Decision, o.Reply)
 			}
 		})

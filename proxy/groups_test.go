@@ -20,11 +20,16 @@ func TestOnlyConfirmedGroupsAreListed(t *testing.T) {
 		q.ShareSessionEpoch = 0
 		r.exchange(q, 2, &kmsg.ShareFetchResponse{ErrorCode: code})
 	}
-	if got, want := (census{r.server}).Groups(), []wiring.Group{{Name: "confirmed", Members: 1}}; !slices.Equal(got, want) {
+
+	if got, want := (groupLister{r.server}).Groups(),
+		[]wiring.Group{{Name: "confirmed", Members: 1}}; !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+
 	r.client.Close()
-	testkit.Eventually(t, "the group without its member", func() bool { return slices.Equal(census{r.server}.Groups(), []wiring.Group{{Name: "confirmed"}}) })
+	testkit.Eventually(t, "the group without its member", func() bool {
+		return slices.Equal(groupLister{r.server}.Groups(), []wiring.Group{{Name: "confirmed"}})
+	})
 }
 
 func TestRecordIsOnItsWayOrHeld(t *testing.T) {
@@ -34,16 +39,18 @@ func TestRecordIsOnItsWayOrHeld(t *testing.T) {
 	if _, err := r.client.Write(request(q, 2, 1)); err != nil {
 		t.Fatal(err)
 	}
+
 	r.received(q)
-	if holders, fetches := (census{r.server}).Holders(); len(holders) != 0 || fetches["g"] != 1 {
+	if holders, fetches := (groupLister{r.server}).Holders(); len(holders) != 0 || fetches["g"] != 1 {
 		t.Errorf("during the fetch: %+v and %v, want only that fetch", holders, fetches)
 	}
+
 	delivery := kmsg.NewShareFetchResponseTopicPartition()
 	delivery.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 2, DeliveryCount: 1}}
 	r.answers <- &kmsg.ShareFetchResponse{Version: 2, AcquisitionLockTimeoutMillis: 600_000,
 		Topics: []kmsg.ShareFetchResponseTopic{{Partitions: []kmsg.ShareFetchResponseTopicPartition{delivery}}}}
 	testkit.Eventually(t, "three held records, and no fetch", func() bool {
-		holders, fetches := (census{r.server}).Holders()
+		holders, fetches := (groupLister{r.server}).Holders()
 		if len(holders)+fetches["g"] == 0 {
 			t.Fatal("the records are neither on their way nor held")
 		}

@@ -23,28 +23,35 @@ func TestTheClientsEndWaitsForAnswers(t *testing.T) {
 					f, _ := readFrame(c)
 					all = append(all, echo(f))
 				}
+
 				<-ended
 				if hasFIN(t, c.(*tlsPeer).tcp) {
 					t.Error("the client's end has come before the answers")
 				}
+
 				for _, a := range all {
 					c.Write(a)
 				}
+
 				_, err := c.Read(make([]byte, 1))
 				over <- err
 			})}}, sources[name])
+
 			c := dial(t, s)
 			for id := range int32(requests) {
 				c.Write(opaque(id, 10))
 			}
+
 			c.CloseWrite()
 			testkit.Eventually(t, "the end of the client's half", func() bool { return oneHalf(s) })
 			close(ended)
+
 			for id := range int32(requests) {
 				if f, err := readFrame(c); err != nil || idOf(f, true) != id {
 					t.Fatalf("did not get response %d (error: %v)", id, err)
 				}
 			}
+
 			if err := <-over; err != io.EOF {
 				t.Errorf("broker read: got %v, want EOF", err)
 			}
@@ -63,6 +70,7 @@ func hasFIN(t *testing.T, c *net.TCPConn) bool {
 		t.Error(err)
 		return false
 	}
+
 	var state byte
 	raw.Control(func(fd uintptr) {
 		info, _ := syscall.GetsockoptInet4Addr(int(fd), syscall.IPPROTO_TCP, syscall.TCP_INFO)

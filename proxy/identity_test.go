@@ -54,6 +54,7 @@ func (i *identities) write(name string, what any) {
 	} else {
 		err = os.WriteFile(path, what.([]byte), 0o600)
 	}
+
 	if err != nil {
 		i.t.Fatal(err)
 	}
@@ -128,8 +129,13 @@ func TestClientsTurnedAway(t *testing.T) {
 	elsewhere.ServerName = "kafka.example"
 	distrustful := i.as()
 	foreign := i.as(stranger.Client("alice"))
-	foreign.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &foreign.Certificates[0], nil } // the client ignores which certificates the proxy asks for
+
+	// the client ignores which certificates the proxy asks for
+	foreign.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &foreign.Certificates[0], nil
+	}
 	distrustful.RootCAs = x509.NewCertPool()
+
 	for _, c := range []struct {
 		name   string
 		config *tls.Config // nil: without TLS
@@ -139,8 +145,10 @@ func TestClientsTurnedAway(t *testing.T) {
 		{"without a certificate", i.as(), opaque(1, 0), "it sent no certificate, and one is required"},
 		{"revoked", i.as(revoked), opaque(1, 0), "the client's certificate is revoked: CN=mallory"},
 		{"ended", i.as(i.ca.Client("late", past)), opaque(1, 0), "its certificate is not valid now"},
-		{"of another CA", i.as(stranger.Client("alice")), opaque(1, 0), "it has none, or none that a CA in client_ca has signed"},
-		{"of another CA, shown", foreign, opaque(1, 0), "signed by a CA that is not trusted here: its issuer is CN=stranger"},
+		{"of another CA", i.as(stranger.Client("alice")), opaque(1, 0),
+			"it has none, or none that a CA in client_ca has signed"},
+		{"of another CA, shown", foreign, opaque(1, 0),
+			"signed by a CA that is not trusted here: its issuer is CN=stranger"},
 		{"a server's", i.as(i.ca.Server([]string{"alice"})), opaque(1, 0), "its certificate is for another use"},
 		{"expects another name", elsewhere, opaque(1, 0), "it refuses our certificate"},
 		{"knows not our CA", distrustful, opaque(1, 0), "it refuses our certificate"},
@@ -150,16 +158,25 @@ func TestClientsTurnedAway(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // each case waits for the delay after a failed handshake
 			log := new(heard)
-			s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(log).Level(zerolog.WarnLevel),
-				ClientTLS: i.clients(certs.ServerOptions{ClientAuth: certs.Require, ClientCA: i.path("ca.crt"), CRL: i.path("crl")})}, nil)
+			s := start(t, Config{
+				Upstream: []string{script(t, answering(echo))},
+				Log:      zerolog.New(log).Level(zerolog.WarnLevel),
+				ClientTLS: i.clients(certs.ServerOptions{
+					ClientAuth: certs.Require,
+					ClientCA:   i.path("ca.crt"),
+					CRL:        i.path("crl"),
+				}),
+			}, nil)
 			if f, err := reach(t, s, c.config, c.first); err == nil {
 				t.Errorf("got response %q, want the client refused", f)
 			}
+
 			testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
-			if text := log.String(); !strings.Contains(text, c.want) || !strings.Contains(text, "client refused") || strings.Count(text, "\n") != 1 {
+			if text := log.String(); !strings.Contains(text, c.want) || !strings.Contains(text, "client refused") ||
+				strings.Count(text, "\n") != 1 {
 				t.Errorf("log: got %q, want one refusal with %q", text, c.want)
 			}
-			if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("client", "tls_error")); n != 1 {
+			if n := testutil.ToFloat64(s.metrics.connectionsTotal.WithLabelValues("client", "tls_error")); n != 1 {
 				t.Errorf("tls_error count: got %v, want 1", n)
 			}
 		})
@@ -170,8 +187,14 @@ func TestClientsTurnedAway(t *testing.T) {
 func TestExpiredCertificate(t *testing.T) {
 	t.Parallel()
 	i := newIdentities(t)
-	i.write("own", i.ca.Server([]string{"127.0.0.1"}, certgen.Valid(time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))))
-	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), ClientTLS: i.clients(certs.ServerOptions{})}, nil)
+	i.write("own",
+		i.ca.Server([]string{"127.0.0.1"}, certgen.Valid(time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))))
+
+	s := start(t, Config{
+		Upstream:  []string{script(t, answering(echo))},
+		Log:       zerolog.New(new(heard)),
+		ClientTLS: i.clients(certs.ServerOptions{}),
+	}, nil)
 	if _, err := reach(t, s, i.as(), opaque(1, 0)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got error %v, want a reset", err)
 	}
@@ -182,7 +205,12 @@ func TestExpiredCertificate(t *testing.T) {
 func TestNoAlertWithoutTLS(t *testing.T) {
 	t.Parallel()
 	i := newIdentities(t)
-	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(new(heard)), ClientTLS: i.clients(certs.ServerOptions{})}, nil)
+	s := start(t, Config{
+		Upstream:  []string{script(t, answering(echo))},
+		Log:       zerolog.New(new(heard)),
+		ClientTLS: i.clients(certs.ServerOptions{}),
+	}, nil)
+
 	c := dial(t, s)
 	c.Write(opaque(1, 0))
 	if got, err := closedBy(c); err != nil || len(got) > 0 {
@@ -198,6 +226,7 @@ func TestBrokersWithoutTLS(t *testing.T) {
 	good := i.as(i.ca.Server([]string{"127.0.0.1"}))
 	demanding := good.Clone()
 	demanding.ClientAuth = tls.RequireAndVerifyClientCert
+
 	answer := func(c peer) { answering(echo)(c) }
 	for _, c := range []struct {
 		name   string
@@ -205,12 +234,20 @@ func TestBrokersWithoutTLS(t *testing.T) {
 		tls    *certs.Client
 		want   string
 	}{
-		{"another name", secureScript(t, i.as(i.ca.Server([]string{"kafka.example"})), answer), i.brokers(certs.ClientOptions{}), "its certificate is not for 127.0.0.1"},
-		{"another CA", secureScript(t, i.as(certgen.NewCA("stranger").Server([]string{"127.0.0.1"})), answer), i.brokers(certs.ClientOptions{}), "signed by a CA that is not trusted here: its issuer is CN=stranger"},
-		{"wants a certificate", secureScript(t, demanding, answer), i.brokers(certs.ClientOptions{}), "it requires a client certificate"},
-		{"no TLS", script(t, func(c peer) { io.ReadFull(c, make([]byte, 4)) }), i.brokers(certs.ClientOptions{}), "maybe this port does not use TLS"},
+		{"another name", secureScript(t, i.as(i.ca.Server([]string{"kafka.example"})), answer),
+			i.brokers(certs.ClientOptions{}), "its certificate is not for 127.0.0.1"},
+		{"another CA", secureScript(t, i.as(certgen.NewCA("stranger").Server([]string{"127.0.0.1"})), answer),
+			i.brokers(certs.ClientOptions{}), "signed by a CA that is not trusted here: its issuer is CN=stranger"},
+		{"wants a certificate", secureScript(t, demanding, answer), i.brokers(certs.ClientOptions{}),
+			"it requires a client certificate"},
+		{"no TLS", script(t, func(c peer) {
+			io.ReadFull(c, make([]byte, 4))
+		}), i.brokers(certs.ClientOptions{}), "maybe this port does not use TLS"},
 		{"away", "127.0.0.1:1", i.brokers(certs.ClientOptions{}), "upstream not reached"},
-		{"TLS is off", script(t, func(c peer) { readFrame(c); c.Write([]byte("\x15\x03\x03\x00\x02\x02\x46")) }), nil, "upstream.tls.enabled"},
+		{"TLS is off", script(t, func(c peer) {
+			readFrame(c)
+			c.Write([]byte("\x15\x03\x03\x00\x02\x02\x46"))
+		}), nil, "upstream.tls.enabled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := new(heard)
@@ -240,22 +277,31 @@ func TestPrincipals(t *testing.T) {
 		seen <- c.(*tlsPeer).ConnectionState().PeerCertificates[0].Subject.CommonName
 		answering(echo)(c)
 	})
+
 	log, clients := new(heard), i.clients(certs.ServerOptions{ClientAuth: certs.Require, ClientCA: i.path("ca.crt")})
 	clients.Rules, _ = certs.ParseRules("RULE:^CN=(.*)$/$1/")
 	s := start(t, Config{Upstream: []string{broker}, Log: zerolog.New(log).Level(zerolog.WarnLevel), ClientTLS: clients,
-		BrokerTLS: i.brokers(certs.ClientOptions{Cert: i.path("proxy/tls.crt"), Key: i.path("proxy/tls.key"), Principals: i.dir})}, nil)
+		BrokerTLS: i.brokers(certs.ClientOptions{
+			Cert:       i.path("proxy/tls.crt"),
+			Key:        i.path("proxy/tls.key"),
+			Principals: i.dir,
+		})}, nil)
 	if _, err := reach(t, s, i.as(i.ca.Client("alice")), opaque(1, 0)); err != nil {
 		t.Error(err)
 	}
 	if name := <-seen; name != "alice" {
 		t.Errorf("the broker saw %s, want alice", name)
 	}
+
 	if _, err := reach(t, s, i.as(i.ca.Client("bob")), opaque(1, 0)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got error %v, want a reset", err)
 	}
+
 	testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
-	if text := log.String(); !strings.Contains(text, "there is no certificate for User:bob") || !strings.Contains(text, i.path("bob")) || len(seen) > 0 {
-		t.Errorf("got log %q and %d broker connections, want bob's missing certificate logged and none", text, len(seen))
+	if text := log.String(); !strings.Contains(text, "there is no certificate for User:bob") ||
+		!strings.Contains(text, i.path("bob")) || len(seen) > 0 {
+		t.Errorf("got log %q and %d broker connections, want bob's missing certificate logged and none",
+			text, len(seen))
 	}
 }
 
@@ -266,18 +312,27 @@ func TestOptionalTLS(t *testing.T) {
 	i, log := newIdentities(t), new(heard)
 	clients := i.clients(certs.ServerOptions{})
 	clients.Optional = true
-	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(log).Level(zerolog.WarnLevel), ClientTLS: clients}, nil)
+
+	s := start(t, Config{
+		Upstream:  []string{script(t, answering(echo))},
+		Log:       zerolog.New(log).Level(zerolog.WarnLevel),
+		ClientTLS: clients,
+	}, nil)
+
 	for _, config := range []*tls.Config{nil, i.as(), nil} {
 		if _, err := reach(t, s, config, opaque(1, 0)); err != nil {
 			t.Error(err)
 		}
 	}
-	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("client", "without_tls")); n != 2 {
+
+	if n := testutil.ToFloat64(s.metrics.connectionsTotal.WithLabelValues("client", "without_tls")); n != 2 {
 		t.Errorf("without_tls count: got %v, want 2", n)
 	}
+
 	probe := dial(t, s)
 	probe.CloseWrite()
 	closedBy(probe)
+
 	if log.String() != "" {
 		t.Errorf("log: got %s, want nothing", log)
 	}
@@ -288,17 +343,31 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 	t.Parallel()
 	i := newIdentities(t)
 	own := i.brokers(certs.ClientOptions{Cert: i.path("proxy/tls.crt"), Key: i.path("proxy/tls.key")})
-	for address, lends := range map[string]bool{"127.0.0.1:1": false, "localhost:1": false, "[::1]:1": false, ":1": true, "0.0.0.0:1": true, "kafka.example:1": true} {
-		if c := (&Config{Bootstrap: address, BrokerTLS: own}); c.lends() != lends {
+	for address, lends := range map[string]bool{
+		"127.0.0.1:1":     false,
+		"localhost:1":     false,
+		"[::1]:1":         false,
+		":1":              true,
+		"0.0.0.0:1":       true,
+		"kafka.example:1": true,
+	} {
+		if c := (&Config{Bootstrap: address, BrokerTLS: own}); c.sharesCertificate() != lends {
 			t.Errorf("%s: sharesCertificate() = %v, want %v", address, !lends, lends)
 		}
 	}
+
 	seen, log := make(chan struct{}), new(heard)
 	broker := secureScript(t, i.as(i.ca.Server([]string{"127.0.0.1"})), func(c peer) {
 		saslBroker(c)
 		seen <- struct{}{}
 	})
-	s := start(t, Config{Upstream: []string{broker}, Log: zerolog.New(log).Level(zerolog.WarnLevel), BrokerTLS: own}, func(s *Server) { s.lending = true })
+
+	s := start(t, Config{
+		Upstream:  []string{broker},
+		Log:       zerolog.New(log).Level(zerolog.WarnLevel),
+		BrokerTLS: own,
+	}, func(s *Server) { s.sharesCertificate = true })
+
 	versions := request(kmsg.NewPtrApiVersionsRequest(), 0, 1)
 	login := func(user string) [][]byte {
 		return [][]byte{versions, handshake("PLAIN", 1), token(2, "\x00"+user+"\x00"+secret)}
@@ -320,11 +389,12 @@ func TestProxyCertificateRequiresLogin(t *testing.T) {
 		client.Close()
 		<-seen
 	}
+
 	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	if text := log.String(); strings.Count(text, "clients must authenticate with SASL first") != 1 {
 		t.Errorf("log: got %q, want the advice to use SASL once", text)
 	}
-	if n := testutil.ToFloat64(s.metrics.ended.WithLabelValues("identity")); n != 4 {
+	if n := testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("identity")); n != 4 {
 		t.Errorf("connections closed for identity: got %v, want 4", n)
 	}
 }
@@ -340,6 +410,7 @@ func TestStalledHandshakes(t *testing.T) {
 		c := dial(t, s)
 		c.Write([]byte("\x16\x03\x01\x01\x00\x01")[:n%7]) // the beginning of a ClientHello
 	}
+
 	testkit.Eventually(t, "all have come", func() bool { return s.admission.Counted() > 3*admission.MaxHandshakes })
 	if _, err := reach(t, s, i.as(), opaque(1, 0)); err != nil {
 		t.Error(err)
@@ -352,14 +423,21 @@ func TestEndlessHandshake(t *testing.T) {
 	i, log := newIdentities(t), new(heard)
 	clients := i.clients(certs.ServerOptions{ClientAuth: certs.Want, ClientCA: i.path("ca.crt")})
 	clients.Rules, _ = certs.ParseRules()
-	s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Log: zerolog.New(log).Level(zerolog.WarnLevel), ClientTLS: clients}, nil)
+	s := start(t, Config{
+		Upstream:  []string{script(t, answering(echo))},
+		Log:       zerolog.New(log).Level(zerolog.WarnLevel),
+		ClientTLS: clients,
+	}, nil)
+
 	large := i.as(i.ca.Client("alice"))
 	for len(large.Certificates[0].Certificate) < 200 {
 		large.Certificates[0].Certificate = append(large.Certificates[0].Certificate, i.ca.Leaf.Raw)
 	}
+
 	if _, err := reach(t, s, large, opaque(1, 0)); err == nil {
 		t.Error("a client with an oversized handshake was served")
 	}
+
 	testkit.Eventually(t, "a line in the log", func() bool { return log.String() != "" })
 	if text := log.String(); !strings.Contains(text, "more than 65536 bytes") {
 		t.Errorf("log: got %q, want the limit of 65536 bytes named", text)

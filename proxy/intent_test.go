@@ -24,7 +24,9 @@ func (i *intender) Intend(*policy.Outcome) error {
 
 func TestIntentComesFirstAndCanWithhold(t *testing.T) {
 	t.Parallel()
-	pass := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }}
+	pass := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
+		return policy.Verdict{}, nil
+	}}
 	for _, chain := range []*policy.Chain{nil, chainOf(t, policy.FailForward, pass)} {
 		onBoth(t, func(t *testing.T, src source) {
 			observer := &intender{}
@@ -38,7 +40,13 @@ func TestIntentComesFirstAndCanWithhold(t *testing.T) {
 				}
 				return shareAckReply(id, 0)
 			}))
-			client := dial(t, start(t, Config{Upstream: []string{addr}, Policies: chain, Observers: []policy.Observer{observer}}, src))
+
+			client := dial(t, start(t, Config{
+				Upstream:  []string{addr},
+				Policies:  chain,
+				Observers: []policy.Observer{observer},
+			}, src))
+
 			for id, want := range []int16{0, 56, 0} { // KAFKA_STORAGE_ERROR
 				client.Write(shareAck(int32(id), 1, 3))
 				if f, err := readFrame(client); err != nil || codeTold(t, f) != want {

@@ -27,14 +27,17 @@ func typedAck(id int32, n int, turns bool) []byte {
 			types[i] += byte(i % 2)
 		}
 	}
+
 	r := kmsg.NewPtrShareAcknowledgeRequest()
 	group, member := "g", "m"
 	r.GroupID, r.MemberID, r.ShareSessionEpoch = &group, &member, 1
 	b := kmsg.NewShareAcknowledgeRequestTopicPartitionAcknowledgementBatch()
 	b.LastOffset = int64(n - 1)
+
 	for _, one := range types {
 		b.AcknowledgeTypes = append(b.AcknowledgeTypes, int8(one))
 	}
+
 	part := kmsg.NewShareAcknowledgeRequestTopicPartition()
 	part.AcknowledgementBatches = append(part.AcknowledgementBatches, b)
 	topic := kmsg.NewShareAcknowledgeRequestTopic()
@@ -52,7 +55,8 @@ func heapInUse() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// heapAtRest waits until the process has stopped allocating. Before that, the heap also has the garbage of the work in progress.
+// heapAtRest waits until the process has stopped allocating. Before that, the heap also has the garbage of the work in
+// progress.
 func heapAtRest(t *testing.T) (inUse int64) {
 	t.Helper()
 	testkit.Eventually(t, "a time without allocations", func() bool {
@@ -71,10 +75,15 @@ func heapAtRest(t *testing.T) (inUse int64) {
 func TestUnansweredRequestsAreBounded(t *testing.T) {
 	testenv.Bulk(t)
 	const bound, n = 16 << 20, 20
-	decides := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }})
-	withholds := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
-		return edit(0, 10, policy.Withhold, 0), nil
-	}})
+	decides := chainOf(t, policy.FailForward, fixed{
+		decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil },
+	})
+	withholds := chainOf(t, policy.FailForward, fixed{
+		decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
+			return edit(0, 10, policy.Withhold, 0), nil
+		},
+	})
+
 	for name, c := range map[string]struct {
 		chain *policy.Chain
 		size  int
@@ -89,7 +98,9 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 				answer := make(chan struct{})
 				release := sync.OnceFunc(func() { close(answer) })
 				defer release()
-				s := start(t, Config{Upstream: []string{script(t, func(c peer) { // the broker keeps reading, so that data in the kernel's buffers does not matter
+
+				// the broker keeps reading, so that data in the kernel's buffers does not matter
+				s := start(t, Config{Upstream: []string{script(t, func(c peer) {
 					ids := make(chan int32, n+1)
 					go func() {
 						defer close(ids)
@@ -97,6 +108,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 							ids <- idOf(f, false)
 						}
 					}()
+
 					for id := range ids {
 						if id < 1000 {
 							<-answer
@@ -104,6 +116,7 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 						c.Write(shareAckReply(id, 0))
 					}
 				})}, Policies: c.chain, Observers: []policy.Observer{discard{}}, MaxBuffered: 5 * bound / 2}, src)
+
 				large := typedAck(0, c.size, c.turns)
 				before := heapInUse()
 				greedy, modest := dial(t, s), dial(t, s)
@@ -116,22 +129,26 @@ func TestUnansweredRequestsAreBounded(t *testing.T) {
 						}
 					}
 				}()
-				testkit.Eventually(t, "half of the room", func() bool { return s.limits.buffered() > bound/2 })
+
+				testkit.Eventually(t, "half of the room", func() bool { return s.limits.bufferedBytes() > bound/2 })
 				if now := heapAtRest(t) - before; now > 2*bound {
 					t.Errorf("%d MiB more on the heap, want at most %d", now>>20, 2*bound>>20)
 				}
+
 				modest.Write(shareAck(1000, 1, 3))
 				if f, err := readFrame(modest); err != nil || idOf(f, true) != 1000 {
 					t.Fatal(err)
 				}
+
 				release()
 				for i := range int32(n) {
-					greedy.SetDeadline(time.Now().Add(testkit.Patience)) // for each answer: together they take seconds of processor time
+					// for each answer: together they take seconds of processor time
+					greedy.SetDeadline(time.Now().Add(testkit.Patience))
 					if f, err := readFrame(greedy); err != nil || idOf(f, true) != i {
 						t.Fatalf("did not get response %d (error: %v)", i, err)
 					}
 				}
-				testkit.Eventually(t, "all given back", func() bool { return s.limits.buffered() == 0 })
+				testkit.Eventually(t, "all given back", func() bool { return s.limits.bufferedBytes() == 0 })
 			})
 		})
 	}
@@ -148,12 +165,15 @@ func TestMemoryIsReleased(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		for name, verdict := range map[string]policy.Verdict{"unanswered": {}, "delayed": {DelayForward: time.Hour}} {
-			chain := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return verdict, nil }})
+			chain := chainOf(t, policy.FailForward, fixed{
+				decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return verdict, nil },
+			})
 			s := start(t, Config{Upstream: []string{script(t, func(c peer) {
 				f, _ := readFrame(c)
 				c.Write(echo(f))
 				io.Copy(io.Discard, c)
 			})}, Policies: chain, MaxBuffered: 40 << 20}, src)
+
 			c := dial(t, s)
 			told(c, opaque(0, 10))
 			go func() {
@@ -163,17 +183,22 @@ func TestMemoryIsReleased(t *testing.T) {
 					}
 				}
 			}()
+
 			least := int64(3 << 20)
 			if verdict.DelayForward == 0 {
 				least = 8 << 20
 			}
-			testkit.Eventually(t, name, func() bool { return s.limits.buffered() > least })
+
+			testkit.Eventually(t, name, func() bool { return s.limits.bufferedBytes() > least })
 			s.mu.Lock()
 			for c := range s.conns {
-				go c.fail(relay.ErrClosed)
+				go c.closeWithError(relay.ErrClosed)
 			}
 			s.mu.Unlock()
-			testkit.Eventually(t, name+", given back", func() bool { return s.open() == 0 && s.limits.buffered() == 0 })
+
+			testkit.Eventually(t, name+", given back", func() bool {
+				return s.open() == 0 && s.limits.bufferedBytes() == 0
+			})
 		}
 	})
 }
@@ -182,15 +207,25 @@ func TestMemoryIsReleased(t *testing.T) {
 func TestNoRoomToKeep(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
-		chain := chainOf(t, policy.FailForward, fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil }})
-		s := start(t, Config{Upstream: []string{script(t, answering(echo))}, Policies: chain, MaxBuffered: 1 << 20}, src)
+		chain := chainOf(t, policy.FailForward, fixed{
+			decide: func(context.Context, *policy.Request) (policy.Verdict, error) { return policy.Verdict{}, nil },
+		})
+		s := start(t, Config{
+			Upstream:    []string{script(t, answering(echo))},
+			Policies:    chain,
+			MaxBuffered: 1 << 20,
+		}, src)
+
 		c := dial(t, s)
 		go c.Write(typedAck(1, 60_000, true))
 		if p, err := closedBy(c); err != nil || len(p) > 0 {
 			t.Fatalf("got %d bytes and error %v, want a close without a response", len(p), err)
 		}
-		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
-		testkit.Eventually(t, "given back", func() bool { return s.limits.buffered() == 0 })
+
+		testkit.Eventually(t, "counted", func() bool {
+			return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("buffer_limit")) == 1
+		})
+		testkit.Eventually(t, "given back", func() bool { return s.limits.bufferedBytes() == 0 })
 	})
 }
 
@@ -201,16 +236,24 @@ func TestPassedAnswersAreFreed(t *testing.T) {
 	r.SetVersion(2)
 	part := kmsg.NewShareFetchResponseTopicPartition()
 	part.Records = bytes.Repeat([]byte{0xff}, size)
-	part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{FirstOffset: 3, LastOffset: 9, DeliveryCount: 1}}
+	part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
+		{FirstOffset: 3, LastOffset: 9, DeliveryCount: 1},
+	}
 	topic := kmsg.NewShareFetchResponseTopic()
 	topic.Partitions = append(topic.Partitions, part)
 	r.Topics = append(r.Topics, topic)
 	want := reply(r, 7)
+
 	chain, err := policy.NewChain(policy.Member{Policy: &looker{records: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := start(t, Config{Upstream: []string{script(t, answering(func([]byte) []byte { return want }))}, Policies: chain}, nil)
+
+	s := start(t, Config{
+		Upstream: []string{script(t, answering(func([]byte) []byte { return want }))},
+		Policies: chain,
+	}, nil)
+
 	before := heapInUse()
 	for range n {
 		c := dial(t, s)
@@ -219,6 +262,7 @@ func TestPassedAnswersAreFreed(t *testing.T) {
 			t.Fatalf("got %d bytes and error %v, want the response unchanged", len(got), err)
 		}
 	}
+
 	if now := heapInUse() - before; now > n*size/2 {
 		t.Errorf("heap growth: got %d MiB, want at most %d", now>>20, n*size/2>>20)
 	}

@@ -25,6 +25,7 @@ func voterBroker(level int16, serves bool) func(peer) {
 			if err != nil {
 				return
 			}
+
 			id, key, version := idOf(f, false), int16(f[4])<<8|int16(f[5]), int16(f[7])
 			_, body, _, _ := codec.DecodeRequestHeader(f, key)
 			var voter codec.AddRaftVoterRequest
@@ -43,6 +44,7 @@ func voterBroker(level int16, serves bool) func(peer) {
 			default:
 				return
 			}
+
 			c.Write(a)
 		}
 	}
@@ -67,12 +69,14 @@ func named(t *testing.T, name string, key ...int16) []byte {
 // checks what the observers get, and the answers.
 func TestKey80(t *testing.T) {
 	t.Parallel()
-	txn, voter0, voter1 := named(t, "txn_share_ack_req_v0_key80"), named(t, "add_raft_voter_req_v0"), named(t, "add_raft_voter_req_v1")
+	txn, voter0, voter1 := named(t, "txn_share_ack_req_v0_key80"), named(t, "add_raft_voter_req_v0"),
+		named(t, "add_raft_voter_req_v1")
 	trailing := sized(append(slices.Clone(voter1), 0))
 	txn1 := slices.Clone(txn)
 	txn1[7] = 1
 	empty := codec.TxnShareAcknowledgeRequest{GroupID: []byte("g"), MemberID: []byte("m")}
-	none := sized(empty.Append((&codec.RequestHeader{APIKey: 80, CorrelationID: 5, Version: 2}).Append(make([]byte, 4)), 0))
+	none := sized(
+		empty.Append((&codec.RequestHeader{APIKey: 80, CorrelationID: 5, Version: 2}).Append(make([]byte, 4)), 0))
 	type seen struct {
 		kind    policy.Kind
 		carrier policy.Carrier
@@ -80,11 +84,18 @@ func TestKey80(t *testing.T) {
 		state   policy.ReplyState
 		code    int16
 	}
+
 	admin := func(o codec.Outcome) *seen { return &seen{kind: policy.AdminRequest, decode: o, code: 104} }
 	ack := &seen{kind: policy.Acknowledgement, carrier: policy.TxnShareAcknowledge}
 	unread := func(state policy.ReplyState) *seen {
-		return &seen{kind: policy.Undecodable, carrier: policy.TxnShareAcknowledge, decode: codec.Anomalous, state: state}
+		return &seen{
+			kind:    policy.Undecodable,
+			carrier: policy.TxnShareAcknowledge,
+			decode:  codec.Anomalous,
+			state:   state,
+		}
 	}
+
 	for i, c := range []struct {
 		key    int16
 		arm    Arm
@@ -115,28 +126,43 @@ func TestKey80(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			got := new(recorder)
-			s := start(t, Config{Upstream: []string{script(t, voterBroker(c.level, c.serves))}, TxnKey: c.key, TxnArm: c.arm, Observers: []policy.Observer{got}}, nil)
+			s := start(t, Config{
+				Upstream:  []string{script(t, voterBroker(c.level, c.serves))},
+				TxnKey:    c.key,
+				TxnArm:    c.arm,
+				Observers: []policy.Observer{got},
+			}, nil)
+
 			client := dial(t, s)
 			client.Write(request(kmsg.NewPtrApiVersionsRequest(), 4, 1))
 			if _, err := readFrame(client); err != nil {
 				t.Fatal(err)
 			}
+
 			client.Write(c.frame)
 			answer, err := readFrame(client)
-			if c.closed != (err != nil) || bytes.Contains(answer, []byte(upstreamHosts)) || err == nil && idOf(answer, true) != idOf(c.frame, false) {
-				t.Errorf("got error %v and response %q, want closed = %v, a matching id and no upstream host", err, answer, c.closed)
+			if c.closed != (err != nil) || bytes.Contains(answer, []byte(upstreamHosts)) ||
+				err == nil && idOf(answer, true) != idOf(c.frame, false) {
+				t.Errorf("got error %v and response %q, want closed = %v, a matching id and no upstream host",
+					err, answer, c.closed)
 			}
+
 			if c.want == nil {
 				client.Write(voter1) // a later exchange is observed, which shows that this one was not
 				readFrame(client)
 				c.want = admin(codec.Exact)
 			}
+
 			testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) > 0 })
 			o := got.seen()[0]
-			if is := (seen{o.Kind, o.Request.Carrier, o.Request.Decode, o.Reply.State, o.Reply.ErrorCode}); is != *c.want || len(got.seen()) != 1 {
+			if is := (seen{o.Kind, o.Request.Carrier, o.Request.Decode, o.Reply.State,
+				o.Reply.ErrorCode}); is != *c.want || len(got.seen()) != 1 {
 				t.Errorf("%d outcomes, the first %+v, want %+v (%v)", len(got.seen()), is, *c.want, o.Request.Problem)
 			}
-			if o.Kind == policy.Acknowledgement && (string(o.Request.GroupID) == "" || !concernsAcknowledgements(&o.Request) || len(o.Reply.Partitions) != 1 || o.Reply.Partitions[0].ErrorCode != 6) {
+
+			if o.Kind == policy.Acknowledgement && (string(o.Request.GroupID) == "" ||
+				!hasAcknowledgements(&o.Request) || len(o.Reply.Partitions) != 1 ||
+				o.Reply.Partitions[0].ErrorCode != 6) {
 				t.Errorf("outcome: got %+v, want a group, acknowledgements and one partition with code 6", o)
 			}
 		})
@@ -148,14 +174,20 @@ func TestUndecodableHeader(t *testing.T) {
 	t.Parallel()
 	for _, key := range []int16{codec.KeyShareFetch, codec.KeyShareAcknowledge, 80} {
 		got := new(recorder)
-		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}, Observers: []policy.Observer{got}}, nil)
+		s := start(t, Config{
+			Upstream:  []string{script(t, func(c peer) { readFrame(c) })},
+			Observers: []policy.Observer{got},
+		}, nil)
+
 		f := bare(key, 0)
 		f[12], f[13] = 0x7f, 0xff // makes the client id longer than the frame
 		c := dial(t, s)
 		c.Write(f)
 		closedBy(c)
 		testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
-		if o := got.seen()[0]; o.Kind != policy.Undecodable || o.Reply.State != policy.Lost || !bytes.Equal(o.Request.Frame, f) {
+
+		if o := got.seen()[0]; o.Kind != policy.Undecodable || o.Reply.State != policy.Lost ||
+			!bytes.Equal(o.Request.Frame, f) {
 			t.Errorf("outcome: got %+v, want Undecodable, Lost and the original frame", o)
 		}
 	}
@@ -172,18 +204,28 @@ func TestVoterAnswers(t *testing.T) {
 	garbage[11] = 9
 	voter := named(t, "add_raft_voter_req_v1")
 	binary.BigEndian.PutUint32(voter[8:], 9)
+
 	for what, c := range map[string]struct {
 		ask, answer []byte
 		passes      bool
-	}{"unreadable": {voter, unreadable, true}, "of a version to come": {newer, unreadable, true}, "to garbage": {garbage, unreadable, false}} {
+	}{
+		"unreadable":           {voter, unreadable, true},
+		"of a version to come": {newer, unreadable, true},
+		"to garbage":           {garbage, unreadable, false},
+	} {
 		got := new(recorder)
 		answer := sized(slices.Clone(c.answer))
-		s := start(t, Config{Upstream: []string{script(t, answering(func([]byte) []byte { return answer }))}, Observers: []policy.Observer{got}}, nil)
+		s := start(t, Config{
+			Upstream:  []string{script(t, answering(func([]byte) []byte { return answer }))},
+			Observers: []policy.Observer{got},
+		}, nil)
+
 		client := dial(t, s)
 		client.Write(c.ask)
 		if f, err := readFrame(client); c.passes != (err == nil) || c.passes && !bytes.Equal(f, answer) {
 			t.Errorf("%s: got error %v and frame %x, want passed unchanged = %v", what, err, f, c.passes)
 		}
+
 		testkit.Eventually(t, "an outcome", func() bool { return len(got.seen()) == 1 })
 		if o := got.seen()[0]; o.Kind != policy.AdminRequest || o.Reply.State != policy.Unreadable {
 			t.Errorf("%s: got %+v, want an AdminRequest with an unreadable reply", what, o)

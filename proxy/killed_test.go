@@ -34,7 +34,8 @@ func (b *leaseBook) note(what string, d *policy.Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, a := range d.Acquired {
-		b.told = append(b.told, fmt.Sprintf("%s to %s: %d to %d, %s of %s on %s", d.Client.ClientID, d.Member, a.First, a.Last, what, d.Group, d.Client.Conn.ID))
+		b.told = append(b.told, fmt.Sprintf("%s to %s: %d to %d, %s of %s on %s",
+			d.Client.ClientID, d.Member, a.First, a.Last, what, d.Group, d.Client.Conn.ID))
 	}
 }
 
@@ -47,7 +48,9 @@ func TestHolders(t *testing.T) {
 			r := kmsg.NewPtrShareFetchResponse()
 			r.SetVersion(2)
 			part := kmsg.NewShareFetchResponseTopicPartition()
-			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{FirstOffset: 3, LastOffset: 7, DeliveryCount: 1}}
+			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
+				{FirstOffset: 3, LastOffset: 7, DeliveryCount: 1},
+			}
 			topic := kmsg.NewShareFetchResponseTopic()
 			topic.Partitions = append(topic.Partitions, part)
 			r.Topics = append(r.Topics, topic)
@@ -65,6 +68,7 @@ func TestHolders(t *testing.T) {
 					}
 				}
 			})
+
 			s := start(t, Config{Upstream: []string{broker}, Observers: []policy.Observer{b}, DrainTimeout: 1}, src)
 			fetch := func(id int32) peer {
 				c := dial(t, s)
@@ -76,25 +80,31 @@ func TestHolders(t *testing.T) {
 				}
 				return c
 			}
+
 			told := func(n int) func() bool {
 				return func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.told) == n }
 			}
 			fetch(1).Close()
 			testkit.Eventually(t, "the consumer is known to be gone", told(2))
+
 			c := fetch(last)
 			if _, err := readFrame(c); err == nil {
 				t.Error("the connection goes on without the broker")
 			}
+
 			c.Close()
 			testkit.Eventually(t, "the broker is known to be gone", told(4))
 			fetch(1)
+
 			_ = s.Shutdown(t.Context()) // the error says that a connection was cut
 			var want []string
-			for i, why := range []policy.LapseReason{policy.ConnectionClosed, policy.BrokerClosed, policy.ProxyStopped} {
+			for i, why := range []policy.LapseReason{policy.ConnectionClosed, policy.BrokerClosed,
+				policy.ProxyStopped} {
 				for _, what := range []string{"delivered", fmt.Sprint("lapsed ", why)} {
 					want = append(want, fmt.Sprintf("test to m: 3 to 7, %s of g on c-%d", what, i+1))
 				}
 			}
+
 			if !slices.Equal(b.told, want) {
 				t.Errorf("told of\n%q\nwant\n%q", b.told, want)
 			}
@@ -109,7 +119,9 @@ func TestEndOfSession(t *testing.T) {
 	r := kmsg.NewPtrShareFetchResponse()
 	r.SetVersion(2)
 	part := kmsg.NewShareFetchResponseTopicPartition()
-	part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{FirstOffset: 3, LastOffset: 7, DeliveryCount: 1}}
+	part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
+		{FirstOffset: 3, LastOffset: 7, DeliveryCount: 1},
+	}
 	topic := kmsg.NewShareFetchResponseTopic()
 	topic.Partitions = append(topic.Partitions, part)
 	r.Topics = append(r.Topics, topic)
@@ -119,6 +131,7 @@ func TestEndOfSession(t *testing.T) {
 		r.Topics[0].Partitions[0].AcquiredRecords = nil
 		return answer
 	}))
+
 	c := dial(t, start(t, Config{Upstream: []string{broker}, Observers: []policy.Observer{b}}, nil))
 	for id, epoch := range []int32{0, -1} {
 		if _, err := c.Write(shareFetch(int32(id), epoch)); err != nil {
@@ -128,9 +141,12 @@ func TestEndOfSession(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	want := []string{"test to m: 3 to 7, delivered of g on c-1", "end of session", fmt.Sprintf("test to m: 3 to 7, lapsed %v of g on c-1", policy.SessionClosed)}
+
+	want := []string{"test to m: 3 to 7, delivered of g on c-1", "end of session",
+		fmt.Sprintf("test to m: 3 to 7, lapsed %v of g on c-1", policy.SessionClosed)}
 	if !slices.Equal(b.told, want) {
 		t.Errorf("told of\n%q\nwant\n%q", b.told, want)
 	}

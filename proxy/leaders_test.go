@@ -106,14 +106,16 @@ func (h hinting) Accept() (net.Conn, error) {
 
 func (h hinting) hint(ask, answer []byte) []byte {
 	key, version := int16(ask[5]), int16(ask[7])
-	if ask[4] != 0 || !frames.NamesBrokers(key, version) {
+	if ask[4] != 0 || !frames.HasBrokerAddresses(key, version) {
 		return answer
 	}
+
 	m := kmsg.ResponseForKey(key)
 	m.SetVersion(version)
 	if m.IsFlexible() && m.ReadFrom(answer[9:]) != nil || !m.IsFlexible() {
 		return answer
 	}
+
 	named := 0
 	switch m := m.(type) {
 	case *kmsg.ProduceResponse:
@@ -128,14 +130,20 @@ func (h hinting) hint(ask, answer []byte) []byte {
 				named += int(max(0, min(p.CurrentLeader.LeaderEpoch, 1)))
 			}
 		}
+
 		if named > 0 {
 			for id, addr := range h.cluster.Load().ListenAddrs() {
 				to, _ := net.ResolveTCPAddr("tcp", addr)
-				m.NodeEndpoints = append(m.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: int32(id), Host: "127.0.0.1", Port: int32(to.Port)})
+				m.NodeEndpoints = append(m.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{
+					NodeID: int32(id),
+					Host:   "127.0.0.1",
+					Port:   int32(to.Port),
+				})
 			}
 			answer = reply(m, idOf(answer, true))
 		}
 	}
+
 	if named > 0 {
 		h.hints[key].Add(1)
 	}
@@ -154,15 +162,18 @@ func (a *acknowledged) answered(ask, answer []byte) []byte {
 	if ask[4] != 0 || key != codec.KeyShareFetch && key != codec.KeyShareAcknowledge {
 		return nil
 	}
+
 	_, body, _, _ := codec.DecodeRequestHeader(ask, 0)
 	var req policy.Request
-	frames.ReadRequest(&req, (*Server)(nil).carrier(key), ask, body, version)
+	frames.ReadRequest(&req, (*Server)(nil).carrierForKey(key), ask, body, version)
 	codes := map[string]int16{}
 	r := kmsg.ResponseForKey(key)
 	r.SetVersion(version)
+
 	if err := r.ReadFrom(answer[9:]); err != nil {
 		panic(err)
 	}
+
 	switch r := r.(type) {
 	case *kmsg.ShareFetchResponse:
 		for _, topic := range r.Topics {
@@ -177,8 +188,10 @@ func (a *acknowledged) answered(ask, answer []byte) []byte {
 			}
 		}
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	tally(&req, codes, a.sent, a.agreed)
 	return nil
 }
@@ -211,55 +224,77 @@ func TestLeaderMoves(t *testing.T) {
 // TestLeaderMovesMapped does the same with a policy that gives each broker a name. Clients connect to no other name.
 func TestLeaderMovesMapped(t *testing.T) {
 	t.Parallel()
-	leaderMoves(t, 20, members(mapping{waits: true, budget: 20 * time.Second, table: func(context.Context, *policy.Client, []policy.Node) (policy.Table, error) {
-		return policy.Table{Host: "{id}.zone"}, nil
-	}}))
+	leaderMoves(t, 20, members(mapping{
+		waits:  true,
+		budget: 20 * time.Second,
+		table: func(context.Context, *policy.Client, []policy.Node) (policy.Table, error) {
+			return policy.Table{Host: "{id}.zone"}, nil
+		},
+	}))
 }
 
 func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 	const partitions = 6
 	var kp atomic.Pointer[kfake.Cluster]
 	var hints [100]atomic.Int32
-	k := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(partitions, "orders"), kfake.ListenFn(func(network, addr string) (net.Listener, error) {
-		ln, err := net.Listen(network, addr)
-		return hinting{ln, &kp, &hints}, err
-	}))
+	k := testkit.Broker(t, kfake.NumBrokers(3), kfake.SeedTopics(partitions, "orders"),
+		kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+			ln, err := net.Listen(network, addr)
+			return hinting{ln, &kp, &hints}, err
+		}))
+
 	kp.Store(k)
 	seen := new(recorder)
-	s := start(t, Config{Upstream: k.ListenAddrs(), Observers: []policy.Observer{seen}, Endpoints: endpoints, StateDir: t.TempDir()}, nil)
+	s := start(t, Config{
+		Upstream:  k.ListenAddrs(),
+		Observers: []policy.Observer{seen},
+		Endpoints: endpoints,
+		StateDir:  t.TempDir(),
+	}, nil)
+
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
+
 	var dialled sync.Map
 	wire := &acknowledged{sent: map[string]int{}, agreed: map[string]int{}}
-	common := []kgo.Opt{kgo.SeedBrokers(s.Addr()), kgo.MetadataMinAge(50 * time.Millisecond), kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		dialled.Store(addr, true)
-		if host, port, err := net.SplitHostPort(addr); err == nil && strings.HasSuffix(host, ".zone") {
-			addr = net.JoinHostPort("127.0.0.1", port) // as a DNS server would answer
-		}
-		c, err := new(net.Dialer).DialContext(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return &tap{Conn: c, answered: wire.answered}, nil
-	})}
+	common := []kgo.Opt{kgo.SeedBrokers(s.Addr()), kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			dialled.Store(addr, true)
+			if host, port, err := net.SplitHostPort(addr); err == nil && strings.HasSuffix(host, ".zone") {
+				addr = net.JoinHostPort("127.0.0.1", port) // as a DNS server would answer
+			}
+			c, err := new(net.Dialer).DialContext(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return &tap{Conn: c, answered: wire.answered}, nil
+		})}
+
 	var settled atomic.Int64
 	work, stop := loadOn(ctx, t, common, &settled)
 	rnd := rand.New(rand.NewPCG(15, 16))
 	hinted := func() bool {
-		return hints[codec.KeyProduce].Load() > 0 && hints[codec.KeyFetch].Load() > 0 && hints[codec.KeyShareFetch].Load() > 0 && hints[codec.KeyShareAcknowledge].Load() > 0
+		return hints[codec.KeyProduce].Load() > 0 && hints[codec.KeyFetch].Load() > 0 &&
+			hints[codec.KeyShareFetch].Load() > 0 && hints[codec.KeyShareAcknowledge].Load() > 0
 	}
+
 	moved := 0
 	for ; moved < moves || !hinted(); moved++ {
 		if err := k.MoveTopicPartition("orders", rnd.Int32N(partitions), rnd.Int32N(3)); err != nil {
 			t.Fatal(err)
 		}
 		before := settled.Load()
-		testkit.Eventually(t, fmt.Sprint("20 records after move ", moved), func() bool { return settled.Load() >= before+20 })
+		testkit.Eventually(t, fmt.Sprint("20 records after move ", moved), func() bool {
+			return settled.Load() >= before+20
+		})
 	}
+
 	stop()
 	work.Wait()
-	t.Logf("%d moves, %d records, answers with addresses: Produce %d, Fetch %d, ShareFetch %d, ShareAcknowledge %d", moved, settled.Load(),
+	t.Logf("%d moves, %d records, answers with addresses: Produce %d, Fetch %d, ShareFetch %d, ShareAcknowledge %d",
+		moved, settled.Load(),
 		hints[0].Load(), hints[1].Load(), hints[78].Load(), hints[79].Load())
+
 	ours := map[string]bool{}
 	for _, l := range s.topology.Listeners() {
 		id, r := l.Route.Node, l.Route
@@ -269,13 +304,16 @@ func leaderMoves(t *testing.T, moves int, endpoints []policy.EndpointMember) {
 		}
 		ours[addr] = true
 	}
+
 	dialled.Range(func(addr, _ any) bool {
 		if !ours[addr.(string)] {
 			t.Errorf("a client dialled %s, want only the proxy's addresses", addr)
 		}
 		return true
 	})
-	compareTallies(t, wire, seen, 10*moves) // 20 records were settled after each move, but some answers may have been lost
+
+	// 20 records were settled after each move, but some answers may have been lost
+	compareTallies(t, wire, seen, 10*moves)
 }
 
 func compareTallies(t *testing.T, wire *acknowledged, seen *recorder, least int) {
@@ -289,14 +327,17 @@ func compareTallies(t *testing.T, wire *acknowledged, seen *recorder, least int)
 		}
 		tally(&o.Request, codes, observed.sent, observed.agreed)
 	}
+
 	if len(wire.agreed) < least {
 		t.Errorf("acknowledged records: got %d, want at least %d", len(wire.agreed), least)
 	}
+
 	for how, n := range wire.agreed {
 		if observed.agreed[how] < n {
 			t.Errorf("acknowledged %d times, observed %d times: %s", n, observed.agreed[how], how)
 		}
 	}
+
 	for how, n := range wire.sent {
 		if observed.sent[how] < n {
 			t.Errorf("sent %d times, observed %d times: %s", n, observed.sent[how], how)

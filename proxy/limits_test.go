@@ -25,21 +25,32 @@ func TestBadFrames(t *testing.T) {
 			bytes  []byte
 			reason string
 		}{
-			{"size 0", size(0), "frame"}, {"size 9", append(size(9), make([]byte, 9)...), "frame"}, {"negative", size(1<<32 - 1), "frame"},
-			{"smallest int", size(1 << 31), "frame"}, {"above the limit", size(1<<20 + 1), "frame_limit"}, {"2 GiB", size(1<<31 - 1), "frame_limit"},
+			{"size 0", size(0), "frame"}, {"size 9", append(size(9), make([]byte, 9)...), "frame"},
+			{"negative", size(1<<32 - 1), "frame"},
+			{"smallest int", size(1 << 31), "frame"}, {"above the limit", size(1<<20 + 1), "frame_limit"},
+			{"2 GiB", size(1<<31 - 1), "frame_limit"},
 			{"slow header", []byte{0, 0, 0}, "slow"}, {"slow body", shareAck(1, 1, 1)[:40], "slow"},
 			{"a version to come", bare(79, 3), "version"}, {"negative version", bare(78, -1), "version"},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				var atBroker atomic.Int64
 				addr := script(t, func(b peer) { n, _ := io.Copy(io.Discard, b); atBroker.Add(n) })
-				s := start(t, Config{Upstream: []string{addr}, MaxFrame: 1 << 20, HeaderTimeout: 50 * time.Millisecond}, src)
+				s := start(t, Config{
+					Upstream:      []string{addr},
+					MaxFrame:      1 << 20,
+					HeaderTimeout: 50 * time.Millisecond,
+				}, src)
+
 				client := dial(t, s)
 				client.Write(c.bytes)
 				if p, err := closedBy(client); err != nil || len(p) > 0 {
 					t.Fatalf("got error %v and bytes %x, want a close without a response", err, p)
 				}
-				testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues(c.reason)) == 1 })
+
+				testkit.Eventually(t, "counted", func() bool {
+					return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues(c.reason)) == 1
+				})
+
 				if n := atBroker.Load(); n != 0 {
 					t.Errorf("%d bytes reached the broker", n)
 				}
@@ -61,10 +72,12 @@ func TestAnyPace(t *testing.T) {
 				}
 			}
 		}
+
 		largest := opaque(4, 1<<20-10)
 		if len(largest) != 1<<20+4 {
 			t.Fatalf("test frame: got %d bytes, want 1 MiB and the size prefix", len(largest))
 		}
+
 		c.Write(largest)
 		for _, id := range []int32{1, 2, 3, 4} {
 			if f, err := readFrame(c); err != nil || idOf(f, true) != id {
@@ -84,15 +97,20 @@ func TestBufferedLimit(t *testing.T) {
 		told(greedy, opaque(0, 10))
 		told(modest, opaque(0, 10))
 		go greedy.Write(shareAck(1, 1, 40_000))
+
 		if _, err := closedBy(greedy); err != nil {
 			t.Fatal(err)
 		}
+
 		modest.Write(shareAck(2, 1, 7_000))
 		if f, err := readFrame(modest); err != nil || idOf(f, true) != 2 {
 			t.Fatalf("got error %v and frame %x, want response 2", err, f)
 		}
-		testkit.Eventually(t, "one end counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 1 })
-		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+
+		testkit.Eventually(t, "one end counted", func() bool {
+			return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("buffer_limit")) == 1
+		})
+		testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.bufferedBytes() == 0 })
 	})
 }
 
@@ -107,6 +125,7 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 			c := dial(t, s)
 			return s, c
 		}
+
 		t.Run("byte after byte", func(t *testing.T) {
 			t.Parallel()
 			s, c := begin(t)
@@ -118,11 +137,16 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 					time.Sleep(step)
 				}
 			}()
+
 			if p, err := closedBy(c); err != nil || len(p) > 0 {
 				t.Fatalf("got error %v and bytes %x, want a close without a response", err, p)
 			}
-			testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
+
+			testkit.Eventually(t, "counted", func() bool {
+				return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("slow")) == 1
+			})
 		})
+
 		t.Run("after a large frame", func(t *testing.T) {
 			t.Parallel()
 			s, c := begin(t)
@@ -132,13 +156,17 @@ func TestSlowIsAboutOneFrame(t *testing.T) {
 				rest := f[:100] // the half of the next frame that follows has its own deadline
 				c.Write(rest)
 			}()
+
 			if f, err := readFrame(c); err != nil || idOf(f, true) != 7 {
 				t.Fatal(err)
 			}
 			if _, err := closedBy(c); err != nil {
 				t.Fatal(err)
 			}
-			testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
+
+			testkit.Eventually(t, "counted", func() bool {
+				return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("slow")) == 1
+			})
 		})
 	})
 }
@@ -152,11 +180,13 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 		metadata.SetVersion(9)
 		topic := kmsg.NewMetadataResponseTopic()
 		topic.Topic = kmsg.StringPtr("orders")
+
 		for i := range int32(4000) {
 			p := kmsg.NewMetadataResponseTopicPartition()
 			p.Partition, p.Replicas, p.ISR = i, []int32{1, 2, 3}, []int32{1, 2, 3}
 			topic.Partitions = append(topic.Partitions, p)
 		}
+
 		metadata.Topics = append(metadata.Topics, topic)
 		addr := script(t, answering(func(f []byte) []byte {
 			if int16(f[5]) == codec.KeyMetadata {
@@ -164,33 +194,46 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 			}
 			return mixedAnswer(f)
 		}))
+
 		s := start(t, Config{Upstream: []string{addr}, MaxBuffered: 8 << 20}, src)
 		large := shareAck(1, 1, 18_000)
-		if len(large) > largestOfStrangers {
-			t.Fatalf("test frame: got %d bytes, want at most %d", len(large), largestOfStrangers)
+		if len(large) > maxUnauthenticatedFrameBytes {
+			t.Fatalf("test frame: got %d bytes, want at most %d", len(large), maxUnauthenticatedFrameBytes)
 		}
+
 		honest := dial(t, s)
 		told(honest, opaque(0, 10))
 		for range 20 {
 			c := dial(t, s)
 			go c.Write(large[:len(large)-10])
 		}
+
 		testkit.Eventually(t, "as much held as may be", func() bool {
-			return testutil.ToFloat64(s.metrics.ended.WithLabelValues("buffer_limit")) == 19 && s.limits.strangers.Used() >= int64(len(large))
+			return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("buffer_limit")) == 19 &&
+				s.limits.unauthenticated.Used() >= int64(len(large))
 		})
+
 		first := dial(t, s)
-		for c, f := range map[net.Conn][]byte{honest: large, first: produce(2, 9, 1, 3<<20), dial(t, s): request(kmsg.NewPtrMetadataRequest(), 9, 3)} {
+		for c, f := range map[net.Conn][]byte{
+			honest:     large,
+			first:      produce(2, 9, 1, 3<<20),
+			dial(t, s): request(kmsg.NewPtrMetadataRequest(), 9, 3),
+		} {
 			go c.Write(f)
 			if answer, err := readFrame(c); err != nil || idOf(answer, true) != idOf(f, false) {
 				t.Errorf("did not get response %d (error: %v)", idOf(f, false), err)
 			}
 		}
+
 		tooLarge := dial(t, s)
 		go tooLarge.Write(shareAck(1, 1, 40_000))
 		if _, err := closedBy(tooLarge); err != nil {
 			t.Errorf("oversized frame of an unauthenticated client: got %v, want a close", err)
 		}
-		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("frame_limit")) == 1 })
+
+		testkit.Eventually(t, "counted", func() bool {
+			return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("frame_limit")) == 1
+		})
 	})
 }
 
@@ -198,20 +241,29 @@ func TestUnauthenticatedLargeFrames(t *testing.T) {
 func TestLargeFrameMinimumSpeed(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
-		s := start(t, Config{Upstream: []string{script(t, answering(mixedAnswer))}, HeaderTimeout: 200 * time.Millisecond}, src)
+		s := start(t, Config{
+			Upstream:      []string{script(t, answering(mixedAnswer))},
+			HeaderTimeout: 200 * time.Millisecond,
+		}, src)
+
 		c := dial(t, s)
 		f := shareAck(1, 1, 18_000)
 		sent := len(f) - 1000
 		c.Write(f[:sent])
+
 		for ; sent < len(f)-1; sent++ {
 			if _, err := c.Write(f[sent : sent+1]); err != nil {
 				break
 			}
 			time.Sleep(10 * time.Millisecond) // the speed of the client
 		}
+
 		if sent == len(f)-1 {
 			t.Error("the proxy waited for the whole slow frame, want an earlier close")
 		}
-		testkit.Eventually(t, "counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("slow")) == 1 })
+
+		testkit.Eventually(t, "counted", func() bool {
+			return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("slow")) == 1
+		})
 	})
 }

@@ -12,14 +12,14 @@ import (
 // The proxy skips nothing silently because a broker is newer than it is. Most APIs whose bodies it reads are offered
 // only in versions that it knows. For the others it logs what a newer version costs.
 
-// isLimited reports whether an API is offered only in the versions that the proxy knows.
-func isLimited(key int16) bool {
-	return key == codec.KeyShareGroupHeartbeat || isSASL(key) || frames.NamesBrokers(key, codec.MaxVersion(key))
+// isVersionCapped reports whether an API is offered only in the versions that the proxy knows.
+func isVersionCapped(key int16) bool {
+	return key == codec.KeyShareGroupHeartbeat || isSASL(key) || frames.HasBrokerAddresses(key, codec.MaxVersion(key))
 }
 
-// costOfNewer says what the proxy cannot do with a request in a version that it does not know. It returns "" for an API
-// whose body it never reads.
-func costOfNewer(key int16) string {
+// unknownVersionConsequence says what the proxy cannot do with a request in a version that it does not know. It returns
+// "" for an API whose body it never reads.
+func unknownVersionConsequence(key int16) string {
 	switch key {
 	case codec.KeyApiVersions:
 		return "it reads only the fields that also exist in older versions"
@@ -33,41 +33,47 @@ func costOfNewer(key int16) string {
 	return ""
 }
 
-// newerVersions remembers what was logged about newer versions. It is safe for concurrent use.
-type newerVersions struct {
+// loggedNewerVersions remembers what was logged about newer versions. It is safe for concurrent use.
+type loggedNewerVersions struct {
 	offered, used sync.Map // by API key
 }
 
-// noteOffered logs, once for each API, that a broker has versions which clients are not offered.
-func (s *Server) noteOffered(k kmsg.ApiVersionsResponseApiKey, upstream string) {
-	known := codec.MaxVersion(k.ApiKey)
-	if k.MaxVersion <= known || !isLimited(k.ApiKey) {
+// logCappedVersionOnce logs, once for each API, that a broker has versions which clients are not offered.
+func (s *Server) logCappedVersionOnce(api kmsg.ApiVersionsResponseApiKey, upstream string) {
+	known := codec.MaxVersion(api.ApiKey)
+	if api.MaxVersion <= known || !isVersionCapped(api.ApiKey) {
 		return
 	}
-	if _, logged := s.newer.offered.LoadOrStore(k.ApiKey, true); logged {
+	if _, logged := s.loggedVersions.offered.LoadOrStore(api.ApiKey, true); logged {
 		return
 	}
-	line := s.log.Info()
+
+	entry := s.log.Info()
 	text := "the broker has a newer version of this API than ackproxy reads: clients are offered the older ones"
-	if k.MinVersion > known {
-		line = s.log.Warn()
+	if api.MinVersion > known {
+		entry = s.log.Warn()
 		text = "the broker has only newer versions of this API than ackproxy reads: clients cannot use it (update ackproxy)"
 	}
-	line.Str("api", codec.Name(k.ApiKey)).Int16("version", k.MaxVersion).Int16("reads_up_to", known).Str("upstream", upstream).Msg(text)
+
+	entry.Str("api", codec.Name(api.ApiKey)).Int16("version", api.MaxVersion).Int16("reads_up_to", known).
+		Str("upstream", upstream).Msg(text)
 }
 
-// noteNewer logs, once for each API, that a request had a version which the proxy does not know. Call it when the broker
-// has served the request: any client can claim a version.
-func (r *responses) noteNewer() {
-	s := r.c.srv
-	x := &r.x
-	cost := costOfNewer(x.key)
-	if cost == "" {
+// logUnknownVersion logs, once for each API, that a request had a version which the proxy does not know. Call it when
+// the broker has served the request: any client can claim a version.
+func (r *responseHandler) logUnknownVersion() {
+	s := r.conn.srv
+	x := &r.exchange
+	consequence := unknownVersionConsequence(x.key)
+	if consequence == "" {
 		return
 	}
-	if _, logged := s.newer.used.LoadOrStore(x.key, true); logged {
+	if _, logged := s.loggedVersions.used.LoadOrStore(x.key, true); logged {
 		return
 	}
-	s.log.Warn().Str("api", codec.Name(x.key)).Int16("version", x.version).Int16("reads_up_to", codec.MaxVersion(x.key)).Str("client", r.c.info.Client).
-		Msg("a client uses a newer version of this API than ackproxy knows: " + cost + " (update ackproxy)")
+
+	s.log.Warn().Str("api", codec.Name(x.key)).Int16("version", x.version).
+		Int16("reads_up_to", codec.MaxVersion(x.key)).
+		Str("client", r.conn.info.Client).
+		Msg("a client uses a newer version of this API than ackproxy knows: " + consequence + " (update ackproxy)")
 }

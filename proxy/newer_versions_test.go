@@ -45,13 +45,16 @@ func TestClientIDIsRemembered(t *testing.T) {
 			d := connect(t, Config{Observers: []policy.Observer{seen, deliveries}}, nil)
 			d.exchange(withHeader(first, []byte("billing-1"), true), opaqueReply(1, 10))
 			d.exchange(withHeader(shareFetch(2, 0), nil, false), reply(delivery(0, ordersID), 2))
+
 			for _, id := range [][]byte{nil, []byte("other"), nil, {}} {
 				d.exchange(withHeader(shareAck(3, 1, 1), id, true), shareAckReply(3, 0))
 			}
+
 			got := []string{<-deliveries.ids}
 			for _, o := range seen.seen() {
 				got = append(got, string(o.Request.ClientID))
 			}
+
 			if want := []string{"billing-1", "billing-1", "other", "other", ""}; !slices.Equal(got, want) {
 				t.Errorf("client ids: got %q, want %q", got, want)
 			}
@@ -65,35 +68,51 @@ func (*clientsOfDeliveries) Observe(*policy.Outcome)        {}
 func (*clientsOfDeliveries) Lapsed(*policy.Lapse)           {}
 func (c *clientsOfDeliveries) Delivered(d *policy.Delivery) { c.ids <- d.Client.ClientID }
 
-// In a newer ApiVersions, the proxy still reads the client's software and limits the versions. It says so once, and only
-// when a broker has served the version.
+// In a newer ApiVersions, the proxy still reads the client's software and limits the versions. It says so once, and
+// only when a broker has served the version.
 func TestNewerApiVersions(t *testing.T) {
 	t.Parallel()
 	seen := &recorder{}
 	d := connect(t, Config{Observers: []policy.Observer{seen}}, nil)
-	newer := inVersion(request(&kmsg.ApiVersionsRequest{ClientSoftwareName: "apache-kafka-java", ClientSoftwareVersion: "4.5.0"}, 5, 1), 6)
+	newer := inVersion(request(&kmsg.ApiVersionsRequest{
+		ClientSoftwareName:    "apache-kafka-java",
+		ClientSoftwareVersion: "4.5.0",
+	}, 5, 1), 6)
+
 	d.exchange(newer, reply(&kmsg.ApiVersionsResponse{ErrorCode: kerr.UnsupportedVersion.Code}, 1))
 	if d.log.String() != "" {
 		t.Errorf("a claim was logged: %s", d.log)
 	}
 
 	answer := func(shareFetch int16) []byte {
-		m := &kmsg.ApiVersionsResponse{Version: 5, FinalizedFeaturesEpoch: -1, ApiKeys: []kmsg.ApiVersionsResponseApiKey{
-			{ApiKey: codec.KeyApiVersions, MaxVersion: 6}, {ApiKey: codec.KeyShareFetch, MinVersion: 1, MaxVersion: shareFetch},
-		}}
+		m := &kmsg.ApiVersionsResponse{
+			Version:                5,
+			FinalizedFeaturesEpoch: -1,
+			ApiKeys: []kmsg.ApiVersionsResponseApiKey{
+				{ApiKey: codec.KeyApiVersions, MaxVersion: 6}, {
+					ApiKey:     codec.KeyShareFetch,
+					MinVersion: 1,
+					MaxVersion: shareFetch,
+				},
+			},
+		}
 		return sized(append(reply(m, 1), "a new field"...))
 	}
+
 	for range 2 {
 		d.send(newer)
 		d.write(d.broker, answer(3))
 		d.expect(d.client, answer(2))
 	}
+
 	d.exchange(shareAck(2, 1, 1), shareAckReply(2, 0))
 	if software := seen.seen()[0].Request.Software; software != "apache-kafka-java/4.5.0" {
 		t.Errorf("client software: got %q, want apache-kafka-java/4.5.0", software)
 	}
+
 	log := d.log.String()
-	if strings.Count(log, `"api":"ApiVersions","version":6`) != 1 || strings.Count(log, `"api":"ShareFetch","version":3`) != 1 {
+	if strings.Count(log, `"api":"ApiVersions","version":6`) != 1 ||
+		strings.Count(log, `"api":"ShareFetch","version":3`) != 1 {
 		t.Errorf("log: got %s, want ApiVersions v6 and ShareFetch v3 once each", log)
 	}
 }
@@ -110,7 +129,8 @@ func (everything) Intercept(*policy.Request, []policy.Target) policy.Interceptio
 // A newer request that policies have to skip passes, and is logged once.
 func TestNewerRequestsAreLoggedOnce(t *testing.T) {
 	t.Parallel()
-	for _, key := range []int16{codec.KeyShareGroupHeartbeat, codec.KeyInitProducerID, codec.KeyEndTxn, codec.KeySASLAuthenticate, codec.KeyAddRaftVoter} {
+	for _, key := range []int16{codec.KeyShareGroupHeartbeat, codec.KeyInitProducerID, codec.KeyEndTxn,
+		codec.KeySASLAuthenticate, codec.KeyAddRaftVoter} {
 		chain, err := policy.NewChain()
 		if err == nil {
 			_, err = chain.Invite(policy.Member{Policy: everything{}})
@@ -118,16 +138,20 @@ func TestNewerRequestsAreLoggedOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		d := connect(t, Config{Policies: chain}, nil)
 		highest := codec.MaxVersion(key)
 		newer := inVersion(request(kmsg.RequestForKey(key), highest, 1), highest+1)
 		d.send(newer)
+
 		if d.log.String() != "" {
 			t.Errorf("a claim was logged: %s", d.log)
 		}
+
 		d.answer(opaqueReply(1, 10))
 		d.exchange(newer, opaqueReply(1, 10))
-		if log := d.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, `"api":"`+codec.Name(key)+`"`) {
+		if log := d.log.String(); strings.Count(log, "\n") != 1 ||
+			!strings.Contains(log, `"api":"`+codec.Name(key)+`"`) {
 			t.Errorf("want one log message about %s, got %s", codec.Name(key), log)
 		}
 	}
@@ -137,7 +161,7 @@ func TestNewerRequestsAreLoggedOnce(t *testing.T) {
 func TestKnownVersionsAreRead(t *testing.T) {
 	t.Parallel()
 	for key := int16(0); codec.Known(key); key++ {
-		if !isLimited(key) && costOfNewer(key) == "" {
+		if !isVersionCapped(key) && unknownVersionConsequence(key) == "" {
 			continue
 		}
 		if read := kmsg.RequestForKey(key).MaxVersion(); read < codec.MaxVersion(key) {

@@ -35,27 +35,38 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	base := testkit.Ports(t, 8)
-	cfg := Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "127.0.0.1", BrokerPortsBase: base + 1, StateDir: dir}
+	cfg := Config{
+		Bootstrap:       fmt.Sprint("127.0.0.1:", base),
+		Advertise:       "127.0.0.1",
+		BrokerPortsBase: base + 1,
+		StateDir:        dir,
+	}
+
 	first, second := script(t, answering(echo)), script(t, answering(echo))
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	guide := s.topology.Guide(nil, nil)
 	for id, addr := range map[int32]string{2: first, 5: second} {
 		to, _ := net.ResolveTCPAddr("tcp", addr)
-		if host, port, ok := guide.Locate(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" || int(port) != base+1+int(id) {
+		if host, port, ok := guide.Locate(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" ||
+			int(port) != base+1+int(id) {
 			t.Fatalf("node %d: got %s:%d, %v, want 127.0.0.1:%d", id, host, port, ok, base+1+int(id))
 		}
 	}
+
 	s.Shutdown(context.Background())
 	text, err := os.ReadFile(filepath.Join(dir, "nodes.json"))
-	if want := fmt.Sprintf(`{"version":1,"nodes":{"2":%q,"5":%q}}`, first, second); err != nil || strings.TrimSpace(string(text)) != want {
+	if want := fmt.Sprintf(`{"version":1,"nodes":{"2":%q,"5":%q}}`, first, second); err != nil ||
+		strings.TrimSpace(string(text)) != want {
 		t.Errorf("nodes.json: error %v, got %s, want %s", err, text, want)
 	}
 	if s, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
+
 	serve(t, s)
 	for id, addr := range map[int32]string{2: first, 5: second} {
 		c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", base+1+int(id)))
@@ -63,12 +74,14 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
+
 		c.SetDeadline(time.Now().Add(time.Minute))
 		c.Write(opaque(1, 0))
 		if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
 			t.Errorf("node %d: did not get response 1 (error: %v)", id, err)
 		}
-		if l := s.Listeners(); len(l) != 3 || l[1].Name != "broker-2" || l[2].Name != "broker-5" || id == 5 && l[2].Upstream != fmt.Sprint([]string{addr}) {
+		if l := s.Listeners(); len(l) != 3 || l[1].Name != "broker-2" || l[2].Name != "broker-5" ||
+			id == 5 && l[2].Upstream != fmt.Sprint([]string{addr}) {
 			t.Errorf("listeners: got %+v, want bootstrap, broker-2, and broker-5 with its saved address", l)
 		}
 	}
@@ -82,24 +95,33 @@ func TestUnusableState(t *testing.T) {
 	os.WriteFile(file, nil, 0o600)
 	asDir := t.TempDir()
 	os.Mkdir(filepath.Join(asDir, "nodes.json"), 0o700)
-	for dir, says := range map[string]string{filepath.Join(file, "state"): "state.dir", "/dev/null": "state.dir", asDir: "nodes.json"} {
+
+	for dir, says := range map[string]string{
+		filepath.Join(file, "state"): "state.dir",
+		"/dev/null":                  "state.dir",
+		asDir:                        "nodes.json",
+	} {
 		_, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", port), StateDir: dir})
 		if err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: got %v, want an error with %q", dir, err, says)
 		}
 	}
-	for _, text := range []string{"{]", "[", "[]", "nodes", `{"version":0}`, `{"version":1,"nodes":{"x":"a:1"}}`, `{"version":1,"nodes":{"-1":"a:1"}}`,
+
+	for _, text := range []string{"{]", "[", "[]", "nodes", `{"version":0}`, `{"version":1,"nodes":{"x":"a:1"}}`,
+		`{"version":1,"nodes":{"-1":"a:1"}}`,
 		`{"version":1,"nodes":{"1":"no port"}}`, `{"version":1,"nodes":{"1":7}}`} {
 		dir := t.TempDir()
 		os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(text), 0o600)
 		_, err := New(Config{Bootstrap: fmt.Sprint("127.0.0.1:", port), StateDir: dir})
-		if err == nil || !strings.Contains(err.Error(), filepath.Join(dir, "nodes.json")) || !strings.Contains(err.Error(), "remove it") || strings.Contains(err.Error(), "nil") {
+		if err == nil || !strings.Contains(err.Error(), filepath.Join(dir, "nodes.json")) ||
+			!strings.Contains(err.Error(), "remove it") || strings.Contains(err.Error(), "nil") {
 			t.Errorf("%q: got %v, want an error that names the file and says to remove it", text, err)
 		}
 		if left, _ := os.ReadFile(filepath.Join(dir, "nodes.json")); string(left) != text {
 			t.Errorf("%q was replaced with %q", text, left)
 		}
 	}
+
 	nothingBound(t, port)
 }
 
@@ -113,8 +135,16 @@ func TestPortInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
+
 	upstream := script(t, answering(echo))
-	cfg := Config{Upstream: []string{upstream}, Bootstrap: fmt.Sprint("127.0.0.1:", base), BrokerPortsBase: base, Nodes: map[int32]string{1: "a:1", 2: "b:1", 3: "c:1"}, Log: zerolog.New(log)}
+	cfg := Config{
+		Upstream:        []string{upstream},
+		Bootstrap:       fmt.Sprint("127.0.0.1:", base),
+		BrokerPortsBase: base,
+		Nodes:           map[int32]string{1: "a:1", 2: "b:1", 3: "c:1"},
+		Log:             zerolog.New(log),
+	}
+
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -125,6 +155,7 @@ func TestPortInUse(t *testing.T) {
 	if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "listen.bootstrap") {
 		t.Errorf("a second one on the same port: %v", err)
 	}
+
 	s.topology.ProbeInterval = time.Millisecond
 	serve(t, s)
 	taken.Close()
@@ -148,6 +179,7 @@ func TestNodeMoves(t *testing.T) {
 		m.Brokers = append(m.Brokers, b)
 		return reply(m, idOf(f, false))
 	}))
+
 	s := start(t, Config{Upstream: []string{bootstrap}, StateDir: t.TempDir()}, nil)
 	c := dial(t, s)
 	port := int32(0)
@@ -157,15 +189,18 @@ func TestNodeMoves(t *testing.T) {
 		f, err := readFrame(c)
 		m := kmsg.NewPtrMetadataResponse()
 		m.SetVersion(9)
+
 		if err != nil || m.ReadFrom(f[9:]) != nil || len(m.Brokers) != 1 || port != 0 && m.Brokers[0].Port != port {
 			t.Fatalf("metadata: got error %v and brokers %v, want one broker on an unchanged port", err, m.Brokers)
 		}
+
 		port = m.Brokers[0].Port
 		n, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer n.Close()
+
 		n.SetDeadline(time.Now().Add(time.Minute))
 		n.Write(opaque(2, 0))
 		if f, err = readFrame(n); err != nil || string(f[8:]) != name {
@@ -182,9 +217,11 @@ func TestDialsItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.topology.ProbeInterval = time.Hour
 	s.topology.NoteReached()
 	serve(t, s)
+
 	if c, err := net.Dial("tcp", s.Addr()); err == nil { // fails if the connection is reset at once
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(time.Minute))
@@ -192,8 +229,12 @@ func TestDialsItself(t *testing.T) {
 			t.Errorf("got error %v and bytes %q, want a close without a response", err, p)
 		}
 	}
-	testkit.Eventually(t, "the refusal", func() bool { return testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "dial_error")) > 0 })
-	if n := testutil.ToFloat64(s.metrics.total.WithLabelValues("broker", "ok")); n != 0 {
+
+	testkit.Eventually(t, "the refusal", func() bool {
+		return testutil.ToFloat64(s.metrics.connectionsTotal.WithLabelValues("broker", "dial_error")) > 0
+	})
+
+	if n := testutil.ToFloat64(s.metrics.connectionsTotal.WithLabelValues("broker", "ok")); n != 0 {
 		t.Errorf("connected to itself %v times", n)
 	}
 }

@@ -54,6 +54,7 @@ func mixed(rnd *rand.Rand, id int32) (frame []byte, owed bool) {
 	case 7:
 		return shareAck(id, 4, 4000+rnd.IntN(4000)), true // larger than the buffer
 	}
+
 	return opaque(id, rnd.IntN(3000)), true
 }
 
@@ -70,6 +71,7 @@ func mixedAnswer(frame []byte) []byte {
 	case codec.KeyHeartbeat, 10001:
 		return opaqueReply(id, len(frame)%50)
 	}
+
 	r := kmsg.ResponseForKey(key)
 	r.SetVersion(version)
 	if f, ok := r.(*kmsg.FetchResponse); ok {
@@ -103,6 +105,7 @@ func order(t *testing.T, src source, limit int) {
 		mu.Unlock()
 		return mixedAnswer(f)
 	}))
+
 	seen := new(recorder)
 	s := start(t, Config{Upstream: []string{addr}, MaxInFlight: limit, Observers: []policy.Observer{seen}}, src)
 	c := dial(t, s)
@@ -110,6 +113,7 @@ func order(t *testing.T, src source, limit int) {
 	var sent []byte
 	var owed []int32
 	acks := 0
+
 	for i := range int32(testenv.Rounds(1000, 200)) {
 		id := i * 7919 // ids that are neither small nor consecutive
 		f, answered := mixed(rnd, id)
@@ -121,6 +125,7 @@ func order(t *testing.T, src source, limit int) {
 			acks++
 		}
 	}
+
 	wrote := make(chan error, 1)
 	go func() { _, err := io.Copy(c, bytes.NewReader(sent)); wrote <- err }()
 	for i, id := range owed {
@@ -133,24 +138,28 @@ func order(t *testing.T, src source, limit int) {
 			t.Fatalf("answer %d: correlation id %d, want %d", i, got, id)
 		}
 	}
+
 	if err := <-wrote; err != nil {
 		t.Fatal(err)
 	}
+
 	// The last request may be one that gets no answer, so the answers do not show that the broker has read it.
 	testkit.Eventually(t, "as many bytes at the broker as were sent", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(received) >= len(sent)
 	})
+
 	mu.Lock()
 	defer mu.Unlock()
+
 	if !bytes.Equal(received, sent) {
 		t.Errorf("the broker received %d bytes that differ from the %d sent", len(received), len(sent))
 	}
 	if got := len(seen.seen()); got != acks {
 		t.Errorf("%d outcomes observed, %d acknowledgements sent", got, acks)
 	}
-	testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.buffered() == 0 })
+	testkit.Eventually(t, "held bytes given back", func() bool { return s.limits.bufferedBytes() == 0 })
 }
 
 // TestAnswersPassUnchanged: if nothing has to be changed in an answer, the client gets exactly the bytes that the
@@ -165,16 +174,19 @@ func TestAnswersPassUnchanged(t *testing.T) {
 				sent = append(sent, opaque(i, rnd.IntN(100))...)
 				all = append(all, opaqueReply(i, 1<<rnd.IntN(21))...)
 			}
+
 			addr := script(t, func(c peer) {
 				if _, err := io.CopyN(io.Discard, c, int64(len(sent))); err != nil {
 					return
 				}
 				c.Write(all)
 			})
+
 			c := dial(t, start(t, Config{Upstream: []string{addr}}, src))
 			if _, err := c.Write(sent); err != nil {
 				t.Fatal(err)
 			}
+
 			got := make([]byte, len(all))
 			if _, err := io.ReadFull(c, got); err != nil {
 				t.Fatal(err)
@@ -222,17 +234,21 @@ func TestRefusalComesInOrder(t *testing.T) {
 				}
 				return echo(f)
 			}))
+
 			s := start(t, Config{Upstream: []string{addr}}, src)
 			c := dial(t, s)
 			bad := request(kmsg.NewPtrShareAcknowledgeRequest(), 1, 3)
 			bad[7] = 77 // a version that was not offered
+
 			if _, err := c.Write(slices.Concat(opaque(1, 10), opaque(2, 10))); err != nil {
 				t.Fatal(err)
 			}
+
 			<-asked
 			if _, err := c.Write(bad); err != nil {
 				t.Fatal(err)
 			}
+
 			testkit.Eventually(t, "the refusal", func() bool { return oneHalf(s) })
 			close(answer)
 			for id := int32(1); id <= 2; id++ {
@@ -240,6 +256,7 @@ func TestRefusalComesInOrder(t *testing.T) {
 					t.Fatalf("in place of answer %d: %x, %v", id, f, err)
 				}
 			}
+
 			if rest, err := closedBy(c); err != nil || len(rest) > 0 {
 				t.Errorf("after the answers: %x, %v", rest, err)
 			}

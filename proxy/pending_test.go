@@ -16,7 +16,7 @@ func TestPendingOrder(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int{1, 2, 5, 64} {
 		rnd := rand.New(rand.NewPCG(uint64(limit), 1))
-		p := new(pending).init(limit, nil)
+		p := new(inFlightQueue).init(limit, nil)
 		var next, matched, done int32
 		for range 20_000 {
 			switch rnd.IntN(3) {
@@ -32,9 +32,9 @@ func TestPendingOrder(t *testing.T) {
 					next++
 				}
 			case 1:
-				x, err := p.match(matched * 31)
+				x, err := p.matchResponse(matched * 31)
 				if matched == next {
-					if !errors.Is(err, errOutOfStep) {
+					if !errors.Is(err, errCorrelationMismatch) {
 						t.Fatal(err)
 					}
 					break
@@ -46,21 +46,25 @@ func TestPendingOrder(t *testing.T) {
 			case 2:
 				if n := int(matched - done); n > 0 {
 					n = 1 + rnd.IntN(n)
-					p.finish(n)
+					p.removeOldest(n)
 					done += int32(n)
 				}
 			}
 		}
-		lost := p.unanswered()
+
+		lost := p.closeAndTakeUnmatched()
 		if len(lost) != int(next-matched) {
 			t.Errorf("%d unanswered, want %d", len(lost), next-matched)
 		}
+
 		for i, x := range lost {
 			if x.correlationID != (matched+int32(i))*31 {
-				t.Errorf("unanswered request %d: got correlation id %d, want %d", i, x.correlationID, (matched+int32(i))*31)
+				t.Errorf("unanswered request %d: got correlation id %d, want %d",
+					i, x.correlationID, (matched+int32(i))*31)
 			}
 		}
-		if more := p.unanswered(); len(more) != 0 {
+
+		if more := p.closeAndTakeUnmatched(); len(more) != 0 {
 			t.Errorf("%d unanswered a second time", len(more))
 		}
 	}
@@ -69,12 +73,12 @@ func TestPendingOrder(t *testing.T) {
 // A wrong correlation id matches nothing, and the oldest exchange does not change.
 func TestPendingMismatch(t *testing.T) {
 	t.Parallel()
-	p := new(pending).init(4, nil)
+	p := new(inFlightQueue).init(4, nil)
 	p.push(exchange{correlationID: 7}, true)
-	if _, err := p.match(8); !errors.Is(err, errOutOfStep) {
+	if _, err := p.matchResponse(8); !errors.Is(err, errCorrelationMismatch) {
 		t.Error(err)
 	}
-	if x, err := p.match(7); err != nil || x.correlationID != 7 {
+	if x, err := p.matchResponse(7); err != nil || x.correlationID != 7 {
 		t.Errorf("matched %v with error %v, want correlation id 7", x, err)
 	}
 }
@@ -82,7 +86,7 @@ func TestPendingMismatch(t *testing.T) {
 // A push that waits continues when there is room, and gives up when the connection ends.
 func TestPendingWaits(t *testing.T) {
 	t.Parallel()
-	p := new(pending).init(1, nil)
+	p := new(inFlightQueue).init(1, nil)
 	p.push(exchange{correlationID: 1}, true)
 	var wait sync.WaitGroup
 	wait.Go(func() {
@@ -93,33 +97,36 @@ func TestPendingWaits(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if _, err := p.match(1); err != nil {
+
+	if _, err := p.matchResponse(1); err != nil {
 		t.Error(err)
 	}
-	p.finish(1)
-	testkit.Eventually(t, "the second exchange", func() bool { _, err := p.match(2); return err == nil })
+
+	p.removeOldest(1)
+	testkit.Eventually(t, "the second exchange", func() bool { _, err := p.matchResponse(2); return err == nil })
 	p.close()
 	wait.Wait()
 }
 
-// What exchanges keep beyond freeKept is claimed from the limits, and returned at the end, whatever the order of
-// operations.
+// What exchanges keep beyond unaccountedBytesPerConn is claimed from the limits, and returned at the end, whatever the
+// order of operations.
 func TestPendingClaimsMemory(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(7, 1))
 	l := &relay.Budget{Size: 1 << 30}
-	p := new(pending).init(8, func() *relay.Budget { return l })
+	p := new(inFlightQueue).init(8, func() *relay.Budget { return l })
 	var inside []int
 	var id int32
 	sum := 0
+
 	for range 20_000 {
-		if kept := rnd.IntN(freeKept / 2); rnd.IntN(2) == 0 && len(inside) < 8 {
+		if kept := rnd.IntN(unaccountedBytesPerConn / 2); rnd.IntN(2) == 0 && len(inside) < 8 {
 			if rnd.IntN(4) == 0 {
-				if err := p.reserve(kept / 2); err != nil {
+				if err := p.reserveMemory(kept / 2); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if ok, err := p.push(exchange{correlationID: id, kept: kept}, false); !ok || err != nil {
+			if ok, err := p.push(exchange{correlationID: id, retainedBytes: kept}, false); !ok || err != nil {
 				t.Fatalf("push() = %v, %v, want true, nil", ok, err)
 			}
 			id++
@@ -127,29 +134,32 @@ func TestPendingClaimsMemory(t *testing.T) {
 		} else if n := len(inside); n > 0 {
 			n = 1 + rnd.IntN(n)
 			for i := range n {
-				if _, err := p.match(id - int32(len(inside)) + int32(i)); err != nil {
+				if _, err := p.matchResponse(id - int32(len(inside)) + int32(i)); err != nil {
 					t.Fatal(err)
 				}
 				sum -= inside[i]
 			}
 			inside = inside[n:]
-			p.finish(n)
+			p.removeOldest(n)
 		}
-		if got, want := int(l.Used()), max(0, sum-freeKept); got != want {
+
+		if got, want := int(l.Used()), max(0, sum-unaccountedBytesPerConn); got != want {
 			t.Fatalf("%d taken, want %d", got, want)
 		}
 	}
+
 	for len(inside) < 8 {
-		p.push(exchange{kept: freeKept}, false)
-		inside = append(inside, freeKept)
+		p.push(exchange{retainedBytes: unaccountedBytesPerConn}, false)
+		inside = append(inside, unaccountedBytesPerConn)
 	}
-	if err := p.reserve(freeKept); err != nil {
+
+	if err := p.reserveMemory(unaccountedBytesPerConn); err != nil {
 		t.Fatal(err)
 	}
-	if p.unanswered(); l.Used() != 0 {
+	if p.closeAndTakeUnmatched(); l.Used() != 0 {
 		t.Errorf("%d bytes are still taken", l.Used())
 	}
-	if err := p.reserve(freeKept); !errors.Is(err, relay.ErrClosed) {
+	if err := p.reserveMemory(unaccountedBytesPerConn); !errors.Is(err, relay.ErrClosed) {
 		t.Error(err)
 	}
 }
@@ -158,49 +168,60 @@ func TestPendingClaimsMemory(t *testing.T) {
 // little is not affected. No connection waits for other connections.
 func TestPendingWaitsForMemory(t *testing.T) {
 	t.Parallel()
-	l := &relay.Budget{Size: 100 * freeKept}
+	l := &relay.Budget{Size: 100 * unaccountedBytesPerConn}
 	others := relay.Reservation{From: func() *relay.Budget { return l }}
-	if err := others.Set(60 * freeKept); err != nil {
+	if err := others.Set(60 * unaccountedBytesPerConn); err != nil {
 		t.Fatal(err)
 	}
-	p := new(pending).init(16, func() *relay.Budget { return l })
+
+	p := new(inFlightQueue).init(16, func() *relay.Budget { return l })
 	push := func(id int32, kept int, want bool) {
 		t.Helper()
-		if ok, err := p.push(exchange{correlationID: id, kept: kept}, false); ok != want || err != nil {
+		if ok, err := p.push(exchange{correlationID: id, retainedBytes: kept}, false); ok != want || err != nil {
 			t.Fatalf("push() = %v, %v, want %v, nil", ok, err, want)
 		}
 	}
-	push(1, freeKept/2, true)
-	push(2, freeKept/2, true)
-	push(3, 5*freeKept, false)
+
+	push(1, unaccountedBytesPerConn/2, true)
+	push(2, unaccountedBytesPerConn/2, true)
+	push(3, 5*unaccountedBytesPerConn, false)
 	var wait sync.WaitGroup
 	wait.Go(func() {
-		if ok, err := p.push(exchange{correlationID: 3, kept: 5 * freeKept}, true); !ok || err != nil {
+		if ok, err := p.push(exchange{correlationID: 3, retainedBytes: 5 * unaccountedBytesPerConn}, true); !ok ||
+			err != nil {
 			t.Errorf("push() = %v, %v, want true, nil", ok, err)
 		}
 	})
+
 	for id := range int32(2) {
-		if _, err := p.match(1 + id); err != nil {
+		if _, err := p.matchResponse(1 + id); err != nil {
 			t.Fatal(err)
 		}
-		p.finish(1)
+		p.removeOldest(1)
 	}
+
 	wait.Wait()
 	push(4, 0, true) // keeps nothing
 	push(5, 1, false)
-	if got := l.Used(); got != 64*freeKept+1 {
-		t.Errorf("reserved bytes: got %d, want %d", got, 64*freeKept+1)
+
+	if got := l.Used(); got != 64*unaccountedBytesPerConn+1 {
+		t.Errorf("reserved bytes: got %d, want %d", got, 64*unaccountedBytesPerConn+1)
 	}
-	if _, err := p.push(exchange{correlationID: 5, kept: 50 * freeKept}, false); !errors.Is(err, relay.ErrBuffered) {
+	if _, err := p.push(exchange{
+		correlationID: 5,
+		retainedBytes: 50 * unaccountedBytesPerConn,
+	}, false); !errors.Is(err, relay.ErrBuffered) {
 		t.Error(err)
 	}
+
 	for id := range int32(2) { // exchanges that did not enter are not counted
-		if _, err := p.match(3 + id); err != nil {
+		if _, err := p.matchResponse(3 + id); err != nil {
 			t.Fatal(err)
 		}
-		p.finish(1)
+		p.removeOldest(1)
 	}
-	if got := l.Used(); got != 60*freeKept {
-		t.Errorf("reserved bytes: got %d, want %d", got, 60*freeKept)
+
+	if got := l.Used(); got != 60*unaccountedBytesPerConn {
+		t.Errorf("reserved bytes: got %d, want %d", got, 60*unaccountedBytesPerConn)
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Outage is a time in which the proxy cannot connect to a broker, or to any. The proxy looks for outages every ten seconds.
+// Outage is a time in which the proxy cannot connect to a broker, or to any. The proxy looks for outages every ten
+// seconds.
 type Outage struct {
 	Upstream   string // the address of the broker, or with AllBrokers the bootstrap addresses
 	AllBrokers bool
@@ -32,6 +33,7 @@ func (c routeCollector) Collect(out chan<- prometheus.Metric) {
 		if r.Unreachable {
 			value = 1
 		}
-		out <- prometheus.MustNewConstMetric(unreachableDesc, prometheus.GaugeValue, value, r.Route, strings.ToValidUTF8(r.Upstream, "?"))
+		out <- prometheus.MustNewConstMetric(unreachableDesc, prometheus.GaugeValue, value, r.Route,
+			strings.ToValidUTF8(r.Upstream, "?"))
 	}
 }

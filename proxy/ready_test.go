@@ -46,7 +46,11 @@ func namedCluster(t *testing.T, id string, login bool, nodes ...int32) (bootstra
 				case key == codec.KeyMetadata:
 					m := &kmsg.MetadataResponse{Version: version, ClusterID: &id}
 					for _, node := range nodes {
-						m.Brokers = append(m.Brokers, kmsg.MetadataResponseBroker{NodeID: node, Host: "127.0.0.1", Port: port.Load()})
+						m.Brokers = append(m.Brokers, kmsg.MetadataResponseBroker{
+							NodeID: node,
+							Host:   "127.0.0.1",
+							Port:   port.Load(),
+						})
 					}
 					c.Write(reply(m, idOf(f, false)))
 				default:
@@ -55,6 +59,7 @@ func namedCluster(t *testing.T, id string, login bool, nodes ...int32) (bootstra
 			}
 		}
 	}
+
 	broker = script(t, serve(id))
 	at, _ := net.ResolveTCPAddr("tcp", broker)
 	port.Store(int32(at.Port))
@@ -65,12 +70,15 @@ func namedCluster(t *testing.T, id string, login bool, nodes ...int32) (bootstra
 func probed(t *testing.T, cfg Config, upstream string) (*Server, *heard) {
 	t.Helper()
 	log := new(heard)
-	cfg.Bootstrap, cfg.Advertise, cfg.Upstream, cfg.Log, cfg.DrainTimeout = "127.0.0.1:0", "127.0.0.1", []string{upstream}, zerolog.New(log), 1
+	cfg.Bootstrap, cfg.Advertise, cfg.Upstream, cfg.Log, cfg.DrainTimeout = "127.0.0.1:0", "127.0.0.1",
+		[]string{upstream}, zerolog.New(log), 1
 	bePatient(&cfg)
+
 	s, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	serve(t, s)
 	testkit.Eventually(t, "the first probe", func() bool { ended, _ := s.topology.LastProbe(); return ended })
 	return s, log
@@ -99,7 +107,11 @@ func answerTo(c net.Conn, request []byte) string {
 
 func TestNotReadyWithoutAKafkaAnswer(t *testing.T) {
 	t.Parallel()
-	for answer, want := range map[string]string{"\x15\x03\x03\x00\x02\x02\x50": "upstream.tls.enabled", "": "upstream.tls.enabled", "HTTP/1.1 400\r\n": "HTTP"} {
+	for answer, want := range map[string]string{
+		"\x15\x03\x03\x00\x02\x02\x50": "upstream.tls.enabled",
+		"":                             "upstream.tls.enabled",
+		"HTTP/1.1 400\r\n":             "HTTP",
+	} {
 		s, _ := probed(t, Config{}, script(t, func(c peer) { readFrame(c); c.Write([]byte(answer)) }))
 		answerTo(dial(t, s), opaque(1, 0))
 		if err := s.Ready(); !strings.Contains(fmt.Sprint(err), want) {
@@ -112,12 +124,15 @@ func TestLargeBrokerIDs(t *testing.T) {
 	t.Parallel()
 	upstream, _ := namedCluster(t, "a", false, 100001, 100002)
 	s, log := probed(t, Config{BrokerPortsBase: 19100}, upstream)
-	if err := s.Ready(); !strings.Contains(fmt.Sprint(err), "listen.broker_ports.nodes") || !strings.Contains(log.String(), "listen.broker_ports.nodes") {
+	if err := s.Ready(); !strings.Contains(fmt.Sprint(err), "listen.broker_ports.nodes") ||
+		!strings.Contains(log.String(), "listen.broker_ports.nodes") {
 		t.Errorf("Ready() = %v, want it and the log to name listen.broker_ports.nodes\n%s", err, log)
 	}
+
 	port := testkit.Ports(t, 1)
 	s, log = probed(t, Config{BrokerPortsBase: port - 1, BrokerPorts: map[int32]int{100001: port}}, upstream)
-	if n := testutil.ToFloat64(s.metrics.unserved); s.Ready() != nil || n != 1 || answerTo(dialNode(t, s, 100001), opaque(1, 0)) != "a" {
+	if n := testutil.ToFloat64(s.metrics.unservedBrokers); s.Ready() != nil || n != 1 ||
+		answerTo(dialNode(t, s, 100001), opaque(1, 0)) != "a" {
 		t.Errorf("Ready() = %v with %v unserved brokers, want nil, 1 and node 100001 served", s.Ready(), n)
 	}
 	if s.topology.OpenRoute(1) != nil || !strings.Contains(log.String(), "belongs to node 100001") {
@@ -142,22 +157,28 @@ func TestStateBelongsToItsCluster(t *testing.T) {
 			_, old := namedCluster(t, "old", c.login, 1, 2)
 			upstream, broker := namedCluster(t, "new", c.login, 1)
 			file, metadata := filepath.Join(t.TempDir(), "nodes.json"), request(kmsg.NewPtrMetadataRequest(), 9, 1)
-			os.WriteFile(file, fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":%[1]q}%s}`, old, strings.ReplaceAll(c.fields, "UPSTREAM", upstream)), 0o600)
+			os.WriteFile(file, fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":%[1]q}%s}`, old,
+				strings.ReplaceAll(c.fields, "UPSTREAM", upstream)), 0o600)
 			s, _ := probed(t, Config{StateDir: filepath.Dir(file)}, upstream)
+
 			running := dialNode(t, s, 1)
 			if got := answerTo(running, opaque(1, 0)); got != c.first {
 				t.Errorf("first response: got %q, want %q", got, c.first)
 			}
+
 			answerTo(running, metadata)
 			answerTo(dial(t, s), metadata)
 			if got := answerTo(running, opaque(2, 0)); got != map[bool]string{true: "closed", false: "new"}[c.login] {
 				t.Errorf("running client: got %q, want closed with authentication and new without", got)
 			}
-			if one, two := answerTo(dialNode(t, s, 1), opaque(1, 0)), answerTo(dialNode(t, s, 2), opaque(1, 0)); one != "new" || two != "new bootstrap" {
+			if one, two := answerTo(dialNode(t, s, 1), opaque(1, 0)),
+				answerTo(dialNode(t, s, 2), opaque(1, 0)); one != "new" || two != "new bootstrap" {
 				t.Errorf("the ports lead to %q and %q, want new and new bootstrap", one, two)
 			}
+
 			s.Shutdown(context.Background())
-			want := fmt.Sprintf(`{"version":1,"nodes":{"1":%q},"cluster_id":"new","upstream":[%q]}`+"\n", broker, upstream)
+			want := fmt.Sprintf(`{"version":1,"nodes":{"1":%q},"cluster_id":"new","upstream":[%q]}`+"\n",
+				broker, upstream)
 			if got, _ := os.ReadFile(file); string(got) != want {
 				t.Errorf("state file: got %swant %s", got, want)
 			}
@@ -169,7 +190,8 @@ func TestConfirmedStateKeepsBrokersThatAreDown(t *testing.T) {
 	t.Parallel()
 	upstream, broker := namedCluster(t, "a", false, 1)
 	dir := t.TempDir()
-	os.WriteFile(filepath.Join(dir, "nodes.json"), fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":"down.example:1"}}`, broker), 0o600)
+	os.WriteFile(filepath.Join(dir, "nodes.json"),
+		fmt.Appendf(nil, `{"version":1,"nodes":{"1":%q,"2":"down.example:1"}}`, broker), 0o600)
 	s, _ := probed(t, Config{StateDir: dir}, upstream)
 	if addr := fmt.Sprint(s.topology.Targets(s.node(2))); addr != "[down.example:1]" {
 		t.Errorf("node 2 is at %q, want [down.example:1]", addr)
@@ -184,7 +206,8 @@ func TestNewerStateStaysUntouched(t *testing.T) {
 	os.WriteFile(file, []byte(newer), 0o600)
 	s, log := probed(t, Config{StateDir: filepath.Dir(file)}, upstream)
 	s.Shutdown(context.Background())
-	if got, _ := os.ReadFile(file); string(got) != newer || s.node(1) == nil || !strings.Contains(log.String(), "newer ackproxy") {
+	if got, _ := os.ReadFile(file); string(got) != newer || s.node(1) == nil ||
+		!strings.Contains(log.String(), "newer ackproxy") {
 		t.Errorf("state file: got %s, want it untouched, node 1 served and a warning\n%s", got, log)
 	}
 }
@@ -206,6 +229,7 @@ func TestLoginBoundToTheHostName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ownNames := []policy.EndpointMember{{Policy: names}}
 	for _, c := range []struct {
 		mechanism, text string
@@ -213,7 +237,8 @@ func TestLoginBoundToTheHostName(t *testing.T) {
 		lines           int
 		endpoints       []policy.EndpointMember
 	}{
-		{"GSSAPI", "kafka/localhost", 0, 1, nil}, {"AWS_MSK_IAM", "sign the host name", 0, 1, nil}, {"GSSAPI", "Logins", 33, 0, nil}, {"PLAIN", "Logins", 0, 0, nil},
+		{"GSSAPI", "kafka/localhost", 0, 1, nil}, {"AWS_MSK_IAM", "sign the host name", 0, 1, nil},
+		{"GSSAPI", "Logins", 33, 0, nil}, {"PLAIN", "Logins", 0, 0, nil},
 		{"GSSAPI", "Logins", 0, 0, ownNames}, {"AWS_MSK_IAM", "Logins", 0, 0, ownNames},
 	} {
 		s, log := probed(t, Config{Endpoints: c.endpoints}, script(t, answering(func(f []byte) []byte {
@@ -239,6 +264,7 @@ func TestReadyByAClientsAnswer(t *testing.T) {
 	if s.Ready() == nil {
 		t.Error("ready before any answer")
 	}
+
 	told(dial(t, s), opaque(1, 10))
 	if err := s.Ready(); err != nil {
 		t.Error(err)

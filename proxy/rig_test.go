@@ -49,12 +49,14 @@ func shareAck(id int32, epoch int32, n int) []byte {
 	r := kmsg.NewPtrShareAcknowledgeRequest()
 	group, member := "g", "m"
 	r.GroupID, r.MemberID, r.ShareSessionEpoch = &group, &member, epoch
+
 	part := kmsg.NewShareAcknowledgeRequestTopicPartition()
 	for i := range n {
 		b := kmsg.NewShareAcknowledgeRequestTopicPartitionAcknowledgementBatch()
 		b.FirstOffset, b.LastOffset, b.AcknowledgeTypes = int64(i), int64(i), []int8{1}
 		part.AcknowledgementBatches = append(part.AcknowledgementBatches, b)
 	}
+
 	topic := kmsg.NewShareAcknowledgeRequestTopic()
 	topic.TopicID = [16]byte{1}
 	topic.Partitions = append(topic.Partitions, part)
@@ -116,6 +118,7 @@ func script(t *testing.T, serve func(c peer)) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var work sync.WaitGroup
 	var mu sync.Mutex
 	open := map[net.Conn]bool{}
@@ -125,9 +128,11 @@ func script(t *testing.T, serve func(c peer)) string {
 			if err != nil {
 				return
 			}
+
 			mu.Lock()
 			open[c] = true
 			mu.Unlock()
+
 			work.Go(func() {
 				if p := atBroker(t, c); p != nil {
 					serve(p)
@@ -139,6 +144,7 @@ func script(t *testing.T, serve func(c peer)) string {
 			})
 		}
 	})
+
 	t.Cleanup(func() {
 		ln.Close()
 		mu.Lock()
@@ -187,7 +193,7 @@ func dial(t *testing.T, s *Server) peer {
 // closedBy reads until the connection ends, and returns the bytes that it got.
 func closedBy(c net.Conn) ([]byte, error) {
 	p, err := io.ReadAll(c)
-	if err != nil && everyday(err) && !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err != nil && isExpectedClose(err) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		var late net.Error
 		if errors.As(err, &late) && late.Timeout() {
 			return p, fmt.Errorf("still open: %w", err)

@@ -57,28 +57,38 @@ var configs = sync.OnceValue(func() map[relay.Side]*tls.Config {
 	if err != nil {
 		panic(err)
 	}
+
 	trusted := x509.NewCertPool()
 	trusted.AddCert(ca.Leaf)
 	return map[relay.Side]*tls.Config{
-		relay.Client: {Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true}, // for connections from clients
-		relay.Broker: {RootCAs: trusted, ServerName: "localhost", DynamicRecordSizingDisabled: true},                           // for connections to brokers
+		// for connections from clients
+		relay.Client: {
+			Certificates:                []tls.Certificate{pair},
+			SessionTicketsDisabled:      true,
+			DynamicRecordSizingDisabled: true,
+		},
+		// for connections to brokers
+		relay.Broker: {RootCAs: trusted, ServerName: "localhost", DynamicRecordSizingDisabled: true},
 	}
 })
 
 // speakTLS makes the server use TLS on the given sides.
 func speakTLS(s *Server, ends ...relay.Side) {
-	wrap := s.wrap
-	s.wrap = func(c net.Conn) net.Conn {
+	wrap := s.wrapConn
+	s.wrapConn = func(c net.Conn) net.Conn {
 		end, secure := relay.Broker, relay.ConnectTLS
 		if slices.ContainsFunc(s.Listeners(), func(l ListenerInfo) bool { return l.Addr == c.LocalAddr().String() }) {
 			end, secure = relay.Client, relay.AcceptTLS
 		}
+
 		wrapped := wrap(c)
 		if !slices.Contains(ends, end) {
 			return wrapped
 		}
+
 		ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
 		defer cancel()
+
 		t, err := secure(ctx, wrapped, configs()[end])
 		if err != nil { // the next read will end the connection
 			relay.ResetOnClose(c)

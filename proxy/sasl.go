@@ -19,117 +19,132 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/topology"
 )
 
-// illegalSASLState is the error code with which a broker refuses a step that it does not expect, such as a second authentication when sessions do not expire. The client keeps its earlier identity.
+// illegalSASLState is the error code with which a broker refuses a step that it does not expect, such as a second
+// authentication when sessions do not expire. The client keeps its earlier identity.
 const illegalSASLState = 34
 
 // saslState is the state of a client's SASL exchange, as the request loop sees it.
 type saslState struct {
 	mechanism string
-	name      string    // the name that the client claims; not proven yet
-	source    string    // how the name was found
-	step      *saslStep // the last step sent; its answer decides who the client is, and how the next request is read
-	bare      int       // tokens without a header that the client will still send
+	name      string // the name that the client claims; not proven yet
+	source    string // how the name was found
+	// the last step sent; its answer decides who the client is, and how the next request is read
+	pendingStep   *saslStep
+	rawTokensLeft int // tokens without a header that the client will still send
 }
 
 // saslStep is one request of a SASL exchange. It is kept until its answer arrives.
 type saslStep struct {
 	mechanism string
-	bare      bool              // a SaslHandshake v0: the tokens after it have no header
+	rawTokens bool              // a SaslHandshake v0: the tokens after it have no header
 	accepted  bool              // set by the response loop before the answer is written
 	principal *policy.Principal // who the client is if the broker accepts this step
 }
 
-// handshake follows a SaslHandshake. After v1, tokens are sent in SaslAuthenticate requests. After an accepted v0, they
-// are sent without a header.
-func (r *requests) handshake(x *exchange, body []byte) {
+// handleSASLHandshake follows a SaslHandshake. After v1, tokens are sent in SaslAuthenticate requests. After an
+// accepted v0, they are sent without a header.
+func (r *requestHandler) handleSASLHandshake(x *exchange, body []byte) {
 	m := kmsg.NewPtrSASLHandshakeRequest()
 	m.SetVersion(x.version)
-	if m.ReadFrom(body) != nil || len(m.Mechanism) > longestName {
+	if m.ReadFrom(body) != nil || len(m.Mechanism) > maxNameLen {
 		return
 	}
 	r.sasl = saslState{mechanism: m.Mechanism, source: "sasl:" + m.Mechanism}
-	r.expect(x, &saslStep{mechanism: m.Mechanism, bare: x.version == 0})
+	r.expectSASLResponse(x, &saslStep{mechanism: m.Mechanism, rawTokens: x.version == 0})
 }
 
-// expect makes the next request wait for the answer to x.
-func (r *requests) expect(x *exchange, step *saslStep) {
-	x.need |= needSASL
-	x.sasl, r.sasl.step = step, step
+// expectSASLResponse makes the next request wait for the answer to x.
+func (r *requestHandler) expectSASLResponse(x *exchange, step *saslStep) {
+	x.flags |= flagSASL
+	x.sasl, r.sasl.pendingStep = step, step
 }
 
-// awaitStep waits for the answer to the last SASL step, because that answer decides as whom the client sends its next
-// request. Well-behaved clients wait for it, too, so normally it has already been written.
-func (r *requests) awaitStep() error {
-	if !r.c.pending.idle(false) {
-		if err := r.h.PrepareWait(); err != nil {
+// awaitSASLResponse waits for the answer to the last SASL step, because that answer decides as whom the client sends
+// its next request. Well-behaved clients wait for it, too, so normally it has already been written.
+func (r *requestHandler) awaitSASLResponse() error {
+	if !r.conn.inFlight.isEmptyOrWait(false) {
+		if err := r.half.PrepareWait(); err != nil {
 			return err
 		}
-		stop := r.c.link.Guard()
-		answered := r.c.pending.idle(true)
+		stop := r.conn.link.Guard()
+		answered := r.conn.inFlight.isEmptyOrWait(true)
 		stop()
 		if !answered {
 			return relay.ErrClosed
 		}
 	}
-	step := r.sasl.step
-	r.sasl.step = nil
-	if !step.bare || !step.accepted {
+
+	step := r.sasl.pendingStep
+	r.sasl.pendingStep = nil
+	if !step.rawTokens || !step.accepted {
 		return nil
 	}
-	r.sasl.bare = codec.BareTokens(step.mechanism)
-	if r.sasl.bare > 0 {
+
+	r.sasl.rawTokensLeft = codec.BareTokens(step.mechanism)
+	if r.sasl.rawTokensLeft > 0 {
 		return nil
 	}
-	if !r.c.srv.cfg.SASLv0Relay {
+	if !r.conn.srv.cfg.SASLv0Relay {
 		return fmt.Errorf("%w: %q", errSASL, step.mechanism)
 	}
-	if r.c.unchecked.Load() && r.c.route.Node == topology.BootstrapNode {
-		return fmt.Errorf("%w: an unread connection cannot check the cluster of a remembered broker", topology.ErrRerouted)
+	if r.conn.clusterUnverified.Load() && r.conn.route.Node == topology.BootstrapNode {
+		return fmt.Errorf("%w: an unread connection cannot check the cluster of a remembered broker",
+			topology.ErrRerouted)
 	}
-	r.c.unparsed.Store(true)
-	r.c.srv.observe(&policy.Outcome{Kind: policy.CoverageGap, Request: policy.Request{Conn: r.c.info, Principal: *r.c.principal.Load(), Received: r.c.info.Opened},
-		Note: "SaslHandshake v0 with " + step.mechanism + ": the rest of the connection is relayed unread (protocol.sasl_v0: relay)"})
+
+	r.conn.passthrough.Store(true)
+	r.conn.srv.notifyObservers(&policy.Outcome{
+		Kind: policy.CoverageGap,
+		Request: policy.Request{
+			Conn:      r.conn.info,
+			Principal: *r.conn.principal.Load(),
+			Received:  r.conn.info.Opened,
+		},
+		Note: "SaslHandshake v0 with " + step.mechanism +
+			": the rest of the connection is relayed unread (protocol.sasl_v0: relay)",
+	})
 	return nil
 }
 
-// authenticate follows a SaslAuthenticate request. If we cannot read it but the broker accepts it, the client has no
-// name.
-func (r *requests) authenticate(x *exchange, body []byte) {
+// handleSASLAuthenticate follows a SaslAuthenticate request. If we cannot read it but the broker accepts it, the client
+// has no name.
+func (r *requestHandler) handleSASLAuthenticate(x *exchange, body []byte) {
 	m := kmsg.NewPtrSASLAuthenticateRequest()
 	m.SetVersion(x.version)
 	if m.ReadFrom(body) != nil {
 		r.sasl.name = ""
-		r.expect(x, &saslStep{mechanism: r.sasl.mechanism, principal: r.claimed()})
+		r.expectSASLResponse(x, &saslStep{mechanism: r.sasl.mechanism, principal: r.claimedPrincipal()})
 		return
 	}
-	r.token(x, m.SASLAuthBytes)
+	r.parseSASLToken(x, m.SASLAuthBytes)
 }
 
-// token reads the name that a client claims. Nothing else from the token is kept. The name counts only after the broker
-// has accepted the exchange.
-func (r *requests) token(x *exchange, token []byte) {
+// parseSASLToken reads the name that a client claims. Nothing else from the token is kept. The name counts only after
+// the broker has accepted the exchange.
+func (r *requestHandler) parseSASLToken(x *exchange, token []byte) {
 	step := &saslStep{mechanism: r.sasl.mechanism}
-	name, last := saslName(r.sasl.mechanism, token, r.oauthClaim())
-	if strings.HasPrefix(r.sasl.mechanism, "SCRAM-") && delegated(token) {
+	name, isFinal := parseSASLUser(r.sasl.mechanism, token, r.oauthClaim())
+	if strings.HasPrefix(r.sasl.mechanism, "SCRAM-") && usesDelegationToken(token) {
 		name = ""
 		r.sasl.source = "delegation_token"
 	}
-	if name != "" && len(name) <= longestName {
+	if name != "" && len(name) <= maxNameLen {
 		r.sasl.name = "User:" + name
 	}
-	if key := accessKeyID(r.sasl.mechanism, token); key != "" {
-		r.sasl.name = accessKeyType + key
+	if key := extractAccessKeyID(r.sasl.mechanism, token); key != "" {
+		r.sasl.name = accessKeyPrefix + key
 	}
-	if last {
-		step.principal = r.claimed()
+	if isFinal {
+		step.principal = r.claimedPrincipal()
 	}
-	r.expect(x, step)
+
+	r.expectSASLResponse(x, step)
 }
 
-func (r *requests) claimed() *policy.Principal {
+func (r *requestHandler) claimedPrincipal() *policy.Principal {
 	p := &policy.Principal{Name: r.sasl.name, Source: r.sasl.source, VerifiedBy: "broker"}
 	switch {
-	case strings.HasPrefix(p.Name, accessKeyType):
+	case strings.HasPrefix(p.Name, accessKeyPrefix):
 		p.Claim = credentialField
 	case r.sasl.mechanism == "OAUTHBEARER":
 		p.Claim = r.oauthClaim()
@@ -138,10 +153,13 @@ func (r *requests) claimed() *policy.Principal {
 }
 
 // oauthClaim returns the claim that names the user.
-func (r *requests) oauthClaim() string { return cmp.Or(r.c.srv.cfg.OAuthPrincipalClaim, "sub") }
+func (r *requestHandler) oauthClaim() string {
+	return cmp.Or(r.conn.srv.cfg.OAuthPrincipalClaim, "sub")
+}
 
-// saslName reads the user name from a client's token, if the mechanism shows it. isFinal is true if the exchange is complete once the broker accepts this token.
-func saslName(mechanism string, token []byte, claim string) (name string, last bool) {
+// parseSASLUser reads the user name from a client's token, if the mechanism shows it. isFinal is true if the exchange
+// is complete once the broker accepts this token.
+func parseSASLUser(mechanism string, token []byte, claim string) (name string, isFinal bool) {
 	switch {
 	case mechanism == "PLAIN": // RFC 4616: authzid NUL authcid NUL password
 		if parts := bytes.Split(token, []byte{0}); len(parts) == 3 {
@@ -158,22 +176,23 @@ func saslName(mechanism string, token []byte, claim string) (name string, last b
 			}
 		}
 	case mechanism == "OAUTHBEARER": // RFC 7628
-		return tokenSubject(token, claim), true
+		return extractJWTClaim(token, claim), true
 	default:
 		return "", true
 	}
+
 	return "", false
 }
 
-// delegated reports whether a client begins SCRAM with a delegation token (KIP-48). The name in the message is then the
-// token's id. The user is the token's owner, and only brokers know the owner.
-func delegated(token []byte) bool {
-	return strings.EqualFold(lastValue(string(token), ",", "tokenauth"), "true")
+// usesDelegationToken reports whether a client begins SCRAM with a delegation token (KIP-48). The name in the message
+// is then the token's id. The user is the token's owner, and only brokers know the owner.
+func usesDelegationToken(token []byte) bool {
+	return strings.EqualFold(lastValueForKey(string(token), ",", "tokenauth"), "true")
 }
 
-// lastValue returns the value of a key in a list of pairs like key=value. If the key occurs several times, brokers use
-// the last one, so a client could otherwise claim one name here and another there.
-func lastValue(pairs, separator, key string) (value string) {
+// lastValueForKey returns the value of a key in a list of pairs like key=value. If the key occurs several times,
+// brokers use the last one, so a client could otherwise claim one name here and another there.
+func lastValueForKey(pairs, separator, key string) (value string) {
 	for pair := range strings.SplitSeq(pairs, separator) {
 		if k, v, _ := strings.Cut(pair, "="); k == key {
 			value = v
@@ -182,76 +201,86 @@ func lastValue(pairs, separator, key string) (value string) {
 	return value
 }
 
-// bearer returns what follows the word Bearer in an OAUTHBEARER token.
-func bearer(token []byte) string {
-	_, value, _ := strings.Cut(lastValue(string(token), "\x01", "auth"), " ")
+// extractBearerToken returns what follows the word Bearer in an OAUTHBEARER token.
+func extractBearerToken(token []byte) string {
+	_, value, _ := strings.Cut(lastValueForKey(string(token), "\x01", "auth"), " ")
 	return value
 }
 
-// tokenSubject returns a claim of the JWT in an OAUTHBEARER token. It returns "" for an opaque token, because a
+// extractJWTClaim returns a claim of the JWT in an OAUTHBEARER token. It returns "" for an opaque token, because a
 // wrong name would be worse than none.
-func tokenSubject(token []byte, claim string) string {
-	parts := strings.Split(bearer(token), ".")
+func extractJWTClaim(token []byte, claim string) string {
+	parts := strings.Split(extractBearerToken(token), ".")
 	if len(parts) != 3 {
 		return ""
 	}
+
 	text, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil {
 		return ""
 	}
+
 	var claims map[string]any // a struct would also accept the claim SUB
 	if json.Unmarshal(text, &claims) != nil {
 		return ""
 	}
+
 	subject, _ := claims[claim].(string)
 	return subject
 }
 
-// saslAnswer follows the broker's answers in a SASL exchange. A token without a header is answered only if the broker
-// accepts it.
-func (r *responses) saslAnswer(x exchange, body []byte) {
+// handleSASLResponse follows the broker's answers in a SASL exchange. A token without a header is answered only if the
+// broker accepts it.
+func (r *responseHandler) handleSASLResponse(x exchange, body []byte) {
 	step := x.sasl
-	if x.need&bareToken == 0 {
+	if x.flags&flagRawSASLToken == 0 {
 		if len(body) < 2 {
 			return
 		}
+
 		switch binary.BigEndian.Uint16(body) { // the error code comes first in every version of both messages
 		case 0:
 		case illegalSASLState:
 			return
 		default:
-			r.c.principal.Store(r.c.certified)
-			r.noteRefusedAuthentication()
-			r.hideRefusal()
+			r.conn.principal.Store(r.conn.certPrincipal)
+			r.reportAuthFailure()
+			r.hideAuthFailureOfUnverifiedBroker()
 			return
 		}
 	}
+
 	step.accepted = true
 	if x.key == codec.KeySASLHandshake {
-		r.warnHostLogin(step.mechanism)
+		r.warnOfHostBoundMechanism(step.mechanism)
 	}
 	if step.principal == nil {
 		return
 	}
+
 	m := kmsg.NewPtrSASLAuthenticateResponse()
 	m.SetVersion(x.version)
 	err := m.ReadFrom(body)
 	if err == nil && m.SessionLifetimeMillis > 0 {
 		const longest = math.MaxInt64 / int64(time.Millisecond)
-		r.sessionEnds = time.Now().Add(time.Duration(min(m.SessionLifetimeMillis, longest)) * time.Millisecond)
+		r.saslExpiresAt = time.Now().Add(time.Duration(min(m.SessionLifetimeMillis, longest)) * time.Millisecond)
 	}
-	if step.mechanism == "OAUTHBEARER" && (err != nil || len(m.SASLAuthBytes) > 0) { // the broker has sent an error, and the client has to confirm it with another token
+
+	// the broker has sent an error, and the client has to confirm it with another token
+	if step.mechanism == "OAUTHBEARER" && (err != nil || len(m.SASLAuthBytes) > 0) {
 		return
 	}
-	r.c.principal.Store(step.principal)
+	r.conn.principal.Store(step.principal)
 }
 
-// noteRefusedAuthentication counts a refused authentication. The log leaves out the user's name, which may be a mistyped password.
-func (r *responses) noteRefusedAuthentication() {
-	s := r.c.srv
+// reportAuthFailure counts a refused authentication. The log leaves out the user's name, which may be a mistyped
+// password.
+func (r *responseHandler) reportAuthFailure() {
+	s := r.conn.srv
 	s.metrics.saslRefused.WithLabelValues().Inc()
-	if !s.quiet("sasl", "refused") {
-		s.log.Warn().Str("client", r.c.info.Client).Str("upstream", r.c.info.Upstream).Msg("the broker has refused the SASL mechanism or the credentials of a client")
+	if !s.suppressLog("sasl", "refused") {
+		s.log.Warn().Str("client", r.conn.info.Client).Str("upstream", r.conn.info.Upstream).
+			Msg("the broker has refused the SASL mechanism or the credentials of a client")
 	}
 }
 
@@ -259,4 +288,4 @@ func (r *responses) noteRefusedAuthentication() {
 func isSASL(key int16) bool { return key == codec.KeySASLHandshake || key == codec.KeySASLAuthenticate }
 
 // requiresAuth reports whether a broker that requires authentication serves this key only to authenticated clients.
-func needsLogin(key int16) bool { return key != codec.KeyApiVersions && !isSASL(key) }
+func requiresAuth(key int16) bool { return key != codec.KeyApiVersions && !isSASL(key) }

@@ -9,25 +9,28 @@ import (
 	"strings"
 )
 
-// Authentication with Amazon MSK's IAM is a signed request. It names the access key that has signed it, and no user or role.
+// Authentication with Amazon MSK's IAM is a signed request. It names the access key that has signed it, and no user or
+// role.
 const (
 	mskIAM          = "AWS_MSK_IAM"
 	credentialField = "X-Amz-Credential"
-	accessKeyType   = "AWSAccessKeyId:" // in place of "User:"
+	accessKeyPrefix = "AWSAccessKeyId:" // in place of "User:"
 )
 
 // credentialScope matches the value of credentialField: KEY/DATE/REGION/SERVICE/aws4_request.
 var credentialScope = regexp.MustCompile(`^(\w{16,128})/\d{8}/[\w-]+/kafka-cluster/aws4_request$`)
 
-// accessKeyID returns the access key id in an IAM token, or "" for any other token. It also returns "" if the token names several keys, since only the broker knows which of them it has checked.
-func accessKeyID(mechanism string, token []byte) string {
+// extractAccessKeyID returns the access key id in an IAM token, or "" for any other token. It also returns "" if the
+// token names several keys, since only the broker knows which of them it has checked.
+func extractAccessKeyID(mechanism string, token []byte) string {
 	var credentials []string
 	switch mechanism {
 	case "OAUTHBEARER":
-		credentials = credentialsInURL(bearer(token))
+		credentials = credentialsInURL(extractBearerToken(token))
 	case mskIAM:
 		credentials = credentialsInJSON(token)
 	}
+
 	if len(credentials) != 1 {
 		return ""
 	}
@@ -43,11 +46,13 @@ func credentialsInURL(encoded string) (credentials []string) {
 	if err != nil {
 		return nil
 	}
+
 	_, text, _ := strings.Cut(string(address), "?")
 	query, err := url.ParseQuery(text)
 	if err != nil {
 		return nil
 	}
+
 	for name, values := range query {
 		if strings.EqualFold(name, credentialField) {
 			credentials = append(credentials, values...)

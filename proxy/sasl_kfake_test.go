@@ -21,22 +21,37 @@ func TestSASLClients(t *testing.T) {
 	k := testkit.Broker(t, kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "ann", secret),
 		kfake.Superuser("SCRAM-SHA-256", "bob", secret), kfake.Superuser("SCRAM-SHA-512", "eve", secret))
 	for want, mechanism := range map[policy.Principal]sasl.Mechanism{
-		{Name: "User:ann", Source: "sasl:PLAIN", VerifiedBy: "broker"}:         plain.Auth{User: "ann", Pass: secret}.AsMechanism(),
-		{Name: "User:bob", Source: "sasl:SCRAM-SHA-256", VerifiedBy: "broker"}: scram.Auth{User: "bob", Pass: secret}.AsSha256Mechanism(),
-		{Name: "User:eve", Source: "sasl:SCRAM-SHA-512", VerifiedBy: "broker"}: scram.Auth{User: "eve", Pass: secret}.AsSha512Mechanism(),
+		{
+			Name:       "User:ann",
+			Source:     "sasl:PLAIN",
+			VerifiedBy: "broker",
+		}: plain.Auth{User: "ann", Pass: secret}.AsMechanism(),
+		{
+			Name:       "User:bob",
+			Source:     "sasl:SCRAM-SHA-256",
+			VerifiedBy: "broker",
+		}: scram.Auth{User: "bob", Pass: secret}.AsSha256Mechanism(),
+		{
+			Name:       "User:eve",
+			Source:     "sasl:SCRAM-SHA-512",
+			VerifiedBy: "broker",
+		}: scram.Auth{User: "eve", Pass: secret}.AsSha512Mechanism(),
 	} {
 		t.Run(want.Name, func(t *testing.T) {
 			seen := new(recorder)
 			s := start(t, Config{Upstream: k.ListenAddrs(), Observers: []policy.Observer{seen}}, nil)
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 			defer cancel()
+
 			group := "g-" + want.Name
 			p := client(t, kgo.SeedBrokers(s.Addr()), kgo.SASL(mechanism), kgo.DefaultProduceTopic("orders"))
 			if err := p.ProduceSync(ctx, kgo.StringRecord("one")).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
+
 			earliest(ctx, t, p, group)
-			c := client(t, kgo.SeedBrokers(s.Addr()), kgo.SASL(mechanism), kgo.ConsumeTopics("orders"), kgo.ShareGroup(group), kgo.FetchMaxWait(100*time.Millisecond))
+			c := client(t, kgo.SeedBrokers(s.Addr()), kgo.SASL(mechanism), kgo.ConsumeTopics("orders"),
+				kgo.ShareGroup(group), kgo.FetchMaxWait(100*time.Millisecond))
 			for got := 0; got == 0; {
 				fs := c.PollFetches(ctx)
 				if err := fs.Err0(); err != nil {
@@ -47,13 +62,16 @@ func TestSASLClients(t *testing.T) {
 					got++
 				}
 			}
+
 			if err := c.FlushAcks(ctx); err != nil {
 				t.Fatal(err)
 			}
+
 			c.Close()
 			if len(seen.seen()) == 0 {
 				t.Error("nothing observed")
 			}
+
 			for _, o := range seen.seen() {
 				if o.Request.Principal != want {
 					t.Errorf("principal: got %+v, want %+v", o.Request.Principal, want)
@@ -61,11 +79,14 @@ func TestSASLClients(t *testing.T) {
 			}
 		})
 	}
+
 	seen := new(recorder)
 	s := start(t, Config{Upstream: k.ListenAddrs(), Observers: []policy.Observer{seen}}, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := client(t, kgo.SeedBrokers(s.Addr()), kgo.SASL(plain.Auth{User: "ann", Pass: "wrong"}.AsMechanism())).Ping(ctx); err == nil {
+
+	if err := client(t, kgo.SeedBrokers(s.Addr()), kgo.SASL(plain.Auth{User: "ann", Pass: "wrong"}.AsMechanism())).
+		Ping(ctx); err == nil {
 		t.Error("a wrong password was accepted")
 	}
 }

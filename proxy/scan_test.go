@@ -45,7 +45,7 @@ func answered(s *Server, r io.Reader, owed ...exchange) ([]byte, error) {
 	var out bytes.Buffer
 	c := connOver(s, collector{w: &out}, dribble{r: r})
 	for _, x := range owed {
-		c.pending.push(x, false)
+		c.inFlight.push(x, false)
 	}
 	err := c.link.Down.Run()
 	return out.Bytes(), err
@@ -62,6 +62,7 @@ func bigFetch(version int16, records ...int) *kmsg.FetchResponse {
 		p.RecordBatches = bytes.Repeat([]byte{byte(i + 1)}, n)
 		topic.Partitions = append(topic.Partitions, p)
 	}
+
 	m.Topics = append(m.Topics, topic)
 	e := kmsg.NewFetchResponseBroker()
 	e.NodeID, e.Host, e.Port = 1, "b1"+upstreamHosts, 31281
@@ -74,14 +75,31 @@ func TestByteByByte(t *testing.T) {
 	t.Parallel()
 	s := stub(t, Config{})
 	frame := reply(bigFetch(17, 10, relay.BufferSize, 0, 70), 77)
-	tagged := sized(slices.Concat(frame[:8], []byte{1, 100, 3, 'a', 'b', 'c'}, frame[9:])) // with a tagged field in the header
-	got, err := answered(s, iotest.OneByteReader(bytes.NewReader(tagged)), exchange{correlationID: 77, key: codec.KeyFetch, version: 17, need: needEndpoints})
+
+	// with a tagged field in the header
+	tagged := sized(slices.Concat(frame[:8], []byte{1, 100, 3, 'a', 'b', 'c'}, frame[9:]))
+	got, err := answered(s, iotest.OneByteReader(bytes.NewReader(tagged)), exchange{
+		correlationID: 77,
+		key:           codec.KeyFetch,
+		version:       17,
+		flags:         flagRewriteAddresses,
+	})
 	if err != nil || len(got) != len(tagged) || !bytes.Equal(got[:14], tagged[:14]) {
 		t.Fatalf("error %v, got %d bytes, want %d with the same header", err, len(got), len(tagged))
 	}
+
 	checkStreamed(t, s, frame, sized(slices.Concat(got[:8], []byte{0}, got[14:])))
-	for name, r := range map[string]io.Reader{"bytes": iotest.OneByteReader(bytes.NewReader(frame)), "halves": iotest.HalfReader(bytes.NewReader(frame)), "at once": bytes.NewReader(frame)} {
-		got, err := answered(s, r, exchange{correlationID: 77, key: codec.KeyFetch, version: 17, need: needEndpoints})
+	for name, r := range map[string]io.Reader{
+		"bytes":   iotest.OneByteReader(bytes.NewReader(frame)),
+		"halves":  iotest.HalfReader(bytes.NewReader(frame)),
+		"at once": bytes.NewReader(frame),
+	} {
+		got, err := answered(s, r, exchange{
+			correlationID: 77,
+			key:           codec.KeyFetch,
+			version:       17,
+			flags:         flagRewriteAddresses,
+		})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -95,7 +113,8 @@ func checkStreamed(t *testing.T, s *Server, frame, got []byte) {
 	m := kmsg.NewPtrFetchResponse()
 	m.SetVersion(17)
 	if len(got) != len(frame) || m.ReadFrom(got[9:]) != nil || bytes.Contains(got, []byte(upstreamHosts)) {
-		t.Fatalf("%d bytes became %d, want a valid frame of the same size without upstream hosts; it ends with %q", len(frame), len(got), got[len(got)-60:])
+		t.Fatalf("%d bytes became %d, want a valid frame of the same size without upstream hosts; it ends with %q",
+			len(frame), len(got), got[len(got)-60:])
 	}
 	if len(m.Brokers) != 1 || m.Brokers[0].Host != "proxy.test" || m.Brokers[0].Port != s.node(1).Advertised.Port {
 		t.Errorf("endpoints: got %+v, want only the proxy's address for node 1", m.Brokers)
@@ -111,8 +130,14 @@ func TestStreamedEndTooLong(t *testing.T) {
 	for range 3000 {
 		m.Brokers = append(m.Brokers, m.Brokers[0])
 	}
-	got, err := answered(s, bytes.NewReader(reply(m, 77)), exchange{correlationID: 77, key: codec.KeyFetch, version: 17, need: needEndpoints})
-	if !errors.Is(err, errUnread) || bytes.Contains(got, []byte(upstreamHosts)) {
+
+	got, err := answered(s, bytes.NewReader(reply(m, 77)), exchange{
+		correlationID: 77,
+		key:           codec.KeyFetch,
+		version:       17,
+		flags:         flagRewriteAddresses,
+	})
+	if !errors.Is(err, errUnreadableResponse) || bytes.Contains(got, []byte(upstreamHosts)) {
 		t.Errorf("got error %v and %d bytes, want an unreadable response and no upstream host", err, len(got))
 	}
 }

@@ -10,71 +10,83 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/leases"
 )
 
-// Some clients fetch over one connection, and acknowledge over another. leases.Holder joins the two if both pass this proxy.
+// Some clients fetch over one connection, and acknowledge over another. leases.Holder joins the two if both pass this
+// proxy.
 
-// isSpread reports whether the member of a request has leases on another connection to the same broker.
-func (x *exchange) isSpread() bool { return x.member != nil && x.holder != leases.Holder(x.member) }
+// hasLeasesOnOtherConn reports whether the member of a request has leases on another connection to the same broker.
+func (e *exchange) hasLeasesOnOtherConn() bool {
+	return e.member != nil && e.holder != leases.Holder(e.member)
+}
 
-// acknowledgesElsewhere reports whether the member of a request has an open connection that it uses only to acknowledge.
-func (x *exchange) acknowledgesElsewhere() bool {
-	if x.member == nil {
+// memberHasAckOnlyConn reports whether the member of a request has an open connection that it uses only to acknowledge.
+func (e *exchange) memberHasAckOnlyConn() bool {
+	if e.member == nil {
 		return false
 	}
-	other := x.member.ServedBy()
+	other := e.member.ServedBy()
 	return other != nil && !other.Fetches()
 }
 
-// abandon tells the leases that a request will get no answer. They may outlive its connection, and their locks could not expire
-// while they wait for it.
-func (x *exchange) abandon() {
-	if x.outcome != nil && x.member != nil {
-		x.holder.Settle(x.outcome)
+// settleLeasesWithoutResponse tells the leases that a request will get no answer. They may outlive its connection, and
+// their locks could not expire while they wait for it.
+func (e *exchange) settleLeasesWithoutResponse() {
+	if e.outcome != nil && e.member != nil {
+		e.holder.Settle(e.outcome)
 	}
 }
 
-// firstAcknowledged returns the first offset that a request acknowledges.
-func firstAcknowledged(req *policy.Request) (at policy.PartitionID, offset int64, ok bool) {
+// firstAcknowledgedOffset returns the first offset that a request acknowledges.
+func firstAcknowledgedOffset(req *policy.Request) (partitionID policy.PartitionID, offset int64, ok bool) {
 	for topic := range req.Topics.All() {
 		for partition := range topic.Partitions.All() {
 			for batch := range partition.Batches.All() {
-				return policy.PartitionID{Topic: topic.TopicID, Index: partition.PartitionIndex}, batch.FirstOffset, true
+				return policy.PartitionID{
+					Topic: topic.TopicID,
+					Index: partition.PartitionIndex,
+				}, batch.FirstOffset, true
 			}
 		}
 	}
-	return at, 0, false
+	return partitionID, 0, false
 }
 
-// carriedOver is how long a client that has connected again may still acknowledge what it got before. It is the longest lock
-// that brokers allow by default.
-const carriedOver = time.Minute
+// reconnectGracePeriod is how long a client that has connected again may still acknowledge what it got before. It is
+// the longest lock that brokers allow by default.
+const reconnectGracePeriod = time.Minute
 
-// mayAckUnseenRecords is a cheap check before acksUnseenRecord. The usual clients fetch over the same connection and hold the records, so they take no further lock.
-func (r *requests) mayBeUnseen(req *policy.Request) bool {
-	return r.firstSession.IsZero() || len(req.Held) == 0 && req.Received.Sub(r.firstSession) > carriedOver
+// mayAckUnseenRecords is a cheap check before acksUnseenRecord. The usual clients fetch over the same connection and
+// hold the records, so they take no further lock.
+func (r *requestHandler) mayAckUnseenRecords(req *policy.Request) bool {
+	return r.firstSessionAt.IsZero() ||
+		(len(req.Held) == 0 && req.Received.Sub(r.firstSessionAt) > reconnectGracePeriod)
 }
 
-// isUnseen reports whether a request acknowledges a record that its member has not received through this proxy.
-func isUnseen(holder leases.Holder, req *policy.Request) bool {
-	at, offset, ok := firstAcknowledged(req)
-	return ok && req.Carrier != policy.TxnShareAcknowledge && !holder.MayHaveReceived(at, offset)
+// acksUnseenRecord reports whether a request acknowledges a record that its member has not received through this proxy.
+func acksUnseenRecord(holder leases.Holder, req *policy.Request) bool {
+	partitionID, offset, ok := firstAcknowledgedOffset(req)
+	return ok && req.Carrier != policy.TxnShareAcknowledge && !holder.MayHaveReceived(partitionID, offset)
 }
 
-// reportUnseenAcks counts and logs accepted acknowledgements of records that did not come through this proxy. No policy can act on those records, and nothing else shows that.
-func (r *responses) noteUnseen(o *policy.Outcome) {
-	s := r.c.srv
-	req := &o.Request
-	at, _, _ := firstAcknowledged(req)
-	if code, answered := o.Reply.Code(at.Topic, at.Index); !answered || code != 0 {
+// reportUnseenAcks counts and logs accepted acknowledgements of records that did not come through this proxy. No policy
+// can act on those records, and nothing else shows that.
+func (r *responseHandler) reportUnseenAcks(outcome *policy.Outcome) {
+	s := r.conn.srv
+	req := &outcome.Request
+	partitionID, _, _ := firstAcknowledgedOffset(req)
+	if code, answered := outcome.Reply.Code(partitionID.Topic, partitionID.Index); !answered || code != 0 {
 		return
 	}
-	s.metrics.unseen.Inc()
-	if o.Reply.Received.Sub(r.warnedUnseen) < time.Minute { // suppressLog would allocate for each request
+
+	s.metrics.unseenAcks.Inc()
+	if outcome.Reply.Received.Sub(r.warnedUnseenAt) < time.Minute { // suppressLog would allocate for each request
 		return
 	}
-	r.warnedUnseen = o.Reply.Received
-	if s.quiet(r.c.info.Client, "unseen acknowledgements of "+cutName(req.GroupID)) {
+
+	r.warnedUnseenAt = outcome.Reply.Received
+	if s.suppressLog(r.conn.info.Client, "unseen acknowledgements of "+truncateName(req.GroupID)) {
 		return
 	}
+
 	const harm = "a client acknowledges records that it has not received through this proxy, so no rule matches them, " +
 		"and dlq releases their Rejects without a dead letter. "
 	remedy := "If its connections pass different replicas, give the balancer affinity that remembers a replica for each client address " +
@@ -82,48 +94,64 @@ func (r *responses) noteUnseen(o *policy.Outcome) {
 	if req.Principal.Name == "" && req.Principal.Source != "none" {
 		remedy = "ackproxy cannot match this client's connections to each other, because its authentication mechanism hides the principal. "
 	}
+
 	const meanwhile = "With infer: true in dlq, a record gets a dead letter after its last delivery attempt, even if the client accepted the record on that attempt"
-	s.log.Warn().Str("client_id", cutName(req.ClientID)).Str("client", r.c.info.Client).Str("principal", req.Principal.Name).
-		Str("group", cutName(req.GroupID)).Msg(harm + remedy + meanwhile)
+	s.log.Warn().Str("client_id", truncateName(req.ClientID)).Str("client", r.conn.info.Client).
+		Str("principal", req.Principal.Name).
+		Str("group", truncateName(req.GroupID)).Msg(harm + remedy + meanwhile)
 }
 
-// warnIfReordered warns if an error code suggests that one request has overtaken another. A broker needs the requests of a session in order, and the proxy keeps their order only within a connection.
-func (r *responses) warnOfOvertaking(code int16) {
-	s := r.c.srv
-	x := &r.x
-	if code != kerr.InvalidShareSessionEpoch.Code && code != kerr.ShareSessionNotFound.Code || !s.cfg.Policies.Asks(true) {
+// warnIfReordered warns if an error code suggests that one request has overtaken another. A broker needs the requests
+// of a session in order, and the proxy keeps their order only within a connection.
+func (r *responseHandler) warnIfReordered(code int16) {
+	s := r.conn.srv
+	x := &r.exchange
+	if (code != kerr.InvalidShareSessionEpoch.Code && code != kerr.ShareSessionNotFound.Code) ||
+		!s.cfg.Policies.Asks(true) {
 		return
 	}
-	if !x.isSpread() && x.member.ServedBy() == nil {
+	if !x.hasLeasesOnOtherConn() && x.member.ServedBy() == nil {
 		return
 	}
-	group := r.c.memberKey(x.member).Group
-	if s.quiet(r.c.info.Client, "overtaking in "+group) {
+
+	group := r.conn.memberKey(x.member).Group
+	if s.suppressLog(r.conn.info.Client, "overtaking in "+group) {
 		return
 	}
-	s.log.Warn().Str("client_id", cutName(r.c.knownClientID())).Str("client", r.c.info.Client).Str("group", group).Int16("error_code", code).
+
+	s.log.Warn().Str("client_id", truncateName(r.conn.knownClientID())).Str("client", r.conn.info.Client).
+		Str("group", group).Int16("error_code", code).
 		Msg("the broker has refused a request of a session that uses several connections, so records may be redelivered. Unless a connection has broken, " +
 			"the request has overtaken an acknowledgement that a policy held. The client must await the response to an acknowledgement before it uses or closes its other connection")
 }
 
-// markSiblings tells a drain which connections may carry the acknowledgements for the records of another. Before its first acknowledgement, such a connection shows only that it seems to come from the same client. That is a claim, but it only postpones a close.
-func markSiblings(all []*conn) {
+// markSiblingConns tells a drain which connections may carry the acknowledgements for the records of another. Before
+// its first acknowledgement, such a connection shows only that it seems to come from the same client. That is a claim,
+// but it only postpones a close.
+func markSiblingConns(conns []*conn) {
 	type client struct {
 		principal          policy.Principal
 		host, id, upstream string
 	}
-	clients := make([]client, len(all))
+
+	clients := make([]client, len(conns))
 	holding := map[client]bool{}
 	holdingOver := map[*leases.Connection]bool{}
-	for i, c := range all {
+	for i, c := range conns {
 		host, _, _ := net.SplitHostPort(c.info.Client)
-		clients[i] = client{*c.principal.Load(), host, string(c.knownClientID()), c.info.Upstream}
-		if c.holds() {
+		clients[i] = client{
+			principal: *c.principal.Load(),
+			host:      host,
+			id:        string(c.knownClientID()),
+			upstream:  c.info.Upstream,
+		}
+		if c.holdsRecords() {
 			holding[clients[i]] = true
 			holdingOver[c.leases] = true
 		}
 	}
-	for i, c := range all {
-		c.sibling.Store(holding[clients[i]] || c.leases.Serves() || c.leases.ServesAny(holdingOver))
+
+	for i, c := range conns {
+		c.mayAckForSibling.Store(holding[clients[i]] || c.leases.Serves() || c.leases.ServesAny(holdingOver))
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// deliversTen is a broker that delivers offsets 0 to 9 for a ShareFetch that opens a session, and answers each ShareAcknowledge
-// with a code.
+// deliversTen is a broker that delivers offsets 0 to 9 for a ShareFetch that opens a session, and answers each
+// ShareAcknowledge with a code.
 func deliversTen(lockMs int32, code int16) func(peer) {
 	return answering(answerWithTen(lockMs, code))
 }
@@ -29,15 +29,19 @@ func answerWithTen(lockMs int32, code int16) func([]byte) []byte {
 		switch key, id := int16(f[5]), idOf(f, false); key {
 		case codec.KeyShareFetch:
 			part := kmsg.NewShareFetchResponseTopicPartition()
-			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 9, DeliveryCount: 1}}
+			part.AcquiredRecords = []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{LastOffset: 9,
+				DeliveryCount: 1}}
 			r := kmsg.NewPtrShareFetchResponse()
 			r.SetVersion(1)
 			r.AcquisitionLockTimeoutMillis = lockMs
-			r.Topics = []kmsg.ShareFetchResponseTopic{{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchResponseTopicPartition{part}}}
+			r.Topics = []kmsg.ShareFetchResponseTopic{
+				{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchResponseTopicPartition{part}},
+			}
 			return reply(r, id)
 		case codec.KeyShareAcknowledge:
 			return shareAckReply(id, code)
 		}
+
 		return echo(f)
 	}
 }
@@ -55,14 +59,18 @@ func roundTrip(t *testing.T, c peer, request []byte) {
 func TestAcknowledgementsOverASecondConnection(t *testing.T) {
 	t.Parallel()
 	sees := &looker{seen: map[string]string{}}
-	for name, chain := range map[string]*policy.Chain{"with a policy": chainOf(t, policy.FailForward, sees), "without": nil} {
+	for name, chain := range map[string]*policy.Chain{
+		"with a policy": chainOf(t, policy.FailForward, sees),
+		"without":       nil,
+	} {
 		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, 0))}, Policies: chain}, nil)
 		roundTrip(t, dial(t, s), fetchFor(1, 0, -1))
 		roundTrip(t, dial(t, s), shareAck(1, 1, 4))
-		if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseen); held != 6 || unseen != 0 {
+		if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseenAcks); held != 6 || unseen != 0 {
 			t.Errorf("%s: %d records are held, and %v requests unseen; want 6 and 0", name, held, unseen)
 		}
 	}
+
 	if found := sees.seen["0/3 as 1"]; found != "count 1" {
 		t.Errorf("the policy finds %q for an offset, want its first delivery", found)
 	}
@@ -75,10 +83,14 @@ func (lapseBook) Observe(*policy.Outcome)    {}
 func (lapseBook) Delivered(*policy.Delivery) {}
 func (b lapseBook) Lapsed(l *policy.Lapse)   { b <- l.Why }
 
-// A lease waits for the answer to its acknowledgement. That must end with the request's connection, which the lease outlives.
+// A lease waits for the answer to its acknowledgement. That must end with the request's connection, which the lease
+// outlives.
 func TestLockExpiresAfterALostAcknowledgement(t *testing.T) {
 	t.Parallel()
-	for name, closes := range map[string]policy.Close{"refused by a policy": policy.CloseBefore, "unanswered": policy.CloseNever} {
+	for name, closes := range map[string]policy.Close{
+		"refused by a policy": policy.CloseBefore,
+		"unanswered":          policy.CloseNever,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			delivers := deliversTen(1, 0)
@@ -92,16 +104,23 @@ func TestLockExpiresAfterALostAcknowledgement(t *testing.T) {
 					_, _ = readFrame(c) // and hangs up
 				}
 			})
+
 			decides := fixed{decide: func(context.Context, *policy.Request) (policy.Verdict, error) {
 				return policy.Verdict{Close: closes}, nil
 			}}
 			lapses := make(lapseBook, 10)
-			s := start(t, Config{Upstream: []string{broker}, Policies: chainOf(t, policy.FailForward, decides), Observers: []policy.Observer{lapses},
-				Log: zerolog.New(new(heard))}, nil)
+			s := start(t, Config{
+				Upstream:  []string{broker},
+				Policies:  chainOf(t, policy.FailForward, decides),
+				Observers: []policy.Observer{lapses},
+				Log:       zerolog.New(new(heard)),
+			}, nil)
+
 			roundTrip(t, dial(t, s), fetchFor(1, 0, -1))
 			second := dial(t, s)
 			second.Write(shareAck(1, 1, 4))
 			_, _ = closedBy(second)
+
 			select {
 			case why := <-lapses:
 				if why != policy.LockExpired {
@@ -120,6 +139,7 @@ func TestDrainKeepsTheAcknowledgingConnection(t *testing.T) {
 		copy(frame[14:], id) // as long as "test"
 		return frame
 	}
+
 	for name, c := range map[string]struct {
 		before []byte // what the second connection has sent
 	}{
@@ -128,16 +148,24 @@ func TestDrainKeepsTheAcknowledgingConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := start(t, Config{Upstream: []string{script(t, deliversTen(120_000, 0))}, DrainTimeout: testkit.Patience, Successors: true}, nil)
+			s := start(t, Config{
+				Upstream:     []string{script(t, deliversTen(120_000, 0))},
+				DrainTimeout: testkit.Patience,
+				Successors:   true,
+			}, nil)
+
 			roundTrip(t, dial(t, s), fetchFor(1, 0, -1))
 			second := dial(t, s)
 			roundTrip(t, second, c.before)
 			stranger := dial(t, s)
 			roundTrip(t, stranger, withID("else", shareAckOf("another")))
 			stopped := stopping(t.Context(), s)
-			if _, err := closedBy(stranger); err != nil { // by then, the drain has had its chance to close the second, too
+
+			// by then, the drain has had its chance to close the second, too
+			if _, err := closedBy(stranger); err != nil {
 				t.Fatalf("%v, want the connection of another client closed", err)
 			}
+
 			roundTrip(t, second, shareAck(2, 2, 10))
 			if err := <-stopped; err != nil {
 				t.Errorf("%v, want a drain that ends with the acknowledgement", err)
@@ -162,20 +190,27 @@ func TestUnseenAcknowledgementsWarn(t *testing.T) {
 		"a session has just opened over the connection": {0, true, 0},
 	} {
 		log := new(heard)
-		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, c.code))}, Observers: []policy.Observer{new(recorder)},
-			Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
+		s := start(t, Config{
+			Upstream:  []string{script(t, deliversTen(60_000, c.code))},
+			Observers: []policy.Observer{new(recorder)},
+			Log:       zerolog.New(log).Level(zerolog.WarnLevel),
+		}, nil)
+
 		client := dial(t, s)
 		if c.fetches {
 			roundTrip(t, client, request(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: new("before")}, 1, 1))
 		}
+
 		roundTrip(t, client, shareAck(2, 1, 4))
 		roundTrip(t, client, shareAck(3, 2, 4))
-		if got := testutil.ToFloat64(s.metrics.unseen); got != c.want {
+		if got := testutil.ToFloat64(s.metrics.unseenAcks); got != c.want {
 			t.Errorf("%s: %v requests are counted, want %v", name, got, c.want)
 		}
+
 		for _, word := range []string{`"client_id":"test"`, "sessionAffinity", "infer: true"} {
 			if got := strings.Count(log.String(), word); got != min(int(c.want), 1) {
-				t.Errorf("%s: the log has %s %d times, want one warning if any request is counted:\n%s", name, word, got, log)
+				t.Errorf("%s: the log has %s %d times, want one warning if any request is counted:\n%s",
+					name, word, got, log)
 			}
 		}
 	}
@@ -191,9 +226,12 @@ func TestLeasesOfAnEarlierMemberOutliveASharedConnection(t *testing.T) {
 	later.ShareSessionEpoch = 0
 	roundTrip(t, shared, request(later, 1, 2))
 	shared.Close()
-	testkit.Eventually(t, "only the first member to hold its records", func() bool { return s.leases.Held().Records == 10 })
+	testkit.Eventually(t, "only the first member to hold its records", func() bool {
+		return s.leases.Held().Records == 10
+	})
 	roundTrip(t, dial(t, s), shareAck(1, 1, 4))
-	if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseen); held != 6 || unseen != 0 {
+
+	if held, unseen := s.leases.Held().Records, testutil.ToFloat64(s.metrics.unseenAcks); held != 6 || unseen != 0 {
 		t.Errorf("%d records are held, and %v requests unseen; want 6 and 0", held, unseen)
 	}
 }
@@ -208,11 +246,11 @@ func TestUnseenAcknowledgementsLongAfterASessionHasOpened(t *testing.T) {
 	}{
 		"no session":                   {time.Time{}, nil, true},
 		"a new session":                {now.Add(-time.Second), nil, false},
-		"an old session":               {now.Add(-2 * carriedOver), nil, true},
-		"an old one that holds leases": {now.Add(-2 * carriedOver), make([]policy.Held, 1), false},
+		"an old session":               {now.Add(-2 * reconnectGracePeriod), nil, true},
+		"an old one that holds leases": {now.Add(-2 * reconnectGracePeriod), make([]policy.Held, 1), false},
 	} {
-		r := &requests{firstSession: c.firstSession}
-		if got := r.mayBeUnseen(&policy.Request{Received: now, Held: c.held}); got != c.want {
+		r := &requestHandler{firstSessionAt: c.firstSession}
+		if got := r.mayAckUnseenRecords(&policy.Request{Received: now, Held: c.held}); got != c.want {
 			t.Errorf("%s: the request is suspected: %v, want %v", name, got, c.want)
 		}
 	}
@@ -227,6 +265,7 @@ func TestLeasesWhileTheirSessionMoves(t *testing.T) {
 			readFrame(client)
 		}
 	}
+
 	for name, c := range map[string]struct {
 		then func(broker, client peer)
 		want int64
@@ -247,15 +286,18 @@ func TestLeasesWhileTheirSessionMoves(t *testing.T) {
 					return answerWithTen(60_000, 0)(f)
 				})(broker)
 			})
+
 			s := start(t, Config{Upstream: []string{upstream}}, nil)
 			old, moved := dial(t, s), dial(t, s)
 			roundTrip(t, old, fetchFor(1, 0, -1))
+
 			if _, err := moved.Write(fetchFor(2, 0, -1)); err != nil {
 				t.Fatal(err)
 			}
+
 			broker := <-parked
 			old.Close()
-			testkit.Eventually(t, "the end of the old connection", func() bool { return len(s.connections()) == 1 })
+			testkit.Eventually(t, "the end of the old connection", func() bool { return len(s.snapshotConns()) == 1 })
 			c.then(broker, moved)
 			testkit.EventuallyAll(t, func(a *testkit.Attempt) {
 				if held := s.leases.Held().Records; int64(held) != c.want {
@@ -276,15 +318,18 @@ func TestDrainWaitsForRecordsOfAClosedConnection(t *testing.T) {
 			}
 			return deliver(f)
 		}))
+
 		s := start(t, Config{Upstream: []string{upstream}, DrainTimeout: testkit.Patience, Successors: successors}, nil)
 		owner, fetcher := dial(t, s), dial(t, s)
 		roundTrip(t, owner, fetchFor(1, 0, -1))
 		roundTrip(t, fetcher, fetchFor(2, 1, -1))
 		fetcher.Close()
-		testkit.Eventually(t, "the end of the fetching connection", func() bool { return len(s.connections()) == 1 })
-		if !s.holds() {
+		testkit.Eventually(t, "the end of the fetching connection", func() bool { return len(s.snapshotConns()) == 1 })
+
+		if !s.anyMemberHoldsRecords() {
 			t.Fatal("the drain would not wait, want it to wait for the records of the session")
 		}
+
 		stopped := stopping(t.Context(), s)
 		roundTrip(t, owner, shareAck(3, 2, 10))
 		if err := <-stopped; err != nil {
@@ -303,18 +348,21 @@ func TestDrainClosesTheAcknowledgingConnectionFirst(t *testing.T) {
 		}
 		return deliver(f)
 	}))
+
 	s := start(t, Config{Upstream: []string{upstream}, DrainTimeout: testkit.Patience, Successors: true}, nil)
 	fetching, acknowledging := dial(t, s), dial(t, s)
 	roundTrip(t, fetching, fetchFor(1, 0, -1))
 	roundTrip(t, acknowledging, shareAck(1, 1, 1))
 	stopped := stopping(t.Context(), s)
-	testkit.Eventually(t, "the last stage of the drain", func() bool { return s.stage.Load() == parting })
+	testkit.Eventually(t, "the last stage of the drain", func() bool { return s.stage.Load() == stageClosing })
 	roundTrip(t, acknowledging, shareAck(2, 2, 10))
+
 	isServed := func(c peer, request []byte) bool {
 		_, _ = c.Write(request) // the read tells of a close
 		_, err := readFrame(c)
 		return err == nil
 	}
+
 	for epoch := int32(3); isServed(fetching, fetchFor(epoch, epoch, -1)); epoch++ {
 	}
 	if isServed(acknowledging, shareAck(3, 1, 1)) {
@@ -344,24 +392,33 @@ func TestRefusalInASessionWithTwoConnectionsWarns(t *testing.T) {
 			}
 			return deliver(f)
 		}))
+
 		log := new(heard)
 		chain := chainOf(t, policy.FailForward, &looker{seen: map[string]string{}})
-		s := start(t, Config{Upstream: []string{upstream}, Policies: chain, Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
+		s := start(t, Config{
+			Upstream: []string{upstream},
+			Policies: chain,
+			Log:      zerolog.New(log).Level(zerolog.WarnLevel),
+		}, nil)
+
 		fetching := dial(t, s)
 		acknowledging := fetching
 		if c.second {
 			acknowledging = dial(t, s)
 		}
+
 		roundTrip(t, fetching, fetchFor(1, 0, -1))
 		roundTrip(t, acknowledging, shareAck(2, 1, 4))
 		roundTrip(t, fetching, fetchFor(3, 2, -1))
+
 		if got := strings.Count(log.String(), "several connections"); got != c.want {
 			t.Errorf("%s: %d warnings, want %d:\n%s", name, got, c.want, log)
 		}
 	}
 }
 
-// givenBackWatcher is a policy that notes whether a rule would take the acknowledged records for given back by a library.
+// givenBackWatcher is a policy that notes whether a rule would take the acknowledged records for given back by a
+// library.
 type givenBackWatcher struct{ atomic.Bool }
 
 func (*givenBackWatcher) Name() string          { return "watcher" }
@@ -386,11 +443,16 @@ func TestRecordsOfAWarmUpMayBeGivenBack(t *testing.T) {
 		"a later fetch that does not wait":        {1, 0, false},
 	} {
 		givenBack := new(givenBackWatcher)
-		s := start(t, Config{Upstream: []string{script(t, deliversTen(60_000, 0))}, Policies: chainOf(t, policy.FailForward, givenBack)}, nil)
+		s := start(t, Config{
+			Upstream: []string{script(t, deliversTen(60_000, 0))},
+			Policies: chainOf(t, policy.FailForward, givenBack),
+		}, nil)
+
 		fetch := fetchOf("g")
 		fetch.ShareSessionEpoch, fetch.MaxWaitMillis = c.epoch, c.waitMs
 		roundTrip(t, dial(t, s), request(fetch, 1, 1))
 		roundTrip(t, dial(t, s), shareAck(2, 2, 4))
+
 		if got := givenBack.Load(); got != c.want {
 			t.Errorf("%s: the records count as given back: %v, want %v", name, got, c.want)
 		}

@@ -45,9 +45,14 @@ func startSNI(t *testing.T, cfg Config, login bool) *sniRig {
 					return
 				}
 			}
+
 			m := &kmsg.MetadataResponse{Version: int16(f[7]), ClusterID: new("c")}
 			for id, port := range r.brokers.Range {
-				m.Brokers = append(m.Brokers, kmsg.MetadataResponseBroker{NodeID: id.(int32), Host: "127.0.0.1", Port: port.(int32)})
+				m.Brokers = append(m.Brokers, kmsg.MetadataResponseBroker{
+					NodeID: id.(int32),
+					Host:   "127.0.0.1",
+					Port:   port.(int32),
+				})
 			}
 			c.Write(reply(m, idOf(f, false)))
 		}
@@ -84,7 +89,8 @@ func (r *sniRig) want(id int32, want string) {
 
 func (r *sniRig) metadata() (m kmsg.MetadataResponse) {
 	m.Version = 7
-	if err := m.ReadFrom([]byte(answerTo(r.connect("bootstrap.kafka.test"), request(kmsg.NewPtrMetadataRequest(), 7, 1)))); err != nil {
+	if err := m.ReadFrom(
+		[]byte(answerTo(r.connect("bootstrap.kafka.test"), request(kmsg.NewPtrMetadataRequest(), 7, 1)))); err != nil {
 		r.t.Fatal(err)
 	}
 	return m
@@ -92,7 +98,9 @@ func (r *sniRig) metadata() (m kmsg.MetadataResponse) {
 
 func wantRefused(t *testing.T, s *Server, reason string, n int) {
 	t.Helper()
-	testkit.Eventually(t, fmt.Sprint(n, " refusals for ", reason), func() bool { return testutil.ToFloat64(s.metrics.refused.WithLabelValues(reason)) == float64(n) })
+	testkit.Eventually(t, fmt.Sprint(n, " refusals for ", reason), func() bool {
+		return testutil.ToFloat64(s.metrics.connectionsRefused.WithLabelValues(reason)) == float64(n)
+	})
 }
 
 func wantLogged(t *testing.T, log *heard, text string) {
@@ -122,13 +130,16 @@ func TestSNIFollowsTheCluster(t *testing.T) {
 func TestSNIRefusesOtherNames(t *testing.T) {
 	t.Parallel()
 	r := startSNI(t, Config{}, false)
-	names := []string{"127.0.0.1", "kafka.test", "1.kafka.test", "broker-01.kafka.test", "broker--1.kafka.test", "broker-+1.kafka.test",
+	names := []string{"127.0.0.1", "kafka.test", "1.kafka.test", "broker-01.kafka.test", "broker--1.kafka.test",
+		"broker-+1.kafka.test",
 		"broker-4294967297.kafka.test", "broker-1.x.kafka.test", "broker-1.kafka.test.x", "broker-1", "a\nb"}
+
 	for _, name := range names {
 		if err := r.connect(name).Handshake(); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%q: %v, want a reset", name, err)
 		}
 	}
+
 	wantRefused(t, r.Server, "missing_name", 1)
 	wantRefused(t, r.Server, "unknown_name", len(names)-1)
 	wantLogged(t, r.heard, "no server name")
@@ -161,6 +172,7 @@ func TestSNIWithLogin(t *testing.T) {
 		}
 		c.Write([]byte("HTTP/1.1 400\r\n"))
 	}), "closed")
+
 	if n := r.asked.Load(); n > 2 {
 		t.Errorf("failed authentications at the broker: got %d, want at most 2", n)
 	}
@@ -177,6 +189,7 @@ func TestSNIHealthCheckWithTLS(t *testing.T) {
 	r := startSNI(t, Config{ProxyProtocolFrom: localBalancer}, false)
 	var c net.Conn = dial(t, r.Server)
 	c.Write([]byte(localHeader))
+
 	secured := tls.Client(c, &tls.Config{InsecureSkipVerify: true})
 	if err := secured.Handshake(); err != nil {
 		t.Fatal(err)

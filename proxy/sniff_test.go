@@ -56,6 +56,7 @@ func TestNotKafka(t *testing.T) {
 					case <-t.Context().Done(): // a client of another test may still dial a port that it once knew
 					}
 				})
+
 				s := start(t, Config{Upstream: []string{addr}, Log: zerolog.New(heardOf).Level(zerolog.WarnLevel)}, src)
 				for range 2 {
 					c := dial(t, s)
@@ -67,16 +68,27 @@ func TestNotKafka(t *testing.T) {
 					if p, err := closedBy(c); err != nil || len(p) > 0 {
 						t.Errorf("%q from the %s: %v, the client got %q", f.bytes, from, err, p)
 					}
+
 					testkit.Eventually(t, "the end of the broker's connection", func() bool { return len(passed) > 0 })
 					if n := <-passed; n > 0 {
 						t.Errorf("%q from the %s: the broker got %d bytes", f.bytes, from, n)
 					}
 				}
-				testkit.Eventually(t, "both counted", func() bool { return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues(f.kind)) == 2 })
+
+				testkit.Eventually(t, "both counted", func() bool {
+					return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues(f.kind)) == 2
+				})
 				testkit.Eventually(t, "a line in the log", func() bool { return heardOf.String() != "" })
-				testkit.Eventually(t, "both connections gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
-				if text := heardOf.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, f.words) || !strings.Contains(text, "from the "+string(from)) {
-					t.Errorf("%q from the %s: logged %s, want one message with the side and %q", f.bytes, from, text, f.words)
+				testkit.Eventually(t, "both connections gone", func() bool {
+					s.mu.Lock()
+					defer s.mu.Unlock()
+					return len(s.conns) == 0
+				})
+
+				if text := heardOf.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, f.words) ||
+					!strings.Contains(text, "from the "+string(from)) {
+					t.Errorf("%q from the %s: logged %s, want one message with the side and %q",
+						f.bytes, from, text, f.words)
 				}
 			}
 		}
@@ -91,16 +103,19 @@ func TestNotKafkaPeers(t *testing.T) {
 	if hosts[1] == hosts[0] {
 		clients = 1
 	}
+
 	for from, want := range map[relay.Side]int{relay.Client: clients, relay.Broker: 1} {
 		log := new(heard)
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) {
 			readFrame(c)
 			c.Write([]byte("HTTP/1.1 400 Bad Request\r\n"))
 		})}, Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
+
 		first := opaque(1, 0)
 		if from == relay.Client {
 			first = []byte("GET / HTTP/1.1\r\n")
 		}
+
 		for _, host := range hosts {
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(host)}}
 			c, err := d.Dial("tcp", s.Addr())
@@ -112,8 +127,12 @@ func TestNotKafkaPeers(t *testing.T) {
 			c.Write(first)
 			closedBy(c)
 		}
-		testkit.Eventually(t, "all counted", func() bool { return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues("http")) == 3 })
+
+		testkit.Eventually(t, "all counted", func() bool {
+			return testutil.ToFloat64(s.metrics.nonKafka.WithLabelValues("http")) == 3
+		})
 		testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
+
 		if n := strings.Count(log.String(), "\n"); n != want {
 			t.Errorf("from the %s: %d lines, want %d: %s", from, n, want, log)
 		}
@@ -129,6 +148,7 @@ func TestKafkaIsKafka(t *testing.T) {
 			t.Errorf("%s: %v", g.Name, err)
 		}
 	}
+
 	first, _ := hex.DecodeString("00000013271100000000000200056170702d31deadbeef")
 	get := frameOf(append(opaque(3, 0)[4:], "GET / HTTP/1.1"...))
 	s := start(t, Config{Upstream: []string{script(t, answering(echo))}}, nil)
@@ -141,7 +161,11 @@ func TestKafkaIsKafka(t *testing.T) {
 func TestProbes(t *testing.T) {
 	t.Parallel()
 	log := new(heard)
-	s := start(t, Config{Upstream: []string{script(t, func(c peer) { io.Copy(io.Discard, c) })}, Log: zerolog.New(log).Level(zerolog.WarnLevel)}, nil)
+	s := start(t, Config{
+		Upstream: []string{script(t, func(c peer) { io.Copy(io.Discard, c) })},
+		Log:      zerolog.New(log).Level(zerolog.WarnLevel),
+	}, nil)
+
 	for _, text := range []string{"", "G", "\x16\x03"} {
 		c := dial(t, s)
 		c.Write([]byte(text))
@@ -150,6 +174,7 @@ func TestProbes(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	testkit.Eventually(t, "all gone", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.conns) == 0 })
 	if log.String() != "" {
 		t.Errorf("log: got %s, want nothing", log)

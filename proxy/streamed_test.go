@@ -22,7 +22,8 @@ import (
 )
 
 // recordSizes has sizes around every limit: 0, the size of the buffer, the start of relaying, and much larger.
-var recordSizes = []int{0, 1, relay.BufferSize - 1, relay.BufferSize, relay.BufferSize + 1, relay.CopyThreshold - 1, relay.CopyThreshold, relay.CopyThreshold + 1, 1<<20 + 7, 3}
+var recordSizes = []int{0, 1, relay.BufferSize - 1, relay.BufferSize, relay.BufferSize + 1, relay.CopyThreshold - 1,
+	relay.CopyThreshold, relay.CopyThreshold + 1, 1<<20 + 7, 3}
 
 // noise has random bytes that are used as records.
 var noise = func() []byte {
@@ -41,6 +42,7 @@ func large(rnd *rand.Rand, key, version int16, hosts []string) kmsg.Response {
 	rack := "rack"
 	sizes := slices.Clone(recordSizes)
 	rnd.Shuffle(len(sizes), func(i, j int) { sizes[i], sizes[j] = sizes[j], sizes[i] })
+
 	switch key {
 	case codec.KeyFetch:
 		m := kmsg.NewPtrFetchResponse()
@@ -51,26 +53,46 @@ func large(rnd *rand.Rand, key, version int16, hosts []string) kmsg.Response {
 			topic.Partitions = append(topic.Partitions, p)
 			m.Topics = append(m.Topics, topic)
 		}
+
 		for i, h := range hosts {
-			m.Brokers = append(m.Brokers, kmsg.FetchResponseBroker{NodeID: int32(i), Host: h, Port: int32(31281 + i), Rack: &rack})
+			m.Brokers = append(m.Brokers, kmsg.FetchResponseBroker{
+				NodeID: int32(i),
+				Host:   h,
+				Port:   int32(31281 + i),
+				Rack:   &rack,
+			})
 		}
+
 		m.SetVersion(version)
 		return m
 	case codec.KeyShareFetch:
 		m := kmsg.NewPtrShareFetchResponse()
 		for i, n := range sizes {
 			topic, p := kmsg.NewShareFetchResponseTopic(), kmsg.NewShareFetchResponseTopicPartition()
-			topic.TopicID[0], p.Partition, p.Records, p.AcknowledgeErrorCode = 1, int32(i), randomRecords(rnd, n), int16(120+i)
-			p.AcquiredRecords = append(p.AcquiredRecords, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{FirstOffset: 5, LastOffset: 4, DeliveryCount: 1})
+			topic.TopicID[0], p.Partition, p.Records, p.AcknowledgeErrorCode = 1, int32(i),
+				randomRecords(rnd, n), int16(120+i)
+			p.AcquiredRecords = append(p.AcquiredRecords, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
+				FirstOffset:   5,
+				LastOffset:    4,
+				DeliveryCount: 1,
+			})
 			topic.Partitions = append(topic.Partitions, p)
 			m.Topics = append(m.Topics, topic)
 		}
+
 		for i, h := range hosts {
-			m.NodeEndpoints = append(m.NodeEndpoints, kmsg.ShareFetchResponseNodeEndpoint{NodeID: int32(i), Host: h, Port: int32(31281 + i), Rack: &rack})
+			m.NodeEndpoints = append(m.NodeEndpoints, kmsg.ShareFetchResponseNodeEndpoint{
+				NodeID: int32(i),
+				Host:   h,
+				Port:   int32(31281 + i),
+				Rack:   &rack,
+			})
 		}
+
 		m.SetVersion(version)
 		return m
 	}
+
 	m := kmsg.NewPtrProduceResponse()
 	topic := kmsg.NewProduceResponseTopic()
 	for i := range 100 {
@@ -79,10 +101,17 @@ func large(rnd *rand.Rand, key, version int16, hosts []string) kmsg.Response {
 		p.Partition, p.ErrorCode, p.ErrorMessage = int32(i), 6, &text
 		topic.Partitions = append(topic.Partitions, p)
 	}
+
 	m.Topics = append(m.Topics, topic)
 	for i, h := range hosts {
-		m.Brokers = append(m.Brokers, kmsg.ProduceResponseBroker{NodeID: int32(i), Host: h, Port: int32(31281 + i), Rack: &rack})
+		m.Brokers = append(m.Brokers, kmsg.ProduceResponseBroker{
+			NodeID: int32(i),
+			Host:   h,
+			Port:   int32(31281 + i),
+			Rack:   &rack,
+		})
 	}
+
 	m.SetVersion(version)
 	return m
 }
@@ -115,10 +144,18 @@ func asked(key, version int16, id int32) []byte {
 		r := kmsg.NewPtrShareFetchRequest()
 		group, member := "g", "m"
 		r.GroupID, r.MemberID, r.ShareSessionEpoch = &group, &member, 3
-		r.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: [16]byte{1}, Partitions: []kmsg.ShareFetchRequestTopicPartition{{AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
-			{FirstOffset: 1, LastOffset: 1, AcknowledgeTypes: []int8{1}}}}}}}
+		r.Topics = []kmsg.ShareFetchRequestTopic{
+			{
+				TopicID: [16]byte{1},
+				Partitions: []kmsg.ShareFetchRequestTopicPartition{
+					{AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+						{FirstOffset: 1, LastOffset: 1, AcknowledgeTypes: []int8{1}}}},
+				},
+			},
+		}
 		return request(r, version, id)
 	}
+
 	if key == codec.KeyProduce {
 		return produce(id, min(version, 12), 1, 10)
 	}
@@ -145,23 +182,35 @@ func TestStreamed(t *testing.T) {
 					write(c, a)
 				}
 			})
+
 			s := start(t, Config{Upstream: []string{addr}, Observers: []policy.Observer{seen}}, src)
 			c := dial(t, s)
 			rnd := rand.New(rand.NewPCG(11, 12))
 			acknowledgements := 0
-			for i, v := range []struct{ key, version int16 }{{0, 10}, {0, 12}, {1, 16}, {1, 18}, {78, 0}, {78, 1}, {78, 2}} {
-				for j, hosts := range [][]string{nil, {"long" + upstreamHosts}, {"b" + upstreamHosts, "c" + upstreamHosts, "d" + upstreamHosts}, {"s"}} {
+			for i, v := range []struct{ key, version int16 }{
+				{0, 10},
+				{0, 12},
+				{1, 16},
+				{1, 18},
+				{78, 0},
+				{78, 1},
+				{78, 2},
+			} {
+				for j, hosts := range [][]string{nil, {"long" + upstreamHosts},
+					{"b" + upstreamHosts, "c" + upstreamHosts, "d" + upstreamHosts}, {"s"}} {
 					if testing.Short() && (i+j)%len(in) != turn { // each answer is then written in only one of the ways
 						continue
 					}
 					if v.key == codec.KeyShareFetch {
 						acknowledgements++
 					}
+
 					m := large(rnd, v.key, v.version, hosts)
 					frame := reply(m, 0)
 					answers <- slices.Clone(frame)
 					c.SetDeadline(time.Now().Add(time.Minute))
 					c.Write(asked(v.key, v.version, 9))
+
 					got, err := readFrame(c)
 					if err != nil {
 						t.Fatalf("%v, %v, hosts %v: read response: %v", name, v, hosts, err)
@@ -169,7 +218,11 @@ func TestStreamed(t *testing.T) {
 					checkLarge(t, s, fmt.Sprint(name, v, hosts), frame, got, m, hosts)
 				}
 			}
-			testkit.Eventually(t, fmt.Sprint(acknowledgements, " outcomes"), func() bool { return len(seen.seen()) == acknowledgements })
+
+			testkit.Eventually(t, fmt.Sprint(acknowledgements, " outcomes"), func() bool {
+				return len(seen.seen()) == acknowledgements
+			})
+
 			for _, o := range seen.seen() {
 				checkVerdicts(t, o)
 			}
@@ -182,17 +235,22 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 	t.Helper()
 	again := kmsg.ResponseForKey(m.Key())
 	again.SetVersion(m.GetVersion())
+
 	if err := again.ReadFrom(got[9:]); err != nil || len(got) != len(frame) || idOf(got, true) != 9 {
-		t.Fatalf("%s: error %v, %d bytes became %d, want a valid response 9 of the same size", what, err, len(frame), len(got))
+		t.Fatalf("%s: error %v, %d bytes became %d, want a valid response 9 of the same size",
+			what, err, len(frame), len(got))
 	}
-	if bytes.Contains(got, []byte(upstreamHosts)) || len(hosts) > 0 && bytes.Contains(got[len(got)-300:], []byte{0, 0, 0x7a, 0x31}) {
+	if bytes.Contains(got, []byte(upstreamHosts)) ||
+		len(hosts) > 0 && bytes.Contains(got[len(got)-300:], []byte{0, 0, 0x7a, 0x31}) {
 		t.Fatalf("%s: an upstream address got through: %q", what, got[len(got)-300:])
 	}
+
 	type node struct {
 		id, port int32
 		host     string
 		rack     string
 	}
+
 	var nodes []node
 	cut := func(r kmsg.Response) {
 		nodes = nil
@@ -214,6 +272,7 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 			r.NodeEndpoints, r.UnknownTags = nil, kmsg.Tags{}
 		}
 	}
+
 	cut(m)
 	cut(again)
 	if !bytes.Equal(m.AppendTo(nil), again.AppendTo(nil)) {
@@ -225,6 +284,7 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 	if len(nodes) != len(hosts) {
 		t.Fatalf("%s: got endpoints %v, want %d", what, nodes, len(hosts))
 	}
+
 	for i, n := range nodes {
 		if want := (node{int32(i), s.node(int32(i)).Advertised.Port, "127.0.0.1", "rack"}); n != want {
 			t.Errorf("%s: endpoint %v, want %v", what, n, want)
@@ -234,7 +294,8 @@ func checkLarge(t *testing.T, s *Server, what string, frame, got []byte, m kmsg.
 
 func checkVerdicts(t *testing.T, o *policy.Outcome) {
 	t.Helper()
-	if o.Reply.State != policy.Answered || len(o.Reply.Partitions) != len(recordSizes) || o.Request.Carrier != policy.ShareFetch {
+	if o.Reply.State != policy.Answered || len(o.Reply.Partitions) != len(recordSizes) ||
+		o.Request.Carrier != policy.ShareFetch {
 		t.Fatalf("reply: got %+v, want an answered ShareFetch with %d partitions", o.Reply, len(recordSizes))
 	}
 	for i, p := range o.Reply.Partitions {
@@ -250,7 +311,15 @@ func TestUnreadAnswers(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, src source) {
 		rnd := rand.New(rand.NewPCG(13, 14))
-		for _, v := range []struct{ key, version int16 }{{3, 12}, {10, 6}, {60, 2}, {0, 12}, {1, 18}, {78, 2}, {79, 2}} {
+		for _, v := range []struct{ key, version int16 }{
+			{3, 12},
+			{10, 6},
+			{60, 2},
+			{0, 12},
+			{1, 18},
+			{78, 2},
+			{79, 2},
+		} {
 			var frame []byte
 			if frames.Streams(v.key) {
 				frame = reply(large(rnd, v.key, v.version, []string{"b" + upstreamHosts}), 9)
@@ -259,24 +328,37 @@ func TestUnreadAnswers(t *testing.T) {
 				m.SetVersion(v.version)
 				frame = reply(m, 9)
 			}
+
 			frame = sized(append(frame, "b"+upstreamHosts...)) // bytes after the body
 			if v.key == codec.KeyShareAcknowledge {
 				frame[len(frame)-len("b"+upstreamHosts)-1] = 200 // the number of tagged fields
 			}
+
 			seen := new(recorder)
-			s := start(t, Config{Log: zerolog.New(zerolog.NewTestWriter(t)), Upstream: []string{script(t, answering(func([]byte) []byte { return frame }))}, Observers: []policy.Observer{seen}}, src)
+			s := start(t, Config{
+				Log:       zerolog.New(zerolog.NewTestWriter(t)),
+				Upstream:  []string{script(t, answering(func([]byte) []byte { return frame }))},
+				Observers: []policy.Observer{seen},
+			}, src)
+
 			c := dial(t, s)
 			c.Write(requestFor(v.key, v.version))
 			p, err := closedBy(c)
 			if err != nil || bytes.Contains(p, []byte(upstreamHosts)) {
-				t.Errorf("%v: got error %v and %d bytes ending in %q, want a close and no upstream host", v, err, len(p), p[max(0, len(p)-50):])
+				t.Errorf("%v: got error %v and %d bytes ending in %q, want a close and no upstream host",
+					v, err, len(p), p[max(0, len(p)-50):])
 			}
-			testkit.Eventually(t, fmt.Sprint("the counter of ", v), func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("unreadable_answer")) == 1 })
+
+			testkit.Eventually(t, fmt.Sprint("the counter of ", v), func() bool {
+				return testutil.ToFloat64(s.metrics.connectionsClosed.WithLabelValues("unreadable_answer")) == 1
+			})
+
 			for _, o := range seen.seen() {
 				if o.Reply.State != policy.Unreadable {
 					t.Errorf("%v: got reply %+v, want Unreadable", v, o.Reply)
 				}
 			}
+
 			if n := len(seen.seen()); n != 1 && (v.key == 78 || v.key == 79) {
 				t.Errorf("%v: got %d outcomes, want 1", v, n)
 			}

@@ -33,14 +33,16 @@ func TestDrainWithAClientThatDoesNotRead(t *testing.T) {
 			close(answering)
 			c.Write(answer[1<<20:])
 		})}}, src)
+
 		c := dial(t, s)
 		c.Write(opaque(1, 10))
 		<-answering
 		stopped := make(chan error, 1)
 		go func() { stopped <- s.Shutdown(t.Context()) }()
+
 		select {
 		case err := <-stopped:
-			if !errors.Is(err, errDrained) {
+			if !errors.Is(err, errDrainTimeout) {
 				t.Error(err)
 			}
 		case <-time.After(time.Minute):
@@ -55,9 +57,9 @@ type taped struct {
 	read bytes.Buffer
 }
 
-func (c *taped) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.read.Write(p[:n])
+func (t *taped) Read(p []byte) (int, error) {
+	n, err := t.Conn.Read(p)
+	t.read.Write(p[:n])
 	return n, err
 }
 
@@ -66,18 +68,24 @@ func TestClientsAreNotifiedOfTheEnd(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"client-tls loop", "client-tls broker-tls loop"} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t, Config{Upstream: []string{script(t, func(c peer) { f, _ := readFrame(c); c.Write(echo(f)) })}}, sources[name])
+			s := start(t, Config{
+				Upstream: []string{script(t, func(c peer) { f, _ := readFrame(c); c.Write(echo(f)) })},
+			}, sources[name])
+
 			tcp, err := net.Dial("tcp", s.Addr())
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			tape := &taped{Conn: tcp}
 			c := tls.Client(tape, configs()[relay.Broker])
 			defer c.Close()
+
 			c.Write(opaque(1, 10))
 			if p, err := io.ReadAll(c); err != nil || len(p) != 18 {
 				t.Fatalf("got %d bytes and error %v, want 18 bytes and a clean end", len(p), err)
 			}
+
 			const alert = "\x17\x03\x03\x00\x13" // an encrypted alert: two bytes, a type and a tag
 			all := tape.read.Bytes()
 			if last := all[max(0, len(all)-5-0x13):]; !bytes.HasPrefix(last, []byte(alert)) {
@@ -97,13 +105,13 @@ type heldBack struct {
 	held  []byte
 }
 
-func (c *heldBack) Write(p []byte) (int, error) {
-	if c.begun {
-		c.held = append(c.held, p...)
+func (b *heldBack) Write(p []byte) (int, error) {
+	if b.begun {
+		b.held = append(b.held, p...)
 		return len(p), nil
 	}
-	c.begun = true
-	return c.Conn.Write(p)
+	b.begun = true
+	return b.Conn.Write(p)
 }
 
 // A request that arrives in the same segment as the end of the handshake is served. This also works on a loop, which
@@ -114,18 +122,21 @@ func TestRequestsRightBehindTheHandshake(t *testing.T) {
 		if !strings.Contains(name, "client-tls") {
 			continue
 		}
+
 		t.Run(name, func(t *testing.T) {
 			tcp, err := net.Dial("tcp", start(t, Config{Upstream: []string{script(t, answering(echo))}}, src).Addr())
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer tcp.Close()
+
 			tcp.SetDeadline(time.Now().Add(testkit.Patience))
 			held := &heldBack{Conn: tcp}
 			c := tls.Client(held, configs()[relay.Broker])
 			if _, err := c.Write(opaque(1, 10)); err != nil {
 				t.Fatal(err)
 			}
+
 			tcp.Write(held.held)
 			if f, err := readFrame(c); err != nil || idOf(f, true) != 1 {
 				t.Error(err)
@@ -137,14 +148,19 @@ func TestRequestsRightBehindTheHandshake(t *testing.T) {
 // A handshake ends in time, and the error names the protocol of the other side.
 func TestHandshakesThatFail(t *testing.T) {
 	t.Parallel()
-	for first, want := range map[string]string{"": "at once", "GET / HTTP/1.1\r\n\r\n": "HTTP request", string(opaque(1, 10)): "not look like a TLS handshake"} {
+	for first, want := range map[string]string{
+		"":                       "at once",
+		"GET / HTTP/1.1\r\n\r\n": "HTTP request",
+		string(opaque(1, 10)):    "not look like a TLS handshake",
+	} {
 		near, far := pair(t)
 		ctx, cancel := context.WithCancelCause(t.Context())
 		if first == "" {
 			cancel(errors.New("at once"))
 		}
 		far.Write([]byte(first))
-		if _, err := relay.AcceptTLS(ctx, near, configs()[relay.Client]); err == nil || !strings.Contains(frames.SniffHandshake(err, relay.Client).Error(), want) {
+		if _, err := relay.AcceptTLS(ctx, near, configs()[relay.Client]); err == nil ||
+			!strings.Contains(frames.SniffHandshake(err, relay.Client).Error(), want) {
 			t.Errorf("%q: got %v, want an error that is explained with %q", first, err, want)
 		}
 		cancel(nil)
@@ -201,10 +217,12 @@ func TestNewKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer tcp.Close()
+
 			tcp.SetDeadline(time.Now().Add(time.Minute))
 			var keys strings.Builder
 			cfg := configs()[relay.Broker].Clone()
 			cfg.KeyLogWriter = &keys
+
 			c := tls.Client(tcp, cfg)
 			if err := c.Handshake(); err != nil {
 				t.Fatal(err)
@@ -212,21 +230,28 @@ func TestNewKeys(t *testing.T) {
 			if suite := c.ConnectionState().CipherSuite; suite != tls.TLS_AES_128_GCM_SHA256 {
 				t.Fatalf("cipher suite: got %s, want TLS_AES_128_GCM_SHA256", tls.CipherSuiteName(suite))
 			}
+
 			_, line, _ := strings.Cut(keys.String(), "CLIENT_TRAFFIC_SECRET_0 ")
 			secret, _ := hex.DecodeString(strings.Fields(line)[1])
 			var out sealer
 			out.use(secret)
+
 			for id := range int32(5) {
 				f := opaque(id, 10)
-				tcp.Write(bytes.Join([][]byte{out.seal(0x17, f[:9]), out.update(), out.seal(0x17, f[9:]), out.update()}, nil))
+				tcp.Write(bytes.Join([][]byte{out.seal(0x17, f[:9]), out.update(), out.seal(0x17, f[9:]), out.update()},
+					nil))
 				if f, err := readFrame(c); err != nil || idOf(f, true) != id {
 					t.Fatalf("did not get response %d (error: %v)", id, err)
 				}
 			}
+
 			for _, b := range opaque(9, 500)[:500] { // there is no answer yet, so the requests pile up
 				tcp.Write(append(out.update(), out.seal(0x17, []byte{b})...))
 			}
-			testkit.Eventually(t, "the end of a client that asks for new keys again and again", func() bool { return s.open() == 0 })
+
+			testkit.Eventually(t, "the end of a client that asks for new keys again and again", func() bool {
+				return s.open() == 0
+			})
 		})
 	}
 }
@@ -238,8 +263,8 @@ func TestResetWithinARecord(t *testing.T) {
 		reset := make(chan struct{})
 		s := start(t, Config{Upstream: []string{script(t, func(c peer) { readFrame(c) })}}, func(s *Server) {
 			speakTLS(s, relay.Client)
-			wrap := s.wrap
-			s.wrap = func(c net.Conn) net.Conn {
+			wrap := s.wrapConn
+			s.wrapConn = func(c net.Conn) net.Conn {
 				c = wrap(c)
 				if _, secure := c.(*tls.Conn); secure {
 					<-reset
@@ -247,14 +272,16 @@ func TestResetWithinARecord(t *testing.T) {
 				return c
 			}
 		})
+
 		c := dial(t, s).(*tlsPeer)
 		if err := c.Handshake(); err != nil {
 			t.Fatal(err)
 		}
+
 		c.tcp.Write([]byte{23, 3, 3, 0, 100, 1, 2, 3})
 		c.tcp.SetLinger(0)
 		c.tcp.Close()
 		close(reset)
-		testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 && s.ids.Load() == 1 })
+		testkit.Eventually(t, "the connection's end", func() bool { return s.open() == 0 && s.lastConnID.Load() == 1 })
 	})
 }

@@ -50,6 +50,7 @@ func connect(t *testing.T, cfg Config, src source) *dialogue {
 		accepted <- c
 		<-t.Context().Done()
 	})}
+
 	cfg.Log = zerolog.New(d.log).Level(zerolog.InfoLevel)
 	d.srv = start(t, cfg, src)
 	d.client = dial(t, d.srv)
@@ -98,11 +99,19 @@ func (d *dialogue) exchange(request, answer []byte) {
 func (d *dialogue) expectLookup(ids ...codec.UUID) (answer *kmsg.MetadataResponse) {
 	d.Helper()
 	question := kmsg.NewPtrMetadataRequest()
-	answer = &kmsg.MetadataResponse{Version: 12, Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "secret", Port: 9092}}}
+	answer = &kmsg.MetadataResponse{
+		Version: 12,
+		Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "secret", Port: 9092}},
+	}
+
 	for _, id := range ids {
 		question.Topics = append(question.Topics, kmsg.MetadataRequestTopic{TopicID: id})
-		answer.Topics = append(answer.Topics, kmsg.MetadataResponseTopic{TopicID: id, Topic: new(fmt.Sprint("topic-", id[0]))})
+		answer.Topics = append(answer.Topics, kmsg.MetadataResponseTopic{
+			TopicID: id,
+			Topic:   new(fmt.Sprint("topic-", id[0])),
+		})
 	}
+
 	d.expect(d.broker, request(question, 12, -1))
 	return answer
 }
@@ -119,9 +128,13 @@ func (d *dialogue) awaitName(id codec.UUID) {
 func delivery(size int, ids ...codec.UUID) *kmsg.ShareFetchResponse {
 	m := &kmsg.ShareFetchResponse{Version: 2, AcquisitionLockTimeoutMillis: 600_000}
 	for _, id := range ids {
-		m.Topics = append(m.Topics, kmsg.ShareFetchResponseTopic{TopicID: id, Partitions: []kmsg.ShareFetchResponseTopicPartition{{
-			Records: make([]byte, size), AcquiredRecords: []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{DeliveryCount: 1}},
-		}}})
+		m.Topics = append(m.Topics, kmsg.ShareFetchResponseTopic{
+			TopicID: id,
+			Partitions: []kmsg.ShareFetchResponseTopicPartition{{
+				Records:         make([]byte, size),
+				AcquiredRecords: []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{{DeliveryCount: 1}},
+			}},
+		})
 	}
 	return m
 }
@@ -129,10 +142,12 @@ func delivery(size int, ids ...codec.UUID) *kmsg.ShareFetchResponse {
 // topicsSeen is a policy that reports the name of the first topic of each request.
 func topicsSeen(t *testing.T) (*policy.Chain, <-chan string) {
 	names := make(chan string, 10)
-	return chainOf(t, policy.FailClose, fixed{decide: func(_ context.Context, r *policy.Request) (policy.Verdict, error) {
-		names <- r.Partitions[0].Topic
-		return policy.Verdict{}, nil
-	}}), names
+	return chainOf(t, policy.FailClose, fixed{
+		decide: func(_ context.Context, r *policy.Request) (policy.Verdict, error) {
+			names <- r.Partitions[0].Topic
+			return policy.Verdict{}, nil
+		},
+	}), names
 }
 
 // The proxy asks while the client is silent, only once, and the client gets nothing of it.
@@ -164,9 +179,11 @@ func TestLookupOfManyTopics(t *testing.T) {
 	for i := range idsPerLookup + 3 {
 		ids = append(ids, codec.UUID{byte(i + 1)})
 	}
+
 	d.exchange(shareFetch(2, 0), reply(delivery(0, ids...), 2))
 	d.write(d.broker, reply(d.expectLookup(ids[:idsPerLookup]...), -1))
 	d.write(d.broker, reply(d.expectLookup(ids[idsPerLookup:]...), -1))
+
 	for _, id := range ids {
 		d.awaitName(id)
 	}
@@ -177,7 +194,8 @@ func TestNoLookupForClaims(t *testing.T) {
 	t.Parallel()
 	chain, names := topicsSeen(t)
 	d := newDialogue(t, Config{Policies: chain}, nil)
-	for _, refusal := range []*kerr.Error{kerr.UnknownTopicID, kerr.TopicAuthorizationFailed, kerr.UnknownTopicOrPartition, kerr.InvalidRequest} {
+	for _, refusal := range []*kerr.Error{kerr.UnknownTopicID, kerr.TopicAuthorizationFailed,
+		kerr.UnknownTopicOrPartition, kerr.InvalidRequest} {
 		d.exchange(shareAck(2, 1, 1), shareAckReply(2, refusal.Code))
 		<-names
 		fetched := delivery(0, ordersID)
@@ -186,7 +204,9 @@ func TestNoLookupForClaims(t *testing.T) {
 		fetched.Topics[0].Partitions[0] = kmsg.ShareFetchResponseTopicPartition{AcknowledgeErrorCode: refusal.Code}
 		d.exchange(shareFetch(3, 1), reply(fetched, 3))
 	}
-	d.exchange(shareAck(4, 1, 1), reply(&kmsg.ShareAcknowledgeResponse{Version: 1, ErrorCode: kerr.ShareSessionNotFound.Code}, 4))
+
+	d.exchange(shareAck(4, 1, 1),
+		reply(&kmsg.ShareAcknowledgeResponse{Version: 1, ErrorCode: kerr.ShareSessionNotFound.Code}, 4))
 	d.exchange(shareAck(5, 1, 1), shareAckReply(5, 0))
 	d.expectLookup(ordersID)
 }
@@ -213,16 +233,18 @@ func TestPoliciesWaitForTopicNames(t *testing.T) {
 		d := newDialogue(t, Config{Policies: chain}, src)
 		d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 		answer := d.expectLookup(ordersID)
-		lookup := d.srv.connections()[0].lookup.Load()
+		lookup := d.srv.snapshotConns()[0].topicLookup.Load()
 		lookup.deadline = time.Now().Add(time.Minute) // a busy machine must not end the wait
-		d.srv.connections()[0].lookup.Store(lookup)
+		d.srv.snapshotConns()[0].topicLookup.Store(lookup)
 		d.write(d.client, append(opaque(3, 0), shareAck(4, 1, 1)...))
 		d.expect(d.broker, opaque(3, 0)) // it is flushed when the wait begins
 		d.write(d.broker, reply(answer, -1))
 		d.expect(d.broker, shareAck(4, 1, 1))
+
 		if name := <-names; name != "topic-1" {
 			t.Errorf("topic name for the policy: got %q, want topic-1", name)
 		}
+
 		d.answer(opaqueReply(3, 0))
 		d.answer(shareAckReply(4, 0))
 	})
@@ -245,39 +267,50 @@ func TestPoliciesWaitForABoundedTime(t *testing.T) {
 // A client may have Read without Describe. The proxy says so, and does not ask with every request.
 func TestLookupRefused(t *testing.T) {
 	t.Parallel()
-	denied := &kmsg.MetadataResponse{Version: 12, Topics: []kmsg.MetadataResponseTopic{{TopicID: ordersID, ErrorCode: kerr.TopicAuthorizationFailed.Code}}}
+	denied := &kmsg.MetadataResponse{
+		Version: 12,
+		Topics:  []kmsg.MetadataResponseTopic{{TopicID: ordersID, ErrorCode: kerr.TopicAuthorizationFailed.Code}},
+	}
+
 	for name, answer := range map[string][]byte{"denied": reply(denied, -1), "unreadable": opaqueReply(-1, 3)} {
 		t.Run(name, func(t *testing.T) {
 			chain, _ := topicsSeen(t)
 			d := newDialogue(t, Config{Policies: chain}, nil)
 			d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 			d.expectLookup(ordersID)
+
 			if !d.srv.ExpectsTopicName(ordersID) {
 				t.Error("ExpectsTopicName() = false during the lookup, want true")
 			}
+
 			d.write(d.broker, answer)
 			for id := range int32(3) {
 				d.exchange(shareAck(id, 1, 1), shareAckReply(id, 0))
 			}
+
 			if d.srv.ExpectsTopicName(ordersID) || strings.Count(d.log.String(), "allow Describe") != 1 {
-				t.Errorf("ExpectsTopicName() = %v, want false and one warning\n%s", d.srv.ExpectsTopicName(ordersID), d.log)
+				t.Errorf("ExpectsTopicName() = %v, want false and one warning\n%s",
+					d.srv.ExpectsTopicName(ordersID), d.log)
 			}
 		})
 	}
 }
 
-// The response loop must not write while the request loop may be writing, or while a login is under way. Then the lookup
-// goes ahead of the next share request, or follows a later answer.
+// The response loop must not write while the request loop may be writing, or while a login is under way. Then the
+// lookup goes ahead of the next share request, or follows a later answer.
 func TestLookupFindsItsMoment(t *testing.T) {
 	t.Parallel()
 	delivered := reply(delivery(0, ordersID), 2)
 	throttled := delivery(0, ordersID)
 	throttled.ThrottleMillis = 3_600_000
+
 	login := func(d *dialogue, lifetimeMs int64) {
-		d.exchange(request(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}, 1, 8), reply(&kmsg.SASLHandshakeResponse{Version: 1}, 8))
+		d.exchange(request(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}, 1, 8),
+			reply(&kmsg.SASLHandshakeResponse{Version: 1}, 8))
 		d.exchange(request(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00alice\x00secret")}, 2, 9),
 			reply(&kmsg.SASLAuthenticateResponse{Version: 2, SessionLifetimeMillis: lifetimeMs}, 9))
 	}
+
 	aheadOfNext := func(d *dialogue) {
 		d.write(d.client, shareAck(20, 1, 1))
 		answer := d.expectLookup(ordersID)
@@ -285,20 +318,24 @@ func TestLookupFindsItsMoment(t *testing.T) {
 		d.write(d.broker, reply(answer, -1))
 		d.awaitName(ordersID)
 	}
+
 	for name, play := range map[string]func(d *dialogue){
 		"behind a request that still streams": func(d *dialogue) {
 			d.send(shareFetch(2, 0))
 			streaming := opaque(3, 1000)
 			d.write(d.client, streaming[:500])
+
 			if _, err := io.ReadFull(d.broker, make([]byte, 500)); err != nil {
 				d.Fatal(err)
 			}
+
 			d.answer(delivered)
 			d.write(d.client, streaming[500:])
 			rest := make([]byte, len(streaming)-500)
 			if _, err := io.ReadFull(d.broker, rest); err != nil || !bytes.Equal(rest, streaming[500:]) {
 				d.Fatalf("the request was interrupted: %v", err)
 			}
+
 			d.answer(opaqueReply(3, 0))
 			d.expectLookup(ordersID)
 		},
@@ -338,7 +375,8 @@ func TestLookupFindsItsMoment(t *testing.T) {
 			d.send(request(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}, 1, 8))
 			d.answer(delivered)
 			d.answer(reply(&kmsg.SASLHandshakeResponse{Version: 1}, 8))
-			d.exchange(request(&kmsg.SASLAuthenticateRequest{}, 2, 9), reply(&kmsg.SASLAuthenticateResponse{Version: 2}, 9))
+			d.exchange(request(&kmsg.SASLAuthenticateRequest{}, 2, 9),
+				reply(&kmsg.SASLAuthenticateResponse{Version: 2}, 9))
 			aheadOfNext(d)
 		},
 	} {
@@ -357,10 +395,11 @@ func TestNoLookupAfterHalfARequest(t *testing.T) {
 		half := shareAck(3, 1, 1)[:30]
 		d.write(d.client, half)
 		d.client.CloseWrite()
+
 		if _, err := io.ReadFull(d.broker, make([]byte, len(half))); err != nil {
 			t.Fatal(err)
 		}
-		if !d.srv.connections()[0].pending.forbidsOwn() {
+		if !d.srv.snapshotConns()[0].inFlight.forbidsOwn() {
 			t.Error("the proxy may still send a request")
 		}
 		if rest, _ := closedBy(d.broker); len(rest) > 0 {
@@ -369,10 +408,10 @@ func TestNoLookupAfterHalfARequest(t *testing.T) {
 	})
 }
 
-func (p *pending) forbidsOwn() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.ownForbidden
+func (q *inFlightQueue) forbidsOwn() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.internalDisabled
 }
 
 // A drain waits for the answer to a lookup, so that the last lines get their names.
@@ -383,12 +422,13 @@ func TestLookupDuringADrain(t *testing.T) {
 		d.send(shareAck(2, 1, 1))
 		drained := make(chan error, 1)
 		go func() { drained <- d.srv.Shutdown(context.Background()) }()
-		testkit.Eventually(t, "the drain", func() bool { return d.srv.stage.Load() == parting })
+		testkit.Eventually(t, "the drain", func() bool { return d.srv.stage.Load() == stageClosing })
 		d.answer(shareAckReply(2, 0))
 		d.write(d.broker, reply(d.expectLookup(ordersID), -1))
 		d.awaitName(ordersID)
 		d.client.Close()
 		d.broker.Close()
+
 		if err := <-drained; err != nil {
 			t.Error(err)
 		}
@@ -415,8 +455,15 @@ func TestLookupForProducers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := newDialogue(t, Config{Policies: chain}, nil)
-	produce := request(&kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{{TopicID: ordersID, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}}}, 13, 2)
+	produce := request(&kmsg.ProduceRequest{
+		Acks: -1,
+		Topics: []kmsg.ProduceRequestTopic{
+			{TopicID: ordersID, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)},
+		},
+	}, 13, 2)
+
 	produced := reply(&kmsg.ProduceResponse{Version: 13, Topics: []kmsg.ProduceResponseTopic{{
 		TopicID: ordersID, Partitions: []kmsg.ProduceResponseTopicPartition{kmsg.NewProduceResponseTopicPartition()},
 	}}}, 2)
@@ -427,18 +474,20 @@ func TestLookupForProducers(t *testing.T) {
 	if _, err := chain.Invite(policy.Member{Policy: watcher}); err != nil {
 		t.Fatal(err)
 	}
+
 	d.exchange(produce, produced)
 	<-watcher.names
 	d.write(d.broker, reply(d.expectLookup(ordersID), -1))
 	d.awaitName(ordersID)
 	d.exchange(produce, produced)
+
 	if name := <-watcher.names; name != "topic-1" {
 		t.Errorf("topic name for the interceptor: got %q, want topic-1", name)
 	}
 }
 
-// Both loops write to the broker. Whatever the client's timing, the broker gets whole frames, the client gets exactly its
-// own answers in order, and every name is learnt.
+// Both loops write to the broker. Whatever the client's timing, the broker gets whole frames, the client gets exactly
+// its own answers in order, and every name is learnt.
 func TestLookupsAmongPipelinedRequests(t *testing.T) {
 	t.Parallel()
 	const requests = 120
@@ -455,15 +504,18 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 			}
 			answer := &kmsg.MetadataResponse{Version: h.APIVersion}
 			for _, topic := range question.Topics {
-				answer.Topics = append(answer.Topics, kmsg.MetadataResponseTopic{TopicID: topic.TopicID, Topic: new("a name")})
+				answer.Topics = append(answer.Topics,
+					kmsg.MetadataResponseTopic{TopicID: topic.TopicID, Topic: new("a name")})
 			}
 			return reply(answer, h.CorrelationID)
 		}
+
 		if !bytes.Equal(frame, opaque(h.CorrelationID, len(frame)-14)) {
 			t.Errorf("the broker got %.80x, want the client's request unchanged", frame)
 		}
 		return echo(frame)
 	}
+
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(answerTo))}, MaxInFlight: 3}, src)
 		s.topology.Names.NoteVersions(0, 13)
@@ -471,11 +523,13 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		var fetched []codec.UUID
 		answered := int32(0)
+
 		for sent := int32(1); sent <= requests; sent++ {
 			size := 0
 			if random.IntN(8) == 0 {
 				size = relay.BufferSize + 1000 // it streams
 			}
+
 			frame := opaque(sent, size)
 			if random.IntN(2) == 0 {
 				frame = shareFetch(sent, sent)
@@ -484,6 +538,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 			if _, err := client.Write(frame); err != nil {
 				t.Fatal(err)
 			}
+
 			for open := min(random.Int32N(3), requests-sent); sent-answered > open; {
 				answered++
 				if answer, err := readFrame(client); err != nil || idOf(answer, true) != answered {
@@ -491,6 +546,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 				}
 			}
 		}
+
 		for _, id := range fetched {
 			testkit.Eventually(t, "every name", func() bool {
 				_, known := s.TopicName(id)

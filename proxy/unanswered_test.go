@@ -46,8 +46,14 @@ func TestFetchesWithoutAnAnswerAreCounted(t *testing.T) {
 					_, _ = p.Write(c.sends(reply(answer, 1)))
 				}
 			})
+
 			got := new(unansweredCounter)
-			cfg := Config{Upstream: []string{broker}, Policies: chainOf(t, policy.FailForward, &looker{}), Observers: []policy.Observer{got}}
+			cfg := Config{
+				Upstream:  []string{broker},
+				Policies:  chainOf(t, policy.FailForward, &looker{}),
+				Observers: []policy.Observer{got},
+			}
+
 			s := start(t, cfg, sources["loop"])
 			client := dial(t, s)
 			fetch := &kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: new("m"), MaxRecords: 10}
@@ -60,9 +66,11 @@ func TestFetchesWithoutAnAnswerAreCounted(t *testing.T) {
 					_, _ = readFrame(client)
 				}
 			}
+
 			_, _ = closedBy(client)
 			client.Close()
-			<-s.close()
+			<-s.stopAccepting()
+
 			if n := got.fetches.Load(); n != c.want {
 				t.Errorf("%d fetches count as unanswered, want %d", n, c.want)
 			}
@@ -78,7 +86,10 @@ func TestOnlyTheCauseOfACloseTellsWhetherToPause(t *testing.T) {
 		{policy.Step{Reason: "any words", Cause: policy.CauseNoDeadLetter}, true},
 		{policy.Step{Reason: "dead letters: a policy of somebody else"}, false},
 	} {
-		if _, got := failureOf(&policy.Decision{Close: policy.CloseBefore, Trail: []policy.Step{c.step}}); got != c.want {
+		if _, got := findPolicyFailure(&policy.Decision{
+			Close: policy.CloseBefore,
+			Trail: []policy.Step{c.step},
+		}); got != c.want {
 			t.Errorf("a close with %+v pauses the group: %v, want %v", c.step, got, c.want)
 		}
 	}

@@ -147,8 +147,8 @@ type FetchResponse struct {
 	Broker    Broker
 	Version   int16
 	Bytes     int
-	Delivered *leases.Answer // nil if the member is not tracked
-	Lock      time.Duration  // the acquisition lock timeout
+	Delivered *leases.FetchResult // nil if the member is not tracked
+	Lock      time.Duration       // the acquisition lock timeout
 	Throttled bool
 }
 

@@ -181,7 +181,7 @@ func TestPauseCountsOnceConfirmedAndEndsInSlowStart(t *testing.T) {
 	r := newRig(t, pauseRule)
 	f := r.wantFetch(0)
 	r.EachLimit(func(l fetchlimit.Limit, _ string) { t.Errorf("%+v is in force before the response, want no limit", l) })
-	r.OnFetchResponse(f, &FetchResponse{Broker: testBroker, Delivered: new(leases.Answer)})
+	r.OnFetchResponse(f, &FetchResponse{Broker: testBroker, Delivered: new(leases.FetchResult)})
 	if want := []fetchlimit.Reason{fetchlimit.ByRule}; !slices.Equal(r.counted, want) {
 		t.Errorf("counted %v, want %v", r.counted, want)
 	}
@@ -191,8 +191,8 @@ func TestPauseCountsOnceConfirmedAndEndsInSlowStart(t *testing.T) {
 
 func TestOnlyDeliveredRecordsUseUpARateLimit(t *testing.T) {
 	r := newRig(t, fetchlimit.Limit{Reason: fetchlimit.ByRule, Rule: "r", Rate: 1e-6})
-	r.OnFetchResponse(r.wantFetch(1), &FetchResponse{Broker: testBroker, Delivered: new(leases.Answer)})
-	one := &leases.Answer{Partitions: []leases.Delivery{{Ranges: []leases.Range{{First: 3, Last: 3, Count: 1}}}}}
+	r.OnFetchResponse(r.wantFetch(1), &FetchResponse{Broker: testBroker, Delivered: new(leases.FetchResult)})
+	one := &leases.FetchResult{Partitions: []leases.Delivery{{Ranges: []leases.Range{{First: 3, Last: 3, Count: 1}}}}}
 	r.OnFetchResponse(r.wantFetch(1), &FetchResponse{Broker: testBroker, Delivered: one})
 	r.wantFetch(0)
 }

@@ -16,7 +16,7 @@ type PartError struct {
 	Message   string
 }
 
-func (a *Answer) noteError(e PartError, message *string) {
+func (a *Response) noteError(e PartError, message *string) {
 	if e.Code == 0 || len(a.Errors) == maxErrors {
 		return
 	}

@@ -15,7 +15,7 @@ import (
 
 // metadata edits a Metadata response. Only the brokers are encoded again: decoded, the topics of a large cluster would take many times
 // the size of the frame. Nothing is learned from a malformed response.
-func (a *Answer) metadata(frame []byte, body int) ([]byte, error) {
+func (a *Response) metadata(frame []byte, body int) ([]byte, error) {
 	s := &metadataScanner{scanner: scanner{p: frame, at: body}, version: a.Version}
 	s.skipFrom(3, 4) // throttle time
 	brokersStart := s.at
@@ -47,7 +47,7 @@ func (a *Answer) metadata(frame []byte, body int) ([]byte, error) {
 	return sized(bytes.Join(parts, nil)), nil
 }
 
-func (a *Answer) identify(clusterID string, brokers []metadataBroker) error {
+func (a *Response) identify(clusterID string, brokers []metadataBroker) error {
 	if clusterID == "" || len(brokers) == 0 {
 		return nil
 	}

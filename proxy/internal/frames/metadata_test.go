@@ -42,7 +42,7 @@ func TestMetadataInEachVersion(t *testing.T) {
 		frame := metadataFrame(version, 2, kmsg.MetadataResponseBroker{NodeID: 2, Host: "b"}, kmsg.MetadataResponseBroker{NodeID: 1, Host: "a", Rack: new("r")})
 		want := metadataFrame(version, 2, kmsg.MetadataResponseBroker{NodeID: 1, Host: "proxy", Port: 19101, Rack: new("r")})
 		var learned learner
-		a := Answer{Key: codec.KeyMetadata, Version: version, Cluster: &learned}
+		a := Response{Key: codec.KeyMetadata, Version: version, Cluster: &learned}
 		longer := append(bytes.Clone(frame), 0)
 		for size := metadataBody; size <= len(longer); size++ {
 			if size == len(frame) {
@@ -63,7 +63,7 @@ func TestMetadataInEachVersion(t *testing.T) {
 
 func TestLargeMetadataIsCopiedOnce(t *testing.T) {
 	frame := metadataFrame(12, 9000, kmsg.MetadataResponseBroker{NodeID: 1, Host: "a"})
-	a := Answer{Key: codec.KeyMetadata, Version: 12, Cluster: new(learner)}
+	a := Response{Key: codec.KeyMetadata, Version: 12, Cluster: new(learner)}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := a.Edit(frame, metadataBody)

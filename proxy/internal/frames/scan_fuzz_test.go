@@ -43,9 +43,9 @@ func FuzzScan(f *testing.F) {
 		k := tailedKeys[int(which)%len(tailedKeys)]
 		v := k.from + int16(version)%k.versions
 		a, tail, err := walked(k.key, v, body)
-		pieces := &Answer{Key: k.key, Version: v, Collect: true, Delivers: &leases.Answer{}}
+		pieces := &Response{Key: k.key, Version: v, Collect: true, Delivers: &leases.FetchResult{}}
 		inPieces := pieces.walk(windowed(body, int(window)))
-		atOnce := (&Answer{Key: k.key, Version: v}).walk(&scanner{p: body})
+		atOnce := (&Response{Key: k.key, Version: v}).walk(&scanner{p: body})
 		if (inPieces == nil) != (atOnce == nil) || inPieces != nil && !errors.Is(inPieces, ErrBad) {
 			t.Fatalf("scan error: got %v in pieces and %v at once, want both nil or both a bad frame", inPieces, atOnce)
 		}
@@ -96,7 +96,7 @@ func FuzzTail(f *testing.F) {
 	frametest.Seeds(f, "response", func(g frametest.Frame) {
 		for _, k := range tailedKeys {
 			s := &scanner{p: g.Bytes[9:]}
-			if k.key == g.Key && (&Answer{Key: g.Key, Version: g.Version}).walk(s) == nil {
+			if k.key == g.Key && (&Response{Key: g.Key, Version: g.Version}).walk(s) == nil {
 				f.Add(g.Key == codec.KeyShareFetch, "proxy.example", s.p[s.at:])
 			}
 		}

@@ -17,8 +17,8 @@ import (
 )
 
 // walked reads the body of an answer, and returns the result and the tail.
-func walked(key, version int16, body []byte) (*Answer, *tail, error) {
-	a := &Answer{Key: key, Version: version, Collect: true, Delivers: &leases.Answer{}, leaders: []leaderAt{}}
+func walked(key, version int16, body []byte) (*Response, *tail, error) {
+	a := &Response{Key: key, Version: version, Collect: true, Delivers: &leases.FetchResult{}, leaders: []leaderAt{}}
 	s := &scanner{p: body}
 	if err := a.walk(s); err != nil {
 		return nil, nil, err

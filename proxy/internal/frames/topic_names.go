@@ -20,7 +20,7 @@ func confirms(code int16) bool {
 	return code == 0 || code == notLeaderOrFollower || code == invalidRecordState
 }
 
-func (a *Answer) confirm(id codec.UUID) {
+func (a *Response) confirm(id codec.UUID) {
 	if a.Topics != nil {
 		a.Topics.Confirm(id)
 	}
@@ -51,7 +51,7 @@ type TopicName struct {
 
 // ReadTopicNames reads the answer to AskTopicNames.
 func ReadTopicNames(frame []byte, version int16) (map[codec.UUID]TopicName, error) {
-	body, err := AnswerBody(frame, codec.KeyMetadata, version)
+	body, err := ResponseBodyOffset(frame, codec.KeyMetadata, version)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func onWire(m *codec.ShareAcknowledgeResponse, txn bool) message {
 }
 
 // acknowledged edits the answer to a ShareAcknowledge or a TxnShareAcknowledge.
-func (a *Answer) acknowledged(frame []byte, body int) ([]byte, error) {
+func (a *Response) acknowledged(frame []byte, body int) ([]byte, error) {
 	m := verdicts.Get().(*codec.ShareAcknowledgeResponse)
 	defer verdicts.Put(m)
 	wire := onWire(m, a.Key != codec.KeyShareAcknowledge)
@@ -49,7 +49,7 @@ func (a *Answer) acknowledged(frame []byte, body int) ([]byte, error) {
 }
 
 // results reads the result for each partition.
-func (a *Answer) results(topics codec.Array[codec.AckResultTopic]) {
+func (a *Response) results(topics codec.Array[codec.AckResultTopic]) {
 	for topic := range topics.All() {
 		confirmed := false
 		for p := range topic.Partitions.All() {
@@ -66,7 +66,7 @@ func (a *Answer) results(topics codec.Array[codec.AckResultTopic]) {
 }
 
 // endpoints returns the endpoints to advertise instead of in.
-func (a *Answer) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[codec.NodeEndpoint]) {
+func (a *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[codec.NodeEndpoint]) {
 	for e := range in.All() {
 		a.Cluster.Meet(e.NodeID, string(e.Host), e.Port)
 	}
@@ -80,7 +80,7 @@ func (a *Answer) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[
 }
 
 // leaderless resets the current leader of each partition whose leader was removed from the endpoints.
-func (a *Answer) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.Array[codec.AckResultTopic]) {
+func (a *Response) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.Array[codec.AckResultTopic]) {
 	if len(a.Removed) == 0 {
 		return in
 	}

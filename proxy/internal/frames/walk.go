@@ -12,7 +12,7 @@ type leaderAt struct {
 	id int32
 }
 
-func (a *Answer) leader(s *scanner) {
+func (a *Response) leader(s *scanner) {
 	at := s.at
 	id := s.int32()
 	s.int32() // leader epoch
@@ -23,7 +23,7 @@ func (a *Answer) leader(s *scanner) {
 }
 
 // leaderTag returns a function that reads the current leader from the tagged field with this number.
-func (a *Answer) leaderTag(s *scanner, number int) func(tag, size int) bool {
+func (a *Response) leaderTag(s *scanner, number int) func(tag, size int) bool {
 	return func(tag, _ int) bool {
 		if tag == number {
 			a.leader(s)
@@ -34,7 +34,7 @@ func (a *Answer) leaderTag(s *scanner, number int) func(tag, size int) bool {
 
 // walk reads the body of a Produce, Fetch or ShareFetch answer up to its node endpoints. Those are an array in
 // ShareFetch, and top-level tag 0 in the others.
-func (a *Answer) walk(s *scanner) error {
+func (a *Response) walk(s *scanner) error {
 	switch a.Key {
 	case codec.KeyProduce:
 		a.produce(s)
@@ -47,7 +47,7 @@ func (a *Answer) walk(s *scanner) error {
 }
 
 // produce reads ProduceResponse v10 to v13.
-func (a *Answer) produce(s *scanner) {
+func (a *Response) produce(s *scanner) {
 	s.each(func() {
 		var topic codec.UUID
 		confirmed := false
@@ -71,7 +71,7 @@ func (a *Answer) produce(s *scanner) {
 }
 
 // fetch reads FetchResponse v16 to v18.
-func (a *Answer) fetch(s *scanner) {
+func (a *Response) fetch(s *scanner) {
 	s.skip(4 + 2 + 4) // throttle time, error, session id
 	s.each(func() {
 		s.uuid()
@@ -85,7 +85,7 @@ func (a *Answer) fetch(s *scanner) {
 }
 
 // shareFetch reads ShareFetchResponse v0 to v2.
-func (a *Answer) shareFetch(s *scanner) {
+func (a *Response) shareFetch(s *scanner) {
 	a.ThrottleMs = s.int32()
 	a.Reply.ErrorCode = s.int16()
 	a.Reply.ErrorMessage = string(s.text())
@@ -122,7 +122,7 @@ func (a *Answer) shareFetch(s *scanner) {
 }
 
 // acquired reads the acquired ranges of a partition, and reports whether it has begun a delivery.
-func (a *Answer) acquired(s *scanner, at policy.PartitionID, records []byte) (begun bool) {
+func (a *Response) acquired(s *scanner, at policy.PartitionID, records []byte) (begun bool) {
 	s.each(func() {
 		r := leases.Range{First: s.int64(), Last: s.int64(), Count: s.int16()}
 		if a.Delivers == nil {

@@ -14,7 +14,7 @@ func BenchmarkRound(b *testing.B) {
 	s := New(0, nil)
 	m := s.Connection().Member([]byte("group"), []byte("member"))
 	var found []policy.Held
-	var a Answer
+	var a FetchResult
 	var topics codec.Array[codec.AckTopic]
 	topics.Append(acknowledges(at, 0, math.MaxInt64))
 	o := accepts(time.Now(), 0, math.MaxInt64)
@@ -42,7 +42,7 @@ func BenchmarkRecords(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		now := time.Now()
-		m.Deliver(&Answer{Client: alice, At: now, Lock: time.Minute, Partitions: []Delivery{{Partition: at, Ranges: []Range{{0, 99, 1}}, Records: p}}})
+		m.Deliver(&FetchResult{Client: alice, At: now, Lock: time.Minute, Partitions: []Delivery{{Partition: at, Ranges: []Range{{0, 99, 1}}, Records: p}}})
 		m.Settle(accepts(now, 0, 99))
 	}
 }

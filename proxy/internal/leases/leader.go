@@ -63,7 +63,7 @@ type leaderProof struct {
 }
 
 // noteLeader notes the broker of a delivery. mayVoid is false if the delivery can void no lease, as nearly always.
-func (p *sharePartition) noteLeader(delivered []span, a *Answer) (proof leaderProof, doubtful bool) {
+func (p *sharePartition) noteLeader(delivered []span, a *FetchResult) (proof leaderProof, doubtful bool) {
 	proof = leaderProof{delivered: delivered, at: a.At, broker: brokerOf(a.Client)}
 	if proof.broker >= 0 && p.leader.Load() != proof.broker {
 		before := p.leader.Swap(proof.broker)

@@ -40,8 +40,8 @@ func (m *Member) Is(group, member []byte) bool {
 // Names returns the ids of the group and of the member.
 func (m *Member) Names() (group, member string) { return m.group, m.id }
 
-// Answer is what one ShareFetch answer delivers. Call Reset to use it again.
-type Answer struct {
+// FetchResult is what one ShareFetch answer delivers. Call Reset to use it again.
+type FetchResult struct {
 	Client     *policy.Client // the client that got the answer
 	At         time.Time      // when it arrived, with a monotonic reading
 	Lock       time.Duration
@@ -67,23 +67,23 @@ type Range struct {
 const keepRanges = 64 // the most elements that an unused FetchResult keeps memory for
 
 // Reset empties the result for reuse.
-func (a *Answer) Reset(client *policy.Client, at time.Time) {
+func (a *FetchResult) Reset(client *policy.Client, at time.Time) {
 	clear(a.Partitions)
 	clear(a.spans)
 	if cap(a.ranges) > keepRanges || cap(a.Partitions) > keepRanges {
-		*a = Answer{}
+		*a = FetchResult{}
 	}
 	a.Client, a.At, a.Lock, a.WarmUp = client, at, 0, false
 	a.Partitions, a.ranges, a.spans = a.Partitions[:0], a.ranges[:0], a.spans[:0]
 }
 
 // Begin starts the next partition. Add its ranges with AddRange.
-func (a *Answer) Begin(at policy.PartitionID, records []byte) {
+func (a *FetchResult) Begin(at policy.PartitionID, records []byte) {
 	a.Partitions = append(a.Partitions, Delivery{Partition: at, Records: records})
 }
 
 // Add adds a range to the current partition. It returns false if the limit is reached.
-func (a *Answer) Add(r Range) bool {
+func (a *FetchResult) Add(r Range) bool {
 	const most = 1 << 16 // in one answer
 	d := &a.Partitions[len(a.Partitions)-1]
 	if len(d.Ranges) == MaxRanges || len(a.ranges) == most {
@@ -96,7 +96,7 @@ func (a *Answer) Add(r Range) bool {
 }
 
 // Records returns the number of offsets that the answer delivers, apart from known transaction markers.
-func (a *Answer) Records() (n int64) {
+func (a *FetchResult) Records() (n int64) {
 	for _, d := range a.Partitions {
 		markers := batch.AppendMarkers(nil, d.Records) // sorted
 		for _, r := range d.Ranges {
@@ -109,7 +109,7 @@ func (a *Answer) Records() (n int64) {
 }
 
 // Deliver notes what an answer delivers.
-func (m *Member) Deliver(a *Answer) {
+func (m *Member) Deliver(a *FetchResult) {
 	like := span{acquired: a.At, lock: a.Lock}
 	if a.Lock > 0 {
 		like.until = a.At.Add(a.Lock)
@@ -133,7 +133,7 @@ func (m *Member) Deliver(a *Answer) {
 }
 
 // deliver notes what is delivered from one partition. cached has its records, or is nil.
-func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *Answer) {
+func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *FetchResult) {
 	c := m.connection
 	c.mu.Lock()
 	h := m.current().holding(at, a.Client.Principal.Name)

@@ -22,7 +22,7 @@ const modelOffsets = 40
 
 // deliver has the same effect as spansOf and overlay. If several ranges contain an offset, the one that begins first
 // counts. If those begin at the same offset, the first one in the answer counts.
-func (m model) deliver(a *Answer) {
+func (m model) deliver(a *FetchResult) {
 	added := model{}
 	for first := int64(0); first < modelOffsets; first++ {
 		for _, r := range a.Partitions[0].Ranges {
@@ -84,7 +84,7 @@ func TestStoreAgainstModel(t *testing.T) {
 			now = now.Add(time.Millisecond)
 			switch rnd.IntN(8) {
 			case 0, 1, 2:
-				a := &Answer{Client: alice, At: now, Lock: 30 * time.Second, Partitions: []Delivery{{Partition: at, Ranges: ranges(rnd)}}}
+				a := &FetchResult{Client: alice, At: now, Lock: 30 * time.Second, Partitions: []Delivery{{Partition: at, Ranges: ranges(rnd)}}}
 				m.Deliver(a)
 				naive.deliver(a)
 			case 3, 4, 5:

@@ -45,8 +45,8 @@ func clock(s *Tracker) *time.Time {
 
 var alice = &policy.Client{Conn: &policy.Conn{ID: "c-1"}, Principal: policy.Principal{Name: "User:alice"}}
 
-func answer(now time.Time, delivery ...Delivery) *Answer {
-	return &Answer{Client: alice, At: now, Lock: 30 * time.Second, Partitions: delivery}
+func answer(now time.Time, delivery ...Delivery) *FetchResult {
+	return &FetchResult{Client: alice, At: now, Lock: 30 * time.Second, Partitions: delivery}
 }
 
 func accepts(received time.Time, first, last int64) *policy.Outcome {

@@ -31,7 +31,7 @@ const (
 	treatments
 )
 
-func (byFirstByte) Begin(p []byte, _ int) (Action, error) {
+func (byFirstByte) BeginFrame(p []byte, _ int) (Action, error) {
 	switch p[4] {
 	case forwarded:
 		return Forward, nil
@@ -41,7 +41,7 @@ func (byFirstByte) Begin(p []byte, _ int) (Action, error) {
 	return Buffer, nil
 }
 
-func (b byFirstByte) Whole(frame []byte) ([]byte, error) {
+func (b byFirstByte) HandleFrame(frame []byte) ([]byte, error) {
 	switch frame[4] {
 	case replaced:
 		return filled('r', 7), nil

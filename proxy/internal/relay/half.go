@@ -44,11 +44,11 @@ type Handler interface {
 	HeaderSize() int
 	// Check checks the size prefix, and the first bytes of the frame as far as they have arrived.
 	Check(first []byte, size int32) error
-	// Begin decides what to do with a frame. p is what has arrived so far, at least the header. It is called again with
+	// BeginFrame decides what to do with a frame. p is what has arrived so far, at least the header. It is called again with
 	// more bytes until it has decided.
-	Begin(p []byte, frame int) (Action, error)
-	// Whole returns the frame to send instead, or nil to send the original. An empty slice sends nothing.
-	Whole(frame []byte) ([]byte, error)
+	BeginFrame(p []byte, frame int) (Action, error)
+	// HandleFrame returns the frame to send instead, or nil to send the original. An empty slice sends nothing.
+	HandleFrame(frame []byte) ([]byte, error)
 	// Stream processes a frame that does not fit in the buffer, through the half's Window.
 	Stream(frame int) error
 	// Written is called after the last bytes of n frames were written.
@@ -179,7 +179,7 @@ func (h *Half) begin() (bool, error) {
 		return false, nil
 	}
 	h.frame = int(size) + 4
-	act, err := h.handler.Begin(p[:min(len(p), h.frame)], h.frame)
+	act, err := h.handler.BeginFrame(p[:min(len(p), h.frame)], h.frame)
 	if err != nil {
 		return false, err
 	}
@@ -192,7 +192,7 @@ func (h *Half) begin() (bool, error) {
 
 // whole passes the complete frame at r to the handler.
 func (h *Half) whole() error {
-	instead, err := h.handler.Whole(h.buf[h.r : h.r+h.frame])
+	instead, err := h.handler.HandleFrame(h.buf[h.r : h.r+h.frame])
 	if err != nil {
 		return err
 	}

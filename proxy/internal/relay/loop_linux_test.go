@@ -171,7 +171,7 @@ type counting struct {
 	begun *atomic.Int64
 }
 
-func (c counting) Begin([]byte, int) (Action, error) {
+func (c counting) BeginFrame([]byte, int) (Action, error) {
 	c.begun.Add(1)
 	return Forward, nil
 }
@@ -238,9 +238,9 @@ type waitsInFrame struct {
 	wait func()
 }
 
-func (waitsInFrame) Begin([]byte, int) (Action, error) { return Buffer, nil }
+func (waitsInFrame) BeginFrame([]byte, int) (Action, error) { return Buffer, nil }
 
-func (w waitsInFrame) Whole([]byte) ([]byte, error) {
+func (w waitsInFrame) HandleFrame([]byte) ([]byte, error) {
 	w.h.Detach()
 	w.wait()
 	return nil, nil
@@ -321,7 +321,7 @@ type counts struct {
 	f func()
 }
 
-func (c counts) Whole([]byte) ([]byte, error) {
+func (c counts) HandleFrame([]byte) ([]byte, error) {
 	c.f()
 	return nil, nil
 }

@@ -25,13 +25,13 @@ func filled(b byte, size int) []byte {
 // passes is a handler that holds every frame whole, and changes none.
 type passes struct{}
 
-func (passes) HeaderSize() int                   { return 5 }
-func (passes) Check([]byte, int32) error         { return nil }
-func (passes) Begin([]byte, int) (Action, error) { return Buffer, nil }
-func (passes) Whole([]byte) ([]byte, error)      { return nil, nil }
-func (passes) Stream(int) error                  { return nil }
-func (passes) Written(int)                       {}
-func (passes) EOF(Action) bool                   { return true }
+func (passes) HeaderSize() int                        { return 5 }
+func (passes) Check([]byte, int32) error              { return nil }
+func (passes) BeginFrame([]byte, int) (Action, error) { return Buffer, nil }
+func (passes) HandleFrame([]byte) ([]byte, error)     { return nil, nil }
+func (passes) Stream(int) error                       { return nil }
+func (passes) Written(int)                            {}
+func (passes) EOF(Action) bool                        { return true }
 
 // ends is an owner that passes each end on.
 type ends struct {

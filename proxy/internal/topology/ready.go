@@ -81,7 +81,7 @@ type listing struct {
 }
 
 // NoteListed notes which brokers a Metadata answer has named, and which of them the client did not get.
-func (t *Topology) NoteListed(a *frames.Answer) {
+func (t *Topology) NoteListed(a *frames.Response) {
 	if a.Listed > 0 {
 		t.listed.Store(&listing{a.Listed, a.Removed})
 	}
