@@ -151,7 +151,8 @@ func (in *Client) readAddress(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if in.HealthCheck = client == in.Address; in.HealthCheck {
+	in.HealthCheck = client == in.Address
+	if in.HealthCheck {
 		return awaitFirstByte(ctx, in.socket)
 	}
 	in.Address, in.LoadBalancer = client, in.Address.String()

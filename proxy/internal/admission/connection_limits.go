@@ -93,7 +93,8 @@ func (p *Permit) Release() {
 func atLimit(n, limit int) bool { return limit > 0 && n >= limit }
 
 func decrement[K comparable](counts map[K]int, key K) {
-	if counts[key]--; counts[key] <= 0 {
+	counts[key]--
+	if counts[key] <= 0 {
 		delete(counts, key)
 	}
 }

@@ -108,7 +108,8 @@ func (h *handshakes) enter(host string) (slots chan struct{}, leave func()) {
 	return d.slots, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if d.users--; d.users == 0 {
+		d.users--
+		if d.users == 0 {
 			delete(h.of, host)
 		}
 	}
@@ -127,7 +128,8 @@ func (v *limitedConn) Read(p []byte) (int, error) {
 	<-v.slots
 	n, err := v.TCPConn.Read(p)
 	v.slots <- struct{}{}
-	if v.sent += n; v.sent > largestHandshake {
+	v.sent += n
+	if v.sent > largestHandshake {
 		return 0, fmt.Errorf("it sent more than %d bytes for the handshake", largestHandshake)
 	}
 	return n, err

@@ -32,7 +32,8 @@ func Read(key, version int16, frame []byte, body int) (Request, bool) {
 		return Request{Targets: wholeRequest(nil)}, true
 	}
 	m := kmsg.RequestForKey(key)
-	if m.SetVersion(version); version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
+	m.SetVersion(version)
+	if version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
 		return Request{}, false
 	}
 	if m.AppendTo([]byte{}) == nil { // a string is too long for Kafka, so neither request nor answer could be edited
@@ -77,7 +78,8 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 		return e, nil
 	}
 	keep := func(t policy.Target) bool { return !e.errors[t].Withhold }
-	if e.refused = !slices.ContainsFunc(r.Targets, keep); e.refused {
+	e.refused = !slices.ContainsFunc(r.Targets, keep)
+	if e.refused {
 		return e, placeholder(r.header)
 	}
 	api.filter(r.message, keep)
@@ -115,7 +117,8 @@ func (e *Edit) Size() int {
 
 // Refusal returns the answer to a refused request.
 func (e *Edit) Refusal(correlationID int32) []byte {
-	m, header := e.response(), binary.BigEndian.AppendUint32(make([]byte, 4), uint32(correlationID))
+	m := e.response()
+	header := binary.BigEndian.AppendUint32(make([]byte, 4), uint32(correlationID))
 	if m.IsFlexible() {
 		header = append(header, 0)
 	}

@@ -54,7 +54,8 @@ func addProduceResults(m kmsg.Response, targets []policy.Target) {
 	for _, t := range targets {
 		i := slices.IndexFunc(r.Topics, func(o kmsg.ProduceResponseTopic) bool { return o.Topic == t.Topic && o.TopicID == t.TopicID })
 		if i < 0 {
-			i, r.Topics = len(r.Topics), append(r.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID})
+			i = len(r.Topics)
+			r.Topics = append(r.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID})
 		}
 		p := kmsg.NewProduceResponseTopicPartition()
 		p.Partition = t.Partition
@@ -67,7 +68,11 @@ func produceResults(m kmsg.Response, visit visitor) {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			visit(policy.Target{Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition}, &p.ErrorCode,
-				func(message *string) { p.BaseOffset, p.LogAppendTime, p.ErrorMessage = -1, -1, message })
+				func(message *string) {
+					p.BaseOffset = -1
+					p.LogAppendTime = -1
+					p.ErrorMessage = message
+				})
 		}
 	}
 }
@@ -122,20 +127,36 @@ func coordinatorTargets(m kmsg.Request) (all []policy.Target) {
 func coordinatorResults(m kmsg.Response, visit visitor) {
 	r := m.(*kmsg.FindCoordinatorResponse)
 	if r.Version < batchedCoordinators {
-		visit(policy.Target{}, &r.ErrorCode, func(message *string) { r.NodeID, r.Host, r.Port, r.ErrorMessage = -1, "", -1, message })
+		visit(policy.Target{}, &r.ErrorCode, func(message *string) {
+			r.NodeID = -1
+			r.Host = ""
+			r.Port = -1
+			r.ErrorMessage = message
+		})
 	}
 	for i := range r.Coordinators {
 		c := &r.Coordinators[i]
-		visit(policy.Target{Group: c.Key}, &c.ErrorCode, func(message *string) { c.NodeID, c.Host, c.Port, c.ErrorMessage = -1, "", -1, message })
+		visit(policy.Target{Group: c.Key}, &c.ErrorCode, func(message *string) {
+			c.NodeID = -1
+			c.Host = ""
+			c.Port = -1
+			c.ErrorMessage = message
+		})
 	}
 }
 
 func producerIDResult(m kmsg.Response, visit visitor) {
 	r := m.(*kmsg.InitProducerIDResponse)
-	visit(policy.Target{}, &r.ErrorCode, func(*string) { r.ProducerID, r.ProducerEpoch = -1, -1 })
+	visit(policy.Target{}, &r.ErrorCode, func(*string) {
+		r.ProducerID = -1
+		r.ProducerEpoch = -1
+	})
 }
 
 func endTxnResult(m kmsg.Response, visit visitor) {
 	r := m.(*kmsg.EndTxnResponse)
-	visit(policy.Target{}, &r.ErrorCode, func(*string) { r.ProducerID, r.ProducerEpoch = -1, -1 })
+	visit(policy.Target{}, &r.ErrorCode, func(*string) {
+		r.ProducerID = -1
+		r.ProducerEpoch = -1
+	})
 }

@@ -19,7 +19,9 @@ func (m *Merge) failHeartbeat(frame []byte, body int, version int16) ([]byte, er
 	if a.ErrorCode != 0 || m.top == nil {
 		return nil, nil
 	}
-	a.ErrorCode, a.MemberEpoch, a.Assignment = m.top.ErrorCode, 0, nil
+	a.ErrorCode = m.top.ErrorCode
+	a.MemberEpoch = 0
+	a.Assignment = nil
 	if m.top.Message != "" {
 		a.ErrorMessage = new(fitString(m.top.Message))
 	}

@@ -93,14 +93,16 @@ func (m *Merge) Apply(frame []byte, body int, version int16) ([]byte, error) {
 	var write func(dst []byte, version int16) []byte // nil: nothing changes
 	if m.carrier == policy.ShareFetch {
 		var a codec.ShareFetchResponse
-		if err = readable(a.Decode(frame[body:], body, version)); err == nil && m.shareFetch(&a) {
+		err = readable(a.Decode(frame[body:], body, version))
+		if err == nil && m.shareFetch(&a) {
 			write = a.Append
 		}
 	} else {
 		a := verdicts.Get().(*codec.ShareAcknowledgeResponse)
 		defer verdicts.Put(a)
 		wire := onWire(a, m.carrier == policy.TxnShareAcknowledge)
-		if err = readable(wire.Decode(frame[body:], body, version)); err == nil && m.shareAcknowledge(a) {
+		err = readable(wire.Decode(frame[body:], body, version))
+		if err == nil && m.shareAcknowledge(a) {
 			write = wire.Append
 		}
 	}
@@ -132,7 +134,8 @@ func mergeAnswer[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckRes
 	if *code != 0 { // the broker refused the whole request
 		return false
 	}
-	if *topics, changed = mergeTopics(m, *topics, of); m.top != nil {
+	*topics, changed = mergeTopics(m, *topics, of)
+	if m.top != nil {
 		*code, *message, changed = m.top.ErrorCode, messageOf(m.top), true
 	}
 	return changed

@@ -65,9 +65,11 @@ type metadataBroker struct {
 }
 
 func encodeBrokers(brokers []metadataBroker, flexible bool) ([]byte, error) {
-	appendLength, appendString := kbin.AppendArrayLen, kbin.AppendString
+	appendLength := kbin.AppendArrayLen
+	appendString := kbin.AppendString
 	if flexible {
-		appendLength, appendString = kbin.AppendCompactArrayLen, kbin.AppendCompactString
+		appendLength = kbin.AppendCompactArrayLen
+		appendString = kbin.AppendCompactString
 	}
 	out := appendLength(nil, len(brokers))
 	for _, b := range brokers {

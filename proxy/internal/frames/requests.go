@@ -39,13 +39,20 @@ func ReadRequest(req *policy.Request, carrier policy.Carrier, frame []byte, body
 	req.Topics, req.RenewAck = *topics, *renew
 	switch carrier {
 	case policy.ShareFetch:
-		req.GroupID, req.MemberID, req.SessionEpoch = s.fetch.GroupID, s.fetch.MemberID, s.fetch.ShareSessionEpoch
+		req.GroupID = s.fetch.GroupID
+		req.MemberID = s.fetch.MemberID
+		req.SessionEpoch = s.fetch.ShareSessionEpoch
 		forgotten = s.fetch.ForgottenTopicsData
 	case policy.ShareAcknowledge:
-		req.GroupID, req.MemberID, req.SessionEpoch = s.ack.GroupID, s.ack.MemberID, s.ack.ShareSessionEpoch
+		req.GroupID = s.ack.GroupID
+		req.MemberID = s.ack.MemberID
+		req.SessionEpoch = s.ack.ShareSessionEpoch
 	case policy.TxnShareAcknowledge:
-		req.GroupID, req.MemberID = s.txn.GroupID, s.txn.MemberID
-		req.TransactionalID, req.ProducerID, req.ProducerEpoch = s.txn.TransactionalID, s.txn.ProducerID, s.txn.ProducerEpoch
+		req.GroupID = s.txn.GroupID
+		req.MemberID = s.txn.MemberID
+		req.TransactionalID = s.txn.TransactionalID
+		req.ProducerID = s.txn.ProducerID
+		req.ProducerEpoch = s.txn.ProducerEpoch
 	}
 	return forgotten
 }

@@ -106,7 +106,9 @@ func (r *rewriter) match(topics codec.Array[codec.AckTopic]) error {
 		}
 		r.decided[t] = &decided{Decided: &all[i], edited: all[i].Edited()}
 	}
-	found, strange := 0, map[policy.PartitionID]bool{} // partitions that the decision lacks; an empty entry later in the request removes them again
+	// partitions that the decision lacks; an empty entry later in the request removes them again
+	found := 0
+	strange := map[policy.PartitionID]bool{}
 	for topic := range topics.All() {
 		for p := range topic.Partitions.All() {
 			t := policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex}
@@ -119,7 +121,8 @@ func (r *rewriter) match(topics codec.Array[codec.AckTopic]) error {
 				strange[t] = true
 				continue
 			}
-			if e.left++; e.left == 1 {
+			e.left++
+			if e.left == 1 {
 				found++
 			}
 		}

@@ -27,7 +27,8 @@ type cutter struct {
 }
 
 func (c *cutter) batches(in codec.Array[codec.AckBatch], pieces []policy.Piece) (codec.Array[codec.AckBatch], error) {
-	c.pieces, c.out = pieces, codec.Array[codec.AckBatch]{}
+	c.pieces = pieces
+	c.out = codec.Array[codec.AckBatch]{}
 	if len(pieces) > 0 {
 		c.at = pieces[0].First
 	}
@@ -87,7 +88,8 @@ func (c *cutter) overlap(b codec.AckBatch) (edited bool, err error) {
 			return false, fmt.Errorf("%w: no piece begins at offset %d", ErrDecision, first)
 		}
 		p := c.pieces[0]
-		p.First, p.Last = first, min(p.Last, b.LastOffset)
+		p.First = first
+		p.Last = min(p.Last, b.LastOffset)
 		if err = c.check(b, &p); err != nil {
 			return false, err
 		}
@@ -144,7 +146,8 @@ func (c *cutter) cut(b codec.AckBatch) error {
 		if p.Withheld {
 			continue
 		}
-		t, n := byte(p.Forwarded), 1
+		t := byte(p.Forwarded)
+		n := 1
 		isAdjacent := len(c.types) > 0 && part.LastOffset+1 == p.First
 		joins := isAdjacent && (perOffset || c.types[0] == t)
 		if !joins {
@@ -152,7 +155,8 @@ func (c *cutter) cut(b codec.AckBatch) error {
 				if tags < 0 {
 					tags = tagBytes(b.Tags)
 				}
-				if c.copied += tags; c.copied > maxTagCopies {
+				c.copied += tags
+				if c.copied > maxTagCopies {
 					return fmt.Errorf("unknown tags of a batch that is cut would take more than %d bytes", maxTagCopies)
 				}
 			}

@@ -39,7 +39,8 @@ func (s *scanner) move(n, want int) {
 		s.err = errMore
 	default:
 		s.p, s.err = s.window(s.at+n, want)
-		s.at, s.left = 0, ahead-len(s.p)
+		s.at = 0
+		s.left = ahead - len(s.p)
 	}
 }
 
@@ -48,7 +49,8 @@ func (s *scanner) take(n int) []byte {
 		return nil
 	}
 	if n > len(s.p)-s.at {
-		if s.move(0, n); s.err != nil {
+		s.move(0, n)
+		if s.err != nil {
 			return nil
 		}
 	}
@@ -155,7 +157,8 @@ func (s *scanner) skip(n int) {
 // view skips n bytes and returns them. It returns nil if the frame streams.
 func (s *scanner) view(n int) []byte {
 	start := s.at
-	if s.skip(n); s.err != nil || s.window != nil {
+	s.skip(n)
+	if s.err != nil || s.window != nil {
 		return nil
 	}
 	return s.p[start:s.at]
@@ -169,7 +172,8 @@ func (s *scanner) tags(known func(tag, size int) bool) {
 		return
 	}
 	for range s.count0() {
-		tag, size := s.uvarint(), s.uvarint()
+		tag := s.uvarint()
+		size := s.uvarint()
 		left := s.ahead()
 		if known == nil || s.err != nil || !known(tag, size) {
 			s.skip(size)

@@ -142,7 +142,8 @@ func (t *tail) fit(size int) ([]byte, bool) {
 			return p, true
 		}
 		for filler := gap; filler >= max(2, gap-1); filler-- { // the count of fields may take one more byte
-			if p = t.append(nil, filler); len(p) == size {
+			p = t.append(nil, filler)
+			if len(p) == size {
 				return p, true
 			}
 		}

@@ -35,7 +35,9 @@ func (a *Response) acknowledged(frame []byte, body int) ([]byte, error) {
 	if err := readable(outcome, problem); err != nil {
 		return nil, err
 	}
-	a.Reply.ErrorCode, a.Reply.ErrorMessage, a.Reply.LockTimeoutMs = m.ErrorCode, string(m.ErrorMessage), m.AcquisitionLockTimeoutMs
+	a.Reply.ErrorCode = m.ErrorCode
+	a.Reply.ErrorMessage = string(m.ErrorMessage)
+	a.Reply.LockTimeoutMs = m.AcquisitionLockTimeoutMs
 	a.ThrottleMs = m.ThrottleTimeMs
 	if a.Collect || a.Topics != nil {
 		a.results(m.Responses)
@@ -72,7 +74,8 @@ func (a *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Arra
 	}
 	for e := range in.All() {
 		if host, port, ok := a.locate(e.NodeID, string(e.Host), e.Port); ok {
-			e.Host, e.Port = []byte(host), port
+			e.Host = []byte(host)
+			e.Port = port
 			out.Append(e)
 		}
 	}
@@ -88,7 +91,9 @@ func (a *Response) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.A
 		var partitions codec.Array[codec.AckResult]
 		for p := range topic.Partitions.All() {
 			if slices.Contains(a.Removed, p.CurrentLeader.LeaderID) {
-				p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = -1, -1 // the tags of the leader stay
+				// the tags of the leader stay
+				p.CurrentLeader.LeaderID = -1
+				p.CurrentLeader.LeaderEpoch = -1
 			}
 			partitions.Append(p)
 		}

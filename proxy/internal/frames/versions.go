@@ -35,7 +35,8 @@ func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (c
 	var kept []kmsg.ApiVersionsResponseApiKey
 	for _, k := range a.ApiKeys {
 		if highest := offer(k.ApiKey, k.MaxVersion); highest != k.MaxVersion {
-			k.MaxVersion, changed = highest, true
+			k.MaxVersion = highest
+			changed = true
 		}
 		if apiversions.Empty(k) {
 			changed = true

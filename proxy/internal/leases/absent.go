@@ -105,7 +105,9 @@ func (m *Member) NoteRequest(principal string, r *policy.Request) {
 	if known && r.Carrier != policy.ShareFetch && !r.ClosesSession() {
 		found.lost.finish(r)
 		if !found.lost.isEmpty() { // some clients acknowledge each record when its work is done
-			found.since, found.heartbeat, found.excused = m.connection.tracker.now(), time.Time{}, true
+			found.since = m.connection.tracker.now()
+			found.heartbeat = time.Time{}
+			found.excused = true
 			a.all[principal][m.name] = found
 			return
 		}

@@ -76,7 +76,8 @@ func (c *Connection) Member(group, member []byte) *Member {
 
 // Leases implements policy.Leases.
 func (m *Member) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
-	now, more := m.connection.tracker.now(), true
+	now := m.connection.tracker.now()
+	more := true
 	m.connection.visit(func(h *holding) { more = more && h.each(now, each) })
 	for _, other := range m.connection.servedMembers() {
 		other.connection.visit(func(h *holding) {
@@ -118,7 +119,8 @@ func (e everywhere) Record(codec.UUID, int32, int64) (policy.Record, error) {
 
 // Leases implements policy.Leases.
 func (e everywhere) Leases(each func(group string, at policy.PartitionID, held policy.Acquisition) bool) {
-	now, more := e.tracker.now(), true
+	now := e.tracker.now()
+	more := true
 	for _, c := range e.tracker.connectionsOf(e.name) {
 		c.visit(func(h *holding) {
 			if more && h.member.name == e.name {

@@ -17,7 +17,8 @@ type Held struct {
 
 // Held returns what all members hold.
 func (t *Tracker) Held() (all Held) {
-	now, groups := t.now(), map[string]bool{}
+	now := t.now()
+	groups := map[string]bool{}
 	t.visit(func(h *holding) {
 		for i := range h.spans {
 			s := &h.spans[i]

@@ -65,7 +65,8 @@ func (h *holding) replace(spans []span) {
 		if b == nil {
 			continue
 		}
-		if b.spans--; b.spans == 0 {
+		b.spans--
+		if b.spans == 0 {
 			t.drop(b)
 		}
 	}

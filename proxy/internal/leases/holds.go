@@ -13,12 +13,14 @@ import (
 func (t *Tracker) Holds() []wiring.Holder {
 	now := t.now()
 	holds := map[name]wiring.Holder{}
-	heard, expired := map[name]time.Time{}, map[name]time.Time{}
+	heard := map[name]time.Time{}
+	expired := map[name]time.Time{}
 	unfinished := map[name]bool{}
 	t.visit(func(h *holding) {
 		member := h.member.name
 		hold := holds[member]
-		hold.Group, hold.MemberID = member.group, member.id
+		hold.Group = member.group
+		hold.MemberID = member.id
 		if h.client != nil {
 			hold.ClientID = h.client.ClientID
 		}

@@ -60,8 +60,13 @@ func (h *holding) lapse(why policy.LapseReason, which func(*span) bool) {
 func (h *holding) tell(why policy.LapseReason, ended []policy.Acquisition) {
 	if len(ended) > 0 {
 		l := policy.Lapse{Why: why}
-		l.Client, l.Group, l.Member, l.TopicID, l.Partition = h.client, h.member.group, h.member.id, h.partition.Topic, h.partition.Index
-		l.Acquired, l.Records = ended, h.member
+		l.Client = h.client
+		l.Group = h.member.group
+		l.Member = h.member.id
+		l.TopicID = h.partition.Topic
+		l.Partition = h.partition.Index
+		l.Acquired = ended
+		l.Records = h.member
 		h.member.connection.lapses = append(h.member.connection.lapses, l)
 	}
 }

@@ -73,8 +73,13 @@ func (a *FetchResult) Reset(client *policy.Client, at time.Time) {
 	if cap(a.ranges) > keepRanges || cap(a.Partitions) > keepRanges {
 		*a = FetchResult{}
 	}
-	a.Client, a.At, a.Lock, a.WarmUp = client, at, 0, false
-	a.Partitions, a.ranges, a.spans = a.Partitions[:0], a.ranges[:0], a.spans[:0]
+	a.Client = client
+	a.At = at
+	a.Lock = 0
+	a.WarmUp = false
+	a.Partitions = a.Partitions[:0]
+	a.ranges = a.ranges[:0]
+	a.spans = a.spans[:0]
 }
 
 // Begin starts the next partition. Add its ranges with AddRange.
@@ -234,11 +239,14 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 	c := m.connection
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if m = m.current(); len(m.holdings) == 0 {
+	m = m.current()
+	if len(m.holdings) == 0 {
 		return dst
 	}
 	c.marks++
-	now, mark, looked := c.tracker.now(), c.marks, 0
+	now := c.tracker.now()
+	mark := c.marks
+	looked := 0
 	for topic := range topics.All() {
 		for p := range topic.Partitions.All() {
 			if p.Batches.Len() == 0 {
@@ -251,7 +259,8 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 			switch {
 			case h == nil || len(h.spans)+len(h.settled) == 0:
 			case h.mark != mark:
-				h.mark, h.place = mark, len(dst)
+				h.mark = mark
+				h.place = len(dst)
 				h.asked++
 				dst = extend(dst)
 				first, last := bounds(p.Batches)
@@ -277,21 +286,25 @@ func extend(dst []policy.Held) []policy.Held {
 func bounds(batches codec.Array[codec.AckBatch]) (first, last int64) {
 	first = 1<<63 - 1
 	for b := range batches.All() {
-		first, last = min(first, b.FirstOffset), max(last, b.LastOffset)
+		first = min(first, b.FirstOffset)
+		last = max(last, b.LastOffset)
 	}
 	return first, last
 }
 
 // held fills dst with what is held from first to last.
 func (h *holding) held(to *policy.Held, first, last int64, now time.Time) {
-	to.TopicID, to.Partition, to.Acquired = h.partition.Topic, h.partition.Index, to.Acquired[:0]
+	to.TopicID = h.partition.Topic
+	to.Partition = h.partition.Index
+	to.Acquired = to.Acquired[:0]
 	to.Settled = h.settledWithin(first, last)
 	for _, s := range h.spans[from(h.spans, first):] {
 		if s.first > last {
 			break
 		}
 		if !s.over(now) {
-			s.first, s.last = max(s.first, first), min(s.last, last)
+			s.first = max(s.first, first)
+			s.last = min(s.last, last)
 			to.Acquired = append(to.Acquired, s.acquisition())
 		}
 	}

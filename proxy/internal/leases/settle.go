@@ -191,6 +191,7 @@ func (s *span) renew(at time.Time, lock time.Duration) {
 		s.lock = lock
 	}
 	if until := at.Add(s.lock); s.lock > 0 && until.After(s.until) {
-		s.until, s.lapsed = until, false
+		s.until = until
+		s.lapsed = false
 	}
 }

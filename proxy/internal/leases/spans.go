@@ -54,12 +54,16 @@ func carve(dst, spans []span, pieces []offsets, edit func(*span, offsets) (stays
 				dst = append(dst, before)
 			}
 			in := s
-			in.first, in.last = max(s.first, p.first), min(s.last, p.last)
-			if dst = append(dst, in); !edit(&dst[len(dst)-1], p) { // passing &in would move it to the heap
+			in.first = max(s.first, p.first)
+			in.last = min(s.last, p.last)
+			dst = append(dst, in)
+			if !edit(&dst[len(dst)-1], p) { // passing &in would move it to the heap
 				dst = dst[:len(dst)-1]
 			}
 			if in.last == s.last {
-				s.first, s.last = 1, 0 // marks the span as used up
+				// marks the span as used up
+				s.first = 1
+				s.last = 0
 				break
 			}
 			s.first = in.last + 1
@@ -80,9 +84,11 @@ func overlay(dst, old, added []span) []span {
 	rest := carve(nil, old, offsetsOf(added), func(*span, offsets) bool { return false })
 	for len(rest) > 0 && len(added) > 0 {
 		if rest[0].first < added[0].first {
-			dst, rest = append(dst, rest[0]), rest[1:]
+			dst = append(dst, rest[0])
+			rest = rest[1:]
 		} else {
-			dst, added = append(dst, added[0]), added[1:]
+			dst = append(dst, added[0])
+			added = added[1:]
 		}
 	}
 	return append(append(dst, rest...), added...)
@@ -116,7 +122,9 @@ func spansOf(spans []span, ranges []Range, like span) []span {
 			continue
 		}
 		s := like
-		s.first, s.last, s.count = r.First, r.Last, r.Count
+		s.first = r.First
+		s.last = r.Last
+		s.count = r.Count
 		ascending = ascending && (len(spans) == 0 || spans[len(spans)-1].first <= s.first)
 		spans = append(spans, s)
 	}

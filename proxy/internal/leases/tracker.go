@@ -112,7 +112,8 @@ func (t *Tracker) unregister(h *holding) {
 	defer t.mu.Unlock()
 	t.leave(h)
 	t.total.partitions.Add(-1)
-	o, c := h.owner, h.member.connection
+	o := h.owner
+	c := h.member.connection
 	o.partitions.Add(-1)
 	o.connections[c]--
 	if o.connections[c] == 0 {

@@ -99,7 +99,8 @@ func (c *Conn) Fail(err error) {
 func (c *Conn) Unanswered() (Side, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	client, broker := unanswered(c.client), unanswered(c.broker)
+	client := unanswered(c.client)
+	broker := unanswered(c.broker)
 	if client > broker {
 		return Client, client
 	}

@@ -119,7 +119,8 @@ func (h *Half) scanFrames() (next, error) {
 	for {
 		if h.skip > 0 {
 			n := min(h.skip, h.w-h.r)
-			h.r, h.skip = h.r+n, h.skip-n
+			h.r = h.r + n
+			h.skip = h.skip - n
 			if h.skip >= CopyThreshold {
 				return copyRest, nil
 			}
@@ -235,7 +236,8 @@ func (h *Half) readBuffer() ([]byte, error) {
 	}
 	if h.r > 0 {
 		h.w = copy(h.buf[:], h.buf[h.r:h.w])
-		h.r, h.sent = 0, 0
+		h.r = 0
+		h.sent = 0
 	}
 	return h.buf[h.w:], nil
 }
@@ -286,7 +288,8 @@ func (h *Half) process() (streamed bool, err error) {
 	n, err := h.scan()
 	for err == nil && n != readMore {
 		streamed = true
-		if err = h.passLarge(n); err == nil {
+		err = h.passLarge(n)
+		if err == nil {
 			n, err = h.scan()
 		}
 	}

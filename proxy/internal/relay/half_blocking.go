@@ -13,7 +13,8 @@ import (
 func (h *Half) Run() error {
 	var first [512]byte
 	for {
-		p, err := first[:min(len(first), BufferSize-len(h.partial))], error(nil)
+		p := first[:min(len(first), BufferSize-len(h.partial))]
+		err := error(nil)
 		if h.buf != nil || h.large != nil {
 			if p, err = h.readBuffer(); err != nil {
 				return err

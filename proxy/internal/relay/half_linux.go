@@ -95,7 +95,8 @@ func (h *Half) copyThrough(n int) error {
 	}
 	for {
 		var err error
-		if n, err = h.copySome(n); err != nil || n == 0 {
+		n, err = h.copySome(n)
+		if err != nil || n == 0 {
 			return err
 		}
 		if err := h.awaitInput(); err != nil {

@@ -18,7 +18,8 @@ func (h *Half) unpark() {
 		return
 	}
 	h.buf = buffers.Get().(*[BufferSize]byte)
-	h.r, h.sent = 0, 0
+	h.r = 0
+	h.sent = 0
 	h.w = copy(h.buf[:], h.partial)
 	h.partial = nil
 }
@@ -52,7 +53,9 @@ func (h *Half) park() error {
 
 // setDeadline sets the read deadline for an unfinished frame, or removes an earlier one.
 func (h *Half) setDeadline(on bool) error {
-	h.deadline, h.passed, h.due = on, false, len(h.large)+minProgress
+	h.deadline = on
+	h.passed = false
+	h.due = len(h.large) + minProgress
 	at := time.Time{}
 	if on {
 		at = time.Now().Add(h.frameTimeout)
@@ -83,7 +86,9 @@ func (h *Half) release() {
 	}
 	h.buf = nil
 	h.borrowed = false
-	h.r, h.w, h.sent = 0, 0, 0
+	h.r = 0
+	h.w = 0
+	h.sent = 0
 }
 
 // finish handles what is left when the source has ended.

@@ -43,7 +43,8 @@ type batchedSend struct {
 // readBatch moves halves from the turn to the batch, and reads for them.
 func (l *loop) readBatch() {
 	l.buffers = batches.Get().(*batchBuffers)
-	n, used := 0, 0
+	n := 0
+	used := 0
 	for ; n < len(l.turn) && used <= batchBytes; n++ {
 		h := l.turn[n]
 		if h.mayReadAhead() {
@@ -92,7 +93,8 @@ func (h *Half) mayBatch() bool {
 // flushWithBatch puts off the flush until the end of the batch. The half must do nothing until then.
 func (h *Half) flushWithBatch() error {
 	b := h.reg.loop.buffers
-	p, start := h.buf[h.sent:h.r], len(b.out)
+	p := h.buf[h.sent:h.r]
+	start := len(b.out)
 	h.sent = h.r
 	add := func(p []byte) error {
 		b.out = append(b.out, p...)

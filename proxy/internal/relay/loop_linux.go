@@ -212,7 +212,8 @@ func (l *loop) reattach(s *registration) bool {
 
 // register registers both halves of c. If it returns an error, nothing has changed.
 func (l *loop) register(c *Conn, fds [2]int) error {
-	client, broker := &c.Up.reg.source, &c.Down.reg.source
+	client := &c.Up.reg.source
+	broker := &c.Down.reg.source
 	*client = socket{fd: fds[0], reader: &c.Up}
 	*broker = socket{fd: fds[1], reader: &c.Down}
 	l.mu.Lock() // keeps awaitReadyHalves from looking up events in the meantime

@@ -134,7 +134,8 @@ func (s *socket) readAhead(p []byte) int {
 // recv reads what has arrived, without waiting. mayHaveMore is true if there may be more. n is 0 at the end of the input.
 func (s *socket) recv(p []byte) (n int, left bool, err error) {
 	if s.ahead.valid {
-		n, err = copy(p, s.ahead.bytes), s.ahead.err
+		n = copy(p, s.ahead.bytes)
+		err = s.ahead.err
 		s.ahead = readResult{}
 	} else {
 		n, err = s.recvNow(p)

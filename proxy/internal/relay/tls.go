@@ -88,7 +88,8 @@ func (s *tlsSession) Read(p []byte) (n int, err error) {
 	switch {
 	case s.in != nil:
 		n = copy(p, s.in[s.r:s.w])
-		if s.r += n; s.r == s.w {
+		s.r += n
+		if s.r == s.w {
 			buffers.Put(s.in)
 			s.in = nil
 		}
@@ -121,13 +122,15 @@ func (s *tlsSession) recordLeft() int {
 // decrypt decrypts what has arrived, until p is full, because a large frame takes many records. poll reads from the
 // socket. The results are the same as for poll.
 func (s *tlsSession) decrypt(p []byte, poll func([]byte) (int, bool, error)) (n int, left bool, err error) {
-	s.polled, left = true, true
+	s.polled = true
+	left = true
 	for n < len(p) && err == nil {
 		var k int
 		k, err = s.tls.Read(p[n:])
 		n += k
 		if err == errWouldBlock && left {
-			left, err = s.fill(poll), nil
+			left = s.fill(poll)
+			err = nil
 		}
 	}
 	s.polled = false
@@ -145,7 +148,9 @@ func (s *tlsSession) fill(poll func([]byte) (int, bool, error)) bool {
 	b := buffers.Get().(*[BufferSize]byte)
 	n, left, err := poll(b[:])
 	if n > 0 {
-		s.in, s.r, s.w = b, 0, n
+		s.in = b
+		s.r = 0
+		s.w = n
 		return left
 	}
 	buffers.Put(b)
@@ -208,7 +213,8 @@ func (s *tlsSession) encrypt(p []byte, send func([]byte) error) error {
 	b := encrypted.Get().(*[]byte)
 	defer encrypted.Put(b)
 	s.mu.Lock()
-	s.out, s.sending = append((*b)[:0], s.out...), true
+	s.out = append((*b)[:0], s.out...)
+	s.sending = true
 	s.mu.Unlock()
 	_, err := s.tls.Write(p)
 	*b = s.take()
@@ -230,6 +236,7 @@ func (s *tlsSession) take() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.out
-	s.out, s.sending = nil, false
+	s.out = nil
+	s.sending = false
 	return out
 }

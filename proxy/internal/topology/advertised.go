@@ -53,7 +53,8 @@ func (t *Topology) AskEndpoints(ctx context.Context, c *policy.Client) *Advertis
 		}
 		result := "failed"
 		if err == nil {
-			err, result = t.leaks(&table, nodes), "refused"
+			err = t.leaks(&table, nodes)
+			result = "refused"
 		}
 		if err == nil {
 			t.cfg.CountTable(m.Policy.Name(), "used")

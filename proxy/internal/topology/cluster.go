@@ -48,11 +48,15 @@ func (n *nodes) identify(cluster string, brokers map[int32]string, from string, 
 	default:
 		result = newCluster
 		clear(n.foreign)
-		n.former, n.learnt, n.past, n.switched = n.learnt, map[int32]string{}, map[int32]*past{}, time.Now()
+		n.former = n.learnt
+		n.learnt = map[int32]string{}
+		n.past = map[int32]*past{}
+		n.switched = time.Now()
 		n.generation.Add(1)
 	}
 	delete(n.foreign, from)
-	n.cluster, n.unconfirmed = cluster, false
+	n.cluster = cluster
+	n.unconfirmed = false
 	maps.DeleteFunc(n.former, func(id int32, addr string) bool { return brokers[id] == addr })
 	return result
 }

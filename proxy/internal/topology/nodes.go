@@ -84,7 +84,8 @@ func (n *nodes) knows(id int32, addr string) bool {
 func (n *nodes) learn(id int32, addr string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	old, now := n.learnt[id], time.Now()
+	old := n.learnt[id]
+	now := time.Now()
 	if old == addr || n.former[id] == addr {
 		return false
 	}

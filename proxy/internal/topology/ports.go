@@ -15,7 +15,8 @@ type ports struct{ topology *Topology }
 const portHint = "give the broker a port in listen.broker_ports.nodes, or change listen.broker_ports.base"
 
 func (p ports) endpoint(id int32) (policy.Endpoint, error) {
-	e, port := policy.Endpoint{Host: p.topology.cfg.Advertise}, p.topology.cfg.BrokerPortsBase
+	e := policy.Endpoint{Host: p.topology.cfg.Advertise}
+	port := p.topology.cfg.BrokerPortsBase
 	if own, ok := p.topology.cfg.BrokerPorts[id]; ok {
 		port = own
 	} else if port != 0 {

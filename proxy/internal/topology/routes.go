@@ -37,9 +37,11 @@ func (t *Topology) Route(id int32) *Route {
 // another program uses the port. The broker is then left out of answers.
 func (t *Topology) OpenRoute(id int32) *Route {
 	t.mu.Lock()
-	r, err := t.routes[id], error(nil)
+	r := t.routes[id]
+	err := error(nil)
 	if r == nil {
-		if r, err = t.mode.open(id); err == nil {
+		r, err = t.mode.open(id)
+		if err == nil {
 			t.routes[id] = r
 		}
 	}

@@ -139,7 +139,8 @@ func (g *Groups) Note(principal, group string, a Answer) (changed bool) {
 		return false
 	}
 	before := g.of(group)
-	now, previous := time.Now(), g.all[group][principal]
+	now := time.Now()
+	previous := g.all[group][principal]
 	interval := firstInterval
 	if reflect.DeepEqual(previous.Unstored, a.Unstored) {
 		interval = min(max(2*previous.interval, firstInterval), longestInterval)
