@@ -47,7 +47,7 @@ func (s *Server) acceptClient(route *topology.Route, socket net.Conn) {
 	s.metrics.connectionsTotal.WithLabelValues("broker", "ok").Inc()
 
 	c := newConn(s, route, s.wrapConn(client.Conn), s.wrapConn(broker), s.getOrCreateBrokerState(addr))
-	c.clusterUnverified.Store(s.topology.NeedsCheck(route, addr))
+	c.clusterUnverified.Store(s.topology.NeedsClusterCheck(route, addr))
 	c.permit = client.Permit
 	c.info.Client = client.Address.String()
 	c.info.LoadBalancer = client.LoadBalancer
@@ -69,7 +69,7 @@ func (s *Server) acceptClient(route *topology.Route, socket net.Conn) {
 // refuseClient disconnects a client that cannot be served, and counts and logs the reason.
 func (s *Server) refuseClient(client *admission.Client, route *topology.Route, err error) {
 	client.Refuse(err)
-	message, peer, reason := "upstream not reached: clients are refused", route.Name, admission.Reason(err)
+	message, peer, reason := "upstream not reached: clients are refused", route.Name, admission.RefusalLabel(err)
 	if reason != "" {
 		s.metrics.connectionsRefused.WithLabelValues(reason).Inc()
 	}
@@ -92,7 +92,7 @@ func (s *Server) refuseClient(client *admission.Client, route *topology.Route, e
 func (c *conn) enforcePrincipalConnLimit() error {
 	err := c.permit.SetPrincipal(c.principal.Load().Name)
 	if err != nil {
-		c.srv.metrics.connectionsRefused.WithLabelValues(admission.Reason(err)).Inc()
+		c.srv.metrics.connectionsRefused.WithLabelValues(admission.RefusalLabel(err)).Inc()
 	}
 	return err
 }
@@ -111,5 +111,5 @@ func (s *Server) closeReroutedConns() {
 }
 
 func (s *Server) isRerouted(c *conn) bool {
-	return !s.topology.Leads(c.route, c.broker.addr)
+	return !s.topology.RouteLeadsTo(c.route, c.broker.addr)
 }

@@ -33,7 +33,7 @@ func TestConnectionLimitsByAddress(t *testing.T) {
 func wantNoPermits(t *testing.T, s *Server) {
 	t.Helper()
 	s.Shutdown(t.Context())
-	if n := s.admission.Counted(); n != 0 {
+	if n := s.admission.TrackedEntries(); n != 0 {
 		t.Errorf("%d connections, addresses and names are still counted", n)
 	}
 }

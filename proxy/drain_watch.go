@@ -65,13 +65,13 @@ func (d *drainWatch) abortReason(c *conn) error {
 
 	c.broker.health.Suspect()
 	idle := wait.number == 0
-	canSaveRecords := !c.clientClosed.Load() && c.leases.Holds()
+	canSaveRecords := !c.clientClosed.Load() && c.leases.HoldsRecords()
 	overdueLimit := d.timeout
 	if !canSaveRecords {
 		overdueLimit /= 2
 	}
 
-	side, silence := c.link.Unanswered()
+	side, silence := c.link.UnresponsivePeer()
 	if idle { // before the drain, the peer had nothing to answer
 		silence = min(silence, d.runTime)
 	}
@@ -87,7 +87,7 @@ func (d *drainWatch) abortReason(c *conn) error {
 		return nil
 	}
 
-	earlier := max(0, c.link.BrokerQuiet()-time.Since(wait.since))
+	earlier := max(0, c.link.BrokerIdleFor()-time.Since(wait.since))
 	overdue := earlier + watched - time.Duration(wait.maxWaitMs)*time.Millisecond
 	if overdue >= overdueLimit && c.broker.health.SilentFor(overdueLimit) {
 		return fmt.Errorf("%w: a response on it is %v overdue, and the broker does not respond to probes",

@@ -88,7 +88,7 @@ func start(t *testing.T, cfg Config, src source) *Server {
 		src(s)
 	}
 
-	s.topology.NoteReached()
+	s.topology.MarkReached()
 	serve(t, s)
 	return s
 }

@@ -48,10 +48,10 @@ func TestStateFileServesNodesAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	guide := s.topology.Guide(nil, nil)
+	guide := s.topology.NewAddressMapper(nil, nil)
 	for id, addr := range map[int32]string{2: first, 5: second} {
 		to, _ := net.ResolveTCPAddr("tcp", addr)
-		if host, port, ok := guide.Locate(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" ||
+		if host, port, ok := guide.AdvertisedAddress(id, "127.0.0.1", int32(to.Port)); !ok || host != "127.0.0.1" ||
 			int(port) != base+1+int(id) {
 			t.Fatalf("node %d: got %s:%d, %v, want 127.0.0.1:%d", id, host, port, ok, base+1+int(id))
 		}
@@ -219,7 +219,7 @@ func TestDialsItself(t *testing.T) {
 	}
 
 	s.topology.ProbeInterval = time.Hour
-	s.topology.NoteReached()
+	s.topology.MarkReached()
 	serve(t, s)
 
 	if c, err := net.Dial("tcp", s.Addr()); err == nil { // fails if the connection is reset at once

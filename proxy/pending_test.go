@@ -170,7 +170,7 @@ func TestPendingWaitsForMemory(t *testing.T) {
 	t.Parallel()
 	l := &relay.Budget{Size: 100 * unaccountedBytesPerConn}
 	others := relay.Reservation{From: func() *relay.Budget { return l }}
-	if err := others.Set(60 * unaccountedBytesPerConn); err != nil {
+	if err := others.Resize(60 * unaccountedBytesPerConn); err != nil {
 		t.Fatal(err)
 	}
 

@@ -137,7 +137,7 @@ func TestProxyHeaderFromAnotherNetwork(t *testing.T) {
 func wantNoNoise(t *testing.T, s *Server, log *heard) {
 	t.Helper()
 	s.Shutdown(t.Context())
-	for _, reason := range admission.Reasons {
+	for _, reason := range admission.RefusalLabels {
 		wantRefused(t, s, reason, 0)
 	}
 	if n := testutil.ToFloat64(s.metrics.connectionsTotal.WithLabelValues("broker", "ok")); n > 0 ||

@@ -66,7 +66,7 @@ func (r *requestHandler) awaitSASLResponse() error {
 		if err := r.half.PrepareWait(); err != nil {
 			return err
 		}
-		stop := r.conn.link.Guard()
+		stop := r.conn.link.WatchForReset()
 		answered := r.conn.inFlight.isEmptyOrWait(true)
 		stop()
 		if !answered {

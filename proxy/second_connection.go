@@ -24,7 +24,7 @@ func (e *exchange) memberHasAckOnlyConn() bool {
 		return false
 	}
 	other := e.member.ServedBy()
-	return other != nil && !other.Fetches()
+	return other != nil && !other.HasFetched()
 }
 
 // settleLeasesWithoutResponse tells the leases that a request will get no answer. They may outlive its connection, and
@@ -152,6 +152,6 @@ func markSiblingConns(conns []*conn) {
 	}
 
 	for i, c := range conns {
-		c.mayAckForSibling.Store(holding[clients[i]] || c.leases.Serves() || c.leases.ServesAny(holdingOver))
+		c.mayAckForSibling.Store(holding[clients[i]] || c.leases.ServesOtherHolder() || c.leases.ServesAny(holdingOver))
 	}
 }

@@ -65,14 +65,14 @@ func (r *requestHandler) trackSession(
 	if x.member != nil {
 		x.holder = x.member.Holder(r.conn.client.Load())
 		if forgotten.Len() > 0 {
-			x.holder.NoteLeftSession(forgotten)
+			x.holder.RecordLeftSession(forgotten)
 		}
 	}
 
 	if x.key == codec.KeyShareFetch {
 		x.maxWaitMs = frames.MaxWaitMs(frame, bodyOffset)
 		x.opensSession = req.SessionEpoch == 0
-		r.conn.leases.NoteFetch()
+		r.conn.leases.RecordFetch()
 		if r.conn.srv.cfg.Policies != nil {
 			r.session.applyFetch(x.member, req, forgotten)
 		}
@@ -107,7 +107,7 @@ func (r *requestHandler) runPoliciesIfNeeded(
 	if !wanted {
 		if settles && x.member != nil {
 			req.Received = time.Now()
-			x.member.Presume(req)
+			x.member.AssumeAccepted(req)
 		}
 		return nil, nil
 	}

@@ -321,7 +321,7 @@ func TestUnreadAnswers(t *testing.T) {
 			{79, 2},
 		} {
 			var frame []byte
-			if frames.Streams(v.key) {
+			if frames.MayStream(v.key) {
 				frame = reply(large(rnd, v.key, v.version, []string{"b" + upstreamHosts}), 9)
 			} else {
 				m := kmsg.ResponseForKey(v.key)

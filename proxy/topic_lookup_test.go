@@ -216,7 +216,7 @@ func TestNoLookupWithoutVersion(t *testing.T) {
 	t.Parallel()
 	for _, offered := range []kmsg.ApiVersionsResponseApiKey{{MaxVersion: 11}, {MinVersion: 14, MaxVersion: 14}} {
 		d := connect(t, Config{}, nil)
-		d.srv.topology.Names.NoteVersions(offered.MinVersion, offered.MaxVersion)
+		d.srv.topology.Names.RecordMetadataVersions(offered.MinVersion, offered.MaxVersion)
 		d.exchange(shareFetch(2, 0), reply(delivery(0, ordersID), 2))
 		d.exchange(shareAck(3, 1, 1), shareAckReply(3, 0))
 		if d.srv.ExpectsTopicName(ordersID) {
@@ -518,7 +518,7 @@ func TestLookupsAmongPipelinedRequests(t *testing.T) {
 
 	onBoth(t, func(t *testing.T, src source) {
 		s := start(t, Config{Upstream: []string{script(t, answering(answerTo))}, MaxInFlight: 3}, src)
-		s.topology.Names.NoteVersions(0, 13)
+		s.topology.Names.RecordMetadataVersions(0, 13)
 		client := dial(t, s)
 		random := rand.New(rand.NewPCG(1, 2))
 		var fetched []codec.UUID

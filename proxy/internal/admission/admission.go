@@ -25,15 +25,16 @@ var (
 	ErrRateLimit      = errors.New("too many connections (listen.limits.new_connections_per_second)")
 )
 
-// Reasons has the values of the label reason of ackproxy_connections_refused_total.
-var Reasons = map[error]string{
+// RefusalLabels has the values of the label reason of ackproxy_connections_refused_total.
+var RefusalLabels = map[error]string{
 	ErrProxyHeader: "proxy_header", ErrNoServerName: "missing_name", ErrServerName: "unknown_name",
-	ErrTotalLimit: "total_limit", ErrAddressLimit: "address_limit", ErrPrincipalLimit: "principal_limit", ErrRateLimit: "rate_limit",
+	ErrTotalLimit: "total_limit", ErrAddressLimit: "address_limit", ErrPrincipalLimit: "principal_limit",
+	ErrRateLimit: "rate_limit",
 }
 
-// Reason returns the label for an error, or "" if it is no refusal.
-func Reason(err error) string {
-	for refusal, name := range Reasons {
+// RefusalLabel returns the label for an error, or "" if it is no refusal.
+func RefusalLabel(err error) string {
+	for refusal, name := range RefusalLabels {
 		if errors.Is(err, refusal) {
 			return name
 		}
@@ -68,7 +69,7 @@ type Config struct {
 type Controller struct {
 	cfg        Config
 	limiter    *connectionLimiter
-	handshakes handshakes
+	handshakes handshakeLimiter
 }
 
 // New returns a Controller without connections.
@@ -90,71 +91,80 @@ type Client struct {
 
 // Admit decides whether the client on a socket is served. The cheap steps come first. It returns the client after an
 // error too: then the caller must call Refuse.
-func (c *Controller) Admit(server context.Context, socket net.Conn) (in *Client, err error) {
-	in = &Client{socket: socket, Conn: socket, Address: addrPortOf(socket.RemoteAddr()), Principal: &Anonymous, Node: AnyBroker}
-	ctx, cancel := context.WithTimeout(server, c.cfg.Timeout)
+func (c *Controller) Admit(serverCtx context.Context, socket net.Conn) (client *Client, err error) {
+	client = &Client{
+		socket:    socket,
+		Conn:      socket,
+		Address:   toUnmappedAddrPort(socket.RemoteAddr()),
+		Principal: &Anonymous,
+		Node:      AnyBroker,
+	}
+
+	ctx, cancel := context.WithTimeout(serverCtx, c.cfg.Timeout)
 	defer cancel()
 
 	// A load balancer begins with the address of the real client.
-	peer := in.Address.Addr().WithZone("")
+	peer := client.Address.Addr().WithZone("")
 	if slices.ContainsFunc(c.cfg.LoadBalancers, func(p netip.Prefix) bool { return p.Contains(peer) }) {
-		if err := in.readAddress(ctx); err != nil {
-			return in, err
+		if err := client.readAddressFromProxyHeader(ctx); err != nil {
+			return client, err
 		}
 	}
 
 	// The limits that need only this address apply before any handshake.
-	if in.Permit, err = c.limiter.acquire(in.Address.Addr()); err != nil {
-		return in, err
+	if client.Permit, err = c.limiter.acquirePermit(client.Address.Addr()); err != nil {
+		return client, err
 	}
-	if in.LoadBalancer != "" { // some health checks name a client
+	if client.LoadBalancer != "" { // some health checks name a client
 		if err := awaitFirstByte(ctx, socket); err != nil {
-			return in, err
+			return client, err
 		}
 	}
 
 	// The TLS handshake may prove a name, which has a limit of its own.
-	err = c.handshake(ctx, in)
+	err = c.handshakeTLS(ctx, client)
 	if errors.Is(err, ErrHandshake) {
 		select {
 		case <-time.After(handshakeBackoff):
-		case <-server.Done():
+		case <-serverCtx.Done():
 		}
 	}
+
 	if err != nil {
-		return in, err
+		return client, err
 	}
-	if err := in.Permit.SetPrincipal(in.Principal.Name); err != nil {
-		return in, err
+	if err := client.Permit.SetPrincipal(client.Principal.Name); err != nil {
+		return client, err
 	}
 
 	// The server name says which broker the client wants.
 	if c.cfg.Domain != "" {
-		in.Node, err = c.cfg.Domain.node(in.Conn.(*tls.Conn).ConnectionState().ServerName)
+		client.Node, err = c.cfg.Domain.parseNodeID(client.Conn.(*tls.Conn).ConnectionState().ServerName)
 	}
-	return in, err
+	return client, err
 }
 
-// Refuse closes the socket with a reset, so that the client tries again. Some clients give up for good after a TLS alert or
-// a FIN.
-func (in *Client) Refuse(why error) {
-	in.Permit.Release()
-	if why != ErrHealthCheck {
-		relay.ResetOnClose(in.socket)
+// Refuse closes the socket with a reset, so that the client tries again. Some clients give up for good after a TLS
+// alert or a FIN.
+func (c *Client) Refuse(cause error) {
+	c.Permit.Release()
+	if cause != ErrHealthCheck {
+		relay.ResetOnClose(c.socket)
 	}
-	in.socket.Close()
+	c.socket.Close()
 }
 
-// readAddress takes the client's address from the PROXY header. Most health checks end here, before any limit.
-func (in *Client) readAddress(ctx context.Context) error {
-	client, err := readProxyHeader(ctx, in.socket)
+// readAddressFromProxyHeader takes the client's address from the PROXY header. Most health checks end here, before any
+// limit.
+func (c *Client) readAddressFromProxyHeader(ctx context.Context) error {
+	client, err := readProxyHeader(ctx, c.socket)
 	if err != nil {
 		return err
 	}
-	in.HealthCheck = client == in.Address
-	if in.HealthCheck {
-		return awaitFirstByte(ctx, in.socket)
+	c.HealthCheck = client == c.Address
+	if c.HealthCheck {
+		return awaitFirstByte(ctx, c.socket)
 	}
-	in.Address, in.LoadBalancer = client, in.Address.String()
+	c.Address, c.LoadBalancer = client, c.Address.String()
 	return nil
 }

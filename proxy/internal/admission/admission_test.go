@@ -31,16 +31,19 @@ func connWith(t *testing.T, text string) net.Conn {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	client, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	client.Write([]byte(text))
 	c, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { c.Close() })
 	return c
 }

@@ -27,8 +27,12 @@ func newConnectionLimiter(limits Limits) *connectionLimiter {
 	if limits == (Limits{}) {
 		return nil
 	}
-	return &connectionLimiter{limits: limits, rate: rate.NewLimiter(rate.Limit(limits.PerSecond), limits.PerSecond),
-		addresses: map[netip.Addr]int{}, principals: map[string]int{}}
+	return &connectionLimiter{
+		limits:     limits,
+		rate:       rate.NewLimiter(rate.Limit(limits.PerSecond), limits.PerSecond),
+		addresses:  map[netip.Addr]int{},
+		principals: map[string]int{},
+	}
 }
 
 // Permit is what one connection counts against. It is nil without limits.
@@ -38,21 +42,24 @@ type Permit struct {
 	principal string
 }
 
-// acquire counts a new connection. The caller must release the permit.
-func (l *connectionLimiter) acquire(address netip.Addr) (*Permit, error) {
+// acquirePermit counts a new connection. The caller must release the permit.
+func (l *connectionLimiter) acquirePermit(address netip.Addr) (*Permit, error) {
 	if l == nil {
 		return nil, nil
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	switch {
-	case atLimit(l.addresses[address], l.limits.PerAddress):
+	case isAtLimit(l.addresses[address], l.limits.PerAddress):
 		return nil, ErrAddressLimit
-	case atLimit(l.total, l.limits.Total):
+	case isAtLimit(l.total, l.limits.Total):
 		return nil, ErrTotalLimit
 	case l.limits.PerSecond > 0 && !l.rate.Allow(): // last, so that refused clients do not use up the rate of others
 		return nil, ErrRateLimit
 	}
+
 	l.total++
 	l.addresses[address]++
 	return &Permit{limiter: l, address: address}, nil
@@ -63,16 +70,19 @@ func (p *Permit) SetPrincipal(name string) error {
 	if p == nil || p.principal == name {
 		return nil
 	}
+
 	l := p.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if name != "" {
-		if atLimit(l.principals[name], l.limits.PerPrincipal) {
+		if isAtLimit(l.principals[name], l.limits.PerPrincipal) {
 			return fmt.Errorf("%q has %w", name, ErrPrincipalLimit)
 		}
 		l.principals[name]++
 	}
-	decrement(l.principals, p.principal)
+
+	decrementOrDelete(l.principals, p.principal)
 	p.principal = name
 	return nil
 }
@@ -86,21 +96,22 @@ func (p *Permit) Release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
-	decrement(l.addresses, p.address)
-	decrement(l.principals, p.principal)
+	decrementOrDelete(l.addresses, p.address)
+	decrementOrDelete(l.principals, p.principal)
 }
 
-func atLimit(n, limit int) bool { return limit > 0 && n >= limit }
+func isAtLimit(n, limit int) bool { return limit > 0 && n >= limit }
 
-func decrement[K comparable](counts map[K]int, key K) {
+func decrementOrDelete[K comparable](counts map[K]int, key K) {
 	counts[key]--
 	if counts[key] <= 0 {
 		delete(counts, key)
 	}
 }
 
-// Counted returns how many connections, addresses and names the limits keep count of. Tests use it to find leaks.
-func (c *Controller) Counted() int {
+// TrackedEntries returns how many connections, addresses and names the limits keep count of. Tests use it to find
+// leaks.
+func (c *Controller) TrackedEntries() int {
 	l := c.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()

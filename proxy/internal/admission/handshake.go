@@ -15,13 +15,15 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/relay"
 )
 
-// handshake does the TLS handshake with a client, and sets its principal from its certificate. Without TLS it does nothing.
-func (c *Controller) handshake(ctx context.Context, in *Client) error {
+// handshakeTLS does the TLS handshake with a client, and sets its principal from its certificate. Without TLS it does
+// nothing.
+func (c *Controller) handshakeTLS(ctx context.Context, client *Client) error {
 	if c.cfg.Certs == nil {
 		return nil
 	}
+
 	if c.cfg.TLSOptional {
-		switch secure, err := relay.SpeaksTLS(ctx, in.socket); {
+		switch secure, err := relay.SpeaksTLS(ctx, client.socket); {
 		case err != nil:
 			return err
 		case !secure:
@@ -29,13 +31,15 @@ func (c *Controller) handshake(ctx context.Context, in *Client) error {
 			return nil
 		}
 	}
+
 	config := c.cfg.Certs.Config()
-	if c.cfg.Domain != "" && !in.HealthCheck {
-		c.cfg.Domain.checkNames(config)
+	if c.cfg.Domain != "" && !client.HealthCheck {
+		c.cfg.Domain.rejectUnknownServerNames(config)
 	}
-	secured, err := c.handshakes.do(ctx, in.socket, in.Address.Addr().String(), config)
+
+	secured, err := c.handshakes.acceptTLS(ctx, client.socket, client.Address.Addr().String(), config)
 	switch {
-	case Reason(err) != "":
+	case RefusalLabel(err) != "":
 		return err
 	case relay.IsDisconnect(err), errors.Is(err, io.EOF): // health checks connect and close again
 		return io.ErrUnexpectedEOF
@@ -43,12 +47,13 @@ func (c *Controller) handshake(ctx context.Context, in *Client) error {
 		c.cfg.Count("tls_error")
 		return fmt.Errorf("%w: %s", ErrHandshake, certs.Explain(frames.SniffHandshake(err, relay.Client)))
 	}
-	in.Conn = secured
-	in.Principal, err = principalOf(secured.ConnectionState(), c.cfg.Rules)
+
+	client.Conn = secured
+	client.Principal, err = principalFromCertificate(secured.ConnectionState(), c.cfg.Rules)
 	return err
 }
 
-func principalOf(state tls.ConnectionState, rules certs.Rules) (*policy.Principal, error) {
+func principalFromCertificate(state tls.ConnectionState, rules certs.Rules) (*policy.Principal, error) {
 	if len(state.PeerCertificates) == 0 {
 		return &Anonymous, nil
 	}
@@ -63,14 +68,15 @@ func principalOf(state tls.ConnectionState, rules certs.Rules) (*policy.Principa
 }
 
 const (
-	MaxHandshakes    = 16       // handshakes from one address that may use the processor at the same time
-	largestHandshake = 64 << 10 // bytes that a client may send, because they stay in memory until the client has sent all
+	MaxHandshakes = 16 // handshakes from one address that may use the processor at the same time
+	// bytes that a client may send, because they stay in memory until the client has sent all
+	maxHandshakeBytes = 64 << 10
 )
 
-// handshakes limits the processor time for the clients at each address. One handshake takes half a millisecond.
-type handshakes struct {
-	mu sync.Mutex
-	of map[string]*addressLimit
+// handshakeLimiter limits the processor time for the clients at each address. One handshake takes half a millisecond.
+type handshakeLimiter struct {
+	mu     sync.Mutex
+	byHost map[string]*addressLimit
 }
 
 // addressLimit is a semaphore for one address.
@@ -79,10 +85,15 @@ type addressLimit struct {
 	users int
 }
 
-// do does the TLS handshake with a client, within the limits.
-func (h *handshakes) do(ctx context.Context, client net.Conn, host string, cfg *tls.Config) (*tls.Conn, error) {
-	slots, leave := h.enter(host)
-	defer leave()
+// acceptTLS does the TLS handshake with a client, within the limits.
+func (h *handshakeLimiter) acceptTLS(
+	ctx context.Context,
+	client net.Conn,
+	host string,
+	cfg *tls.Config,
+) (*tls.Conn, error) {
+	slots, release := h.retainSlotsForHost(host)
+	defer release()
 	slots <- struct{}{}
 	defer func() { <-slots }()
 	secured, err := relay.AcceptTLS(ctx, &limitedConn{TCPConn: client.(*net.TCPConn), slots: slots}, cfg)
@@ -92,45 +103,47 @@ func (h *handshakes) do(ctx context.Context, client net.Conn, host string, cfg *
 	return secured, err
 }
 
-// enter returns the slots for an address. The caller must call release.
-func (h *handshakes) enter(host string) (slots chan struct{}, leave func()) {
+// retainSlotsForHost returns the slots for an address. The caller must call release.
+func (h *handshakeLimiter) retainSlotsForHost(host string) (slots chan struct{}, release func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	d := h.of[host]
-	if d == nil {
-		d = &addressLimit{slots: make(chan struct{}, MaxHandshakes)}
-		if h.of == nil {
-			h.of = map[string]*addressLimit{}
+
+	limit := h.byHost[host]
+	if limit == nil {
+		limit = &addressLimit{slots: make(chan struct{}, MaxHandshakes)}
+		if h.byHost == nil {
+			h.byHost = map[string]*addressLimit{}
 		}
-		h.of[host] = d
+		h.byHost[host] = limit
 	}
-	d.users++
-	return d.slots, func() {
+
+	limit.users++
+	return limit.slots, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		d.users--
-		if d.users == 0 {
-			delete(h.of, host)
+		limit.users--
+		if limit.users == 0 {
+			delete(h.byHost, host)
 		}
 	}
 }
 
-// limitedConn is a client during its handshake. It has a slot, but not while the proxy waits for it. Many clients can have
-// the same address, behind a load balancer for example, and one that sends nothing must not keep the others out.
+// limitedConn is a client during its handshake. It has a slot, but not while the proxy waits for it. Many clients can
+// have the same address, behind a load balancer for example, and one that sends nothing must not keep the others out.
 type limitedConn struct {
 	*net.TCPConn
-	slots chan struct{}
-	sent  int
+	slots     chan struct{}
+	bytesRead int
 }
 
 // Read implements io.Reader.
-func (v *limitedConn) Read(p []byte) (int, error) {
-	<-v.slots
-	n, err := v.TCPConn.Read(p)
-	v.slots <- struct{}{}
-	v.sent += n
-	if v.sent > largestHandshake {
-		return 0, fmt.Errorf("it sent more than %d bytes for the handshake", largestHandshake)
+func (c *limitedConn) Read(p []byte) (int, error) {
+	<-c.slots
+	n, err := c.TCPConn.Read(p)
+	c.slots <- struct{}{}
+	c.bytesRead += n
+	if c.bytesRead > maxHandshakeBytes {
+		return 0, fmt.Errorf("it sent more than %d bytes for the handshake", maxHandshakeBytes)
 	}
 	return n, err
 }

@@ -16,24 +16,25 @@ type Domain string
 const AnyBroker = -1
 
 // BootstrapHost returns the name that clients start at.
-func (d Domain) BootstrapHost() string { return "bootstrap." + plainHost(string(d)) }
+func (d Domain) BootstrapHost() string { return "bootstrap." + normalizeHost(string(d)) }
 
 // BrokerHost returns the host name under which a broker is advertised.
 func (d Domain) BrokerHost(id int32) string {
-	return fmt.Sprintf("broker-%d.%s", id, plainHost(string(d)))
+	return fmt.Sprintf("broker-%d.%s", id, normalizeHost(string(d)))
 }
 
-func plainHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }
+func normalizeHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }
 
-// node returns the id in a server name, or AnyBroker. The broker need not exist.
-func (d Domain) node(name string) (int32, error) {
-	host := plainHost(name)
+// parseNodeID returns the id in a server name, or AnyBroker. The broker need not exist.
+func (d Domain) parseNodeID(name string) (int32, error) {
+	host := normalizeHost(name)
 	switch host {
 	case "":
 		return 0, fmt.Errorf("%w: clients must connect to %s, not to an IP address", ErrNoServerName, d.BootstrapHost())
 	case d.BootstrapHost():
 		return AnyBroker, nil
 	}
+
 	digits, _, _ := strings.Cut(strings.TrimPrefix(host, "broker-"), ".")
 	id, err := strconv.ParseUint(digits, 10, 31)
 	if err != nil || d.BrokerHost(int32(id)) != host {
@@ -42,12 +43,12 @@ func (d Domain) node(name string) (int32, error) {
 	return int32(id), nil
 }
 
-// checkNames makes a configuration reset clients that ask for a name that is not ours. They get neither an alert nor a
-// certificate, because Java clients stop for good after a failed handshake.
-func (d Domain) checkNames(config *tls.Config) {
+// rejectUnknownServerNames makes a configuration reset clients that ask for a name that is not ours. They get neither
+// an alert nor a certificate, because Java clients stop for good after a failed handshake.
+func (d Domain) rejectUnknownServerNames(config *tls.Config) {
 	next := config.GetConfigForClient
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if _, err := d.node(hello.ServerName); err != nil {
+		if _, err := d.parseNodeID(hello.ServerName); err != nil {
 			relay.ResetOnClose(hello.Conn)
 			hello.Conn.Close()
 			return nil, err

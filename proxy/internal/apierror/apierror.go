@@ -1,4 +1,5 @@
-// Package apierror makes requests outside share groups fail, as a whole or in parts. Start with [Request.Fail], which returns the [Edit] for the response. apis.go has what differs by API.
+// Package apierror makes requests outside share groups fail, as a whole or in parts. Start with [Request.Fail], which
+// returns the [Edit] for the response. apis.go has what differs by API.
 package apierror
 
 import (
@@ -26,31 +27,33 @@ type Request struct {
 }
 
 // Read decodes a request whose body begins at the given offset. It returns false if it cannot.
-func Read(key, version int16, frame []byte, body int) (Request, bool) {
+func Read(key, version int16, frame []byte, bodyOffset int) (Request, bool) {
 	api, known := apis[key]
 	if !known {
-		return Request{Targets: wholeRequest(nil)}, true
+		return Request{Targets: wholeRequestTarget(nil)}, true
 	}
+
 	m := kmsg.RequestForKey(key)
 	m.SetVersion(version)
-	if version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[body:]) != nil {
+	if version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[bodyOffset:]) != nil {
 		return Request{}, false
 	}
 	if m.AppendTo([]byte{}) == nil { // a string is too long for Kafka, so neither request nor answer could be edited
 		return Request{}, false
 	}
+
 	targets := api.targets(m)
-	return Request{Targets: targets, message: m, header: frame[:body]}, len(targets) <= maxTargets
+	return Request{Targets: targets, message: m, header: frame[:bodyOffset]}, len(targets) <= maxTargets
 }
 
 // Edit is the change to one answer. A nil Edit is for an answer that is not read.
 type Edit struct {
-	key, version int16
-	errors       map[policy.Target]policy.TargetError
-	all          policy.TargetError // for every result, if the request has one target; the answer need not name it
-	withheld     []policy.Target
-	refused      bool
-	size         int
+	key, version    int16
+	errors          map[policy.Target]policy.TargetError
+	soleTargetError policy.TargetError // for every result, if the request has one target; the answer need not name it
+	withheld        []policy.Target
+	refused         bool
+	size            int
 }
 
 // Fail makes targets fail. It returns the edit for the answer, and the frame to forward instead, or nil to forward the
@@ -59,6 +62,7 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 	if r.message == nil {
 		return nil, nil
 	}
+
 	e := &Edit{key: r.message.Key(), version: r.message.GetVersion(), errors: map[policy.Target]policy.TargetError{}}
 	api := apis[e.key]
 	for i, t := range r.Targets {
@@ -71,32 +75,36 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 			}
 		}
 	}
+
 	if len(r.Targets) == 1 {
-		e.all = e.errors[r.Targets[0]]
+		e.soleTargetError = e.errors[r.Targets[0]]
 	}
 	if len(e.withheld) == 0 {
 		return e, nil
 	}
+
 	keep := func(t policy.Target) bool { return !e.errors[t].Withhold }
 	e.refused = !slices.ContainsFunc(r.Targets, keep)
 	if e.refused {
-		return e, placeholder(r.header)
+		return e, newPlaceholderRequest(r.header)
 	}
+
 	api.filter(r.message, keep)
-	return e, encode(r.header, r.message)
+	return e, encodeFrame(r.header, r.message)
 }
 
-// placeholder returns a Metadata request for no topics, with the correlation id and client id of header. It replaces a refused request, so that the broker still sets the order of the answers, and still demands authentication.
-func placeholder(header []byte) []byte {
+// newPlaceholderRequest returns a Metadata request for no topics, with the correlation id and client id of header. It
+// replaces a refused request, so that the broker still sets the order of the answers, and still demands authentication.
+func newPlaceholderRequest(header []byte) []byte {
 	const version, clientID = 4, 14
 	header = slices.Clone(header[:clientID+max(0, int(int16(binary.BigEndian.Uint16(header[clientID-2:]))))])
 	binary.BigEndian.PutUint16(header[4:], uint16(codec.KeyMetadata))
 	binary.BigEndian.PutUint16(header[6:], version)
-	return encode(header, &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{}})
+	return encodeFrame(header, &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{}})
 }
 
-// encode returns nil if a field is too long.
-func encode(header []byte, m interface{ AppendTo([]byte) []byte }) []byte {
+// encodeFrame returns nil if a field is too long.
+func encodeFrame(header []byte, m interface{ AppendTo([]byte) []byte }) []byte {
 	frame := m.AppendTo(slices.Clone(header))
 	if frame != nil {
 		codec.SetSize(frame)
@@ -117,12 +125,12 @@ func (e *Edit) Size() int {
 
 // Refusal returns the answer to a refused request.
 func (e *Edit) Refusal(correlationID int32) []byte {
-	m := e.response()
+	m := e.newEmptyResponse()
 	header := binary.BigEndian.AppendUint32(make([]byte, 4), uint32(correlationID))
 	if m.IsFlexible() {
 		header = append(header, 0)
 	}
-	return encode(header, e.fail(m))
+	return encodeFrame(header, e.injectErrors(m))
 }
 
 // Reply returns the broker's own result: the first error in its answer.
@@ -130,43 +138,47 @@ func (e *Edit) Reply(body []byte) (r policy.Reply) {
 	if e == nil {
 		return policy.Reply{State: policy.Unreadable}
 	}
-	m := e.response()
+	m := e.newEmptyResponse()
 	if m.ReadFrom(body) != nil {
 		return policy.Reply{State: policy.Unreadable}
 	}
-	apis[e.key].results(m, func(_ policy.Target, code *int16, _ func(*string)) { r.ErrorCode = cmp.Or(r.ErrorCode, *code) })
+	apis[e.key].results(m, func(_ policy.Target, code *int16, _ func(*string)) {
+		r.ErrorCode = cmp.Or(r.ErrorCode, *code)
+	})
 	return r
 }
 
 // Apply returns the broker's answer with the errors in it. It does not change frame.
-func (e *Edit) Apply(frame []byte, body int) ([]byte, error) {
+func (e *Edit) Apply(frame []byte, bodyOffset int) ([]byte, error) {
 	if e == nil || len(e.errors) == 0 {
 		return frame, nil
 	}
-	m := e.response()
-	if err := m.ReadFrom(frame[body:]); err != nil {
+
+	m := e.newEmptyResponse()
+	if err := m.ReadFrom(frame[bodyOffset:]); err != nil {
 		return nil, err
 	}
-	edited := encode(frame[:body], e.fail(m))
+
+	edited := encodeFrame(frame[:bodyOffset], e.injectErrors(m))
 	if edited == nil {
 		return nil, errors.New("a field of the response is too long")
 	}
 	return edited, nil
 }
 
-func (e *Edit) response() kmsg.Response {
+func (e *Edit) newEmptyResponse() kmsg.Response {
 	m := kmsg.ResponseForKey(e.key)
 	m.SetVersion(e.version)
 	return m
 }
 
-func (e *Edit) fail(m kmsg.Response) kmsg.Response {
+func (e *Edit) injectErrors(m kmsg.Response) kmsg.Response {
 	api := apis[e.key]
 	if api.add != nil {
 		api.add(m, e.withheld)
 	}
 	api.results(m, func(t policy.Target, code *int16, reset func(*string)) {
-		if err := cmp.Or(e.all, e.errors[t]); err.Code != 0 && *code == 0 {
+		if err := cmp.Or(e.soleTargetError, e.errors[t]); err.Code != 0 && *code == 0 {
 			*code = err.Code
 			reset(&err.Message)
 		}

@@ -14,10 +14,14 @@ import (
 func TestStringsTooLongToEncode(t *testing.T) {
 	const version, body = 9, 15
 	long := strings.Repeat("x", 40_000)
-	produce := &kmsg.ProduceRequest{Version: version, Topics: []kmsg.ProduceRequestTopic{{Topic: "name", Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}}}
+	produce := &kmsg.ProduceRequest{
+		Version: version,
+		Topics:  []kmsg.ProduceRequestTopic{{Topic: "name", Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}},
+	}
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, produce, 1)
 
-	longName := strings.Replace(string(frame), "\x05name", string(binary.AppendUvarint(nil, uint64(len(long)+1)))+long, 1)
+	longName := strings.Replace(string(frame), "\x05name",
+		string(binary.AppendUvarint(nil, uint64(len(long)+1)))+long, 1)
 	if _, ok := Read(codec.KeyProduce, version, []byte(longName), body); ok {
 		t.Error("a request that cannot be encoded again is not left to the broker")
 	}

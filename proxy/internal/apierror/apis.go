@@ -9,28 +9,35 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// visitor gets the result for a target. reset removes what a broker does not send with an error, and sets the message.
-type visitor func(t policy.Target, code *int16, reset func(message *string))
+// resultVisitor gets the result for a target. reset removes what a broker does not send with an error, and sets the
+// message.
+type resultVisitor func(t policy.Target, code *int16, reset func(message *string))
 
 // apis says where each API has its targets and their results. An API that writes to several targets also needs filter
 // and add.
 var apis = map[int16]struct {
 	targets func(kmsg.Request) []policy.Target
-	results func(kmsg.Response, visitor)
+	results func(kmsg.Response, resultVisitor)
 	writes  bool                                                // so targets can be withheld
 	filter  func(m kmsg.Request, keep func(policy.Target) bool) // removes targets
 	add     func(kmsg.Response, []policy.Target)                // adds empty results
 }{
-	codec.KeyProduce:           {targets: produceTargets, results: produceResults, writes: true, filter: filterProduce, add: addProduceResults},
-	codec.KeyMetadata:          {targets: metadataTargets, results: metadataResults},
-	codec.KeyFindCoordinator:   {targets: coordinatorTargets, results: coordinatorResults},
-	int16(kmsg.InitProducerID): {targets: wholeRequest, results: producerIDResult, writes: true},
-	int16(kmsg.EndTxn):         {targets: wholeRequest, results: endTxnResult, writes: true},
+	codec.KeyProduce: {
+		targets: listProduceTargets,
+		results: visitProduceResults,
+		writes:  true,
+		filter:  filterProducePartitions,
+		add:     addProduceResults,
+	},
+	codec.KeyMetadata:          {targets: listMetadataTargets, results: visitMetadataResults},
+	codec.KeyFindCoordinator:   {targets: listCoordinatorTargets, results: visitCoordinatorResults},
+	int16(kmsg.InitProducerID): {targets: wholeRequestTarget, results: visitProducerIDResult, writes: true},
+	int16(kmsg.EndTxn):         {targets: wholeRequestTarget, results: visitEndTxnResult, writes: true},
 }
 
-func wholeRequest(kmsg.Request) []policy.Target { return []policy.Target{{}} }
+func wholeRequestTarget(kmsg.Request) []policy.Target { return []policy.Target{{}} }
 
-func produceTargets(m kmsg.Request) (all []policy.Target) {
+func listProduceTargets(m kmsg.Request) (all []policy.Target) {
 	for _, t := range m.(*kmsg.ProduceRequest).Topics {
 		for _, p := range t.Partitions {
 			all = append(all, policy.Target{Topic: t.Topic, TopicID: t.TopicID, Partition: p.Partition})
@@ -39,7 +46,7 @@ func produceTargets(m kmsg.Request) (all []policy.Target) {
 	return all
 }
 
-func filterProduce(m kmsg.Request, keep func(policy.Target) bool) {
+func filterProducePartitions(m kmsg.Request, keep func(policy.Target) bool) {
 	r := m.(*kmsg.ProduceRequest)
 	for i, t := range r.Topics {
 		r.Topics[i].Partitions = slices.DeleteFunc(t.Partitions, func(p kmsg.ProduceRequestTopicPartition) bool {
@@ -52,7 +59,9 @@ func filterProduce(m kmsg.Request, keep func(policy.Target) bool) {
 func addProduceResults(m kmsg.Response, targets []policy.Target) {
 	r := m.(*kmsg.ProduceResponse)
 	for _, t := range targets {
-		i := slices.IndexFunc(r.Topics, func(o kmsg.ProduceResponseTopic) bool { return o.Topic == t.Topic && o.TopicID == t.TopicID })
+		i := slices.IndexFunc(r.Topics, func(o kmsg.ProduceResponseTopic) bool {
+			return o.Topic == t.Topic && o.TopicID == t.TopicID
+		})
 		if i < 0 {
 			i = len(r.Topics)
 			r.Topics = append(r.Topics, kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID})
@@ -63,7 +72,7 @@ func addProduceResults(m kmsg.Response, targets []policy.Target) {
 	}
 }
 
-func produceResults(m kmsg.Response, visit visitor) {
+func visitProduceResults(m kmsg.Response, visit resultVisitor) {
 	for _, t := range m.(*kmsg.ProduceResponse).Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
@@ -77,11 +86,12 @@ func produceResults(m kmsg.Response, visit visitor) {
 	}
 }
 
-func metadataTargets(m kmsg.Request) (all []policy.Target) {
+func listMetadataTargets(m kmsg.Request) (all []policy.Target) {
 	r := m.(*kmsg.MetadataRequest)
-	if r.Topics == nil || r.Version == 0 && len(r.Topics) == 0 {
-		return wholeRequest(m)
+	if r.Topics == nil || (r.Version == 0 && len(r.Topics) == 0) {
+		return wholeRequestTarget(m)
 	}
+
 	for _, t := range r.Topics {
 		if t.TopicID != [16]byte{} {
 			all = append(all, policy.Target{TopicID: t.TopicID})
@@ -92,8 +102,8 @@ func metadataTargets(m kmsg.Request) (all []policy.Target) {
 	return all
 }
 
-// metadataResults visits each topic twice, because the request may have its id or its name.
-func metadataResults(m kmsg.Response, visit visitor) {
+// visitMetadataResults visits each topic twice, because the request may have its id or its name.
+func visitMetadataResults(m kmsg.Response, visit resultVisitor) {
 	topics := m.(*kmsg.MetadataResponse).Topics
 	for i := range topics {
 		t := &topics[i]
@@ -105,17 +115,18 @@ func metadataResults(m kmsg.Response, visit visitor) {
 	}
 }
 
-// batchedCoordinators is the first version of FindCoordinator with a list of keys.
-const batchedCoordinators = 4
+// batchedCoordinatorsVersion is the first version of FindCoordinator with a list of keys.
+const batchedCoordinatorsVersion = 4
 
-func coordinatorTargets(m kmsg.Request) (all []policy.Target) {
+func listCoordinatorTargets(m kmsg.Request) (all []policy.Target) {
 	r := m.(*kmsg.FindCoordinatorRequest)
 	switch {
 	case r.CoordinatorType != 0: // the keys are not groups
-		return wholeRequest(m)
-	case r.Version < batchedCoordinators:
+		return wholeRequestTarget(m)
+	case r.Version < batchedCoordinatorsVersion:
 		return []policy.Target{{Group: r.CoordinatorKey}}
 	}
+
 	for _, key := range r.CoordinatorKeys {
 		if key != "" {
 			all = append(all, policy.Target{Group: key})
@@ -124,9 +135,9 @@ func coordinatorTargets(m kmsg.Request) (all []policy.Target) {
 	return all
 }
 
-func coordinatorResults(m kmsg.Response, visit visitor) {
+func visitCoordinatorResults(m kmsg.Response, visit resultVisitor) {
 	r := m.(*kmsg.FindCoordinatorResponse)
-	if r.Version < batchedCoordinators {
+	if r.Version < batchedCoordinatorsVersion {
 		visit(policy.Target{}, &r.ErrorCode, func(message *string) {
 			r.NodeID = -1
 			r.Host = ""
@@ -134,6 +145,7 @@ func coordinatorResults(m kmsg.Response, visit visitor) {
 			r.ErrorMessage = message
 		})
 	}
+
 	for i := range r.Coordinators {
 		c := &r.Coordinators[i]
 		visit(policy.Target{Group: c.Key}, &c.ErrorCode, func(message *string) {
@@ -145,7 +157,7 @@ func coordinatorResults(m kmsg.Response, visit visitor) {
 	}
 }
 
-func producerIDResult(m kmsg.Response, visit visitor) {
+func visitProducerIDResult(m kmsg.Response, visit resultVisitor) {
 	r := m.(*kmsg.InitProducerIDResponse)
 	visit(policy.Target{}, &r.ErrorCode, func(*string) {
 		r.ProducerID = -1
@@ -153,7 +165,7 @@ func producerIDResult(m kmsg.Response, visit visitor) {
 	})
 }
 
-func endTxnResult(m kmsg.Response, visit visitor) {
+func visitEndTxnResult(m kmsg.Response, visit resultVisitor) {
 	r := m.(*kmsg.EndTxnResponse)
 	visit(policy.Target{}, &r.ErrorCode, func(*string) {
 		r.ProducerID = -1

@@ -21,7 +21,7 @@ type FetchRequest struct {
 	Broker  Broker
 
 	Frame        []byte // may be changed in place
-	Body         int    // offset of the body in Frame
+	BodyOffset   int    // offset of the body in Frame
 	Version      int16
 	MaxWait      time.Duration
 	Acknowledges bool
@@ -40,7 +40,7 @@ type Fetch struct {
 	limits         []fetchlimit.Limit
 	rate           float64
 	slowStart      fetchlimit.Limit
-	cap            int32 // the most offsets that it can take, if its response is measured; otherwise 0
+	maxOffsets     int32 // the most offsets that it can take, if its response is measured; otherwise 0
 	addsPartitions bool  // to its share session
 }
 
@@ -49,21 +49,26 @@ func (f *Fetch) Size() int { return int(unsafe.Sizeof(*f)) + referencedBytes(f.m
 
 // OnAcknowledge measures how fast a member works. For a ShareFetch with acknowledgements, call it before OnFetch.
 // decision is nil if no policy has seen the request.
-func (c *Controller) OnAcknowledge(client Client, member *leases.Member, req *policy.Request, decision *policy.Decision) {
+func (c *Controller) OnAcknowledge(
+	client Client,
+	member *leases.Member,
+	req *policy.Request,
+	decision *policy.Decision,
+) {
 	if !c.paces.Any() {
 		return
 	}
-	if givenUp := c.paces.NoteAcknowledgements(client.MemberKey(member), req, decision); givenUp {
-		c.logGivenUp(client.Member(req))
+	if abandoned := c.paces.RecordAcknowledgements(client.MemberKey(member), req, decision); abandoned {
+		c.logSlowStartAbandoned(client.Member(req))
 	}
 }
 
 // OnFetch applies all limits to a ShareFetch. It returns the state for OnFetchResponse, and a frame to forward instead
 // or nil. If there is no cause for a limit, both are nil and it allocates nothing.
-func (c *Controller) OnFetch(client Client, req *FetchRequest) (f *Fetch, instead []byte) {
+func (c *Controller) OnFetch(client Client, req *FetchRequest) (f *Fetch, rewritten []byte) {
 	in := &req.Inputs
 	if c.cfg.Policies != nil {
-		in.Limits = c.limitsOf(client, req.Request)
+		in.Limits = c.limitsForRequest(client, req.Request)
 		if req.Member != nil && (len(c.cfg.Rules) > 0 || c.paces.Any()) {
 			c.addMemberInputs(in, req.Request, client.MemberKey(req.Member), req.Broker.Addr)
 		}
@@ -71,34 +76,38 @@ func (c *Controller) OnFetch(client Client, req *FetchRequest) (f *Fetch, instea
 	if !in.Active() {
 		return nil, nil
 	}
-	f = &Fetch{member: client.Member(req.Request), addsPartitions: addsPartitions(req.Request)}
+
+	f = &Fetch{member: client.Member(req.Request), addsPartitions: addsSessionPartitions(req.Request)}
 	key := f.member.Key()
-	requested := frames.MaxRecords(req.Frame, req.Body, req.Version)
-	d := gate.Decide(*in, gate.Fetch{
+	requested := frames.MaxRecords(req.Frame, req.BodyOffset, req.Version)
+	decision := gate.Decide(*in, gate.Fetch{
 		MaxRecords:     requested,
 		MaxWait:        req.MaxWait,
 		Acknowledges:   req.Acknowledges,
 		AddsPartitions: f.addsPartitions,
 		Busy:           client.HoldsRecords(),
-		Hasty:          rand.IntN(2) == 0,
+		HalveWait:      rand.IntN(2) == 0,
 		Allowance:      func(rate float64) (int32, time.Duration) { return c.rates.Allowance(key, rate) },
 	})
-	f.Empty = d.Records == 0
-	f.Wait = d.Wait
-	f.limits = d.Why
-	f.rate = d.Rate
+
+	f.Empty = decision.Records == 0
+	f.Wait = decision.Wait
+	f.limits = decision.Limits
+	f.rate = decision.Rate
+
 	if i := slices.IndexFunc(in.Limits, isSlowStart); i >= 0 {
 		f.slowStart = in.Limits[i]
 	}
+
 	switch {
-	case d.Caps():
-		f.cap = min(d.Records, requested)
-	case d.Records == gate.Unlimited && f.slowStart.FitLock: // the member may become slower
-		f.cap = gate.Unlimited
-	case d.Records == gate.Unlimited && in.Pace.Measured:
+	case decision.IsCapped():
+		f.maxOffsets = min(decision.Records, requested)
+	case decision.Records == gate.Unlimited && f.slowStart.FitLock: // the member may become slower
+		f.maxOffsets = gate.Unlimited
+	case decision.Records == gate.Unlimited && in.Pace.Measured:
 		c.paces.Forget(key)
 	}
-	return f, d.Apply(req.Frame, req.Body, req.Version, req.Broker.RecordLimit)
+	return f, decision.Apply(req.Frame, req.BodyOffset, req.Version, req.Broker.RecordLimit)
 }
 
 // addMemberInputs adds what follows from a member's earlier requests. What comes after a pause waits for its end.
@@ -107,17 +116,19 @@ func (c *Controller) addMemberInputs(in *gate.Inputs, req *policy.Request, key f
 		return
 	}
 	if c.removals.Any() {
-		if why, stays := c.removals.Staying(key); stays {
-			in.Limits = append(in.Limits, why)
+		if limit, stays := c.removals.LimitWhileHolding(key); stays {
+			in.Limits = append(in.Limits, limit)
 			return
 		}
 	}
+
 	var byRules fetchlimit.Limit
 	for _, rules := range c.cfg.Rules {
 		if limit := rules.SlowStart(req); limit.Supersedes(&byRules) {
 			byRules = limit
 		}
 	}
+
 	if !byRules.FitLock && !c.paces.Any() {
 		return
 	}
@@ -129,9 +140,9 @@ func (c *Controller) addMemberInputs(in *gate.Inputs, req *policy.Request, key f
 	}
 }
 
-// addsPartitions reports whether a ShareFetch names a partition without acknowledging any of its records. Clients do that to add
-// it to their share session.
-func addsPartitions(req *policy.Request) bool {
+// addsSessionPartitions reports whether a ShareFetch names a partition without acknowledging any of its records.
+// Clients do that to add it to their share session.
+func addsSessionPartitions(req *policy.Request) bool {
 	for topic := range req.Topics.All() {
 		for partition := range topic.Partitions.All() {
 			if partition.Batches.Len() == 0 {
@@ -156,40 +167,47 @@ type FetchResponse struct {
 func (c *Controller) OnFetchResponse(f *Fetch, resp *FetchResponse) {
 	var records int64
 	if resp.Delivered != nil {
-		c.measure(f, resp)
+		c.updatePace(f, resp)
 		records = resp.Delivered.Records()
 	}
 	if i := slices.IndexFunc(f.limits, removesMember); i >= 0 {
-		c.removals.NoteFetch(f.member, f.limits[i])
+		c.removals.RecordPausedFetch(f.member, f.limits[i])
 	}
 	if f.rate > 0 && records > 0 {
 		c.rates.Spend(f.member.Key(), f.rate, records)
 	}
 	if f.addsPartitions {
-		c.startOffsets.Outdate(f.member.Principal, f.member.Group)
+		c.startOffsets.MarkOutdated(f.member.Principal, f.member.Group)
 	}
+
 	c.reportLimits(f, resp, records)
 }
 
-// measure updates the pace of a tracked member.
-func (c *Controller) measure(f *Fetch, resp *FetchResponse) {
-	if f.cap <= 0 {
-		c.paces.NotePause(f.member.Key(), f.limits)
+// updatePace updates the pace of a tracked member.
+func (c *Controller) updatePace(f *Fetch, resp *FetchResponse) {
+	if f.maxOffsets <= 0 {
+		c.paces.ResetIfPaused(f.member.Key(), f.limits)
 		return
 	}
-	emptied, givenUp := c.paces.NoteAnswer(f.member.Key(), pace.Answer{
-		Upstream: resp.Broker.Addr, Cap: f.cap, SlowStart: f.slowStart,
-		Delivered: resp.Delivered.Partitions, Bytes: resp.Bytes, Lock: resp.Lock, Throttled: resp.Throttled,
+
+	emptied, abandoned := c.paces.RecordResponse(f.member.Key(), pace.FetchResponse{
+		Upstream:  resp.Broker.Addr,
+		Cap:       f.maxOffsets,
+		SlowStart: f.slowStart,
+		Delivered: resp.Delivered.Partitions,
+		Bytes:     resp.Bytes,
+		Lock:      resp.Lock,
+		Throttled: resp.Throttled,
 	})
 	if emptied {
-		c.active.Note(fetchlimit.Limit{Reason: fetchlimit.Quota}, f.member)
+		c.activeLimits.Note(fetchlimit.Limit{Reason: fetchlimit.Quota}, f.member)
 	}
-	if givenUp {
-		c.logGivenUp(f.member)
+	if abandoned {
+		c.logSlowStartAbandoned(f.member)
 	}
 }
 
-func (c *Controller) logGivenUp(m fetchlimit.Member) {
+func (c *Controller) logSlowStartAbandoned(m fetchlimit.Member) {
 	c.cfg.Log.Warn().Str("group", m.Group).Str("client_id", m.ClientID).Str("member", m.ID).
 		Msg("slow start ends for a member, because its batch size cannot rise above one record. Unless it works in bulk or renews its locks, its next batch may outlast the lock: add a rule with fit_lock")
 }
@@ -198,13 +216,15 @@ func (c *Controller) logGivenUp(m fetchlimit.Member) {
 func (c *Controller) reportLimits(f *Fetch, resp *FetchResponse, records int64) {
 	var counted []fetchlimit.Reason
 	for i, limit := range f.limits {
-		c.noteLimit(limit, f.member)
-		if i > 0 && sameRule(&limit, &f.limits[i-1]) {
+		c.recordLimitIfActive(limit, f.member)
+		if i > 0 && areFromSameRule(&limit, &f.limits[i-1]) {
 			continue
 		}
+
 		for _, rules := range c.cfg.Rules {
 			rules.CountFetch(limit)
 		}
+
 		if !limit.DryRun && !slices.Contains(counted, limit.Reason) {
 			counted = append(counted, limit.Reason)
 			c.cfg.CountLimited(limit.Reason)
@@ -215,8 +235,8 @@ func (c *Controller) reportLimits(f *Fetch, resp *FetchResponse, records int64) 
 	}
 }
 
-// sameRule reports whether two limits are the cap and the rate limit of one rule.
-func sameRule(a, b *fetchlimit.Limit) bool {
+// areFromSameRule reports whether two limits are the cap and the rate limit of one rule.
+func areFromSameRule(a, b *fetchlimit.Limit) bool {
 	return a.Rule != "" && a.Rule == b.Rule && a.Policy == b.Policy && a.Reason == b.Reason
 }
 
@@ -229,7 +249,7 @@ func (c *Controller) warnIfIneffective(l *fetchlimit.Limit, f *Fetch, resp *Fetc
 	case !l.Pause && resp.Version < frames.RecordLimitVersion && !resp.Broker.RecordLimit:
 		problem = "this broker lacks the mode record_limit (Kafka 4.2), so the rule can limit only whole producer batches"
 	}
-	if problem != "" && !c.cfg.Quiet(resp.Broker.Addr, problem) {
+	if problem != "" && !c.cfg.SuppressLog(resp.Broker.Addr, problem) {
 		c.cfg.Log.Warn().Str("rule", l.Rule).Str("upstream", resp.Broker.Addr).Msg(problem)
 	}
 }

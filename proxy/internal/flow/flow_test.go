@@ -90,17 +90,19 @@ func newRig(t *testing.T, rule fetchlimit.Limit) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := &rig{t: t, rules: fakeRules{rule: rule}}
 	var work sync.WaitGroup
 	r.Controller = New(t.Context(), Config{
 		Hooks:    fetchlimit.Hooks{Rules: []fetchlimit.Rules{&r.rules}},
-		Policies: chain, Members: &r.members, Log: zerolog.Nop(), Work: &work,
+		Policies: chain, Members: &r.members, Log: zerolog.Nop(), WaitGroup: &work,
 		CountLimited: func(reason fetchlimit.Reason) { r.counted = append(r.counted, reason) },
-		Quiet: func(_, problem string) bool {
+		SuppressLog: func(_, problem string) bool {
 			r.warnings = append(r.warnings, problem)
 			return false
 		},
 	})
+
 	t.Cleanup(work.Wait)
 	t.Cleanup(r.Close)
 	return r
@@ -110,10 +112,18 @@ func newRig(t *testing.T, rule fetchlimit.Limit) *rig {
 const requestHeader, responseHeader = 15, 9
 
 func fetchRequest() FetchRequest {
-	m := kmsg.ShareFetchRequest{Version: 2, GroupID: new("g"), MemberID: new("m"), ShareSessionEpoch: 1, MaxRecords: 500, BatchSize: 500}
+	m := kmsg.ShareFetchRequest{
+		Version:           2,
+		GroupID:           new("g"),
+		MemberID:          new("m"),
+		ShareSessionEpoch: 1,
+		MaxRecords:        500,
+		BatchSize:         500,
+	}
+
 	return FetchRequest{
 		Request: &policy.Request{GroupID: []byte("g")}, Member: new(leases.Member), Broker: testBroker,
-		Frame: m.AppendTo(make([]byte, requestHeader)), Body: requestHeader, Version: m.Version,
+		Frame: m.AppendTo(make([]byte, requestHeader)), BodyOffset: requestHeader, Version: m.Version,
 	}
 }
 
@@ -125,7 +135,7 @@ func (r *rig) wantFetch(want int32) *Fetch {
 	if forwarded == nil {
 		forwarded = req.Frame
 	}
-	if got := frames.MaxRecords(forwarded, req.Body, req.Version); got != want {
+	if got := frames.MaxRecords(forwarded, req.BodyOffset, req.Version); got != want {
 		r.t.Fatalf("the fetch asks for %d records, want %d", got, want)
 	}
 	return f
@@ -139,11 +149,12 @@ func (r *rig) heartbeat(epoch int32, code int16) *Heartbeat {
 	if h == nil {
 		r.t.Fatal("the heartbeat is ignored, want it followed")
 	}
+
 	r.PlanStartOffsets(h, testBroker, time.Time{})
 	resp := kmsg.ShareGroupHeartbeatResponse{Version: 1, ErrorCode: code}
 	_, err := r.OnHeartbeatResponse(h, &HeartbeatResponse{
 		Broker: testBroker, Connection: fakeClient{},
-		Frame: resp.AppendTo(make([]byte, responseHeader)), Body: responseHeader, Version: 1,
+		Frame: resp.AppendTo(make([]byte, responseHeader)), BodyOffset: responseHeader, Version: 1,
 	})
 	if err != nil {
 		r.t.Fatal(err)
@@ -180,7 +191,9 @@ func TestFetchWithoutLimitsHasNoAllocations(t *testing.T) {
 func TestPauseCountsOnceConfirmedAndEndsInSlowStart(t *testing.T) {
 	r := newRig(t, pauseRule)
 	f := r.wantFetch(0)
-	r.EachLimit(func(l fetchlimit.Limit, _ string) { t.Errorf("%+v is in force before the response, want no limit", l) })
+	r.EachLimit(func(l fetchlimit.Limit, _ string) {
+		t.Errorf("%+v is in force before the response, want no limit", l)
+	})
 	r.OnFetchResponse(f, &FetchResponse{Broker: testBroker, Delivered: new(leases.FetchResult)})
 	if want := []fetchlimit.Reason{fetchlimit.ByRule}; !slices.Equal(r.counted, want) {
 		t.Errorf("counted %v, want %v", r.counted, want)
@@ -205,6 +218,7 @@ func TestRemovedMemberReturnsOnceItHoldsNoRecords(t *testing.T) {
 			t.Fatalf("%s: the heartbeat is a leave: %v, want %v", when, h.Removed, want)
 		}
 	}
+
 	r.members.holds = true
 	wantRemoved("at the join", r.heartbeat(0, 0), false)
 	wantRemoved("under the rule", r.heartbeat(7, 0), true)
@@ -215,6 +229,7 @@ func TestRemovedMemberReturnsOnceItHoldsNoRecords(t *testing.T) {
 	wantRemoved("at the last start-offset query", r.heartbeat(7, 0), true)
 	wantRemoved("after that query", r.heartbeat(7, kerr.UnknownMemberID.Code), false)
 	wantRemoved("at the new join", r.heartbeat(0, 0), false)
+
 	if r.removals.Any() {
 		t.Error("the member still counts as removed, want it forgotten")
 	}
@@ -255,7 +270,7 @@ func TestSessionsCloseOnlyIfAllStartOffsetsAreStored(t *testing.T) {
 			r := newRig(t, removeRule)
 			r.members = c.members
 			r.OnStartOffsets(r.heartbeat(7, c.heartbeatError), c.response)
-			got := result{r.startOffsets.Of("g") != nil, r.members.closed, slices.Contains(r.warnings, "reset")}
+			got := result{r.startOffsets.Summary("g") != nil, r.members.closed, slices.Contains(r.warnings, "reset")}
 			if got != c.want {
 				t.Errorf("got %+v, want %+v", got, c.want)
 			}

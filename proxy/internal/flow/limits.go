@@ -15,9 +15,14 @@ type PolicyFailure = pause.Failure
 
 // OnPolicyFailure pauses the group of a request. If that begins a pause, it calls complete to set Probe and Polls,
 // which are expensive. It returns the time until which the group's in-flight fetches can still get records.
-func (c *Controller) OnPolicyFailure(client Client, req *policy.Request, failure PolicyFailure, complete func(*PolicyFailure)) time.Time {
-	return c.pauses.Fail(string(req.GroupID), req.Held, func() pause.Failure {
-		c.active.Note(failureLimit(pause.Paused, failure.Policy), client.Member(req))
+func (c *Controller) OnPolicyFailure(
+	client Client,
+	req *policy.Request,
+	failure PolicyFailure,
+	complete func(*PolicyFailure),
+) time.Time {
+	return c.pauses.RecordFailure(string(req.GroupID), req.Held, func() pause.Failure {
+		c.activeLimits.Note(policyFailureLimit(pause.Paused, failure.Policy), client.Member(req))
 		complete(&failure)
 		return failure
 	})
@@ -26,17 +31,17 @@ func (c *Controller) OnPolicyFailure(client Client, req *policy.Request, failure
 // OnPolicySuccess notes that the policies have decided about delivered records, which may end the group's pause.
 func (c *Controller) OnPolicySuccess(req *policy.Request) {
 	if !req.RenewAck { // most policies have no work with a Renew, and the verdict on its records is still to come
-		c.pauses.Succeed(req.GroupID, req.Held)
+		c.pauses.RecordSuccess(req.GroupID, req.Held)
 	}
 }
 
 // EachLimit calls f for each active limit, with its group.
-func (c *Controller) EachLimit(f func(l fetchlimit.Limit, group string)) { c.active.Each(f) }
+func (c *Controller) EachLimit(f func(l fetchlimit.Limit, group string)) { c.activeLimits.Each(f) }
 
 // PausedGroups counts the groups that get no records, or only single ones, because a policy has failed or is down.
 func (c *Controller) PausedGroups() int {
 	groups := c.pauses.Names()
-	c.active.Each(func(l fetchlimit.Limit, group string) {
+	c.activeLimits.Each(func(l fetchlimit.Limit, group string) {
 		if l.Reason == fetchlimit.PolicyDown {
 			groups = append(groups, group)
 		}
@@ -45,22 +50,22 @@ func (c *Controller) PausedGroups() int {
 	return len(slices.Compact(groups))
 }
 
-// limitsOf returns the limits that rules and failing policies have for the member that has sent a request.
-func (c *Controller) limitsOf(client Client, req *policy.Request) (all []fetchlimit.Limit) {
+// limitsForRequest returns the limits that rules and failing policies have for the member that has sent a request.
+func (c *Controller) limitsForRequest(client Client, req *policy.Request) (all []fetchlimit.Limit) {
 	for _, rules := range c.cfg.Rules {
 		client.Identify(req)
 		all = rules.FetchLimits(all, req)
 	}
 	if c.cfg.Policies.Pauses() {
-		all = append(all, c.downLimit())
+		all = append(all, c.policyDownLimit())
 	}
-	if state, failed := c.pauses.State(req.GroupID); state != pause.Running {
-		all = append(all, failureLimit(state, failed))
+	if state, failedPolicy := c.pauses.State(req.GroupID); state != pause.Running {
+		all = append(all, policyFailureLimit(state, failedPolicy))
 	}
 	return all
 }
 
-func (c *Controller) downLimit() fetchlimit.Limit {
+func (c *Controller) policyDownLimit() fetchlimit.Limit {
 	l := fetchlimit.Limit{Reason: fetchlimit.PolicyDown, Pause: true, AllMembers: true}
 	if c.cfg.DownPolicy != nil {
 		l.Policy = c.cfg.DownPolicy()
@@ -68,36 +73,43 @@ func (c *Controller) downLimit() fetchlimit.Limit {
 	return l
 }
 
-func failureLimit(state pause.State, failed string) fetchlimit.Limit {
-	l := fetchlimit.Limit{Reason: fetchlimit.PolicyFailed, Policy: failed, Pause: state == pause.Paused, AllMembers: true}
+func policyFailureLimit(state pause.State, failedPolicy string) fetchlimit.Limit {
+	l := fetchlimit.Limit{
+		Reason:     fetchlimit.PolicyFailed,
+		Policy:     failedPolicy,
+		Pause:      state == pause.Paused,
+		AllMembers: true,
+	}
 	if state == pause.HalfOpen {
 		l.MaxRecords = 1
 	}
 	return l
 }
 
-// inForce reports whether the cause of a limit still exists.
-func (c *Controller) inForce(l fetchlimit.Limit, group string) bool {
+// isLimitActive reports whether the cause of a limit still exists.
+func (c *Controller) isLimitActive(l fetchlimit.Limit, group string) bool {
 	switch l.Reason {
 	case fetchlimit.ByRule:
 		return slices.ContainsFunc(c.cfg.Rules, func(rules fetchlimit.Rules) bool { return rules.InForce(l) })
 	case fetchlimit.PolicyDown:
-		return c.cfg.Policies.Pauses() && l == c.downLimit()
+		return c.cfg.Policies.Pauses() && l == c.policyDownLimit()
 	case fetchlimit.PolicyFailed:
-		state, failed := c.pauses.State([]byte(group))
-		return state != pause.Running && l == failureLimit(state, failed)
+		state, failedPolicy := c.pauses.State([]byte(group))
+		return state != pause.Running && l == policyFailureLimit(state, failedPolicy)
 	case fetchlimit.Easing:
 		return c.paces.HoldsBack(l)
 	case fetchlimit.HoldsRecords, fetchlimit.NotRejoined:
-		return c.removals.InForce(l)
+		return c.removals.IsLimitActive(l)
 	}
+
 	return true // a drain lasts until the proxy has stopped, and a quota for as long as it holds fetches back
 }
 
-// recordLimitIfActive records a limit, unless it has ended while its request was at the broker: it would seem to begin again.
-func (c *Controller) noteLimit(l fetchlimit.Limit, m fetchlimit.Member) {
-	if l.Rule == "" || c.inForce(l, m.Group) {
-		c.active.Note(l, m)
+// recordLimitIfActive records a limit, unless it has ended while its request was at the broker: it would seem to begin
+// again.
+func (c *Controller) recordLimitIfActive(l fetchlimit.Limit, m fetchlimit.Member) {
+	if l.Rule == "" || c.isLimitActive(l, m.Group) {
+		c.activeLimits.Note(l, m)
 	}
 }
 

@@ -43,6 +43,7 @@ func TestChainAndRewriteAgree(t *testing.T) {
 		if odd(was.topics) {
 			continue
 		}
+
 		req := &policy.Request{}
 		ReadRequest(req, g.carrier, frame, body, g.version)
 		req.APIVersion, req.Frame = g.version, frame
@@ -52,21 +53,33 @@ func TestChainAndRewriteAgree(t *testing.T) {
 					if g.one(3) {
 						continue
 					}
-					e := policy.Edit{TopicID: p.TopicID, Partition: p.Index, First: a.First, Last: a.Last, Action: policy.Action(g.IntN(2)), Type: int8(1 + 2*g.IntN(2))}
+
+					e := policy.Edit{
+						TopicID:   p.TopicID,
+						Partition: p.Index,
+						First:     a.First,
+						Last:      a.Last,
+						Action:    policy.Action(g.IntN(2)),
+						Type:      int8(1 + 2*g.IntN(2)),
+					}
+
 					if g.one(2) {
 						e.Last = a.First + (a.Last-a.First)/2
 					}
 					v.Edits = append(v.Edits, e)
 				}
 			}
+
 			return v
 		})
+
 		d := chain.Decide(context.Background(), req, nil)
 		for _, step := range d.Trail {
 			if step.Err != nil {
 				t.Fatalf("seed %d: %v", seed, step.Err)
 			}
 		}
+
 		out, err := RewriteRequest(frame, body, g.version, g.carrier, d)
 		if err == nil {
 			err = checkRequest(g, d, was, frame, out, body)
@@ -78,6 +91,7 @@ func TestChainAndRewriteAgree(t *testing.T) {
 			edited++
 		}
 	}
+
 	if edited < seeds/3 {
 		t.Errorf("edited requests: got %d, want at least %d", edited, seeds/3)
 	}
@@ -101,10 +115,17 @@ func odd(topics codec.Array[codec.AckTopic]) bool {
 func TestChainAndRewriteAtTheEdges(t *testing.T) {
 	withhold := func(r *policy.Request) (v policy.Verdict) {
 		for _, p := range r.Partitions {
-			v.Edits = append(v.Edits, policy.Edit{TopicID: p.TopicID, Partition: p.Index, First: 0, Last: 4, Action: policy.Withhold})
+			v.Edits = append(v.Edits, policy.Edit{
+				TopicID:   p.TopicID,
+				Partition: p.Index,
+				First:     0,
+				Last:      4,
+				Action:    policy.Withhold,
+			})
 		}
 		return v
 	}
+
 	for name, batches := range map[string][]codec.AckBatch{
 		"shared offset":            {batchOf(0, 4, 1), batchOf(4, 9, 3)},
 		"shared by three":          {batchOf(0, 4, 1), batchOf(4, 4, 2), batchOf(4, 9, 3)},
@@ -115,6 +136,7 @@ func TestChainAndRewriteAtTheEdges(t *testing.T) {
 		req := &policy.Request{}
 		ReadRequest(req, policy.ShareAcknowledge, frame, body, 2)
 		req.APIVersion, req.Frame = 2, slices.Clone(frame)
+
 		d := chainOf(t, withhold).Decide(context.Background(), req, nil)
 		if !d.Edited() {
 			t.Errorf("%s: not edited: %+v", name, d)

@@ -20,12 +20,12 @@ const (
 // RecordLimitVersion is the first version of ShareFetch with the mode record_limit (KIP-1206).
 const RecordLimitVersion = 2
 
-// fetchFields returns the offset that follows the member id of a ShareFetch. The frame must have been decoded.
-func fetchFields(frame []byte, body int) int {
-	s := scanner{p: frame, at: body}
-	s.text() // group id
-	s.text() // member id
-	return s.at
+// offsetAfterMemberID returns the offset that follows the member id of a ShareFetch. The frame must have been decoded.
+func offsetAfterMemberID(frame []byte, bodyOffset int) int {
+	s := scanner{buf: frame, pos: bodyOffset}
+	s.readCompactString() // group id
+	s.readCompactString() // member id
+	return s.pos
 }
 
 func int32At(frame []byte, at int) int32 { return int32(binary.BigEndian.Uint32(frame[at:])) }
@@ -33,73 +33,78 @@ func int32At(frame []byte, at int) int32 { return int32(binary.BigEndian.Uint32(
 func setInt32(frame []byte, at int, n int32) { binary.BigEndian.PutUint32(frame[at:], uint32(n)) }
 
 // MaxWaitMs returns for how long a decoded ShareFetch lets the broker wait for records.
-func MaxWaitMs(frame []byte, body int) int32 {
-	return max(0, int32At(frame, fetchFields(frame, body)+maxWaitAt))
+func MaxWaitMs(frame []byte, bodyOffset int) int32 {
+	return max(0, int32At(frame, offsetAfterMemberID(frame, bodyOffset)+maxWaitAt))
 }
 
-// MaxRecords returns how many records a decoded ShareFetch asks for. Version 0 has no such field, and brokers refuse it.
-func MaxRecords(frame []byte, body int, version int16) int32 {
+// MaxRecords returns how many records a decoded ShareFetch asks for. Version 0 has no such field, and brokers refuse
+// it.
+func MaxRecords(frame []byte, bodyOffset int, version int16) int32 {
 	if version == 0 {
 		return 0
 	}
-	return int32At(frame, fetchFields(frame, body)+maxRecordsAt)
+	return int32At(frame, offsetAfterMemberID(frame, bodyOffset)+maxRecordsAt)
 }
 
-// TakeNothing changes a decoded ShareFetch so that the broker applies its acknowledgements but delivers no records.
+// RequestNoRecords changes a decoded ShareFetch so that the broker applies its acknowledgements but delivers no
+// records.
 //
-// With MaxRecords 0, brokers since 4.2 do not look at the partitions at all. A group that has never read one would then start
-// at the latest offset of the time when it may fetch again, and skip all before. With initialize, MaxRecords is -1, for which
-// brokers set the start offset, and also acquire nothing.
-func TakeNothing(frame []byte, body int, version int16, initialize bool) {
-	if MaxRecords(frame, body, version) <= 0 {
+// With MaxRecords 0, brokers since 4.2 do not look at the partitions at all. A group that has never read one would then
+// start at the latest offset of the time when it may fetch again, and skip all before. With initialize, MaxRecords is
+// -1, for which brokers set the start offset, and also acquire nothing.
+func RequestNoRecords(frame []byte, bodyOffset int, version int16, initialize bool) {
+	if MaxRecords(frame, bodyOffset, version) <= 0 {
 		return
 	}
 	var records int32
 	if initialize {
 		records = -1
 	}
-	setInt32(frame, fetchFields(frame, body)+maxRecordsAt, records)
+	setInt32(frame, offsetAfterMemberID(frame, bodyOffset)+maxRecordsAt, records)
 }
 
-// TakeRecords lets a decoded ShareFetch take at most so many records, in the mode record_limit. Version 1 has no such mode, so
-// if the broker has it, the result is a frame in version 2, whose answer has the same form. Otherwise the result is nil, and a
-// fetch in version 1 still gets whole batches.
-func TakeRecords(frame []byte, body int, version int16, records int32, brokerHasMode bool) (instead []byte) {
+// LimitRecords lets a decoded ShareFetch take at most so many records, in the mode record_limit. Version 1 has no such
+// mode, so if the broker has it, the result is a frame in version 2, whose answer has the same form. Otherwise the
+// result is nil, and a fetch in version 1 still gets whole batches.
+func LimitRecords(frame []byte, bodyOffset int, version int16, records int32, brokerHasMode bool) (rewritten []byte) {
 	const recordLimit, noRenew = 1, 0
-	records = min(records, MaxRecords(frame, body, version))
+	records = min(records, MaxRecords(frame, bodyOffset, version))
 	if records <= 0 {
 		return nil
 	}
-	at := fetchFields(frame, body)
+
+	at := offsetAfterMemberID(frame, bodyOffset)
 	setInt32(frame, at+maxRecordsAt, records)
 	setInt32(frame, at+batchSizeAt, min(records, int32At(frame, at+batchSizeAt)))
+
 	switch {
 	case version >= RecordLimitVersion:
 		frame[at+acquireModeAt] = recordLimit
 	case brokerHasMode:
-		instead = slices.Concat(frame[:at+acquireModeAt], []byte{recordLimit, noRenew}, frame[at+acquireModeAt:])
-		binary.BigEndian.PutUint16(instead[6:], RecordLimitVersion)
-		return sized(instead)
+		rewritten = slices.Concat(frame[:at+acquireModeAt], []byte{recordLimit, noRenew}, frame[at+acquireModeAt:])
+		binary.BigEndian.PutUint16(rewritten[6:], RecordLimitVersion)
+		return setSizePrefix(rewritten)
 	}
 	return nil
 }
 
-// TakeAtMost lowers the MaxBytes of a decoded ShareFetch. Brokers still deliver the first batch, whatever its size.
-func TakeAtMost(frame []byte, body int, bytes int32) {
-	at := fetchFields(frame, body) + maxBytesAt
+// LimitMaxBytes lowers the MaxBytes of a decoded ShareFetch. Brokers still deliver the first batch, whatever its size.
+func LimitMaxBytes(frame []byte, bodyOffset int, bytes int32) {
+	at := offsetAfterMemberID(frame, bodyOffset) + maxBytesAt
 	setInt32(frame, at, min(bytes, int32At(frame, at)))
 }
 
-// WaitAtMost lowers the MaxWaitMs of a decoded ShareFetch.
-func WaitAtMost(frame []byte, body int, ms int32) {
-	at := fetchFields(frame, body) + maxWaitAt
+// LimitMaxWait lowers the MaxWaitMs of a decoded ShareFetch.
+func LimitMaxWait(frame []byte, bodyOffset int, ms int32) {
+	at := offsetAfterMemberID(frame, bodyOffset) + maxWaitAt
 	setInt32(frame, at, min(ms, int32At(frame, at)))
 }
 
-// EndSession returns a ShareAcknowledge that ends the share session of the member that sent a ShareFetch. frame is that ShareFetch. The new request has the same version and header.
-func EndSession(req *policy.Request, frame []byte, body int, version int16) []byte {
+// EndSession returns a ShareAcknowledge that ends the share session of the member that sent a ShareFetch. frame is that
+// ShareFetch. The new request has the same version and header.
+func EndSession(req *policy.Request, frame []byte, bodyOffset int, version int16) []byte {
 	m := codec.ShareAcknowledgeRequest{GroupID: req.GroupID, MemberID: req.MemberID, ShareSessionEpoch: -1}
-	out := append(make([]byte, 0, len(frame)), frame[:body]...)
+	out := append(make([]byte, 0, len(frame)), frame[:bodyOffset]...)
 	binary.BigEndian.PutUint16(out[4:], uint16(codec.KeyShareAcknowledge))
-	return sized(m.Append(out, version))
+	return setSizePrefix(m.Append(out, version))
 }

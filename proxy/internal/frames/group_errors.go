@@ -16,44 +16,47 @@ type PartError struct {
 	Message   string
 }
 
-func (a *Response) noteError(e PartError, message *string) {
-	if e.Code == 0 || len(a.Errors) == maxErrors {
+func (response *Response) noteError(e PartError, message *string) {
+	if e.Code == 0 || len(response.Errors) == maxErrors {
 		return
 	}
 	if message != nil {
 		e.Message = *message
 	}
-	a.Errors = append(a.Errors, e)
+	response.Errors = append(response.Errors, e)
 }
 
-// GroupNames reads the names in a ShareGroupHeartbeat or FindCoordinator request. prefix is the part of the frame that has arrived, and needsMore says that it ends too early. ok is false unless the request is about groups. From version 4 on, the groups of a FindCoordinator are left to its answer.
-func GroupNames(p []byte, key, version int16, frame int) (group, member []byte, ok, more bool) {
-	s := scanner{p: p, at: 12, left: frame - len(p)}
-	s.skip(max(0, int(s.int16()))) // client id
+// GroupNames reads the names in a ShareGroupHeartbeat or FindCoordinator request. prefix is the part of the frame that
+// has arrived, and needsMore says that it ends too early. ok is false unless the request is about groups. From version
+// 4 on, the groups of a FindCoordinator are left to its answer.
+func GroupNames(prefix []byte, key, version int16, frameSize int) (group, member []byte, ok, needsMore bool) {
+	s := scanner{buf: prefix, pos: 12, unbuffered: frameSize - len(prefix)}
+	s.skipBytes(max(0, int(s.readInt16()))) // client id
 	switch {
 	case key == codec.KeyShareGroupHeartbeat:
-		s.tags(nil)
-		group = s.text()
-		member = s.text()
+		s.readTaggedFields(nil)
+		group = s.readCompactString()
+		member = s.readCompactString()
 	case version < 3:
-		group = s.take(max(0, int(s.int16())))
+		group = s.readBytes(max(0, int(s.readInt16())))
 	case version == 3:
-		s.tags(nil)
-		group = s.text()
+		s.readTaggedFields(nil)
+		group = s.readCompactString()
 	default:
-		s.tags(nil)
+		s.readTaggedFields(nil)
 	}
-	otherKeyType := key == codec.KeyFindCoordinator && version > 0 && s.uint8() != 0
-	return group, member, s.err == nil && !otherKeyType, s.err == errMore
+
+	otherKeyType := key == codec.KeyFindCoordinator && version > 0 && s.readUint8() != 0
+	return group, member, s.err == nil && !otherKeyType, s.err == errNeedMoreBytes
 }
 
 // HeartbeatError reads the error in the answer to a ShareGroupHeartbeat.
 func HeartbeatError(frame []byte) (code int16, message string, ok bool) {
-	s := scanner{p: frame}
-	s.skip(8) // size and correlation id
-	s.tags(nil)
-	s.int32() // throttle time
-	code = s.int16()
-	message = string(s.text())
+	s := scanner{buf: frame}
+	s.skipBytes(8) // size and correlation id
+	s.readTaggedFields(nil)
+	s.readInt32() // throttle time
+	code = s.readInt16()
+	message = string(s.readCompactString())
 	return code, message, s.err == nil
 }

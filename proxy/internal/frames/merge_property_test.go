@@ -52,6 +52,7 @@ func brokerRows(g *gen, topics codec.Array[codec.AckTopic]) (rows []row) {
 			rows = append(rows, r)
 		}
 	}
+
 	if g.carrier == policy.ShareFetch {
 		for topic := range topics.All() {
 			for p := range topic.Partitions.All() {
@@ -62,6 +63,7 @@ func brokerRows(g *gen, topics codec.Array[codec.AckTopic]) (rows []row) {
 			}
 		}
 	}
+
 	g.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	return rows
 }
@@ -72,22 +74,41 @@ func brokerAnswers(g *gen, topics codec.Array[codec.AckTopic]) []byte {
 	if g.one(8) {
 		top = g.code()
 	}
+
 	frame := (&codec.ResponseHeader{CorrelationID: 9, Version: 1}).Append(make([]byte, 4))
 	var tags codec.Tags
 	g.tags(&tags)
 	var nodes codec.Array[codec.NodeEndpoint]
 	nodes.Append(codec.NodeEndpoint{NodeID: 1, Host: []byte("host"), Port: 9092})
+
 	switch g.carrier {
 	case policy.ShareFetch:
-		m := codec.ShareFetchResponse{ErrorCode: top, AcquisitionLockTimeoutMs: 30000, NodeEndpoints: nodes, Tags: tags, Responses: fetchTopics(g, rows)}
-		return sized(m.Append(frame, g.version))
+		m := codec.ShareFetchResponse{
+			ErrorCode:                top,
+			AcquisitionLockTimeoutMs: 30000,
+			NodeEndpoints:            nodes,
+			Tags:                     tags,
+			Responses:                fetchTopics(g, rows),
+		}
+		return setSizePrefix(m.Append(frame, g.version))
 	case policy.ShareAcknowledge:
-		m := codec.ShareAcknowledgeResponse{ErrorCode: top, AcquisitionLockTimeoutMs: 30000, NodeEndpoints: nodes, Tags: tags,
-			Responses: ackTopics(g, rows)}
-		return sized(m.Append(frame, g.version))
+		m := codec.ShareAcknowledgeResponse{
+			ErrorCode:                top,
+			AcquisitionLockTimeoutMs: 30000,
+			NodeEndpoints:            nodes,
+			Tags:                     tags,
+			Responses:                ackTopics(g, rows),
+		}
+		return setSizePrefix(m.Append(frame, g.version))
 	}
-	m := codec.TxnShareAcknowledgeResponse{ErrorCode: top, NodeEndpoints: nodes, Tags: tags, Responses: ackTopics(g, rows)}
-	return sized(m.Append(frame, g.version))
+
+	m := codec.TxnShareAcknowledgeResponse{
+		ErrorCode:     top,
+		NodeEndpoints: nodes,
+		Tags:          tags,
+		Responses:     ackTopics(g, rows),
+	}
+	return setSizePrefix(m.Append(frame, g.version))
 }
 
 // ofTopics calls each for every topic in rows, with the rows of that topic.
@@ -111,12 +132,18 @@ func fetchTopics(g *gen, rows []row) (out codec.Array[codec.FetchResultTopic]) {
 	ofTopics(rows, func(id codec.UUID, rows []row) {
 		topic := codec.FetchResultTopic{TopicID: id}
 		for _, r := range rows {
-			p := codec.FetchResult{PartitionIndex: r.Index, ErrorCode: int16(g.IntN(2) * 6), AcknowledgeErrorCode: r.code,
-				AcknowledgeErrorMessage: messageBytes(r.message), Records: fmt.Appendf(nil, "records %d", g.IntN(99))}
+			p := codec.FetchResult{
+				PartitionIndex:          r.Index,
+				ErrorCode:               int16(g.IntN(2) * 6),
+				AcknowledgeErrorCode:    r.code,
+				AcknowledgeErrorMessage: messageBytes(r.message),
+				Records:                 fmt.Appendf(nil, "records %d", g.IntN(99)),
+			}
 			p.AcquiredRecords.Append(codec.AcquiredRecord{FirstOffset: g.Int64(), DeliveryCount: 1})
 			g.tags(&p.Tags)
 			topic.Partitions.Append(p)
 		}
+
 		g.tags(&topic.Tags)
 		out.Append(topic)
 	})
@@ -145,6 +172,7 @@ func readReply(g *gen, frame []byte) (is seenAnswer, outcome codec.Outcome) {
 		var m codec.ShareFetchResponse
 		outcome, _ = m.Decode(body, 0, g.version)
 		is.code, is.message = m.ErrorCode, nullable(m.ErrorMessage)
+
 		for topic := range m.Responses.All() {
 			is.topics++
 			for p := range topic.Partitions.All() {
@@ -154,15 +182,20 @@ func readReply(g *gen, frame []byte) (is seenAnswer, outcome codec.Outcome) {
 				is.rows = append(is.rows, row{t, p.AcknowledgeErrorCode, nullable(p.AcknowledgeErrorMessage), rest})
 			}
 		}
-		is.rest = fmt.Sprint(m.ThrottleTimeMs, m.AcquisitionLockTimeoutMs, slices.Collect(m.NodeEndpoints.All()), tagText(m.Tags))
+
+		is.rest = fmt.Sprint(m.ThrottleTimeMs, m.AcquisitionLockTimeoutMs, slices.Collect(m.NodeEndpoints.All()),
+			tagText(m.Tags))
 		return is, outcome
 	case policy.ShareAcknowledge:
 		var m codec.ShareAcknowledgeResponse
 		outcome, _ = m.Decode(body, 0, g.version)
-		is.code, is.message, is.rows, is.topics = m.ErrorCode, nullable(m.ErrorMessage), ackRowsOf(m.Responses), m.Responses.Len()
-		is.rest = fmt.Sprint(m.ThrottleTimeMs, m.AcquisitionLockTimeoutMs, slices.Collect(m.NodeEndpoints.All()), tagText(m.Tags))
+		is.code, is.message, is.rows, is.topics = m.ErrorCode, nullable(m.ErrorMessage), ackRowsOf(m.Responses),
+			m.Responses.Len()
+		is.rest = fmt.Sprint(m.ThrottleTimeMs, m.AcquisitionLockTimeoutMs, slices.Collect(m.NodeEndpoints.All()),
+			tagText(m.Tags))
 		return is, outcome
 	}
+
 	var m codec.TxnShareAcknowledgeResponse
 	outcome, _ = m.Decode(body, 0, g.version)
 	is.code, is.message, is.rows, is.topics = m.ErrorCode, "null", ackRowsOf(m.Responses), m.Responses.Len()
@@ -174,9 +207,15 @@ func ackRowsOf(topics codec.Array[codec.AckResultTopic]) (rows []row) {
 	for topic := range topics.All() {
 		for p := range topic.Partitions.All() {
 			rest := fmt.Sprint(p.CurrentLeader, tagText(p.Tags), tagText(topic.Tags))
-			rows = append(rows, row{policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex}, p.ErrorCode, nullable(p.ErrorMessage), rest})
+			rows = append(rows, row{
+				policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex},
+				p.ErrorCode,
+				nullable(p.ErrorMessage),
+				rest,
+			})
 		}
 	}
+
 	return rows
 }
 
@@ -187,6 +226,7 @@ func checkMerge(g *gen, d *policy.Decision, forwarded asRead, merged *int) error
 	if outcome != codec.Exact {
 		return fmt.Errorf("the model's answer is %v", outcome)
 	}
+
 	want := expectedReply(g, d, was)
 	m := NewMerge(d, g.carrier)
 	if m == nil {
@@ -195,6 +235,7 @@ func checkMerge(g *gen, d *policy.Decision, forwarded asRead, merged *int) error
 		}
 		return nil
 	}
+
 	out, err := m.Apply(frame, 9, g.version)
 	if err != nil || out != nil && was.code != 0 {
 		return fmt.Errorf("answer %x: %w", out, err)
@@ -202,6 +243,7 @@ func checkMerge(g *gen, d *policy.Decision, forwarded asRead, merged *int) error
 	if out == nil {
 		out = frame
 	}
+
 	is, outcome := readReply(g, out)
 	if outcome != codec.Exact || be32(out) != uint32(len(out)-4) || string(out[4:9]) != string(frame[4:9]) {
 		return fmt.Errorf("the merged answer is %v: %x", outcome, out)
@@ -209,6 +251,7 @@ func checkMerge(g *gen, d *policy.Decision, forwarded asRead, merged *int) error
 	if err := sameReply(is, want); err != nil {
 		return err
 	}
+
 	*merged++
 	return nil
 }
@@ -219,11 +262,13 @@ func expectedReply(g *gen, d *policy.Decision, was seenAnswer) seenAnswer {
 	if was.code != 0 {
 		return want
 	}
+
 	want.rows = slices.Clone(was.rows)
 	var ours []row
 	for _, p := range d.Partitions {
 		ours = append(ours, row{policy.PartitionID{Topic: p.TopicID, Index: p.Index}, modelCode(p), "null", ""})
 	}
+
 	for _, e := range d.Replies {
 		message := nullable(messageBytes(e.Message))
 		if e.TopLevel {
@@ -233,6 +278,7 @@ func expectedReply(g *gen, d *policy.Decision, was seenAnswer) seenAnswer {
 			}
 			continue
 		}
+
 		t := policy.PartitionID{Topic: e.TopicID, Index: e.Partition}
 		i := slices.IndexFunc(ours, func(r row) bool { return r.PartitionID == t })
 		answered := slices.ContainsFunc(was.rows, func(r row) bool { return r.PartitionID == t })
@@ -243,6 +289,7 @@ func expectedReply(g *gen, d *policy.Decision, was seenAnswer) seenAnswer {
 			ours[i].code, ours[i].message = e.ErrorCode, message
 		}
 	}
+
 	for _, o := range ours {
 		i := slices.IndexFunc(want.rows, func(r row) bool { return r.PartitionID == o.PartitionID })
 		switch {
@@ -256,6 +303,7 @@ func expectedReply(g *gen, d *policy.Decision, was seenAnswer) seenAnswer {
 			want.rows[i].code, want.rows[i].message = o.code, o.message
 		}
 	}
+
 	return want
 }
 
@@ -269,12 +317,14 @@ func modelCode(p policy.Decided) int16 {
 			forwarded = true
 		}
 	}
+
 	switch {
 	case len(codes) == 0:
 		return 0
 	case len(codes) > 1 || forwarded && (codes[3] || codes[6] || codes[56]):
 		return 121
 	}
+
 	for code := range codes {
 		return code
 	}
@@ -282,12 +332,15 @@ func modelCode(p policy.Decided) int16 {
 }
 
 func sameReply(is, want seenAnswer) error {
-	if is.code != want.code || is.message != want.message || is.rest != want.rest || is.topics != want.topics || len(is.rows) != len(want.rows) {
+	if is.code != want.code || is.message != want.message || is.rest != want.rest || is.topics != want.topics ||
+		len(is.rows) != len(want.rows) {
 		return fmt.Errorf("answer %+v, want %+v", is, want)
 	}
+
 	for _, w := range want.rows {
 		i := slices.IndexFunc(is.rows, func(r row) bool { return r.PartitionID == w.PartitionID })
-		if i < 0 || is.rows[i].code != w.code || is.rows[i].message != w.message || w.rest != "" && is.rows[i].rest != w.rest {
+		if i < 0 || is.rows[i].code != w.code || is.rows[i].message != w.message ||
+			w.rest != "" && is.rows[i].rest != w.rest {
 			return fmt.Errorf("%+v is not among %+v", w, is.rows)
 		}
 	}

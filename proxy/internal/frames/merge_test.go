@@ -24,7 +24,7 @@ func TestNoMerge(t *testing.T) {
 
 // answerTo returns the frame of an answer with this body.
 func answerTo(body []byte) []byte {
-	return sized(append((&codec.ResponseHeader{CorrelationID: 8, Version: 1}).Append(make([]byte, 4)), body...))
+	return setSizePrefix(append((&codec.ResponseHeader{CorrelationID: 8, Version: 1}).Append(make([]byte, 4)), body...))
 }
 
 // If a broker leaves out a partition, the added row looks like one from a broker: empty records, which are not null,
@@ -48,7 +48,12 @@ func TestMergeAddsAckResult(t *testing.T) {
 	d.Partitions[0] = policy.Decided{} // the merge must not refer to the decision any more
 	out, err := m.Apply(answerTo((&codec.ShareAcknowledgeResponse{}).Append(nil, 1)), 9, 1)
 	topic := codec.AckResultTopic{TopicID: codec.UUID{1}}
-	topic.Partitions.Append(codec.AckResult{PartitionIndex: 3, ErrorCode: 121, CurrentLeader: codec.LeaderIDAndEpoch{LeaderID: -1, LeaderEpoch: -1}})
+	topic.Partitions.Append(codec.AckResult{
+		PartitionIndex: 3,
+		ErrorCode:      121,
+		CurrentLeader:  codec.LeaderIDAndEpoch{LeaderID: -1, LeaderEpoch: -1},
+	})
+
 	var want codec.ShareAcknowledgeResponse
 	want.Responses.Append(topic)
 	if frame := answerTo(want.Append(nil, 1)); err != nil || !bytes.Equal(out, frame) {
@@ -65,11 +70,13 @@ func TestMergeReads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tolerated := sized(append(slices.Clone(exact), 0))
+
+	tolerated := setSizePrefix(append(slices.Clone(exact), 0))
 	before := slices.Clone(tolerated)
 	if out, err := m.Apply(tolerated, 9, 2); err != nil || !bytes.Equal(out, want) || !bytes.Equal(tolerated, before) {
 		t.Errorf("merged response: error %v, got %x, want %x and the input unchanged", err, out, want)
 	}
+
 	for name, frame := range map[string][]byte{"short": exact[:len(exact)-1], "empty": exact[:9]} {
 		for _, c := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge, policy.TxnShareAcknowledge} {
 			if out, err := NewMerge(of(held(0, 9, 1)), c).Apply(frame, 9, 0); err == nil || out != nil {
@@ -89,15 +96,20 @@ func TestMergeTopLevel(t *testing.T) {
 	var a codec.ShareAcknowledgeResponse
 	a.Responses.Append(topic)
 	rows := a.Append(nil, 2)
-	if changed := m.shareAcknowledge(&a); !changed || a.ErrorCode != 30 || string(a.ErrorMessage) != "not you" || a.Responses.Len() != 1 {
+
+	if changed := m.applyToShareAcknowledge(&a); !changed || a.ErrorCode != 30 || string(a.ErrorMessage) != "not you" ||
+		a.Responses.Len() != 1 {
 		t.Errorf("got changed = %v and %+v, want the policy's error 30 and one topic", changed, a)
 	}
+
 	a.ErrorCode, a.ErrorMessage = 0, nil
 	if !bytes.Equal(a.Append(nil, 2), rows) {
 		t.Error("more than the top level changed")
 	}
+
 	refused := codec.ShareFetchResponse{ErrorCode: 122}
-	if changed := NewMerge(d, policy.ShareFetch).shareFetch(&refused); changed || refused.ErrorCode != 122 || refused.ErrorMessage != nil {
+	if changed := NewMerge(d, policy.ShareFetch).applyToShareFetch(&refused); changed || refused.ErrorCode != 122 ||
+		refused.ErrorMessage != nil {
 		t.Errorf("got changed = %v and %+v, want the broker's error 122 unchanged", changed, refused)
 	}
 }

@@ -13,41 +13,49 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// metadata edits a Metadata response. Only the brokers are encoded again: decoded, the topics of a large cluster would take many times
-// the size of the frame. Nothing is learned from a malformed response.
-func (a *Response) metadata(frame []byte, body int) ([]byte, error) {
-	s := &metadataScanner{scanner: scanner{p: frame, at: body}, version: a.Version}
-	s.skipFrom(3, 4) // throttle time
-	brokersStart := s.at
-	brokers := s.brokers()
-	brokersEnd := s.at
+// metadata edits a Metadata response. Only the brokers are encoded again: decoded, the topics of a large cluster would
+// take many times the size of the frame. Nothing is learned from a malformed response.
+func (response *Response) metadata(frame []byte, bodyOffset int) ([]byte, error) {
+	s := &metadataScanner{scanner: scanner{buf: frame, pos: bodyOffset}, version: response.Version}
+	s.skipSinceVersion(3, 4) // throttle time
+	brokersStart := s.pos
+	brokers := s.readBrokers()
+	brokersEnd := s.pos
+
 	var clusterID []byte
-	if a.Version >= 2 {
-		clusterID = s.nullableString()
+	if response.Version >= 2 {
+		clusterID = s.readNullableString()
 	}
-	s.skipFrom(1, 4) // controller id
+
+	s.skipSinceVersion(1, 4) // controller id
 	atTopics := *s
-	s.topics(func(codec.UUID, []byte) {})
-	if err := s.end(); err != nil {
+	s.readTopics(func(codec.UUID, []byte) {})
+
+	if err := s.readToEnd(); err != nil {
 		return nil, err
 	}
 
-	if err := a.identify(string(clusterID), brokers); err != nil {
+	if err := response.identify(string(clusterID), brokers); err != nil {
 		return nil, err
 	}
-	a.Listed = len(brokers)
-	atTopics.topics(func(id codec.UUID, name []byte) { a.Cluster.Name(id, string(name)) })
-	brokers = relocate(a, brokers, func(b *metadataBroker) (int32, *string, *int32) { return b.id, &b.host, &b.port })
-	encoded, err := encodeBrokers(brokers, s.flexible())
+
+	response.Listed = len(brokers)
+	atTopics.readTopics(func(id codec.UUID, name []byte) { response.Cluster.LearnTopicName(id, string(name)) })
+	brokers = rewriteBrokerAddresses(response, brokers, func(b *metadataBroker) (int32, *string, *int32) {
+		return b.id, &b.host, &b.port
+	})
+
+	encoded, err := encodeBrokers(brokers, s.isFlexible())
 	if err != nil {
 		return nil, err
 	}
+
 	// slices.Concat would allocate the frame twice in a build with the race detector.
 	parts := [][]byte{frame[:brokersStart], encoded, frame[brokersEnd:]}
-	return sized(bytes.Join(parts, nil)), nil
+	return setSizePrefix(bytes.Join(parts, nil)), nil
 }
 
-func (a *Response) identify(clusterID string, brokers []metadataBroker) error {
+func (response *Response) identify(clusterID string, brokers []metadataBroker) error {
 	if clusterID == "" || len(brokers) == 0 {
 		return nil
 	}
@@ -55,7 +63,7 @@ func (a *Response) identify(clusterID string, brokers []metadataBroker) error {
 	for _, b := range brokers {
 		addresses[b.id] = net.JoinHostPort(b.host, strconv.Itoa(int(b.port)))
 	}
-	return a.Cluster.Identify(clusterID, addresses)
+	return response.Cluster.VerifyCluster(clusterID, addresses)
 }
 
 type metadataBroker struct {
@@ -71,16 +79,18 @@ func encodeBrokers(brokers []metadataBroker, flexible bool) ([]byte, error) {
 		appendLength = kbin.AppendCompactArrayLen
 		appendString = kbin.AppendCompactString
 	}
+
 	out := appendLength(nil, len(brokers))
 	for _, b := range brokers {
 		if len(b.host) > math.MaxInt16 {
-			return nil, fmt.Errorf("%w: the host of broker %d is too long", ErrBad, b.id)
+			return nil, fmt.Errorf("%w: the host of broker %d is too long", ErrBadFrame, b.id)
 		}
 		out = binary.BigEndian.AppendUint32(out, uint32(b.id))
 		out = appendString(out, b.host)
 		out = binary.BigEndian.AppendUint32(out, uint32(b.port))
 		out = append(out, b.rest...)
 	}
+
 	return out, nil
 }
 
@@ -90,114 +100,118 @@ type metadataScanner struct {
 	version int16
 }
 
-func (s *metadataScanner) flexible() bool { return s.version >= 9 }
+func (s *metadataScanner) isFlexible() bool { return s.version >= 9 }
 
-func (s *metadataScanner) brokers() (all []metadataBroker) {
-	for n := s.arrayLength(); n > 0 && s.err == nil; n-- {
-		b := metadataBroker{id: s.int32()}
-		b.host = string(s.requiredString())
-		b.port = s.int32()
-		restStart := s.at
+func (s *metadataScanner) readBrokers() (all []metadataBroker) {
+	for n := s.readArrayLength(); n > 0 && s.err == nil; n-- {
+		b := metadataBroker{id: s.readInt32()}
+		b.host = string(s.readRequiredString())
+		b.port = s.readInt32()
+		restStart := s.pos
 		if s.version >= 1 {
-			s.nullableString() // rack
+			s.readNullableString() // rack
 		}
-		s.taggedFields()
-		b.rest = s.p[restStart:s.at]
+		s.skipTaggedFields()
+		b.rest = s.buf[restStart:s.pos]
 		all = append(all, b)
 	}
+
 	return all
 }
 
-// topics calls named for each topic that has both an id and a name.
-func (s *metadataScanner) topics(named func(id codec.UUID, name []byte)) {
-	for n := s.arrayLength(); n > 0 && s.err == nil; n-- {
-		s.skip(2) // error code
-		name := s.nullableString()
-		s.require(name != nil || s.version >= 12, "a topic has no name")
+// readTopics calls named for each topic that has both an id and a name.
+func (s *metadataScanner) readTopics(named func(id codec.UUID, name []byte)) {
+	for n := s.readArrayLength(); n > 0 && s.err == nil; n-- {
+		s.skipBytes(2) // error code
+		name := s.readNullableString()
+		s.failUnless(name != nil || s.version >= 12, "a topic has no name")
+
 		var id codec.UUID
 		if s.version >= 10 {
-			id = s.uuid()
+			id = s.readUUID()
 		}
-		s.skipFrom(1, 1) // is internal
-		s.partitions()
-		s.skipFrom(8, 4) // authorized operations
-		s.taggedFields()
+
+		s.skipSinceVersion(1, 1) // is internal
+		s.skipPartitions()
+		s.skipSinceVersion(8, 4) // authorized operations
+		s.skipTaggedFields()
+
 		if name != nil && id != (codec.UUID{}) {
 			named(id, name)
 		}
 	}
 }
 
-func (s *metadataScanner) partitions() {
-	for n := s.arrayLength(); n > 0 && s.err == nil; n-- {
-		s.skip(2 + 4 + 4)           // error code, index, leader
-		s.skipFrom(7, 4)            // leader epoch
-		s.skip(4 * s.arrayLength()) // replicas
-		s.skip(4 * s.arrayLength()) // in-sync replicas
+func (s *metadataScanner) skipPartitions() {
+	for n := s.readArrayLength(); n > 0 && s.err == nil; n-- {
+		s.skipBytes(2 + 4 + 4)               // error code, index, leader
+		s.skipSinceVersion(7, 4)             // leader epoch
+		s.skipBytes(4 * s.readArrayLength()) // replicas
+		s.skipBytes(4 * s.readArrayLength()) // in-sync replicas
 		if s.version >= 5 {
-			s.skip(4 * s.arrayLength()) // offline replicas
+			s.skipBytes(4 * s.readArrayLength()) // offline replicas
 		}
-		s.taggedFields()
+		s.skipTaggedFields()
 	}
 }
 
-// end reads what follows the topics. Further bytes are an error, because they might contain a broker's address.
-func (s *metadataScanner) end() error {
+// readToEnd reads what follows the topics. Further bytes are an error, because they might contain a broker's address.
+func (s *metadataScanner) readToEnd() error {
 	if s.version <= 10 {
-		s.skipFrom(8, 4) // authorized operations
+		s.skipSinceVersion(8, 4) // authorized operations
 	}
-	s.skipFrom(13, 2) // error code
-	s.taggedFields()
-	s.require(s.ahead() == 0, "bytes follow the last field")
+	s.skipSinceVersion(13, 2) // error code
+	s.skipTaggedFields()
+	s.failUnless(s.remainingBytes() == 0, "bytes follow the last field")
 	return s.err
 }
 
-// skipFrom skips a field of a fixed size that a version has added.
-func (s *metadataScanner) skipFrom(version int16, size int) {
+// skipSinceVersion skips a field of a fixed size that a version has added.
+func (s *metadataScanner) skipSinceVersion(version int16, size int) {
 	if s.version >= version {
-		s.skip(size)
+		s.skipBytes(size)
 	}
 }
 
-func (s *metadataScanner) arrayLength() (n int) {
-	if s.flexible() {
-		n = s.uvarint() - 1
+func (s *metadataScanner) readArrayLength() (n int) {
+	if s.isFlexible() {
+		n = s.readUvarint() - 1
 	} else {
-		n = int(s.int32())
+		n = int(s.readInt32())
 	}
-	s.require(0 <= n && n <= s.ahead(), "an array has an impossible length")
+	s.failUnless(0 <= n && n <= s.remainingBytes(), "an array has an impossible length")
 	if s.err != nil {
 		return 0
 	}
 	return n
 }
 
-func (s *metadataScanner) nullableString() []byte {
-	if s.flexible() {
-		return s.text()
+func (s *metadataScanner) readNullableString() []byte {
+	if s.isFlexible() {
+		return s.readCompactString()
 	}
-	n := int(s.int16())
-	s.require(n >= -1, "a string has a negative length")
+	n := int(s.readInt16())
+	s.failUnless(n >= -1, "a string has a negative length")
 	if n < 0 {
 		return nil
 	}
-	return s.take(n)
+	return s.readBytes(n)
 }
 
-func (s *metadataScanner) requiredString() []byte {
-	text := s.nullableString()
-	s.require(text != nil, "a string is null")
+func (s *metadataScanner) readRequiredString() []byte {
+	text := s.readNullableString()
+	s.failUnless(text != nil, "a string is null")
 	return text
 }
 
-func (s *metadataScanner) taggedFields() {
-	if s.flexible() {
-		s.tags(nil)
+func (s *metadataScanner) skipTaggedFields() {
+	if s.isFlexible() {
+		s.readTaggedFields(nil)
 	}
 }
 
-func (s *metadataScanner) require(holds bool, problem string) {
-	if !holds && s.err == nil {
-		s.err = fmt.Errorf("%w: %s", ErrBad, problem)
+func (s *metadataScanner) failUnless(ok bool, problem string) {
+	if !ok && s.err == nil {
+		s.err = fmt.Errorf("%w: %s", ErrBadFrame, problem)
 	}
 }

@@ -17,14 +17,14 @@ type learner struct {
 	cluster string
 }
 
-func (*learner) Meet(int32, string, int32) {}
-func (l *learner) Name(codec.UUID, string) { l.names++ }
+func (*learner) LearnBroker(int32, string, int32)    {}
+func (l *learner) LearnTopicName(codec.UUID, string) { l.names++ }
 
-func (*learner) Locate(id int32, _ string, _ int32) (string, int32, bool) {
+func (*learner) AdvertisedAddress(id int32, _ string, _ int32) (string, int32, bool) {
 	return "proxy", 19100 + id, id != 2
 }
 
-func (l *learner) Identify(cluster string, _ map[int32]string) error {
+func (l *learner) VerifyCluster(cluster string, _ map[int32]string) error {
 	l.cluster = cluster
 	return nil
 }
@@ -32,15 +32,27 @@ func (l *learner) Identify(cluster string, _ map[int32]string) error {
 const metadataBody = 8
 
 func metadataFrame(version int16, topics int, brokers ...kmsg.MetadataResponseBroker) []byte {
-	m := kmsg.MetadataResponse{Version: version, ClusterID: new("c"), Brokers: brokers, Topics: testkit.MetadataTopics(topics)}
+	m := kmsg.MetadataResponse{
+		Version:   version,
+		ClusterID: new("c"),
+		Brokers:   brokers,
+		Topics:    testkit.MetadataTopics(topics),
+	}
 	m.UnknownTags.Set(7, []byte("new"))
-	return sized(m.AppendTo(make([]byte, metadataBody)))
+	return setSizePrefix(m.AppendTo(make([]byte, metadataBody)))
 }
 
 func TestMetadataInEachVersion(t *testing.T) {
 	for version := range codec.MaxVersion(codec.KeyMetadata) + 1 {
-		frame := metadataFrame(version, 2, kmsg.MetadataResponseBroker{NodeID: 2, Host: "b"}, kmsg.MetadataResponseBroker{NodeID: 1, Host: "a", Rack: new("r")})
-		want := metadataFrame(version, 2, kmsg.MetadataResponseBroker{NodeID: 1, Host: "proxy", Port: 19101, Rack: new("r")})
+		frame := metadataFrame(version, 2, kmsg.MetadataResponseBroker{NodeID: 2, Host: "b"},
+			kmsg.MetadataResponseBroker{NodeID: 1, Host: "a", Rack: new("r")})
+		want := metadataFrame(version, 2, kmsg.MetadataResponseBroker{
+			NodeID: 1,
+			Host:   "proxy",
+			Port:   19101,
+			Rack:   new("r"),
+		})
+
 		var learned learner
 		a := Response{Key: codec.KeyMetadata, Version: version, Cluster: &learned}
 		longer := append(bytes.Clone(frame), 0)
@@ -49,9 +61,11 @@ func TestMetadataInEachVersion(t *testing.T) {
 				continue
 			}
 			if _, err := a.Edit(longer[:size], metadataBody); err == nil || learned != (learner{}) {
-				t.Fatalf("v%d, %d of %d bytes: %v, learned %+v, want an error and nothing learned", version, size, len(frame), err, learned)
+				t.Fatalf("v%d, %d of %d bytes: %v, learned %+v, want an error and nothing learned",
+					version, size, len(frame), err, learned)
 			}
 		}
+
 		if got, err := a.Edit(frame, metadataBody); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("v%d: %v\n%x, want\n%x", version, err, got, want)
 		}

@@ -15,10 +15,12 @@ func BenchmarkRewrite(b *testing.B) {
 		batches = append(batches, codec.AckBatch{FirstOffset: 10 * i, LastOffset: 10*i + 8, Types: []byte{1}})
 		pieces = append(pieces, same(10*i, 10*i+8, 1))
 	}
+
 	pieces[2].Withheld, pieces[2].ErrorCode = true, 121
 	frame, body := acknowledge(batches...)
 	d := of(pieces...)
 	b.ReportAllocs()
+
 	for b.Loop() {
 		if _, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); err != nil {
 			b.Fatal(err)
@@ -37,6 +39,7 @@ func BenchmarkMerge(b *testing.B) {
 			frame := answerTo(a.Append(nil, 2))
 			m := NewMerge(of(held(0, 9, 1)), policy.ShareFetch)
 			b.ReportAllocs()
+
 			for b.Loop() {
 				if out, err := m.Apply(frame, 9, 2); err != nil || out == nil {
 					b.Fatal(err)

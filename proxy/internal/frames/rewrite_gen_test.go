@@ -52,6 +52,7 @@ func (g *gen) batches() (out codec.Array[codec.AckBatch]) {
 		b := codec.AckBatch{FirstOffset: at + int64(g.IntN(3)), Types: []byte{byte(g.ackType())}}
 		b.LastOffset = b.FirstOffset + int64(g.IntN(12))
 		at = b.LastOffset + 1
+
 		if n := int(b.LastOffset - b.FirstOffset); n > 0 && g.one(2) {
 			for range n {
 				t := b.Types[len(b.Types)-1]
@@ -61,14 +62,17 @@ func (g *gen) batches() (out codec.Array[codec.AckBatch]) {
 				b.Types = append(b.Types, t)
 			}
 		}
+
 		g.tags(&b.Tags)
 		out.Append(b)
 	}
+
 	return out
 }
 
 func (g *gen) malformed() (out codec.Array[codec.AckBatch]) {
-	out.Append([]codec.AckBatch{batchOf(3, 2, 1), batchOf(1, 2), batchOf(-1, 2, 1), batchOf(1, 2, 1, 1, 1), batchOf(1, 2, 9)}[g.IntN(5)])
+	out.Append([]codec.AckBatch{batchOf(3, 2, 1), batchOf(1, 2), batchOf(-1, 2, 1), batchOf(1, 2, 1, 1, 1),
+		batchOf(1, 2, 9)}[g.IntN(5)])
 	return out
 }
 
@@ -80,55 +84,94 @@ func (g *gen) topics() (out codec.Array[codec.AckTopic]) {
 			if g.carrier == policy.ShareFetch && g.version == 0 {
 				p.PartitionMaxBytes = g.Int32N(100)
 			}
+
 			switch {
 			case g.one(12):
 				p.Batches = g.malformed()
 			case !g.one(6):
 				p.Batches = g.batches()
 			}
+
 			g.tags(&p.Tags)
 			topic.Partitions.Append(p)
 		}
+
 		g.tags(&topic.Tags)
 		out.Append(topic)
 	}
+
 	return out
 }
 
 // request returns a frame, and the offset of its body.
 func (g *gen) request() (frame []byte, body int) {
-	h := codec.RequestHeader{APIKey: keyOf(g.carrier), APIVersion: g.version, CorrelationID: g.Int32(), ClientID: []byte("client"), Version: 2}
+	h := codec.RequestHeader{
+		APIKey:        keyOf(g.carrier),
+		APIVersion:    g.version,
+		CorrelationID: g.Int32(),
+		ClientID:      []byte("client"),
+		Version:       2,
+	}
+
 	if g.one(4) {
 		h.ClientID = nil
 	}
+
 	g.tags(&h.Tags)
 	frame = h.Append(make([]byte, 4))
 	body = len(frame)
 	var tags codec.Tags
 	g.tags(&tags)
+
 	group, member, epoch := []byte("group"), []byte("member"), g.Int32N(5)-1
 	switch g.carrier {
 	case policy.ShareFetch:
-		m := codec.ShareFetchRequest{GroupID: group, MemberID: member, ShareSessionEpoch: epoch, MaxWaitMs: g.Int32N(9), MinBytes: g.Int32N(9),
-			MaxBytes: g.Int32N(9), MaxRecords: g.Int32N(9), BatchSize: g.Int32N(9), ShareAcquireMode: int8(g.IntN(2)), IsRenewAck: g.renew,
-			Topics: g.topics(), Tags: tags}
+		m := codec.ShareFetchRequest{
+			GroupID:           group,
+			MemberID:          member,
+			ShareSessionEpoch: epoch,
+			MaxWaitMs:         g.Int32N(9),
+			MinBytes:          g.Int32N(9),
+			MaxBytes:          g.Int32N(9),
+			MaxRecords:        g.Int32N(9),
+			BatchSize:         g.Int32N(9),
+			ShareAcquireMode:  int8(g.IntN(2)),
+			IsRenewAck:        g.renew,
+			Topics:            g.topics(),
+			Tags:              tags,
+		}
+
 		forgotten := codec.ForgottenTopic{TopicID: g.topicID()}
 		forgotten.Partitions.Append(g.Int32N(9))
 		m.ForgottenTopicsData.Append(forgotten)
 		frame = m.Append(frame, g.version)
 	case policy.ShareAcknowledge:
-		m := codec.ShareAcknowledgeRequest{GroupID: group, MemberID: member, ShareSessionEpoch: epoch, IsRenewAck: g.renew, Topics: g.topics(),
-			Tags: tags}
+		m := codec.ShareAcknowledgeRequest{
+			GroupID:           group,
+			MemberID:          member,
+			ShareSessionEpoch: epoch,
+			IsRenewAck:        g.renew,
+			Topics:            g.topics(),
+			Tags:              tags,
+		}
 		frame = m.Append(frame, g.version)
 	default:
-		m := codec.TxnShareAcknowledgeRequest{TransactionalID: []byte("txn"), GroupID: group, MemberID: member, ProducerID: g.Int64(),
-			MemberEpoch: epoch, Topics: g.topics(), Tags: tags}
+		m := codec.TxnShareAcknowledgeRequest{
+			TransactionalID: []byte("txn"),
+			GroupID:         group,
+			MemberID:        member,
+			ProducerID:      g.Int64(),
+			MemberEpoch:     epoch,
+			Topics:          g.topics(),
+			Tags:            tags,
+		}
 		frame = m.Append(frame, g.version)
 	}
+
 	if g.one(10) { // brokers accept a byte after the body
 		frame = append(frame, 0xff)
 	}
-	return sized(frame), body
+	return setSizePrefix(frame), body
 }
 
 // decision returns a random decision about the topics of a request.
@@ -142,9 +185,16 @@ func (g *gen) decision(topics codec.Array[codec.AckTopic]) *policy.Decision {
 		}
 		d.Partitions = append(d.Partitions, p)
 	}
+
 	for g.one(3) {
-		d.Replies = append(d.Replies, policy.ReplyEdit{TopicID: g.topicID(), Partition: g.Int32N(4), ErrorCode: g.code(), Message: g.message()})
+		d.Replies = append(d.Replies, policy.ReplyEdit{
+			TopicID:   g.topicID(),
+			Partition: g.Int32N(4),
+			ErrorCode: g.code(),
+			Message:   g.message(),
+		})
 	}
+
 	if g.one(8) {
 		d.Replies = append(d.Replies, policy.ReplyEdit{TopLevel: true, ErrorCode: g.code(), Message: g.message()})
 	}
@@ -164,6 +214,7 @@ func (g *gen) pieces(offsets []offsetAck) (list []policy.Piece) {
 			list[n-1].Last = o.offset
 			continue
 		}
+
 		p := policy.Piece{First: o.offset, Last: o.offset, Asked: o.kind, Forwarded: o.kind}
 		switch {
 		case edits == 3 || edits > 0 && g.one(4):
@@ -174,8 +225,10 @@ func (g *gen) pieces(offsets []offsetAck) (list []policy.Piece) {
 		case edits > 0 && g.one(3):
 			p.Forwarded = g.ackType()
 		}
+
 		list = append(list, p)
 	}
+
 	return list
 }
 
@@ -202,6 +255,7 @@ func expand(batches codec.Array[codec.AckBatch]) (list []offsetAck, ok bool) {
 		if b.FirstOffset < next || n < 1 || len(b.Types) == 0 || len(b.Types) > 1 && int64(len(b.Types)) != n {
 			return nil, false
 		}
+
 		for i := range n {
 			kind := int8(b.Types[0])
 			if len(b.Types) > 1 {
@@ -212,8 +266,10 @@ func expand(batches codec.Array[codec.AckBatch]) (list []offsetAck, ok bool) {
 			}
 			list = append(list, offsetAck{b.FirstOffset + i, kind, tagText(b.Tags)})
 		}
+
 		next = b.LastOffset + 1
 	}
+
 	return list, true
 }
 

@@ -38,6 +38,7 @@ func decodeRequest(carrier policy.Carrier, body []byte, version int16) (is asRea
 		is.topics, m.Topics = m.Topics, codec.Array[codec.AckTopic]{}
 		is.rest = m
 	}
+
 	return is
 }
 
@@ -51,6 +52,7 @@ func TestRewriteProperties(t *testing.T) {
 		g := newGen(seed)
 		frame, body := g.request()
 		before := slices.Clone(frame)
+
 		was := decodeRequest(g.carrier, frame[body:], g.version)
 		d := g.decision(was.topics)
 		out, err := RewriteRequest(frame, body, g.version, g.carrier, d)
@@ -66,12 +68,15 @@ func TestRewriteProperties(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d, %s v%d: %v\n%x\n%+v\n%x", seed, g.carrier, g.version, err, frame, d, out)
 		}
+
 		if slices.ContainsFunc(d.Partitions, func(p policy.Decided) bool { return p.Edited() }) {
 			edited++
 		}
 	}
+
 	if edited < seeds/3 || merged < seeds*7/30 {
-		t.Errorf("got %d edited requests and %d merged responses, want at least %d and %d", edited, merged, seeds/3, seeds*7/30)
+		t.Errorf("got %d edited requests and %d merged responses, want at least %d and %d",
+			edited, merged, seeds/3, seeds*7/30)
 	}
 }
 
@@ -86,15 +91,20 @@ func checkRequest(g *gen, d *policy.Decision, was asRead, frame, out []byte, bod
 		return fmt.Errorf("%+v became %+v", was.rest, is.rest)
 	case g.carrier == policy.ShareFetch && is.renew != was.renew:
 		return fmt.Errorf("the renew flag of a ShareFetch changed")
-	case g.carrier == policy.ShareAcknowledge && is.renew != (was.renew && (anyFour(is.topics) || !anyFour(was.topics))):
+	case g.carrier == policy.ShareAcknowledge &&
+		is.renew != (was.renew && (anyFour(is.topics) || !anyFour(was.topics))):
 		return fmt.Errorf("renew flag %v, was %v", is.renew, was.renew)
 	}
+
 	if err := checkEntries(g, d, was, is); err != nil {
 		return err
 	}
+
 	now := lastEntries(is.topics)
 	for _, p := range d.Partitions {
-		i := slices.IndexFunc(now, func(e entryOf) bool { return e.PartitionID == policy.PartitionID{Topic: p.TopicID, Index: p.Index} })
+		i := slices.IndexFunc(now, func(e entryOf) bool {
+			return e.PartitionID == policy.PartitionID{Topic: p.TopicID, Index: p.Index}
+		})
 		var left codec.Array[codec.AckBatch]
 		if i >= 0 {
 			left = now[i].batches
@@ -104,6 +114,7 @@ func checkRequest(g *gen, d *policy.Decision, was asRead, frame, out []byte, bod
 			return fmt.Errorf("partition %v/%d: %w", p.TopicID, p.Index, err)
 		}
 	}
+
 	if len(now) > 0 {
 		return fmt.Errorf("acknowledged without being asked: %v", now)
 	}
@@ -133,8 +144,12 @@ func checkOffsets(p policy.Decided, was asRead, left codec.Array[codec.AckBatch]
 	if p.Malformed {
 		return nil // checkEntries has checked that it is unchanged
 	}
+
 	before := lastEntries(was.topics)
-	entry := before[slices.IndexFunc(before, func(e entryOf) bool { return e.PartitionID == policy.PartitionID{Topic: p.TopicID, Index: p.Index} })]
+	entry := before[slices.IndexFunc(before, func(e entryOf) bool {
+		return e.PartitionID == policy.PartitionID{Topic: p.TopicID, Index: p.Index}
+	})]
+
 	all, _ := expand(entry.batches)
 	var want []offsetAck
 	for _, o := range all {
@@ -143,6 +158,7 @@ func checkOffsets(p policy.Decided, was asRead, left codec.Array[codec.AckBatch]
 			want = append(want, offsetAck{o.offset, p.Pieces[i].Forwarded, o.tags})
 		}
 	}
+
 	got, ok := expand(left)
 	if !ok || !slices.Equal(got, want) {
 		return fmt.Errorf("legal %v, %v, want %v", ok, got, want)
@@ -150,14 +166,18 @@ func checkOffsets(p policy.Decided, was asRead, left codec.Array[codec.AckBatch]
 	if !renew && slices.ContainsFunc(got, func(o offsetAck) bool { return o.kind == policy.Renew }) {
 		return fmt.Errorf("renews without the flag")
 	}
+
 	for b := range entry.batches.All() {
 		touched := slices.ContainsFunc(p.Pieces, func(p policy.Piece) bool {
 			return p.First <= b.LastOffset && b.FirstOffset <= p.Last && isEdited(p)
 		})
-		if !touched && !slices.ContainsFunc(slices.Collect(left.All()), func(l codec.AckBatch) bool { return encodedBatch(l) == encodedBatch(b) }) {
+		if !touched && !slices.ContainsFunc(slices.Collect(left.All()), func(l codec.AckBatch) bool {
+			return encodedBatch(l) == encodedBatch(b)
+		}) {
 			return fmt.Errorf("batch %+v has another shape", b)
 		}
 	}
+
 	return nil
 }
 
@@ -188,15 +208,20 @@ func checkEntries(g *gen, d *policy.Decision, was, is asRead) error {
 			left[policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex}] += min(1, p.Batches.Len())
 		}
 	}
+
 	for topic := range was.topics.All() {
 		head := fmt.Sprint(topic.TopicID, tagText(topic.Tags))
 		var entries []string
 		for p := range topic.Partitions.All() {
 			t := policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex}
 			left[t] -= min(1, p.Batches.Len())
-			i := slices.IndexFunc(d.Partitions, func(p policy.Decided) bool { return policy.PartitionID{Topic: p.TopicID, Index: p.Index} == t })
+			i := slices.IndexFunc(d.Partitions, func(p policy.Decided) bool {
+				return policy.PartitionID{Topic: p.TopicID, Index: p.Index} == t
+			})
 			if p.Batches.Len() > 0 && i >= 0 && slices.ContainsFunc(d.Partitions[i].Pieces, isEdited) {
-				gone := left[t] > 0 || !slices.ContainsFunc(d.Partitions[i].Pieces, func(p policy.Piece) bool { return !p.Withheld })
+				gone := left[t] > 0 || !slices.ContainsFunc(d.Partitions[i].Pieces, func(p policy.Piece) bool {
+					return !p.Withheld
+				})
 				if p.Batches = (codec.Array[codec.AckBatch]{}); gone && g.carrier != policy.ShareFetch {
 					continue
 				}
@@ -204,22 +229,27 @@ func checkEntries(g *gen, d *policy.Decision, was, is asRead) error {
 					p.Tags.Append(1<<20, []byte("edited"))
 				}
 			}
+
 			entries = append(entries, encodedEntry(p))
 		}
+
 		if len(entries) > 0 || topic.Partitions.Len() == 0 {
 			want = append(append(want, head), entries...)
 		}
 	}
+
 	for topic := range is.topics.All() {
 		got = append(got, fmt.Sprint(topic.TopicID, tagText(topic.Tags)))
 		for p := range topic.Partitions.All() {
-			if n := len(got); n < len(want) && encodedEntry(p) != want[n] && p.Batches.Len() > 0 { // marks the entries that may differ
+			// marks the entries that may differ
+			if n := len(got); n < len(want) && encodedEntry(p) != want[n] && p.Batches.Len() > 0 {
 				p.Batches = codec.Array[codec.AckBatch]{}
 				p.Tags.Append(1<<20, []byte("edited"))
 			}
 			got = append(got, encodedEntry(p))
 		}
 	}
+
 	if !slices.Equal(got, want) {
 		return fmt.Errorf("entries\n%q, want\n%q", got, want)
 	}

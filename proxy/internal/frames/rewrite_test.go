@@ -19,6 +19,7 @@ func acknowledge(batches ...codec.AckBatch) (frame []byte, body int) {
 	for _, b := range batches {
 		p.Batches.Append(b)
 	}
+
 	topic := codec.AckTopic{TopicID: codec.UUID{1}}
 	topic.Partitions.Append(p)
 	m := codec.ShareAcknowledgeRequest{ShareSessionEpoch: 5}
@@ -26,7 +27,7 @@ func acknowledge(batches ...codec.AckBatch) (frame []byte, body int) {
 	h := codec.RequestHeader{APIKey: codec.KeyShareAcknowledge, APIVersion: 2, CorrelationID: 8, Version: 2}
 	frame = h.Append(make([]byte, 4))
 	body = len(frame)
-	return sized(m.Append(frame, 2)), body
+	return setSizePrefix(m.Append(frame, 2)), body
 }
 
 func batchOf(first, last int64, types ...byte) codec.AckBatch {
@@ -102,9 +103,11 @@ func TestRewriteShapes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			want, _ := acknowledge(c.want...)
 			if c.want == nil { // the request stays, to keep the share session in step
-				want = sized((&codec.ShareAcknowledgeRequest{ShareSessionEpoch: 5}).Append(slices.Clone(frame[:body]), 2))
+				want = setSizePrefix(
+					(&codec.ShareAcknowledgeRequest{ShareSessionEpoch: 5}).Append(slices.Clone(frame[:body]), 2))
 			}
 			if !bytes.Equal(out, want) {
 				t.Errorf("rewritten request: got %x, want %x", out, want)
@@ -121,14 +124,17 @@ func TestRewriteRefusesOtherDecisions(t *testing.T) {
 	if _, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, of(fits...)); err != nil {
 		t.Fatal(err)
 	}
+
 	other, twice, malformed := of(fits...), of(fits...), of(fits...)
 	other.Partitions[0].Index++
 	twice.Partitions = append(twice.Partitions, twice.Partitions[0])
 	malformed.Partitions[0].Malformed = true
 	more := of(fits...)
 	more.Partitions = append(more.Partitions, policy.Decided{TopicID: codec.UUID{2}})
+
 	for name, d := range map[string]*policy.Decision{
-		"nothing": {}, "another partition": other, "a partition more": more, "a partition twice": twice, "malformed with pieces": malformed,
+		"nothing": {}, "another partition": other, "a partition more": more, "a partition twice": twice,
+		"malformed with pieces":  malformed,
 		"too short":              of(held(10, 11, 1), same(12, 13, 2)),
 		"too long":               of(held(10, 11, 1), same(12, 15, 2)),
 		"an offset before":       of(held(9, 11, 1), same(12, 14, 2)),
@@ -142,10 +148,12 @@ func TestRewriteRefusesOtherDecisions(t *testing.T) {
 		"a renewal":              of(held(10, 11, 1), changedTo(12, 14, 2, 4)),
 		"a type that is none":    of(held(10, 11, 1), changedTo(12, 14, 2, -1)),
 	} {
-		if out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); !errors.Is(err, ErrDecision) || out != nil {
+		if out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); !errors.Is(err, ErrDecision) ||
+			out != nil {
 			t.Errorf("%s: got error %v and frame %x, want only ErrDecision", name, err, out)
 		}
 	}
+
 	for name, b := range map[string]codec.AckBatch{
 		"no types":               batchOf(1, 1),
 		"inverted":               batchOf(2, 1, 1),
@@ -155,7 +163,8 @@ func TestRewriteRefusesOtherDecisions(t *testing.T) {
 	} {
 		frame, body := acknowledge(b)
 		d := of(held(b.FirstOffset, b.LastOffset, 1))
-		if out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); !errors.Is(err, ErrDecision) || out != nil {
+		if out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, d); !errors.Is(err, ErrDecision) ||
+			out != nil {
 			t.Errorf("%s: got error %v and frame %x, want only ErrDecision", name, err, out)
 		}
 	}
@@ -165,7 +174,8 @@ func TestRewriteRefusesOtherDecisions(t *testing.T) {
 func TestRewriteUnreadable(t *testing.T) {
 	for _, c := range []policy.Carrier{policy.ShareFetch, policy.ShareAcknowledge, policy.TxnShareAcknowledge} {
 		for name, version := range map[string]int16{"short": 0, "a version of later": 9} {
-			if out, err := RewriteRequest([]byte{0, 0, 0, 5, 1}, 4, version, c, &policy.Decision{}); err == nil || out != nil {
+			if out, err := RewriteRequest([]byte{0, 0, 0, 5, 1}, 4, version, c, &policy.Decision{}); err == nil ||
+				out != nil {
 				t.Errorf("%s, %s: got error %v and frame %x, want only an error", c, name, err, out)
 			}
 		}
@@ -181,22 +191,26 @@ func TestRewriteNothing(t *testing.T) {
 		if !ours || g.Kind != "request" || g.Expect == "reject" {
 			continue
 		}
+
 		_, body, _, _ := codec.DecodeRequestHeader(g.Bytes, 0)
 		carrier := policy.ShareFetch
 		if g.Key == codec.KeyShareAcknowledge {
 			carrier = policy.ShareAcknowledge
 		}
+
 		was := decodeRequest(carrier, g.Bytes[body:], g.Version)
 		d := &policy.Decision{}
 		for _, e := range lastEntries(was.topics) {
 			d.Partitions = append(d.Partitions, policy.Decided{TopicID: e.Topic, Index: e.Index})
 		}
+
 		out, err := RewriteRequest(g.Bytes, body, g.Version, carrier, d)
 		if err != nil || !bytes.Equal(out[4:body], g.Bytes[4:body]) || g.Expect == "ok" && !bytes.Equal(out, g.Bytes) {
 			t.Errorf("%s: got error %v and frame %x, want it unchanged", g.Name, err, out)
 		}
 		n++
 	}
+
 	if n < 20 {
 		t.Errorf("golden requests: got %d, want at least 20", n)
 	}
@@ -211,11 +225,13 @@ func TestRewriteSizeIsBounded(t *testing.T) {
 	for i := range int64(100_000) {
 		pieces = append(pieces, same(i, i, int8(types[i])))
 	}
+
 	pieces[50_000].Forwarded = policy.Reject
 	out, err := RewriteRequest(frame, body, 2, policy.ShareAcknowledge, of(pieces...))
 	if err != nil || len(out) != len(frame) {
 		t.Errorf("rewritten request: error %v, got %d bytes, want %d", err, len(out), len(frame))
 	}
+
 	batch := batchOf(0, 4, 1)
 	batch.Tags.Append(1, make([]byte, maxTagCopies/2))
 	for parts, cuts := range map[string][]policy.Piece{

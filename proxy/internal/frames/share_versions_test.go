@@ -25,28 +25,35 @@ func sampleFetch() codec.ShareFetchRequest {
 }
 
 func fetchFrame(m codec.ShareFetchRequest, version int16) (frame []byte, body int) {
-	header := codec.RequestHeader{APIKey: codec.KeyShareFetch, APIVersion: version, ClientID: []byte("client"), Version: 2}
+	header := codec.RequestHeader{
+		APIKey:     codec.KeyShareFetch,
+		APIVersion: version,
+		ClientID:   []byte("client"),
+		Version:    2,
+	}
 	frame = header.Append(make([]byte, 4))
-	return sized(m.Append(frame, version)), len(frame)
+	return setSizePrefix(m.Append(frame, version)), len(frame)
 }
 
 func TestFieldsOfEachFetchVersion(t *testing.T) {
 	eachFetchVersion(t, 1, func(t *testing.T, version int16) {
 		frame, body := fetchFrame(sampleFetch(), version)
 		if wait, records := MaxWaitMs(frame, body), MaxRecords(frame, body, version); wait != 500 || records != 400 {
-			t.Errorf("MaxWaitMs and MaxRecords read %d and %d, want 500 and 400: see the offsets in fetch_limits.go", wait, records)
+			t.Errorf("MaxWaitMs and MaxRecords read %d and %d, want 500 and 400: see the offsets in fetch_limits.go",
+				wait, records)
 		}
+
 		for name, edit := range map[string]func(frame []byte, want *codec.ShareFetchRequest){
 			"TakeNothing": func(frame []byte, want *codec.ShareFetchRequest) {
-				TakeNothing(frame, body, version, false)
+				RequestNoRecords(frame, body, version, false)
 				want.MaxRecords = 0
 			},
 			"TakeAtMost": func(frame []byte, want *codec.ShareFetchRequest) {
-				TakeAtMost(frame, body, 1000)
+				LimitMaxBytes(frame, body, 1000)
 				want.MaxBytes = 1000
 			},
 			"TakeRecords": func(frame []byte, want *codec.ShareFetchRequest) {
-				TakeRecords(frame, body, version, 7, false)
+				LimitRecords(frame, body, version, 7, false)
 				want.MaxRecords = 7
 				want.BatchSize = 7
 				want.ShareAcquireMode = 1
@@ -56,7 +63,8 @@ func TestFieldsOfEachFetchVersion(t *testing.T) {
 			got, _ := fetchFrame(edited, version)
 			edit(got, &edited)
 			if want, _ := fetchFrame(edited, version); !reflect.DeepEqual(got, want) {
-				t.Errorf("%s edits the wrong bytes: see the offsets in fetch_limits.go\n got %x\nwant %x", name, got, want)
+				t.Errorf("%s edits the wrong bytes: see the offsets in fetch_limits.go\n got %x\nwant %x",
+					name, got, want)
 			}
 		}
 	})
@@ -65,13 +73,16 @@ func TestFieldsOfEachFetchVersion(t *testing.T) {
 func TestEndSessionInEachFetchVersion(t *testing.T) {
 	eachFetchVersion(t, 0, func(t *testing.T, version int16) {
 		if version > codec.MaxVersion(codec.KeyShareAcknowledge) {
-			t.Fatalf("EndSession answers a fetch with a ShareAcknowledge of the same version, and there is no version %d of that", version)
+			t.Fatalf("EndSession answers a fetch with a ShareAcknowledge of the same version, and there is no version %d of that",
+				version)
 		}
+
 		fetch := sampleFetch()
 		frame, body := fetchFrame(fetch, version)
 		ended := EndSession(&policy.Request{GroupID: fetch.GroupID, MemberID: fetch.MemberID}, frame, body, version)
 		var m codec.ShareAcknowledgeRequest
-		if outcome, problem := m.Decode(ended[body:], body, version); outcome != codec.Exact || m.ShareSessionEpoch != -1 {
+		if outcome, problem := m.Decode(ended[body:], body, version); outcome != codec.Exact ||
+			m.ShareSessionEpoch != -1 {
 			t.Errorf("EndSession wrote %x (%v), want a ShareAcknowledge with the epoch -1", ended, problem)
 		}
 	})

@@ -14,34 +14,35 @@ import (
 // ErrNotKafka means that a peer does not speak the Kafka protocol.
 var ErrNotKafka = errors.New("not the Kafka protocol")
 
-// NotKafka is the error for a peer that speaks another protocol.
-type NotKafka struct {
-	Kind, what string
-	From       relay.Side
+// NotKafkaError is the error for a peer that speaks another protocol.
+type NotKafkaError struct {
+	Kind, description string
+	From              relay.Side
 }
 
 // Error names the protocol and the peer.
-func (e *NotKafka) Error() string {
-	return fmt.Sprintf("%v: %s, from the %s", ErrNotKafka, e.what, e.From)
+func (e *NotKafkaError) Error() string {
+	return fmt.Sprintf("%v: %s, from the %s", ErrNotKafka, e.description, e.From)
 }
 
 // Unwrap returns ErrNotKafka, which decides under which reason the end is counted.
-func (e *NotKafka) Unwrap() error { return ErrNotKafka }
+func (e *NotKafkaError) Unwrap() error { return ErrNotKafka }
 
 // Sniff checks the first four bytes from a peer, and returns an error if they belong to another protocol.
-func Sniff(first []byte, from relay.Side) error {
-	if protocol, what := codec.Foreign(first); protocol != "" {
+func Sniff(prefix []byte, from relay.Side) error {
+	if protocol, description := codec.Foreign(prefix); protocol != "" {
 		if protocol == "TLS" {
-			what += map[relay.Side]string{
+			description += map[relay.Side]string{
 				relay.Client: " (name a certificate in listen.tls, or have clients use security.protocol=PLAINTEXT or SASL_PLAINTEXT)",
 				relay.Broker: " (write upstream.tls.enabled: true)",
 			}[from]
 		}
 		if protocol == "PROXY" && from == relay.Client {
-			what += " for this address (listen.proxy_protocol.trusted_networks)"
+			description += " for this address (listen.proxy_protocol.trusted_networks)"
 		}
-		return &NotKafka{strings.ToLower(protocol), what, from}
+		return &NotKafkaError{Kind: strings.ToLower(protocol), description: description, From: from}
 	}
+
 	return nil
 }
 

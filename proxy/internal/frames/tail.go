@@ -15,88 +15,101 @@ type endpoint struct {
 	tags     []byte // the tagged fields, unchanged
 }
 
-func (e *endpoint) address() (int32, *string, *int32) { return e.id, &e.host, &e.port }
+func (e *endpoint) addressFields() (int32, *string, *int32) { return e.id, &e.host, &e.port }
 
-// tail is the end of a Produce, Fetch or ShareFetch answer: the node endpoints and the other top-level tagged fields.
-type tail struct {
+// responseTail is the end of a Produce, Fetch or ShareFetch answer: the node endpoints and the other top-level tagged
+// fields.
+type responseTail struct {
 	inTag     bool // the endpoints are in tag 0; in ShareFetch, they are an array before the tags
 	endpoints []endpoint
-	others    []tagged
+	otherTags []taggedField
 }
 
-type tagged struct {
+type taggedField struct {
 	tag   int
 	value []byte
 }
 
 // readTail reads the end of an answer. Bytes that are left over are an error, because they could contain a broker's
 // address.
-func readTail(key int16, p []byte) (*tail, error) {
-	t := &tail{inTag: key != codec.KeyShareFetch} // stays on the stack as long as this function is inlined
-	return t, t.read(p)
+func readTail(key int16, p []byte) (*responseTail, error) {
+	t := &responseTail{inTag: key != codec.KeyShareFetch} // stays on the stack as long as this function is inlined
+	return t, t.decodeFrom(p)
 }
 
-func (t *tail) read(p []byte) error {
-	s := &scanner{p: p}
+func (t *responseTail) decodeFrom(p []byte) error {
+	s := &scanner{buf: p}
 	if !t.inTag {
 		t.readEndpoints(s)
 	}
-	s.tags(func(tag, size int) bool {
+
+	s.readTaggedFields(func(tag, size int) bool {
 		if t.inTag && tag == 0 {
 			t.readEndpoints(s)
 			return true
 		}
-		t.others = append(t.others, tagged{tag, s.take(size)})
+		t.otherTags = append(t.otherTags, taggedField{tag: tag, value: s.readBytes(size)})
 		return true
 	})
-	if s.err == nil && s.at != len(p) {
-		s.err = fmt.Errorf("%w: %d bytes left after the body", ErrBad, len(p)-s.at)
+
+	if s.err == nil && s.pos != len(p) {
+		s.err = fmt.Errorf("%w: %d bytes left after the body", ErrBadFrame, len(p)-s.pos)
 	}
 	return s.err
 }
 
-func (t *tail) readEndpoints(s *scanner) {
-	for range s.count() {
-		e := endpoint{id: s.int32(), host: string(s.text()), port: s.int32(), rack: s.text()}
-		start := s.at
-		s.tags(nil)
+func (t *responseTail) readEndpoints(s *scanner) {
+	for range s.readCompactArrayLen() {
+		e := endpoint{
+			id:   s.readInt32(),
+			host: string(s.readCompactString()),
+			port: s.readInt32(),
+			rack: s.readCompactString(),
+		}
+
+		start := s.pos
+		s.readTaggedFields(nil)
 		if s.err != nil {
 			return
 		}
-		e.tags = s.p[start:s.at]
+
+		e.tags = s.buf[start:s.pos]
 		t.endpoints = append(t.endpoints, e)
 	}
 }
 
-// append writes the tail with a filler tag of the given size. 0 means no filler.
-func (t *tail) append(dst []byte, filler int) []byte {
-	n := len(t.others)
+// appendTo writes the tail with a filler tag of the given size. 0 means no filler.
+func (t *responseTail) appendTo(dst []byte, fillerSize int) []byte {
+	n := len(t.otherTags)
 	if t.inTag && len(t.endpoints) > 0 {
 		n++
 	}
-	if filler > 0 {
+	if fillerSize > 0 {
 		n++
 	}
 	if !t.inTag {
 		dst = t.appendEndpoints(dst)
 	}
+
 	dst = binary.AppendUvarint(dst, uint64(n))
 	if t.inTag && len(t.endpoints) > 0 {
 		value := t.appendEndpoints(nil)
 		dst = append(binary.AppendUvarint(append(dst, 0), uint64(len(value))), value...)
 	}
+
 	last := fillerTag
-	for _, o := range t.others {
+	for _, o := range t.otherTags {
 		dst = append(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(o.tag)), uint64(len(o.value))), o.value...)
 		last = max(last, o.tag+1)
 	}
-	if filler > 0 {
-		dst = appendFiller(dst, last, filler)
+
+	if fillerSize > 0 {
+		dst = appendFiller(dst, last, fillerSize)
 	}
 	return dst
 }
 
-func (t *tail) appendEndpoints(dst []byte) []byte {
+func (t *responseTail) appendEndpoints(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(t.endpoints)+1))
 	for _, e := range t.endpoints {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(e.id))
@@ -109,6 +122,7 @@ func (t *tail) appendEndpoints(dst []byte) []byte {
 		}
 		dst = append(dst, e.tags...)
 	}
+
 	return dst
 }
 
@@ -132,21 +146,23 @@ func appendFiller(dst []byte, tag, size int) []byte {
 	return dst
 }
 
-// fit writes the tail in exactly size bytes. It adds a filler, or drops the endpoints if they do not fit. It returns
-// false if that fails, too.
-func (t *tail) fit(size int) ([]byte, bool) {
+// encodeToExactSize writes the tail in exactly size bytes. It adds a filler, or drops the endpoints if they do not fit.
+// It returns false if that fails, too.
+func (t *responseTail) encodeToExactSize(size int) ([]byte, bool) {
 	for {
-		p := t.append(nil, 0)
+		p := t.appendTo(nil, 0)
 		gap := size - len(p)
 		if gap == 0 {
 			return p, true
 		}
+
 		for filler := gap; filler >= max(2, gap-1); filler-- { // the count of fields may take one more byte
-			p = t.append(nil, filler)
+			p = t.appendTo(nil, filler)
 			if len(p) == size {
 				return p, true
 			}
 		}
+
 		if len(t.endpoints) == 0 {
 			return nil, false
 		}

@@ -13,32 +13,39 @@ type Topics interface {
 	Confirm(id codec.UUID)
 }
 
-// confirms reports whether the error code of a partition shows that its topic exists, and that the client may use it.
-// Brokers check both before they look at the leader or at the records.
-func confirms(code int16) bool {
+// codeConfirmsTopic reports whether the error code of a partition shows that its topic exists, and that the client may
+// use it. Brokers check both before they look at the leader or at the records.
+func codeConfirmsTopic(code int16) bool {
 	const notLeaderOrFollower, invalidRecordState = 6, 121
 	return code == 0 || code == notLeaderOrFollower || code == invalidRecordState
 }
 
-func (a *Response) confirm(id codec.UUID) {
-	if a.Topics != nil {
-		a.Topics.Confirm(id)
+func (response *Response) confirm(id codec.UUID) {
+	if response.Topics != nil {
+		response.Topics.Confirm(id)
 	}
 }
 
-// AskTopicNames returns the frame of a Metadata request for topics by their ids. version must be 12 or higher. A nil
-// clientID is null.
-func AskTopicNames(version int16, correlationID int32, clientID []byte, ids []codec.UUID) []byte {
-	header := codec.RequestHeader{Version: 2, APIKey: codec.KeyMetadata, APIVersion: version, CorrelationID: correlationID, ClientID: clientID}
+// EncodeTopicNamesRequest returns the frame of a Metadata request for topics by their ids. version must be 12 or
+// higher. A nil clientID is null.
+func EncodeTopicNamesRequest(version int16, correlationID int32, clientID []byte, ids []codec.UUID) []byte {
+	header := codec.RequestHeader{
+		Version:       2,
+		APIKey:        codec.KeyMetadata,
+		APIVersion:    version,
+		CorrelationID: correlationID,
+		ClientID:      clientID,
+	}
+
 	m := kmsg.MetadataRequest{Version: version}
 	for _, id := range ids {
 		m.Topics = append(m.Topics, kmsg.MetadataRequestTopic{TopicID: id})
 	}
-	return sized(m.AppendTo(header.Append(make([]byte, 4))))
+	return setSizePrefix(m.AppendTo(header.Append(make([]byte, 4))))
 }
 
-// AskCluster returns the frame of a Metadata request without topics.
-func AskCluster(version int16, correlationID int32, clientID []byte) []byte {
+// EncodeClusterIDRequest returns the frame of a Metadata request without topics.
+func EncodeClusterIDRequest(version int16, correlationID int32, clientID []byte) []byte {
 	m := &kmsg.MetadataRequest{Version: version, Topics: []kmsg.MetadataRequestTopic{}}
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(string(clientID))).AppendRequest(nil, m, correlationID)
 }
@@ -49,16 +56,18 @@ type TopicName struct {
 	Err  error  // the broker's error; a topic without a leader has both
 }
 
-// ReadTopicNames reads the answer to AskTopicNames.
+// ReadTopicNames reads the answer to EncodeTopicNamesRequest.
 func ReadTopicNames(frame []byte, version int16) (map[codec.UUID]TopicName, error) {
-	body, err := ResponseBodyOffset(frame, codec.KeyMetadata, version)
+	bodyOffset, err := ResponseBodyOffset(frame, codec.KeyMetadata, version)
 	if err != nil {
 		return nil, err
 	}
+
 	m := kmsg.NewPtrMetadataResponse()
-	if err := readStrict(m, version, frame[body:]); err != nil {
+	if err := decodeStrictly(m, version, frame[bodyOffset:]); err != nil {
 		return nil, err
 	}
+
 	found := make(map[codec.UUID]TopicName, len(m.Topics))
 	for _, t := range m.Topics {
 		topic := TopicName{Err: kerr.ErrorForCode(t.ErrorCode)}
@@ -69,5 +78,6 @@ func ReadTopicNames(frame []byte, version int16) (map[codec.UUID]TopicName, erro
 			found[id] = topic
 		}
 	}
+
 	return found, nil
 }

@@ -16,10 +16,10 @@ type message interface {
 }
 
 // ackResponsePool reuses decoded responses. On the stack, they would add to the memory of every idle connection.
-var verdicts = sync.Pool{New: func() any { return new(codec.ShareAcknowledgeResponse) }}
+var ackResponsePool = sync.Pool{New: func() any { return new(codec.ShareAcknowledgeResponse) }}
 
-// onWire returns m with the encoding of a ShareAcknowledge, or of a TxnShareAcknowledge.
-func onWire(m *codec.ShareAcknowledgeResponse, txn bool) message {
+// asWireMessage returns m with the encoding of a ShareAcknowledge, or of a TxnShareAcknowledge.
+func asWireMessage(m *codec.ShareAcknowledgeResponse, txn bool) message {
 	if txn {
 		return (*codec.TxnShareAcknowledgeResponse)(m)
 	}
@@ -27,53 +27,64 @@ func onWire(m *codec.ShareAcknowledgeResponse, txn bool) message {
 }
 
 // acknowledged edits the answer to a ShareAcknowledge or a TxnShareAcknowledge.
-func (a *Response) acknowledged(frame []byte, body int) ([]byte, error) {
-	m := verdicts.Get().(*codec.ShareAcknowledgeResponse)
-	defer verdicts.Put(m)
-	wire := onWire(m, a.Key != codec.KeyShareAcknowledge)
-	outcome, problem := wire.Decode(frame[body:], body, a.Version)
-	if err := readable(outcome, problem); err != nil {
+func (response *Response) acknowledged(frame []byte, bodyOffset int) ([]byte, error) {
+	m := ackResponsePool.Get().(*codec.ShareAcknowledgeResponse)
+	defer ackResponsePool.Put(m)
+
+	wire := asWireMessage(m, response.Key != codec.KeyShareAcknowledge)
+	outcome, problem := wire.Decode(frame[bodyOffset:], bodyOffset, response.Version)
+	if err := requireReadable(outcome, problem); err != nil {
 		return nil, err
 	}
-	a.Reply.ErrorCode = m.ErrorCode
-	a.Reply.ErrorMessage = string(m.ErrorMessage)
-	a.Reply.LockTimeoutMs = m.AcquisitionLockTimeoutMs
-	a.ThrottleMs = m.ThrottleTimeMs
-	if a.Collect || a.Topics != nil {
-		a.results(m.Responses)
+
+	response.Reply.ErrorCode = m.ErrorCode
+	response.Reply.ErrorMessage = string(m.ErrorMessage)
+	response.Reply.LockTimeoutMs = m.AcquisitionLockTimeoutMs
+	response.ThrottleMs = m.ThrottleTimeMs
+
+	if response.Collect || response.Topics != nil {
+		response.results(m.Responses)
 	}
 	if m.NodeEndpoints.Len() == 0 && outcome == codec.Exact {
 		return nil, nil
 	}
-	m.NodeEndpoints = a.endpoints(m.NodeEndpoints)
-	m.Responses = a.leaderless(m.Responses)
-	return sized(wire.Append(append(make([]byte, 0, len(frame)+64), frame[:body]...), a.Version)), nil
+
+	m.NodeEndpoints = response.endpoints(m.NodeEndpoints)
+	m.Responses = response.leaderless(m.Responses)
+	return setSizePrefix(wire.Append(append(make([]byte, 0, len(frame)+64), frame[:bodyOffset]...), response.Version)),
+		nil
 }
 
 // results reads the result for each partition.
-func (a *Response) results(topics codec.Array[codec.AckResultTopic]) {
+func (response *Response) results(topics codec.Array[codec.AckResultTopic]) {
 	for topic := range topics.All() {
 		confirmed := false
 		for p := range topic.Partitions.All() {
-			confirmed = confirmed || confirms(p.ErrorCode)
-			if a.Collect {
-				a.Reply.Partitions = append(a.Reply.Partitions,
-					policy.PartitionResult{TopicID: topic.TopicID, Partition: p.PartitionIndex, ErrorCode: p.ErrorCode, ErrorMessage: string(p.ErrorMessage)})
+			confirmed = confirmed || codeConfirmsTopic(p.ErrorCode)
+			if response.Collect {
+				response.Reply.Partitions = append(response.Reply.Partitions,
+					policy.PartitionResult{
+						TopicID:      topic.TopicID,
+						Partition:    p.PartitionIndex,
+						ErrorCode:    p.ErrorCode,
+						ErrorMessage: string(p.ErrorMessage),
+					})
 			}
 		}
+
 		if confirmed {
-			a.confirm(topic.TopicID)
+			response.confirm(topic.TopicID)
 		}
 	}
 }
 
 // endpoints returns the endpoints to advertise instead of in.
-func (a *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[codec.NodeEndpoint]) {
+func (response *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[codec.NodeEndpoint]) {
 	for e := range in.All() {
-		a.Cluster.Meet(e.NodeID, string(e.Host), e.Port)
+		response.Cluster.LearnBroker(e.NodeID, string(e.Host), e.Port)
 	}
 	for e := range in.All() {
-		if host, port, ok := a.locate(e.NodeID, string(e.Host), e.Port); ok {
+		if host, port, ok := response.locate(e.NodeID, string(e.Host), e.Port); ok {
 			e.Host = []byte(host)
 			e.Port = port
 			out.Append(e)
@@ -83,14 +94,15 @@ func (a *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Arra
 }
 
 // leaderless resets the current leader of each partition whose leader was removed from the endpoints.
-func (a *Response) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.Array[codec.AckResultTopic]) {
-	if len(a.Removed) == 0 {
+func (response *Response) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.Array[codec.AckResultTopic]) {
+	if len(response.Removed) == 0 {
 		return in
 	}
+
 	for topic := range in.All() {
 		var partitions codec.Array[codec.AckResult]
 		for p := range topic.Partitions.All() {
-			if slices.Contains(a.Removed, p.CurrentLeader.LeaderID) {
+			if slices.Contains(response.Removed, p.CurrentLeader.LeaderID) {
 				// the tags of the leader stay
 				p.CurrentLeader.LeaderID = -1
 				p.CurrentLeader.LeaderEpoch = -1
@@ -100,17 +112,18 @@ func (a *Response) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.A
 		topic.Partitions = partitions
 		out.Append(topic)
 	}
+
 	return out
 }
 
-// readable returns an error for a message that cannot be read. A tolerated message can be read, but other readers may
-// find more in it than we do. So only the parts that we have read are sent on.
-func readable(outcome codec.Outcome, problem *codec.Problem) error {
+// requireReadable returns an error for a message that cannot be read. A tolerated message can be read, but other
+// readers may find more in it than we do. So only the parts that we have read are sent on.
+func requireReadable(outcome codec.Outcome, problem *codec.Problem) error {
 	switch outcome {
 	case codec.Anomalous:
 		return problem
 	case codec.Opaque:
-		return fmt.Errorf("%w: no version that is read", ErrBad)
+		return fmt.Errorf("%w: no version that is read", ErrBadFrame)
 	}
 	return nil
 }

@@ -15,25 +15,33 @@ import (
 // ReadVersions reads the answer to an ApiVersions request of the given version. The Version of the result says which
 // version the answer has.
 func ReadVersions(body []byte, version int16) (*kmsg.ApiVersionsResponse, error) {
-	a := kmsg.NewPtrApiVersionsResponse()
+	resp := kmsg.NewPtrApiVersionsResponse()
 	if len(body) >= 2 && int16(binary.BigEndian.Uint16(body)) == kerr.UnsupportedVersion.Code {
 		version = 0 // a broker that does not know the requested version responds in version 0
 	}
-	return a, readStrict(a, min(version, a.MaxVersion()), body)
+	return resp, decodeStrictly(resp, min(version, resp.MaxVersion()), body)
 }
 
-// Clamp limits the versions that an ApiVersions answer offers. For each key, offer gets the highest version in the answer and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp was read from the body of frame, which begins at bodyOffset.
-func Clamp(frame []byte, body int, a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) []byte {
-	if !clamp(a, offer) {
+// ClampVersions limits the versions that an ApiVersions answer offers. For each key, offer gets the highest version in
+// the answer and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp was
+// read from the body of frame, which begins at bodyOffset.
+func ClampVersions(
+	frame []byte,
+	bodyOffset int,
+	resp *kmsg.ApiVersionsResponse,
+	offer func(key, highest int16) int16,
+) []byte {
+	if !clampAPIVersions(resp, offer) {
 		return nil
 	}
-	return sized(a.AppendTo(append(make([]byte, 0, len(frame)), frame[:body]...)))
+	return setSizePrefix(resp.AppendTo(append(make([]byte, 0, len(frame)), frame[:bodyOffset]...)))
 }
 
-// clamp limits the versions in resp, leaves out each API that then has none, and reports whether anything has changed.
-func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (changed bool) {
+// clampAPIVersions limits the versions in resp, leaves out each API that then has none, and reports whether anything
+// has changed.
+func clampAPIVersions(resp *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (changed bool) {
 	var kept []kmsg.ApiVersionsResponseApiKey
-	for _, k := range a.ApiKeys {
+	for _, k := range resp.ApiKeys {
 		if highest := offer(k.ApiKey, k.MaxVersion); highest != k.MaxVersion {
 			k.MaxVersion = highest
 			changed = true
@@ -44,18 +52,27 @@ func clamp(a *kmsg.ApiVersionsResponse, offer func(key, highest int16) int16) (c
 		}
 		kept = append(kept, k)
 	}
-	a.ApiKeys = kept
+
+	resp.ApiKeys = kept
 	return changed
 }
 
 // VersionsServed reports whether the body of an ApiVersions answer has no error. The code comes first in every version.
 func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndian.Uint16(body) == 0 }
 
-// ClampNewer is ClampVersions for a version that ReadVersions cannot read. Every version so far begins with the error code and the list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's list. ok is false unless the list looks like a broker's: no key and no lowest version is negative, and it offers ApiVersions itself.
-func ClampNewer(frame []byte, body int, offer func(key, highest int16) int16) (keys []kmsg.ApiVersionsResponseApiKey, instead []byte, ok bool) {
-	s := scanner{p: frame, at: body}
-	s.int16() // error code
-	s.each(func() { s.skip(3 * 2) })
+// ClampNewerVersions is ClampVersions for a version that ReadVersions cannot read. Every version so far begins with the
+// error code and the list of keys, so only that list is read, and the rest stays as it is. It also returns the broker's
+// list. ok is false unless the list looks like a broker's: no key and no lowest version is negative, and it offers
+// ApiVersions itself.
+func ClampNewerVersions(
+	frame []byte,
+	bodyOffset int,
+	offer func(key, highest int16) int16,
+) (keys []kmsg.ApiVersionsResponseApiKey, rewritten []byte, ok bool) {
+	s := scanner{buf: frame, pos: bodyOffset}
+	s.readInt16() // error code
+	s.forEachElement(func() { s.skipBytes(3 * 2) })
+
 	if s.err != nil {
 		return nil, nil, false
 	}
@@ -63,22 +80,28 @@ func ClampNewer(frame []byte, body int, offer func(key, highest int16) int16) (k
 	// With the end of a known version, kmsg can read and write the list.
 	const known = 3
 	const knownEnd = "\x00\x00\x00\x00\x00" // no throttle time, no tags
-	a := kmsg.NewPtrApiVersionsResponse()
-	if readStrict(a, known, append(slices.Clone(frame[body:s.at]), knownEnd...)) != nil {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	if decodeStrictly(resp, known, append(slices.Clone(frame[bodyOffset:s.pos]), knownEnd...)) != nil {
 		return nil, nil, false
 	}
-	keys = a.ApiKeys
-	nonsense := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey < 0 || k.MinVersion < 0 })
-	listsItself := slices.ContainsFunc(apiversions.Usable(keys), func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == codec.KeyApiVersions })
+
+	keys = resp.ApiKeys
+	nonsense := slices.ContainsFunc(keys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey < 0 || k.MinVersion < 0
+	})
+	listsItself := slices.ContainsFunc(apiversions.Usable(keys), func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey == codec.KeyApiVersions
+	})
 	if nonsense || !listsItself {
 		return nil, nil, false
 	}
-	if !clamp(a, offer) {
+	if !clampAPIVersions(resp, offer) {
 		return keys, nil, true
 	}
-	instead = a.AppendTo(slices.Clone(frame[:body]))
-	instead = append(instead[:len(instead)-len(knownEnd)], frame[s.at:]...)
-	return keys, sized(instead), true
+
+	rewritten = resp.AppendTo(slices.Clone(frame[:bodyOffset]))
+	rewritten = append(rewritten[:len(rewritten)-len(knownEnd)], frame[s.pos:]...)
+	return keys, setSizePrefix(rewritten), true
 }
 
 // softwareText is what brokers accept as the name and the version of a client's software.
@@ -96,8 +119,9 @@ func ClientSoftware(body []byte, apiVersion int16) (name, version string, ok boo
 		err := m.ReadFrom(body)
 		return m.ClientSoftwareName, m.ClientSoftwareVersion, err == nil
 	}
-	s := scanner{p: body}
-	name = string(s.text())
-	version = string(s.text())
+
+	s := scanner{buf: body}
+	name = string(s.readCompactString())
+	version = string(s.readCompactString())
 	return name, version, s.err == nil && softwareText.MatchString(name) && softwareText.MatchString(version)
 }

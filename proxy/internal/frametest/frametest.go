@@ -33,6 +33,7 @@ func Golden(t testing.TB) []Frame {
 	for _, err := os.Stat(dir); err != nil && len(dir) < 99; _, err = os.Stat(dir) {
 		dir = filepath.Join("..", dir)
 	}
+
 	var all []Frame
 	for name, atLeast := range map[string]int{"vectors.json": 60, "frames.json": 80} {
 		text, err := os.ReadFile(filepath.Join(dir, name))
@@ -45,6 +46,7 @@ func Golden(t testing.TB) []Frame {
 		}
 		all = append(all, file.Vectors...)
 	}
+
 	for i := range all {
 		var err error
 		if all[i].Bytes, err = hex.DecodeString(all[i].Hex); err != nil {
@@ -87,17 +89,20 @@ func Randomize(rnd *rand.Rand, v reflect.Value, anyOf func() Broker) {
 			}
 			return
 		}
+
 		for i := range v.NumField() {
 			if v.Type().Field(i).Name != "Version" {
 				Randomize(rnd, v.Field(i), anyOf)
 			}
 		}
+
 		if typ := v.FieldByName("EndpointType"); typ.IsValid() {
 			typ.SetInt(1 + rnd.Int64N(2)) // 1: brokers; 2: controllers
 		}
 		if id := v.FieldByName("LeaderID"); id.IsValid() {
 			id.SetInt(int64(anyOf().ID))
 		}
+
 		if h := v.FieldByName("Host"); h.IsValid() {
 			b := anyOf()
 			v.FieldByName("NodeID").SetInt(int64(b.ID))

@@ -27,17 +27,20 @@ func TestAgeAcrossRenewals(t *testing.T) {
 	if got := s.Ages(); len(got) != 0 {
 		t.Errorf("a claim without a delivery has an age: %+v", got)
 	}
-	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
+
+	m.RecordDeliveries(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
 	for range 60 {
 		*now = now.Add(20 * time.Second)
 		renew := accepts(*now, 4, 4)
 		renew.Decision.Partitions[0].Pieces[0].Forwarded = policy.Renew
 		m.Settle(renew)
 	}
+
 	want("renewed", 20*time.Minute)
 	*now = now.Add(time.Minute)
 	want("expired", 0)
 	c.End(policy.ConnectionClosed, nil)
+
 	if got := s.Ages(); len(got) != 0 {
 		t.Errorf("ages after the end of the connection: got %+v, want none", got)
 	}
@@ -50,10 +53,11 @@ func TestNoPrincipalHidesTheAgesOfAnother(t *testing.T) {
 	for i := range 100 {
 		many := answer(*now, delivery)
 		many.Client = &policy.Client{Conn: &policy.Conn{ID: "c-2"}, Principal: policy.Principal{Name: "User:bob"}}
-		s.Connection().Member(fmt.Append(nil, "bob-", i), []byte("m")).Deliver(many)
+		s.Connection().Member(fmt.Append(nil, "bob-", i), []byte("m")).RecordDeliveries(many)
 	}
+
 	*now = now.Add(time.Second)
-	s.Connection().Member([]byte("alice"), []byte("m")).Deliver(answer(*now, delivery))
+	s.Connection().Member([]byte("alice"), []byte("m")).RecordDeliveries(answer(*now, delivery))
 	if got := s.Ages(); got[0].Group != "alice" && got[1].Group != "alice" {
 		t.Errorf("first two ages: got %+v, want alice among them", got[:2])
 	}
@@ -71,7 +75,10 @@ func TestUnansweredExpiry(t *testing.T) {
 	for name, answers := range map[string]func(m, elsewhere *Member, now time.Time){
 		"acknowledges": func(m, _ *Member, _ time.Time) { m.Held(nil, acknowledged) },
 		"acknowledges to another broker": func(_, elsewhere *Member, now time.Time) {
-			elsewhere.Deliver(answer(now, Delivery{Partition: policy.PartitionID{Topic: at.Topic, Index: at.Index + 1}, Ranges: []Range{{Count: 1}}}))
+			elsewhere.RecordDeliveries(answer(now, Delivery{
+				Partition: policy.PartitionID{Topic: at.Topic, Index: at.Index + 1},
+				Ranges:    []Range{{Count: 1}},
+			}))
 			elsewhere.Held(nil, acknowledged)
 		},
 		"closes its session": func(m, _ *Member, now time.Time) {
@@ -84,13 +91,15 @@ func TestUnansweredExpiry(t *testing.T) {
 		now := clock(s)
 		m := s.Connection().Member([]byte("g"), []byte("m"))
 		for range 2 { // a client library may fetch once more while its application hangs
-			m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
+			m.RecordDeliveries(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
 			*now = now.Add(5 * time.Minute)
 			s.Sweep()
 		}
+
 		if got := s.Ages()[0].Unanswered; got != 10*time.Minute-30*time.Second {
 			t.Errorf("Unanswered before it %s: got %v, want 9m30s", name, got)
 		}
+
 		answers(m, s.Connection().Member([]byte("g"), []byte("m")), *now)
 		if got := s.Ages()[0].Unanswered; got != 0 {
 			t.Errorf("Unanswered after it %s: got %v, want 0", name, got)
@@ -107,7 +116,8 @@ func TestAbsentMember(t *testing.T) {
 		other     *Member // the same member, over its connection to another broker
 		principal string
 	}
-	heartbeat := func(r rig) { r.NoteHeartbeat(r.principal, "g", "m") }
+
+	heartbeat := func(r rig) { r.RecordHeartbeat(r.principal, "g", "m") }
 	for name, c := range map[string]struct {
 		end     policy.LapseReason
 		settles bool
@@ -121,16 +131,18 @@ func TestAbsentMember(t *testing.T) {
 		"it had given up the fetch": {end: policy.ConnectionClosed, atOnce: true, then: heartbeat},
 		"the broker has closed":     {end: policy.BrokerClosed, then: heartbeat},
 		"it connects again": {end: policy.ConnectionClosed, then: func(r rig) {
-			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest(r.principal, aFetch)
+			r.Connection().Member([]byte("g"), []byte("m")).RecordRequest(r.principal, aFetch)
 			heartbeat(r)
 		}},
 		"it fetches from another broker": {end: policy.ConnectionClosed, then: func(r rig) {
-			r.other.NoteRequest(r.principal, aFetch)
+			r.other.RecordRequest(r.principal, aFetch)
 			heartbeat(r)
 		}},
-		"a stranger sends its heartbeats": {end: policy.ConnectionClosed, then: func(r rig) { r.NoteHeartbeat("User:mallory", "g", "m") }},
+		"a stranger sends its heartbeats": {end: policy.ConnectionClosed, then: func(r rig) {
+			r.RecordHeartbeat("User:mallory", "g", "m")
+		}},
 		"a stranger fetches in its name": {end: policy.ConnectionClosed, want: 5 * time.Minute, then: func(r rig) {
-			r.Connection().Member([]byte("g"), []byte("m")).NoteRequest("User:mallory", aFetch)
+			r.Connection().Member([]byte("g"), []byte("m")).RecordRequest("User:mallory", aFetch)
 			heartbeat(r)
 		}},
 	} {
@@ -138,26 +150,30 @@ func TestAbsentMember(t *testing.T) {
 		now := clock(s)
 		delivered := answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}})
 		r := rig{s, s.Connection().Member([]byte("g"), []byte("m")), delivered.Client.Principal.Name}
-		r.other.NoteRequest(r.principal, aFetch)
+		r.other.RecordRequest(r.principal, aFetch)
 		connection := s.Connection()
 		m := connection.Member([]byte("g"), []byte("m"))
-		m.Deliver(delivered)
+		m.RecordDeliveries(delivered)
+
 		if c.settles {
 			m.Settle(accepts(*now, 0, 9))
 		}
 		if !c.atOnce {
 			*now = now.Add(time.Second)
 		}
+
 		connection.End(c.end, nil)
 		for range 60 {
 			*now = now.Add(5 * time.Second)
 			c.then(r)
 			s.Sweep()
 		}
+
 		var got time.Duration
 		for _, age := range s.Ages() {
 			got = max(got, age.Absent)
 		}
+
 		if got != c.want || s.NeedsHeartbeats() != (c.want > 0) {
 			t.Errorf("%s: absent for %v, want %v; needs heartbeats: %v", name, got, c.want, s.NeedsHeartbeats())
 		}
@@ -177,16 +193,19 @@ func TestMemberThatHasLostRecordsIsOverdue(t *testing.T) {
 		now := clock(s)
 		c := s.Connection()
 		m := c.Member([]byte("g"), []byte("m"))
-		m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
+		m.RecordDeliveries(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
 		*now = now.Add(time.Second)
 		lose(c, m, now)
-		if got := s.Holds(); len(got) != 1 || !got[0].Overdue || got[0].Records != 0 {
+
+		if got := s.Holders(); len(got) != 1 || !got[0].Overdue || got[0].Records != 0 {
 			t.Errorf("%s: got %+v, want an overdue member without records", name, got)
 		}
+
 		c.End(policy.ConnectionClosed, nil)
 		*now = now.Add(2 * sessionTimeout)
 		s.Sweep()
-		if got := s.Holds(); len(got) > 0 {
+
+		if got := s.Holders(); len(got) > 0 {
 			t.Errorf("%s: got %+v long after its end, want nothing", name, got)
 		}
 	}
@@ -202,29 +221,38 @@ func TestMemberIsOverdueUntilItsWorkIsOver(t *testing.T) {
 		r.Topics.Append(topic)
 		return r
 	}
+
 	for name, c := range map[string]struct {
 		sends []*policy.Request
 		want  int
 	}{
-		"nothing":             {nil, 1},
-		"one Accept":          {[]*policy.Request{acknowledging(policy.Accept, 0, 0)}, 1},
-		"a Renew of all":      {[]*policy.Request{acknowledging(policy.Renew, 0, 9)}, 1},
-		"all Accepts in turn": {[]*policy.Request{acknowledging(policy.Accept, 0, 0), acknowledging(policy.Accept, 1, 9)}, 0},
-		"other offsets":       {[]*policy.Request{acknowledging(policy.Accept, 10, 99)}, 1},
-		"the same twice":      {[]*policy.Request{acknowledging(policy.Accept, 2, 7), acknowledging(policy.Accept, 2, 7)}, 1},
-		"a fetch":             {[]*policy.Request{acknowledging(policy.Accept, 0, 0), aFetch}, 0},
+		"nothing":        {nil, 1},
+		"one Accept":     {[]*policy.Request{acknowledging(policy.Accept, 0, 0)}, 1},
+		"a Renew of all": {[]*policy.Request{acknowledging(policy.Renew, 0, 9)}, 1},
+		"all Accepts in turn": {
+			[]*policy.Request{acknowledging(policy.Accept, 0, 0), acknowledging(policy.Accept, 1, 9)},
+			0,
+		},
+		"other offsets": {[]*policy.Request{acknowledging(policy.Accept, 10, 99)}, 1},
+		"the same twice": {
+			[]*policy.Request{acknowledging(policy.Accept, 2, 7), acknowledging(policy.Accept, 2, 7)},
+			1,
+		},
+		"a fetch": {[]*policy.Request{acknowledging(policy.Accept, 0, 0), aFetch}, 0},
 	} {
 		s := New(0, nil)
 		now := clock(s)
 		cut := s.Connection()
 		delivered := answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}})
-		cut.Member([]byte("g"), []byte("m")).Deliver(delivered)
+		cut.Member([]byte("g"), []byte("m")).RecordDeliveries(delivered)
 		cut.End(policy.ConnectionClosed, nil) // at once
+
 		m := s.Connection().Member([]byte("g"), []byte("m"))
 		for _, r := range c.sends {
-			m.NoteRequest(delivered.Client.Principal.Name, r)
+			m.RecordRequest(delivered.Client.Principal.Name, r)
 		}
-		if got := s.Holds(); len(got) != c.want {
+
+		if got := s.Holders(); len(got) != c.want {
 			t.Errorf("after %s: got %+v, want %d overdue members", name, got, c.want)
 		}
 	}
@@ -234,13 +262,14 @@ func TestRefusedAcknowledgementsEndTheWork(t *testing.T) {
 	s := New(0, nil)
 	now := clock(s)
 	m := s.Connection().Member([]byte("g"), []byte("m"))
-	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 1, Count: 1}}}))
+	m.RecordDeliveries(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 1, Count: 1}}}))
 	*now = now.Add(31 * time.Second)
+
 	for offset, want := range []int{1, 0} {
 		late := accepts(*now, int64(offset), int64(offset))
 		late.Reply.Partitions[0].ErrorCode = kerr.InvalidRecordState.Code
 		m.Settle(late)
-		if got := s.Holds(); len(got) != want {
+		if got := s.Holders(); len(got) != want {
 			t.Errorf("after the late Accept of offset %d: got %+v, want %d overdue members", offset, got, want)
 		}
 	}

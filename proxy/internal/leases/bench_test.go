@@ -19,16 +19,18 @@ func BenchmarkRound(b *testing.B) {
 	topics.Append(acknowledges(at, 0, math.MaxInt64))
 	o := accepts(time.Now(), 0, math.MaxInt64)
 	b.ReportAllocs()
+
 	for i := int64(0); b.Loop(); i += 100 {
 		a.Reset(alice, time.Now())
 		a.Lock = time.Minute
 		a.Begin(at, nil)
 		a.Add(Range{i, i + 99, 1})
-		m.Deliver(&a)
+		m.RecordDeliveries(&a)
 		found = m.Held(found[:0], topics)
 		o.Request.Received = time.Now()
 		m.Settle(o)
 	}
+
 	if len(found) != 1 {
 		b.Fatalf("held: got %+v, want one element", found)
 	}
@@ -40,9 +42,15 @@ func BenchmarkRecords(b *testing.B) {
 	m := s.Connection().Member([]byte("group"), []byte("member"))
 	p := records(0, 99, 1<<10)
 	b.ReportAllocs()
+
 	for b.Loop() {
 		now := time.Now()
-		m.Deliver(&FetchResult{Client: alice, At: now, Lock: time.Minute, Partitions: []Delivery{{Partition: at, Ranges: []Range{{0, 99, 1}}, Records: p}}})
+		m.RecordDeliveries(&FetchResult{
+			Client:     alice,
+			At:         now,
+			Lock:       time.Minute,
+			Partitions: []Delivery{{Partition: at, Ranges: []Range{{0, 99, 1}}, Records: p}},
+		})
 		m.Settle(accepts(now, 0, 99))
 	}
 }

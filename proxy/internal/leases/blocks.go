@@ -9,32 +9,33 @@ import (
 
 // Pooled blocks have eight sizes for each power of two, so at most an eighth of a block is unused.
 const (
-	stepBits   = 3
-	leastBlock = 1 << 7
-	mostBits   = 20 // larger blocks go to largeBlocks
+	stepBits      = 3
+	minBlockBytes = 1 << 7
+	maxPooledBits = 20 // larger blocks go to largeBlocks
 )
 
 // block is the memory for the record batches of a blob.
 type block struct{ bytes []byte }
 
-// blocks has a pool for each size. Most records are acknowledged soon, so without a pool each answer would quickly become
-// garbage.
-var blocks [(mostBits + 1) << stepBits]sync.Pool
+// blockPools has a pool for each size. Most records are acknowledged soon, so without a pool each answer would quickly
+// become garbage.
+var blockPools [(maxPooledBits + 1) << stepBits]sync.Pool
 
-// poolOf returns the pool for n bytes, and the size of its blocks. Above the largest size, it returns nil and n.
-func poolOf(n int) (pool *sync.Pool, size int) {
-	if n > 1<<mostBits {
+// blockPoolForSize returns the pool for n bytes, and the size of its blocks. Above the largest size, it returns nil and
+// n.
+func blockPoolForSize(n int) (pool *sync.Pool, size int) {
+	if n > 1<<maxPooledBits {
 		return nil, n
 	}
-	last := max(n, leastBlock) - 1
+	last := max(n, minBlockBytes) - 1
 	shift := bits.Len(uint(last)) - 1 - stepBits
 	steps := last >> shift
-	return &blocks[shift<<stepBits+steps], (steps + 1) << shift
+	return &blockPools[shift<<stepBits+steps], (steps + 1) << shift
 }
 
 // newBlock returns an empty block with room for n bytes. It reuses no large block above maxBytes.
 func newBlock(n int, maxBytes int64) *block {
-	pool, size := poolOf(n)
+	pool, size := blockPoolForSize(n)
 	if pool != nil {
 		if b, ok := pool.Get().(*block); ok {
 			return b
@@ -45,10 +46,10 @@ func newBlock(n int, maxBytes int64) *block {
 	return &block{bytes: make([]byte, 0, size)}
 }
 
-// free ends the use of a block.
-func (b *block) free() {
+// returnToPool ends the use of a block.
+func (b *block) returnToPool() {
 	b.bytes = b.bytes[:0]
-	if pool, _ := poolOf(cap(b.bytes)); pool != nil {
+	if pool, _ := blockPoolForSize(cap(b.bytes)); pool != nil {
 		pool.Put(b)
 	} else {
 		largeBlocks.put(b)
@@ -83,6 +84,7 @@ func (w *weakBlocks) put(b *block) {
 func (w *weakBlocks) take(minBytes int, maxBytes int64) *block {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	for i, free := range slices.Backward(w.free) {
 		if free.size < minBytes || int64(free.size) > maxBytes {
 			continue

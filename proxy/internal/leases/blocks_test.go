@@ -22,16 +22,23 @@ func TestBlocksAreNotSharedWithReaders(t *testing.T) {
 			m := s.Connection().Member([]byte("g"), fmt.Append(nil, i))
 			for round := range int64(rounds) {
 				first, last := round*width, round*width+width-1
-				m.Deliver(answer(time.Now(), Delivery{Partition: at, Ranges: []Range{{First: first, Last: last, Count: 1}}, Records: records(first, last, 1<<10)}))
+				m.RecordDeliveries(answer(time.Now(), Delivery{
+					Partition: at,
+					Ranges:    []Range{{First: first, Last: last, Count: 1}},
+					Records:   records(first, last, 1<<10),
+				}))
+
 				var reading sync.WaitGroup
 				for range readers {
 					reading.Go(func() { readAll(t, m, first, last) })
 				}
+
 				m.Settle(accepts(time.Now(), first, last))
 				reading.Wait()
 			}
 		})
 	}
+
 	all.Wait()
 }
 
@@ -49,6 +56,7 @@ func readAll(t *testing.T, m *Member, first, last int64) {
 		}
 		got = append(got, r)
 	}
+
 	for _, r := range got {
 		if want := fmt.Sprint(r.Offset, strings.Repeat(" ", 1<<10)); string(r.Value) != want {
 			t.Errorf("value at offset %d: got %.20q, want %.20q", r.Offset, r.Value, want)
@@ -58,17 +66,17 @@ func readAll(t *testing.T, m *Member, first, last int64) {
 
 // TestBlockSizes: a block has room for what was asked, wastes little, and returns to the pool that it came from.
 func TestBlockSizes(t *testing.T) {
-	for n := 1; n <= 2<<mostBits; n += 1 + n/100 {
-		pool, size := poolOf(n)
-		again, same := poolOf(size)
-		if size < n || size > max(leastBlock, n+n/8) || again != pool || same != size {
+	for n := 1; n <= 2<<maxPooledBits; n += 1 + n/100 {
+		pool, size := blockPoolForSize(n)
+		again, same := blockPoolForSize(size)
+		if size < n || size > max(minBlockBytes, n+n/8) || again != pool || same != size {
 			t.Fatalf("%d bytes get a block of %d, which returns to those of %d", n, size, same)
 		}
 	}
 }
 
 func TestLargeBlockIsReusedOnceAndOnlyIfItFits(t *testing.T) {
-	const size = 4 << mostBits
+	const size = 4 << maxPooledBits
 	var pool weakBlocks
 	free := &block{bytes: make([]byte, 0, size)}
 	pool.put(free)

@@ -19,74 +19,79 @@ type Held struct {
 func (t *Tracker) Held() (all Held) {
 	now := t.now()
 	groups := map[string]bool{}
-	t.visit(func(h *holding) {
-		for i := range h.spans {
-			s := &h.spans[i]
-			if !s.locked(now) {
+	t.forEachPartition(func(leases *partitionLeases) {
+		for i := range leases.spans {
+			s := &leases.spans[i]
+			if !s.isLockedAt(now) {
 				continue
 			}
 			all.Records += s.last - s.first + 1
-			groups[h.member.group] = true
-			if s.until.After(all.Until) {
-				all.Until = s.until
+			groups[leases.member.group] = true
+			if s.lockedUntil.After(all.Until) {
+				all.Until = s.lockedUntil
 			}
 		}
 	})
+
 	all.Groups = slices.Sorted(maps.Keys(groups))
 	return all
 }
 
-// Holds reports whether a member holds anything that was delivered over the connection.
-func (c *Connection) Holds() bool {
+// HoldsRecords reports whether a member holds anything that was delivered over the connection.
+func (c *Connection) HoldsRecords() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if len(c.members) == 0 {
 		return false
 	}
+
 	now := c.tracker.now()
 	for _, m := range c.members {
-		if m.holds(now) {
+		if m.holdsRecordsAt(now) {
 			return true
 		}
 	}
 	return false
 }
 
-// MemberHolds reports whether a member holds anything that was delivered to a principal, over any connection.
-func (t *Tracker) MemberHolds(principal, group, member string) (holds bool) {
-	of, now := name{group, member}, t.now()
-	for _, c := range t.connectionsOf(of) {
+// MemberHoldsRecords reports whether a member holds anything that was delivered to a principal, over any connection.
+func (t *Tracker) MemberHoldsRecords(principal, group, member string) (holds bool) {
+	key, now := memberKey{group: group, id: member}, t.now()
+	for _, c := range t.connectionsOfMember(key) {
 		c.mu.Lock()
-		m := c.members[of]
+		m := c.members[key]
 		isOfPrincipal := m != nil && m.client.Principal.Name == principal
-		holds = holds || (isOfPrincipal && m.holds(now))
+		holds = holds || (isOfPrincipal && m.holdsRecordsAt(now))
 		c.mu.Unlock()
 	}
 	return holds
 }
 
-// SessionHolds reports whether a member holds anything that a client has got from its broker, over any connection.
-func (t *Tracker) SessionHolds(group, member string, client *policy.Client) bool {
-	return slices.ContainsFunc(t.membersLike(name{group, member}, client), (*Member).Holds)
+// SessionHoldsRecords reports whether a member holds anything that a client has got from its broker, over any
+// connection.
+func (t *Tracker) SessionHoldsRecords(group, member string, client *policy.Client) bool {
+	return slices.ContainsFunc(t.membersOfSameClient(memberKey{group: group, id: member}, client),
+		(*Member).HoldsRecords)
 }
 
-// Holds reports whether the member holds anything that was delivered over its connection.
-func (m *Member) Holds() bool {
+// HoldsRecords reports whether the member holds anything that was delivered over its connection.
+func (m *Member) HoldsRecords() bool {
 	m.connection.mu.Lock()
 	defer m.connection.mu.Unlock()
-	return m.current().holds(m.connection.tracker.now())
+	return m.registeredInstance().holdsRecordsAt(m.connection.tracker.now())
 }
 
-func (m *Member) holds(now time.Time) bool {
-	for _, h := range m.holdings {
-		if slices.ContainsFunc(h.spans, func(s span) bool { return s.locked(now) }) {
+func (m *Member) holdsRecordsAt(now time.Time) bool {
+	for _, leases := range m.partitions {
+		if slices.ContainsFunc(leases.spans, func(s span) bool { return s.isLockedAt(now) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// locked reports whether the broker still locks the span for its member.
-func (s *span) locked(now time.Time) bool {
-	return !s.lapsed && (s.until.IsZero() || now.Before(s.until))
+// isLockedAt reports whether the broker still locks the span for its member.
+func (s *span) isLockedAt(now time.Time) bool {
+	return !s.lapsed && (s.lockedUntil.IsZero() || now.Before(s.lockedUntil))
 }

@@ -17,28 +17,41 @@ func TestHeld(t *testing.T) {
 	m := c.Member([]byte("g"), []byte("m"))
 	want := func(records int64, groups []string, holds bool) {
 		t.Helper()
-		if got := s.Held(); got.Records != records || !reflect.DeepEqual(got.Groups, groups) || c.Holds() != holds || got.Until.IsZero() == holds {
-			t.Errorf("%+v, connection holds %v; want %d records of %v, %v", got, c.Holds(), records, groups, holds)
+		if got := s.Held(); got.Records != records || !reflect.DeepEqual(got.Groups, groups) ||
+			c.HoldsRecords() != holds || got.Until.IsZero() == holds {
+			t.Errorf("%+v, connection holds %v; want %d records of %v, %v",
+				got, c.HoldsRecords(), records, groups, holds)
 		}
 	}
+
 	want(0, nil, false)
-	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}, {First: 20, Last: 20, Count: 1}}}))
+	m.RecordDeliveries(answer(*now, Delivery{
+		Partition: at,
+		Ranges:    []Range{{First: 0, Last: 9, Count: 1}, {First: 20, Last: 20, Count: 1}},
+	}))
+
 	want(11, []string{"g"}, true)
 	*now = now.Add(time.Second)
 	m.Settle(accepts(*now, 0, 4))
 	want(6, []string{"g"}, true)
-	if other.Holds() {
+
+	if other.HoldsRecords() {
 		t.Error("another connection holds it, too")
 	}
+
 	*now = now.Add(30 * time.Second)
 	want(0, nil, false)
-	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 5, Last: 9, Count: 2}}}))
+	m.RecordDeliveries(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 5, Last: 9, Count: 2}}}))
 	want(5, []string{"g"}, true)
 	c.End(policy.ConnectionClosed, nil)
 	want(0, nil, false)
 	m = c.Member([]byte("g"), []byte("m"))
-	m.Deliver(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
+	m.RecordDeliveries(answer(*now, Delivery{Partition: at, Ranges: []Range{{First: 0, Last: 9, Count: 1}}}))
 	want(10, []string{"g"}, true)
-	m.Presume(&policy.Request{Carrier: policy.ShareAcknowledge, SessionEpoch: -1, Received: now.Add(time.Second)})
+	m.AssumeAccepted(&policy.Request{
+		Carrier:      policy.ShareAcknowledge,
+		SessionEpoch: -1,
+		Received:     now.Add(time.Second),
+	})
 	want(0, nil, false)
 }

@@ -19,7 +19,7 @@ func fetched(s *Tracker, client *policy.Client, r Range) *Member {
 	m := s.Connection().Member([]byte("g"), []byte("m"))
 	a := answer(s.now(), Delivery{at, []Range{r}, records(r.First, r.Last, 0)})
 	a.Client = client
-	m.Deliver(a)
+	m.RecordDeliveries(a)
 	return m
 }
 
@@ -35,6 +35,7 @@ func TestWhoFindsTheLeasesOfAnotherConnection(t *testing.T) {
 	certified := policy.Principal{Name: "User:alice", Source: "mtls", VerifiedBy: "proxy"}
 	unnamed := policy.Principal{Source: "sasl:GSSAPI", VerifiedBy: "broker"}
 	nobody := policy.Principal{Source: "none", VerifiedBy: "nobody"}
+
 	for name, c := range map[string]struct {
 		fetches, acknowledges policy.Principal
 		upstream              string
@@ -55,15 +56,20 @@ func TestWhoFindsTheLeasesOfAnotherConnection(t *testing.T) {
 		holder := second.Member([]byte("g"), []byte("m")).Holder(clientOf(c.acknowledges, c.upstream))
 
 		_, err := holder.Record(at.Topic, at.Index, 3)
-		found := []bool{len(heldBy(holder, 0, 9)) == 1, err == nil, holder.MayHaveReceived(at, 3), second.Serves()}
+		found := []bool{len(heldBy(holder, 0, 9)) == 1, err == nil, holder.MayHaveReceived(at, 3),
+			second.ServesOtherHolder()}
 		if slices.Contains(found, !c.finds) {
-			t.Errorf("%s: it finds the lease, the record, the delivery and the holder: %v; want %v for all", name, found, c.finds)
+			t.Errorf("%s: it finds the lease, the record, the delivery and the holder: %v; want %v for all",
+				name, found, c.finds)
 		}
+
 		end := accepts(*now, 0, 0)
 		end.Request.SessionEpoch = -1
 		holder.Settle(end)
-		if first.Holds() == c.finds {
-			t.Errorf("%s: after it has ended the session, the member holds records: %v; want %v", name, first.Holds(), !c.finds)
+
+		if first.HoldsRecords() == c.finds {
+			t.Errorf("%s: after it has ended the session, the member holds records: %v; want %v",
+				name, first.HoldsRecords(), !c.finds)
 		}
 	}
 }
@@ -74,16 +80,19 @@ func TestHolderFollowsTheConnections(t *testing.T) {
 	if len(heldBy(acknowledging.Holder(alice), 0, 9)) > 0 {
 		t.Fatal("it finds a lease before any delivery")
 	}
+
 	first := fetched(s, alice, Range{0, 9, 1})
 	if len(heldBy(acknowledging.Holder(alice), 0, 9)) != 1 {
 		t.Error("it does not find a delivery that came after its first request")
 	}
+
 	bob := &policy.Client{Conn: alice.Conn, Principal: policy.Principal{Name: "User:bob"}}
 	if len(heldBy(acknowledging.Holder(bob), 0, 9)) > 0 {
 		t.Error("it still finds the lease after a login as another user")
 	}
+
 	acknowledging.connection.End(policy.ConnectionClosed, nil)
-	if !first.Holds() {
+	if !first.HoldsRecords() {
 		t.Error("the leases have ended with the connection that only acknowledges, want them to stay with the one that fetches")
 	}
 }
@@ -98,8 +107,9 @@ func TestRedeliveryOvertakesItsRelease(t *testing.T) {
 	release := accepts(*now, 0, 0)
 	release.Request.Held = heldBy(holder, 0, 0)
 	*now = now.Add(time.Millisecond)
-	first.Deliver(answer(*now, Delivery{at, []Range{{0, 0, 2}}, nil}))
+	first.RecordDeliveries(answer(*now, Delivery{at, []Range{{0, 0, 2}}, nil}))
 	holder.Settle(release)
+
 	if got := held(first, at, 0, 0); len(lapses) > 0 || len(got) != 1 || got[0].DeliveryCount != 2 {
 		t.Errorf("lapses %v, held %v; want no lapse, and the second delivery", lapses, got)
 	}
@@ -114,6 +124,7 @@ func TestLeasesOfSeveralConnectionsAreMerged(t *testing.T) {
 		now := clock(s)
 		var want, got [offsets]int16
 		var last *Member
+
 		for count := int16(1); count <= 4; count++ {
 			*now = now.Add(time.Second)
 			first := random.Int64N(offsets)
@@ -123,10 +134,12 @@ func TestLeasesOfSeveralConnectionsAreMerged(t *testing.T) {
 				want[offset] = count
 			}
 		}
+
 		all := heldBy(last.Holder(alice), 0, offsets)
 		if len(all) != 1 {
 			t.Fatalf("seed %d: %d partitions, want 1", seed, len(all))
 		}
+
 		next := int64(0)
 		for _, a := range all[0].Acquired {
 			if a.First < next || a.First > a.Last {
@@ -137,6 +150,7 @@ func TestLeasesOfSeveralConnectionsAreMerged(t *testing.T) {
 				got[offset] = a.DeliveryCount
 			}
 		}
+
 		if got != want {
 			t.Fatalf("seed %d: delivery counts %v, want %v", seed, got, want)
 		}

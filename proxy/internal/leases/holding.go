@@ -7,25 +7,26 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// holding is the state of one partition of a member. The lock of the member's connection guards it, and the callers of
-// its methods hold that lock.
-type holding struct {
-	member    *Member
-	owner     *owner
-	shared    *sharePartition
-	client    *policy.Client // the client that got the latest delivery
-	partition policy.PartitionID
-	spans     []span    // sorted, without overlaps
-	due       time.Time // when Sweep must look next; zero: no lock's end is known
-	expired   time.Time // when the first lock ended since the member's latest acknowledgement, or an earlier lock's end
-	asked     int       // unanswered requests that acknowledge some of its offsets
-	mark      uint64    // number of the last call that marked it
-	place     int       // its index in the result of Held
-	highest   int64     // the highest offset that was delivered
-	used      uint64    // number of the latest delivery, from owner.uses
-	forgotten bool
+// partitionLeases is the state of one partition of a member. The lock of the member's connection guards it, and the
+// callers of its methods hold that lock.
+type partitionLeases struct {
+	member      *Member
+	owner       *owner
+	shared      *sharePartition
+	client      *policy.Client // the client that got the latest delivery
+	partition   policy.PartitionID
+	spans       []span    // sorted, without overlaps
+	nextSweepAt time.Time // when Sweep must look next; zero: no lock's end is known
+	// when the first lock ended since the member's latest acknowledgement, or an earlier lock's end
+	firstExpiredAt time.Time
+	pendingAcks    int    // unanswered requests that acknowledge some of its offsets
+	mark           uint64 // number of the last call that marked it
+	heldIndex      int    // its index in the result of Held
+	highestOffset  int64  // the highest offset that was delivered
+	lastUse        uint64 // number of the latest delivery, from owner.uses
+	removed        bool
 
-	leftSession time.Time // when the member last took the partition out of its share session, or just after a warm-up
+	leftSessionAt time.Time // when the member last took the partition out of its share session, or just after a warm-up
 
 	settled []policy.Piece // see settled_early.go; sorted, and without overlaps with each other or with spans
 
@@ -35,83 +36,86 @@ type holding struct {
 // scratch is working memory for changing the spans of a partition. It is pooled, so that a connection keeps none.
 type scratch struct{ spans []span }
 
-var scratches = sync.Pool{New: func() any { return new(scratch) }}
+var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
 
-// forget removes the partition from its member and from the tracker.
-func (h *holding) forget() {
-	m := h.member
-	h.replace(nil)
-	h.setSettled(nil)
-	h.forgotten = true
-	m.connection.tracker.unregister(h)
-	delete(m.holdings, h.partition)
-	m.latest = nil
-	if len(m.holdings) == 0 {
-		delete(m.connection.members, m.name)
-		m.index(false)
+// removeFromTracker removes the partition from its member and from the tracker.
+func (leases *partitionLeases) removeFromTracker() {
+	m := leases.member
+	leases.replaceSpans(nil)
+	leases.setSettled(nil)
+	leases.removed = true
+	m.connection.tracker.unregisterPartition(leases)
+	delete(m.partitions, leases.partition)
+	m.lastFound = nil
+	if len(m.partitions) == 0 {
+		delete(m.connection.members, m.memberKey)
+		m.updateConnIndex(false)
 	}
 }
 
-// replace sets the spans, and updates all counts. It moves the spans, so that they no longer refer to records.
-func (h *holding) replace(spans []span) {
-	t := h.member.connection.tracker
+// replaceSpans sets the spans, and updates all counts. It moves the spans, so that they no longer refer to records.
+func (leases *partitionLeases) replaceSpans(spans []span) {
+	t := leases.member.connection.tracker
 	for i := range spans {
 		if b := spans[i].records; b != nil {
-			b.spans++
+			b.spanRefs++
 		}
 	}
-	for i := range h.spans {
-		b := h.spans[i].records
+
+	for i := range leases.spans {
+		b := leases.spans[i].records
 		if b == nil {
 			continue
 		}
-		b.spans--
-		if b.spans == 0 {
-			t.drop(b)
+		b.spanRefs--
+		if b.spanRefs == 0 {
+			t.releaseBlob(b)
 		}
 	}
-	if more := int64(len(spans) - len(h.spans)); more != 0 {
-		h.owner.spans.Add(more)
+
+	if more := int64(len(spans) - len(leases.spans)); more != 0 {
+		leases.owner.spans.Add(more)
 		t.total.spans.Add(more)
 	}
-	clear(h.spans)
-	h.spans = append(h.spans[:0], spans...)
+
+	clear(leases.spans)
+	leases.spans = append(leases.spans[:0], spans...)
 	clear(spans)
 }
 
-// add adds delivered spans, which replace older ones with the same offsets.
-func (h *holding) add(delivered []span) {
-	s := scratches.Get().(*scratch)
-	defer scratches.Put(s)
-	s.spans = overlay(s.spans[:0], h.spans, delivered)
+// addSpans adds delivered spans, which replace older ones with the same offsets.
+func (leases *partitionLeases) addSpans(delivered []span) {
+	s := scratchPool.Get().(*scratch)
+	defer scratchPool.Put(s)
+	s.spans = overlaySpans(s.spans[:0], leases.spans, delivered)
 	excess := max(0, len(s.spans)-MaxRanges) // the spans with the lowest offsets are usually the oldest
 	clear(s.spans[:excess])
-	h.replace(s.spans[excess:])
+	leases.replaceSpans(s.spans[excess:])
 }
 
-// usualRanges is how many ranges of a partition need no allocation.
-const usualRanges = 16
+// inlineRanges is how many ranges of a partition need no allocation.
+const inlineRanges = 16
 
-// change calls edit for each part of a span that lies in a forwarded piece. If edit returns false, the part is removed.
-// Other spans stay. pieces must be sorted and must not overlap.
-func (h *holding) change(pieces []policy.Piece, edit func(*span, offsets) (stays bool)) {
-	var memory [usualRanges]offsets
+// editForwardedSpans calls edit for each part of a span that lies in a forwarded piece. If edit returns false, the part
+// is removed. Other spans stay. pieces must be sorted and must not overlap.
+func (leases *partitionLeases) editForwardedSpans(pieces []policy.Piece, edit func(*span, offsetRange) (stays bool)) {
+	var memory [inlineRanges]offsetRange
 	forwarded := memory[:0]
 	for i := range pieces {
 		if p := &pieces[i]; !p.Withheld {
-			forwarded = append(forwarded, offsets{p.First, p.Last, p.Forwarded})
+			forwarded = append(forwarded, offsetRange{first: p.First, last: p.Last, ackType: p.Forwarded})
 		}
 	}
-	h.changeOffsets(forwarded, edit)
+	leases.editSpansInRanges(forwarded, edit)
 }
 
-// changeOffsets is editForwardedSpans for ranges of offsets.
-func (h *holding) changeOffsets(ranges []offsets, edit func(*span, offsets) (stays bool)) {
-	if len(h.spans) == 0 {
+// editSpansInRanges is editForwardedSpans for ranges of offsets.
+func (leases *partitionLeases) editSpansInRanges(ranges []offsetRange, edit func(*span, offsetRange) (stays bool)) {
+	if len(leases.spans) == 0 {
 		return
 	}
-	s := scratches.Get().(*scratch)
-	defer scratches.Put(s)
-	s.spans = carve(s.spans[:0], h.spans, ranges, edit)
-	h.replace(s.spans)
+	s := scratchPool.Get().(*scratch)
+	defer scratchPool.Put(s)
+	s.spans = splitAndEditSpans(s.spans[:0], leases.spans, ranges, edit)
+	leases.replaceSpans(s.spans)
 }

@@ -9,43 +9,50 @@ import (
 	"github.com/ackproxy/ackproxy/internal/wiring"
 )
 
-// Holds returns the members that hold records, or are overdue.
-func (t *Tracker) Holds() []wiring.Holder {
+// Holders returns the members that hold records, or are overdue.
+func (t *Tracker) Holders() []wiring.Holder {
 	now := t.now()
-	holds := map[name]wiring.Holder{}
-	heard := map[name]time.Time{}
-	expired := map[name]time.Time{}
-	unfinished := map[name]bool{}
-	t.visit(func(h *holding) {
-		member := h.member.name
-		hold := holds[member]
-		hold.Group = member.group
-		hold.MemberID = member.id
-		if h.client != nil {
-			hold.ClientID = h.client.ClientID
+	holders := map[memberKey]wiring.Holder{}
+	lastAckAt := map[memberKey]time.Time{}
+	expired := map[memberKey]time.Time{}
+	unfinished := map[memberKey]bool{}
+	t.forEachPartition(func(leases *partitionLeases) {
+		member := leases.member.memberKey
+		holder := holders[member]
+		holder.Group = member.group
+		holder.MemberID = member.id
+
+		if leases.client != nil {
+			holder.ClientID = leases.client.ClientID
 		}
-		heard[member] = later(heard[member], h.member.heard)
-		expired[member] = later(expired[member], h.expired)
-		for i := range h.spans {
-			if s := &h.spans[i]; s.locked(now) {
-				hold.Records += s.last - s.first + 1
-				hold.Since = sooner(hold.Since, s.acquired)
-			} else if !s.void && !s.refused && !now.Before(s.until) {
+
+		lastAckAt[member] = laterTime(lastAckAt[member], leases.member.lastAckAt)
+		expired[member] = laterTime(expired[member], leases.firstExpiredAt)
+		for i := range leases.spans {
+			if s := &leases.spans[i]; s.isLockedAt(now) {
+				holder.Records += s.last - s.first + 1
+				holder.Since = earlierNonZeroTime(holder.Since, s.acquiredAt)
+			} else if !s.void && !s.refused && !now.Before(s.lockedUntil) {
 				unfinished[member] = true
 			}
 		}
-		hold.Overdue = unfinished[member] || expired[member].After(heard[member])
-		holds[member] = hold
+
+		holder.Overdue = unfinished[member] || expired[member].After(lastAckAt[member])
+		holders[member] = holder
 	})
+
 	for member, clientID := range t.absent.clientIDs() {
-		hold := cmp.Or(holds[member], wiring.Holder{Group: member.group, MemberID: member.id, ClientID: clientID})
-		hold.Overdue = true
-		holds[member] = hold
+		holder := cmp.Or(holders[member], wiring.Holder{Group: member.group, MemberID: member.id, ClientID: clientID})
+		holder.Overdue = true
+		holders[member] = holder
 	}
-	return slices.DeleteFunc(slices.Collect(maps.Values(holds)), func(h wiring.Holder) bool { return h.Records == 0 && !h.Overdue })
+
+	return slices.DeleteFunc(slices.Collect(maps.Values(holders)), func(h wiring.Holder) bool {
+		return h.Records == 0 && !h.Overdue
+	})
 }
 
-func later(a, b time.Time) time.Time {
+func laterTime(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}

@@ -10,105 +10,110 @@ import (
 // skips partitions with an unanswered acknowledgement, because the broker may have accepted that in time.
 func (t *Tracker) Sweep() {
 	now := t.now()
-	t.visit(func(h *holding) {
-		if h.asked == 0 && !h.due.IsZero() && !now.Before(h.due) {
-			h.sweep(now)
+	t.forEachPartition(func(leases *partitionLeases) {
+		if leases.pendingAcks == 0 && !leases.nextSweepAt.IsZero() && !now.Before(leases.nextSweepAt) {
+			leases.sweepExpired(now)
 		}
-		if h.member.connection.ended && len(h.spans) == 0 {
-			h.forget()
+		if leases.member.connection.ended && len(leases.spans) == 0 {
+			leases.removeFromTracker()
 		}
 	})
-	t.dropCandidates()
-	t.absent.sweep(now)
+	t.clearEvictionCandidates()
+	t.absent.dropDepartedMembers(now)
 }
 
 // sweepExpired does the work of Sweep for one partition, and sets the time of its next sweep.
-func (h *holding) sweep(now time.Time) {
-	h.noteExpiry(now)
-	h.lapse(policy.LockExpired, func(s *span) bool { return s.expires(now) })
-	h.due = time.Time{}
+func (leases *partitionLeases) sweepExpired(now time.Time) {
+	leases.recordLockExpiry(now)
+	leases.markLapsed(policy.LockExpired, func(s *span) bool { return s.isDueToLapse(now) })
+	leases.nextSweepAt = time.Time{}
 	var current []span
-	for _, s := range h.spans {
-		if !s.over(now) {
+	for _, s := range leases.spans {
+		if !s.isPastRetention(now) {
 			current = append(current, s)
-			h.due = sooner(h.due, s.due())
+			leases.nextSweepAt = earlierNonZeroTime(leases.nextSweepAt, s.nextSweepTime())
 		}
 	}
-	h.replace(current)
+	leases.replaceSpans(current)
 }
 
-// lapse marks the selected spans of a partition as lapsed, and queues the report to the observers.
-func (h *holding) lapse(why policy.LapseReason, which func(*span) bool) {
+// markLapsed marks the selected spans of a partition as lapsed, and queues the report to the observers.
+func (leases *partitionLeases) markLapsed(reason policy.LapseReason, selects func(*span) bool) {
 	var ended, void []policy.Acquisition
-	for i := range h.spans {
-		if s := &h.spans[i]; which(s) {
+	for i := range leases.spans {
+		if s := &leases.spans[i]; selects(s) {
 			s.lapsed = true
 			switch {
-			case h.member.connection.tracker.lapsed == nil:
+			case leases.member.connection.tracker.onLapse == nil:
 			case s.void:
-				void = append(void, s.acquisition())
+				void = append(void, s.toAcquisition())
 			default:
-				ended = append(ended, s.acquisition())
+				ended = append(ended, s.toAcquisition())
 			}
 		}
 	}
-	h.tell(why, ended)
-	h.tell(policy.LeaderChanged, void)
+
+	leases.queueLapseReport(reason, ended)
+	leases.queueLapseReport(policy.LeaderChanged, void)
 }
 
-// tell queues a report to the observers. unlockAndReportLapses sends it.
-func (h *holding) tell(why policy.LapseReason, ended []policy.Acquisition) {
+// queueLapseReport queues a report to the observers. unlockAndReportLapses sends it.
+func (leases *partitionLeases) queueLapseReport(reason policy.LapseReason, ended []policy.Acquisition) {
 	if len(ended) > 0 {
-		l := policy.Lapse{Why: why}
-		l.Client = h.client
-		l.Group = h.member.group
-		l.Member = h.member.id
-		l.TopicID = h.partition.Topic
-		l.Partition = h.partition.Index
+		l := policy.Lapse{Why: reason}
+		l.Client = leases.client
+		l.Group = leases.member.group
+		l.Member = leases.member.id
+		l.TopicID = leases.partition.Topic
+		l.Partition = leases.partition.Index
 		l.Acquired = ended
-		l.Records = h.member
-		h.member.connection.lapses = append(h.member.connection.lapses, l)
+		l.Records = leases.member
+		leases.member.connection.lapses = append(leases.member.connection.lapses, l)
 	}
 }
 
-// redelivered finds leases that must have ended unnoticed, because their offsets are delivered again. delivered has the new spans, which replace the old ones.
-func (h *holding) redelivered(again []span) {
-	if n := len(h.spans); h.member.connection.tracker.lapsed == nil || n == 0 || h.spans[n-1].last < again[0].first { // nearly always the case
+// reportRedelivered finds leases that must have ended unnoticed, because their offsets are delivered again. delivered
+// has the new spans, which replace the old ones.
+func (leases *partitionLeases) reportRedelivered(delivered []span) {
+	// nearly always the case
+	if n := len(leases.spans); leases.member.connection.tracker.onLapse == nil || n == 0 ||
+		leases.spans[n-1].last < delivered[0].first {
 		return
 	}
-	if h.asked > 0 { // a Release over another connection has not been answered yet
+	if leases.pendingAcks > 0 { // a Release over another connection has not been answered yet
 		return
 	}
+
 	var ended []policy.Acquisition
-	carve(nil, h.spans, offsetsOf(again), func(s *span, _ offsets) bool {
+	splitAndEditSpans(nil, leases.spans, spansToRanges(delivered), func(s *span, _ offsetRange) bool {
 		if !s.lapsed {
-			ended = append(ended, s.acquisition())
+			ended = append(ended, s.toAcquisition())
 		}
 		return false
 	})
-	h.tell(policy.Redelivered, ended)
+	leases.queueLapseReport(policy.Redelivered, ended)
 }
 
-// expires reports whether it is time to report the end of the span's lock.
-func (s *span) expires(now time.Time) bool {
-	return !s.lapsed && !s.until.IsZero() && now.Sub(s.until) >= grace
+// isDueToLapse reports whether it is time to report the end of the span's lock.
+func (s *span) isDueToLapse(now time.Time) bool {
+	return !s.lapsed && !s.lockedUntil.IsZero() && now.Sub(s.lockedUntil) >= lapseGracePeriod
 }
 
-// due returns when a span lapses. For a span that has lapsed, it returns when to forget it. Zero means that the end of
-// the lock is unknown.
-func (s *span) due() time.Time {
+// nextSweepTime returns when a span lapses. For a span that has lapsed, it returns when to forget it. Zero means that
+// the end of the lock is unknown.
+func (s *span) nextSweepTime() time.Time {
 	switch {
-	case s.until.IsZero():
+	case s.lockedUntil.IsZero():
 		return time.Time{}
 	case s.lapsed:
-		return s.until.Add(slack)
+		return s.lockedUntil.Add(expiredLeaseRetention)
 	}
-	return s.until.Add(grace)
+	return s.lockedUntil.Add(lapseGracePeriod)
 }
 
-// sooner returns the earlier of two times. A zero time is unknown, and ignored.
-func sooner(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+// earlierNonZeroTime returns the earlier of two times. A zero time is unknown, and ignored.
+func earlierNonZeroTime(a, b time.Time) time.Time {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

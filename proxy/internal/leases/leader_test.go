@@ -31,13 +31,15 @@ func TestLeaderChange(t *testing.T) {
 				got = append(got, l.Why)
 			}
 		})
+
 		now := clock(s)
 		deliver := func(group, member string, broker int32, r Range) *Member {
 			m, a := s.Connection().Member([]byte(group), []byte(member)), answer(*now, Delivery{at, []Range{r}, nil})
 			a.Client = &policy.Client{Conn: &policy.Conn{BrokerID: broker}}
-			m.Deliver(a)
+			m.RecordDeliveries(a)
 			return m
 		}
+
 		first := deliver("g", "first", 1, Range{7, 7, 5})
 		if *now = now.Add(c.after); c.group != "" {
 			deliver(c.group, "second", c.broker, c.next).connection.End(policy.ConnectionClosed, nil)
@@ -46,6 +48,7 @@ func TestLeaderChange(t *testing.T) {
 			refused.Reply.Partitions[0].ErrorCode = c.code
 			first.Settle(refused)
 		}
+
 		*now = now.Add(40 * time.Second)
 		s.Sweep()
 		if first.connection.End(policy.ConnectionClosed, nil); len(got) != 1 || got[0] != c.want || len(s.shared) != 0 {

@@ -22,27 +22,27 @@ type lostRecords struct {
 
 func (l *lostRecords) isEmpty() bool { return len(l.ranges) == 0 && !l.unlisted }
 
-func (l *lostRecords) add(more ...lostRange) {
-	room := min(len(more), maxLostRanges-len(l.ranges))
-	l.ranges = append(l.ranges, more[:room]...)
-	l.unlisted = l.unlisted || room < len(more)
+func (l *lostRecords) addRanges(more ...lostRange) {
+	capacity := min(len(more), maxLostRanges-len(l.ranges))
+	l.ranges = append(l.ranges, more[:capacity]...)
+	l.unlisted = l.unlisted || capacity < len(more)
 }
 
-// finish removes what a request acknowledges, apart from renewals.
-func (l *lostRecords) finish(r *policy.Request) {
-	b := askedBuffers.Get().(*askedBuffer)
-	defer askedBuffers.Put(b)
-	for _, asked := range b.read(r) {
-		at := policy.PartitionID{Topic: asked.TopicID, Index: asked.Index}
-		for _, p := range asked.Pieces {
+// removeAcknowledged removes what a request acknowledges, apart from renewals.
+func (l *lostRecords) removeAcknowledged(r *policy.Request) {
+	b := ackBufferPool.Get().(*ackBuffer)
+	defer ackBufferPool.Put(b)
+	for _, acked := range b.parseAcks(r) {
+		partition := policy.PartitionID{Topic: acked.TopicID, Index: acked.Index}
+		for _, p := range acked.Pieces {
 			if p.Forwarded != policy.Renew {
-				l.remove(lostRange{at, p.First, p.Last})
+				l.removeRange(lostRange{partition: partition, first: p.First, last: p.Last})
 			}
 		}
 	}
 }
 
-func (l *lostRecords) remove(done lostRange) {
+func (l *lostRecords) removeRange(done lostRange) {
 	overlaps := func(r lostRange) bool {
 		return r.partition == done.partition && r.first <= done.last && done.first <= r.last
 	}
@@ -50,10 +50,10 @@ func (l *lostRecords) remove(done lostRange) {
 		r := l.ranges[i]
 		l.ranges = slices.Delete(l.ranges, i, i+1)
 		if r.first < done.first {
-			l.add(lostRange{r.partition, r.first, done.first - 1})
+			l.addRanges(lostRange{partition: r.partition, first: r.first, last: done.first - 1})
 		}
 		if r.last > done.last {
-			l.add(lostRange{r.partition, done.last + 1, r.last})
+			l.addRanges(lostRange{partition: r.partition, first: done.last + 1, last: r.last})
 		}
 	}
 }

@@ -13,21 +13,21 @@ import (
 // Member holds what was delivered to one member of a share group over one connection.
 type Member struct {
 	connection *Connection
-	name
+	memberKey
 
 	// The connection's lock guards these four fields.
-	holdings map[policy.PartitionID]*holding
-	latest   *holding       // the latest result of findPartition
-	heard    time.Time      // when it last acknowledged anything, or closed its session
-	client   *policy.Client // the client that got the latest delivery
+	partitions map[policy.PartitionID]*partitionLeases
+	lastFound  *partitionLeases // the latest result of findPartition
+	lastAckAt  time.Time        // when it last acknowledged anything, or closed its session
+	client     *policy.Client   // the client that got the latest delivery
 
-	absencesSeen uint64      // absenceTracker.added, when it last ended its own absence; only NoteRequest uses it
-	found        foundHolder // only Holder uses it
+	absencesSeen uint64       // absenceTracker.added, when it last ended its own absence; only RecordRequest uses it
+	cachedHolder cachedHolder // only Holder uses it
 
 	servedBy atomic.Pointer[Connection] // the latest other connection that has carried a request for it
 
 	// A member with one partition needs no further allocation.
-	first holding // used only once, because others may still refer to it after it is forgotten
+	firstPartition partitionLeases // used only once, because others may still refer to it after it is forgotten
 }
 
 var _ Holder = (*Member)(nil)
@@ -64,45 +64,46 @@ type Range struct {
 	Count       int16
 }
 
-const keepRanges = 64 // the most elements that an unused FetchResult keeps memory for
+const maxRetainedRanges = 64 // the most elements that an unused FetchResult keeps memory for
 
 // Reset empties the result for reuse.
-func (a *FetchResult) Reset(client *policy.Client, at time.Time) {
-	clear(a.Partitions)
-	clear(a.spans)
-	if cap(a.ranges) > keepRanges || cap(a.Partitions) > keepRanges {
-		*a = FetchResult{}
+func (f *FetchResult) Reset(client *policy.Client, at time.Time) {
+	clear(f.Partitions)
+	clear(f.spans)
+	if cap(f.ranges) > maxRetainedRanges || cap(f.Partitions) > maxRetainedRanges {
+		*f = FetchResult{}
 	}
-	a.Client = client
-	a.At = at
-	a.Lock = 0
-	a.WarmUp = false
-	a.Partitions = a.Partitions[:0]
-	a.ranges = a.ranges[:0]
-	a.spans = a.spans[:0]
+
+	f.Client = client
+	f.At = at
+	f.Lock = 0
+	f.WarmUp = false
+	f.Partitions = f.Partitions[:0]
+	f.ranges = f.ranges[:0]
+	f.spans = f.spans[:0]
 }
 
 // Begin starts the next partition. Add its ranges with AddRange.
-func (a *FetchResult) Begin(at policy.PartitionID, records []byte) {
-	a.Partitions = append(a.Partitions, Delivery{Partition: at, Records: records})
+func (f *FetchResult) Begin(partition policy.PartitionID, records []byte) {
+	f.Partitions = append(f.Partitions, Delivery{Partition: partition, Records: records})
 }
 
 // Add adds a range to the current partition. It returns false if the limit is reached.
-func (a *FetchResult) Add(r Range) bool {
+func (f *FetchResult) Add(r Range) bool {
 	const most = 1 << 16 // in one answer
-	d := &a.Partitions[len(a.Partitions)-1]
-	if len(d.Ranges) == MaxRanges || len(a.ranges) == most {
+	d := &f.Partitions[len(f.Partitions)-1]
+	if len(d.Ranges) == MaxRanges || len(f.ranges) == most {
 		return false
 	}
-	a.ranges = append(a.ranges, r)
-	n := len(a.ranges)
-	d.Ranges = a.ranges[n-len(d.Ranges)-1 : n : n]
+	f.ranges = append(f.ranges, r)
+	n := len(f.ranges)
+	d.Ranges = f.ranges[n-len(d.Ranges)-1 : n : n]
 	return true
 }
 
 // Records returns the number of offsets that the answer delivers, apart from known transaction markers.
-func (a *FetchResult) Records() (n int64) {
-	for _, d := range a.Partitions {
+func (f *FetchResult) Records() (n int64) {
+	for _, d := range f.Partitions {
 		markers := batch.AppendMarkers(nil, d.Records) // sorted
 		for _, r := range d.Ranges {
 			from, _ := slices.BinarySearch(markers, r.First)
@@ -113,64 +114,81 @@ func (a *FetchResult) Records() (n int64) {
 	return n
 }
 
-// Deliver notes what an answer delivers.
-func (m *Member) Deliver(a *FetchResult) {
-	like := span{acquired: a.At, lock: a.Lock}
-	if a.Lock > 0 {
-		like.until = a.At.Add(a.Lock)
+// RecordDeliveries notes what an answer delivers.
+func (m *Member) RecordDeliveries(result *FetchResult) {
+	template := span{acquiredAt: result.At, lockDuration: result.Lock}
+	if result.Lock > 0 {
+		template.lockedUntil = result.At.Add(result.Lock)
 	}
+
 	t := m.connection.tracker
-	for i := range a.Partitions {
-		d := &a.Partitions[i]
-		made := spansOf(a.spans[:0], d.Ranges, like)
-		a.spans = made
-		if len(made) == 0 {
+	for i := range result.Partitions {
+		d := &result.Partitions[i]
+		spans := rangesToSpans(result.spans[:0], d.Ranges, template)
+		result.spans = spans
+
+		if len(spans) == 0 {
 			continue
 		}
-		markDense(made, d.Records)
-		var kept *blob
+
+		markDenseSpans(spans, d.Records)
+		var cached *recordBlob
 		if t.KeepsRecords() {
-			kept = keep(made, d.Records, t.maxBytes) // done without the lock, because it copies the records
+			// done without the lock, because it copies the records
+			cached = copyBatchesForSpans(spans, d.Records, t.maxBytes)
 		}
-		m.deliver(d.Partition, made, kept, a)
-		t.fit()
+
+		m.recordPartitionDelivery(d.Partition, spans, cached, result)
+		t.evictToLimits()
 	}
 }
 
-// deliver notes what is delivered from one partition. cached has its records, or is nil.
-func (m *Member) deliver(at policy.PartitionID, spans []span, kept *blob, a *FetchResult) {
+// recordPartitionDelivery notes what is delivered from one partition. cached has its records, or is nil.
+func (m *Member) recordPartitionDelivery(
+	partition policy.PartitionID,
+	spans []span,
+	cached *recordBlob,
+	result *FetchResult,
+) {
 	c := m.connection
 	c.mu.Lock()
-	h := m.current().holding(at, a.Client.Principal.Name)
-	h.used = h.owner.uses.Add(1)
-	if kept != nil {
-		c.tracker.enter(kept, h)
+	leases := m.registeredInstance().getOrCreatePartition(partition, result.Client.Principal.Name)
+	leases.lastUse = leases.owner.uses.Add(1)
+
+	if cached != nil {
+		c.tracker.registerBlob(cached, leases)
 	}
-	h.redelivered(spans)
-	h.unsettle(spans)
-	proof, doubtful := h.shared.noteLeader(spans, a)
-	if doubtful {
-		proof.void(h)
+
+	leases.reportRedelivered(spans)
+	leases.clearSettledIfRedelivered(spans)
+	evidence, mayVoid := leases.shared.recordDeliveringBroker(spans, result)
+	if mayVoid {
+		evidence.voidStaleLeases(leases)
 	}
-	if a.WarmUp {
-		h.leftSession = a.At.Add(time.Nanosecond)
+	if result.WarmUp {
+		leases.leftSessionAt = result.At.Add(time.Nanosecond)
 	}
-	h.client = a.Client
-	h.member.noteClient(a.Client)
-	h.highest = max(h.highest, spans[len(spans)-1].last)
-	h.due = sooner(h.due, spans[0].due()) // all new spans have the same end
-	h.add(spans)
-	if kept != nil && kept.spans == 0 {
-		c.tracker.drop(kept)
+
+	leases.client = result.Client
+	leases.member.setClient(result.Client)
+	leases.highestOffset = max(leases.highestOffset, spans[len(spans)-1].last)
+
+	// all new spans have the same end
+	leases.nextSweepAt = earlierNonZeroTime(leases.nextSweepAt, spans[0].nextSweepTime())
+	leases.addSpans(spans)
+
+	if cached != nil && cached.spanRefs == 0 {
+		c.tracker.releaseBlob(cached)
 	}
-	c.unlock()
-	if doubtful {
-		proof.voidOthers(h)
+
+	c.unlockAndReportLapses()
+	if mayVoid {
+		evidence.voidStaleLeasesOfOthers(leases)
 	}
 }
 
-// noteClient notes who has got a delivery. The caller holds the connection's lock.
-func (m *Member) noteClient(client *policy.Client) {
+// setClient notes who has got a delivery. The caller holds the connection's lock.
+func (m *Member) setClient(client *policy.Client) {
 	if m.client == client {
 		return
 	}
@@ -178,58 +196,63 @@ func (m *Member) noteClient(client *policy.Client) {
 	m.connection.tracker.changes.Add(1)
 }
 
-// current returns the member that the connection has registered under m's name. That may be another object, if it was
-// registered before m was.
-func (m *Member) current() *Member {
-	if m.hasHoldings() { // only a registered member has any
+// registeredInstance returns the member that the connection has registered under m's name. That may be another object,
+// if it was registered before m was.
+func (m *Member) registeredInstance() *Member {
+	if m.hasPartitions() { // only a registered member has any
 		return m
 	}
-	if now := m.connection.members[m.name]; now != nil {
-		return now
+	if registered := m.connection.members[m.memberKey]; registered != nil {
+		return registered
 	}
 	return m
 }
 
-// hasPartitions reports whether m tracks any partition. It mostly avoids the map, which is not in the processor's cache.
-func (m *Member) hasHoldings() bool { return m.latest != nil || len(m.holdings) > 0 }
+// hasPartitions reports whether m tracks any partition. It mostly avoids the map, which is not in the processor's
+// cache.
+func (m *Member) hasPartitions() bool { return m.lastFound != nil || len(m.partitions) > 0 }
 
-// find returns the state of a partition, or nil. A request and its answer ask for the same one five times.
-func (m *Member) find(at policy.PartitionID) *holding {
-	if m.latest == nil || m.latest.partition != at {
-		m.latest = m.holdings[at]
+// findPartition returns the state of a partition, or nil. A request and its answer ask for the same one five times.
+func (m *Member) findPartition(partition policy.PartitionID) *partitionLeases {
+	if m.lastFound == nil || m.lastFound.partition != partition {
+		m.lastFound = m.partitions[partition]
 	}
-	return m.latest
+	return m.lastFound
 }
 
-// holding returns the state of a partition, and creates it if necessary.
-func (m *Member) holding(at policy.PartitionID, principal string) *holding {
-	h := m.find(at)
-	if h != nil && h.owner.name != principal { // the client has authenticated as another user
-		h.forget()
-		h = nil
+// getOrCreatePartition returns the state of a partition, and creates it if necessary.
+func (m *Member) getOrCreatePartition(partition policy.PartitionID, principal string) *partitionLeases {
+	leases := m.findPartition(partition)
+	if leases != nil && leases.owner.name != principal { // the client has authenticated as another user
+		leases.removeFromTracker()
+		leases = nil
 	}
-	if h != nil {
-		return h
+	if leases != nil {
+		return leases
 	}
-	h = &m.first
-	if h.member != nil {
-		h = new(holding)
+
+	leases = &m.firstPartition
+	if leases.member != nil {
+		leases = new(partitionLeases)
 	}
-	h.member = m
-	h.partition = at
-	h.spans = h.spanMemory[:0]
-	if m.holdings == nil {
-		m.holdings = map[policy.PartitionID]*holding{}
+
+	leases.member = m
+	leases.partition = partition
+	leases.spans = leases.spanMemory[:0]
+
+	if m.partitions == nil {
+		m.partitions = map[policy.PartitionID]*partitionLeases{}
 	}
 	if m.connection.members == nil {
-		m.connection.members = map[name]*Member{}
+		m.connection.members = map[memberKey]*Member{}
 	}
-	if len(m.holdings) == 0 {
-		m.index(true)
+	if len(m.partitions) == 0 {
+		m.updateConnIndex(true)
 	}
-	m.holdings[at], m.connection.members[m.name] = h, m
-	m.connection.tracker.register(h, principal)
-	return h
+
+	m.partitions[partition], m.connection.members[m.memberKey] = leases, m
+	m.connection.tracker.registerPartition(leases, principal)
+	return leases
 }
 
 // Held appends what the member holds in each partition that topics acknowledge. Each partition appears once. If topics
@@ -239,51 +262,56 @@ func (m *Member) Held(dst []policy.Held, topics codec.Array[codec.AckTopic]) []p
 	c := m.connection
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m = m.current()
-	if len(m.holdings) == 0 {
+
+	m = m.registeredInstance()
+	if len(m.partitions) == 0 {
 		return dst
 	}
-	c.marks++
+
+	c.lastMark++
 	now := c.tracker.now()
-	mark := c.marks
-	looked := 0
+	mark := c.lastMark
+	visited := 0
 	for topic := range topics.All() {
 		for p := range topic.Partitions.All() {
 			if p.Batches.Len() == 0 {
 				continue
 			}
-			m.heard = now
-			looked++
-			c.breathe(looked)
-			h := m.find(policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex})
+
+			m.lastAckAt = now
+			visited++
+			c.yieldLockPeriodically(visited)
+
+			leases := m.findPartition(policy.PartitionID{Topic: topic.TopicID, Index: p.PartitionIndex})
 			switch {
-			case h == nil || len(h.spans)+len(h.settled) == 0:
-			case h.mark != mark:
-				h.mark = mark
-				h.place = len(dst)
-				h.asked++
-				dst = extend(dst)
-				first, last := bounds(p.Batches)
-				h.held(&dst[h.place], first, last, now)
-			case h.place >= 0:
-				h.held(&dst[h.place], 0, 1<<63-1, now)
-				h.place = -1 // it covers everything now
+			case leases == nil || len(leases.spans)+len(leases.settled) == 0:
+			case leases.mark != mark:
+				leases.mark = mark
+				leases.heldIndex = len(dst)
+				leases.pendingAcks++
+				dst = appendReusingMemory(dst)
+				first, last := offsetBounds(p.Batches)
+				leases.fillHeld(&dst[leases.heldIndex], first, last, now)
+			case leases.heldIndex >= 0:
+				leases.fillHeld(&dst[leases.heldIndex], 0, 1<<63-1, now)
+				leases.heldIndex = -1 // it covers everything now
 			}
 		}
 	}
+
 	return dst
 }
 
-// extend appends an element and reuses the memory of an earlier one.
-func extend(dst []policy.Held) []policy.Held {
+// appendReusingMemory appends an element and reuses the memory of an earlier one.
+func appendReusingMemory(dst []policy.Held) []policy.Held {
 	if len(dst) < cap(dst) {
 		return dst[:len(dst)+1]
 	}
 	return append(dst, policy.Held{})
 }
 
-// bounds returns the lowest and the highest offset of batches, which may be in any order.
-func bounds(batches codec.Array[codec.AckBatch]) (first, last int64) {
+// offsetBounds returns the lowest and the highest offset of batches, which may be in any order.
+func offsetBounds(batches codec.Array[codec.AckBatch]) (first, last int64) {
 	first = 1<<63 - 1
 	for b := range batches.All() {
 		first = min(first, b.FirstOffset)
@@ -292,20 +320,21 @@ func bounds(batches codec.Array[codec.AckBatch]) (first, last int64) {
 	return first, last
 }
 
-// held fills dst with what is held from first to last.
-func (h *holding) held(to *policy.Held, first, last int64, now time.Time) {
-	to.TopicID = h.partition.Topic
-	to.Partition = h.partition.Index
-	to.Acquired = to.Acquired[:0]
-	to.Settled = h.settledWithin(first, last)
-	for _, s := range h.spans[from(h.spans, first):] {
+// fillHeld fills dst with what is held from first to last.
+func (leases *partitionLeases) fillHeld(dst *policy.Held, first, last int64, now time.Time) {
+	dst.TopicID = leases.partition.Topic
+	dst.Partition = leases.partition.Index
+	dst.Acquired = dst.Acquired[:0]
+	dst.Settled = leases.settledWithin(first, last)
+
+	for _, s := range leases.spans[firstSpanAtOrAfter(leases.spans, first):] {
 		if s.first > last {
 			break
 		}
-		if !s.over(now) {
+		if !s.isPastRetention(now) {
 			s.first = max(s.first, first)
 			s.last = min(s.last, last)
-			to.Acquired = append(to.Acquired, s.acquisition())
+			dst.Acquired = append(dst.Acquired, s.toAcquisition())
 		}
 	}
 }

@@ -20,8 +20,8 @@ type fact struct {
 
 const modelOffsets = 40
 
-// deliver has the same effect as spansOf and overlay. If several ranges contain an offset, the one that begins first
-// counts. If those begin at the same offset, the first one in the answer counts.
+// deliver has the same effect as rangesToSpans and overlay. If several ranges contain an offset, the one that begins
+// first counts. If those begin at the same offset, the first one in the answer counts.
 func (m model) deliver(a *FetchResult) {
 	added := model{}
 	for first := int64(0); first < modelOffsets; first++ {
@@ -36,6 +36,7 @@ func (m model) deliver(a *FetchResult) {
 			}
 		}
 	}
+
 	for o, f := range added {
 		m[o] = f
 	}
@@ -45,13 +46,15 @@ func (m model) settle(o *policy.Outcome) {
 	if o.Reply.ErrorCode != 0 || o.Reply.Partitions[0].ErrorCode != 0 {
 		return
 	}
+
 	for _, p := range o.Decision.Partitions[0].Pieces {
 		for at := p.First; at <= p.Last && !p.Withheld; at++ {
 			f, ok := m[at]
 			switch {
 			case !ok || f.acquired.After(o.Request.Received):
 			case p.Forwarded == policy.Renew:
-				if until := o.Request.Received.Add(time.Duration(o.Reply.LockTimeoutMs) * time.Millisecond); until.After(f.until) {
+				if until := o.Request.Received.Add(
+					time.Duration(o.Reply.LockTimeoutMs) * time.Millisecond); until.After(f.until) {
 					f.until = until
 				}
 				m[at] = f
@@ -78,21 +81,33 @@ func TestStoreAgainstModel(t *testing.T) {
 		now := time.Now()
 		s := New(0, nil)
 		s.now = func() time.Time { return now }
+
 		c := s.Connection()
 		m, naive := c.Member([]byte("g"), []byte("m")), model{}
 		for step := range 60 {
 			now = now.Add(time.Millisecond)
 			switch rnd.IntN(8) {
 			case 0, 1, 2:
-				a := &FetchResult{Client: alice, At: now, Lock: 30 * time.Second, Partitions: []Delivery{{Partition: at, Ranges: ranges(rnd)}}}
-				m.Deliver(a)
+				a := &FetchResult{
+					Client:     alice,
+					At:         now,
+					Lock:       30 * time.Second,
+					Partitions: []Delivery{{Partition: at, Ranges: ranges(rnd)}},
+				}
+				m.RecordDeliveries(a)
 				naive.deliver(a)
 			case 3, 4, 5:
 				o := outcome(rnd, now.Add(-time.Duration(rnd.IntN(3))*time.Millisecond))
 				m.Settle(o)
 				naive.settle(o)
 			case 6:
-				o := &policy.Outcome{Request: policy.Request{Carrier: policy.ShareAcknowledge, SessionEpoch: -1, Received: now.Add(-time.Millisecond)}}
+				o := &policy.Outcome{
+					Request: policy.Request{
+						Carrier:      policy.ShareAcknowledge,
+						SessionEpoch: -1,
+						Received:     now.Add(-time.Millisecond),
+					},
+				}
 				m.Settle(o)
 				naive.end(o.Request.Received)
 			case 7:
@@ -101,14 +116,16 @@ func TestStoreAgainstModel(t *testing.T) {
 					naive.end(now)
 				}
 			}
+
 			m = c.Member([]byte("g"), []byte("m"))
 			compare(t, m, naive)
 			if t.Failed() {
 				t.Fatalf("seed %d, step %d", seed, step)
 			}
 		}
+
 		sum := 0
-		s.visit(func(h *holding) { sum += len(h.spans) })
+		s.forEachPartition(func(h *partitionLeases) { sum += len(h.spans) })
 		if counted, _ := s.Size(); sum != counted {
 			t.Fatalf("seed %d: Size() = %d spans, want %d", seed, counted, sum)
 		}
@@ -128,21 +145,32 @@ func ranges(rnd *rand.Rand) (all []Range) {
 // outcome returns a random outcome that acknowledges ranges in ascending order.
 func outcome(rnd *rand.Rand, received time.Time) *policy.Outcome {
 	o := &policy.Outcome{
-		Request:  policy.Request{Carrier: policy.ShareAcknowledge, SessionEpoch: 5, Received: received},
-		Reply:    policy.Reply{LockTimeoutMs: 60_000, Partitions: []policy.PartitionResult{{TopicID: at.Topic, Partition: at.Index}}},
+		Request: policy.Request{Carrier: policy.ShareAcknowledge, SessionEpoch: 5, Received: received},
+		Reply: policy.Reply{
+			LockTimeoutMs: 60_000,
+			Partitions:    []policy.PartitionResult{{TopicID: at.Topic, Partition: at.Index}},
+		},
 		Decision: &policy.Decision{Partitions: []policy.Decided{{TopicID: at.Topic, Index: at.Index}}},
 	}
+
 	switch rnd.IntN(6) {
 	case 0:
 		o.Reply.ErrorCode = 123
 	case 1:
 		o.Reply.Partitions[0].ErrorCode = 121
 	}
+
 	for first := int64(rnd.IntN(10)); first < modelOffsets; {
-		p := policy.Piece{First: first, Last: first + int64(rnd.IntN(8)), Forwarded: int8(rnd.IntN(5)), Withheld: rnd.IntN(4) == 0}
+		p := policy.Piece{
+			First:     first,
+			Last:      first + int64(rnd.IntN(8)),
+			Forwarded: int8(rnd.IntN(5)),
+			Withheld:  rnd.IntN(4) == 0,
+		}
 		o.Decision.Partitions[0].Pieces = append(o.Decision.Partitions[0].Pieces, p)
 		first = p.Last + 1 + int64(rnd.IntN(4))
 	}
+
 	return o
 }
 
@@ -152,13 +180,15 @@ func compare(t *testing.T, m *Member, want model) {
 	last := int64(-1)
 	for _, a := range held(m, at, 0, modelOffsets) {
 		if a.First <= last || a.First > a.Last {
-			t.Errorf("got range %d to %d after offset %d, want ascending ranges without overlaps", a.First, a.Last, last)
+			t.Errorf("got range %d to %d after offset %d, want ascending ranges without overlaps",
+				a.First, a.Last, last)
 		}
 		last = a.Last
 		for o := a.First; o <= a.Last; o++ {
 			got[o] = fact{a.DeliveryCount, a.Acquired, a.LockUntil}
 		}
 	}
+
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("known: %v\nwant: %v", got, want)
 	}

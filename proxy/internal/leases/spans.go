@@ -11,41 +11,52 @@ import (
 
 // span is a range of offsets that were delivered in one answer and have the same state.
 type span struct {
+	first, last      int64
+	deliveryCount    int16
+	acquiredAt       time.Time
+	lockedUntil      time.Time     // zero: unknown
+	lockDuration     time.Duration // 0: unknown
+	records          *recordBlob   // nil: not kept
+	lapsed           bool          // observers know that the lock has run out
+	void             bool          // the leader has changed since the delivery
+	refused          bool          // the member has acknowledged it too late, so its work is over
+	forwardedAckType int8          // type of the last forwarded acknowledgement; 0: none
+	dense            bool          // there is a record at each offset
+}
+
+// isPastRetention reports whether the lock ended so long ago that the lease can be forgotten.
+func (s *span) isPastRetention(now time.Time) bool {
+	return !s.lockedUntil.IsZero() && now.Sub(s.lockedUntil) > expiredLeaseRetention
+}
+
+// toAcquisition converts the span for policies and observers.
+func (s *span) toAcquisition() policy.Acquisition {
+	return policy.Acquisition{
+		First:         s.first,
+		Last:          s.last,
+		DeliveryCount: s.deliveryCount,
+		Acquired:      s.acquiredAt,
+		LockUntil:     s.lockedUntil,
+		Forwarded:     s.forwardedAckType,
+		Dense:         s.dense,
+	}
+}
+
+// offsetRange is a range of offsets, including both ends.
+type offsetRange struct {
 	first, last int64
-	count       int16
-	acquired    time.Time
-	until       time.Time     // zero: unknown
-	lock        time.Duration // 0: unknown
-	records     *blob         // nil: not kept
-	lapsed      bool          // observers know that the lock has run out
-	void        bool          // the leader has changed since the delivery
-	refused     bool          // the member has acknowledged it too late, so its work is over
-	forwarded   int8          // type of the last forwarded acknowledgement; 0: none
-	dense       bool          // there is a record at each offset
+	ackType     int8 // acknowledgement type, if they are acknowledged
 }
 
-// over reports whether the lock ended so long ago that the lease can be forgotten.
-func (s *span) over(now time.Time) bool { return !s.until.IsZero() && now.Sub(s.until) > slack }
-
-// acquisition converts the span for policies and observers.
-func (s *span) acquisition() policy.Acquisition {
-	return policy.Acquisition{First: s.first, Last: s.last, DeliveryCount: s.count, Acquired: s.acquired, LockUntil: s.until,
-		Forwarded: s.forwarded, Dense: s.dense}
-}
-
-// offsets is a range of offsets, including both ends.
-type offsets struct {
-	first, last int64
-	kind        int8 // acknowledgement type, if they are acknowledged
-}
-
-// carve copies spans to dst, and calls edit for each part that lies in pieces. edit may change the part, but not its
-// offsets. If edit returns false, the part is left out. spans and pieces must be sorted and must not overlap.
-func carve(dst, spans []span, pieces []offsets, edit func(*span, offsets) (stays bool)) []span {
+// splitAndEditSpans copies spans to dst, and calls edit for each part that lies in pieces. edit may change the part,
+// but not its offsets. If edit returns false, the part is left out. spans and pieces must be sorted and must not
+// overlap.
+func splitAndEditSpans(dst, spans []span, pieces []offsetRange, edit func(*span, offsetRange) (stays bool)) []span {
 	for _, s := range spans {
 		for len(pieces) > 0 && pieces[0].last < s.first {
 			pieces = pieces[1:]
 		}
+
 		for i := 0; i < len(pieces) && pieces[i].first <= s.last; i++ {
 			p := pieces[i]
 			if p.first > s.first { // the part before the piece
@@ -53,9 +64,11 @@ func carve(dst, spans []span, pieces []offsets, edit func(*span, offsets) (stays
 				before.last = p.first - 1
 				dst = append(dst, before)
 			}
+
 			in := s
 			in.first = max(s.first, p.first)
 			in.last = min(s.last, p.last)
+
 			dst = append(dst, in)
 			if !edit(&dst[len(dst)-1], p) { // passing &in would move it to the heap
 				dst = dst[:len(dst)-1]
@@ -66,22 +79,26 @@ func carve(dst, spans []span, pieces []offsets, edit func(*span, offsets) (stays
 				s.last = 0
 				break
 			}
+
 			s.first = in.last + 1
 		}
+
 		if s.first <= s.last {
 			dst = append(dst, s)
 		}
 	}
+
 	return dst
 }
 
-// overlay merges old and added into dst. Where they overlap, added replaces old. Both must be sorted without overlaps,
-// and so is the result.
-func overlay(dst, old, added []span) []span {
+// overlaySpans merges old and added into dst. Where they overlap, added replaces old. Both must be sorted without
+// overlaps, and so is the result.
+func overlaySpans(dst, old, added []span) []span {
 	if len(old) == 0 || old[len(old)-1].last < added[0].first { // nearly always the case
 		return append(append(dst, old...), added...)
 	}
-	rest := carve(nil, old, offsetsOf(added), func(*span, offsets) bool { return false })
+
+	rest := splitAndEditSpans(nil, old, spansToRanges(added), func(*span, offsetRange) bool { return false })
 	for len(rest) > 0 && len(added) > 0 {
 		if rest[0].first < added[0].first {
 			dst = append(dst, rest[0])
@@ -91,46 +108,49 @@ func overlay(dst, old, added []span) []span {
 			added = added[1:]
 		}
 	}
+
 	return append(append(dst, rest...), added...)
 }
 
-// offsetsOf returns the offsets of spans.
-func offsetsOf(spans []span) []offsets {
-	all := make([]offsets, len(spans))
+// spansToRanges returns the offsets of spans.
+func spansToRanges(spans []span) []offsetRange {
+	all := make([]offsetRange, len(spans))
 	for i := range spans {
-		all[i] = offsets{first: spans[i].first, last: spans[i].last}
+		all[i] = offsetRange{first: spans[i].first, last: spans[i].last}
 	}
 	return all
 }
 
-// markDense marks the spans that have a record at each offset, as far as the batch headers show it.
-func markDense(spans []span, records []byte) {
+// markDenseSpans marks the spans that have a record at each offset, as far as the batch headers show it.
+func markDenseSpans(spans []span, records []byte) {
 	for first, last := range batch.Dense(records) {
-		for i := from(spans, first); i < len(spans) && spans[i].last <= last; i++ {
+		for i := firstSpanAtOrAfter(spans, first); i < len(spans) && spans[i].last <= last; i++ {
 			spans[i].dense = spans[i].first >= first
 		}
 	}
 }
 
-// spansOf converts the ranges of an answer to spans, and appends them to the empty slice spans. The result is sorted
-// without overlaps, and equal neighbours are joined. Brokers may send ranges with First greater than Last (with a batch
-// size of 0); these are ignored. If an offset appears twice, the range that begins first wins.
-func spansOf(spans []span, ranges []Range, like span) []span {
+// rangesToSpans converts the ranges of an answer to spans, and appends them to the empty slice spans. The result is
+// sorted without overlaps, and equal neighbours are joined. Brokers may send ranges with First greater than Last (with
+// a batch size of 0); these are ignored. If an offset appears twice, the range that begins first wins.
+func rangesToSpans(spans []span, ranges []Range, template span) []span {
 	ascending := true
 	for _, r := range ranges {
 		if r.First < 0 || r.First > r.Last {
 			continue
 		}
-		s := like
+		s := template
 		s.first = r.First
 		s.last = r.Last
-		s.count = r.Count
+		s.deliveryCount = r.Count
 		ascending = ascending && (len(spans) == 0 || spans[len(spans)-1].first <= s.first)
 		spans = append(spans, s)
 	}
+
 	if !ascending {
 		slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
 	}
+
 	kept := spans[:0]
 	for _, s := range spans {
 		if n := len(kept) - 1; n >= 0 {
@@ -140,18 +160,20 @@ func spansOf(spans []span, ranges []Range, like span) []span {
 				}
 				s.first = kept[n].last + 1
 			}
-			if s.first == kept[n].last+1 && s.count == kept[n].count {
+			if s.first == kept[n].last+1 && s.deliveryCount == kept[n].deliveryCount {
 				kept[n].last = s.last
 				continue
 			}
 		}
+
 		kept = append(kept, s)
 	}
+
 	return kept
 }
 
-// from returns the index of the first span that ends at or after offset.
-func from(spans []span, offset int64) int {
+// firstSpanAtOrAfter returns the index of the first span that ends at or after offset.
+func firstSpanAtOrAfter(spans []span, offset int64) int {
 	i, _ := slices.BinarySearchFunc(spans, offset, func(s span, at int64) int {
 		if s.last < at {
 			return -1

@@ -12,7 +12,7 @@ type Budget struct {
 }
 
 // Used returns the bytes that are reserved.
-func (r *Budget) Used() int64 { return r.used.Load() }
+func (b *Budget) Used() int64 { return b.used.Load() }
 
 // Reservation is the memory that one holder has of a budget. All of it is in the same budget, even if From returns
 // another one later.
@@ -22,41 +22,44 @@ type Reservation struct {
 	size   int
 }
 
-// Crowded reports whether the reservation has memory of a budget that is more than half used. Then a holder that can wait
-// should wait.
-func (c *Reservation) Crowded() bool { return c.size > 0 && c.budget.used.Load() > c.budget.Size/2 }
+// IsBudgetCrowded reports whether the reservation has memory of a budget that is more than half used. Then a holder
+// that can wait should wait.
+func (r *Reservation) IsBudgetCrowded() bool {
+	return r.size > 0 && r.budget.used.Load() > r.budget.Size/2
+}
 
-// Set changes the reservation to n bytes. If it returns an error, nothing has changed.
-func (c *Reservation) Set(n int) error {
-	if c.size == 0 && n > 0 {
-		c.budget = c.From()
+// Resize changes the reservation to n bytes. If it returns an error, nothing has changed.
+func (r *Reservation) Resize(n int) error {
+	if r.size == 0 && n > 0 {
+		r.budget = r.From()
 	}
-	if n == c.size {
+	if n == r.size {
 		return nil
 	}
+
 	for { // a reservation that fails must not count even for a moment, or it makes others fail
-		before := c.budget.used.Load()
-		after := before + int64(n-c.size)
-		if n > c.size && after > c.budget.Size {
-			return fmt.Errorf("%w: %d bytes wanted, %d of %d in use", ErrBuffered, n-c.size, before, c.budget.Size)
+		before := r.budget.used.Load()
+		after := before + int64(n-r.size)
+		if n > r.size && after > r.budget.Size {
+			return fmt.Errorf("%w: %d bytes wanted, %d of %d in use", ErrBuffered, n-r.size, before, r.budget.Size)
 		}
-		if c.budget.used.CompareAndSwap(before, after) {
-			c.size = n
+		if r.budget.used.CompareAndSwap(before, after) {
+			r.size = n
 			return nil
 		}
 	}
 }
 
-// try reserves n bytes for a holder that can do without. It leaves half of the budget free for others.
-func (c *Reservation) try(n int) bool {
-	c.budget = c.From()
+// tryReserve reserves n bytes for a holder that can do without. It leaves half of the budget free for others.
+func (r *Reservation) tryReserve(n int) bool {
+	r.budget = r.From()
 	for {
-		now := c.budget.used.Load()
-		if now+int64(n) > c.budget.Size/2 {
+		now := r.budget.used.Load()
+		if now+int64(n) > r.budget.Size/2 {
 			return false
 		}
-		if c.budget.used.CompareAndSwap(now, now+int64(n)) {
-			c.size = n
+		if r.budget.used.CompareAndSwap(now, now+int64(n)) {
+			r.size = n
 			return true
 		}
 	}

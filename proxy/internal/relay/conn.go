@@ -25,9 +25,9 @@ type Conn struct {
 	Up   Half // from the client to the broker
 	Down Half // from the broker to the client
 
-	owner    Owner
-	running  atomic.Int32          // halves that have not ended
-	watching atomic.Pointer[watch] // set between WatchContext and its stop
+	owner         Owner
+	runningHalves atomic.Int32                // halves that have not ended
+	watching      atomic.Pointer[clientWatch] // set between WatchContext and its stop
 
 	mu     sync.Mutex // guards the sockets, which change when a loop takes the connection
 	client net.Conn
@@ -38,34 +38,52 @@ type Conn struct {
 	err    error         // the reason; read it only after failed is closed
 }
 
-// NewConn takes two sockets. Each may be the result of a TLS handshake of this package. frameTimeout limits how long the
-// rest of a frame may take. Both halves need a handler before Start.
+// NewConn takes two sockets. Each may be the result of a TLS handshake of this package. frameTimeout limits how long
+// the rest of a frame may take. Both halves need a handler before Start.
 func NewConn(client, broker net.Conn, o Owner, frameTimeout time.Duration) *Conn {
-	client, clientTLS := socketOf(client)
-	broker, brokerTLS := socketOf(broker)
+	client, clientTLS := unwrapTLS(client)
+	broker, brokerTLS := unwrapTLS(broker)
 	c := &Conn{owner: o, client: client, broker: broker, failed: make(chan struct{})}
-	c.Up = Half{conn: c, side: Client, src: client, srcTLS: clientTLS, dst: broker, dstTLS: brokerTLS, frameTimeout: frameTimeout}
-	c.Down = Half{conn: c, side: Broker, src: broker, srcTLS: brokerTLS, dst: client, dstTLS: clientTLS, frameTimeout: frameTimeout}
-	c.running.Store(2)
+	c.Up = Half{
+		conn:         c,
+		side:         Client,
+		src:          client,
+		srcTLS:       clientTLS,
+		dst:          broker,
+		dstTLS:       brokerTLS,
+		frameTimeout: frameTimeout,
+	}
+
+	c.Down = Half{
+		conn:         c,
+		side:         Broker,
+		src:          broker,
+		srcTLS:       brokerTLS,
+		dst:          client,
+		dstTLS:       clientTLS,
+		frameTimeout: frameTimeout,
+	}
+
+	c.runningHalves.Store(2)
 	return c
 }
 
 // Start runs both halves on one of the loops. Where that is not possible, each gets a goroutine.
-func (c *Conn) Start(on *Loops) {
-	if on.add(c) {
+func (c *Conn) Start(loops *Loops) {
+	if loops.tryAddConn(c) {
 		return
 	}
 	for _, h := range []*Half{&c.Up, &c.Down} {
-		go func() { c.halfEnded(h, h.Run()) }()
+		go func() { c.handleHalfEnd(h, h.Run()) }()
 	}
 }
 
-// halfEnded is called once for each half.
-func (c *Conn) halfEnded(h *Half, err error) {
+// handleHalfEnd is called once for each half.
+func (c *Conn) handleHalfEnd(h *Half, err error) {
 	h.done = true
-	h.close()
+	h.releaseMemory()
 	c.owner.HalfEnded(h, err)
-	if c.running.Add(-1) == 0 {
+	if c.runningHalves.Add(-1) == 0 {
 		c.owner.Ended()
 	}
 }
@@ -75,11 +93,13 @@ func (c *Conn) Fail(err error) {
 	c.once.Do(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+
 		c.err = err
 		close(c.failed)
 		if w := c.watching.Load(); w != nil {
 			w.cancel()
 		}
+
 		reset := c.owner.Failing(err)
 		for _, socket := range []net.Conn{c.client, c.broker} {
 			if tcp, ok := socket.(interface{ CloseRead() error }); ok {
@@ -95,12 +115,13 @@ func (c *Conn) Fail(err error) {
 	})
 }
 
-// UnresponsivePeer returns a side that has stopped responding at the TCP level, and for how long. That is 0 if both respond.
-func (c *Conn) Unanswered() (Side, time.Duration) {
+// UnresponsivePeer returns a side that has stopped responding at the TCP level, and for how long. That is 0 if both
+// respond.
+func (c *Conn) UnresponsivePeer() (Side, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	client := unanswered(c.client)
-	broker := unanswered(c.broker)
+	client := tcpUnresponsiveFor(c.client)
+	broker := tcpUnresponsiveFor(c.broker)
 	if client > broker {
 		return Client, client
 	}
@@ -111,14 +132,14 @@ func (c *Conn) Unanswered() (Side, time.Duration) {
 func (c *Conn) ProbeBroker() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	probeOften(c.broker)
+	enableFastKeepAlive(c.broker)
 }
 
-// BrokerQuiet returns for how long no data has gone to the broker or come from it. That is 0 if it is not known.
-func (c *Conn) BrokerQuiet() time.Duration {
+// BrokerIdleFor returns for how long no data has gone to the broker or come from it. That is 0 if it is not known.
+func (c *Conn) BrokerIdleFor() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return quiet(c.broker)
+	return tcpIdleFor(c.broker)
 }
 
 // Failed returns a channel that Fail closes.
@@ -141,7 +162,7 @@ func (c *Conn) Close() {
 			h.endTimer.Stop()
 		}
 	}
-	c.unregister()
+	c.unregisterFromLoop()
 	c.client.Close()
 	c.broker.Close()
 }
@@ -152,14 +173,14 @@ func (h *Half) FailAfter(d time.Duration, err error) {
 }
 
 // CloseWrite tells the destination that the source has closed.
-func (h *Half) CloseWrite() error { return h.closeWriteWith(h.send) }
+func (h *Half) CloseWrite() error { return h.closeWriteWith(h.sendToDestination) }
 
 // CloseWriteLater does the same on the goroutine of the other half.
-func (h *Half) CloseWriteLater() error { return h.closeWriteWith(h.sendLast) }
+func (h *Half) CloseWriteLater() error { return h.closeWriteWith(h.sendAfterEnd) }
 
 func (h *Half) closeWriteWith(send func([]byte) error) error {
 	if h.dstTLS != nil {
-		h.dstTLS.end(send) // if this fails, the FIN still tells the peer
+		h.dstTLS.sendCloseNotify(send) // if this fails, the FIN still tells the peer
 	}
 	return closeWrite(h.dst)
 }
@@ -180,7 +201,7 @@ func closeWrite(c net.Conn) error {
 // ResetOnClose makes c end with a reset (RST) when it is closed. To the client it then looks as if the broker is down.
 // Clients take a FIN before the first answer for a misconfiguration, and some give up for good.
 func ResetOnClose(c net.Conn) {
-	c, _ = socketOf(c)
+	c, _ = unwrapTLS(c)
 	if tcp, ok := c.(interface{ SetLinger(int) error }); ok {
 		tcp.SetLinger(0)
 	}

@@ -74,6 +74,7 @@ func randomFrames(random *rand.Rand, count int) (in, out []byte) {
 		if random.IntN(12) == 0 {
 			size = []int{BufferSize - 4, BufferSize - 3, 2 * BufferSize, CopyThreshold + BufferSize}[random.IntN(4)]
 		}
+
 		frame := filled(byte(random.IntN(treatments)), size)
 		in = append(in, frame...)
 		switch {
@@ -84,8 +85,10 @@ func randomFrames(random *rand.Rand, count int) (in, out []byte) {
 		case frame[4] == streamed && len(frame) > BufferSize:
 			frame[len(frame)-1] = 's'
 		}
+
 		out = append(out, frame...)
 	}
+
 	return in, out
 }
 
@@ -97,9 +100,10 @@ func TestFramesKeepTheirOrder(t *testing.T) {
 			const count = 200
 			var written atomic.Int64
 			c := tr.connect(t, testLoops(t), func(c *Conn) {
-				c.Up.Handle(byFirstByte{half: &c.Up, written: &written}, unlimited)
-				c.Down.Handle(byFirstByte{half: &c.Down, written: &written}, unlimited)
+				c.Up.SetHandler(byFirstByte{half: &c.Up, written: &written}, unlimited)
+				c.Down.SetHandler(byFirstByte{half: &c.Down, written: &written}, unlimited)
 			})
+
 			random := rand.New(rand.NewPCG(uint64(seed), 1))
 			for _, peers := range [][2]net.Conn{{c.brokerPeer, c.clientPeer}, {c.clientPeer, c.brokerPeer}} {
 				in, want := randomFrames(random, count)
@@ -113,12 +117,14 @@ func TestFramesKeepTheirOrder(t *testing.T) {
 				}()
 				expect(t, peers[1], want)
 			}
+
 			for _, peers := range [][2]net.Conn{{c.brokerPeer, c.clientPeer}, {c.clientPeer, c.brokerPeer}} {
 				peers[0].(interface{ CloseWrite() error }).CloseWrite()
 				if rest, err := io.ReadAll(peers[1]); err != nil || len(rest) > 0 {
 					t.Fatalf("got %d more bytes and error %v, want a clean end", len(rest), err)
 				}
 			}
+
 			<-c.done
 			if c.Err() != nil || written.Load() != 2*count {
 				t.Errorf("got %d frames written and error %v, want %d and nil", written.Load(), c.Err(), 2*count)
@@ -135,14 +141,17 @@ func TestFailureOutlivesDeadlines(t *testing.T) {
 		broker, _ := tcpPair(t)
 		c, _ := newTestConn(client, broker, time.Hour)
 		c.Fail(syscall.ECONNRESET)
-		if err := c.Up.setDeadline(on); err != nil {
+
+		if err := c.Up.setFrameDeadline(on); err != nil {
 			t.Fatal(err)
 		}
+
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
 			client.Read(make([]byte, 1))
 		}()
+
 		select {
 		case <-ended:
 		case <-time.After(time.Minute):
@@ -176,6 +185,7 @@ func (e *endless) Read(p []byte) (int, error) {
 	if time.Now().After(e.until) {
 		return 0, io.EOF
 	}
+
 	n := 0
 	for n < len(p) {
 		k := copy(p[n:], e.frame[e.at:])
@@ -213,11 +223,12 @@ func TestAnAnswerClaimsAllItsMemoryAtOnce(t *testing.T) {
 	t.Parallel()
 	answers := &Budget{Size: 512 << 10}
 	begin := func(frame int) error {
-		h := &Half{side: Broker, frame: frame, memory: Reservation{From: func() *Budget { return answers }}}
-		h.unpark()
-		t.Cleanup(h.close)
-		return h.startLarge()
+		h := &Half{side: Broker, frameSize: frame, memory: Reservation{From: func() *Budget { return answers }}}
+		h.acquireBuffer()
+		t.Cleanup(h.releaseMemory)
+		return h.startLargeFrame()
 	}
+
 	if first, second := begin(340<<10), begin(340<<10); first != nil || !errors.Is(second, ErrBuffered) {
 		t.Errorf("two large responses: got %v and %v, want nil and ErrBuffered", first, second)
 	}

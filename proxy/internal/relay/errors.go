@@ -39,7 +39,8 @@ func (s Side) Other() Side {
 
 // IsDisconnect reports whether err is an ordinary end of a connection: a reset, a broken pipe, a closed socket.
 func IsDisconnect(err error) bool {
-	for _, e := range []error{syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed, os.ErrDeadlineExceeded, io.ErrUnexpectedEOF, ErrClosed, context.Canceled, syscall.ENOTCONN} {
+	for _, e := range []error{syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed, os.ErrDeadlineExceeded,
+		io.ErrUnexpectedEOF, ErrClosed, context.Canceled, syscall.ENOTCONN} {
 		if errors.Is(err, e) {
 			return true
 		}

@@ -15,7 +15,7 @@ const (
 	CopyThreshold = 256 << 10 // if more than this is left of a frame, it is copied through a larger buffer
 )
 
-var buffers = sync.Pool{New: func() any { return new([BufferSize]byte) }}
+var bufferPool = sync.Pool{New: func() any { return new([BufferSize]byte) }}
 
 // Action is what happens to a frame. It is decided from the first bytes of the frame.
 type Action uint8
@@ -28,13 +28,13 @@ const (
 	Stream                  // only the structure matters: buffer the frame if it fits, else process it while it streams
 )
 
-// next is what a half has to do after it has scanned its buffer.
-type next uint8
+// nextStep is what a half has to do after it has scanned its buffer.
+type nextStep uint8
 
 const (
-	readMore   next = iota
-	copyRest        // copy the rest of a large frame without looking at it
-	streamRest      // process the frame at the start of the buffer while it streams
+	readMore   nextStep = iota
+	copyRest            // copy the rest of a large frame without looking at it
+	streamRest          // process the frame at the start of the buffer while it streams
 )
 
 // Handler decides what happens to the frames of one direction. Its methods may run on an event loop: before one waits,
@@ -44,8 +44,8 @@ type Handler interface {
 	HeaderSize() int
 	// Check checks the size prefix, and the first bytes of the frame as far as they have arrived.
 	Check(first []byte, size int32) error
-	// BeginFrame decides what to do with a frame. p is what has arrived so far, at least the header. It is called again with
-	// more bytes until it has decided.
+	// BeginFrame decides what to do with a frame. p is what has arrived so far, at least the header. It is called again
+	// with more bytes until it has decided.
 	BeginFrame(p []byte, frame int) (Action, error)
 	// HandleFrame returns the frame to send instead, or nil to send the original. An empty slice sends nothing.
 	HandleFrame(frame []byte) ([]byte, error)
@@ -58,7 +58,8 @@ type Handler interface {
 	EOF(unfinished Action) (forward bool)
 }
 
-// Half is one direction of a connection. It does not own the sockets: its Conn closes both after both halves have returned.
+// Half is one direction of a connection. It does not own the sockets: its Conn closes both after both halves have
+// returned.
 type Half struct {
 	conn         *Conn
 	src, dst     net.Conn
@@ -73,26 +74,27 @@ type Half struct {
 	borrowed    bool              // buf is a part of a loop's batch, with other halves' input after w
 	sent        int               // buf[sent:r] was scanned, but is not written yet
 	r, w        int               // buf[r:w] was read, but not scanned yet
-	skip        int               // bytes of the current frame that still pass unscanned
-	act         Action            // for the frame at r
-	frame       int               // length of that frame, including the size prefix
-	large       []byte            // a buffered frame that does not fit in buf
+	bytesToPass int               // bytes of the current frame that still pass unscanned
+	action      Action            // for the frame at r
+	frameSize   int               // length of that frame, including the size prefix
+	largeFrame  []byte            // a buffered frame that does not fit in buf
 	memory      Reservation       // reserved for that frame
-	due         int               // bytes of the large frame that must have arrived before its deadline is renewed
-	partial     []byte            // an unfinished frame, while there is no buffer
-	complete    int               // frames that passed since the last flush
-	deadline    bool              // a read deadline is set, for the frame that was unfinished then
-	passed      bool
-	inTurn      int  // frames that have ended in this turn on a loop
-	interrupted bool // the turn was over before all of the buffer was scanned
-	done        bool
-	endTimer    *time.Timer // limits how long the connection waits for something after the half has ended
-	calls       int         // reads and writes of sockets; for tests
+	// bytes of the large frame that must have arrived before its deadline is renewed
+	requiredProgress        int
+	partial                 []byte // an unfinished frame, while there is no buffer
+	completedFrames         int    // frames that passed since the last flush
+	hasDeadline             bool   // a read deadline is set, for the frame that was unfinished then
+	frameEndedSinceDeadline bool
+	framesInTurn            int  // frames that have ended in this turn on a loop
+	interrupted             bool // the turn was over before all of the buffer was scanned
+	done                    bool
+	endTimer                *time.Timer // limits how long the connection waits for something after the half has ended
+	socketCalls             int         // reads and writes of sockets; for tests
 }
 
-// Handle sets the half's handler. memory returns the budget for buffered frames.
-func (h *Half) Handle(d Handler, memory func() *Budget) {
-	h.handler = d
+// SetHandler sets the half's handler. memory returns the budget for buffered frames.
+func (h *Half) SetHandler(handler Handler, memory func() *Budget) {
+	h.handler = handler
 	h.memory = Reservation{From: memory}
 }
 
@@ -103,75 +105,80 @@ func (h *Half) Side() Side { return h.side }
 func (h *Half) Encrypts() bool { return h.dstTLS != nil }
 
 // InFrame reports whether the handler has begun a frame that has not ended.
-func (h *Half) InFrame() bool { return h.act != Undecided }
+func (h *Half) InFrame() bool { return h.action != Undecided }
 
-// scan handles the frames in the buffer. If one of them fails, the frames before it are still sent.
-func (h *Half) scan() (next, error) {
-	n, err := h.scanFrames()
+// scanAndFlushOnError handles the frames in the buffer. If one of them fails, the frames before it are still sent.
+func (h *Half) scanAndFlushOnError() (nextStep, error) {
+	step, err := h.scanFrames()
 	if err != nil {
 		err = errors.Join(err, h.Flush())
 	}
-	return n, err
+	return step, err
 }
 
-// scanFrames looks at the buffer, frame by frame, until it needs more bytes or another way to move them, or its turn is over.
-func (h *Half) scanFrames() (next, error) {
+// scanFrames looks at the buffer, frame by frame, until it needs more bytes or another way to move them, or its turn is
+// over.
+func (h *Half) scanFrames() (nextStep, error) {
 	for {
-		if h.skip > 0 {
-			n := min(h.skip, h.w-h.r)
+		if h.bytesToPass > 0 {
+			n := min(h.bytesToPass, h.w-h.r)
 			h.r = h.r + n
-			h.skip = h.skip - n
-			if h.skip >= CopyThreshold {
+			h.bytesToPass = h.bytesToPass - n
+			if h.bytesToPass >= CopyThreshold {
 				return copyRest, nil
 			}
-			if h.skip > 0 {
+			if h.bytesToPass > 0 {
 				return readMore, nil
 			}
-			h.frameDone()
+			h.markFrameDone()
 		}
-		if h.large != nil {
-			if len(h.large) < h.frame {
+
+		if h.largeFrame != nil {
+			if len(h.largeFrame) < h.frameSize {
 				return readMore, nil
 			}
-			if err := h.sendLarge(); err != nil {
+			if err := h.sendLargeFrame(); err != nil {
 				return readMore, err
 			}
 			continue
 		}
-		if h.act == Undecided {
-			h.interrupted = h.r < h.w && h.turnOver()
+
+		if h.action == Undecided {
+			h.interrupted = h.r < h.w && h.isTurnOver()
 			if h.interrupted {
 				return readMore, nil
 			}
-			if ok, err := h.begin(); err != nil || !ok {
+			if ok, err := h.beginFrame(); err != nil || !ok {
 				return readMore, err
 			}
 		}
+
 		switch {
-		case h.act == Forward:
-			h.skip = h.frame
-		case h.frame <= h.w-h.r:
-			if err := h.whole(); err != nil {
+		case h.action == Forward:
+			h.bytesToPass = h.frameSize
+		case h.frameSize <= h.w-h.r:
+			if err := h.handleBufferedFrame(); err != nil {
 				return readMore, err
 			}
-		case h.frame <= BufferSize:
+		case h.frameSize <= BufferSize:
 			return readMore, nil
-		case h.act == Stream:
+		case h.action == Stream:
 			return streamRest, nil
 		default:
-			if err := h.startLarge(); err != nil {
+			if err := h.startLargeFrame(); err != nil {
 				return readMore, err
 			}
 		}
 	}
 }
 
-// begin decides what to do with the frame at r. It returns false if it needs more bytes first.
-func (h *Half) begin() (bool, error) {
+// beginFrame decides what to do with the frame at r. It returns false if it needs more bytes first.
+func (h *Half) beginFrame() (bool, error) {
 	p := h.buf[h.r:h.w]
 	if len(p) < 4 {
 		return false, nil
 	}
+
 	size := int32(binary.BigEndian.Uint32(p))
 	if err := h.handler.Check(p, size); err != nil {
 		return false, err
@@ -179,61 +186,67 @@ func (h *Half) begin() (bool, error) {
 	if len(p) < h.handler.HeaderSize() {
 		return false, nil
 	}
-	h.frame = int(size) + 4
-	act, err := h.handler.BeginFrame(p[:min(len(p), h.frame)], h.frame)
+
+	h.frameSize = int(size) + 4
+	act, err := h.handler.BeginFrame(p[:min(len(p), h.frameSize)], h.frameSize)
 	if err != nil {
 		return false, err
 	}
-	if act == Undecided && len(p) >= min(h.frame, BufferSize) {
+	if act == Undecided && len(p) >= min(h.frameSize, BufferSize) {
 		return false, fmt.Errorf("%w: its header does not end within %d bytes", ErrBadFrame, len(p))
 	}
-	h.act = act
+
+	h.action = act
 	return act != Undecided, nil
 }
 
-// whole passes the complete frame at r to the handler.
-func (h *Half) whole() error {
-	instead, err := h.handler.HandleFrame(h.buf[h.r : h.r+h.frame])
+// handleBufferedFrame passes the complete frame at r to the handler.
+func (h *Half) handleBufferedFrame() error {
+	rewritten, err := h.handler.HandleFrame(h.buf[h.r : h.r+h.frameSize])
 	if err != nil {
 		return err
 	}
-	if instead == nil {
-		h.r += h.frame
-		h.frameDone()
+	if rewritten == nil {
+		h.r += h.frameSize
+		h.markFrameDone()
 		return nil
 	}
+
 	if err := h.Flush(); err != nil {
 		return err
 	}
-	h.r += h.frame
+
+	h.r += h.frameSize
 	h.sent = h.r
-	if len(instead) > 0 {
-		if err := h.Write(instead); err != nil {
+	if len(rewritten) > 0 {
+		if err := h.Write(rewritten); err != nil {
 			return err
 		}
 	}
-	h.frameDone()
+
+	h.markFrameDone()
 	return nil
 }
 
-func (h *Half) frameDone() {
-	h.act = Undecided
-	h.passed = true
-	h.complete++
-	h.inTurn++
+func (h *Half) markFrameDone() {
+	h.action = Undecided
+	h.frameEndedSinceDeadline = true
+	h.completedFrames++
+	h.framesInTurn++
 }
 
-// readBuffer returns the memory for the next read. All bytes that were scanned must be written before.
-func (h *Half) readBuffer() ([]byte, error) {
-	h.ownBuffer()
-	if h.large != nil {
-		if len(h.large) == cap(h.large) {
-			if err := h.growLarge(); err != nil {
+// prepareReadBuffer returns the memory for the next read. All bytes that were scanned must be written before.
+func (h *Half) prepareReadBuffer() ([]byte, error) {
+	h.cloneBorrowedBuffer()
+	if h.largeFrame != nil {
+		if len(h.largeFrame) == cap(h.largeFrame) {
+			if err := h.growLargeFrame(); err != nil {
 				return nil, err
 			}
 		}
-		return h.large[len(h.large):min(cap(h.large), h.frame)], nil
+		return h.largeFrame[len(h.largeFrame):min(cap(h.largeFrame), h.frameSize)], nil
 	}
+
 	if h.r > 0 {
 		h.w = copy(h.buf[:], h.buf[h.r:h.w])
 		h.r = 0
@@ -242,10 +255,10 @@ func (h *Half) readBuffer() ([]byte, error) {
 	return h.buf[h.w:], nil
 }
 
-// received notes that n bytes were read into the memory from readBuffer.
-func (h *Half) received(n int) {
-	if h.large != nil {
-		h.large = h.large[:len(h.large)+n]
+// commitRead notes that n bytes were read into the memory from prepareReadBuffer.
+func (h *Half) commitRead(n int) {
+	if h.largeFrame != nil {
+		h.largeFrame = h.largeFrame[:len(h.largeFrame)+n]
 		return
 	}
 	h.w += n
@@ -260,37 +273,39 @@ func (h *Half) Flush() error {
 			return err
 		}
 	}
-	if h.complete > 0 {
-		h.handler.Written(h.complete)
-		h.complete = 0
+
+	if h.completedFrames > 0 {
+		h.handler.Written(h.completedFrames)
+		h.completedFrames = 0
 	}
 	return nil
 }
 
 // Write sends p to the destination. An error names the side that failed.
 func (h *Half) Write(p []byte) error {
-	h.calls++
+	h.socketCalls++
 	if h.dstTLS != nil {
-		return h.writeError(h.writeEncrypted(p))
+		return h.wrapWriteError(h.writeEncrypted(p))
 	}
-	return h.writeError(h.send(p))
+	return h.wrapWriteError(h.sendToDestination(p))
 }
 
-func (h *Half) writeError(err error) error {
+func (h *Half) wrapWriteError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("write to %w: %w", h.side.Other(), err)
 }
 
-// process handles everything in the buffer. streamed is true if it had to read the rest of a large frame for that.
-func (h *Half) process() (streamed bool, err error) {
-	n, err := h.scan()
-	for err == nil && n != readMore {
+// processBuffer handles everything in the buffer. streamed is true if it had to read the rest of a large frame for
+// that.
+func (h *Half) processBuffer() (streamed bool, err error) {
+	step, err := h.scanAndFlushOnError()
+	for err == nil && step != readMore {
 		streamed = true
-		err = h.passLarge(n)
+		err = h.streamOrCopyLargeFrame(step)
 		if err == nil {
-			n, err = h.scan()
+			step, err = h.scanAndFlushOnError()
 		}
 	}
 	return streamed, err
@@ -299,7 +314,7 @@ func (h *Half) process() (streamed bool, err error) {
 // WriteBack sends p to the source. The other half must not write meanwhile.
 func (h *Half) WriteBack(p []byte) error {
 	if h.srcTLS != nil {
-		return h.srcTLS.encrypt(p, h.sendBack)
+		return h.srcTLS.encryptAndSend(p, h.sendToSource)
 	}
-	return h.sendBack(p)
+	return h.sendToSource(p)
 }

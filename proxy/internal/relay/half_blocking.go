@@ -15,42 +15,46 @@ func (h *Half) Run() error {
 	for {
 		p := first[:min(len(first), BufferSize-len(h.partial))]
 		err := error(nil)
-		if h.buf != nil || h.large != nil {
-			if p, err = h.readBuffer(); err != nil {
+		if h.buf != nil || h.largeFrame != nil {
+			if p, err = h.prepareReadBuffer(); err != nil {
 				return err
 			}
 		}
-		n, readErr := h.read(p)
+
+		n, readErr := h.readBlocking(p)
 		if n > 0 {
-			straight := h.buf != nil || h.large != nil
-			h.unpark()
+			straight := h.buf != nil || h.largeFrame != nil
+			h.acquireBuffer()
 			if !straight {
 				copy(h.buf[h.w:], p[:n])
 			}
-			h.received(n)
-			if _, err := h.process(); err != nil {
+
+			h.commitRead(n)
+			if _, err := h.processBuffer(); err != nil {
 				return err
 			}
 			if err := h.Flush(); err != nil {
 				return err
 			}
-			if n == len(p) && h.large == nil { // there is probably more to read, so keep the buffer
+
+			if n == len(p) && h.largeFrame == nil { // there is probably more to read, so keep the buffer
 				err = h.clearMetDeadline()
 			} else {
-				err = h.park()
+				err = h.flushAndPark()
 			}
 			if err != nil {
 				return err
 			}
 		}
+
 		if readErr != nil {
-			return h.sourceEnded(readErr)
+			return h.handleSourceEnd(readErr)
 		}
 	}
 }
 
-// read waits for input.
-func (h *Half) read(p []byte) (int, error) {
+// readBlocking waits for input.
+func (h *Half) readBlocking(p []byte) (int, error) {
 	if h.srcTLS != nil {
 		return h.srcTLS.tls.Read(p)
 	}
@@ -62,18 +66,18 @@ func writeAll(c net.Conn, p []byte) error {
 	return err
 }
 
-// sourceEnded handles the end of the source. It returns nil after a clean end.
-func (h *Half) sourceEnded(err error) error {
+// handleSourceEnd handles the end of the source. It returns nil after a clean end.
+func (h *Half) handleSourceEnd(err error) error {
 	if errors.Is(err, io.EOF) {
-		h.unpark()
-		return h.finish()
+		h.acquireBuffer()
+		return h.finishAtEOF()
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && h.deadline {
-		return h.tooSlow()
+	if errors.Is(err, os.ErrDeadlineExceeded) && h.hasDeadline {
+		return h.frameTimeoutError()
 	}
 	return fmt.Errorf("read from %w: %w", h.side, err)
 }
 
-func (h *Half) tooSlow() error {
+func (h *Half) frameTimeoutError() error {
 	return fmt.Errorf("read from %w: %w: the rest of a frame took longer than %v", h.side, ErrSlow, h.frameTimeout)
 }

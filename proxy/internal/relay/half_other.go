@@ -13,13 +13,13 @@ type registration struct{}
 // Detach does nothing, because each half has a goroutine.
 func (h *Half) Detach() {}
 
-func (h *Half) turnOver() bool { return false }
+func (h *Half) isTurnOver() bool { return false }
 
-func (h *Half) send(p []byte) error     { return writeAll(h.dst, p) }
-func (h *Half) sendLast(p []byte) error { return writeAll(h.dst, p) }
-func (h *Half) sendBack(p []byte) error { return writeAll(h.src, p) }
+func (h *Half) sendToDestination(p []byte) error { return writeAll(h.dst, p) }
+func (h *Half) sendAfterEnd(p []byte) error      { return writeAll(h.dst, p) }
+func (h *Half) sendToSource(p []byte) error      { return writeAll(h.src, p) }
 
-func (h *Half) copyThrough(n int) error {
+func (h *Half) copyToDestination(n int) error {
 	if err := h.Flush(); err != nil {
 		return err
 	}
@@ -31,11 +31,11 @@ func wasReset(net.Conn) bool { return false }
 
 func peerHasClosed(net.Conn) bool { return false }
 
-// unanswered cannot tell on this system, so the time-outs of its TCP apply.
-func unanswered(net.Conn) time.Duration { return 0 }
+// tcpUnresponsiveFor cannot tell on this system, so the time-outs of its TCP apply.
+func tcpUnresponsiveFor(net.Conn) time.Duration { return 0 }
 
-// quiet cannot tell on this system.
-func quiet(net.Conn) time.Duration { return 0 }
+// tcpIdleFor cannot tell on this system.
+func tcpIdleFor(net.Conn) time.Duration { return 0 }
 
-// probeOften is of no use without tcpUnresponsiveFor.
-func probeOften(net.Conn) {}
+// enableFastKeepAlive is of no use without tcpUnresponsiveFor.
+func enableFastKeepAlive(net.Conn) {}

@@ -26,7 +26,8 @@ func (n notifies) Written(int) { n.f() }
 func socketPairs(t *testing.T) (ours, theirs [2]int) {
 	t.Helper()
 	for i := range ours {
-		fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
+		fds, err := syscall.Socketpair(syscall.AF_UNIX,
+			syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,24 +37,26 @@ func socketPairs(t *testing.T) (ours, theirs [2]int) {
 	return ours, theirs
 }
 
-// join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each write.
-func join(t *testing.T, l *loop, timeout time.Duration, written func(up *Half)) (client int) {
+// join puts a connection on l whose broker reads all, and returns the client's socket. written is called after each
+// write.
+func join(t *testing.T, l *eventLoop, timeout time.Duration, written func(up *Half)) (client int) {
 	t.Helper()
 	c, _ := newTestConn(nil, nil, timeout)
 	ours, theirs := socketPairs(t)
 	discarded := make([]byte, 4*BufferSize)
-	c.Up.Handle(notifies{f: func() {
+	c.Up.SetHandler(notifies{f: func() {
 		syscall.Read(theirs[1], discarded)
 		written(&c.Up)
 	}}, unlimited)
-	if err := l.register(c, ours); err != nil {
+
+	if err := l.registerConn(c, ours); err != nil {
 		t.Fatal(err)
 	}
 	return theirs[0]
 }
 
 // runLoop returns a loop, and a function that ends it. Call that before the sockets are closed.
-func runLoop(t *testing.T) (*loop, func()) {
+func runLoop(t *testing.T) (*eventLoop, func()) {
 	t.Helper()
 	var work sync.WaitGroup
 	l, err := newLoop(&work)
@@ -85,6 +88,7 @@ func TestBusyConnectionsShareTheirLoop(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
+
 	const most = 100 * bytesPerTurn / BufferSize
 	input := flood{frame: filled(1, 1000)}
 	reads, served := 0, make(chan int, 1) // reads of the busy connection
@@ -98,9 +102,11 @@ func TestBusyConnectionsShareTheirLoop(t *testing.T) {
 			input.fill(busy)
 		}
 	})
+
 	l.mu.Lock() // the loop waits for it before it looks at the halves
 	input.fill(busy)
 	l.mu.Unlock()
+
 	if n := <-served; n >= most {
 		t.Error("another connection was served only when the input had ended")
 	}
@@ -111,23 +117,27 @@ func TestSaturatedOnALoopIsNotSlow(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
+
 	input := flood{frame: filled(1, 1000)}
 	writes, deadlines := 0, make(chan bool, 3)
 	var client int
 	client = join(t, l, time.Hour, func(up *Half) {
 		if writes++; writes <= cap(deadlines) {
-			deadlines <- up.deadline
+			deadlines <- up.hasDeadline
 		}
 		if writes == 2 {
 			input.fill(client)
 		}
 	})
+
 	syscall.Write(client, append(slices.Clone(input.frame), input.frame[:500]...))
 	<-deadlines
+
 	l.mu.Lock()
 	input.rest = input.frame[500:]
 	input.fill(client)
 	l.mu.Unlock()
+
 	if !<-deadlines {
 		t.Error("half a frame has no deadline")
 	}
@@ -141,18 +151,21 @@ func TestAWaitHasNoDeadline(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
+
 	frame := filled(1, 1000)
 	writes, deadlines := 0, make(chan time.Time, 3)
 	client := join(t, l, time.Hour, func(up *Half) {
-		deadlines <- up.reg.src.until
+		deadlines <- up.reg.src.readDeadline
 		if writes++; writes == 2 {
 			up.Detach()
-			deadlines <- up.reg.src.until
+			deadlines <- up.reg.src.readDeadline
 		}
 	})
+
 	syscall.Write(client, append(slices.Clone(frame), frame[:500]...))
 	<-deadlines
 	syscall.Write(client, frame[500:])
+
 	if before, after := <-deadlines, <-deadlines; before.IsZero() || !after.IsZero() {
 		t.Errorf("deadline: got %v before the wait and %v during it, want one only before", before, after)
 	}
@@ -180,28 +193,33 @@ func (c counting) BeginFrame([]byte, int) (Action, error) {
 func TestHalvesReturnToTheirLoop(t *testing.T) {
 	t.Parallel()
 	for _, tr := range []transport{{}, {tls: true}} {
-		for _, size := range []int{3000, 100 << 10, 2 << 20} { // sent with a batch, through the buffer, and copied through
+		// sent with a batch, through the buffer, and copied through
+		for _, size := range []int{3000, 100 << 10, 2 << 20} {
 			t.Run(fmt.Sprintf("%+v %d", tr, size), func(t *testing.T) {
 				ls := testLoops(t)
 				var begun atomic.Int64
-				slow := tr.connect(t, ls, func(c *Conn) { c.Down.Handle(counting{begun: &begun}, unlimited) })
+				slow := tr.connect(t, ls, func(c *Conn) { c.Down.SetHandler(counting{begun: &begun}, unlimited) })
 				frames := 16 << 20 / size // more than the sockets hold
 				go func() {
 					for i := range frames {
 						slow.brokerPeer.Write(filled(byte(i), size))
-						for begun.Load() <= int64(i) && !slow.Down.isDetached() && slow.Err() == nil { // one at a time, so that small frames are sent with a batch
+						// one at a time, so that small frames are sent with a batch
+						for begun.Load() <= int64(i) && !slow.Down.isDetached() && slow.Err() == nil {
 							runtime.Gosched()
 						}
 					}
 				}()
+
 				testkit.Eventually(t, "a half that waits", slow.Down.isDetached)
 				for range runtime.GOMAXPROCS(0) { // one of them shares the loop
 					other := tr.connect(t, ls, nil)
 					carry(t, other.brokerPeer, other.clientPeer, filled(7, size))
 				}
+
 				for i := range frames {
 					expect(t, slow.clientPeer, filled(byte(i), size))
 				}
+
 				testkit.Eventually(t, "the half on its loop", func() bool { return !slow.Down.isDetached() })
 				carry(t, slow.brokerPeer, slow.clientPeer, filled(1, size))
 			})
@@ -220,11 +238,13 @@ func TestSystemCalls(t *testing.T) {
 				carry(t, c.clientPeer, c.brokerPeer, filled(1, 100))
 				carry(t, c.brokerPeer, c.clientPeer, filled(2, 50))
 			}
+
 			c.clientPeer.Close()
 			c.brokerPeer.Close()
 			<-c.done
+
 			const ends = 8 // the first read finds nothing, and the last one finds a FIN
-			if calls := c.Up.calls + c.Down.calls; calls > 4*n+ends || calls < 4*n {
+			if calls := c.Up.socketCalls + c.Down.socketCalls; calls > 4*n+ends || calls < 4*n {
 				t.Errorf("got %d system calls for %d frames in each direction, want 4 for each pair", calls, n)
 			}
 		})
@@ -251,6 +271,7 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
+
 	forwarded := make(chan struct{})
 	other := join(t, l, time.Hour, func(*Half) { forwarded <- struct{}{} })
 	ours, theirs := socketPairs(t)
@@ -261,9 +282,11 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 			<-forwarded
 		}
 	}}
-	if err := l.register(c, ours); err != nil {
+
+	if err := l.registerConn(c, ours); err != nil {
 		t.Fatal(err)
 	}
+
 	answer := filled('r', 800)
 	syscall.Write(theirs[1], answer)
 	got := make([]byte, 2*len(answer))
@@ -272,6 +295,7 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 		n, _ = syscall.Read(theirs[0], got)
 		return n > 0
 	})
+
 	if !bytes.Equal(got[:n], answer) {
 		t.Errorf("the client got %q, want %q", got[:n], answer)
 	}
@@ -280,11 +304,12 @@ func TestAnAnswerOutlastsItsBatch(t *testing.T) {
 func TestProbeWaitsForAStuckLoop(t *testing.T) {
 	t.Parallel()
 	var ls Loops
-	l, err := ls.pick()
+	l, err := ls.pickLeastLoaded()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ls.Close()
+
 	testkit.Eventually(t, "an idle loop", func() bool { return l.progress.Load()%2 == 0 })
 	ls.AwaitProgress()
 
@@ -294,23 +319,28 @@ func TestProbeWaitsForAStuckLoop(t *testing.T) {
 	}
 	defer syscall.Close(fds[0])
 	defer syscall.Close(fds[1])
+
 	l.mu.Lock() // the loop needs the lock for the event of the new socket
 	unlock := sync.OnceFunc(l.mu.Unlock)
 	defer unlock()
-	if err := l.add(&socket{fd: fds[0]}, nil); err != nil {
+
+	if err := l.addSocketLocked(&socket{fd: fds[0]}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	testkit.Eventually(t, "a busy loop", func() bool { return l.progress.Load()%2 == 1 })
 	returned := make(chan struct{})
 	go func() {
 		ls.AwaitProgress()
 		close(returned)
 	}()
+
 	select {
 	case <-returned:
 		t.Error("the probe has returned while the loop is stuck")
 	case <-time.After(100 * time.Millisecond):
 	}
+
 	unlock()
 	<-returned
 }
@@ -331,13 +361,14 @@ func TestATurnHasFewFrames(t *testing.T) {
 	t.Parallel()
 	l, stop := runLoop(t)
 	defer stop()
+
 	const pipelined = 2000
 	frame := filled(1, 10)
 	handled, served, all := 0, make(chan int, 1), make(chan struct{})
 	other := join(t, l, time.Hour, func(*Half) { served <- handled })
 	busy, _ := newTestConn(nil, nil, time.Hour)
 	ours, theirs := socketPairs(t)
-	busy.Up.Handle(counts{f: func() {
+	busy.Up.SetHandler(counts{f: func() {
 		handled++
 		switch handled {
 		case 1:
@@ -346,9 +377,11 @@ func TestATurnHasFewFrames(t *testing.T) {
 			close(all)
 		}
 	}}, unlimited)
-	if err := l.register(busy, ours); err != nil {
+
+	if err := l.registerConn(busy, ours); err != nil {
 		t.Fatal(err)
 	}
+
 	syscall.Write(theirs[0], bytes.Repeat(frame, pipelined))
 	if n := <-served; n > 100 {
 		t.Errorf("another connection has waited for %d frames, want at most 100", n)

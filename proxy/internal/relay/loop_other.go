@@ -5,8 +5,8 @@ package relay
 // Loops exist on Linux only. Elsewhere every connection has its own goroutines.
 type Loops struct{}
 
-func (*Loops) add(*Conn) bool { return false }
-func (*Conn) unregister()     {}
+func (*Loops) tryAddConn(*Conn) bool { return false }
+func (*Conn) unregisterFromLoop()    {}
 
 // AwaitProgress returns at once.
 func (*Loops) AwaitProgress() {}

@@ -18,8 +18,10 @@ func SpeaksTLS(ctx context.Context, c net.Conn) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	stop := context.AfterFunc(ctx, func() { c.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
+
 	var first [1]byte
 	failed := raw.Read(func(fd uintptr) bool {
 		var n int
@@ -29,6 +31,7 @@ func SpeaksTLS(ctx context.Context, c net.Conn) (bool, error) {
 		}
 		return err != syscall.EAGAIN && err != syscall.EINTR
 	})
+
 	const handshake = 0x16 // the type of the first record of every TLS connection
 	return first[0] == handshake, errors.Join(failed, err)
 }

@@ -14,25 +14,25 @@ const (
 	streamedPerTurn = 256 << 10
 )
 
-// registration is the place of a half on a loop. The goroutine that serves the half uses it, and the loop's goroutine uses it as
-// far as the fields say.
+// registration is the place of a half on a loop. The goroutine that serves the half uses it, and the loop's goroutine
+// uses it as far as the fields say.
 type registration struct {
-	loop     *loop // nil: the half has a goroutine of its own, and no other field is set
+	loop     *eventLoop // nil: the half has a goroutine of its own, and no other field is set
 	src, dst *socket
 
-	queued bool    // it has a place in a turn; only the loop's goroutine uses this
-	read   int     // bytes in this turn
-	unsent *unsent // nil: nothing
+	queued    bool         // it has a place in a turn; only the loop's goroutine uses this
+	bytesRead int          // bytes in this turn
+	unsent    *unsentWrite // nil: nothing
 
 	detached bool          // the half has taken a goroutine from the loop; written with the loop's lock
-	input    atomic.Bool   // while detached: the source has become readable
+	hasInput atomic.Bool   // while detached: the source has become readable
 	wake     chan struct{} // while detached: gets a token with each event of the two sockets
 
 	source socket // the memory of src
 }
 
-// register prepares h to run on a loop.
-func (h *Half) register(l *loop, src, dst *socket) {
+// attachToLoop prepares h to run on a loop.
+func (h *Half) attachToLoop(l *eventLoop, src, dst *socket) {
 	h.reg.loop = l
 	h.reg.src = src
 	h.reg.dst = dst
@@ -45,28 +45,29 @@ func (h *Half) register(l *loop, src, dst *socket) {
 
 // Detach lets the loop go on without h, which is going to wait.
 func (h *Half) Detach() {
-	s := &h.reg
-	if s.loop == nil {
+	reg := &h.reg
+	if reg.loop == nil {
 		return
 	}
-	if h.deadline { // the wait is not the source's fault, and a deadline that passes ends reading for good
-		_ = h.setDeadline(false) // it fails only after the connection's end
+	if h.hasDeadline { // the wait is not the source's fault, and a deadline that passes ends reading for good
+		_ = h.setFrameDeadline(false) // it fails only after the connection's end
 	}
-	if s.detached {
+	if reg.detached {
 		return
 	}
-	if s.wake == nil {
-		s.wake = make(chan struct{}, 1)
+	if reg.wake == nil {
+		reg.wake = make(chan struct{}, 1)
 	}
+
 	if h.borrowed {
-		s.loop.buffers.lent = true
+		reg.loop.buffers.lent = true
 	}
-	s.loop.detach(s)
+	reg.loop.detachHalf(reg)
 }
 
-func (s *registration) signal() {
+func (r *registration) wakeDetachedHalf() {
 	select {
-	case s.wake <- struct{}{}:
+	case r.wake <- struct{}{}:
 	default:
 	}
 }
@@ -84,7 +85,7 @@ func (h *Half) awaitEvent() error {
 
 // awaitInput waits until the source may have more than it had at the last read.
 func (h *Half) awaitInput() error {
-	for !h.reg.input.Swap(false) {
+	for !h.reg.hasInput.Swap(false) {
 		if err := h.awaitEvent(); err != nil {
 			return err
 		}
@@ -92,37 +93,37 @@ func (h *Half) awaitInput() error {
 	return nil
 }
 
-// turnOver reports whether the other halves on the loop come before the next frame.
-func (h *Half) turnOver() bool {
-	return h.inTurn >= framesPerTurn && h.reg.loop != nil && !h.reg.detached
+// isTurnOver reports whether the other halves on the loop come before the next frame.
+func (h *Half) isTurnOver() bool {
+	return h.framesInTurn >= framesPerTurn && h.reg.loop != nil && !h.reg.detached
 }
 
 // detachIfTurnOver is for a half that cannot stop in the middle of its frame.
 func (h *Half) detachIfTurnOver() {
-	if h.reg.read >= streamedPerTurn {
+	if h.reg.bytesRead >= streamedPerTurn {
 		h.Detach()
 	}
 }
 
-// send writes p to the destination, below TLS.
-func (h *Half) send(p []byte) error {
+// sendToDestination writes p to the destination, below TLS.
+func (h *Half) sendToDestination(p []byte) error {
 	if h.reg.loop == nil {
 		return writeAll(h.dst, p)
 	}
 	return h.sendTo(h.reg.dst, p)
 }
 
-// sendBack writes p to the source, below TLS.
-func (h *Half) sendBack(p []byte) error {
+// sendToSource writes p to the source, below TLS.
+func (h *Half) sendToSource(p []byte) error {
 	if h.reg.loop == nil {
 		return writeAll(h.src, p)
 	}
 	return h.sendTo(h.reg.src, p)
 }
 
-// sendLast sends for a half that has ended, on the goroutine of the other one. That may run a loop, so sendLast leaves
-// out what the socket has no room for.
-func (h *Half) sendLast(p []byte) error {
+// sendAfterEnd sends for a half that has ended, on the goroutine of the other one. That may run a loop, so sendAfterEnd
+// leaves out what the socket has no room for.
+func (h *Half) sendAfterEnd(p []byte) error {
 	if h.reg.loop == nil {
 		return writeAll(h.dst, p)
 	}

@@ -61,8 +61,8 @@ func unlimited() *Budget { return &Budget{Size: 1 << 40} }
 func newTestConn(client, broker net.Conn, frameTimeout time.Duration) (*Conn, <-chan struct{}) {
 	e := &ends{done: make(chan struct{})}
 	e.conn = NewConn(client, broker, e, frameTimeout)
-	e.conn.Up.Handle(passes{}, unlimited)
-	e.conn.Down.Handle(passes{}, unlimited)
+	e.conn.Up.SetHandler(passes{}, unlimited)
+	e.conn.Down.SetHandler(passes{}, unlimited)
 	return e.conn, e.done
 }
 
@@ -74,12 +74,14 @@ func tcpPair(t testing.TB) (near, far net.Conn) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	if far, err = net.Dial("tcp", ln.Addr().String()); err == nil {
 		near, err = ln.Accept()
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { near.Close(); far.Close() })
 	far.SetDeadline(time.Now().Add(2 * time.Minute))
 	return near, far
@@ -92,9 +94,14 @@ var tlsConfigs = sync.OnceValues(func() (server, client *tls.Config) {
 	if err != nil {
 		panic(err)
 	}
+
 	trusted := x509.NewCertPool()
 	trusted.AddCert(ca.Leaf)
-	return &tls.Config{Certificates: []tls.Certificate{certificate}, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true},
+	return &tls.Config{
+			Certificates:                []tls.Certificate{certificate},
+			SessionTicketsDisabled:      true,
+			DynamicRecordSizingDisabled: true,
+		},
 		&tls.Config{RootCAs: trusted, ServerName: "localhost", DynamicRecordSizingDisabled: true}
 })
 
@@ -106,6 +113,7 @@ func secured(t testing.TB, near, far net.Conn, with Side) (ours, theirs net.Conn
 	if with == Broker {
 		handshake, config, peer = ConnectTLS, client, tls.Server(far, server)
 	}
+
 	go peer.Handshake()
 	ours, err := handshake(t.Context(), near, config)
 	if err != nil {
@@ -143,10 +151,12 @@ func (tr transport) connect(t *testing.T, on *Loops, handle func(*Conn)) running
 			ours[i], theirs[i] = secured(t, ours[i], theirs[i], with)
 		}
 	}
+
 	c, done := newTestConn(ours[0], ours[1], time.Minute)
 	if handle != nil {
 		handle(c)
 	}
+
 	c.Start(on)
 	t.Cleanup(func() {
 		c.Fail(ErrClosed)

@@ -17,11 +17,13 @@ func TestSteadyGetsNewDeadlinesOnALoop(t *testing.T) {
 			c := transport{}.connect(t, testLoops(t), nil)
 			go io.Copy(io.Discard, c.brokerPeer)
 			src := c.Up.reg.src
+
 			deadline := func() time.Time {
 				src.mu.Lock()
 				defer src.mu.Unlock()
-				return src.until
+				return src.readDeadline
 			}
+
 			for i, piece := range pieces[:len(pieces)-1] { // the last one ends a frame
 				sent := time.Now()
 				if _, err := c.clientPeer.Write(piece); err != nil {
@@ -30,8 +32,9 @@ func TestSteadyGetsNewDeadlinesOnALoop(t *testing.T) {
 				renewed := func() bool { return deadline().After(sent.Add(c.Up.frameTimeout)) }
 				testkit.Eventually(t, fmt.Sprintf("piece %d has renewed the deadline", i), renewed)
 			}
-			src.expire() // as the timer of an earlier deadline may
-			if src.late.Load() {
+
+			src.handleReadTimeout() // as the timer of an earlier deadline may
+			if src.timedOut.Load() {
 				t.Error("the source is late, want it to have time until its new deadline")
 			}
 		})

@@ -32,6 +32,7 @@ func TestSteadyIsNotSlow(t *testing.T) {
 				var sender sync.WaitGroup
 				defer sender.Wait()
 				defer src.Close()
+
 				sender.Go(func() {
 					defer peer.Close()
 					for _, piece := range pieces {
@@ -41,6 +42,7 @@ func TestSteadyIsNotSlow(t *testing.T) {
 						time.Sleep(timeout - time.Millisecond)
 					}
 				})
+
 				var got bytes.Buffer
 				c, _ := newTestConn(src, sink{write: got.Write}, timeout)
 				err := c.Up.Run()

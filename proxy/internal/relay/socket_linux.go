@@ -20,18 +20,19 @@ type socket struct {
 	reader *Half
 	slot   int32 // its number on the loop
 
-	// The goroutine that serves the reader uses these. epoll reports a FIN, so a short read means that the socket is empty.
-	left  bool // there may be more than the last read has brought
-	ahead readResult
+	// The goroutine that serves the reader uses these. epoll reports a FIN, so a short read means that the socket is
+	// empty.
+	mayHaveMore bool // there may be more than the last read has brought
+	ahead       readResult
 
-	hungUp atomic.Bool // epoll has reported a FIN or an error
-	late   atomic.Bool // the read deadline has passed
+	hungUp   atomic.Bool // epoll has reported a FIN or an error
+	timedOut atomic.Bool // the read deadline has passed
 
-	mu     sync.Mutex // guards the fields below, so that no call uses a descriptor that was closed and reused
-	fd     int
-	closed bool
-	timer  *time.Timer // for the read deadline; nil until one is set
-	until  time.Time   // the read deadline; zero: none
+	mu           sync.Mutex // guards the fields below, so that no call uses a descriptor that was closed and reused
+	fd           int
+	closed       bool
+	timer        *time.Timer // for the read deadline; nil until one is set
+	readDeadline time.Time   // the read deadline; zero: none
 }
 
 // readResult is what a loop has read before the reader's turn.
@@ -41,8 +42,8 @@ type readResult struct {
 	valid bool
 }
 
-// use calls f with the descriptor, or returns an error if it is closed.
-func (s *socket) use(f func(fd int) error) error {
+// withFD calls f with the descriptor, or returns an error if it is closed.
+func (s *socket) withFD(f func(fd int) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -53,7 +54,7 @@ func (s *socket) use(f func(fd int) error) error {
 
 // Close closes the descriptor.
 func (s *socket) Close() error {
-	return s.use(func(fd int) error {
+	return s.withFD(func(fd int) error {
 		s.closed = true
 		if s.timer != nil {
 			s.timer.Stop()
@@ -69,24 +70,26 @@ func (s *socket) CloseRead() error { return s.shutdown(syscall.SHUT_RD) }
 func (s *socket) CloseWrite() error { return s.shutdown(syscall.SHUT_WR) }
 
 func (s *socket) shutdown(how int) error {
-	return s.use(func(fd int) error { return os.NewSyscallError("shutdown", syscall.Shutdown(fd, how)) })
+	return s.withFD(func(fd int) error { return os.NewSyscallError("shutdown", syscall.Shutdown(fd, how)) })
 }
 
 // SetLinger works like (*net.TCPConn).SetLinger.
 func (s *socket) SetLinger(sec int) error {
-	return s.use(func(fd int) error {
-		return os.NewSyscallError("setsockopt", syscall.SetsockoptLinger(fd, syscall.SOL_SOCKET, syscall.SO_LINGER, &syscall.Linger{Onoff: 1, Linger: int32(sec)}))
+	return s.withFD(func(fd int) error {
+		return os.NewSyscallError("setsockopt", syscall.SetsockoptLinger(fd, syscall.SOL_SOCKET, syscall.SO_LINGER,
+			&syscall.Linger{Onoff: 1, Linger: int32(sec)}))
 	})
 }
 
-// SetReadDeadline sets the time by which input must arrive. The zero time removes it. When it passes, reading ends and timedOut is set.
+// SetReadDeadline sets the time by which input must arrive. The zero time removes it. When it passes, reading ends and
+// timedOut is set.
 func (s *socket) SetReadDeadline(t time.Time) error {
-	return s.use(func(int) error {
-		s.until = t
+	return s.withFD(func(int) error {
+		s.readDeadline = t
 		switch {
 		case t.IsZero():
 		case s.timer == nil:
-			s.timer = time.AfterFunc(time.Until(t), s.expire)
+			s.timer = time.AfterFunc(time.Until(t), s.handleReadTimeout)
 		default:
 			s.timer.Reset(time.Until(t))
 		}
@@ -94,13 +97,13 @@ func (s *socket) SetReadDeadline(t time.Time) error {
 	})
 }
 
-func (s *socket) expire() {
+func (s *socket) handleReadTimeout() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.until.IsZero() || time.Now().Before(s.until) {
+	if s.closed || s.readDeadline.IsZero() || time.Now().Before(s.readDeadline) {
 		return
 	}
-	s.late.Store(true)
+	s.timedOut.Store(true)
 	syscall.Shutdown(s.fd, syscall.SHUT_RD)
 }
 
@@ -126,37 +129,40 @@ func (s *socket) RemoteAddr() net.Addr { return nil }
 
 // readAhead reads into p for the next call of readNonBlocking, which must have room for all of it. It returns the size.
 func (s *socket) readAhead(p []byte) int {
-	n, err := s.recvNow(p)
+	n, err := s.recvFromKernel(p)
 	s.ahead = readResult{bytes: p[:n], err: err, valid: true}
 	return n
 }
 
-// recv reads what has arrived, without waiting. mayHaveMore is true if there may be more. n is 0 at the end of the input.
-func (s *socket) recv(p []byte) (n int, left bool, err error) {
+// readNonBlocking reads what has arrived, without waiting. mayHaveMore is true if there may be more. n is 0 at the end
+// of the input.
+func (s *socket) readNonBlocking(p []byte) (n int, mayHaveMore bool, err error) {
 	if s.ahead.valid {
 		n = copy(p, s.ahead.bytes)
 		err = s.ahead.err
 		s.ahead = readResult{}
 	} else {
-		n, err = s.recvNow(p)
+		n, err = s.recvFromKernel(p)
 	}
-	s.reader.reg.read += n
-	return n, s.left, err
+	s.reader.reg.bytesRead += n
+	return n, s.mayHaveMore, err
 }
 
-func (s *socket) recvNow(p []byte) (int, error) {
+func (s *socket) recvFromKernel(p []byte) (int, error) {
 	for {
-		s.reader.calls++
-		n, _, e := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(s.fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), syscall.MSG_DONTWAIT, 0, 0)
-		s.left = e == 0 && (int(n) == len(p) || s.hungUp.Load())
-		switch e {
+		s.reader.socketCalls++
+		n, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(s.fd), uintptr(unsafe.Pointer(&p[0])),
+			uintptr(len(p)), syscall.MSG_DONTWAIT, 0, 0)
+		s.mayHaveMore = errno == 0 && (int(n) == len(p) || s.hungUp.Load())
+
+		switch errno {
 		case 0:
 			return int(n), nil
 		case syscall.EAGAIN:
 			return 0, errWouldBlock
 		case syscall.EINTR:
 		default:
-			return 0, os.NewSyscallError("recvfrom", e)
+			return 0, os.NewSyscallError("recvfrom", errno)
 		}
 	}
 }
@@ -165,7 +171,7 @@ func (s *socket) recvNow(p []byte) (int, error) {
 func (s *socket) Read(p []byte) (int, error) {
 	s.reader.detachIfTurnOver()
 	for {
-		n, _, err := s.recv(p)
+		n, _, err := s.readNonBlocking(p)
 		if n == 0 && err == nil {
 			return 0, io.EOF
 		}
@@ -181,16 +187,17 @@ func (s *socket) Read(p []byte) (int, error) {
 // trySend writes as much as the socket takes without waiting. That may be nothing.
 func trySend(fd int, p []byte) (int, error) {
 	for {
-		n, _, e := syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)),
+		n, _, errno := syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(&p[0])),
+			uintptr(len(p)),
 			syscall.MSG_DONTWAIT|syscall.MSG_NOSIGNAL, 0, 0)
-		switch e {
+		switch errno {
 		case 0:
 			return int(n), nil
 		case syscall.EAGAIN:
 			return 0, nil
 		case syscall.EINTR:
 		default:
-			return 0, os.NewSyscallError("sendto", e)
+			return 0, os.NewSyscallError("sendto", errno)
 		}
 	}
 }

@@ -16,26 +16,33 @@ import (
 // AcceptTLS does the TLS handshake with a client, and returns a connection for NewConn. The handshake may take until
 // ctx ends. The caller still owns c, and has to close only c after an error.
 func AcceptTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	return handshake(ctx, c, cfg, tls.Server, Client)
+	return handshakeTLS(ctx, c, cfg, tls.Server, Client)
 }
 
 // ConnectTLS does the same with a broker. cfg names the host that the broker's certificate must be valid for.
 func ConnectTLS(ctx context.Context, c net.Conn, cfg *tls.Config) (*tls.Conn, error) {
-	return handshake(ctx, c, cfg, tls.Client, Broker)
+	return handshakeTLS(ctx, c, cfg, tls.Client, Broker)
 }
 
-func handshake(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Conn, *tls.Config) *tls.Conn, with Side) (*tls.Conn, error) {
+func handshakeTLS(
+	ctx context.Context,
+	c net.Conn,
+	cfg *tls.Config,
+	newTLSConn func(net.Conn, *tls.Config) *tls.Conn,
+	peer Side,
+) (*tls.Conn, error) {
 	s := &tlsSession{Conn: c}
-	s.tls = as(s, cfg)
+	s.tls = newTLSConn(s, cfg)
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
 	err := s.tls.Handshake()
 	if !stop() {
 		err = errors.Join(context.Cause(ctx), err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("TLS handshake with the %s: %w", with, err)
+		return nil, fmt.Errorf("TLS handshake with the %s: %w", peer, err)
 	}
-	s.ready = true
+
+	s.handshakeDone = true
 	return s.tls, nil
 }
 
@@ -43,25 +50,26 @@ func handshake(ctx context.Context, c net.Conn, cfg *tls.Config, as func(net.Con
 // reads bytes that a half has received. What it writes waits in memory until a half sends it. So waiting, loops, resets
 // and closing work on the socket as they do without TLS.
 type tlsSession struct {
-	net.Conn // the socket; used for the handshake and for blocking reads
-	tls      *tls.Conn
-	ready    bool // the handshake is complete
+	net.Conn      // the socket; used for the handshake and for blocking reads
+	tls           *tls.Conn
+	handshakeDone bool // the handshake is complete
 
 	// Used by the half that reads.
-	polled bool              // reads must not wait
-	in     *[BufferSize]byte // in[r:w] has arrived; nil: nothing has
-	r, w   int
-	fault  error   // the error or EOF that ended reading from the socket
-	head   [5]byte // header of the record that tls is reading
-	passed int     // bytes of that record that tls has already
+	nonBlocking     bool              // reads must not wait
+	in              *[BufferSize]byte // in[r:w] has arrived; nil: nothing has
+	r, w            int
+	readErr         error   // the error or EOF that ended reading from the socket
+	recordHeader    [5]byte // header of the record that tls is reading
+	recordBytesRead int     // bytes of that record that tls has already
 
-	mu      sync.Mutex // guards the fields below: the reading half writes, too, such as alerts and answers to a KeyUpdate
-	out     []byte     // encrypted bytes for the half that sends
-	sending bool       // the sending half is about to call takeCiphertext
+	// guards the fields below: the reading half writes, too, such as alerts and answers to a KeyUpdate
+	mu      sync.Mutex
+	out     []byte // encrypted bytes for the half that sends
+	sending bool   // the sending half is about to call takeCiphertext
 }
 
-// socketOf returns the socket below c, and its TLS session, which is nil without TLS.
-func socketOf(c net.Conn) (net.Conn, *tlsSession) {
+// unwrapTLS returns the socket below c, and its TLS session, which is nil without TLS.
+func unwrapTLS(c net.Conn) (net.Conn, *tlsSession) {
 	if t, ok := c.(*tls.Conn); ok {
 		if s, ok := t.NetConn().(*tlsSession); ok {
 			return s.Conn, s
@@ -73,67 +81,74 @@ func socketOf(c net.Conn) (net.Conn, *tlsSession) {
 // ReplaceSocket puts a socket in the place of the wrapper over which a handshake has run. Loops take only raw sockets.
 func ReplaceSocket(secured *tls.Conn, socket net.Conn) { secured.NetConn().(*tlsSession).Conn = socket }
 
-// errWouldBlock is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other error
-// would make the tls.Conn unusable.
+// errWouldBlock is the error of a non-blocking read when no input has arrived. It must be a time-out, because any other
+// error would make the tls.Conn unusable.
 var errWouldBlock = os.ErrDeadlineExceeded
 
 // Read is called by tls. It never reads past the end of a record. Otherwise tls would buffer the rest, and a request
 // that directly follows the handshake would no longer be found in the socket.
 func (s *tlsSession) Read(p []byte) (n int, err error) {
-	p = p[:min(len(p), s.recordLeft())]
-	isInRecordBody := s.ready && s.passed >= len(s.head)
-	if s.in == nil && !s.polled && isInRecordBody {
-		s.fill(func(p []byte) (int, bool, error) { n, err := s.Conn.Read(p); return n, true, err })
+	p = p[:min(len(p), s.recordBytesLeft())]
+	isInRecordBody := s.handshakeDone && s.recordBytesRead >= len(s.recordHeader)
+	if s.in == nil && !s.nonBlocking && isInRecordBody {
+		s.fillInputBuffer(func(p []byte) (int, bool, error) { n, err := s.Conn.Read(p); return n, true, err })
 	}
+
 	switch {
 	case s.in != nil:
 		n = copy(p, s.in[s.r:s.w])
 		s.r += n
 		if s.r == s.w {
-			buffers.Put(s.in)
+			bufferPool.Put(s.in)
 			s.in = nil
 		}
-	case s.fault != nil:
-		return 0, s.fault
-	case s.polled:
+	case s.readErr != nil:
+		return 0, s.readErr
+	case s.nonBlocking:
 		return 0, errWouldBlock
 	default: // waits for the header of a record without a buffer
 		n, err = s.Conn.Read(p)
 	}
-	if s.passed < len(s.head) {
-		copy(s.head[s.passed:], p[:n])
+
+	if s.recordBytesRead < len(s.recordHeader) {
+		copy(s.recordHeader[s.recordBytesRead:], p[:n])
 	}
-	s.passed += n
-	if s.recordLeft() == 0 {
-		s.passed = 0
+
+	s.recordBytesRead += n
+	if s.recordBytesLeft() == 0 {
+		s.recordBytesRead = 0
 	}
 	return n, err
 }
 
-// recordLeft returns how many bytes are left of the record that tls reads. Before the header is complete, it returns what is
-// left of the header.
-func (s *tlsSession) recordLeft() int {
-	if s.passed < len(s.head) {
-		return len(s.head) - s.passed
+// recordBytesLeft returns how many bytes are left of the record that tls reads. Before the header is complete, it
+// returns what is left of the header.
+func (s *tlsSession) recordBytesLeft() int {
+	if s.recordBytesRead < len(s.recordHeader) {
+		return len(s.recordHeader) - s.recordBytesRead
 	}
-	return len(s.head) + int(binary.BigEndian.Uint16(s.head[3:])) - s.passed
+	return len(s.recordHeader) + int(binary.BigEndian.Uint16(s.recordHeader[3:])) - s.recordBytesRead
 }
 
-// decrypt decrypts what has arrived, until p is full, because a large frame takes many records. poll reads from the
-// socket. The results are the same as for poll.
-func (s *tlsSession) decrypt(p []byte, poll func([]byte) (int, bool, error)) (n int, left bool, err error) {
-	s.polled = true
-	left = true
+// decryptAvailable decrypts what has arrived, until p is full, because a large frame takes many records. poll reads
+// from the socket. The results are the same as for poll.
+func (s *tlsSession) decryptAvailable(
+	p []byte,
+	poll func([]byte) (int, bool, error),
+) (n int, mayHaveMore bool, err error) {
+	s.nonBlocking = true
+	mayHaveMore = true
 	for n < len(p) && err == nil {
 		var k int
 		k, err = s.tls.Read(p[n:])
 		n += k
-		if err == errWouldBlock && left {
-			left = s.fill(poll)
+		if err == errWouldBlock && mayHaveMore {
+			mayHaveMore = s.fillInputBuffer(poll)
 			err = nil
 		}
 	}
-	s.polled = false
+
+	s.nonBlocking = false
 	if n > 0 {
 		return n, err != errWouldBlock, nil // any other error will be returned again by the next call
 	}
@@ -143,22 +158,23 @@ func (s *tlsSession) decrypt(p []byte, poll func([]byte) (int, bool, error)) (n 
 	return 0, false, err
 }
 
-// fill reads what the socket has, and reports whether there may be more.
-func (s *tlsSession) fill(poll func([]byte) (int, bool, error)) bool {
-	b := buffers.Get().(*[BufferSize]byte)
-	n, left, err := poll(b[:])
+// fillInputBuffer reads what the socket has, and reports whether there may be more.
+func (s *tlsSession) fillInputBuffer(poll func([]byte) (int, bool, error)) bool {
+	b := bufferPool.Get().(*[BufferSize]byte)
+	n, mayHaveMore, err := poll(b[:])
 	if n > 0 {
 		s.in = b
 		s.r = 0
 		s.w = n
-		return left
+		return mayHaveMore
 	}
-	buffers.Put(b)
+
+	bufferPool.Put(b)
 	if err == nil {
 		err = io.EOF
 	}
 	if err != errWouldBlock {
-		s.fault = err
+		s.readErr = err
 	}
 	return false
 }
@@ -171,7 +187,7 @@ var errKeyUpdates = errors.New("tls: too many requests for new keys")
 
 // Write is called by tls. It never waits.
 func (s *tlsSession) Write(p []byte) (int, error) {
-	if !s.ready {
+	if !s.handshakeDone {
 		return s.Conn.Write(p)
 	}
 	s.mu.Lock()
@@ -194,13 +210,13 @@ func (s *tlsSession) SetLinger(sec int) error {
 // SetWriteDeadline is called by tls. It does nothing, because writes never wait.
 func (s *tlsSession) SetWriteDeadline(time.Time) error { return nil }
 
-var encrypted = sync.Pool{New: func() any { return new([]byte) }}
+var ciphertextPool = sync.Pool{New: func() any { return new([]byte) }}
 
 // writeEncrypted encrypts and sends p. It does so in blocks of up to 256 KiB, with one write for each.
 func (h *Half) writeEncrypted(p []byte) error {
 	for len(p) > 0 {
 		n := min(len(p), len(copyBuffer{}))
-		if err := h.dstTLS.encrypt(p[:n], h.send); err != nil {
+		if err := h.dstTLS.encryptAndSend(p[:n], h.sendToDestination); err != nil {
 			return err
 		}
 		p = p[n:]
@@ -208,31 +224,33 @@ func (h *Half) writeEncrypted(p []byte) error {
 	return nil
 }
 
-// encrypt encrypts and sends p. Anything that the reading half has left for the peer goes first.
-func (s *tlsSession) encrypt(p []byte, send func([]byte) error) error {
-	b := encrypted.Get().(*[]byte)
-	defer encrypted.Put(b)
+// encryptAndSend encrypts and sends p. Anything that the reading half has left for the peer goes first.
+func (s *tlsSession) encryptAndSend(p []byte, send func([]byte) error) error {
+	b := ciphertextPool.Get().(*[]byte)
+	defer ciphertextPool.Put(b)
+
 	s.mu.Lock()
 	s.out = append((*b)[:0], s.out...)
 	s.sending = true
 	s.mu.Unlock()
+
 	_, err := s.tls.Write(p)
-	*b = s.take()
+	*b = s.takeCiphertext()
 	if err != nil {
 		return err
 	}
 	return send(*b)
 }
 
-// end sends a close_notify.
-func (s *tlsSession) end(send func([]byte) error) error {
+// sendCloseNotify sends a close_notify.
+func (s *tlsSession) sendCloseNotify(send func([]byte) error) error {
 	if err := s.tls.CloseWrite(); err != nil {
 		return err
 	}
-	return send(s.take())
+	return send(s.takeCiphertext())
 }
 
-func (s *tlsSession) take() []byte {
+func (s *tlsSession) takeCiphertext() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.out

@@ -16,12 +16,13 @@ func TestLargeWritesStayLarge(t *testing.T) {
 	go func() {
 		n := 0
 		h := &Half{dst: sink{write: func(p []byte) (int, error) { n++; return near.Write(p) }}}
-		_, h.dstTLS = socketOf(ours)
+		_, h.dstTLS = unwrapTLS(ours)
 		if err := h.Write(large); err != nil {
 			t.Error(err)
 		}
 		writes <- n
 	}()
+
 	expect(t, theirs, large)
 	if n := <-writes; n != blocks {
 		t.Errorf("%d writes, want %d", n, blocks)
@@ -32,23 +33,29 @@ func TestLargeWritesStayLarge(t *testing.T) {
 func BenchmarkTLS(b *testing.B) {
 	near, far := net.Pipe()
 	defer near.Close()
+
 	serverConfig, clientConfig := tlsConfigs()
 	clients := make(chan net.Conn, 1)
 	go func() {
 		c, _ := ConnectTLS(b.Context(), far, clientConfig)
 		clients <- c
 	}()
+
 	server, err := AcceptTLS(b.Context(), near, serverConfig)
 	if err != nil {
 		b.Fatal(err)
 	}
-	_, from := socketOf(<-clients)
-	_, to := socketOf(server)
+
+	_, from := unwrapTLS(<-clients)
+	_, to := unwrapTLS(server)
 	frame, buffer := filled('x', 150), make([]byte, BufferSize)
 	b.ReportAllocs()
+
 	for b.Loop() {
-		err := from.encrypt(frame, func(encrypted []byte) error {
-			_, _, err := to.decrypt(buffer, func(p []byte) (int, bool, error) { return copy(p, encrypted), false, nil })
+		err := from.encryptAndSend(frame, func(encrypted []byte) error {
+			_, _, err := to.decryptAvailable(buffer, func(p []byte) (int, bool, error) {
+				return copy(p, encrypted), false, nil
+			})
 			return err
 		})
 		if err != nil {

@@ -8,69 +8,69 @@ import (
 	"time"
 )
 
-// clientCheckInterval is how often the proxy checks that a client is still there while its connection waits for a policy, a
-// delay, or room in the queue. Nothing reads from the client during that time.
+// clientCheckInterval is how often the proxy checks that a client is still there while its connection waits for a
+// policy, a delay, or room in the queue. Nothing reads from the client during that time.
 const clientCheckInterval = 500 * time.Millisecond
 
-// Watch returns a context for a decision that may take time. The context ends when the connection fails, or soon after
-// the client has reset it. A FIN from the client does not end it: the decision is completed, and the request is
+// WatchContext returns a context for a decision that may take time. The context ends when the connection fails, or soon
+// after the client has reset it. A FIN from the client does not end it: the decision is completed, and the request is
 // forwarded. Most decisions arrive before the first check of the client.
-func (c *Conn) Watch() (context.Context, context.CancelFunc) {
+func (c *Conn) WatchContext() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &watch{c: c, cancel: cancel}
+	w := &clientWatch{conn: c, cancel: cancel}
 	c.watching.Store(w)
 	select {
 	case <-c.failed: // Fail ran before it could see w
 		cancel()
 	default:
-		w.checkIn(clientCheckInterval)
+		w.scheduleCheck(clientCheckInterval)
 	}
 	return ctx, w.stop
 }
 
-// Guard checks the client regularly, and fails the connection if the client has reset it, until stop is called.
-func (c *Conn) Guard() (stop func()) {
-	w := &watch{c: c}
-	w.checkIn(clientCheckInterval)
+// WatchForReset checks the client regularly, and fails the connection if the client has reset it, until stop is called.
+func (c *Conn) WatchForReset() (stop func()) {
+	w := &clientWatch{conn: c}
+	w.scheduleCheck(clientCheckInterval)
 	return w.stop
 }
 
-// watch checks a client while its connection waits for something else.
-type watch struct {
-	c      *Conn
+// clientWatch checks a client while its connection waits for something else.
+type clientWatch struct {
+	conn   *Conn
 	cancel context.CancelFunc // ends the context of a decision; nil if no decision is awaited
 
 	mu      sync.Mutex
-	next    *time.Timer // nil: stopped
+	timer   *time.Timer // nil: stopped
 	stopped bool
 }
 
-func (w *watch) checkIn(d time.Duration) {
+func (w *clientWatch) scheduleCheck(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.stopped {
-		w.next = time.AfterFunc(d, w.check)
+		w.timer = time.AfterFunc(d, w.checkForReset)
 	}
 }
 
-func (w *watch) check() {
-	if wasReset(w.c.Up.src) {
-		w.c.Fail(errReset)
+func (w *clientWatch) checkForReset() {
+	if wasReset(w.conn.Up.src) {
+		w.conn.Fail(errReset)
 		return
 	}
-	w.checkIn(clientCheckInterval)
+	w.scheduleCheck(clientCheckInterval)
 }
 
-func (w *watch) stop() {
+func (w *clientWatch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stopped = true
-	if w.next != nil {
-		w.next.Stop()
+	if w.timer != nil {
+		w.timer.Stop()
 	}
 	if w.cancel != nil {
 		w.cancel()
-		w.c.watching.CompareAndSwap(w, nil)
+		w.conn.watching.CompareAndSwap(w, nil)
 	}
 }
 
@@ -90,15 +90,18 @@ func (h *Half) DelayUnless(interrupt <-chan struct{}, d time.Duration) error {
 	if err := h.PrepareWait(); err != nil {
 		return err
 	}
-	defer c.Guard()()
+	defer c.WatchForReset()()
+
 	t := time.NewTimer(d)
 	defer t.Stop()
+
 	select {
 	case <-c.failed:
 		return ErrClosed
 	case <-t.C:
 	case <-interrupt:
 	}
+
 	if wasReset(c.Up.src) { // the client may have reset the connection since the last check
 		return errReset
 	}

@@ -10,31 +10,38 @@ import (
 // ErrRerouted ends a connection to a broker that its route no longer leads to.
 var ErrRerouted = errors.New("the port now leads to another broker or cluster")
 
-func (n *nodes) isBootstrap(addr string) bool {
-	return slices.ContainsFunc(n.bootstrap, func(b string) bool { return plainAddr(b) == plainAddr(addr) })
+func (n *nodeTable) isBootstrap(addr string) bool {
+	return slices.ContainsFunc(n.bootstrap, func(b string) bool { return normalizeAddr(b) == normalizeAddr(addr) })
 }
 
-// identity is what a Metadata answer means for the learnt addresses.
-type identity uint8
+// clusterMatch is what a Metadata answer means for the learnt addresses.
+type clusterMatch uint8
 
 const (
-	sameCluster    identity = iota
-	unknownCluster          // the answer proves nothing
-	firstCluster            // the addresses now have a cluster id
-	newCluster              // the addresses belonged to another cluster, and are forgotten
-	oldCluster              // the answer is from a cluster that the proxy has left
-	foreignCluster          // the answer is from another cluster, which has the address of a broker
+	sameCluster    clusterMatch = iota
+	unknownCluster              // the answer proves nothing
+	firstCluster                // the addresses now have a cluster id
+	newCluster                  // the addresses belonged to another cluster, and are forgotten
+	oldCluster                  // the answer is from a cluster that the proxy has left
+	foreignCluster              // the answer is from another cluster, which has the address of a broker
 )
 
-// identify compares the cluster of a Metadata answer with that of the learnt addresses. The answer came from the address
-// from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is the right one.
-func (n *nodes) identify(cluster string, brokers map[int32]string, from string, opened time.Time) identity {
+// reconcileCluster compares the cluster of a Metadata answer with that of the learnt addresses. The answer came from
+// the address from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is the
+// right one.
+func (n *nodeTable) reconcileCluster(
+	cluster string,
+	brokers map[int32]string,
+	from string,
+	opened time.Time,
+) clusterMatch {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	result := sameCluster
 	switch {
 	case cluster == n.cluster:
-	case opened.Before(n.switched):
+	case opened.Before(n.clusterChangedAt):
 		return oldCluster
 	case !n.isBootstrap(from) && n.cluster == "":
 		return unknownCluster
@@ -43,17 +50,18 @@ func (n *nodes) identify(cluster string, brokers map[int32]string, from string, 
 		maps.DeleteFunc(n.learnt, func(_ int32, addr string) bool { return addr == from })
 		n.generation.Add(1)
 		return foreignCluster
-	case n.cluster == "" && (!n.unconfirmed || n.knowsOneOf(brokers)):
+	case n.cluster == "" && (!n.unconfirmed || n.knowsAnyBroker(brokers)):
 		result = firstCluster
 	default:
 		result = newCluster
 		clear(n.foreign)
 		n.former = n.learnt
 		n.learnt = map[int32]string{}
-		n.past = map[int32]*past{}
-		n.switched = time.Now()
+		n.history = map[int32]*addressHistory{}
+		n.clusterChangedAt = time.Now()
 		n.generation.Add(1)
 	}
+
 	delete(n.foreign, from)
 	n.cluster = cluster
 	n.unconfirmed = false
@@ -61,7 +69,7 @@ func (n *nodes) identify(cluster string, brokers map[int32]string, from string, 
 	return result
 }
 
-func (n *nodes) knowsOneOf(brokers map[int32]string) bool {
+func (n *nodeTable) knowsAnyBroker(brokers map[int32]string) bool {
 	for id, addr := range brokers {
 		if n.learnt[id] == addr {
 			return true
@@ -70,34 +78,38 @@ func (n *nodes) knowsOneOf(brokers map[int32]string) bool {
 	return false
 }
 
-// Identify learns which cluster has answered. If it is a new one, clients of the old one are disconnected.
-func (g *Guide) Identify(cluster string, brokers map[int32]string) error {
-	t := g.topology
-	switch t.nodes.identify(cluster, brokers, g.from.Upstream, g.from.Opened) {
+// VerifyCluster learns which cluster has answered. If it is a new one, clients of the old one are disconnected.
+func (m *AddressMapper) VerifyCluster(cluster string, brokers map[int32]string) error {
+	t := m.topology
+	switch t.nodes.reconcileCluster(cluster, brokers, m.conn.Upstream, m.conn.Opened) {
 	case oldCluster:
 		return ErrRerouted
 	case unknownCluster:
-		t.members.Store(&brokers)
+		t.clusterBrokers.Store(&brokers)
 		return nil
 	case foreignCluster:
-		if !t.cfg.Quiet("foreign", g.from.Upstream) {
-			t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("another cluster answers at the address of a broker: ackproxy closes its connections, and serves no client there")
+		if !t.cfg.SuppressLog("foreign", m.conn.Upstream) {
+			t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", m.conn.Upstream).
+				Msg("another cluster answers at the address of a broker: ackproxy closes its connections, and serves no client there")
 		}
-		t.relist.Store(true)
-		t.cfg.Rerouted()
-		t.saveNodes()
+		t.needsRelist.Store(true)
+		t.cfg.OnReroute()
+		t.saveNodesInBackground()
 		return ErrRerouted
 	case newCluster:
-		t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", g.from.Upstream).Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
-		t.cfg.Rerouted()
-		t.saveNodes()
+		t.cfg.Log.Warn().Str("cluster", cluster).Str("upstream", m.conn.Upstream).
+			Msg("the saved broker addresses belong to another cluster: they are forgotten, and their connections closed")
+		t.cfg.OnReroute()
+		t.saveNodesInBackground()
 	case firstCluster:
-		t.saveNodes()
+		t.saveNodesInBackground()
 	}
-	if t.nodes.noteMembers(brokers, time.Now()) {
-		t.saveNodes()
+
+	if t.nodes.recordListedBrokers(brokers, time.Now()) {
+		t.saveNodesInBackground()
 	}
-	g.Confirmed = true
-	t.members.Store(&brokers)
+
+	m.Confirmed = true
+	t.clusterBrokers.Store(&brokers)
 	return nil
 }

@@ -23,57 +23,63 @@ import (
 // them.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 6}
 
-// answerLasts is for how long the answer to one probe holds for further bootstrap clients.
-const answerLasts = time.Second
+// probeResultTTL is for how long the answer to one probe holds for further bootstrap clients.
+const probeResultTTL = time.Second
 
-// link is a connection to a broker, with the address that was dialled.
-type link struct {
+// brokerConn is a connection to a broker, with the address that was dialled.
+type brokerConn struct {
 	net.Conn
 	addr string
 }
 
 // Dial connects to the broker that r leads to, on behalf of a client's principal. addr is where the broker was reached.
-func (t *Topology) Dial(r *Route, who *policy.Principal) (broker net.Conn, addr string, err error) {
-	began := time.Now()
-	discard := func(late link) { late.Close() }
-	choices := t.choices(r)
+func (t *Topology) Dial(r *Route, principal *policy.Principal) (broker net.Conn, addr string, err error) {
+	startedAt := time.Now()
+	discard := func(late brokerConn) { late.Close() }
+	choices := t.dialCandidates(r)
 	probe := len(slices.Concat(choices...)) > 1
 	probing, endProbing := context.WithCancel(t.ctx)
 	defer endProbing()
+
 	hungUp := make(chan string, len(slices.Concat(choices...)))
-	dialAny := func(ctx context.Context, addrs []string) (link, error) {
-		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay, func(ctx context.Context, addr string) (link, error) {
-			l, err := t.dialBroker(ctx, addr, who, probe)
-			if errors.Is(err, errHangsUp) && slices.Contains(choices[0], addr) {
-				hungUp <- addr
-				time.AfterFunc(t.cfg.DialTimeout, endProbing) // the other brokers may be frozen
-			}
-			return l, err
-		}, discard)
+	dialAny := func(ctx context.Context, addrs []string) (brokerConn, error) {
+		return failover.First(ctx, t.Monitor.Order(addrs), failover.HedgeDelay,
+			func(ctx context.Context, addr string) (brokerConn, error) {
+				l, err := t.dialBroker(ctx, addr, principal, probe)
+				if errors.Is(err, errHangsUp) && slices.Contains(choices[0], addr) {
+					hungUp <- addr
+					time.AfterFunc(t.cfg.DialTimeout, endProbing) // the other brokers may be frozen
+				}
+				return l, err
+			}, discard)
 	}
+
 	l, err := failover.First(probing, choices, t.fallbackDelay(), dialAny, discard)
 	if err != nil && len(hungUp) > 0 {
-		// Such a broker may only mind the probe, which has no client's certificate. The client's next attempt may get another.
+		// Such a broker may only mind the probe, which has no client's certificate. The client's next attempt may get
+		// another.
 		for range rand.IntN(len(hungUp)) {
 			<-hungUp
 		}
-		l, err = t.dialBroker(t.ctx, <-hungUp, who, false)
+		l, err = t.dialBroker(t.ctx, <-hungUp, principal, false)
 	}
-	r.dials.note(began, err)
+
+	r.dials.recordDial(startedAt, err)
 	if err != nil && t.discovery != nil && r.Node != BootstrapNode {
 		t.discovery.startRefresh() // the broker may have moved, and the clients' Metadata may all pass other replicas
 	}
 	return l.Conn, l.addr, err
 }
 
-// choices returns the Targets of a route, and for the bootstrap route the other known brokers as the second choice. A direct
-// client goes on with those, but a restart of the proxy closes all its connections and so sends it back to the bootstrap.
-func (t *Topology) choices(r *Route) [][]string {
+// dialCandidates returns the Targets of a route, and for the bootstrap route the other known brokers as the second
+// choice. A direct client goes on with those, but a restart of the proxy closes all its connections and so sends it
+// back to the bootstrap.
+func (t *Topology) dialCandidates(r *Route) [][]string {
 	all := [][]string{t.Targets(r)}
 	if r.Node != BootstrapNode {
 		return all
 	}
-	if others := t.nodes.standIns(); len(others) > 0 {
+	if others := t.nodes.bootstrapFallbacks(); len(others) > 0 {
 		all = append(all, others)
 	}
 	return all
@@ -82,36 +88,44 @@ func (t *Topology) choices(r *Route) [][]string {
 // fallbackDelay is the head start of the bootstrap brokers. Only they can tell that the cluster is another one now.
 func (t *Topology) fallbackDelay() time.Duration { return t.cfg.DialTimeout / 5 }
 
-// Leads reports whether a connection of a route may stay at an address.
-func (t *Topology) Leads(r *Route, addr string) bool {
-	standsIn := r.Node == BootstrapNode && slices.Contains(t.nodes.addrs(), addr)
-	return !t.nodes.isForeign(addr) && (standsIn || slices.Contains(t.Targets(r), addr))
+// RouteLeadsTo reports whether a connection of a route may stay at an address.
+func (t *Topology) RouteLeadsTo(r *Route, addr string) bool {
+	standsIn := r.Node == BootstrapNode && slices.Contains(t.nodes.dialAddrs(), addr)
+	return !t.nodes.isOfOtherCluster(addr) && (standsIn || slices.Contains(t.Targets(r), addr))
 }
 
-// dialBroker connects on behalf of a client. With probe, the broker must first respond to a probe, because it may be frozen, dead behind a balancer, or another cluster's, and the client cannot be moved later.
-func (t *Topology) dialBroker(ctx context.Context, addr string, who *policy.Principal, probe bool) (l link, err error) {
+// dialBroker connects on behalf of a client. With probe, the broker must first respond to a probe, because it may be
+// frozen, dead behind a balancer, or another cluster's, and the client cannot be moved later.
+func (t *Topology) dialBroker(
+	ctx context.Context,
+	addr string,
+	principal *policy.Principal,
+	probe bool,
+) (l brokerConn, err error) {
 	l.addr = addr
 	health := t.Monitor.Health(addr)
 	err = health.Try(ctx, func() error {
 		// The Monitor is probing a slow broker already, and the client's own timeout is running.
 		if probe && !health.RespondsLate() {
-			if err := t.ping(ctx, addr); err != nil {
+			if err := t.probeUnlessRecent(ctx, addr); err != nil {
 				return err
 			}
 		}
-		l.Conn, err = t.connectAs(ctx, addr, who)
+		l.Conn, err = t.connectAsPrincipal(ctx, addr, principal)
 		return err
 	})
 	if err != nil {
-		t.Doubt(addr)
+		t.InvalidateAddress(addr)
 	}
+
 	return l, err
 }
 
-// ping probes an address, unless it has just answered. Clients that come at the same time wait for the probe of the first.
-func (t *Topology) ping(ctx context.Context, addr string) error {
+// probeUnlessRecent probes an address, unless it has just answered. Clients that come at the same time wait for the
+// probe of the first.
+func (t *Topology) probeUnlessRecent(ctx context.Context, addr string) error {
 	ended := make(chan struct{})
-	if other, running := t.pinging.LoadOrStore(addr, ended); running {
+	if other, running := t.runningProbes.LoadOrStore(addr, ended); running {
 		select {
 		case <-other.(chan struct{}):
 		case <-ctx.Done():
@@ -119,53 +133,65 @@ func (t *Topology) ping(ctx context.Context, addr string) error {
 		}
 	} else {
 		defer close(ended)
-		defer t.pinging.Delete(addr)
+		defer t.runningProbes.Delete(addr)
 	}
-	if at, ok := t.pinged.Load(addr); ok && time.Since(at.(time.Time)) < answerLasts {
+
+	if at, ok := t.probedAt.Load(addr); ok && time.Since(at.(time.Time)) < probeResultTTL {
 		return nil
 	}
-	err := t.pingNow(ctx, addr)
+
+	err := t.probeNow(ctx, addr)
 	if err == nil {
-		t.pinged.Store(addr, time.Now())
+		t.probedAt.Store(addr, time.Now())
 	}
 	return err
 }
 
-// canIdentify reports whether a probe can tell if a broker may stand in for the bootstrap brokers.
-func (t *Topology) canIdentify(addr string) bool {
-	return t.answersMetadata.Load() && !t.nodes.isBootstrap(addr)
+// canProbeVerifyCluster reports whether a probe can tell if a broker may stand in for the bootstrap brokers.
+func (t *Topology) canProbeVerifyCluster(addr string) bool {
+	return t.servesMetadata.Load() && !t.nodes.isBootstrap(addr)
 }
 
-func (t *Topology) pingNow(ctx context.Context, addr string) error {
-	if t.canIdentify(addr) {
-		return t.ask(ctx, addr, true)
+func (t *Topology) probeNow(ctx context.Context, addr string) error {
+	if t.canProbeVerifyCluster(addr) {
+		return t.probeBroker(ctx, addr, true)
 	}
+
 	c, err := t.dialProbe(ctx, addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, failover.AnswerTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	_, err = roundTrip(c, apiVersionsProbe())
-	if err == nil && t.answersMetadata.Load() { // a mesh may respond to ApiVersions itself
+
+	_, err = roundTrip(c, newAPIVersionsProbe())
+	if err == nil && t.servesMetadata.Load() { // a mesh may respond to ApiVersions itself
 		_, err = roundTrip(c, &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}})
 	}
+
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("%s does not respond to a probe: %w", addr, ctx.Err())
 	case failover.IsHangUp(err):
 		return fmt.Errorf("%s %w: %w", addr, errHangsUp, err)
 	}
-	return nil // whoever refuses a certificate or speaks another protocol is there, and the client's connection names the fault
+
+	// whoever refuses a certificate or speaks another protocol is there, and the client's connection names the fault
+	return nil
 }
 
 // errHangsUp is how a dead broker looks behind a mesh or a TCP balancer.
 var errHangsUp = errors.New("accepts connections, but hangs up")
 
 func (t *Topology) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	return failover.Dial(ctx, &net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: keepAlive, Control: t.refuseOwn}, addr)
+	return failover.Dial(ctx, &net.Dialer{
+		Timeout:         t.cfg.DialTimeout,
+		KeepAliveConfig: keepAlive,
+		Control:         t.refuseSelfDial,
+	}, addr)
 }
 
 // dialProbe opens a connection of the proxy's own. With TLS, the handshake is still to come.
@@ -178,20 +204,20 @@ func (t *Topology) dialProbe(ctx context.Context, addr string) (net.Conn, error)
 	return tls.Client(socket, t.cfg.BrokerTLS.Config(host)), nil
 }
 
-// connectAs connects to a broker, and does the TLS handshake on behalf of a client.
+// connectAsPrincipal connects to a broker, and does the TLS handshake on behalf of a client.
 // A client without a certificate of its own gets an error. It never gets another client's certificate.
-func (t *Topology) connectAs(ctx context.Context, addr string, who *policy.Principal) (net.Conn, error) {
+func (t *Topology) connectAsPrincipal(ctx context.Context, addr string, principal *policy.Principal) (net.Conn, error) {
 	connector := failover.Connector{Dial: t.dialTCP}
 	if t.cfg.BrokerTLS == nil {
 		return t.Monitor.Health(addr).Connect(ctx, connector)
 	}
 
 	host, _, _ := net.SplitHostPort(addr)
-	config, err := t.cfg.BrokerTLS.ConfigFor(who.Name, host)
+	config, err := t.cfg.BrokerTLS.ConfigFor(principal.Name, host)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", certs.ErrIdentity, err)
 	}
-	connector.Identity = who.Name
+	connector.Identity = principal.Name
 	connector.Handshake = func(ctx context.Context, socket net.Conn) (net.Conn, error) {
 		conn, err := relay.ConnectTLS(ctx, socket, config)
 		if err != nil {
@@ -214,9 +240,10 @@ func (t *Topology) handshakeError(addr string, err error) error {
 	return fmt.Errorf("TLS handshake failed with %s: %s", addr, certs.ExplainUpstream(t.cfg.BrokerTLS, err))
 }
 
-func (t *Topology) logHealth(addr string, unreachable bool) {
+func (t *Topology) logHealthChange(addr string, unreachable bool) {
 	if unreachable {
-		t.cfg.Log.Warn().Str("upstream", addr).Msg("a broker is silent: new connections to it are refused at once, until it responds to a probe")
+		t.cfg.Log.Warn().Str("upstream", addr).
+			Msg("a broker is silent: new connections to it are refused at once, until it responds to a probe")
 	} else {
 		t.cfg.Log.Info().Str("upstream", addr).Msg("the broker is no longer silent")
 	}

@@ -14,8 +14,9 @@ import (
 
 // Clients choose server names before any broker has accepted them, so all that a name causes is limited.
 const (
-	refreshInterval        = 200 * time.Millisecond // between two Metadata requests of our own
-	refusedRefreshInterval = time.Minute            // the same if brokers refuse them, and count them as failed authentications
+	refreshInterval = 200 * time.Millisecond // between two Metadata requests of our own
+	// the same if brokers refuse them, and count them as failed authentications
+	refusedRefreshInterval = time.Minute
 	patternProbesPerSecond = 50
 	maxUnconfirmedBrokers  = 256 // brokers that only the host pattern has named; each has counters and metrics
 )
@@ -27,21 +28,25 @@ type discovery struct {
 	probes   *rate.Limiter
 
 	mu          sync.Mutex
-	next        chan struct{} // closed at the end of the refresh that has not begun yet; nil: there is none
-	refused     time.Time     // when a broker last refused our Metadata request
+	nextRefresh chan struct{} // closed at the end of the refresh that has not begun yet; nil: there is none
+	refusedAt   time.Time     // when a broker last refused our Metadata request
 	unconfirmed map[int32]bool
 
 	refreshing sync.Mutex // held during a refresh and the pause after it
 }
 
 func newDiscovery(t *Topology) *discovery {
-	return &discovery{topology: t, probes: rate.NewLimiter(patternProbesPerSecond, maxUnconfirmedBrokers), unconfirmed: map[int32]bool{}}
+	return &discovery{
+		topology:    t,
+		probes:      rate.NewLimiter(patternProbesPerSecond, maxUnconfirmedBrokers),
+		unconfirmed: map[int32]bool{},
+	}
 }
 
-// route returns the route to a broker, or the reason why the id does not count as one.
-func (d *discovery) route(id int32) (*Route, error) {
+// discoverRoute returns the route to a broker, or the reason why the id does not count as one.
+func (d *discovery) discoverRoute(id int32) (*Route, error) {
 	t := d.topology
-	if r := d.known(id); r != nil {
+	if r := d.knownRoute(id); r != nil {
 		return r, nil
 	}
 	if done := d.startRefresh(); done != nil {
@@ -50,25 +55,28 @@ func (d *discovery) route(id int32) (*Route, error) {
 		case <-time.After(t.cfg.DialTimeout):
 		}
 	}
-	switch r := d.known(id); {
+
+	switch r := d.knownRoute(id); {
 	case r != nil:
 		return r, nil
-	case t.answersMetadata.Load():
+	case t.servesMetadata.Load():
 		return nil, errors.New("the cluster does not list this broker")
 	case t.cfg.HostPattern == "":
-		return nil, errors.New("no Metadata response has named this broker yet (set upstream.host_pattern or upstream.nodes)")
-	case t.listed.Load() != nil && !idInHostName(t.cfg.HostPattern):
+		return nil, errors.New(
+			"no Metadata response has named this broker yet (set upstream.host_pattern or upstream.nodes)")
+	case t.listed.Load() != nil && !isIDOnlyInDNSName(t.cfg.HostPattern):
 		return nil, errors.New("no Metadata response has named this broker yet")
 	}
-	return d.byPattern(id)
+
+	return d.discoverByHostPattern(id)
 }
 
-// known returns the route to a broker, or nil. If we can ask the cluster, a broker that has left it does not count:
-// another machine may have its address by now.
-func (d *discovery) known(id int32) *Route {
+// knownRoute returns the route to a broker, or nil. If we can ask the cluster, a broker that has left it does not
+// count: another machine may have its address by now.
+func (d *discovery) knownRoute(id int32) *Route {
 	t := d.topology
-	members := t.members.Load()
-	hasBrokerList := members != nil && t.answersMetadata.Load()
+	members := t.clusterBrokers.Load()
+	hasBrokerList := members != nil && t.servesMetadata.Load()
 	if hasBrokerList && t.cfg.Nodes[id] == "" && (*members)[id] == "" {
 		return nil
 	}
@@ -80,62 +88,69 @@ func (d *discovery) known(id int32) *Route {
 func (d *discovery) startRefresh() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.next == nil && time.Since(d.refused) >= refusedRefreshInterval {
-		d.next = make(chan struct{})
-		d.topology.cfg.Work.Go(d.refresh)
+	if d.nextRefresh == nil && time.Since(d.refusedAt) >= refusedRefreshInterval {
+		d.nextRefresh = make(chan struct{})
+		d.topology.cfg.WaitGroup.Go(d.refreshMetadata)
 	}
-	return d.next
+	return d.nextRefresh
 }
 
-func (d *discovery) refresh() {
+func (d *discovery) refreshMetadata() {
 	t := d.topology
 	d.refreshing.Lock()
 	defer d.refreshing.Unlock()
+
 	d.mu.Lock()
-	done := d.next
-	d.next = nil
+	done := d.nextRefresh
+	d.nextRefresh = nil
 	d.mu.Unlock()
-	reached := t.askAny(t.cfg.Upstream, true) == nil || t.askAny(d.knownAddresses(), true) == nil
-	if reached && !t.answersMetadata.Load() {
+
+	reached := t.probeAny(t.cfg.Upstream, true) == nil || t.probeAny(d.knownAddresses(), true) == nil
+	if reached && !t.servesMetadata.Load() {
 		d.mu.Lock()
-		d.refused = time.Now()
+		d.refusedAt = time.Now()
 		d.mu.Unlock()
 	}
+
 	close(done)
-	t.sleep(refreshInterval)
+	t.sleepUnlessStopped(refreshInterval)
 }
 
 func (d *discovery) knownAddresses() (all []string) {
-	for _, id := range d.topology.nodes.ids() {
-		if addr, ok := d.topology.nodes.addr(id); ok && d.known(id) != nil {
+	for _, id := range d.topology.nodes.nodeIDs() {
+		if addr, ok := d.topology.nodes.dialAddr(id); ok && d.knownRoute(id) != nil {
 			all = append(all, addr)
 		}
 	}
 	return all
 }
 
-// byPattern serves a broker of a cluster that does not list its brokers for us. No byte of a client goes to the address
-// before it has answered as a broker does.
-func (d *discovery) byPattern(id int32) (*Route, error) {
+// discoverByHostPattern serves a broker of a cluster that does not list its brokers for us. No byte of a client goes to
+// the address before it has answered as a broker does.
+func (d *discovery) discoverByHostPattern(id int32) (*Route, error) {
 	if !d.probes.Allow() {
 		return nil, errors.New("clients ask for too many unknown brokers")
 	}
-	addr, _ := d.topology.nodes.addr(id)
-	if err := d.topology.ask(d.topology.ctx, addr, false); err != nil {
+
+	addr, _ := d.topology.nodes.dialAddr(id)
+	if err := d.topology.probeBroker(d.topology.ctx, addr, false); err != nil {
 		return nil, fmt.Errorf("upstream.host_pattern leads to no broker: %w", err)
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if len(d.unconfirmed) >= maxUnconfirmedBrokers {
 		return nil, fmt.Errorf("upstream.host_pattern has already led to %d brokers", maxUnconfirmedBrokers)
 	}
+
 	d.unconfirmed[id] = true
 	return d.topology.OpenRoute(id), nil
 }
 
-// idInHostName reports whether a pattern makes only DNS names. Those exist only for brokers, while the next port or IP
-// address can be anything.
-func idInHostName(pattern string) bool {
+// isIDOnlyInDNSName reports whether a pattern makes only DNS names. Those exist only for brokers, while the next port
+// or IP address can be anything.
+func isIDOnlyInDNSName(pattern string) bool {
 	host, port, _ := net.SplitHostPort(pattern)
 	_, err := netip.ParseAddr(strings.ReplaceAll(host, "{id}", "1"))
 	return err != nil && !strings.Contains(port, "{id}")

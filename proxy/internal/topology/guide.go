@@ -5,41 +5,42 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// AddressMapper implements frames.Cluster. It maps the broker addresses in one response to the advertised ones, and learns them.
-type Guide struct {
+// AddressMapper implements frames.Cluster. It maps the broker addresses in one response to the advertised ones, and
+// learns them.
+type AddressMapper struct {
 	Confirmed bool // the answer has the id of the proxy's cluster
 
-	topology *Topology
-	told     *Advertised  // addresses set for this connection; nil: none
-	from     *policy.Conn // the connection that the answer came over
+	topology   *Topology
+	advertised *Advertised  // addresses set for this connection; nil: none
+	conn       *policy.Conn // the connection that the answer came over
 }
 
 // NewAddressMapper returns the mapper for a response that has come over a connection. advertised may be nil.
-func (t *Topology) Guide(from *policy.Conn, told *Advertised) Guide {
-	return Guide{topology: t, told: told, from: from}
+func (t *Topology) NewAddressMapper(from *policy.Conn, advertised *Advertised) AddressMapper {
+	return AddressMapper{topology: t, advertised: advertised, conn: from}
 }
 
-// Meet learns a broker's address before any address is replaced. A table must not send the client to a broker that
-// comes later in the same answer.
-func (g *Guide) Meet(id int32, host string, port int32) {
-	if g.told != nil && host != "" {
-		g.topology.learn(id, host, port)
+// LearnBroker learns a broker's address before any address is replaced. A table must not send the client to a broker
+// that comes later in the same answer.
+func (m *AddressMapper) LearnBroker(id int32, host string, port int32) {
+	if m.advertised != nil && host != "" {
+		m.topology.learnBrokerAddress(id, host, port)
 	}
 }
 
-// Locate returns the address to advertise for a broker, or false if there is none.
-func (g *Guide) Locate(id int32, host string, port int32) (string, int32, bool) {
-	host, port, ok := g.topology.advertise(id, host, port)
-	if !ok || g.told == nil {
+// AdvertisedAddress returns the address to advertise for a broker, or false if there is none.
+func (m *AddressMapper) AdvertisedAddress(id int32, host string, port int32) (string, int32, bool) {
+	host, port, ok := m.topology.learnAndMapAddress(id, host, port)
+	if !ok || m.advertised == nil {
 		return host, port, ok
 	}
-	without := policy.Endpoint{Host: host, Port: port}
-	e := g.told.of(id, without)
-	if e != without && g.topology.IsBroker(e) { // this answer may have shown that the address is a broker's own
-		e = without
+	fallback := policy.Endpoint{Host: host, Port: port}
+	e := m.advertised.endpointForNode(id, fallback)
+	if e != fallback && m.topology.IsBrokerAddress(e) { // this answer may have shown that the address is a broker's own
+		e = fallback
 	}
 	return e.Host, e.Port, true
 }
 
-// Name learns the name of a topic.
-func (g *Guide) Name(id codec.UUID, topic string) { g.topology.Names.Add(id, topic) }
+// LearnTopicName learns the name of a topic.
+func (m *AddressMapper) LearnTopicName(id codec.UUID, topic string) { m.topology.Names.Add(id, topic) }

@@ -16,6 +16,7 @@ func serveEach(t *testing.T, serve func(net.Conn)) (addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { ln.Close() })
 	go func() {
 		for {
@@ -36,18 +37,23 @@ func TestFrozenBrokerDoesNotHoldUpOneThatMindsTheProbe(t *testing.T) {
 	t.Parallel()
 	frozen := serveEach(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 	mindsProbe := serveEach(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 200)) })
+
 	s, err := openTopology(Config{
-		Bootstrap: "127.0.0.1:0", StateDir: t.TempDir(), DialTimeout: time.Second, Upstream: []string{mindsProbe}, Nodes: map[int32]string{2: frozen},
+		Bootstrap: "127.0.0.1:0", StateDir: t.TempDir(), DialTimeout: time.Second, Upstream: []string{mindsProbe},
+		Nodes: map[int32]string{2: frozen},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
+
 	probeTime, cancel := context.WithTimeout(t.Context(), failover.AnswerTimeout)
 	defer cancel()
+
 	c, addr, err := s.Dial(s.Route(BootstrapNode), &policy.Principal{})
 	if err != nil || addr != mindsProbe || probeTime.Err() != nil {
-		t.Fatalf("got %s, %v, want %s before the probe of the frozen broker has ended (%v)", addr, err, mindsProbe, probeTime.Err())
+		t.Fatalf("got %s, %v, want %s before the probe of the frozen broker has ended (%v)",
+			addr, err, mindsProbe, probeTime.Err())
 	}
 	c.Close()
 }

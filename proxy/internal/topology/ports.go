@@ -8,17 +8,17 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// ports is the mode in which each broker has its own port. The port depends only on the broker's id, so it is the same
-// on every replica and after every restart. With a base of 0, any free port is taken.
-type ports struct{ topology *Topology }
+// portMode is the mode in which each broker has its own port. The port depends only on the broker's id, so it is the
+// same on every replica and after every restart. With a base of 0, any free port is taken.
+type portMode struct{ topology *Topology }
 
 const portHint = "give the broker a port in listen.broker_ports.nodes, or change listen.broker_ports.base"
 
-func (p ports) endpoint(id int32) (policy.Endpoint, error) {
+func (p portMode) advertisedEndpoint(id int32) (policy.Endpoint, error) {
 	e := policy.Endpoint{Host: p.topology.cfg.Advertise}
 	port := p.topology.cfg.BrokerPortsBase
-	if own, ok := p.topology.cfg.BrokerPorts[id]; ok {
-		port = own
+	if configured, ok := p.topology.cfg.BrokerPorts[id]; ok {
+		port = configured
 	} else if port != 0 {
 		port += int(id)
 		for other, taken := range p.topology.cfg.BrokerPorts {
@@ -27,21 +27,27 @@ func (p ports) endpoint(id int32) (policy.Endpoint, error) {
 			}
 		}
 	}
+
 	if port > 65535 {
 		return e, fmt.Errorf("node %d: port %d is above 65535 (%s)", id, port, portHint)
 	}
+
 	e.Port = int32(port)
 	return e, nil
 }
 
-func (p ports) open(id int32) (*Route, error) {
-	e, err := p.endpoint(id)
+func (p portMode) openRoute(id int32) (*Route, error) {
+	e, err := p.advertisedEndpoint(id)
 	if err != nil {
 		return nil, err
 	}
+
 	// The configured host may be a name. An event loop calls this, and must not wait for DNS.
-	host, _, _ := net.SplitHostPort(p.topology.listeners[p.topology.routes[BootstrapNode].Advertised.Port].Addr().String())
-	r, err := p.topology.listen(id, "broker-"+strconv.Itoa(int(id)), net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
+	host, _, _ := net.SplitHostPort(p.topology.listeners[p.topology.routes[BootstrapNode].Advertised.Port].Addr().
+		String())
+
+	r, err := p.topology.openListener(id, "broker-"+strconv.Itoa(int(id)),
+		net.JoinHostPort(host, strconv.Itoa(int(e.Port))))
 	if err != nil {
 		err = fmt.Errorf("%w (%s)", err, portHint)
 	}

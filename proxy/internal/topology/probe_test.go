@@ -20,7 +20,9 @@ func TestProbeAsksOnlyInACommonVersion(t *testing.T) {
 	} {
 		c, broker := net.Pipe()
 		broker.Close()
-		err := new(Topology).listBrokers(c, nil, &kmsg.ApiVersionsResponse{ApiKeys: []kmsg.ApiVersionsResponseApiKey{offered}})
+		err := new(Topology).learnBrokersFromMetadata(c, nil, &kmsg.ApiVersionsResponse{
+			ApiKeys: []kmsg.ApiVersionsResponseApiKey{offered},
+		})
 		if !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("%s: %v, want Metadata to count as missing", name, err)
 		}

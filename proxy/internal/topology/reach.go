@@ -10,8 +10,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs"
 )
 
-// failureLasts is for how long a failed dial counts. Clients that still want the broker try again far sooner.
-const failureLasts = time.Minute
+// dialFailureTTL is for how long a failed dial counts. Clients that still want the broker try again far sooner.
+const dialFailureTTL = time.Minute
 
 // Reachability says whether the clients of one route can reach their broker.
 type Reachability struct {
@@ -22,62 +22,70 @@ type Reachability struct {
 	Since       time.Time // when an unreachable bootstrap route last answered, or the latest dial of another has failed
 }
 
-// dials has the results of the dials for the clients of a route.
-type dials struct {
-	mu        sync.Mutex
-	succeeded time.Time
-	failed    time.Time // zero if the latest dial has succeeded
+// dialResults has the results of the dials for the clients of a route.
+type dialResults struct {
+	mu          sync.Mutex
+	succeededAt time.Time
+	failedAt    time.Time // zero if the latest dial has succeeded
 }
 
-// note takes the result of a dial. Dials end in any order, so a failure counts only if none has succeeded since it began.
-func (d *dials) note(began time.Time, err error) {
+// recordDial takes the result of a dial. Dials end in any order, so a failure counts only if none has succeeded since
+// it began.
+func (d *dialResults) recordDial(startedAt time.Time, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
 	case err == nil:
-		d.succeeded = time.Now()
-		d.failed = time.Time{}
+		d.succeededAt = time.Now()
+		d.failedAt = time.Time{}
 	case errors.Is(err, certs.ErrIdentity): // that is about the client
-	case !d.succeeded.After(began):
-		d.failed = time.Now()
+	case !d.succeededAt.After(startedAt):
+		d.failedAt = time.Now()
 	}
 }
 
-func (d *dials) lastFailure() time.Time {
+func (d *dialResults) lastFailure() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.failed
+	return d.failedAt
 }
 
 // Reachability returns the state of the bootstrap route, and of the route to each known broker.
 func (t *Topology) Reachability() []Reachability {
-	bootstrap := Reachability{Route: t.Route(BootstrapNode).Name, Upstream: strings.Join(t.cfg.Upstream, ","), Bootstrap: true}
-	if reached := t.lastReached(); reached != nil {
+	bootstrap := Reachability{
+		Route:     t.Route(BootstrapNode).Name,
+		Upstream:  strings.Join(t.cfg.Upstream, ","),
+		Bootstrap: true,
+	}
+	if reached := t.lastReachedAt(); reached != nil {
 		bootstrap.Since = *reached
 	}
+
 	bootstrap.Unreachable = t.isStale(bootstrap.Since)
 	all := []Reachability{bootstrap}
-	for _, id := range t.nodes.ids() {
+	for _, id := range t.nodes.nodeIDs() {
 		route := t.Route(id)
-		addr, known := t.nodes.addr(id)
+		addr, known := t.nodes.dialAddr(id)
 		if route == nil || !known {
 			continue
 		}
 		broker := Reachability{Route: route.Name, Upstream: addr}
 		if failed := route.dials.lastFailure(); !failed.IsZero() {
 			broker.Since = failed
-			broker.Unreachable = time.Since(failed) < failureLasts
+			broker.Unreachable = time.Since(failed) < dialFailureTTL
 		}
 		all = append(all, broker)
 	}
+
 	return all
 }
 
 // reportOutages tells Config.OnReachabilityChange what has changed. open has the outages that go on, by route.
 func (t *Topology) reportOutages(open map[string]Reachability) {
-	if t.cfg.Reached == nil {
+	if t.cfg.OnReachabilityChange == nil {
 		return
 	}
+
 	ended := maps.Clone(open)
 	for _, r := range t.Reachability() {
 		if !r.Unreachable || r.Since.IsZero() { // a proxy that has never reached a broker has had no clients
@@ -86,12 +94,13 @@ func (t *Topology) reportOutages(open map[string]Reachability) {
 		delete(ended, r.Route)
 		if _, known := open[r.Route]; !known {
 			open[r.Route] = r
-			t.cfg.Reached(r)
+			t.cfg.OnReachabilityChange(r)
 		}
 	}
+
 	for route, r := range ended {
 		delete(open, route)
 		r.Unreachable = false
-		t.cfg.Reached(r)
+		t.cfg.OnReachabilityChange(r)
 	}
 }

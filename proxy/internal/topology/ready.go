@@ -9,21 +9,22 @@ import (
 	"github.com/ackproxy/ackproxy/proxy/internal/frames"
 )
 
-// fresh is how recently a broker must have answered for the proxy to be ready.
-const fresh = 30 * time.Second
+// readinessWindow is how recently a broker must have answered for the proxy to be ready.
+const readinessWindow = 30 * time.Second
 
 // Ready returns nil if a client can work: a broker has answered within the last 30 seconds, and the proxy can serve at
 // least one of the brokers that the cluster has named. Otherwise it returns the cause.
 func (t *Topology) Ready() error {
 	var err error
-	switch at := t.lastReached(); {
+	switch at := t.lastReachedAt(); {
 	case at == nil:
 		err = errors.New("no upstream reached yet")
 	case t.isStale(*at):
 		err = fmt.Errorf("no upstream reached for %v", time.Since(*at).Round(time.Second))
 	default:
-		return t.servesBrokers()
+		return t.checkAnyBrokerServed()
 	}
+
 	if _, cause := t.LastProbe(); cause != nil {
 		err = fmt.Errorf("%w: %w", err, cause)
 	}
@@ -32,26 +33,27 @@ func (t *Topology) Ready() error {
 
 // isStale reports whether a response is too old to show that clients can connect. Slow brokers are probed less often.
 func (t *Topology) isStale(reachedAt time.Time) bool {
-	return time.Since(reachedAt) > fresh && t.slowBrokerProbedAt().IsZero()
+	return time.Since(reachedAt) > readinessWindow && t.slowBrokerProbedAt().IsZero()
 }
 
-// lastReached returns when a broker last responded on a new connection, or nil. It includes the probes of slow brokers.
-func (t *Topology) lastReached() *time.Time {
-	reachedAt := t.reached.Load()
+// lastReachedAt returns when a broker last responded on a new connection, or nil. It includes the probes of slow
+// brokers.
+func (t *Topology) lastReachedAt() *time.Time {
+	reachedAt := t.reachedAt.Load()
 	probedAt := t.slowBrokerProbedAt()
 	if probedAt.IsZero() || (reachedAt != nil && reachedAt.After(probedAt)) {
 		return reachedAt
 	}
-	t.reached.CompareAndSwap(reachedAt, &probedAt) // the probe still counts once the broker is prompt again
+	t.reachedAt.CompareAndSwap(reachedAt, &probedAt) // the probe still counts once the broker is prompt again
 	return &probedAt
 }
 
-// slowBrokerProbedAt returns when a slow broker last responded to the Monitor, or zero if none has recently. A broker that
-// is only remembered may belong to another cluster, so it counts only after the cluster has been reached.
+// slowBrokerProbedAt returns when a slow broker last responded to the Monitor, or zero if none has recently. A broker
+// that is only remembered may belong to another cluster, so it counts only after the cluster has been reached.
 func (t *Topology) slowBrokerProbedAt() (latest time.Time) {
 	addrs := t.cfg.Upstream
-	if t.reached.Load() != nil {
-		addrs = slices.Concat(addrs, t.nodes.standIns())
+	if t.reachedAt.Load() != nil {
+		addrs = slices.Concat(addrs, t.nodes.bootstrapFallbacks())
 	}
 	for _, addr := range addrs {
 		health := t.Monitor.Health(addr)
@@ -62,28 +64,28 @@ func (t *Topology) slowBrokerProbedAt() (latest time.Time) {
 	return latest
 }
 
-// NoteReached notes that a broker has answered on a new connection.
-func (t *Topology) NoteReached() { t.reached.Store(new(time.Now())) }
+// MarkReached notes that a broker has answered on a new connection.
+func (t *Topology) MarkReached() { t.reachedAt.Store(new(time.Now())) }
 
 // LastProbe returns whether a probe has ended, and the error of the latest one.
 func (t *Topology) LastProbe() (ended bool, err error) {
-	result := t.unreached.Load()
+	result := t.lastProbeErr.Load()
 	if result == nil {
 		return false, nil
 	}
 	return true, *result
 }
 
-// listing describes the brokers of the latest Metadata answer.
-type listing struct {
+// brokerListing describes the brokers of the latest Metadata answer.
+type brokerListing struct {
 	brokers int
 	removed []int32
 }
 
-// NoteListed notes which brokers a Metadata answer has named, and which of them the client did not get.
-func (t *Topology) NoteListed(a *frames.Response) {
+// RecordListedBrokers notes which brokers a Metadata answer has named, and which of them the client did not get.
+func (t *Topology) RecordListedBrokers(a *frames.Response) {
 	if a.Listed > 0 {
-		t.listed.Store(&listing{a.Listed, a.Removed})
+		t.listed.Store(&brokerListing{brokers: a.Listed, removed: a.Removed})
 	}
 }
 
@@ -94,20 +96,20 @@ func (t *Topology) Unserved() (ids []int32, all bool) {
 		return nil, false
 	}
 	for _, id := range l.removed {
-		if _, known := t.nodes.addr(id); !known || t.Route(id) == nil {
+		if _, known := t.nodes.dialAddr(id); !known || t.Route(id) == nil {
 			ids = append(ids, id)
 		}
 	}
 	return ids, len(ids) == l.brokers
 }
 
-func (t *Topology) servesBrokers() error {
+func (t *Topology) checkAnyBrokerServed() error {
 	ids, all := t.Unserved()
 	if !all {
 		return nil
 	}
-	e, err := t.mode.endpoint(ids[0])
-	if _, known := t.nodes.addr(ids[0]); !known {
+	e, err := t.mode.advertisedEndpoint(ids[0])
+	if _, known := t.nodes.dialAddr(ids[0]); !known {
 		err = fmt.Errorf("node %d advertises an address of the proxy (set upstream.nodes)", ids[0])
 	} else if err == nil {
 		err = fmt.Errorf("node %d: port %d cannot be opened (%s)", ids[0], e.Port, portHint)

@@ -15,15 +15,16 @@ type Route struct {
 	Node       int32
 	Advertised policy.Endpoint
 
-	dials dials
+	dials dialResults
 }
 
-// mode defines how clients reach the broker that they want.
-type mode interface {
-	// endpoint returns the address that will be advertised for a node. An error means that the node can never be served.
-	endpoint(id int32) (policy.Endpoint, error)
-	// open makes a node reachable for clients. It is called again until it succeeds. The caller holds Topology.mu.
-	open(id int32) (*Route, error)
+// routingMode defines how clients reach the broker that they want.
+type routingMode interface {
+	// advertisedEndpoint returns the address that will be advertised for a node. An error means that the node can never
+	// be served.
+	advertisedEndpoint(id int32) (policy.Endpoint, error)
+	// openRoute makes a node reachable for clients. It is called again until it succeeds. The caller holds Topology.mu.
+	openRoute(id int32) (*Route, error)
 }
 
 // Route returns the route to a broker, or nil.
@@ -40,13 +41,14 @@ func (t *Topology) OpenRoute(id int32) *Route {
 	r := t.routes[id]
 	err := error(nil)
 	if r == nil {
-		r, err = t.mode.open(id)
+		r, err = t.mode.openRoute(id)
 		if err == nil {
 			t.routes[id] = r
 		}
 	}
 	t.mu.Unlock()
-	if err != nil && !t.cfg.Quiet("node "+strconv.Itoa(int(id)), "listen") {
+
+	if err != nil && !t.cfg.SuppressLog("node "+strconv.Itoa(int(id)), "listen") {
 		t.cfg.Log.Error().Err(err).Int32("node", id).Msg("cannot open a port for this broker: clients do not see it")
 	}
 	return r
@@ -54,8 +56,8 @@ func (t *Topology) OpenRoute(id int32) *Route {
 
 // openRoutes opens the routes to all known brokers, as far as possible.
 func (t *Topology) openRoutes() {
-	for _, id := range t.nodes.ids() {
-		if _, err := t.mode.endpoint(id); err == nil {
+	for _, id := range t.nodes.nodeIDs() {
+		if _, err := t.mode.advertisedEndpoint(id); err == nil {
 			t.OpenRoute(id)
 		}
 	}
@@ -66,7 +68,7 @@ func (t *Topology) Targets(r *Route) []string {
 	if r.Node == BootstrapNode {
 		return t.cfg.Upstream
 	}
-	if addr, ok := t.nodes.addr(r.Node); ok {
+	if addr, ok := t.nodes.dialAddr(r.Node); ok {
 		return []string{addr}
 	}
 	return t.cfg.Upstream // a broker of the former cluster: its clients find the present one here

@@ -26,15 +26,15 @@ func (t *Topology) useSNI(n SNI) {
 	t.discovery = newDiscovery(t)
 }
 
-func (m sniMode) endpoint(id int32) (policy.Endpoint, error) {
+func (m sniMode) advertisedEndpoint(id int32) (policy.Endpoint, error) {
 	return policy.Endpoint{Host: m.BrokerHost(id), Port: int32(m.Port)}, nil
 }
 
-func (m sniMode) open(id int32) (*Route, error) {
-	told, err := m.endpoint(id)
-	return &Route{Name: fmt.Sprint("broker-", id), Node: id, Advertised: told}, err
+func (m sniMode) openRoute(id int32) (*Route, error) {
+	advertised, err := m.advertisedEndpoint(id)
+	return &Route{Name: fmt.Sprint("broker-", id), Node: id, Advertised: advertised}, err
 }
 
-// Discover returns the route to the broker that a client has named in the mode sni, or the reason why the id does not count
-// as a broker. It may wait for an answer of the cluster.
-func (t *Topology) Discover(id int32) (*Route, error) { return t.discovery.route(id) }
+// Discover returns the route to the broker that a client has named in the mode sni, or the reason why the id does not
+// count as a broker. It may wait for an answer of the cluster.
+func (t *Topology) Discover(id int32) (*Route, error) { return t.discovery.discoverRoute(id) }

@@ -18,14 +18,17 @@ func TestStateDiskFull(t *testing.T) {
 		return nil, &os.PathError{Op: "open", Path: dir, Err: syscall.ENOSPC}
 	}
 	defer func() { createTemp = os.CreateTemp }()
+
 	dir, log := t.TempDir(), new(logBuffer)
 	known := `{"version":1,"nodes":{"7":"kafka-7.example:9092"}}`
 	os.WriteFile(filepath.Join(dir, "nodes.json"), []byte(known), 0o600)
+
 	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: dir, Log: zerolog.New(log)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
+
 	if s.Route(7) == nil || !strings.Contains(log.String(), "disk of state.dir is full") {
 		t.Errorf("listeners: got %+v, want one for node 7 and the full disk logged\n%s", s.Listeners(), log)
 	}
@@ -39,18 +42,25 @@ func TestStateLost(t *testing.T) {
 	t.Parallel()
 	log := new(logBuffer)
 	dir := t.TempDir()
-	s, err := openTopology(Config{Bootstrap: "127.0.0.1:0", StateDir: filepath.Join(dir, "state"), Log: zerolog.New(log)})
+
+	s, err := openTopology(Config{
+		Bootstrap: "127.0.0.1:0",
+		StateDir:  filepath.Join(dir, "state"),
+		Log:       zerolog.New(log),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
+
 	os.RemoveAll(filepath.Join(dir, "state"))
 	os.WriteFile(filepath.Join(dir, "state"), nil, 0o600)
 	for range 3 {
-		if _, port, ok := s.advertise(4, "kafka-4.example", 9092); !ok || port != s.Route(4).Advertised.Port {
+		if _, port, ok := s.learnAndMapAddress(4, "kafka-4.example", 9092); !ok || port != s.Route(4).Advertised.Port {
 			t.Error("the node is not mapped")
 		}
 	}
+
 	s.stop()
 	if n := strings.Count(log.String(), "cannot write the state file"); n != 1 {
 		t.Errorf("log messages about the state file: got %d, want 1: %s", n, log)
@@ -70,7 +80,7 @@ func TestTornStateDoesNotPreventAStart(t *testing.T) {
 			t.Fatalf("%q: %v", text, err)
 		}
 		s.stop()
-		if _, err := s.nodes.read(); err != nil || !strings.Contains(log.String(), "power cut") {
+		if _, err := s.nodes.readStateFile(); err != nil || !strings.Contains(log.String(), "power cut") {
 			t.Errorf("%q: got error %v, want a rewritten file and the power cut logged\n%s", text, err, log)
 		}
 	}
@@ -83,24 +93,26 @@ func TestStateIsMended(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.learn(7, "kafka-7.example:9092")
+
+	n.learnAddress(7, "kafka-7.example:9092")
 	replace := func(text string) func() { return func() { os.WriteFile(n.file, []byte(text), 0o600) } }
 	for _, step := range []struct {
 		change         func()
 		finding, after string
 	}{
-		{func() { n.save() }, "", "kafka-7"},
+		{func() { n.saveStateFile() }, "", "kafka-7"},
 		{func() { os.RemoveAll(dir) }, "removed or damaged", "kafka-7"},
 		{replace("\x00\x00"), "removed or damaged", "kafka-7"},
 		{func() { os.RemoveAll(dir); os.WriteFile(dir, nil, 0o600) }, "cannot write", ""},
 		{func() { os.Remove(dir) }, "can be written again", "kafka-7"},
 		{replace(`{"version":1,"upstream":["other:9092"]}`), "its own state.dir", "other:9092"},
-		{func() { replace(`{"version":2}`)(); n.save() }, "newer ackproxy", `{"version":2}`},
+		{func() { replace(`{"version":2}`)(); n.saveStateFile() }, "newer ackproxy", `{"version":2}`},
 	} {
 		step.change()
-		finding, _ := n.mend()
+		finding, _ := n.repairStateFile()
 		text, _ := os.ReadFile(n.file)
-		if !strings.Contains(finding, step.finding) || step.finding == "" && finding != "" || !strings.Contains(string(text), step.after) {
+		if !strings.Contains(finding, step.finding) || step.finding == "" && finding != "" ||
+			!strings.Contains(string(text), step.after) {
 			t.Errorf("found %q instead of %q, and the file has %q", finding, step.finding, text)
 		}
 	}
@@ -113,6 +125,7 @@ func TestStateDiskHangs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	written := make(chan struct{})
 	var files atomic.Int64
 	createTemp = func(dir, pattern string) (*os.File, error) {
@@ -121,11 +134,13 @@ func TestStateDiskHangs(t *testing.T) {
 		return os.CreateTemp(dir, pattern)
 	}
 	defer func() { createTemp = os.CreateTemp }()
+
 	for id := range int32(brokers) {
-		if _, _, ok := s.advertise(id, fmt.Sprint("kafka-", id, ".example"), 9092); !ok {
+		if _, _, ok := s.learnAndMapAddress(id, fmt.Sprint("kafka-", id, ".example"), 9092); !ok {
 			t.Errorf("node %d is not mapped", id)
 		}
 	}
+
 	close(written)
 	s.stop()
 	text, err := os.ReadFile(s.nodes.file)

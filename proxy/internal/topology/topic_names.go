@@ -12,15 +12,17 @@ import (
 
 const (
 	maxTopicNames = 16384
-	// RefusalLasts is how long a broker's refusal to name a topic counts. Permissions may change.
-	RefusalLasts = time.Minute
+	// RefusalTTL is how long a broker's refusal to name a topic counts. Permissions may change.
+	RefusalTTL = time.Minute
 )
 
-// TopicNames has the names of topics by their ids, as Metadata answers have reported them. It is safe for concurrent use.
+// TopicNames has the names of topics by their ids, as Metadata answers have reported them. It is safe for concurrent
+// use.
 type TopicNames struct {
 	all *lru.Cache[codec.UUID, *topicName]
 	mu  sync.Mutex // keeps recent in step with all
-	// recent has the ids in use, also those without a name. Every share request looks them up, so reading it takes no lock.
+	// recent has the ids in use, also those without a name. Every share request looks them up, so reading it takes no
+	// lock.
 	recent [256]atomic.Pointer[topicName]
 	// refused says when a broker last refused to name a topic. The entry is removed when a connection asks again.
 	refused *lru.Cache[codec.UUID, time.Time]
@@ -41,21 +43,23 @@ func newTopicNames() *TopicNames {
 	return n
 }
 
-// slot returns the place of an id in recent. Ids are random.
-func (n *TopicNames) slot(id codec.UUID) *atomic.Pointer[topicName] { return &n.recent[id[0]^id[15]] }
+// cacheSlot returns the place of an id in recent. Ids are random.
+func (n *TopicNames) cacheSlot(id codec.UUID) *atomic.Pointer[topicName] {
+	return &n.recent[id[0]^id[15]]
+}
 
 // Get returns the name of a topic, if it is known.
 func (n *TopicNames) Get(id codec.UUID) (string, bool) {
-	slot := n.slot(id)
+	slot := n.cacheSlot(id)
 	t := slot.Load()
 	if t == nil || t.id != id {
-		t = n.load(id, slot)
+		t = n.fillCacheSlot(id, slot)
 	}
 	return t.name, !t.unknown
 }
 
-// load fills the slot of an id.
-func (n *TopicNames) load(id codec.UUID, slot *atomic.Pointer[topicName]) *topicName {
+// fillCacheSlot fills the slot of an id.
+func (n *TopicNames) fillCacheSlot(id codec.UUID, slot *atomic.Pointer[topicName]) *topicName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	t, ok := n.all.Get(id)
@@ -75,14 +79,14 @@ func (n *TopicNames) Add(id codec.UUID, name string) {
 	defer n.mu.Unlock()
 	t := &topicName{id: id, name: name}
 	n.all.Add(id, t)
-	slot := n.slot(id)
+	slot := n.cacheSlot(id)
 	if old := slot.Load(); old != nil && old.id == id {
 		slot.Store(t)
 	}
 }
 
-// NoteVersions notes the versions of Metadata that a broker offers.
-func (n *TopicNames) NoteVersions(lowest, highest int16) {
+// RecordMetadataVersions notes the versions of Metadata that a broker offers.
+func (n *TopicNames) RecordMetadataVersions(lowest, highest int16) {
 	const firstWithIDs = 12 // brokers close the connection if an older version asks by id
 	version := max(lowest, firstWithIDs)
 	if version > min(highest, codec.MaxVersion(codec.KeyMetadata)) {
@@ -97,14 +101,15 @@ func (n *TopicNames) Expects(id codec.UUID) bool {
 		return false
 	}
 	at, refused := n.refused.Peek(id)
-	return !refused || time.Since(at) >= RefusalLasts
+	return !refused || time.Since(at) >= RefusalTTL
 }
 
 // MetadataVersion returns the version of Metadata for asking by id, or 0 if no broker has offered one.
 func (n *TopicNames) MetadataVersion() int16 { return int16(n.version.Load()) }
 
-// NoteAsked notes that a connection is going to ask for a name. Its client may have more rights than one that was refused.
-func (n *TopicNames) NoteAsked(id codec.UUID) { n.refused.Remove(id) }
+// ClearRefusal notes that a connection is going to ask for a name. Its client may have more rights than one that was
+// refused.
+func (n *TopicNames) ClearRefusal(id codec.UUID) { n.refused.Remove(id) }
 
-// NoteRefused notes that a broker has refused to name a topic.
-func (n *TopicNames) NoteRefused(id codec.UUID) { n.refused.Add(id, time.Now()) }
+// RecordRefusal notes that a broker has refused to name a topic.
+func (n *TopicNames) RecordRefusal(id codec.UUID) { n.refused.Add(id, time.Now()) }

@@ -21,9 +21,9 @@ type opened struct {
 }
 
 func openTopology(cfg Config) (opened, error) {
-	cfg.Work = new(sync.WaitGroup)
-	cfg.Quiet = func(string, string) bool { return false }
-	cfg.Rerouted = func() {}
+	cfg.WaitGroup = new(sync.WaitGroup)
+	cfg.SuppressLog = func(string, string) bool { return false }
+	cfg.OnReroute = func() {}
 	ctx, cancel := context.WithCancel(context.Background())
 	t, err := New(ctx, cfg)
 	return opened{t, cancel}, err
@@ -32,7 +32,7 @@ func openTopology(cfg Config) (opened, error) {
 func (o opened) stop() {
 	o.cancel()
 	o.CloseListeners()
-	o.cfg.Work.Wait()
+	o.cfg.WaitGroup.Wait()
 }
 
 // logBuffer may be written by several goroutines.
@@ -63,22 +63,25 @@ func TestNodeWithTwoListeners(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.stop()
+
 	for range 5 {
 		for _, port := range []int32{9092, 9093, 9094} {
-			if _, _, ok := s.advertise(1, "kafka.example", port); !ok {
+			if _, _, ok := s.learnAndMapAddress(1, "kafka.example", port); !ok {
 				t.Errorf("node 1 at port %d is not mapped", port)
 			}
 		}
 	}
-	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9094" || s.nodes.generation.Load() != 3 {
+
+	if addr, _ := s.nodes.dialAddr(1); addr != "kafka.example:9094" || s.nodes.generation.Load() != 3 {
 		t.Errorf("got address %s after %d changes, want kafka.example:9094 after 3", addr, s.nodes.generation.Load())
 	}
-	if !s.nodes.upstream(policy.Endpoint{Host: "kafka.example", Port: 9092}) {
+	if !s.nodes.isBrokerAddress(policy.Endpoint{Host: "kafka.example", Port: 9092}) {
 		t.Error("the node's other listener does not count as a broker's address")
 	}
-	s.nodes.past[1].named.Store(new(time.Now().Add(-2 * settled)))
-	s.advertise(1, "kafka.example", 9092)
-	if addr, _ := s.nodes.addr(1); addr != "kafka.example:9092" {
+
+	s.nodes.history[1].lastNamedAt.Store(new(time.Now().Add(-2 * addressSettleTime)))
+	s.learnAndMapAddress(1, "kafka.example", 9092)
+	if addr, _ := s.nodes.dialAddr(1); addr != "kafka.example:9092" {
 		t.Errorf("address: got %s, want kafka.example:9092", addr)
 	}
 }
@@ -86,14 +89,20 @@ func TestNodeWithTwoListeners(t *testing.T) {
 // A broker without a valid port is left out of answers. It does not prevent a start.
 func TestNodeBeyondLastPort(t *testing.T) {
 	t.Parallel()
-	cfg := Config{Bootstrap: "127.0.0.1:0", BrokerPortsBase: 60000, StateDir: t.TempDir(), Nodes: map[int32]string{5536: "static:1"}}
+	cfg := Config{
+		Bootstrap:       "127.0.0.1:0",
+		BrokerPortsBase: 60000,
+		StateDir:        t.TempDir(),
+		Nodes:           map[int32]string{5536: "static:1"},
+	}
+
 	for range 2 {
 		s, err := openTopology(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, id := range []int32{5536, 2147483647} {
-			if _, _, ok := s.advertise(id, "far.example", 9092); ok {
+			if _, _, ok := s.learnAndMapAddress(id, "far.example", 9092); ok {
 				t.Errorf("node %d is mapped", id)
 			}
 		}
@@ -103,17 +112,23 @@ func TestNodeBeyondLastPort(t *testing.T) {
 
 func TestPrecedence(t *testing.T) {
 	t.Parallel()
-	n := &nodes{static: map[int32]string{1: "static:1"}, pattern: "kafka-{id}.{id}:9092", learnt: map[int32]string{1: "learnt:1", 2: "learnt:2", 3: "learnt:3"}}
+	n := &nodeTable{
+		static:  map[int32]string{1: "static:1"},
+		pattern: "kafka-{id}.{id}:9092",
+		learnt:  map[int32]string{1: "learnt:1", 2: "learnt:2", 3: "learnt:3"},
+	}
+
 	for id, want := range map[int32]string{1: "static:1", 2: "kafka-2.2:9092", 7: "kafka-7.7:9092"} {
-		if addr, ok := n.addr(id); !ok || addr != want {
+		if addr, ok := n.dialAddr(id); !ok || addr != want {
 			t.Errorf("node %d at %q, want %q", id, addr, want)
 		}
 	}
+
 	n.pattern = ""
-	if addr, ok := n.addr(3); !ok || addr != "learnt:3" {
+	if addr, ok := n.dialAddr(3); !ok || addr != "learnt:3" {
 		t.Errorf("node 3: got %q, %v, want learnt:3", addr, ok)
 	}
-	if addr, ok := n.addr(7); ok {
+	if addr, ok := n.dialAddr(7); ok {
 		t.Errorf("unknown node 7: got %q, want no address", addr)
 	}
 }
@@ -123,27 +138,41 @@ func TestPrecedence(t *testing.T) {
 func TestOwnAddress(t *testing.T) {
 	t.Parallel()
 	base := testkit.Ports(t, 4)
-	s, err := openTopology(Config{Bootstrap: fmt.Sprint("127.0.0.1:", base), Advertise: "proxy.test", BrokerPortsBase: base, Nodes: map[int32]string{3: "kafka-3:9092"}})
+	s, err := openTopology(Config{
+		Bootstrap:       fmt.Sprint("127.0.0.1:", base),
+		Advertise:       "proxy.test",
+		BrokerPortsBase: base,
+		Nodes:           map[int32]string{3: "kafka-3:9092"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
+
 	for _, own := range []struct {
 		id   int32
 		host string
 		port int
-	}{{1, "proxy.test", base}, {1, "localhost", base}, {1, "127.0.0.1", base + 3}, {1, "proxy.test", base + 1}, {2, "127.0.0.1", base + 2}, {2, "::1", base + 2}} {
-		if host, port, ok := s.advertise(own.id, own.host, int32(own.port)); ok || host != "" || port != -1 {
+	}{
+		{1, "proxy.test", base},
+		{1, "localhost", base},
+		{1, "127.0.0.1", base + 3},
+		{1, "proxy.test", base + 1},
+		{2, "127.0.0.1", base + 2},
+		{2, "::1", base + 2},
+	} {
+		if host, port, ok := s.learnAndMapAddress(own.id, own.host, int32(own.port)); ok || host != "" || port != -1 {
 			t.Errorf("%+v became %s:%d, want no mapping", own, host, port)
 		}
 	}
+
 	if len(s.nodes.learnt) != 0 {
 		t.Errorf("learnt addresses: got %v, want none", s.nodes.learnt)
 	}
-	if _, port, ok := s.advertise(3, "proxy.test", int32(base+3)); !ok || int(port) != base+3 {
+	if _, port, ok := s.learnAndMapAddress(3, "proxy.test", int32(base+3)); !ok || int(port) != base+3 {
 		t.Errorf("port of a configured node: got %d, want %d", port, base+3)
 	}
-	if _, _, ok := s.advertise(2, "127.0.0.2", int32(base)); !ok {
+	if _, _, ok := s.learnAndMapAddress(2, "127.0.0.2", int32(base)); !ok {
 		t.Error("another address of this machine was taken for ours")
 	}
 }
@@ -156,24 +185,29 @@ func TestOwnAddressUnspecified(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.stop()
+
 	port := s.Route(BootstrapNode).Advertised.Port
 	all, err := net.InterfaceAddrs()
 	if err != nil || len(all) == 0 {
 		t.Fatal(err)
 	}
+
 	hosts := []string{"127.0.0.9"}
 	for _, a := range all {
 		hosts = append(hosts, a.(*net.IPNet).IP.String())
 	}
+
 	for _, host := range hosts {
-		if !s.own(1, host, port) || s.own(1, host, port-1) {
+		if !s.isProxyAddress(1, host, port) || s.isProxyAddress(1, host, port-1) {
 			t.Errorf("%s is not taken for ours", host)
 		}
-		if err := s.refuseOwn("tcp", net.JoinHostPort(host, fmt.Sprint(port)), nil); err == nil {
+		if err := s.refuseSelfDial("tcp", net.JoinHostPort(host, fmt.Sprint(port)), nil); err == nil {
 			t.Errorf("%s is dialled", host)
 		}
 	}
-	if s.own(1, "192.0.2.1", port) || s.own(1, "broker.example", port) || s.refuseOwn("tcp", fmt.Sprint("192.0.2.1:", port), nil) != nil {
+
+	if s.isProxyAddress(1, "192.0.2.1", port) || s.isProxyAddress(1, "broker.example", port) ||
+		s.refuseSelfDial("tcp", fmt.Sprint("192.0.2.1:", port), nil) != nil {
 		t.Error("another machine is taken for ours")
 	}
 }
@@ -187,7 +221,7 @@ func TestOddHosts(t *testing.T) {
 		if err != nil {
 			t.Fatalf("before %q: %v", host, err)
 		}
-		s.advertise(9, host, 9092)
+		s.learnAndMapAddress(9, host, 9092)
 		s.stop()
 	}
 }
@@ -195,18 +229,24 @@ func TestOddHosts(t *testing.T) {
 // An answer that is still on its way from the old cluster cannot bring its brokers back.
 func TestLateAnswerOfTheOldCluster(t *testing.T) {
 	t.Parallel()
-	n := &nodes{bootstrap: []string{"b:1"}, cluster: "old", learnt: map[int32]string{1: "old:1"}}
+	n := &nodeTable{bootstrap: []string{"b:1"}, cluster: "old", learnt: map[int32]string{1: "old:1"}}
 	before := time.Now().Add(-time.Second)
-	n.identify("new", map[int32]string{1: "new:1"}, "b:1", time.Now())
-	if n.identify("old", map[int32]string{1: "old:1"}, "b:1", before) != oldCluster || n.learn(1, "old:1") || !n.learn(1, "new:1") {
+	n.reconcileCluster("new", map[int32]string{1: "new:1"}, "b:1", time.Now())
+	if n.reconcileCluster("old", map[int32]string{1: "old:1"}, "b:1", before) != oldCluster ||
+		n.learnAddress(1, "old:1") || !n.learnAddress(1, "new:1") {
 		t.Errorf("got cluster %q with %v, want only the new cluster learnt", n.cluster, n.learnt)
 	}
 }
 
 func TestPatternsOfHostNames(t *testing.T) {
 	t.Parallel()
-	for pattern, want := range map[string]bool{"kafka-{id}.kafka:9092": true, "kafka:909{id}": false, "192.0.2.1{id}:9092": false, "[2001:db8::{id}]:9092": false} {
-		if idInHostName(pattern) != want {
+	for pattern, want := range map[string]bool{
+		"kafka-{id}.kafka:9092": true,
+		"kafka:909{id}":         false,
+		"192.0.2.1{id}:9092":    false,
+		"[2001:db8::{id}]:9092": false,
+	} {
+		if isIDOnlyInDNSName(pattern) != want {
 			t.Errorf("%s: got %v, want %v", pattern, !want, want)
 		}
 	}
@@ -220,7 +260,7 @@ func TestOwnAddressBehindALoadBalancer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.stop()
-	if s.own(1, "127.0.0.1", 443) || !s.own(1, "broker-1.kafka.test", 443) {
+	if s.isProxyAddress(1, "127.0.0.1", 443) || !s.isProxyAddress(1, "broker-1.kafka.test", 443) {
 		t.Error("only our name makes the load balancer's port our own")
 	}
 }
@@ -229,8 +269,8 @@ func TestOwnAddressBehindALoadBalancer(t *testing.T) {
 func TestReachedIgnoresSystemClock(t *testing.T) {
 	t.Parallel()
 	s := new(Topology)
-	s.NoteReached()
-	if at := s.reached.Load(); !strings.Contains(at.String(), " m=") {
+	s.MarkReached()
+	if at := s.reachedAt.Load(); !strings.Contains(at.String(), " m=") {
 		t.Errorf("time of the last response: got %v, want a monotonic reading", at)
 	}
 }
@@ -242,7 +282,7 @@ func TestNoNodeIsReachedThatIsNotThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.stop()
-	if s.reachesNode() {
+	if s.probeFallbackBrokers() {
 		t.Error("a node that does not exist counts as reached")
 	}
 }
@@ -268,10 +308,12 @@ func TestMade(t *testing.T) {
 		pattern, addr string
 		want          bool
 	}{
-		{"kafka-{id}:9092", "kafka-12:9092", true}, {"kafka-{id}:9092", "kafka-x:9092", false}, {"kafka-{id}:9092", "kafka-:9092", false},
-		{"kafka-{id}:9092", "kafka-1:9093", false}, {"k{id}.z{id}:1", "k7.z7:1", true}, {"k{id}.z{id}:1", "k7.z8:1", false}, {"k{id}0:1", "k70:1", true},
+		{"kafka-{id}:9092", "kafka-12:9092", true}, {"kafka-{id}:9092", "kafka-x:9092", false},
+		{"kafka-{id}:9092", "kafka-:9092", false},
+		{"kafka-{id}:9092", "kafka-1:9093", false}, {"k{id}.z{id}:1", "k7.z7:1", true},
+		{"k{id}.z{id}:1", "k7.z8:1", false}, {"k{id}0:1", "k70:1", true},
 	} {
-		if got := made(c.pattern, c.addr); got != c.want {
+		if got := matchesHostPattern(c.pattern, c.addr); got != c.want {
 			t.Errorf("pattern %s matches %s: got %v, want %v", c.pattern, c.addr, got, c.want)
 		}
 	}
@@ -281,17 +323,25 @@ func TestBrokerThatIsNotListed(t *testing.T) {
 	t.Parallel()
 	n, _ := loadNodes(&Config{})
 	n.cluster = "ours"
-	n.learn(2, "two:1")
+	n.learnAddress(2, "two:1")
+
 	now := time.Now()
 	for i, step := range []struct {
 		listed          int32
 		after           time.Duration
 		standsIn, known bool
-	}{{1, 0, false, true}, {2, time.Hour, true, true}, {1, time.Hour, false, true}, {1, time.Minute, false, true}, {1, forgetAfter, false, false}} {
+	}{
+		{1, 0, false, true},
+		{2, time.Hour, true, true},
+		{1, time.Hour, false, true},
+		{1, time.Minute, false, true},
+		{1, absentBrokerRetention, false, false},
+	} {
 		now = now.Add(step.after)
-		n.noteMembers(map[int32]string{step.listed: "any:1"}, now)
-		if _, known := n.addr(2); known != step.known || (len(n.standIns()) > 0) != step.standsIn {
-			t.Errorf("step %d: got known = %v and fallbacks %v, want %v and any = %v", i, known, n.standIns(), step.known, step.standsIn)
+		n.recordListedBrokers(map[int32]string{step.listed: "any:1"}, now)
+		if _, known := n.dialAddr(2); known != step.known || (len(n.bootstrapFallbacks()) > 0) != step.standsIn {
+			t.Errorf("step %d: got known = %v and fallbacks %v, want %v and any = %v",
+				i, known, n.bootstrapFallbacks(), step.known, step.standsIn)
 		}
 	}
 }

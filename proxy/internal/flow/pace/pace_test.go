@@ -45,8 +45,15 @@ func (w *worker) fetch(broker int32, waiting int32) leases.Delivery {
 		d.Ranges = []leases.Range{{First: w.next, Last: w.next + n - 1, Count: 1}}
 		w.next += n
 	}
-	w.NoteAnswer(w.key, Answer{Upstream: brokerName(broker), Cap: limit, SlowStart: w.SlowStart(w.key, w.byRules),
-		Delivered: []leases.Delivery{d}, Bytes: 1000, Lock: lock})
+
+	w.RecordResponse(w.key, FetchResponse{
+		Upstream:  brokerName(broker),
+		Cap:       limit,
+		SlowStart: w.SlowStart(w.key, w.byRules),
+		Delivered: []leases.Delivery{d},
+		Bytes:     1000,
+		Lock:      lock,
+	})
 	return d
 }
 
@@ -57,14 +64,19 @@ func (w *worker) acknowledge(d leases.Delivery, kind int8) { w.acknowledgeAs(d, 
 // acknowledgeAs acknowledges a delivery, of which a policy may change the type.
 func (w *worker) acknowledgeAs(d leases.Delivery, kind, forwarded int8) {
 	p := codec.AckPartition{PartitionIndex: d.Partition.Index}
-	p.Batches.Append(codec.AckBatch{FirstOffset: d.Ranges[0].First, LastOffset: d.Ranges[0].Last, Types: []byte{byte(kind)}})
+	p.Batches.Append(codec.AckBatch{
+		FirstOffset: d.Ranges[0].First,
+		LastOffset:  d.Ranges[0].Last,
+		Types:       []byte{byte(kind)},
+	})
+
 	topic := codec.AckTopic{}
 	topic.Partitions.Append(p)
 	r := &policy.Request{Carrier: policy.ShareAcknowledge, APIVersion: 2, RenewAck: kind == policy.Renew}
 	r.Topics.Append(topic)
 	partitions, _ := policy.Asked(r)
 	partitions[0].Pieces[0].Forwarded = forwarded
-	w.NoteAcknowledgements(w.key, r, &policy.Decision{Partitions: partitions})
+	w.RecordAcknowledgements(w.key, r, &policy.Decision{Partitions: partitions})
 }
 
 // round fetches from each broker, works, and acknowledges all at once. It returns for how long it has held the records.
@@ -96,11 +108,14 @@ func TestBatchesGrowToHalfTheLock(t *testing.T) {
 				for round := range 20 {
 					held = w.round(brokers, job, 0)
 					if round == 0 && w.next != int64(brokers) || held > lock/2 {
-						t.Fatalf("%d brokers, jobs of %v: round %d takes %v, after %d records; want single records first, and then half a lock at most", brokers, job, round, held, w.next)
+						t.Fatalf("%d brokers, jobs of %v: round %d takes %v, after %d records; want single records first, and then half a lock at most",
+							brokers, job, round, held, w.next)
 					}
 				}
+
 				if _, eased := w.limit(); !eased || held < lock/3 {
-					t.Errorf("%d brokers, jobs of %v: eased: %v, and a round takes %v; want it eased, and nearly half a lock", brokers, job, eased, held)
+					t.Errorf("%d brokers, jobs of %v: eased: %v, and a round takes %v; want it eased, and nearly half a lock",
+						brokers, job, eased, held)
 				}
 			})
 		}
@@ -134,21 +149,25 @@ func TestEasingGivesUpOnBulkWork(t *testing.T) {
 		if _, eased := w.limit(); !eased {
 			t.Error("it gives up after the first records, want a second chance")
 		}
+
 		w.round(3, 0, 12*time.Second)
 		w.Forget(alice) // as the gate does for a fetch without a limit
 		if _, eased := w.limit(); eased {
 			t.Error("a member that is stuck at single records is still eased, want whole batches")
 		}
+
 		peer := worker{Members: w.Members, key: fetchlimit.MemberKey{Group: "g", ID: "peer"}, byRules: w.byRules}
 		if _, eased := peer.limit(); !eased {
 			t.Error("its peer is not eased, want it eased by its own pace")
 		}
+
 		peer.byRules = fetchlimit.Limit{}
 		for range 11 {
 			time.Sleep(time.Minute)
 			w.limit()
 			w.Sweep(time.Now())
 		}
+
 		if _, eased := peer.limit(); eased {
 			t.Error("a new member is eased long after the easing has capped anybody, want it over")
 		}
@@ -162,19 +181,24 @@ func TestQuota(t *testing.T) {
 			p := w.Inputs(alice, brokerName(broker))
 			return p.QuotaWait.Round(time.Millisecond)
 		}
+
 		for range 11 { // answers of 1,000 bytes
 			w.fetch(0, 1)
 		}
-		emptied, _ := w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, Throttled: true})
+
+		emptied, _ := w.RecordResponse(alice, FetchResponse{Upstream: brokerName(0), Cap: 1, Throttled: true})
 		if !emptied || wait(0) != quotaWindow || wait(1) != 0 {
-			t.Errorf("after an empty answer with a throttle time, it waits %v at that broker, and %v at another; want %v and 0", wait(0), wait(1), quotaWindow)
+			t.Errorf("after an empty answer with a throttle time, it waits %v at that broker, and %v at another; want %v and 0",
+				wait(0), wait(1), quotaWindow)
 		}
+
 		time.Sleep(quotaWindow)
 		w.fetch(0, 1)
 		if want := 1333 * time.Millisecond; wait(0) != want {
 			t.Errorf("it waits %v after 1,000 bytes, want %v: three quarters of 1,000 a second", wait(0), want)
 		}
-		time.Sleep(budgetLasts)
+
+		time.Sleep(budgetLifetime)
 		w.fetch(0, 1)
 		if wait(0) != 0 {
 			t.Errorf("it waits %v ten minutes after the throttle, want 0", wait(0))
@@ -188,6 +212,7 @@ func TestMoreElsewhere(t *testing.T) {
 		p := w.Inputs(alice, brokerName(broker))
 		return p.MoreElsewhere
 	}
+
 	w.fetch(1, 0)
 	check := func(when string, broker int32, want bool) {
 		t.Helper()
@@ -195,6 +220,7 @@ func TestMoreElsewhere(t *testing.T) {
 			t.Errorf("%s, the poll is short: %v, want %v", when, got, want)
 		}
 	}
+
 	d := w.fetch(0, 500)
 	check("after a full answer", 1, true)
 	check("at the broker with the backlog", 0, false)
@@ -202,9 +228,11 @@ func TestMoreElsewhere(t *testing.T) {
 	check("a second time while it works", 1, false)
 	w.acknowledge(d, policy.Accept)
 	check("when it holds nothing", 1, true)
+
 	for range 100 {
 		w.fetch(1, 0)
 	}
+
 	check("while the other broker hangs", 1, false)
 	w.fetch(0, 500)
 	check("after the next full answer", 1, true)
@@ -215,13 +243,14 @@ func TestMoreElsewhere(t *testing.T) {
 func TestEverythingIsForgotten(t *testing.T) {
 	w := pausedWorker(groupPause)
 	w.fetch(0, 1)
-	w.Sweep(time.Now().Add(idleFor + time.Second))
+	w.Sweep(time.Now().Add(idleTimeout + time.Second))
 	if w.Any() {
 		t.Error("something is known after ten minutes without a request, want nothing")
 	}
 }
 
-// A client that fetches ahead gets its first records while the application still works on a batch from before the pause.
+// A client that fetches ahead gets its first records while the application still works on a batch from before the
+// pause.
 func TestOlderBatchSaysNothingAboutThePace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := pausedWorker(groupPause)
@@ -243,11 +272,13 @@ func TestLostAnswersDoNotLowerTheCapForGood(t *testing.T) {
 		for broker := range int32(3) { // its connections close
 			w.fetch(broker, 500)
 		}
+
 		time.Sleep(5 * time.Minute)
 		var held time.Duration
 		for range 10 {
 			held = w.round(1, 700*time.Millisecond, 0)
 		}
+
 		if held < lock/3 {
 			t.Errorf("a round takes %v, want nearly half a lock", held)
 		}
@@ -256,7 +287,7 @@ func TestLostAnswersDoNotLowerTheCapForGood(t *testing.T) {
 
 func TestEasingGivesUpWithoutAcknowledgements(t *testing.T) {
 	w := pausedWorker(groupPause)
-	for range maxHeld + 1 {
+	for range maxHeldResponses + 1 {
 		w.fetch(0, 500)
 	}
 	if _, eased := w.limit(); eased {
@@ -272,10 +303,12 @@ func TestCapFallsAfterABatchOfSeveralLocks(t *testing.T) {
 			time.Sleep(time.Second)
 			w.acknowledge(d, policy.Accept)
 		}
+
 		d := w.fetch(0, 500)
-		time.Sleep((abandonedAfter + 1) * lock)
+		time.Sleep((abandonedAfterLocks + 1) * lock)
 		w.acknowledge(d, policy.Accept)
-		if limit, _ := w.limit(); int64(limit) > size(d)/(abandonedAfter+1) {
+
+		if limit, _ := w.limit(); int64(limit) > size(d)/(abandonedAfterLocks+1) {
 			t.Errorf("the cap is %d after %d records in four locks, want what fits in one", limit, size(d))
 		}
 	})
@@ -289,6 +322,7 @@ func TestDipOfTheCapDoesNotEndTheEasing(t *testing.T) {
 		for i := range int32(6) {
 			held = append(held, w.fetch(i%3, 500))
 		}
+
 		for round := range 30 {
 			for _, d := range held[:3] {
 				time.Sleep(time.Duration(size(d)) * 900 * time.Millisecond)

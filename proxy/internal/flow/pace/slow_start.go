@@ -7,20 +7,20 @@ import (
 	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 )
 
-// The rules say who is in slow start. A response has no end offset, and brokers also send short responses in the middle of a
-// backlog, so no response ends slow start. Signs of a backlog decide only whether the audit log states it, whether it outlasts the
-// time that the rules give it, and how fast a batch size limit may rise.
+// The rules say who is in slow start. A response has no end offset, and brokers also send short responses in the middle
+// of a backlog, so no response ends slow start. Signs of a backlog decide only whether the audit log states it, whether
+// it outlasts the time that the rules give it, and how fast a batch size limit may rise.
 
 // slowStart is the state of one member.
 type slowStart struct {
 	limit     fetchlimit.Limit // the zero value: there is no slow start
 	limitedAt time.Time        // when the member last held a response that had filled its limit
-	began     time.Time
+	startedAt time.Time
 	caughtUp  bool // it has been without such a response for a while
-	givenUp   bool // its limit cannot rise, so it gets whole batches
+	abandoned bool // its limit cannot rise, so it gets whole batches
 }
 
-func (s *slowStart) applies() bool { return s.limit.FitLock && !s.givenUp }
+func (s *slowStart) isActive() bool { return s.limit.FitLock && !s.abandoned }
 
 // backlog is a slow start that holds records back.
 type backlog struct {
@@ -32,12 +32,14 @@ type backlog struct {
 func (ms *Members) SlowStart(key fetchlimit.MemberKey, byRules fetchlimit.Limit) fetchlimit.Limit {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
+
 	group := fetchlimit.MemberKey{Group: key.Group}
 	limit := byRules
 	limit.Member = key
 	if limit.AllMembers {
 		limit.Member = group
 	}
+
 	switch {
 	case byRules.NoEase:
 		delete(ms.backlogs, key)
@@ -49,12 +51,13 @@ func (ms *Members) SlowStart(key fetchlimit.MemberKey, byRules fetchlimit.Limit)
 	default:
 		limit = ms.backlogs[group].limit
 	}
-	if ms.all == nil {
+
+	if ms.byKey == nil {
 		return limit
 	}
-	if m, known := ms.all.Peek(key); known {
+	if m, known := ms.byKey.Peek(key); known {
 		m.setSlowStart(limit)
-		if m.slowStart.givenUp {
+		if m.slowStart.abandoned {
 			return fetchlimit.Limit{}
 		}
 	}
@@ -63,79 +66,85 @@ func (ms *Members) SlowStart(key fetchlimit.MemberKey, byRules fetchlimit.Limit)
 
 func (m *member) setSlowStart(limit fetchlimit.Limit) {
 	if m.slowStart.limit != limit {
-		m.slowStart = slowStart{limit: limit, began: time.Now()}
+		m.slowStart = slowStart{limit: limit, startedAt: time.Now()}
 		m.singles = 0 // a cap before it may have allowed nothing else
 	}
 }
 
-// NotePause lets a member start anew if a rule pauses it. The broker has confirmed its request.
-func (ms *Members) NotePause(key fetchlimit.MemberKey, limits []fetchlimit.Limit) {
+// ResetIfPaused lets a member start anew if a rule pauses it. The broker has confirmed its request.
+func (ms *Members) ResetIfPaused(key fetchlimit.MemberKey, limits []fetchlimit.Limit) {
 	i := slices.IndexFunc(limits, func(l fetchlimit.Limit) bool { return l.Reason == fetchlimit.ByRule && l.IsPause() })
 	if i < 0 || !ms.Any() {
 		return
 	}
+
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
+
 	delete(ms.backlogs, key)
 	if limits[i].AllMembers || limits[i].AnyMember {
 		delete(ms.backlogs, fetchlimit.MemberKey{Group: key.Group})
 	}
-	if m, known := ms.all.Peek(key); known {
-		m.work = work{}
+	if m, known := ms.byKey.Peek(key); known {
+		m.workload = workload{}
 		m.slowStart = slowStart{}
 	}
 }
 
-// NoteNewID applies slow start to a member that returns from a removal under a new id, which the rule may not match.
-func (ms *Members) NoteNewID(key fetchlimit.MemberKey, takeOut fetchlimit.Limit) {
+// SlowStartNewMemberID applies slow start to a member that returns from a removal under a new id, which the rule may
+// not match.
+func (ms *Members) SlowStartNewMemberID(key fetchlimit.MemberKey, removal fetchlimit.Limit) {
 	now := time.Now()
-	limit := takeOut.SlowStart(now)
+	limit := removal.SlowStart(now)
 	if limit.NoEase || limit.AllMembers {
 		return
 	}
 	limit.Member = key
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.begin()
-	ms.keepBacklog(limit, now.Add(usualLock))
+	ms.initLocked()
+	ms.recordBacklogLocked(limit, now.Add(defaultLockDuration))
 }
 
-// keepBacklog notes a sign of a backlog. The caller holds the lock.
-func (ms *Members) keepBacklog(limit fetchlimit.Limit, until time.Time) {
+// recordBacklogLocked notes a sign of a backlog. The caller holds the lock.
+func (ms *Members) recordBacklogLocked(limit fetchlimit.Limit, until time.Time) {
 	if _, known := ms.backlogs[limit.Member]; known || len(ms.backlogs) < maxMembers {
-		ms.backlogs[limit.Member] = backlog{limit, until}
+		ms.backlogs[limit.Member] = backlog{limit: limit, until: until}
 	}
 }
 
-// advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The result says whether slow start is abandoned for the member now. The caller holds the lock.
-func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (givenUp bool) {
+// advanceSlowStart follows each measurement. limited says that the member's limit has just held records back. The
+// result says whether slow start is abandoned for the member now. The caller holds the lock.
+func (ms *Members) advanceSlowStart(m *member, limited bool, now time.Time) (abandoned bool) {
 	s := &m.slowStart
-	if !s.applies() {
+	if !s.isActive() {
 		return false
 	}
-	quietTime := m.lock / 6
+
+	quietTime := m.lockDuration / 6
 	switch {
-	case limited || m.holdsFullAnswer():
+	case limited || m.holdsFullResponse():
 		s.limitedAt = now
 		// The first responses of any new member fill its limit, so those alone show no backlog.
-		justEnded := now.Sub(s.limit.Ended) < m.lock
-		lasts := ms.backlogs[s.limit.Member].limit == s.limit || m.longestFullRun() >= m.lock/3
-		asksForSingles := m.lastLimit == 1 && m.fit > 1 // any record fills such a fetch
+		justEnded := now.Sub(s.limit.Ended) < m.lockDuration
+		lasts := ms.backlogs[s.limit.Member].limit == s.limit || m.longestFullResponseStreak() >= m.lockDuration/3
+		asksForSingles := m.lastLimit == 1 && m.fitLimit > 1 // any record fills such a fetch
 		if justEnded || (lasts && !asksForSingles) {
-			ms.keepBacklog(s.limit, now.Add(m.lock))
+			ms.recordBacklogLocked(s.limit, now.Add(m.lockDuration))
 		}
-	case now.Sub(s.began) >= quietTime && now.Sub(s.limitedAt) >= quietTime:
+	case now.Sub(s.startedAt) >= quietTime && now.Sub(s.limitedAt) >= quietTime:
 		s.caughtUp = true
 	}
-	s.givenUp = m.isStuckAtOne()
-	return s.givenUp
+
+	s.abandoned = m.isLimitStuckAtOne()
+	return s.abandoned
 }
 
-// longestFullRun returns for how long a broker has filled each fetch of the member.
-func (m *member) longestFullRun() (longest time.Duration) {
+// longestFullResponseStreak returns for how long a broker has filled each fetch of the member.
+func (m *member) longestFullResponseStreak() (longest time.Duration) {
 	for _, b := range m.brokers {
-		if !b.full.IsZero() {
-			longest = max(longest, b.full.Sub(b.fullSince))
+		if !b.lastFullAt.IsZero() {
+			longest = max(longest, b.lastFullAt.Sub(b.fullSince))
 		}
 	}
 	return longest
@@ -143,21 +152,23 @@ func (m *member) longestFullRun() (longest time.Duration) {
 
 // mayCauseThrottle is false for a slow start whose limit is not reached, because it then costs no bytes.
 func (m *member) mayCauseThrottle(now time.Time) bool {
-	return !m.slowStart.applies() || now.Sub(m.slowStart.limitedAt) < 2*quotaWindow
+	return !m.slowStart.isActive() || now.Sub(m.slowStart.limitedAt) < 2*quotaWindow
 }
 
-// batchSize returns the member's batch size limit, and whether it also finishes whole batches of the producer in time.
-func (m *member) batchSize() (limit int32, wholeBatches bool) {
+// batchSizeLimit returns the member's batch size limit, and whether it also finishes whole batches of the producer in
+// time.
+func (m *member) batchSizeLimit() (limit int32, wholeBatches bool) {
 	const (
-		mostHeldPerBroker  = 2   // responses, with franz-go; light traffic does not show that
-		mostExtrapolated   = 16  // times the records that were measured
+		maxHeldPerBroker   = 2   // responses, with franz-go; light traffic does not show that
+		maxExtrapolation   = 16  // times the records that were measured
 		usualProducerBatch = 500 // later batches may be larger than those so far
 	)
-	held := max(m.most, mostHeldPerBroker*len(m.brokers))
-	extrapolated := batchLimit(m.perSecond(), m.lock, held, mostExtrapolated*m.succeeded)
-	limit = m.fit
+
+	held := max(m.peakHeld, maxHeldPerBroker*len(m.brokers))
+	extrapolated := batchLimitForSpeed(m.offsetsPerSecond(), m.lockDuration, held, maxExtrapolation*m.succeeded)
+	limit = m.fitLimit
 	if m.slowStart.caughtUp { // doubling up to each burst of live traffic would cost time and bytes
-		limit = max(limit, m.proven, extrapolated)
+		limit = max(limit, m.provenLimit, extrapolated)
 	}
 	return limit, int64(max(limit, extrapolated)) >= max(m.producerBatch, usualProducerBatch)
 }

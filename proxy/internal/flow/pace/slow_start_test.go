@@ -28,7 +28,8 @@ func (w *worker) wantBatchesWithinLock(t *testing.T, brokers int32) {
 	for round := range 10 {
 		held := w.round(brokers, slowJob, 0)
 		if _, applies := w.limit(); held > 2*lock/3 || !applies {
-			t.Fatalf("round %d takes %v, and slow start applies: %v; want about half a lock duration, and true", round, held, applies)
+			t.Fatalf("round %d takes %v, and slow start applies: %v; want about half a lock duration, and true",
+				round, held, applies)
 		}
 	}
 }
@@ -52,14 +53,17 @@ func TestFailuresDoNotRaiseTheBatchSize(t *testing.T) {
 					for range goodRounds {
 						w.round(3, slowJob, 0)
 					}
+
 					before, _ := w.limit()
 					for range 1000 {
 						d := w.fetch(0, 500)
 						time.Sleep(failsAfter)
 						w.acknowledgeAs(d, failure, policy.Release)
 					}
+
 					if after, applies := w.limit(); after > before || !applies {
-						t.Fatalf("after failures of %v, the limit is %d, and slow start applies: %v; want at most %d, and true", failsAfter, after, applies, before)
+						t.Fatalf("after failures of %v, the limit is %d, and slow start applies: %v; want at most %d, and true",
+							failsAfter, after, applies, before)
 					}
 					w.wantBatchesWithinLock(t, 3)
 				})
@@ -102,13 +106,16 @@ func TestRenewingMemberIsNotHeldAtOneRecord(t *testing.T) {
 		w := pausedWorker(groupPause)
 		d := w.fetch(0, 500)
 		w.acknowledge(d, policy.Renew)
+
 		if _, applies := w.limit(); !applies {
 			t.Error("an immediate Renew ends slow start, want it to go on: the job may be short")
 		}
+
 		time.Sleep(lock / 2)
 		w.acknowledge(d, policy.Renew)
 		time.Sleep(10 * lock)
 		w.acknowledge(d, policy.Accept)
+
 		if _, applies := w.limit(); applies {
 			t.Error("a member that renews a long job is still limited, want whole batches")
 		}
@@ -123,8 +130,8 @@ func TestBacklogProlongsSlowStart(t *testing.T) {
 		"resume --no-ease":    func(w *worker) { w.byRules = noEase.SlowStart(time.Now()) },
 		"another pause, and a late response": func(w *worker) {
 			limit := w.SlowStart(alice, w.byRules)
-			w.NotePause(alice, []fetchlimit.Limit{groupPause})
-			w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, SlowStart: limit, Throttled: true})
+			w.ResetIfPaused(alice, []fetchlimit.Limit{groupPause})
+			w.RecordResponse(alice, FetchResponse{Upstream: brokerName(0), Cap: 1, SlowStart: limit, Throttled: true})
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -132,10 +139,12 @@ func TestBacklogProlongsSlowStart(t *testing.T) {
 			w.round(1, slowJob, 0)
 			w.byRules = fetchlimit.Limit{} // the hour is over
 			w.wantBatchesWithinLock(t, 1)
+
 			limit := w.SlowStart(fetchlimit.MemberKey{Group: "g", ID: "new"}, w.byRules)
 			if !limit.FitLock || !w.HoldsBack(limit) {
 				t.Errorf("a new member has the limit %+v, want slow start while the backlog lasts", limit)
 			}
+
 			end(w)
 			if _, applies := w.limit(); applies || w.HoldsBack(limit) {
 				t.Errorf("%s: slow start goes on, want it ended", name)
@@ -150,16 +159,24 @@ func TestSlowStartWithoutBacklog(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		limit := w.SlowStart(alice, w.byRules)
 		w.trickle(2*time.Second, time.Millisecond)
+
 		if w.HoldsBack(limit) {
 			t.Error("the first records of a new member count as a backlog, want no audit event")
 		}
+
 		w.trickle(2*lock, time.Millisecond)
 		if p := w.Inputs(alice, brokerName(0)); p.Fit < 500 || !p.WholeBatches {
 			t.Errorf("a fast member has %+v, want whole batches", p)
 		}
-		if emptied, _ := w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 400, Throttled: true}); emptied {
+
+		if emptied, _ := w.RecordResponse(alice, FetchResponse{
+			Upstream:  brokerName(0),
+			Cap:       400,
+			Throttled: true,
+		}); emptied {
 			t.Error("a limit that is not reached is blamed for a throttle, want the member left alone")
 		}
+
 		late := worker{Members: w.Members, key: fetchlimit.MemberKey{Group: "g", ID: "late"}, byRules: w.byRules}
 		late.wantBatchesWithinLock(t, 1)
 		if !w.HoldsBack(limit) {
@@ -170,7 +187,7 @@ func TestSlowStartWithoutBacklog(t *testing.T) {
 
 func TestSlowStartFollowsANewID(t *testing.T) {
 	ms := new(Members)
-	ms.NoteNewID(alice, takeOut)
+	ms.SlowStartNewMemberID(alice, takeOut)
 	own := ms.SlowStart(alice, fetchlimit.Limit{})
 	peer := ms.SlowStart(fetchlimit.MemberKey{Group: "g", ID: "peer"}, fetchlimit.Limit{})
 	if !own.FitLock || peer.FitLock {
@@ -199,12 +216,20 @@ func TestMemberThatAsksForSingleRecordsHasNoBacklog(t *testing.T) {
 		limit := w.SlowStart(alice, w.byRules)
 		for offset := range int64(3 * lock / time.Second) {
 			d := leases.Delivery{Ranges: []leases.Range{{First: offset, Last: offset, Count: 1}}}
-			w.NoteAnswer(alice, Answer{Upstream: brokerName(0), Cap: 1, SlowStart: limit, Delivered: []leases.Delivery{d}, Lock: lock})
+			w.RecordResponse(alice, FetchResponse{
+				Upstream:  brokerName(0),
+				Cap:       1,
+				SlowStart: limit,
+				Delivered: []leases.Delivery{d},
+				Lock:      lock,
+			})
+
 			time.Sleep(slowJob)
 			w.acknowledge(d, policy.Accept)
 			time.Sleep(time.Second - slowJob)
 			w.Sweep(time.Now())
 		}
+
 		if w.HoldsBack(limit) {
 			t.Error("slow start reports a backlog, want none: the member's own limit is lower")
 		}
@@ -217,10 +242,12 @@ func TestOneQuickJobKeepsTheMeasuredPace(t *testing.T) {
 		for range 5 {
 			w.round(1, 20*time.Second, 0)
 		}
+
 		w.round(1, time.Second, 0)
 		if limit, _ := w.limit(); limit != 1 {
 			t.Errorf("the limit is %d, want 1: two usual jobs outlast the lock", limit)
 		}
+
 		w.byRules = groupPause.SlowStart(time.Now())
 		w.fetch(0, 0)
 		if _, applies := w.limit(); !applies {

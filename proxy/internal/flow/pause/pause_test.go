@@ -22,8 +22,8 @@ func offsetsHeld(first, last int) []policy.Held {
 	return []policy.Held{{Acquired: []policy.Acquisition{{First: int64(first), Last: int64(last)}}}}
 }
 
-// A member gets 100 records at a time, and rejects every tenth. In an outage, requests with a Reject fail, and all their records
-// come again, up to five times.
+// A member gets 100 records at a time, and rejects every tenth. In an outage, requests with a Reject fail, and all
+// their records come again, up to five times.
 func TestOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		outage, done time.Duration
@@ -41,12 +41,16 @@ func TestOutage(t *testing.T) {
 		"a poison record":  {0, 200 * time.Second, "fails", 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g := Groups{Context: t.Context(), Down: func() bool { return false }, Log: zerolog.Nop(), Work: new(sync.WaitGroup)}
+			g := Groups{Context: t.Context(), Down: func() bool {
+				return false
+			}, Log: zerolog.Nop(), WaitGroup: new(sync.WaitGroup)}
 			began := time.Now()
+
 			var f Failure
 			if c.probe == "forbidden" {
 				f.Err = policy.ErrDown
 			}
+
 			if c.probe != "" {
 				f.Probe = func(context.Context) error {
 					if c.probe == "forbidden" {
@@ -58,6 +62,7 @@ func TestOutage(t *testing.T) {
 					return nil
 				}
 			}
+
 			var deliveries [300]int
 			next, givenUp := 0, 0
 			for ; next < len(deliveries) && time.Since(began) < c.done; time.Sleep(10 * time.Millisecond) {
@@ -66,26 +71,32 @@ func TestOutage(t *testing.T) {
 				if end == next {
 					continue
 				}
+
 				held, rejects := offsetsHeld(next, end-1), false
 				for i := next; i < end; i++ {
 					deliveries[i]++
 					rejects = rejects || i%10 == 5
 				}
+
 				if rejects && time.Since(began) < c.outage || c.probe == "fails" && next <= 55 && 55 < end {
-					g.Fail("a", held, func() Failure { return f })
+					g.RecordFailure("a", held, func() Failure { return f })
 				} else {
-					g.Succeed([]byte("a"), held)
+					g.RecordSuccess([]byte("a"), held)
 					next = end
 				}
+
 				for ; next < end && deliveries[next] == 5; next++ {
 					givenUp++
 				}
 			}
+
 			time.Sleep(trialTime) // records that were given up never pass
 			if givenUp > c.givenUp || next < len(deliveries) || len(g.Names()) != 0 {
-				t.Errorf("%s: got %d of %d records archived and %d paused groups, want at most %d of %d and none", name, givenUp, next, len(g.Names()), c.givenUp, len(deliveries))
+				t.Errorf("%s: got %d of %d records archived and %d paused groups, want at most %d of %d and none",
+					name, givenUp, next, len(g.Names()), c.givenUp, len(deliveries))
 			}
-			g.Work.Wait()
+
+			g.WaitGroup.Wait()
 			if len(g.groups) > 0 {
 				t.Errorf("%s: the group is never forgotten", name)
 			}
@@ -106,31 +117,40 @@ func TestPolicyThatWorksAgain(t *testing.T) {
 		"its records go to another proxy then": {2, false, 8 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g := Groups{Context: t.Context(), Down: func() bool { return false }, Log: zerolog.Nop(), Work: new(sync.WaitGroup)}
+			g := Groups{Context: t.Context(), Down: func() bool {
+				return false
+			}, Log: zerolog.Nop(), WaitGroup: new(sync.WaitGroup)}
 			for first := 0; first < 30; first += 10 { // a later failure of other records is no worse than the first
 				for range c.failures {
 					for stateOf(&g) == Paused {
 						time.Sleep(time.Second)
 					}
-					g.Fail("a", offsetsHeld(first, first+9), func() Failure { return Failure{Err: policy.ErrDown} })
+					g.RecordFailure("a", offsetsHeld(first, first+9), func() Failure {
+						return Failure{Err: policy.ErrDown}
+					})
 				}
+
 				if c.repeated {
-					g.Succeed([]byte("a"), offsetsHeld(first, first+9))
+					g.RecordSuccess([]byte("a"), offsetsHeld(first, first+9))
 				}
+
 				began := time.Now()
 				for next := 1000; stateOf(&g) != Running; next++ {
 					time.Sleep(100 * time.Millisecond)
 					if stateOf(&g) == HalfOpen {
-						g.Succeed([]byte("a"), offsetsHeld(next, next))
+						g.RecordSuccess([]byte("a"), offsetsHeld(next, next))
 					}
 				}
+
 				if took := time.Since(began); took > c.within {
 					t.Errorf("%s: the pause has ended after %v, want %v at most", name, took, c.within)
 				}
-				g.Succeed([]byte("a"), offsetsHeld(first, first+9))
+
+				g.RecordSuccess([]byte("a"), offsetsHeld(first, first+9))
 				time.Sleep(10 * time.Second)
 			}
-			g.Work.Wait()
+
+			g.WaitGroup.Wait()
 		})
 	}
 }
@@ -138,19 +158,22 @@ func TestPolicyThatWorksAgain(t *testing.T) {
 // A record passes in between, as when it is released, although the policy is still broken for its Reject.
 func TestRecordThatFailsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := Groups{Context: t.Context(), Down: func() bool { return false }, Log: zerolog.Nop(), Work: new(sync.WaitGroup)}
+		g := Groups{Context: t.Context(), Down: func() bool {
+			return false
+		}, Log: zerolog.Nop(), WaitGroup: new(sync.WaitGroup)}
 		for _, want := range []time.Duration{0, 4 * time.Second, 16 * time.Second, time.Minute} {
 			began := time.Now()
-			g.Fail("a", offsetsHeld(7, 7), func() Failure { return Failure{Err: io.EOF} })
+			g.RecordFailure("a", offsetsHeld(7, 7), func() Failure { return Failure{Err: io.EOF} })
 			for stateOf(&g) == Paused {
 				time.Sleep(300 * time.Millisecond)
 			}
 			if took := time.Since(began).Truncate(time.Second); took != want {
 				t.Errorf("a pause of %v, want %v", took, want)
 			}
-			g.Succeed([]byte("a"), offsetsHeld(7, 7))
+			g.RecordSuccess([]byte("a"), offsetsHeld(7, 7))
 			time.Sleep(10 * time.Second)
 		}
-		g.Work.Wait()
+
+		g.WaitGroup.Wait()
 	})
 }

@@ -9,61 +9,72 @@ import (
 // maxRanges limits the memory of a pause. The ranges that fit stand for the others.
 const maxRanges = 256
 
-// records is a set of records, as a few ranges of offsets.
-type records map[offsets]struct{}
+// recordSet is a set of records, as a few ranges of offsets.
+type recordSet map[offsetRange]struct{}
 
-// offsets includes both ends.
-type offsets struct {
+// offsetRange includes both ends.
+type offsetRange struct {
 	partition   policy.PartitionID
 	first, last int64
 }
 
-func (o offsets) overlaps(other offsets) bool {
+func (o offsetRange) overlaps(other offsetRange) bool {
 	return o.partition == other.partition && o.first <= other.last && other.first <= o.last
 }
 
-func rangesOf(held []policy.Held) (all []offsets) {
+func acquiredRanges(held []policy.Held) (all []offsetRange) {
 	for i := range held {
 		for _, a := range held[i].Acquired {
-			all = append(all, offsets{policy.PartitionID{Topic: held[i].TopicID, Index: held[i].Partition}, a.First, a.Last})
+			all = append(all, offsetRange{
+				partition: policy.PartitionID{Topic: held[i].TopicID, Index: held[i].Partition},
+				first:     a.First,
+				last:      a.Last,
+			})
 		}
 	}
 	return all
 }
 
-func (r records) add(held []policy.Held) {
-	for _, one := range rangesOf(held) {
+func (r recordSet) add(held []policy.Held) {
+	for _, one := range acquiredRanges(held) {
 		if len(r) < maxRanges {
 			r[one] = struct{}{}
 		}
 	}
 }
 
-func (r records) hasAny(held []policy.Held) bool {
-	others := rangesOf(held)
-	for own := range r {
-		if slices.ContainsFunc(others, own.overlaps) {
+func (r recordSet) overlapsAny(held []policy.Held) bool {
+	others := acquiredRanges(held)
+	for existing := range r {
+		if slices.ContainsFunc(others, existing.overlaps) {
 			return true
 		}
 	}
 	return false
 }
 
-func (r records) remove(held []policy.Held) {
+func (r recordSet) remove(held []policy.Held) {
 	if len(r) == 0 {
 		return
 	}
-	for _, passed := range rangesOf(held) {
-		for own := range r {
-			if !own.overlaps(passed) {
+
+	for _, passed := range acquiredRanges(held) {
+		for existing := range r {
+			if !existing.overlaps(passed) {
 				continue
 			}
-			delete(r, own)
-			if own.first < passed.first {
-				r[offsets{own.partition, own.first, passed.first - 1}] = struct{}{}
+
+			delete(r, existing)
+			if existing.first < passed.first {
+				r[offsetRange{
+					partition: existing.partition,
+					first:     existing.first,
+					last:      passed.first - 1,
+				}] = struct{}{}
 			}
-			if own.last > passed.last && len(r) < maxRanges {
-				r[offsets{own.partition, passed.last + 1, own.last}] = struct{}{}
+
+			if existing.last > passed.last && len(r) < maxRanges {
+				r[offsetRange{partition: existing.partition, first: passed.last + 1, last: existing.last}] = struct{}{}
 			}
 		}
 	}

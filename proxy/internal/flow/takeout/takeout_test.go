@@ -19,18 +19,22 @@ var (
 
 func TestStepsOfAReturn(t *testing.T) {
 	var ms Members
-	ms.NoteLeave(alice, rule)
-	step, why := ms.Next(alice.Key(), true, true)
-	if _, stays := ms.Staying(alice.Key()); step != Stay || !stays || !ms.InForce(why) || why.Rule != rule.Rule {
-		t.Errorf("while it holds records, the step is %d, for %+v; want it to stay out, with the name of its rule", step, why)
+	ms.RecordLeave(alice, rule)
+	step, why := ms.NextStep(alice.Key(), true, true)
+	if _, stays := ms.LimitWhileHolding(alice.Key()); step != Stay || !stays || !ms.IsLimitActive(why) ||
+		why.Rule != rule.Rule {
+		t.Errorf("while it holds records, the step is %d, for %+v; want it to stay out, with the name of its rule",
+			step, why)
 	}
+
 	for _, want := range []Step{CheckLast, Return} {
-		if step, _ = ms.Next(alice.Key(), false, true); step != want || ms.InForce(why) {
+		if step, _ = ms.NextStep(alice.Key(), false, true); step != want || ms.IsLimitActive(why) {
 			t.Errorf("with open sessions, the step is %d, want %d, and the limit over", step, want)
 		}
 	}
-	ms.NoteRefusal(alice.Key(), new(connection))
-	if step, _ = ms.Next(alice.Key(), true, true); step != Pass {
+
+	ms.RecordRefusal(alice.Key(), new(connection))
+	if step, _ = ms.NextStep(alice.Key(), true, true); step != Pass {
 		t.Errorf("after it has learnt that it was out, the step is %d, want its heartbeats to pass", step)
 	}
 }
@@ -41,30 +45,39 @@ func TestWhoHasNotJoined(t *testing.T) {
 		then func(*Members, *connection)
 		want int
 	}{
-		"it does nothing":                    {func(*Members, *connection) {}, 1},
-		"it joins":                           {func(ms *Members, _ *connection) { ms.NoteJoin(alice.Key(), new(connection)) }, 0},
-		"it joins with a new id":             {func(ms *Members, c *connection) { ms.NoteJoin(renamed, c) }, 0},
-		"a peer joins":                       {func(ms *Members, _ *connection) { ms.NoteJoin(renamed, new(connection)) }, 1},
-		"it has joined through another path": {func(ms *Members, _ *connection) { ms.NoteInGroup(alice.Key(), nil) }, 0},
-		"it closes its connection":           {func(_ *Members, c *connection) { c.closed = true }, 1},
+		"it does nothing": {func(*Members, *connection) {}, 1},
+		"it joins": {func(ms *Members, _ *connection) {
+			ms.RecordJoin(alice.Key(), new(connection))
+		}, 0},
+		"it joins with a new id": {func(ms *Members, c *connection) { ms.RecordJoin(renamed, c) }, 0},
+		"a peer joins": {func(ms *Members, _ *connection) {
+			ms.RecordJoin(renamed, new(connection))
+		}, 1},
+		"it has joined through another path": {func(ms *Members, _ *connection) {
+			ms.RecordInGroup(alice.Key(), nil)
+		}, 0},
+		"it closes its connection": {func(_ *Members, c *connection) { c.closed = true }, 1},
 		"it joins with a new id and a new connection": {func(ms *Members, c *connection) {
 			c.closed = true
-			ms.NoteJoin(renamed, new(connection))
+			ms.RecordJoin(renamed, new(connection))
 		}, 0},
 	} {
 		var ms Members
 		over := new(connection)
-		ms.NoteLeave(alice, rule)
-		ms.NoteRefusal(alice.Key(), over)
+		ms.RecordLeave(alice, rule)
+		ms.RecordRefusal(alice.Key(), over)
 		c.then(&ms, over)
+
 		early, _ := ms.Sweep(time.Now())
-		late, _ := ms.Sweep(time.Now().Add(JoinWithin + time.Second))
+		late, _ := ms.Sweep(time.Now().Add(RejoinTimeout + time.Second))
 		if len(early) > 0 || len(late) != c.want || ms.Any() != (c.want > 0) {
-			t.Errorf("%s: %d members are named at once, and %d later; want 0 and %d", name, len(early), len(late), c.want)
+			t.Errorf("%s: %d members are named at once, and %d later; want 0 and %d",
+				name, len(early), len(late), c.want)
 		}
-		if len(late) > 0 && (late[0].Member != alice || !ms.InForce(late[0].Limit)) {
+		if len(late) > 0 && (late[0].Member != alice || !ms.IsLimitActive(late[0].Limit)) {
 			t.Errorf("%s: %+v, want the member with a limit in force", name, late[0])
 		}
+
 		over.closed = true
 		if again, _ := ms.Sweep(time.Now().Add(time.Hour)); len(again) > 0 || ms.Any() {
 			t.Errorf("%s: %d members are named after their process has ended, want all forgotten", name, len(again))
@@ -75,11 +88,11 @@ func TestWhoHasNotJoined(t *testing.T) {
 func TestHeartbeatsElsewhere(t *testing.T) {
 	for leaves, want := range map[bool]int{false: 1, true: 0} {
 		var ms Members
-		ms.NoteFetch(alice, rule)
+		ms.RecordPausedFetch(alice, rule)
 		if leaves {
-			ms.NoteLeave(alice, rule)
+			ms.RecordLeave(alice, rule)
 		}
-		if _, elsewhere := ms.Sweep(time.Now().Add(heartbeatWithin)); len(elsewhere) != want {
+		if _, elsewhere := ms.Sweep(time.Now().Add(maxHeartbeatInterval)); len(elsewhere) != want {
 			t.Errorf("a heartbeat has become a leave: %v; %d members are named, want %d", leaves, len(elsewhere), want)
 		}
 	}
@@ -88,10 +101,11 @@ func TestHeartbeatsElsewhere(t *testing.T) {
 func TestNoPrincipalTakesTheRoomOfAnother(t *testing.T) {
 	var ms Members
 	for i := range 2 * maxPerPrincipal {
-		ms.NoteLeave(fetchlimit.Member{Principal: "User:carol", Group: "g", ID: fmt.Sprint(i)}, rule)
+		ms.RecordLeave(fetchlimit.Member{Principal: "User:carol", Group: "g", ID: fmt.Sprint(i)}, rule)
 	}
-	ms.NoteLeave(alice, rule)
-	if step, _ := ms.Next(alice.Key(), true, false); step != Stay || len(ms.all) != maxPerPrincipal+1 {
-		t.Errorf("the step is %d, and %d members are kept; want it to stay out, and %d", step, len(ms.all), maxPerPrincipal+1)
+	ms.RecordLeave(alice, rule)
+	if step, _ := ms.NextStep(alice.Key(), true, false); step != Stay || len(ms.byKey) != maxPerPrincipal+1 {
+		t.Errorf("the step is %d, and %d members are kept; want it to stay out, and %d",
+			step, len(ms.byKey), maxPerPrincipal+1)
 	}
 }
