@@ -108,7 +108,8 @@ func CheckSinks(sinks []Sink) error {
 		case s.Type != Writer && taken[s.String()]:
 			err = settings.Bad("give each sink its own destination", "two sinks write to %s", s)
 		}
-		if taken[s.String()] = true; err != nil {
+		taken[s.String()] = true
+		if err != nil {
 			wrong = append(wrong, settings.Below(fmt.Sprintf("[%d]", i), err))
 		}
 	}

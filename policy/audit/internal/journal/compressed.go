@@ -116,7 +116,8 @@ func (b *Backlog) finishCompression() {
 	if i == 0 || i == len(b.segments) || b.segments[i-1].size != b.segments[i].waiting() {
 		return
 	}
-	compressed, plain := b.segments[i-1], b.segments[i]
+	compressed := b.segments[i-1]
+	plain := b.segments[i]
 	original := make([]byte, frameText)
 	for at := int64(0); at < compressed.size; at += frameText {
 		n, _ := plain.ReadAt(original, plain.sent+at) // after an error, the texts differ

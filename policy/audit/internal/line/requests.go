@@ -9,7 +9,8 @@ import (
 
 // requests writes a count of requests.
 func (f *Formatter) requests() {
-	c, out := &f.record.Requests, &f.out
+	c := &f.record.Requests
+	out := &f.out
 	f.beginEvent(tally.Requests, c.To, f.record.Actor.Group)
 	f.beginLine(tally.Requests, 1, 1)
 	f.eventTime(c.To)

@@ -325,9 +325,11 @@ func (e *encoder) identity(c *policy.Conn, p *policy.Principal, software string,
 	start := len(e.b)
 	e.bool(c != nil)
 	if c != nil {
-		client, balancer := c.Client, c.LoadBalancer
+		client := c.Client
+		balancer := c.LoadBalancer
 		if lookup != nil && lookup.OmitAddresses {
-			client, balancer = "", ""
+			client = ""
+			balancer = ""
 		}
 		e.string(c.ID)
 		e.string(c.Listener)

@@ -187,7 +187,8 @@ func (s *Sequencer) countSuppressed(r *record.Record, events *tally.Tally) {
 func (s *Sequencer) noteSuppressed(ending bool) {
 	f := s.flood
 	f.mu.Lock()
-	events, client := f.events, f.client
+	events := f.events
+	client := f.client
 	due := events.Events() > 0 && (ending || time.Since(f.reported) >= suppressedEvery)
 	if due {
 		f.events = tally.Tally{}

@@ -148,7 +148,8 @@ func inOrder(records []waiting) []waiting {
 func (u *unnamed) take(dst []waiting, connection string, chosen func(*waiting) bool) []waiting {
 	q := u.queues[connection]
 	q.ordered = false
-	kept, seen := 0, 0
+	kept := 0
+	seen := 0
 	for ; seen < len(q.records) && !q.ordered; seen++ {
 		w := &q.records[seen]
 		if !chosen(w) {

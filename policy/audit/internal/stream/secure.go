@@ -161,7 +161,8 @@ func (c *Cursor) compress() {
 	}
 	// A chunk that reaches into the next segment is left for that one.
 	joined := &chunk{compressed: true}
-	first, end := 0, 0
+	first := 0
+	end := 0
 	for ; end < len(c.stored) && c.stored[end].size <= text; end++ {
 		text -= c.stored[end].size
 		if c.stored[end].compressed {
