@@ -17,11 +17,20 @@ func TestOmitAddresses(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
 	host, _, _ := strings.Cut(testConn().Client, ":")
-	for _, cfg := range []Config{{StateDir: t.TempDir()}, {StateDir: t.TempDir(), OmitAddresses: true}, {OmitAddresses: true}} {
+	for _, cfg := range []Config{
+		{StateDir: t.TempDir()},
+		{StateDir: t.TempDir(), OmitAddresses: true},
+		{OmitAddresses: true},
+	} {
 		cfg.Requests, cfg.Acquisitions = true, true
 		onDisk := false
 		lines, _ := logged(t, cfg, func(a *Auditor) {
-			d := policy.Delivery{Client: &policy.Client{Conn: testConn()}, Group: "g", Acquired: []policy.Acquisition{{DeliveryCount: 1, Acquired: noon}}}
+			d := policy.Delivery{
+				Client:   &policy.Client{Conn: testConn()},
+				Group:    "g",
+				Acquired: []policy.Acquisition{{DeliveryCount: 1, Acquired: noon}},
+			}
+
 			a.Delivered(&d)
 			a.Lapsed(&policy.Lapse{Delivery: d})
 			o := accept(t, 1)
@@ -32,19 +41,24 @@ func TestOmitAddresses(t *testing.T) {
 				onDisk = onDisk || strings.Contains(string(content), host)
 				return nil
 			})
+
 			a.Observe(o)
 			for i := range 6000 {
 				a.Counted(fetchCount(fmt.Sprint(i), 30, false))
 			}
 		})
+
 		text := strings.Join(lines, "\n")
-		for _, kind := range []string{"share.ack", "share.acquire", "share.lease_lapsed", "share.requests", "suppressed"} {
+		for _, kind := range []string{"share.ack", "share.acquire", "share.lease_lapsed", "share.requests",
+			"suppressed"} {
 			if !strings.Contains(text, `"`+kind+`"`) {
 				t.Errorf("the log has no %s event", kind)
 			}
 		}
+
 		if inLog := strings.Contains(text, host); inLog == cfg.OmitAddresses || onDisk == cfg.OmitAddresses {
-			t.Errorf("OmitAddresses=%v: address in the log %v, in the journal %v; want it in both unless omitted", cfg.OmitAddresses, inLog, onDisk)
+			t.Errorf("OmitAddresses=%v: address in the log %v, in the journal %v; want it in both unless omitted",
+				cfg.OmitAddresses, inLog, onDisk)
 		}
 	}
 }

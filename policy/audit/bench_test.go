@@ -21,6 +21,7 @@ func BenchmarkObserve(b *testing.B) {
 	a := benchAuditor(b, Sink{Type: File, Path: filepath.Join(b.TempDir(), "audit.log")})
 	o := benchOutcome(b)
 	b.ReportAllocs()
+
 	for i := range b.N {
 		if i%1000 == 999 { // well below the limit of the queue
 			b.StopTimer()
@@ -52,6 +53,7 @@ func BenchmarkDrain(b *testing.B) {
 	a := benchAuditor(b, Sink{Type: File, Path: filepath.Join(b.TempDir(), "audit.log")})
 	o := benchOutcome(b)
 	b.ReportAllocs()
+
 	for i := range b.N {
 		if i%1000 == 999 {
 			settle(b, a)
@@ -59,6 +61,7 @@ func BenchmarkDrain(b *testing.B) {
 		a.Intend(o)
 		a.Observe(o)
 	}
+
 	settle(b, a)
 	b.ReportMetric(float64(a.Stats().Dropped), "dropped")
 }
@@ -78,6 +81,7 @@ func file50k(b *testing.B, before func(*Auditor)) {
 	begin, n := time.Now(), 0
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	b.ReportAllocs()
 	for range b.N {
 		for n%50 == 0 && time.Since(begin) < time.Duration(n)*20*time.Microsecond {
@@ -87,6 +91,7 @@ func file50k(b *testing.B, before func(*Auditor)) {
 		a.Observe(o)
 		n++
 	}
+
 	b.ReportMetric(float64(n)/time.Since(begin).Seconds(), "events/s")
 	if n := a.Stats().Dropped; n > 0 {
 		b.Errorf("dropped events: got %d, want 0", n)
@@ -94,10 +99,19 @@ func file50k(b *testing.B, before func(*Auditor)) {
 }
 
 func benchAuditor(b *testing.B, sinks ...Sink) *Auditor {
-	a, err := New(Config{Sinks: sinks, StateDir: b.TempDir(), Digest: Digest{Every: time.Minute}, Acquisitions: true, TopicName: topicName, Instance: "orders-7d9f", Registerer: prometheus.NewRegistry()})
+	a, err := New(Config{
+		Sinks:        sinks,
+		StateDir:     b.TempDir(),
+		Digest:       Digest{Every: time.Minute},
+		Acquisitions: true,
+		TopicName:    topicName,
+		Instance:     "orders-7d9f",
+		Registerer:   prometheus.NewRegistry(),
+	})
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Cleanup(func() { stop(b, a) })
 	return a
 }

@@ -45,12 +45,14 @@ func (v *valve) Write(p []byte) (int, error) {
 	return v.buffer.Write(p)
 }
 
-// acknowledge passes the offsets from first up to end through an auditor, as the proxy does. It leaves the journal time.
+// acknowledge passes the offsets from first up to end through an auditor, as the proxy does. It leaves the journal
+// time.
 func acknowledge(t testing.TB, a *Auditor, first, end int64) {
 	acknowledgeWith(t, a, first, end, accept)
 }
 
-// bulky is accept with random texts. Its line takes about 900 bytes of a compressed backlog, which a test can then fill.
+// bulky is accept with random texts. Its line takes about 900 bytes of a compressed backlog, which a test can then
+// fill.
 func bulky(t testing.TB, offset int64) *policy.Outcome {
 	text := func() string {
 		random := make([]byte, 270)
@@ -87,26 +89,38 @@ func TestBlockedSinkDelaysNoOther(t *testing.T) {
 	slow.open()
 	stop(t, a)
 	if !slices.Equal(slow.lines(), good.lines()) {
-		t.Errorf("the slow sink has %d lines and the other %d, want identical lines", len(slow.lines()), len(good.lines()))
+		t.Errorf("the slow sink has %d lines and the other %d, want identical lines",
+			len(slow.lines()), len(good.lines()))
 	}
 }
 
-// While the only sink blocks, the metrics go on, and lines wait with their verdicts for as long as the journal has room.
+// While the only sink blocks, the metrics go on, and lines wait with their verdicts for as long as the journal has
+// room.
 func TestOnlySinkBlocks(t *testing.T) {
 	t.Parallel()
 	n := testenv.Rounds(12_000, 4000)
 	v, reg := newValve(t), prometheus.NewRegistry()
-	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{MaxBytes: 1 << 30}, QueueBytes: 1 << 20, Registerer: reg})
+	a := opened(t, Config{
+		StateDir:   t.TempDir(),
+		Sinks:      []Sink{{Type: Writer, W: v}},
+		Journal:    Journal{MaxBytes: 1 << 30},
+		QueueBytes: 1 << 20,
+		Registerer: reg,
+	})
+
 	acknowledge(t, a, 0, int64(n))
-	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept", "accepted"); got != float64(n) {
+	if got := metric(t, reg, "ackproxy_share_acks_total", "share_acknowledge", "orders", "orders.v1", "accept",
+		"accepted"); got != float64(n) {
 		t.Errorf("acknowledged records in the metrics: got %v, want %d", got, n)
 	}
-	if s := a.Stats(); s.Written != 0 || s.Dropped != 0 || metric(t, reg, "ackproxy_audit_backlog_bytes", "writer", "audit") == 0 {
+	if s := a.Stats(); s.Written != 0 || s.Dropped != 0 ||
+		metric(t, reg, "ackproxy_audit_backlog_bytes", "writer", "audit") == 0 {
 		t.Errorf("stats: got %+v, want nothing written or dropped, and a backlog gauge above 0", s)
 	}
 	if fill := metric(t, reg, "ackproxy_audit_backlog_fill_ratio", "writer", "audit"); fill <= 0 || fill >= 1 {
 		t.Errorf("the waiting lines take %v of the room, want a part of it", fill)
 	}
+
 	v.open()
 	stop(t, a)
 	got := accountOf(t, "writer", v.lines())
@@ -115,6 +129,7 @@ func TestOnlySinkBlocks(t *testing.T) {
 			t.Fatalf("line %d: got %+v, want that sequence number and an accepted verdict", i+1, e)
 		}
 	}
+
 	if got.acks != n {
 		t.Errorf("share.ack events: got %d, want %d", got.acks, n)
 	}
@@ -142,14 +157,23 @@ func TestBlockedAtTheEnd(t *testing.T) {
 			t.Parallel()
 			const n = 3000
 			var good, next buffer
-			cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}, {Type: Writer, W: &good}}, Journal: c.journal, QueueBytes: 2 << 20}
+			cfg := Config{
+				StateDir:   t.TempDir(),
+				Sinks:      []Sink{{Type: Writer, W: newValve(t)}, {Type: Writer, W: &good}},
+				Journal:    c.journal,
+				QueueBytes: 2 << 20,
+			}
+
 			a := opened(t, cfg)
 			for first := int64(0); first < n; first += 50 {
 				acknowledgeWith(t, a, first, first+50, bulky)
 				good.wait(t, int(first)+51)
 			}
+
 			if c.crash {
-				testkit.Eventually(t, "all lines to be secured", func() bool { return len(leftIn(t, cfg.StateDir)) == 0 })
+				testkit.Eventually(t, "all lines to be secured", func() bool {
+					return len(leftIn(t, cfg.StateDir)) == 0
+				})
 				cfg.StateDir = crashed(t, cfg.StateDir)
 			}
 			if err := giveUp(a); err == nil || !strings.Contains(err.Error(), "for the next start") {
@@ -160,7 +184,8 @@ func TestBlockedAtTheEnd(t *testing.T) {
 			stop(t, opened(t, cfg))
 			got := accountOf(t, "writer", next.lines())
 			if got.acks+got.lost != n || len(got.offsets) != got.acks || got.lost > 0 != c.loses {
-				t.Errorf("got %d events for %d offsets and %d lost, want %d in all, no duplicates, and loss=%v", got.acks, len(got.offsets), got.lost, n, c.loses)
+				t.Errorf("got %d events for %d offsets and %d lost, want %d in all, no duplicates, and loss=%v",
+					got.acks, len(got.offsets), got.lost, n, c.loses)
 			}
 			if c.loses && (got.gaps[0].Reason != "sink_error" || !strings.Contains(got.gaps[0].Detail, "blocked")) {
 				t.Errorf("gap: got %+v, want a sink_error about a blocked sink", got.gaps[0])
@@ -176,10 +201,16 @@ func TestBlockedAtTheEnd(t *testing.T) {
 func TestGapOutlastsBlockedRuns(t *testing.T) {
 	t.Parallel()
 	const n = 3000
-	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: newValve(t)}}, Journal: Journal{MaxBytes: 1 << 20}}
+	cfg := Config{
+		StateDir: t.TempDir(),
+		Sinks:    []Sink{{Type: Writer, W: newValve(t)}},
+		Journal:  Journal{MaxBytes: 1 << 20},
+	}
+
 	first := opened(t, cfg)
 	acknowledgeWith(t, first, 0, n, bulky)
 	giveUp(first)
+
 	for range 3 { // what is left of the backlog's room is soon used up
 		a := opened(t, cfg)
 		for range 20 {
@@ -187,26 +218,36 @@ func TestGapOutlastsBlockedRuns(t *testing.T) {
 		}
 		giveUp(a)
 	}
+
 	var out buffer
 	cfg.Sinks[0].W = &out
 	stop(t, opened(t, cfg))
+
 	got := accountOf(t, "writer", out.lines())
-	own := slices.DeleteFunc(got.events, func(e *Event) bool { return e.RecoveredFrom != first.id || e.Control == nil })
+	own := slices.DeleteFunc(got.events, func(e *Event) bool {
+		return e.RecoveredFrom != first.streamID || e.Control == nil
+	})
 	if len(own) != 1 || own[0].Control.LastSeq != n+2 || got.acks+got.lost != n {
-		t.Errorf("got %d events and %d lost, want %d in all and one gap up to the first run's last line; gaps: %+v", got.acks, got.lost, n, got.gaps)
+		t.Errorf("got %d events and %d lost, want %d in all and one gap up to the first run's last line; gaps: %+v",
+			got.acks, got.lost, n, got.gaps)
 	}
 }
 
 // leftIn returns the records with lines that a crash would leave in a state directory.
 func leftIn(t *testing.T, dir string) (lines []uint64) {
-	s, err := openStorage(Config{Name: "audit", StateDir: crashed(t, dir), Sinks: []Sink{{Type: Stdout}}}, &reporter{reported: map[string]time.Time{}})
+	s, err := openStorage(Config{
+		Name:     "audit",
+		StateDir: crashed(t, dir),
+		Sinks:    []Sink{{Type: Stdout}},
+	}, &errorReporter{reportedAt: map[string]time.Time{}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.dir.Close()
+
 	for _, r := range s.leftovers.Records {
-		if r.Line > 0 {
-			lines = append(lines, r.Line)
+		if r.LastSeq > 0 {
+			lines = append(lines, r.LastSeq)
 		}
 	}
 	return lines
@@ -220,11 +261,13 @@ func TestStalledPipe(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	pipe, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer pipe.Close()
+
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: File, Path: path}}}
 	a := opened(t, cfg)
 	acknowledge(t, a, 0, n)
@@ -237,13 +280,16 @@ func TestStalledPipe(t *testing.T) {
 		rest, _ := io.ReadAll(pipe)
 		read <- rest
 	}()
+
 	stop(t, a)
 	var all buffer
 	all.Write(first)
 	all.Write(<-read)
+
 	// One write of up to four lines may have been under way at the stop.
 	if got := accountOf(t, "", all.lines()); len(got.offsets) != n || got.acks > n+4 || len(first) > 1<<17 {
-		t.Errorf("got %d events for %d offsets, %d bytes before the stop; want %d offsets, at most 4 duplicates and 128 KiB", got.acks, len(got.offsets), len(first), n)
+		t.Errorf("got %d events for %d offsets, %d bytes before the stop; want %d offsets, at most 4 duplicates and 128 KiB",
+			got.acks, len(got.offsets), len(first), n)
 	}
 }
 
@@ -251,7 +297,13 @@ func TestStalledPipe(t *testing.T) {
 func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
 	t.Parallel()
 	v := newValve(t)
-	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: v}}, Journal: Journal{1 << 20, IntentsRequired}, QueueBytes: 1 << 20})
+	a := opened(t, Config{
+		StateDir:   t.TempDir(),
+		Sinks:      []Sink{{Type: Writer, W: v}},
+		Journal:    Journal{1 << 20, IntentsRequired},
+		QueueBytes: 1 << 20,
+	})
+
 	forwarded := 0
 	for o := accept(t, 0); forwarded < 5000 && intend(a, o) == nil; forwarded++ {
 		a.Observe(o)
@@ -259,19 +311,27 @@ func TestRequiredLosesNothingToABlockedSink(t *testing.T) {
 			formatted(t, a)
 		}
 	}
+
 	v.open()
 	testkit.Eventually(t, "room for intents", func() bool { return intend(a, accept(t, 1)) == nil })
 	stop(t, a)
+
 	if got := accountOf(t, "writer", v.lines()); forwarded == 5000 || got.acks != forwarded || got.lost > 0 {
-		t.Errorf("got %d forwarded, %d logged and %d lost; want fewer than 5000 forwarded, all of them logged", forwarded, got.acks, got.lost)
+		t.Errorf("got %d forwarded, %d logged and %d lost; want fewer than 5000 forwarded, all of them logged",
+			forwarded, got.acks, got.lost)
 	}
 }
 
 // With required intents, clients are held up once lines have room only in memory, which a restart would lose.
 func TestRequiredNeedsRoomOnDisk(t *testing.T) {
 	t.Parallel()
-	a := opened(t, Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: &disk{}}}, Journal: Journal{1 << 20, IntentsRequired}})
+	a := opened(t, Config{
+		StateDir: t.TempDir(),
+		Sinks:    []Sink{{Type: Writer, W: &disk{}}},
+		Journal:  Journal{1 << 20, IntentsRequired},
+	})
 	defer giveUp(a)
+
 	forwarded := 0
 	for o := bulky(t, 0); forwarded < 5000 && intend(a, o) == nil; forwarded++ {
 		a.Observe(o)
@@ -280,6 +340,7 @@ func TestRequiredNeedsRoomOnDisk(t *testing.T) {
 			formatted(t, a)
 		}
 	}
+
 	if forwarded > 1000 { // the backlog has room for about 700 lines
 		t.Errorf("forwarded requests: got %d, want at most 1000", forwarded)
 	}
@@ -289,11 +350,14 @@ func TestRequiredNeedsRoomOnDisk(t *testing.T) {
 func TestBlockedReportsDelayNothing(t *testing.T) {
 	t.Parallel()
 	stderr, good := newValve(t), &buffer{}
-	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: &disk{}}, {Type: Writer, W: good}}, OnError: func(error) { stderr.Write(nil) }})
+	a := opened(t, Config{Sinks: []Sink{{Type: Writer, W: &disk{}}, {Type: Writer, W: good}}, OnError: func(error) {
+		stderr.Write(nil)
+	}})
 	<-stderr.entered
 	acknowledge(t, a, 0, 10)
 	good.wait(t, 11)
 	stderr.open()
+
 	if err := giveUp(a); !errors.Is(err, syscall.ENOSPC) {
 		t.Error(err)
 	}
@@ -308,12 +372,14 @@ func TestCloseGivesUp(t *testing.T) {
 	a.Observe(accept(t, 0))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond)
 	defer cancel()
+
 	if err := a.Close(ctx); !errors.Is(err, ctx.Err()) {
 		t.Errorf("Close: got %v, want the context's error", err)
 	}
 	if err := giveUp(a); !strings.Contains(err.Error(), "3 events not written, and lost") {
 		t.Errorf("second Close: got %v, want an error about 3 lost events", err)
 	}
+
 	a.Observe(accept(t, 1))
 	if s := a.Stats(); s.Dropped != 1 {
 		t.Errorf("stats after an Observe that follows Close: got %+v, want 1 dropped", s)

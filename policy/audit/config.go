@@ -19,18 +19,20 @@ type Config struct {
 	Version  string // version of the proxy
 
 	Sinks []Sink
-	// QueueBytes limits the events that wait in memory for their lines; 64 MiB if 0. Lines that wait in memory for a file
-	// or a writer may take a quarter of that each, and at least 1 MiB.
+	// QueueBytes limits the events that wait in memory for their lines; 64 MiB if 0. Lines that wait in memory for a
+	// file or a writer may take a quarter of that each, and at least 1 MiB.
 	QueueBytes int64
 	TopicName  func(codec.UUID) (name string, ok bool)
-	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic then
-	// wait for it, at most 5 seconds. If it is nil, no event waits.
+	// ExpectsTopicName says whether TopicName may soon know a name that it does not know now. Events about that topic
+	// then wait for it, at most 5 seconds. If it is nil, no event waits.
 	ExpectsTopicName func(codec.UUID) bool
-	// RequiresLogin reports whether the brokers are known to require SASL authentication. It is called only during a flood of unauthenticated requests that get no response, and must not wait. If it is nil, the requirement is inferred only from members that have authenticated.
+	// RequiresLogin reports whether the brokers are known to require SASL authentication. It is called only during a
+	// flood of unauthenticated requests that get no response, and must not wait. If it is nil, the requirement is
+	// inferred only from members that have authenticated.
 	RequiresLogin func() bool
 
-	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and lines wait for their sink
-	// in memory only.
+	// StateDir is where the journal is kept, in audit/NAME. Without it there are no intents, and lines wait for their
+	// sink in memory only.
 	StateDir string
 	Journal  Journal
 	Digest   Digest
@@ -39,11 +41,13 @@ type Config struct {
 
 	// Acquisitions turns on an event for each delivery, share.acquire.
 	Acquisitions bool
-	// Requests turns on share.requests events. The Auditor itself must be an observer of the proxy, or be embedded in one.
+	// Requests turns on share.requests events. The Auditor itself must be an observer of the proxy, or be embedded in
+	// one.
 	Requests bool
 	// OmitAddresses keeps the addresses of clients out of the lines and the journal.
 	OmitAddresses bool
-	// AcksOnly says that the program calls neither Delivered nor Lapsed, as in a plugin. Each line then tells its readers so.
+	// AcksOnly says that the program calls neither Delivered nor Lapsed, as in a plugin. Each line then tells its
+	// readers so.
 	AcksOnly bool
 	// DeliveryLimit is the broker's delivery limit: after so many deliveries, it no longer delivers a record. 5 if 0,
 	// which is the brokers' default.
@@ -63,16 +67,16 @@ type Config struct {
 	// Configured describes all policies in the start event. If it is nil, the event says nothing about them.
 	Configured []event.Policy
 
-	// OnError is called when a sink or the journal fails or was repaired, and when events were lost because the queue was
-	// full. It is called at most every 10 seconds for each of these, one call at a time, and delays nothing. What concerns
-	// a sink is a *SinkError.
+	// OnError is called when a sink or the journal fails or was repaired, and when events were lost because the queue
+	// was full. It is called at most every 10 seconds for each of these, one call at a time, and delays nothing. What
+	// concerns a sink is a *SinkError.
 	OnError func(error)
 
 	// Wiring is for the program ackproxy. Other modules leave it empty.
 	Wiring wiring.Audit
 }
 
-func (c *Config) fill() {
+func (c *Config) applyDefaults() {
 	if c.Name == "" {
 		c.Name = "audit"
 	}
@@ -82,6 +86,7 @@ func (c *Config) fill() {
 	if c.QueueBytes <= 0 {
 		c.QueueBytes = 64 << 20
 	}
+
 	c.Journal.MaxBytes = cmp.Or(max(c.Journal.MaxBytes, 0), 32<<20)
 	c.MaxSeries = cmp.Or(max(c.MaxSeries, 0), 1000)
 	if c.DeliveryLimits == nil {

@@ -1,15 +1,21 @@
-// Package audit is the built-in observer. It writes an audit log, with one JSON object in each line, and counts Prometheus metrics. Start with [Auditor] and [Config].
+// Package audit is the built-in observer. It writes an audit log, with one JSON object in each line, and counts
+// Prometheus metrics. Start with [Auditor] and [Config].
 //
 // # What the log contains
 //
-// A client asks a broker to accept, release, reject or renew ranges of records (KIP-932, KIP-1222). It does so in a ShareFetch, a ShareAcknowledge or a TxnShareAcknowledge. Each such request has one "share.ack" event for each partition that it acknowledges. The event says who asked, for which records, in which message, when, and the broker's response.
+// A client asks a broker to accept, release, reject or renew ranges of records (KIP-932, KIP-1222). It does so in a
+// ShareFetch, a ShareAcknowledge or a TxnShareAcknowledge. Each such request has one "share.ack" event for each
+// partition that it acknowledges. The event says who asked, for which records, in which message, when, and the broker's
+// response.
 //
 // The broker answers for a whole partition, or for the whole request if the top-level error code is not zero.
 // verdict.scope says which. "accepted" means only that the broker did not refuse. If the answer was not seen, the state
 // is "unknown", with a reason. The log never claims that the application made a decision, because clients may
 // acknowledge implicitly and the protocol does not show that. So ack.mode is "not_observable".
 //
-// A client can claim any number of offsets in one request. A large request therefore gets "share.ack" events only for offsets that were seen being delivered to the member, from the last entry of each partition. A "share.summary" covers the entire request.
+// A client can claim any number of offsets in one request. A large request therefore gets "share.ack" events only for
+// offsets that were seen being delivered to the member, from the last entry of each partition. A "share.summary" covers
+// the entire request.
 //
 // "share.acquire" says which records were delivered to whom. "share.lease_lapsed" and "share.presumed_archived" say
 // that a lock ended without an acknowledgement. The protocol does not report that, so the proxy infers it. A
@@ -25,7 +31,10 @@
 //   - "audit.control": events of the log itself, such as start, stop, connections that could not be read ("coverage")
 //     and lost events ("gap").
 //
-// If policies edit the acknowledgements for a partition, there are up to two events. One has what was forwarded, with the broker's answer. The other one, "not_sent", has what was withheld, and what the client was told. An error that a policy has put into an answer is never shown as the broker's. The list "policy" says which policy did what. A partition that the policies did not change has the same event as without policies.
+// If policies edit the acknowledgements for a partition, there are up to two events. One has what was forwarded, with
+// the broker's answer. The other one, "not_sent", has what was withheld, and what the client was told. An error that a
+// policy has put into an answer is never shown as the broker's. The list "policy" says which policy did what. A
+// partition that the policies did not change has the same event as without policies.
 //
 // Offsets are JSON numbers. Above 2^53 and below -2^53 they are strings, because a number would lose digits. Ranges are
 // never expanded: 0 to 2^63-2 costs as much as a single offset. If a batch has a type for each offset, it is written as
@@ -44,8 +53,8 @@
 // stream.seq numbers the lines of this process without gaps. Digests (Config.Digest) make later changes visible.
 //
 // Each sink follows the lines with a cursor of its own. What it does not take at once waits in its backlog, which is in
-// Config.StateDir. What does not fit there is lost for this sink alone, and a "gap" event counts it. If the process ends,
-// the next run writes the backlogs, and the lines for the records that are left in the journal.
+// Config.StateDir. What does not fit there is lost for this sink alone, and a "gap" event counts it. If the process
+// ends, the next run writes the backlogs, and the lines for the records that are left in the journal.
 //
 // Without sinks and followers no lines are written, but the metrics still count. docs/design.md names the parts.
 package audit

@@ -30,22 +30,27 @@ func TestDocumentedLine(t *testing.T) {
 	if len(blocks) != 1 {
 		t.Fatalf("%d examples, want 1", len(blocks))
 	}
+
 	var want, got map[string]any
 	if err := json.Unmarshal([]byte(blocks[0][1]), &want); err != nil {
 		t.Fatal(err)
 	}
+
 	// The policy dlq withholds a whole partition, with this code and such a reason.
 	withheld := withheldPiece(23, 24, 3, 56, "dlq", "no dead letter: no answer in time")
 	withheld.Cause = policy.CauseNoDeadLetter
+
 	lines, _ := audit(t, decided(answered(share(t, orders(4, batch(23, 24, 3)))), withheld))
 	if err := json.Unmarshal([]byte(lines[0]), &got); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, member := range []string{"type", "ack", "verdict", "policy"} {
 		if want[member] == nil || !reflect.DeepEqual(got[member], want[member]) {
 			t.Errorf("%s is %v, the page says %v", member, got[member], want[member])
 		}
 	}
+
 	if len(want) != 4 {
 		t.Errorf("the example has %d members, of which 4 are compared", len(want))
 	}
@@ -59,6 +64,7 @@ func TestDocumentedLeases(t *testing.T) {
 		a.Delivered(&d)
 		a.Lapsed(&policy.Lapse{Delivery: d, Why: policy.ConnectionClosed})
 	})
+
 	text := document(t)
 	for _, l := range lines {
 		typ, lease, _ := strings.Cut(l, `,"id":`)
@@ -73,9 +79,13 @@ func TestDocumentedLeases(t *testing.T) {
 func TestDocumentedWords(t *testing.T) {
 	t.Parallel()
 	text := document(t)
-	words := append([]string{"accepted", "refused", "unknown", "not_sent"}, "answered_by", "pass", "answer", "delay", "close", "failed", "omitted", "closed_by_policy", "connection_ended",
-		"released", "reply_lost", "reply_unreadable", "reply_not_seen", "proxy_killed", "queue_full", "journal_full", "sink_error", "ackproxy_policy_edits_total")
-	words = append(append(append(words, policy.FailForward.String(), policy.FailRespond.String(), policy.FailClose.String()), join.EditNames[:]...), line.CloseNames[1:]...)
+	words := append([]string{"accepted", "refused", "unknown", "not_sent"}, "answered_by", "pass", "answer", "delay",
+		"close", "failed", "omitted", "closed_by_policy", "connection_ended",
+		"released", "reply_lost", "reply_unreadable", "reply_not_seen", "proxy_killed", "queue_full", "journal_full",
+		"sink_error", "ackproxy_policy_edits_total")
+
+	words = append(append(append(words, policy.FailForward.String(), policy.FailRespond.String(),
+		policy.FailClose.String()), join.EditNames[:]...), line.CloseNames[1:]...)
 	words = append(append(words, line.LeaseReasons[:]...), join.AnomalyNames...)
 	for _, w := range words {
 		if !strings.Contains(text, "`"+w+"`") && !strings.Contains(text, "."+w+"`") {

@@ -13,14 +13,24 @@ func TestDryRunsInLines(t *testing.T) {
 	t.Parallel()
 	for _, rules := range []int{1, 20, 256} {
 		const each = 200
-		o := answered(share(t, orders(0, batch(0, 2*each-1, slices.Repeat([]int8{policy.Reject, policy.Accept}, each)...))), row(ordersID, 0, 0))
+		o := answered(share(t, orders(0,
+			batch(0, 2*each-1, slices.Repeat([]int8{policy.Reject, policy.Accept}, each)...))), row(ordersID, 0, 0))
 		o.Decision = &policy.Decision{}
 		for offset := int64(0); offset < 2*each; offset += 2 {
 			for rule := range rules {
-				o.Decision.DryRuns = append(o.Decision.DryRuns, policy.DryRun{TopicID: ordersID, First: offset, Last: offset, Would: "change",
-					From: policy.Reject, To: policy.Release, Policy: "rules", Reason: fmt.Sprint("rule r", rule)})
+				o.Decision.DryRuns = append(o.Decision.DryRuns, policy.DryRun{
+					TopicID: ordersID,
+					First:   offset,
+					Last:    offset,
+					Would:   "change",
+					From:    policy.Reject,
+					To:      policy.Release,
+					Policy:  "rules",
+					Reason:  fmt.Sprint("rule r", rule),
+				})
 			}
 		}
+
 		lines, events := audit(t, o)
 		named, omitted := 0, 0
 		for i, e := range events {
@@ -34,8 +44,10 @@ func TestDryRunsInLines(t *testing.T) {
 				}
 			}
 		}
+
 		if named+omitted != rules || named < min(rules, 20) {
-			t.Errorf("of %d rules, %d are named and %d omitted; want all counted, and the first 20 named", rules, named, omitted)
+			t.Errorf("of %d rules, %d are named and %d omitted; want all counted, and the first 20 named",
+				rules, named, omitted)
 		}
 	}
 }

@@ -26,9 +26,11 @@ func TestEditMetrics(t *testing.T) {
 			missing := both(four(t, 0))
 			missing.Reply.Partitions = nil
 			a.Observe(missing)
+
 			for i := range 2 * maxPolicies {
 				a.Observe(decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 24, 3, 2, fmt.Sprint("p", i), "")))
 			}
+
 			stop(t, a)
 			const acks, edits = "ackproxy_share_acks_total", "ackproxy_policy_edits_total"
 			for _, c := range []struct {
@@ -36,7 +38,8 @@ func TestEditMetrics(t *testing.T) {
 				want   float64
 				labels []string
 			}{
-				{acks, 10 + 10*2*maxPolicies, []string{"share_acknowledge", "orders", "orders.v1", "accept", "accepted"}},
+				{acks, 10 + 10*2*maxPolicies,
+					[]string{"share_acknowledge", "orders", "orders.v1", "accept", "accepted"}},
 				{acks, 3 + 5*2*maxPolicies, []string{"share_acknowledge", "orders", "orders.v1", "reject", "accepted"}},
 				{acks, 10, []string{"share_acknowledge", "orders", "orders.v1", "accept", "not_sent"}},
 				{acks, 2 + 5 + 2, []string{"share_acknowledge", "orders", "orders.v1", "reject", "not_sent"}},

@@ -22,6 +22,7 @@ func randomDecision(t testing.TB, rnd *rand.Rand, r *policy.Request, reasons int
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range asked {
 		var pieces []policy.Piece
 		for _, p := range asked[i].Pieces {
@@ -29,7 +30,9 @@ func randomDecision(t testing.TB, rnd *rand.Rand, r *policy.Request, reasons int
 				q := p
 				q.Last = min(p.Last, p.First+rnd.Int64N(20))
 				p.First = q.Last + 1
-				who, why := fmt.Sprint("policy-", rnd.IntN(3)), strings.Repeat("why ", rnd.IntN(60))+fmt.Sprint(rnd.IntN(reasons))
+
+				who, why := fmt.Sprint("policy-", rnd.IntN(3)),
+					strings.Repeat("why ", rnd.IntN(60))+fmt.Sprint(rnd.IntN(reasons))
 				switch rnd.IntN(4) {
 				case 0:
 					q.Forwarded, q.Policy, q.Reason = int8(rnd.IntN(4)), who, why
@@ -39,8 +42,10 @@ func randomDecision(t testing.TB, rnd *rand.Rand, r *policy.Request, reasons int
 				pieces = append(pieces, q)
 			}
 		}
+
 		asked[i].Pieces = pieces
 	}
+
 	return &policy.Decision{Partitions: asked}
 }
 
@@ -64,6 +69,7 @@ func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64)
 				here[o] = f
 			}
 		}
+
 		for _, r := range e.Ack.Forwarded.Ranges {
 			for o := r.First; o <= r.Last; o++ {
 				f, ok := here[o]
@@ -74,28 +80,34 @@ func fatesOf(t testing.TB, events []*Event) (all map[Offset]fate, records int64)
 				here[o] = f
 			}
 		}
+
 		for _, a := range e.Policy {
 			for _, r := range a.Ranges {
 				for o := r.First; o <= r.Last; o++ {
 					f, ok := here[o]
-					if !ok || f.asked != r.From || f.forwarded != r.To || f.by != "" || (a.Action == "withhold") != (r.To == "") {
-						t.Fatalf("%s of offset %d from %q to %q contradicts the event's ranges: %+v", a.Action, o, r.From, r.To, f)
+					if !ok || f.asked != r.From || f.forwarded != r.To || f.by != "" ||
+						(a.Action == "withhold") != (r.To == "") {
+						t.Fatalf("%s of offset %d from %q to %q contradicts the event's ranges: %+v",
+							a.Action, o, r.From, r.To, f)
 					}
 					f.by = a.Name + a.Reason
 					here[o] = f
 				}
 			}
 		}
+
 		for o, f := range here {
 			if _, twice := all[o]; twice {
 				t.Fatalf("offset %d appears in two lines, want one", o)
 			}
 			if (e.Verdict.State == "not_sent") != (f.forwarded == "") {
-				t.Fatalf("offset %d: got state %s and forwarded %q, want not_sent exactly if nothing was forwarded", o, e.Verdict.State, f.forwarded)
+				t.Fatalf("offset %d: got state %s and forwarded %q, want not_sent exactly if nothing was forwarded",
+					o, e.Verdict.State, f.forwarded)
 			}
 			all[o] = f
 		}
 	}
+
 	return all, records
 }
 
@@ -123,10 +135,12 @@ func TestEditsCover(t *testing.T) {
 				batches[i].Types[j] %= 4
 			}
 		}
+
 		entries := []part{orders(4, batches...)}
 		if rnd.IntN(2) == 0 {
 			entries = []part{orders(4, batch(0, 9, 1), batch(9, 3, 1)), entries[0]}
 		}
+
 		o := answered(share(t, entries...), row(ordersID, 4, 0))
 		o.Decision = randomDecision(t, rnd, &o.Request, 1+rnd.IntN(40))
 		lines, events := audit(t, o)
@@ -145,14 +159,17 @@ func TestEditsCover(t *testing.T) {
 				want[Offset(o)] = f
 			}
 		}
+
 		if len(got) != len(want) || records != int64(len(want)) {
 			t.Fatalf("round %d: %d offsets and %d records, want %d", round, len(got), records, len(want))
 		}
+
 		for o, f := range want {
 			if g := got[o]; g != f {
 				t.Fatalf("round %d: offset %d is %+v, want %+v", round, o, g, f)
 			}
 		}
+
 		for _, e := range events {
 			for _, r := range e.Ack.Asked {
 				if r.Superseded {
@@ -160,15 +177,21 @@ func TestEditsCover(t *testing.T) {
 				}
 			}
 		}
+
 		ids, count := numbered(t, events), countOf(t, o)
 		if int(count[tally.Ack]+count[tally.Summary]) != len(ids) {
-			t.Fatalf("round %d: %d events were written, but the tally for a loss is %v; want them equal", round, len(ids), count)
+			t.Fatalf("round %d: %d events were written, but the tally for a loss is %v; want them equal",
+				round, len(ids), count)
 		}
-		if last := events[len(events)-1]; superseded+2*int(count[tally.Summary]) != 2*(len(entries)-1) || count[tally.Summary] == 1 && last.Type != "share.summary" {
-			t.Fatalf("round %d: got %d superseded ranges and a final %s, want 2 ranges or a final summary for a repeated entry", round, superseded, last.Type)
+		if last := events[len(events)-1]; superseded+2*int(count[tally.Summary]) != 2*(len(entries)-1) ||
+			count[tally.Summary] == 1 && last.Type != "share.summary" {
+			t.Fatalf("round %d: got %d superseded ranges and a final %s, want 2 ranges or a final summary for a repeated entry",
+				round, superseded, last.Type)
 		}
+
 		most = max(most, len(lines))
 	}
+
 	if most < 6 {
 		t.Errorf("the longest round has %d lines, want at least 6 to cover events with parts", most)
 	}
@@ -190,6 +213,7 @@ func numbered(t testing.TB, events []*Event) (ids []string) {
 			t.Fatalf("event %s: got %+v with last=%v, want part == parts only on its last line", e.ID, e.Stream, last)
 		}
 	}
+
 	return ids
 }
 
@@ -202,12 +226,15 @@ func TestEditedEventsLost(t *testing.T) {
 		decided(four(t, 0), withheldPiece(10, 24, 1, 121, "p", ""))
 	closed := lost(both(four(t, 0)))
 	closed.Decision.Close = policy.CloseBefore
+
 	for _, o := range []*policy.Outcome{two, one, all, closed} {
 		a.Observe(o)
 	}
+
 	if n := a.Stats().Dropped; n != 5 {
 		t.Errorf("%d events dropped, want 5", n)
 	}
+
 	resume()
 	stop(t, a)
 	gaps := uint64(0)
@@ -220,6 +247,7 @@ func TestEditedEventsLost(t *testing.T) {
 			gaps += e.Control.Lost["share.ack"]
 		}
 	}
+
 	if gaps != 5 {
 		t.Errorf("the gap names %d events, want 5", gaps)
 	}
@@ -235,6 +263,7 @@ func TestWrittenEvents(t *testing.T) {
 	a.Observe(o)
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
+
 	if err := a.Close(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -251,25 +280,30 @@ func TestLongTexts(t *testing.T) {
 	long := strings.Repeat("\x01", 5000)
 	var asked []codec.AckBatch
 	var same, withheld []policy.Piece
+
 	for i := range int64(n) {
 		asked = append(asked, batch(10+i, 10+i, int8(1+i%2)))
 		same = append(same, piece(10+i, 10+i, int8(1+i%2)))
 		withheld = append(withheld, withheldPiece(10+i, 10+i, int8(1+i%2), 121, long, fmt.Sprint(i, long)))
 	}
+
 	for name, pieces := range map[string][]policy.Piece{"not edited": same, "withheld": withheld} {
 		t.Run(name, func(t *testing.T) {
 			o := decided(answered(share(t, orders(4, asked...)), row(ordersID, 4, 42)), pieces...)
 			r := &o.Request
 			o.Reply.Partitions[0].ErrorMessage, o.Note, r.Software, r.Principal.Name = long, long, long, long
 			r.ClientID, r.MemberID, r.GroupID = []byte(long), []byte(long), []byte(long)
+
 			for range 40 {
 				o.Decision.Trail = append(o.Decision.Trail, policy.Step{Policy: long, Err: errors.New(long)})
 			}
+
 			_, events := audit(t, o)
 			records := Offset(0)
 			for _, e := range events {
 				records += e.Ack.Records
 			}
+
 			if records != n || len(numbered(t, events)) != 1 {
 				t.Errorf("got %d records in %d lines, want %d records in one event", records, len(events), n)
 			}

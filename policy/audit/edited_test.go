@@ -22,12 +22,23 @@ func changedPiece(first, last int64, from, to int8, who, why string) policy.Piec
 }
 
 func withheldPiece(first, last int64, typ int8, code int16, who, why string) policy.Piece {
-	return policy.Piece{First: first, Last: last, Asked: typ, Forwarded: typ, Withheld: true, ErrorCode: code, Policy: who, Reason: why}
+	return policy.Piece{
+		First:     first,
+		Last:      last,
+		Asked:     typ,
+		Forwarded: typ,
+		Withheld:  true,
+		ErrorCode: code,
+		Policy:    who,
+		Reason:    why,
+	}
 }
 
 // decided adds a decision about partition 4 of orders to an outcome.
 func decided(o *policy.Outcome, pieces ...policy.Piece) *policy.Outcome {
-	o.Decision = &policy.Decision{Partitions: []policy.Decided{{TopicID: ordersID, Topic: "orders.v1", Index: 4, Pieces: pieces}}}
+	o.Decision = &policy.Decision{
+		Partitions: []policy.Decided{{TopicID: ordersID, Topic: "orders.v1", Index: 4, Pieces: pieces}},
+	}
 	return o
 }
 
@@ -60,21 +71,30 @@ func TestGoldenEdits(t *testing.T) {
 	refused := both(four(t, 42))
 	session := both(four(t, 0))
 	session.Reply.ErrorCode, session.Reply.Partitions = 122, nil
-	all := decided(four(t, 0), withheldPiece(10, 19, 1, 56, "retry", "the policy failed"), withheldPiece(20, 24, 3, 56, "retry", "the policy failed"))
+	all := decided(four(t, 0), withheldPiece(10, 19, 1, 56, "retry", "the policy failed"),
+		withheldPiece(20, 24, 3, 56, "retry", "the policy failed"))
 	all.Reply.Partitions, all.Decision.Trail = nil, failing(policy.FailRespond)
-	repeated := answered(share(t, orders(4, batch(0, 9, 3)), orders(4, batch(10, 19, 1), batch(20, 24, 3))), row(ordersID, 4, 0))
+	repeated := answered(share(t, orders(4, batch(0, 9, 3)), orders(4, batch(10, 19, 1), batch(20, 24, 3))),
+		row(ordersID, 4, 0))
 	effects := decided(four(t, 0), piece(10, 19, 1), piece(20, 24, 3))
 	effects.Decision.DelayForward, effects.Decision.DelayReply = 5*time.Millisecond, 1500*time.Microsecond
 	effects.Decision.Close, effects.Decision.Trail = policy.CloseReplied, failing(policy.FailForward)
-	effects.Decision.Replies = []policy.ReplyEdit{{TopicID: ordersID, Partition: 4, ErrorCode: 6}, {TopLevel: true, ErrorCode: 41}}
+	effects.Decision.Replies = []policy.ReplyEdit{
+		{TopicID: ordersID, Partition: 4, ErrorCode: 6},
+		{TopLevel: true, ErrorCode: 41},
+	}
+
 	closed := lost(both(four(t, 0)))
 	closed.Decision.Close, closed.Decision.Trail = policy.CloseBefore, failing(policy.FailClose)
 	gone := lost(decided(four(t, 0), piece(10, 19, 1), piece(20, 24, 3)))
 	gone.Decision.Close, gone.Decision.Gone = policy.CloseBefore, true
-	gone.Decision.Trail = []policy.Step{{Policy: "slow", Err: errors.New("the request was given up"), Failed: policy.FailClose}}
+	gone.Decision.Trail = []policy.Step{
+		{Policy: "slow", Err: errors.New("the request was given up"), Failed: policy.FailClose},
+	}
 	session2 := lost(share(t))
 	session2.Request.SessionEpoch, session2.Decision = -1, &policy.Decision{Close: policy.CloseBefore}
-	golden(t, "edits.jsonl", changed, both(four(t, 0)), refused, session, lost(both(four(t, 0))), all, both(repeated), effects, closed, gone, session2)
+	golden(t, "edits.jsonl", changed, both(four(t, 0)), refused, session, lost(both(four(t, 0))), all, both(repeated),
+		effects, closed, gone, session2)
 }
 
 // TestUnedited: if policies change nothing and nothing else happened, the lines are the same as without policies.
@@ -87,10 +107,13 @@ func TestUnedited(t *testing.T) {
 		}
 		return all
 	}
+
 	want, _ := audit(t, outcomes(nil)...)
-	asIs := decided(four(t, 0), piece(1040, 1047, 1), changedPiece(1048, 1048, 3, 3, "undone", "changed there and back"))
+	asIs := decided(four(t, 0), piece(1040, 1047, 1),
+		changedPiece(1048, 1048, 3, 3, "undone", "changed there and back"))
 	asIs.Decision.Partitions = append(asIs.Decision.Partitions, policy.Decided{TopicID: otherID, Malformed: true})
 	asIs.Decision.Trail = []policy.Step{{Policy: "quiet", Took: time.Second}}
+
 	for name, d := range map[string]*policy.Decision{"nothing": {}, "as it was": asIs.Decision} {
 		if got, _ := audit(t, outcomes(d)...); !slices.Equal(got, want) {
 			t.Errorf("%s:\n%s\nwant\n%s", name, strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -103,17 +126,26 @@ func TestUnedited(t *testing.T) {
 // shown with an edit is not repeated, and a policy that failed is named only once. The space for this is limited.
 func TestPassReasons(t *testing.T) {
 	t.Parallel()
-	o := decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 22, 3, 2, "retry", "not poison"), changedPiece(23, 24, 3, 2, "letters", "not held"))
-	o.Decision.Trail = []policy.Step{{Policy: "retry", Reason: "not poison"}, {Policy: "quiet"}, {Policy: "letters", Reason: "dead letters: 5 produced"},
-		{Policy: "gone", Reason: "half said", Err: errors.New("late")}}
+	o := decided(four(t, 0), piece(10, 19, 1), changedPiece(20, 22, 3, 2, "retry", "not poison"),
+		changedPiece(23, 24, 3, 2, "letters", "not held"))
+	o.Decision.Trail = []policy.Step{
+		{Policy: "retry", Reason: "not poison"},
+		{Policy: "quiet"},
+		{Policy: "letters", Reason: "dead letters: 5 produced"},
+		{Policy: "gone", Reason: "half said", Err: errors.New("late")},
+	}
+
 	var got []string
 	_, events := audit(t, o)
 	for _, a := range events[0].Policy {
 		got = append(got, a.Name+" "+a.Action+" "+a.Reason)
 	}
-	if want := []string{"retry change not poison", "letters change not held", "letters pass dead letters: 5 produced", "gone failed "}; !slices.Equal(got, want) {
+
+	if want := []string{"retry change not poison", "letters change not held", "letters pass dead letters: 5 produced",
+		"gone failed "}; !slices.Equal(got, want) {
 		t.Errorf("policy actions: got %q, want %q", got, want)
 	}
+
 	o.Decision.Trail = slices.Repeat([]policy.Step{{Policy: "letters", Reason: strings.Repeat("x", 100)}}, 1000)
 	_, events = audit(t, o)
 	if n := len(events[0].Policy); n < 3 || n > 20 {
@@ -131,15 +163,27 @@ func TestWithheldVerdict(t *testing.T) {
 	}{
 		{"the policy's code", func(*policy.Outcome) {}, "not_sent partition proxy 121 "},
 		{"no row", func(o *policy.Outcome) { o.Reply.Partitions = nil }, "not_sent partition proxy 121 "},
-		{"one retriable code for a part", func(o *policy.Outcome) { o.Decision.Partitions[0].Pieces[2].ErrorCode = 56 }, "not_sent partition proxy 121 "},
-		{"the broker's row", func(o *policy.Outcome) { o.Reply.Partitions[0].ErrorCode = 6 }, "not_sent partition broker 6 "},
+		{"one retriable code for a part", func(o *policy.Outcome) {
+			o.Decision.Partitions[0].Pieces[2].ErrorCode = 56
+		}, "not_sent partition proxy 121 "},
+		{"the broker's row", func(o *policy.Outcome) {
+			o.Reply.Partitions[0].ErrorCode = 6
+		}, "not_sent partition broker 6 "},
 		{"the broker's top level", func(o *policy.Outcome) { o.Reply.ErrorCode = 123 }, "not_sent request broker 123 "},
 		{"lost", func(o *policy.Outcome) { lost(o) }, "not_sent partition  null reply_lost"},
-		{"unreadable", func(o *policy.Outcome) { o.Reply.State = policy.Unreadable }, "not_sent partition  null reply_unreadable"},
+		{"unreadable", func(o *policy.Outcome) {
+			o.Reply.State = policy.Unreadable
+		}, "not_sent partition  null reply_unreadable"},
 		{"not seen", func(o *policy.Outcome) { o.Reply = policy.Reply{} }, "not_sent partition  null reply_not_seen"},
-		{"cut", func(o *policy.Outcome) { o.Decision.Close = policy.CloseAfter }, "not_sent partition  null closed_by_policy"},
-		{"cut inside", func(o *policy.Outcome) { o.Decision.Close = policy.CloseTruncated }, "not_sent partition  null closed_by_policy"},
-		{"cut behind", func(o *policy.Outcome) { o.Decision.Close = policy.CloseReplied }, "not_sent partition proxy 121 "},
+		{"cut", func(o *policy.Outcome) {
+			o.Decision.Close = policy.CloseAfter
+		}, "not_sent partition  null closed_by_policy"},
+		{"cut inside", func(o *policy.Outcome) {
+			o.Decision.Close = policy.CloseTruncated
+		}, "not_sent partition  null closed_by_policy"},
+		{"cut behind", func(o *policy.Outcome) {
+			o.Decision.Close = policy.CloseReplied
+		}, "not_sent partition proxy 121 "},
 		{"another answer", func(o *policy.Outcome) {
 			o.Decision.Replies = []policy.ReplyEdit{{TopicID: ordersID, Partition: 4, ErrorCode: 6}}
 		}, "not_sent partition proxy 121 "},
@@ -151,6 +195,7 @@ func TestWithheldVerdict(t *testing.T) {
 			if len(events) != 2 {
 				t.Fatalf("%d events, want 2", len(events))
 			}
+
 			v, code := events[1].Verdict, "null"
 			if v.ErrorCode != nil {
 				code = fmt.Sprint(*v.ErrorCode)
@@ -169,7 +214,12 @@ func TestWithheldVerdict(t *testing.T) {
 // the broker.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
-	one, whole := policy.ReplyEdit{TopicID: ordersID, Partition: 4, ErrorCode: 6}, policy.ReplyEdit{TopLevel: true, ErrorCode: 41}
+	one, whole := policy.ReplyEdit{
+		TopicID:   ordersID,
+		Partition: 4,
+		ErrorCode: 6,
+	}, policy.ReplyEdit{TopLevel: true, ErrorCode: 41}
+
 	for _, c := range []struct {
 		name    string
 		replies []policy.ReplyEdit
@@ -179,11 +229,19 @@ func TestAnswers(t *testing.T) {
 		{"partition", []policy.ReplyEdit{one}, nil, "partition 6 NOT_LEADER_OR_FOLLOWER"},
 		{"top level", []policy.ReplyEdit{whole}, nil, "request 41 NOT_CONTROLLER"},
 		{"another partition", []policy.ReplyEdit{{TopicID: otherID, Partition: 4, ErrorCode: 6}}, nil, ""},
-		{"a row that is missing", []policy.ReplyEdit{one}, func(o *policy.Outcome) { o.Reply.Partitions = nil }, "partition 6 NOT_LEADER_OR_FOLLOWER"},
-		{"the broker's row wins", []policy.ReplyEdit{one}, func(o *policy.Outcome) { o.Reply.Partitions[0].ErrorCode = 121 }, ""},
-		{"the broker's row, our top level", []policy.ReplyEdit{one, whole}, func(o *policy.Outcome) { o.Reply.Partitions[0].ErrorCode = 121 },
+		{"a row that is missing", []policy.ReplyEdit{one}, func(o *policy.Outcome) {
+			o.Reply.Partitions = nil
+		}, "partition 6 NOT_LEADER_OR_FOLLOWER"},
+		{"the broker's row wins", []policy.ReplyEdit{one}, func(o *policy.Outcome) {
+			o.Reply.Partitions[0].ErrorCode = 121
+		}, ""},
+		{"the broker's row, our top level", []policy.ReplyEdit{one, whole}, func(o *policy.Outcome) {
+			o.Reply.Partitions[0].ErrorCode = 121
+		},
 			"request 41 NOT_CONTROLLER"},
-		{"the broker's top level wins", []policy.ReplyEdit{one, whole}, func(o *policy.Outcome) { o.Reply.ErrorCode = 122 }, ""},
+		{"the broker's top level wins", []policy.ReplyEdit{one, whole}, func(o *policy.Outcome) {
+			o.Reply.ErrorCode = 122
+		}, ""},
 		{"a part is changed", []policy.ReplyEdit{one}, func(o *policy.Outcome) {
 			o.Decision.Partitions[0].Pieces = []policy.Piece{piece(10, 19, 1), changedPiece(20, 24, 3, 2, "p", "")}
 		}, "partition 6 NOT_LEADER_OR_FOLLOWER"},
@@ -200,6 +258,7 @@ func TestAnswers(t *testing.T) {
 				c.set(o)
 				c.set(plain)
 			}
+
 			plain.Decision = nil
 			_, events := audit(t, o, plain)
 			got := ""
@@ -208,10 +267,12 @@ func TestAnswers(t *testing.T) {
 					got += fmt.Sprintf("%s %d %s", a.Scope, a.ErrorCode, a.ErrorName)
 				}
 			}
+
 			if got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
-			if v, want := events[0].Verdict, events[len(events)-1].Verdict; v.State != want.State || v.AnsweredBy != want.AnsweredBy || v.ErrorName != want.ErrorName {
+			if v, want := events[0].Verdict, events[len(events)-1].Verdict; v.State != want.State ||
+				v.AnsweredBy != want.AnsweredBy || v.ErrorName != want.ErrorName {
 				t.Errorf("verdict %+v, want the broker's %+v", v, want)
 			}
 		})
@@ -223,20 +284,24 @@ func TestAnswers(t *testing.T) {
 func TestWithheldRepeated(t *testing.T) {
 	t.Parallel()
 	again := func() *policy.Outcome {
-		return answered(share(t, orders(4, batch(0, 9, 3)), orders(4, batch(10, 19, 1), batch(20, 24, 3))), row(ordersID, 4, 0))
+		return answered(share(t, orders(4, batch(0, 9, 3)), orders(4, batch(10, 19, 1), batch(20, 24, 3))),
+			row(ordersID, 4, 0))
 	}
+
 	all := decided(again(), withheldPiece(10, 19, 1, 121, "p", ""), withheldPiece(20, 24, 3, 121, "p", ""))
 	_, events := audit(t, all, both(again()))
 	if len(events) != 3 {
 		t.Fatalf("%d events, want 3", len(events))
 	}
+
 	for i, want := range []struct {
 		superseded bool
 		records    Offset
 		anomalies  int
 	}{{true, 15, 1}, {true, 13, 1}, {false, 2, 0}} {
 		e := events[i]
-		if e.Ack.Asked[0].Superseded != want.superseded || e.Ack.Records != want.records || len(e.Anomalies) != want.anomalies {
+		if e.Ack.Asked[0].Superseded != want.superseded || e.Ack.Records != want.records ||
+			len(e.Anomalies) != want.anomalies {
 			t.Errorf("event %d: got %+v with anomalies %q, want %+v", i, e.Ack, e.Anomalies, want)
 		}
 	}
@@ -247,8 +312,12 @@ func TestManyFailures(t *testing.T) {
 	t.Parallel()
 	o := both(four(t, 0))
 	for i := range 40 {
-		o.Decision.Trail = append(o.Decision.Trail, policy.Step{Policy: fmt.Sprint("p", i), Err: errors.New(strings.Repeat("\x01", 500))})
+		o.Decision.Trail = append(o.Decision.Trail, policy.Step{
+			Policy: fmt.Sprint("p", i),
+			Err:    errors.New(strings.Repeat("\x01", 500)),
+		})
 	}
+
 	_, events := audit(t, o)
 	for _, e := range events {
 		shown, omitted := 0, 0
@@ -273,7 +342,9 @@ func TestStruckWithoutAcknowledgements(t *testing.T) {
 		typ   string
 		state string
 	}{
-		"answered":  {&policy.Decision{Replies: []policy.ReplyEdit{{TopLevel: true, ErrorCode: 133, Message: "why"}}}, "policy.action", "accepted"},
+		"answered": {&policy.Decision{
+			Replies: []policy.ReplyEdit{{TopLevel: true, ErrorCode: 133, Message: "why"}},
+		}, "policy.action", "accepted"},
 		"delayed":   {&policy.Decision{DelayReply: time.Second}, "policy.action", "accepted"},
 		"cut":       {&policy.Decision{Close: policy.CloseAfter}, "policy.action", "accepted"},
 		"untouched": {&policy.Decision{}, "", ""},
@@ -282,6 +353,7 @@ func TestStruckWithoutAcknowledgements(t *testing.T) {
 			o := share(t)
 			o.Request.Carrier, o.Request.APIKey, o.Decision = policy.ShareFetch, 78, c.d
 			answered(o)
+
 			lines, events := audit(t, o)
 			if c.typ == "" {
 				if len(events) != 0 {
@@ -289,7 +361,9 @@ func TestStruckWithoutAcknowledgements(t *testing.T) {
 				}
 				return
 			}
-			if len(events) != 1 || events[0].Type != c.typ || events[0].Verdict.State != c.state || len(events[0].Policy) != 1 {
+
+			if len(events) != 1 || events[0].Type != c.typ || events[0].Verdict.State != c.state ||
+				len(events[0].Policy) != 1 {
 				t.Fatalf("events: got %s, want one %s with state %s and one policy action", lines, c.typ, c.state)
 			}
 			if lost := countOf(t, o); lost[tally.PolicyAction] != 1 {

@@ -14,12 +14,14 @@ func TestOnlyStdoutGetsEnvelopes(t *testing.T) {
 	if len(envelopes) != len(originals) {
 		t.Fatalf("%d envelopes, want %d", len(envelopes), len(originals))
 	}
+
 	for i, wrapped := range envelopes {
 		line, whole := envelope.Unwrap([]byte(wrapped))
 		if !whole || string(line) != originals[i] || len(wrapped) >= envelope.MaxSize {
 			t.Fatalf("got\n%s\nwant an envelope with\n%s", wrapped, originals[i])
 		}
 	}
+
 	for field, types := range jsonTypes(t, envelopes) {
 		if len(types) > 1 || field != "message" && !strings.HasPrefix(field, "ackproxy") {
 			t.Errorf("%s has the types %v, want only message and ackproxy, and one type for each field", field, types)
@@ -37,6 +39,7 @@ func TestUnsentEventsGetEnvelopes(t *testing.T) {
 	a.CopyUnsent(&out)
 	out.wait(t, 101)
 	giveUp(a)
+
 	var originals []string
 	for _, wrapped := range out.lines() {
 		line, whole := envelope.Unwrap([]byte(wrapped))
@@ -45,6 +48,7 @@ func TestUnsentEventsGetEnvelopes(t *testing.T) {
 		}
 		originals = append(originals, string(line))
 	}
+
 	if got := accountOf(t, "", originals); got.acks != 100 {
 		t.Errorf("%d acknowledgements, want 100", got.acks)
 	}
@@ -54,9 +58,9 @@ func TestRestartRecognisesBothFormats(t *testing.T) {
 	t.Parallel()
 	line := []byte(`{"v":1,"type":"share.ack","stream":{"id":"a/1","seq":7}}` + "\n")
 	for _, tail := range [][]byte{line, envelope.Append(nil, line)} {
-		o := output{lastLines: map[string]uint64{}}
-		o.noteLastLine(tail)
-		if got := o.lastLines["a/1"]; got != 7 {
+		o := output{lastSeqByStream: map[string]uint64{}}
+		o.parseAndTrackLastLine(tail)
+		if got := o.lastSeqByStream["a/1"]; got != 7 {
 			t.Errorf("the last event is %d, want 7 after %s", got, tail)
 		}
 	}

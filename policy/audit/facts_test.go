@@ -26,7 +26,12 @@ func TestCausesAndRulesAreFields(t *testing.T) {
 			got[a.Name] = append([]string{a.Cause}, a.Rules...)
 		}
 	}
-	want := map[string][]string{"rules": {"", `try "again"`}, "dlq": {event.CauseNoDeadLetter}, "slow": {"", "a, b", "c"}}
+
+	want := map[string][]string{
+		"rules": {"", `try "again"`},
+		"dlq":   {event.CauseNoDeadLetter},
+		"slow":  {"", "a, b", "c"},
+	}
 	if !maps.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("the cause and rules of each policy are %q, want %q", got, want)
 	}
@@ -40,6 +45,7 @@ func TestSettledRecordInALargeRequest(t *testing.T) {
 		parts = append(parts, orders(i, batch(10, 19, policy.Accept)))
 		rows = append(rows, row(ordersID, i, 0))
 	}
+
 	o := answered(share(t, parts...), rows...)
 	o.Request.Held[4].Acquired[0].First = 11 // a rule has ended the delivery of the offset 10
 	decided(o, withheldPiece(10, 10, policy.Accept, 0, "rules", ""), piece(11, 19, policy.Accept))

@@ -32,10 +32,12 @@ func allLines(t *testing.T, path string) (lines []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var b buffer
 		b.Write(text)
 		lines = append(lines, b.lines()...)
 	}
+
 	return lines
 }
 
@@ -43,17 +45,25 @@ func TestRotationByAge(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	expired := path + "-2020-01-01T00-00-00.000-size.gz"
-	cfg := Config{Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{Every: 24 * time.Hour, MaxAge: time.Hour, Compress: "gzip"}}}}
+	cfg := Config{
+		Sinks: []Sink{
+			{Type: File, Path: path, Rotate: &Rotate{Every: 24 * time.Hour, MaxAge: time.Hour, Compress: "gzip"}},
+		},
+	}
+
 	os.WriteFile(expired, nil, 0o600)
 	os.WriteFile(path, []byte("from an earlier day\n"), 0o600)
 	os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour))
 	stop(t, opened(t, cfg))
+
 	if old, _ := filepath.Glob(path + "-*"); len(old) != 1 || !strings.HasSuffix(old[0], "-time") {
 		t.Errorf("the newest old file must stay plain, for log shippers: %v", old)
 	}
+
 	os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour))
 	stop(t, opened(t, cfg))
-	if old, _ := filepath.Glob(path + "-*"); len(old) != 2 || !strings.HasSuffix(old[0], "-time.gz") || !strings.HasSuffix(old[1], "-time") {
+	if old, _ := filepath.Glob(path + "-*"); len(old) != 2 || !strings.HasSuffix(old[0], "-time.gz") ||
+		!strings.HasSuffix(old[1], "-time") {
 		t.Errorf("files after the next rotation: got %v, want one gzipped and a newer plain one", old)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
@@ -66,11 +76,15 @@ func TestRotationKeepsTheNewestFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	foreign := path + "-notes.txt"
 	os.WriteFile(foreign, nil, 0o600)
-	a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxBytes: 1, MaxFiles: 3, Compress: "zstd"}}}})
+
+	a := opened(t, Config{
+		Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxBytes: 1, MaxFiles: 3, Compress: "zstd"}}},
+	})
 	for offset := range int64(10) {
 		settle(t, a)
 		a.Observe(accept(t, offset))
 	}
+
 	settle(t, a)
 	stop(t, a)
 	got := accountOf(t, "", allLines(t, path))
@@ -88,7 +102,8 @@ func TestFileCannotBeRotated(t *testing.T) {
 	settle(t, a)
 	acknowledge(t, a, 0, 500)
 	stop(t, a)
-	if got := accountOf(t, "", fileLines(t, path)); got.acks != 500 || !strings.Contains(said.String(), "cannot be rotated") {
+	if got := accountOf(t, "", fileLines(t, path)); got.acks != 500 ||
+		!strings.Contains(said.String(), "cannot be rotated") {
 		t.Errorf("got %d events and reports %s, want 500 and a report that rotation failed", got.acks, &said)
 	}
 }
@@ -108,12 +123,15 @@ func TestFileIsRemovedOrReplaced(t *testing.T) {
 			a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path, Rotate: rotate}}, OnError: said.add})
 			acknowledge(t, a, 0, 5)
 			settle(t, a)
+
 			if err := damage(path); err != nil {
 				t.Fatal(err)
 			}
+
 			acknowledge(t, a, 5, 25)
 			stop(t, a)
-			if got := accountOf(t, "", fileLines(t, path)); got.acks != 20 || !strings.Contains(said.String(), "removed or replaced") {
+			if got := accountOf(t, "", fileLines(t, path)); got.acks != 20 ||
+				!strings.Contains(said.String(), "removed or replaced") {
 				t.Errorf("%s: got %d events and reports %s, want 20 and a report of the removal", name, got.acks, &said)
 			}
 		}
@@ -127,14 +145,18 @@ func TestFileIsRenamed(t *testing.T) {
 		var said reports
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
 		a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add})
+
 		if err := os.Rename(path, path+".1"); err != nil {
 			t.Fatal(err)
 		}
+
 		acknowledge(t, a, 0, 5)
 		said.wait(t, "was renamed")
 		acknowledge(t, a, 5, 8)
 		stop(t, a)
-		if old, fresh := accountOf(t, "", fileLines(t, path+".1")), accountOf(t, "", fileLines(t, path)); old.acks != 5 || fresh.acks != 3 {
+
+		if old, fresh := accountOf(t, "", fileLines(t, path+".1")),
+			accountOf(t, "", fileLines(t, path)); old.acks != 5 || fresh.acks != 3 {
 			t.Errorf("got %d events in the old file and %d in the new, want 5 and 3", old.acks, fresh.acks)
 		}
 	})
@@ -149,7 +171,8 @@ func TestPreviousInANewFile(t *testing.T) {
 	stop(t, first)
 	os.Rename(path, path+".1")
 	stop(t, opened(t, cfg))
-	if p := accountOf(t, "", fileLines(t, path)).events[0].Control.Previous[0]; p.Ended != Unknown || p.Stream != first.id || p.Seq != 2 {
+	if p := accountOf(t, "", fileLines(t, path)).events[0].Control.Previous[0]; p.Ended != Unknown ||
+		p.Stream != first.streamID || p.Seq != 2 {
 		t.Errorf("previous run: got %+v, want the first run up to line 2, with an unknown end", p)
 	}
 }
@@ -159,14 +182,17 @@ func TestPreviousInASharedFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	os.WriteFile(path, []byte(`{"v":1,"type":"share.ack","stream":{"id":"alive/1","seq":7}}`+"\n"), 0o600)
+
 	other := flock.New(path)
 	if err := other.RLock(); err != nil {
 		t.Fatal(err)
 	}
 	defer other.Close()
+
 	var said reports
 	stop(t, opened(t, Config{Sinks: []Sink{{Type: File, Path: path}}, OnError: said.add}))
-	if p := accountOf(t, "", fileLines(t, path)[1:]).events[0].Control.Previous[0]; p.Ended != Unknown || !strings.Contains(said.String(), "another process") {
+	if p := accountOf(t, "", fileLines(t, path)[1:]).events[0].Control.Previous[0]; p.Ended != Unknown ||
+		!strings.Contains(said.String(), "another process") {
 		t.Errorf("got previous run %+v and reports %s, want an unknown end and a report of another process", p, &said)
 	}
 }
@@ -203,13 +229,16 @@ const sharedFileVariable = "ACKPROXY_TEST_SHARED_FILE"
 func TestProcessesShareARotatedFile(t *testing.T) {
 	const processes, each = 3, 1500
 	if path := os.Getenv(sharedFileVariable); path != "" {
-		a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxBytes: 30_000, Compress: "zstd"}}}})
+		a := opened(t, Config{
+			Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxBytes: 30_000, Compress: "zstd"}}},
+		})
 		for first := int64(0); first < each; first += 10 {
 			acknowledge(t, a, first, first+10)
 		}
 		stop(t, a)
 		return
 	}
+
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.jsonl")
 	var all sync.WaitGroup
@@ -222,11 +251,13 @@ func TestProcessesShareARotatedFile(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	// A process that is held up within a write makes another think that the line was cut off, and end it.
 	got := accountOf(t, "", slices.DeleteFunc(allLines(t, path), func(l string) bool { return l == "" }))
 	compressed, _ := filepath.Glob(path + "-*.zst")
 	if got.acks != processes*each || len(got.events) != processes*(each+2) || len(compressed) < 20 {
-		t.Errorf("got %d acknowledgements in %d lines and %d compressed files, want %d, %d and at least 20", got.acks, len(got.events), len(compressed), processes*each, processes*(each+2))
+		t.Errorf("got %d acknowledgements in %d lines and %d compressed files, want %d, %d and at least 20",
+			got.acks, len(got.events), len(compressed), processes*each, processes*(each+2))
 	}
 }

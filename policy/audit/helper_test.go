@@ -67,6 +67,7 @@ func topics(t testing.TB, parts ...part) codec.Array[codec.AckTopic] {
 		topic.Partitions.Append(e)
 		m.Topics.Append(topic)
 	}
+
 	var read codec.ShareAcknowledgeRequest
 	if o, p := read.Decode(m.Append(nil, 2), 0, 2); o != codec.Exact {
 		t.Fatalf("the test's own request is %v: %v", o, p)
@@ -77,13 +78,26 @@ func topics(t testing.TB, parts ...part) codec.Array[codec.AckTopic] {
 func orders(index int32, batches ...codec.AckBatch) part { return part{ordersID, index, batches} }
 
 func testConn() *policy.Conn {
-	return &policy.Conn{ID: "c-17", Listener: "broker-2", BrokerID: 2, Client: "10.4.7.21:51544", Upstream: "kafka-2:9092", Opened: noon}
+	return &policy.Conn{
+		ID:       "c-17",
+		Listener: "broker-2",
+		BrokerID: 2,
+		Client:   "10.4.7.21:51544",
+		Upstream: "kafka-2:9092",
+		Opened:   noon,
+	}
 }
 
 // acquired returns a delivery from two seconds before noon.
 func acquired(first, last int64, count int16) policy.Acquisition {
 	at := noon.Add(-2112278 * time.Microsecond)
-	return policy.Acquisition{First: first, Last: last, DeliveryCount: count, Acquired: at, LockUntil: at.Add(30 * time.Second)}
+	return policy.Acquisition{
+		First:         first,
+		Last:          last,
+		DeliveryCount: count,
+		Acquired:      at,
+		LockUntil:     at.Add(30 * time.Second),
+	}
 }
 
 // held returns deliveries for all offsets that parts acknowledge.
@@ -93,12 +107,17 @@ func held(parts ...part) (all []policy.Held) {
 		for _, b := range p.batches {
 			if n < 0 {
 				n = len(all)
-				all = append(all, policy.Held{TopicID: p.topic, Partition: p.index, Acquired: []policy.Acquisition{acquired(b.FirstOffset, b.LastOffset, 1)}})
+				all = append(all, policy.Held{
+					TopicID:   p.topic,
+					Partition: p.index,
+					Acquired:  []policy.Acquisition{acquired(b.FirstOffset, b.LastOffset, 1)},
+				})
 			}
 			a := &all[n].Acquired[0]
 			a.First, a.Last = min(a.First, b.FirstOffset), max(a.Last, b.LastOffset)
 		}
 	}
+
 	return all
 }
 
@@ -160,11 +179,14 @@ func (b *buffer) wait(t testing.TB, n int) {
 		if b.changed == nil {
 			b.changed = make(chan struct{})
 		}
+
 		changed := b.changed
 		b.mu.Unlock()
+
 		if have >= n {
 			return
 		}
+
 		select {
 		case <-changed:
 		case <-late:
@@ -189,8 +211,8 @@ func (b *buffer) lines() []string {
 }
 
 // fixed sets the clock and the ids to those in the golden lines.
-func fixed() seams {
-	return seams{now: func() time.Time { return noon }, random: func(b []byte) {
+func fixed() testHooks {
+	return testHooks{now: func() time.Time { return noon }, random: func(b []byte) {
 		for i := range b {
 			b[i] = byte(i + 1)
 		}
@@ -209,9 +231,9 @@ func start(t testing.TB, cfg Config) *Auditor {
 	return begin(t, cfg, fixed())
 }
 
-func begin(t testing.TB, cfg Config, s seams) *Auditor {
+func begin(t testing.TB, cfg Config, s testHooks) *Auditor {
 	t.Helper()
-	a, err := build(cfg, s)
+	a, err := newAuditor(cfg, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -245,6 +267,7 @@ func audit(t testing.TB, outcomes ...*policy.Outcome) (lines []string, events []
 	for _, o := range outcomes {
 		a.Observe(o)
 	}
+
 	stop(t, a)
 	all := out.lines()
 	for i, l := range all {
@@ -260,6 +283,7 @@ func audit(t testing.TB, outcomes ...*policy.Outcome) (lines []string, events []
 		}
 		events = append(events, e)
 	}
+
 	if n := len(events); n < 2 || events[0].Control == nil || events[0].Control.Kind != "start" ||
 		events[n-1].Control == nil || events[n-1].Control.Kind != "stop" {
 		t.Fatalf("want a log that begins with start and ends with stop, got:\n%s", out.String())
@@ -274,10 +298,12 @@ func metric(t testing.TB, reg *prometheus.Registry, name string, labels ...strin
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, f := range families {
 		if f.GetName() != name {
 			continue
 		}
+
 		for _, m := range f.Metric {
 			same := len(m.Label) == len(labels)
 			for i := 0; same && i < len(labels); i++ {
@@ -291,16 +317,17 @@ func metric(t testing.TB, reg *prometheus.Registry, name string, labels ...strin
 			}
 		}
 	}
+
 	return 0
 }
 
 func pid() string { return strconv.Itoa(os.Getpid()) }
 
 // countOf returns how many events would be counted if o were lost.
-func countOf(t testing.TB, o *policy.Outcome) [tally.Types]uint64 {
+func countOf(t testing.TB, o *policy.Outcome) [tally.NumTypes]uint64 {
 	a := start(t, Config{})
 	defer stop(t, a)
-	return a.sequencer.Events(record.AppendAnswer(record.AppendRequest(nil, o, nil), o), false).Counts
+	return a.sequencer.TallyEvents(record.AppendResponse(record.AppendRequest(nil, o, nil), o), false).Counts
 }
 
 // formatted waits until all records have their lines, whatever the sinks do.
@@ -353,6 +380,7 @@ func accountOf(t testing.TB, sink string, lines []string) account {
 		if err != nil {
 			t.Fatalf("cannot parse the line: %v\n%s", err, l)
 		}
+
 		a.events = append(a.events, e)
 		switch c := e.Control; {
 		case e.Type == "share.ack":
@@ -364,6 +392,7 @@ func accountOf(t testing.TB, sink string, lines []string) account {
 			a.gaps = append(a.gaps, c)
 		}
 	}
+
 	return a
 }
 

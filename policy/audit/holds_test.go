@@ -21,7 +21,13 @@ type holder struct {
 // deliver begins a delivery that is as old now, at noon, as it will be when it lapses.
 func (h *holder) deliver(lapsesAfter float64, count int16, markers ...int64) {
 	at := noon.Add(-seconds(lapsesAfter))
-	h.lease = policy.Acquisition{First: 0, Last: 9, DeliveryCount: count, Acquired: at, LockUntil: at.Add(30 * time.Second)}
+	h.lease = policy.Acquisition{
+		First:         0,
+		Last:          9,
+		DeliveryCount: count,
+		Acquired:      at,
+		LockUntil:     at.Add(30 * time.Second),
+	}
 	d := delivery(h.lease)
 	d.Markers = markers
 	h.a.Delivered(&d)
@@ -55,6 +61,7 @@ func holdCountsOf(t *testing.T, reg *prometheus.Registry) (c holdCounts) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, f := range families {
 		for _, m := range f.Metric {
 			switch h := m.Histogram; f.GetName() {
@@ -70,6 +77,7 @@ func holdCountsOf(t *testing.T, reg *prometheus.Registry) (c holdCounts) {
 			}
 		}
 	}
+
 	_, c.redelivered = seriesOf(t, reg, "ackproxy_share_redeliveries_total")
 	_, c.expired = seriesOf(t, reg, "ackproxy_share_expired_locks_total")
 	_, c.late = seriesOf(t, reg, "ackproxy_share_late_acks_total")
@@ -154,6 +162,7 @@ func TestHoldMetrics(t *testing.T) {
 			h.ack(1, 8, 1<<62, policy.Accept, refused)
 		}, holdCounts{held: 2, seconds: 2}},
 	}
+
 	for name, c := range cases {
 		for _, log := range []struct{ sink, acquisitions bool }{{true, true}, {true, false}, {false, false}} {
 			t.Run(fmt.Sprint(name, log), func(t *testing.T) {
@@ -163,14 +172,17 @@ func TestHoldMetrics(t *testing.T) {
 				if log.sink {
 					cfg.Sinks = []Sink{{Type: Writer, W: lines}}
 				}
+
 				h := &holder{t: t, a: start(t, cfg)}
 				c.play(h)
 				stop(t, h.a)
+
 				if got := holdCountsOf(t, reg); got != c.want {
 					t.Errorf("hold metrics: got %+v, want %+v", got, c.want)
 				}
 				if bytes.Contains(lines.b.Bytes(), []byte("share.acquire")) != log.acquisitions {
-					t.Errorf("want share.acquire events only with acquisitions, which is %v; got\n%s", log.acquisitions, lines.b.Bytes())
+					t.Errorf("want share.acquire events only with acquisitions, which is %v; got\n%s",
+						log.acquisitions, lines.b.Bytes())
 				}
 			})
 		}

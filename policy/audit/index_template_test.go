@@ -21,7 +21,8 @@ import (
 
 const indexTemplate = "../../deploy/opensearch/index-template.json"
 
-// everyType returns a whole log with audit events of every type and of many shapes, in both formats. It claims standard output.
+// everyType returns a whole log with audit events of every type and of many shapes, in both formats. It claims standard
+// output.
 func everyType(t *testing.T) (originals, envelopes []string) {
 	t.Helper()
 	var original, stdout buffer
@@ -29,19 +30,24 @@ func everyType(t *testing.T) (originals, envelopes []string) {
 		Sinks: []Sink{{Type: Writer, W: &original}, {Type: Stdout, W: &stdout}}, Wiring: wiring.Audit{Envelope: true},
 		Acquisitions: true, Requests: true, DeliveryLimit: 5, Digest: Digest{Every: time.Hour},
 	})
+
 	a.Counted(fetchCount("2026-01-15", 29, true)) // an index must not take the first group for a date
 	heartbeat := share(t)
 	heartbeat.Kind = policy.GroupRequest
+
 	for _, o := range append(goldenOutcomes(t), flood(t, 100, 100), heartbeat) {
 		a.Observe(o)
 	}
-	a.Control(event.KindRules, Field{"rules", []map[string]any{{"match": "text"}, {"match": map[string]int{"partition": 1}}}})
+
+	a.Control(event.KindRules,
+		Field{"rules", []map[string]any{{"match": "text"}, {"match": map[string]int{"partition": 1}}}})
 	v := variety{rand.New(rand.NewPCG(1, 1)), t}
 	for range 150 {
 		v.tell(a)
 	}
+
 	stop(t, a)
-	for typ := range tally.Types {
+	for typ := range tally.NumTypes {
 		if !strings.Contains(original.String(), fmt.Sprintf(`%s"type":%q`, event.Prefix, typ)) {
 			t.Fatalf("want an event of the type %s: add one to everyType", typ)
 		}
@@ -59,7 +65,8 @@ func releasedEvents(t *testing.T) []string {
 	return fileLines(t, files...)
 }
 
-// jsonTypes returns the types of each field, by its path. As in an index, a list has the type of its elements, and null has none.
+// jsonTypes returns the types of each field, by its path. As in an index, a list has the type of its elements, and null
+// has none.
 func jsonTypes(t *testing.T, lines []string) map[string][]string {
 	t.Helper()
 	types := map[string][]string{}
@@ -78,11 +85,13 @@ func jsonTypes(t *testing.T, lines []string) map[string][]string {
 				visit(strings.TrimPrefix(path+"."+key, "."), member)
 			}
 		}
+
 		typ := reflect.TypeOf(value).Kind().String()
 		if path != "" && !slices.Contains(types[path], typ) {
 			types[path] = append(types[path], typ)
 		}
 	}
+
 	for _, line := range lines {
 		var document any
 		if err := json.Unmarshal([]byte(line), &document); err != nil {
@@ -108,18 +117,21 @@ func (m mapping) typeOf(path string) string {
 	if path == "" {
 		return m.Type
 	}
+
 	for name, property := range m.Properties {
 		if path == name || strings.HasPrefix(path, name+".") {
 			return property.typeOf(strings.TrimPrefix(path[len(name):], "."))
 		}
 	}
+
 	if m.Dynamic != nil && !*m.Dynamic {
 		return "ignored"
 	}
 	return ""
 }
 
-// parsedFields calls visit for each field with a parser of its own. Those accept several JSON types, which samples may not show.
+// parsedFields calls visit for each field with a parser of its own. Those accept several JSON types, which samples may
+// not show.
 func parsedFields(path string, typ reflect.Type, visit func(path string, typ reflect.Type)) {
 	switch kind := typ.Kind(); {
 	case typ == reflect.TypeFor[time.Time]():
@@ -140,10 +152,12 @@ func TestIndexTemplateCoversFieldsWithTwoTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var file struct{ Template struct{ Mappings mapping } }
 	if err := json.Unmarshal(text, &file); err != nil {
 		t.Fatal(err)
 	}
+
 	mappings := file.Template.Mappings
 
 	offsets := map[string]bool{} // the type long takes both of their forms
@@ -153,8 +167,10 @@ func TestIndexTemplateCoversFieldsWithTwoTypes(t *testing.T) {
 			t.Errorf("%s is a %s, which has several JSON types: map it in %s", path, typ, indexTemplate)
 		}
 	})
+
 	originals, _ := everyType(t)
-	for path, types := range jsonTypes(t, slices.Concat(originals, releasedEvents(t), fileLines(t, "testdata/edits.jsonl"))) {
+	for path, types := range jsonTypes(t,
+		slices.Concat(originals, releasedEvents(t), fileLines(t, "testdata/edits.jsonl"))) {
 		if len(types) > 1 && !offsets[path] && mappings.typeOf(path) != "ignored" {
 			t.Errorf("%s has the types %v: give it one, or map it in %s", path, types, indexTemplate)
 		}

@@ -36,17 +36,17 @@ type Create struct {
 }
 
 // recordExplicitCreateSettings distinguishes the keys that the user has set under create from their defaults.
-func (s *Sink) noteWritten(m *settings.Mistakes, key string) {
+func (s *Sink) recordExplicitCreateSettings(errs *settings.Mistakes, key string) {
 	if s.Create == nil {
 		return
 	}
-	s.defaultRetention = !m.Written(settings.Join(key, "create.retention"))
-	if s.Create.ReplicationFactor == 0 && m.Written(settings.Join(key, "create.replication_factor")) {
+	s.defaultRetention = !errs.Written(settings.Join(key, "create.retention"))
+	if s.Create.ReplicationFactor == 0 && errs.Written(settings.Join(key, "create.replication_factor")) {
 		s.Create.ReplicationFactor = kafkaclient.BrokersDefault
 	}
 }
 
-func (s *Sink) checkKafka() error {
+func (s *Sink) checkKafkaFields() error {
 	const example = "write {type: kafka, topic: ackproxy.audit}"
 	switch err := audittopic.CheckName(s.Topic); {
 	case s.Path != "":
@@ -58,6 +58,7 @@ func (s *Sink) checkKafka() error {
 	case s.Linger < 0 || s.Linger > audittopic.HeartbeatEvery:
 		return settings.Bad("write linger: 1s", "linger can be at most %v", audittopic.HeartbeatEvery)
 	}
+
 	return nil
 }
 
@@ -69,7 +70,7 @@ func (s Sink) Resolve(up *Upstream) Sink {
 	return s
 }
 
-func (s Sink) topics() audittopic.Topics {
+func (s Sink) auditTopicSpec() audittopic.Topics {
 	c := cmp.Or(s.Create, &Create{})
 	topics := audittopic.Topics{Name: s.Topic, Partitions: c.Partitions, ReplicationFactor: c.ReplicationFactor}
 	if !s.defaultRetention || c.Retention != audittopic.DefaultRetention {
@@ -94,12 +95,14 @@ func (s Sink) CheckOnline(ctx context.Context) (problems, notes []string) {
 	if err != nil {
 		return []string{err.Error()}, nil
 	}
+
 	client, err := kgo.NewClient(append(options, kgo.RequestRetries(1))...)
 	if err != nil {
 		return []string{err.Error()}, nil
 	}
 	defer client.Close()
-	problems, notes = s.topics().Check(ctx, client)
+
+	problems, notes = s.auditTopicSpec().Check(ctx, client)
 	if len(problems) > 0 { // a refused producer id may only follow from a missing Write
 		return problems, notes
 	}

@@ -37,10 +37,12 @@ func newGuide(t *testing.T, url string) *guide {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile("../../docs/reference/log-shippers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	deploy, _ := filepath.Abs("../../deploy")
 	dir := t.TempDir()
 	for name, target := range map[string]string{"ackproxy": program, "deploy": deploy} {
@@ -48,7 +50,12 @@ func newGuide(t *testing.T, url string) *guide {
 			t.Fatal(err)
 		}
 	}
-	return &guide{dir: dir, text: string(text), env: append(os.Environ(), "OPENSEARCH="+url, "PATH="+dir+":"+os.Getenv("PATH"))}
+
+	return &guide{
+		dir:  dir,
+		text: string(text),
+		env:  append(os.Environ(), "OPENSEARCH="+url, "PATH="+dir+":"+os.Getenv("PATH")),
+	}
 }
 
 // block returns the block of commands that has a word.
@@ -83,7 +90,8 @@ func TestOpenSearch(t *testing.T) {
 	store := func(t *testing.T, index string, documents ...string) {
 		t.Helper()
 		if refusals := server.Index(t, index, documents...); refusals != nil {
-			t.Fatalf("%s has refused %d of %d documents, want none. The first: %s", index, len(refusals), len(documents), refusals[0])
+			t.Fatalf("%s has refused %d of %d documents, want none. The first: %s",
+				index, len(refusals), len(documents), refusals[0])
 		}
 		t.Logf("%s has stored %d documents", index, len(documents))
 	}
@@ -112,7 +120,8 @@ func TestOpenSearch(t *testing.T) {
 		if got := fileLines(t, filepath.Join(g.dir, "audit.jsonl")); !slices.Equal(got, originals) {
 			t.Errorf("the export has %d events, want the %d original ones", len(got), len(originals))
 		}
-		g.expect(t, `curl -s "$OPENSEARCH/logstash-1/_search?size=10000&sort=_id" > response.json; ackproxy audit verify response.json`, `(?m)^ok`)
+		g.expect(t, `curl -s "$OPENSEARCH/logstash-1/_search?size=10000&sort=_id" > response.json; ackproxy audit verify response.json`,
+			`(?m)^ok`)
 		g.expect(t, `! grep -vF '"rejected_offsets":[1048]' export.jsonl | ackproxy audit verify -`, `(?m)^failed`)
 	})
 
@@ -122,7 +131,8 @@ func TestOpenSearch(t *testing.T) {
 		reversed := slices.Concat(originals, releasedEvents(t))
 		slices.Reverse(reversed)
 		store(t, "ackproxy-audit-2", reversed...)
-		g.expect(t, `curl -s "$OPENSEARCH/ackproxy-audit-1/_search?q=ack.asked.type:reject+AND+ack.asked.first:1048" | jq -r '.hits.hits[]._source.actor.principal'`, `User:orders-svc`)
+		g.expect(t, `curl -s "$OPENSEARCH/ackproxy-audit-1/_search?q=ack.asked.type:reject+AND+ack.asked.first:1048" | jq -r '.hits.hits[]._source.actor.principal'`,
+			`User:orders-svc`)
 		g.expect(t, `curl -s "$OPENSEARCH/ackproxy-audit-1/_search?size=10000" | ackproxy audit verify -`, `(?m)^ok`)
 	})
 }

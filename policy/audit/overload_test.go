@@ -24,12 +24,14 @@ func startStalled(t testing.TB, cfg Config) (a *Auditor, resume func()) {
 		close(stalled)
 		<-resumed
 	})
+
 	cfg.TopicName = func(id codec.UUID) (string, bool) {
 		if id == stallID {
 			once()
 		}
 		return topicName(id)
 	}
+
 	a = start(t, cfg)
 	a.DeadLettered(policy.DeadLetterReport{Group: stallGroup, DeadLetter: policy.DeadLetter{TopicID: stallID}})
 	<-stalled
@@ -44,13 +46,20 @@ func TestFullQueue(t *testing.T) {
 	var v buffer
 	var said reports
 	reg := prometheus.NewRegistry()
-	a, resume := startStalled(t, Config{Sinks: []Sink{{Type: Writer, W: &v}}, QueueBytes: 50 << 10, Registerer: reg, OnError: said.add})
+
+	a, resume := startStalled(t, Config{
+		Sinks:      []Sink{{Type: Writer, W: &v}},
+		QueueBytes: 50 << 10,
+		Registerer: reg,
+		OnError:    said.add,
+	})
 
 	var wg sync.WaitGroup
 	for n := range observers {
 		wg.Go(func() {
 			for i := range each {
-				o := answered(share(t, orders(0, batch(int64(i), int64(i), 1)), orders(1, batch(0, 0, 1)), orders(1, batch(0, 0, 2))), row(ordersID, 0, 0))
+				o := answered(share(t, orders(0, batch(int64(i), int64(i), 1)), orders(1, batch(0, 0, 1)),
+					orders(1, batch(0, 0, 2))), row(ordersID, 0, 0))
 				o.Request.GroupID = fmt.Appendf(nil, "group-%d", n)
 				o.Request.CorrelationID = int32(i)
 				if i%10 == 0 {
@@ -60,11 +69,13 @@ func TestFullQueue(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	s := a.Stats()
 	if s.QueuedBytes > 50<<10 || s.Dropped == 0 || s.Queued == 0 {
 		t.Fatalf("stats after a stall: got %+v, want queued and dropped events, and at most 50 KiB queued", s)
 	}
+
 	resume()
 	stop(t, a)
 
@@ -80,13 +91,17 @@ func TestFullQueue(t *testing.T) {
 	if len(said.all) != 1 || !strings.Contains(said.String(), "queue was full") {
 		t.Errorf("reports: got %s, want one about the full queue", &said)
 	}
+
 	s = a.Stats()
 	if s.Queued != 0 || s.QueuedBytes != 0 || s.Dropped != lost["share.ack"]+lost["share.undecodable"] || gaps == 0 {
 		t.Errorf("final stats: got %+v and %d gaps, want an empty queue and all dropped events in gaps", s, gaps)
 	}
-	if got := metric(t, reg, "ackproxy_audit_events_total", "written", "audit"); got != float64(s.Written) || s.Written != uint64(len(v.lines())) {
-		t.Errorf("written events: got %v in the metric, %d in Stats and %d lines, want them equal", got, s.Written, len(v.lines()))
+	if got := metric(t, reg, "ackproxy_audit_events_total", "written", "audit"); got != float64(s.Written) ||
+		s.Written != uint64(len(v.lines())) {
+		t.Errorf("written events: got %v in the metric, %d in Stats and %d lines, want them equal",
+			got, s.Written, len(v.lines()))
 	}
+
 	if got := metric(t, reg, "ackproxy_audit_events_total", "dropped", "audit"); got != float64(s.Dropped) {
 		t.Errorf("%v events dropped in the metric, want %d", got, s.Dropped)
 	}
@@ -107,6 +122,7 @@ func count(t *testing.T, lines []string) (acks, bad uint64, lost map[string]uint
 		if e.Stream.Seq != uint64(i+1) {
 			t.Fatalf("line %d has sequence number %d, want them equal", i+1, e.Stream.Seq)
 		}
+
 		switch {
 		case e.Type == "share.ack":
 			acks++
@@ -122,6 +138,7 @@ func count(t *testing.T, lines []string) (acks, bad uint64, lost map[string]uint
 			}
 		}
 	}
+
 	return acks, bad, lost, gaps
 }
 
@@ -141,6 +158,7 @@ func TestGapInPlace(t *testing.T) {
 		seen = append(seen, o)
 		a.Observe(o)
 	}
+
 	kept := len(seen) - 16
 	resume()
 	v.wait(t, 2+kept+1) // the gap is written without waiting for another event
@@ -149,12 +167,15 @@ func TestGapInPlace(t *testing.T) {
 
 	lines := v.lines()
 	if kept == 0 || len(lines) != 2+kept+1+1+1 {
-		t.Fatalf("lines: got %d, want 5 more than the %d queued events (at least 1):\n%s", len(lines), kept, strings.Join(lines, "\n"))
+		t.Fatalf("lines: got %d, want 5 more than the %d queued events (at least 1):\n%s",
+			len(lines), kept, strings.Join(lines, "\n"))
 	}
+
 	e, err := ParseLine([]byte(lines[2+kept]))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := e.Control
 	if c == nil || c.Kind != "gap" || c.Reason != "queue_full" || c.Lost["share.ack"] != 16 || len(c.Lost) != 1 {
 		t.Fatalf("got %s, want a queue_full gap of 16 share.ack events", lines[2+kept])
@@ -163,12 +184,13 @@ func TestGapInPlace(t *testing.T) {
 		t.Errorf("gap: got %v to %v, want the times of the first and last dropped request", c.From, c.To)
 	}
 	if len(c.Groups) != 16 || c.GroupsTruncated || c.Groups[0] != string(seen[kept].Request.GroupID) {
-		t.Errorf("gap: got groups %q, truncated %v; want all 16, beginning with the first dropped request's", c.Groups, c.GroupsTruncated)
+		t.Errorf("gap: got groups %q, truncated %v; want all 16, beginning with the first dropped request's",
+			c.Groups, c.GroupsTruncated)
 	}
 }
 
-// TestLargeOutcome: a request that is larger than the queue is accepted if the queue is nearly empty, because its memory
-// is in use anyway. Other connections still have room.
+// TestLargeOutcome: a request that is larger than the queue is accepted if the queue is nearly empty, because its
+// memory is in use anyway. Other connections still have room.
 func TestLargeOutcome(t *testing.T) {
 	useNewEntries()
 	var v buffer
@@ -177,15 +199,19 @@ func TestLargeOutcome(t *testing.T) {
 	large.Request.Held = held(orders(0, batch(0, 0, 1)))
 	a.Observe(large)
 	a.Observe(large)
+
 	if s := a.Stats(); s.Dropped != 2 || s.QueuedBytes > 3000 { // a share.ack and a summary
 		t.Errorf("stats: got %+v, want 2 dropped and at most 3000 bytes queued", s)
 	}
+
 	other := share(t, orders(0, batch(0, 0, 1)))
 	other.Request.Conn.ID = "c-18"
 	a.Observe(other)
+
 	if s := a.Stats(); s.Dropped != 2 {
 		t.Errorf("stats after another connection's request: got %+v, want still 2 dropped", s)
 	}
+
 	resume()
 	stop(t, a)
 }

@@ -12,8 +12,13 @@ func TestStartTakesTheJournalOfItsSinks(t *testing.T) {
 	state, logs := t.TempDir(), t.TempDir()
 	var told reports
 	open := func(name string) *Auditor {
-		return opened(t, Config{StateDir: state, OnError: told.add, Sinks: []Sink{{Type: File, Path: filepath.Join(logs, name)}}})
+		return opened(t, Config{
+			StateDir: state,
+			OnError:  told.add,
+			Sinks:    []Sink{{Type: File, Path: filepath.Join(logs, name)}},
+		})
 	}
+
 	names := []string{"a", "b"}
 	running := []*Auditor{open("a"), open("b")}
 	for i, a := range running {
@@ -21,6 +26,7 @@ func TestStartTakesTheJournalOfItsSinks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, a := range running {
 		stop(t, a) // the open intent stays, as after a kill
 	}
@@ -29,11 +35,13 @@ func TestStartTakesTheJournalOfItsSinks(t *testing.T) {
 	told.wait(t, "is left for a proxy with these: file:"+filepath.Join(logs, "a"))
 	stop(t, open("b"))
 	stop(t, open("a"))
+
 	for i, name := range append(names, "stranger") {
 		text := strings.Join(fileLines(t, filepath.Join(logs, name)), "\n")
 		for j, a := range running {
-			if has := strings.Contains(text, `"recovered_from":"`+a.id); has != (i == j) {
-				t.Errorf("log %s has the acknowledgement of %s: got %v, want it only in that proxy's own log", name, names[j], has)
+			if has := strings.Contains(text, `"recovered_from":"`+a.streamID); has != (i == j) {
+				t.Errorf("log %s has the acknowledgement of %s: got %v, want it only in that proxy's own log",
+					name, names[j], has)
 			}
 		}
 	}
@@ -44,12 +52,15 @@ func TestCleanStopKeepsTheRoom(t *testing.T) {
 	t.Parallel()
 	cfg := Config{StateDir: t.TempDir(), Sinks: []Sink{{Type: Writer, W: new(buffer)}}}
 	stop(t, opened(t, cfg))
+
 	kept, err := os.Stat(filepath.Join(cfg.StateDir, "audit/audit/records.new"))
 	if err != nil || kept.Size() == 0 {
 		t.Fatalf("records.new after a clean stop: got %v, %v; want a file that is not empty", kept, err)
 	}
 	defer stop(t, opened(t, cfg))
-	if used, err := os.Stat(filepath.Join(cfg.StateDir, "audit/audit/records")); err != nil || !os.SameFile(kept, used) {
+
+	if used, err := os.Stat(filepath.Join(cfg.StateDir, "audit/audit/records")); err != nil ||
+		!os.SameFile(kept, used) {
 		t.Errorf("the journal does not reuse records.new; Stat error: %v", err)
 	}
 }

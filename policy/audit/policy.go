@@ -21,16 +21,22 @@ func OpenFiles(config []byte, cfg Config) (Further, error) {
 	if err != nil {
 		return Further{}, err
 	}
-	var mistakes []error
+
+	var errs []error
 	for i, s := range sinks {
 		if s.Type == Stdout {
-			mistakes = append(mistakes, &policy.ConfigError{
-				Key: fmt.Sprintf("sinks[%d].type", i), Problem: "a plugin cannot write to standard output", Hint: "write {type: file, path: …}"})
+			errs = append(errs, &policy.ConfigError{
+				Key:     fmt.Sprintf("sinks[%d].type", i),
+				Problem: "a plugin cannot write to standard output",
+				Hint:    "write {type: file, path: …}",
+			})
 		}
 	}
-	if len(mistakes) > 0 {
-		return Further{}, errors.Join(mistakes...)
+
+	if len(errs) > 0 {
+		return Further{}, errors.Join(errs...)
 	}
+
 	cfg.Sinks = sinks
 	a, err := New(cfg)
 	return Further{a}, err
@@ -44,4 +50,4 @@ func (f Further) Close() error {
 }
 
 // Dropped logs that n outcomes were lost before they reached this log.
-func (f Further) Dropped(n uint64) { f.Control("missed", Field{"outcomes", n}) }
+func (f Further) Dropped(n uint64) { f.Control("missed", Field{Name: "outcomes", Value: n}) }

@@ -13,29 +13,31 @@ import (
 // tailSize is enough for one whole line and one incomplete line.
 const tailSize = 2 * line.MaxLine
 
-// parseAndTrackLastLine parses the last complete line of a text, and records its sequence number. It returns nil if that line is no audit event.
-func (o *output) noteLastLine(text []byte) *Event {
+// parseAndTrackLastLine parses the last complete line of a text, and records its sequence number. It returns nil if
+// that line is no audit event.
+func (o *output) parseAndTrackLastLine(text []byte) *Event {
 	whole := text[:max(bytes.LastIndexByte(text, '\n'), 0)]
 	last := whole[bytes.LastIndexByte(whole, '\n')+1:]
 	e, err := ParseLine(envelope.Original(last)) // the previous run may have had either format
 	if err != nil || e.Stream.ID == "" {
 		return nil
 	}
-	o.lastLines[e.Stream.ID] = max(o.lastLines[e.Stream.ID], e.Stream.Seq)
+	o.lastSeqByStream[e.Stream.ID] = max(o.lastSeqByStream[e.Stream.ID], e.Stream.Seq)
 	return e
 }
 
-// resumeFile finds out how the previous run has ended its log. Lines in the backlog belong to that log: the file gets them
-// before the start line. The head says which run was the one before.
-func (o *output) resumeFile(s *storage) {
+// resumeFileAfterPreviousRun finds out how the previous run has ended its log. Lines in the backlog belong to that log:
+// the file gets them before the start line. The head says which run was the one before.
+func (o *output) resumeFileAfterPreviousRun(s *storage) {
 	predecessor := &s.previous
 	tail := o.file.Tail()
-	last := o.noteLastLine(tail)
+	last := o.parseAndTrackLastLine(tail)
 	if o.file.Shared() && last != nil && last.Stream.ID != predecessor.Stream { // that run may still be alive
 		last = nil
 	}
+
 	if backlog := o.config.Backlog; backlog != nil && backlog.Waiting() > 0 {
-		last = o.noteLastLine(backlog.Tail(tailSize))
+		last = o.parseAndTrackLastLine(backlog.Tail(tailSize))
 		waiting, _ := backlog.Peek(make([]byte, sink.WriteSize+line.MaxLine)) // the cursor reports damage
 		written := o.file.Resume(waiting)
 		if err := backlog.Discard(int64(written)); err != nil {
@@ -45,7 +47,7 @@ func (o *output) resumeFile(s *storage) {
 
 	o.previous = Previous{Sink: o.config.Name, Ended: Unknown, Torn: o.file.Torn()}
 	rotated := last == nil && tail != nil && len(tail) == 0
-	if rotated || last != nil && s.wroteAfter(last) {
+	if rotated || (last != nil && s.previousRunWroteAfter(last)) {
 		// Without this link, the lines of the run before could be gone without a trace.
 		if predecessor.Stream != "" {
 			o.previous.Stream = predecessor.Stream
@@ -53,9 +55,11 @@ func (o *output) resumeFile(s *storage) {
 		}
 		return
 	}
+
 	if last == nil {
 		return
 	}
+
 	o.previous.Stream = last.Stream.ID
 	o.previous.Seq = last.Stream.Seq
 	o.previous.Ended = CutOff
@@ -64,9 +68,10 @@ func (o *output) resumeFile(s *storage) {
 	}
 }
 
-// wroteAfter reports whether the run before has written lines that should follow the last one of a file. Then the file is an
-// older copy, or that run has written elsewhere, as below the mount point of a volume that was missing.
-func (s *storage) wroteAfter(last *Event) bool {
+// previousRunWroteAfter reports whether the run before has written lines that should follow the last one of a file.
+// Then the file is an older copy, or that run has written elsewhere, as below the mount point of a volume that was
+// missing.
+func (s *storage) previousRunWroteAfter(last *Event) bool {
 	run := &s.previous
 	switch {
 	case run.Stored.IsZero():
@@ -79,8 +84,9 @@ func (s *storage) wroteAfter(last *Event) bool {
 	return run.Stopped && last.Stream.Seq < run.Last() && journalIsEmpty
 }
 
-// previousRun says how the previous run has ended according to the head file, for a sink that cannot be read back.
-func previousRun(name string, run *journal.Run) Previous {
+// describePreviousRun says how the previous run has ended according to the head file, for a sink that cannot be read
+// back.
+func describePreviousRun(name string, run *journal.Run) Previous {
 	switch {
 	case run.Stream == "":
 		return Previous{Sink: name, Ended: Unknown}

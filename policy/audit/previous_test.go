@@ -20,15 +20,18 @@ func TestPrevious(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	ended := filepath.Join(dir, "ended.log")
+
 	a := start(t, Config{Sinks: []Sink{{Type: File, Path: ended}}})
 	for range 100 {
 		a.Observe(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 0)))
 	}
+
 	stop(t, a)
 	b, err := os.ReadFile(ended)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	whole := string(b)
 	lines := strings.SplitAfter(strings.TrimSuffix(whole, "\n"), "\n")
 	const id = "orders-7d9f/01020304"
@@ -36,9 +39,14 @@ func TestPrevious(t *testing.T) {
 		log  string
 		want Previous
 	}{
-		"ended":             {whole, Previous{Ended: Stopped, Stream: id, Seq: 102}},
-		"killed":            {strings.Join(lines[:50], ""), Previous{Ended: CutOff, Stream: id, Seq: 50}},
-		"killed in a line":  {strings.Join(lines[:50], "") + lines[50][:300], Previous{Ended: CutOff, Stream: id, Seq: 50, Torn: true}},
+		"ended":  {whole, Previous{Ended: Stopped, Stream: id, Seq: 102}},
+		"killed": {strings.Join(lines[:50], ""), Previous{Ended: CutOff, Stream: id, Seq: 50}},
+		"killed in a line": {strings.Join(lines[:50], "") + lines[50][:300], Previous{
+			Ended:  CutOff,
+			Stream: id,
+			Seq:    50,
+			Torn:   true,
+		}},
 		"behind the end":    {whole + lines[50][:300], Previous{Ended: CutOff, Stream: id, Seq: 102, Torn: true}},
 		"empty":             {"", Previous{Ended: Unknown}},
 		"only a part":       {lines[50][:300], Previous{Ended: Unknown, Torn: true}},
@@ -51,12 +59,14 @@ func TestPrevious(t *testing.T) {
 			if err := os.WriteFile(path, []byte(c.log), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			var other buffer
 			stop(t, start(t, Config{Sinks: []Sink{{Type: File, Path: path}, {Type: Writer, W: &other}}}))
 			e, err := ParseLine([]byte(other.lines()[0]))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			c.want.Sink = "file:" + path
 			if p := e.Control.Previous; len(p) != 1 || p[0] != c.want {
 				t.Errorf("previous run: got %+v, want %+v", p, c.want)
@@ -72,15 +82,18 @@ func TestPipe(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	sinks := []Sink{{Type: File, Path: path}}
 	if _, err := New(Config{Sinks: sinks}); err == nil || !strings.Contains(err.Error(), "this pipe has no reader") {
 		t.Fatal(err)
 	}
+
 	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	stop(t, start(t, Config{Sinks: sinks}))
 	line, err := bufio.NewReader(r).ReadString('\n')
 	if err != nil || !strings.Contains(line, `"previous":[{"sink":"file:`+path+`","ended":"unknown"}]`) {
@@ -96,18 +109,22 @@ func TestWrittenIsOnDisk(t *testing.T) {
 	for range 99 {
 		a.Observe(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 0)))
 	}
+
 	good.wait(t, 100)
 	settle(t, a)
 	written := func() float64 { return metric(t, reg, "ackproxy_audit_events_total", "written", "audit") }
 	testkit.Eventually(t, "the gauge to have the lines of one sink", func() bool {
 		return metric(t, reg, "ackproxy_audit_queue_bytes", "audit") == float64(len(good.String()))
 	})
+
 	if n := written(); n != 0 {
 		t.Errorf("events written while the disk is full: got %v, want 0", n)
 	}
+
 	d.make(-1)
 	stop(t, a)
-	if n, waits := written(), metric(t, reg, "ackproxy_audit_queue_bytes", "audit"); n != 101 || waits != 0 || len(d.lines()) != 101 {
+	if n, waits := written(),
+		metric(t, reg, "ackproxy_audit_queue_bytes", "audit"); n != 101 || waits != 0 || len(d.lines()) != 101 {
 		t.Errorf("got %v events written, %v bytes waiting and %d lines; want 101, 0 and 101", n, waits, len(d.lines()))
 	}
 }
@@ -120,11 +137,13 @@ func TestPreviousOnStdout(t *testing.T) {
 	stop(t, first)
 	linesOfFirst := len(out.lines())
 	stop(t, opened(t, cfg))
+
 	e, err := ParseLine([]byte(out.lines()[linesOfFirst]))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Previous{Sink: Stdout, Ended: Stopped, Stream: first.id, Seq: uint64(linesOfFirst)}
+
+	want := Previous{Sink: Stdout, Ended: Stopped, Stream: first.streamID, Seq: uint64(linesOfFirst)}
 	if got := e.Control.Previous; len(got) != 1 || got[0] != want {
 		t.Errorf("previous run: got %+v, want %+v", got, want)
 	}

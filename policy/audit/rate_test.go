@@ -31,6 +31,7 @@ func TestLongOutage(t *testing.T) {
 	acknowledge(t, a, n/2, n)
 	down.Store(false)
 	stop(t, a)
+
 	if got := accountOf(t, s.String(), stored(t, s, a)); len(got.offsets) != n || len(got.gaps) > 0 {
 		t.Errorf("offsets in the topic: got %d, want %d and no gap; %d lost", len(got.offsets), n, got.lost)
 	}
@@ -53,9 +54,11 @@ func TestCopyUnsent(t *testing.T) {
 	a.beginClosing()
 	out.wait(t, 1001)
 	giveUp(a)
+
 	got := accountOf(t, "", out.lines())
 	if got.acks != 1000 || len(got.offsets) != 1000 || got.offsets[9] != 0 || got.events[1000].Control.Kind != "stop" {
-		t.Errorf("copy: got %d events for %d offsets, want 1000 each, without offset 9, and then stop", got.acks, len(got.offsets))
+		t.Errorf("copy: got %d events for %d offsets, want 1000 each, without offset 9, and then stop",
+			got.acks, len(got.offsets))
 	}
 }
 
@@ -75,17 +78,22 @@ func TestMaxTotal(t *testing.T) {
 	const n, limit = 3000, 1 << 20
 	for compress, keepsAll := range map[string]bool{"none": false, "zstd": true} {
 		path := filepath.Join(t.TempDir(), "audit.jsonl")
-		a := opened(t, Config{Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxTotal: limit, Compress: compress}}}})
+		a := opened(t, Config{
+			Sinks: []Sink{{Type: File, Path: path, Rotate: &Rotate{MaxTotal: limit, Compress: compress}}},
+		})
 		acknowledge(t, a, 0, n)
 		stop(t, a)
+
 		files, _ := filepath.Glob(path + "*")
 		var total int64
 		for _, name := range files {
 			info, _ := os.Stat(name)
 			total += info.Size()
 		}
+
 		if total > limit || len(files) < 6 || keepsAll != (len(files) > 24) {
-			t.Errorf("%s: got %d bytes in %d files, want at most %d in at least 6 files (more than 24: %v)", compress, total, len(files), limit, keepsAll)
+			t.Errorf("%s: got %d bytes in %d files, want at most %d in at least 6 files (more than 24: %v)",
+				compress, total, len(files), limit, keepsAll)
 		}
 		if !keepsAll {
 			kept := accountOf(t, "", fileLines(t, files...)).offsets
@@ -101,13 +109,16 @@ func TestRateOfAFlood(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
 	const requests, partitions = 700, 8
-	refusedWith := func(code int16) func(*policy.Outcome) { return func(o *policy.Outcome) { o.Reply.ErrorCode = code } }
+	refusedWith := func(code int16) func(*policy.Outcome) {
+		return func(o *policy.Outcome) { o.Reply.ErrorCode = code }
+	}
 	unanswered := func(o *policy.Outcome) { o.Reply.State = policy.Lost }
 	eachRefused := func(o *policy.Outcome) {
 		for i := range int32(partitions) {
 			o.Reply.Partitions = append(o.Reply.Partitions, row(ordersID, i, 29))
 		}
 	}
+
 	for name, c := range map[string]struct {
 		answer                       func(*policy.Outcome)
 		memberFirst, probed, limited bool
@@ -130,14 +141,18 @@ func TestRateOfAFlood(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var out buffer
-			a := start(t, Config{Sinks: []Sink{{Type: Writer, W: &out}}, RequiresLogin: func() bool { return c.probed }, Digest: Digest{Every: time.Minute}})
+			a := start(t, Config{Sinks: []Sink{{Type: Writer, W: &out}}, RequiresLogin: func() bool {
+				return c.probed
+			}, Digest: Digest{Every: time.Minute}})
 			if c.memberFirst {
 				a.Observe(accept(t, 1))
 			}
+
 			var parts []part
 			for i := range int32(partitions) {
 				parts = append(parts, orders(i, batch(0, 0, 1)))
 			}
+
 			for i := range requests {
 				o := claimed(share(t, parts...))
 				o.Request.Conn.ID = fmt.Sprint("flood-", i)
@@ -148,6 +163,7 @@ func TestRateOfAFlood(t *testing.T) {
 					settle(t, a)
 				}
 			}
+
 			late := claimed(answered(share(t, parts...)))
 			late.Request.Conn.ID = "logged in"
 			late.Reply.ErrorCode = 122
@@ -163,8 +179,11 @@ func TestRateOfAFlood(t *testing.T) {
 					counted += e.Control.LostEvents()
 				}
 			}
-			if written+counted != requests*partitions || c.limited != (counted > 0) || a.Stats().Dropped > 0 || a.Stats().HeadSeq != uint64(len(lines)) {
-				t.Errorf("got %d written and %d suppressed, %+v; want %d in all, suppression=%v, and none dropped", written, counted, a.Stats(), requests*partitions, c.limited)
+
+			if written+counted != requests*partitions || c.limited != (counted > 0) || a.Stats().Dropped > 0 ||
+				a.Stats().HeadSeq != uint64(len(lines)) {
+				t.Errorf("got %d written and %d suppressed, %+v; want %d in all, suppression=%v, and none dropped",
+					written, counted, a.Stats(), requests*partitions, c.limited)
 			}
 			if !slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, `"logged in"`) }) {
 				t.Error("the flood hides the request of an authenticated client")
@@ -182,6 +201,7 @@ func TestFloodThatFillsTheQueueIsNoGap(t *testing.T) {
 	for range 300 {
 		a.Observe(junk)
 	}
+
 	resume()
 	stop(t, a)
 	if log := out.String(); strings.Contains(log, `"kind":"gap"`) || !strings.Contains(log, `"kind":"suppressed"`) {

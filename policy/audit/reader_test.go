@@ -20,6 +20,7 @@ func TestReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	r := NewReader(f)
 	types := make(map[string]int)
 	for {
@@ -30,15 +31,25 @@ func TestReader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		types[e.Type]++
 		if e.Request.Carrier == "share_fetch" && e.Verdict.State == "refused" {
-			if *e.Verdict.ErrorCode != 121 || e.Actor.MemberID != "m1" || *e.Actor.Claimed.ClientID != "orders-1" || *e.Target.BrokerID != 2 ||
-				*e.Verdict.ErrorMessage != "The record state is invalid. \"x\"\n" || *e.Time.TookMs != 6.624 || !e.Time.Request.Equal(noon) {
+			if *e.Verdict.ErrorCode != 121 || e.Actor.MemberID != "m1" || *e.Actor.Claimed.ClientID != "orders-1" ||
+				*e.Target.BrokerID != 2 ||
+				*e.Verdict.ErrorMessage != "The record state is invalid. \"x\"\n" || *e.Time.TookMs != 6.624 ||
+				!e.Time.Request.Equal(noon) {
 				t.Errorf("refused fetch: got %+v, want error 121 with its message, member m1, client orders-1, broker 2, 6.624 ms from noon", e)
 			}
 		}
 	}
-	for typ, want := range map[string]int{"share.ack": 8, "share.session": 1, "share.undecodable": 1, "admin.request": 1, "audit.control": 4} {
+
+	for typ, want := range map[string]int{
+		"share.ack":         8,
+		"share.session":     1,
+		"share.undecodable": 1,
+		"admin.request":     1,
+		"audit.control":     4,
+	} {
 		if types[typ] != want {
 			t.Errorf("%d events of type %s, want %d", types[typ], typ, want)
 		}
@@ -67,23 +78,52 @@ func TestReaderEdits(t *testing.T) {
 	o.Decision.Trail = failing(policy.FailForward)
 	o.Decision.Replies = []policy.ReplyEdit{{TopLevel: true, ErrorCode: 41}}
 	_, events := audit(t, o, four(t, 0))
-	common := []Action{{Action: "answer", Scope: "request", ErrorCode: 41, ErrorName: "NOT_CONTROLLER"}, {Action: "delay", ReplyMs: 1.5},
-		{Action: "close", At: "replied"}, {Name: "retry", Action: "failed", Error: "no answer within 50ms", Did: "forward", TookMs: 50}}
-	change := Action{Name: "retry", Action: "change", Ranges: []EditRange{{First: 20, Last: 22, From: "reject", To: "release"}}, Reason: "not poison"}
-	withhold := Action{Name: "dlq", Action: "withhold", Ranges: []EditRange{{First: 23, Last: 24, From: "reject", To: ""}}, Reason: "the dead letter is not durable"}
+	common := []Action{
+		{Action: "answer", Scope: "request", ErrorCode: 41, ErrorName: "NOT_CONTROLLER"},
+		{Action: "delay", ReplyMs: 1.5},
+		{Action: "close", At: "replied"},
+		{
+			Name:   "retry",
+			Action: "failed",
+			Error:  "no answer within 50ms",
+			Did:    "forward",
+			TookMs: 50,
+		},
+	}
+
+	change := Action{
+		Name:   "retry",
+		Action: "change",
+		Ranges: []EditRange{{First: 20, Last: 22, From: "reject", To: "release"}},
+		Reason: "not poison",
+	}
+
+	withhold := Action{
+		Name:   "dlq",
+		Action: "withhold",
+		Ranges: []EditRange{{First: 23, Last: 24, From: "reject", To: ""}},
+		Reason: "the dead letter is not durable",
+	}
+
 	for i, want := range []struct {
 		forwarded Forwarded
 		policy    []Action
 	}{
-		{Forwarded{Ranges: []Range{{First: 10, Last: 19, Type: "accept"}, {First: 20, Last: 22, Type: "release"}}}, append([]Action{change}, common...)},
+		{
+			Forwarded{Ranges: []Range{{First: 10, Last: 19, Type: "accept"}, {First: 20, Last: 22, Type: "release"}}},
+			append([]Action{change}, common...),
+		},
 		{Forwarded{Ranges: []Range{}}, append([]Action{withhold}, common...)},
 		{Forwarded{Same: true}, nil},
 	} {
-		if e := events[i]; !reflect.DeepEqual(e.Ack.Forwarded, want.forwarded) || !reflect.DeepEqual(e.Policy, want.policy) {
+		if e := events[i]; !reflect.DeepEqual(e.Ack.Forwarded, want.forwarded) ||
+			!reflect.DeepEqual(e.Policy, want.policy) {
 			t.Errorf("event %d: got forwarded %+v and policy %+v, want %+v", i, e.Ack.Forwarded, e.Policy, want)
 		}
 	}
-	if _, err := ParseLine([]byte(`{"ack":{"forwarded":"other"}}`)); err == nil || !strings.Contains(err.Error(), "forwarded") {
+
+	if _, err := ParseLine([]byte(`{"ack":{"forwarded":"other"}}`)); err == nil ||
+		!strings.Contains(err.Error(), "forwarded") {
 		t.Errorf("ParseLine: got %v, want an error about forwarded", err)
 	}
 }

@@ -21,6 +21,7 @@ func follow(t *testing.T, f *Follower) (seqs []uint64, missed uint64) {
 			}
 			seqs = append(seqs, e.Stream.Seq)
 		}
+
 		if len(lines) == 0 {
 			if more == nil {
 				return seqs, missed
@@ -38,6 +39,7 @@ func TestFollow(t *testing.T) {
 	a := start(t, Config{Sinks: []Sink{{Type: Writer, W: &out}}, RecentBytes: 20_000})
 	early := a.Follow()
 	defer early.Close()
+
 	o := answered(share(t, orders(4, batch(1040, 1047, 1))), row(ordersID, 4, 0))
 	const n = 100
 	for i := range n {
@@ -50,8 +52,10 @@ func TestFollow(t *testing.T) {
 			}
 		}
 	}
+
 	late := a.Follow()
 	defer late.Close()
+
 	stop(t, a)
 	all := out.lines()
 	for name, f := range map[string]*Follower{"early": early, "late": late} {
@@ -63,6 +67,7 @@ func TestFollow(t *testing.T) {
 			}
 			kept++
 		}
+
 		if len(seqs) != kept || seqs[len(seqs)-1] != uint64(len(all)) || !slices.IsSorted(seqs) {
 			t.Errorf("%s: %d lines %v, want the last %d of %d", name, len(seqs), seqs, kept, len(all))
 		}
@@ -83,16 +88,19 @@ func TestFollowWithoutSink(t *testing.T) {
 		a.Lapsed(&policy.Lapse{Delivery: d})
 		settle(t, a)
 	}
+
 	tell()
 	if a.Stats().HeadSeq != 0 {
 		t.Error("lines were written without a sink or a follower")
 	}
+
 	f := a.Follow()
 	tell()
 	lines, _, _ := f.Next()
 	if n := bytes.Count(lines, []byte("\n")); n != 3 {
 		t.Errorf("followed lines: got %d, want 3:\n%s", n, lines)
 	}
+
 	f.Close()
 	tell()
 	if s := a.Stats(); s.HeadSeq != 3 || s.Written != 0 || s.Dropped != 0 {

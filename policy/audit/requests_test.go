@@ -28,11 +28,14 @@ func TestRequestLines(t *testing.T) {
 			a.Counted(fetchCount("g", 29, true))
 			a.Counted(fetchCount("g", 0, true))
 		})
+
 		text := strings.Join(lines, "\n")
-		refused := strings.Contains(text, begin+`"error_code":29,"error_name":"TOPIC_AUTHORIZATION_FAILED","confirmed":true`)
+		refused := strings.Contains(text,
+			begin+`"error_code":29,"error_name":"TOPIC_AUTHORIZATION_FAILED","confirmed":true`)
 		empty := strings.Contains(text, begin+`"confirmed":true,"longest_ms":1000.000}`)
 		if refused != cfg.Requests || empty != (cfg.Requests && cfg.Acquisitions) {
-			t.Errorf("requests %v, acquisitions %v: want errors logged with requests, and empty fetches with both; got %s", cfg.Requests, cfg.Acquisitions, text)
+			t.Errorf("requests %v, acquisitions %v: want errors logged with requests, and empty fetches with both; got %s",
+				cfg.Requests, cfg.Acquisitions, text)
 		}
 	}
 }

@@ -14,9 +14,10 @@ import (
 // Sink is a destination for the lines. In the configuration, it is an object with these fields, or a text: stdout,
 // file:PATH, kafka:TOPIC or none.
 type Sink struct {
-	Type string    `yaml:"type" one:"stdout,file,kafka" help:"where to write: standard output, a file or a Kafka topic"`
-	Path string    `yaml:"path" expand:"path" help:"path of the file, for type file; events are appended, and a new file gets mode 0640"`
-	W    io.Writer // for the type Writer, in tests and in the demo; gets whole lines, in one call at a time, and is never closed
+	Type string `yaml:"type" one:"stdout,file,kafka" help:"where to write: standard output, a file or a Kafka topic"`
+	Path string `yaml:"path" expand:"path" help:"path of the file, for type file; events are appended, and a new file gets mode 0640"`
+	// for the type Writer, in tests and in the demo; gets whole lines, in one call at a time, and is never closed
+	W io.Writer
 
 	Rotate *Rotate `yaml:"rotate" help:"for type file: rotate, compress and expire the file; {} takes the defaults"`
 
@@ -42,12 +43,13 @@ func (s Sink) String() string {
 
 // UnmarshalText reads "stdout", "file:PATH", "kafka:TOPIC" or "none".
 func (s *Sink) UnmarshalText(b []byte) error {
-	kind, place, _ := strings.Cut(string(b), ":")
-	next := Sink{Type: kind, Path: place}
+	kind, destination, _ := strings.Cut(string(b), ":")
+	next := Sink{Type: kind, Path: destination}
 	if kind == Kafka {
-		next = Sink{Type: kind, Topic: place}
+		next = Sink{Type: kind, Topic: destination}
 	}
-	err := next.check()
+
+	err := next.checkFields()
 	if err == nil && (next.String() != string(b) || kind == Writer) {
 		err = settings.Bad("", "%q is no sink", b)
 	}
@@ -55,20 +57,21 @@ func (s *Sink) UnmarshalText(b []byte) error {
 		problem, _ := settings.Explain(err)
 		return settings.Bad("write stdout, file:PATH, kafka:TOPIC or none", "%s", problem)
 	}
+
 	*s = next
 	return nil
 }
 
 // Validate implements settings.Validator.
-func (s *Sink) Validate(m *settings.Mistakes, key string) {
-	s.noteWritten(m, key)
-	if err := s.check(); err != nil && !m.Has(key) {
+func (s *Sink) Validate(errs *settings.Mistakes, key string) {
+	s.recordExplicitCreateSettings(errs, key)
+	if err := s.checkFields(); err != nil && !errs.Has(key) {
 		problem, hint := settings.Explain(err)
-		m.Add(key, problem, hint)
+		errs.Add(key, problem, hint)
 	}
 }
 
-func (s *Sink) check() error {
+func (s *Sink) checkFields() error {
 	switch {
 	case s.Type == "":
 		return settings.Bad("write {type: stdout} or {type: file, path: …}", "the sink has no type")
@@ -81,26 +84,30 @@ func (s *Sink) check() error {
 	case s.Rotate != nil && s.Rotate.MaxTotal != 0 && s.Rotate.MaxTotal < 1<<20:
 		return settings.Bad("write a size such as 1GiB", "a log cannot be limited to less than 1MiB")
 	case s.Type == Kafka:
-		return s.checkKafka()
+		return s.checkKafkaFields()
 	case s.Topic != "" || s.Cluster != nil || s.Create != nil || s.Linger != 0 || s.FlushTimeout != 0:
-		return settings.Bad("remove them, or write type: kafka", "only a kafka sink has topic, cluster, create, linger and flush_timeout")
+		return settings.Bad("remove them, or write type: kafka",
+			"only a kafka sink has topic, cluster, create, linger and flush_timeout")
 	case s.Type == Writer && s.W == nil:
 		return settings.Bad("", "the sink has no writer")
 	case s.Type == None || s.Type == Writer:
 		return nil
 	}
+
 	return settings.Check(s, "type")
 }
 
-// CheckSinks checks a list of sinks without opening them. It joins all errors. Each is a *policy.ConfigError whose key is the index in the list, such as "[2]".
+// CheckSinks checks a list of sinks without opening them. It joins all errors. Each is a *policy.ConfigError whose key
+// is the index in the list, such as "[2]".
 func CheckSinks(sinks []Sink) error {
-	var wrong []error
+	var errs []error
 	taken := map[string]bool{}
 	for i, s := range sinks {
-		err := s.check()
-		if abs, bad := filepath.Abs(s.Path); s.Type == File && bad == nil {
+		err := s.checkFields()
+		if abs, absErr := filepath.Abs(s.Path); s.Type == File && absErr == nil {
 			s.Path = abs
 		}
+
 		switch {
 		case err != nil:
 		case s.Type == None && len(sinks) > 1:
@@ -108,12 +115,14 @@ func CheckSinks(sinks []Sink) error {
 		case s.Type != Writer && taken[s.String()]:
 			err = settings.Bad("give each sink its own destination", "two sinks write to %s", s)
 		}
+
 		taken[s.String()] = true
 		if err != nil {
-			wrong = append(wrong, settings.Below(fmt.Sprintf("[%d]", i), err))
+			errs = append(errs, settings.Below(fmt.Sprintf("[%d]", i), err))
 		}
 	}
-	return errors.Join(wrong...)
+
+	return errors.Join(errs...)
 }
 
 // LogConfig is the configuration of an additional audit log, which runs as a policy.
@@ -122,16 +131,16 @@ type LogConfig struct {
 }
 
 // Validate implements settings.Validator.
-func (c *LogConfig) Validate(m *settings.Mistakes, key string) {
-	if len(c.Sinks) == 0 && !m.Has(key) {
-		m.Add(key, "the audit log has no sink", "write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}]")
+func (c *LogConfig) Validate(errs *settings.Mistakes, key string) {
+	if len(c.Sinks) == 0 && !errs.Has(key) {
+		errs.Add(key, "the audit log has no sink", "write sinks: [{type: file, path: /var/log/ackproxy/more.jsonl}]")
 	}
 }
 
 // ReadConfig reads a LogConfig, and returns its sinks. Every validation error is reported as a *policy.ConfigError.
 func ReadConfig(config []byte) ([]Sink, error) {
-	c, m := settings.Read[LogConfig](config)
-	if err := m.Err(); err != nil {
+	c, errs := settings.Read[LogConfig](config)
+	if err := errs.Err(); err != nil {
 		return nil, err
 	}
 	return c.Sinks, nil

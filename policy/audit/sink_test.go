@@ -22,16 +22,19 @@ import (
 func TestParseSink(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]Sink{
-		"stdout": {Type: Stdout}, "none": {Type: None}, "file:/var/log/a.log": {Type: File, Path: "/var/log/a.log"}, "file:a:b": {Type: File, Path: "a:b"},
+		"stdout": {Type: Stdout}, "none": {Type: None}, "file:/var/log/a.log": {Type: File, Path: "/var/log/a.log"},
+		"file:a:b": {Type: File, Path: "a:b"},
 	} {
 		var got Sink
 		if err := got.UnmarshalText([]byte(in)); err != nil || got != want || got.String() != in {
 			t.Errorf("UnmarshalText(%s): got %+v, %v; want %+v", in, got, err, want)
 		}
 	}
+
 	for _, in := range []string{"", "file", "file:", "stdout:", "none:x", "kafka", "writer", "/var/log/a.log"} {
 		var got Sink
-		if err := got.UnmarshalText([]byte(in)); err == nil || !strings.Contains(err.Error(), "write stdout, file:PATH, kafka:TOPIC or none") {
+		if err := got.UnmarshalText([]byte(in)); err == nil ||
+			!strings.Contains(err.Error(), "write stdout, file:PATH, kafka:TOPIC or none") {
 			t.Errorf("UnmarshalText(%q): got %+v, %v; want an error that lists the valid forms", in, got, err)
 		}
 	}
@@ -48,7 +51,10 @@ func TestCheckSinks(t *testing.T) {
 		{[]Sink{{Type: Stdout}, {Type: File, Path: "a"}, {Type: File, Path: "b"}}, nil},
 		{[]Sink{{Type: File, Path: "a"}, {Type: File, Path: "./x/../a"}}, []string{"two sinks write to"}},
 		{[]Sink{{Type: Stdout}, {Type: Stdout}}, []string{"two sinks write to"}},
-		{[]Sink{{Type: None}, {Type: File}, {Type: "kafka"}, {Type: Writer}}, []string{"cannot be combined", "no path", "no topic", "no writer"}},
+		{
+			[]Sink{{Type: None}, {Type: File}, {Type: "kafka"}, {Type: Writer}},
+			[]string{"cannot be combined", "no path", "no topic", "no writer"},
+		},
 	} {
 		err := CheckSinks(c.sinks)
 		if (err == nil) != (c.want == nil) {
@@ -72,6 +78,7 @@ func TestFile(t *testing.T) {
 		for range 10 {
 			a.Observe(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 0)))
 		}
+
 		stop(t, a)
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -81,11 +88,14 @@ func TestFile(t *testing.T) {
 			t.Errorf("round %d: %d lines, want %d", round, got, want)
 		}
 	}
+
 	info, err := os.Stat(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := info.Mode().Perm(); runtime.GOOS != "windows" && (m&^0o640 != 0 || m&0o600 != 0o600) { // the umask may remove some permissions
+
+	// the umask may remove some permissions
+	if m := info.Mode().Perm(); runtime.GOOS != "windows" && (m&^0o640 != 0 || m&0o600 != 0o600) {
 		t.Errorf("file mode: got %v, want 0640 or 0600", m)
 	}
 }
@@ -96,12 +106,15 @@ func TestOneWriter(t *testing.T) {
 	dir := t.TempDir()
 	path, link := filepath.Join(dir, "audit.log"), filepath.Join(dir, "link.log")
 	a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}}})
+
 	if err := os.Symlink(path, link); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := New(Config{Sinks: []Sink{{Type: File, Path: link}}}); err == nil || !strings.Contains(err.Error(), "two writers") {
+	if _, err := New(Config{Sinks: []Sink{{Type: File, Path: link}}}); err == nil ||
+		!strings.Contains(err.Error(), "two writers") {
 		t.Errorf("second writer: got %v, want an error about two writers", err)
 	}
+
 	stop(t, a)
 	stop(t, start(t, Config{Sinks: []Sink{{Type: File, Path: link}}}))
 }
@@ -129,11 +142,13 @@ type disk struct {
 func (d *disk) Write(p []byte) (int, error) {
 	d.room.Lock()
 	defer d.room.Unlock()
+
 	n := len(p)
 	if d.free >= 0 {
 		n = min(n, d.free)
 		d.free -= n
 	}
+
 	d.writes = append(d.writes, bytes.Clone(p))
 	d.buffer.Write(p[:n])
 	if n < len(p) {
@@ -156,10 +171,14 @@ func TestReopen(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	path, moved, last := filepath.Join(dir, "audit.log"), filepath.Join(dir, "audit.log.1"), filepath.Join(dir, "audit.log.2")
+
+	path, moved, last := filepath.Join(dir, "audit.log"), filepath.Join(dir, "audit.log.1"),
+		filepath.Join(dir, "audit.log.2")
 	other := &buffer{}
 	reports := make(chan error, 10)
-	a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}, {Type: Writer, W: other}}, OnError: func(err error) { reports <- err }})
+	a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}, {Type: Writer, W: other}}, OnError: func(err error) {
+		reports <- err
+	}})
 	n := 1 // the start event
 	observe := func() {
 		for range 1000 {
@@ -167,11 +186,13 @@ func TestReopen(t *testing.T) {
 		}
 		n += 1000
 	}
+
 	rename := func(from, to string) {
 		if err := os.Rename(from, to); err != nil {
 			t.Error(err)
 		}
 	}
+
 	observe()
 	a.Reopen() // no file was renamed
 	observe()
@@ -187,19 +208,23 @@ func TestReopen(t *testing.T) {
 	a.Reopen()
 	observe()
 	stop(t, a)
+
 	if err := <-reports; !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), path) {
 		t.Error(err)
 	}
+
 	next := uint64(1)
 	for file, want := range map[string]int{moved: 3001, last: 2001} {
 		b, err := os.ReadFile(strings.Replace(file, dir, dir+".gone", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		lines := strings.SplitAfter(strings.TrimSuffix(string(b), "\n"), "\n")
 		if len(lines) != want {
 			t.Errorf("%s: %d lines, want %d", file, len(lines), want)
 		}
+
 		for i, l := range lines {
 			e, err := ParseLine([]byte(strings.TrimSuffix(l, "\n")))
 			if err != nil {
@@ -214,6 +239,7 @@ func TestReopen(t *testing.T) {
 			next++
 		}
 	}
+
 	if got := len(other.lines()); got != n+1 {
 		t.Errorf("the other sink has %d lines, want %d", got, n+1)
 	}
@@ -230,11 +256,13 @@ func TestTornFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	observe := func(a *Auditor) { a.Observe(answered(share(t, orders(0, batch(0, 0, 1))), row(ordersID, 0, 0))) }
 	tear()
 	a := start(t, Config{Sinks: []Sink{{Type: File, Path: path}}})
 	observe(a)
 	settle(t, a)
+
 	if err := os.Rename(path, moved); err != nil {
 		t.Fatal(err)
 	}
@@ -244,14 +272,20 @@ func TestTornFile(t *testing.T) {
 	if err := os.Rename(path+".new", path); err != nil {
 		t.Fatal(err)
 	}
+
 	a.Reopen()
 	observe(a)
 	stop(t, a)
-	for file, want := range map[string][]string{moved: {torn, "start", "share.ack"}, path: {torn, "share.ack", "stop"}} {
+
+	for file, want := range map[string][]string{
+		moved: {torn, "start", "share.ack"},
+		path:  {torn, "share.ack", "stop"},
+	} {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []string
 		for _, l := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
 			e, err := ParseLine([]byte(l))
@@ -264,6 +298,7 @@ func TestTornFile(t *testing.T) {
 				got = append(got, e.Type)
 			}
 		}
+
 		if !slices.Equal(got, want) {
 			t.Errorf("%s has %q, want %q", file, got, want)
 		}
@@ -280,7 +315,8 @@ func TestDiskFull(t *testing.T) {
 	a := begin(t, Config{
 		Sinks: []Sink{{Type: Writer, W: d}, {Type: Writer, W: good}}, QueueBytes: 4 << 20,
 		OnError: func(err error) { mu.Lock(); defer mu.Unlock(); reports = append(reports, err) },
-	}, seams{now: time.Now, random: fixed().random})
+	}, testHooks{now: time.Now, random: fixed().random})
+
 	const n = 3000
 	began := time.Now()
 	for i := range n {
@@ -291,11 +327,13 @@ func TestDiskFull(t *testing.T) {
 			good.wait(t, i+2)
 		}
 	}
+
 	good.wait(t, n+1)
 	settle(t, a)
 	if s := a.Stats(); s.Held == 0 || s.Dropped == 0 || s.Written+s.Held+s.Dropped != n+1 {
 		t.Errorf("stats while the disk is full: got %+v, want held and dropped events, and %d in all", s, n+1)
 	}
+
 	d.make(-1)
 	good.wait(t, n+2) // until the gap event is written
 	stop(t, a)
@@ -303,20 +341,25 @@ func TestDiskFull(t *testing.T) {
 	if got := len(good.lines()); got != n+3 {
 		t.Errorf("lines in the working sink: got %d, want %d", got, n+3)
 	}
+
 	next, acks, gaps, lost := uint64(1), uint64(0), 0, uint64(0)
 	for _, l := range d.lines() {
 		e, err := ParseLine([]byte(l))
 		if err != nil {
 			t.Fatalf("a torn line: %v", err)
 		}
+
 		if c := e.Control; c != nil && c.Kind == "gap" {
 			gaps++
 			lost = c.Lost["share.ack"]
-			if c.Reason != "sink_error" || c.Sink != "writer" || c.FirstSeq != next || lost != c.LastSeq-c.FirstSeq+1 || !c.GroupsTruncated {
-				t.Errorf("gap after line %d: got %s, want a sink_error of writer for the lines that follow, with truncated groups", next-1, l)
+			if c.Reason != "sink_error" || c.Sink != "writer" || c.FirstSeq != next || lost != c.LastSeq-c.FirstSeq+1 ||
+				!c.GroupsTruncated {
+				t.Errorf("gap after line %d: got %s, want a sink_error of writer for the lines that follow, with truncated groups",
+					next-1, l)
 			}
 			next = c.LastSeq + 1
 		}
+
 		if e.Type == "share.ack" {
 			acks++
 		}
@@ -325,20 +368,26 @@ func TestDiskFull(t *testing.T) {
 		}
 		next++
 	}
+
 	if gaps != 1 || acks+lost != n {
 		t.Errorf("got %d gaps, %d written and %d lost; want 1 gap and %d events in all", gaps, acks, lost, n)
 	}
+
 	for i, w := range d.writes {
 		if w[len(w)-1] != '\n' {
 			t.Errorf("write %d does not end on a line end", i)
 		}
 	}
+
 	reminders := int(time.Since(began) / (10 * time.Second)) // the failure is reported again while it lasts
-	if len(reports) < 2 || len(reports) > 2+reminders || !errors.Is(reports[0], syscall.ENOSPC) || strings.Contains(reports[0].Error(), "(0 bytes") {
+	if len(reports) < 2 || len(reports) > 2+reminders || !errors.Is(reports[0], syscall.ENOSPC) ||
+		strings.Contains(reports[0].Error(), "(0 bytes") {
 		t.Fatalf("reports: %v; want the full disk, at most %d reminders, and the recovery", reports, reminders)
 	}
+
 	recovery := reports[len(reports)-1]
-	if !errors.Is(recovery, ErrHandled) || !strings.Contains(recovery.Error(), fmt.Sprintf("works again, and its backlog is empty (%d events lost", lost)) {
+	if !errors.Is(recovery, ErrHandled) || !strings.Contains(recovery.Error(),
+		fmt.Sprintf("works again, and its backlog is empty (%d events lost", lost)) {
 		t.Errorf("last report: got %v, want a handled recovery with %d events lost", recovery, lost)
 	}
 }
@@ -351,6 +400,7 @@ func TestDiskStaysFull(t *testing.T) {
 	a.Observe(share(t, orders(0, batch(0, 0, 1))))
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
+
 	if err := a.Close(ctx); !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "3 events not written") {
 		t.Errorf("Close: got %v, want ENOSPC with 3 events not written", err)
 	}
@@ -367,13 +417,16 @@ func TestWholeLines(t *testing.T) {
 	for i := range int64(2000) {
 		a.Observe(share(t, orders(0, batch(i, i, 1))))
 	}
+
 	var many []policy.PartitionResult
 	long := share(t, orders(0, randomAlternating(30000)))
 	a.Observe(answered(long, many...))
 	stop(t, a)
+
 	for i, w := range d.writes {
 		if w[len(w)-1] != '\n' || len(w) > 256<<10 {
-			t.Errorf("write %d has %d bytes and ends in %q, want whole lines of at most 256 KiB", i, len(w), w[len(w)-1])
+			t.Errorf("write %d has %d bytes and ends in %q, want whole lines of at most 256 KiB",
+				i, len(w), w[len(w)-1])
 		}
 	}
 }

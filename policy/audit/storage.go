@@ -26,47 +26,57 @@ type storage struct {
 	offeredHead *journal.Head // nil if head is
 	offered     journal.Run   // the run that offeredHead contained at startup
 
-	intents  bool
-	required bool // what cannot be journalled is withheld
-	broken   bool // intents are wanted, but the journal could not be opened
-	report   func(error)
+	writesIntents      bool
+	intentsRequired    bool // what cannot be journalled is withheld
+	journalUnavailable bool // intents are wanted, but the journal could not be opened
+	report             func(error)
 }
 
 // openStorage opens what the configuration needs. Unless intents are required, the log goes on without a journal that
 // cannot be opened.
-func openStorage(cfg Config, r *reporter) (*storage, error) {
+func openStorage(cfg Config, r *errorReporter) (*storage, error) {
 	mode := cfg.Journal.Intents
-	s := &storage{required: mode == IntentsRequired, leftovers: new(journal.Leftovers), report: journalReport(r.throttled)}
+	s := &storage{
+		intentsRequired: mode == IntentsRequired,
+		leftovers:       new(journal.Leftovers),
+		report:          withJournalErrorPrefix(r.reportThrottled),
+	}
+
 	switch {
 	case len(cfg.Sinks) == 0:
 		return s, nil
 	case !slices.Contains([]string{"", IntentsBestEffort, IntentsRequired, IntentsOff}, mode):
 		return nil, fmt.Errorf("audit journal: intents is %q (write best_effort, required or off)", mode)
-	case cfg.StateDir == "" && s.required:
+	case cfg.StateDir == "" && s.intentsRequired:
 		return nil, errors.New("audit journal: intents are required, but there is no state.dir")
 	case cfg.StateDir == "":
 		return s, nil
 	}
 
 	name := strings.ReplaceAll(url.PathEscape(cfg.Name), ".", "%2E")
-	dir := journal.NewDir(filepath.Join(cfg.StateDir, "audit", name), journalReport(func(err error) { r.throttled(handled{err}) }))
-	dir.Owner = journalOwner(cfg)
-	err := s.open(dir, cfg)
+	dir := journal.NewDir(filepath.Join(cfg.StateDir, "audit", name), withJournalErrorPrefix(func(err error) {
+		r.reportThrottled(handledError{err})
+	}))
+	dir.Owner = newJournalOwner(cfg)
+
+	err := s.openDirAndReadLeftovers(dir, cfg)
 	if err == nil {
 		s.dir = dir
-		s.intents = mode != IntentsOff
+		s.writesIntents = mode != IntentsOff
 		return s, nil
 	}
+
 	err = errors.Join(err, dir.Close())
-	if s.required {
+	if s.intentsRequired {
 		return nil, fmt.Errorf("audit journal: %w", err)
 	}
+
 	s.report(fmt.Errorf("%w; the audit log continues without a journal, so a crash loses its last events", err))
-	return &storage{broken: mode != IntentsOff, leftovers: new(journal.Leftovers), report: s.report}, nil
+	return &storage{journalUnavailable: mode != IntentsOff, leftovers: new(journal.Leftovers), report: s.report}, nil
 }
 
-// journalOwner describes the sinks, so that the next start with them finds their journal.
-func journalOwner(cfg Config) (owner journal.Owner) {
+// newJournalOwner describes the sinks, so that the next start with them finds their journal.
+func newJournalOwner(cfg Config) (owner journal.Owner) {
 	owner.StateDir, _ = filepath.Abs(cfg.StateDir) // without a working directory, nothing relative can be opened either
 	for _, s := range cfg.Sinks {
 		switch {
@@ -79,31 +89,36 @@ func journalOwner(cfg Config) (owner journal.Owner) {
 		}
 		owner.Sinks = append(owner.Sinks, s.String())
 	}
+
 	slices.Sort(owner.Sinks)
 	return owner
 }
 
-func journalReport(report func(error)) func(error) {
+func withJournalErrorPrefix(report func(error)) func(error) {
 	return func(err error) { report(fmt.Errorf("audit journal: %w", err)) }
 }
 
-func (s *storage) open(dir *journal.Dir, cfg Config) (err error) {
+func (s *storage) openDirAndReadLeftovers(dir *journal.Dir, cfg Config) (err error) {
 	off := cfg.Journal.Intents == IntentsOff
 	if off && !slices.ContainsFunc(cfg.Sinks, func(s Sink) bool { return s.Type == Kafka }) {
 		dir.OpenUnfinished() // otherwise it is created when a sink falls behind
 	} else {
 		err = dir.Open()
 	}
-	if _, newer := errors.AsType[*journal.VersionError](err); newer || err != nil && s.required {
+
+	if _, newer := errors.AsType[*journal.VersionError](err); newer || (err != nil && s.intentsRequired) {
 		return err
 	} else if err != nil { // a full disk may have room later
-		s.report(fmt.Errorf("%w; the audit log continues without a journal until that is repaired, so a crash loses its last events", err))
+		s.report(fmt.Errorf(
+			"%w; the audit log continues without a journal until that is repaired, so a crash loses its last events",
+			err))
 	}
-	s.leftovers, err = dir.Leftovers()
+
+	s.leftovers, err = dir.ReadLeftovers()
 	if err == nil && !off && cfg.Digest.Every > 0 {
 		var offeredErr error
-		s.head, s.previous, err = dir.Head()
-		s.offeredHead, s.offered, offeredErr = dir.Offered()
+		s.head, s.previous, err = dir.OpenHead()
+		s.offeredHead, s.offered, offeredErr = dir.OpenOffered()
 		err = errors.Join(err, offeredErr)
 	}
 	return err
@@ -112,11 +127,16 @@ func (s *storage) open(dir *journal.Dir, cfg Config) (err error) {
 // openJournal returns the journal, with the records that the previous run has left.
 func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now time.Time) (*journal.Journal, error) {
 	j, err := journal.New(journal.Config{
-		Dir: s.dir, Stream: stream, Intents: s.intents, FileBytes: cfg.Journal.MaxBytes / 4, MemoryBytes: cfg.QueueBytes,
-		Recovered: recoveredRecords(s.leftovers, outputs, now),
+		Dir:         s.dir,
+		Stream:      stream,
+		Intents:     s.writesIntents,
+		FileBytes:   cfg.Journal.MaxBytes / 4,
+		MemoryBytes: cfg.QueueBytes,
+		Recovered:   collectRecoveredRecords(s.leftovers, outputs, now),
 	})
+
 	s.leftovers = nil
-	if err != nil && s.required {
+	if err != nil && s.intentsRequired {
 		return j, fmt.Errorf("audit journal: %w", err)
 	}
 	if err != nil && s.dir.IsOpen() { // otherwise openDirAndReadLeftovers has reported it
@@ -125,22 +145,29 @@ func (s *storage) openJournal(cfg Config, stream string, outputs []*output, now 
 	return j, nil
 }
 
-// recoveredRecords returns the records whose lines the previous run has not brought to every sink.
-func recoveredRecords(l *journal.Leftovers, outputs []*output, now time.Time) (records [][]byte) {
+// collectRecoveredRecords returns the records whose lines the previous run has not brought to every sink.
+func collectRecoveredRecords(l *journal.Leftovers, outputs []*output, now time.Time) (records [][]byte) {
 	written := uint64(math.MaxUint64) // the sinks may have more than the journal has recorded
 	for _, o := range outputs {
-		written = min(written, o.lastLines[l.Stream])
+		written = min(written, o.lastSeqByStream[l.Stream])
 	}
+
 	for _, lines := range l.Intents {
-		records = append(records, record.AppendLines(nil, lines))
+		records = append(records, record.AppendLegacyLines(nil, lines))
 	}
+
 	for _, left := range l.Records {
-		if left.Line == 0 || left.Line > written {
+		if left.LastSeq == 0 || left.LastSeq > written {
 			records = append(records, record.AppendOrigin(left.Record, l.Stream))
 		}
 	}
+
 	if l.Unsaved.Events > 0 {
-		gap := tally.Gap{Reason: tally.JournalFull, Tally: tally.Tally{From: l.Unsaved.From, To: l.Unsaved.To, MoreGroups: true}}
+		gap := tally.Gap{Reason: tally.JournalFull, Tally: tally.Tally{
+			From:       l.Unsaved.From,
+			To:         l.Unsaved.To,
+			MoreGroups: true,
+		}}
 		gap.Counts[tally.Ack] = l.Unsaved.Events
 		records = append(records, record.AppendOrigin(record.AppendGap(nil, &gap, now), l.Stream))
 	}

@@ -40,13 +40,14 @@ type Digest struct {
 
 // Check returns an error, a *policy.ConfigError, if the key cannot be used.
 func (d Digest) Check() error {
-	if _, err := d.key(); err != nil {
-		return settings.Below("key_file", settings.Bad("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v", err))
+	if _, err := d.loadSigningKey(); err != nil {
+		return settings.Below("key_file",
+			settings.Bad("create a key with openssl genpkey -algorithm ed25519, or remove the setting", "%v", err))
 	}
 	return nil
 }
 
-func (d Digest) key() (ed25519.PrivateKey, error) {
+func (d Digest) loadSigningKey() (ed25519.PrivateKey, error) {
 	switch {
 	case d.KeyFile == "":
 		return nil, nil

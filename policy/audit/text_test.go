@@ -14,8 +14,10 @@ import (
 func TestErrorNames(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[int16]string{
-		-1: "UNKNOWN_SERVER_ERROR", 0: "NONE", 6: "NOT_LEADER_OR_FOLLOWER", 42: "INVALID_REQUEST", 100: "UNKNOWN_TOPIC_ID",
-		121: "INVALID_RECORD_STATE", 133: "SHARE_SESSION_LIMIT_REACHED", 254: "", 255: "", 30000: "", -2: "", math.MinInt16: "",
+		-1: "UNKNOWN_SERVER_ERROR", 0: "NONE", 6: "NOT_LEADER_OR_FOLLOWER", 42: "INVALID_REQUEST",
+		100: "UNKNOWN_TOPIC_ID",
+		121: "INVALID_RECORD_STATE", 133: "SHARE_SESSION_LIMIT_REACHED", 254: "", 255: "", 30000: "", -2: "",
+		math.MinInt16: "",
 	} {
 		if got := ErrorName(code); got != want {
 			t.Errorf("ErrorName(%d): got %q, want %q", code, got, want)
@@ -27,8 +29,10 @@ func TestErrorNames(t *testing.T) {
 // what was sent.
 func FuzzLine(f *testing.F) {
 	f.Add([]byte("orders"), []byte("orders-1"), []byte("m1"), "message", "reason", int64(0), int64(9), []byte{1})
-	f.Add([]byte("\xff\x00\""), []byte("\\\n"), []byte("\u2028"), "\xc3", "\x1b[2J", int64(math.MinInt64), int64(math.MaxInt64), []byte{1})
-	f.Add([]byte{}, []byte(nil), bytes.Repeat([]byte{1}, 9000), strings.Repeat("\"", 9000), "", int64(1<<53+1), int64(0), bytes.Repeat([]byte{200}, 300))
+	f.Add([]byte("\xff\x00\""), []byte("\\\n"), []byte("\u2028"), "\xc3", "\x1b[2J", int64(math.MinInt64),
+		int64(math.MaxInt64), []byte{1})
+	f.Add([]byte{}, []byte(nil), bytes.Repeat([]byte{1}, 9000), strings.Repeat("\"", 9000), "", int64(1<<53+1),
+		int64(0), bytes.Repeat([]byte{200}, 300))
 	f.Fuzz(func(t *testing.T, group, client, member []byte, message, reason string, first, last int64, types []byte) {
 		o := share(t, orders(4))
 		b := batch(first, last)
@@ -47,10 +51,12 @@ func FuzzLine(f *testing.F) {
 				t.Fatalf("not a line of JSON: %q", l)
 			}
 		}
+
 		if len(events) < 3 {
 			t.Fatalf("events: got %d, want at least 3", len(events))
 		}
-		if want := strings.ToValidUTF8(string(group), ""); len(group) < 50 && want == string(group) && events[0].Target.Group != want {
+		if want := strings.ToValidUTF8(string(group), ""); len(group) < 50 && want == string(group) &&
+			events[0].Target.Group != want {
 			t.Errorf("group %q, want %q", events[0].Target.Group, want)
 		}
 		if r := events[0].Ack.Asked[0]; first > last && (int64(r.First) != first || int64(r.Last) != last) {

@@ -8,19 +8,22 @@ import (
 
 const undecidedNote = "the proxy was killed while a policy decided; what the policy had done, such as writing a dead letter, is not known"
 
-// Deciding writes a request to the journal while a policy waits. If the process is killed before Intend or Observe gets the
-// outcome, the next run logs that the request was not sent. proxy.Server calls it for an Auditor among its observers.
+// Deciding writes a request to the journal while a policy waits. If the process is killed before Intend or Observe gets
+// the outcome, the next run logs that the request was not sent. proxy.Server calls it for an Auditor among its
+// observers.
 func (a *Auditor) Deciding(o *policy.Outcome) {
-	if !a.storage.intents {
+	if !a.storage.writesIntents {
 		return
 	}
+
 	killed := policy.Outcome{
 		Decision: &policy.Decision{Close: policy.CloseBefore, Gone: true},
 		Reply:    policy.Reply{State: policy.Lost, Received: o.Request.Received},
 		Note:     undecidedNote,
 	}
-	e := journal.NewEntry(ownerOf(o))
-	e.Data = record.AppendRequest(e.Data, o, a.lookup)
-	e.Data = record.AppendAnswer(e.Data, &killed)
-	a.journal.SaveUndecided(o, e)
+
+	entry := journal.NewEntry(quotaOwnerForOutcome(o))
+	entry.Data = record.AppendRequest(entry.Data, o, a.lookup)
+	entry.Data = record.AppendResponse(entry.Data, &killed)
+	a.journal.SaveUndecided(o, entry)
 }

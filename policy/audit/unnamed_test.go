@@ -38,6 +38,7 @@ func startLateName(t *testing.T) *lateName {
 		},
 		ExpectsTopicName: func(codec.UUID) bool { return !l.refused.Load() },
 	}, clock)
+
 	t.Cleanup(func() { stop(t, l.Auditor) })
 	return l
 }
@@ -67,9 +68,11 @@ func (l *lateName) want(t *testing.T, want ...string) {
 			t.Fatal(err)
 		}
 		if e.Control == nil {
-			got = append(got, strings.TrimSpace(fmt.Sprint(e.Type, " ", *e.Actor.Claimed.ClientID, " ", e.Target.Topic)))
+			got = append(got,
+				strings.TrimSpace(fmt.Sprint(e.Type, " ", *e.Actor.Claimed.ClientID, " ", e.Target.Topic)))
 		}
 	}
+
 	if !slices.Equal(got, want) {
 		t.Fatalf("events: got %q, want %q", got, want)
 	}
@@ -79,25 +82,37 @@ func (l *lateName) want(t *testing.T, want ...string) {
 func TestLinesWaitForTheName(t *testing.T) {
 	t.Parallel()
 	l := startLateName(t)
-	l.Delivered(&policy.Delivery{Client: &policy.Client{Conn: testConn(), ClientID: "c-17"}, Group: "orders", Member: "m1", TopicID: otherID,
-		Acquired: []policy.Acquisition{acquired(1, 1, 1)}})
+	l.Delivered(&policy.Delivery{
+		Client:   &policy.Client{Conn: testConn(), ClientID: "c-17"},
+		Group:    "orders",
+		Member:   "m1",
+		TopicID:  otherID,
+		Acquired: []policy.Acquisition{acquired(1, 1, 1)},
+	})
+
 	l.ack(t, "c-17", otherID, 0)
 	l.ack(t, "c-17", ordersID, 0)
 	l.ack(t, "c-18", ordersID, 0)
 	l.want(t, "share.ack c-18 orders.v1")
+
 	if queued := l.Stats().Queued; queued < 3 {
 		t.Errorf("queued events: got %d, want at least 3", queued)
 	}
+
 	l.known.Store(true)
-	l.want(t, "share.ack c-18 orders.v1", "share.acquire c-17 refunds", "share.ack c-17 refunds", "share.ack c-17 orders.v1")
+	l.want(t, "share.ack c-18 orders.v1", "share.acquire c-17 refunds", "share.ack c-17 refunds",
+		"share.ack c-17 orders.v1")
 	settle(t, l.Auditor)
+
 	families, err := l.metrics.Gather()
-	if text := fmt.Sprint(families); err != nil || strings.Contains(text, "_unknown") || !strings.Contains(text, "refunds") {
+	if text := fmt.Sprint(families); err != nil || strings.Contains(text, "_unknown") ||
+		!strings.Contains(text, "refunds") {
 		t.Errorf("want metrics for topic refunds and none for _unknown, got error %v and\n%s", err, text)
 	}
 }
 
-// An acknowledgement in a session that a restart has ended gets its name from the next session. It delays no other line.
+// An acknowledgement in a session that a restart has ended gets its name from the next session. It delays no other
+// line.
 func TestRefusedLinesWaitAlone(t *testing.T) {
 	t.Parallel()
 	l := startLateName(t)
@@ -133,13 +148,17 @@ func TestInventedIDsDelayNobodyElse(t *testing.T) {
 	const flood = 5000
 	l := startLateName(t)
 	l.ack(t, "c-17", otherID, 0)
+
 	for i := range flood {
-		l.ack(t, "c-66", codec.UUID{9, byte(i), byte(i >> 8)}, kerr.NotLeaderForPartition.Code) // no rate limits what may have been applied
+		// no rate limits what may have been applied
+		l.ack(t, "c-66", codec.UUID{9, byte(i), byte(i >> 8)}, kerr.NotLeaderForPartition.Code)
 	}
+
 	l.out.wait(t, flood/2)
 	l.known.Store(true)
 	l.refused.Store(true)
 	l.out.wait(t, 1+1+flood)
+
 	if !strings.Contains(l.out.String(), `"topic":"refunds"`) || l.Stats().Dropped > 0 {
 		t.Errorf("the other connection's line has no name, or lines were lost: %+v", l.Stats())
 	}

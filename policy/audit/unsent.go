@@ -13,26 +13,31 @@ import (
 // unsentCopy is the state of CopyUnsent.
 type unsentCopy struct {
 	inEnvelopes    bool
-	begin          sync.Once
-	running        sync.WaitGroup
+	startOnce      sync.Once
+	wg             sync.WaitGroup
 	closing, ended chan struct{} // closed after the last line, and after the sinks
 }
 
-// CopyUnsent makes the log write those lines to stdout that a Kafka sink is late with, from now until Close returns. Call it
-// when a process begins to stop whose disk will be deleted. The sink still tries to send them. CopyUnsent does not wait.
+// CopyUnsent makes the log write those lines to stdout that a Kafka sink is late with, from now until Close returns.
+// Call it when a process begins to stop whose disk will be deleted. The sink still tries to send them. CopyUnsent does
+// not wait.
 func (a *Auditor) CopyUnsent(stdout io.Writer) {
 	a.sequencer.PrepareExit()
 	c := &a.unsent
-	c.begin.Do(func() {
+	c.startOnce.Do(func() {
 		for _, o := range a.outputs {
 			kafka, ok := o.sink.(*sink.Kafka)
 			if !ok {
 				continue
 			}
-			c.running.Go(func() {
+
+			c.wg.Go(func() {
 				err := kafka.CopyUnsent(stdout, c.inEnvelopes, o.cursor, c.closing, c.ended)
 				if err != nil {
-					a.reporter.report(&SinkError{o.config.Name, fmt.Errorf("unsent audit events cannot be copied: %w", err)})
+					a.reporter.reportAsync(&SinkError{
+						Sink: o.config.Name,
+						Err:  fmt.Errorf("unsent audit events cannot be copied: %w", err),
+					})
 				}
 				o.copied.Store(err == nil)
 			})
@@ -40,21 +45,23 @@ func (a *Auditor) CopyUnsent(stdout io.Writer) {
 	})
 }
 
-// finish waits for the last lines to be copied, until shortly after ctx has ended.
-func (c *unsentCopy) finish(ctx context.Context) {
-	c.begin.Do(func() {}) // it is too late to begin
+// finishAndWait waits for the last lines to be copied, until shortly after ctx has ended.
+func (c *unsentCopy) finishAndWait(ctx context.Context) {
+	c.startOnce.Do(func() {}) // it is too late to begin
 	close(c.ended)
 	done := make(chan struct{})
 	go func() { // a write may hang for ever
-		c.running.Wait()
+		c.wg.Wait()
 		close(done)
 	}()
+
 	select {
 	case <-done:
 	case <-ctx.Done():
 	}
+
 	select {
 	case <-done:
-	case <-time.After(giveUpWithin / 2):
+	case <-time.After(closeGracePeriod / 2):
 	}
 }

@@ -43,6 +43,7 @@ func (v variety) deliveries() (all []policy.Acquisition) {
 		all = append(all, a)
 		next = a.Last + 1 + v.Int64N(2)
 	}
+
 	return all
 }
 
@@ -50,15 +51,18 @@ func (v variety) batches() (all []codec.AckBatch) {
 	next := v.Int64N(3)
 	for range v.IntN([]int{2, 3, 12, 150}[v.IntN(4)]) {
 		b := batch(next, next+v.Int64N(12), int8(v.IntN(5)))
-		for v.chance(3) && int64(len(b.Types)) <= b.LastOffset-b.FirstOffset || len(b.Types) > 1 && int64(len(b.Types)) <= b.LastOffset-b.FirstOffset {
+		for v.chance(3) && int64(len(b.Types)) <= b.LastOffset-b.FirstOffset ||
+			len(b.Types) > 1 && int64(len(b.Types)) <= b.LastOffset-b.FirstOffset {
 			b.Types = append(b.Types, byte(v.IntN(5)))
 		}
 		if v.chance(60) {
 			b.Types = [][]byte{nil, make([]byte, 90), {77}}[v.IntN(3)]
 		}
 		all = append(all, b)
-		next = b.LastOffset + []int64{0, 1, 1, 1, 1, 1, 1, 2}[v.IntN(8)] // a batch may begin with the last offset of the one before
+		// a batch may begin with the last offset of the one before
+		next = b.LastOffset + []int64{0, 1, 1, 1, 1, 1, 1, 2}[v.IntN(8)]
 	}
+
 	return all
 }
 
@@ -67,6 +71,7 @@ func (v variety) outcome() *policy.Outcome {
 	for range v.IntN([]int{2, 4, 4, 24}[v.IntN(4)]) {
 		parts = append(parts, part{[]codec.UUID{ordersID, otherID}[v.IntN(2)], v.Int32N(6), v.batches()})
 	}
+
 	o := claimed(share(v.t, parts...))
 	r := &o.Request
 	for _, topic := range []codec.UUID{ordersID, otherID} {
@@ -75,20 +80,29 @@ func (v variety) outcome() *policy.Outcome {
 				r.Held = append(r.Held, policy.Held{TopicID: topic, Partition: partition, Acquired: v.deliveries()})
 			}
 			for rows := []int{0, 1, 1, 1, 2}[v.IntN(5)]; rows > 0; rows-- {
-				o.Reply.Partitions = append(o.Reply.Partitions, policy.PartitionResult{TopicID: topic, Partition: partition, ErrorCode: v.code(), ErrorMessage: v.text()})
+				o.Reply.Partitions = append(o.Reply.Partitions, policy.PartitionResult{
+					TopicID:      topic,
+					Partition:    partition,
+					ErrorCode:    v.code(),
+					ErrorMessage: v.text(),
+				})
 			}
 		}
 	}
+
 	r.Carrier = policy.Carrier(v.IntN(3))
 	if v.chance(4) {
-		r.SessionEpoch, r.GroupID, r.Software, r.Principal.Claim, r.Conn.Certificate, r.Conn.LoadBalancer = -1, []byte(v.text()), v.text(), v.text(), v.text(), v.text()
+		r.SessionEpoch, r.GroupID, r.Software, r.Principal.Claim, r.Conn.Certificate, r.Conn.LoadBalancer = -1,
+			[]byte(v.text()), v.text(), v.text(), v.text(), v.text()
 	}
 	if v.chance(10) {
-		r.Decode, r.Problem, o.Note = codec.Tolerated, &codec.Problem{Reason: v.text(), At: 7, Field: v.text()}, v.text()
+		r.Decode, r.Problem, o.Note = codec.Tolerated,
+			&codec.Problem{Reason: v.text(), At: 7, Field: v.text()}, v.text()
 	}
 	if v.chance(20) {
 		o.Kind = policy.Kind(v.IntN(5))
 	}
+
 	switch v.IntN(12) {
 	case 0:
 		o.Reply.State = policy.ReplyState(1 + v.IntN(2))
@@ -97,6 +111,7 @@ func (v variety) outcome() *policy.Outcome {
 	case 2:
 		o.Reply = policy.Reply{}
 	}
+
 	if v.chance(2) {
 		v.decide(o)
 	}
@@ -108,6 +123,7 @@ func (v variety) decide(o *policy.Outcome) {
 	if v.chance(2) {
 		d = randomDecision(v.t, v.Rand, &o.Request, 1+v.IntN(4))
 	}
+
 	o.Decision = d
 	for range v.IntN(3) {
 		step := policy.Step{Policy: fmt.Sprint("policy-", v.IntN(3)), Reason: v.text(), Took: time.Millisecond}
@@ -116,15 +132,33 @@ func (v variety) decide(o *policy.Outcome) {
 		}
 		d.Trail = append(d.Trail, step)
 	}
+
 	for range v.IntN(3) {
-		d.Replies = append(d.Replies, policy.ReplyEdit{TopLevel: v.chance(4), TopicID: ordersID, Partition: v.Int32N(6), ErrorCode: 56, Message: v.text()})
+		d.Replies = append(d.Replies, policy.ReplyEdit{
+			TopLevel:  v.chance(4),
+			TopicID:   ordersID,
+			Partition: v.Int32N(6),
+			ErrorCode: 56,
+			Message:   v.text(),
+		})
 	}
+
 	for offset := range int64(v.IntN(2) * v.IntN(200)) {
-		d.DeadLetters = append(d.DeadLetters, policy.DeadLetter{TopicID: ordersID, Partition: int32(offset / 70), First: 2 * offset, Last: 2*offset + v.Int64N(2),
-			Topic: "dlq", Spooled: v.chance(20), Payload: "full", Policy: "dlq"})
+		d.DeadLetters = append(d.DeadLetters, policy.DeadLetter{
+			TopicID:   ordersID,
+			Partition: int32(offset / 70),
+			First:     2 * offset,
+			Last:      2*offset + v.Int64N(2),
+			Topic:     "dlq",
+			Spooled:   v.chance(20),
+			Payload:   "full",
+			Policy:    "dlq",
+		})
 	}
+
 	if v.chance(5) {
-		d.Close, d.Gone, d.Refused, d.DelayReply = policy.Close(v.IntN(5)), v.chance(3), v.chance(4), time.Duration(v.IntN(2))*time.Second
+		d.Close, d.Gone, d.Refused, d.DelayReply = policy.Close(v.IntN(5)), v.chance(3), v.chance(4),
+			time.Duration(v.IntN(2))*time.Second
 	}
 }
 
@@ -137,8 +171,20 @@ func (v variety) tell(a *Auditor) {
 	case 1:
 		a.Lapsed(&policy.Lapse{Delivery: d, Why: policy.LapseReason(v.IntN(7))})
 	case 2:
-		a.DeadLettered(policy.DeadLetterReport{Group: v.text(), Member: v.text(), SourceTopic: v.text(), DeliveryCount: int16(v.IntN(3)),
-			DeadLetter: policy.DeadLetter{TopicID: ordersID, First: 7, Last: 9, Topic: "dlq", Payload: "unavailable", PayloadReason: v.text()}})
+		a.DeadLettered(policy.DeadLetterReport{
+			Group:         v.text(),
+			Member:        v.text(),
+			SourceTopic:   v.text(),
+			DeliveryCount: int16(v.IntN(3)),
+			DeadLetter: policy.DeadLetter{
+				TopicID:       ordersID,
+				First:         7,
+				Last:          9,
+				Topic:         "dlq",
+				Payload:       "unavailable",
+				PayloadReason: v.text(),
+			},
+		})
 	default:
 		o := v.outcome()
 		if o.Kind == policy.Acknowledgement && intend(a, o) == nil && v.chance(10) {
@@ -148,8 +194,9 @@ func (v variety) tell(a *Auditor) {
 	}
 }
 
-// TestLinesOfTheRelease: varied events have the same lines as in 603c00e, byte for byte, with and without a journal. That
-// release has computed the hashes with this test. With -update, the test also leaves the lines in the temporary directory.
+// TestLinesOfTheRelease: varied events have the same lines as in 603c00e, byte for byte, with and without a journal.
+// That release has computed the hashes with this test. With -update, the test also leaves the lines in the temporary
+// directory.
 func TestLinesOfTheRelease(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
@@ -162,18 +209,21 @@ func TestLinesOfTheRelease(t *testing.T) {
 			if journalled {
 				cfg.StateDir = t.TempDir()
 			}
+
 			lines, _ := logged(t, cfg, func(a *Auditor) {
 				v := variety{rand.New(rand.NewPCG(seed, 1)), t}
 				for range 60 {
 					v.tell(a)
 				}
 			})
+
 			text := []byte(strings.Join(lines, "\n"))
 			fmt.Fprintf(&got, "seed %d: %d lines, %x\n", seed, len(lines), sha256.Sum256(text))
 			if *update {
 				os.WriteFile(filepath.Join(os.TempDir(), fmt.Sprint("varied-", seed, ".jsonl")), text, 0o600)
 			}
 		}
+
 		if *update {
 			want = []byte(got.String())
 			os.WriteFile(path, want, 0o644)

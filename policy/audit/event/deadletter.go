@@ -34,11 +34,13 @@ func (l *DeadLetters) LacksPayload() bool {
 	return l.Payload != "" && l.Payload != PayloadFull && l.Payload != PayloadOmitted
 }
 
-// DeadLetter returns what the event says about the dead letter of an offset, or nil. If several policies wrote one, it prefers a dead letter with a payload.
+// DeadLetter returns what the event says about the dead letter of an offset, or nil. If several policies wrote one, it
+// prefers a dead letter with a payload.
 func (e *Event) DeadLetter(offset int64) (found *DeadLetters) {
 	if e.DeadLetters == nil {
-		return e.deadLetterFromReason(offset)
+		return e.deadLetterFromLegacyReason(offset)
 	}
+
 	covers := func(s Span) bool { return int64(s.First) <= offset && offset <= int64(s.Last) }
 	for i := range e.DeadLetters {
 		l := &e.DeadLetters[i]

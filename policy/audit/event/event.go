@@ -1,4 +1,5 @@
-// Package event is the stored format of the audit log: its types, its names and its parser. Start with [Event]. It uses only the standard library. "make docs" copies the comment at the end of each field into docs/reference/audit.md.
+// Package event is the stored format of the audit log: its types, its names and its parser. Start with [Event]. It uses
+// only the standard library. "make docs" copies the comment at the end of each field into docs/reference/audit.md.
 package event
 
 import (
@@ -9,7 +10,8 @@ import (
 	"time"
 )
 
-// Event is a parsed line of the log. It has the fields that tools need to compare and search. Absent and null fields are zero values, or nil for pointers.
+// Event is a parsed line of the log. It has the fields that tools need to compare and search. Absent and null fields
+// are zero values, or nil for pointers.
 type Event struct {
 	V      int    `json:"v"`    // the version of the format
 	Type   string `json:"type"` // the type of the event
@@ -41,8 +43,8 @@ type Event struct {
 	Note      string    `json:"note"`      // a human-readable remark
 	Anomalies []string  `json:"anomalies"` // what looks wrong
 
-	// DeadLetters names the records of the partition that have dead letters. It is nil if no policy has named any in the
-	// whole request, and in logs from before the field existed. Use DeadLetter to read both kinds of log.
+	// DeadLetters names the records of the partition that have dead letters. It is nil if no policy has named any in
+	// the whole request, and in logs from before the field existed. Use DeadLetter to read both kinds of log.
 	DeadLetters   []DeadLetters `json:"dead_letters"`   // the records that have dead letters
 	RecoveredFrom string        `json:"recovered_from"` // the killed run from whose journal this event was recovered
 }
@@ -53,9 +55,11 @@ type Actor struct {
 	PrincipalSource string `json:"principal_source"` // "sasl:MECHANISM", "mtls" or "delegation_token"
 	PrincipalClaim  string `json:"principal_claim"`  // the claim of an OAuth token that has the name
 	VerifiedBy      string `json:"verified_by"`      // "broker" for SASL, "proxy" for a client certificate
-	Address         string `json:"address"`          // the client's address, or "null" with "audit.client_addresses: false"
-	AddressSource   string `json:"address_source"`   // "socket", "proxy_protocol" if a load balancer named it, or "omitted"
-	Claimed         struct {
+	// the client's address, or "null" with "audit.client_addresses: false"
+	Address string `json:"address"`
+	// "socket", "proxy_protocol" if a load balancer named it, or "omitted"
+	AddressSource string `json:"address_source"`
+	Claimed       struct {
 		ClientID *string `json:"client_id"`
 		Software string  `json:"software"`
 	} `json:"claimed"` // what the client says about itself, unverified
@@ -84,8 +88,9 @@ type Request struct {
 	SessionEpoch  *int32 `json:"session_epoch"`  // the epoch of the share session
 	ClosesSession bool   `json:"closes_session"` // whether the request closes that session
 	RenewAck      bool   `json:"renew_ack"`      // whether the request renews locks
-	Decode        string `json:"decode"`         // "exact"; "tolerated" if it is malformed but brokers accept it; else "anomalous"
-	Problem       *struct {
+	// "exact"; "tolerated" if it is malformed but brokers accept it; else "anomalous"
+	Decode  string `json:"decode"`
+	Problem *struct {
 		Reason string `json:"reason"`
 		At     int    `json:"at"`
 		Field  string `json:"field"`
@@ -109,9 +114,11 @@ type Requests struct {
 
 // Ack says what the client acknowledged, and what of it was forwarded to the broker.
 type Ack struct {
-	Mode          string    `json:"mode"`            // always "not_observable"
-	Asked         []Range   `json:"asked"`           // the client's ranges: "accept", "release", "reject", "renew", "gap" (no record) or "other(n)"
-	Forwarded     Forwarded `json:"forwarded"`       // what the broker got: "same", "[]", or the ranges as policies left them
+	Mode string `json:"mode"` // always "not_observable"
+	// the client's ranges: "accept", "release", "reject", "renew", "gap" (no record) or "other(n)"
+	Asked []Range `json:"asked"`
+	// what the broker got: "same", "[]", or the ranges as policies left them
+	Forwarded     Forwarded `json:"forwarded"`
 	Records       Offset    `json:"records"`         // the number of offsets
 	LockTimeoutMs int32     `json:"lock_timeout_ms"` // how long the broker locks records
 
@@ -127,15 +134,19 @@ type Ack struct {
 
 // Lease describes the leases in share.acquire, share.lease_lapsed and share.presumed_archived.
 type Lease struct {
-	Connection    string     `json:"connection"`      // the connection that delivered the records
-	Ranges        []Delivery `json:"ranges"`          // the deliveries
-	Records       Offset     `json:"records"`         // the number of offsets
-	Markers       []Offset   `json:"markers"`         // in "share.acquire": offsets that are known to be transaction markers
-	LockTimeoutMs int64      `json:"lock_timeout_ms"` // in "share.acquire": how long the broker locks the records, or "null"
-	ThrottleMs    int64      `json:"throttle_ms"`     // in "share.acquire": the delays that a quota has put on this connection since its last delivery
-	Reason        string     `json:"reason"`          // why the lease ended
-	Confidence    string     `json:"confidence"`      // "inferred", or "confirmed" by a redelivery
-	AssumedLimit  int        `json:"assumed_limit"`   // in "share.presumed_archived": the delivery limit, whatever its source
+	Connection string     `json:"connection"` // the connection that delivered the records
+	Ranges     []Delivery `json:"ranges"`     // the deliveries
+	Records    Offset     `json:"records"`    // the number of offsets
+	// in "share.acquire": offsets that are known to be transaction markers
+	Markers []Offset `json:"markers"`
+	// in "share.acquire": how long the broker locks the records, or "null"
+	LockTimeoutMs int64 `json:"lock_timeout_ms"`
+	// in "share.acquire": the delays that a quota has put on this connection since its last delivery
+	ThrottleMs int64  `json:"throttle_ms"`
+	Reason     string `json:"reason"`     // why the lease ended
+	Confidence string `json:"confidence"` // "inferred", or "confirmed" by a redelivery
+	// in "share.presumed_archived": the delivery limit, whatever its source
+	AssumedLimit int `json:"assumed_limit"`
 	Limit
 }
 
@@ -228,7 +239,8 @@ type Range struct {
 // Verdict is the broker's answer. If the acknowledgement was not forwarded (state not_sent), it is what the client was
 // told.
 type Verdict struct {
-	State        string  `json:"state"`         // the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
+	// the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
+	State        string  `json:"state"`
 	Scope        string  `json:"scope"`         // "partition", or "request" if the broker refused the whole request
 	AnsweredBy   string  `json:"answered_by"`   // "broker", "proxy", or "null" if there was no response
 	ErrorCode    *int16  `json:"error_code"`    // the broker's error, or what the client got if nothing was sent
@@ -253,35 +265,42 @@ func (v *Verdict) MayBeApplied() bool {
 
 // Control is the "control" object of an audit.control event. The fields after Lines are set in gap events only.
 type Control struct {
-	Kind            string            `json:"kind"`             // what the event reports
-	Previous        []Previous        `json:"previous"`         // in "start": how the earlier log of each sink ended
-	Policies        []Policy          `json:"policies"`         // in "start": the policies, in their order
-	RequestErrors   bool              `json:"request_errors"`   // in "start": the run counts errors in "share.requests"
-	EmptyFetches    bool              `json:"empty_fetches"`    // in "start": the run also counts fetches without records
-	Reason          string            `json:"reason"`           // the cause, for example of a "gap"
-	Sink            string            `json:"sink"`             // the sink that lacks the events
-	Connection      string            `json:"connection"`       // in "coverage": the connection that could not be read
-	Outcomes        uint64            `json:"outcomes"`         // in "missed": requests that did not reach the log
-	Scenario        string            `json:"scenario"`         // in "chaos_armed": the scenario
-	DryRun          bool              `json:"dry_run"`          // in "chaos_armed": whether it is a dry run
-	ForMs           int64             `json:"for_ms"`           // in "chaos_armed": how long faults are injected
-	Lines           uint64            `json:"lines"`            // in "skipped": lines that a slow reader missed
-	Lost            map[string]uint64 `json:"lost"`             // in "gap": lost events by type
-	FirstSeq        uint64            `json:"first_seq"`        // the sequence number of the first lost line
-	LastSeq         uint64            `json:"last_seq"`         // the sequence number of the last lost line
-	From            time.Time         `json:"from"`             // the time of the first lost event, or the start of an outage or a limit
-	To              time.Time         `json:"to"`               // the time of the last lost event, or the end of a limit
-	Groups          []string          `json:"groups"`           // up to 16 groups that have lost events
-	GroupsTruncated bool              `json:"groups_truncated"` // whether more groups have lost events
-	Detail          string            `json:"detail"`           // what was wrong with the sink, the address that is unreachable, or the names of the "rules"
+	Kind          string     `json:"kind"`           // what the event reports
+	Previous      []Previous `json:"previous"`       // in "start": how the earlier log of each sink ended
+	Policies      []Policy   `json:"policies"`       // in "start": the policies, in their order
+	RequestErrors bool       `json:"request_errors"` // in "start": the run counts errors in "share.requests"
+	// in "start": the run also counts fetches without records
+	EmptyFetches bool              `json:"empty_fetches"`
+	Reason       string            `json:"reason"`     // the cause, for example of a "gap"
+	Sink         string            `json:"sink"`       // the sink that lacks the events
+	Connection   string            `json:"connection"` // in "coverage": the connection that could not be read
+	Outcomes     uint64            `json:"outcomes"`   // in "missed": requests that did not reach the log
+	Scenario     string            `json:"scenario"`   // in "chaos_armed": the scenario
+	DryRun       bool              `json:"dry_run"`    // in "chaos_armed": whether it is a dry run
+	ForMs        int64             `json:"for_ms"`     // in "chaos_armed": how long faults are injected
+	Lines        uint64            `json:"lines"`      // in "skipped": lines that a slow reader missed
+	Lost         map[string]uint64 `json:"lost"`       // in "gap": lost events by type
+	FirstSeq     uint64            `json:"first_seq"`  // the sequence number of the first lost line
+	LastSeq      uint64            `json:"last_seq"`   // the sequence number of the last lost line
+	// the time of the first lost event, or the start of an outage or a limit
+	From time.Time `json:"from"`
+	// the time of the last lost event, or the end of a limit
+	To              time.Time `json:"to"`
+	Groups          []string  `json:"groups"`           // up to 16 groups that have lost events
+	GroupsTruncated bool      `json:"groups_truncated"` // whether more groups have lost events
+	// what was wrong with the sink, the address that is unreachable, or the names of the "rules"
+	Detail string `json:"detail"`
 
-	Limit   *FetchLimit     `json:"limit"`   // in "limited" and "limit_ended": the limit on the group's fetches
-	Members []LimitedMember `json:"members"` // in "limited" and "limit_ended": up to 16 members that the limit has applied to within a minute
+	Limit *FetchLimit `json:"limit"` // in "limited" and "limit_ended": the limit on the group's fetches
+	// in "limited" and "limit_ended": up to 16 members that the limit has applied to within a minute
+	Members []LimitedMember `json:"members"`
 
-	Fetches *UnansweredFetches `json:"fetches"` // in "unanswered": fetches that may have acquired records between "from" and "to"
+	// in "unanswered": fetches that may have acquired records between "from" and "to"
+	Fetches *UnansweredFetches `json:"fetches"`
 }
 
-// UnansweredFetches counts fetches whose answer the proxy has not seen. Each may have used up a delivery of any waiting record.
+// UnansweredFetches counts fetches whose answer the proxy has not seen. Each may have used up a delivery of any waiting
+// record.
 type UnansweredFetches struct {
 	Group         string `json:"group"`
 	BrokerID      int32  `json:"broker_id"`
@@ -291,14 +310,15 @@ type UnansweredFetches struct {
 
 // Policy describes a configured policy. It has none of the policy's own settings, which may be secret.
 type Policy struct {
-	Name        string   `json:"name"`
-	Builtin     string   `json:"builtin,omitempty"`       // also for a stock plugin
-	SHA256      string   `json:"sha256,omitempty"`        // of a plugin's program
-	Files       []string `json:"files_sha256,omitempty"`  // of its other files
-	Config      string   `json:"config_sha256,omitempty"` // of the settings of a built-in policy; those of other plugins may have secrets
-	OnFailure   string   `json:"on_failure"`
-	DryRun      bool     `json:"dry_run,omitempty"`
-	DeadLetters bool     `json:"dead_letters,omitempty"` // it is dlq, and writes dead letters for Rejects
+	Name    string   `json:"name"`
+	Builtin string   `json:"builtin,omitempty"`      // also for a stock plugin
+	SHA256  string   `json:"sha256,omitempty"`       // of a plugin's program
+	Files   []string `json:"files_sha256,omitempty"` // of its other files
+	// of the settings of a built-in policy; those of other plugins may have secrets
+	Config      string `json:"config_sha256,omitempty"`
+	OnFailure   string `json:"on_failure"`
+	DryRun      bool   `json:"dry_run,omitempty"`
+	DeadLetters bool   `json:"dead_letters,omitempty"` // it is dlq, and writes dead letters for Rejects
 }
 
 // Offset is an offset or a count. In JSON it is a number or a string of digits.

@@ -2,7 +2,8 @@ package event
 
 import "time"
 
-// FetchLimit says how the proxy limits the fetches of a group. Control.Reason says why, and Control.From since when. The event is repeated each minute, and soon after the limit has met another member.
+// FetchLimit says how the proxy limits the fetches of a group. Control.Reason says why, and Control.From since when.
+// The event is repeated each minute, and soon after the limit has met another member.
 type FetchLimit struct {
 	Group  string `json:"group"`
 	Policy string `json:"policy,omitempty"` // that has the rule, is down, or has failed
@@ -17,16 +18,19 @@ type FetchLimit struct {
 	Until         time.Time `json:"until,omitzero"`            // when the rule expires
 	DryRun        bool      `json:"dry_run,omitempty"`         // nothing is limited
 
-	AllMembers     bool  `json:"all_members"`               // it applies to each member of the group that uses this proxy
+	// it applies to each member of the group that uses this proxy
+	AllMembers     bool  `json:"all_members"`
 	MembersOmitted bool  `json:"members_omitted,omitempty"` // it has met more members than Control.Members names
 	Fetches        int64 `json:"fetches"`                   // that it has met since Control.From
-	LeaveUnseen    bool  `json:"leave_unseen,omitempty"`    // with Leave: the proxy has waited in vain for a heartbeat of some member
-	AtStop         bool  `json:"at_stop,omitempty"`         // it has ended only because the proxy has stopped
+	// with Leave: the proxy has waited in vain for a heartbeat of some member
+	LeaveUnseen bool `json:"leave_unseen,omitempty"`
+	AtStop      bool `json:"at_stop,omitempty"` // it has ended only because the proxy has stopped
 
 	Positions *Positions `json:"positions,omitempty"` // of a pause, once the proxy has asked a broker
 }
 
-// Positions names the partitions in which the brokers have stored no start offset for a paused group. Such a group can skip the records that wait there.
+// Positions names the partitions in which the brokers have stored no start offset for a paused group. Such a group can
+// skip the records that wait there.
 type Positions struct {
 	Unstored []TopicPartitions `json:"unstored,omitempty"`
 	Omitted  int               `json:"omitted,omitempty"` // further partitions that did not fit in the line

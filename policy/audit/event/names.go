@@ -39,8 +39,8 @@ const (
 	VerdictNotSent  = "not_sent"
 )
 
-// ReasonAlreadySettled is the Verdict.Reason of acknowledgements that were not sent, because a policy had settled their records
-// at an earlier Renew.
+// ReasonAlreadySettled is the Verdict.Reason of acknowledgements that were not sent, because a policy had settled their
+// records at an earlier Renew.
 const ReasonAlreadySettled = "already_settled"
 
 // Values of Action.Cause.
@@ -82,10 +82,13 @@ const (
 	ReasonDelay        = "delay"         // a policy has delayed the fetch
 	ReasonUndelivered  = "undelivered"   // the client will not get the answer
 	ReasonMemory       = "memory"        // the answer must fit in protocol.max_buffered
-	ReasonEasing       = "easing"        // slow start: a pause or a limit has ended, and its members get what fits their locks
-	ReasonQuota        = "quota"         // a broker has throttled a fetch that was capped
-	ReasonHoldsRecords = "holds_records" // the take-out of a rule has ended, and the member stays out until it holds nothing
-	ReasonNotRejoined  = "not_rejoined"  // the take-out of a rule has ended, and the member's client does not join again
+	// slow start: a pause or a limit has ended, and its members get what fits their locks
+	ReasonEasing = "easing"
+	ReasonQuota  = "quota" // a broker has throttled a fetch that was capped
+	// the take-out of a rule has ended, and the member stays out until it holds nothing
+	ReasonHoldsRecords = "holds_records"
+	// the take-out of a rule has ended, and the member's client does not join again
+	ReasonNotRejoined = "not_rejoined"
 )
 
 // Values of Control.Reason for KindUnreachable and KindReachable.

@@ -12,14 +12,14 @@ func Find(ranges []Delivery, offset int64) (Delivery, bool) {
 
 // Types returns how the client acknowledged an offset, and what the broker received. Empty means not at all.
 func (a *Ack) Types(offset int64) (asked, sent string) {
-	asked = typeOf(a.Asked, offset)
+	asked = ackTypeAtOffset(a.Asked, offset)
 	if a.Forwarded.Same {
 		return asked, asked
 	}
-	return asked, typeOf(a.Forwarded.Ranges, offset)
+	return asked, ackTypeAtOffset(a.Forwarded.Ranges, offset)
 }
 
-func typeOf(ranges []Range, offset int64) string {
+func ackTypeAtOffset(ranges []Range, offset int64) string {
 	for i := range ranges {
 		r := &ranges[i]
 		applies := !r.Superseded && r.Type != ""
@@ -33,8 +33,8 @@ func typeOf(ranges []Range, offset int64) string {
 // LostEvents returns how many events a gap, skipped or missed event reports.
 func (c *Control) LostEvents() uint64 {
 	n := c.Lines + c.Outcomes
-	for _, of := range c.Lost {
-		n += of
+	for _, count := range c.Lost {
+		n += count
 	}
 	return n
 }

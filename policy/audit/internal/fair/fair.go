@@ -1,6 +1,9 @@
-// Package fair has the one rule by which connections share capacity: in the journal, and in the backlog of each sink. Start with [Quota].
+// Package fair has the one rule by which connections share capacity: in the journal, and in the backlog of each sink.
+// Start with [Quota].
 //
-// A connection may use eight times as much as is still free. So one that floods leaves a ninth for all others, and many equal ones can use nearly everything. What neither a delivery nor the broker has confirmed may be invented. Of that, a connection may use a third of what is free, and all connections together half of the capacity.
+// A connection may use eight times as much as is still free. So one that floods leaves a ninth for all others, and many
+// equal ones can use nearly everything. What neither a delivery nor the broker has confirmed may be invented. Of that,
+// a connection may use a third of what is free, and all connections together half of the capacity.
 package fair
 
 // Owner says whom something is charged to.
@@ -32,7 +35,7 @@ type account struct {
 }
 
 // Quota keeps the accounts of the connections that share one capacity. It is not safe for concurrent use.
-type Ledger struct {
+type Quota struct {
 	Limit int64 // bytes; it may change
 
 	used        int64
@@ -41,70 +44,76 @@ type Ledger struct {
 }
 
 // Used returns how many bytes are in use.
-func (l *Ledger) Used() int64 { return l.used }
+func (q *Quota) Used() int64 { return q.used }
 
-// Idle reports whether so little is in use that nobody needs an account. That is the usual state, and costs no lookup.
-func (l *Ledger) Idle() bool { return l.used < l.Limit/8 }
+// IsNearlyEmpty reports whether so little is in use that nobody needs an account. That is the usual state, and costs no
+// lookup.
+func (q *Quota) IsNearlyEmpty() bool { return q.used < q.Limit/8 }
 
-// Allows reports whether an owner may use n more bytes, and remembers a refusal. It charges nothing.
-func (l *Ledger) Allows(owner Owner, n int64) bool {
-	if l.used+n < l.Limit/8 {
+// Admit reports whether an owner may use n more bytes, and remembers a refusal. It charges nothing.
+func (q *Quota) Admit(owner Owner, n int64) bool {
+	if q.used+n < q.Limit/8 {
 		return true
 	}
-	own, known := l.accounts[owner]
-	free := l.Limit - l.used - n
-	if own.refused { // without this margin, an overload would produce single lines and gaps in turn
-		free -= l.Limit / 32
+
+	acct, known := q.accounts[owner]
+	free := q.Limit - q.used - n
+	if acct.refused { // without this margin, an overload would produce single lines and gaps in turn
+		free -= q.Limit / 32
 	}
-	allowed := own.bytes+n < 8*free
+
+	allowed := acct.bytes+n < 8*free
 	if !owner.Confirmed {
-		allowed = own.bytes+n < free/3 && l.unconfirmed+n <= l.Limit/2
+		allowed = acct.bytes+n < free/3 && q.unconfirmed+n <= q.Limit/2
 	}
-	if known && own.refused == allowed {
-		own.refused = !allowed
-		l.accounts[owner] = own
+	if known && acct.refused == allowed {
+		acct.refused = !allowed
+		q.accounts[owner] = acct
 	}
 	return allowed
 }
 
 // Charge notes that an owner uses n bytes, whether or not they are allowed. The caller must return the grant.
-func (l *Ledger) Charge(owner Owner, n int64) Grant {
-	l.used += n
+func (q *Quota) Charge(owner Owner, n int64) Grant {
+	q.used += n
 	if !owner.Confirmed {
-		l.unconfirmed += n
+		q.unconfirmed += n
 	}
-	if l.Idle() {
+	if q.IsNearlyEmpty() {
 		return Grant{Bytes: n, owner: Owner{Confirmed: owner.Confirmed}}
 	}
-	if l.accounts == nil {
-		l.accounts = make(map[Owner]account)
+	if q.accounts == nil {
+		q.accounts = make(map[Owner]account)
 	}
-	own := l.accounts[owner]
-	own.bytes += n
-	l.accounts[owner] = own
+
+	acct := q.accounts[owner]
+	acct.bytes += n
+	q.accounts[owner] = acct
 	return Grant{Bytes: n, owner: owner, tracked: true}
 }
 
 // Return frees the capacity of a grant.
-func (l *Ledger) Return(g Grant) {
-	l.used -= g.Bytes
+func (q *Quota) Return(g Grant) {
+	q.used -= g.Bytes
 	if !g.owner.Confirmed {
-		l.unconfirmed -= g.Bytes
+		q.unconfirmed -= g.Bytes
 	}
 	if !g.tracked {
 		return
 	}
-	own := l.accounts[g.owner]
-	own.bytes -= g.Bytes
-	if own.bytes > 0 {
-		l.accounts[g.owner] = own
+
+	acct := q.accounts[g.owner]
+	acct.bytes -= g.Bytes
+	if acct.bytes > 0 {
+		q.accounts[g.owner] = acct
 	} else {
-		delete(l.accounts, g.owner)
+		delete(q.accounts, g.owner)
 	}
 }
 
-// Shrink frees capacity because what the grants stand for now takes only a fraction of it. It returns one grant for each account in their place.
-func (l *Ledger) Shrink(grants []Grant, fraction float64) []Grant {
+// Shrink frees capacity because what the grants stand for now takes only a fraction of it. It returns one grant for
+// each account in their place.
+func (q *Quota) Shrink(grants []Grant, fraction float64) []Grant {
 	sums := map[Grant]int64{}
 	for _, g := range grants {
 		sums[Grant{owner: g.owner, tracked: g.tracked}] += g.Bytes
@@ -112,7 +121,7 @@ func (l *Ledger) Shrink(grants []Grant, fraction float64) []Grant {
 	shrunk := make([]Grant, 0, len(sums))
 	for g, before := range sums {
 		g.Bytes = min(before, int64(float64(before)*fraction)+1)
-		l.Return(Grant{Bytes: before - g.Bytes, owner: g.owner, tracked: g.tracked})
+		q.Return(Grant{Bytes: before - g.Bytes, owner: g.owner, tracked: g.tracked})
 		shrunk = append(shrunk, g)
 	}
 	return shrunk

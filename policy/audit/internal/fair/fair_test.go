@@ -6,8 +6,8 @@ import (
 )
 
 // fill takes all that an owner may have.
-func fill(l *Ledger, owner Owner) (grants []Grant) {
-	for l.Allows(owner, 10) {
+func fill(l *Quota, owner Owner) (grants []Grant) {
+	for l.Admit(owner, 10) {
 		grants = append(grants, l.Charge(owner, 10))
 	}
 	return grants
@@ -24,17 +24,20 @@ func TestShares(t *testing.T) {
 		{100, true, 89_000, 90_000},
 		{100, false, 44_000, 45_000},
 	} {
-		l := &Ledger{Limit: 90_000}
+		l := &Quota{Limit: 90_000}
 		var grants []Grant
 		for i := range c.connections {
 			grants = append(grants, fill(l, Owner{fmt.Sprint(i), c.confirmed})...)
 		}
+
 		if l.Used() < c.least || l.Used() > c.most {
 			t.Errorf("%+v: got %d bytes in use, want %d to %d", c, l.Used(), c.least, c.most)
 		}
+
 		for _, g := range grants {
 			l.Return(g)
 		}
+
 		if l.Used() != 0 || l.unconfirmed != 0 || len(l.accounts) != 0 {
 			t.Errorf("%+v: after all grants are returned, got %+v, want nothing in use", c, l)
 		}
@@ -43,11 +46,11 @@ func TestShares(t *testing.T) {
 
 // An owner that was refused has to wait for more than the room of one request.
 func TestRefusalLasts(t *testing.T) {
-	l := &Ledger{Limit: 90_000}
+	l := &Quota{Limit: 90_000}
 	owner := Owner{"c", true}
 	grants := fill(l, owner)
 	returned := 0
-	for ; !l.Allows(owner, 10); returned++ {
+	for ; !l.Admit(owner, 10); returned++ {
 		l.Return(grants[len(grants)-1-returned])
 	}
 	if returned < 100 || returned > 500 {

@@ -12,9 +12,9 @@ const (
 	bytesPerSecond = 4 << 10
 	// burstBytes has room for the refused requests of many members after a restart.
 	burstBytes = 4 << 20
-	// A connection that has written more than modestBytes leaves half of the burst to the others.
-	modestBytes    = 32 << 10
-	maxConnections = 4096
+	// A connection that has written more than heavyWriterBytes leaves half of the burst to the others.
+	heavyWriterBytes = 32 << 10
+	maxConnections   = 4096
 )
 
 // Rate limits the lines that all connections together write over time. It is not safe for concurrent use.
@@ -29,10 +29,10 @@ func NewRate() *Rate {
 	return &Rate{bucket: rate.NewLimiter(bytesPerSecond, burstBytes), written: written}
 }
 
-// Take reports whether a connection may write n bytes, and charges them if so.
-func (r *Rate) Take(connection string, n int, now time.Time) bool {
+// TryTake reports whether a connection may write n bytes, and charges them if so.
+func (r *Rate) TryTake(connection string, n int, now time.Time) bool {
 	written, _ := r.written.Get(connection)
-	if written > modestBytes && r.bucket.TokensAt(now) < float64(burstBytes/2+n) {
+	if written > heavyWriterBytes && r.bucket.TokensAt(now) < float64(burstBytes/2+n) {
 		return false
 	}
 	if !r.bucket.AllowN(now, n) {

@@ -13,61 +13,73 @@ type Effect uint8
 
 // The effects.
 const (
-	Possible Effect = iota // also for every request that concerns a known delivery
-	IfServed               // it got no answer, so it had no effect only if the broker does not serve the connection
-	Impossible
+	EffectPossible Effect = iota // also for every request that concerns a known delivery
+	// it got no answer, so it had no effect only if the broker does not serve the connection
+	EffectIfServed
+	EffectImpossible
 )
 
-// EffectOf returns whether a record's request can have changed anything. joined is nil unless it is an exchange.
-func EffectOf(r *record.Record, joined *Result) Effect {
-	x := &r.Exchange
-	if joined == nil || x.Kind == policy.CoverageGap || x.Kind == policy.GroupRequest {
-		return Possible
+// ClassifyEffect returns whether a record's request can have changed anything. joined is nil unless it is an exchange.
+func ClassifyEffect(r *record.Record, joined *Result) Effect {
+	exchange := &r.Exchange
+	if joined == nil || exchange.Kind == policy.CoverageGap || exchange.Kind == policy.GroupRequest {
+		return EffectPossible
 	}
-	if slices.ContainsFunc(x.Held, func(h record.Held) bool { return len(h.Deliveries) > 0 }) {
-		return Possible
+	if slices.ContainsFunc(exchange.Held, func(h record.Held) bool { return len(h.Deliveries) > 0 }) {
+		return EffectPossible
 	}
-	if x.Decision != nil && len(x.Decision.DeadLetters) > 0 {
-		return Possible
+	if exchange.Decision != nil && len(exchange.Decision.DeadLetters) > 0 {
+		return EffectPossible
 	}
+
 	switch {
 	case joined.OnlySettled(): // their delivery was known
-		return Possible
-	case joined.Verdict.unapplied():
-		return Impossible
-	case x.Reply.State == policy.Lost && x.Kind == policy.Undecodable: // brokers close the connection at such a frame
-		return Impossible
-	case x.Reply.State == policy.Lost:
-		return IfServed
-	case joined.Verdict.State == Accepted && allUnapplied(x, joined):
-		return Impossible
+		return EffectPossible
+	case joined.Verdict.isCertainlyUnapplied():
+		return EffectImpossible
+	case exchange.Reply.State == policy.Lost && exchange.Kind == policy.Undecodable:
+		// brokers close the connection at such a frame
+		return EffectImpossible
+	case exchange.Reply.State == policy.Lost:
+		return EffectIfServed
+	case joined.Verdict.State == Accepted && areAllPartitionsUnapplied(exchange, joined):
+		return EffectImpossible
 	}
-	return Possible
+
+	return EffectPossible
 }
 
-// allUnapplied reports whether the broker has accepted a request as a whole, and has applied none of its partitions.
-func allUnapplied(x *record.Exchange, joined *Result) bool {
-	if x.Kind != policy.Acknowledgement || joined.Idle || x.ClosesSession() {
+// areAllPartitionsUnapplied reports whether the broker has accepted a request as a whole, and has applied none of its
+// partitions.
+func areAllPartitionsUnapplied(exchange *record.Exchange, joined *Result) bool {
+	if exchange.Kind != policy.Acknowledgement || joined.NoAcks || exchange.ClosesSession() {
 		return false
 	}
+
 	for i := range joined.Partitions {
-		if slices.ContainsFunc(joined.Partitions[i].Acks, func(a Ack) bool { return !a.Verdict.unapplied() }) {
+		if slices.ContainsFunc(joined.Partitions[i].Acks, func(a Ack) bool {
+			return !a.Verdict.isCertainlyUnapplied()
+		}) {
 			return false
 		}
 	}
+
 	if joined.Summary == nil {
 		return true
 	}
-	rows := x.Reply.Partitions
-	return len(rows) >= joined.Summary.Partitions && !slices.ContainsFunc(rows, func(p policy.PartitionResult) bool { return !refusedAtOnce(p.ErrorCode) })
+
+	rows := exchange.Reply.Partitions
+	return len(rows) >= joined.Summary.Partitions && !slices.ContainsFunc(rows, func(p policy.PartitionResult) bool {
+		return !isRefusedBeforeStoring(p.ErrorCode)
+	})
 }
 
-func (v *Verdict) unapplied() bool {
-	return v.State == NotSent || v.State == Refused && refusedAtOnce(v.Code)
+func (v *Verdict) isCertainlyUnapplied() bool {
+	return v.State == NotSent || (v.State == Refused && isRefusedBeforeStoring(v.Code))
 }
 
-// refusedAtOnce reports whether brokers return an error before they store anything.
-func refusedAtOnce(code int16) bool {
+// isRefusedBeforeStoring reports whether brokers return an error before they store anything.
+func isRefusedBeforeStoring(code int16) bool {
 	const clusterAuthorizationFailed, illegalSASLState, transactionalIDAuthorizationFailed, shareSessionLimitReached = 31, 34, 53, 133
 	switch code {
 	case clusterAuthorizationFailed, illegalSASLState, transactionalIDAuthorizationFailed, shareSessionLimitReached:

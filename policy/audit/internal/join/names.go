@@ -29,7 +29,13 @@ func ErrorName(code int16) string {
 	return ""
 }
 
-var typeNames = [...]string{policy.Gap: "gap", policy.Accept: "accept", policy.Release: "release", policy.Reject: "reject", policy.Renew: "renew"}
+var typeNames = [...]string{
+	policy.Gap:     "gap",
+	policy.Accept:  "accept",
+	policy.Release: "release",
+	policy.Reject:  "reject",
+	policy.Renew:   "renew",
+}
 
 // TypeName returns the name of an acknowledgement type: gap, accept, release, reject, renew, or other(n).
 func TypeName(t int8) string {

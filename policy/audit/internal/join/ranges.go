@@ -45,8 +45,8 @@ func (r *Range) Edit() (action policy.Action, ok bool) {
 	return policy.Change, r.Piece.Forwarded != r.Piece.Asked
 }
 
-// Add adds two counts. The result is at most MaxInt64.
-func Add(a, b int64) int64 {
+// SaturatingAdd adds two counts. The result is at most MaxInt64.
+func SaturatingAdd(a, b int64) int64 {
 	if a > math.MaxInt64-b {
 		return math.MaxInt64
 	}
@@ -56,16 +56,16 @@ func Add(a, b int64) int64 {
 // Totals counts records by type: first the known types, then all others together.
 type Totals [len(typeNames) + 1]int64
 
-func (t *Totals) add(s Span) {
-	i := totalIndex(s.Type)
-	t[i] = Add(t[i], s.Records())
+func (t *Totals) addSpan(s Span) {
+	i := totalsIndexForAckType(s.Type)
+	t[i] = SaturatingAdd(t[i], s.Records())
 }
 
-func totalIndex(t int8) int {
-	if t < policy.Gap || t > policy.Renew {
+func totalsIndexForAckType(ackType int8) int {
+	if ackType < policy.Gap || ackType > policy.Renew {
 		return len(typeNames)
 	}
-	return int(t)
+	return int(ackType)
 }
 
 // batch is a decoded batch. Its types point into the record.
@@ -74,78 +74,80 @@ type batch struct {
 	types       []byte
 }
 
-// wellFormed reports whether the batch follows the array rule of KIP-932: one type for the whole range, or one type for
-// each offset.
-func (b batch) wellFormed() bool {
+// isWellFormed reports whether the batch follows the array rule of KIP-932: one type for the whole range, or one type
+// for each offset.
+func (b batch) isWellFormed() bool {
 	if b.first > b.last || len(b.types) == 0 {
 		return false
 	}
 	return len(b.types) == 1 || uint64(b.last)-uint64(b.first) == uint64(len(b.types)-1)
 }
 
-// spans iterates over the runs of equal types in a well-formed batch. Its cost depends on the number of types, not on
-// the size of the range.
-func (b batch) spans(yield func(Span) bool) {
+// yieldSameTypeSpans iterates over the runs of equal types in a well-formed batch. Its cost depends on the number of
+// types, not on the size of the range.
+func (b batch) yieldSameTypeSpans(yield func(Span) bool) {
 	if len(b.types) == 1 {
-		yield(Span{b.first, b.last, int8(b.types[0])})
+		yield(Span{First: b.first, Last: b.last, Type: int8(b.types[0])})
 		return
 	}
+
 	for start := 0; start < len(b.types); {
 		end := start + 1
 		for end < len(b.types) && b.types[end] == b.types[start] {
 			end++
 		}
-		if !yield(Span{b.first + int64(start), b.first + int64(end-1), int8(b.types[start])}) {
+		if !yield(Span{First: b.first + int64(start), Last: b.first + int64(end-1), Type: int8(b.types[start])}) {
 			return
 		}
 		start = end
 	}
 }
 
-// Delivered returns the number of offsets in deliveries.
-func Delivered(all []record.Delivery) (n int64) {
-	for i := range all {
-		n = Add(n, Span{First: all[i].First, Last: all[i].Last}.Records())
+// CountOffsets returns the number of offsets in deliveries.
+func CountOffsets(deliveries []record.Delivery) (n int64) {
+	for i := range deliveries {
+		n = SaturatingAdd(n, Span{First: deliveries[i].First, Last: deliveries[i].Last}.Records())
 	}
 	return n
 }
 
 // Coalesce appends deliveries to dst. Adjacent ranges with the same values become one. Inverted ranges (First above
 // Last), which brokers sometimes send, are left out.
-func Coalesce(dst, all []record.Delivery) []record.Delivery {
-	for i := range all {
-		next := &all[i]
+func Coalesce(dst, deliveries []record.Delivery) []record.Delivery {
+	for i := range deliveries {
+		next := &deliveries[i]
 		if next.First > next.Last {
 			continue
 		}
-		if last := len(dst) - 1; last >= 0 && continues(&dst[last], next) {
+		if last := len(dst) - 1; last >= 0 && canMergeDeliveries(&dst[last], next) {
 			dst[last].Last = next.Last
 		} else {
 			dst = append(dst, *next)
 		}
 	}
+
 	return dst
 }
 
-func continues(a, b *record.Delivery) bool {
-	sameLock := a.Locked == b.Locked && a.Lock == b.Lock
-	sameDelivery := a.Count == b.Count && b.Acquired.Sub(a.Acquired) == 0 && sameLock
-	return a.Last+1 == b.First && sameDelivery
+func canMergeDeliveries(prev, next *record.Delivery) bool {
+	sameLock := prev.Locked == next.Locked && prev.Lock == next.Lock
+	sameDelivery := prev.Count == next.Count && next.Acquired.Sub(prev.Acquired) == 0 && sameLock
+	return prev.Last+1 == next.First && sameDelivery
 }
 
-// Within returns the deliveries that overlap a range.
-func Within(all []record.Delivery, first, last int64) []record.Delivery {
-	isSingleOverlap := len(all) == 1 && all[0].Last >= first && all[0].First <= last
-	if len(all) == 0 || isSingleOverlap { // nearly always
-		return all
+// OverlappingDeliveries returns the deliveries that overlap a range.
+func OverlappingDeliveries(deliveries []record.Delivery, first, last int64) []record.Delivery {
+	isSingleOverlap := len(deliveries) == 1 && deliveries[0].Last >= first && deliveries[0].First <= last
+	if len(deliveries) == 0 || isSingleOverlap { // nearly always
+		return deliveries
 	}
-	start := sort.Search(len(all), func(i int) bool { return all[i].Last >= first })
-	all = all[start:]
-	end := sort.Search(len(all), func(i int) bool { return all[i].First > last })
-	return all[:end]
+	start := sort.Search(len(deliveries), func(i int) bool { return deliveries[i].Last >= first })
+	deliveries = deliveries[start:]
+	end := sort.Search(len(deliveries), func(i int) bool { return deliveries[i].First > last })
+	return deliveries[:end]
 }
 
-// IsLast reports whether the limit allows no further delivery.
-func IsLast(d *record.Delivery, limit policy.DeliveryLimit) bool {
+// IsLastDelivery reports whether the limit allows no further delivery.
+func IsLastDelivery(d *record.Delivery, limit policy.DeliveryLimit) bool {
 	return limit.Count > 0 && int(d.Count) >= limit.Count
 }

@@ -6,8 +6,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
-// A client can claim thousands of ranges in a few bytes. So a request has a weight, and above maxWeight it is large: only
-// offsets with a known delivery are listed, and a summary covers the rest. The weights are roughly the bytes in a line.
+// A client can claim thousands of ranges in a few bytes. So a request has a weight, and above maxWeight it is large:
+// only offsets with a known delivery are listed, and a summary covers the rest. The weights are roughly the bytes in a
+// line.
 const (
 	maxWeight       = 8192
 	partitionWeight = 768
@@ -17,8 +18,8 @@ const (
 	editedWeight    = 3   // a factor, because each range appears as asked, as forwarded, and as edited
 )
 
-// entryWeight returns the weight of each partition that an actor acknowledges.
-func entryWeight(actor *record.Actor) int {
+// estimatePartitionWeight returns the weight of each partition that an actor acknowledges.
+func estimatePartitionWeight(actor *record.Actor) int {
 	weight := partitionWeight
 	for _, size := range [...]int{len(actor.ClientID), len(actor.Group), len(actor.Member), len(actor.Software)} {
 		weight += min(size, maxNameWeight)
@@ -29,8 +30,8 @@ func entryWeight(actor *record.Actor) int {
 // MaxTypes limits the types that a line shows of a malformed batch.
 const MaxTypes = 64
 
-// fewEntries is the number of entries up to which a scan is faster than a map.
-const fewEntries = 64
+// maxScannedEntries is the number of entries up to which a scan is faster than a map.
+const maxScannedEntries = 64
 
 // Extent says how much a request acknowledges.
 type Extent struct {
@@ -43,22 +44,25 @@ type Extent struct {
 	weight  int // total weight of the batches
 }
 
-func (x *Extent) add(b batch) {
-	if x.batches == 0 {
-		x.First = b.first
-		x.Last = b.last
+func (e *Extent) addBatch(b batch) {
+	if e.batches == 0 {
+		e.First = b.first
+		e.Last = b.last
 	}
-	x.batches++
-	x.First = min(x.First, b.first)
-	x.Last = max(x.Last, b.last)
-	if !b.wellFormed() {
-		x.Malformed++
-		x.weight += rangeWeight + typeWeight*min(len(b.types), MaxTypes)
+
+	e.batches++
+	e.First = min(e.First, b.first)
+	e.Last = max(e.Last, b.last)
+
+	if !b.isWellFormed() {
+		e.Malformed++
+		e.weight += rangeWeight + typeWeight*min(len(b.types), MaxTypes)
 		return
 	}
-	for span := range b.spans {
-		x.Records.add(span)
-		x.weight += rangeWeight
+
+	for span := range b.yieldSameTypeSpans {
+		e.Records.addSpan(span)
+		e.weight += rangeWeight
 	}
 }
 
@@ -69,18 +73,20 @@ type entry struct {
 	next    int     // index of the next entry of the same partition, or -1
 
 	// The fields below are valid in the first entry of a partition.
-	first  bool
-	last   int                         // index of the last entry
-	held   *record.Held                // nil: no delivery is known
-	row    *policy.PartitionResult     // the response's row; if there are several, the first with an error; nil: there is none
-	edited *policy.Decided             // nil if everything was forwarded unchanged
-	reply  *policy.ReplyEdit           // the error that a policy has put into the row
-	asked  codec.Array[codec.AckBatch] // the last entry's batches; only in a large request
-	pieces []policy.Piece              // the edited pieces; in a large request, only the parts with known deliveries, or already settled
+	isFirst bool
+	last    int          // index of the last entry
+	held    *record.Held // nil: no delivery is known
+	// the response's row; if there are several, the first with an error; nil: there is none
+	row        *policy.PartitionResult
+	edited     *policy.Decided             // nil if everything was forwarded unchanged
+	reply      *policy.ReplyEdit           // the error that a policy has put into the row
+	ackBatches codec.Array[codec.AckBatch] // the last entry's batches; only in a large request
+	// the edited pieces; in a large request, only the parts with known deliveries, or already settled
+	pieces []policy.Piece
 }
 
-// refused reports whether the broker's row has an error.
-func (e *entry) refused() bool { return e.row != nil && e.row.ErrorCode != 0 }
+// hasBrokerError reports whether the broker's row has an error.
+func (e *entry) hasBrokerError() bool { return e.row != nil && e.row.ErrorCode != 0 }
 
 // request has the entries of a request, each with what is known about it.
 type request struct {
@@ -88,235 +94,264 @@ type request struct {
 	extent  Extent
 	large   bool
 
-	index   map[record.Target]int // positions of first entries; nil while there are few
-	latest  int                   // where the last search ended; rows often have the same order as the entries
-	batches []batch               // memory for the entries' batches
-	pieces  []policy.Piece        // the pieces of all entries of a large request
-	cut     []policy.Piece        // memory for a pieceClipper
+	index          map[record.Target]int // positions of first entries; nil while there are few
+	lastFoundIndex int                   // where the last search ended; rows often have the same order as the entries
+	batches        []batch               // memory for the entries' batches
+	pieces         []policy.Piece        // the pieces of all entries of a large request
+	clipScratch    []policy.Piece        // memory for a pieceClipper
 }
 
-func (r *request) read(x *record.Exchange, actor *record.Actor) {
+func (r *request) loadExchange(exchange *record.Exchange, actor *record.Actor) {
 	r.reset()
-	r.readEntries(x, actor)
+	r.readEntries(exchange, actor)
 	if r.large {
 		r.reset()
-		for i := range x.Held {
-			r.add(x.Held[i].Target, nil)
+		for i := range exchange.Held {
+			r.addEntry(exchange.Held[i].Target, nil)
 		}
 	}
-	for i := range x.Held {
-		if e := r.find(x.Held[i].Target); e != nil {
-			e.held = &x.Held[i]
+
+	for i := range exchange.Held {
+		if e := r.findFirstEntry(exchange.Held[i].Target); e != nil {
+			e.held = &exchange.Held[i]
 		}
 	}
-	r.readAnswer(x.Reply.Partitions)
-	if x.Decision != nil && !closedBefore(x) { // if the request was not forwarded, the edits had no effect
-		r.readDecision(x.Decision)
+
+	r.attachResponseRows(exchange.Reply.Partitions)
+	// if the request was not forwarded, the edits had no effect
+	if exchange.Decision != nil && !wasClosedBeforeForwarding(exchange) {
+		r.attachDecision(exchange.Decision)
 	}
 	if r.large {
-		r.keepDelivered(x)
+		r.clipEntriesToDeliveries(exchange)
 	}
 }
 
 func (r *request) reset() {
-	r.entries = reuse(r.entries)
-	r.batches = reuse(r.batches)
-	r.pieces = reuse(r.pieces)
+	r.entries = resetForReuse(r.entries)
+	r.batches = resetForReuse(r.batches)
+	r.pieces = resetForReuse(r.pieces)
 	r.index = nil
-	r.latest = 0
+	r.lastFoundIndex = 0
 }
 
 // readEntries measures the whole request. It keeps the entries that carry acknowledgements, or that replace an earlier
 // one, until the request turns out to be large.
-func (r *request) readEntries(x *record.Exchange, actor *record.Actor) {
+func (r *request) readEntries(exchange *record.Exchange, actor *record.Actor) {
 	r.extent = Extent{}
 	r.large = false
-	eachEntry := entryWeight(actor)
+	eachEntry := estimatePartitionWeight(actor)
+
 	limit := maxWeight
-	if x.Decision != nil && x.Decision.Edited() {
+	if exchange.Decision != nil && exchange.Decision.Edited() {
 		limit /= editedWeight
 	}
-	for topic := range x.Acknowledged.All() {
+
+	for topic := range exchange.Acknowledged.All() {
 		for partition := range topic.Partitions.All() {
 			target := record.Target{Topic: topic.TopicID, Partition: partition.PartitionIndex}
 			if partition.Batches.Len() > 0 {
 				r.extent.Partitions++
-			} else if !r.acknowledges(target) {
+			} else if !r.hasAcksForPartition(target) {
 				continue
 			}
+
 			start := len(r.batches)
 			for each := range partition.Batches.All() {
-				b := batch{each.FirstOffset, each.LastOffset, each.Types}
-				r.extent.add(b)
+				b := batch{first: each.FirstOffset, last: each.LastOffset, types: each.Types}
+				r.extent.addBatch(b)
 				r.large = r.extent.Partitions*eachEntry+r.extent.weight > limit
 				if !r.large {
 					r.batches = append(r.batches, b)
 				}
 			}
+
 			if !r.large {
-				r.add(target, r.batches[start:])
+				r.addEntry(target, r.batches[start:])
 			}
 		}
 	}
 }
 
-// acknowledges reports whether the entries read so far acknowledge anything in a partition.
-func (r *request) acknowledges(t record.Target) bool {
-	e := r.find(t)
+// hasAcksForPartition reports whether the entries read so far acknowledge anything in a partition.
+func (r *request) hasAcksForPartition(t record.Target) bool {
+	e := r.findFirstEntry(t)
 	return e != nil && len(r.entries[e.last].batches) > 0
 }
 
-func (r *request) add(t record.Target, batches []batch) {
+func (r *request) addEntry(t record.Target, batches []batch) {
 	i := len(r.entries)
-	first := r.find(t)
+	first := r.findFirstEntry(t)
 	if first != nil {
 		r.entries[first.last].next = i
 		first.last = i
 	}
-	r.entries = append(r.entries, entry{Target: t, batches: batches, next: -1, first: first == nil, last: i})
+
+	r.entries = append(r.entries, entry{Target: t, batches: batches, next: -1, isFirst: first == nil, last: i})
 	switch {
 	case r.index != nil && first == nil:
 		r.index[t] = i
-	case r.index == nil && i >= fewEntries:
-		r.index = make(map[record.Target]int, 4*fewEntries)
+	case r.index == nil && i >= maxScannedEntries:
+		r.index = make(map[record.Target]int, 4*maxScannedEntries)
 		for n := range r.entries {
-			if r.entries[n].first {
+			if r.entries[n].isFirst {
 				r.index[r.entries[n].Target] = n
 			}
 		}
 	}
 }
 
-// find returns the first entry of a partition, or nil if the request acknowledges nothing there.
-func (r *request) find(t record.Target) *entry {
+// findFirstEntry returns the first entry of a partition, or nil if the request acknowledges nothing there.
+func (r *request) findFirstEntry(t record.Target) *entry {
 	if r.index != nil {
 		if i, ok := r.index[t]; ok {
 			return &r.entries[i]
 		}
 		return nil
 	}
+
 	for n := range r.entries {
-		i := r.latest + n
+		i := r.lastFoundIndex + n
 		if i >= len(r.entries) {
 			i -= len(r.entries)
 		}
-		if e := &r.entries[i]; e.first && e.Target == t {
-			r.latest = i
+		if e := &r.entries[i]; e.isFirst && e.Target == t {
+			r.lastFoundIndex = i
 			return e
 		}
 	}
+
 	return nil
 }
 
-// readAnswer ignores rows without an entry: a ShareFetch also has rows for partitions that it only fetched from.
-func (r *request) readAnswer(rows []policy.PartitionResult) {
+// attachResponseRows ignores rows without an entry: a ShareFetch also has rows for partitions that it only fetched
+// from.
+func (r *request) attachResponseRows(rows []policy.PartitionResult) {
 	for i := range rows {
 		row := &rows[i]
-		e := r.find(record.Target{Topic: row.TopicID, Partition: row.Partition})
-		if e != nil && !e.refused() {
+		e := r.findFirstEntry(record.Target{Topic: row.TopicID, Partition: row.Partition})
+		if e != nil && !e.hasBrokerError() {
 			e.row = row
 		}
 	}
 }
 
-func (r *request) readDecision(d *policy.Decision) {
+func (r *request) attachDecision(d *policy.Decision) {
 	for i := range d.Partitions {
 		decided := &d.Partitions[i]
-		e := r.find(record.Target{Topic: decided.TopicID, Partition: decided.Index})
+		e := r.findFirstEntry(record.Target{Topic: decided.TopicID, Partition: decided.Index})
 		if e != nil && decided.Edited() {
 			e.edited = decided
 			e.pieces = decided.Pieces
 		}
 	}
+
 	for i := range d.Replies {
 		reply := &d.Replies[i]
-		e := r.find(record.Target{Topic: reply.TopicID, Partition: reply.Partition})
+		e := r.findFirstEntry(record.Target{Topic: reply.TopicID, Partition: reply.Partition})
 		if e != nil && !reply.TopLevel {
 			e.reply = reply
 		}
 	}
 }
 
-// keepDelivered gives each entry of a large request the pieces with known deliveries. Of several entries for a
-// partition, the last counts, as it does for the broker.
-func (r *request) keepDelivered(x *record.Exchange) {
+// clipEntriesToDeliveries gives each entry of a large request the pieces with known deliveries. Of several entries for
+// a partition, the last counts, as it does for the broker.
+func (r *request) clipEntriesToDeliveries(exchange *record.Exchange) {
 	if len(r.entries) == 0 {
 		return
 	}
-	for topic := range x.Acknowledged.All() {
+
+	for topic := range exchange.Acknowledged.All() {
 		for partition := range topic.Partitions.All() {
 			target := record.Target{Topic: topic.TopicID, Partition: partition.PartitionIndex}
-			if e := r.find(target); e != nil {
-				e.asked = partition.Batches
+			if e := r.findFirstEntry(target); e != nil {
+				e.ackBatches = partition.Batches
 			}
 		}
 	}
+
 	for i := range r.entries {
 		e := &r.entries[i]
-		if !e.first {
+		if !e.isFirst {
 			continue
 		}
-		c := cutter{deliveries: e.held.Deliveries, most: Delivered(e.held.Deliveries), pieces: r.cut[:0]}
+
+		c := pieceClipper{
+			deliveries: e.held.Deliveries,
+			maxPieces:  CountOffsets(e.held.Deliveries),
+			pieces:     r.clipScratch[:0],
+		}
 		if e.edited != nil {
 			for _, piece := range e.edited.Pieces {
 				if piece.AlreadySettled() {
-					c.addSettled(piece)
+					c.addSettledPiece(piece)
 				} else {
-					c.add(piece)
+					c.addDeliveredParts(piece)
 				}
 			}
 		} else {
-			c.addBatches(e.asked)
+			c.addBatches(e.ackBatches)
 		}
+
 		r.pieces = append(r.pieces, c.pieces...)
 		e.pieces = r.pieces[len(r.pieces)-len(c.pieces):]
-		r.cut = reuse(c.pieces)
+		r.clipScratch = resetForReuse(c.pieces)
 	}
 }
 
-// cutter collects the parts of one partition's pieces that were delivered.
-type cutter struct {
+// pieceClipper collects the parts of one partition's pieces that were delivered.
+type pieceClipper struct {
 	deliveries []record.Delivery
-	// most limits the pieces to the number of delivered offsets. Only ranges in the wrong order could give more, and the
-	// broker refuses those.
-	most   int64
-	pieces []policy.Piece
+	// maxPieces limits the pieces to the number of delivered offsets. Only ranges in the wrong order could give more,
+	// and the broker refuses those.
+	maxPieces int64
+	pieces    []policy.Piece
 }
 
-func (c *cutter) addBatches(batches codec.Array[codec.AckBatch]) {
+func (c *pieceClipper) addBatches(batches codec.Array[codec.AckBatch]) {
 	for each := range batches.All() {
-		b := batch{each.FirstOffset, each.LastOffset, each.Types}
-		if !b.wellFormed() {
+		b := batch{first: each.FirstOffset, last: each.LastOffset, types: each.Types}
+		if !b.isWellFormed() {
 			continue
 		}
-		for span := range b.spans {
-			c.add(policy.Piece{First: span.First, Last: span.Last, Asked: span.Type, Forwarded: span.Type})
+
+		for span := range b.yieldSameTypeSpans {
+			c.addDeliveredParts(policy.Piece{
+				First:     span.First,
+				Last:      span.Last,
+				Asked:     span.Type,
+				Forwarded: span.Type,
+			})
 		}
 	}
 }
 
-// addSettled adds records whose delivery was known, and has ended at a Renew. The proxy limits the number of such ranges.
-func (c *cutter) addSettled(piece policy.Piece) {
+// addSettledPiece adds records whose delivery was known, and has ended at a Renew. The proxy limits the number of such
+// ranges.
+func (c *pieceClipper) addSettledPiece(piece policy.Piece) {
 	c.pieces = append(c.pieces, piece)
-	c.most++
+	c.maxPieces++
 }
 
-// add lets the later type count if a piece begins with the last offset of the one before it, as the broker does.
-func (c *cutter) add(piece policy.Piece) {
+// addDeliveredParts lets the later type count if a piece begins with the last offset of the one before it, as the
+// broker does.
+func (c *pieceClipper) addDeliveredParts(piece policy.Piece) {
 	if last := len(c.pieces) - 1; last >= 0 && c.pieces[last].Last == piece.First {
 		c.pieces[last].Last--
 		if c.pieces[last].First > c.pieces[last].Last {
 			c.pieces = c.pieces[:last]
 		}
 	}
+
 	start := len(c.pieces)
-	for _, d := range Within(c.deliveries, piece.First, piece.Last) {
+	for _, d := range OverlappingDeliveries(c.deliveries, piece.First, piece.Last) {
 		part := piece
 		part.First = max(piece.First, d.First)
 		part.Last = min(piece.Last, d.Last)
 		if last := len(c.pieces) - 1; last >= start && c.pieces[last].Last+1 == part.First {
 			c.pieces[last].Last = part.Last
-		} else if int64(len(c.pieces)) < c.most {
+		} else if int64(len(c.pieces)) < c.maxPieces {
 			c.pieces = append(c.pieces, part)
 		}
 	}

@@ -15,20 +15,21 @@ const (
 	Refused
 	Unknown
 	NotSent // the acknowledgement was not forwarded to the broker
-	States
+	NumStates
 )
 
-var stateNames = [States]string{event.VerdictAccepted, event.VerdictRefused, event.VerdictUnknown, event.VerdictNotSent}
+var stateNames = [NumStates]string{event.VerdictAccepted, event.VerdictRefused, event.VerdictUnknown,
+	event.VerdictNotSent}
 
 // String returns the name of the state in lines and metrics.
 func (s State) String() string { return stateNames[s] }
 
-// Answerer is the value of verdict.answered_by.
-type Answerer uint8
+// Responder is the value of verdict.answered_by.
+type Responder uint8
 
 // The values of Responder.
 const (
-	Nobody Answerer = iota
+	Nobody Responder = iota
 	Broker
 	Proxy
 )
@@ -37,7 +38,7 @@ const (
 type Verdict struct {
 	State     State
 	Partition bool // the scope is the partition; false: the whole request
-	By        Answerer
+	By        Responder
 	Code      int16
 	Message   string
 	Reason    string // why there is no error code; if it is set, Code and Message have no meaning
@@ -48,27 +49,28 @@ const (
 	replyLost      = "reply_lost"
 )
 
-// closedBefore reports whether the connection was closed before the request was forwarded.
-func closedBefore(x *record.Exchange) bool {
-	return x.Decision != nil && x.Decision.Close == policy.CloseBefore && x.Reply.State == policy.Lost
+// wasClosedBeforeForwarding reports whether the connection was closed before the request was forwarded.
+func wasClosedBeforeForwarding(exchange *record.Exchange) bool {
+	return exchange.Decision != nil && exchange.Decision.Close == policy.CloseBefore &&
+		exchange.Reply.State == policy.Lost
 }
 
-// ReachesClient reports whether the client gets the whole answer.
-func ReachesClient(d *policy.Decision) bool {
+// ResponseReachesClient reports whether the client gets the whole answer.
+func ResponseReachesClient(d *policy.Decision) bool {
 	return d.Close == policy.CloseNever || d.Close == policy.CloseReplied
 }
 
 // requestVerdict evaluates the top level of the answer. If the result is accepted, the rows for the partitions decide.
 func requestVerdict(r *record.Record) Verdict {
-	x := &r.Exchange
-	reply := &x.Reply
+	exchange := &r.Exchange
+	reply := &exchange.Reply
 	switch {
-	case closedBefore(x) && x.Decision.Gone:
+	case wasClosedBeforeForwarding(exchange) && exchange.Decision.Gone:
 		return Verdict{State: NotSent, By: Proxy, Reason: "connection_ended"}
-	case closedBefore(x):
+	case wasClosedBeforeForwarding(exchange):
 		return Verdict{State: NotSent, By: Proxy, Reason: closedByPolicy}
-	case x.Decision != nil && x.Decision.Refused:
-		return refusedVerdict(x)
+	case exchange.Decision != nil && exchange.Decision.Refused:
+		return proxyRefusalVerdict(exchange)
 	case reply.State == policy.Lost:
 		return Verdict{State: Unknown, Reason: replyLost}
 	case reply.State == policy.Unreadable:
@@ -80,16 +82,17 @@ func requestVerdict(r *record.Record) Verdict {
 	case reply.ErrorCode != 0:
 		return Verdict{State: Refused, By: Broker, Code: reply.ErrorCode, Message: reply.ErrorMessage}
 	}
+
 	return Verdict{State: Accepted, By: Broker, Message: reply.ErrorMessage}
 }
 
-// refusedVerdict is for a request that the proxy has answered in place of the broker.
-func refusedVerdict(x *record.Exchange) Verdict {
-	d := x.Decision
+// proxyRefusalVerdict is for a request that the proxy has answered in place of the broker.
+func proxyRefusalVerdict(exchange *record.Exchange) Verdict {
+	d := exchange.Decision
 	switch {
-	case x.Reply.State != policy.Answered:
+	case exchange.Reply.State != policy.Answered:
 		return Verdict{State: NotSent, Reason: replyLost}
-	case !ReachesClient(d) || len(d.Replies) == 0:
+	case !ResponseReachesClient(d) || len(d.Replies) == 0:
 		return Verdict{State: NotSent, Reason: closedByPolicy}
 	}
 	return Verdict{State: NotSent, By: Proxy, Code: d.Replies[0].ErrorCode, Message: d.Replies[0].Message}
@@ -97,10 +100,10 @@ func refusedVerdict(x *record.Exchange) Verdict {
 
 // partitionVerdict returns the answer for one partition. If the top level was refused or is unknown, that applies.
 // Otherwise the partition's row decides.
-func partitionVerdict(top Verdict, e *entry) Verdict {
+func partitionVerdict(topLevel Verdict, e *entry) Verdict {
 	switch {
-	case top.State != Accepted:
-		return top
+	case topLevel.State != Accepted:
+		return topLevel
 	case e.row == nil:
 		return Verdict{State: Unknown, Partition: true, Reason: MissingInReply}
 	case e.row.ErrorCode != 0:
@@ -111,15 +114,15 @@ func partitionVerdict(top Verdict, e *entry) Verdict {
 
 // withheldVerdict returns what the client was told about withheld acknowledgements. An error from the broker takes
 // precedence over the policy's code.
-func withheldVerdict(top Verdict, d *policy.Decision, e *entry) Verdict {
+func withheldVerdict(topLevel Verdict, d *policy.Decision, e *entry) Verdict {
 	switch {
-	case top.State == Unknown:
-		return Verdict{State: NotSent, Partition: true, Reason: top.Reason}
-	case !ReachesClient(d):
+	case topLevel.State == Unknown:
+		return Verdict{State: NotSent, Partition: true, Reason: topLevel.Reason}
+	case !ResponseReachesClient(d):
 		return Verdict{State: NotSent, Partition: true, Reason: closedByPolicy}
-	case top.State == Refused:
-		return Verdict{State: NotSent, By: Broker, Code: top.Code, Message: top.Message}
-	case e.refused():
+	case topLevel.State == Refused:
+		return Verdict{State: NotSent, By: Broker, Code: topLevel.Code, Message: topLevel.Message}
+	case e.hasBrokerError():
 		return Verdict{State: NotSent, Partition: true, By: Broker, Code: e.row.ErrorCode, Message: e.row.ErrorMessage}
 	}
 	return Verdict{State: NotSent, Partition: true, By: Proxy, Code: e.edited.Code()}

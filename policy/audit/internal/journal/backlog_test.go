@@ -17,14 +17,16 @@ func TestBacklogIsAQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Close()
+
 	const lineSize, limit = 10, 1600
 	r := rand.New(rand.NewPCG(1, 2))
 	var want []byte
 	for round := range 20 {
-		b, err := dir.Backlog("sink", limit)
+		b, err := dir.OpenBacklog("sink", limit)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for step := range 30 {
 			lines := bytes.Repeat(fmt.Appendf(nil, "%04d %04d\n", round, step), 1+r.IntN(12))
 			if err := b.Append(lines); err == nil {
@@ -35,9 +37,11 @@ func TestBacklogIsAQueue(t *testing.T) {
 			if _, err := b.Compress(); err != nil {
 				t.Fatal(err)
 			}
-			if got, damage := b.Peek(make([]byte, 55)); damage != nil || len(got) == 0 || !bytes.HasPrefix(want, got) || b.Waiting() != int64(len(want)) {
+			if got, damage := b.Peek(make([]byte, 55)); damage != nil || len(got) == 0 || !bytes.HasPrefix(want, got) ||
+				b.Waiting() != int64(len(want)) {
 				t.Fatalf("round %d, step %d: %q, %v, %d bytes; want %q", round, step, got, damage, b.Waiting(), want)
 			}
+
 			if r.IntN(4) == 0 { // a sink may have read these from memory, before they came here
 				n := lineSize * r.IntN(len(want)/lineSize+1)
 				if err := b.Discard(int64(n)); err != nil {
@@ -46,6 +50,7 @@ func TestBacklogIsAQueue(t *testing.T) {
 				want = want[n:]
 			}
 		}
+
 		if err := b.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -60,11 +65,13 @@ func TestZerosInABacklog(t *testing.T) {
 	dir := NewDir(path, func(err error) { t.Error(err) })
 	dir.Open()
 	defer dir.Close()
-	b, err := dir.Backlog("sink", 1000)
+
+	b, err := dir.OpenBacklog("sink", 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer b.Close()
+
 	var got []string
 	for b.Waiting() > 0 {
 		lines, damage := b.Peek(make([]byte, 100))
@@ -76,6 +83,7 @@ func TestZerosInABacklog(t *testing.T) {
 			b.Discard(int64(len(lines)))
 		}
 	}
+
 	if want := `["one\n" "9 bytes, torn false" "four\n" "2 bytes, torn true"]`; fmt.Sprintf("%q", got) != want {
 		t.Errorf("backlog content: got %q, want %s", got, want)
 	}

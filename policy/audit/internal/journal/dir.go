@@ -34,7 +34,8 @@ type VersionError struct{ Path, Version string }
 
 // Error implements error.
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("%s has version %.20q and is left untouched: this release reads version %s (run the newer release, or move the directory away)", e.Path, e.Version, version)
+	return fmt.Sprintf("%s has version %.20q and is left untouched: this release reads version %s (run the newer release, or move the directory away)",
+		e.Path, e.Version, version)
 }
 
 // Dir is the directory of a journal. It is safe for concurrent use.
@@ -61,11 +62,12 @@ func NewDir(path string, report func(error)) *Dir {
 func (d *Dir) Open() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.takeOwn(false) {
+	if d.lockBestMatchingDir(false) {
 		return nil
 	}
-	return d.takeFree(func(path string) bool {
-		return !unfinished(path) || readOwner(path).related(d.Owner) // lockAndSwitchTo then reports why lockBestMatchingDir has failed
+	return d.lockFirstFreeDir(func(path string) bool {
+		// lockAndSwitchTo then reports why lockBestMatchingDir has failed
+		return !hasUnfinishedWork(path) || readOwner(path).mayBeSameProxy(d.Owner)
 	})
 }
 
@@ -74,18 +76,18 @@ func (d *Dir) Open() error {
 func (d *Dir) OpenUnfinished() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.takeOwn(true)
+	return d.lockBestMatchingDir(true)
 }
 
-func (d *Dir) candidate(i int) string {
+func (d *Dir) candidatePath(i int) string {
 	if i == 0 {
 		return d.base
 	}
 	return d.base + "." + strconv.Itoa(i)
 }
 
-// unfinished reports whether a journal has a backlog, or may have records without lines.
-func unfinished(path string) bool {
+// hasUnfinishedWork reports whether a journal has a backlog, or may have records without lines.
+func hasUnfinishedWork(path string) bool {
 	entries, _ := os.ReadDir(path) // lockAndSwitchTo reports errors
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		info, err := e.Info()
@@ -95,30 +97,34 @@ func unfinished(path string) bool {
 	})
 }
 
-// claim makes sure that this process holds the lock of a directory that exists. If the lock was removed, another process may have the directory by now, and this process moves on to the next.
-func (d *Dir) claim() error {
+// ensureLocked makes sure that this process holds the lock of a directory that exists. If the lock was removed, another
+// process may have the directory by now, and this process moves on to the next.
+func (d *Dir) ensureLocked() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.lock != nil {
 		if d.lock.InPlace() {
 			return nil
 		}
-		err := d.take(d.path)
+		err := d.lockAndSwitchTo(d.path)
 		if !errors.Is(err, dirlock.ErrLocked) {
 			return err
 		}
 	}
-	return d.takeFree(func(path string) bool { return !unfinished(path) }) // our files would replace that work
+
+	// our files would replace that work
+	return d.lockFirstFreeDir(func(path string) bool { return !hasUnfinishedWork(path) })
 }
 
-// takeFree takes the first suitable directory that no process uses. The caller holds d.mu.
-func (d *Dir) takeFree(suitable func(path string) bool) error {
+// lockFirstFreeDir takes the first suitable directory that no process uses. The caller holds d.mu.
+func (d *Dir) lockFirstFreeDir(suitable func(path string) bool) error {
 	for i := range maxProcesses {
-		path := d.candidate(i)
+		path := d.candidatePath(i)
 		if !suitable(path) {
 			continue
 		}
-		err := d.take(path)
+		err := d.lockAndSwitchTo(path)
 		if !errors.Is(err, dirlock.ErrLocked) {
 			return err
 		}
@@ -126,17 +132,19 @@ func (d *Dir) takeFree(suitable func(path string) bool) error {
 	return errors.New("other processes use the journal")
 }
 
-// take locks a directory in place of the present one. The caller holds d.mu.
-func (d *Dir) take(path string) error {
+// lockAndSwitchTo locks a directory in place of the present one. The caller holds d.mu.
+func (d *Dir) lockAndSwitchTo(path string) error {
 	versionPath := filepath.Join(path, "version")
 	text, err := os.ReadFile(versionPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	found := strings.TrimSpace(string(text))
 	if found != version && versionNumber.MatchString(found) {
 		return &VersionError{Path: path, Version: found}
 	}
+
 	lock, err := dirlock.Acquire(path, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -146,31 +154,33 @@ func (d *Dir) take(path string) error {
 			return errors.Join(err, lock.Close())
 		}
 	}
+
 	if found != version && found != "" {
 		d.report(fmt.Errorf("%s was damaged, as after a power cut, and was written again", versionPath))
 	}
 	if d.lock != nil {
 		_ = d.lock.Close() // its file is gone
 	}
+
 	former := readOwner(path)
-	d.adopted = !former.related(d.Owner)
-	d.resumed = former.equal(d.Owner) && former.StateDir == d.Owner.StateDir
-	d.storeOwner(path)
+	d.adopted = !former.mayBeSameProxy(d.Owner)
+	d.resumed = former.hasSameSinksAndHint(d.Owner) && former.StateDir == d.Owner.StateDir
+	d.writeOwnerFile(path)
 	d.path = path
 	d.lock = lock
 	return nil
 }
 
-// Check takes the lock again if somebody has removed it. Otherwise a second process could use the same files.
-func (d *Dir) Check() error {
+// Repair takes the lock again if somebody has removed it. Otherwise a second process could use the same files.
+func (d *Dir) Repair() error {
 	if !d.IsOpen() {
 		return nil
 	}
-	return d.claim()
+	return d.ensureLocked()
 }
 
-// writable reports whether the disk still takes a write. Mapped memory does not tell that it has turned read-only.
-func (d *Dir) writable() bool {
+// probeWritable reports whether the disk still takes a write. Mapped memory does not tell that it has turned read-only.
+func (d *Dir) probeWritable() bool {
 	f, err := os.OpenFile(d.Path("version"), os.O_WRONLY, 0)
 	if err != nil {
 		return false
@@ -179,8 +189,9 @@ func (d *Dir) writable() bool {
 	return errors.Join(err, f.Close()) == nil
 }
 
-// Mount returns a text that changes when the directory's file system is mounted again. It is empty if that is not known.
-func (d *Dir) Mount() string { return mountOf(d.Path("")) }
+// Mount returns a text that changes when the directory's file system is mounted again. It is empty if that is not
+// known.
+func (d *Dir) Mount() string { return mountFingerprint(d.Path("")) }
 
 // IsOpen reports whether the directory is in use.
 func (d *Dir) IsOpen() bool {
@@ -214,19 +225,23 @@ type file struct {
 	info fs.FileInfo
 }
 
-// open opens a file, and creates it and its directories if necessary. flag is added to those for reading and writing.
-func (d *Dir) open(name string, flag int) (*file, error) {
-	if err := d.claim(); err != nil {
+// openOrCreateFile opens a file, and creates it and its directories if necessary. flag is added to those for reading
+// and writing.
+func (d *Dir) openOrCreateFile(name string, flag int) (*file, error) {
+	if err := d.ensureLocked(); err != nil {
 		return nil, err
 	}
+
 	path := d.Path(name)
 	if err := os.MkdirAll(filepath.Dir(path), dirMode); err != nil {
 		return nil, err
 	}
+
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|flag, fileMode)
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -236,19 +251,19 @@ func (d *Dir) open(name string, flag int) (*file, error) {
 
 func (f *file) path() string { return f.dir.Path(f.name) }
 
-// inPlace reports whether the next process would find this file under its name.
-func (f *file) inPlace() bool { return dirlock.LeadsTo(f.path(), f.info) }
+// isStillAtPath reports whether the next process would find this file under its name.
+func (f *file) isStillAtPath() bool { return dirlock.LeadsTo(f.path(), f.info) }
 
-// intact reports whether the file is in place, and has at least size bytes.
-func (f *file) intact(size int64) bool {
+// isAtPathWithMinSize reports whether the file is in place, and has at least size bytes.
+func (f *file) isAtPathWithMinSize(size int64) bool {
 	now, err := os.Stat(f.path())
 	return err == nil && os.SameFile(now, f.info) && now.Size() >= size
 }
 
-// remove closes and removes the file. It leaves another file with the same name alone.
-func (f *file) remove() error {
-	own := f.inPlace()
-	if err := f.Close(); err != nil || !own {
+// closeAndRemove closes and removes the file. It leaves another file with the same name alone.
+func (f *file) closeAndRemove() error {
+	isOurs := f.isStillAtPath()
+	if err := f.Close(); err != nil || !isOurs {
 		return err
 	}
 	return os.Remove(f.path())

@@ -8,39 +8,40 @@ import (
 )
 
 const (
-	// usualEntry is the size of the data buffer inside an entry.
-	usualEntry = 512
+	// inlineEntryBytes is the size of the data buffer inside an entry.
+	inlineEntryBytes = 512
 	// maxPooledEntry is the most data that an unused entry keeps memory for.
 	maxPooledEntry = 4 << 10
-	// longestList limits a list of unused entries, because only one processor can use it.
-	longestList = 32
+	// maxFreeListLen limits a list of unused entries, because only one processor can use it.
+	maxFreeListLen = 32
 )
 
-// Entry is a record with its place in the journal. Its creator owns it until it hands it to the Journal. The sequencer may read it, and set LastSeq, from Take until it calls MarkSequenced.
+// Entry is a record with its place in the journal. Its creator owns it until it hands it to the Journal. The sequencer
+// may read it, and set LastSeq, from Take until it calls MarkSequenced.
 type Entry struct {
 	// Data begins with room for the commit marks. The creator appends the record.
 	Data  []byte
 	Owner fair.Owner
-	// Line is the number of the record's last line. For a record without lines, it is that of the line before.
-	Line uint64
+	// LastSeq is the number of the record's last line. For a record without lines, it is that of the line before.
+	LastSeq uint64
 
 	// Only the Journal uses the rest, with its lock.
-	number     uint64
-	blocks     []int32 // in the file; empty if the entry is only in memory
-	saved      int     // how much of Data the blocks have
-	fileRoom   fair.Grant
-	memoryRoom fair.Grant
-	unsaved    uint64 // its events, if Unsaved includes them
+	number        uint64
+	blocks        []int32 // in the file; empty if the entry is only in memory
+	savedBytes    int     // how much of Data the blocks have
+	fileGrant     fair.Grant
+	memoryGrant   fair.Grant
+	unsavedEvents uint64 // its events, if Unsaved includes them
 
 	next *Entry // in a list of unused entries
 
 	// A usual entry needs no further allocation.
 	blockMemory [4]int32
-	dataMemory  [usualEntry]byte
+	dataMemory  [inlineEntryBytes]byte
 }
 
-// unused has lists of entries. The sequencer frees many at once, and a list needs one call of the pool.
-var unused = sync.Pool{New: func() any {
+// entryPool has lists of entries. The sequencer frees many at once, and a list needs one call of the pool.
+var entryPool = sync.Pool{New: func() any {
 	e := new(Entry)
 	e.Data = e.dataMemory[:0]
 	e.blocks = e.blockMemory[:0]
@@ -49,16 +50,16 @@ var unused = sync.Pool{New: func() any {
 
 // NewEntry returns an entry without a record.
 func NewEntry(owner fair.Owner) *Entry {
-	e := unused.Get().(*Entry)
+	e := entryPool.Get().(*Entry)
 	if e.next != nil {
-		unused.Put(e.next)
+		entryPool.Put(e.next)
 		e.next = nil
 	}
 	e.Data = append(e.Data[:0], zeros[:marksSize]...)
 	e.Owner = owner
-	e.Line = 0
-	e.memoryRoom = fair.Grant{}
-	e.unsaved = 0
+	e.LastSeq = 0
+	e.memoryGrant = fair.Grant{}
+	e.unsavedEvents = 0
 	return e
 }
 
@@ -69,7 +70,7 @@ func (e *Entry) Record() []byte { return e.Data[marksSize:] }
 func (e *Entry) Free() {
 	var list freeList
 	list.add(e)
-	list.flush()
+	list.returnToPool()
 }
 
 // freeList frees many entries at once. The caller must call returnToPool.
@@ -85,22 +86,22 @@ func (l *freeList) add(e *Entry) {
 	e.next = l.first
 	l.first = e
 	l.count++
-	if l.count == longestList {
-		l.flush()
+	if l.count == maxFreeListLen {
+		l.returnToPool()
 	}
 }
 
-func (l *freeList) flush() {
+func (l *freeList) returnToPool() {
 	if l.first != nil {
-		unused.Put(l.first)
+		entryPool.Put(l.first)
 	}
 	*l = freeList{}
 }
 
-// Memory returns roughly how many bytes the entry takes.
-func (e *Entry) Memory() int64 {
+// MemorySize returns roughly how many bytes the entry takes.
+func (e *Entry) MemorySize() int64 {
 	size := int64(unsafe.Sizeof(*e))
-	if cap(e.Data) > usualEntry {
+	if cap(e.Data) > inlineEntryBytes {
 		size += int64(cap(e.Data))
 	}
 	return size

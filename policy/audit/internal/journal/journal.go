@@ -32,8 +32,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// answerRoom is reserved with each intent, in bytes. It is enough for the usual answer.
-const answerRoom = 64
+// responseReserveBytes is reserved with each intent, in bytes. It is enough for the usual answer.
+const responseReserveBytes = 64
 
 // Config configures a Journal.
 type Config struct {
@@ -47,20 +47,21 @@ type Config struct {
 
 // Journal is the queue between the connections and the sequencer. It is safe for concurrent use.
 //
-// An entry is open from Intend to Complete, queued until Take, and then has its lines. It stays in the file until Settle.
+// An entry is open from Intend to Complete, queued until Take, and then has its lines. It stays in the file until
+// Settle.
 type Journal struct {
 	// mu guards the fields up to wake. Connections add entries, the sequencer takes them, and sinks settle them. What
 	// connections use comes first: each cache line of it moves between the processors.
-	mu       sync.Mutex
-	wakeAt   int32 // the sequencer waits for the token until so many entries are queued; 0: it does not wait
-	closed   bool
-	intents  bool     // does not change
-	pauseAt  int64    // bytes of queued entries from which connections are slowed; does not change
-	records  *records // nil without a directory
-	queue    fifo
-	memory   fair.Ledger
-	arrivals int       // entries since the last pause; a large one counts as several
-	resumeAt time.Time // when the last pause ends
+	mu            sync.Mutex
+	wakeAtEntries int32 // the sequencer waits for the token until so many entries are queued; 0: it does not wait
+	closed        bool
+	intents       bool        // does not change
+	pauseAtBytes  int64       // bytes of queued entries from which connections are slowed; does not change
+	records       *recordFile // nil without a directory
+	queue         fifo
+	memory        fair.Quota
+	arrivals      int       // entries since the last pause; a large one counts as several
+	resumeAt      time.Time // when the last pause ends
 
 	open      map[*policy.Outcome]*Entry
 	undecided map[*policy.Outcome]*Entry // requests that wait for a policy
@@ -70,37 +71,44 @@ type Journal struct {
 	// The file's count of unsaved events includes dropped ones until another record has them.
 	droppedUnsaved, takenUnsaved uint64
 
-	wake  chan struct{} // one token, for the sequencer
-	taken atomic.Int64  // entries that the sequencer is working on; it writes this
-	kept  int           // the part of taken from earlier calls of Take; only the sequencer uses it
+	wake     chan struct{} // one token, for the sequencer
+	taken    atomic.Int64  // entries that the sequencer is working on; it writes this
+	retained int           // the part of taken from earlier calls of Take; only the sequencer uses it
 }
 
 // New returns a journal, even with an error: the error means that it has no file for now. New replaces the files that
 // the previous process has left, so cfg.Recovered must have their records. The caller must call Close.
 func New(cfg Config) (*Journal, error) {
 	j := &Journal{
-		intents: cfg.Intents && cfg.Dir != nil, pauseAt: min(cfg.FileBytes, cfg.MemoryBytes) / 8, wake: make(chan struct{}, 1),
-		open: make(map[*policy.Outcome]*Entry), unsaved: make(map[*policy.Outcome]uint64), memory: fair.Ledger{Limit: cfg.MemoryBytes},
-		undecided: make(map[*policy.Outcome]*Entry),
+		intents:      cfg.Intents && cfg.Dir != nil,
+		pauseAtBytes: min(cfg.FileBytes, cfg.MemoryBytes) / 8,
+		wake:         make(chan struct{}, 1),
+		open:         make(map[*policy.Outcome]*Entry),
+		unsaved:      make(map[*policy.Outcome]uint64),
+		memory:       fair.Quota{Limit: cfg.MemoryBytes},
+		undecided:    make(map[*policy.Outcome]*Entry),
 	}
+
 	if cfg.Dir == nil {
 		return j, nil
 	}
-	j.records = &records{dir: cfg.Dir, stream: cfg.Stream, limit: cfg.FileBytes}
-	j.records.ledger.Limit = max(cfg.FileBytes, growBy)/growBy*growBy - headerSize - reservedBlocks*blockSize
+
+	j.records = &recordFile{dir: cfg.Dir, stream: cfg.Stream, maxBytes: cfg.FileBytes}
+	j.records.quota.Limit = max(cfg.FileBytes, growBy)/growBy*growBy - headerSize - reservedBlocks*blockSize
 	for _, record := range cfg.Recovered {
-		e := j.own(record)
-		j.push(e, e.Memory())
+		e := j.newInternalEntry(record)
+		j.enqueueLocked(e, e.MemorySize())
 	}
+
 	if !j.intents && !cfg.Dir.IsOpen() {
 		return j, nil
 	}
-	return j, j.createFile()
+	return j, j.createRecordFile()
 }
 
-// createFile also removes the file of earlier releases, whose intents are among the entries.
-func (j *Journal) createFile() error {
-	if err := j.records.create(); err != nil {
+// createRecordFile also removes the file of earlier releases, whose intents are among the entries.
+func (j *Journal) createRecordFile() error {
+	if err := j.records.recreateFile(); err != nil {
 		return err
 	}
 	if err := os.Remove(j.records.dir.Path(legacyName)); !errors.Is(err, fs.ErrNotExist) {
@@ -109,12 +117,12 @@ func (j *Journal) createFile() error {
 	return nil
 }
 
-// own returns an entry of the log itself, which no limit applies to. The caller holds j.mu.
-func (j *Journal) own(record []byte) *Entry {
+// newInternalEntry returns an entry of the log itself, which no limit applies to. The caller holds j.mu.
+func (j *Journal) newInternalEntry(record []byte) *Entry {
 	e := NewEntry(fair.Owner{Confirmed: true})
 	e.Data = append(e.Data, record...)
 	if j.records != nil {
-		_ = j.records.force(e) // if the disk is full, the entry is only in memory
+		_ = j.records.addIgnoringLimits(e) // if the disk is full, the entry is only in memory
 	}
 	return e
 }
@@ -123,25 +131,29 @@ func (j *Journal) own(record []byte) *Entry {
 // still owns the entry.
 func (j *Journal) Intend(request *policy.Outcome, e *Entry) error {
 	j.mu.Lock()
-	err := j.records.add(e, answerRoom)
+	err := j.records.addWithinQuota(e, responseReserveBytes)
 	if j.eraseUndecided(request) && err != nil { // that has made room
-		err = j.records.add(e, answerRoom)
+		err = j.records.addWithinQuota(e, responseReserveBytes)
 	}
 	if err == nil {
 		j.open[request] = e
 	}
-	pause := j.pause()
+
+	pause := j.takeBackpressureDelay()
 	j.mu.Unlock()
+
 	if pause > 0 {
-		j.awaitSequencer(pause)
+		j.awaitSequencerCatchUp(pause)
 	}
 	return err
 }
 
-// Unsaved records that a request with the given number of events is forwarded although Intend has failed. If the process ends before they have lines, the next one knows their number.
-func (j *Journal) Unsaved(request *policy.Outcome, events uint64, at time.Time) {
+// CountUnsaved records that a request with the given number of events is forwarded although Intend has failed. If the
+// process ends before they have lines, the next one knows their number.
+func (j *Journal) CountUnsaved(request *policy.Outcome, events uint64, at time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	j.unsaved[request] = events
 	u := &j.records.unsaved
 	if u.Events == 0 || at.Before(u.From) {
@@ -150,37 +162,41 @@ func (j *Journal) Unsaved(request *policy.Outcome, events uint64, at time.Time) 
 	if at.After(u.To) {
 		u.To = at
 	}
+
 	u.Events += events
-	j.records.storeUnsaved()
+	j.records.writeUnsavedCount()
 }
 
-// forgetUnsaved takes the events of an entry out of the count. The caller holds j.mu.
-func (j *Journal) forgetUnsaved(e *Entry) {
-	if e.unsaved > 0 {
-		j.records.unsaved.Events -= e.unsaved
-		j.records.storeUnsaved()
-		e.unsaved = 0
+// subtractUnsavedEvents takes the events of an entry out of the count. The caller holds j.mu.
+func (j *Journal) subtractUnsavedEvents(e *Entry) {
+	if e.unsavedEvents > 0 {
+		j.records.unsaved.Events -= e.unsavedEvents
+		j.records.writeUnsavedCount()
+		e.unsavedEvents = 0
 	}
 }
 
 // Complete adds the answer to the record of a request, and queues it. confirmed says that the answer confirms the
 // request. Complete returns false if the request has no intent.
-func (j *Journal) Complete(request *policy.Outcome, answer []byte, confirmed bool) bool {
+func (j *Journal) Complete(request *policy.Outcome, resp []byte, confirmed bool) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	e := j.open[request]
 	if e == nil {
 		return false
 	}
+
 	delete(j.open, request)
-	e.Data = append(e.Data, answer...)
+	e.Data = append(e.Data, resp...)
 	if confirmed && !e.Owner.Confirmed {
 		e.Owner.Confirmed = true
-		j.records.recharge(e)
+		j.records.renewQuotaGrant(e)
 	}
-	j.records.extend(e)
+
+	j.records.saveAppendedResponse(e)
 	if !j.closed { // otherwise the next run finds it
-		j.push(e, e.Memory())
+		j.enqueueLocked(e, e.MemorySize())
 	}
 	return true
 }
@@ -191,71 +207,75 @@ func (j *Journal) Add(request *policy.Outcome, e *Entry) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	defer j.eraseUndecided(request)
+
 	if request != nil && len(j.unsaved) > 0 {
-		e.unsaved = j.unsaved[request]
+		e.unsavedEvents = j.unsaved[request]
 		delete(j.unsaved, request)
 	}
-	size := e.Memory()
-	if j.memory.Idle() { // a record larger than any share is taken, because its memory is in use anyway
+
+	size := e.MemorySize()
+	if j.memory.IsNearlyEmpty() { // a record larger than any share is taken, because its memory is in use anyway
 		size = min(size, j.memory.Limit/8)
-	} else if !j.memory.Allows(e.Owner, size) {
+	} else if !j.memory.Admit(e.Owner, size) {
 		return false
 	}
 	if j.closed {
 		return false
 	}
-	if j.intents && j.records.add(e, 0) == nil {
-		j.forgetUnsaved(e)
+	if j.intents && j.records.addWithinQuota(e, 0) == nil {
+		j.subtractUnsavedEvents(e)
 	}
-	j.push(e, size)
+
+	j.enqueueLocked(e, size)
 	return true
 }
 
-// AddOwn queues an entry of the log itself. It always has room.
-func (j *Journal) AddOwn(e *Entry) {
+// AddInternal queues an entry of the log itself. It always has room.
+func (j *Journal) AddInternal(e *Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.closed {
 		return
 	}
 	if j.intents {
-		_ = j.records.force(e) // if the disk is full, the entry is only in memory
+		_ = j.records.addIgnoringLimits(e) // if the disk is full, the entry is only in memory
 	}
-	j.push(e, 0)
+	j.enqueueLocked(e, 0)
 }
 
 // Drop counts the events of an entry that Add has refused, and frees the entry.
 func (j *Journal) Drop(e *Entry, events *tally.Tally) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.droppedUnsaved += e.unsaved
+	j.droppedUnsaved += e.unsavedEvents
 	e.Free()
 	j.dropped.Merge(events)
 	j.dropped.FirstSeq = 0 // the lines were never part of the log
 	j.dropped.LastSeq = 0
-	if j.wakeAt == 1 {
-		j.rouse()
+	if j.wakeAtEntries == 1 {
+		j.wakeSequencer()
 	}
 }
 
-// push queues an entry. The caller holds j.mu.
-func (j *Journal) push(e *Entry, size int64) {
-	e.memoryRoom = j.memory.Charge(e.Owner, size)
+// enqueueLocked queues an entry. The caller holds j.mu.
+func (j *Journal) enqueueLocked(e *Entry, size int64) {
+	e.memoryGrant = j.memory.Charge(e.Owner, size)
 	j.queue.push(e)
-	j.arrivals += min(1+len(e.Data)/usualEntry, pauseEvery)
-	if j.wakeAt > 0 && j.worthWaking(int(j.wakeAt)) {
-		j.rouse()
+	j.arrivals += min(1+len(e.Data)/inlineEntryBytes, pauseEvery)
+	if j.wakeAtEntries > 0 && j.shouldWakeSequencer(int(j.wakeAtEntries)) {
+		j.wakeSequencer()
 	}
 }
 
-// worthWaking reports whether the given number of entries is queued, or entries so large that connections would soon be slowed. The caller holds j.mu.
-func (j *Journal) worthWaking(entries int) bool {
-	return j.queue.len() >= entries || j.queue.len() > 0 && j.memory.Used() > j.pauseAt/2
+// shouldWakeSequencer reports whether the given number of entries is queued, or entries so large that connections would
+// soon be slowed. The caller holds j.mu.
+func (j *Journal) shouldWakeSequencer(entries int) bool {
+	return j.queue.len() >= entries || (j.queue.len() > 0 && j.memory.Used() > j.pauseAtBytes/2)
 }
 
-// rouse wakes the sequencer. The caller holds j.mu.
-func (j *Journal) rouse() {
-	j.wakeAt = 0
+// wakeSequencer wakes the sequencer. The caller holds j.mu.
+func (j *Journal) wakeSequencer() {
+	j.wakeAtEntries = 0
 	select {
 	case j.wake <- struct{}{}:
 	default:
@@ -266,11 +286,13 @@ func (j *Journal) rouse() {
 func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	dst = dst[:0]
 	for len(dst) < cap(dst) && j.queue.len() > 0 {
 		dst = append(dst, j.queue.pop())
 	}
-	j.taken.Store(int64(len(dst) + j.kept))
+
+	j.taken.Store(int64(len(dst) + j.retained))
 	if j.dropped.Events() > 0 {
 		dropped.Merge(&j.dropped)
 		j.dropped.Reset()
@@ -280,68 +302,75 @@ func (j *Journal) Take(dst []*Entry, dropped *tally.Tally) []*Entry {
 	return dst
 }
 
-// Sleep returns a channel that gets a token when the given number of entries is queued. It returns nil if that is already so. Dropped events count as one entry.
-func (j *Journal) Sleep(entries int) <-chan struct{} {
+// WakeWhenQueued returns a channel that gets a token when the given number of entries is queued. It returns nil if that
+// is already so. Dropped events count as one entry.
+func (j *Journal) WakeWhenQueued(entries int) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.worthWaking(entries) || entries == 1 && j.dropped.Events() > 0 {
+	if j.shouldWakeSequencer(entries) || (entries == 1 && j.dropped.Events() > 0) {
 		return nil
 	}
-	j.wakeAt = int32(entries)
+	j.wakeAtEntries = int32(entries)
 	return j.wake
 }
 
-// Hold saves a record of the log itself without queueing it. If the process ends, the next one writes its line. The entry replaces an earlier one. Either may be nil. The caller must pass the result to SaveUnqueued or MarkSequenced.
-func (j *Journal) Hold(record []byte, earlier *Entry) *Entry {
+// SaveUnqueued saves a record of the log itself without queueing it. If the process ends, the next one writes its line.
+// The entry replaces an earlier one. Either may be nil. The caller must pass the result to SaveUnqueued or
+// MarkSequenced.
+func (j *Journal) SaveUnqueued(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.hold(record, earlier)
+	return j.saveUnqueuedLocked(record, earlier)
 }
 
-func (j *Journal) hold(record []byte, earlier *Entry) *Entry {
+func (j *Journal) saveUnqueuedLocked(record []byte, earlier *Entry) *Entry {
 	var e *Entry
 	if record != nil {
-		e = j.own(record)
+		e = j.newInternalEntry(record)
 	}
 	if earlier != nil && len(earlier.blocks) > 0 {
-		j.records.erase(earlier)
+		j.records.eraseEntry(earlier)
 		if e != nil && len(e.blocks) == 0 { // the disk is full, but now there are free blocks
-			_ = j.records.force(e)
+			_ = j.records.addIgnoringLimits(e)
 		}
 	}
 	return e
 }
 
-// HoldDropped is SaveUnqueued for the record that counts all dropped events which Take has returned.
-func (j *Journal) HoldDropped(record []byte, earlier *Entry) *Entry {
+// SaveDroppedCount is SaveUnqueued for the record that counts all dropped events which Take has returned.
+func (j *Journal) SaveDroppedCount(record []byte, earlier *Entry) *Entry {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e := j.hold(record, earlier)
-	e.unsaved = j.takenUnsaved
+
+	e := j.saveUnqueuedLocked(record, earlier)
+	e.unsavedEvents = j.takenUnsaved
 	j.takenUnsaved = 0
+
 	if earlier != nil {
-		e.unsaved += earlier.unsaved
+		e.unsavedEvents += earlier.unsavedEvents
 	}
 	if len(e.blocks) > 0 {
-		j.forgetUnsaved(e)
+		j.subtractUnsavedEvents(e)
 	}
 	return e
 }
 
-// Sequenced says that entries have their lines. It must be called before any sink gets these.
-func (j *Journal) Sequenced(entries []*Entry) {
+// MarkSequenced says that entries have their lines. It must be called before any sink gets these.
+func (j *Journal) MarkSequenced(entries []*Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	var free freeList
-	defer free.flush()
+	defer free.returnToPool()
+
 	for _, e := range entries {
-		j.memory.Return(e.memoryRoom)
+		j.memory.Return(e.memoryGrant)
 		switch {
 		case len(e.blocks) > 0:
-			j.records.stamp(e)
+			j.records.writeLastSeq(e)
 			j.sequenced.push(e)
-		case e.unsaved > 0: // only its count has to wait
-			j.sequenced.push(&Entry{Line: e.Line, unsaved: e.unsaved})
+		case e.unsavedEvents > 0: // only its count has to wait
+			j.sequenced.push(&Entry{LastSeq: e.LastSeq, unsavedEvents: e.unsavedEvents})
 			free.add(e)
 		default:
 			free.add(e)
@@ -349,83 +378,92 @@ func (j *Journal) Sequenced(entries []*Entry) {
 	}
 }
 
-// Handed says that the sinks' cursors have the lines of all entries that were taken, except for the given number that the sequencer retains.
-func (j *Journal) Handed(kept int) {
-	j.kept = kept
-	j.taken.Store(int64(kept))
+// MarkHandedToSinks says that the sinks' cursors have the lines of all entries that were taken, except for the given
+// number that the sequencer retains.
+func (j *Journal) MarkHandedToSinks(retained int) {
+	j.retained = retained
+	j.taken.Store(int64(retained))
 }
 
-// MaxKept returns how many bytes of entries the sequencer may keep without slowing the connections.
-func (j *Journal) MaxKept() int64 { return j.pauseAt / 4 }
+// MaxRetainedBytes returns how many bytes of entries the sequencer may keep without slowing the connections.
+func (j *Journal) MaxRetainedBytes() int64 { return j.pauseAtBytes / 4 }
 
 // Settle says that the lines up to a number are safe: each sink has them, or keeps or counts them where the next run
 // finds it. Their records leave the journal.
-func (j *Journal) Settle(line uint64) {
+func (j *Journal) Settle(seq uint64) {
 	if j.records == nil {
 		return
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.records.settle(line)
+
+	j.records.writeSettledSeq(seq)
 	var free freeList
-	defer free.flush()
-	for j.sequenced.len() > 0 && j.sequenced.first().Line <= line {
+	defer free.returnToPool()
+
+	for j.sequenced.len() > 0 && j.sequenced.peek().LastSeq <= seq {
 		e := j.sequenced.pop()
-		j.forgetUnsaved(e)
+		j.subtractUnsavedEvents(e)
 		if len(e.blocks) > 0 {
-			j.records.remove(e)
+			j.records.freeEntryBlocks(e)
 			free.add(e)
 		}
 	}
 }
 
-// Check writes the file again if it is missing or damaged. Only the sequencer calls it.
-func (j *Journal) Check() error {
+// Repair writes the file again if it is missing or damaged. Only the sequencer calls it.
+func (j *Journal) Repair() error {
 	r := j.records
 	if r == nil {
 		return nil
 	}
+
 	j.mu.Lock()
 	file := r.file
 	size := r.size
-	why := r.err
-	needed := j.intents || r.count > 0
+	cause := r.err
+	needed := j.intents || r.entryCount > 0
 	j.mu.Unlock()
+
 	if file != nil { // connections go on meanwhile
-		why = damage(file.file, size)
+		cause = checkRecordFileIntact(file.file, size)
 	}
-	isIntact := file != nil && why == nil
+
+	isIntact := file != nil && cause == nil
 	if isIntact || (file == nil && !needed) {
 		return nil
 	}
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := j.createFile(); err != nil {
+
+	if err := j.createRecordFile(); err != nil {
 		return fmt.Errorf("%w; until that is repaired, a crash loses the last audit events", err)
 	}
-	if why != nil {
-		r.dir.report(fmt.Errorf("%w; the journal was written again from memory", why))
+	if cause != nil {
+		r.dir.report(fmt.Errorf("%w; the journal was written again from memory", cause))
 	}
 	return nil
 }
 
 // SavesAll reports whether the next run would find each record that is queued now, if the file has room.
-func (j *Journal) SavesAll() bool { return j.intents && j.Durable() }
+func (j *Journal) SavesAll() bool { return j.intents && j.IsDurable() }
 
-// Durable reports whether the next run would find what the journal holds now.
-func (j *Journal) Durable() bool {
+// IsDurable reports whether the next run would find what the journal holds now.
+func (j *Journal) IsDurable() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.records != nil && j.records.file != nil
 }
 
-// Keeps reports whether the next run would find an entry. It tries a write to the disk, so it is for the end of a run.
-func (j *Journal) Keeps(e *Entry) bool {
+// IsEntryDurable reports whether the next run would find an entry. It tries a write to the disk, so it is for the end
+// of a run.
+func (j *Journal) IsEntryDurable(e *Entry) bool {
 	j.mu.Lock()
 	saved := e != nil && len(e.blocks) > 0 && j.records.file != nil
 	j.mu.Unlock()
-	return saved && j.records.dir.writable()
+	return saved && j.records.dir.probeWritable()
 }
 
 // Queued returns the number and the size of the entries that wait for their lines.
@@ -459,8 +497,8 @@ type fifo struct {
 	start   int
 }
 
-func (f *fifo) len() int      { return len(f.entries) - f.start }
-func (f *fifo) first() *Entry { return f.entries[f.start] }
+func (f *fifo) len() int     { return len(f.entries) - f.start }
+func (f *fifo) peek() *Entry { return f.entries[f.start] }
 
 func (f *fifo) push(e *Entry) {
 	if f.start > f.len() && len(f.entries) == cap(f.entries) {

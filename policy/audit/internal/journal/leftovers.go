@@ -22,86 +22,94 @@ type Leftovers struct {
 
 // Leftover is a record whose lines were not known to be safe in every sink.
 type Leftover struct {
-	Record []byte
-	Line   uint64 // as in Entry; 0 if it had no lines yet
+	Record  []byte
+	LastSeq uint64 // as in Entry; 0 if it had no lines yet
 }
 
-// Leftovers reads what the previous process has left. It changes nothing: New replaces the files.
-func (d *Dir) Leftovers() (*Leftovers, error) {
+// ReadLeftovers reads what the previous process has left. It changes nothing: New replaces the files.
+func (d *Dir) ReadLeftovers() (*Leftovers, error) {
 	l := new(Leftovers)
 	if !d.IsOpen() {
 		return l, nil
 	}
+
 	content, err := os.ReadFile(d.Path(recordsName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if len(content) > 0 {
-		if err := d.parseRecords(content, l); err != nil {
+		if err := d.parseRecordFile(content, l); err != nil {
 			return nil, err
 		}
 	}
+
 	content, err = os.ReadFile(d.Path(legacyName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	l.Intents = parseIntents(content)
+
+	l.Intents = parseLegacyIntents(content)
 	return l, nil
 }
 
-func (d *Dir) parseRecords(content []byte, l *Leftovers) error {
+func (d *Dir) parseRecordFile(content []byte, leftovers *Leftovers) error {
 	var settled uint64
 	switch {
 	case len(content) >= headerSize && bytes.HasPrefix(content, []byte(magic)):
-		settled = le.Uint64(content[settledAt:])
-		l.Unsaved.Events = le.Uint64(content[unsavedAt:])
-		l.Unsaved.From = time.Unix(0, int64(le.Uint64(content[unsavedAt+8:])))
-		l.Unsaved.To = time.Unix(0, int64(le.Uint64(content[unsavedAt+16:])))
-		stream := content[streamAt+2 : headerSize]
-		l.Stream = string(stream[:min(len(stream), int(le.Uint16(content[streamAt:])))])
+		settled = le.Uint64(content[settledOffset:])
+		leftovers.Unsaved.Events = le.Uint64(content[unsavedOffset:])
+		leftovers.Unsaved.From = time.Unix(0, int64(le.Uint64(content[unsavedOffset+8:])))
+		leftovers.Unsaved.To = time.Unix(0, int64(le.Uint64(content[unsavedOffset+16:])))
+		stream := content[streamOffset+2 : headerSize]
+		leftovers.Stream = string(stream[:min(len(stream), int(le.Uint16(content[streamOffset:])))])
 	case len(content) >= headerSize && bytes.HasPrefix(content, []byte(magicPrefix)):
-		return fmt.Errorf("%s is from a newer release and is left untouched (run that release, or move the directory away)", d.Path(recordsName))
+		return fmt.Errorf(
+			"%s is from a newer release and is left untouched (run that release, or move the directory away)",
+			d.Path(recordsName))
 	default:
-		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last audit events before it may be lost", d.Path(recordsName)))
+		d.report(fmt.Errorf("%s is damaged, as after a power cut: the last audit events before it may be lost",
+			d.Path(recordsName)))
 		settled = math.MaxUint64 // most records with a line are long over
-		l.Stream = "unknown"
+		leftovers.Stream = "unknown"
 	}
 
 	type place struct{ number, index uint64 }
 	data := make(map[place][]byte)
-	lines := make(map[uint64]uint64) // for the open entries, by entry number
+	lastSeqs := make(map[uint64]uint64) // for the open entries, by entry number
 	for at := headerSize; at+blockSize <= len(content); at += blockSize {
 		number := le.Uint64(content[at:])
-		tag := le.Uint64(content[at+tagAt:])
+		tag := le.Uint64(content[at+tagOffset:])
 		payload := content[at+blockHeader : at+blockSize]
 		switch {
 		case number == 0:
-		case tag&laterBlock != 0:
-			data[place{number, tag &^ laterBlock}] = payload
+		case tag&laterBlockFlag != 0:
+			data[place{number: number, index: tag &^ laterBlockFlag}] = payload
 		case tag == 0 || tag > settled:
-			data[place{number, 0}] = payload
-			lines[number] = tag
+			data[place{number: number, index: 0}] = payload
+			lastSeqs[number] = tag
 		}
 	}
-	for _, number := range slices.Sorted(maps.Keys(lines)) {
+
+	for _, number := range slices.Sorted(maps.Keys(lastSeqs)) {
 		var entry []byte
-		for i := uint64(0); data[place{number, i}] != nil; i++ {
-			entry = append(entry, data[place{number, i}]...)
+		for i := uint64(0); data[place{number: number, index: i}] != nil; i++ {
+			entry = append(entry, data[place{number: number, index: i}]...)
 		}
 		// Without a valid mark, the process ended while it saved the entry, so it never forwarded the request.
-		if record := committed(entry, number); record != nil {
-			l.Records = append(l.Records, Leftover{Record: record, Line: lines[number]})
+		if record := extractCommittedRecord(entry, number); record != nil {
+			leftovers.Records = append(leftovers.Records, Leftover{Record: record, LastSeq: lastSeqs[number]})
 		}
 	}
+
 	return nil
 }
 
-// committed returns as much of an entry's record as its last valid mark covers, or nil.
-func committed(entry []byte, number uint64) []byte {
+// extractCommittedRecord returns as much of an entry's record as its last valid mark covers, or nil.
+func extractCommittedRecord(entry []byte, number uint64) []byte {
 	all := entry[marksSize:]
 	for _, mark := range [][]byte{entry[markSize:], entry} {
 		length := int64(le.Uint32(mark))
-		if length > 0 && length <= int64(len(all)) && checksum(all[:length], number) == le.Uint32(mark[4:]) {
+		if length > 0 && length <= int64(len(all)) && recordChecksum(all[:length], number) == le.Uint32(mark[4:]) {
 			return all[:length]
 		}
 	}

@@ -15,20 +15,22 @@ type mappedFile struct {
 	faulted bool
 }
 
-// store writes b at an offset within the file.
-func (f *mappedFile) store(b []byte, at int64) error {
-	if f.change(at+int64(len(b)), func(memory []byte) { copy(memory[at:], b) }) {
+// writeMappedOrDirect writes b at an offset within the file.
+func (f *mappedFile) writeMappedOrDirect(b []byte, offset int64) error {
+	if f.tryWriteMapping(offset+int64(len(b)), func(memory []byte) { copy(memory[offset:], b) }) {
 		return nil
 	}
-	_, err := f.WriteAt(b, at)
+	_, err := f.WriteAt(b, offset)
 	return err
 }
 
-// change lets write change the first size bytes of the file in memory. It returns false if they are not mapped, or if the kernel raises SIGBUS: the disk is full or broken, or somebody has cut the file.
-func (f *mappedFile) change(size int64, write func(memory []byte)) (ok bool) {
+// tryWriteMapping lets write change the first size bytes of the file in memory. It returns false if they are not
+// mapped, or if the kernel raises SIGBUS: the disk is full or broken, or somebody has cut the file.
+func (f *mappedFile) tryWriteMapping(size int64, write func(memory []byte)) (ok bool) {
 	if size > int64(len(f.memory)) || f.faulted {
 		return false
 	}
+
 	before := debug.SetPanicOnFault(true)
 	defer func() {
 		debug.SetPanicOnFault(before)
@@ -36,16 +38,17 @@ func (f *mappedFile) change(size int64, write func(memory []byte)) (ok bool) {
 			f.faulted = true
 		}
 	}()
+
 	write(f.memory)
 	return true
 }
 
 var zeros [growBy]byte
 
-// clear writes zeros from one offset up to another. Unlike a hole, they reserve room on the disk.
-func (f *mappedFile) clear(from, to int64) error {
-	for at := from; at < to; at += growBy {
-		if _, err := f.WriteAt(zeros[:min(growBy, to-at)], at); err != nil {
+// writeZeros writes zeros from one offset up to another. Unlike a hole, they reserve room on the disk.
+func (f *mappedFile) writeZeros(from, to int64) error {
+	for offset := from; offset < to; offset += growBy {
+		if _, err := f.WriteAt(zeros[:min(growBy, to-offset)], offset); err != nil {
 			return err
 		}
 	}
@@ -58,7 +61,7 @@ func (f *mappedFile) unmap() error {
 	if memory == nil {
 		return nil
 	}
-	return unmap(memory)
+	return unmapMemory(memory)
 }
 
 // Close unmaps and closes the file.

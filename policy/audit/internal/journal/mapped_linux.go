@@ -22,4 +22,4 @@ func mapShared(f *os.File, n int64) []byte {
 	return nil
 }
 
-func unmap(memory []byte) error { return unix.Munmap(memory) }
+func unmapMemory(memory []byte) error { return unix.Munmap(memory) }

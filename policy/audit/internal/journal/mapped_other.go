@@ -7,4 +7,4 @@ import "os"
 // mapShared maps nothing, because not every system keeps mapped memory and write calls coherent.
 func mapShared(*os.File, int64) []byte { return nil }
 
-func unmap([]byte) error { return nil }
+func unmapMemory([]byte) error { return nil }

@@ -2,5 +2,5 @@
 
 package journal
 
-// mountOf knows nothing on this system.
-func mountOf(string) string { return "" }
+// mountFingerprint knows nothing on this system.
+func mountFingerprint(string) string { return "" }

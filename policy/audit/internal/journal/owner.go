@@ -33,68 +33,71 @@ func readOwner(path string) (o Owner) {
 	return o
 }
 
-func (o Owner) equal(other Owner) bool {
+func (o Owner) hasSameSinksAndHint(other Owner) bool {
 	return slices.Equal(o.Sinks, other.Sinks) && o.Hint == other.Hint
 }
 
-// related reports whether two owners can be one proxy that has gained or lost sinks, or has moved.
-func (o Owner) related(other Owner) bool {
-	return o.includes(other) || other.includes(o) || o.StateDir != other.StateDir
+// mayBeSameProxy reports whether two owners can be one proxy that has gained or lost sinks, or has moved.
+func (o Owner) mayBeSameProxy(other Owner) bool {
+	return o.includesAllSinks(other) || other.includesAllSinks(o) || o.StateDir != other.StateDir
 }
 
-func (o Owner) includes(other Owner) bool {
+func (o Owner) includesAllSinks(other Owner) bool {
 	return !slices.ContainsFunc(other.Sinks, func(sink string) bool { return !slices.Contains(o.Sinks, sink) })
 }
 
-// storeOwner marks a directory as ours. Without room for the mark, it is anybody's, as in earlier releases.
-func (d *Dir) storeOwner(path string) {
+// writeOwnerFile marks a directory as ours. Without room for the mark, it is anybody's, as in earlier releases.
+func (d *Dir) writeOwnerFile(path string) {
 	stored := readOwner(path)
-	if stored.equal(d.Owner) && stored.StateDir == d.Owner.StateDir {
+	if stored.hasSameSinksAndHint(d.Owner) && stored.StateDir == d.Owner.StateDir {
 		return
 	}
 	text, _ := json.Marshal(d.Owner) // it has only strings
 	_ = os.WriteFile(filepath.Join(path, ownerName), append(text, '\n'), fileMode)
 }
 
-// takeOwn takes the free directory that is most likely ours, and reports whether there was one. The caller holds d.mu.
-func (d *Dir) takeOwn(onlyUnfinished bool) bool {
+// lockBestMatchingDir takes the free directory that is most likely ours, and reports whether there was one. The caller
+// holds d.mu.
+func (d *Dir) lockBestMatchingDir(onlyUnfinished bool) bool {
 	// Looking at a directory locks it for a moment, so starts take turns. If that fails, they merely choose less well.
-	turn := flock.New(filepath.Dir(d.base), flock.SetFlag(os.O_RDONLY))
+	startupLock := flock.New(filepath.Dir(d.base), flock.SetFlag(os.O_RDONLY))
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	_, _ = turn.TryLockContext(ctx, 5*time.Millisecond)
-	defer turn.Close()
+
+	_, _ = startupLock.TryLockContext(ctx, 5*time.Millisecond)
+	defer startupLock.Close()
 
 	var ownUnfinished, unmarked, ownFinished, related []string
 	for i := range maxProcesses {
-		path := d.candidate(i)
+		path := d.candidatePath(i)
 		owner := readOwner(path)
-		hasWork := unfinished(path)
+		hasWork := hasUnfinishedWork(path)
 		switch {
 		case !hasWork:
-			if !onlyUnfinished && owner.Sinks != nil && owner.equal(d.Owner) {
+			if !onlyUnfinished && owner.Sinks != nil && owner.hasSameSinksAndHint(d.Owner) {
 				ownFinished = append(ownFinished, path)
 			}
 		case owner.Sinks == nil:
 			unmarked = append(unmarked, path)
-		case owner.equal(d.Owner):
+		case owner.hasSameSinksAndHint(d.Owner):
 			ownUnfinished = append(ownUnfinished, path)
-		case owner.related(d.Owner):
+		case owner.mayBeSameProxy(d.Owner):
 			related = append(related, path)
-		case isFree(path):
+		case isDirUnlocked(path):
 			d.report(fmt.Errorf("%s has events for other sinks, and is left for a proxy with these: %s (start that proxy, or remove the directory)",
 				path, strings.Join(owner.Sinks, ", ")))
 		}
 	}
+
 	for _, path := range slices.Concat(ownUnfinished, unmarked, ownFinished, related) {
-		if d.take(path) == nil {
+		if d.lockAndSwitchTo(path) == nil {
 			return true
 		}
 	}
 	return false
 }
 
-func isFree(path string) bool {
+func isDirUnlocked(path string) bool {
 	lock := flock.New(filepath.Join(path, "lock"))
 	defer lock.Close()
 	locked, _ := lock.TryLock()

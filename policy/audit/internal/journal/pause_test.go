@@ -17,11 +17,13 @@ func newJournal(t *testing.T) *Journal {
 	if err := dir.Open(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { dir.Close() })
 	j, err := New(Config{Dir: dir, Stream: "s", Intents: true, FileBytes: 8 << 20, MemoryBytes: 64 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { j.Close() })
 	return j
 }
@@ -32,8 +34,8 @@ func entryOf(owner fair.Owner) *Entry {
 	return e
 }
 
-// A member of many partitions causes an entry for each with every fetch, and with a policy that waits, each member has its
-// own goroutine. Together they must not fill the journal while the sequencer gets little processor time.
+// A member of many partitions causes an entry for each with every fetch, and with a policy that waits, each member has
+// its own goroutine. Together they must not fill the journal while the sequencer gets little processor time.
 func TestMembersDoNotOutrunTheSequencer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const members, partitions, requests = 64, 24, 20
@@ -56,11 +58,12 @@ func TestMembersDoNotOutrunTheSequencer(t *testing.T) {
 				}
 			})
 		}
+
 		for left := members * requests * (partitions + 1); left > 0 && !t.Failed(); {
 			time.Sleep(time.Millisecond)
 			taken := j.Take(make([]*Entry, 0, partitions), nil)
 			left -= len(taken)
-			j.Sequenced(taken)
+			j.MarkSequenced(taken)
 			j.Settle(0)
 		}
 		all.Wait()
@@ -79,21 +82,24 @@ func TestStrangersCannotStopAMember(t *testing.T) {
 				j := newJournal(t)
 				var all sync.WaitGroup
 				defer all.Wait()
+
 				flood := func(stranger fair.Owner) {
 					for range refused {
 						j.Add(nil, entryOf(stranger))
 					}
 				}
+
 				for i := range connections {
 					stranger := fair.Owner{Connection: strconv.Itoa(i)}
 					flood(stranger)
 					all.Go(func() { _ = j.Intend(new(policy.Outcome), entryOf(stranger)) }) // its share may be used up
 					synctest.Wait()
 				}
+
 				flood(fair.Owner{Connection: "last"})
 				all.Go(func() {
 					time.Sleep(c.catchesUpAfter)
-					j.Sequenced(j.Take(make([]*Entry, 0, (connections+1)*refused), nil))
+					j.MarkSequenced(j.Take(make([]*Entry, 0, (connections+1)*refused), nil))
 				})
 
 				start := time.Now()

@@ -2,12 +2,12 @@ package journal
 
 import "github.com/ackproxy/ackproxy/policy"
 
-// SaveUndecided keeps a record in the file until Intend or Add gets the same request. Only a later run makes lines of it. If the
-// file has no room, Intend will report that.
+// SaveUndecided keeps a record in the file until Intend or Add gets the same request. Only a later run makes lines of
+// it. If the file has no room, Intend will report that.
 func (j *Journal) SaveUndecided(request *policy.Outcome, e *Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.records.add(e, 0) != nil {
+	if j.records.addWithinQuota(e, 0) != nil {
 		e.Free()
 		return
 	}
@@ -22,7 +22,7 @@ func (j *Journal) eraseUndecided(request *policy.Outcome) bool {
 	}
 	delete(j.undecided, request)
 	if len(e.blocks) > 0 {
-		j.records.erase(e)
+		j.records.eraseEntry(e)
 	}
 	e.Free()
 	return true

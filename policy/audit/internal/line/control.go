@@ -9,119 +9,129 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// maxMembers limits the size of a control event's fields, so that its line stays below MaxLine.
-const maxMembers = 6 << 10
+// maxControlFieldsBytes limits the size of a control event's fields, so that its line stays below MaxLine.
+const maxControlFieldsBytes = 6 << 10
 
-// Members collects the fields of the "control" object of a control event.
-type Members struct{ encoded, omitted buffer }
+// ControlFields collects the fields of the "control" object of a control event.
+type ControlFields struct{ encoded, omitted jsonBuffer }
 
 // Add adds a field. If encoding/json cannot encode the value, or if it does not fit, its name is listed in "omitted".
-func (m *Members) Add(name string, value any) {
+func (f *ControlFields) Add(name string, value any) {
 	var encoded bytes.Buffer
 	encoder := json.NewEncoder(&encoded)
 	encoder.SetEscapeHTML(false)
+
 	err := encoder.Encode(value)
 	text := bytes.TrimSuffix(encoded.Bytes(), []byte("\n"))
-	key := appendText(nil, name)
-	if err == nil && m.encoded.len()+len(key)+len(text)+2 <= maxMembers {
-		m.encoded.raw(",")
-		m.encoded.bytes(key)
-		m.encoded.raw(":")
-		m.encoded.bytes(text)
-	} else if m.omitted.len()+len(key) < maxText {
-		m.omitted.element(key)
+	key := appendJSONString(nil, name)
+	if err == nil && f.encoded.len()+len(key)+len(text)+2 <= maxControlFieldsBytes {
+		f.encoded.writeRaw(",")
+		f.encoded.writeRawBytes(key)
+		f.encoded.writeRaw(":")
+		f.encoded.writeRawBytes(text)
+	} else if f.omitted.len()+len(key) < maxText {
+		f.omitted.writeListElement(key)
 	}
 }
 
 // Bytes returns the fields in the form of record.Control.
-func (m *Members) Bytes() []byte {
-	if m.omitted.len() == 0 {
-		return m.encoded.b
+func (f *ControlFields) Bytes() []byte {
+	if f.omitted.len() == 0 {
+		return f.encoded.b
 	}
-	all := buffer{bytes.Clone(m.encoded.b)}
-	all.raw(`,"omitted":[`)
-	all.bytes(m.omitted.b)
-	all.raw("]")
+	all := jsonBuffer{bytes.Clone(f.encoded.b)}
+	all.writeRaw(`,"omitted":[`)
+	all.writeRawBytes(f.omitted.b)
+	all.writeRaw("]")
 	return all.b
 }
 
 // OpenControl returns a control line whose "control" object is still open, so that a digest can complete it. The result
 // is valid until the next call.
-func (f *Formatter) OpenControl(kind string, at time.Time, members []byte, seq uint64) []byte {
+func (f *Formatter) OpenControl(kind string, at time.Time, fields []byte, seq uint64) []byte {
 	f.seq = seq
 	f.out.truncate(0)
-	f.beginControl(kind, at)
-	f.out.bytes(members)
+	f.beginControlEvent(kind, at)
+	f.out.writeRawBytes(fields)
 	return f.out.b
 }
 
-// beginControl starts an audit.control event, up to its kind.
-func (f *Formatter) beginControl(kind string, at time.Time) {
+// beginControlEvent starts an audit.control event, up to its kind.
+func (f *Formatter) beginControlEvent(kind string, at time.Time) {
 	f.beginEvent(tally.Control, at, nil)
 	f.beginLine(tally.Control, 1, 1)
-	f.eventTime(at)
-	f.out.bytes(f.proxy)
-	f.out.text(`},"control":{"kind":`, kind)
+	f.writeEventTime(at)
+	f.out.writeRawBytes(f.proxy)
+	f.out.writeString(`},"control":{"kind":`, kind)
 }
 
-func (f *Formatter) control() {
+func (f *Formatter) writeControlEvent() {
 	c := &f.record.Control
-	f.beginControl(c.Kind, c.At.Wall())
-	f.out.bytes(c.Members)
-	f.out.raw("}")
+	f.beginControlEvent(c.Kind, c.At.Wall())
+	f.out.writeRawBytes(c.Fields)
+	f.out.writeRaw("}")
 	f.endLine()
 }
 
-// gap writes what was lost and why.
-func (f *Formatter) gap() {
+// writeGapEvent writes what was lost and why.
+func (f *Formatter) writeGapEvent() {
 	g := &f.record.Gap
 	out := &f.out
-	f.beginControl(event.KindGap, f.record.Control.At.Wall())
-	out.text(`,"reason":`, g.Reason)
+	f.beginControlEvent(event.KindGap, f.record.Control.At.Wall())
+	out.writeString(`,"reason":`, g.Reason)
+
 	if g.Sink != "" {
-		out.text(`,"sink":`, g.Sink)
-		out.uint(`,"first_seq":`, g.FirstSeq)
-		out.uint(`,"last_seq":`, g.LastSeq)
+		out.writeString(`,"sink":`, g.Sink)
+		out.writeUint(`,"first_seq":`, g.FirstSeq)
+		out.writeUint(`,"last_seq":`, g.LastSeq)
 	}
-	out.raw(`,"lost":{`)
+
+	out.writeRaw(`,"lost":{`)
 	start := out.len()
 	for typ, n := range g.Counts {
 		if n > 0 {
-			out.comma(start)
-			out.word("", tally.Type(typ).String())
-			out.uint(":", n)
+			out.writeCommaUnlessFirst(start)
+			out.writeUnescapedString("", tally.Type(typ).String())
+			out.writeUint(":", n)
 		}
 	}
-	out.time(`},"from":`, g.From, &f.events)
-	out.time(`,"to":`, g.To, &f.events)
-	out.raw(`,"groups":[`)
+
+	out.writeTime(`},"from":`, g.From, &f.eventTimes)
+	out.writeTime(`,"to":`, g.To, &f.eventTimes)
+	out.writeRaw(`,"groups":[`)
+
 	start = out.len()
 	for _, group := range g.Groups {
-		out.comma(start)
-		out.nullable("", group)
+		out.writeCommaUnlessFirst(start)
+		out.writeNullableString("", group)
 	}
-	out.bool(`],"groups_truncated":`, g.MoreGroups)
+
+	out.writeBool(`],"groups_truncated":`, g.MoreGroups)
 	if g.Detail != "" {
-		out.short(`,"detail":`, g.Detail)
+		out.writeShortString(`,"detail":`, g.Detail)
 	}
-	out.raw("}")
+
+	out.writeRaw("}")
 	f.endLine()
 }
 
-// coverage writes that a connection, or the rest of one, was not read.
-func (f *Formatter) coverage() {
+// writeCoverageEvent writes that a connection, or the rest of one, was not read.
+func (f *Formatter) writeCoverageEvent() {
 	at := f.record.Exchange.At()
 	if at.IsZero() {
 		at = f.now()
 	}
+
 	f.beginEvent(tally.Control, at, f.record.Actor.Group)
 	f.beginLine(tally.Control, 1, 1)
-	f.eventTime(at)
-	f.parties(&f.out, nil, "")
-	f.out.textOrNull(`,"control":{"kind":"coverage","reason":`, f.record.Exchange.Note)
+	f.writeEventTime(at)
+	f.writeProxyActorTarget(&f.out, nil, "")
+	f.out.writeStringOrNull(`,"control":{"kind":"coverage","reason":`, f.record.Exchange.Note)
+
 	if conn := f.record.Actor.Conn; conn != nil {
-		f.out.text(`,"connection":`, conn.ID)
+		f.out.writeString(`,"connection":`, conn.ID)
 	}
-	f.out.raw("}")
+
+	f.out.writeRaw("}")
 	f.endLine()
 }

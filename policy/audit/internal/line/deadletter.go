@@ -12,91 +12,111 @@ import (
 
 // Limits of the member "dead_letters", in bytes.
 const (
-	lettersInAck  = 1024 // the rest goes to share.dead_letter events
-	lettersInLine = 4096
+	maxDeadLetterBytesInAck  = 1024 // the rest goes to share.dead_letter events
+	maxDeadLetterBytesInLine = 4096
 )
 
-// deadLetterReport writes the event for dead letters that no verdict names.
-func (f *Formatter) deadLetterReport() {
+// writeDeadLetterReport writes the event for dead letters that no verdict names.
+func (f *Formatter) writeDeadLetterReport() {
 	report := &f.record.DeadLetter
 	target := record.Target{Topic: report.TopicID, Partition: report.Partition}
 	name := join.TopicName(f.record, report.TopicID, f.lookup)
-	f.deadLetters(target, name, []policy.DeadLetter{report.DeadLetter}, report.DeliveryCount, report.At.Wall())
+	f.writeDeadLetterEvents(target, name, []policy.DeadLetter{report.DeadLetter}, report.DeliveryCount,
+		report.At.Wall())
 }
 
-// findLetters formats the member "dead_letters" for the share.ack of a partition, and returns the dead letters that do not fit. An empty list says that the request's dead letters are for other partitions.
-func (f *Formatter) findLetters(target record.Target) (overflow []policy.DeadLetter) {
-	f.letters.truncate(0)
+// prepareDeadLettersField formats the member "dead_letters" for the share.ack of a partition, and returns the dead
+// letters that do not fit. An empty list says that the request's dead letters are for other partitions.
+func (f *Formatter) prepareDeadLettersField(target record.Target) (overflow []policy.DeadLetter) {
+	f.deadLettersField.truncate(0)
 	d := f.record.Exchange.Decision
 	if d == nil || len(d.DeadLetters) == 0 {
 		return nil
 	}
-	var own []policy.DeadLetter
+
+	var inPartition []policy.DeadLetter
 	for _, letter := range d.DeadLetters {
 		if letter.TopicID != target.Topic || letter.Partition != target.Partition {
 			continue
 		}
-		if last := len(own) - 1; last >= 0 && own[last].Last+1 == letter.First && alike(own[last], letter) {
-			own[last].Last = letter.Last
+		if last := len(inPartition) - 1; last >= 0 && inPartition[last].Last+1 == letter.First &&
+			equalExceptOffsets(inPartition[last], letter) {
+			inPartition[last].Last = letter.Last
 		} else {
-			own = append(own, letter)
+			inPartition = append(inPartition, letter)
 		}
 	}
-	return f.letters.deadLetters(own, 0, lettersInAck)
+
+	return f.deadLettersField.writeDeadLettersThatFit(inPartition, 0, maxDeadLetterBytesInAck)
 }
 
-// deadLetters writes as many share.dead_letter events as the dead letters need.
-func (f *Formatter) deadLetters(target record.Target, topicName string, letters []policy.DeadLetter, count int16, at time.Time) {
+// writeDeadLetterEvents writes as many share.dead_letter events as the dead letters need.
+func (f *Formatter) writeDeadLetterEvents(
+	target record.Target,
+	topicName string,
+	letters []policy.DeadLetter,
+	deliveryCount int16,
+	at time.Time,
+) {
 	for len(letters) > 0 {
 		f.beginEvent(tally.DeadLetter, at, f.record.Actor.Group)
 		f.beginLine(tally.DeadLetter, 1, 1)
-		f.eventTime(at)
-		f.parties(&f.out, &target, topicName)
-		letters = f.out.deadLetters(letters, count, lettersInLine)
+		f.writeEventTime(at)
+		f.writeProxyActorTarget(&f.out, &target, topicName)
+		letters = f.out.writeDeadLettersThatFit(letters, deliveryCount, maxDeadLetterBytesInLine)
 		f.endLine()
 	}
 }
 
-// alike reports whether two ranges differ only in their offsets.
-func alike(a, b policy.DeadLetter) bool {
+// equalExceptOffsets reports whether two ranges differ only in their offsets.
+func equalExceptOffsets(a, b policy.DeadLetter) bool {
 	a.First = b.First
 	a.Last = b.Last
 	return a == b
 }
 
-// deadLetters appends the member "dead_letters" with as many dead letters as fit in maxBytes, and returns the rest.
-func (b *buffer) deadLetters(letters []policy.DeadLetter, count int16, room int) []policy.DeadLetter {
-	end := b.len() + room
-	b.raw(`,"dead_letters":[`)
+// writeDeadLettersThatFit appends the member "dead_letters" with as many dead letters as fit in maxBytes, and returns
+// the rest.
+func (b *jsonBuffer) writeDeadLettersThatFit(
+	letters []policy.DeadLetter,
+	deliveryCount int16,
+	maxBytes int,
+) []policy.DeadLetter {
+	end := b.len() + maxBytes
+	b.writeRaw(`,"dead_letters":[`)
 	n := 0
 	for ; n < len(letters); n++ {
 		before := b.len()
 		switch {
 		case n == 0:
-			b.beginLetters(&letters[n], count)
-		case alike(letters[n-1], letters[n]):
-			b.raw(",")
+			b.beginDeadLetterElement(&letters[n], deliveryCount)
+		case equalExceptOffsets(letters[n-1], letters[n]):
+			b.writeRaw(",")
 		default:
-			b.raw("]},")
-			b.beginLetters(&letters[n], count)
+			b.writeRaw("]},")
+			b.beginDeadLetterElement(&letters[n], deliveryCount)
 		}
-		b.offset(`{"first":`, letters[n].First)
-		b.offset(`,"last":`, letters[n].Last)
-		b.raw("}")
+
+		b.writeOffset(`{"first":`, letters[n].First)
+		b.writeOffset(`,"last":`, letters[n].Last)
+		b.writeRaw("}")
+
 		if b.len() > end {
 			b.truncate(before)
 			break
 		}
 	}
+
 	if n > 0 {
-		b.raw("]}")
+		b.writeRaw("]}")
 	}
-	b.raw("]")
+
+	b.writeRaw("]")
 	return letters[n:]
 }
 
-// beginLetters starts an element of "dead_letters", up to its ranges.
-func (b *buffer) beginLetters(l *policy.DeadLetter, count int16) {
+// beginDeadLetterElement starts an element of "dead_letters", up to its ranges.
+func (b *jsonBuffer) beginDeadLetterElement(l *policy.DeadLetter, deliveryCount int16) {
 	state := event.LetterProduced
 	if l.Spooled {
 		state = event.LetterSpooled
@@ -107,15 +127,17 @@ func (b *buffer) beginLetters(l *policy.DeadLetter, count int16) {
 	if l.Lost {
 		state = event.LetterLost
 	}
-	b.short(`{"policy":`, l.Policy)
-	b.text(`,"topic":`, l.Topic)
-	b.word(`,"state":`, state)
-	b.short(`,"payload":`, l.Payload)
+
+	b.writeShortString(`{"policy":`, l.Policy)
+	b.writeString(`,"topic":`, l.Topic)
+	b.writeUnescapedString(`,"state":`, state)
+	b.writeShortString(`,"payload":`, l.Payload)
+
 	if l.PayloadReason != "" && state != event.LetterExisting {
-		b.short(`,"payload_reason":`, l.PayloadReason)
+		b.writeShortString(`,"payload_reason":`, l.PayloadReason)
 	}
-	if count > 0 {
-		b.int(`,"delivery_count":`, int64(count))
+	if deliveryCount > 0 {
+		b.writeInt(`,"delivery_count":`, int64(deliveryCount))
 	}
-	b.raw(`,"ranges":[`)
+	b.writeRaw(`,"ranges":[`)
 }

@@ -20,8 +20,8 @@ var LeaseReasons = [...]string{
 
 // With these limits, a line about leases stays below MaxLine even with the longest ranges and names.
 const (
-	maxLeases   = 20   // ranges
-	markersRoom = 2048 // bytes
+	maxLeaseRangesPerLine = 20   // ranges
+	maxMarkersBytes       = 2048 // bytes
 )
 
 // leaseEvent is one event about leases of a partition.
@@ -36,144 +36,159 @@ type leaseEvent struct {
 	markers   []int64
 }
 
-// lease writes the event for a delivery, or the events for leases that lapsed.
-func (f *Formatter) lease() {
+// writeAcquireOrLapseEvents writes the event for a delivery, or the events for leases that lapsed.
+func (f *Formatter) writeAcquireOrLapseEvents() {
 	l := &f.record.Lease
 	f.deliveries = join.Coalesce(f.deliveries[:0], l.Deliveries)
-	e := leaseEvent{target: l.Target, topicName: join.TopicName(f.record, l.Topic, f.lookup), limit: f.record.Limit, at: l.At}
+	e := leaseEvent{
+		target:    l.Target,
+		topicName: join.TopicName(f.record, l.Topic, f.lookup),
+		limit:     f.record.Limit,
+		at:        l.At,
+	}
+
 	if !l.Lapsed {
 		e.typ = tally.Acquire
 		e.ranges = f.deliveries
 		e.markers = l.Markers
-		f.leaseEvent(&e)
+		f.writeLeaseEvent(&e)
 		return
 	}
 
-	comesAgain := l.Why == policy.Redelivered || l.Why == policy.LeaderChanged
+	comesAgain := l.Reason == policy.Redelivered || l.Reason == policy.LeaderChanged
 	var lapsed, archived []record.Delivery
 	for _, d := range f.deliveries {
-		if !comesAgain && join.IsLast(&d, e.limit) {
+		if !comesAgain && join.IsLastDelivery(&d, e.limit) {
 			archived = append(archived, d)
 		} else {
 			lapsed = append(lapsed, d)
 		}
 	}
-	e.reason = LeaseReasons[l.Why]
+
+	e.reason = LeaseReasons[l.Reason]
 	e.typ = tally.LeaseLapsed
 	e.ranges = lapsed
-	f.leaseEvent(&e)
+	f.writeLeaseEvent(&e)
 	e.typ = tally.PresumedArchived
 	e.ranges = archived
-	f.leaseEvent(&e)
+	f.writeLeaseEvent(&e)
 }
 
-// leaseEvent writes an event with a line for each maxLeases ranges. Without ranges it writes nothing.
-func (f *Formatter) leaseEvent(e *leaseEvent) {
+// writeLeaseEvent writes an event with a line for each maxLeaseRangesPerLine ranges. Without ranges it writes nothing.
+func (f *Formatter) writeLeaseEvent(e *leaseEvent) {
 	if len(e.ranges) == 0 {
 		return
 	}
+
 	f.beginEvent(e.typ, e.at.Wall(), f.record.Actor.Group)
-	parts := (len(e.ranges) + maxLeases - 1) / maxLeases
+	parts := (len(e.ranges) + maxLeaseRangesPerLine - 1) / maxLeaseRangesPerLine
 	for i := range parts {
-		ranges := e.ranges[i*maxLeases : min((i+1)*maxLeases, len(e.ranges))]
+		ranges := e.ranges[i*maxLeaseRangesPerLine : min((i+1)*maxLeaseRangesPerLine, len(e.ranges))]
 		f.beginLine(e.typ, i+1, parts)
-		f.eventTime(e.at.Wall())
-		f.parties(&f.out, &e.target, e.topicName)
+		f.writeEventTime(e.at.Wall())
+		f.writeProxyActorTarget(&f.out, &e.target, e.topicName)
+
 		if actor := &f.record.Actor; actor.Conn != nil {
-			f.out.connection(`,"lease":{"connection":`, actor)
+			f.out.writeConnectionID(`,"lease":{"connection":`, actor)
 		} else {
-			f.out.null(`,"lease":{"connection":`)
+			f.out.writeNull(`,"lease":{"connection":`)
 		}
 		if e.typ == tally.Acquire {
-			f.acquired(e, ranges)
+			f.writeAcquiredLeaseFields(e, ranges)
 		} else {
-			f.ended(e, ranges)
+			f.writeEndedLeaseFields(e, ranges)
 		}
-		f.out.raw("}")
+
+		f.out.writeRaw("}")
 		f.endLine()
 	}
 }
 
-// acquired appends the members of "lease" for a delivery.
-func (f *Formatter) acquired(e *leaseEvent, ranges []record.Delivery) {
+// writeAcquiredLeaseFields appends the members of "lease" for a delivery.
+func (f *Formatter) writeAcquiredLeaseFields(e *leaseEvent, ranges []record.Delivery) {
 	out := &f.out
-	out.raw(`,"ranges":[`)
-	f.deliveryRanges(out, ranges, record.Time{})
-	out.offset(`],"records":`, join.Delivered(ranges))
-	out.deliveryLimit(e.limit)
-	out.markers(e.markers, ranges)
+	out.writeRaw(`,"ranges":[`)
+	f.writeDeliveryRanges(out, ranges, record.Time{})
+	out.writeOffset(`],"records":`, join.CountOffsets(ranges))
+	out.writeDeliveryLimit(e.limit)
+	out.writeTxnMarkers(e.markers, ranges)
+
 	if ms := f.record.ThrottleMs; ms > 0 {
-		out.int(`,"throttle_ms":`, ms)
+		out.writeInt(`,"throttle_ms":`, ms)
 	}
 	if ranges[0].Locked {
-		out.int(`,"lock_timeout_ms":`, ranges[0].Lock.Milliseconds())
+		out.writeInt(`,"lock_timeout_ms":`, ranges[0].Lock.Milliseconds())
 	} else {
-		out.null(`,"lock_timeout_ms":`)
+		out.writeNull(`,"lock_timeout_ms":`)
 	}
 }
 
-// ended appends the members of "lease" for leases that are over.
-func (f *Formatter) ended(e *leaseEvent, ranges []record.Delivery) {
+// writeEndedLeaseFields appends the members of "lease" for leases that are over.
+func (f *Formatter) writeEndedLeaseFields(e *leaseEvent, ranges []record.Delivery) {
 	out := &f.out
-	out.raw(`,"ranges":[`)
-	f.deliveryRanges(out, ranges, e.at)
-	out.offset(`],"records":`, join.Delivered(ranges))
-	out.word(`,"reason":`, e.reason)
+	out.writeRaw(`,"ranges":[`)
+	f.writeDeliveryRanges(out, ranges, e.at)
+	out.writeOffset(`],"records":`, join.CountOffsets(ranges))
+	out.writeUnescapedString(`,"reason":`, e.reason)
+
 	if e.reason == event.ReasonRedelivered {
-		out.raw(`,"confidence":"confirmed"`)
+		out.writeRaw(`,"confidence":"confirmed"`)
 	} else {
-		out.raw(`,"confidence":"inferred"`)
+		out.writeRaw(`,"confidence":"inferred"`)
 	}
 	if e.typ == tally.PresumedArchived {
-		out.int(`,"assumed_limit":`, int64(e.limit.Count))
+		out.writeInt(`,"assumed_limit":`, int64(e.limit.Count))
 	}
-	out.deliveryLimit(e.limit)
+	out.writeDeliveryLimit(e.limit)
 }
 
-// deliveryRanges appends ranges that were delivered. endedAt is when they were acknowledged or lapsed, and zero in an event about the delivery itself.
-func (f *Formatter) deliveryRanges(b *buffer, all []record.Delivery, ended record.Time) {
+// writeDeliveryRanges appends ranges that were delivered. endedAt is when they were acknowledged or lapsed, and zero in
+// an event about the delivery itself.
+func (f *Formatter) writeDeliveryRanges(b *jsonBuffer, deliveries []record.Delivery, endedAt record.Time) {
 	start := b.len()
-	for i := range all {
-		d := &all[i]
-		b.comma(start)
-		b.offset(`{"first":`, d.First)
-		b.offset(`,"last":`, d.Last)
-		b.int(`,"count":`, int64(d.Count))
-		if !ended.IsZero() {
-			b.time(`,"acquired":`, d.Acquired.Wall(), &f.acquisitions)
-			b.millis(`,"held_ms":`, ended.Sub(d.Acquired))
+	for i := range deliveries {
+		d := &deliveries[i]
+		b.writeCommaUnlessFirst(start)
+		b.writeOffset(`{"first":`, d.First)
+		b.writeOffset(`,"last":`, d.Last)
+		b.writeInt(`,"count":`, int64(d.Count))
+
+		if !endedAt.IsZero() {
+			b.writeTime(`,"acquired":`, d.Acquired.Wall(), &f.acquisitionTimes)
+			b.writeMillis(`,"held_ms":`, endedAt.Sub(d.Acquired))
 			if d.Locked {
-				b.millis(`,"lock_ms":`, d.Lock)
+				b.writeMillis(`,"lock_ms":`, d.Lock)
 			} else {
-				b.null(`,"lock_ms":`)
+				b.writeNull(`,"lock_ms":`)
 			}
 		}
-		b.raw("}")
+		b.writeRaw("}")
 	}
 }
 
-// deliveryLimit appends a limit and how it is known, unless it is zero.
-func (b *buffer) deliveryLimit(limit policy.DeliveryLimit) {
+// writeDeliveryLimit appends a limit and how it is known, unless it is zero.
+func (b *jsonBuffer) writeDeliveryLimit(limit policy.DeliveryLimit) {
 	if limit.Count != 0 {
-		b.int(`,"delivery_limit":`, int64(limit.Count))
-		b.text(`,"limit_source":`, string(limit.Source))
+		b.writeInt(`,"delivery_limit":`, int64(limit.Count))
+		b.writeString(`,"limit_source":`, string(limit.Source))
 	}
 }
 
-// markers appends the transaction markers within ranges, as far as a line has room for them.
-func (b *buffer) markers(offsets []int64, ranges []record.Delivery) {
+// writeTxnMarkers appends the transaction markers within ranges, as far as a line has room for them.
+func (b *jsonBuffer) writeTxnMarkers(offsets []int64, ranges []record.Delivery) {
 	start := b.len()
-	before := `,"markers":[`
+	prefix := `,"markers":[`
 	for _, offset := range offsets {
-		if b.len()-start >= markersRoom {
+		if b.len()-start >= maxMarkersBytes {
 			break
 		}
 		if slices.ContainsFunc(ranges, func(d record.Delivery) bool { return d.First <= offset && offset <= d.Last }) {
-			b.offset(before, offset)
-			before = ","
+			b.writeOffset(prefix, offset)
+			prefix = ","
 		}
 	}
+
 	if b.len() > start {
-		b.raw("]")
+		b.writeRaw("]")
 	}
 }

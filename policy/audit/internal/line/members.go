@@ -14,214 +14,239 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// eventTime appends the member "time" of an event without a request.
-func (f *Formatter) eventTime(at time.Time) {
-	f.out.time(`,"time":{"event":`, at, &f.events)
-	f.out.raw("}")
+// writeEventTime appends the member "time" of an event without a request.
+func (f *Formatter) writeEventTime(at time.Time) {
+	f.out.writeTime(`,"time":{"event":`, at, &f.eventTimes)
+	f.out.writeRaw("}")
 }
 
-// requestTimes appends the member "time" of an exchange.
-func (f *Formatter) requestTimes(b *buffer) {
-	x := &f.record.Exchange
-	answered := x.Reply.Received
-	b.time(`,"time":{"request":`, x.Received.Wall(), &f.events)
+// writeRequestTimes appends the member "time" of an exchange.
+func (f *Formatter) writeRequestTimes(b *jsonBuffer) {
+	exchange := &f.record.Exchange
+	respondedAt := exchange.Reply.Received
+	b.writeTime(`,"time":{"request":`, exchange.Received.Wall(), &f.eventTimes)
+
 	switch {
-	case answered.IsZero():
-		b.raw(`,"reply":null,"took_ms":null`)
-	case x.Reply.State == policy.Lost:
-		b.time(`,"reply":null,"took_ms":null,"lost_at":`, answered.Wall(), &f.events)
+	case respondedAt.IsZero():
+		b.writeRaw(`,"reply":null,"took_ms":null`)
+	case exchange.Reply.State == policy.Lost:
+		b.writeTime(`,"reply":null,"took_ms":null,"lost_at":`, respondedAt.Wall(), &f.eventTimes)
 	default:
-		b.time(`,"reply":`, answered.Wall(), &f.events)
-		b.millis(`,"took_ms":`, answered.Sub(x.Received))
+		b.writeTime(`,"reply":`, respondedAt.Wall(), &f.eventTimes)
+		b.writeMillis(`,"took_ms":`, respondedAt.Sub(exchange.Received))
 	}
-	b.raw("}")
+	b.writeRaw("}")
 }
 
-// parties appends the members "proxy", "actor" and "target". partition is nil if the event concerns none.
+// writeProxyActorTarget appends the members "proxy", "actor" and "target". partition is nil if the event concerns none.
 // They are a third of a line, and repeat for a member and topic, so their text is cached up to the partition's index.
-func (f *Formatter) parties(b *buffer, partition *record.Target, topicName string) {
+func (f *Formatter) writeProxyActorTarget(b *jsonBuffer, partition *record.Target, topicName string) {
 	actor := &f.record.Actor
 	if partition == nil {
-		f.formatParties(b, nil, "")
-		b.raw("}")
+		f.writeProxyActorTargetUncached(b, nil, "")
+		b.writeRaw("}")
 		return
 	}
+
 	topic := record.Topic{ID: partition.Topic, Name: topicName}
 	if cache := &actor.Cache; len(cache.Text) > 0 && cache.Topic == topic && bytes.Equal(cache.Names, actor.Names) {
-		b.bytes(cache.Text[:cache.Split])
+		b.writeRawBytes(cache.Text[:cache.Split])
 	} else {
 		start := b.len()
-		f.formatParties(b, &topic.ID, topicName)
-		fillCache(actor, topic, b.b[start:])
+		f.writeProxyActorTargetUncached(b, &topic.ID, topicName)
+		cachePartiesJSON(actor, topic, b.b[start:])
 	}
-	b.int(`,"partition":`, int64(partition.Partition))
-	b.raw("}")
+
+	b.writeInt(`,"partition":`, int64(partition.Partition))
+	b.writeRaw("}")
 }
 
-// fillCache keeps the text of the parties, and after it the id of the connection.
-func fillCache(actor *record.Actor, topic record.Topic, parties []byte) {
-	if len(parties)+len(actor.Names) > maxCached {
+// cachePartiesJSON keeps the text of the parties, and after it the id of the connection.
+func cachePartiesJSON(actor *record.Actor, topic record.Topic, parties []byte) {
+	if len(parties)+len(actor.Names) > maxCachedBytes {
 		return
 	}
+
 	cache := &actor.Cache
 	if !bytes.Equal(cache.Names, actor.Names) {
 		cache.Names = bytes.Clone(actor.Names)
 	}
+
 	cache.Topic = topic
 	cache.Text = append(cache.Text[:0], parties...)
 	cache.Split = len(parties)
+
 	if actor.Conn != nil {
-		cache.Text = appendText(cache.Text, actor.Conn.ID)
+		cache.Text = appendJSONString(cache.Text, actor.Conn.ID)
 	}
 }
 
-// connection appends the id of an actor's connection, which must not be nil.
-func (b *buffer) connection(before string, actor *record.Actor) {
+// writeConnectionID appends the id of an actor's connection, which must not be nil.
+func (b *jsonBuffer) writeConnectionID(prefix string, actor *record.Actor) {
 	if cache := &actor.Cache; len(cache.Text) > 0 {
-		b.raw(before)
-		b.bytes(cache.Text[cache.Split:])
+		b.writeRaw(prefix)
+		b.writeRawBytes(cache.Text[cache.Split:])
 	} else {
-		b.text(before, actor.Conn.ID)
+		b.writeString(prefix, actor.Conn.ID)
 	}
 }
 
-// maxCached limits the cache of a connection, in bytes.
-const maxCached = 1536
+// maxCachedBytes limits the cache of a connection, in bytes.
+const maxCachedBytes = 1536
 
-// formatParties leaves the member "target" open. topic is nil if the event concerns none.
-func (f *Formatter) formatParties(b *buffer, topic *codec.UUID, topicName string) {
+// writeProxyActorTargetUncached leaves the member "target" open. topic is nil if the event concerns none.
+func (f *Formatter) writeProxyActorTargetUncached(b *jsonBuffer, topic *codec.UUID, topicName string) {
 	actor := &f.record.Actor
-	b.bytes(f.proxy)
+	b.writeRawBytes(f.proxy)
 	if actor.Conn != nil {
-		b.text(`,"listener":`, actor.Conn.Listener)
+		b.writeString(`,"listener":`, actor.Conn.Listener)
 	}
-	b.raw("}")
-	b.actor(actor)
-	b.openTarget(actor, topic, topicName)
+	b.writeRaw("}")
+	b.writeActor(actor)
+	b.beginTargetField(actor, topic, topicName)
 }
 
-func (b *buffer) actor(a *record.Actor) {
-	b.textOrNull(`,"actor":{"principal":`, a.Principal.Name)
-	b.text(`,"principal_source":`, cmp.Or(a.Principal.Source, "none"))
+func (b *jsonBuffer) writeActor(a *record.Actor) {
+	b.writeStringOrNull(`,"actor":{"principal":`, a.Principal.Name)
+	b.writeString(`,"principal_source":`, cmp.Or(a.Principal.Source, "none"))
 	if a.Principal.Claim != "" {
-		b.short(`,"principal_claim":`, a.Principal.Claim)
+		b.writeShortString(`,"principal_claim":`, a.Principal.Claim)
 	}
-	b.text(`,"verified_by":`, cmp.Or(a.Principal.VerifiedBy, "nobody"))
+
+	b.writeString(`,"verified_by":`, cmp.Or(a.Principal.VerifiedBy, "nobody"))
 	if conn := a.Conn; conn != nil {
-		b.textOrNull(`,"address":`, conn.Client)
+		b.writeStringOrNull(`,"address":`, conn.Client)
 		switch {
 		case conn.Client == "":
-			b.raw(`,"address_source":"omitted"`)
+			b.writeRaw(`,"address_source":"omitted"`)
 		case conn.LoadBalancer == "":
-			b.raw(`,"address_source":"socket"`)
+			b.writeRaw(`,"address_source":"socket"`)
 		default:
-			b.raw(`,"address_source":"proxy_protocol"`)
+			b.writeRaw(`,"address_source":"proxy_protocol"`)
 		}
+
 		if conn.Certificate != "" {
-			b.text(`,"certificate":`, conn.Certificate)
+			b.writeString(`,"certificate":`, conn.Certificate)
 		}
 	}
-	b.nullable(`,"claimed":{"client_id":`, a.ClientID)
-	b.textOrNull(`,"software":`, a.Software)
-	b.nullable(`},"member_id":`, a.Member)
-	b.raw("}")
+
+	b.writeNullableString(`,"claimed":{"client_id":`, a.ClientID)
+	b.writeStringOrNull(`,"software":`, a.Software)
+	b.writeNullableString(`},"member_id":`, a.Member)
+	b.writeRaw("}")
 }
 
-func (b *buffer) openTarget(a *record.Actor, topic *codec.UUID, topicName string) {
+func (b *jsonBuffer) beginTargetField(a *record.Actor, topic *codec.UUID, topicName string) {
 	if a.Conn == nil || a.Conn.BrokerID < 0 {
-		b.null(`,"target":{"broker_id":`)
+		b.writeNull(`,"target":{"broker_id":`)
 	} else {
-		b.int(`,"target":{"broker_id":`, int64(a.Conn.BrokerID))
+		b.writeInt(`,"target":{"broker_id":`, int64(a.Conn.BrokerID))
 	}
 	if a.Conn != nil {
-		b.text(`,"upstream":`, a.Conn.Upstream)
+		b.writeString(`,"upstream":`, a.Conn.Upstream)
 	}
-	b.nullable(`,"group":`, a.Group)
+
+	b.writeNullableString(`,"group":`, a.Group)
 	if topic != nil {
-		b.textOrNull(`,"topic":`, topicName)
-		b.raw(`,"topic_id":"`)
+		b.writeStringOrNull(`,"topic":`, topicName)
+		b.writeRaw(`,"topic_id":"`)
 		b.b = base64.RawURLEncoding.AppendEncode(b.b, topic[:])
 		if topicName == "" {
-			b.raw(`","topic_name_from":"unknown"`)
+			b.writeRaw(`","topic_name_from":"unknown"`)
 		} else {
-			b.raw(`","topic_name_from":"metadata-cache"`)
+			b.writeRaw(`","topic_name_from":"metadata-cache"`)
 		}
 	}
 }
 
-// request appends what was sent. It adds the frame's hash if the event does not show the whole content.
-func (f *Formatter) request(b *buffer, typ tally.Type) {
+// writeRequestField appends what was sent. It adds the frame's hash if the event does not show the whole content.
+func (f *Formatter) writeRequestField(b *jsonBuffer, typ tally.Type) {
 	r := f.record
-	x := &r.Exchange
-	b.bytes(f.apis.text(api{x.Kind, x.Carrier, x.APIKey, x.APIVersion}, (*buffer).api))
-	b.int("", int64(x.CorrelationID))
+	exchange := &r.Exchange
+	b.writeRawBytes(f.apis.getOrFormat(requestAPI{
+		kind:    exchange.Kind,
+		carrier: exchange.Carrier,
+		key:     exchange.APIKey,
+		version: exchange.APIVersion,
+	}, (*jsonBuffer).beginRequestField))
+
+	b.writeInt("", int64(exchange.CorrelationID))
 	if r.Actor.Conn != nil {
-		b.connection(`,"connection":`, &r.Actor)
+		b.writeConnectionID(`,"connection":`, &r.Actor)
 	}
-	session := x.Kind == policy.Acknowledgement && x.Carrier != policy.TxnShareAcknowledge
+
+	session := exchange.Kind == policy.Acknowledgement && exchange.Carrier != policy.TxnShareAcknowledge
 	if session {
-		b.int(`,"session_epoch":`, int64(x.SessionEpoch))
+		b.writeInt(`,"session_epoch":`, int64(exchange.SessionEpoch))
 	}
-	b.bytes(f.flags.text(flags{session, x.ClosesSession(), x.RenewAck, x.Decode}, (*buffer).flags))
-	irregular := x.Decode != codec.Exact || typ == tally.Undecodable
+
+	b.writeRawBytes(f.flags.getOrFormat(requestFlags{
+		session: session,
+		closes:  exchange.ClosesSession(),
+		renews:  exchange.RenewAck,
+		decode:  exchange.Decode,
+	}, (*jsonBuffer).writeRequestFlags))
+
+	irregular := exchange.Decode != codec.Exact || typ == tally.Undecodable
 	if irregular {
-		b.problem(x.Problem)
+		b.writeDecodeProblem(exchange.Problem)
 	}
 	if irregular || typ == tally.Summary {
-		b.int(`,"frame_bytes":`, int64(x.FrameBytes))
-		b.raw(`,"frame_sha256":"`)
-		b.b = hex.AppendEncode(b.b, x.FrameSum[:])
-		b.raw(`"`)
+		b.writeInt(`,"frame_bytes":`, int64(exchange.FrameBytes))
+		b.writeRaw(`,"frame_sha256":"`)
+		b.b = hex.AppendEncode(b.b, exchange.FrameSum[:])
+		b.writeRaw(`"`)
 	}
-	b.raw("}")
+
+	b.writeRaw("}")
 }
 
-// api says which kind of request a line is about.
-type api struct {
+// requestAPI says which kind of request a line is about.
+type requestAPI struct {
 	kind         policy.Kind
 	carrier      policy.Carrier
 	key, version int16
 }
 
-// api begins the member "request", up to the value of the correlation id.
-func (b *buffer) api(a api) {
-	b.textOrNull(`,"request":{"api":`, a.name())
+// beginRequestField begins the member "request", up to the value of the correlation id.
+func (b *jsonBuffer) beginRequestField(a requestAPI) {
+	b.writeStringOrNull(`,"request":{"api":`, a.schemaName())
 	if a.kind != policy.AdminRequest && a.kind != policy.GroupRequest {
-		b.word(`,"carrier":`, a.carrier.String())
+		b.writeUnescapedString(`,"carrier":`, a.carrier.String())
 	}
-	b.int(`,"api_key":`, int64(a.key))
-	b.int(`,"api_version":`, int64(a.version))
-	b.raw(`,"correlation_id":`)
+	b.writeInt(`,"api_key":`, int64(a.key))
+	b.writeInt(`,"api_version":`, int64(a.version))
+	b.writeRaw(`,"correlation_id":`)
 }
 
-// flags are the members of "request" after the session's epoch.
-type flags struct {
+// requestFlags are the members of "request" after the session's epoch.
+type requestFlags struct {
 	session, closes, renews bool
 	decode                  codec.Outcome
 }
 
-func (b *buffer) flags(f flags) {
+func (b *jsonBuffer) writeRequestFlags(f requestFlags) {
 	if f.session {
-		b.bool(`,"closes_session":`, f.closes)
-		b.bool(`,"renew_ack":`, f.renews)
+		b.writeBool(`,"closes_session":`, f.closes)
+		b.writeBool(`,"renew_ack":`, f.renews)
 	}
-	b.word(`,"decode":`, f.decode.String())
+	b.writeUnescapedString(`,"decode":`, f.decode.String())
 }
 
-func (b *buffer) problem(p *codec.Problem) {
+func (b *jsonBuffer) writeDecodeProblem(p *codec.Problem) {
 	if p == nil {
-		b.null(`,"problem":`)
+		b.writeNull(`,"problem":`)
 		return
 	}
-	b.text(`,"problem":{"reason":`, p.Reason)
-	b.int(`,"at":`, int64(p.At))
-	b.textOrNull(`,"field":`, p.Field)
-	b.raw("}")
+	b.writeString(`,"problem":{"reason":`, p.Reason)
+	b.writeInt(`,"at":`, int64(p.At))
+	b.writeStringOrNull(`,"field":`, p.Field)
+	b.writeRaw("}")
 }
 
-// name returns the schema name of the request. Requests that carry acknowledgements are named after the carrier,
+// schemaName returns the schema name of the request. Requests that carry acknowledgements are named after the carrier,
 // because TxnShareAcknowledge has no fixed key.
-func (a api) name() string {
+func (a requestAPI) schemaName() string {
 	switch {
 	case a.kind == policy.AdminRequest || a.kind == policy.GroupRequest:
 		return codec.Name(a.key)
@@ -233,24 +258,31 @@ func (a api) name() string {
 	return "TxnShareAcknowledge"
 }
 
-var answerers = [...]string{join.Nobody: `,"answered_by":null`, join.Broker: `,"answered_by":"broker"`, join.Proxy: `,"answered_by":"proxy"`}
+var responderFields = [...]string{
+	join.Nobody: `,"answered_by":null`,
+	join.Broker: `,"answered_by":"broker"`,
+	join.Proxy:  `,"answered_by":"proxy"`,
+}
 
-func (f *Formatter) verdict(v *join.Verdict) { f.out.bytes(f.verdicts.text(*v, (*buffer).verdict)) }
+func (f *Formatter) writeVerdictField(v *join.Verdict) {
+	f.out.writeRawBytes(f.verdicts.getOrFormat(*v, (*jsonBuffer).writeVerdict))
+}
 
-func (b *buffer) verdict(v join.Verdict) {
-	b.word(`,"verdict":{"state":`, v.State.String())
+func (b *jsonBuffer) writeVerdict(v join.Verdict) {
+	b.writeUnescapedString(`,"verdict":{"state":`, v.State.String())
 	if v.Partition {
-		b.raw(`,"scope":"partition"`)
+		b.writeRaw(`,"scope":"partition"`)
 	} else {
-		b.raw(`,"scope":"request"`)
+		b.writeRaw(`,"scope":"request"`)
 	}
-	b.raw(answerers[v.By])
+
+	b.writeRaw(responderFields[v.By])
 	if v.Reason != "" {
-		b.word(`,"error_code":null,"error_name":null,"error_message":null,"reason":`, v.Reason)
+		b.writeUnescapedString(`,"error_code":null,"error_name":null,"error_message":null,"reason":`, v.Reason)
 	} else {
-		b.int(`,"error_code":`, int64(v.Code))
-		b.textOrNull(`,"error_name":`, join.ErrorName(v.Code))
-		b.textOrNull(`,"error_message":`, v.Message)
+		b.writeInt(`,"error_code":`, int64(v.Code))
+		b.writeStringOrNull(`,"error_name":`, join.ErrorName(v.Code))
+		b.writeStringOrNull(`,"error_message":`, v.Message)
 	}
-	b.raw("}")
+	b.writeRaw("}")
 }

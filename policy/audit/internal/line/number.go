@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// exact is the largest integer that every JSON reader reads exactly.
-const exact = 1 << 53
+// maxExactJSONInt is the largest integer that every JSON reader reads exactly.
+const maxExactJSONInt = 1 << 53
 
 func appendUint(dst []byte, v uint64) []byte { return strconv.AppendUint(dst, v, 10) }
 func appendInt(dst []byte, v int64) []byte   { return strconv.AppendInt(dst, v, 10) }
 
 // appendOffset appends a string if a JSON number would lose digits.
 func appendOffset(dst []byte, v int64) []byte {
-	if -exact <= v && v <= exact {
+	if -maxExactJSONInt <= v && v <= maxExactJSONInt {
 		return appendInt(dst, v)
 	}
 	return append(appendInt(append(dst, '"'), v), '"')
@@ -27,9 +27,9 @@ func appendMillis(dst []byte, d time.Duration) []byte {
 }
 
 // appendDecimals appends a point and the decimals of the fraction numerator/denominator. denominator is a power of ten.
-func appendDecimals(dst []byte, part, whole uint64) []byte {
+func appendDecimals(dst []byte, numerator, denominator uint64) []byte {
 	point := len(dst)
-	dst = appendUint(dst, whole+part) // the leading 1 keeps the zeros after it
+	dst = appendUint(dst, denominator+numerator) // the leading 1 keeps the zeros after it
 	dst[point] = '.'
 	return dst
 }

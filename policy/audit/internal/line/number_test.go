@@ -15,7 +15,13 @@ func TestNumbers(t *testing.T) {
 			t.Errorf("offset %s, want %s", got, want)
 		}
 	}
-	for d, want := range map[time.Duration]string{-time.Second: "0.000", 7 * time.Microsecond: "0.007", 1999999: "1.999", time.Minute: "60000.000"} {
+
+	for d, want := range map[time.Duration]string{
+		-time.Second:         "0.000",
+		7 * time.Microsecond: "0.007",
+		1999999:              "1.999",
+		time.Minute:          "60000.000",
+	} {
 		if got := string(appendMillis(nil, d)); got != want {
 			t.Errorf("%v is %s ms, want %s", d, got, want)
 		}

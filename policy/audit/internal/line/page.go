@@ -9,7 +9,7 @@ import (
 
 // page has what one line says about ranges: what was asked, what was forwarded instead, and which policy edited what.
 type page struct {
-	asked, forwarded buffer
+	asked, forwarded jsonBuffer
 	edits            []edit
 	records          int64
 	size             int // bytes of all lists
@@ -18,7 +18,7 @@ type page struct {
 // edit is an element of "policy": the ranges that one policy edited for one reason.
 type edit struct {
 	editKind
-	ranges buffer
+	ranges jsonBuffer
 }
 
 type editKind struct {
@@ -32,58 +32,65 @@ type pager struct {
 	pages []page
 
 	// The current range, in the form of each list. forwarded and edited are empty if their list does not get it.
-	asked, forwarded, edited buffer
+	asked, forwarded, edited jsonBuffer
 	edit                     edit // the element of "policy" that gets edited, without ranges
 }
 
-// paginate returns at least one page. Each has at most maxBytes, or a single range.
-func (p *pager) paginate(a *join.Ack, room int) []page {
+// splitIntoPages returns at least one page. Each has at most maxBytes, or a single range.
+func (p *pager) splitIntoPages(a *join.Ack, maxBytes int) []page {
 	if cap(p.pages) > 16 {
 		p.pages = nil
 	}
+
 	p.pages = p.pages[:0]
 	commas := 1
 	if len(a.Ranges) > 0 && a.Ranges[len(a.Ranges)-1].Piece != nil {
 		commas = 3 // one for each list
 	} else {
-		room++ // the first range needs no comma
+		maxBytes++ // the first range needs no comma
 	}
+
 	current := p.addPage()
-	if commas == 1 && current.fill(a.Ranges, room) {
+	if commas == 1 && current.tryFillWithUneditedRanges(a.Ranges, maxBytes) {
 		return p.pages
 	}
+
 	for i := range a.Ranges {
 		r := &a.Ranges[i]
-		p.format(r, a.Changed)
-		size := p.sizeOn(current) + commas
-		if current.size > 0 && current.size+size > room {
+		p.formatCurrentRange(r, a.Changed)
+		size := p.currentRangeSizeOn(current) + commas
+		if current.size > 0 && current.size+size > maxBytes {
 			current = p.addPage()
-			size = p.sizeOn(current) + commas
+			size = p.currentRangeSizeOn(current) + commas
 		}
-		p.addTo(current)
+
+		p.addCurrentRangeTo(current)
 		current.size += size
 		if r.Applies() {
-			current.records = join.Add(current.records, r.Records())
+			current.records = join.SaturatingAdd(current.records, r.Records())
 		}
 	}
+
 	return p.pages
 }
 
-// fill puts ranges that no policy has edited on an empty page. If they do not fit, it leaves the page empty.
-func (p *page) fill(ranges []join.Range, room int) (fits bool) {
+// tryFillWithUneditedRanges puts ranges that no policy has edited on an empty page. If they do not fit, it leaves the
+// page empty.
+func (p *page) tryFillWithUneditedRanges(ranges []join.Range, maxBytes int) (fits bool) {
 	var records int64
 	for i := range ranges {
 		r := &ranges[i]
-		p.asked.comma(0)
-		p.asked.askedRange(r)
-		if p.asked.len() >= room {
+		p.asked.writeCommaUnlessFirst(0)
+		p.asked.writeAckRange(r)
+		if p.asked.len() >= maxBytes {
 			p.asked.truncate(0)
 			return false
 		}
 		if r.Applies() {
-			records = join.Add(records, r.Records())
+			records = join.SaturatingAdd(records, r.Records())
 		}
 	}
+
 	p.records = records
 	return true
 }
@@ -99,49 +106,58 @@ func (p *pager) addPage() *page {
 	return added
 }
 
-// format makes r the current range. listsForwarded says that the line has its own list of what was forwarded.
-func (p *pager) format(r *join.Range, listsForwarded bool) {
+// formatCurrentRange makes r the current range. listsForwarded says that the line has its own list of what was
+// forwarded.
+func (p *pager) formatCurrentRange(r *join.Range, listsForwarded bool) {
 	p.asked.truncate(0)
 	p.forwarded.truncate(0)
 	p.edited.truncate(0)
-	p.asked.askedRange(r)
+	p.asked.writeAckRange(r)
+
 	if r.Piece != nil && listsForwarded {
-		p.forwarded.askedRange(&join.Range{Span: join.Span{First: r.First, Last: r.Last, Type: r.Piece.Forwarded}})
+		p.forwarded.writeAckRange(&join.Range{Span: join.Span{First: r.First, Last: r.Last, Type: r.Piece.Forwarded}})
 	}
+
 	if action, edited := r.Edit(); edited {
-		p.edit = edit{editKind: editKind{r.Piece.Policy, r.Piece.Reason, r.Piece.Rule, r.Piece.Cause, action}}
-		p.edited.editedRange(r.Piece)
+		p.edit = edit{editKind: editKind{
+			policy: r.Piece.Policy,
+			reason: r.Piece.Reason,
+			rule:   r.Piece.Rule,
+			cause:  r.Piece.Cause,
+			action: action,
+		}}
+		p.edited.writeEditedRange(r.Piece)
 	}
 }
 
-// sizeOn returns how many bytes the current range would add to a page, without commas.
-func (p *pager) sizeOn(to *page) int {
+// currentRangeSizeOn returns how many bytes the current range would add to a page, without commas.
+func (p *pager) currentRangeSizeOn(to *page) int {
 	size := p.asked.len() + p.forwarded.len() + p.edited.len()
-	if p.edited.len() > 0 && to.find(&p.edit) == nil {
-		var empty buffer
-		empty.edit(&p.edit)
+	if p.edited.len() > 0 && to.findEditOfSameKind(&p.edit) == nil {
+		var empty jsonBuffer
+		empty.writeEditAction(&p.edit)
 		size += empty.len()
 	}
 	return size
 }
 
-func (p *pager) addTo(to *page) {
-	to.asked.element(p.asked.b)
-	to.forwarded.element(p.forwarded.b)
+func (p *pager) addCurrentRangeTo(to *page) {
+	to.asked.writeListElement(p.asked.b)
+	to.forwarded.writeListElement(p.forwarded.b)
 	if p.edited.len() == 0 {
 		return
 	}
-	e := to.find(&p.edit)
+	e := to.findEditOfSameKind(&p.edit)
 	if e == nil {
 		to.edits = append(to.edits, p.edit)
 		e = &to.edits[len(to.edits)-1]
 	}
-	e.ranges.element(p.edited.b)
+	e.ranges.writeListElement(p.edited.b)
 }
 
-// find returns the page's edit of the same kind, or nil. It searches from the end, because
+// findEditOfSameKind returns the page's edit of the same kind, or nil. It searches from the end, because
 // adjacent ranges mostly belong to the same edit.
-func (p *page) find(like *edit) *edit {
+func (p *page) findEditOfSameKind(like *edit) *edit {
 	for i := len(p.edits) - 1; i >= 0; i-- {
 		if e := &p.edits[i]; e.editKind == like.editKind {
 			return e
@@ -150,11 +166,11 @@ func (p *page) find(like *edit) *edit {
 	return nil
 }
 
-// element appends json to a buffer that holds nothing but a list, unless json is empty.
-func (b *buffer) element(json []byte) {
+// writeListElement appends json to a buffer that holds nothing but a list, unless json is empty.
+func (b *jsonBuffer) writeListElement(json []byte) {
 	if len(json) > 0 {
-		b.comma(0)
-		b.bytes(json)
+		b.writeCommaUnlessFirst(0)
+		b.writeRawBytes(json)
 	}
 }
 
@@ -166,56 +182,58 @@ var rangeEnds = func() (ends [policy.Renew + 1]string) {
 	return ends
 }()
 
-// askedRange appends one element of ack.asked or ack.forwarded.
-func (b *buffer) askedRange(r *join.Range) {
-	b.offset(`{"first":`, r.First)
-	b.offset(`,"last":`, r.Last)
+// writeAckRange appends one element of ack.asked or ack.forwarded.
+func (b *jsonBuffer) writeAckRange(r *join.Range) {
+	b.writeOffset(`{"first":`, r.First)
+	b.writeOffset(`,"last":`, r.Last)
 	if !r.Malformed && !r.Superseded && uint(r.Type) < uint(len(rangeEnds)) {
-		b.raw(rangeEnds[r.Type])
+		b.writeRaw(rangeEnds[r.Type])
 		return
 	}
+
 	switch {
 	case !r.Malformed:
-		b.word(`,"type":`, join.TypeName(r.Type))
+		b.writeUnescapedString(`,"type":`, join.TypeName(r.Type))
 	case len(r.Types) == 0:
-		b.null(`,"type":`)
+		b.writeNull(`,"type":`)
 	default:
-		b.raw(`,"types":[`)
+		b.writeRaw(`,"types":[`)
 		start := b.len()
 		for _, t := range r.Types[:min(len(r.Types), join.MaxTypes)] {
-			b.comma(start)
-			b.word("", join.TypeName(int8(t)))
+			b.writeCommaUnlessFirst(start)
+			b.writeUnescapedString("", join.TypeName(int8(t)))
 		}
-		b.int(`],"types_count":`, int64(len(r.Types)))
+		b.writeInt(`],"types_count":`, int64(len(r.Types)))
 	}
+
 	if r.Superseded {
-		b.raw(`,"superseded":true`)
+		b.writeRaw(`,"superseded":true`)
 	}
-	b.raw("}")
+	b.writeRaw("}")
 }
 
-// editedRange appends the range of a piece as the member "policy" shows it.
-func (b *buffer) editedRange(p *policy.Piece) {
-	b.offset(`{"first":`, p.First)
-	b.offset(`,"last":`, p.Last)
-	b.word(`,"from":`, join.TypeName(p.Asked))
+// writeEditedRange appends the range of a piece as the member "policy" shows it.
+func (b *jsonBuffer) writeEditedRange(p *policy.Piece) {
+	b.writeOffset(`{"first":`, p.First)
+	b.writeOffset(`,"last":`, p.Last)
+	b.writeUnescapedString(`,"from":`, join.TypeName(p.Asked))
 	if !p.Withheld {
-		b.word(`,"to":`, join.TypeName(p.Forwarded))
+		b.writeUnescapedString(`,"to":`, join.TypeName(p.Forwarded))
 	}
-	b.raw("}")
+	b.writeRaw("}")
 }
 
-// edit appends an element of "policy", with a comma in front.
-func (b *buffer) edit(e *edit) {
-	b.short(`,{"name":`, e.policy)
-	b.word(`,"action":`, join.EditNames[e.action])
-	b.raw(`,"ranges":[`)
-	b.bytes(e.ranges.b)
+// writeEditAction appends an element of "policy", with a comma in front.
+func (b *jsonBuffer) writeEditAction(e *edit) {
+	b.writeShortString(`,{"name":`, e.policy)
+	b.writeUnescapedString(`,"action":`, join.EditNames[e.action])
+	b.writeRaw(`,"ranges":[`)
+	b.writeRawBytes(e.ranges.b)
 	if e.reason == "" {
-		b.null(`],"reason":`)
+		b.writeNull(`],"reason":`)
 	} else {
-		b.short(`],"reason":`, e.reason)
+		b.writeShortString(`],"reason":`, e.reason)
 	}
-	b.facts(e.cause.String(), e.rule)
-	b.raw("}")
+	b.writeCauseAndRules(e.cause.String(), e.rule)
+	b.writeRaw("}")
 }

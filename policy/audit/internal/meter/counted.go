@@ -21,32 +21,32 @@ const (
 // offsetSet is a set that counts what changes.
 type offsetSet struct{ ranges.Set }
 
-// count returns how many offsets of a range are in the set.
-func (s *offsetSet) count(first, last int64) (offsets int64) {
+// countInRange returns how many offsets of a range are in the set.
+func (s *offsetSet) countInRange(first, last int64) (n int64) {
 	for r := range s.Within(first, min(last, ranges.Max)) {
 		if r.Value {
-			offsets += r.Size()
+			n += r.Size()
 		}
 	}
-	return offsets
+	return n
 }
 
-// add adds a range, and returns how many of its offsets are new.
-func (s *offsetSet) add(first, last int64) int64 {
-	added := last - first + 1 - s.count(first, last)
+// addRange adds a range, and returns how many of its offsets are new.
+func (s *offsetSet) addRange(first, last int64) int64 {
+	added := last - first + 1 - s.countInRange(first, last)
 	s.Set.Set(first, min(last, ranges.Max), true)
 	return added
 }
 
-// remove removes a range, and returns how many of its offsets were in the set.
-func (s *offsetSet) remove(first, last int64) int64 {
-	removed := s.count(first, last)
+// removeRange removes a range, and returns how many of its offsets were in the set.
+func (s *offsetSet) removeRange(first, last int64) int64 {
+	removed := s.countInRange(first, last)
 	s.Set.Set(first, min(last, ranges.Max), false)
 	return removed
 }
 
-// deliveryKey identifies what one answer delivered from one partition. With a member instead of a time, it stands for all
-// deliveries to that member.
+// deliveryKey identifies what one answer delivered from one partition. With a member instead of a time, it stands for
+// all deliveries to that member.
 //
 // It has neither strings nor padding, so a map hashes it in one step.
 type deliveryKey struct {
@@ -56,23 +56,29 @@ type deliveryKey struct {
 	member              unique.Handle[string]
 }
 
-func keyOf(s *series, target record.Target, d *record.Delivery) deliveryKey {
-	return deliveryKey{series: s, topic: target.Topic, partition: int64(target.Partition), acquired: d.Acquired.Wall().UnixNano()}
+func newDeliveryKey(s *series, target record.Target, d *record.Delivery) deliveryKey {
+	return deliveryKey{
+		series:    s,
+		topic:     target.Topic,
+		partition: int64(target.Partition),
+		acquired:  d.Acquired.Wall().UnixNano(),
+	}
 }
 
-// ofMember returns the key for all deliveries from the same partition to a member.
-func (k deliveryKey) ofMember(member []byte) deliveryKey {
+// toMemberKey returns the key for all deliveries from the same partition to a member.
+func (k deliveryKey) toMemberKey(member []byte) deliveryKey {
 	k.acquired = 0
 	k.member = unique.Make(string(member))
 	return k
 }
 
-// counted has the offsets of a delivery that must not be counted any more. Usually those are only its transaction markers.
-type counted struct {
-	markers []int64 // sorted
-	open    int64   // markers that the member has not acknowledged
-	sets    *countedSets
-	weight  int
+// countedOffsets has the offsets of a delivery that must not be counted any more. Usually those are only its
+// transaction markers.
+type countedOffsets struct {
+	markers        []int64 // sorted
+	unackedMarkers int64   // markers that the member has not acknowledged
+	sets           *countedSets
+	weight         int
 
 	markerMemory [1]int64
 }
@@ -81,11 +87,12 @@ type counted struct {
 type countedSets struct {
 	acknowledged offsetSet
 	ended        offsetSet // the lock has expired, or the member has acknowledged before that
-	unanswered   offsetSet // only under the key of a member: the lock has expired, and no acknowledgement has followed
+	// only under the key of a member: the lock has expired, and no acknowledgement has followed
+	expiredUnacked offsetSet
 }
 
 // addMarkers adds markers, and returns how many of them are new.
-func (c *counted) addMarkers(markers []int64) (added int64) {
+func (c *countedOffsets) addMarkers(markers []int64) (added int64) {
 	for _, marker := range markers {
 		at, known := slices.BinarySearch(c.markers, marker)
 		if known {
@@ -97,24 +104,25 @@ func (c *counted) addMarkers(markers []int64) (added int64) {
 			c.sets.addMarker(marker)
 		}
 	}
-	c.open += added
+
+	c.unackedMarkers += added
 	return added
 }
 
 func (s *countedSets) addMarker(offset int64) {
-	s.acknowledged.add(offset, offset)
-	s.ended.add(offset, offset)
+	s.acknowledged.addRange(offset, offset)
+	s.ended.addRange(offset, offset)
 }
 
-// closeMarkers notes that a range was acknowledged, and returns how many markers it has.
-func (c *counted) closeMarkers(first, last int64) int64 {
-	markers := int64(len(between(c.markers, first, last)))
-	c.open -= markers
+// acknowledgeMarkers notes that a range was acknowledged, and returns how many markers it has.
+func (c *countedOffsets) acknowledgeMarkers(first, last int64) int64 {
+	markers := int64(len(offsetsInRange(c.markers, first, last)))
+	c.unackedMarkers -= markers
 	return markers
 }
 
-// between returns the sorted offsets from first to last.
-func between(offsets []int64, first, last int64) []int64 {
+// offsetsInRange returns the sorted offsets from first to last.
+func offsetsInRange(offsets []int64, first, last int64) []int64 {
 	from, _ := slices.BinarySearch(offsets, first)
 	to, included := slices.BinarySearch(offsets, last)
 	if included {
@@ -123,8 +131,8 @@ func between(offsets []int64, first, last int64) []int64 {
 	return offsets[from:max(from, to)]
 }
 
-// records returns the sets, and creates them if necessary.
-func (c *counted) records() *countedSets {
+// getOrCreateSets returns the sets, and creates them if necessary.
+func (c *countedOffsets) getOrCreateSets() *countedSets {
 	if c.sets == nil {
 		c.sets = &countedSets{}
 		for _, marker := range c.markers {
@@ -134,48 +142,52 @@ func (c *counted) records() *countedSets {
 	return c.sets
 }
 
-// needed reports whether the entry can still change a count.
-func (c *counted) needed() bool {
-	return c.open > 0 || c.sets != nil && c.sets.ended.Len()+c.sets.unanswered.Len() > 0
+// isStillNeeded reports whether the entry can still change a count.
+func (c *countedOffsets) isStillNeeded() bool {
+	return c.unackedMarkers > 0 || (c.sets != nil && c.sets.ended.Len()+c.sets.expiredUnacked.Len() > 0)
 }
 
 // countedDeliveries remembers the deliveries that can have further events: a refused acknowledgement is sent again, a
-// late one follows the end of its lock, and a marker lapses. A delivery that ends plainly needs no entry. Each is needed
-// until a minute after its lock at most, so the oldest ones make room.
+// late one follows the end of its lock, and a marker lapses. A delivery that ends plainly needs no entry. Each is
+// needed until a minute after its lock at most, so the oldest ones make room.
 type countedDeliveries struct {
-	entries *simplelru.LRU[deliveryKey, *counted]
+	entries *simplelru.LRU[deliveryKey, *countedOffsets]
 	weight  int
 }
 
 func newCountedDeliveries() *countedDeliveries {
 	all := &countedDeliveries{}
-	all.entries, _ = simplelru.NewLRU(math.MaxInt, func(_ deliveryKey, c *counted) { all.weight -= c.weight }) // only a size below 1 fails
+	// only a size below 1 fails
+	all.entries, _ = simplelru.NewLRU(math.MaxInt, func(_ deliveryKey, c *countedOffsets) { all.weight -= c.weight })
 	return all
 }
 
-func (all *countedDeliveries) has(key deliveryKey) bool {
-	return all.weight > 0 && all.entries.Contains(key)
+func (d *countedDeliveries) hasEntry(key deliveryKey) bool {
+	return d.weight > 0 && d.entries.Contains(key)
 }
 
-// update lets change edit an entry, which it creates if necessary.
-func (all *countedDeliveries) update(key deliveryKey, change func(*counted)) {
-	c, known := all.entries.Get(key)
+// updateEntry lets change edit an entry, which it creates if necessary.
+func (d *countedDeliveries) updateEntry(key deliveryKey, change func(*countedOffsets)) {
+	c, known := d.entries.Get(key)
 	if !known {
-		c = &counted{}
+		c = &countedOffsets{}
 		c.markers = c.markerMemory[:0]
-		all.entries.Add(key, c)
+		d.entries.Add(key, c)
 	}
+
 	change(c)
-	all.weight -= c.weight
+	d.weight -= c.weight
 	c.weight = deliveryWeight + len(c.markers)
 	if c.sets != nil {
-		c.weight += c.sets.acknowledged.Len() + c.sets.ended.Len() + c.sets.unanswered.Len()
+		c.weight += c.sets.acknowledged.Len() + c.sets.ended.Len() + c.sets.expiredUnacked.Len()
 	}
-	all.weight += c.weight
-	if !c.needed() {
-		all.entries.Remove(key)
+
+	d.weight += c.weight
+	if !c.isStillNeeded() {
+		d.entries.Remove(key)
 	}
-	for all.weight > maxWeight {
-		all.entries.RemoveOldest()
+
+	for d.weight > maxWeight {
+		d.entries.RemoveOldest()
 	}
 }

@@ -14,6 +14,7 @@ func TestOffsetSetCountsEachOffsetOnce(t *testing.T) {
 			first := random.Int64N(100)
 			last := first + random.Int64N(10)
 			before := len(seen)
+
 			removing := random.IntN(3) == 0
 			for offset := first; offset <= last; offset++ {
 				seen[offset] = true
@@ -21,13 +22,14 @@ func TestOffsetSetCountsEachOffsetOnce(t *testing.T) {
 					delete(seen, offset)
 				}
 			}
+
 			var got int64
 			if removing {
-				got = -set.remove(first, last)
+				got = -set.removeRange(first, last)
 			} else {
-				got = set.add(first, last)
+				got = set.addRange(first, last)
 			}
-			if got != int64(len(seen)-before) || set.count(0, 200) != int64(len(seen)) {
+			if got != int64(len(seen)-before) || set.countInRange(0, 200) != int64(len(seen)) {
 				t.Fatalf("%d to %d adds %d, want %d: %v", first, last, got, len(seen)-before, set)
 			}
 		}
@@ -38,11 +40,12 @@ func TestCountedDeliveriesAreBounded(t *testing.T) {
 	all := newCountedDeliveries()
 	const n = 2 * maxWeight / deliveryWeight
 	for i := range int64(n) {
-		all.update(deliveryKey{acquired: i}, func(c *counted) {
-			c.records().ended.add(0, 9)
+		all.updateEntry(deliveryKey{acquired: i}, func(c *countedOffsets) {
+			c.getOrCreateSets().ended.addRange(0, 9)
 		})
 	}
-	if all.weight > maxWeight || all.has(deliveryKey{acquired: 0}) || !all.has(deliveryKey{acquired: n - 1}) {
-		t.Errorf("%d entries weigh %d, want at most %d, with the oldest evicted and the newest present", all.entries.Len(), all.weight, maxWeight)
+	if all.weight > maxWeight || all.hasEntry(deliveryKey{acquired: 0}) || !all.hasEntry(deliveryKey{acquired: n - 1}) {
+		t.Errorf("%d entries weigh %d, want at most %d, with the oldest evicted and the newest present",
+			all.entries.Len(), all.weight, maxWeight)
 	}
 }

@@ -29,8 +29,8 @@ func newHistogramVec(name, help string, bounds []float64) *histogramVec {
 	return &histogramVec{desc: desc, bounds: bounds, series: map[[2]string]*histogram{}}
 }
 
-// with returns a series, and creates it at 0 if necessary.
-func (v *histogramVec) with(group, topic string) *histogram {
+// getOrCreateSeries returns a series, and creates it at 0 if necessary.
+func (v *histogramVec) getOrCreateSeries(group, topic string) *histogram {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	labels := [2]string{group, topic}
@@ -40,13 +40,13 @@ func (v *histogramVec) with(group, topic string) *histogram {
 	return v.series[labels]
 }
 
-func (v *histogramVec) delete(group, topic string) {
+func (v *histogramVec) deleteSeries(group, topic string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.series, [2]string{group, topic})
 }
 
-func (h *histogram) observe(value float64, records int64) {
+func (h *histogram) observeForRecords(value float64, records int64) {
 	bucket := sort.SearchFloat64s(h.vec.bounds, value)
 	h.vec.mu.Lock()
 	defer h.vec.mu.Unlock()
@@ -59,14 +59,15 @@ func (v *histogramVec) Describe(out chan<- *prometheus.Desc) { out <- v.desc }
 
 // Collect implements prometheus.Collector.
 func (v *histogramVec) Collect(out chan<- prometheus.Metric) {
-	for _, metric := range v.snapshot() { // a slow reader of out must not hold the lock
+	for _, metric := range v.snapshotMetrics() { // a slow reader of out must not hold the lock
 		out <- metric
 	}
 }
 
-func (v *histogramVec) snapshot() []prometheus.Metric {
+func (v *histogramVec) snapshotMetrics() []prometheus.Metric {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	metrics := make([]prometheus.Metric, 0, len(v.series))
 	for labels, h := range v.series {
 		buckets := make(map[float64]uint64, len(v.bounds))
@@ -78,5 +79,6 @@ func (v *histogramVec) snapshot() []prometheus.Metric {
 		total += h.counts[len(v.bounds)]
 		metrics = append(metrics, prometheus.MustNewConstHistogram(v.desc, total, h.sum, buckets, labels[:]...))
 	}
+
 	return metrics
 }

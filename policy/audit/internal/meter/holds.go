@@ -18,12 +18,13 @@ import (
 const (
 	// lockTolerance is how late a broker's timer may be. An acknowledgement without an error is in time within it.
 	lockTolerance = 250 * time.Millisecond
-	// transit is how long before the proxy sees a delivery the broker may have started its lock.
-	transit = 500 * time.Millisecond
+	// maxTransitTime is how long before the proxy sees a delivery the broker may have started its lock.
+	maxTransitTime = 500 * time.Millisecond
 )
 
 var (
-	holdBounds     = []float64{0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 20, 30, 60, 120, 300, 900, 3600}
+	holdBounds = []float64{0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 20, 30, 60, 120,
+		300, 900, 3600}
 	lockUsedBounds = []float64{0.25, 0.5, 0.8, 1}
 )
 
@@ -41,56 +42,65 @@ type holdSeries struct {
 
 func newHoldVecs(r *Registry) holdVecs {
 	return holdVecs{
-		seconds: register(r, newHistogramVec("ackproxy_share_hold_seconds",
-			"Histogram of hold times: the time from a record's delivery to its first Accept, Release or Reject, regardless of the broker's response.", holdBounds)),
-		lockUsed: register(r, newHistogramVec("ackproxy_share_lock_used_ratio",
-			"Histogram of the fraction of the lock duration that had passed at a record's first Accept, Release or Reject. After a Renew, it refers to the renewed lock.", lockUsedBounds)),
-		redeliveries: r.Counter("ackproxy_share_redeliveries_total", "Records that were delivered with a delivery count above 1.", "group", "topic"),
-		expired:      r.Counter("ackproxy_share_expired_locks_total", "Records whose lock expired before their member acknowledged them.", "group", "topic"),
-		late:         r.Counter("ackproxy_share_late_acks_total", "Records whose lock expired, and that their member acknowledged afterwards.", "group", "topic"),
+		seconds: registerOrReuse(r, newHistogramVec("ackproxy_share_hold_seconds",
+			"Histogram of hold times: the time from a record's delivery to its first Accept, Release or Reject, regardless of the broker's response.",
+			holdBounds)),
+		lockUsed: registerOrReuse(r, newHistogramVec("ackproxy_share_lock_used_ratio",
+			"Histogram of the fraction of the lock duration that had passed at a record's first Accept, Release or Reject. After a Renew, it refers to the renewed lock.",
+			lockUsedBounds)),
+		redeliveries: r.Counter("ackproxy_share_redeliveries_total",
+			"Records that were delivered with a delivery count above 1.", "group", "topic"),
+		expired: r.Counter("ackproxy_share_expired_locks_total",
+			"Records whose lock expired before their member acknowledged them.", "group", "topic"),
+		late: r.Counter("ackproxy_share_late_acks_total",
+			"Records whose lock expired, and that their member acknowledged afterwards.", "group", "topic"),
 	}
 }
 
-func (v *holdVecs) with(group, topic string) holdSeries {
+func (v *holdVecs) getOrCreateSeries(group, topic string) holdSeries {
 	return holdSeries{
-		seconds:      v.seconds.with(group, topic),
-		lockUsed:     v.lockUsed.with(group, topic),
+		seconds:      v.seconds.getOrCreateSeries(group, topic),
+		lockUsed:     v.lockUsed.getOrCreateSeries(group, topic),
 		redeliveries: v.redeliveries.WithLabelValues(group, topic),
 		expired:      v.expired.WithLabelValues(group, topic),
 		late:         v.late.WithLabelValues(group, topic),
 	}
 }
 
-func (v *holdVecs) delete(group, topic string) {
-	v.seconds.delete(group, topic)
-	v.lockUsed.delete(group, topic)
+func (v *holdVecs) deleteSeries(group, topic string) {
+	v.seconds.deleteSeries(group, topic)
+	v.lockUsed.deleteSeries(group, topic)
 	v.redeliveries.DeleteLabelValues(group, topic)
 	v.expired.DeleteLabelValues(group, topic)
 	v.late.DeleteLabelValues(group, topic)
 }
 
-// Needs reports whether a delivery changes any metric. The usual one does not, so a log without share.acquire events can leave it out.
-func (m *Meter) Needs(d *policy.Delivery) bool {
+// NeedsDelivery reports whether a delivery changes any metric. The usual one does not, so a log without share.acquire
+// events can leave it out.
+func (m *Meter) NeedsDelivery(d *policy.Delivery) bool {
 	isRedelivery := func(a policy.Acquisition) bool { return a.DeliveryCount > 1 }
 	return m != nil && (len(d.Markers) > 0 || slices.ContainsFunc(d.Acquired, isRedelivery))
 }
 
-// plausible reports whether a broker can have delivered a range. No count overflows then.
-func plausible(d *record.Delivery) bool {
+// isPlausibleRange reports whether a broker can have delivered a range. No count overflows then.
+func isPlausibleRange(d *record.Delivery) bool {
 	return 0 <= d.First && d.First <= d.Last && d.Last-d.First < policy.MostCounted
 }
 
-// countDelivery counts redeliveries, and records the transaction markers.
-func (m *Meter) countDelivery(s *series, lease *record.Lease) {
+// countRedeliveries counts redeliveries, and records the transaction markers.
+func (m *Meter) countRedeliveries(s *series, lease *record.Lease) {
 	for i := range lease.Deliveries {
 		d := &lease.Deliveries[i]
-		if !plausible(d) {
+		if !isPlausibleRange(d) {
 			continue
 		}
+
 		records := d.Last - d.First + 1
-		markers := between(lease.Markers, d.First, d.Last)
+		markers := offsetsInRange(lease.Markers, d.First, d.Last)
 		if len(markers) > 0 {
-			m.counted.update(keyOf(s, lease.Target, d), func(c *counted) { records -= c.addMarkers(markers) })
+			m.counted.updateEntry(newDeliveryKey(s, lease.Target, d), func(c *countedOffsets) {
+				records -= c.addMarkers(markers)
+			})
 		}
 		if d.Count > 1 && records > 0 {
 			s.holds.redeliveries.Add(float64(records))
@@ -98,39 +108,45 @@ func (m *Meter) countDelivery(s *series, lease *record.Lease) {
 	}
 }
 
-// countLapse counts the records of a lapse whose lock had expired.
-func (m *Meter) countLapse(s *series, member []byte, lease *record.Lease) {
+// countExpiredLocks counts the records of a lapse whose lock had expired.
+func (m *Meter) countExpiredLocks(s *series, member []byte, lease *record.Lease) {
 	for i := range lease.Deliveries {
 		d := &lease.Deliveries[i]
-		if !plausible(d) || !hadExpired(lease, d) {
+		if !isPlausibleRange(d) || !hadLockExpired(lease, d) {
 			continue
 		}
+
 		var expired int64
-		m.counted.update(keyOf(s, lease.Target, d), func(c *counted) { expired = c.records().ended.add(d.First, d.Last) })
+		m.counted.updateEntry(newDeliveryKey(s, lease.Target, d), func(c *countedOffsets) {
+			expired = c.getOrCreateSets().ended.addRange(d.First, d.Last)
+		})
+
 		if expired > 0 {
 			s.holds.expired.Add(float64(expired))
-			m.counted.update(keyOf(s, lease.Target, d).ofMember(member), func(c *counted) { c.records().unanswered.add(d.First, d.Last) })
+			m.counted.updateEntry(newDeliveryKey(s, lease.Target, d).toMemberKey(member), func(c *countedOffsets) {
+				c.getOrCreateSets().expiredUnacked.addRange(d.First, d.Last)
+			})
 		}
 	}
 }
 
-// hadExpired reports whether a lock was over when its lease ended. The proxy waits two seconds before it gives that as the
-// reason, so a redelivery or the end of the connection may come first.
-func hadExpired(lease *record.Lease, d *record.Delivery) bool {
+// hadLockExpired reports whether a lock was over when its lease ended. The proxy waits two seconds before it gives that
+// as the reason, so a redelivery or the end of the connection may come first.
+func hadLockExpired(lease *record.Lease, d *record.Delivery) bool {
 	held := lease.At.Sub(d.Acquired)
 	switch {
-	case lease.Why == policy.LockExpired:
+	case lease.Reason == policy.LockExpired:
 		return true
-	case !d.Locked || lease.Why == policy.LeaderChanged:
+	case !d.Locked || lease.Reason == policy.LeaderChanged:
 		return false
-	case lease.Why == policy.Redelivered:
-		return held >= d.Lock-transit
+	case lease.Reason == policy.Redelivered:
+		return held >= d.Lock-maxTransitTime
 	}
 	return held >= d.Lock
 }
 
-// countHolds counts the delivered records that an acknowledgement accepts, releases or rejects.
-func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition, ack *join.Ack) {
+// observeHoldTimes counts the delivered records that an acknowledgement accepts, releases or rejects.
+func (m *Meter) observeHoldTimes(s *series, exchange *record.Record, p *join.Partition, ack *join.Ack) {
 	x := &exchange.Exchange
 	// After an acknowledgement in a transaction, the lease goes on.
 	applied := ack.Verdict.State == join.Accepted && x.Carrier != policy.TxnShareAcknowledge
@@ -138,25 +154,29 @@ func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition
 		r := rest[0].Span
 		counts := rest[0].Applies()
 		rest = rest[1:]
+
 		if !counts {
 			continue
 		}
+
 		for len(rest) > 0 && continuesHoldEnd(r, &rest[0]) {
 			r.Last = rest[0].Last // the three types count alike
 			rest = rest[1:]
 		}
-		for _, d := range join.Within(p.Deliveries, r.First, r.Last) {
+
+		for _, d := range join.OverlappingDeliveries(p.Deliveries, r.First, r.Last) {
 			d.First = max(d.First, r.First)
 			d.Last = min(d.Last, r.Last)
-			if !plausible(&d) {
+			if !isPlausibleRange(&d) {
 				continue
 			}
-			key := keyOf(s, p.Target, &d)
+
+			key := newDeliveryKey(s, p.Target, &d)
 			switch {
-			case endsHold(r.Type):
-				m.countHold(key, exchange, &d, applied)
+			case ackTypeEndsHold(r.Type):
+				m.observeDeliveryHoldTime(key, exchange, &d, applied)
 			case r.Type == policy.Gap:
-				m.noteGap(key, &d, applied)
+				m.recordGapAck(key, &d, applied)
 			}
 		}
 	}
@@ -164,69 +184,79 @@ func (m *Meter) countHolds(s *series, exchange *record.Record, p *join.Partition
 
 // continuesHoldEnd reports whether next directly follows span, and both end the hold of their records.
 func continuesHoldEnd(span join.Span, next *join.Range) bool {
-	bothEndHold := endsHold(span.Type) && next.Applies() && endsHold(next.Type)
+	bothEndHold := ackTypeEndsHold(span.Type) && next.Applies() && ackTypeEndsHold(next.Type)
 	return bothEndHold && span.Last < next.First && span.Last+1 == next.First
 }
 
-func endsHold(typ int8) bool {
+func ackTypeEndsHold(typ int8) bool {
 	return typ == policy.Accept || typ == policy.Release || typ == policy.Reject
 }
 
-func (m *Meter) countHold(key deliveryKey, exchange *record.Record, d *record.Delivery, applied bool) {
+func (m *Meter) observeDeliveryHoldTime(key deliveryKey, exchange *record.Record, d *record.Delivery, applied bool) {
 	x := &exchange.Exchange
 	holds := &key.series.holds
 	held := max(0, x.Received.Sub(d.Acquired))
+
 	deadline := d.Lock
 	if applied {
 		deadline += lockTolerance
 	}
+
 	late := d.Locked && held > deadline
 
 	records := d.Last - d.First + 1
-	if !applied || late || m.counted.has(key) {
-		m.counted.update(key, func(c *counted) {
-			if c.sets == nil && applied && !late { // the entry is only about markers, which a client may acknowledge like records
-				records -= c.closeMarkers(d.First, d.Last)
+	if !applied || late || m.counted.hasEntry(key) {
+		m.counted.updateEntry(key, func(c *countedOffsets) {
+			// the entry is only about markers, which a client may acknowledge like records
+			if c.sets == nil && applied && !late {
+				records -= c.acknowledgeMarkers(d.First, d.Last)
 				return
 			}
-			records = c.records().acknowledged.add(d.First, d.Last)
-			ended := c.records().ended.add(d.First, d.Last)
+			records = c.getOrCreateSets().acknowledged.addRange(d.First, d.Last)
+			ended := c.getOrCreateSets().ended.addRange(d.First, d.Last)
 			if late {
 				holds.expired.Add(float64(ended))
 			}
 		})
 	}
+
 	if records == 0 {
 		return
 	}
-	// A slow member often gets its own expired records again. Its acknowledgement then seems to be in time for the new delivery, but it belongs to the old delivery.
-	var answered int64
+
+	// A slow member often gets its own expired records again. Its acknowledgement then seems to be in time for the new
+	// delivery, but it belongs to the old delivery.
+	var lateRecords int64
 	if late || d.Count > 1 {
-		answered = m.answer(key.ofMember(exchange.Actor.Member), d)
+		lateRecords = m.takeExpiredUnacked(key.toMemberKey(exchange.Actor.Member), d)
 	}
 	if late {
-		answered = records
+		lateRecords = records
 	}
-	if answered > 0 {
-		holds.late.Add(float64(answered))
+	if lateRecords > 0 {
+		holds.late.Add(float64(lateRecords))
 	}
-	holds.seconds.observe(held.Seconds(), records)
+
+	holds.seconds.observeForRecords(held.Seconds(), records)
 	if d.Locked && d.Lock > 0 {
-		holds.lockUsed.observe(lockUsed(x, d, held), records)
+		holds.lockUsed.observeForRecords(lockUsedRatio(x, d, held), records)
 	}
 }
 
-// answer notes that a member has acknowledged records, and returns how many of them had expired without that.
-func (m *Meter) answer(member deliveryKey, d *record.Delivery) (records int64) {
-	if m.counted.has(member) {
-		m.counted.update(member, func(c *counted) { records = c.records().unanswered.remove(d.First, d.Last) })
+// takeExpiredUnacked notes that a member has acknowledged records, and returns how many of them had expired without
+// that.
+func (m *Meter) takeExpiredUnacked(member deliveryKey, d *record.Delivery) (records int64) {
+	if m.counted.hasEntry(member) {
+		m.counted.updateEntry(member, func(c *countedOffsets) {
+			records = c.getOrCreateSets().expiredUnacked.removeRange(d.First, d.Last)
+		})
 	}
 	return records
 }
 
-// lockUsed returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length of one
-// lock comes from the answer. Brokers that know Renews state it there.
-func lockUsed(x *record.Exchange, d *record.Delivery, held time.Duration) float64 {
+// lockUsedRatio returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length
+// of one lock comes from the answer. Brokers that know Renews state it there.
+func lockUsedRatio(x *record.Exchange, d *record.Delivery, held time.Duration) float64 {
 	lock := d.Lock
 	if stated := time.Duration(x.Reply.LockTimeoutMs) * time.Millisecond; stated > 0 {
 		lock = min(lock, stated)
@@ -235,17 +265,17 @@ func lockUsed(x *record.Exchange, d *record.Delivery, held time.Duration) float6
 	return max(0, 1-left.Seconds()/lock.Seconds())
 }
 
-// noteGap records offsets that the member has reported as empty.
-func (m *Meter) noteGap(key deliveryKey, d *record.Delivery, applied bool) {
-	if applied && !m.counted.has(key) {
+// recordGapAck records offsets that the member has reported as empty.
+func (m *Meter) recordGapAck(key deliveryKey, d *record.Delivery, applied bool) {
+	if applied && !m.counted.hasEntry(key) {
 		return
 	}
-	m.counted.update(key, func(c *counted) {
+	m.counted.updateEntry(key, func(c *countedOffsets) {
 		if applied {
-			c.closeMarkers(d.First, d.Last)
+			c.acknowledgeMarkers(d.First, d.Last)
 			return
 		}
-		c.records().acknowledged.add(d.First, d.Last)
-		c.records().ended.add(d.First, d.Last)
+		c.getOrCreateSets().acknowledged.addRange(d.First, d.Last)
+		c.getOrCreateSets().ended.addRange(d.First, d.Last)
 	})
 }

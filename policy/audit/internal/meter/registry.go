@@ -18,26 +18,27 @@ type Registry struct {
 
 // Counter returns a new vector, or the registered one with the same description.
 func (r *Registry) Counter(name, help string, labels ...string) *prometheus.CounterVec {
-	return register(r, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
+	return registerOrReuse(r, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
 }
 
 // Gauge is Counter for a gauge.
 func (r *Registry) Gauge(name, help string, labels ...string) *prometheus.GaugeVec {
-	return register(r, prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels))
+	return registerOrReuse(r, prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels))
 }
 
-// Undo removes what r has registered, if its log cannot start.
-func (r *Registry) Undo() {
+// UnregisterAll removes what r has registered, if its log cannot start.
+func (r *Registry) UnregisterAll() {
 	for _, c := range r.registered {
 		r.Registerer.Unregister(c)
 	}
 	r.registered = nil
 }
 
-func register[C prometheus.Collector](r *Registry, c C) C {
+func registerOrReuse[C prometheus.Collector](r *Registry, c C) C {
 	if r.Registerer == nil {
 		return c
 	}
+
 	err := r.Registerer.Register(c)
 	if err == nil {
 		r.registered = append(r.registered, c)
@@ -48,6 +49,7 @@ func register[C prometheus.Collector](r *Registry, c C) C {
 			return existing
 		}
 	}
+
 	r.Err = errors.Join(r.Err, fmt.Errorf("audit metrics: %w", err))
 	return c
 }

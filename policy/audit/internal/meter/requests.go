@@ -21,13 +21,16 @@ type requestErrors struct {
 
 func newRequestErrors(r *Registry, maxSeries int) requestErrors {
 	vec := r.Counter("ackproxy_share_request_errors_total",
-		"Broker errors for ShareFetch (one per partition), ShareGroupHeartbeat and FindCoordinator. Updated every 10 seconds.", "group", "api", "error")
-	vec.WithLabelValues(metriclabel.Unconfirmed, codec.Name(codec.KeyFindCoordinator), kerr.GroupAuthorizationFailed.Message)
-	recent, _ := simplelru.NewLRU(maxSeries, func(labels [3]string, _ struct{}) { vec.DeleteLabelValues(labels[:]...) }) // the size is valid
-	return requestErrors{vec, recent}
+		"Broker errors for ShareFetch (one per partition), ShareGroupHeartbeat and FindCoordinator. Updated every 10 seconds.",
+		"group", "api", "error")
+	vec.WithLabelValues(metriclabel.Unconfirmed, codec.Name(codec.KeyFindCoordinator),
+		kerr.GroupAuthorizationFailed.Message)
+	// the size is valid
+	recent, _ := simplelru.NewLRU(maxSeries, func(labels [3]string, _ struct{}) { vec.DeleteLabelValues(labels[:]...) })
+	return requestErrors{vec: vec, recent: recent}
 }
 
-func (m requestErrors) count(r *record.Record) {
+func (e requestErrors) countErrors(r *record.Record) {
 	c := &r.Requests
 	if c.Code == 0 {
 		return
@@ -35,7 +38,7 @@ func (m requestErrors) count(r *record.Record) {
 	labels := [3]string{metriclabel.Unconfirmed, codec.Name(c.API), cmp.Or(join.ErrorName(c.Code), otherLabel)}
 	if c.Confirmed {
 		labels[0] = metriclabel.Of(string(r.Actor.Group))
-		m.recent.Add(labels, struct{}{})
+		e.recent.Add(labels, struct{}{})
 	}
-	m.vec.WithLabelValues(labels[:]...).Add(float64(c.Answers))
+	e.vec.WithLabelValues(labels[:]...).Add(float64(c.Answers))
 }

@@ -26,7 +26,7 @@ var ErrUnreadable = errors.New("a record cannot be read")
 // Decoder decodes records. A usual record needs no allocation. The zero value is ready, and is for one goroutine.
 type Decoder struct {
 	data   []byte
-	at     int // position of the next byte
+	offset int // position of the next byte
 	failed bool
 
 	record         Record
@@ -41,123 +41,131 @@ type Decoder struct {
 // Decode returns a record that is valid until the next call, and while data does not change.
 func (d *Decoder) Decode(data []byte) (*Record, error) {
 	d.data = data
-	d.at = 0
+	d.offset = 0
 	d.failed = false
-	d.deliveries = reuse(d.deliveries)
-	d.pieces = reuse(d.pieces)
+	d.deliveries = resetForReuse(d.deliveries)
+	d.pieces = resetForReuse(d.pieces)
 
 	r := &d.record
-	r.Kind = Kind(d.byte())
+	r.Kind = Kind(d.readByte())
 	r.Origin = ""
 	r.ThrottleMs = 0
+
 	switch r.Kind {
 	case KindExchange:
-		d.actor(r)
-		d.request(&r.Exchange)
+		d.readActor(r)
+		d.readRequest(&r.Exchange)
 	case tagPlainExchange:
 		r.Kind = KindExchange
-		d.actor(r)
-		d.plainRequest(&r.Exchange)
+		d.readActor(r)
+		d.readLegacyPlainRequest(&r.Exchange)
 	case KindLease:
-		d.actor(r)
-		d.lease(&r.Lease)
+		d.readActor(r)
+		d.readLease(&r.Lease)
 	case KindDeadLetter:
-		d.actor(r)
+		d.readActor(r)
 		r.DeadLetter = DeadLetter{}
-		d.letter(&r.DeadLetter.DeadLetter)
-		r.DeadLetter.At = d.time()
-		r.DeadLetter.DeliveryCount = int16(d.int())
+		d.readNextDeadLetter(&r.DeadLetter.DeadLetter)
+		r.DeadLetter.At = d.readTime()
+		r.DeadLetter.DeliveryCount = int16(d.readVarint())
 	case KindRequests:
-		d.actor(r)
-		d.requests(&r.Requests)
+		d.readActor(r)
+		d.readRequestCount(&r.Requests)
 	case KindControl:
-		r.Control.Kind = d.string()
-		r.Control.At = d.time()
-		r.Control.Members = d.nullable()
+		r.Control.Kind = d.readInternedString()
+		r.Control.At = d.readTime()
+		r.Control.Fields = d.readNullableBytes()
 	case KindGap:
-		r.Control.At = d.time()
-		d.gap(&r.Gap)
-	case KindLines:
-		r.Lines = d.nullable()
+		r.Control.At = d.readTime()
+		d.readGap(&r.Gap)
+	case KindLegacyLines:
+		r.Lines = d.readNullableBytes()
 	default:
-		d.fail()
+		d.markFailed()
 	}
-	for d.at < len(d.data) {
-		switch d.byte() {
-		case tagAnswer:
-			d.answer(&r.Exchange)
+
+	for d.offset < len(d.data) {
+		switch d.readByte() {
+		case tagResponse:
+			d.readResponse(&r.Exchange)
 		case tagDryRuns:
-			d.dryRuns()
-		case tagFacts:
-			d.facts()
+			d.readDryRuns()
+		case tagCausesAndRules:
+			d.readCausesAndRules()
 		case tagThrottle:
-			r.ThrottleMs = d.int()
+			r.ThrottleMs = d.readVarint()
 		case tagOrigin:
-			r.Origin = cmp.Or(r.Origin, d.string())
+			r.Origin = cmp.Or(r.Origin, d.readInternedString())
 		default:
-			d.fail()
+			d.markFailed()
 		}
 	}
+
 	if d.failed {
 		return nil, ErrUnreadable
 	}
 	return r, nil
 }
 
-// Forget lets go of the identities, since those of closed connections never come again.
-func (d *Decoder) Forget() { d.identities = nil }
+// ClearIdentityCache lets go of the identities, since those of closed connections never come again.
+func (d *Decoder) ClearIdentityCache() { d.identities = nil }
 
-// reuse empties a slice. It lets go of the memory that a very large record needed.
-func reuse[T any](s []T) []T {
+// resetForReuse empties a slice. It lets go of the memory that a very large record needed.
+func resetForReuse[T any](s []T) []T {
 	if cap(s) > maxElements {
 		return nil
 	}
 	return s[:0]
 }
 
-func (d *Decoder) actor(r *Record) {
-	r.Actor.Identity = d.identity()
-	start := d.at
-	r.Actor.ClientID = d.nullable()
-	r.Actor.Group = d.nullable()
-	r.Actor.Member = d.nullable()
-	r.Actor.Names = d.data[start:d.at]
+func (d *Decoder) readActor(r *Record) {
+	r.Actor.Identity = d.readIdentity()
+	start := d.offset
+	r.Actor.ClientID = d.readNullableBytes()
+	r.Actor.Group = d.readNullableBytes()
+	r.Actor.Member = d.readNullableBytes()
+	r.Actor.Names = d.data[start:d.offset]
+
 	r.Topics = r.Topics[:0]
-	for range d.count() {
+	for range d.readLength() {
 		r.Topics = append(r.Topics, Topic{})
 		topic := &r.Topics[len(r.Topics)-1]
-		topic.ID = d.uuid()
-		topic.Name = d.string()
+		topic.ID = d.readUUID()
+		topic.Name = d.readInternedString()
 	}
-	r.Limit.Count = int(d.int())
-	r.Limit.Source = policy.LimitSource(d.string())
+
+	r.Limit.Count = int(d.readVarint())
+	r.Limit.Source = policy.LimitSource(d.readInternedString())
 }
 
-func (d *Decoder) identity() *Identity {
-	size := binary.LittleEndian.Uint32(d.fixed(4))
-	encoded := d.take(uint64(size))
+func (d *Decoder) readIdentity() *Identity {
+	size := binary.LittleEndian.Uint32(d.readFixedOrZeros(4))
+	encoded := d.readBytes(uint64(size))
 	if known, ok := d.identities[string(encoded)]; ok {
 		return known
 	}
+
 	inner := Decoder{data: encoded}
 	id := new(Identity)
-	if inner.bool() {
+	if inner.readBool() {
 		id.Conn = new(policy.Conn)
-		id.Conn.ID = inner.copied()
-		id.Conn.Listener = inner.copied()
-		id.Conn.BrokerID = int32(inner.int())
-		id.Conn.Client = inner.copied()
-		id.Conn.Upstream = inner.copied()
-		id.Conn.Certificate = inner.copied()
-		id.Conn.LoadBalancer = inner.copied()
+		id.Conn.ID = inner.readCopiedString()
+		id.Conn.Listener = inner.readCopiedString()
+		id.Conn.BrokerID = int32(inner.readVarint())
+		id.Conn.Client = inner.readCopiedString()
+		id.Conn.Upstream = inner.readCopiedString()
+		id.Conn.Certificate = inner.readCopiedString()
+		id.Conn.LoadBalancer = inner.readCopiedString()
 	}
-	id.Principal.Name = inner.copied()
-	id.Principal.Source = inner.copied()
-	id.Principal.VerifiedBy = inner.copied()
-	id.Principal.Claim = inner.copied()
-	id.Software = inner.copied()
+
+	id.Principal.Name = inner.readCopiedString()
+	id.Principal.Source = inner.readCopiedString()
+	id.Principal.VerifiedBy = inner.readCopiedString()
+	id.Principal.Claim = inner.readCopiedString()
+	id.Software = inner.readCopiedString()
+
 	if inner.failed {
-		d.fail()
+		d.markFailed()
 	} else if len(encoded) <= maxCachedSize {
 		if d.identities == nil || len(d.identities) >= maxIdentities {
 			d.identities = make(map[string]*Identity)
@@ -167,217 +175,227 @@ func (d *Decoder) identity() *Identity {
 	return id
 }
 
-func (d *Decoder) request(x *Exchange) {
-	x.Kind = policy.Kind(d.byte())
-	x.APIKey = int16(d.int())
-	x.APIVersion = int16(d.int())
-	x.CorrelationID = int32(d.int())
-	x.Carrier = policy.Carrier(d.byte())
-	x.SessionEpoch = int32(d.int())
-	x.RenewAck = d.bool()
-	x.Decode = codec.Outcome(d.byte())
-	x.Problem = nil
-	if d.bool() {
-		x.Problem = new(codec.Problem)
-		x.Problem.Reason = d.string()
-		x.Problem.At = int(d.int())
-		x.Problem.Field = d.string()
+func (d *Decoder) readRequest(exchange *Exchange) {
+	exchange.Kind = policy.Kind(d.readByte())
+	exchange.APIKey = int16(d.readVarint())
+	exchange.APIVersion = int16(d.readVarint())
+	exchange.CorrelationID = int32(d.readVarint())
+	exchange.Carrier = policy.Carrier(d.readByte())
+	exchange.SessionEpoch = int32(d.readVarint())
+	exchange.RenewAck = d.readBool()
+	exchange.Decode = codec.Outcome(d.readByte())
+
+	exchange.Problem = nil
+	if d.readBool() {
+		exchange.Problem = new(codec.Problem)
+		exchange.Problem.Reason = d.readInternedString()
+		exchange.Problem.At = int(d.readVarint())
+		exchange.Problem.Field = d.readInternedString()
 	}
-	x.FrameBytes = int(d.uint())
-	copy(x.FrameSum[:], d.fixed(len(x.FrameSum)))
-	x.Received = d.time()
-	size := x.Acknowledged.Load(d.data[d.at:])
-	d.at += size
+
+	exchange.FrameBytes = int(d.readUvarint())
+	copy(exchange.FrameSum[:], d.readFixedOrZeros(len(exchange.FrameSum)))
+	exchange.Received = d.readTime()
+	size := exchange.Acknowledged.Load(d.data[d.offset:])
+	d.offset += size
+
 	if size == 0 {
-		d.fail()
+		d.markFailed()
 	}
-	d.allHeld(x)
-	x.Decision = d.decision()
-	x.Note = ""
-	x.Reply = Reply{Partitions: reuse(x.Reply.Partitions)}
+
+	d.readAllHeldDeliveries(exchange)
+	exchange.Decision = d.readDecision()
+	exchange.Note = ""
+	exchange.Reply = Reply{Partitions: resetForReuse(exchange.Reply.Partitions)}
 }
 
-func (d *Decoder) allHeld(x *Exchange) {
-	x.Held = reuse(x.Held)
-	for range d.count() {
-		x.Held = append(x.Held, Held{})
-		d.held(&x.Held[len(x.Held)-1])
+func (d *Decoder) readAllHeldDeliveries(exchange *Exchange) {
+	exchange.Held = resetForReuse(exchange.Held)
+	for range d.readLength() {
+		exchange.Held = append(exchange.Held, Held{})
+		d.readHeldDeliveries(&exchange.Held[len(exchange.Held)-1])
 	}
 }
 
-func (d *Decoder) answer(x *Exchange) {
-	x.Decision = d.decision()
-	x.Note = d.string()
-	r := &x.Reply
-	r.State = policy.ReplyState(d.byte())
-	r.Received = d.time()
-	r.ErrorCode = int16(d.int())
-	r.ErrorMessage = d.string()
-	r.LockTimeoutMs = int32(d.int())
-	for range d.count() {
+func (d *Decoder) readResponse(exchange *Exchange) {
+	exchange.Decision = d.readDecision()
+	exchange.Note = d.readInternedString()
+	r := &exchange.Reply
+	r.State = policy.ReplyState(d.readByte())
+	r.Received = d.readTime()
+	r.ErrorCode = int16(d.readVarint())
+	r.ErrorMessage = d.readInternedString()
+	r.LockTimeoutMs = int32(d.readVarint())
+
+	for range d.readLength() {
 		r.Partitions = append(r.Partitions, policy.PartitionResult{})
 		row := &r.Partitions[len(r.Partitions)-1]
-		row.TopicID = d.uuid()
-		row.Partition = int32(d.int())
-		row.ErrorCode = int16(d.int())
-		row.ErrorMessage = d.string()
+		row.TopicID = d.readUUID()
+		row.Partition = int32(d.readVarint())
+		row.ErrorCode = int16(d.readVarint())
+		row.ErrorMessage = d.readInternedString()
 	}
 }
 
-func (d *Decoder) held(h *Held) {
-	h.Topic = d.uuid()
-	h.Partition = int32(d.int())
+func (d *Decoder) readHeldDeliveries(h *Held) {
+	h.Topic = d.readUUID()
+	h.Partition = int32(d.readVarint())
 	start := len(d.deliveries)
-	for range d.count() {
+
+	for range d.readLength() {
 		d.deliveries = append(d.deliveries, Delivery{})
 		delivery := &d.deliveries[len(d.deliveries)-1]
-		delivery.First = d.int()
-		delivery.Last = d.int()
-		delivery.Count = int16(d.int())
-		delivery.Acquired = d.time()
-		delivery.Dense = d.bool()
-		delivery.Locked = d.bool()
+		delivery.First = d.readVarint()
+		delivery.Last = d.readVarint()
+		delivery.Count = int16(d.readVarint())
+		delivery.Acquired = d.readTime()
+		delivery.Dense = d.readBool()
+		delivery.Locked = d.readBool()
 		if delivery.Locked {
-			delivery.Lock = time.Duration(d.int())
+			delivery.Lock = time.Duration(d.readVarint())
 		}
 	}
+
 	h.Deliveries = d.deliveries[start:]
 }
 
-func (d *Decoder) lease(l *Lease) {
-	d.held(&l.Held)
-	l.At = d.time()
-	l.Markers = reuse(l.Markers)
-	for range d.count() {
-		l.Markers = append(l.Markers, d.int())
+func (d *Decoder) readLease(l *Lease) {
+	d.readHeldDeliveries(&l.Held)
+	l.At = d.readTime()
+	l.Markers = resetForReuse(l.Markers)
+	for range d.readLength() {
+		l.Markers = append(l.Markers, d.readVarint())
 	}
-	l.Lapsed = d.bool()
-	l.Why = policy.LapseReason(d.byte())
+	l.Lapsed = d.readBool()
+	l.Reason = policy.LapseReason(d.readByte())
 }
 
-func (d *Decoder) gap(g *tally.Gap) {
+func (d *Decoder) readGap(g *tally.Gap) {
 	*g = tally.Gap{}
-	g.Reason = d.string()
-	g.Sink = d.string()
-	g.Detail = d.string()
-	for typ := range d.count() {
-		n := d.uint()
+	g.Reason = d.readInternedString()
+	g.Sink = d.readInternedString()
+	g.Detail = d.readInternedString()
+
+	for typ := range d.readLength() {
+		n := d.readUvarint()
 		if typ < len(g.Counts) {
 			g.Counts[typ] = n
 		}
 	}
-	g.From = d.time().Wall()
-	g.To = d.time().Wall()
-	for range d.count() {
-		g.Groups = append(g.Groups, d.nullable())
+
+	g.From = d.readTime().Wall()
+	g.To = d.readTime().Wall()
+	for range d.readLength() {
+		g.Groups = append(g.Groups, d.readNullableBytes())
 	}
-	g.MoreGroups = d.bool()
-	g.FirstSeq = d.uint()
-	g.LastSeq = d.uint()
+
+	g.MoreGroups = d.readBool()
+	g.FirstSeq = d.readUvarint()
+	g.LastSeq = d.readUvarint()
 }
 
-// fail ends the decoding. All later reads return zero values.
-func (d *Decoder) fail() {
+// markFailed ends the decoding. All later reads return zero values.
+func (d *Decoder) markFailed() {
 	d.failed = true
-	d.at = len(d.data)
+	d.offset = len(d.data)
 }
 
-func (d *Decoder) left() uint64 { return uint64(len(d.data) - d.at) }
+func (d *Decoder) remainingBytes() uint64 { return uint64(len(d.data) - d.offset) }
 
-func (d *Decoder) take(n uint64) []byte {
-	if n > d.left() {
-		d.fail()
+func (d *Decoder) readBytes(n uint64) []byte {
+	if n > d.remainingBytes() {
+		d.markFailed()
 		return nil
 	}
-	start := d.at
-	d.at += int(n)
-	return d.data[start:d.at:d.at]
+	start := d.offset
+	d.offset += int(n)
+	return d.data[start:d.offset:d.offset]
 }
 
 // zeros stands in for a field that a record lacks.
 var zeros [sha256.Size]byte
 
-// fixed is readBytes for a field of a fixed size. It returns that many bytes even if the record ends.
-func (d *Decoder) fixed(n int) []byte {
-	start := d.at
-	d.at += n
-	if d.at > len(d.data) {
-		d.fail()
+// readFixedOrZeros is readBytes for a field of a fixed size. It returns that many bytes even if the record ends.
+func (d *Decoder) readFixedOrZeros(n int) []byte {
+	start := d.offset
+	d.offset += n
+	if d.offset > len(d.data) {
+		d.markFailed()
 		return zeros[:n]
 	}
-	return d.data[start:d.at]
+	return d.data[start:d.offset]
 }
 
-func (d *Decoder) byte() byte {
-	if d.at >= len(d.data) {
+func (d *Decoder) readByte() byte {
+	if d.offset >= len(d.data) {
 		d.failed = true
 		return 0
 	}
-	d.at++
-	return d.data[d.at-1]
+	d.offset++
+	return d.data[d.offset-1]
 }
 
-func (d *Decoder) bool() bool       { return d.byte() != 0 }
-func (d *Decoder) uuid() codec.UUID { return codec.UUID(d.fixed(len(codec.UUID{}))) }
+func (d *Decoder) readBool() bool       { return d.readByte() != 0 }
+func (d *Decoder) readUUID() codec.UUID { return codec.UUID(d.readFixedOrZeros(len(codec.UUID{}))) }
 
-func (d *Decoder) uint() uint64 {
-	if d.at < len(d.data) && d.data[d.at] < 0x80 {
-		d.at++
-		return uint64(d.data[d.at-1])
+func (d *Decoder) readUvarint() uint64 {
+	if d.offset < len(d.data) && d.data[d.offset] < 0x80 {
+		d.offset++
+		return uint64(d.data[d.offset-1])
 	}
-	v, size := binary.Uvarint(d.data[d.at:])
+	v, size := binary.Uvarint(d.data[d.offset:])
 	if size <= 0 {
-		d.fail()
+		d.markFailed()
 		return 0
 	}
-	d.at += size
+	d.offset += size
 	return v
 }
 
-// int undoes the zigzag encoding of binary.AppendVarint.
-func (d *Decoder) int() int64 {
-	v := d.uint()
+// readVarint undoes the zigzag encoding of binary.AppendVarint.
+func (d *Decoder) readVarint() int64 {
+	v := d.readUvarint()
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-// count reads the length of a list. Each element has at least one byte.
-func (d *Decoder) count() int {
-	n := d.uint()
-	if n > d.left() {
-		d.fail()
+// readLength reads the length of a list. Each element has at least one byte.
+func (d *Decoder) readLength() int {
+	n := d.readUvarint()
+	if n > d.remainingBytes() {
+		d.markFailed()
 		return 0
 	}
 	return int(n)
 }
 
-func (d *Decoder) nullable() []byte {
-	n := d.uint()
+func (d *Decoder) readNullableBytes() []byte {
+	n := d.readUvarint()
 	if n == 0 {
 		return nil
 	}
-	return d.take(n - 1)
+	return d.readBytes(n - 1)
 }
 
-func (d *Decoder) string() string {
-	size := d.uint()
+func (d *Decoder) readInternedString() string {
+	size := d.readUvarint()
 	if size == 0 {
 		return ""
 	}
-	return d.intern(d.take(size))
+	return d.internString(d.readBytes(size))
 }
 
-func (d *Decoder) copied() string { return string(d.take(d.uint())) }
+func (d *Decoder) readCopiedString() string { return string(d.readBytes(d.readUvarint())) }
 
-func (d *Decoder) repeated(before string) string {
-	text := d.nullable()
+func (d *Decoder) readStringOrRepeat(prev string) string {
+	text := d.readNullableBytes()
 	if text == nil {
-		return before
+		return prev
 	}
-	return d.intern(text)
+	return d.internString(text)
 }
 
-// intern returns text as a string. Names and reasons repeat, so it keeps those that it has seen.
-func (d *Decoder) intern(text []byte) string {
+// internString returns text as a string. Names and reasons repeat, so it keeps those that it has seen.
+func (d *Decoder) internString(text []byte) string {
 	if len(text) == 0 || len(text) > maxCachedSize {
 		return string(text)
 	}
@@ -391,17 +409,18 @@ func (d *Decoder) intern(text []byte) string {
 	if d.texts == nil || len(d.texts) >= maxTexts {
 		d.texts = make(map[string]string)
 	}
+
 	s := string(text)
 	d.texts[s] = s
 	return s
 }
 
-func (d *Decoder) time() (t Time) {
-	t.set = d.bool()
+func (d *Decoder) readTime() (t Time) {
+	t.set = d.readBool()
 	if t.set {
-		readings := d.fixed(16)
+		readings := d.readFixedOrZeros(16)
 		t.wall = int64(binary.LittleEndian.Uint64(readings))
-		t.steady = time.Duration(binary.LittleEndian.Uint64(readings[8:]))
+		t.monotonic = time.Duration(binary.LittleEndian.Uint64(readings[8:]))
 	}
 	return t
 }

@@ -6,39 +6,42 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// facts appends a section with the causes and rules of the decision before it. A record without any keeps the form that
-// earlier releases can read.
-func (e *encoder) facts(d *policy.Decision) {
-	if d == nil || !hasFacts(d) {
+// writeCausesAndRules appends a section with the causes and rules of the decision before it. A record without any keeps
+// the form that earlier releases can read.
+func (e *encoder) writeCausesAndRules(d *policy.Decision) {
+	if d == nil || !hasCausesOrRules(d) {
 		return
 	}
-	e.byte(tagFacts)
+
+	e.writeByte(tagCausesAndRules)
 	rule := ""
 	for i := range d.Partitions {
-		if p := &d.Partitions[i]; touched(p) {
+		if p := &d.Partitions[i]; wasTouchedByPolicy(p) {
 			for j := range p.Pieces {
 				piece := &p.Pieces[j]
-				e.byte(byte(piece.Cause))
-				e.repeated(piece.Rule, rule)
+				e.writeByte(byte(piece.Cause))
+				e.writeStringUnlessRepeated(piece.Rule, rule)
 				rule = piece.Rule
 			}
 		}
 	}
+
 	for i := range d.DryRuns {
-		e.repeated(d.DryRuns[i].Rule, rule)
+		e.writeStringUnlessRepeated(d.DryRuns[i].Rule, rule)
 		rule = d.DryRuns[i].Rule
 	}
+
 	for i := range d.Trail {
 		step := &d.Trail[i]
-		e.byte(byte(step.Cause))
-		e.count(len(d.Rules[step.Policy]))
+		e.writeByte(byte(step.Cause))
+		e.writeLength(len(d.Rules[step.Policy]))
 		for _, name := range d.Rules[step.Policy] {
-			e.string(name)
+			e.writeString(name)
 		}
 	}
 }
 
-func hasFacts(d *policy.Decision) bool {
+func hasCausesOrRules(d *policy.Decision) bool {
 	for i := range d.Partitions {
 		for j := range d.Partitions[i].Pieces {
 			if piece := &d.Partitions[i].Pieces[j]; piece.Cause != policy.NoCause || piece.Rule != "" {
@@ -51,29 +54,31 @@ func hasFacts(d *policy.Decision) bool {
 		slices.ContainsFunc(d.DryRuns, func(r policy.DryRun) bool { return r.Rule != "" })
 }
 
-func (d *Decoder) facts() {
+func (d *Decoder) readCausesAndRules() {
 	out := &d.decisionMemory
 	rule := ""
 	for i := range out.Partitions {
 		for j := range out.Partitions[i].Pieces {
 			piece := &out.Partitions[i].Pieces[j]
-			piece.Cause = policy.Cause(d.byte())
-			rule = d.repeated(rule)
+			piece.Cause = policy.Cause(d.readByte())
+			rule = d.readStringOrRepeat(rule)
 			piece.Rule = rule
 		}
 	}
+
 	for i := range out.DryRuns {
-		rule = d.repeated(rule)
+		rule = d.readStringOrRepeat(rule)
 		out.DryRuns[i].Rule = rule
 	}
+
 	for i := range out.Trail {
 		step := &out.Trail[i]
-		step.Cause = policy.Cause(d.byte())
-		for range d.count() {
+		step.Cause = policy.Cause(d.readByte())
+		for range d.readLength() {
 			if out.Rules == nil {
 				out.Rules = map[string][]string{}
 			}
-			out.Rules[step.Policy] = append(out.Rules[step.Policy], d.string())
+			out.Rules[step.Policy] = append(out.Rules[step.Policy], d.readInternedString())
 		}
 	}
 }

@@ -11,27 +11,29 @@ import (
 // ranges in place of batches, and nothing about the frame. It is only read.
 const tagPlainExchange = 50
 
-// plainRequest decodes the fields of that form that follow the delivery limit. Each range becomes a batch.
-func (d *Decoder) plainRequest(x *Exchange) {
-	*x = Exchange{}
-	x.Carrier = policy.Carrier(d.byte())
-	x.APIKey = int16(d.int())
-	x.APIVersion = int16(d.int())
-	x.CorrelationID = int32(d.int())
-	x.SessionEpoch = int32(d.int())
-	x.Received = d.time()
-	for range d.count() {
-		topic := codec.AckTopic{TopicID: d.uuid()}
-		partition := codec.AckPartition{PartitionIndex: int32(d.int())}
-		for range d.count() {
+// readLegacyPlainRequest decodes the fields of that form that follow the delivery limit. Each range becomes a batch.
+func (d *Decoder) readLegacyPlainRequest(exchange *Exchange) {
+	*exchange = Exchange{}
+	exchange.Carrier = policy.Carrier(d.readByte())
+	exchange.APIKey = int16(d.readVarint())
+	exchange.APIVersion = int16(d.readVarint())
+	exchange.CorrelationID = int32(d.readVarint())
+	exchange.SessionEpoch = int32(d.readVarint())
+	exchange.Received = d.readTime()
+
+	for range d.readLength() {
+		topic := codec.AckTopic{TopicID: d.readUUID()}
+		partition := codec.AckPartition{PartitionIndex: int32(d.readVarint())}
+		for range d.readLength() {
 			var batch codec.AckBatch
-			batch.FirstOffset = int64(binary.LittleEndian.Uint64(d.fixed(8)))
-			batch.LastOffset = int64(binary.LittleEndian.Uint64(d.fixed(8)))
-			batch.Types = d.fixed(1)
+			batch.FirstOffset = int64(binary.LittleEndian.Uint64(d.readFixedOrZeros(8)))
+			batch.LastOffset = int64(binary.LittleEndian.Uint64(d.readFixedOrZeros(8)))
+			batch.Types = d.readFixedOrZeros(1)
 			partition.Batches.Append(batch)
 		}
 		topic.Partitions.Append(partition)
-		x.Acknowledged.Append(topic)
+		exchange.Acknowledged.Append(topic)
 	}
-	d.allHeld(x)
+
+	d.readAllHeldDeliveries(exchange)
 }

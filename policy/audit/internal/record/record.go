@@ -1,8 +1,9 @@
-// Package record defines what the journal holds: the facts from which lines are made, in a compact binary form. Start with [Record].
+// Package record defines what the journal holds: the facts from which lines are made, in a compact binary form. Start
+// with [Record].
 //
-// A record is a sequence of sections, each of which begins with its tag. An exchange has a request, and later an answer.
-// Any record gets an origin if a later run takes it over. Numbers are varints, and texts have their length in front.
-// The form is stored on disk: a change needs a new tag.
+// A record is a sequence of sections, each of which begins with its tag. An exchange has a request, and later an
+// answer. Any record gets an origin if a later run takes it over. Numbers are varints, and texts have their length in
+// front. The form is stored on disk: a change needs a new tag.
 package record
 
 import (
@@ -25,17 +26,17 @@ const (
 	KindDeadLetter
 	KindControl
 	KindGap
-	KindLines // an intent of a release that kept them as lines
+	KindLegacyLines // an intent of a release that kept them as lines
 	KindRequests
 )
 
 // The tags of later sections.
 const (
-	tagAnswer = 100 + iota
+	tagResponse = 100 + iota
 	tagOrigin
 	tagThrottle
 	tagDryRuns
-	tagFacts
+	tagCausesAndRules
 )
 
 // Record is a decoded record. Its slices point into the encoded one, or into memory that the next Decode reuses.
@@ -119,16 +120,16 @@ type Exchange struct {
 }
 
 // ClosesSession reports whether the request ends the member's share session.
-func (x *Exchange) ClosesSession() bool {
-	return x.Carrier != policy.TxnShareAcknowledge && x.SessionEpoch == -1
+func (exchange *Exchange) ClosesSession() bool {
+	return exchange.Carrier != policy.TxnShareAcknowledge && exchange.SessionEpoch == -1
 }
 
 // At returns when the event became known: when the answer came, or else when the request came.
-func (x *Exchange) At() time.Time {
-	if !x.Reply.Received.IsZero() {
-		return x.Reply.Received.Wall()
+func (exchange *Exchange) At() time.Time {
+	if !exchange.Reply.Received.IsZero() {
+		return exchange.Reply.Received.Wall()
 	}
-	return x.Received.Wall()
+	return exchange.Received.Wall()
 }
 
 // Reply is a policy.Reply.
@@ -162,7 +163,7 @@ type Lease struct {
 	Held
 	At      Time
 	Lapsed  bool
-	Why     policy.LapseReason
+	Reason  policy.LapseReason
 	Markers []int64
 }
 
@@ -175,7 +176,7 @@ type DeadLetter struct {
 
 // Control is an event about the log or the proxy itself. A gap has only At.
 type Control struct {
-	Kind    string
-	At      Time
-	Members []byte // encoded as `,"name":value…`
+	Kind   string
+	At     Time
+	Fields []byte // encoded as `,"name":value…`
 }

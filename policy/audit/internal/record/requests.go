@@ -10,36 +10,38 @@ import (
 // AppendRequests appends a count of requests.
 func AppendRequests(dst []byte, c *requestcount.Count, lookup *Lookup) []byte {
 	e := encoder{dst}
-	e.byte(byte(KindRequests))
-	e.identity(c.Client.Conn, &c.Client.Principal, c.Client.Software, lookup)
-	for _, name := range [...]string{c.Client.ClientID, c.Group, c.Member} {
-		e.repeated(name, "") // null if it is empty
-	}
-	e.count(1)
-	e.topic(c.Partition.Topic, lookup.Name(c.Partition.Topic))
-	e.limit(policy.DeliveryLimit{})
+	e.writeByte(byte(KindRequests))
+	e.writeIdentity(c.Client.Conn, &c.Client.Principal, c.Client.Software, lookup)
 
-	e.target(c.Partition.Topic, c.Partition.Index)
-	e.int(int64(c.API))
-	e.int(int64(c.Code))
-	e.bool(c.Confirmed)
-	e.string(c.Message)
-	e.time(c.From)
-	e.time(c.To)
-	e.int(c.Answers)
-	e.int(int64(c.Longest))
+	for _, name := range [...]string{c.Client.ClientID, c.Group, c.Member} {
+		e.writeStringUnlessRepeated(name, "") // null if it is empty
+	}
+
+	e.writeLength(1)
+	e.writeTopic(c.Partition.Topic, lookup.Name(c.Partition.Topic))
+	e.writeDeliveryLimit(policy.DeliveryLimit{})
+
+	e.writeTopicPartition(c.Partition.Topic, c.Partition.Index)
+	e.writeVarint(int64(c.API))
+	e.writeVarint(int64(c.Code))
+	e.writeBool(c.Confirmed)
+	e.writeString(c.Message)
+	e.writeTime(c.From)
+	e.writeTime(c.To)
+	e.writeVarint(c.Answers)
+	e.writeVarint(int64(c.Longest))
 	return e.b
 }
 
-func (d *Decoder) requests(c *requestcount.Count) {
-	c.Partition.Topic = d.uuid()
-	c.Partition.Index = int32(d.int())
-	c.API = int16(d.int())
-	c.Code = int16(d.int())
-	c.Confirmed = d.bool()
-	c.Message = d.copied()
-	c.From = d.time().Wall()
-	c.To = d.time().Wall()
-	c.Answers = d.int()
-	c.Longest = time.Duration(d.int())
+func (d *Decoder) readRequestCount(c *requestcount.Count) {
+	c.Partition.Topic = d.readUUID()
+	c.Partition.Index = int32(d.readVarint())
+	c.API = int16(d.readVarint())
+	c.Code = int16(d.readVarint())
+	c.Confirmed = d.readBool()
+	c.Message = d.readCopiedString()
+	c.From = d.readTime().Wall()
+	c.To = d.readTime().Wall()
+	c.Answers = d.readVarint()
+	c.Longest = time.Duration(d.readVarint())
 }

@@ -5,20 +5,20 @@ import "time"
 // epoch is where monotonic readings begin.
 var epoch = time.Now()
 
-// Time keeps both readings of a time.Time, which cannot be stored with its monotonic one. So durations stay right if the
-// wall clock is set. Only times of one run can be compared. The zero value is the zero time.
+// Time keeps both readings of a time.Time, which cannot be stored with its monotonic one. So durations stay right if
+// the wall clock is set. Only times of one run can be compared. The zero value is the zero time.
 type Time struct {
-	wall   int64 // nanoseconds since 1970
-	steady time.Duration
-	set    bool
+	wall      int64 // nanoseconds since 1970
+	monotonic time.Duration
+	set       bool
 }
 
-// TimeOf converts a time.
-func TimeOf(t time.Time) Time {
+// NewTime converts a time.
+func NewTime(t time.Time) Time {
 	if t.IsZero() {
 		return Time{}
 	}
-	return Time{wall: t.UnixNano(), steady: t.Sub(epoch), set: true}
+	return Time{wall: t.UnixNano(), monotonic: t.Sub(epoch), set: true}
 }
 
 // IsZero reports whether t is the zero time.
@@ -37,5 +37,5 @@ func (t Time) Sub(earlier Time) time.Duration {
 	if !t.set || !earlier.set {
 		return t.Wall().Sub(earlier.Wall())
 	}
-	return t.steady - earlier.steady
+	return t.monotonic - earlier.monotonic
 }

@@ -17,8 +17,8 @@ func newConverter(cfg line.Config) *converter {
 	return &converter{joiner: join.Joiner{Lookup: cfg.Lookup}, formatter: line.New(cfg)}
 }
 
-// read decodes a record, and joins it if it is an exchange. The results are valid until the next call.
-func (c *converter) read(data []byte) (*record.Record, *join.Result, error) {
+// decodeAndJoin decodes a record, and joins it if it is an exchange. The results are valid until the next call.
+func (c *converter) decodeAndJoin(data []byte) (*record.Record, *join.Result, error) {
 	r, err := c.decoder.Decode(data)
 	if err != nil || r.Kind != record.KindExchange {
 		return r, nil, err
@@ -26,9 +26,9 @@ func (c *converter) read(data []byte) (*record.Record, *join.Result, error) {
 	return r, c.joiner.Join(r), nil
 }
 
-// confirmed reports whether the broker has agreed to anything in a request.
-func confirmed(joined *join.Result) bool {
-	if joined.Idle {
+// isConfirmedByBroker reports whether the broker has agreed to anything in a request.
+func isConfirmedByBroker(joined *join.Result) bool {
+	if joined.NoAcks {
 		return joined.Verdict.State == join.Accepted
 	}
 	for i := range joined.Partitions {

@@ -16,15 +16,16 @@ import (
 )
 
 const (
-	// kindSuppressed is the event that counts the rest of a flood. It is no gap, because no record's history lacks anything.
+	// kindSuppressed is the event that counts the rest of a flood. It is no gap, because no record's history lacks
+	// anything.
 	kindSuppressed = "suppressed"
-	// suppressedEvery is the shortest time between two such events.
-	suppressedEvery = 10 * time.Second
-	maxConfirmed    = 1 << 14
+	// minSuppressedInterval is the shortest time between two such events.
+	minSuppressedInterval = 10 * time.Second
+	maxConfirmed          = 1 << 14
 )
 
-// flood limits the lines that a client without rights can cause: those of requests without any effect. A record is in one of
-// three tiers:
+// floodLimiter limits the lines that a client without rights can cause: those of requests without any effect. A record
+// is in one of three tiers:
 //
 //	tier      the request                                       pays from the rate   beyond the rate, or with a full queue
 //	relevant  may have had an effect, or its connection has     no                   lines, or a gap
@@ -34,55 +35,60 @@ const (
 //	          no login where the brokers need one
 //
 // Records of the unknown tier are charged so that harmless records get fewer lines beside them.
-type flood struct {
+type floodLimiter struct {
 	mu sync.Mutex
 	// confirmed has the connections that have received or settled records. Their refused requests reveal expired locks.
 	confirmed *simplelru.LRU[string, struct{}]
 	// The broker has served an authenticated member, or an unauthenticated member.
-	servedLogin, servedAnonymous bool
-	events                       tally.Tally // since the last line
-	client                       string      // the address of the latest suppressed client, or else its connection
+	servedAuthenticated, servedAnonymous bool
+	events                               tally.Tally // since the last line
+	// the address of the latest suppressed client, or else its connection
+	client string
 
-	// Only the sequencer uses the fields below. Unauthenticated clients cannot use up the rate of authenticated clients.
-	loggedIn, anonymous *fair.Rate
-	note                *journal.Entry // keeps events across a crash
-	noted               uint64
-	reported            time.Time
+	// Only the sequencer uses the fields below. Unauthenticated clients cannot use up the rate of authenticated
+	// clients.
+	authenticated, anonymous *fair.Rate
+	countEntry               *journal.Entry // keeps events across a crash
+	savedCount               uint64
+	reportedAt               time.Time
 }
 
-type tier uint8
+type floodTier uint8
 
 const (
-	relevant tier = iota
-	doubtful
-	harmless
+	tierRelevant floodTier = iota
+	tierUnknown
+	tierHarmless
 )
 
-func newFlood() *flood {
+func newFloodLimiter() *floodLimiter {
 	confirmed, _ := simplelru.NewLRU[string, struct{}](maxConfirmed, nil) // the size is valid
-	return &flood{confirmed: confirmed, loggedIn: fair.NewRate(), anonymous: fair.NewRate()}
+	return &floodLimiter{confirmed: confirmed, authenticated: fair.NewRate(), anonymous: fair.NewRate()}
 }
 
-func hasLogin(r *record.Record) bool { return r.Actor.Principal.VerifiedBy == "broker" }
+func isSASLAuthenticated(r *record.Record) bool { return r.Actor.Principal.VerifiedBy == "broker" }
 
-// confirm marks the connection of a record, if that proves its rights. Naming another member's delivery proves nothing.
-func (f *flood) confirm(r *record.Record, joined *join.Result) {
+// markConnectionIfServed marks the connection of a record, if that proves its rights. Naming another member's delivery
+// proves nothing.
+func (f *floodLimiter) markConnectionIfServed(r *record.Record, joined *join.Result) {
 	identity := r.Actor.Identity
 	if identity == nil || identity.Confirmed || identity.Conn == nil {
 		return
 	}
-	if r.Kind != record.KindLease && !anyAccepted(joined) {
+	if r.Kind != record.KindLease && !hasAcceptedPartition(joined) {
 		return
 	}
+
 	identity.Confirmed = true
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	f.confirmed.Add(identity.Conn.ID, struct{}{})
-	f.servedLogin = f.servedLogin || hasLogin(r)
-	f.servedAnonymous = f.servedAnonymous || !hasLogin(r)
+	f.servedAuthenticated = f.servedAuthenticated || isSASLAuthenticated(r)
+	f.servedAnonymous = f.servedAnonymous || !isSASLAuthenticated(r)
 }
 
-func anyAccepted(joined *join.Result) bool {
+func hasAcceptedPartition(joined *join.Result) bool {
 	if joined == nil {
 		return false
 	}
@@ -94,80 +100,89 @@ func anyAccepted(joined *join.Result) bool {
 	return false
 }
 
-// effect is join.EffectOf, with what is known about the connection and the brokers.
-func (f *flood) effect(r *record.Record, joined *join.Result) join.Effect {
+// classifyEffect is join.ClassifyEffect, with what is known about the connection and the brokers.
+func (f *floodLimiter) classifyEffect(r *record.Record, joined *join.Result) join.Effect {
 	if r.Kind == record.KindRequests && r.Requests.Unauthorized() {
-		return join.Impossible
+		return join.EffectImpossible
 	}
-	effect := join.EffectOf(r, joined)
-	if effect == join.Possible || r.Actor.Conn == nil {
-		return join.Possible
+
+	effect := join.ClassifyEffect(r, joined)
+	if effect == join.EffectPossible || r.Actor.Conn == nil {
+		return join.EffectPossible
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	switch {
 	case f.confirmed.Contains(r.Actor.Conn.ID):
-		return join.Possible
-	case effect == join.IfServed && (hasLogin(r) || f.servedAnonymous):
-		return join.Possible
-	case effect == join.IfServed && f.servedLogin:
-		return join.Impossible
+		return join.EffectPossible
+	case effect == join.EffectIfServed && (isSASLAuthenticated(r) || f.servedAnonymous):
+		return join.EffectPossible
+	case effect == join.EffectIfServed && f.servedAuthenticated:
+		return join.EffectImpossible
 	}
 	return effect
 }
 
-func (s *Sequencer) tierOf(r *record.Record, joined *join.Result) tier {
-	switch effect := s.flood.effect(r, joined); {
-	case effect == join.Possible:
-		return relevant
-	case effect == join.Impossible, s.cfg.RequiresLogin != nil && s.cfg.RequiresLogin():
-		return harmless
+func (s *Sequencer) classifyFloodTier(r *record.Record, joined *join.Result) floodTier {
+	switch effect := s.flood.classifyEffect(r, joined); {
+	case effect == join.EffectPossible:
+		return tierRelevant
+	case effect == join.EffectImpossible, s.cfg.RequiresAuth != nil && s.cfg.RequiresAuth():
+		return tierHarmless
 	}
-	return doubtful
+	return tierUnknown
 }
 
-// pay takes the size of a record's lines from the rate of its client, and reports whether the rate allowed it.
-func (f *flood) pay(r *record.Record, size int, now time.Time) bool {
+// tryChargeRate takes the size of a record's lines from the rate of its client, and reports whether the rate allowed
+// it.
+func (f *floodLimiter) tryChargeRate(r *record.Record, size int, now time.Time) bool {
 	switch {
-	case !hasLogin(r):
-		return f.anonymous.Take(r.Actor.Conn.ID, size, now)
+	case !isSASLAuthenticated(r):
+		return f.anonymous.TryTake(r.Actor.Conn.ID, size, now)
 	case r.Kind == record.KindRequests: // a count spans connections
-		return f.loggedIn.Take(r.Actor.Principal.Name, size, now)
+		return f.authenticated.TryTake(r.Actor.Principal.Name, size, now)
 	}
-	return f.loggedIn.Take(r.Actor.Conn.ID, size, now)
+	return f.authenticated.TryTake(r.Actor.Conn.ID, size, now)
 }
 
-// exceedsRate reports whether a record gets no lines, and counts its events if so.
-func (s *Sequencer) exceedsRate(r *record.Record, joined *join.Result) bool {
+// suppressIfOverRate reports whether a record gets no lines, and counts its events if so.
+func (s *Sequencer) suppressIfOverRate(r *record.Record, joined *join.Result) bool {
 	if r.Origin != "" { // it is from the journal of an earlier run
 		return false
 	}
-	s.flood.confirm(r, joined)
-	tier := s.tierOf(r, joined)
-	if tier == relevant {
+
+	s.flood.markConnectionIfServed(r, joined)
+	tier := s.classifyFloodTier(r, joined)
+	if tier == tierRelevant {
 		return false
 	}
-	trial := s.spare.Get().(*converter) // the stream's own formatter would use up ids
-	defer s.spare.Put(trial)
+
+	trial := s.converterPool.Get().(*converter) // the stream's own formatter would use up ids
+	defer s.converterPool.Put(trial)
+
 	lines := trial.formatter.Format(r, joined, 1)
 	if len(lines.Text) == 0 {
 		return false
 	}
-	paid := s.flood.pay(r, len(lines.Text), s.cfg.Line.Now())
-	if paid || tier == doubtful {
+
+	paid := s.flood.tryChargeRate(r, len(lines.Text), s.cfg.Line.Now())
+	if paid || tier == tierUnknown {
 		return false
 	}
+
 	s.countSuppressed(r, &lines.Tally)
 	return true
 }
 
-// Suppress counts a record that finds the queue full, if it had no effect, and reports whether it did. A gap would cast
-// doubt on the groups that a flood names. Any goroutine may call it.
-func (s *Sequencer) Suppress(data []byte) bool {
-	c := s.spare.Get().(*converter)
-	defer s.spare.Put(c)
-	r, joined, err := c.read(data)
-	if err != nil || s.tierOf(r, joined) != harmless {
+// SuppressIfHarmless counts a record that finds the queue full, if it had no effect, and reports whether it did. A gap
+// would cast doubt on the groups that a flood names. Any goroutine may call it.
+func (s *Sequencer) SuppressIfHarmless(data []byte) bool {
+	c := s.converterPool.Get().(*converter)
+	defer s.converterPool.Put(c)
+	r, joined, err := c.decodeAndJoin(data)
+	if err != nil || s.classifyFloodTier(r, joined) != tierHarmless {
 		return false
 	}
 	s.cfg.Meter.Count(r, joined)
@@ -183,32 +198,34 @@ func (s *Sequencer) countSuppressed(r *record.Record, events *tally.Tally) {
 	s.flood.client = cmp.Or(r.Actor.Conn.Client, r.Actor.Conn.ID)
 }
 
-// noteSuppressed keeps the count in the journal, and writes its event when that is due.
-func (s *Sequencer) noteSuppressed(ending bool) {
+// saveAndReportSuppressed keeps the count in the journal, and writes its event when that is due.
+func (s *Sequencer) saveAndReportSuppressed(ending bool) {
 	f := s.flood
 	f.mu.Lock()
 	events := f.events
 	client := f.client
-	due := events.Events() > 0 && (ending || time.Since(f.reported) >= suppressedEvery)
+
+	due := events.Events() > 0 && (ending || time.Since(f.reportedAt) >= minSuppressedInterval)
 	if due {
 		f.events = tally.Tally{}
 	}
 	f.mu.Unlock()
 
-	if events.Events() > f.noted {
-		encoded := record.AppendControl(nil, kindSuppressed, s.cfg.Line.Now(), suppressedMembers(&events, client))
-		f.note = s.journal.HoldDropped(encoded, f.note)
-		f.noted = events.Events()
+	if events.Events() > f.savedCount {
+		encoded := record.AppendControl(nil, kindSuppressed, s.cfg.Line.Now(), encodeSuppressedFields(&events, client))
+		f.countEntry = s.journal.SaveDroppedCount(encoded, f.countEntry)
+		f.savedCount = events.Events()
 	}
+
 	if due {
-		s.sequence(f.note, nil)
-		f.note = nil
-		f.noted = 0
-		f.reported = time.Now()
+		s.sequenceEntry(f.countEntry, nil)
+		f.countEntry = nil
+		f.savedCount = 0
+		f.reportedAt = time.Now()
 	}
 }
 
-func suppressedMembers(events *tally.Tally, client string) []byte {
+func encodeSuppressedFields(events *tally.Tally, client string) []byte {
 	const timeFormat = "2006-01-02T15:04:05.000000Z" // as in all other lines
 	byType := map[string]uint64{}
 	for typ, n := range events.Counts {
@@ -216,10 +233,11 @@ func suppressedMembers(events *tally.Tally, client string) []byte {
 			byType[tally.Type(typ).String()] = n
 		}
 	}
-	var members line.Members
-	members.Add("lost", byType)
-	members.Add("from", events.From.UTC().Format(timeFormat))
-	members.Add("to", events.To.UTC().Format(timeFormat))
-	members.Add("detail", "the latest came from "+client)
-	return members.Bytes()
+
+	var fields line.ControlFields
+	fields.Add("lost", byType)
+	fields.Add("from", events.From.UTC().Format(timeFormat))
+	fields.Add("to", events.To.UTC().Format(timeFormat))
+	fields.Add("detail", "the latest came from "+client)
+	return fields.Bytes()
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/record"
 )
 
-func newUnnamed(entries int64, named map[codec.UUID]bool) *unnamed {
+func newUnnamed(entries int64, named map[codec.UUID]bool) *topicNameWaiters {
 	lookup := &record.Lookup{TopicName: func(id codec.UUID) (string, bool) { return "orders", named[id] }}
-	return &unnamed{lookup: lookup, expects: func(codec.UUID) bool { return true }, maxBytes: entries * journal.NewEntry(fair.Owner{}).Memory()}
+	return &topicNameWaiters{lookup: lookup, expects: func(codec.UUID) bool {
+		return true
+	}, maxBytes: entries * journal.NewEntry(fair.Owner{}).MemorySize()}
 }
 
 // Whatever ends a wait, each record leaves once, and those of a connection leave in their order.
@@ -25,34 +27,40 @@ func TestConfirmedRecordsKeepTheirOrder(t *testing.T) {
 	u := newUnnamed(40, named)
 	now := time.Unix(0, 0)
 	sent, got := map[string][]*journal.Entry{}, map[string][]*journal.Entry{}
-	leave := func(records []waiting) {
+	leave := func(records []waitingRecord) {
 		for _, w := range records {
 			got[w.entry.Owner.Connection] = append(got[w.entry.Owner.Connection], w.entry)
 		}
 	}
+
 	for range 5000 {
 		e := journal.NewEntry(fair.Owner{Connection: fmt.Sprint(random.IntN(8))})
 		sent[e.Owner.Connection] = append(sent[e.Owner.Connection], e)
 		r := &record.Record{Kind: record.KindLease}
 		r.Lease.Topic = codec.UUID{byte(random.IntN(4))}
-		if !u.hold(e, r, nil, func() time.Time { return now }) {
-			leave([]waiting{{entry: e}})
+
+		if !u.deferIfNameMissing(e, r, nil, func() time.Time { return now }) {
+			leave([]waitingRecord{{entry: e}})
 		}
+
 		if random.IntN(10) == 0 {
 			named[codec.UUID{byte(random.IntN(4))}] = random.IntN(2) == 0
-			now = now.Add(nameWait / 8)
-			leave(u.release(now))
+			now = now.Add(topicNameTimeout / 8)
+			leave(u.releaseReady(now))
 			if u.bytes > u.maxBytes {
 				t.Fatalf("%d bytes wait, and the limit is %d", u.bytes, u.maxBytes)
 			}
 		}
 	}
+
 	leave(u.releaseAll())
 	for connection, want := range sent {
 		if !slices.Equal(got[connection], want) {
-			t.Errorf("connection %s: got %d released records, want %d in their original order", connection, len(got[connection]), len(want))
+			t.Errorf("connection %s: got %d released records, want %d in their original order",
+				connection, len(got[connection]), len(want))
 		}
 	}
+
 	if u.count != 0 || u.bytes != 0 || len(u.queues) != 0 {
 		t.Errorf("after releasing all: got %d records and %d bytes, want none", u.count, u.bytes)
 	}
@@ -67,12 +75,13 @@ func BenchmarkNameNeverComes(b *testing.B) {
 			for i := range entries {
 				entries[i] = journal.NewEntry(fair.Owner{Connection: fmt.Sprint(i)})
 			}
+
 			r := &record.Record{Kind: record.KindLease}
 			now := time.Now()
 			for i := 0; b.Loop(); i++ {
-				u.hold(entries[i%connections], r, nil, func() time.Time { return now })
-				if i%takeUpTo == 0 {
-					u.release(now)
+				u.deferIfNameMissing(entries[i%connections], r, nil, func() time.Time { return now })
+				if i%maxBatchRecords == 0 {
+					u.releaseReady(now)
 				}
 			}
 		})

@@ -24,7 +24,8 @@ func newFormatWriter(out lineWriter, inEnvelopes bool) formatWriter {
 type envelopeWriter struct {
 	out lineWriter
 	buf []byte
-	// pending has the envelopes of the next events. A pipe takes a few at a time, and the others need not be made again.
+	// pending has the envelopes of the next events. A pipe takes a few at a time, and the others need not be made
+	// again.
 	pending []byte
 }
 
@@ -36,10 +37,12 @@ func (w *envelopeWriter) writeTo(to io.Writer, lines []byte) (written int, err e
 		}
 		w.pending = w.buf
 	}
+
 	n, err := w.out.writeTo(to, w.pending)
 	for range bytes.Lines(w.pending[:n]) {
 		written += bytes.IndexByte(lines[written:], '\n') + 1
 	}
+
 	w.pending = w.pending[n:]
 	if err != nil {
 		w.pending = nil // the caller reads its cursor again, and may get fewer events

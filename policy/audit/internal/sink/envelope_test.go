@@ -35,6 +35,7 @@ func TestEnvelopesAfterPartialWrites(t *testing.T) {
 		lines = append(lines, line...)
 		want = envelope.Append(want, line)
 	}
+
 	for seed := range uint64(10) {
 		piecewise := seed%2 == 0
 		w := newFormatWriter(lineWriter{piecewise: piecewise}, true)
@@ -43,11 +44,12 @@ func TestEnvelopesAfterPartialWrites(t *testing.T) {
 			n, _ := w.writeTo(disk, rest)
 			rest = rest[n:]
 		}
+
 		if !bytes.Equal(disk.written, want) {
 			t.Fatalf("seed %d: want each envelope once, got\n%s", seed, disk.written)
 		}
-		if piecewise && disk.largest > pipeAtomic {
-			t.Errorf("seed %d: a write has %d bytes, want at most %d", seed, disk.largest, pipeAtomic)
+		if piecewise && disk.largest > pipeAtomicBytes {
+			t.Errorf("seed %d: a write has %d bytes, want at most %d", seed, disk.largest, pipeAtomicBytes)
 		}
 	}
 }

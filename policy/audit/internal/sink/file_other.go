@@ -9,14 +9,14 @@ import (
 
 // Windows neither renames nor removes a file that a process has open, so it needs no locks.
 
-func lockShared(*os.File) bool      { return true }
-func lockExclusive(*os.File) bool   { return true }
-func unlinked(fs.FileInfo) bool     { return false }
-func mayWrite(string) error         { return nil }
-func inherit(*os.File, fs.FileInfo) {}
-func whyNotRenamable(string) string { return "" }
+func tryLockShared(*os.File) bool            { return true }
+func tryLockExclusive(*os.File) bool         { return true }
+func isUnlinked(fs.FileInfo) bool            { return false }
+func checkWriteAccess(string) error          { return nil }
+func copyModeAndOwner(*os.File, fs.FileInfo) {}
+func reasonNotRenamable(string) string       { return "" }
 
-func removeOpen(f *os.File) error {
+func removeOpenFile(f *os.File) error {
 	if err := f.Close(); err != nil {
 		return err
 	}

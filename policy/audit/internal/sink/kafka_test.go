@@ -22,7 +22,9 @@ func withoutLeader(cluster *kfake.Cluster, topic string) {
 			return nil, nil, false
 		}
 		answer := request.ResponseKind().(*kmsg.MetadataResponse)
-		answer.Topics = []kmsg.MetadataResponseTopic{{Topic: &topic, Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: -1}}}}
+		answer.Topics = []kmsg.MetadataResponseTopic{
+			{Topic: &topic, Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: -1}}},
+		}
 		return answer, nil, true
 	})
 }
@@ -41,15 +43,21 @@ func TestWhenAStopGivesUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cluster := testkit.Broker(t, kfake.SeedTopics(1, "audit", "audit.index"))
 			withoutLeader(cluster, c.leaderless)
-			producer := &audittopic.Producer{Topics: audittopic.Topics{Name: "audit"}, Options: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)}}
+			producer := &audittopic.Producer{
+				Topics:  audittopic.Topics{Name: "audit"},
+				Options: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)},
+			}
+
 			k := &Kafka{Producer: producer, FlushTimeout: time.Hour}
 			ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 			defer cancel()
-			if k.isStuck(ctx) {
+
+			if k.isSendStuck(ctx) {
 				t.Error("the send counts as stuck although nothing is being sent")
 			}
+
 			k.waitingSince.Store(new(time.Now().Add(-c.waited)))
-			if got := k.isStuck(ctx); got != c.want || ctx.Err() != nil {
+			if got := k.isSendStuck(ctx); got != c.want || ctx.Err() != nil {
 				t.Errorf("stuck: %v (%v), want %v", got, ctx.Err(), c.want)
 			}
 		})

@@ -21,6 +21,7 @@ func TestLimitOnALogThatWasNeverRotated(t *testing.T) {
 	for len(history) < 4*limit {
 		history = fmt.Appendln(history, rand.Text())
 	}
+
 	for compress, decode := range map[string]func(io.Reader) (io.Reader, error){
 		"none": func(r io.Reader) (io.Reader, error) { return r, nil },
 		"gzip": func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) },
@@ -36,6 +37,7 @@ func TestLimitOnALogThatWasNeverRotated(t *testing.T) {
 				}
 				return stored
 			}
+
 			os.WriteFile(path, history, 0o600)
 			announced := false
 			f, err := OpenFile(path, &Rotation{MaxTotal: limit, Compress: compress}, func(err error) {
@@ -44,12 +46,15 @@ func TestLimitOnALogThatWasNeverRotated(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.write([]byte("start\n"))
+
+			f.writeLines([]byte("start\n"))
 			f.Close(t.Context())
 			stored := old()
 			if !announced || len(stored) < limit/2 || len(stored) > limit {
-				t.Fatalf("got %d remaining bytes and announced=%v, want between half the limit and the limit, announced beforehand", len(stored), announced)
+				t.Fatalf("got %d remaining bytes and announced=%v, want between half the limit and the limit, announced beforehand",
+					len(stored), announced)
 			}
+
 			text, _ := decode(bytes.NewReader(stored))
 			kept, err := io.ReadAll(text)
 			if err != nil || !bytes.HasSuffix(history, append([]byte("\n"), kept...)) {

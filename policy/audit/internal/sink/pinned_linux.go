@@ -2,8 +2,8 @@ package sink
 
 import "golang.org/x/sys/unix"
 
-// pinned returns why not even root could rename a file, or "".
-func pinned(path string) string {
+// reasonRootCannotRename returns why not even root could rename a file, or "".
+func reasonRootCannotRename(path string) string {
 	var stat unix.Statx_t
 	switch {
 	case unix.Statx(unix.AT_FDCWD, path, 0, 0, &stat) != nil:

@@ -2,4 +2,4 @@
 
 package sink
 
-func pinned(string) string { return "" }
+func reasonRootCannotRename(string) string { return "" }

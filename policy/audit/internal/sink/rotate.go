@@ -15,10 +15,10 @@ import (
 const (
 	// stampFormat is the time in the name of an old file: PATH-TIME-REASON, so that PATH* matches the whole log.
 	stampFormat = "2006-01-02T15-04-05.000"
-	// leastWrite keeps a tiny MaxBytes from making a file of each line, under load. It is longer than any line.
-	leastWrite = 64 << 10
-	// renameAgainAfter is the pause after a rotation has failed.
-	renameAgainAfter = 10 * time.Second
+	// minWriteBytes keeps a tiny MaxBytes from making a file of each line, under load. It is longer than any line.
+	minWriteBytes = 64 << 10
+	// rotationRetryInterval is the pause after a rotation has failed.
+	rotationRetryInterval = 10 * time.Second
 )
 
 // Rotation says when a file is rotated, and how long old files are kept. Zero values mean no limit.
@@ -36,15 +36,15 @@ type Rotation struct {
 // shared lock on it, and an old file is touched only with an exclusive lock.
 type rotator struct {
 	Rotation
-	path    string
-	report  func(error)
-	started time.Time
+	path      string
+	report    func(error)
+	startedAt time.Time
 
-	failed time.Time // when a rotation last failed; only for the sink's goroutine
+	failedAt time.Time // when a rotation last failed; only for the sink's goroutine
 
-	work       chan struct{} // one token, for the background goroutine
-	unfinished atomic.Bool   // it has left a file that was in use
-	stop, done chan struct{}
+	cleanupRequests chan struct{} // one token, for the background goroutine
+	unfinished      atomic.Bool   // it has left a file that was in use
+	stop, done      chan struct{}
 }
 
 func newRotator(path string, rotation Rotation, report func(error)) (*rotator, error) {
@@ -53,42 +53,53 @@ func newRotator(path string, rotation Rotation, report func(error)) (*rotator, e
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("only a regular file can be rotated, not a link, pipe or device (name the file itself, or remove rotate)")
+		return nil, errors.New(
+			"only a regular file can be rotated, not a link, pipe or device (name the file itself, or remove rotate)")
 	}
 	if err := CheckRotation(path); err != nil {
 		report(err)
 	}
-	if most := rotation.MaxTotal / 8; most > 0 && (rotation.MaxBytes == 0 || rotation.MaxBytes > most) {
-		rotation.MaxBytes = most
+	if maxBytes := rotation.MaxTotal / 8; maxBytes > 0 && (rotation.MaxBytes == 0 || rotation.MaxBytes > maxBytes) {
+		rotation.MaxBytes = maxBytes
 	}
-	r := &rotator{Rotation: rotation, path: path, report: report, started: time.Now(), work: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
-	r.tidy() // what an earlier run has left
-	go r.run()
+
+	r := &rotator{
+		Rotation:        rotation,
+		path:            path,
+		report:          report,
+		startedAt:       time.Now(),
+		cleanupRequests: make(chan struct{}, 1),
+		stop:            make(chan struct{}),
+		done:            make(chan struct{}),
+	}
+
+	r.requestCleanup() // what an earlier run has left
+	go r.runCleanupLoop()
 	return r, nil
 }
 
 // CheckRotation returns an error if this process could write a file but not rename it. It changes nothing.
 func CheckRotation(path string) error {
-	if why := whyNotRenamable(path); why != "" {
-		return fmt.Errorf("%s cannot be rotated, because %s, so it will grow without a limit", path, why)
+	if reason := reasonNotRenamable(path); reason != "" {
+		return fmt.Errorf("%s cannot be rotated, because %s, so it will grow without a limit", path, reason)
 	}
 	return nil
 }
 
-// limit returns the first lines that fit in a file, and at least one.
-func (r *rotator) limit(lines []byte) []byte {
-	most := max(r.MaxBytes, leastWrite)
-	if r.MaxBytes == 0 || int64(len(lines)) <= most {
+// limitToMaxFileSize returns the first lines that fit in a file, and at least one.
+func (r *rotator) limitToMaxFileSize(lines []byte) []byte {
+	maxBytes := max(r.MaxBytes, minWriteBytes)
+	if r.MaxBytes == 0 || int64(len(lines)) <= maxBytes {
 		return lines
 	}
-	return lines[:bytes.LastIndexByte(lines[:most], '\n')+1]
+	return lines[:bytes.LastIndexByte(lines[:maxBytes], '\n')+1]
 }
 
-// due returns why a file must be rotated before a write of nextBytes, or "".
-func (r *rotator) due(info fs.FileInfo, n int) string {
+// rotationReason returns why a file must be rotated before a write of nextBytes, or "".
+func (r *rotator) rotationReason(info fs.FileInfo, nextBytes int) string {
 	switch {
 	case info.Size() == 0:
-	case r.MaxBytes > 0 && info.Size()+int64(n) > r.MaxBytes:
+	case r.MaxBytes > 0 && info.Size()+int64(nextBytes) > r.MaxBytes:
 		return "size"
 	case r.Every > 0 && info.ModTime().Before(time.Now().Truncate(r.Every)):
 		return "time"
@@ -96,16 +107,18 @@ func (r *rotator) due(info fs.FileInfo, n int) string {
 	return ""
 }
 
-// rename gives the open file the name of an old one if that is due, and reports whether the path must be opened again.
-func (r *rotator) rename(own fs.FileInfo, n int) bool {
-	reason := r.due(own, n)
-	if reason == "" || time.Since(r.failed) < renameAgainAfter {
+// renameIfRotationDue gives the open file the name of an old one if that is due, and reports whether the path must be
+// opened again.
+func (r *rotator) renameIfRotationDue(openInfo fs.FileInfo, nextBytes int) bool {
+	reason := r.rotationReason(openInfo, nextBytes)
+	if reason == "" || time.Since(r.failedAt) < rotationRetryInterval {
 		return false
 	}
-	name, err := r.reserveName(reason)
+
+	name, err := r.reserveRotatedName(reason)
 	if err == nil {
 		// Another process may have rotated the file by now.
-		if named, statErr := os.Stat(r.path); statErr != nil || !os.SameFile(named, own) {
+		if named, statErr := os.Stat(r.path); statErr != nil || !os.SameFile(named, openInfo) {
 			_ = os.Remove(name) // the cleanup ignores an empty file
 			return true
 		}
@@ -114,16 +127,19 @@ func (r *rotator) rename(own fs.FileInfo, n int) bool {
 			_ = os.Remove(name)
 		}
 	}
+
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return true
 	}
-	r.failed = time.Now()
+
+	r.failedAt = time.Now()
 	r.report(fmt.Errorf("the file cannot be rotated, and keeps growing: %w (give it a directory that ackproxy may write, or remove rotate)", err))
 	return false
 }
 
-// reserveName creates an empty file with a new name, because a rename would silently replace another process's file.
-func (r *rotator) reserveName(reason string) (string, error) {
+// reserveRotatedName creates an empty file with a new name, because a rename would silently replace another process's
+// file.
+func (r *rotator) reserveRotatedName(reason string) (string, error) {
 	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
 		name := r.path + "-" + at.Format(stampFormat) + "-" + reason
 		f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
@@ -135,49 +151,50 @@ func (r *rotator) reserveName(reason string) (string, error) {
 		if err := f.Close(); err != nil {
 			return "", err
 		}
-		if !exists(name+zstdSuffix) && !exists(name+gzipSuffix) {
+		if !pathExists(name+zstdSuffix) && !pathExists(name+gzipSuffix) {
 			return name, nil
 		}
+
 		_ = os.Remove(name)
 	}
 }
 
-func exists(path string) bool {
+func pathExists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
 
-// tidy makes the background goroutine compress and expire old files.
-func (r *rotator) tidy() {
+// requestCleanup makes the background goroutine compress and expire old files.
+func (r *rotator) requestCleanup() {
 	select {
-	case r.work <- struct{}{}:
+	case r.cleanupRequests <- struct{}{}:
 	default:
 	}
 }
 
-// retry requests another cleanup if a file was in use the last time.
-func (r *rotator) retry() {
+// retryUnfinishedCleanup requests another cleanup if a file was in use the last time.
+func (r *rotator) retryUnfinishedCleanup() {
 	if r.unfinished.Swap(false) {
-		r.tidy()
+		r.requestCleanup()
 	}
 }
 
-func (r *rotator) run() {
+func (r *rotator) runCleanupLoop() {
 	defer close(r.done)
 	for {
 		select {
-		case <-r.work:
-			r.tidyNow()
+		case <-r.cleanupRequests:
+			r.cleanUpRotatedFiles()
 		case <-r.stop:
-			if len(r.work) > 0 || r.unfinished.Load() {
-				r.tidyNow()
+			if len(r.cleanupRequests) > 0 || r.unfinished.Load() {
+				r.cleanUpRotatedFiles()
 			}
 			return
 		}
 	}
 }
 
-func (r *rotator) tidyNow() {
+func (r *rotator) cleanUpRotatedFiles() {
 	if err := errors.Join(r.compressAndExpire(), r.expireBySize()); err != nil {
 		r.report(fmt.Errorf("old files in %s: %w", filepath.Dir(r.path), err))
 	}

@@ -12,37 +12,39 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/stream"
 )
 
-// pipeAtomic is how many bytes a pipe takes either whole or not at all, on Linux.
-const pipeAtomic = 4096
+// pipeAtomicBytes is how many bytes a pipe takes either whole or not at all, on Linux.
+const pipeAtomicBytes = 4096
 
 // lineWriter writes whole lines to something that may take only a part of one.
 type lineWriter struct {
-	// piecewise is for a pipe or a socket. If the process ends while a large write hangs there, nobody knows how much of
-	// it has arrived: lines would be cut off, and repeated by the next run.
-	piecewise bool
-	begun     int // bytes of the next line that are written already
+	// piecewise is for a pipe or a socket. If the process ends while a large write hangs there, nobody knows how much
+	// of it has arrived: lines would be cut off, and repeated by the next run.
+	piecewise    bool
+	partialBytes int // bytes of the next line that are written already
 }
 
-func mayHang(info fs.FileInfo) bool { return info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 }
+func isPipeOrSocket(info fs.FileInfo) bool { return info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 }
 
 // writeTo is destination.writeLines.
 func (w *lineWriter) writeTo(to io.Writer, lines []byte) (int, error) {
-	if w.piecewise && len(lines) > pipeAtomic {
-		end := bytes.LastIndexByte(lines[:pipeAtomic], '\n')
+	if w.piecewise && len(lines) > pipeAtomicBytes {
+		end := bytes.LastIndexByte(lines[:pipeAtomicBytes], '\n')
 		if end < 0 {
 			end = bytes.IndexByte(lines, '\n')
 		}
 		lines = lines[:end+1]
 	}
-	n, err := to.Write(lines[min(w.begun, len(lines)-1):])
+
+	n, err := to.Write(lines[min(w.partialBytes, len(lines)-1):])
 	if err == nil {
-		w.begun = 0
+		w.partialBytes = 0
 		return len(lines), nil
 	}
-	written := min(w.begun+n, len(lines))
-	whole := bytes.LastIndexByte(lines[:written], '\n') + 1
-	w.begun = written - whole
-	return whole, err
+
+	written := min(w.partialBytes+n, len(lines))
+	completeEnd := bytes.LastIndexByte(lines[:written], '\n') + 1
+	w.partialBytes = written - completeEnd
+	return completeEnd, err
 }
 
 // writer is a sink that can neither be read back nor opened again.
@@ -61,22 +63,25 @@ func Stdout(through io.Writer, inEnvelopes bool) (Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	release, err := claim(info)
+
+	release, err := claimAsSoleWriter(info)
 	if err != nil {
 		return nil, err
 	}
+
 	w := &writer{to: through, release: sync.OnceFunc(release)}
 	var out lineWriter
 	if through == nil {
 		w.to = os.Stdout
-		out.piecewise = mayHang(info)
+		out.piecewise = isPipeOrSocket(info)
 	}
+
 	w.lines = newFormatWriter(out, inEnvelopes)
 	return w, nil
 }
 
-// StdoutPath returns the file that standard output is redirected to. It is empty if there is none, or if the system does
-// not tell.
+// StdoutPath returns the file that standard output is redirected to. It is empty if there is none, or if the system
+// does not tell.
 func StdoutPath() string {
 	if info, err := os.Stdout.Stat(); err != nil || !info.Mode().IsRegular() {
 		return ""
@@ -92,16 +97,16 @@ func StdoutTail() []byte {
 		return nil
 	}
 	defer f.Close()
-	return (&openFile{File: f}).tail(2 * envelope.MaxSize) // a whole line and an incomplete one, in either format
+	return (&openFile{File: f}).readTail(2 * envelope.MaxSize) // a whole line and an incomplete one, in either format
 }
 
-func (w *writer) write(lines []byte) (int, error) { return w.lines.writeTo(w.to, lines) }
+func (w *writer) writeLines(lines []byte) (int, error) { return w.lines.writeTo(w.to, lines) }
 
-func (w *writer) check() {}
+func (w *writer) checkExternalChanges() {}
 
 // Run implements Sink.
 func (w *writer) Run(ctx context.Context, cursor *stream.Cursor, closing <-chan struct{}) {
-	run(ctx, w, cursor, closing)
+	runWriteLoop(ctx, w, cursor, closing)
 }
 
 // Close implements Sink.

@@ -17,52 +17,62 @@ type checkpoint struct {
 	report  func(error)
 
 	// mu guards the rest. The sequencer adds hashes, and it or a sink's goroutine moves the checkpoint.
-	mu      sync.Mutex
-	reached []uint64 // by cursor: its last safe line
-	settled uint64
-	head    *journal.Head // may be nil
-	offered *journal.Head // nil if head is
-	run     journal.Run   // its hashes go beyond settled
-	marks   []mark        // the digests after settled
+	mu       sync.Mutex
+	safeSeqs []uint64 // by cursor: its last safe line
+	settled  uint64
+	head     *journal.Head // may be nil
+	offered  *journal.Head // nil if head is
+	run      journal.Run   // its hashes go beyond settled
+	marks    []digestMark  // the digests after settled
 }
 
 func newCheckpoint(cfg Config) *checkpoint {
 	return &checkpoint{
-		journal: cfg.Journal, report: cfg.Report, reached: make([]uint64, len(cfg.Cursors)),
-		head: cfg.Head, offered: cfg.Offered, run: journal.Run{Stream: cfg.ID, First: 1},
+		journal:  cfg.Journal,
+		report:   cfg.Report,
+		safeSeqs: make([]uint64, len(cfg.Cursors)),
+		head:     cfg.Head,
+		offered:  cfg.Offered,
+		run:      journal.Run{Stream: cfg.ID, First: 1},
 	}
 }
 
-// add takes the hashes and digests since the last call.
-func (c *checkpoint) add(d *digests) {
+// takeNewHashes takes the hashes and digests since the last call.
+func (c *checkpoint) takeNewHashes(d *digests) {
 	if len(d.newHashes) == 0 {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.head != nil {
 		c.run.Hashes = append(c.run.Hashes, d.newHashes...)
 		c.marks = append(c.marks, d.newMarks...)
 		_ = c.offered.Store(c.offeredRun()) // the head reports a disk that fails
 	}
+
 	d.newHashes = d.newHashes[:0]
 	d.newMarks = d.newMarks[:0]
 }
 
-// reach notes that the lines up to a number are safe for one cursor.
-func (c *checkpoint) reach(cursor int, line uint64) {
+// advanceSafeSeq notes that the lines up to a number are safe for one cursor.
+func (c *checkpoint) advanceSafeSeq(cursorIndex int, seq uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.reached[cursor] = max(c.reached[cursor], line)
-	settled := slices.Min(c.reached)
+
+	c.safeSeqs[cursorIndex] = max(c.safeSeqs[cursorIndex], seq)
+	settled := slices.Min(c.safeSeqs)
 	if settled == c.settled {
 		return
 	}
+
 	c.settled = settled
 	c.journal.Settle(settled)
 	if c.head == nil {
 		return
 	}
+
 	for len(c.marks) > 0 && c.marks[0].line <= settled {
 		m := c.marks[0]
 		c.marks = slices.Delete(c.marks, 0, 1)
@@ -70,6 +80,7 @@ func (c *checkpoint) reach(cursor int, line uint64) {
 		c.run.First = m.first
 		c.run.Stopped = m.stop
 	}
+
 	run := c.settledRun()
 	if err := c.head.Store(&run); err != nil {
 		c.report(err)
@@ -92,15 +103,15 @@ func (c *checkpoint) settledRun() journal.Run {
 	return run
 }
 
-func (c *checkpoint) check() error {
+func (c *checkpoint) repairHeadFiles() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.head == nil || c.settled == 0 { // the file still belongs to the previous run
 		return nil
 	}
-	_ = c.offered.Check(c.offeredRun()) // as in takeNewHashes
+	_ = c.offered.Repair(c.offeredRun()) // as in takeNewHashes
 	run := c.settledRun()
-	return c.head.Check(&run)
+	return c.head.Repair(&run)
 }
 
 func (c *checkpoint) close() error {

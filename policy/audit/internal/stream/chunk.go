@@ -18,30 +18,32 @@ type chunk struct {
 	size   int64  // bytes that are not sent; they are the end of text
 	events uint64
 	tally  tally.Tally
-	// reports has what gap lines in the chunk count for this sink. If the chunk is lost, the next gap must count it again.
-	reports tally.Tally
-	// recovered has the records of such lines from earlier runs. Once the chunk is counted, they go back to the journal, as savedGaps, until it is written or stored.
-	recovered  [][]byte
-	held       []*journal.Entry
-	grants     []fair.Grant
-	added      time.Time
-	counted    bool // the loss record in the journal counts it
-	compressed bool // its grants are for the size on disk
+	// reportedLosses has what gap lines in the chunk count for this sink. If the chunk is lost, the next gap must count
+	// it again.
+	reportedLosses tally.Tally
+	// recoveredGaps has the records of such lines from earlier runs. Once the chunk is counted, they go back to the
+	// journal, as savedGaps, until it is written or stored.
+	recoveredGaps [][]byte
+	savedGaps     []*journal.Entry
+	grants        []fair.Grant
+	addedAt       time.Time
+	inLossRecord  bool // the loss record in the journal counts it
+	compressed    bool // its grants are for the size on disk
 }
 
-var chunkTexts = sync.Pool{New: func() any { return new([chunkSize]byte) }}
+var chunkTextPool = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
 func newChunk() *chunk {
-	return &chunk{text: chunkTexts.Get().(*[chunkSize]byte)[:0]}
+	return &chunk{text: chunkTextPool.Get().(*[chunkSize]byte)[:0]}
 }
 
-// unsent returns the lines of a chunk in memory.
-func (c *chunk) unsent() []byte { return c.text[int64(len(c.text))-c.size:] }
+// unsentLines returns the lines of a chunk in memory.
+func (c *chunk) unsentLines() []byte { return c.text[int64(len(c.text))-c.size:] }
 
 // freeText ends the use of the chunk's memory.
 func (c *chunk) freeText() {
 	if cap(c.text) == chunkSize {
-		chunkTexts.Put((*[chunkSize]byte)(c.text[:chunkSize]))
+		chunkTextPool.Put((*[chunkSize]byte)(c.text[:chunkSize]))
 	}
 	c.text = nil
 }
@@ -52,47 +54,47 @@ func (c *chunk) addGrant(g fair.Grant) {
 	}
 }
 
-// absorb appends the next chunk, which is in the same place.
-func (c *chunk) absorb(next *chunk) {
+// appendChunk appends the next chunk, which is in the same place.
+func (c *chunk) appendChunk(next *chunk) {
 	c.text = append(c.text, next.text...)
 	c.size += next.size
 	c.events += next.events
 	c.tally.Merge(&next.tally)
-	c.reports.Merge(&next.reports)
-	c.recovered = append(c.recovered, next.recovered...)
+	c.reportedLosses.Merge(&next.reportedLosses)
+	c.recoveredGaps = append(c.recoveredGaps, next.recoveredGaps...)
 	for _, g := range next.grants {
 		c.addGrant(g)
 	}
 	next.freeText()
 }
 
-// recount takes the lines that are sent out of the tally of a chunk in memory.
-func (c *chunk) recount(stream string) {
+// recountUnsentEvents takes the lines that are sent out of the tally of a chunk in memory.
+func (c *chunk) recountUnsentEvents(stream string) {
 	if c.size < int64(len(c.text)) {
 		c.tally.Reset()
-		c.tally.AddLines(c.unsent(), stream)
+		c.tally.AddLines(c.unsentLines(), stream)
 	}
 }
 
-// hold puts the recovered gaps of a counted chunk back in the journal.
-func (c *chunk) hold(j *journal.Journal) {
-	for _, gap := range c.recovered {
-		c.held = append(c.held, j.Hold(gap, nil))
+// saveRecoveredGaps puts the recovered gaps of a counted chunk back in the journal.
+func (c *chunk) saveRecoveredGaps(j *journal.Journal) {
+	for _, gap := range c.recoveredGaps {
+		c.savedGaps = append(c.savedGaps, j.SaveUnqueued(gap, nil))
 	}
-	c.recovered = nil
+	c.recoveredGaps = nil
 }
 
-// release undoes saveRecoveredGaps, because the lines are safe.
-func (c *chunk) release(j *journal.Journal) {
-	for _, e := range c.held {
-		j.Hold(nil, e)
+// eraseSavedGaps undoes saveRecoveredGaps, because the lines are safe.
+func (c *chunk) eraseSavedGaps(j *journal.Journal) {
+	for _, e := range c.savedGaps {
+		j.SaveUnqueued(nil, e)
 	}
-	c.held = nil
-	c.recovered = nil
+	c.savedGaps = nil
+	c.recoveredGaps = nil
 }
 
-// addTo adds all that is lost with the chunk.
-func (c *chunk) addTo(loss *tally.Tally) {
+// addToLossTally adds all that is lost with the chunk.
+func (c *chunk) addToLossTally(loss *tally.Tally) {
 	loss.Merge(&c.tally)
-	loss.Merge(&c.reports)
+	loss.Merge(&c.reportedLosses)
 }

@@ -24,8 +24,8 @@ type Stats struct {
 	MemoryBytes int64 // size of the lines that wait in memory for sinks on this machine
 }
 
-// counts derives the number of written events from those that are kept and those that wait.
-type counts struct {
+// eventCounts derives the number of written events from those that are kept and those that wait.
+type eventCounts struct {
 	counters Counters
 	cursors  []*Cursor
 	head     atomic.Uint64 // the sequencer writes it
@@ -36,20 +36,21 @@ type counts struct {
 	written uint64
 }
 
-// update is called after the cursors have the lines.
-func (c *counts) update(seq, kept uint64) {
+// setHeadAndKept is called after the cursors have the lines.
+func (c *eventCounts) setHeadAndKept(seq, kept uint64) {
 	c.mu.Lock()
 	c.kept = kept
 	c.mu.Unlock()
-	c.refresh()
+	c.recomputeStats()
 	c.head.Store(seq)
 	c.counters.HeadSeq.Set(float64(seq))
 }
 
-// refresh counts the events that no longer wait for any sink.
-func (c *counts) refresh() (s Stats) {
+// recomputeStats counts the events that no longer wait for any sink.
+func (c *eventCounts) recomputeStats() (s Stats) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for _, cursor := range c.cursors {
 		waiting := cursor.waitingEvents.Load()
 		if cursor.failing.Load() || cursor.cfg.Remote {
@@ -61,11 +62,13 @@ func (c *counts) refresh() (s Stats) {
 			s.MemoryBytes += cursor.memoryBytes.Load()
 		}
 	}
+
 	written := c.kept - min(c.kept, max(s.Held, s.Writing))
 	if written > c.written {
 		c.counters.Written.Add(float64(written - c.written))
 		c.written = written
 	}
+
 	s.Written = c.written
 	s.Dropped = c.dropped.Load()
 	s.HeadSeq = c.head.Load()
@@ -73,9 +76,10 @@ func (c *counts) refresh() (s Stats) {
 }
 
 // Stats returns the current counts. Any goroutine may call it.
-func (s *Stream) Stats() Stats { return s.counts.refresh() }
+func (s *Stream) Stats() Stats { return s.counts.recomputeStats() }
 
-// HasBacklog reports whether lines wait in the backlog of a sink, including lines that are no events. Any goroutine may call it.
+// HasBacklog reports whether lines wait in the backlog of a sink, including lines that are no events. Any goroutine may
+// call it.
 func (s *Stream) HasBacklog() bool {
 	s.counts.mu.Lock()
 	defer s.counts.mu.Unlock()

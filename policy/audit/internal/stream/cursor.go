@@ -45,50 +45,57 @@ type Cursor struct {
 	memoryBytes   atomic.Int64
 	failing       atomic.Bool
 
-	// mu guards the rest. The sequencer adds lines and secures them; the sink's goroutine removes them. Neither calls the
-	// sink while it holds mu.
-	mu         sync.Mutex
-	stored     []*chunk     // in the backlog
-	memory     []*chunk     // the counted ones come first
-	waiting    int64        // bytes in both
-	consumed   int64        // bytes that have left both
-	flushed    uint64       // the last line that the sink was given, or has lost
-	returned   []fair.Grant // the sequencer returns them to the quota
-	backlogErr error        // why the last lines could not be stored
-	closed     bool
-	loss       loss
-	health     health
+	// mu guards the rest. The sequencer adds lines and secures them; the sink's goroutine removes them. Neither calls
+	// the sink while it holds mu.
+	mu            sync.Mutex
+	stored        []*chunk     // in the backlog
+	memory        []*chunk     // the counted ones come first
+	waitingBytes  int64        // bytes in both
+	consumedBytes int64        // bytes that have left both
+	flushedSeq    uint64       // the last line that the sink was given, or has lost
+	sentGrants    []fair.Grant // the sequencer returns them to the quota
+	backlogErr    error        // why the last lines could not be stored
+	closed        bool
+	loss          sinkLoss
+	health        sinkHealth
 }
 
 func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 	c := &Cursor{stream: s, index: index, cfg: cfg, intake: intake{sink: cfg.Name}, wake: make(chan struct{}, 1)}
-	c.intake.ledger.Limit = c.room()
-	c.health.progress = time.Now()
+	c.intake.quota.Limit = c.capacityBytes()
+	c.health.lastProgressAt = time.Now()
+
 	if cfg.Backlog != nil {
 		// The lines of earlier runs return their room piece by piece, like those of this run.
 		earlier := fair.Owner{Connection: "earlier runs", Confirmed: true}
-		for _, part := range cfg.Backlog.Compressed() {
+		for _, part := range cfg.Backlog.CompressedExtents() {
 			if part.Text > 0 {
-				c.stored = append(c.stored, &chunk{size: part.Text, compressed: true, grants: []fair.Grant{c.intake.ledger.Charge(earlier, part.Disk)}})
-				c.waiting += part.Text
+				c.stored = append(c.stored, &chunk{
+					size:       part.Text,
+					compressed: true,
+					grants:     []fair.Grant{c.intake.quota.Charge(earlier, part.Disk)},
+				})
+				c.waitingBytes += part.Text
 			}
 		}
-		for c.waiting < cfg.Backlog.Waiting() {
-			size := min(chunkSize, cfg.Backlog.Waiting()-c.waiting)
-			c.stored = append(c.stored, &chunk{size: size, grants: []fair.Grant{c.intake.ledger.Charge(earlier, size)}})
-			c.waiting += size
+
+		for c.waitingBytes < cfg.Backlog.Waiting() {
+			size := min(chunkSize, cfg.Backlog.Waiting()-c.waitingBytes)
+			c.stored = append(c.stored, &chunk{size: size, grants: []fair.Grant{c.intake.quota.Charge(earlier, size)}})
+			c.waitingBytes += size
 		}
-		c.compress() // an older release may have left it full of plain lines
+		c.compressBacklogSegment() // an older release may have left it full of plain lines
 	}
-	c.publishSizes()
+
+	c.updateSizeGauges()
 	return c
 }
 
-// Wake returns a channel that gets a token when there are new lines.
-func (c *Cursor) Wake() <-chan struct{} { return c.wake }
+// Woken returns a channel that gets a token when there are new lines.
+func (c *Cursor) Woken() <-chan struct{} { return c.wake }
 
-// Rouse makes the sink's goroutine look for work. Any goroutine may call it.
-func (c *Cursor) Rouse() {
+// WakeSink makes the sink's goroutine look for work. Any goroutine may call it.
+func (c *Cursor) WakeSink() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -99,22 +106,24 @@ func (c *Cursor) Rouse() {
 func (c *Cursor) Waiting() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.waiting
+	return c.waitingBytes
 }
 
 // Peek copies the next lines to buf, which must be longer than any line. It returns none if none wait.
 func (c *Cursor) Peek(buf []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.closed {
 		return nil
 	}
+
 	for len(c.stored) > 0 {
 		lines, damage := c.cfg.Backlog.Peek(buf)
 		if damage == nil {
 			return lines
 		}
-		c.skip(damage)
+		c.skipDamagedBacklog(damage)
 	}
 	return c.peekMemory(0, buf)
 }
@@ -125,7 +134,7 @@ func (c *Cursor) peekMemory(skip int64, buf []byte) []byte {
 	for i := 0; i < len(c.memory) && n < len(buf); i++ {
 		skipped := min(skip, c.memory[i].size)
 		skip -= skipped
-		n += copy(buf[n:], c.memory[i].unsent()[skipped:])
+		n += copy(buf[n:], c.memory[i].unsentLines()[skipped:])
 	}
 	return buf[:bytes.LastIndexByte(buf[:n], '\n')+1]
 }
@@ -135,27 +144,31 @@ func (c *Cursor) peekMemory(skip int64, buf []byte) []byte {
 func (c *Cursor) PeekFrom(position int64, buf []byte) (lines []byte, next int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.closed {
 		return nil, position
 	}
-	skip := max(position-c.consumed, 0)
-	stored := c.waiting - c.memoryBytes.Load()
+
+	skip := max(position-c.consumedBytes, 0)
+	stored := c.waitingBytes - c.memoryBytes.Load()
 	for skip < stored {
 		lines, damage := c.cfg.Backlog.PeekAfter(skip, buf)
 		if damage == nil {
-			return lines, c.consumed + skip + int64(len(lines))
+			return lines, c.consumedBytes + skip + int64(len(lines))
 		}
 		skip += damage.Bytes
 	}
+
 	lines = c.peekMemory(skip-stored, buf)
-	return lines, c.consumed + skip + int64(len(lines))
+	return lines, c.consumedBytes + skip + int64(len(lines))
 }
 
-// Stalled reports whether lines wait for a sink that fails, or has taken none within timeout. Any goroutine may call it.
-func (c *Cursor) Stalled(patience time.Duration) bool {
+// Stalled reports whether lines wait for a sink that fails, or has taken none within timeout. Any goroutine may call
+// it.
+func (c *Cursor) Stalled(timeout time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.waiting > 0 && (c.health.err != nil || time.Since(c.health.progress) > patience)
+	return c.waitingBytes > 0 && (c.health.err != nil || time.Since(c.health.lastProgressAt) > timeout)
 }
 
 // Advance says that the sink has the first n bytes of what Peek has returned. They must be whole lines.
@@ -165,25 +178,29 @@ func (c *Cursor) Advance(n int) {
 		c.mu.Unlock()
 		return
 	}
-	c.consume(int64(n))
-	c.health.succeeded()
-	if c.waiting == 0 {
+
+	c.discardOldestBytes(int64(n))
+	c.health.recordSuccess()
+	if c.waitingBytes == 0 {
 		c.health.failure = nil
 	}
+
 	c.reportRecovery()
 	c.loss.progressed = true
 	c.failing.Store(false)
-	c.saveNote()
-	safe := c.safe()
+	c.saveLossRecord()
+	safe := c.lastSafeSeq()
 	c.mu.Unlock()
-	c.stream.checkpoint.reach(c.index, safe)
-	c.stream.counts.refresh()
+
+	c.stream.checkpoint.advanceSafeSeq(c.index, safe)
+	c.stream.counts.recomputeStats()
 }
 
-// consume removes the oldest n bytes. They may have moved to the backlog since the sink read them. The caller holds c.mu.
-func (c *Cursor) consume(n int64) {
-	c.waiting -= n
-	c.consumed += n
+// discardOldestBytes removes the oldest n bytes. They may have moved to the backlog since the sink read them. The
+// caller holds c.mu.
+func (c *Cursor) discardOldestBytes(n int64) {
+	c.waitingBytes -= n
+	c.consumedBytes += n
 	for n > 0 && len(c.stored) > 0 {
 		first := c.stored[0]
 		size := min(n, first.size)
@@ -193,9 +210,10 @@ func (c *Cursor) consume(n int64) {
 		n -= size
 		first.size -= size
 		if first.size == 0 {
-			c.stored = c.finish(c.stored)
+			c.stored = c.freeFirstChunk(c.stored)
 		}
 	}
+
 	for n > 0 {
 		first := c.memory[0]
 		size := min(n, first.size)
@@ -203,20 +221,21 @@ func (c *Cursor) consume(n int64) {
 		first.size -= size
 		c.memoryBytes.Add(-size)
 		if first.size == 0 {
-			c.loss.changed = c.loss.changed || first.counted
-			c.memory = c.finish(c.memory)
+			c.loss.changed = c.loss.changed || first.inLossRecord
+			c.memory = c.freeFirstChunk(c.memory)
 		}
 	}
-	c.publishSizes()
+
+	c.updateSizeGauges()
 }
 
-// finish removes the first chunk of a list. The caller holds c.mu.
-func (c *Cursor) finish(chunks []*chunk) []*chunk {
+// freeFirstChunk removes the first chunk of a list. The caller holds c.mu.
+func (c *Cursor) freeFirstChunk(chunks []*chunk) []*chunk {
 	first := chunks[0]
 	first.freeText()
-	first.release(c.stream.cfg.Journal)
+	first.eraseSavedGaps(c.stream.cfg.Journal)
 	c.waitingEvents.Add(-first.events)
-	c.returned = append(c.returned, first.grants...)
+	c.sentGrants = append(c.sentGrants, first.grants...)
 	chunks[0] = nil
 	return chunks[1:]
 }
@@ -234,90 +253,104 @@ func (c *Cursor) Fail(err error) {
 	c.health.err = err
 	c.health.failure = err
 	c.failing.Store(true)
-	c.report(err)
+	c.reportFailureThrottled(err)
 }
 
 // Refuse counts lines as lost that the sink will never take. Call it before the Advance that passes them.
-func (c *Cursor) Refuse(lines []byte, why error) {
+func (c *Cursor) Refuse(lines []byte, cause error) {
 	var refused tally.Tally
 	refused.AddLines(lines, c.stream.cfg.ID)
 	c.stream.Dropped(refused.Events())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
-		c.lose(&refused, why)
+		c.recordLoss(&refused, cause)
 	}
 }
 
-// skip passes a damaged part of the backlog. It counts all events of the chunks in that part, so it may count too many.
-// Of an earlier run's lines it can only say that some are lost. The caller holds c.mu.
-func (c *Cursor) skip(damage *journal.Damage) {
+// skipDamagedBacklog passes a damaged part of the backlog. It counts all events of the chunks in that part, so it may
+// count too many. Of an earlier run's lines it can only say that some are lost. The caller holds c.mu.
+func (c *Cursor) skipDamagedBacklog(damage *journal.Damage) {
 	if !damage.Torn {
 		var lost tally.Tally
 		for i, size := 0, int64(0); i < len(c.stored) && size < damage.Bytes; i++ {
-			c.stored[i].addTo(&lost)
+			c.stored[i].addToLossTally(&lost)
 			c.stored[i].tally.Reset()
-			c.stored[i].reports.Reset()
+			c.stored[i].reportedLosses.Reset()
 			size += c.stored[i].size
 		}
 		c.stream.Dropped(lost.Events())
-		c.lose(&lost, fmt.Errorf("%d bytes of lines are lost: %w", damage.Bytes, damage.Err))
+		c.recordLoss(&lost, fmt.Errorf("%d bytes of lines are lost: %w", damage.Bytes, damage.Err))
 	}
-	c.consume(damage.Bytes)
+
+	c.discardOldestBytes(damage.Bytes)
 }
 
-func (c *Cursor) publishSizes() {
-	backlog := c.waiting
+func (c *Cursor) updateSizeGauges() {
+	backlog := c.waitingBytes
 	if !c.cfg.Remote {
 		backlog -= c.memoryBytes.Load()
 	}
 	c.backlogBytes.Store(backlog)
 	c.cfg.BacklogBytes.Set(float64(backlog))
-	if c.waiting == 0 { // an idle sequencer does not return the room
+	if c.waitingBytes == 0 { // an idle sequencer does not return the room
 		c.cfg.Fill.Set(0)
 	}
 }
 
-// Close closes the backlog. Its error says what was not written, and what becomes of it. Stream.Secure must come first.
-// A write that still hangs has no effect on the cursor afterwards. copied says that standard output has the waiting lines.
+// Close closes the backlog. Its error says what was not written, and what becomes of it. Stream.PersistUnsent must come
+// first. A write that still hangs has no effect on the cursor afterwards. copied says that standard output has the
+// waiting lines.
 func (c *Cursor) Close(copied bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	err := c.unwritten(copied)
+	err := c.unwrittenLinesError(copied)
 	if c.cfg.Backlog != nil {
 		err = errors.Join(err, c.cfg.Backlog.Close())
 	}
 	return err
 }
 
-// unwritten describes the lines that still wait. The caller holds c.mu.
-func (c *Cursor) unwritten(copied bool) error {
+// unwrittenLinesError describes the lines that still wait. The caller holds c.mu.
+func (c *Cursor) unwrittenLinesError(copied bool) error {
 	var errs []error
-	stored := c.waiting - c.memoryBytes.Load()
-	if copied && c.waiting > 0 {
-		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and were copied to standard output", c.waiting))
-	} else if stored > 0 && c.cfg.Backlog.Durable() && c.cfg.Ephemeral {
-		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and are lost with the pod, unless only this container restarts", stored))
-	} else if stored > 0 && c.cfg.Backlog.Durable() {
-		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and wait in %s for the next start", stored, c.cfg.Backlog.Path()))
+	stored := c.waitingBytes - c.memoryBytes.Load()
+	if copied && c.waitingBytes > 0 {
+		errs = append(errs,
+			fmt.Errorf("%d bytes of audit events were not sent, and were copied to standard output", c.waitingBytes))
+	} else if stored > 0 && c.cfg.Backlog.IsDurable() && c.cfg.Ephemeral {
+		errs = append(errs,
+			fmt.Errorf("%d bytes of audit events were not sent, and are lost with the pod, unless only this container restarts",
+				stored))
+	} else if stored > 0 && c.cfg.Backlog.IsDurable() {
+		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and wait in %s for the next start",
+			stored, c.cfg.Backlog.Path()))
 	} else if stored > 0 {
-		errs = append(errs, fmt.Errorf("%d bytes of audit events were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
+		errs = append(errs,
+			fmt.Errorf("%d bytes of audit events were not sent, and are lost with %s", stored, c.cfg.Backlog.Path()))
 	}
-	lost := c.atRisk()
-	noted := c.stream.cfg.Journal.Keeps(c.loss.note)
+
+	lost := c.tallyLostOnCrash()
+	noted := c.stream.cfg.Journal.IsEntryDurable(c.loss.journalEntry)
 	if lost.Events() > 0 && noted && c.cfg.Ephemeral {
-		errs = append(errs, fmt.Errorf("%d events not written; a gap event reports them only if this container restarts in the same pod", lost.Events()))
+		errs = append(errs,
+			fmt.Errorf("%d events not written; a gap event reports them only if this container restarts in the same pod",
+				lost.Events()))
 	} else if lost.Events() > 0 && noted {
-		errs = append(errs, fmt.Errorf("%d events not written; the next start writes a gap event for them", lost.Events()))
+		errs = append(errs,
+			fmt.Errorf("%d events not written; the next start writes a gap event for them", lost.Events()))
 	} else if lost.Events() > 0 {
-		errs = append(errs, fmt.Errorf("%d events not written, and lost because there is no journal that can be written", lost.Events()))
+		errs = append(errs,
+			fmt.Errorf("%d events not written, and lost because there is no journal that can be written",
+				lost.Events()))
 	}
+
 	if len(errs) == 0 {
 		return nil
 	}
-	if c.waiting == 0 {
+	if c.waitingBytes == 0 {
 		return fmt.Errorf("%w: %s", errors.Join(errs...), c.loss.detail)
 	}
-	return fmt.Errorf("%w: %w", errors.Join(errs...), c.health.cause())
+	return fmt.Errorf("%w: %w", errors.Join(errs...), c.health.stallCause())
 }

@@ -5,16 +5,16 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// usualLines is the size with which a record is admitted, in bytes. Its lines are not formatted by then.
-const usualLines = 1024
+// assumedRecordBytes is the size with which a record is admitted, in bytes. Its lines are not formatted by then.
+const assumedRecordBytes = 1024
 
 // intake is the sequencer's side of a cursor. Only the sequencer uses it, so a line needs no lock.
 type intake struct {
-	sink   string
-	ledger fair.Ledger // covers all lines that wait for the sink
+	sink  string
+	quota fair.Quota // covers all lines that wait for the sink
 
 	blocked  bool // as of the last flush; see Cursor.isBlocked
-	takes    bool // the sink gets the lines that come next
+	admitted bool // the sink gets the lines that come next
 	hasLines bool // it has got some since the last digest
 	hasHoles bool // it has lost some since then, or that digest
 
@@ -23,14 +23,16 @@ type intake struct {
 	lost   tally.Tally
 }
 
-func (in *intake) admit(owner fair.Owner) { in.takes = in.ledger.Allows(owner, usualLines) }
+func (in *intake) decideAdmission(owner fair.Owner) {
+	in.admitted = in.quota.Admit(owner, assumedRecordBytes)
+}
 
-// roomy reports whether a quarter of the sink's room is free.
-func (in *intake) roomy() bool { return in.ledger.Used() < in.ledger.Limit/4*3 }
+// hasQuarterFree reports whether a quarter of the sink's room is free.
+func (in *intake) hasQuarterFree() bool { return in.quota.Used() < in.quota.Limit/4*3 }
 
-func (in *intake) add(owner fair.Owner, lines []byte, events *tally.Tally, gap *Gap) {
+func (in *intake) addLinesOrCountLost(owner fair.Owner, lines []byte, events *tally.Tally, gap *Gap) {
 	concerned := gap != nil && (gap.Sink == "" || gap.Sink == in.sink)
-	if !in.takes {
+	if !in.admitted {
 		in.hasHoles = true
 		in.lost.Merge(events)
 		if concerned {
@@ -38,18 +40,21 @@ func (in *intake) add(owner fair.Owner, lines []byte, events *tally.Tally, gap *
 		}
 		return
 	}
+
 	if n := len(in.chunks); n == 0 || len(in.chunks[n-1].text)+len(lines) > chunkSize {
 		in.chunks = append(in.chunks, newChunk())
 	}
+
 	c := in.chunks[len(in.chunks)-1]
 	c.text = append(c.text, lines...)
 	c.size += int64(len(lines))
 	c.events += events.Events()
 	c.tally.Merge(events)
+
 	if concerned && gap.Recovered != nil { // every sink takes such a line
-		c.recovered = append(c.recovered, gap.Recovered)
+		c.recoveredGaps = append(c.recoveredGaps, gap.Recovered)
 	} else if concerned {
-		c.reports.Merge(&gap.Tally)
+		c.reportedLosses.Merge(&gap.Tally)
 	}
-	c.addGrant(in.ledger.Charge(owner, int64(len(lines))))
+	c.addGrant(in.quota.Charge(owner, int64(len(lines))))
 }

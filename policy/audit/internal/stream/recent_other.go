@@ -2,4 +2,4 @@
 
 package stream
 
-func (r *recent) allocate() []byte { return make([]byte, r.size) }
+func (r *recentLines) allocateRing() []byte { return make([]byte, r.size) }

@@ -1,4 +1,6 @@
-// Package stream has the lines of one run, from their numbers to the cursors of the sinks. It adds the digests, decides which sink has room for which line, and keeps the tally of what a sink has lost. It never waits for a sink. Start with [Stream] and [Cursor].
+// Package stream has the lines of one run, from their numbers to the cursors of the sinks. It adds the digests, decides
+// which sink has room for which line, and keeps the tally of what a sink has lost. It never waits for a sink. Start
+// with [Stream] and [Cursor].
 package stream
 
 import (
@@ -39,9 +41,9 @@ type Config struct {
 type Stream struct {
 	cfg        Config
 	cursors    []*Cursor
-	recent     *recent
+	recent     *recentLines
 	checkpoint *checkpoint
-	counts     *counts
+	counts     *eventCounts
 	digests    digests
 
 	seq   uint64     // sequence number of the last line
@@ -51,12 +53,18 @@ type Stream struct {
 
 // New returns a stream without lines. The caller must call Close.
 func New(cfg Config) *Stream {
-	s := &Stream{cfg: cfg, recent: &recent{size: uint64(cfg.RecentBytes)}, counts: &counts{counters: cfg.Counters}}
+	s := &Stream{
+		cfg:    cfg,
+		recent: &recentLines{size: uint64(cfg.RecentBytes)},
+		counts: &eventCounts{counters: cfg.Counters},
+	}
+
 	s.checkpoint = newCheckpoint(cfg)
 	s.digests.first = 1
 	for i, each := range cfg.Cursors {
 		s.cursors = append(s.cursors, newCursor(s, i, each))
 	}
+
 	s.counts.cursors = s.cursors
 	return s
 }
@@ -64,23 +72,24 @@ func New(cfg Config) *Stream {
 // Cursors returns a cursor for each of Config.Cursors.
 func (s *Stream) Cursors() []*Cursor { return s.cursors }
 
-// Active reports whether anybody needs lines. Any goroutine may call it.
-func (s *Stream) Active() bool { return len(s.cursors) > 0 || s.recent.followed() }
+// IsActive reports whether anybody needs lines. Any goroutine may call it.
+func (s *Stream) IsActive() bool { return len(s.cursors) > 0 || s.recent.hasFollowers() }
 
-// Followed reports whether somebody watches the lines as they come.
-func (s *Stream) Followed() bool { return s.recent.followed() }
+// HasFollowers reports whether somebody watches the lines as they come.
+func (s *Stream) HasFollowers() bool { return s.recent.hasFollowers() }
 
 // Seq returns the number of the last line.
 func (s *Stream) Seq() uint64 { return s.seq }
 
-// Kept returns the number of events that every sink has taken.
-func (s *Stream) Kept() uint64 { return s.kept }
+// KeptEvents returns the number of events that every sink has taken.
+func (s *Stream) KeptEvents() uint64 { return s.kept }
 
-// ReturnRoom frees the room of the lines that sinks have taken since the last Flush. Call it before admitting more.
-func (s *Stream) ReturnRoom() {
+// ReleaseSentCapacity frees the room of the lines that sinks have taken since the last Flush. Call it before admitting
+// more.
+func (s *Stream) ReleaseSentCapacity() {
 	for _, c := range s.cursors {
 		c.mu.Lock()
-		c.returnRoom()
+		c.releaseSentCapacity()
 		c.mu.Unlock()
 	}
 }
@@ -89,38 +98,38 @@ func (s *Stream) ReturnRoom() {
 func (s *Stream) Admit(owner fair.Owner) {
 	s.owner = owner
 	for _, c := range s.cursors {
-		c.intake.admit(owner)
+		c.intake.decideAdmission(owner)
 	}
-	s.separateHoles()
+	s.writeDigestAtHoleBoundary()
 }
 
 // AdmitAll is Admit for the few lines that every sink gets, whatever its room: those that account for the others.
 func (s *Stream) AdmitAll() {
-	s.owner = ownLines
+	s.owner = internalOwner
 	for _, c := range s.cursors {
-		c.intake.takes = true
+		c.intake.admitted = true
 	}
-	s.separateHoles()
+	s.writeDigestAtHoleBoundary()
 }
 
 // AdmitTo is Admit for a line that one sink gets whatever its room.
 func (s *Stream) AdmitTo(to *Cursor) {
-	s.owner = ownLines
+	s.owner = internalOwner
 	for _, c := range s.cursors {
-		c.intake.admit(ownLines)
+		c.intake.decideAdmission(internalOwner)
 	}
-	to.intake.takes = true
-	s.separateHoles()
+	to.intake.admitted = true
+	s.writeDigestAtHoleBoundary()
 }
 
-// ownLines is the owner of the log's own lines.
-var ownLines = fair.Owner{Confirmed: true}
+// internalOwner is the owner of the log's own lines.
+var internalOwner = fair.Owner{Confirmed: true}
 
 // Gap is the loss that a gap line reports.
 type Gap struct {
 	*tally.Gap
-	// Recovered is the record, if a sink's loss is from an earlier run. Its numbers belong to that run, so no gap of this run
-	// can stand in for it.
+	// Recovered is the record, if a sink's loss is from an earlier run. Its numbers belong to that run, so no gap of
+	// this run can stand in for it.
 	Recovered []byte
 }
 
@@ -131,26 +140,28 @@ func (s *Stream) Append(lines []byte, events *tally.Tally, gap *Gap) (last uint6
 		return s.seq
 	}
 	for _, c := range s.cursors {
-		c.intake.hasLines = c.intake.hasLines || c.intake.takes
+		c.intake.hasLines = c.intake.hasLines || c.intake.admitted
 	}
-	s.append(lines, events, gap)
+	s.numberAndDistributeLines(lines, events, gap)
 	last = s.seq
-	s.digestIfFull()
+	s.writeDigestsIfFull()
 	return last
 }
 
-func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
+func (s *Stream) numberAndDistributeLines(lines []byte, events *tally.Tally, gap *Gap) {
 	first := s.seq
 	for line := range bytes.Lines(lines) {
 		s.seq++
-		s.hash(line)
+		s.hashLineForDigest(line)
 	}
-	s.recent.write(lines, s.seq-first)
+
+	s.recent.appendLines(lines, s.seq-first)
 	kept := true
 	for _, c := range s.cursors {
-		c.intake.add(s.owner, lines, events, gap)
-		kept = kept && c.intake.takes
+		c.intake.addLinesOrCountLost(s.owner, lines, events, gap)
+		kept = kept && c.intake.admitted
 	}
+
 	switch {
 	case len(s.cursors) == 0: // only followers get the lines
 	case kept:
@@ -160,43 +171,46 @@ func (s *Stream) append(lines []byte, events *tally.Tally, gap *Gap) {
 	}
 }
 
-// Flush hands the lines since the last call to the sinks, and wakes the followers. Call it regularly even without new lines:
-// it also secures lines that a sink has not taken in time.
+// Flush hands the lines since the last call to the sinks, and wakes the followers. Call it regularly even without new
+// lines: it also secures lines that a sink has not taken in time.
 func (s *Stream) Flush() {
 	if s.seq > s.counts.head.Load() {
-		s.recent.notify()
+		s.recent.notifyFollowers()
 	}
-	s.checkpoint.add(&s.digests)
+
+	s.checkpoint.takeNewHashes(&s.digests)
 	if len(s.cursors) == 0 {
 		s.cfg.Journal.Settle(s.seq)
 	}
+
 	now := time.Now()
 	starved := false
 	for _, c := range s.cursors {
-		starved = c.flush(s.seq, now) || starved
+		starved = c.flushIntake(s.seq, now) || starved
 	}
-	s.counts.update(s.seq, s.kept)
+
+	s.counts.setHeadAndKept(s.seq, s.kept)
 	if starved {
 		runtime.Gosched() // the sink's goroutine is next on this processor
 	}
 }
 
-// Busy reports whether Flush has work to do soon.
-func (s *Stream) Busy() bool { return slices.ContainsFunc(s.cursors, (*Cursor).busy) }
+// IsBusy reports whether Flush has work to do soon.
+func (s *Stream) IsBusy() bool { return slices.ContainsFunc(s.cursors, (*Cursor).hasPendingWork) }
 
-// Check repairs the files of the head and the backlogs.
-func (s *Stream) Check() error {
-	errs := []error{s.checkpoint.check()}
+// Repair repairs the files of the head and the backlogs.
+func (s *Stream) Repair() error {
+	errs := []error{s.checkpoint.repairHeadFiles()}
 	for _, c := range s.cursors {
-		errs = append(errs, c.check())
+		errs = append(errs, c.repairBacklog())
 	}
 	return errors.Join(errs...)
 }
 
-// Secure puts all lines that the sinks have not taken where the next run finds them, or their count.
-func (s *Stream) Secure() {
+// PersistUnsent puts all lines that the sinks have not taken where the next run finds them, or their count.
+func (s *Stream) PersistUnsent() {
 	for _, c := range s.cursors {
-		c.secureAll()
+		c.persistAllUnsent()
 	}
 }
 
@@ -205,6 +219,6 @@ func (s *Stream) EndFollowing() { s.recent.close() }
 
 // Close closes the head. The cursors must be closed already.
 func (s *Stream) Close() error {
-	s.counts.update(s.seq, s.kept)
+	s.counts.setHeadAndKept(s.seq, s.kept)
 	return s.checkpoint.close()
 }

@@ -26,20 +26,22 @@ const (
 	PolicyAction
 	DeadLetter
 	Requests
-	Types
+	NumTypes
 )
 
-var names = [Types]string{
-	event.TypeAck, event.TypeSummary, event.TypeSession, event.TypeUndecodable, event.TypeAdminRequest, event.TypeControl,
-	event.TypeAcquire, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypePolicyAction, event.TypeDeadLetter, event.TypeRequests,
+var typeNames = [NumTypes]string{
+	event.TypeAck, event.TypeSummary, event.TypeSession, event.TypeUndecodable, event.TypeAdminRequest,
+	event.TypeControl,
+	event.TypeAcquire, event.TypeLeaseLapsed, event.TypePresumedArchived, event.TypePolicyAction, event.TypeDeadLetter,
+	event.TypeRequests,
 }
 
 // String returns the name that lines have for the type.
-func (t Type) String() string { return names[t] }
+func (t Type) String() string { return typeNames[t] }
 
-// Parse returns the type with a name.
-func Parse(name string) (t Type, ok bool) {
-	i := slices.Index(names[:], name)
+// ParseType returns the type with a name.
+func ParseType(name string) (t Type, ok bool) {
+	i := slices.Index(typeNames[:], name)
 	return Type(i), i >= 0
 }
 
@@ -51,7 +53,7 @@ const (
 
 // Tally counts events by type. It also has their time range, and the first groups that they concern.
 type Tally struct {
-	Counts     [Types]uint64
+	Counts     [NumTypes]uint64
 	From, To   time.Time
 	Groups     [][]byte
 	MoreGroups bool
@@ -70,7 +72,7 @@ func (t *Tally) Events() (n uint64) {
 // Add counts one event. group is nil if it concerns none.
 func (t *Tally) Add(typ Type, at time.Time, group []byte) {
 	t.Counts[typ]++
-	t.Include(at)
+	t.IncludeTime(at)
 	t.addGroup(group)
 }
 
@@ -83,12 +85,14 @@ func (t *Tally) AddLines(lines []byte, stream string) {
 			continue
 		}
 		if e.Stream.ID == stream {
-			t.addSeqs(e.Stream.Seq, e.Stream.Seq)
+			t.widenSeqRange(e.Stream.Seq, e.Stream.Seq)
 		}
-		typ, known := Parse(e.Type)
+
+		typ, known := ParseType(e.Type)
 		if !known || e.Stream.Part > 1 {
 			continue
 		}
+
 		var group []byte
 		if e.Target.Group != "" {
 			group = []byte(e.Target.Group)
@@ -102,20 +106,20 @@ func (t *Tally) Merge(other *Tally) {
 	for typ, n := range other.Counts {
 		t.Counts[typ] += n
 	}
-	t.Include(other.From)
-	t.Include(other.To)
+	t.IncludeTime(other.From)
+	t.IncludeTime(other.To)
 	for _, group := range other.Groups {
 		t.addGroup(group)
 	}
 	t.MoreGroups = t.MoreGroups || other.MoreGroups
-	t.addSeqs(other.FirstSeq, other.LastSeq)
+	t.widenSeqRange(other.FirstSeq, other.LastSeq)
 }
 
 // Reset empties the tally, but keeps its memory.
 func (t *Tally) Reset() { *t = Tally{Groups: t.Groups[:0]} }
 
-// Include widens the time range to a time, unless that is zero.
-func (t *Tally) Include(at time.Time) {
+// IncludeTime widens the time range to a time, unless that is zero.
+func (t *Tally) IncludeTime(at time.Time) {
 	if at.IsZero() {
 		return
 	}
@@ -127,7 +131,7 @@ func (t *Tally) Include(at time.Time) {
 	}
 }
 
-func (t *Tally) addSeqs(first, last uint64) {
+func (t *Tally) widenSeqRange(first, last uint64) {
 	if first != 0 && (t.FirstSeq == 0 || first < t.FirstSeq) {
 		t.FirstSeq = first
 	}
@@ -142,16 +146,19 @@ func (t *Tally) addGroup(group []byte) {
 		group = group[:maxGroupName]
 		t.MoreGroups = true
 	}
+
 	for _, known := range t.Groups {
 		if bytes.Equal(known, group) {
 			return
 		}
 	}
+
 	n := len(t.Groups)
 	if n == MaxGroups {
 		t.MoreGroups = true
 		return
 	}
+
 	t.Groups = slices.Grow(t.Groups, 1)[:n+1]
 	t.Groups[n] = append(t.Groups[n][:0], group...)
 	if t.Groups[n] == nil { // the empty name is a group, too
