@@ -168,7 +168,7 @@ func (c *Controller) OnFetchResponse(f *Fetch, resp *FetchResponse) {
 	var records int64
 	if resp.Delivered != nil {
 		c.updatePace(f, resp)
-		records = resp.Delivered.Records()
+		records = resp.Delivered.CountRecords()
 	}
 	if i := slices.IndexFunc(f.limits, removesMember); i >= 0 {
 		c.removals.RecordPausedFetch(f.member, f.limits[i])

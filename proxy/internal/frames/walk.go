@@ -144,10 +144,10 @@ func (response *Response) acquired(s *scanner, at policy.PartitionID, records []
 			return
 		}
 		if !begun {
-			response.Delivers.Begin(at, records)
+			response.Delivers.BeginPartition(at, records)
 			begun = true
 		}
-		response.Delivers.Add(r)
+		response.Delivers.AddRange(r)
 	})
 	return begun
 }

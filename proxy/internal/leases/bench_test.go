@@ -23,8 +23,8 @@ func BenchmarkRound(b *testing.B) {
 	for i := int64(0); b.Loop(); i += 100 {
 		a.Reset(alice, time.Now())
 		a.Lock = time.Minute
-		a.Begin(at, nil)
-		a.Add(Range{i, i + 99, 1})
+		a.BeginPartition(at, nil)
+		a.AddRange(Range{i, i + 99, 1})
 		m.RecordDeliveries(&a)
 		found = m.Held(found[:0], topics)
 		o.Request.Received = time.Now()

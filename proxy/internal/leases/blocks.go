@@ -40,7 +40,7 @@ func newBlock(n int, maxBytes int64) *block {
 		if b, ok := pool.Get().(*block); ok {
 			return b
 		}
-	} else if b := largeBlocks.take(n, min(int64(n+n/8), maxBytes)); b != nil {
+	} else if b := largeBlocks.takeFittingBlock(n, min(int64(n+n/8), maxBytes)); b != nil {
 		return b
 	}
 	return &block{bytes: make([]byte, 0, size)}
@@ -80,8 +80,8 @@ func (w *weakBlocks) put(b *block) {
 	w.free = append(w.free, weakBlock{pointer: weak.Make(b), size: cap(b.bytes)})
 }
 
-// take returns a block whose size is within the limits, or nil.
-func (w *weakBlocks) take(minBytes int, maxBytes int64) *block {
+// takeFittingBlock returns a block whose size is within the limits, or nil.
+func (w *weakBlocks) takeFittingBlock(minBytes int, maxBytes int64) *block {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 

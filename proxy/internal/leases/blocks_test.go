@@ -80,10 +80,11 @@ func TestLargeBlockIsReusedOnceAndOnlyIfItFits(t *testing.T) {
 	var pool weakBlocks
 	free := &block{bytes: make([]byte, 0, size)}
 	pool.put(free)
-	if pool.take(size+1, 2*size) != nil || pool.take(size/2, size-1) != nil {
+	if pool.takeFittingBlock(size+1, 2*size) != nil || pool.takeFittingBlock(size/2, size-1) != nil {
 		t.Error("got a block that is too small or too large, want none")
 	}
-	if first, second := pool.take(size-1, size), pool.take(size-1, size); first != free || second != nil {
+	if first, second := pool.takeFittingBlock(size-1, size),
+		pool.takeFittingBlock(size-1, size); first != free || second != nil {
 		t.Errorf("got the blocks %p and %p, want %p and none", first, second, free)
 	}
 }

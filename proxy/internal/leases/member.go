@@ -83,16 +83,16 @@ func (f *FetchResult) Reset(client *policy.Client, at time.Time) {
 	f.spans = f.spans[:0]
 }
 
-// Begin starts the next partition. Add its ranges with AddRange.
-func (f *FetchResult) Begin(partition policy.PartitionID, records []byte) {
+// BeginPartition starts the next partition. Add its ranges with AddRange.
+func (f *FetchResult) BeginPartition(partition policy.PartitionID, records []byte) {
 	f.Partitions = append(f.Partitions, Delivery{Partition: partition, Records: records})
 }
 
-// Add adds a range to the current partition. It returns false if the limit is reached.
-func (f *FetchResult) Add(r Range) bool {
-	const most = 1 << 16 // in one answer
+// AddRange adds a range to the current partition. It returns false if the limit is reached.
+func (f *FetchResult) AddRange(r Range) bool {
+	const maxRangesPerResponse = 1 << 16 // in one answer
 	d := &f.Partitions[len(f.Partitions)-1]
-	if len(d.Ranges) == MaxRanges || len(f.ranges) == most {
+	if len(d.Ranges) == MaxRanges || len(f.ranges) == maxRangesPerResponse {
 		return false
 	}
 	f.ranges = append(f.ranges, r)
@@ -101,8 +101,8 @@ func (f *FetchResult) Add(r Range) bool {
 	return true
 }
 
-// Records returns the number of offsets that the answer delivers, apart from known transaction markers.
-func (f *FetchResult) Records() (n int64) {
+// CountRecords returns the number of offsets that the answer delivers, apart from known transaction markers.
+func (f *FetchResult) CountRecords() (n int64) {
 	for _, d := range f.Partitions {
 		markers := batch.AppendMarkers(nil, d.Records) // sorted
 		for _, r := range d.Ranges {

@@ -18,8 +18,8 @@ var ackBufferPool = sync.Pool{New: func() any { return new(ackBuffer) }}
 // parseAcks returns what a request acknowledges. A request with too many pieces settles nothing, and its leases stay
 // until their locks end.
 func (b *ackBuffer) parseAcks(r *policy.Request) []policy.Decided {
-	asked, _ := policy.AskedInto(r, b.partitions[:], b.pieces[:])
-	return asked
+	acks, _ := policy.AskedInto(r, b.partitions[:], b.pieces[:])
+	return acks
 }
 
 // Settle notes what a broker's answer says about acknowledgements, and about the end of a share session. Records that
@@ -34,13 +34,13 @@ func (m *Member) Settle(o *policy.Outcome) {
 		return
 	}
 
-	var asked []policy.Decided
+	var acks []policy.Decided
 	if o.Decision != nil {
-		asked = o.Decision.Partitions
+		acks = o.Decision.Partitions
 	} else if applied && len(r.Held) > 0 {
 		b := ackBufferPool.Get().(*ackBuffer)
 		defer ackBufferPool.Put(b)
-		asked = b.parseAcks(r)
+		acks = b.parseAcks(r)
 	}
 
 	c := m.connection
@@ -58,8 +58,8 @@ func (m *Member) Settle(o *policy.Outcome) {
 
 	mark := m.markAcceptedPartitions(o.Reply.Partitions, r.Received)
 	lockDuration := time.Duration(o.Reply.LockTimeoutMs) * time.Millisecond
-	for i := range asked {
-		d := &asked[i]
+	for i := range acks {
+		d := &acks[i]
 		c.yieldLockPeriodically(i + 1)
 		leases := m.findPartition(policy.PartitionID{Topic: d.TopicID, Index: d.Index})
 		if leases != nil && leases.mark == mark {
@@ -90,7 +90,7 @@ func (m *Member) AssumeAccepted(r *policy.Request) {
 	b := ackBufferPool.Get().(*ackBuffer)
 	defer ackBufferPool.Put(b)
 
-	asked := b.parseAcks(r)
+	acks := b.parseAcks(r)
 	c := m.connection
 
 	c.mu.Lock()
@@ -101,13 +101,13 @@ func (m *Member) AssumeAccepted(r *policy.Request) {
 		defer m.releaseLeasesBefore(policy.SessionClosed, r.Received)
 	}
 
-	for i := range asked {
+	for i := range acks {
 		c.yieldLockPeriodically(i + 1)
 		if leases := m.findPartition(policy.PartitionID{
-			Topic: asked[i].TopicID,
-			Index: asked[i].Index,
+			Topic: acks[i].TopicID,
+			Index: acks[i].Index,
 		}); leases != nil {
-			leases.applyAcceptedAcks(asked[i].Pieces, r.Received, 0)
+			leases.applyAcceptedAcks(acks[i].Pieces, r.Received, 0)
 		}
 	}
 }

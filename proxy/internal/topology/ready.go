@@ -83,9 +83,9 @@ type brokerListing struct {
 }
 
 // RecordListedBrokers notes which brokers a Metadata answer has named, and which of them the client did not get.
-func (t *Topology) RecordListedBrokers(a *frames.Response) {
-	if a.Listed > 0 {
-		t.listed.Store(&brokerListing{brokers: a.Listed, removed: a.Removed})
+func (t *Topology) RecordListedBrokers(resp *frames.Response) {
+	if resp.Listed > 0 {
+		t.listed.Store(&brokerListing{brokers: resp.Listed, removed: resp.Removed})
 	}
 }
 

@@ -197,11 +197,11 @@ func (ms *Members) RecordAcknowledgements(
 		return false
 	}
 
-	var asked []policy.Decided
+	var acks []policy.Decided
 	if decision != nil && decision.Edited() {
-		asked = decision.Partitions
+		acks = decision.Partitions
 	} else {
-		asked, _ = policy.Asked(r) // a request with too many pieces finishes nothing
+		acks, _ = policy.Asked(r) // a request with too many pieces finishes nothing
 	}
 
 	ms.mu.Lock()
@@ -213,7 +213,7 @@ func (ms *Members) RecordAcknowledgements(
 	now := time.Now()
 	m.lastSeenAt = now
 	m.advanceClock(m.lockDuration, now)
-	finishedFull := m.applyAcksAndUpdateLimit(asked, m.lockDuration)
+	finishedFull := m.applyAcksAndUpdateLimit(acks, m.lockDuration)
 	return ms.advanceSlowStart(m, finishedFull, now)
 }
 
