@@ -27,7 +27,7 @@ func (o *output) parseAndTrackLastLine(text []byte) *Event {
 }
 
 // resumeFileAfterPreviousRun finds out how the previous run has ended its log. Lines in the backlog belong to that log:
-// the file gets them before the start line. The head says which run was the one before.
+// the file gets them before the start event. The head says which run was the one before.
 func (o *output) resumeFileAfterPreviousRun(s *storage) {
 	predecessor := &s.previous
 	tail := o.file.Tail()

@@ -99,7 +99,7 @@ type Request struct {
 	FrameSHA256 string `json:"frame_sha256"` // the hash of the request, if it is summarised or cannot be decoded
 }
 
-// Requests counts the requests of one client that got the same answer, from From to the time of the event. Without an
+// Requests counts the requests of one client that got the same response, from From to the time of the event. Without an
 // error, they are fetches that brought no records. An error concerns a partition only if Target.TopicID is set.
 type Requests struct {
 	API          string    `json:"api"`           // "ShareFetch", "ShareGroupHeartbeat" or "FindCoordinator"
@@ -236,7 +236,7 @@ type Range struct {
 	Superseded bool     `json:"superseded"`
 }
 
-// Verdict is the broker's answer. If the acknowledgement was not forwarded (state not_sent), it is what the client was
+// Verdict is the broker's response. If the acknowledgement was not forwarded (state not_sent), it is what the client was
 // told.
 type Verdict struct {
 	// the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
@@ -250,8 +250,8 @@ type Verdict struct {
 }
 
 // MayBeApplied reports whether the broker may have applied the acknowledgement. That is so if the broker accepted it,
-// if the answer is not known, or if the broker failed after it had begun to store it. For example, a 4.4.0 broker that
-// lost its leadership answered NOT_LEADER_OR_FOLLOWER, but the new leader never delivered the record again.
+// if the response is not known, or if the broker failed after it had begun to store it. For example, a 4.4.0 broker that
+// lost its leadership returned NOT_LEADER_OR_FOLLOWER, but the new leader never delivered the record again.
 func (v *Verdict) MayBeApplied() bool {
 	if v.State == VerdictNotSent || v.ErrorCode == nil {
 		return v.State != VerdictNotSent
@@ -299,7 +299,7 @@ type Control struct {
 	Fetches *UnansweredFetches `json:"fetches"`
 }
 
-// UnansweredFetches counts fetches whose answer the proxy has not seen. Each may have used up a delivery of any waiting
+// UnansweredFetches counts fetches whose response the proxy has not seen. Each may have used up a delivery of any waiting
 // record.
 type UnansweredFetches struct {
 	Group         string `json:"group"`
@@ -363,7 +363,7 @@ type Previous struct {
 	Torn   bool   `json:"torn,omitempty"` // an incomplete line follows the last whole one
 }
 
-// At returns when the event happened. For an acknowledgement, that is the time of the request, because the answer can
+// At returns when the event happened. For an acknowledgement, that is the time of the request, because the response can
 // take as long as a fetch waits.
 func (e *Event) At() time.Time {
 	if e.Time.Event != nil {

@@ -67,7 +67,7 @@ const (
 	KindUnreachable = "unreachable" // the proxy cannot connect to brokers
 	KindReachable   = "reachable"   // that has ended
 
-	KindUnanswered = "unanswered" // connections have ended before the answers to fetches
+	KindUnanswered = "unanswered" // connections have ended before the responses to fetches
 
 	KindLimited    = "limited"     // the proxy has begun to pause or limit the deliveries to a group, or still does
 	KindLimitEnded = "limit_ended" // that has ended
@@ -80,8 +80,8 @@ const (
 	ReasonPolicyFailed = "policy_failed" // a policy has failed to decide about the group's records
 	ReasonDrain        = "drain"         // the proxy stops
 	ReasonDelay        = "delay"         // a policy has delayed the fetch
-	ReasonUndelivered  = "undelivered"   // the client will not get the answer
-	ReasonMemory       = "memory"        // the answer must fit in protocol.max_buffered
+	ReasonUndelivered  = "undelivered"   // the client will not get the response
+	ReasonMemory       = "memory"        // the response must fit in protocol.max_buffered
 	// slow start: a pause or a limit has ended, and its members get what fits their locks
 	ReasonEasing = "easing"
 	ReasonQuota  = "quota" // a broker has throttled a fetch that was capped

@@ -73,7 +73,7 @@ func (q *Quota) Admit(owner Owner, n int64) bool {
 	return allowed
 }
 
-// Charge notes that an owner uses n bytes, whether or not they are allowed. The caller must return the grant.
+// Charge records that an owner uses n bytes, whether or not they are allowed. The caller must return the grant.
 func (q *Quota) Charge(owner Owner, n int64) Grant {
 	q.used += n
 	if !owner.Confirmed {

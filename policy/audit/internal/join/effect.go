@@ -14,7 +14,7 @@ type Effect uint8
 // The effects.
 const (
 	EffectPossible Effect = iota // also for every request that concerns a known delivery
-	// it got no answer, so it had no effect only if the broker does not serve the connection
+	// it got no response, so it had no effect only if the broker does not serve the connection
 	EffectIfServed
 	EffectImpossible
 )

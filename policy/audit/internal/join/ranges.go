@@ -31,7 +31,7 @@ type Range struct {
 	Piece      *policy.Piece // what policies did with it; nil if they edited nothing in the partition
 }
 
-// Applies reports whether the broker's answer is about the range's records.
+// Applies reports whether the broker's response is about the range's records.
 func (r *Range) Applies() bool { return !r.Malformed && !r.Superseded }
 
 // Edit returns what a policy did with the range. ok is false if it was forwarded unchanged.

@@ -34,7 +34,7 @@ const (
 	Proxy
 )
 
-// Verdict is the answer to what an event is about.
+// Verdict is the response to what an event is about.
 type Verdict struct {
 	State     State
 	Partition bool // the scope is the partition; false: the whole request
@@ -55,12 +55,12 @@ func wasClosedBeforeForwarding(exchange *record.Exchange) bool {
 		exchange.Reply.State == policy.Lost
 }
 
-// ResponseReachesClient reports whether the client gets the whole answer.
+// ResponseReachesClient reports whether the client gets the whole response.
 func ResponseReachesClient(d *policy.Decision) bool {
 	return d.Close == policy.CloseNever || d.Close == policy.CloseReplied
 }
 
-// requestVerdict evaluates the top level of the answer. If the result is accepted, the rows for the partitions decide.
+// requestVerdict evaluates the top level of the response. If the result is accepted, the rows for the partitions decide.
 func requestVerdict(r *record.Record) Verdict {
 	exchange := &r.Exchange
 	reply := &exchange.Reply
@@ -86,7 +86,7 @@ func requestVerdict(r *record.Record) Verdict {
 	return Verdict{State: Accepted, By: Broker, Message: reply.ErrorMessage}
 }
 
-// proxyRefusalVerdict is for a request that the proxy has answered in place of the broker.
+// proxyRefusalVerdict is for a request that the proxy has responded in place of the broker.
 func proxyRefusalVerdict(exchange *record.Exchange) Verdict {
 	d := exchange.Decision
 	switch {
@@ -98,7 +98,7 @@ func proxyRefusalVerdict(exchange *record.Exchange) Verdict {
 	return Verdict{State: NotSent, By: Proxy, Code: d.Replies[0].ErrorCode, Message: d.Replies[0].Message}
 }
 
-// partitionVerdict returns the answer for one partition. If the top level was refused or is unknown, that applies.
+// partitionVerdict returns the response for one partition. If the top level was refused or is unknown, that applies.
 // Otherwise the partition's row decides.
 func partitionVerdict(topLevel Verdict, e *entry) Verdict {
 	switch {

@@ -32,7 +32,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// responseReserveBytes is reserved with each intent, in bytes. It is enough for the usual answer.
+// responseReserveBytes is reserved with each intent, in bytes. It is enough for the usual response.
 const responseReserveBytes = 64
 
 // Config configures a Journal.
@@ -176,7 +176,7 @@ func (j *Journal) subtractUnsavedEvents(e *Entry) {
 	}
 }
 
-// Complete adds the answer to the record of a request, and queues it. confirmed says that the answer confirms the
+// Complete adds the response to the record of a request, and queues it. confirmed says that the response confirms the
 // request. Complete returns false if the request has no intent.
 func (j *Journal) Complete(request *policy.Outcome, resp []byte, confirmed bool) bool {
 	j.mu.Lock()

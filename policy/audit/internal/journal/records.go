@@ -18,7 +18,7 @@ import (
 //	header  magic, 32 bytes | settled, 8 | unsaved events, 8 | their first time, 8 | their last, 8 | length of stream, 2 | stream
 //	block   number of the entry, 8 | tag, 8 | data, 240
 //
-// An entry takes as many blocks as it needs, anywhere in the file, so a request that waits long for its answer holds up
+// An entry takes as many blocks as it needs, anywhere in the file, so a request that waits long for its response holds up
 // no other. Free blocks are reused last in, first out, so few pages are resident.
 //
 // The tag of an entry's first block is the number of its last line, or 0 while it has none. The tag of a later block is
@@ -27,7 +27,7 @@ import (
 //
 // The data of an entry begins with two commit marks, and goes on with the record. A mark has a length of the record, 4
 // bytes, and the CRC-32C of that much, XORed with the entry's number, 4. The first mark is for the record as it was
-// added, the second for the record with its answer.
+// added, the second for the record with its response.
 const (
 	recordsName    = "records"
 	tmpRecordsName = recordsName + ".new"

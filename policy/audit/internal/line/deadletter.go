@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// Limits of the member "dead_letters", in bytes.
+// Limits of the field "dead_letters", in bytes.
 const (
 	maxDeadLetterBytesInAck  = 1024 // the rest goes to share.dead_letter events
 	maxDeadLetterBytesInLine = 4096
@@ -25,7 +25,7 @@ func (f *Formatter) writeDeadLetterReport() {
 		report.At.Wall())
 }
 
-// prepareDeadLettersField formats the member "dead_letters" for the share.ack of a partition, and returns the dead
+// prepareDeadLettersField formats the field "dead_letters" for the share.ack of a partition, and returns the dead
 // letters that do not fit. An empty list says that the request's dead letters are for other partitions.
 func (f *Formatter) prepareDeadLettersField(target record.Target) (overflow []policy.DeadLetter) {
 	f.deadLettersField.truncate(0)
@@ -75,7 +75,7 @@ func equalExceptOffsets(a, b policy.DeadLetter) bool {
 	return a == b
 }
 
-// writeDeadLettersThatFit appends the member "dead_letters" with as many dead letters as fit in maxBytes, and returns
+// writeDeadLettersThatFit appends the field "dead_letters" with as many dead letters as fit in maxBytes, and returns
 // the rest.
 func (b *jsonBuffer) writeDeadLettersThatFit(
 	letters []policy.DeadLetter,

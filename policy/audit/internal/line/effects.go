@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 )
 
-// maxEffectsBytes limits the elements of "policy" that concern the request or the answer, in bytes. Failures beyond it
+// maxEffectsBytes limits the elements of "policy" that concern the request or the response, in bytes. Failures beyond it
 // are only counted.
 const maxEffectsBytes = 1024
 
@@ -18,7 +18,7 @@ var CloseNames = [...]string{
 	policy.CloseTruncated: "truncated",
 }
 
-// preparePolicyEffects formats what policies did in addition to editing ranges: errors in the answer, delays, a closed
+// preparePolicyEffects formats what policies did in addition to editing ranges: errors in the response, delays, a closed
 // connection, and failures. Each element begins with a comma. injected is the error for the event's partition, or nil.
 func (f *Formatter) preparePolicyEffects(topLevel *join.Verdict, injected *policy.ReplyEdit) {
 	b := &f.effects
@@ -28,7 +28,7 @@ func (f *Formatter) preparePolicyEffects(topLevel *join.Verdict, injected *polic
 		return
 	}
 
-	// An error counts only if it reached the client: the answer was delivered, and the broker had no error of its own.
+	// An error counts only if it reached the client: the response was delivered, and the broker had no error of its own.
 	if topLevel.State == join.Accepted && join.ResponseReachesClient(d) {
 		if injected != nil {
 			b.writeInjectedErrorAction("partition", injected)
@@ -94,7 +94,7 @@ func causeForPassAction(d *policy.Decision, step *policy.Step) string {
 	return step.Cause.String()
 }
 
-// writeCauseAndRules appends the members "cause" and "rules" of an element of "policy", unless they are empty.
+// writeCauseAndRules appends the fields "cause" and "rules" of an element of "policy", unless they are empty.
 func (b *jsonBuffer) writeCauseAndRules(cause string, rules ...string) {
 	const maxRulesBytes = 256 // bytes; no further name begins beyond them
 	if cause != "" {

@@ -104,7 +104,7 @@ func (f *Formatter) writeLeaseEvent(e *leaseEvent) {
 	}
 }
 
-// writeAcquiredLeaseFields appends the members of "lease" for a delivery.
+// writeAcquiredLeaseFields appends the fields of "lease" for a delivery.
 func (f *Formatter) writeAcquiredLeaseFields(e *leaseEvent, ranges []record.Delivery) {
 	out := &f.out
 	out.writeRaw(`,"ranges":[`)
@@ -123,7 +123,7 @@ func (f *Formatter) writeAcquiredLeaseFields(e *leaseEvent, ranges []record.Deli
 	}
 }
 
-// writeEndedLeaseFields appends the members of "lease" for leases that are over.
+// writeEndedLeaseFields appends the fields of "lease" for leases that are over.
 func (f *Formatter) writeEndedLeaseFields(e *leaseEvent, ranges []record.Delivery) {
 	out := &f.out
 	out.writeRaw(`,"ranges":[`)

@@ -14,13 +14,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// writeEventTime appends the member "time" of an event without a request.
+// writeEventTime appends the field "time" of an event without a request.
 func (f *Formatter) writeEventTime(at time.Time) {
 	f.out.writeTime(`,"time":{"event":`, at, &f.eventTimes)
 	f.out.writeRaw("}")
 }
 
-// writeRequestTimes appends the member "time" of an exchange.
+// writeRequestTimes appends the field "time" of an exchange.
 func (f *Formatter) writeRequestTimes(b *jsonBuffer) {
 	exchange := &f.record.Exchange
 	respondedAt := exchange.Reply.Received
@@ -38,7 +38,7 @@ func (f *Formatter) writeRequestTimes(b *jsonBuffer) {
 	b.writeRaw("}")
 }
 
-// writeProxyActorTarget appends the members "proxy", "actor" and "target". partition is nil if the event concerns none.
+// writeProxyActorTarget appends the fields "proxy", "actor" and "target". partition is nil if the event concerns none.
 // They are a third of a line, and repeat for a member and topic, so their text is cached up to the partition's index.
 func (f *Formatter) writeProxyActorTarget(b *jsonBuffer, partition *record.Target, topicName string) {
 	actor := &f.record.Actor
@@ -94,7 +94,7 @@ func (b *jsonBuffer) writeConnectionID(prefix string, actor *record.Actor) {
 // maxCachedBytes limits the cache of a connection, in bytes.
 const maxCachedBytes = 1536
 
-// writeProxyActorTargetUncached leaves the member "target" open. topic is nil if the event concerns none.
+// writeProxyActorTargetUncached leaves the field "target" open. topic is nil if the event concerns none.
 func (f *Formatter) writeProxyActorTargetUncached(b *jsonBuffer, topic *codec.UUID, topicName string) {
 	actor := &f.record.Actor
 	b.writeRawBytes(f.proxy)
@@ -208,7 +208,7 @@ type requestAPI struct {
 	key, version int16
 }
 
-// beginRequestField begins the member "request", up to the value of the correlation id.
+// beginRequestField begins the field "request", up to the value of the correlation id.
 func (b *jsonBuffer) beginRequestField(a requestAPI) {
 	b.writeStringOrNull(`,"request":{"api":`, a.schemaName())
 	if a.kind != policy.AdminRequest && a.kind != policy.GroupRequest {
@@ -219,7 +219,7 @@ func (b *jsonBuffer) beginRequestField(a requestAPI) {
 	b.writeRaw(`,"correlation_id":`)
 }
 
-// requestFlags are the members of "request" after the session's epoch.
+// requestFlags are the fields of "request" after the session's epoch.
 type requestFlags struct {
 	session, closes, renews bool
 	decode                  codec.Outcome

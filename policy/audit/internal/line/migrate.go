@@ -8,7 +8,7 @@ import (
 )
 
 // rewriteLegacyIntentLines writes an intent from the file "intents" of an earlier release. Such an intent consists of
-// the lines that its request would have without an answer. They get new ids and numbers, and name the run that wrote
+// the lines that its request would have without a response. They get new ids and numbers, and name the run that wrote
 // them.
 func (f *Formatter) rewriteLegacyIntentLines() {
 	for text := range bytes.Lines(f.record.Lines) {

@@ -212,7 +212,7 @@ func (b *jsonBuffer) writeAckRange(r *join.Range) {
 	b.writeRaw("}")
 }
 
-// writeEditedRange appends the range of a piece as the member "policy" shows it.
+// writeEditedRange appends the range of a piece as the field "policy" shows it.
 func (b *jsonBuffer) writeEditedRange(p *policy.Piece) {
 	b.writeOffset(`{"first":`, p.First)
 	b.writeOffset(`,"last":`, p.Last)

@@ -45,7 +45,7 @@ func (s *offsetSet) removeRange(first, last int64) int64 {
 	return removed
 }
 
-// deliveryKey identifies what one answer delivered from one partition. With a member instead of a time, it stands for
+// deliveryKey identifies what one response delivered from one partition. With a member instead of a time, it stands for
 // all deliveries to that member.
 //
 // It has neither strings nor padding, so a map hashes it in one step.
@@ -114,7 +114,7 @@ func (s *countedSets) addMarker(offset int64) {
 	s.ended.addRange(offset, offset)
 }
 
-// acknowledgeMarkers notes that a range was acknowledged, and returns how many markers it has.
+// acknowledgeMarkers records that a range was acknowledged, and returns how many markers it has.
 func (c *countedOffsets) acknowledgeMarkers(first, last int64) int64 {
 	markers := int64(len(offsetsInRange(c.markers, first, last)))
 	c.unackedMarkers -= markers

@@ -243,7 +243,7 @@ func (m *Meter) observeDeliveryHoldTime(key deliveryKey, exchange *record.Record
 	}
 }
 
-// takeExpiredUnacked notes that a member has acknowledged records, and returns how many of them had expired without
+// takeExpiredUnacked records that a member has acknowledged records, and returns how many of them had expired without
 // that.
 func (m *Meter) takeExpiredUnacked(member deliveryKey, d *record.Delivery) (records int64) {
 	if m.counted.hasEntry(member) {
@@ -255,7 +255,7 @@ func (m *Meter) takeExpiredUnacked(member deliveryKey, d *record.Delivery) (reco
 }
 
 // lockUsedRatio returns the part of the current lock that has passed. d.Lock has grown with each Renew, so the length
-// of one lock comes from the answer. Brokers that know Renews state it there.
+// of one lock comes from the response. Brokers that know Renews state it there.
 func lockUsedRatio(x *record.Exchange, d *record.Delivery, held time.Duration) float64 {
 	lock := d.Lock
 	if stated := time.Duration(x.Reply.LockTimeoutMs) * time.Millisecond; stated > 0 {

@@ -117,7 +117,7 @@ func (m *Meter) Count(r *record.Record, joined *join.Result) {
 	}
 }
 
-// countDeliveryOrLapse counts a delivery or a lapse. Both come from a broker's answer, which confirms the group and the
+// countDeliveryOrLapse counts a delivery or a lapse. Both come from a broker's response, which confirms the group and the
 // topic.
 func (m *Meter) countDeliveryOrLapse(r *record.Record) {
 	s := m.getSeriesCached(r.Actor.Group, join.TopicName(r, r.Lease.Topic, m.lookup))

@@ -34,7 +34,7 @@ func (l *Lookup) Name(id codec.UUID) string {
 }
 
 // AppendRequest appends the first section of an exchange. With a lookup, the section has all that its lines need even
-// if no answer follows, and another run writes them.
+// if no response follows, and another run writes them.
 func AppendRequest(dst []byte, o *policy.Outcome, lookup *Lookup) []byte {
 	r := &o.Request
 	e := encoder{dst}

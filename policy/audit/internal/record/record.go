@@ -2,7 +2,7 @@
 // with [Record].
 //
 // A record is a sequence of sections, each of which begins with its tag. An exchange has a request, and later an
-// answer. Any record gets an origin if a later run takes it over. Numbers are varints, and texts have their length in
+// response. Any record gets an origin if a later run takes it over. Numbers are varints, and texts have their length in
 // front. The form is stored on disk: a change needs a new tag.
 package record
 
@@ -116,7 +116,7 @@ type Exchange struct {
 
 	Decision *policy.Decision // nil without policies; it lacks the partitions that no policy has touched
 	Note     string
-	Reply    Reply // zero if the record has no answer
+	Reply    Reply // zero if the record has no response
 }
 
 // ClosesSession reports whether the request ends the member's share session.
@@ -124,7 +124,7 @@ func (exchange *Exchange) ClosesSession() bool {
 	return exchange.Carrier != policy.TxnShareAcknowledge && exchange.SessionEpoch == -1
 }
 
-// At returns when the event became known: when the answer came, or else when the request came.
+// At returns when the event became known: when the response came, or else when the request came.
 func (exchange *Exchange) At() time.Time {
 	if !exchange.Reply.Received.IsZero() {
 		return exchange.Reply.Received.Wall()

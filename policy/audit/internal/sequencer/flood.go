@@ -30,9 +30,9 @@ const (
 //	tier      the request                                       pays from the rate   beyond the rate, or with a full queue
 //	relevant  may have had an effect, or its connection has     no                   lines, or a gap
 //	          received or settled records
-//	doubtful  got no answer, and the brokers may serve it       yes                  lines, or a gap
-//	harmless  was refused at once, or got no answer and has     yes                  counted as suppressed
-//	          no login where the brokers need one
+//	unknown   got no response, and the brokers may serve it     yes                  lines, or a gap
+//	harmless  was refused at once, or got no response and is    yes                  counted as suppressed
+//	          unauthenticated where brokers forbid that
 //
 // Records of the unknown tier are charged so that harmless records get fewer lines beside them.
 type floodLimiter struct {

@@ -56,7 +56,7 @@ func (c *checkpoint) takeNewHashes(d *digests) {
 	d.newMarks = d.newMarks[:0]
 }
 
-// advanceSafeSeq notes that the lines up to a number are safe for one cursor.
+// advanceSafeSeq records that the lines up to a number are safe for one cursor.
 func (c *checkpoint) advanceSafeSeq(cursorIndex int, seq uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/tally"
 )
 
-// CursorConfig describes the room of one sink.
+// CursorConfig describes the capacity of one sink.
 type CursorConfig struct {
 	Name        string
 	Backlog     *journal.Backlog // nil: lines wait only in memory; the cursor closes it
@@ -27,7 +27,7 @@ type CursorConfig struct {
 	Report       func(error) // gets the failures of the sink; must not wait
 	Recovered    func(error) // gets the news that they are over; may be nil, and must not wait
 	BacklogBytes prometheus.Gauge
-	Fill         prometheus.Gauge // the part of the room that is in use
+	Fill         prometheus.Gauge // the part of the capacity that is in use
 }
 
 // Cursor is the position of one sink in the stream, with the lines that it has not taken yet. The oldest of them are in
@@ -45,7 +45,7 @@ type Cursor struct {
 	memoryBytes   atomic.Int64
 	failing       atomic.Bool
 
-	// mu guards the rest. The sequencer adds lines and secures them; the sink's goroutine removes them. Neither calls
+	// mu guards the rest. The sequencer adds lines and persists them; the sink's goroutine removes them. Neither calls
 	// the sink while it holds mu.
 	mu            sync.Mutex
 	stored        []*chunk     // in the backlog
@@ -66,7 +66,7 @@ func newCursor(s *Stream, index int, cfg CursorConfig) *Cursor {
 	c.health.lastProgressAt = time.Now()
 
 	if cfg.Backlog != nil {
-		// The lines of earlier runs return their room piece by piece, like those of this run.
+		// The lines of earlier runs return their capacity piece by piece, like those of this run.
 		earlier := fair.Owner{Connection: "earlier runs", Confirmed: true}
 		for _, part := range cfg.Backlog.CompressedExtents() {
 			if part.Text > 0 {
@@ -293,7 +293,7 @@ func (c *Cursor) updateSizeGauges() {
 	}
 	c.backlogBytes.Store(backlog)
 	c.cfg.BacklogBytes.Set(float64(backlog))
-	if c.waitingBytes == 0 { // an idle sequencer does not return the room
+	if c.waitingBytes == 0 { // an idle sequencer does not return the capacity
 		c.cfg.Fill.Set(0)
 	}
 }

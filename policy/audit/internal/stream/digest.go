@@ -62,7 +62,7 @@ func (s *Stream) DigestDue() time.Time { return s.digests.due }
 
 // writeDigestAtHoleBoundary keeps the lines that a sink has and those that it lacks in different digests, because a
 // digest with holes verifies none of its lines. So a flood does not make the lines of other connections unverifiable.
-// That takes up to two digests for a line, so it is skipped while a sink has little room left.
+// That takes up to two digests for a line, so it is skipped while a sink has little capacity left.
 func (s *Stream) writeDigestAtHoleBoundary() {
 	if s.cfg.DigestEvery == 0 {
 		return
@@ -79,7 +79,7 @@ func (s *Stream) writeDigestAtHoleBoundary() {
 	}
 }
 
-// WriteStopWithDigest writes the stop line with the last digest. It returns false without digests.
+// WriteStopWithDigest writes the stop event with the last digest. It returns false without digests.
 func (s *Stream) WriteStopWithDigest(fields []byte) bool {
 	if s.cfg.DigestEvery == 0 {
 		return false
@@ -89,7 +89,7 @@ func (s *Stream) WriteStopWithDigest(fields []byte) bool {
 	return true
 }
 
-// writeDigestEvent writes a control line with a digest of the oldest lines that have none. A sink gets it if it has any
+// writeDigestEvent writes a control event with a digest of the oldest lines that have none. A sink gets it if it has any
 // of them, or, if beforeLines is true, if it takes the lines that follow: their digest will cover this line.
 func (s *Stream) writeDigestEvent(kind string, fields []byte, beforeLines bool) {
 	d := &s.digests

@@ -27,7 +27,7 @@ func (in *intake) decideAdmission(owner fair.Owner) {
 	in.admitted = in.quota.Admit(owner, assumedRecordBytes)
 }
 
-// hasQuarterFree reports whether a quarter of the sink's room is free.
+// hasQuarterFree reports whether a quarter of the sink's capacity is free.
 func (in *intake) hasQuarterFree() bool { return in.quota.Used() < in.quota.Limit/4*3 }
 
 func (in *intake) addLinesOrCountLost(owner fair.Owner, lines []byte, events *tally.Tally, gap *Gap) {

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// minGapInterval is the shortest time between two gap lines of a sink, so that a flood does not become one of gap
+	// minGapInterval is the shortest time between two gap events of a sink, so that a flood does not become one of gap
 	// lines.
 	minGapInterval = time.Second
-	// maxGapDelay is how long a gap line waits for a sink that takes lines but stays nearly full.
+	// maxGapDelay is how long a gap event waits for a sink that takes lines but stays nearly full.
 	maxGapDelay = 10 * time.Second
 	// stalledAfter is how long a sink on this machine may take no line until that is reported.
 	stalledAfter = 5 * time.Second
@@ -24,14 +24,14 @@ const (
 
 var errSinkSlow = errors.New("the sink is blocked or too slow")
 
-// sinkLoss is what a sink has lost since its last gap line.
+// sinkLoss is what a sink has lost since its last gap event.
 type sinkLoss struct {
 	tally      tally.Tally
 	detail     string
-	pending    bool // a gap line is owed
+	pending    bool // a gap event is owed
 	since      time.Time
 	progressed bool      // the sink has taken lines since then
-	reportedAt time.Time // when the last gap line was written
+	reportedAt time.Time // when the last gap event was written
 
 	// journalEntry is the loss record: a gap record in the journal, for the tally and the counted lines. It becomes an
 	// event only after a crash.

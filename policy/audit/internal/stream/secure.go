@@ -15,11 +15,11 @@ const (
 	persistAfter = 100 * time.Millisecond
 	// starvedAtBytes is the size of waiting lines from which the sequencer lets the sink's goroutine run.
 	starvedAtBytes = 8 * chunkSize
-	// fallbackBytes is the least room in memory while the backlog cannot be written.
+	// fallbackBytes is the least capacity in memory while the backlog cannot be written.
 	fallbackBytes = 4 << 20
 )
 
-// flushIntake takes the lines and losses from the intake, up to the line seq, and secures what is due. It reports
+// flushIntake takes the lines and losses from the intake, up to the line seq, and persists what is due. It reports
 // whether the sink seems to lack only the processor.
 func (c *Cursor) flushIntake(seq uint64, now time.Time) (starved bool) {
 	in := &c.intake
@@ -71,7 +71,7 @@ func (c *Cursor) flushIntake(seq uint64, now time.Time) (starved bool) {
 	return starved
 }
 
-// releaseSentCapacity frees the room of the lines that are sent. Only the sequencer calls it, with c.mu.
+// releaseSentCapacity frees the capacity of the lines that are sent. Only the sequencer calls it, with c.mu.
 func (c *Cursor) releaseSentCapacity() {
 	for _, grant := range c.sentGrants {
 		c.intake.quota.Return(grant)
@@ -94,7 +94,7 @@ func (c *Cursor) pushMemoryChunk(next *chunk) {
 	c.memory = append(c.memory, next)
 }
 
-// unpersistedBytes returns the size of the lines that are not secured, and since when the oldest of them waits. The
+// unpersistedBytes returns the size of the lines that are not persisted, and since when the oldest of them waits. The
 // caller holds c.mu.
 func (c *Cursor) unpersistedBytes() (bytes int64, since time.Time) {
 	for i := len(c.memory) - 1; i >= 0 && !c.memory[i].inLossRecord; i-- {
@@ -140,7 +140,7 @@ func (c *Cursor) moveToBacklogOrCount() {
 	}
 }
 
-// markChunkStored notes that a chunk is in the backlog now. The caller holds c.mu.
+// markChunkStored records that a chunk is in the backlog now. The caller holds c.mu.
 func (c *Cursor) markChunkStored(next *chunk) {
 	c.loss.changed = c.loss.changed || next.inLossRecord
 	c.memoryBytes.Add(-next.size)
@@ -158,7 +158,7 @@ func (c *Cursor) markChunkStored(next *chunk) {
 	c.stored = append(c.stored, next)
 }
 
-// compressBacklogSegment lets the backlog compress a segment, and frees the room that this saves. The segment's chunks
+// compressBacklogSegment lets the backlog compress a segment, and frees the capacity that this saves. The segment's chunks
 // become one, so that memory does not grow with the text. Only the sequencer calls it, with c.mu.
 func (c *Cursor) compressBacklogSegment() {
 	done, err := c.cfg.Backlog.Compress()
@@ -220,7 +220,7 @@ func (c *Cursor) capacityBytes() int64 {
 	return limit - limit/32 + c.cfg.MemoryBytes // the rest is for starts and stops
 }
 
-// hasPendingWork reports whether there are lines to secure, or a loss to report.
+// hasPendingWork reports whether there are lines to persist, or a loss to report.
 func (c *Cursor) hasPendingWork() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

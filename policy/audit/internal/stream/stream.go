@@ -29,7 +29,7 @@ type Config struct {
 
 	DigestEvery time.Duration      // 0: no digests
 	Key         ed25519.PrivateKey // nil: no signatures
-	// OpenControl returns a control line whose "control" object is still open.
+	// OpenControl returns a control event whose "control" object is still open.
 	OpenControl func(kind string, at time.Time, members []byte, seq uint64) []byte
 
 	Now      func() time.Time // the time in lines
@@ -84,7 +84,7 @@ func (s *Stream) Seq() uint64 { return s.seq }
 // KeptEvents returns the number of events that every sink has taken.
 func (s *Stream) KeptEvents() uint64 { return s.kept }
 
-// ReleaseSentCapacity frees the room of the lines that sinks have taken since the last Flush. Call it before admitting
+// ReleaseSentCapacity frees the capacity of the lines that sinks have taken since the last Flush. Call it before admitting
 // more.
 func (s *Stream) ReleaseSentCapacity() {
 	for _, c := range s.cursors {
@@ -103,7 +103,7 @@ func (s *Stream) Admit(owner fair.Owner) {
 	s.writeDigestAtHoleBoundary()
 }
 
-// AdmitAll is Admit for the few lines that every sink gets, whatever its room: those that account for the others.
+// AdmitAll is Admit for the few lines that every sink gets, whatever its capacity: those that account for the others.
 func (s *Stream) AdmitAll() {
 	s.owner = internalOwner
 	for _, c := range s.cursors {
@@ -112,7 +112,7 @@ func (s *Stream) AdmitAll() {
 	s.writeDigestAtHoleBoundary()
 }
 
-// AdmitTo is Admit for a line that one sink gets whatever its room.
+// AdmitTo is Admit for a line that one sink gets whatever its capacity.
 func (s *Stream) AdmitTo(to *Cursor) {
 	s.owner = internalOwner
 	for _, c := range s.cursors {
@@ -125,7 +125,7 @@ func (s *Stream) AdmitTo(to *Cursor) {
 // internalOwner is the owner of the log's own lines.
 var internalOwner = fair.Owner{Confirmed: true}
 
-// Gap is the loss that a gap line reports.
+// Gap is the loss that a gap event reports.
 type Gap struct {
 	*tally.Gap
 	// Recovered is the record, if a sink's loss is from an earlier run. Its numbers belong to that run, so no gap of
@@ -134,7 +134,7 @@ type Gap struct {
 }
 
 // Append adds the lines of one record, and returns the number of the last. events is their tally. gap is the loss that
-// they report, or nil: a sink that loses a gap line must still account for what it counts.
+// they report, or nil: a sink that loses a gap event must still account for what it counts.
 func (s *Stream) Append(lines []byte, events *tally.Tally, gap *Gap) (last uint64) {
 	if len(lines) == 0 {
 		return s.seq
@@ -172,7 +172,7 @@ func (s *Stream) numberAndDistributeLines(lines []byte, events *tally.Tally, gap
 }
 
 // Flush hands the lines since the last call to the sinks, and wakes the followers. Call it regularly even without new
-// lines: it also secures lines that a sink has not taken in time.
+// lines: it also persists lines that a sink has not taken in time.
 func (s *Stream) Flush() {
 	if s.seq > s.counts.head.Load() {
 		s.recent.notifyFollowers()
