@@ -101,7 +101,8 @@ func each[T element](a Array[T], yield func(T) bool) {
 		if size == 0 {
 			break
 		}
-		if a.raw = a.raw[size:]; !yield(e) || a.n == 1 {
+		a.raw = a.raw[size:]
+		if !yield(e) || a.n == 1 {
 			return
 		}
 	}

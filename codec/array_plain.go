@@ -7,23 +7,27 @@ import "encoding/binary"
 //
 // Leases, metrics and the audit each iterate over the acknowledgements of a request, and a walker is slow for that.
 func readPlain(element any, b []byte, l layout) int {
-	end, ok := 0, false
+	end := 0
+	ok := false
 	switch e := element.(type) {
 	case *AckTopic:
-		if e.Partitions, end, ok = plainArray[AckPartition](b, len(e.TopicID), &ackPartitionShape, l); ok {
+		e.Partitions, end, ok = plainArray[AckPartition](b, len(e.TopicID), &ackPartitionShape, l)
+		if ok {
 			e.TopicID = UUID(b)
 		}
 	case *AckPartition:
 		if l&hasMaxBytes != 0 {
 			return 0
 		}
-		if e.Batches, end, ok = plainArray[AckBatch](b, 4, &ackBatchShape, l); ok {
+		e.Batches, end, ok = plainArray[AckBatch](b, 4, &ackBatchShape, l)
+		if ok {
 			e.PartitionIndex = int32(binary.BigEndian.Uint32(b))
 		}
 	case *AckBatch:
 		length, start, _ := plainLength(b, 16)
 		end = start + length - 1
-		if ok = length > 0 && end < len(b); ok {
+		ok = length > 0 && end < len(b)
+		if ok {
 			e.FirstOffset, e.LastOffset, e.Types = int64(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:])), b[start:end:end]
 		}
 	}
@@ -36,7 +40,8 @@ func readPlain(element any, b []byte, l layout) int {
 // plainArray reads the array at b[at], if trySkipElements accepts it.
 func plainArray[T element](b []byte, at int, s *shape, l layout) (a Array[T], end int, ok bool) {
 	if length, start, _ := plainLength(b, at); length > 0 {
-		if end, ok = s.skim(b, start, length-1, l); ok {
+		end, ok = s.skim(b, start, length-1, l)
+		if ok {
 			a = Array[T]{raw: b[start:end:end], n: int32(length - 1), layout: l}
 		}
 	}

@@ -53,7 +53,8 @@ func requestHeaderVersion(payload []byte, txnKey int16) int8 {
 	if len(payload) < 4 {
 		return 1
 	}
-	key, version := int16(binary.BigEndian.Uint16(payload)), int16(binary.BigEndian.Uint16(payload[2:]))
+	key := int16(binary.BigEndian.Uint16(payload))
+	version := int16(binary.BigEndian.Uint16(payload[2:]))
 	if v, ok := RequestHeaderVersion(key, version); ok {
 		return v
 	}

@@ -43,7 +43,8 @@ func Inspect(frame []byte, q Query, tr Tracer) Inspection {
 	i := Inspection{Kind: q.Kind, APIKey: q.APIKey, APIVersion: q.APIVersion, Header: RequestHeader{Version: -1}}
 	bad := checkSize(frame, tr)
 	if len(frame) < 4 {
-		i.Outcome, i.Problem = Anomalous, bad
+		i.Outcome = Anomalous
+		i.Problem = bad
 		return i
 	}
 	i.inspectHeader(payload(frame), q, tr)
@@ -51,7 +52,9 @@ func Inspect(frame []byte, q Query, tr Tracer) Inspection {
 		i.inspectBody(payload(frame)[i.Body-4:], q, tr)
 	}
 	if bad != nil {
-		i.Outcome, i.Problem, i.Trailing = Anomalous, bad, nil
+		i.Outcome = Anomalous
+		i.Problem = bad
+		i.Trailing = nil
 	}
 	return i
 }
@@ -75,7 +78,8 @@ func (i *Inspection) inspectHeader(payload []byte, q Query, tr Tracer) {
 	if q.Kind == Request {
 		i.Header.Version = requestHeaderVersion(payload, q.TxnKey)
 		i.Header, i.Body, i.Outcome, i.Problem = i.Header.decodeCarefully(payload, tr)
-		i.APIKey, i.APIVersion = i.Header.APIKey, i.Header.APIVersion
+		i.APIKey = i.Header.APIKey
+		i.APIVersion = i.Header.APIVersion
 	} else {
 		h := ResponseHeader{Version: -1}
 		if v, ok := ResponseHeaderVersion(q.APIKey, q.APIVersion); ok {
@@ -98,7 +102,8 @@ func (i *Inspection) inspectHeader(payload []byte, q Query, tr Tracer) {
 func (i *Inspection) inspectBody(body []byte, q Query, tr Tracer) {
 	read := i.schema(body, q)
 	if read == nil {
-		i.Outcome, i.Problem = Opaque, nil
+		i.Outcome = Opaque
+		i.Problem = nil
 		return
 	}
 	o, p, n := read(body, i.Body, i.APIVersion, tr)
@@ -123,7 +128,8 @@ func readerOf[M message](body []byte, at int, version int16, tr Tracer) (Outcome
 // schema returns the reader for the body, or nil if this package does not decode the key and version. It may change the
 // name of the API.
 func (i *Inspection) schema(body []byte, q Query) reader {
-	response, version := i.Kind == Response, i.APIVersion
+	response := i.Kind == Response
+	version := i.APIVersion
 	pick := func(highest int16, forRequest, forResponse reader) reader {
 		switch {
 		case version < 0 || version > highest:

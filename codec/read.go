@@ -92,4 +92,7 @@ func (w *walker) fail(name string, at int, format string, args ...int) {
 }
 
 // stop ends the walk. All later reads return zero values.
-func (w *walker) stop() { w.stopped, w.fast = true, nil }
+func (w *walker) stop() {
+	w.stopped = true
+	w.fast = nil
+}

@@ -39,7 +39,8 @@ func learn[T element](s *shape, smallest T) {
 		var steps learner
 		r := walker{in: w.out, layout: layout(l), care: &care{tracer: &steps}}
 		walkAll(&r, new(T), 1)
-		s[l].least, s[l].steps = len(w.out), steps
+		s[l].least = len(w.out)
+		s[l].steps = steps
 	}
 }
 
@@ -111,8 +112,10 @@ func (s *shape) skim(b []byte, p, n int, l layout) (int, bool) {
 				p++
 				continue
 			}
-			c, ok := 0, false
-			if c, p, ok = plainLength(b, p); !ok {
+			c := 0
+			ok := false
+			c, p, ok = plainLength(b, p)
+			if !ok {
 				return p, false
 			}
 			switch {
@@ -120,7 +123,8 @@ func (s *shape) skim(b []byte, p, n int, l layout) (int, bool) {
 				if c == 0 || (c-1)*step.elem[l%layouts].least > len(b)-p {
 					return p, false
 				}
-				if p, ok = step.elem.skim(b, p, c-1, l); !ok {
+				p, ok = step.elem.skim(b, p, c-1, l)
+				if !ok {
 					return p, false
 				}
 			case c > 0:

@@ -68,7 +68,9 @@ func (w *walker) tagsAnd(t *Tags, set bool, field func()) {
 		return
 	}
 	n, ok := w.tagCount()
-	start, unknown, last := w.pos, false, int64(-1)
+	start := w.pos
+	unknown := false
+	last := int64(-1)
 	for ; ok && n > 0; n-- {
 		at := w.pos
 		tag, data := w.taggedField()
@@ -139,8 +141,11 @@ func (w *walker) taggedField() (tag uint32, data []byte) {
 
 // within calls field to read data, the bytes that were taken last. field cannot read beyond them.
 func (w *walker) within(data []byte, field func()) {
-	end, in, fast := w.pos, w.in, w.fast
-	w.pos, w.in = end-len(data), in[:end]
+	end := w.pos
+	in := w.in
+	fast := w.fast
+	w.pos = end - len(data)
+	w.in = in[:end]
 	if fast != nil {
 		w.fast = w.in
 	}
@@ -148,7 +153,8 @@ func (w *walker) within(data []byte, field func()) {
 	if w.pos != end {
 		w.fail("_tags", w.pos, "tagged field of %d bytes, of which %d are left", len(data), end-w.pos)
 	}
-	if w.in = in; !w.stopped {
+	w.in = in
+	if !w.stopped {
 		w.fast = fast
 	}
 }
@@ -161,7 +167,8 @@ func (w *walker) atDefault(name string, at int, is bool) {
 }
 
 func (w *walker) appendTags(t Tags, set bool, field func()) {
-	list, n := t.sorted(field != nil), 0
+	list := t.sorted(field != nil)
+	n := 0
 	if set {
 		n = 1
 	}

@@ -213,7 +213,8 @@ func (w *walker) slowCompact(name string, t Type, v *[]byte) {
 		if exceedsLimit {
 			w.tolerate(name, at, t.noun()+" of %d, more than %d", int(n-1), limit)
 		}
-		if *v = w.take(name, int(n-1)); *v == nil {
+		*v = w.take(name, int(n-1))
+		if *v == nil {
 			return
 		}
 	}
@@ -251,7 +252,8 @@ func (w *walker) oldNullable(name string, v *[]byte) {
 	case n < -1:
 		w.tolerate(name, at, "negative length %d read as null", int(n))
 	case n >= 0:
-		if *v = w.take(name, int(n)); *v == nil {
+		*v = w.take(name, int(n))
+		if *v == nil {
 			return
 		}
 	}

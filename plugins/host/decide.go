@@ -85,10 +85,12 @@ func (d *decisions) ask(ctx context.Context, r *policyv1.Request, of *policy.Req
 	}
 	m, err := d.wait(ctx, q)
 	for t := (telling{d: d, id: id, q: q, of: of}); err == nil && m.GetRecords() != nil; {
-		if err = t.tell(ctx, m.GetRecords()); err == nil {
+		err = t.tell(ctx, m.GetRecords())
+		if err == nil {
 			m, err = d.wait(ctx, q)
 		} else if errors.Is(err, errSpoke) {
-			m, err = t.next, nil
+			m = t.next
+			err = nil
 		}
 	}
 	if err == nil {
@@ -220,7 +222,8 @@ func (d *decisions) message(a ask) *policyv1.DecideRequest {
 	}
 	if a.chunk {
 		c := q.chunk
-		if q.chunk = nil; c == nil {
+		q.chunk = nil
+		if c == nil {
 			return nil
 		}
 		close(q.taken)
@@ -249,7 +252,8 @@ func (d *decisions) receive(unknown func(id uint64)) error {
 			return fmt.Errorf("its stream of decisions: %w", err)
 		}
 		d.mu.Lock()
-		q, last := d.waiting[m.GetId()], d.next
+		q := d.waiting[m.GetId()]
+		last := d.next
 		if q != nil {
 			d.taken = max(d.taken, q.sent)
 		}

@@ -177,7 +177,8 @@ func (v *observation) add(o *policy.Outcome) error {
 		}
 	}
 	v.batch.Outcomes = append(v.batch.Outcomes, m)
-	if v.size += n; len(v.batch.Outcomes) == maxBatch {
+	v.size += n
+	if len(v.batch.Outcomes) == maxBatch {
 		return v.flush()
 	}
 	return nil
@@ -247,7 +248,8 @@ func (v *observation) flush() error {
 	v.unconfirmed.Add(int64(len(v.batch.Outcomes)))
 	v.sent.Add(uint64(len(v.batch.Outcomes)))
 	batch := v.batch
-	v.batch, v.size = &policyv1.ObserveRequest{}, 0
+	v.batch = &policyv1.ObserveRequest{}
+	v.size = 0
 	return v.stream.Send(batch)
 }
 

@@ -63,7 +63,8 @@ func (o *output) Write(p []byte) (int, error) {
 		o.emit()
 		p = p[end+1:]
 	}
-	if o.read += n; o.read >= gulp {
+	o.read += n
+	if o.read >= gulp {
 		o.read = 0
 		if o.missed > 0 || o.cut {
 			o.sleep(pause)
@@ -94,14 +95,16 @@ func (o *output) emit() {
 	if o.cut {
 		text += " …"
 	}
-	o.line, o.cut = o.line[:0], false
+	o.line = o.line[:0]
+	o.cut = false
 	if strings.TrimSpace(text) == "" {
 		return
 	}
 	o.last = text
 	now := o.now()
 	if add := int(now.Sub(o.filled) / lineEvery); add > 0 {
-		o.budget, o.filled = min(burstLines, o.budget+add), now
+		o.budget = min(burstLines, o.budget+add)
+		o.filled = now
 	}
 	if o.budget == 0 {
 		o.missed++

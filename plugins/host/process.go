@@ -47,7 +47,8 @@ func newProcess(s *Spec, env []string, out *output) *process {
 		p.cmd = exec.Command(ownExecutable(), s.Args...)
 		p.cmd.Args[0] = os.Args[0]
 	}
-	p.cmd.Env, p.cmd.Dir = env, "/"
+	p.cmd.Env = env
+	p.cmd.Dir = "/"
 	p.first, p.line = io.Pipe()
 	isolate(p.cmd)
 	return p
@@ -79,7 +80,9 @@ func (p *process) Start(context.Context) error {
 		return errors.Join(err, hold.Close(), stdout.Close())
 	}
 	defer complain.Close()
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = stdin, out, complain
+	p.cmd.Stdin = stdin
+	p.cmd.Stdout = out
+	p.cmd.Stderr = complain
 	if err := p.cmd.Start(); err != nil {
 		if errors.Is(err, fs.ErrNotExist) { // the program itself was just read for its checksum
 			err = fmt.Errorf("%w (is the interpreter in its first line, or a C library, missing?)", err)
@@ -87,7 +90,8 @@ func (p *process) Start(context.Context) error {
 		return errors.Join(err, hold.Close(), stdout.Close(), stderr.Close())
 	}
 	p.mu.Lock()
-	p.started, p.stdin = true, hold
+	p.started = true
+	p.stdin = hold
 	if p.killed { // before it existed
 		killGroup(p.cmd.Process.Pid)
 	}

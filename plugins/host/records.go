@@ -72,7 +72,8 @@ func (t *telling) all(ctx context.Context, wanted *policyv1.RecordsWanted) error
 // run sends the records of one range.
 func (t *telling) run(ctx context.Context, topic codec.UUID, partition int32, first, last int64) error {
 	for offset := first; offset <= last; offset++ {
-		if t.lookups++; t.lookups > wire.MaxLookedUp {
+		t.lookups++
+		if t.lookups > wire.MaxLookedUp {
 			return errTooMany
 		}
 		if err := ctx.Err(); err != nil {

@@ -255,7 +255,8 @@ func (s *session) watchHealth(every time.Duration) {
 		ctx, cancel := context.WithTimeout(s.ctx, every)
 		err := s.health(ctx)
 		cancel()
-		if missed++; err == nil {
+		missed++
+		if err == nil {
 			missed = 0
 		}
 		if missed == 2 {

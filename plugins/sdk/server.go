@@ -63,7 +63,8 @@ func (s *server) Configure(_ context.Context, m *policyv1.ConfigureRequest) (*po
 	}
 	// go-plugin replaces both with its own stream, which loses the last lines of a process. This runs before any policy
 	// code.
-	os.Stdout, os.Stderr = s.stdout, s.stderr
+	os.Stdout = s.stdout
+	os.Stderr = s.stderr
 	p, err := s.open(m.GetConfig())
 	if err != nil {
 		return nil, status.Error(codeOf(err), err.Error())
@@ -75,7 +76,8 @@ func (s *server) Configure(_ context.Context, m *policyv1.ConfigureRequest) (*po
 	switch {
 	case p.policy != nil:
 		traits := p.policy.Traits()
-		answer.Budget, answer.NeedsRecords = durationpb.New(traits.Budget), traits.Records
+		answer.Budget = durationpb.New(traits.Budget)
+		answer.NeedsRecords = traits.Records
 	case p.endpoints != nil:
 		answer.Budget = durationpb.New(p.endpoints.Traits().Budget)
 	}

@@ -11,7 +11,9 @@ import (
 func fromDeadLetters(letters []policy.DeadLetter) (ms []*policyv1.DeadLetter) {
 	var previous policy.DeadLetter
 	for _, l := range letters {
-		if previous.First, previous.Last = previous.Last+1, l.Last; len(ms) > 0 && previous == l {
+		previous.First = previous.Last + 1
+		previous.Last = l.Last
+		if len(ms) > 0 && previous == l {
 			ms[len(ms)-1].Last = l.Last
 			continue
 		}

@@ -94,7 +94,8 @@ func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 	pieces := 0
 	for i := range d.Partitions {
 		p := &d.Partitions[i]
-		if pieces += len(p.Pieces); pieces > maxRanges {
+		pieces += len(p.Pieces)
+		if pieces > maxRanges {
 			return nil, fmt.Errorf("%d ranges: %w", pieces, ErrTooLarge)
 		}
 		q := &policyv1.DecidedPartition{TopicId: append([]byte(nil), p.TopicID[:]...), Topic: text(p.Topic), Index: p.Index, Malformed: p.Malformed}
@@ -106,7 +107,8 @@ func fromDecision(d *policy.Decision) (*policyv1.Decision, error) {
 			Cause: policyv1.Cause(s.Cause), Rules: fromRules(d.Rules[s.Policy])}
 		if s.Err != nil {
 			why := text(s.Err.Error())
-			step.Error, step.Failed = &why, policyv1.FailureMode(s.Failed)
+			step.Error = &why
+			step.Failed = policyv1.FailureMode(s.Failed)
 		}
 		m.Trail = append(m.Trail, step)
 	}
@@ -231,7 +233,8 @@ func asked(topics codec.Array[codec.AckTopic]) ([]*policyv1.Partition, error) {
 			m := at[k]
 			if p.Batches.Len() == 0 {
 				if m != nil {
-					m.Ranges, m.Malformed = nil, false
+					m.Ranges = nil
+					m.Malformed = false
 				}
 				continue
 			}
@@ -239,7 +242,8 @@ func asked(topics codec.Array[codec.AckTopic]) ([]*policyv1.Partition, error) {
 				m = &policyv1.Partition{TopicId: append([]byte(nil), t.TopicID[:]...), Index: p.PartitionIndex}
 				at[k], made = m, append(made, m)
 			}
-			if m.Ranges, m.Malformed = runs(p.Batches, left); m.Ranges == nil && !m.Malformed {
+			m.Ranges, m.Malformed = runs(p.Batches, left)
+			if m.Ranges == nil && !m.Malformed {
 				return nil, fmt.Errorf("more than %d ranges: %w", maxRanges, ErrTooLarge)
 			}
 			left -= len(m.Ranges) + 1 // the partition itself counts as one
@@ -267,7 +271,8 @@ func runs(batches codec.Array[codec.AckBatch], most int) (ranges []*policyv1.Ran
 			if n == 1 {
 				r.Last = b.LastOffset
 			}
-			if ranges = append(ranges, r); len(ranges) > most {
+			ranges = append(ranges, r)
+			if len(ranges) > most {
 				return nil, false
 			}
 		}

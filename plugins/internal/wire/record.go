@@ -52,7 +52,11 @@ func FromRecord(topic codec.UUID, partition int32, offset int64, r *policy.Recor
 		m.Error = text(err.Error())
 		return m
 	}
-	m.Timestamp, m.AppendTime, m.Transactional, m.Key, m.Value = r.Timestamp, r.AppendTime, r.Transactional, r.Key, r.Value
+	m.Timestamp = r.Timestamp
+	m.AppendTime = r.AppendTime
+	m.Transactional = r.Transactional
+	m.Key = r.Key
+	m.Value = r.Value
 	for _, h := range r.Headers {
 		m.Headers = append(m.Headers, &policyv1.RecordHeader{Key: []byte(h.Key), Value: h.Value})
 	}

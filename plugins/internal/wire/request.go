@@ -83,7 +83,9 @@ func fromPartition(p *policy.Partition) *policyv1.Partition {
 	}
 	made := make([]policyv1.Range, len(p.Ranges))
 	for i, r := range p.Ranges {
-		made[i].First, made[i].Last, made[i].Type = r.First, r.Last, policyv1.AcknowledgeType(r.Type)
+		made[i].First = r.First
+		made[i].Last = r.Last
+		made[i].Type = policyv1.AcknowledgeType(r.Type)
 		m.Ranges[i] = &made[i]
 	}
 	m.Acquired = fromAcquired(p.Acquired)
@@ -143,17 +145,23 @@ func readFrame(r *policy.Request) {
 	case r.APIKey == codec.KeyShareFetch:
 		var b codec.ShareFetchRequest
 		if o, _ := b.Decode(payload, body, r.APIVersion); o <= codec.Tolerated {
-			r.GroupID, r.MemberID, r.Topics = b.GroupID, b.MemberID, b.Topics
+			r.GroupID = b.GroupID
+			r.MemberID = b.MemberID
+			r.Topics = b.Topics
 		}
 	case r.APIKey == codec.KeyShareAcknowledge:
 		var b codec.ShareAcknowledgeRequest
 		if o, _ := b.Decode(payload, body, r.APIVersion); o <= codec.Tolerated {
-			r.GroupID, r.MemberID, r.Topics = b.GroupID, b.MemberID, b.Topics
+			r.GroupID = b.GroupID
+			r.MemberID = b.MemberID
+			r.Topics = b.Topics
 		}
 	case r.Carrier == policy.TxnShareAcknowledge:
 		var b codec.TxnShareAcknowledgeRequest
 		if o, _ := b.Decode(payload, body, r.APIVersion); o <= codec.Tolerated {
-			r.GroupID, r.MemberID, r.Topics = b.GroupID, b.MemberID, b.Topics
+			r.GroupID = b.GroupID
+			r.MemberID = b.MemberID
+			r.Topics = b.Topics
 		}
 	}
 }

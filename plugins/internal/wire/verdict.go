@@ -68,7 +68,8 @@ func ToVerdict(m *policyv1.Verdict) (v policy.Verdict, err error) {
 	if v.Close, err = toClose(m.GetClose()); err != nil {
 		return v, err
 	}
-	if v.CloseAfter = int(m.GetCloseAfter()); v.CloseAfter < 0 {
+	v.CloseAfter = int(m.GetCloseAfter())
+	if v.CloseAfter < 0 {
 		return v, fmt.Errorf("close_after of %d bytes", v.CloseAfter)
 	}
 	v.Reason = cut(m.GetReason())
