@@ -8,10 +8,10 @@ type AckTopic struct {
 	Tags       Tags
 }
 
-func (t *AckTopic) walk(w *walker) {
-	w.uuid("TopicId", &t.TopicID)
-	array(w, "Partitions", &t.Partitions, &ackPartitionShape)
-	w.tags(&t.Tags)
+func (t *AckTopic) walkFields(w *walker) {
+	w.walkUUID("TopicId", &t.TopicID)
+	walkArray(w, "Partitions", &t.Partitions, &ackPartitionShape)
+	w.walkTags(&t.Tags)
 }
 
 // AckPartition has the acknowledgements for one partition. In a ShareFetch it also adds the partition to the share
@@ -23,13 +23,13 @@ type AckPartition struct {
 	Tags              Tags
 }
 
-func (p *AckPartition) walk(w *walker) {
-	w.int32("PartitionIndex", &p.PartitionIndex)
-	if w.has(hasMaxBytes) {
-		w.int32("PartitionMaxBytes", &p.PartitionMaxBytes)
+func (p *AckPartition) walkFields(w *walker) {
+	w.walkInt32("PartitionIndex", &p.PartitionIndex)
+	if w.hasLayout(hasMaxBytes) {
+		w.walkInt32("PartitionMaxBytes", &p.PartitionMaxBytes)
 	}
-	array(w, "AcknowledgementBatches", &p.Batches, &ackBatchShape)
-	w.tags(&p.Tags)
+	walkArray(w, "AcknowledgementBatches", &p.Batches, &ackBatchShape)
+	w.walkTags(&p.Tags)
 }
 
 // AckBatch acknowledges the offsets FirstOffset to LastOffset, including both. Clients may send any range, however
@@ -40,9 +40,9 @@ type AckBatch struct {
 	Tags                    Tags
 }
 
-func (b *AckBatch) walk(w *walker) {
-	w.int64("FirstOffset", &b.FirstOffset)
-	w.int64("LastOffset", &b.LastOffset)
-	w.int8s("AcknowledgeTypes", &b.Types)
-	w.tags(&b.Tags)
+func (b *AckBatch) walkFields(w *walker) {
+	w.walkInt64("FirstOffset", &b.FirstOffset)
+	w.walkInt64("LastOffset", &b.LastOffset)
+	w.walkInt8Array("AcknowledgeTypes", &b.Types)
+	w.walkTags(&b.Tags)
 }

@@ -14,30 +14,30 @@ type AddRaftVoterRequest struct {
 }
 
 // Decode reads the body of a request in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *AddRaftVoterRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxAddRaftVoter)
+func (r *AddRaftVoterRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxAddRaftVoter)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *AddRaftVoterRequest) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxAddRaftVoter)
+func (r *AddRaftVoterRequest) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxAddRaftVoter)
 }
 
-func (m *AddRaftVoterRequest) walk(w *walker) {
-	w.nullable("ClusterId", &m.ClusterID)
-	w.int32("TimeoutMs", &m.TimeoutMs)
-	w.int32("VoterId", &m.VoterID)
-	w.uuid("VoterDirectoryId", &m.VoterDirectoryID)
-	array(w, "Listeners", &m.Listeners, &listenerShape)
+func (r *AddRaftVoterRequest) walkFields(w *walker) {
+	w.walkNullableString("ClusterId", &r.ClusterID)
+	w.walkInt32("TimeoutMs", &r.TimeoutMs)
+	w.walkInt32("VoterId", &r.VoterID)
+	w.walkUUID("VoterDirectoryId", &r.VoterDirectoryID)
+	walkArray(w, "Listeners", &r.Listeners, &listenerShape)
 	if w.version >= 1 {
-		w.bool("AckWhenCommitted", &m.AckWhenCommitted)
+		w.walkBool("AckWhenCommitted", &r.AckWhenCommitted)
 	}
-	w.tags(&m.Tags)
+	w.walkTags(&r.Tags)
 }
 
 // Listener is an address of the new voter.
@@ -47,9 +47,9 @@ type Listener struct {
 	Tags       Tags
 }
 
-func (l *Listener) walk(w *walker) {
-	w.str("Name", &l.Name)
-	w.str("Host", &l.Host)
-	w.uint16("Port", &l.Port)
-	w.tags(&l.Tags)
+func (l *Listener) walkFields(w *walker) {
+	w.walkString("Name", &l.Name)
+	w.walkString("Host", &l.Host)
+	w.walkUint16("Port", &l.Port)
+	w.walkTags(&l.Tags)
 }

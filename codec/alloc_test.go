@@ -17,12 +17,14 @@ func TestNoAllocations(t *testing.T) {
 				want += p.Batches.Len()
 			}
 		}
+
 		allocs := testing.AllocsPerRun(10, func() {
 			got = 0
 			var m ShareAcknowledgeRequest
 			if o, p := m.Decode(body, 0, 2); o != Exact {
 				t.Errorf("Decode() = %v, %v, want exact", o, p)
 			}
+
 			for topic := range m.Topics.All() {
 				for p := range topic.Partitions.All() {
 					for b := range p.Batches.All() {
@@ -63,7 +65,8 @@ func TestHeadersAllocateNothing(t *testing.T) {
 func TestManyBatchesCostTheirBytes(t *testing.T) {
 	body := ackBody(1, 1, 1_000_000, 1)
 	var m ShareAcknowledgeRequest
-	// The count is that of the whole process. The average of several runs is rounded down, so it leaves out what the runtime does once.
+	// The count is that of the whole process. The average of several runs is rounded down, so it leaves out what the
+	// runtime does once.
 	if n := testing.AllocsPerRun(10, func() {
 		if o, p := m.Decode(body, 0, 2); o != Exact {
 			t.Errorf("Decode() = %v, %v, want exact", o, p)

@@ -12,64 +12,64 @@ type element interface {
 		AcquiredRecord | NodeEndpoint | Listener
 }
 
-// walkAll walks v n times, as consecutive elements of an array. It uses a switch over concrete types instead of an
+// walkElements walks v n times, as consecutive elements of an array. It uses a switch over concrete types instead of an
 // interface method, because calls through an interface would move every element to the heap.
-func walkAll(w *walker, v any, n int) {
+func walkElements(w *walker, v any, n int) {
 	switch v := v.(type) {
 	case *int32:
-		for w.more(&n) {
-			w.int32("", v)
+		for w.nextElement(&n) {
+			w.walkInt32("", v)
 		}
 	case *AckTopic:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *AckPartition:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *AckBatch:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *ForgottenTopic:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *AckResultTopic:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *AckResult:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *FetchResultTopic:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *FetchResult:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *AcquiredRecord:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *NodeEndpoint:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	case *Listener:
-		for w.more(&n) {
-			v.walk(w)
+		for w.nextElement(&n) {
+			v.walkFields(w)
 		}
 	default:
 		panic("codec: an element without a case in walkAll")
 	}
 }
 
-func (w *walker) more(n *int) bool {
+func (w *walker) nextElement(n *int) bool {
 	*n--
 	return *n >= 0 && !w.stopped
 }
@@ -91,13 +91,13 @@ func (a Array[T]) Len() int { return int(a.n) }
 // All iterates over the elements, in order.
 func (a Array[T]) All() iter.Seq[T] {
 	// Small enough to be inlined, so that the function stays on the caller's stack.
-	return func(yield func(T) bool) { each(a, yield) }
+	return func(yield func(T) bool) { forEachElement(a, yield) }
 }
 
-func each[T element](a Array[T], yield func(T) bool) {
+func forEachElement[T element](a Array[T], yield func(T) bool) {
 	var e T
 	for ; a.n > 0; a.n-- {
-		size := readPlain(&e, a.raw, a.layout)
+		size := tryReadPlainElement(&e, a.raw, a.layout)
 		if size == 0 {
 			break
 		}
@@ -106,16 +106,17 @@ func each[T element](a Array[T], yield func(T) bool) {
 			return
 		}
 	}
-	w := a.reader()
+
+	w := a.newElementReader()
 	for range a.n {
-		walkAll(&w, &e, 1)
+		walkElements(&w, &e, 1)
 		if w.stopped || !yield(e) {
 			return
 		}
 	}
 }
 
-func (a Array[T]) reader() walker { return walker{fast: a.raw, in: a.raw, layout: a.layout} }
+func (a Array[T]) newElementReader() walker { return walker{fast: a.raw, in: a.raw, layout: a.layout} }
 
 // Append adds an element at the end. If the array comes from a decoded message, it is copied first: the frame is never
 // changed.
@@ -128,32 +129,35 @@ func (a *Array[T]) Append(e T) {
 		}
 	}
 	w := walker{appending: true, out: a.raw, layout: builtLayout}
-	walkAll(&w, &e, 1)
+	walkElements(&w, &e, 1)
 	a.raw = w.out
 	a.n++
 }
 
-// array walks an array. s is the shape of its elements.
-func array[T element](w *walker, name string, a *Array[T], s *shape) {
+// walkArray walks an array. s is the shape of its elements.
+func walkArray[T element](w *walker, name string, a *Array[T], s *shape) {
 	if w.appending {
 		appendArray(w, a)
 		return
 	}
+
 	at := w.pos
-	n, ok := w.count(name, s[w.layout%layouts].least)
+	n, ok := w.readArrayLen(name, s[w.layout%layoutCount].least)
 	if !ok {
 		return
 	}
+
 	start := w.pos
-	if w.care != nil {
+	if w.diag != nil {
 		w.openArray(Field{Name: name, At: at, Len: w.pos - at, Type: CompactArray, Value: int64(n), elem: s})
-		walkCarefully(w, a, n)
-		w.leave()
-	} else if end, ok := s.skim(w.fast, start, n, w.layout); ok {
+		walkElementsWithDiagnostics(w, a, n)
+		w.leaveNested()
+	} else if end, ok := s.trySkipElements(w.fast, start, n, w.layout); ok {
 		w.pos = end
 	} else {
-		walkAll(w, new(T), n)
+		walkElements(w, new(T), n)
 	}
+
 	*a = Array[T]{raw: w.in[start:w.pos:w.pos], n: int32(n), layout: w.layout}
 }
 
@@ -161,30 +165,31 @@ func appendArray[T element](w *walker, a *Array[T]) {
 	w.out = binary.AppendUvarint(w.out, uint64(a.n)+1)
 	w.out = slices.Grow(w.out, len(a.raw))
 	for e := range a.All() {
-		walkAll(w, &e, 1)
+		walkElements(w, &e, 1)
 	}
 }
 
-// walkCarefully reads n elements, and keeps track of the current one.
-func walkCarefully[T element](w *walker, a *Array[T], n int) {
+// walkElementsWithDiagnostics reads n elements, and keeps track of the current one.
+func walkElementsWithDiagnostics[T element](w *walker, a *Array[T], n int) {
 	var e T
 	_, plain := any(&e).(*int32)
-	here := len(w.care.path) - 1
+	here := len(w.diag.path) - 1
 	for i := 0; i < n && !w.stopped; i++ {
-		w.care.path[here].index = i
+		w.diag.path[here].index = i
 		if !plain {
 			w.openField(Field{At: w.pos, Type: Struct})
 		}
-		walkAll(w, &e, 1)
+		walkElements(w, &e, 1)
 		if !plain {
 			w.closeField()
 		}
 	}
-	w.care.path[here].index = -1
+
+	w.diag.path[here].index = -1
 }
 
 // openArray starts an array. leaveNested ends it.
 func (w *walker) openArray(f Field) {
 	w.openField(f)
-	w.care.path = append(w.care.path, level{name: f.Name, index: -1})
+	w.diag.path = append(w.diag.path, pathSegment{name: f.Name, index: -1})
 }

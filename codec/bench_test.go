@@ -12,6 +12,7 @@ func ackBody(topics, partitions, batches, types int) []byte {
 	m := kmsg.NewShareAcknowledgeRequest()
 	m.Version = 2
 	m.GroupID, m.MemberID = kmsg.StringPtr("order-processors"), kmsg.StringPtr("0c1a1f52-9f5e-4c55")
+
 	for t := range topics {
 		topic := kmsg.NewShareAcknowledgeRequestTopic()
 		topic.TopicID = [16]byte{byte(t), 1, 2, 3}
@@ -28,8 +29,10 @@ func ackBody(topics, partitions, batches, types int) []byte {
 			}
 			topic.Partitions = append(topic.Partitions, part)
 		}
+
 		m.Topics = append(m.Topics, topic)
 	}
+
 	return m.AppendTo(nil)
 }
 
@@ -50,18 +53,21 @@ func BenchmarkDecodeShareAcknowledge(b *testing.B) {
 				}
 			})
 		}
+
 		run("ours", func() {
 			var m ShareAcknowledgeRequest
 			if o, _ := m.Decode(body, 0, 2); o != Exact {
 				b.Fatalf("decode outcome: got %v, want exact", o)
 			}
 		})
+
 		run("kmsg", func() {
 			m := kmsg.ShareAcknowledgeRequest{Version: 2}
 			if err := m.ReadFrom(body); err != nil {
 				b.Fatal(err)
 			}
 		})
+
 		run("ours-iterate", func() {
 			var m ShareAcknowledgeRequest
 			if o, _ := m.Decode(body, 0, 2); o != Exact {
@@ -75,6 +81,7 @@ func BenchmarkDecodeShareAcknowledge(b *testing.B) {
 				}
 			}
 		})
+
 		run("kmsg-iterate", func() {
 			m := kmsg.ShareAcknowledgeRequest{Version: 2}
 			if err := m.ReadFrom(body); err != nil {

@@ -4,6 +4,6 @@ package codec
 // the offset of the body. The outcome is about the header only.
 //
 // Deprecated: Use [Inspect], which reads the header and the body.
-func DecodeResponseHeader(frame []byte, version int8) (h ResponseHeader, body int, o Outcome, p *Problem) {
-	return ResponseHeader{Version: version}.decode(payload(frame), nil)
+func DecodeResponseHeader(frame []byte, version int8) (h ResponseHeader, body int, outcome Outcome, problem *Problem) {
+	return ResponseHeader{Version: version}.decodeWithDiagnostics(framePayload(frame), nil)
 }

@@ -1,4 +1,7 @@
-// Package codec reads and writes the frames of the Kafka protocol that concern share groups (KIP-932). These are the headers of every API, and the requests and responses ShareFetch, ShareAcknowledge, AddRaftVoter, and the proposed TxnShareAcknowledge (KIP-1289). It uses only the standard library. Start with a message such as [ShareFetchRequest], or with [Inspect] for a whole frame.
+// Package codec reads and writes the frames of the Kafka protocol that concern share groups (KIP-932). These are the
+// headers of every API, and the requests and responses ShareFetch, ShareAcknowledge, AddRaftVoter, and the proposed
+// TxnShareAcknowledge (KIP-1289). It uses only the standard library. Start with a message such as [ShareFetchRequest],
+// or with [Inspect] for a whole frame.
 //
 // # Outcomes
 //
@@ -25,16 +28,20 @@
 //
 // # Walks
 //
-// Each struct has a method walkFields, which lists its fields in the order of the protocol, with simple conditions for versions. The same method is used to read, to append and to trace: the walker decides which. Decode first makes a fast and strict walk. Only if that fails does it walk again, with diagnostics, to find the name and place of the problem. When the program starts, it learns from these methods how to skip over elements (see shape), so that nothing has to be defined twice.
+// Each struct has a method walkFields, which lists its fields in the order of the protocol, with simple conditions for
+// versions. The same method is used to read, to append and to trace: the walker decides which. Decode first makes a
+// fast and strict walk. Only if that fails does it walk again, with diagnostics, to find the name and place of the
+// problem. When the program starts, it learns from these methods how to skip over elements (see shape), so that nothing
+// has to be defined twice.
 //
 // # How to add a message
 //
 //  1. Create a file with the struct, its highest version, Decode, Append and walk. Some fields of an array's elements
 //     may exist only in some versions or messages. Each of those needs a bit of layout, because elements know nothing
 //     else about their message.
-//  2. Add the message to the constraint message, and to the switch in walkMessage. Add its elements to element, walkAll
-//     and the shapes.
-//  3. Add its key to Inspection.schema.
+//  2. Add the message to the constraint message, and to the switch in walkMessage. Add its elements to element,
+//     walkElements and the shapes.
+//  3. Add its key to Inspection.selectBodyReader.
 //  4. Add golden frames to testdata and a fuzz test with its counter method. If kmsg has the message, add a line to
 //     TestAgainstKmsg.
 package codec

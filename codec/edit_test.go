@@ -38,6 +38,7 @@ func TestStripBatches(t *testing.T) {
 		topic.Tags.Append(5, []byte("topic"))
 		topic.Partitions = rebuild(topic.Partitions, func(p *AckPartition) { p.Tags.Append(6, []byte("partition")) })
 	})
+
 	m.Tags.Append(7, []byte("message"))
 	m = mustDecode(t, m.Append(nil, 2), 2)
 
@@ -46,6 +47,7 @@ func TestStripBatches(t *testing.T) {
 	stripped.Topics = rebuild(m.Topics, func(topic *AckTopic) {
 		topic.Partitions = rebuild(topic.Partitions, func(p *AckPartition) { p.Batches = Array[AckBatch]{} })
 	})
+
 	got := mustDecode(t, stripped.Append(nil, 2), 2)
 	for topic := range got.Topics.All() {
 		wantTags(t, topic.Tags, 5, "topic")
@@ -56,6 +58,7 @@ func TestStripBatches(t *testing.T) {
 			}
 		}
 	}
+
 	wantTags(t, got.Tags, 7, "message")
 	if got.ShareSessionEpoch != 7 || string(got.GroupID) != "g" || string(got.MemberID) != "m" {
 		t.Errorf("edited request: got %+v, want epoch 7, group g and member m", got)
@@ -85,9 +88,11 @@ func TestAppendCopies(t *testing.T) {
 	body := fetch.Append(nil, 0)
 	buffer := append(slices.Clone(body), make([]byte, 100)...) // space where the next frame would be
 	before := slices.Clone(buffer)
+
 	if o, p := fetch.Decode(buffer[:len(body)], 0, 0); o != Exact {
 		t.Fatalf("Decode() = %v, %v, want exact", o, p)
 	}
+
 	fetch.Topics.Append(AckTopic{TopicID: UUID{2}})
 	if !bytes.Equal(buffer, before) || fetch.Topics.Len() != 2 {
 		t.Fatalf("the frame changed:\n%x\n%x", before, buffer)
@@ -100,12 +105,15 @@ func TestAppendCopies(t *testing.T) {
 	m = mustDecode(t, frame, 1)
 	m.Topics.Append(AckTopic{TopicID: UUID{2}})
 	m.Tags.Append(4, []byte("y"))
+
 	for topic := range m.Topics.All() {
 		topic.Partitions.Append(AckPartition{PartitionIndex: 9})
 	}
+
 	if !bytes.Equal(frame, body) {
 		t.Fatalf("the frame changed:\n%x\n%x", body, frame)
 	}
+
 	m = mustDecode(t, m.Append(nil, 1), 1)
 	if m.Topics.Len() != 2 || m.Tags.Len() != 2 {
 		t.Errorf("%d topics and %d tags, want 2 and 2", m.Topics.Len(), m.Tags.Len())
@@ -118,6 +126,7 @@ func TestElementsChangeCarrier(t *testing.T) {
 	topic := AckTopic{TopicID: UUID{1}}
 	topic.Partitions.Append(AckPartition{PartitionIndex: 4, PartitionMaxBytes: 1 << 20})
 	fetch.Topics.Append(topic)
+
 	maxBytes := func(topics Array[AckTopic]) int32 {
 		for topic := range topics.All() {
 			for p := range topic.Partitions.All() {
@@ -129,6 +138,7 @@ func TestElementsChangeCarrier(t *testing.T) {
 		}
 		return -1
 	}
+
 	var v0, v1 ShareFetchRequest
 	if o, p := v0.Decode(fetch.Append(nil, 0), 0, 0); o != Exact || maxBytes(v0.Topics) != 1<<20 {
 		t.Errorf("v0: got %v, %v and PartitionMaxBytes %d, want exact and 1 MiB", o, p, maxBytes(v0.Topics))
@@ -136,6 +146,7 @@ func TestElementsChangeCarrier(t *testing.T) {
 	if o, p := v1.Decode(v0.Append(nil, 1), 0, 1); o != Exact || maxBytes(v1.Topics) != 0 {
 		t.Errorf("v1 from v0: got %v, %v and PartitionMaxBytes %d, want exact and 0", o, p, maxBytes(v1.Topics))
 	}
+
 	ack := mustDecode(t, (&ShareAcknowledgeRequest{Topics: v0.Topics}).Append(nil, 1), 1)
 	if maxBytes(ack.Topics) != 0 {
 		t.Error("ShareAcknowledge has no PartitionMaxBytes")
@@ -145,10 +156,16 @@ func TestElementsChangeCarrier(t *testing.T) {
 // The current leader is in normal fields in a ShareAcknowledge, and in tag 0 in a TxnShareAcknowledge.
 func TestLeaderChangesCarrier(t *testing.T) {
 	topic := AckResultTopic{TopicID: UUID{1}}
-	topic.Partitions.Append(AckResult{PartitionIndex: 1, ErrorCode: 6, CurrentLeader: LeaderIDAndEpoch{LeaderID: 2, LeaderEpoch: 17}})
+	topic.Partitions.Append(AckResult{
+		PartitionIndex: 1,
+		ErrorCode:      6,
+		CurrentLeader:  LeaderIDAndEpoch{LeaderID: 2, LeaderEpoch: 17},
+	})
+
 	topic.Partitions.Append(NewAckResult(2, 121))
 	var txn TxnShareAcknowledgeResponse
 	txn.Responses.Append(topic)
+
 	leaders := func(topics Array[AckResultTopic]) (ids []int32) {
 		for topic := range topics.All() {
 			for p := range topic.Partitions.All() {
@@ -157,11 +174,13 @@ func TestLeaderChangesCarrier(t *testing.T) {
 		}
 		return ids
 	}
+
 	want := []int32{2, 17, -1, -1}
 	var back TxnShareAcknowledgeResponse
 	if o, p := back.Decode(txn.Append(nil, 0), 0, 0); o != Exact || !slices.Equal(leaders(back.Responses), want) {
 		t.Fatalf("got %v, %v and leaders %v, want exact and %v", o, p, leaders(back.Responses), want)
 	}
+
 	var ack ShareAcknowledgeResponse
 	body := (&ShareAcknowledgeResponse{Responses: back.Responses}).Append(nil, 2)
 	if o, p := ack.Decode(body, 0, 2); o != Exact || !slices.Equal(leaders(ack.Responses), want) {
@@ -175,12 +194,15 @@ func TestCreatedResults(t *testing.T) {
 	topic.Partitions.Append(NewFetchResult(3, 121))
 	var m, back ShareFetchResponse
 	m.Responses.Append(topic)
+
 	if o, p := back.Decode(m.Append(nil, 2), 0, 2); o != Exact {
 		t.Fatalf("Decode() = %v, %v, want exact", o, p)
 	}
+
 	for topic := range back.Responses.All() {
 		for r := range topic.Partitions.All() {
-			if r.PartitionIndex != 3 || r.AcknowledgeErrorCode != 121 || r.ErrorCode != 0 || r.Records == nil || len(r.Records) > 0 ||
+			if r.PartitionIndex != 3 || r.AcknowledgeErrorCode != 121 || r.ErrorCode != 0 || r.Records == nil ||
+				len(r.Records) > 0 ||
 				r.CurrentLeader.LeaderID != -1 || r.CurrentLeader.LeaderEpoch != -1 {
 				t.Errorf("result: got %+v, want partition 3 with only acknowledge code 121, empty records and no leader", r)
 			}
@@ -193,6 +215,7 @@ func TestBreak(t *testing.T) {
 	m := ackRequest(AckBatch{FirstOffset: 1}, AckBatch{FirstOffset: 2}, AckBatch{FirstOffset: 3})
 	m.Tags.Append(1, []byte("a"))
 	m.Tags.Append(2, []byte("b"))
+
 	var offsets []int64
 	for topic := range m.Topics.All() {
 		for p := range topic.Partitions.All() {
@@ -203,11 +226,13 @@ func TestBreak(t *testing.T) {
 			}
 		}
 	}
+
 	var tags []uint32
 	for tag := range m.Tags.All() {
 		tags = append(tags, tag)
 		break
 	}
+
 	if !slices.Equal(offsets, []int64{1, 2}) || !slices.Equal(tags, []uint32{1}) {
 		t.Errorf("got offsets %v and tags %v, want [1 2] and [1]", offsets, tags)
 	}
@@ -221,7 +246,8 @@ func TestRangesAreNotExpanded(t *testing.T) {
 	for topic := range m.Topics.All() {
 		for p := range topic.Partitions.All() {
 			list := slices.Collect(p.Batches.All())
-			if len(list) != 2 || list[0].LastOffset != math.MaxInt64-1 || list[1].FirstOffset != math.MinInt64 || list[1].Types == nil {
+			if len(list) != 2 || list[0].LastOffset != math.MaxInt64-1 || list[1].FirstOffset != math.MinInt64 ||
+				list[1].Types == nil {
 				t.Errorf("batches: got %+v, want both ranges as they were encoded", list)
 			}
 		}
@@ -238,6 +264,7 @@ func TestAppendRefusesOtherVersions(t *testing.T) {
 			}()
 			(&ShareFetchRequest{}).Append(nil, version)
 		}()
+
 		var m ShareFetchRequest
 		if o, p := m.Decode(nil, 0, version); o != Opaque || p != nil {
 			t.Errorf("version %d: got %v, %v, want opaque without a problem", version, o, p)

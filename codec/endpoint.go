@@ -10,18 +10,18 @@ type LeaderIDAndEpoch struct {
 // NoLeader returns a hint without a leader: -1 and -1.
 func NoLeader() LeaderIDAndEpoch { return LeaderIDAndEpoch{LeaderID: -1, LeaderEpoch: -1} }
 
-func (l *LeaderIDAndEpoch) none() bool {
+func (l *LeaderIDAndEpoch) isNoLeader() bool {
 	return l.LeaderID == -1 && l.LeaderEpoch == -1 && len(l.Tags.raw) == 0
 }
 
-func (l *LeaderIDAndEpoch) walk(w *walker) {
-	if !w.enter("CurrentLeader") {
+func (l *LeaderIDAndEpoch) walkFields(w *walker) {
+	if !w.enterStruct("CurrentLeader") {
 		return
 	}
-	w.int32("LeaderId", &l.LeaderID)
-	w.int32("LeaderEpoch", &l.LeaderEpoch)
-	w.tags(&l.Tags)
-	w.leave()
+	w.walkInt32("LeaderId", &l.LeaderID)
+	w.walkInt32("LeaderEpoch", &l.LeaderEpoch)
+	w.walkTags(&l.Tags)
+	w.leaveNested()
 }
 
 // NodeEndpoint is the address of a broker that is named in a CurrentLeader.
@@ -33,10 +33,10 @@ type NodeEndpoint struct {
 	Tags   Tags
 }
 
-func (n *NodeEndpoint) walk(w *walker) {
-	w.int32("NodeId", &n.NodeID)
-	w.str("Host", &n.Host)
-	w.int32("Port", &n.Port)
-	w.nullable("Rack", &n.Rack)
-	w.tags(&n.Tags)
+func (n *NodeEndpoint) walkFields(w *walker) {
+	w.walkInt32("NodeId", &n.NodeID)
+	w.walkString("Host", &n.Host)
+	w.walkInt32("Port", &n.Port)
+	w.walkNullableString("Rack", &n.Rack)
+	w.walkTags(&n.Tags)
 }

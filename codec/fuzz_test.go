@@ -27,42 +27,48 @@ type kmsgBody interface {
 func FuzzShareFetchRequest(f *testing.F) {
 	bodies(f)
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
-		checkBody[ShareFetchRequest](t, body, int16(version%3), kmsg.NewPtrShareFetchRequest(), (*counter).shareFetchRequest)
+		checkBody[ShareFetchRequest](t, body, int16(version%3), kmsg.NewPtrShareFetchRequest(),
+			(*counter).shareFetchRequest)
 	})
 }
 
 func FuzzShareFetchResponse(f *testing.F) {
 	bodies(f)
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
-		checkBody[ShareFetchResponse](t, body, int16(version%3), kmsg.NewPtrShareFetchResponse(), (*counter).shareFetchResponse)
+		checkBody[ShareFetchResponse](t, body, int16(version%3), kmsg.NewPtrShareFetchResponse(),
+			(*counter).shareFetchResponse)
 	})
 }
 
 func FuzzShareAcknowledgeRequest(f *testing.F) {
 	bodies(f)
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
-		checkBody[ShareAcknowledgeRequest](t, body, int16(version%3), kmsg.NewPtrShareAcknowledgeRequest(), (*counter).shareAcknowledgeRequest)
+		checkBody[ShareAcknowledgeRequest](t, body, int16(version%3), kmsg.NewPtrShareAcknowledgeRequest(),
+			(*counter).shareAcknowledgeRequest)
 	})
 }
 
 func FuzzShareAcknowledgeResponse(f *testing.F) {
 	bodies(f)
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
-		checkBody[ShareAcknowledgeResponse](t, body, int16(version%3), kmsg.NewPtrShareAcknowledgeResponse(), (*counter).shareAcknowledgeResponse)
+		checkBody[ShareAcknowledgeResponse](t, body, int16(version%3), kmsg.NewPtrShareAcknowledgeResponse(),
+			(*counter).shareAcknowledgeResponse)
 	})
 }
 
 func FuzzAddRaftVoterRequest(f *testing.F) {
 	bodies(f)
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
-		checkBody[AddRaftVoterRequest](t, body, int16(version%2), kmsg.NewPtrAddRaftVoterRequest(), (*counter).addRaftVoterRequest)
+		checkBody[AddRaftVoterRequest](t, body, int16(version%2), kmsg.NewPtrAddRaftVoterRequest(),
+			(*counter).addRaftVoterRequest)
 	})
 }
 
 func FuzzAddRaftVoterResponse(f *testing.F) {
 	bodies(f)
 	f.Fuzz(func(t *testing.T, version uint8, body []byte) {
-		checkBody[AddRaftVoterResponse](t, body, int16(version%2), kmsg.NewPtrAddRaftVoterResponse(), (*counter).addRaftVoterResponse)
+		checkBody[AddRaftVoterResponse](t, body, int16(version%2), kmsg.NewPtrAddRaftVoterResponse(),
+			(*counter).addRaftVoterResponse)
 	})
 }
 
@@ -87,20 +93,28 @@ type coder[M message] interface {
 }
 
 // checkBody checks everything that must be true for any bytes that are read as a message.
-func checkBody[M message, P coder[M]](t *testing.T, body []byte, version int16, other kmsgBody, count func(*counter, *M)) {
+func checkBody[M message, P coder[M]](
+	t *testing.T,
+	body []byte,
+	version int16,
+	other kmsgBody,
+	count func(*counter, *M),
+) {
 	const at = 100
 	var m M
 	o, p := P(&m).Decode(body, at, version)
 	tr := newTreeTracer(t)
 	tr.next = at
 	var m2 M
-	o2, p2, n := decodeCarefully(&m2, body, at, version, tr)
+
+	o2, p2, n := decodeWithDiagnostics(&m2, body, at, version, tr)
 	if o != o2 || !reflect.DeepEqual(p, p2) {
 		t.Fatalf("Decode() = %v, %v, but the diagnostic walk gives %v, %v", o, p, o2, p2)
 	}
 	if (o == Exact) != (p == nil) || p != nil && (p.At < at || p.At > at+len(body) || p.Reason == "") {
 		t.Fatalf("got %v with problem %v, want a problem inside the body unless it is exact", o, p)
 	}
+
 	c := counter{t: t, left: len(body)}
 	count(&c, &m)
 	if o == Anomalous {
@@ -109,9 +123,11 @@ func checkBody[M message, P coder[M]](t *testing.T, body []byte, version int16, 
 		}
 		return
 	}
+
 	tr.done(at + n)
 	again := P(&m).Append(nil, version)
 	checkKmsg(t, o, body, again, version, other)
+
 	if o == Exact {
 		if !bytes.Equal(again, body) {
 			t.Fatalf("an exact body encodes differently:\n   %x\n-> %x", body, again)
@@ -122,12 +138,15 @@ func checkBody[M message, P coder[M]](t *testing.T, body []byte, version int16, 
 	if bytes.Equal(again, body) {
 		t.Fatalf("a body that is tolerated for %v encodes to the same bytes", p)
 	}
+
 	tr2 := newTreeTracer(t)
 	var m3 M
-	if o, p, _ := decodeCarefully(&m3, again, 0, version, tr2); o != Exact {
+	if o, p, _ := decodeWithDiagnostics(&m3, again, 0, version, tr2); o != Exact {
 		t.Fatalf("%x\n-> %x is %v, want exact: %v", body, again, o, p)
 	}
-	wantEqual(t, "fields of the canonical form", withoutDefaults(tr2.section("fields")), withoutDefaults(tr.section("fields")))
+
+	wantEqual(t, "fields of the canonical form", withoutDefaults(tr2.section("fields")),
+		withoutDefaults(tr.section("fields")))
 }
 
 // checkKmsg compares the result with kmsg. Like brokers, kmsg accepts trailing bytes and unordered tags. It writes tags
@@ -136,6 +155,7 @@ func checkKmsg(t *testing.T, o Outcome, body, canonical []byte, version int16, o
 	if other == nil {
 		return
 	}
+
 	other.SetVersion(version)
 	if o == Tolerated && beyondInt32(body) {
 		return
@@ -162,6 +182,7 @@ func beyondInt32(body []byte) bool {
 		}
 		ahead = 0
 	}
+
 	return false
 }
 
@@ -170,6 +191,7 @@ func checkAllocs[M message, P coder[M]](t *testing.T, body []byte, version int16
 	if crc32.ChecksumIEEE(body)%8 != 0 {
 		return
 	}
+
 	c := counter{t: t}
 	var m M // it escapes here, because it is decoded through a type parameter
 	allocs := testing.AllocsPerRun(8, func() {
@@ -209,6 +231,7 @@ func withoutDefaults(v any) any {
 		}
 		return out
 	}
+
 	return v
 }
 
@@ -217,27 +240,34 @@ func FuzzRequestHeader(f *testing.F) {
 		f.Add(g.frame, int16(0))
 		f.Add(g.frame, g.Key)
 	}
+
 	f.Fuzz(func(t *testing.T, frame []byte, txnKey int16) {
 		h, body, o, p := DecodeRequestHeader(frame, txnKey)
 		if (p == nil) != (o == Exact || o == Opaque) {
 			t.Fatalf("got %v with problem %v, want a problem only if tolerated or anomalous", o, p)
 		}
+
 		checkInspection(t, frame, txnKey, o)
 		if o == Anomalous {
 			return
 		}
+
 		again := h.Append(nil)
 		if exact := bytes.Equal(again, frame[4:body]); exact != (o != Tolerated) {
-			t.Fatalf("the header is %v, want a different encoding only if tolerated:\n   %x\n-> %x", o, frame[4:body], again)
+			t.Fatalf("the header is %v, want a different encoding only if tolerated:\n   %x\n-> %x",
+				o, frame[4:body], again)
 		}
+
 		whole := append(make([]byte, 4), again...)
 		SetSize(whole)
 		h2, _, o2, p2 := DecodeRequestHeader(whole, txnKey)
 		if o2 != Exact && o2 != Opaque {
 			t.Fatalf("%x\n-> %x is %v, want exact or opaque: %v", frame, whole, o2, p2)
 		}
+
 		if h2.APIKey != h.APIKey || h2.APIVersion != h.APIVersion || h2.CorrelationID != h.CorrelationID ||
-			h2.Version != h.Version || !bytes.Equal(h2.ClientID, h.ClientID) || (h2.ClientID == nil) != (h.ClientID == nil) {
+			h2.Version != h.Version || !bytes.Equal(h2.ClientID, h.ClientID) ||
+			(h2.ClientID == nil) != (h.ClientID == nil) {
 			t.Fatalf("the header changed in a round trip: %+v\n-> %+v", h, h2)
 		}
 	})

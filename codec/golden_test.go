@@ -40,9 +40,11 @@ func goldenFrames(t testing.TB) []golden {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var file struct{ Vectors []golden }
 		d := json.NewDecoder(bytes.NewReader(text))
 		d.UseNumber()
+
 		if err := d.Decode(&file); err != nil {
 			t.Fatalf("decode %s: %v", name, err)
 		}
@@ -51,6 +53,7 @@ func goldenFrames(t testing.TB) []golden {
 		}
 		all = append(all, file.Vectors...)
 	}
+
 	for i := range all {
 		g := &all[i]
 		var err error
@@ -95,6 +98,7 @@ func TestGoldenDecodedFrames(t *testing.T) {
 		if !g.ours() {
 			continue
 		}
+
 		seen[g.Schema+" "+g.Kind+" "+g.Expect]++
 		t.Run(g.Name, func(t *testing.T) {
 			tr := newTreeTracer(t)
@@ -102,9 +106,12 @@ func TestGoldenDecodedFrames(t *testing.T) {
 			if want := g.outcome(t); i.Outcome != want {
 				t.Fatalf("outcome %v, want %v: %v", i.Outcome, want, i.Problem)
 			}
-			if unread := i.Outcome == Anomalous && i.Problem.Field == "Size"; !unread && (i.API != g.API || i.APIKey != g.Key || i.APIVersion != g.Version) {
-				t.Errorf("got %s, key %d, version %d, want %s, %d, %d", i.API, i.APIKey, i.APIVersion, g.API, g.Key, g.Version)
+			if unread := i.Outcome == Anomalous && i.Problem.Field == "Size"; !unread &&
+				(i.API != g.API || i.APIKey != g.Key || i.APIVersion != g.Version) {
+				t.Errorf("got %s, key %d, version %d, want %s, %d, %d",
+					i.API, i.APIKey, i.APIVersion, g.API, g.Key, g.Version)
 			}
+
 			checkProblem(t, &g, i)
 			if got := hex.EncodeToString(i.Trailing); got != g.Trailing {
 				t.Errorf("trailing %q, want %q", got, g.Trailing)
@@ -112,15 +119,18 @@ func TestGoldenDecodedFrames(t *testing.T) {
 			if i.Outcome == Anomalous {
 				return
 			}
+
 			tr.done(len(g.frame) - len(i.Trailing))
 			if i.Header.Version != g.HeaderVersion {
 				t.Errorf("header version %d, want %d", i.Header.Version, g.HeaderVersion)
 			}
+
 			wantEqual(t, "header", tr.section("header"), any(g.Header))
 			wantEqual(t, "fields", tr.section("fields"), any(g.Fields))
 			checkRoundTrip(t, &g, i)
 		})
 	}
+
 	for _, schema := range []string{"ShareFetch", "ShareAcknowledge", "AddRaftVoter", "TxnShareAcknowledge"} {
 		for _, kind := range []string{"request", "response"} {
 			if seen[schema+" "+kind+" ok"] == 0 {
@@ -128,6 +138,7 @@ func TestGoldenDecodedFrames(t *testing.T) {
 			}
 		}
 	}
+
 	if seen["ShareAcknowledge request tolerated"] == 0 || seen["ShareAcknowledge request reject"] == 0 {
 		t.Error("no tolerated or no rejected frame among the golden frames")
 	}
@@ -141,10 +152,12 @@ func checkProblem(t *testing.T, g *golden, i Inspection) {
 		}
 		return
 	}
+
 	p := i.Problem
 	if p == nil {
 		t.Fatal("got no problem for a frame that is not exact")
 	}
+
 	want := strings.Replace(g.Reason, "left after body", "left after the body", 1)
 	if !strings.Contains(p.Reason, want) {
 		t.Errorf("reason %q, want %q in it", p.Reason, want)
@@ -165,10 +178,16 @@ func checkRoundTrip(t *testing.T, g *golden, i Inspection) {
 	if i.Outcome == Tolerated && bytes.Equal(again, body) {
 		t.Error("a tolerated body came out as it was")
 	}
+
 	header := i.Header.Append(nil)
 	if g.Kind == "response" {
-		header = (&ResponseHeader{CorrelationID: i.Header.CorrelationID, Tags: i.Header.Tags, Version: i.Header.Version}).Append(nil)
+		header = (&ResponseHeader{
+			CorrelationID: i.Header.CorrelationID,
+			Tags:          i.Header.Tags,
+			Version:       i.Header.Version,
+		}).Append(nil)
 	}
+
 	if want := g.frame[4:i.Body]; !bytes.Equal(header, want) {
 		t.Errorf("header again:\n got %x\nwant %x", header, want)
 	}
@@ -180,6 +199,7 @@ func reencode(t *testing.T, what string, body []byte, version int16) []byte {
 		Decode([]byte, int, int16) (Outcome, *Problem)
 		Append([]byte, int16) []byte
 	}
+
 	m, ok := map[string]coder{
 		"ShareFetch request":           &ShareFetchRequest{},
 		"ShareFetch response":          &ShareFetchResponse{},
@@ -193,6 +213,7 @@ func reencode(t *testing.T, what string, body []byte, version int16) []byte {
 	if !ok {
 		t.Fatal("no message for", what)
 	}
+
 	if o, p := m.Decode(body, 0, version); o > Tolerated {
 		t.Fatalf("Decode() = %v, %v, want exact or tolerated", o, p)
 	}
@@ -206,6 +227,7 @@ func TestGoldenOtherFrames(t *testing.T) {
 		if g.ours() || g.Schema == "TxnShareAcknowledge-genA" {
 			continue
 		}
+
 		others++
 		t.Run(g.Name, func(t *testing.T) {
 			tr := newTreeTracer(t)
@@ -216,12 +238,14 @@ func TestGoldenOtherFrames(t *testing.T) {
 			if i.API != g.API || i.Header.Version != g.HeaderVersion {
 				t.Errorf("%s, header version %d, want %s and %d", i.API, i.Header.Version, g.API, g.HeaderVersion)
 			}
+
 			tr.done(i.Body)
 			if g.Header != nil {
 				wantEqual(t, "header", tr.section("header"), any(g.Header))
 			}
 		})
 	}
+
 	if others < 40 {
 		t.Fatalf("frames of other APIs: got %d, want at least 40", others)
 	}

@@ -24,6 +24,7 @@ func TestRequestHeadersAgainstKmsg(t *testing.T) {
 			headers++
 		}
 	}
+
 	if headers < 300 {
 		t.Errorf("checked headers: got %d, want at least 300", headers)
 	}
@@ -34,7 +35,8 @@ func checkRequestHeader(t *testing.T, frame []byte, req kmsg.Request, client str
 	h, body, o, p := DecodeRequestHeader(frame, 0)
 	name := Name(req.Key())
 	if o != Exact || h.APIKey != req.Key() || h.APIVersion != req.GetVersion() || h.CorrelationID != -7 {
-		t.Fatalf("%s v%d: got %v, %v, %+v, want an exact header with correlation id -7", name, req.GetVersion(), o, p, h)
+		t.Fatalf("%s v%d: got %v, %v, %+v, want an exact header with correlation id -7",
+			name, req.GetVersion(), o, p, h)
 	}
 	if (h.ClientID == nil) != (client == "") || string(h.ClientID) != client {
 		t.Errorf("%s v%d: got client id %q, want %q", name, req.GetVersion(), h.ClientID, client)
@@ -42,6 +44,7 @@ func checkRequestHeader(t *testing.T, frame []byte, req kmsg.Request, client str
 	if want := req.AppendTo(nil); !bytes.Equal(frame[body:], want) {
 		t.Errorf("%s v%d: body at %d is %x, want %x", name, req.GetVersion(), body, frame[body:], want)
 	}
+
 	if again := h.Append(nil); !bytes.Equal(again, frame[4:body]) {
 		t.Errorf("%s v%d: header again %x, want %x", name, req.GetVersion(), again, frame[4:body])
 	}

@@ -38,46 +38,50 @@ type Inspection struct {
 	Problem    *Problem
 }
 
-// Inspect decodes a whole frame, including its size prefix. It reports every field to tr, which may be nil. If the frame is bad, it stops at the first byte that cannot be read. The first fields are an int32 "Size" and the structs "header" and "fields". Inspect is slow, because it always makes a walk with diagnostics. A proxy should use the Decode functions.
-func Inspect(frame []byte, q Query, tr Tracer) Inspection {
-	i := Inspection{Kind: q.Kind, APIKey: q.APIKey, APIVersion: q.APIVersion, Header: RequestHeader{Version: -1}}
-	bad := checkSize(frame, tr)
+// Inspect decodes a whole frame, including its size prefix. It reports every field to tr, which may be nil. If the
+// frame is bad, it stops at the first byte that cannot be read. The first fields are an int32 "Size" and the structs
+// "header" and "fields". Inspect is slow, because it always makes a walk with diagnostics. A proxy should use the
+// Decode functions.
+func Inspect(frame []byte, q Query, tracer Tracer) Inspection {
+	result := Inspection{Kind: q.Kind, APIKey: q.APIKey, APIVersion: q.APIVersion, Header: RequestHeader{Version: -1}}
+	sizeProblem := checkSizePrefix(frame, tracer)
 	if len(frame) < 4 {
-		i.Outcome = Anomalous
-		i.Problem = bad
-		return i
+		result.Outcome = Anomalous
+		result.Problem = sizeProblem
+		return result
 	}
-	i.inspectHeader(payload(frame), q, tr)
-	if i.Outcome != Anomalous {
-		i.inspectBody(payload(frame)[i.Body-4:], q, tr)
+
+	result.inspectHeader(framePayload(frame), q, tracer)
+	if result.Outcome != Anomalous {
+		result.inspectBody(framePayload(frame)[result.Body-4:], q, tracer)
 	}
-	if bad != nil {
-		i.Outcome = Anomalous
-		i.Problem = bad
-		i.Trailing = nil
+	if sizeProblem != nil {
+		result.Outcome = Anomalous
+		result.Problem = sizeProblem
+		result.Trailing = nil
 	}
-	return i
+	return result
 }
 
-// checkSize returns what is wrong with the size prefix. Inspect reads the rest of the frame even then.
-func checkSize(frame []byte, tr Tracer) *Problem {
+// checkSizePrefix returns what is wrong with the size prefix. Inspect reads the rest of the frame even then.
+func checkSizePrefix(frame []byte, tracer Tracer) *Problem {
 	var size int32
-	w := walker{in: frame, care: &care{tracer: tr}}
-	w.int32("Size", &size)
+	w := walker{in: frame, diag: &diagnostics{tracer: tracer}}
+	w.walkInt32("Size", &size)
 	switch left := len(frame) - 4; {
 	case w.stopped:
 	case size < 0:
-		w.fail("Size", 0, "size prefix mismatch: negative, %d", int(size))
+		w.failAsAnomalous("Size", 0, "size prefix mismatch: negative, %d", int(size))
 	case int(size) != left:
-		w.fail("Size", 0, "size prefix mismatch: %d, with %d bytes behind it", int(size), left)
+		w.failAsAnomalous("Size", 0, "size prefix mismatch: %d, with %d bytes behind it", int(size), left)
 	}
-	return w.care.problem
+	return w.diag.problem
 }
 
-func (i *Inspection) inspectHeader(payload []byte, q Query, tr Tracer) {
+func (i *Inspection) inspectHeader(payload []byte, q Query, tracer Tracer) {
 	if q.Kind == Request {
 		i.Header.Version = requestHeaderVersion(payload, q.TxnKey)
-		i.Header, i.Body, i.Outcome, i.Problem = i.Header.decodeCarefully(payload, tr)
+		i.Header, i.Body, i.Outcome, i.Problem = i.Header.decodeWithDiagnostics(payload, tracer)
 		i.APIKey = i.Header.APIKey
 		i.APIVersion = i.Header.APIVersion
 	} else {
@@ -87,11 +91,17 @@ func (i *Inspection) inspectHeader(payload []byte, q Query, tr Tracer) {
 		} else if q.TxnKey > 0 && q.APIKey == q.TxnKey {
 			h.Version = 1
 		}
-		h, i.Body, i.Outcome, i.Problem = h.decode(payload, tr)
+
+		h, i.Body, i.Outcome, i.Problem = h.decodeWithDiagnostics(payload, tracer)
 		i.Header = RequestHeader{
-			APIKey: q.APIKey, APIVersion: q.APIVersion, CorrelationID: h.CorrelationID, Tags: h.Tags, Version: h.Version,
+			APIKey:        q.APIKey,
+			APIVersion:    q.APIVersion,
+			CorrelationID: h.CorrelationID,
+			Tags:          h.Tags,
+			Version:       h.Version,
 		}
 	}
+
 	i.API = Name(i.APIKey)
 	if i.Outcome == Anomalous {
 		i.Body = 0
@@ -99,57 +109,61 @@ func (i *Inspection) inspectHeader(payload []byte, q Query, tr Tracer) {
 }
 
 // inspectBody reads the body after its header was read.
-func (i *Inspection) inspectBody(body []byte, q Query, tr Tracer) {
-	read := i.schema(body, q)
+func (i *Inspection) inspectBody(body []byte, q Query, tracer Tracer) {
+	read := i.selectBodyReader(body, q)
 	if read == nil {
 		i.Outcome = Opaque
 		i.Problem = nil
 		return
 	}
-	o, p, n := read(body, i.Body, i.APIVersion, tr)
-	if o > i.Outcome {
-		i.Outcome = o
+
+	outcome, problem, n := read(body, i.Body, i.APIVersion, tracer)
+	if outcome > i.Outcome {
+		i.Outcome = outcome
 	}
-	if i.Problem == nil || o == Anomalous {
-		i.Problem = p
+	if i.Problem == nil || outcome == Anomalous {
+		i.Problem = problem
 	}
-	if o != Anomalous && n < len(body) {
+	if outcome != Anomalous && n < len(body) {
 		i.Trailing = body[n:]
 	}
 }
 
-// reader reads the body of one message with a diagnostic walk.
-type reader func(body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int)
+// bodyReader reads the body of one message with a diagnostic walk.
+type bodyReader func(body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int)
 
-func readerOf[M message](body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int) {
-	return decodeCarefully(new(M), body, at, version, tr)
+func readBodyAs[M message](body []byte, bodyOffset int, version int16, tracer Tracer) (Outcome, *Problem, int) {
+	return decodeWithDiagnostics(new(M), body, bodyOffset, version, tracer)
 }
 
-// schema returns the reader for the body, or nil if this package does not decode the key and version. It may change the
-// name of the API.
-func (i *Inspection) schema(body []byte, q Query) reader {
+// selectBodyReader returns the reader for the body, or nil if this package does not decode the key and version. It may
+// change the name of the API.
+func (i *Inspection) selectBodyReader(body []byte, q Query) bodyReader {
 	response := i.Kind == Response
 	version := i.APIVersion
-	pick := func(highest int16, forRequest, forResponse reader) reader {
+	pick := func(maxVersion int16, forRequest, forResponse bodyReader) bodyReader {
 		switch {
-		case version < 0 || version > highest:
+		case version < 0 || version > maxVersion:
 			return nil
 		case response:
 			return forResponse
 		}
 		return forRequest
 	}
+
 	switch {
 	case i.APIKey == KeyShareFetch:
-		return pick(maxShareFetch, readerOf[ShareFetchRequest], readerOf[ShareFetchResponse])
+		return pick(maxShareFetch, readBodyAs[ShareFetchRequest], readBodyAs[ShareFetchResponse])
 	case i.APIKey == KeyShareAcknowledge:
-		return pick(maxShareAcknowledge, readerOf[ShareAcknowledgeRequest], readerOf[ShareAcknowledgeResponse])
+		return pick(maxShareAcknowledge, readBodyAs[ShareAcknowledgeRequest], readBodyAs[ShareAcknowledgeResponse])
 	case q.TxnKey > 0 && i.APIKey == q.TxnKey && !i.isAddRaftVoter(body):
 		i.API = nameTxnShareAcknowledge
-		return pick(maxTxnShareAcknowledge, readerOf[TxnShareAcknowledgeRequest], readerOf[TxnShareAcknowledgeResponse])
+		return pick(maxTxnShareAcknowledge, readBodyAs[TxnShareAcknowledgeRequest],
+			readBodyAs[TxnShareAcknowledgeResponse])
 	case i.APIKey == KeyAddRaftVoter:
-		return pick(maxAddRaftVoter, readerOf[AddRaftVoterRequest], readerOf[AddRaftVoterResponse])
+		return pick(maxAddRaftVoter, readBodyAs[AddRaftVoterRequest], readBodyAs[AddRaftVoterResponse])
 	}
+
 	return nil
 }
 
@@ -162,12 +176,13 @@ func (i *Inspection) isAddRaftVoter(body []byte) bool {
 		return i.APIKey == KeyAddRaftVoter
 	}
 	if i.Kind == Request {
-		o, _ := new(AddRaftVoterRequest).Decode(body, 0, i.APIVersion)
-		return o == Exact
+		outcome, _ := new(AddRaftVoterRequest).Decode(body, 0, i.APIVersion)
+		return outcome == Exact
 	}
-	if o, _ := new(TxnShareAcknowledgeResponse).Decode(body, 0, i.APIVersion); o == Exact {
+	if outcome, _ := new(TxnShareAcknowledgeResponse).Decode(body, 0, i.APIVersion); outcome == Exact {
 		return false
 	}
-	o, _ := new(AddRaftVoterResponse).Decode(body, 0, i.APIVersion)
-	return o == Exact
+
+	outcome, _ := new(AddRaftVoterResponse).Decode(body, 0, i.APIVersion)
+	return outcome == Exact
 }

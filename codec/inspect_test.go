@@ -30,35 +30,46 @@ func TestInspectSharedKey(t *testing.T) {
 	raftV1[len(raftV1)-2] = 2 // AckWhenCommitted
 	topics := TxnShareAcknowledgeResponse{}
 	topics.Responses.Append(AckResultTopic{})
+
 	for name, c := range map[string]struct {
 		frame   []byte
 		query   Query
 		api     string
 		outcome Outcome
 	}{
-		"80 is AddRaftVoter":                 {raftFrame, Query{}, "AddRaftVoter", Exact},
-		"80 armed is AddRaftVoter still":     {raftFrame, Query{TxnKey: 80}, "AddRaftVoter", Exact},
-		"80 with other meaning":              {requestFrame(80, 0, txn.Append(nil, 0)), Query{TxnKey: 80}, "TxnShareAcknowledge", Exact},
-		"80 with other meaning, not armed":   {requestFrame(80, 0, txn.Append(nil, 0)), Query{}, "AddRaftVoter", Anomalous},
-		"80 v1, which only AddRaftVoter has": {requestFrame(80, 1, raftV1), Query{TxnKey: 80}, "AddRaftVoter", Tolerated},
-		"80 armed, neither":                  {requestFrame(80, 0, []byte{1, 2}), Query{TxnKey: 80}, "TxnShareAcknowledge", Anomalous},
-		"80 v2":                              {requestFrame(80, 2, nil), Query{TxnKey: 80}, "AddRaftVoter", Opaque},
-		"95 armed":                           {requestFrame(95, 0, txn.Append(nil, 0)), Query{TxnKey: 95}, "TxnShareAcknowledge", Exact},
-		"95 armed, v1":                       {requestFrame(95, 1, nil), Query{TxnKey: 95}, "TxnShareAcknowledge", Opaque},
-		"95 not armed":                       {requestFrame(95, 0, txn.Append(nil, 0)), Query{}, "", Opaque},
-		"93 not armed":                       {requestFrame(93, 0, txn.Append(nil, 0)), Query{}, "StreamsGroupTopologyDescriptionUpdate", Opaque},
-		"79 is never anything else":          {requestFrame(79, 2, txn.Append(nil, 0)), Query{TxnKey: 79}, "ShareAcknowledge", Anomalous},
-		"79 v3":                              {requestFrame(79, 3, nil), Query{}, "ShareAcknowledge", Opaque},
-		"0 is Produce":                       {requestFrame(0, 9, nil), Query{}, "Produce", Opaque},
+		"80 is AddRaftVoter":             {raftFrame, Query{}, "AddRaftVoter", Exact},
+		"80 armed is AddRaftVoter still": {raftFrame, Query{TxnKey: 80}, "AddRaftVoter", Exact},
+		"80 with other meaning": {requestFrame(80, 0, txn.Append(nil, 0)), Query{TxnKey: 80},
+			"TxnShareAcknowledge", Exact},
+		"80 with other meaning, not armed": {requestFrame(80, 0, txn.Append(nil, 0)), Query{},
+			"AddRaftVoter", Anomalous},
+		"80 v1, which only AddRaftVoter has": {requestFrame(80, 1, raftV1), Query{TxnKey: 80},
+			"AddRaftVoter", Tolerated},
+		"80 armed, neither": {requestFrame(80, 0, []byte{1, 2}), Query{TxnKey: 80},
+			"TxnShareAcknowledge", Anomalous},
+		"80 v2": {requestFrame(80, 2, nil), Query{TxnKey: 80}, "AddRaftVoter", Opaque},
+		"95 armed": {requestFrame(95, 0, txn.Append(nil, 0)), Query{TxnKey: 95},
+			"TxnShareAcknowledge", Exact},
+		"95 armed, v1": {requestFrame(95, 1, nil), Query{TxnKey: 95},
+			"TxnShareAcknowledge", Opaque},
+		"95 not armed": {requestFrame(95, 0, txn.Append(nil, 0)), Query{}, "", Opaque},
+		"93 not armed": {requestFrame(93, 0, txn.Append(nil, 0)), Query{},
+			"StreamsGroupTopologyDescriptionUpdate", Opaque},
+		"79 is never anything else": {requestFrame(79, 2, txn.Append(nil, 0)), Query{TxnKey: 79},
+			"ShareAcknowledge", Anomalous},
+		"79 v3":        {requestFrame(79, 3, nil), Query{}, "ShareAcknowledge", Opaque},
+		"0 is Produce": {requestFrame(0, 9, nil), Query{}, "Produce", Opaque},
 		"answer to 80": {responseFrame((&AddRaftVoterResponse{}).Append(nil, 0)),
 			Query{Kind: Response, APIKey: 80}, "AddRaftVoter", Exact},
 		"answer to 80, armed": {responseFrame((&AddRaftVoterResponse{}).Append(nil, 0)),
 			Query{Kind: Response, APIKey: 80, TxnKey: 80}, "AddRaftVoter", Exact},
 		"answer to 80 with other meaning": {responseFrame(topics.Append(nil, 0)),
 			Query{Kind: Response, APIKey: 80, TxnKey: 80}, "TxnShareAcknowledge", Exact},
-		"answer to 80 with other meaning and no topics": {responseFrame((&TxnShareAcknowledgeResponse{}).Append(nil, 0)),
+		"answer to 80 with other meaning and no topics": {responseFrame(
+			(&TxnShareAcknowledgeResponse{}).Append(nil, 0)),
 			Query{Kind: Response, APIKey: 80, TxnKey: 80}, "TxnShareAcknowledge", Exact},
-		"answer to 95": {responseFrame(topics.Append(nil, 0)), Query{Kind: Response, APIKey: 95, TxnKey: 95}, "TxnShareAcknowledge", Exact},
+		"answer to 95": {responseFrame(topics.Append(nil, 0)), Query{Kind: Response, APIKey: 95, TxnKey: 95},
+			"TxnShareAcknowledge", Exact},
 		"answer to 96": {responseFrame(nil), Query{Kind: Response, APIKey: 96}, "", Opaque},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,22 +89,26 @@ func TestInspectBadFrame(t *testing.T) {
 		frame := bytes.Clone(whole[:n])
 		SetSize(frame)
 		tr := newTreeTracer(t)
+
 		i := Inspect(frame, Query{}, tr)
 		if i.Outcome != Anomalous || i.Problem.At > n || i.Problem.Field == "" {
 			t.Fatalf("%d bytes: got %v, %v, want anomalous at a field within them", n, i.Outcome, i.Problem)
 		}
+
 		tr.done(min(tr.next, i.Problem.At))
 		fields, _ := tr.section("fields").(map[string]any)
 		if group, ok := fields["GroupId"]; ok != (n >= 17) || ok && group != "g" {
 			t.Errorf("%d bytes: got group %v, want g from 17 bytes on", n, group)
 		}
 	}
+
 	frame := bytes.Clone(whole)
 	frame[3]++
 	tr := newTreeTracer(t)
 	if i := Inspect(frame, Query{}, tr); i.Outcome != Anomalous || i.Problem.Field != "Size" {
 		t.Errorf("Inspect() = %v, %v, want anomalous at Size", i.Outcome, i.Problem)
 	}
+
 	tr.done(len(frame))
 	for n := range 4 {
 		if i := Inspect(whole[:n], Query{}, nil); i.Outcome != Anomalous || i.Problem.Field != "Size" {

@@ -106,15 +106,15 @@ const nameTxnShareAcknowledge = "TxnShareAcknowledge"
 // neverFlexible marks an API without flexible versions.
 const neverFlexible = -1
 
-// api is one row in the table of keys.
-type api struct {
+// apiInfo is one row in the table of keys.
+type apiInfo struct {
 	name     string
 	max      int16 // highest known version
 	flexible int16 // first version with compact types and tagged fields, or neverFlexible
 }
 
 // apis is indexed by key.
-var apis = [...]api{
+var apis = [...]apiInfo{
 	KeyProduce:                               {"Produce", 13, 9},
 	KeyFetch:                                 {"Fetch", 18, 12},
 	KeyListOffsets:                           {"ListOffsets", 11, 6},
@@ -231,8 +231,8 @@ func MaxVersion(key int16) int16 {
 	return apis[key].max
 }
 
-// flexible reports whether the headers of these requests have tagged fields.
-func flexible(key, version int16) bool {
+// isFlexibleVersion reports whether the headers of these requests have tagged fields.
+func isFlexibleVersion(key, version int16) bool {
 	first := apis[key].flexible
 	return first != neverFlexible && version >= first
 }
@@ -244,7 +244,7 @@ func RequestHeaderVersion(key, version int16) (int8, bool) {
 	switch {
 	case !Known(key) || version < 0:
 		return 0, false
-	case flexible(key, version):
+	case isFlexibleVersion(key, version):
 		return 2, true
 	case key == KeyControlledShutdown && version == 0:
 		return 0, true
@@ -258,7 +258,7 @@ func ResponseHeaderVersion(key, version int16) (int8, bool) {
 	switch {
 	case !Known(key) || version < 0:
 		return 0, false
-	case key != KeyApiVersions && flexible(key, version):
+	case key != KeyApiVersions && isFlexibleVersion(key, version):
 		return 1, true
 	}
 	return 0, true

@@ -17,6 +17,7 @@ func TestKeysAgainstKmsg(t *testing.T) {
 	if kmsg.MaxKey != int16(len(apis)-1) {
 		t.Errorf("the table ends at %d, kmsg at %d", len(apis)-1, kmsg.MaxKey)
 	}
+
 	for key := range int16(len(apis)) {
 		req := kmsg.RequestForKey(key)
 		if req == nil {
@@ -28,6 +29,7 @@ func TestKeysAgainstKmsg(t *testing.T) {
 		if MaxVersion(key) != req.MaxVersion() {
 			t.Errorf("%s: highest version %d, %d to kmsg", Name(key), MaxVersion(key), req.MaxVersion())
 		}
+
 		for version := range req.MaxVersion() + 1 {
 			req.SetVersion(version)
 			checkHeaderVersions(t, key, version, req.IsFlexible())
@@ -40,12 +42,14 @@ func checkHeaderVersions(t *testing.T, key, version int16, flexible bool) {
 	if flexible {
 		request, response = 2, 1
 	}
+
 	switch {
 	case key == KeyControlledShutdown && version == 0:
 		request = 0
 	case key == KeyApiVersions:
 		response = 0
 	}
+
 	if v, ok := RequestHeaderVersion(key, version); !ok || v != request {
 		t.Errorf("%s v%d: request header %d, want %d", Name(key), version, v, request)
 	}
@@ -64,9 +68,11 @@ func TestKeys(t *testing.T) {
 			t.Errorf("Name(%d) = %q, want %q", key, Name(key), name)
 		}
 	}
+
 	if KeyShareFetch != 78 || KeyShareAcknowledge != 79 || KeyAddRaftVoter != 80 || KeyUnregisterController != 94 {
 		t.Error("the constants have moved")
 	}
+
 	for _, key := range []int16{-1, 95, 32767, -32768} {
 		_, request := RequestHeaderVersion(key, 0)
 		_, response := ResponseHeaderVersion(key, 0)
@@ -74,6 +80,7 @@ func TestKeys(t *testing.T) {
 			t.Errorf("key %d is known, want it unknown", key)
 		}
 	}
+
 	if _, ok := RequestHeaderVersion(KeyShareFetch, -1); ok {
 		t.Error("a negative version has a header")
 	}
@@ -88,16 +95,19 @@ func TestImports(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files := 0
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), ".go") || strings.HasSuffix(e.Name(), "_test.go") {
 			continue
 		}
+
 		files++
 		file, err := parser.ParseFile(token.NewFileSet(), e.Name(), nil, parser.ImportsOnly)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, i := range file.Imports {
 			path, err := strconv.Unquote(i.Path.Value)
 			first, _, _ := strings.Cut(path, "/")
@@ -106,6 +116,7 @@ func TestImports(t *testing.T) {
 			}
 		}
 	}
+
 	if files < 10 {
 		t.Fatalf("checked files: got %d, want at least 10", files)
 	}
@@ -131,6 +142,7 @@ func TestTexts(t *testing.T) {
 			t.Errorf("text: got %q, want %q", got, want)
 		}
 	}
+
 	for ty := Bool; ty <= TagHeader; ty++ {
 		if ty.String() == "" {
 			t.Errorf("type %d has no name", ty)

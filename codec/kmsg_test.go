@@ -19,6 +19,7 @@ func fill(rng *rand.Rand, v reflect.Value) {
 		}
 		return
 	}
+
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -85,24 +86,37 @@ func randomInt(rng *rand.Rand) int64 {
 // element by element. kmsg reads the rebuilt message as the same one.
 func TestAgainstKmsg(t *testing.T) {
 	t.Run("ShareFetchRequest", func(t *testing.T) {
-		differ[ShareFetchRequest](t, 2, func() kmsgBody { return kmsg.NewPtrShareFetchRequest() }, rebuildShareFetchRequest)
+		differ[ShareFetchRequest](t, 2, func() kmsgBody {
+			return kmsg.NewPtrShareFetchRequest()
+		}, rebuildShareFetchRequest)
 	})
+
 	t.Run("ShareFetchResponse", func(t *testing.T) {
-		differ[ShareFetchResponse](t, 2, func() kmsgBody { return kmsg.NewPtrShareFetchResponse() }, rebuildShareFetchResponse)
+		differ[ShareFetchResponse](t, 2, func() kmsgBody {
+			return kmsg.NewPtrShareFetchResponse()
+		}, rebuildShareFetchResponse)
 	})
+
 	t.Run("ShareAcknowledgeRequest", func(t *testing.T) {
 		differ[ShareAcknowledgeRequest](t, 2, func() kmsgBody { return kmsg.NewPtrShareAcknowledgeRequest() },
 			func(m *ShareAcknowledgeRequest) { m.Topics = rebuildAckTopics(m.Topics) })
 	})
+
 	t.Run("ShareAcknowledgeResponse", func(t *testing.T) {
-		differ[ShareAcknowledgeResponse](t, 2, func() kmsgBody { return kmsg.NewPtrShareAcknowledgeResponse() }, rebuildShareAcknowledgeResponse)
+		differ[ShareAcknowledgeResponse](t, 2, func() kmsgBody {
+			return kmsg.NewPtrShareAcknowledgeResponse()
+		}, rebuildShareAcknowledgeResponse)
 	})
+
 	t.Run("AddRaftVoterRequest", func(t *testing.T) {
 		differ[AddRaftVoterRequest](t, 1, func() kmsgBody { return kmsg.NewPtrAddRaftVoterRequest() },
 			func(m *AddRaftVoterRequest) { m.Listeners = rebuild(m.Listeners, nil) })
 	})
+
 	t.Run("AddRaftVoterResponse", func(t *testing.T) {
-		differ[AddRaftVoterResponse](t, 1, func() kmsgBody { return kmsg.NewPtrAddRaftVoterResponse() }, func(*AddRaftVoterResponse) {})
+		differ[AddRaftVoterResponse](t, 1, func() kmsgBody {
+			return kmsg.NewPtrAddRaftVoterResponse()
+		}, func(*AddRaftVoterResponse) {})
 	})
 }
 
@@ -113,6 +127,7 @@ func differ[M message, P coder[M]](t *testing.T, highest int16, newKmsg func() k
 		theirs := newKmsg()
 		fill(rng, reflect.ValueOf(theirs).Elem())
 		theirs.SetVersion(version)
+
 		body := theirs.AppendTo(nil)
 
 		var m M
@@ -122,11 +137,13 @@ func differ[M message, P coder[M]](t *testing.T, highest int16, newKmsg func() k
 		if ours := P(&m).Append(nil, version); !bytes.Equal(ours, body) {
 			t.Fatalf("v%d: the encodings differ:\nkmsg %x\nours %x", version, body, ours)
 		}
+
 		rebuild(&m)
 		ours := P(&m).Append([]byte("before"), version)[len("before"):]
 		if !bytes.Equal(ours, body) {
 			t.Fatalf("v%d: the rebuilt encoding differs:\nkmsg %x\nours %x", version, body, ours)
 		}
+
 		back := newKmsg()
 		back.SetVersion(version)
 		if err := back.ReadFrom(ours); err != nil {
@@ -170,13 +187,17 @@ func rebuildAckTopics(a Array[AckTopic]) Array[AckTopic] {
 
 func rebuildShareFetchRequest(m *ShareFetchRequest) {
 	m.Topics = rebuildAckTopics(m.Topics)
-	m.ForgottenTopicsData = rebuild(m.ForgottenTopicsData, func(f *ForgottenTopic) { f.Partitions = rebuild(f.Partitions, nil) })
+	m.ForgottenTopicsData = rebuild(m.ForgottenTopicsData, func(f *ForgottenTopic) {
+		f.Partitions = rebuild(f.Partitions, nil)
+	})
 }
 
 func rebuildShareFetchResponse(m *ShareFetchResponse) {
 	m.NodeEndpoints = rebuild(m.NodeEndpoints, nil)
 	m.Responses = rebuild(m.Responses, func(topic *FetchResultTopic) {
-		topic.Partitions = rebuild(topic.Partitions, func(p *FetchResult) { p.AcquiredRecords = rebuild(p.AcquiredRecords, nil) })
+		topic.Partitions = rebuild(topic.Partitions, func(p *FetchResult) {
+			p.AcquiredRecords = rebuild(p.AcquiredRecords, nil)
+		})
 	})
 }
 

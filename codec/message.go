@@ -6,25 +6,25 @@ type message interface {
 		AddRaftVoterResponse | TxnShareAcknowledgeRequest | TxnShareAcknowledgeResponse
 }
 
-// walkMessage is walkAll for messages.
+// walkMessage is walkElements for messages.
 func walkMessage(w *walker, m any) {
 	switch m := m.(type) {
 	case *ShareFetchRequest:
-		m.walk(w)
+		m.walkFields(w)
 	case *ShareFetchResponse:
-		m.walk(w)
+		m.walkFields(w)
 	case *ShareAcknowledgeRequest:
-		m.walk(w)
+		m.walkFields(w)
 	case *ShareAcknowledgeResponse:
-		m.walk(w)
+		m.walkFields(w)
 	case *AddRaftVoterRequest:
-		m.walk(w)
+		m.walkFields(w)
 	case *AddRaftVoterResponse:
-		m.walk(w)
+		m.walkFields(w)
 	case *TxnShareAcknowledgeRequest:
-		m.walk(w)
+		m.walkFields(w)
 	case *TxnShareAcknowledgeResponse:
-		m.walk(w)
+		m.walkFields(w)
 	default:
 		panic("codec: a message without a case in walkMessage")
 	}
@@ -34,10 +34,11 @@ func walkMessage(w *walker, m any) {
 // another package calls them. It knows that the methods do not keep m, but it does not know that about this generic
 // function.
 
-// decode reads a body that begins at bodyOffset of its frame. It first makes a fast, strict walk. If that fails, it makes a diagnostic walk to find out why. m is empty unless the outcome is Exact or Tolerated.
-func decode[M message](m *M, body []byte, at int, version, highest int16) (Outcome, *Problem) {
+// decodeMessage reads a body that begins at bodyOffset of its frame. It first makes a fast, strict walk. If that fails,
+// it makes a diagnostic walk to find out why. m is empty unless the outcome is Exact or Tolerated.
+func decodeMessage[M message](m *M, body []byte, bodyOffset int, version, maxVersion int16) (Outcome, *Problem) {
 	*m = *new(M) // needed because a walk does not touch fields that the version lacks
-	if version < 0 || version > highest {
+	if version < 0 || version > maxVersion {
 		return Opaque, nil
 	}
 	w := walker{fast: body, in: body, version: version, strict: true}
@@ -45,29 +46,36 @@ func decode[M message](m *M, body []byte, at int, version, highest int16) (Outco
 	if !w.stopped && w.pos == len(body) {
 		return Exact, nil
 	}
-	o, p, _ := decodeCarefully(m, body, at, version, nil)
-	return o, p
+	outcome, problem, _ := decodeWithDiagnostics(m, body, bodyOffset, version, nil)
+	return outcome, problem
 }
 
 // decodeWithDiagnostics decodes a body, locates its first problem, and returns how many bytes the message took.
-func decodeCarefully[M message](m *M, body []byte, at int, version int16, tr Tracer) (Outcome, *Problem, int) {
+func decodeWithDiagnostics[M message](
+	m *M,
+	body []byte,
+	bodyOffset int,
+	version int16,
+	tracer Tracer,
+) (Outcome, *Problem, int) {
 	*m = *new(M)
-	w := walker{in: body, version: version, care: &care{at: at, tracer: tr}}
+	w := walker{in: body, version: version, diag: &diagnostics{frameOffset: bodyOffset, tracer: tracer}}
 	w.openField(Field{Name: "fields", Type: Struct})
 	walkMessage(&w, m)
 	w.closeField()
+
 	if left := len(body) - w.pos; left > 0 {
-		w.tolerate("", w.pos, "bytes left after the body: %d", left)
+		w.reportTolerated("", w.pos, "bytes left after the body: %d", left)
 	}
-	if w.care.outcome == Anomalous {
+	if w.diag.outcome == Anomalous {
 		*m = *new(M)
 	}
-	return w.care.outcome, w.care.problem, w.pos
+	return w.diag.outcome, w.diag.problem, w.pos
 }
 
-// encode appends the canonical encoding of a message. It panics if the version does not exist.
-func encode[M message](m *M, dst []byte, version, highest int16) []byte {
-	if version < 0 || version > highest {
+// encodeMessage appends the canonical encoding of a message. It panics if the version does not exist.
+func encodeMessage[M message](m *M, dst []byte, version, maxVersion int16) []byte {
+	if version < 0 || version > maxVersion {
 		panic("codec: Append of a version that does not exist")
 	}
 	w := walker{appending: true, out: dst, version: version}

@@ -14,26 +14,27 @@ const (
 )
 
 // String returns the outcome's name, as in the audit log and in the output of the command decode.
-func (o Outcome) String() string {
-	if int(o) < len(outcomes) {
-		return outcomes[o]
+func (outcome Outcome) String() string {
+	if int(outcome) < len(outcomeNames) {
+		return outcomeNames[outcome]
 	}
-	return fmt.Sprintf("outcome(%d)", uint8(o))
+	return fmt.Sprintf("outcome(%d)", uint8(outcome))
 }
 
-var outcomes = [...]string{"exact", "tolerated", "anomalous", "opaque"}
+var outcomeNames = [...]string{"exact", "tolerated", "anomalous", "opaque"}
 
 // Problem says why a frame is Anomalous, or the first reason why it is Tolerated.
 type Problem struct {
 	Reason string // a short text, such as "short read: 16 bytes wanted, 3 left"
 	At     int    // offset in the frame; the size prefix is at 0 to 3
-	Field  string // path with Kafka's names, such as "Topics[0].Partitions[1].PartitionIndex"; empty if it concerns no field
+	// path with Kafka's names, such as "Topics[0].Partitions[1].PartitionIndex"; empty if it concerns no field
+	Field string
 }
 
 // Error returns the reason, the place and the field in one line.
-func (p *Problem) Error() string {
-	if p.Field == "" {
-		return fmt.Sprintf("%s at byte %d", p.Reason, p.At)
+func (problem *Problem) Error() string {
+	if problem.Field == "" {
+		return fmt.Sprintf("%s at byte %d", problem.Reason, problem.At)
 	}
-	return fmt.Sprintf("%s at byte %d (%s)", p.Reason, p.At, p.Field)
+	return fmt.Sprintf("%s at byte %d (%s)", problem.Reason, problem.At, problem.Field)
 }

@@ -14,27 +14,27 @@ type ShareAcknowledgeRequest struct {
 }
 
 // Decode reads the body of a request in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *ShareAcknowledgeRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxShareAcknowledge)
+func (r *ShareAcknowledgeRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxShareAcknowledge)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *ShareAcknowledgeRequest) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxShareAcknowledge)
+func (r *ShareAcknowledgeRequest) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxShareAcknowledge)
 }
 
-func (m *ShareAcknowledgeRequest) walk(w *walker) {
-	w.nullable("GroupId", &m.GroupID)
-	w.nullable("MemberId", &m.MemberID)
-	w.int32("ShareSessionEpoch", &m.ShareSessionEpoch)
+func (r *ShareAcknowledgeRequest) walkFields(w *walker) {
+	w.walkNullableString("GroupId", &r.GroupID)
+	w.walkNullableString("MemberId", &r.MemberID)
+	w.walkInt32("ShareSessionEpoch", &r.ShareSessionEpoch)
 	if w.version >= 2 {
-		w.bool("IsRenewAck", &m.IsRenewAck)
+		w.walkBool("IsRenewAck", &r.IsRenewAck)
 	}
-	array(w, "Topics", &m.Topics, &ackTopicShape)
-	w.tags(&m.Tags)
+	walkArray(w, "Topics", &r.Topics, &ackTopicShape)
+	w.walkTags(&r.Tags)
 }

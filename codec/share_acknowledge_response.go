@@ -12,30 +12,30 @@ type ShareAcknowledgeResponse struct {
 }
 
 // Decode reads the body of a response in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *ShareAcknowledgeResponse) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxShareAcknowledge)
+func (r *ShareAcknowledgeResponse) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxShareAcknowledge)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *ShareAcknowledgeResponse) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxShareAcknowledge)
+func (r *ShareAcknowledgeResponse) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxShareAcknowledge)
 }
 
-func (m *ShareAcknowledgeResponse) walk(w *walker) {
-	w.int32("ThrottleTimeMs", &m.ThrottleTimeMs)
-	w.int16("ErrorCode", &m.ErrorCode)
-	w.nullable("ErrorMessage", &m.ErrorMessage)
+func (r *ShareAcknowledgeResponse) walkFields(w *walker) {
+	w.walkInt32("ThrottleTimeMs", &r.ThrottleTimeMs)
+	w.walkInt16("ErrorCode", &r.ErrorCode)
+	w.walkNullableString("ErrorMessage", &r.ErrorMessage)
 	if w.version >= 2 {
-		w.int32("AcquisitionLockTimeoutMs", &m.AcquisitionLockTimeoutMs)
+		w.walkInt32("AcquisitionLockTimeoutMs", &r.AcquisitionLockTimeoutMs)
 	}
-	array(w, "Responses", &m.Responses, &ackResultTopicShape)
-	array(w, "NodeEndpoints", &m.NodeEndpoints, &nodeEndpointShape)
-	w.tags(&m.Tags)
+	walkArray(w, "Responses", &r.Responses, &ackResultTopicShape)
+	walkArray(w, "NodeEndpoints", &r.NodeEndpoints, &nodeEndpointShape)
+	w.walkTags(&r.Tags)
 }
 
 // AckResultTopic has the results for one topic. It is the same in ShareAcknowledge and TxnShareAcknowledge responses.
@@ -45,19 +45,20 @@ type AckResultTopic struct {
 	Tags       Tags
 }
 
-func (t *AckResultTopic) walk(w *walker) {
-	w.uuid("TopicId", &t.TopicID)
-	array(w, "Partitions", &t.Partitions, &ackResultShape)
-	w.tags(&t.Tags)
+func (t *AckResultTopic) walkFields(w *walker) {
+	w.walkUUID("TopicId", &t.TopicID)
+	walkArray(w, "Partitions", &t.Partitions, &ackResultShape)
+	w.walkTags(&t.Tags)
 }
 
 // AckResult is the result for the acknowledgements of one partition. The broker has accepted all of them or none.
 type AckResult struct {
 	PartitionIndex int32
 	ErrorCode      int16
-	ErrorMessage   []byte           // nil: null
-	CurrentLeader  LeaderIDAndEpoch // in TxnShareAcknowledge a tagged field, which is left out if it has its default value
-	Tags           Tags
+	ErrorMessage   []byte // nil: null
+	// in TxnShareAcknowledge a tagged field, which is left out if it has its default value
+	CurrentLeader LeaderIDAndEpoch
+	Tags          Tags
 }
 
 // NewAckResult returns a result for an answer from the proxy itself. It names no leader.
@@ -65,25 +66,25 @@ func NewAckResult(partition int32, code int16) AckResult {
 	return AckResult{PartitionIndex: partition, ErrorCode: code, CurrentLeader: NoLeader()}
 }
 
-func (r *AckResult) walk(w *walker) {
-	w.int32("PartitionIndex", &r.PartitionIndex)
-	w.int16("ErrorCode", &r.ErrorCode)
-	w.nullable("ErrorMessage", &r.ErrorMessage)
-	if w.has(leaderTagged) {
-		r.walkTags(w)
+func (r *AckResult) walkFields(w *walker) {
+	w.walkInt32("PartitionIndex", &r.PartitionIndex)
+	w.walkInt16("ErrorCode", &r.ErrorCode)
+	w.walkNullableString("ErrorMessage", &r.ErrorMessage)
+	if w.hasLayout(leaderTagged) {
+		r.walkTagsWithLeader(w)
 		return
 	}
-	r.CurrentLeader.walk(w)
-	w.tags(&r.Tags)
+	r.CurrentLeader.walkFields(w)
+	w.walkTags(&r.Tags)
 }
 
-func (r *AckResult) walkTags(w *walker) {
+func (r *AckResult) walkTagsWithLeader(w *walker) {
 	if !w.appending {
 		r.CurrentLeader = NoLeader()
 	}
-	w.tagsAnd(&r.Tags, !r.CurrentLeader.none(), func() {
+	w.walkTagsWithKnownField(&r.Tags, !r.CurrentLeader.isNoLeader(), func() {
 		at := w.pos
-		r.CurrentLeader.walk(w)
-		w.atDefault("CurrentLeader", at, r.CurrentLeader.none())
+		r.CurrentLeader.walkFields(w)
+		w.reportIfAtDefault("CurrentLeader", at, r.CurrentLeader.isNoLeader())
 	})
 }

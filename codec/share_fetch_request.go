@@ -20,40 +20,42 @@ type ShareFetchRequest struct {
 }
 
 // Decode reads the body of a request in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *ShareFetchRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxShareFetch)
+func (r *ShareFetchRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxShareFetch)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *ShareFetchRequest) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxShareFetch)
+func (r *ShareFetchRequest) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxShareFetch)
 }
 
-func (m *ShareFetchRequest) walk(w *walker) {
-	w.nullable("GroupId", &m.GroupID)
-	w.nullable("MemberId", &m.MemberID)
-	w.int32("ShareSessionEpoch", &m.ShareSessionEpoch)
-	w.int32("MaxWaitMs", &m.MaxWaitMs)
-	w.int32("MinBytes", &m.MinBytes)
-	w.int32("MaxBytes", &m.MaxBytes)
+func (r *ShareFetchRequest) walkFields(w *walker) {
+	w.walkNullableString("GroupId", &r.GroupID)
+	w.walkNullableString("MemberId", &r.MemberID)
+	w.walkInt32("ShareSessionEpoch", &r.ShareSessionEpoch)
+	w.walkInt32("MaxWaitMs", &r.MaxWaitMs)
+	w.walkInt32("MinBytes", &r.MinBytes)
+	w.walkInt32("MaxBytes", &r.MaxBytes)
+
 	if w.version >= 1 {
-		w.int32("MaxRecords", &m.MaxRecords)
-		w.int32("BatchSize", &m.BatchSize)
+		w.walkInt32("MaxRecords", &r.MaxRecords)
+		w.walkInt32("BatchSize", &r.BatchSize)
 	} else {
 		w.layout |= hasMaxBytes
 	}
 	if w.version >= 2 {
-		w.int8("ShareAcquireMode", &m.ShareAcquireMode)
-		w.bool("IsRenewAck", &m.IsRenewAck)
+		w.walkInt8("ShareAcquireMode", &r.ShareAcquireMode)
+		w.walkBool("IsRenewAck", &r.IsRenewAck)
 	}
-	array(w, "Topics", &m.Topics, &ackTopicShape)
-	array(w, "ForgottenTopicsData", &m.ForgottenTopicsData, &forgottenTopicShape)
-	w.tags(&m.Tags)
+
+	walkArray(w, "Topics", &r.Topics, &ackTopicShape)
+	walkArray(w, "ForgottenTopicsData", &r.ForgottenTopicsData, &forgottenTopicShape)
+	w.walkTags(&r.Tags)
 }
 
 // ForgottenTopic lists partitions to remove from the share session.
@@ -63,8 +65,8 @@ type ForgottenTopic struct {
 	Tags       Tags
 }
 
-func (t *ForgottenTopic) walk(w *walker) {
-	w.uuid("TopicId", &t.TopicID)
-	array(w, "Partitions", &t.Partitions, &int32Shape)
-	w.tags(&t.Tags)
+func (t *ForgottenTopic) walkFields(w *walker) {
+	w.walkUUID("TopicId", &t.TopicID)
+	walkArray(w, "Partitions", &t.Partitions, &int32Shape)
+	w.walkTags(&t.Tags)
 }

@@ -13,30 +13,30 @@ type ShareFetchResponse struct {
 }
 
 // Decode reads the body of a response in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *ShareFetchResponse) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxShareFetch)
+func (r *ShareFetchResponse) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxShareFetch)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *ShareFetchResponse) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxShareFetch)
+func (r *ShareFetchResponse) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxShareFetch)
 }
 
-func (m *ShareFetchResponse) walk(w *walker) {
-	w.int32("ThrottleTimeMs", &m.ThrottleTimeMs)
-	w.int16("ErrorCode", &m.ErrorCode)
-	w.nullable("ErrorMessage", &m.ErrorMessage)
+func (r *ShareFetchResponse) walkFields(w *walker) {
+	w.walkInt32("ThrottleTimeMs", &r.ThrottleTimeMs)
+	w.walkInt16("ErrorCode", &r.ErrorCode)
+	w.walkNullableString("ErrorMessage", &r.ErrorMessage)
 	if w.version >= 1 {
-		w.int32("AcquisitionLockTimeoutMs", &m.AcquisitionLockTimeoutMs)
+		w.walkInt32("AcquisitionLockTimeoutMs", &r.AcquisitionLockTimeoutMs)
 	}
-	array(w, "Responses", &m.Responses, &fetchResultTopicShape)
-	array(w, "NodeEndpoints", &m.NodeEndpoints, &nodeEndpointShape)
-	w.tags(&m.Tags)
+	walkArray(w, "Responses", &r.Responses, &fetchResultTopicShape)
+	walkArray(w, "NodeEndpoints", &r.NodeEndpoints, &nodeEndpointShape)
+	w.walkTags(&r.Tags)
 }
 
 // FetchResultTopic has the results for one topic.
@@ -46,10 +46,10 @@ type FetchResultTopic struct {
 	Tags       Tags
 }
 
-func (t *FetchResultTopic) walk(w *walker) {
-	w.uuid("TopicId", &t.TopicID)
-	array(w, "Partitions", &t.Partitions, &fetchResultShape)
-	w.tags(&t.Tags)
+func (t *FetchResultTopic) walkFields(w *walker) {
+	w.walkUUID("TopicId", &t.TopicID)
+	walkArray(w, "Partitions", &t.Partitions, &fetchResultShape)
+	w.walkTags(&t.Tags)
 }
 
 // FetchResult has the records of one partition, and the result of its acknowledgements.
@@ -68,19 +68,24 @@ type FetchResult struct {
 // NewFetchResult returns a result for an answer from the proxy itself. It has no records, only the result of the
 // acknowledgements.
 func NewFetchResult(partition int32, acknowledgeCode int16) FetchResult {
-	return FetchResult{PartitionIndex: partition, AcknowledgeErrorCode: acknowledgeCode, CurrentLeader: NoLeader(), Records: []byte{}}
+	return FetchResult{
+		PartitionIndex:       partition,
+		AcknowledgeErrorCode: acknowledgeCode,
+		CurrentLeader:        NoLeader(),
+		Records:              []byte{},
+	}
 }
 
-func (r *FetchResult) walk(w *walker) {
-	w.int32("PartitionIndex", &r.PartitionIndex)
-	w.int16("ErrorCode", &r.ErrorCode)
-	w.nullable("ErrorMessage", &r.ErrorMessage)
-	w.int16("AcknowledgeErrorCode", &r.AcknowledgeErrorCode)
-	w.nullable("AcknowledgeErrorMessage", &r.AcknowledgeErrorMessage)
-	r.CurrentLeader.walk(w)
-	w.records("Records", &r.Records)
-	array(w, "AcquiredRecords", &r.AcquiredRecords, &acquiredRecordShape)
-	w.tags(&r.Tags)
+func (r *FetchResult) walkFields(w *walker) {
+	w.walkInt32("PartitionIndex", &r.PartitionIndex)
+	w.walkInt16("ErrorCode", &r.ErrorCode)
+	w.walkNullableString("ErrorMessage", &r.ErrorMessage)
+	w.walkInt16("AcknowledgeErrorCode", &r.AcknowledgeErrorCode)
+	w.walkNullableString("AcknowledgeErrorMessage", &r.AcknowledgeErrorMessage)
+	r.CurrentLeader.walkFields(w)
+	w.walkNullableBytes("Records", &r.Records)
+	walkArray(w, "AcquiredRecords", &r.AcquiredRecords, &acquiredRecordShape)
+	w.walkTags(&r.Tags)
 }
 
 // AcquiredRecord is a range of offsets that are now locked for the member. FirstOffset may be greater than LastOffset.
@@ -90,9 +95,9 @@ type AcquiredRecord struct {
 	Tags                    Tags
 }
 
-func (r *AcquiredRecord) walk(w *walker) {
-	w.int64("FirstOffset", &r.FirstOffset)
-	w.int64("LastOffset", &r.LastOffset)
-	w.int16("DeliveryCount", &r.DeliveryCount)
-	w.tags(&r.Tags)
+func (r *AcquiredRecord) walkFields(w *walker) {
+	w.walkInt64("FirstOffset", &r.FirstOffset)
+	w.walkInt64("LastOffset", &r.LastOffset)
+	w.walkInt16("DeliveryCount", &r.DeliveryCount)
+	w.walkTags(&r.Tags)
 }

@@ -3,9 +3,9 @@ package codec
 // shape describes the encoding of an array's elements, for each layout. It is learnt from a walk over one element. It
 // has two uses: to refuse counts that are too large for the remaining bytes, and to skip over elements that are not
 // needed yet.
-type shape [layouts]struct {
+type shape [layoutCount]struct {
 	least int // size of the smallest element, in bytes
-	steps []step
+	steps []skipStep
 }
 
 // The shapes of all elements.
@@ -17,35 +17,35 @@ var (
 // This cannot be done in the declarations, because walks refer to shapes, and shapes are made from walks. Inner
 // elements must come first.
 func init() {
-	learn(&int32Shape, int32(0))
-	learn(&ackBatchShape, AckBatch{})
-	learn(&ackPartitionShape, AckPartition{})
-	learn(&ackTopicShape, AckTopic{})
-	learn(&forgottenTopicShape, ForgottenTopic{})
-	learn(&ackResultShape, NewAckResult(0, 0))
-	learn(&ackResultTopicShape, AckResultTopic{})
-	learn(&acquiredRecordShape, AcquiredRecord{})
-	learn(&fetchResultShape, FetchResult{})
-	learn(&fetchResultTopicShape, FetchResultTopic{})
-	learn(&nodeEndpointShape, NodeEndpoint{})
-	learn(&listenerShape, Listener{})
+	deriveShape(&int32Shape, int32(0))
+	deriveShape(&ackBatchShape, AckBatch{})
+	deriveShape(&ackPartitionShape, AckPartition{})
+	deriveShape(&ackTopicShape, AckTopic{})
+	deriveShape(&forgottenTopicShape, ForgottenTopic{})
+	deriveShape(&ackResultShape, NewAckResult(0, 0))
+	deriveShape(&ackResultTopicShape, AckResultTopic{})
+	deriveShape(&acquiredRecordShape, AcquiredRecord{})
+	deriveShape(&fetchResultShape, FetchResult{})
+	deriveShape(&fetchResultTopicShape, FetchResultTopic{})
+	deriveShape(&nodeEndpointShape, NodeEndpoint{})
+	deriveShape(&listenerShape, Listener{})
 }
 
-// learn encodes the smallest element, and observes how it is read.
-func learn[T element](s *shape, smallest T) {
+// deriveShape encodes the smallest element, and observes how it is read.
+func deriveShape[T element](s *shape, smallest T) {
 	for l := range s {
 		w := walker{appending: true, layout: layout(l)}
-		walkAll(&w, &smallest, 1)
-		var steps learner
-		r := walker{in: w.out, layout: layout(l), care: &care{tracer: &steps}}
-		walkAll(&r, new(T), 1)
+		walkElements(&w, &smallest, 1)
+		var steps stepRecorder
+		r := walker{in: w.out, layout: layout(l), diag: &diagnostics{tracer: &steps}}
+		walkElements(&r, new(T), 1)
 		s[l].least = len(w.out)
 		s[l].steps = steps
 	}
 }
 
-// step is one part to skip over.
-type step struct {
+// skipStep is one part to skip over.
+type skipStep struct {
 	kind stepKind
 	size int    // for stepFixed
 	elem *shape // for stepArray
@@ -54,100 +54,105 @@ type step struct {
 type stepKind uint8
 
 const (
-	fixed    stepKind = iota // size bytes with any content
-	boolean                  // one byte, 0 or 1
-	compact                  // a length plus one, then the bytes
-	nullable                 // the same, or 0 for null
-	elements                 // a count plus one, then the elements
-	tags                     // an empty section of tagged fields
+	stepFixed    stepKind = iota // size bytes with any content
+	stepBool                     // one byte, 0 or 1
+	stepCompact                  // a length plus one, then the bytes
+	stepNullable                 // the same, or 0 for null
+	stepArray                    // a count plus one, then the elements
+	stepTags                     // an empty section of tagged fields
 )
 
-// learner is a Tracer that converts fields to steps.
-type learner []step
+// stepRecorder is a Tracer that converts fields to steps.
+type stepRecorder []skipStep
 
 // Field adds a step, or makes the last one longer.
-func (l *learner) Field(f Field) {
-	s := *l
+func (r *stepRecorder) Field(f Field) {
+	s := *r
 	switch {
 	case f.Type == Bool:
-		s = append(s, step{kind: boolean})
+		s = append(s, skipStep{kind: stepBool})
 	case f.Type == TagSection:
-		s = append(s, step{kind: tags})
-	case f.Type.nullable():
-		s = append(s, step{kind: nullable})
+		s = append(s, skipStep{kind: stepTags})
+	case f.Type.isCompactNullable():
+		s = append(s, skipStep{kind: stepNullable})
 	case f.Type == CompactString || f.Type == CompactInt8Array:
-		s = append(s, step{kind: compact})
-	case len(s) > 0 && s[len(s)-1].kind == fixed:
+		s = append(s, skipStep{kind: stepCompact})
+	case len(s) > 0 && s[len(s)-1].kind == stepFixed:
 		s[len(s)-1].size += f.Len
 	default:
-		s = append(s, step{kind: fixed, size: f.Len})
+		s = append(s, skipStep{kind: stepFixed, size: f.Len})
 	}
-	*l = s
+
+	*r = s
 }
 
 // Open adds a step for an array. The fields of structs are reported one by one.
-func (l *learner) Open(f Field) {
+func (r *stepRecorder) Open(f Field) {
 	if f.Type == CompactArray {
-		*l = append(*l, step{kind: elements, elem: f.elem})
+		*r = append(*r, skipStep{kind: stepArray, elem: f.elem})
 	}
 }
 
 // Close does nothing.
-func (l *learner) Close(int) {}
+func (r *stepRecorder) Close(int) {}
 
-// skim skips n elements from offset pos of b, and returns where they end. It knows only the most common encodings. For anything else it returns false, and a walk is needed.
-func (s *shape) skim(b []byte, p, n int, l layout) (int, bool) {
-	steps := s[l%layouts].steps
+// trySkipElements skips n elements from offset pos of b, and returns where they end. It knows only the most common
+// encodings. For anything else it returns false, and a walk is needed.
+func (s *shape) trySkipElements(b []byte, pos, n int, l layout) (int, bool) {
+	steps := s[l%layoutCount].steps
 	for ; n > 0; n-- {
 		for i := range steps {
 			step := &steps[i]
 			switch step.kind {
-			case fixed:
-				p += step.size
+			case stepFixed:
+				pos += step.size
 				continue
-			case boolean, tags:
-				if p >= len(b) || b[p] > step.most() {
-					return p, false
+			case stepBool, stepTags:
+				if pos >= len(b) || b[pos] > step.maxPlainByte() {
+					return pos, false
 				}
-				p++
+				pos++
 				continue
 			}
-			c := 0
+
+			length := 0
 			ok := false
-			c, p, ok = plainLength(b, p)
+			length, pos, ok = readShortUvarint(b, pos)
 			if !ok {
-				return p, false
+				return pos, false
 			}
+
 			switch {
-			case step.kind == elements:
-				if c == 0 || (c-1)*step.elem[l%layouts].least > len(b)-p {
-					return p, false
+			case step.kind == stepArray:
+				if length == 0 || (length-1)*step.elem[l%layoutCount].least > len(b)-pos {
+					return pos, false
 				}
-				p, ok = step.elem.skim(b, p, c-1, l)
+				pos, ok = step.elem.trySkipElements(b, pos, length-1, l)
 				if !ok {
-					return p, false
+					return pos, false
 				}
-			case c > 0:
-				p += c - 1
-			case step.kind == compact:
-				return p, false
+			case length > 0:
+				pos += length - 1
+			case step.kind == stepCompact:
+				return pos, false
 			}
 		}
 	}
-	return p, p <= len(b)
+
+	return pos, pos <= len(b)
 }
 
 // maxPlainByte returns the highest value that the byte of a boolean, or a tag count, may have without needing a walk.
-func (s *step) most() byte {
-	if s.kind == boolean {
+func (s *skipStep) maxPlainByte() byte {
+	if s.kind == stepBool {
 		return 1
 	}
 	return 0
 }
 
-// plainLength reads a uvarint of one or two bytes. It returns false for longer ones, and for those with more bytes than
-// necessary.
-func plainLength(b []byte, p int) (v, next int, ok bool) {
+// readShortUvarint reads a uvarint of one or two bytes. It returns false for longer ones, and for those with more bytes
+// than necessary.
+func readShortUvarint(b []byte, p int) (v, next int, ok bool) {
 	switch {
 	case p >= len(b):
 		return 0, p, false

@@ -10,8 +10,8 @@ import (
 // Tags holds the unknown tagged fields of a struct, unchanged. They survive an edit. Append writes them in the order of
 // their numbers. If a number is repeated, it writes only the last one. The zero value has no fields.
 type Tags struct {
-	raw   []byte // the section without its count
-	known bool   // tag 0 is a known field of the struct, and not counted here
+	raw             []byte // the section without its count
+	hasKnownTagZero bool   // tag 0 is a known field of the struct, and not counted here
 }
 
 // Len returns the number of fields, including repeated ones. It has to read them all.
@@ -25,14 +25,14 @@ func (t Tags) Len() int {
 
 // All iterates over the number and the data of each field, in order.
 func (t Tags) All() iter.Seq2[uint32, []byte] {
-	return func(yield func(uint32, []byte) bool) { t.each(yield) }
+	return func(yield func(uint32, []byte) bool) { t.forEachField(yield) }
 }
 
-func (t Tags) each(yield func(uint32, []byte) bool) {
+func (t Tags) forEachField(yield func(uint32, []byte) bool) {
 	w := walker{fast: t.raw, in: t.raw}
 	for w.pos < len(w.in) {
-		tag, data := w.taggedField()
-		if w.stopped || !(t.known && tag == 0) && !yield(tag, data) {
+		tag, data := w.readTaggedField()
+		if w.stopped || (!(t.hasKnownTagZero && tag == 0) && !yield(tag, data)) {
 			return
 		}
 	}
@@ -40,82 +40,89 @@ func (t Tags) each(yield func(uint32, []byte) bool) {
 
 // Append adds a field. If the tags come from a decoded message, they are copied first: the frame is never changed.
 func (t *Tags) Append(tag uint32, data []byte) {
-	t.raw = appendTagged(t.raw[:len(t.raw):len(t.raw)], tag, data)
+	t.raw = appendTaggedField(t.raw[:len(t.raw):len(t.raw)], tag, data)
 }
 
-func appendTagged(out []byte, tag uint32, data []byte) []byte {
+func appendTaggedField(out []byte, tag uint32, data []byte) []byte {
 	out = binary.AppendUvarint(out, uint64(tag))
 	out = binary.AppendUvarint(out, uint64(len(data)))
 	return append(out, data...)
 }
 
-// tags walks the tagged fields of a struct that has no known ones.
-func (w *walker) tags(t *Tags) {
+// walkTags walks the tagged fields of a struct that has no known ones.
+func (w *walker) walkTags(t *Tags) {
 	if p := w.pos; p < len(w.fast) && w.fast[p] == 0 {
 		*t = Tags{}
 		w.pos = p + 1
 		return
 	}
-	w.slowTags(t)
+	w.walkTagsSlow(t)
 }
 
-func (w *walker) slowTags(t *Tags) { w.tagsAnd(t, false, nil) }
+func (w *walker) walkTagsSlow(t *Tags) { w.walkTagsWithKnownField(t, false, nil) }
 
-// tagsAnd walks the tagged fields of a struct that knows tag 0. walkField walks that one. isSet says whether to write it; it is left out if it has its default value. TxnShareAcknowledgeResponse documents which input is accepted.
-func (w *walker) tagsAnd(t *Tags, set bool, field func()) {
+// walkTagsWithKnownField walks the tagged fields of a struct that knows tag 0. walkField walks that one. isSet says
+// whether to write it; it is left out if it has its default value. TxnShareAcknowledgeResponse documents which input is
+// accepted.
+func (w *walker) walkTagsWithKnownField(t *Tags, isSet bool, walkField func()) {
 	if w.appending {
-		w.appendTags(*t, set, field)
+		w.appendTags(*t, isSet, walkField)
 		return
 	}
-	n, ok := w.tagCount()
+
+	n, ok := w.readTagCount()
 	start := w.pos
 	unknown := false
 	last := int64(-1)
 	for ; ok && n > 0; n-- {
 		at := w.pos
-		tag, data := w.taggedField()
+		tag, data := w.readTaggedField()
 		if w.stopped {
 			return
 		}
 		if int64(tag) <= last {
-			w.tolerate("_tags", at, "tags not ascending: %d after %d", int(tag), int(last))
+			w.reportTolerated("_tags", at, "tags not ascending: %d after %d", int(tag), int(last))
 		}
+
 		last = max(last, int64(tag))
-		known := field != nil && tag == 0
-		if w.tracing() {
+		known := walkField != nil && tag == 0
+		if w.isTracing() {
 			w.traceTagged(at, tag, data, known)
 		}
 		if known {
-			w.within(data, field)
+			w.readFieldWithin(data, walkField)
 		} else {
 			unknown = true
 		}
+
 		ok = !w.stopped
 	}
+
 	*t = Tags{}
 	if unknown {
-		*t = Tags{raw: w.in[start:w.pos:w.pos], known: field != nil}
+		*t = Tags{raw: w.in[start:w.pos:w.pos], hasKnownTagZero: walkField != nil}
 	}
 }
 
-func (w *walker) tagCount() (int, bool) {
+func (w *walker) readTagCount() (int, bool) {
 	at := w.pos
-	n, ok := w.uvarint("_tags")
+	n, ok := w.readUvarint("_tags")
 	if !ok {
 		return 0, false
 	}
 	if int32(n) < 0 { // brokers read it as negative; since 4.2 they refuse it
-		w.tolerate("_tags", at, "negative tag count %d read as 0", int(int32(n)))
+		w.reportTolerated("_tags", at, "negative tag count %d read as 0", int(int32(n)))
 		n = 0
 	}
 	if n > maxTags {
-		w.tolerate("_tags", at, "%d tagged fields, more than %d", int(n), maxTags)
+		w.reportTolerated("_tags", at, "%d tagged fields, more than %d", int(n), maxTags)
 	}
 	if left := len(w.in) - w.pos; int(n) > left/2 {
-		w.fail("_tags", at, "tag count over the bytes left: %d fields, %d bytes", int(n), left)
+		w.failAsAnomalous("_tags", at, "tag count over the bytes left: %d fields, %d bytes", int(n), left)
 	}
-	if w.tracing() {
-		w.care.value(Field{Name: "_tags", At: at, Type: TagSection, Value: int64(n)}, w.pos)
+
+	if w.isTracing() {
+		w.diag.traceValue(Field{Name: "_tags", At: at, Type: TagSection, Value: int64(n)}, w.pos)
 	}
 	return int(n), !w.stopped
 }
@@ -124,54 +131,58 @@ func (w *walker) tagCount() (int, bool) {
 // reports itself.
 func (w *walker) traceTagged(at int, tag uint32, data []byte, known bool) {
 	if known {
-		w.care.value(Field{Name: "_tags", At: at, Type: TagHeader, Value: int64(tag)}, w.pos-len(data))
+		w.diag.traceValue(Field{Name: "_tags", At: at, Type: TagHeader, Value: int64(tag)}, w.pos-len(data))
 	} else {
-		w.care.value(Field{Name: "_tags", At: at, Type: TaggedField, Tag: int64(tag), Value: data}, w.pos)
+		w.diag.traceValue(Field{Name: "_tags", At: at, Type: TaggedField, Tag: int64(tag), Value: data}, w.pos)
 	}
 }
 
-func (w *walker) taggedField() (tag uint32, data []byte) {
-	tag, _ = w.uvarint("_tags")
-	size, ok := w.uvarint("_tags")
+func (w *walker) readTaggedField() (tag uint32, data []byte) {
+	tag, _ = w.readUvarint("_tags")
+	size, ok := w.readUvarint("_tags")
 	if !ok {
 		return 0, nil
 	}
-	return tag, w.take("_tags", int(size))
+	return tag, w.readBytes("_tags", int(size))
 }
 
-// within calls field to read data, the bytes that were taken last. field cannot read beyond them.
-func (w *walker) within(data []byte, field func()) {
+// readFieldWithin calls field to read data, the bytes that were taken last. field cannot read beyond them.
+func (w *walker) readFieldWithin(data []byte, field func()) {
 	end := w.pos
 	in := w.in
 	fast := w.fast
 	w.pos = end - len(data)
+
 	w.in = in[:end]
 	if fast != nil {
 		w.fast = w.in
 	}
+
 	field()
 	if w.pos != end {
-		w.fail("_tags", w.pos, "tagged field of %d bytes, of which %d are left", len(data), end-w.pos)
+		w.failAsAnomalous("_tags", w.pos, "tagged field of %d bytes, of which %d are left", len(data), end-w.pos)
 	}
+
 	w.in = in
 	if !w.stopped {
 		w.fast = fast
 	}
 }
 
-// atDefault notes a known tagged field that has its default value. A writer would have left it out.
-func (w *walker) atDefault(name string, at int, is bool) {
-	if is && !w.appending && !w.stopped {
-		w.tolerate(name, at, "tagged field at its default")
+// reportIfAtDefault notes a known tagged field that has its default value. A writer would have left it out.
+func (w *walker) reportIfAtDefault(name string, at int, isDefault bool) {
+	if isDefault && !w.appending && !w.stopped {
+		w.reportTolerated(name, at, "tagged field at its default")
 	}
 }
 
 func (w *walker) appendTags(t Tags, set bool, field func()) {
-	list := t.sorted(field != nil)
+	list := t.sortedUniqueFields(field != nil)
 	n := 0
 	if set {
 		n = 1
 	}
+
 	w.out = binary.AppendUvarint(w.out, uint64(len(list)+n))
 	if set {
 		w.out = append(w.out, 0)
@@ -180,8 +191,9 @@ func (w *walker) appendTags(t Tags, set bool, field func()) {
 		size := binary.AppendUvarint(nil, uint64(len(w.out)-start))
 		w.out = slices.Insert(w.out, start, size...)
 	}
+
 	for _, f := range list {
-		w.out = appendTagged(w.out, f.tag, f.data)
+		w.out = appendTaggedField(w.out, f.tag, f.data)
 	}
 }
 
@@ -190,13 +202,13 @@ type taggedField struct {
 	data []byte
 }
 
-// sorted returns the fields in ascending order, with only the last one for each number. If known is true, it leaves out
-// number 0.
-func (t Tags) sorted(known bool) []taggedField {
+// sortedUniqueFields returns the fields in ascending order, with only the last one for each number. If known is true,
+// it leaves out number 0.
+func (t Tags) sortedUniqueFields(known bool) []taggedField {
 	var list []taggedField
 	for tag, data := range t.All() {
 		if !(known && tag == 0) {
-			list = append(list, taggedField{tag, data})
+			list = append(list, taggedField{tag: tag, data: data})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b taggedField) int { return cmp.Compare(a.tag, b.tag) })

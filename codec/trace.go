@@ -58,7 +58,7 @@ const (
 	TagHeader   // the start of a known tagged field: uvarint number, uvarint size; the field follows under its own name
 )
 
-var types = [...]struct {
+var typeInfos = [...]struct {
 	name, noun  string
 	size, limit int
 }{
@@ -82,9 +82,12 @@ var types = [...]struct {
 }
 
 // String returns the type's name, as in a hex dump.
-func (t Type) String() string { return types[t].name }
+func (t Type) String() string { return typeInfos[t].name }
 
-func (t Type) size() int      { return types[t].size }
-func (t Type) limit() int     { return types[t].limit }
-func (t Type) noun() string   { return types[t].noun }
-func (t Type) nullable() bool { return t == CompactNullableString || t == CompactNullableBytes }
+func (t Type) fixedSize() int        { return typeInfos[t].size }
+func (t Type) maxLength() int        { return typeInfos[t].limit }
+func (t Type) nounForErrors() string { return typeInfos[t].noun }
+
+func (t Type) isCompactNullable() bool {
+	return t == CompactNullableString || t == CompactNullableBytes
+}

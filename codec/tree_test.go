@@ -68,10 +68,12 @@ func plain(f Field) any {
 		case f.Type == CompactNullableBytes:
 			return hex.EncodeToString(v)
 		}
+
 		return string(v)
 	case int64:
 		return json.Number(fmt.Sprint(v))
 	}
+
 	return f.Value
 }
 
@@ -137,6 +139,7 @@ func flat(v any) any {
 		}
 		return out
 	}
+
 	return v
 }
 

@@ -16,27 +16,27 @@ type TxnShareAcknowledgeRequest struct {
 }
 
 // Decode reads the body of a request in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *TxnShareAcknowledgeRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxTxnShareAcknowledge)
+func (r *TxnShareAcknowledgeRequest) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxTxnShareAcknowledge)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *TxnShareAcknowledgeRequest) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxTxnShareAcknowledge)
+func (r *TxnShareAcknowledgeRequest) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxTxnShareAcknowledge)
 }
 
-func (m *TxnShareAcknowledgeRequest) walk(w *walker) {
-	w.nullable("TransactionalId", &m.TransactionalID)
-	w.str("GroupId", &m.GroupID)
-	w.int64("ProducerId", &m.ProducerID)
-	w.int16("ProducerEpoch", &m.ProducerEpoch)
-	w.str("MemberId", &m.MemberID)
-	w.int32("MemberEpoch", &m.MemberEpoch)
-	array(w, "Topics", &m.Topics, &ackTopicShape)
-	w.tags(&m.Tags)
+func (r *TxnShareAcknowledgeRequest) walkFields(w *walker) {
+	w.walkNullableString("TransactionalId", &r.TransactionalID)
+	w.walkString("GroupId", &r.GroupID)
+	w.walkInt64("ProducerId", &r.ProducerID)
+	w.walkInt16("ProducerEpoch", &r.ProducerEpoch)
+	w.walkString("MemberId", &r.MemberID)
+	w.walkInt32("MemberEpoch", &r.MemberEpoch)
+	walkArray(w, "Topics", &r.Topics, &ackTopicShape)
+	w.walkTags(&r.Tags)
 }

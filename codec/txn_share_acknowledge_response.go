@@ -11,31 +11,33 @@ package codec
 type TxnShareAcknowledgeResponse ShareAcknowledgeResponse
 
 // Decode reads the body of a response in the given version. at is the offset of the body in its frame; it is used only
-// for Problem.At. m is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
+// for Problem.At. r is empty unless the outcome is Exact or Tolerated. Strings, arrays and tags point into body.
 //
 //go:noinline
-func (m *TxnShareAcknowledgeResponse) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
-	return decode(m, body, at, version, maxTxnShareAcknowledge)
+func (r *TxnShareAcknowledgeResponse) Decode(body []byte, at int, version int16) (Outcome, *Problem) {
+	return decodeMessage(r, body, at, version, maxTxnShareAcknowledge)
 }
 
 // Append appends the canonical encoding of the body to dst.
 //
 //go:noinline
-func (m *TxnShareAcknowledgeResponse) Append(dst []byte, version int16) []byte {
-	return encode(m, dst, version, maxTxnShareAcknowledge)
+func (r *TxnShareAcknowledgeResponse) Append(dst []byte, version int16) []byte {
+	return encodeMessage(r, dst, version, maxTxnShareAcknowledge)
 }
 
-func (m *TxnShareAcknowledgeResponse) walk(w *walker) {
+func (r *TxnShareAcknowledgeResponse) walkFields(w *walker) {
 	w.layout |= leaderTagged
-	w.int32("ThrottleTimeMs", &m.ThrottleTimeMs)
-	w.int16("ErrorCode", &m.ErrorCode)
-	array(w, "Responses", &m.Responses, &ackResultTopicShape)
+	w.walkInt32("ThrottleTimeMs", &r.ThrottleTimeMs)
+	w.walkInt16("ErrorCode", &r.ErrorCode)
+	walkArray(w, "Responses", &r.Responses, &ackResultTopicShape)
+
 	if !w.appending {
-		m.NodeEndpoints = Array[NodeEndpoint]{}
+		r.NodeEndpoints = Array[NodeEndpoint]{}
 	}
-	w.tagsAnd(&m.Tags, m.NodeEndpoints.Len() > 0, func() {
+
+	w.walkTagsWithKnownField(&r.Tags, r.NodeEndpoints.Len() > 0, func() {
 		at := w.pos
-		array(w, "NodeEndpoints", &m.NodeEndpoints, &nodeEndpointShape)
-		w.atDefault("NodeEndpoints", at, m.NodeEndpoints.Len() == 0)
+		walkArray(w, "NodeEndpoints", &r.NodeEndpoints, &nodeEndpointShape)
+		w.reportIfAtDefault("NodeEndpoints", at, r.NodeEndpoints.Len() == 0)
 	})
 }

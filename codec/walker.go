@@ -23,7 +23,7 @@ type walker struct {
 
 	appending, strict, stopped bool
 
-	care *care // for diagnostic walks: problems, names and the tracer; otherwise nil
+	diag *diagnostics // for diagnostic walks: problems, names and the tracer; otherwise nil
 }
 
 // layout says which optional fields the elements of an array have. These fields exist only in some messages.
@@ -32,12 +32,12 @@ type layout uint8
 const (
 	hasMaxBytes  layout = 1 << iota // AckPartition has PartitionMaxBytes (ShareFetch v0)
 	leaderTagged                    // AckResult has its CurrentLeader in tag 0 (TxnShareAcknowledge)
-	layouts                         // number of layouts
+	layoutCount                     // number of layouts
 
 	builtLayout = hasMaxBytes // for arrays built with Append: has every field, in its normal place
 )
 
-func (w *walker) has(l layout) bool { return w.layout&l != 0 }
+func (w *walker) hasLayout(l layout) bool { return w.layout&l != 0 }
 
 // Limits of Kafka 4.4. Kafka 4.1 has only the last one, so input beyond the other two is Tolerated.
 const (
@@ -46,76 +46,81 @@ const (
 	maxStringLen = 32_767
 )
 
-func (w *walker) int64(name string, v *int64) {
+func (w *walker) walkInt64(name string, v *int64) {
 	if p := w.pos; p+8 <= len(w.fast) {
 		*v = int64(binary.BigEndian.Uint64(w.fast[p:]))
 		w.pos = p + 8
 		return
 	}
-	*v = w.slowInt(name, Int64, *v)
+	*v = w.walkIntSlow(name, Int64, *v)
 }
 
-func (w *walker) int32(name string, v *int32) {
+func (w *walker) walkInt32(name string, v *int32) {
 	if p := w.pos; p+4 <= len(w.fast) {
 		*v = int32(binary.BigEndian.Uint32(w.fast[p:]))
 		w.pos = p + 4
 		return
 	}
-	*v = int32(w.slowInt(name, Int32, int64(*v)))
+	*v = int32(w.walkIntSlow(name, Int32, int64(*v)))
 }
 
-func (w *walker) int16(name string, v *int16) {
+func (w *walker) walkInt16(name string, v *int16) {
 	if p := w.pos; p+2 <= len(w.fast) {
 		*v = int16(binary.BigEndian.Uint16(w.fast[p:]))
 		w.pos = p + 2
 		return
 	}
-	*v = int16(w.slowInt(name, Int16, int64(*v)))
+	*v = int16(w.walkIntSlow(name, Int16, int64(*v)))
 }
 
-func (w *walker) uint16(name string, v *uint16) { *v = uint16(w.slowInt(name, Uint16, int64(*v))) }
+func (w *walker) walkUint16(name string, v *uint16) {
+	*v = uint16(w.walkIntSlow(name, Uint16, int64(*v)))
+}
 
-func (w *walker) int8(name string, v *int8) { *v = int8(w.slowInt(name, Int8, int64(*v))) }
+func (w *walker) walkInt8(name string, v *int8) { *v = int8(w.walkIntSlow(name, Int8, int64(*v))) }
 
-// slowInt reads or appends an integer of any size. Only uint16 is unsigned.
-func (w *walker) slowInt(name string, t Type, v int64) int64 {
-	size := t.size()
+// walkIntSlow reads or appends an integer of any size. Only uint16 is unsigned.
+func (w *walker) walkIntSlow(name string, t Type, v int64) int64 {
+	size := t.fixedSize()
 	if w.appending {
 		for shift := 8 * (size - 1); shift >= 0; shift -= 8 {
 			w.out = append(w.out, byte(v>>shift))
 		}
 		return v
 	}
+
 	at := w.pos
-	b := w.take(name, size)
+	b := w.readBytes(name, size)
 	if b == nil {
 		return 0
 	}
+
 	u := uint64(0)
 	for _, c := range b {
 		u = u<<8 | uint64(c)
 	}
+
 	v = int64(u)
 	if t != Uint16 {
 		unused := 64 - 8*size
 		v = v << unused >> unused
 	}
-	if w.tracing() {
-		w.care.value(Field{Name: name, At: at, Type: t, Value: v}, w.pos)
+	if w.isTracing() {
+		w.diag.traceValue(Field{Name: name, At: at, Type: t, Value: v}, w.pos)
 	}
 	return v
 }
 
-func (w *walker) bool(name string, v *bool) {
+func (w *walker) walkBool(name string, v *bool) {
 	if p := w.pos; p < len(w.fast) && w.fast[p] <= 1 {
 		*v = w.fast[p] == 1
 		w.pos = p + 1
 		return
 	}
-	w.slowBool(name, v)
+	w.walkBoolSlow(name, v)
 }
 
-func (w *walker) slowBool(name string, v *bool) {
+func (w *walker) walkBoolSlow(name string, v *bool) {
 	if w.appending {
 		b := byte(0)
 		if *v {
@@ -124,58 +129,66 @@ func (w *walker) slowBool(name string, v *bool) {
 		w.out = append(w.out, b)
 		return
 	}
+
 	at := w.pos
-	b := w.take(name, 1)
+	b := w.readBytes(name, 1)
 	if b == nil {
 		return
 	}
+
 	*v = b[0] != 0
 	if b[0] > 1 {
-		w.tolerate(name, at, "bool byte not 0 or 1: %d", int(b[0]))
+		w.reportTolerated(name, at, "bool byte not 0 or 1: %d", int(b[0]))
 	}
-	if w.tracing() {
-		w.care.value(Field{Name: name, At: at, Type: Bool, Value: *v}, w.pos)
+	if w.isTracing() {
+		w.diag.traceValue(Field{Name: name, At: at, Type: Bool, Value: *v}, w.pos)
 	}
 }
 
-func (w *walker) uuid(name string, v *UUID) {
+func (w *walker) walkUUID(name string, v *UUID) {
 	if p := w.pos; p+16 <= len(w.fast) {
 		*v = UUID(w.fast[p : p+16])
 		w.pos = p + 16
 		return
 	}
-	w.slowUUID(name, v)
+	w.walkUUIDSlow(name, v)
 }
 
-func (w *walker) slowUUID(name string, v *UUID) {
+func (w *walker) walkUUIDSlow(name string, v *UUID) {
 	if w.appending {
 		w.out = append(w.out, v[:]...)
 		return
 	}
+
 	at := w.pos
-	b := w.take(name, 16)
+	b := w.readBytes(name, 16)
 	if b == nil {
 		return
 	}
+
 	*v = UUID(b)
-	if w.tracing() {
-		w.care.value(Field{Name: name, At: at, Type: Uuid, Value: *v}, w.pos)
+	if w.isTracing() {
+		w.diag.traceValue(Field{Name: name, At: at, Type: Uuid, Value: *v}, w.pos)
 	}
 }
 
-// str walks a compact string that must not be null. nil is written as an empty string.
-func (w *walker) str(name string, v *[]byte) { w.compact(name, CompactString, v) }
+// walkString walks a compact string that must not be null. nil is written as an empty string.
+func (w *walker) walkString(name string, v *[]byte) { w.walkCompactBytes(name, CompactString, v) }
 
-// nullable walks a compact string. nil is null.
-func (w *walker) nullable(name string, v *[]byte) { w.compact(name, CompactNullableString, v) }
+// walkNullableString walks a compact string. nil is null.
+func (w *walker) walkNullableString(name string, v *[]byte) {
+	w.walkCompactBytes(name, CompactNullableString, v)
+}
 
-// records walks compact bytes. nil is null.
-func (w *walker) records(name string, v *[]byte) { w.compact(name, CompactNullableBytes, v) }
+// walkNullableBytes walks compact bytes. nil is null.
+func (w *walker) walkNullableBytes(name string, v *[]byte) {
+	w.walkCompactBytes(name, CompactNullableBytes, v)
+}
 
-// int8s walks a compact array of int8, which is kept as bytes.
-func (w *walker) int8s(name string, v *[]byte) { w.compact(name, CompactInt8Array, v) }
+// walkInt8Array walks a compact array of int8, which is kept as bytes.
+func (w *walker) walkInt8Array(name string, v *[]byte) { w.walkCompactBytes(name, CompactInt8Array, v) }
 
-func (w *walker) compact(name string, t Type, v *[]byte) {
+func (w *walker) walkCompactBytes(name string, t Type, v *[]byte) {
 	if p := w.pos; p < len(w.fast) {
 		// In the common case, the length plus one fits in one byte.
 		if n := int(w.fast[p]); n > 0 && n < 0x80 && p+n <= len(w.fast) {
@@ -184,55 +197,58 @@ func (w *walker) compact(name string, t Type, v *[]byte) {
 			return
 		}
 	}
-	w.slowCompact(name, t, v)
+	w.walkCompactBytesSlow(name, t, v)
 }
 
-func (w *walker) slowCompact(name string, t Type, v *[]byte) {
+func (w *walker) walkCompactBytesSlow(name string, t Type, v *[]byte) {
 	if w.appending {
 		w.out = appendCompact(w.out, t, *v)
 		return
 	}
+
 	at := w.pos
-	n, ok := w.uvarint(name)
+	n, ok := w.readUvarint(name)
 	if !ok {
 		return
 	}
+
 	*v = nil
-	limit := t.limit()
+	limit := t.maxLength()
 	exceedsLimit := n > 0 && int64(n)-1 > int64(limit)
 	switch {
-	case t.nullable() && n > 1<<31: // brokers read it as a negative number, and subtract one
-		w.tolerate(name, at, "negative length %d read as null", int(int32(n))-1)
-	case n == 0 && !t.nullable():
-		w.fail(name, at, "null for a non-nullable "+t.noun())
+	case t.isCompactNullable() && n > 1<<31: // brokers read it as a negative number, and subtract one
+		w.reportTolerated(name, at, "negative length %d read as null", int(int32(n))-1)
+	case n == 0 && !t.isCompactNullable():
+		w.failAsAnomalous(name, at, "null for a non-nullable "+t.nounForErrors())
 		return
 	case exceedsLimit && (t != CompactInt8Array || n > 1<<31):
-		w.fail(name, at, t.noun()+" of %d, more than %d", int(n-1), limit)
+		w.failAsAnomalous(name, at, t.nounForErrors()+" of %d, more than %d", int(n-1), limit)
 		return
 	case n > 0:
 		if exceedsLimit {
-			w.tolerate(name, at, t.noun()+" of %d, more than %d", int(n-1), limit)
+			w.reportTolerated(name, at, t.nounForErrors()+" of %d, more than %d", int(n-1), limit)
 		}
-		*v = w.take(name, int(n-1))
+		*v = w.readBytes(name, int(n-1))
 		if *v == nil {
 			return
 		}
 	}
-	if w.tracing() {
-		w.care.value(Field{Name: name, At: at, Type: t, Value: *v}, w.pos)
+
+	if w.isTracing() {
+		w.diag.traceValue(Field{Name: name, At: at, Type: t, Value: *v}, w.pos)
 	}
 }
 
 func appendCompact(out []byte, t Type, v []byte) []byte {
-	if v == nil && t.nullable() {
+	if v == nil && t.isCompactNullable() {
 		return append(out, 0)
 	}
 	return append(binary.AppendUvarint(out, uint64(len(v))+1), v...)
 }
 
-// oldNullable walks a string with an int16 length, where -1 means null. Only the client id uses this format. Brokers
-// accept any negative length as null.
-func (w *walker) oldNullable(name string, v *[]byte) {
+// walkLegacyNullableString walks a string with an int16 length, where -1 means null. Only the client id uses this
+// format. Brokers accept any negative length as null.
+func (w *walker) walkLegacyNullableString(name string, v *[]byte) {
 	if w.appending {
 		n := len(*v)
 		if *v == nil {
@@ -241,23 +257,26 @@ func (w *walker) oldNullable(name string, v *[]byte) {
 		w.out = append(binary.BigEndian.AppendUint16(w.out, uint16(n)), *v...)
 		return
 	}
+
 	at := w.pos
-	b := w.take(name, 2)
+	b := w.readBytes(name, 2)
 	if b == nil {
 		return
 	}
+
 	*v = nil
 	n := int16(binary.BigEndian.Uint16(b))
 	switch {
 	case n < -1:
-		w.tolerate(name, at, "negative length %d read as null", int(n))
+		w.reportTolerated(name, at, "negative length %d read as null", int(n))
 	case n >= 0:
-		*v = w.take(name, int(n))
+		*v = w.readBytes(name, int(n))
 		if *v == nil {
 			return
 		}
 	}
-	if w.tracing() {
-		w.care.value(Field{Name: name, At: at, Type: NullableString, Value: *v}, w.pos)
+
+	if w.isTracing() {
+		w.diag.traceValue(Field{Name: name, At: at, Type: NullableString, Value: *v}, w.pos)
 	}
 }

@@ -1,5 +1,5 @@
-// Command audit runs the built-in policy audit as a plugin: an additional audit log. It writes to files and Kafka topics, but not to
-// standard output, because the output of a plugin goes to ackproxy's own log.
+// Command audit runs the built-in policy audit as a plugin: an additional audit log. It writes to files and Kafka
+// topics, but not to standard output, because the output of a plugin goes to ackproxy's own log.
 package main
 
 import (
@@ -11,9 +11,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-func main() { sdk.ServeObserver("audit", open) }
+func main() { sdk.ServeObserver("audit", openAuditLog) }
 
-func open(config []byte) (policy.Observer, error) {
+func openAuditLog(config []byte) (policy.Observer, error) {
 	return audit.OpenFiles(config, audit.Config{
 		AcksOnly:  true,
 		TopicName: sdk.TopicName,

@@ -17,6 +17,8 @@ func main() {
 	state := flag.String("state", "", "the `DIRECTORY` of the spool")
 	flag.Parse()
 	sdk.Serve(func(config []byte) (policy.Policy, error) {
-		return dlq.New(context.Background(), "dlq", config, dlq.Deps{StateDir: *state, Notify: func(text string) { fmt.Fprintln(os.Stderr, text) }})
+		return dlq.New(context.Background(), "dlq", config, dlq.Deps{StateDir: *state, Notify: func(text string) {
+			fmt.Fprintln(os.Stderr, text)
+		}})
 	})
 }

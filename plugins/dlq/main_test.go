@@ -21,7 +21,8 @@ func TestPolicy(t *testing.T) {
 		}
 		p, err := plugintest.Start(t, spec, config)
 		if err == nil && (!p.Decides() || !p.Observes() || !p.Traits().Records || !p.Traits().Waits) {
-			t.Errorf("got decides %v, observes %v, traits %+v, want both, with Records and Waits", p.Decides(), p.Observes(), p.Traits())
+			t.Errorf("got decides %v, observes %v, traits %+v, want both, with Records and Waits",
+				p.Decides(), p.Observes(), p.Traits())
 		}
 		return p, p, err
 	})
@@ -30,8 +31,11 @@ func TestPolicy(t *testing.T) {
 // infer needs deliveries, which a plugin does not see.
 func TestInferIsRefused(t *testing.T) {
 	spec := plugintest.Build(t, "github.com/ackproxy/ackproxy/plugins/dlq")
-	_, err := plugintest.Start(t, spec, `{"cluster": {"bootstrap": ["k:1"]}, "source": {"bootstrap": ["k:1"]}, "on_failure": ["withhold"], "infer": true}`)
-	if err == nil || !strings.Contains(err.Error(), "infer: as a plugin, the policy does not see deliveries (remove it, or use builtin: dlq instead of the plugin)") {
+	_, err := plugintest.Start(t, spec,
+		`{"cluster": {"bootstrap": ["k:1"]}, "source": {"bootstrap": ["k:1"]}, "on_failure": ["withhold"], "infer": true}`)
+	if err == nil ||
+		!strings.Contains(err.Error(),
+			"infer: as a plugin, the policy does not see deliveries (remove it, or use builtin: dlq instead of the plugin)") {
 		t.Errorf("Start() = %v, want infer refused", err)
 	}
 }

@@ -15,7 +15,8 @@ func TestPolicy(t *testing.T) {
 	policytest.Endpoints(t, func(t *testing.T, config string) (policy.EndpointPolicy, error) {
 		p, err := plugintest.Start(t, spec, config)
 		if err == nil && (!p.MapsEndpoints() || p.Decides() || p.Observes()) {
-			t.Errorf("got maps endpoints %v, decides %v, observes %v, want only the first", p.MapsEndpoints(), p.Decides(), p.Observes())
+			t.Errorf("got maps endpoints %v, decides %v, observes %v, want only the first",
+				p.MapsEndpoints(), p.Decides(), p.Observes())
 		}
 		return p, err
 	})

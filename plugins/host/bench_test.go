@@ -12,7 +12,7 @@ func BenchmarkDecisionBesideBareCall(b *testing.B) {
 	p := start(b, spec(b, "sdk", &tried{Budget: time.Minute}))
 	req := request("billing")
 	calls := map[string]func() error{
-		"bare": func() error { return p.session.Load().health(b.Context()) },
+		"bare": func() error { return p.session.Load().checkHealth(b.Context()) },
 		"decision": func() error {
 			_, err := p.Decide(b.Context(), req)
 			return err
@@ -32,6 +32,7 @@ func BenchmarkDecisionBesideBareCall(b *testing.B) {
 					times[name] = append(times[name], time.Since(startedAt))
 				}
 			}
+
 			for name, all := range times {
 				slices.Sort(all)
 				b.ReportMetric(float64(all[len(all)/2].Microseconds()), "µs/"+name)

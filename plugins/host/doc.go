@@ -16,7 +16,10 @@
 //
 // # What a plugin can do to the host
 //
-// A plugin can fail, but it cannot harm the host. Its output is limited in line length and rate. Its messages are limited in size, and its verdicts are checked. The host kills it, with its process group, if it does not start, does not respond to health checks, or ends a stream. Each call ends at its deadline. The host restarts a process that has ended, and waits longer each time. After several starts that never became healthy, it tries only every half minute.
+// A plugin can fail, but it cannot harm the host. Its output is limited in line length and rate. Its messages are
+// limited in size, and its verdicts are checked. The host kills it, with its process group, if it does not start, does
+// not respond to health checks, or ends a stream. Each call ends at its deadline. The host restarts a process that has
+// ended, and waits longer each time. After several starts that never became healthy, it tries only every half minute.
 //
 // Plugins need Unix. On Linux, they end with the host even if the host is killed. On other systems, a plugin must watch
 // its standard input, which the SDK does.

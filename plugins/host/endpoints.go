@@ -16,7 +16,7 @@ import (
 var _ policy.EndpointPolicy = (*Plugin)(nil)
 
 // MapsEndpoints reports whether the plugin decides which broker addresses clients get.
-func (p *Plugin) MapsEndpoints() bool { return p.wants.Load().maps }
+func (p *Plugin) MapsEndpoints() bool { return p.capabilities.Load().mapsEndpoints }
 
 // Endpoints asks the plugin for broker addresses. It returns when ctx ends. If ctx has no deadline, the time is the
 // plugin's budget.
@@ -24,24 +24,30 @@ func (p *Plugin) Endpoints(ctx context.Context, c *policy.Client, nodes []policy
 	if !p.MapsEndpoints() {
 		return t, nil
 	}
+
 	s := p.session.Load()
 	if s == nil {
-		return t, p.down()
+		return t, p.downError()
 	}
-	ctx, cancel := p.limit(ctx)
+
+	ctx, cancel := p.withDefaultDeadline(ctx)
 	defer cancel()
-	m := wire.FromClient(c, nodes)
-	if n := proto.Size(m) + envelope; n > s.wants.message {
+
+	m := wire.ClientToProto(c, nodes)
+	if n := proto.Size(m) + messageOverhead; n > s.capabilities.maxMessageBytes {
 		return t, fmt.Errorf("a question of %d bytes: %w", n, ErrTooLarge)
 	}
-	answer, err := s.api.Endpoints(ctx, m)
+
+	resp, err := s.api.Endpoints(ctx, m)
 	switch {
 	case ctx.Err() != nil:
 		return t, context.Cause(ctx)
-	case status.Code(err) == codes.DeadlineExceeded, status.Code(err) == codes.Canceled: // the same deadline, which the plugin noticed first
+	case status.Code(err) == codes.DeadlineExceeded, status.Code(err) == codes.Canceled:
+		// the same deadline, which the plugin noticed first
 		return t, context.DeadlineExceeded
 	case err != nil:
-		return t, errors.New(printable(fmt.Sprintf("%.1024s", status.Convert(err).Message())))
+		return t, errors.New(replaceControlChars(fmt.Sprintf("%.1024s", status.Convert(err).Message())))
 	}
-	return wire.ToTable(answer)
+
+	return wire.TableFromProto(resp)
 }

@@ -25,8 +25,10 @@ func TestDecidesAsInProcess(t *testing.T) {
 	if want := release(request("g")); err != nil || !reflect.DeepEqual(got, want) || len(want.Edits) != 1 {
 		t.Errorf("Decide() = %+v, %v, want %+v as in process", got, err, want)
 	}
-	if p.Traits() != (policy.Traits{Waits: true, Prompt: true, Budget: 70 * time.Millisecond}) || !p.Decides() || !p.Observes() || p.Name() != t.Name() {
-		t.Errorf("got traits %+v, decides %v, observes %v, want a budget of 70ms and both", p.Traits(), p.Decides(), p.Observes())
+	if p.Traits() != (policy.Traits{Waits: true, Prompt: true, Budget: 70 * time.Millisecond}) || !p.Decides() ||
+		!p.Observes() || p.Name() != t.Name() {
+		t.Errorf("got traits %+v, decides %v, observes %v, want a budget of 70ms and both",
+			p.Traits(), p.Decides(), p.Observes())
 	}
 }
 
@@ -34,6 +36,7 @@ func TestFailuresAreIndependent(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "sdk", nil))
 	pid := p.session.Load().process.ID()
+
 	var asleep sync.WaitGroup
 	for range 50 {
 		asleep.Go(func() {
@@ -42,6 +45,7 @@ func TestFailuresAreIndependent(t *testing.T) {
 			}
 		})
 	}
+
 	for order, want := range map[string]string{"fail": "no mood", "panic": "at the disco", "deadline": "deadline"} {
 		within := testkit.Patience
 		if order == "deadline" { // only this one waits for it
@@ -51,9 +55,11 @@ func TestFailuresAreIndependent(t *testing.T) {
 			t.Errorf("%s: got %v, want an error with %q", order, err, want)
 		}
 	}
+
 	if v, err := decide(p, "g", testkit.Patience); err != nil || len(v.Edits) != 1 {
 		t.Errorf("decision beside the failures: got %+v, %v, want one edit", v, err)
 	}
+
 	asleep.Wait()
 	if now := p.session.Load().process.ID(); now != pid {
 		t.Errorf("pid: got %s, want still %s", now, pid)
@@ -78,8 +84,10 @@ func TestOutcomesArriveInOrder(t *testing.T) {
 		p.Observe(o)
 		o.Release()
 	}
+
 	testkit.Eventually(t, "all observed", func() bool { return p.Stats().Observed == n })
-	if v, err := decide(p, "seen", testkit.Patience); err != nil || v.Reason != fmt.Sprintf("seen=%d dropped=0 disorder=0", n) {
+	if v, err := decide(p, "seen", testkit.Patience); err != nil ||
+		v.Reason != fmt.Sprintf("seen=%d dropped=0 disorder=0", n) {
 		t.Errorf("got %q, %v, want all outcomes seen in order", v.Reason, err)
 	}
 	if s := p.Stats(); s.Dropped != 0 || s.Queued != 0 || p.outcomes.bytes.Load() != 0 {
@@ -93,18 +101,21 @@ func TestObserverThatHangs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	o := policy.NewOutcome(policy.Acknowledgement, make([]byte, 32<<10))
 	o.Note = "block"
 	const n = 4 * maxOutcomeBytes / (32 << 10)
 	for range n {
 		p.Observe(o) // must not block
 	}
+
 	o.Release()
 	if _, err := decide(p, "g", testkit.Patience); err != nil {
 		t.Errorf("a decision meanwhile: %v", err)
 	}
 	if s := p.Stats(); s.Dropped < n/2 || p.outcomes.bytes.Load() > maxOutcomeBytes {
-		t.Errorf("got stats %+v and %d queued bytes, want at least half dropped and the limit kept", s, p.outcomes.bytes.Load())
+		t.Errorf("got stats %+v and %d queued bytes, want at least half dropped and the limit kept",
+			s, p.outcomes.bytes.Load())
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)
@@ -117,17 +128,21 @@ func TestObserverThatHangs(t *testing.T) {
 func TestObserverThatHangsShowsInStats(t *testing.T) {
 	t.Parallel()
 	s := spec(t, "sdk", nil)
-	s.healthEvery = time.Second
+	s.healthInterval = time.Second
+
 	p, err := Start(t.Context(), s, logTo(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer p.Close()
+
 	if p.Stats().HandlesNoOutcomes {
 		t.Error("a plugin that has got no outcome yet counts as failing, want it to count as healthy")
 	}
+
 	o := policy.NewOutcome(policy.Acknowledgement, nil)
 	defer o.Release()
+
 	o.Note = "block"
 	testkit.Eventually(t, "the stats to say that it handles no outcomes", func() bool {
 		p.Observe(o)
@@ -156,12 +171,14 @@ func TestCloseLetsThePluginFinish(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 100 {
 		o := policy.NewOutcome(policy.Acknowledgement, nil)
 		o.Request.CorrelationID = int32(i + 1)
 		p.Observe(o)
 		o.Release()
 	}
+
 	if err := p.Close(); err != nil {
 		t.Error(err)
 	}
@@ -174,6 +191,7 @@ func TestCloseLetsThePluginFinish(t *testing.T) {
 	if _, err := decide(p, "g", time.Second); !errors.Is(err, ErrDown) || p.Ready() == nil {
 		t.Errorf("after Close: got error %v and Ready() = %v, want ErrDown and an error", err, p.Ready())
 	}
+
 	p.Observe(&policy.Outcome{})
 	if err := p.Close(); err != nil {
 		t.Errorf("second Close: %v", err)
@@ -186,7 +204,8 @@ func TestEnvironmentIsAllowed(t *testing.T) {
 	t.Setenv("LANG", "C")
 	s := spec(t, "sdk", nil)
 	s.Env = []string{"ACKPROXY_TEST_NAMED"}
-	process := newProcess(&s, environment(s.Env), nil)
+
+	process := newProcess(&s, buildPluginEnv(s.Env), nil)
 	for _, v := range process.cmd.Env {
 		switch name, _, _ := strings.Cut(v, "="); name {
 		case "PATH", "LANG", "LC_ALL", "TZ", "TMPDIR", "ACKPROXY_TEST_NAMED":
@@ -194,6 +213,7 @@ func TestEnvironmentIsAllowed(t *testing.T) {
 			t.Errorf("the plugin gets %s, want only allowed variables", v)
 		}
 	}
+
 	v, err := decide(start(t, s), "environment", testkit.Patience)
 	if err != nil || strings.Contains(v.Reason, "hush") || !strings.Contains(v.Reason, "LANG=C") {
 		t.Errorf("environment: got %q, %v, want LANG=C and no secret", v.Reason, err)
@@ -238,11 +258,14 @@ func TestObserverOnly(t *testing.T) {
 func TestDecisionsCountInTheQueue(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
-	q := newOutcomes()
+	q := newOutcomeQueue()
 	for range 1 << 10 {
-		o := &policy.Outcome{Decision: &policy.Decision{Partitions: []policy.Decided{{Pieces: make([]policy.Piece, 60_000)}}}}
-		q.add(o)
+		o := &policy.Outcome{
+			Decision: &policy.Decision{Partitions: []policy.Decided{{Pieces: make([]policy.Piece, 60_000)}}},
+		}
+		q.enqueueOrDrop(o)
 	}
+
 	if n := len(q.queue); n == 0 || n > 64 || q.dropped.Load() == 0 {
 		t.Errorf("queued outcomes of 3 MiB: got %d, want 1 to 64 and the rest dropped", n)
 	}

@@ -8,17 +8,18 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// chatter passes the messages of go-plugin on at debug level. superviseProcess logs everything important itself.
-func chatter(log zerolog.Logger) hclog.Logger {
+// newDebugLogAdapter passes the messages of go-plugin on at debug level. superviseProcess logs everything important
+// itself.
+func newDebugLogAdapter(log zerolog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Debug})
-	l.RegisterSink(&sink{log})
+	l.RegisterSink(&debugLogSink{log})
 	return l
 }
 
-type sink struct{ log zerolog.Logger }
+type debugLogSink struct{ log zerolog.Logger }
 
 // Accept implements hclog.SinkAdapter.
-func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
+func (s *debugLogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	if level < hclog.Debug {
 		return
 	}

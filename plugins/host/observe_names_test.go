@@ -23,26 +23,34 @@ func TestOutcomesWaitForTopicNames(t *testing.T) {
 		want     string
 	}{
 		{name: "the name comes", answered: future, code: kerr.ShareSessionNotFound.Code, want: "orders"},
-		{name: "the time is over", answered: time.Now().Add(-nameWait)},
+		{name: "the time is over", answered: time.Now().Add(-topicNameTimeout)},
 		{name: "the client may not use the topic", answered: future, code: kerr.TopicAuthorizationFailed.Code},
 		{name: "the queue fills", answered: future, queued: maxOutcomes / 4},
 	} {
 		looks := 0
-		v := &observation{outcomes: newOutcomes(), wants: wants{message: 1 << 20}, batch: &policyv1.ObserveRequest{}}
+		v := &outcomeStream{
+			outcomeQueue: newOutcomeQueue(),
+			capabilities: capabilities{maxMessageBytes: 1 << 20},
+			batch:        &policyv1.ObserveRequest{},
+		}
+
 		v.topicName = func(codec.UUID) (string, bool) {
 			looks++
 			return "orders", looks >= knownAtLook
 		}
+
 		for range c.queued {
 			v.queue <- nil
 		}
+
 		partition := codec.AckPartition{}
 		partition.Batches.Append(codec.AckBatch{Types: []byte{1}})
 		topic := codec.AckTopic{TopicID: codec.UUID{1}}
 		topic.Partitions.Append(partition)
 		o := &policy.Outcome{Reply: policy.Reply{Received: c.answered, ErrorCode: c.code}}
 		o.Request.Topics.Append(topic)
-		if err := v.add(o); err != nil {
+
+		if err := v.addToBatch(o); err != nil {
 			t.Fatal(err)
 		}
 		if got := v.batch.Outcomes[0].Request.Partitions[0].Topic; got != c.want {

@@ -16,37 +16,38 @@ import (
 
 // Limits for the output of a plugin.
 const (
-	maxLine    = 4 << 10 // bytes; the rest of a longer line is dropped
-	burstLines = 100     // lines that can be logged at once
-	lineEvery  = 20 * time.Millisecond
-	gulp       = 64 << 10 // bytes to read without logging anything before the reader pauses
-	pause      = 5 * time.Millisecond
+	maxLine          = 4 << 10 // bytes; the rest of a longer line is dropped
+	burstLines       = 100     // lines that can be logged at once
+	lineInterval     = 20 * time.Millisecond
+	bytesBeforePause = 64 << 10 // bytes to read without logging anything before the reader pauses
+	readerPause      = 5 * time.Millisecond
 )
 
-// output logs the output of a plugin, line by line. If a plugin prints too much, its lines are only counted, and the
-// plugin has to wait because its pipe is full.
-type output struct {
-	log    zerolog.Logger
-	now    func() time.Time
-	sleep  func(time.Duration)
-	mu     sync.Mutex
-	line   []byte
-	cut    bool // the current line was longer than maxLine
-	budget int
-	filled time.Time // when budget was last increased
-	missed int       // number of lines that were not logged
-	read   int
-	last   string // last line with text, which often explains why the process ended
+// outputLogger logs the output of a plugin, line by line. If a plugin prints too much, its lines are only counted, and
+// the plugin has to wait because its pipe is full.
+type outputLogger struct {
+	log             zerolog.Logger
+	now             func() time.Time
+	sleep           func(time.Duration)
+	mu              sync.Mutex
+	line            []byte
+	truncated       bool // the current line was longer than maxLine
+	budget          int
+	refilledAt      time.Time // when budget was last increased
+	suppressedLines int       // number of lines that were not logged
+	bytesSincePause int
+	lastText        string // last line with text, which often explains why the process ended
 }
 
-func newOutput(log zerolog.Logger) *output {
-	return &output{log: log, now: time.Now, sleep: time.Sleep, budget: burstLines, filled: time.Now()}
+func newOutputLogger(log zerolog.Logger) *outputLogger {
+	return &outputLogger{log: log, now: time.Now, sleep: time.Sleep, budget: burstLines, refilledAt: time.Now()}
 }
 
 // Write never fails, because output must not end anything.
-func (o *output) Write(p []byte) (int, error) {
+func (o *outputLogger) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	n := len(p)
 	for len(p) > 0 {
 		end := bytes.IndexByte(p, '\n')
@@ -54,71 +55,78 @@ func (o *output) Write(p []byte) (int, error) {
 		if end >= 0 {
 			piece = p[:end]
 		}
+
 		room := maxLine - len(o.line)
-		o.cut = o.cut || len(piece) > room
+		o.truncated = o.truncated || len(piece) > room
 		o.line = append(o.line, piece[:min(len(piece), room)]...)
+
 		if end < 0 {
 			break
 		}
-		o.emit()
+
+		o.logLine()
 		p = p[end+1:]
 	}
-	o.read += n
-	if o.read >= gulp {
-		o.read = 0
-		if o.missed > 0 || o.cut {
-			o.sleep(pause)
+
+	o.bytesSincePause += n
+	if o.bytesSincePause >= bytesBeforePause {
+		o.bytesSincePause = 0
+		if o.suppressedLines > 0 || o.truncated {
+			o.sleep(readerPause)
 		}
 	}
 	return n, nil
 }
 
 // flush logs an unfinished line, and the number of lines that were not logged.
-func (o *output) flush() {
+func (o *outputLogger) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.line) > 0 {
-		o.emit()
+		o.logLine()
 	}
-	o.confess()
+	o.logSuppressedCount()
 }
 
 // lastLine returns the last line with text.
-func (o *output) lastLine() string {
+func (o *outputLogger) lastLine() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.last
+	return o.lastText
 }
 
-func (o *output) emit() {
-	level, text := readLine(o.line)
-	if o.cut {
+func (o *outputLogger) logLine() {
+	level, text := parseLogLine(o.line)
+	if o.truncated {
 		text += " …"
 	}
+
 	o.line = o.line[:0]
-	o.cut = false
+	o.truncated = false
 	if strings.TrimSpace(text) == "" {
 		return
 	}
-	o.last = text
+
+	o.lastText = text
 	now := o.now()
-	if add := int(now.Sub(o.filled) / lineEvery); add > 0 {
+	if add := int(now.Sub(o.refilledAt) / lineInterval); add > 0 {
 		o.budget = min(burstLines, o.budget+add)
-		o.filled = now
+		o.refilledAt = now
 	}
 	if o.budget == 0 {
-		o.missed++
+		o.suppressedLines++
 		return
 	}
+
 	o.budget--
-	o.confess()
+	o.logSuppressedCount()
 	o.log.WithLevel(level).Msg(text)
 }
 
-func (o *output) confess() {
-	if o.missed > 0 {
-		o.log.Warn().Int("lines", o.missed).Msg("some output of the plugin was not logged")
-		o.missed = 0
+func (o *outputLogger) logSuppressedCount() {
+	if o.suppressedLines > 0 {
+		o.log.Warn().Int("lines", o.suppressedLines).Msg("some output of the plugin was not logged")
+		o.suppressedLines = 0
 	}
 }
 
@@ -126,31 +134,34 @@ var levels = map[string]zerolog.Level{
 	"trace": zerolog.TraceLevel, "debug": zerolog.DebugLevel, "warn": zerolog.WarnLevel, "error": zerolog.ErrorLevel,
 }
 
-// readLine parses a line of hclog's JSON format. Other lines are plain text.
-func readLine(line []byte) (zerolog.Level, string) {
+// parseLogLine parses a line of hclog's JSON format. Other lines are plain text.
+func parseLogLine(line []byte) (zerolog.Level, string) {
 	var entry map[string]any
 	if json.Unmarshal(line, &entry) != nil {
-		return zerolog.InfoLevel, printable(string(line))
+		return zerolog.InfoLevel, replaceControlChars(string(line))
 	}
+
 	message, ok := entry["@message"].(string)
 	if !ok {
-		return zerolog.InfoLevel, printable(string(line))
+		return zerolog.InfoLevel, replaceControlChars(string(line))
 	}
+
 	name, _ := entry["@level"].(string)
 	level, ok := levels[strings.ToLower(name)]
 	if !ok {
 		level = zerolog.InfoLevel
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(entry)) {
 		if !strings.HasPrefix(key, "@") {
 			message += fmt.Sprintf(" %s=%v", key, entry[key])
 		}
 	}
-	return level, printable(message)
+	return level, replaceControlChars(message)
 }
 
-// printable replaces control characters, so that a plugin cannot control the terminal that shows the log.
-func printable(s string) string {
+// replaceControlChars replaces control characters, so that a plugin cannot control the terminal that shows the log.
+func replaceControlChars(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' || unicode.IsPrint(r) {
 			return r

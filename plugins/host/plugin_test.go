@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 			os.Exit(0)
 		}
 	}
+
 	testkit.Parallelism(4)
 	dir, err := os.MkdirTemp("", "ackproxy-host-test-")
 	if err != nil {
@@ -43,6 +44,7 @@ func TestMain(m *testing.M) {
 	if self, err = copySelf(dir); err != nil {
 		panic(err)
 	}
+
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
@@ -90,6 +92,7 @@ func openTried(config []byte) (policy.Policy, error) {
 		go flood(os.Stdout)
 		go flood(os.Stderr)
 	}
+
 	return p, nil
 }
 
@@ -99,15 +102,16 @@ func flood(w io.Writer) {
 	}
 }
 
-func (p *tried) Name() string { return "tried" }
+func (t *tried) Name() string { return "tried" }
 
-func (p *tried) Traits() policy.Traits { return policy.Traits{Waits: true, Budget: p.Budget} }
+func (t *tried) Traits() policy.Traits { return policy.Traits{Waits: true, Budget: t.Budget} }
 
 // Decide obeys the name of the group.
-func (p *tried) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-	if p.Says != "" {
-		fmt.Fprintln(os.Stderr, p.Says)
+func (t *tried) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
+	if t.Says != "" {
+		fmt.Fprintln(os.Stderr, t.Says)
 	}
+
 	switch order := string(r.GroupID); order {
 	case "sleep":
 		time.Sleep(10 * time.Second)
@@ -123,8 +127,11 @@ func (p *tried) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, 
 	case "environment":
 		return policy.Verdict{Reason: strings.Join(os.Environ(), "\n")}, nil
 	case "seen":
-		return policy.Verdict{Reason: fmt.Sprintf("seen=%d dropped=%d disorder=%d", p.seen.Load(), p.dropped.Load(), p.disorder.Load())}, nil
+		return policy.Verdict{
+			Reason: fmt.Sprintf("seen=%d dropped=%d disorder=%d", t.seen.Load(), t.dropped.Load(), t.disorder.Load()),
+		}, nil
 	}
+
 	return release(r), nil
 }
 
@@ -134,7 +141,8 @@ func release(r *policy.Request) (v policy.Verdict) {
 		for _, x := range p.Ranges {
 			if p.Topic == "orders" && x.Type == policy.Reject {
 				v.Edits = append(v.Edits, policy.Edit{
-					TopicID: p.TopicID, Partition: p.Index, First: x.First, Last: x.Last, Type: policy.Release, Reason: "again",
+					TopicID: p.TopicID, Partition: p.Index, First: x.First, Last: x.Last, Type: policy.Release,
+					Reason: "again",
 				})
 			}
 		}
@@ -142,31 +150,32 @@ func release(r *policy.Request) (v policy.Verdict) {
 	return v
 }
 
-func (p *tried) Observe(o *policy.Outcome) {
+func (t *tried) Observe(o *policy.Outcome) {
 	if o.Note == "block" {
 		time.Sleep(time.Hour)
 	}
-	if int64(o.Request.CorrelationID) != p.seen.Add(1)+p.dropped.Load() {
-		p.disorder.Add(1)
+	if int64(o.Request.CorrelationID) != t.seen.Add(1)+t.dropped.Load() {
+		t.disorder.Add(1)
 	}
 }
 
-func (p *tried) Dropped(n uint64) { p.dropped.Add(int64(n)) }
+func (t *tried) Dropped(n uint64) { t.dropped.Add(int64(n)) }
 
-func (p *tried) Close() error {
-	if p.Closed == "" {
+func (t *tried) Close() error {
+	if t.Closed == "" {
 		return nil
 	}
-	return os.WriteFile(p.Closed, nil, 0o600)
+	return os.WriteFile(t.Closed, nil, 0o600)
 }
 
 // spec returns the Spec for running the test binary as a plugin.
 func spec(t testing.TB, plugin string, config *tried) Spec {
 	s := Spec{
-		Name: t.Name(), Path: self.Path, SHA256: self.SHA256, Args: []string{"plugin=" + plugin}, SocketDir: "/tmp", HostVersion: "1.2.3",
-		Backoff: Backoff{Min: time.Millisecond, Max: 5 * time.Millisecond, Break: time.Hour},
+		Name: t.Name(), Path: self.Path, SHA256: self.SHA256, Args: []string{"plugin=" + plugin}, SocketDir: "/tmp",
+		HostVersion: "1.2.3",
+		Backoff:     Backoff{Min: time.Millisecond, Max: 5 * time.Millisecond, Break: time.Hour},
 		// A test of a time-out sets it. In the others, a process that stalls must not look like one that hangs.
-		StartTimeout: testkit.Patience, healthEvery: testkit.Patience,
+		StartTimeout: testkit.Patience, healthInterval: testkit.Patience,
 	}
 	if config != nil {
 		s.Config, _ = json.Marshal(config)
@@ -200,7 +209,8 @@ var topicID = codec.UUID{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}
 // request returns a request with one acknowledgement for the topic "orders".
 func request(group string) *policy.Request {
 	return &policy.Request{
-		Conn: &policy.Conn{ID: "c-1"}, APIKey: codec.KeyShareAcknowledge, APIVersion: 2, Carrier: policy.ShareAcknowledge, GroupID: []byte(group),
+		Conn: &policy.Conn{ID: "c-1"}, APIKey: codec.KeyShareAcknowledge, APIVersion: 2,
+		Carrier: policy.ShareAcknowledge, GroupID: []byte(group),
 		MemberID: []byte("m1"), Received: time.Now(),
 		Partitions: []policy.Partition{{TopicID: topicID, Topic: "orders", Index: 3, Ranges: []policy.Range{
 			{First: 0, Last: 9, Type: policy.Accept}, {First: 10, Last: 1<<63 - 2, Type: policy.Reject},

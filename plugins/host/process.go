@@ -19,38 +19,45 @@ import (
 )
 
 const (
-	maxHandshake = 16 << 10               // maximum size of the first line, in bytes
-	pipesAfter   = 200 * time.Millisecond // time for output that is still in the pipes when the process has ended
+	maxHandshake     = 16 << 10               // maximum size of the first line, in bytes
+	pipeDrainTimeout = 200 * time.Millisecond // time for output that is still in the pipes when the process has ended
 )
 
 // process is the process of a plugin. It implements go-plugin's runner, and shows go-plugin only the first line of the
 // output. done is closed when the process has ended and its output was read.
 type process struct {
-	cmd    *exec.Cmd
-	host   string // our version, for messages
-	output *output
-	first  *io.PipeReader // the handshake for go-plugin
-	line   *io.PipeWriter
-	done   chan struct{}
+	cmd             *exec.Cmd
+	hostVersion     string // our version, for messages
+	output          *outputLogger
+	handshakeReader *io.PipeReader // the handshake for go-plugin
+	handshakeWriter *io.PipeWriter
+	done            chan struct{}
 
-	mu      sync.Mutex
-	stdin   *os.File // nil before the start, and after it was closed
-	started bool
-	killed  bool  // we killed the process
-	ended   error // how the process ended; never nil once done is closed
-	broken  error // what is wrong with the handshake
+	mu           sync.Mutex
+	stdin        *os.File // nil before the start, and after it was closed
+	started      bool
+	killed       bool  // we killed the process
+	exitErr      error // how the process ended; never nil once done is closed
+	handshakeErr error // what is wrong with the handshake
 }
 
-func newProcess(s *Spec, env []string, out *output) *process {
-	p := &process{cmd: exec.Command(s.Path, s.Args...), host: s.HostVersion, output: out, done: make(chan struct{})}
+func newProcess(s *Spec, env []string, out *outputLogger) *process {
+	p := &process{
+		cmd:         exec.Command(s.Path, s.Args...),
+		hostVersion: s.HostVersion,
+		output:      out,
+		done:        make(chan struct{}),
+	}
+
 	if s.Self {
 		p.cmd = exec.Command(ownExecutable(), s.Args...)
 		p.cmd.Args[0] = os.Args[0]
 	}
+
 	p.cmd.Env = env
 	p.cmd.Dir = "/"
-	p.first, p.line = io.Pipe()
-	isolate(p.cmd)
+	p.handshakeReader, p.handshakeWriter = io.Pipe()
+	useOwnProcessGroup(p.cmd)
 	return p
 }
 
@@ -65,61 +72,73 @@ func ownExecutable() string {
 
 // Start starts the process. The calling thread must live as long as the process.
 func (p *process) Start(context.Context) error {
-	stdin, hold, err := os.Pipe()
+	stdin, stdinWriter, err := os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer stdin.Close()
-	stdout, out, err := os.Pipe()
+
+	stdout, stdoutWriter, err := os.Pipe()
 	if err != nil {
-		return errors.Join(err, hold.Close())
+		return errors.Join(err, stdinWriter.Close())
 	}
-	defer out.Close()
-	stderr, complain, err := os.Pipe()
+	defer stdoutWriter.Close()
+
+	stderr, stderrWriter, err := os.Pipe()
 	if err != nil {
-		return errors.Join(err, hold.Close(), stdout.Close())
+		return errors.Join(err, stdinWriter.Close(), stdout.Close())
 	}
-	defer complain.Close()
+	defer stderrWriter.Close()
+
 	p.cmd.Stdin = stdin
-	p.cmd.Stdout = out
-	p.cmd.Stderr = complain
+	p.cmd.Stdout = stdoutWriter
+	p.cmd.Stderr = stderrWriter
+
 	if err := p.cmd.Start(); err != nil {
 		if errors.Is(err, fs.ErrNotExist) { // the program itself was just read for its checksum
 			err = fmt.Errorf("%w (is the interpreter in its first line, or a C library, missing?)", err)
 		}
-		return errors.Join(err, hold.Close(), stdout.Close(), stderr.Close())
+		return errors.Join(err, stdinWriter.Close(), stdout.Close(), stderr.Close())
 	}
+
 	p.mu.Lock()
 	p.started = true
-	p.stdin = hold
+	p.stdin = stdinWriter
+
 	if p.killed { // before it existed
-		killGroup(p.cmd.Process.Pid)
+		killProcessGroup(p.cmd.Process.Pid)
 	}
 	p.mu.Unlock()
-	go p.watch(stdout, stderr)
+
+	go p.readOutputUntilExit(stdout, stderr)
 	return nil
 }
 
-// watch reads all output and waits for the process.
-func (p *process) watch(stdout, stderr *os.File) {
+// readOutputUntilExit reads all output and waits for the process.
+func (p *process) readOutputUntilExit(stdout, stderr *os.File) {
 	var readers sync.WaitGroup
 	readers.Go(func() { p.readStdout(stdout) })
 	readers.Go(func() { io.Copy(p.output, stderr) })
+
 	err := p.cmd.Wait()
 	if err == nil {
 		err = errors.New("exit status 0")
 	}
+
 	p.mu.Lock()
-	killGroup(p.cmd.Process.Pid) // the group id stays reserved until all its processes are gone, so this cannot hit others
-	p.ended = err
+	// the group id stays reserved until all its processes are gone, so this cannot hit others
+	killProcessGroup(p.cmd.Process.Pid)
+	p.exitErr = err
 	p.mu.Unlock()
+
 	for _, f := range []*os.File{stdout, stderr} { // a process that left the group may still hold them open
-		f.SetReadDeadline(time.Now().Add(pipesAfter))
+		f.SetReadDeadline(time.Now().Add(pipeDrainTimeout))
 	}
+
 	readers.Wait()
 	stdout.Close()
 	stderr.Close()
-	p.hangUp()
+	p.closeStdin()
 	p.output.flush()
 	close(p.done)
 }
@@ -132,51 +151,55 @@ func (p *process) readStdout(stdout io.Reader) {
 	case errors.Is(err, bufio.ErrBufferFull):
 		err = fmt.Errorf("no handshake: the first line it printed is longer than %d bytes", maxHandshake)
 	case err == nil:
-		err = checkHandshake(string(line), p.host)
+		err = checkHandshake(string(line), p.hostVersion)
 	}
+
 	if err == nil {
-		p.line.Write(line)
+		p.handshakeWriter.Write(line)
 	} else {
 		p.output.Write(line)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		p.mu.Lock()
-		p.broken = settingsError{err}
+		p.handshakeErr = settingsError{err}
 		p.mu.Unlock()
 	}
-	p.line.Close()
+
+	p.handshakeWriter.Close()
 	io.Copy(p.output, r)
 }
 
 // checkHandshake returns what is wrong with a handshake of go-plugin: "1|1|unix|/path|grpc|certificate".
-func checkHandshake(line, host string) error {
+func checkHandshake(line, hostVersion string) error {
 	parts := strings.Split(strings.TrimSpace(line), "|")
 	if len(parts) < 5 || parts[0] != "1" {
 		return fmt.Errorf("no handshake: the first line it printed is %.100q", line)
 	}
+
 	version, err := strconv.Atoi(parts[1])
 	switch {
 	case err != nil:
 		return fmt.Errorf("no handshake: the first line it printed is %.100q", line)
 	case version < wire.ProtocolVersion:
 		return fmt.Errorf("the plugin is too old: it uses protocol %d, and this ackproxy (%s) needs %d; rebuild it with a current SDK",
-			version, host, wire.ProtocolVersion)
+			version, hostVersion, wire.ProtocolVersion)
 	case version > wire.ProtocolVersion:
 		return fmt.Errorf("this ackproxy (%s) is too old: it uses protocol %d, and the plugin needs %d; upgrade ackproxy, or use an older plugin",
-			host, wire.ProtocolVersion, version)
+			hostVersion, wire.ProtocolVersion, version)
 	case parts[4] != "grpc":
 		return fmt.Errorf("it uses %.20q, and only grpc is supported", parts[4])
 	case len(parts) < 6 || len(parts[5]) <= minCertificate:
 		return errors.New("its handshake has no certificate, so its connection would not be encrypted")
 	}
+
 	return nil
 }
 
 // minCertificate is the minimum length that go-plugin accepts.
 const minCertificate = 50
 
-// hangUp ends the process's standard input, which asks it to end.
-func (p *process) hangUp() {
+// closeStdin ends the process's standard input, which asks it to end.
+func (p *process) closeStdin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stdin != nil {
@@ -189,11 +212,11 @@ func (p *process) hangUp() {
 func (p *process) Kill(context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended == nil {
+	if p.exitErr == nil {
 		p.killed = true
 	}
-	if p.started && p.ended == nil {
-		killGroup(p.cmd.Process.Pid)
+	if p.started && p.exitErr == nil {
+		killProcessGroup(p.cmd.Process.Pid)
 	}
 	return nil
 }
@@ -203,11 +226,11 @@ func (p *process) Wait(context.Context) error {
 	<-p.done
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.ended
+	return p.exitErr
 }
 
-// running reports whether there is a process to wait for.
-func (p *process) running() bool {
+// isRunning reports whether there is a process to wait for.
+func (p *process) isRunning() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.started {
@@ -221,28 +244,30 @@ func (p *process) running() bool {
 	}
 }
 
-// complaint returns what is wrong with the handshake, or else how the process ended, with its last line. It returns nil
-// while the process runs, and if we killed it.
-func (p *process) complaint() error {
+// failureCause returns what is wrong with the handshake, or else how the process ended, with its last line. It returns
+// nil while the process runs, and if we killed it.
+func (p *process) failureCause() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	var exit *exec.ExitError
 	switch {
-	case p.broken != nil:
-		return p.broken
-	case p.ended == nil, p.killed && errors.As(p.ended, &exit) && !exit.Exited():
+	case p.handshakeErr != nil:
+		return p.handshakeErr
+	case p.exitErr == nil, p.killed && errors.As(p.exitErr, &exit) && !exit.Exited():
 		return nil
 	}
+
 	if last := p.output.lastLine(); last != "" {
-		return fmt.Errorf("the process ended (%w); it last printed %.200q", p.ended, last)
+		return fmt.Errorf("the process ended (%w); it last printed %.200q", p.exitErr, last)
 	}
-	return fmt.Errorf("the process ended (%w)", p.ended)
+	return fmt.Errorf("the process ended (%w)", p.exitErr)
 }
 
 // The rest is what go-plugin wants of a runner.
 
 // Stdout returns the first line that the process printed, its handshake.
-func (p *process) Stdout() io.ReadCloser { return p.first }
+func (p *process) Stdout() io.ReadCloser { return p.handshakeReader }
 
 // Stderr is empty. The output does not go through go-plugin, because some lines can crash go-plugin's parser.
 func (p *process) Stderr() io.ReadCloser { return io.NopCloser(strings.NewReader("")) }

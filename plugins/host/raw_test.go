@@ -47,7 +47,11 @@ func servePlugin(p goplugin.Plugin) {
 }
 
 func (r *raw) Configure(_ context.Context, m *policyv1.ConfigureRequest) (*policyv1.ConfigureResponse, error) {
-	return &policyv1.ConfigureResponse{Name: string(m.Config), Decides: string(m.Config) != "nothing", MapsEndpoints: string(m.Config) == "maps"}, nil
+	return &policyv1.ConfigureResponse{
+		Name:          string(m.Config),
+		Decides:       string(m.Config) != "nothing",
+		MapsEndpoints: string(m.Config) == "maps",
+	}, nil
 }
 
 func (r *raw) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, policyv1.DecideResponse]) error {
@@ -56,6 +60,7 @@ func (r *raw) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, pol
 		if err != nil {
 			return err
 		}
+
 		verdict := &policyv1.Verdict{Reason: m.GetRequest().GetGroupId()}
 		good := &policyv1.DecideResponse{Id: m.Id, Result: &policyv1.DecideResponse_Verdict{Verdict: verdict}}
 		switch m.GetRequest().GetGroupId() {
@@ -75,10 +80,11 @@ func (r *raw) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, pol
 		case "bad type":
 			verdict.Edits = []*policyv1.Edit{{TopicId: topicID[:], Action: &policyv1.Edit_Change{Change: 9}}}
 		case "huge":
-			verdict.Reason = strings.Repeat("x", wire.DefaultMessage)
+			verdict.Reason = strings.Repeat("x", wire.DefaultMessageBytes)
 		case "end":
 			return nil
 		}
+
 		stream.Send(good)
 	}
 }
@@ -87,23 +93,30 @@ func TestInvalidAnswers(t *testing.T) {
 	t.Parallel()
 	p := start(t, spec(t, "raw", nil))
 	for order, want := range map[string]string{
-		"nothing": "neither a verdict nor an error", "half an edit": "neither change nor withhold", "short id": "3 bytes", "bad type": "unknown type 9",
+		"nothing": "neither a verdict nor an error", "half an edit": "neither change nor withhold",
+		"short id": "3 bytes", "bad type": "unknown type 9",
 	} {
-		if v, err := decide(p, order, testkit.Patience); err == nil || !strings.Contains(err.Error(), want) || v.Edits != nil {
+		if v, err := decide(p, order, testkit.Patience); err == nil || !strings.Contains(err.Error(), want) ||
+			v.Edits != nil {
 			t.Errorf("%s: got %+v, %v, want only an error with %q", order, v, err, want)
 		}
 	}
+
 	if v, err := decide(p, "twice", testkit.Patience); err != nil || v.Reason != "twice" {
 		t.Errorf("Decide() = %+v, %v, want the reason twice", v, err)
 	}
+
 	testkit.Eventually(t, "the second answer is counted", func() bool { return p.Stats().Late == 1 })
-	ctx, giveUp := context.WithTimeout(t.Context(), testkit.Patience) // without a deadline, it would get the short default budget
+	// without a deadline, it would get the short default budget
+	ctx, giveUp := context.WithTimeout(t.Context(), testkit.Patience)
 	defer giveUp()
+
 	unanswered := make(chan error, 1)
 	go func() {
 		_, err := p.Decide(ctx, request("other id"))
 		unanswered <- err
 	}()
+
 	testkit.Eventually(t, "others are counted", func() bool { return p.Stats().Unknown == 1001 })
 	giveUp()
 	if err := <-unanswered; !errors.Is(err, context.Canceled) {
@@ -140,6 +153,7 @@ func init() {
 			time.Sleep(time.Minute)
 		}
 	}
+
 	certificate := strings.Repeat("x", 100)
 	plugins["silent"] = say("")
 	plugins["chatty"] = say("Hello, I am a plugin.\n")
@@ -148,6 +162,7 @@ func init() {
 			fmt.Print(strings.Repeat("x", 1<<16))
 		}
 	}
+
 	plugins["older"] = say("1|0|unix|/tmp/none|grpc|" + certificate + "\n")
 	plugins["newer"] = say("1|2|unix|/tmp/none|grpc|" + certificate + "\n")
 	plugins["netrpc"] = say("1|1|unix|/tmp/none|netrpc|" + certificate + "\n")
@@ -242,7 +257,7 @@ func TestPluginThatNeverReads(t *testing.T) {
 	p := start(t, spec(t, "deaf", nil))
 	group := strings.Repeat("x", 1<<10)
 	var calls sync.WaitGroup
-	for range maxAsks + 100 { // more than the queue and the connection can hold
+	for range maxQueuedSends + 100 { // more than the queue and the connection can hold
 		calls.Go(func() {
 			if _, err := decide(p, group, 50*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 				t.Error(err)
@@ -252,8 +267,9 @@ func TestPluginThatNeverReads(t *testing.T) {
 			t.Fatalf("the plugin has no session: %v", p.Ready())
 		}
 	}
+
 	calls.Wait()
-	if d := p.session.Load().decisions; len(d.waiting) != 0 {
-		t.Errorf("pending decisions after all calls: got %d, want 0", len(d.waiting))
+	if d := p.session.Load().decisions; len(d.pending) != 0 {
+		t.Errorf("pending decisions after all calls: got %d, want 0", len(d.pending))
 	}
 }

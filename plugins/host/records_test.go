@@ -39,8 +39,10 @@ func (reader) Traits() policy.Traits { return policy.Traits{Records: true, Budge
 func (reader) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, err error) {
 	for _, p := range r.Partitions {
 		for _, a := range p.Acquired {
-			v.Reason += fmt.Sprintf("%d-%d count %d locked %v; ", a.First, a.Last, a.DeliveryCount, time.Until(a.LockUntil) > 0)
+			v.Reason += fmt.Sprintf("%d-%d count %d locked %v; ",
+				a.First, a.Last, a.DeliveryCount, time.Until(a.LockUntil) > 0)
 		}
+
 		for offset := p.Ranges[0].First; offset <= p.Ranges[0].Last; offset++ {
 			record, err := r.Records.Record(p.TopicID, p.Index, offset)
 			switch {
@@ -53,11 +55,13 @@ func (reader) Decide(_ context.Context, r *policy.Request) (v policy.Verdict, er
 			}
 		}
 	}
+
 	return v, nil
 }
 
 func describe(r *policy.Record) string {
-	return fmt.Sprintf("%d k=%q nil=%v v=%d,%x nil=%v h=%q t=%d,%v,%v; ", r.Offset, r.Key, r.Key == nil, len(r.Value), last(r.Value), r.Value == nil,
+	return fmt.Sprintf("%d k=%q nil=%v v=%d,%x nil=%v h=%q t=%d,%v,%v; ",
+		r.Offset, r.Key, r.Key == nil, len(r.Value), last(r.Value), r.Value == nil,
 		r.Headers, r.Timestamp, r.AppendTime, r.Transactional)
 }
 
@@ -84,7 +88,9 @@ func wanting(first, last int64, records policy.Records) *policy.Request {
 	r := request("g")
 	p := &r.Partitions[0]
 	p.Ranges = []policy.Range{{First: first, Last: last, Type: policy.Reject}}
-	p.Acquired = []policy.Acquisition{{First: first, Last: last, DeliveryCount: 2, Acquired: time.Now(), LockUntil: time.Now().Add(time.Hour)}}
+	p.Acquired = []policy.Acquisition{
+		{First: first, Last: last, DeliveryCount: 2, Acquired: time.Now(), LockUntil: time.Now().Add(time.Hour)},
+	}
 	r.Records = records
 	return r
 }
@@ -96,22 +102,32 @@ func TestRecordsGoToAPlugin(t *testing.T) {
 	if !p.Traits().Records {
 		t.Fatalf("traits: got %+v, want Records", p.Traits())
 	}
+
 	large := bytes.Repeat([]byte("0123456789abcde\n"), 5<<16)
 	s := shelf{
-		1: {Offset: 1, Timestamp: -5, Key: []byte("k\xff"), Value: []byte{}, Headers: []policy.RecordHeader{{Key: "h\xff", Value: []byte{0}}, {}}},
+		1: {
+			Offset:    1,
+			Timestamp: -5,
+			Key:       []byte("k\xff"),
+			Value:     []byte{},
+			Headers:   []policy.RecordHeader{{Key: "h\xff", Value: []byte{0}}, {}},
+		},
 		2: {Offset: 2, Timestamp: 7, AppendTime: true, Transactional: true, Key: []byte{}},
 		3: {Offset: 3, Value: large},
 		4: {Offset: -1},
 	}
+
 	v, err := p.Decide(t.Context(), wanting(0, 4, s))
 	want := "0-4 count 2 locked true; 0 not kept; "
 	for i := range int64(3) {
 		r := s[i+1]
 		want += describe(&r)
 	}
+
 	if want += "4 broken beyond repair; "; err != nil || v.Reason != want {
 		t.Errorf("%v\n got %s\nwant %s", err, v.Reason, want)
 	}
+
 	r := wanting(0, 4, nil)
 	if v, err := p.Decide(t.Context(), r); err != nil || !strings.Contains(v.Reason, errNoRecords.Error()) {
 		t.Errorf("without records: got %+v, %v, want errNoRecords in the reason", v, err)
@@ -123,15 +139,19 @@ func TestRecordsOfOneDecisionAreBounded(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
 	p := start(t, spec(t, "records", nil))
+
 	s := shelf{}
 	for i := range int64(5) {
-		s[i] = policy.Record{Offset: i, Value: make([]byte, wire.MaxRecords/4)}
+		s[i] = policy.Record{Offset: i, Value: make([]byte, wire.MaxRecordBytes/4)}
 	}
-	// Tens of megabytes cross the socket. On a busy machine, that can take longer than any budget that a plugin may declare.
+
+	// Tens of megabytes cross the socket. On a busy machine, that can take longer than any budget that a plugin may
+	// declare.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testkit.Patience)
 	defer cancel()
+
 	v, err := p.Decide(ctx, wanting(0, 4, s))
-	if err != nil || strings.Count(v.Reason, "nil=") != 2*3 || strings.Count(v.Reason, errTooMany.Error()) != 2 {
+	if err != nil || strings.Count(v.Reason, "nil=") != 2*3 || strings.Count(v.Reason, errTooManyRecords.Error()) != 2 {
 		t.Errorf("got error %v and reason %s, want 3 records and 2 refusals", err, v.Reason)
 	}
 }
@@ -156,14 +176,23 @@ func (r *rawReader) Decide(stream grpc.BidiStreamingServer[policyv1.DecideReques
 		if err != nil {
 			return err
 		}
+
 		order := m.GetRequest().GetGroupId()
-		all := &policyv1.DecideResponse{Id: m.Id, Result: &policyv1.DecideResponse_Records{Records: &policyv1.RecordsWanted{Ranges: []*policyv1.OffsetRange{
-			{TopicId: []byte{1}}, {TopicId: topicID[:], Partition: 9, Last: math.MaxInt64},
-			{TopicId: topicID[:], Partition: 3, First: math.MinInt64, Last: math.MaxInt64},
-		}}}}
-		verdict := func(reason string) {
-			stream.Send(&policyv1.DecideResponse{Id: m.Id, Result: &policyv1.DecideResponse_Verdict{Verdict: &policyv1.Verdict{Reason: reason}}})
+		all := &policyv1.DecideResponse{
+			Id: m.Id,
+			Result: &policyv1.DecideResponse_Records{Records: &policyv1.RecordsWanted{Ranges: []*policyv1.OffsetRange{
+				{TopicId: []byte{1}}, {TopicId: topicID[:], Partition: 9, Last: math.MaxInt64},
+				{TopicId: topicID[:], Partition: 3, First: math.MinInt64, Last: math.MaxInt64},
+			}}},
 		}
+
+		verdict := func(reason string) {
+			stream.Send(&policyv1.DecideResponse{
+				Id:     m.Id,
+				Result: &policyv1.DecideResponse_Verdict{Verdict: &policyv1.Verdict{Reason: reason}},
+			})
+		}
+
 		switch c := m.GetRecords(); {
 		case order == "all" || order == "again":
 			data, chunks = nil, 0
@@ -183,7 +212,8 @@ func (r *rawReader) Decide(stream grpc.BidiStreamingServer[policyv1.DecideReques
 				if err := proto.Unmarshal(data, &records); err != nil {
 					return err
 				}
-				verdict(fmt.Sprintf("%d records, more than ten chunks %v, error %q", len(records.Records), chunks > 10, c.Error))
+				verdict(fmt.Sprintf("%d records, more than ten chunks %v, error %q",
+					len(records.Records), chunks > 10, c.Error))
 			}
 		}
 	}
@@ -198,6 +228,7 @@ func TestUnusualRecordRequests(t *testing.T) {
 	for i := range int64(30) {
 		s[i] = policy.Record{Offset: i, Value: make([]byte, 1500)}
 	}
+
 	ask := func(order string, last int64) (policy.Verdict, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -205,18 +236,22 @@ func TestUnusualRecordRequests(t *testing.T) {
 		r.GroupID = []byte(order)
 		return p.Decide(ctx, r)
 	}
+
 	if v, err := ask("all", 40); err != nil || v.Reason != `30 records, more than ten chunks true, error ""` {
 		t.Errorf("got %q, %v, want 30 records in more than ten chunks", v.Reason, err)
 	}
-	if v, err := ask("all", math.MaxInt64); err != nil || v.Reason != fmt.Sprintf("30 records, more than ten chunks true, error %q", errTooMany) {
+	if v, err := ask("all", math.MaxInt64); err != nil ||
+		v.Reason != fmt.Sprintf("30 records, more than ten chunks true, error %q", errTooManyRecords) {
 		t.Errorf("got %q, %v, want 30 records and then the limit's error", v.Reason, err)
 	}
 	if v, err := ask("impatient", 40); err != nil || v.Reason != "impatient" {
 		t.Errorf("got %q, %v, want the reason impatient", v.Reason, err)
 	}
-	if v, err := ask("again", math.MaxInt64); err == nil || !strings.Contains(err.Error(), "before the last ones have come") {
+	if v, err := ask("again", math.MaxInt64); err == nil ||
+		!strings.Contains(err.Error(), "before the last ones have come") {
 		t.Errorf("got %q, %v, want the overlapping request for records refused", v.Reason, err)
 	}
+
 	if v, err := ask("afterwards", 40); err != nil || v.Reason != "afterwards" {
 		t.Errorf("got %q, %v, want the reason afterwards", v.Reason, err)
 	}
@@ -225,13 +260,15 @@ func TestUnusualRecordRequests(t *testing.T) {
 	}
 }
 
-// TestRecordRequestsEndWithTheDecision checks that requests for records end with the decision, even if no record exists.
+// TestRecordRequestsEndWithTheDecision checks that requests for records end with the decision, even if no record
+// exists.
 func TestRecordRequestsEndWithTheDecision(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	nowhere := &policyv1.RecordsWanted{Ranges: []*policyv1.OffsetRange{{TopicId: []byte{1}}}}
-	if err := (&telling{of: wanting(0, 4, shelf{})}).all(ctx, nowhere); !errors.Is(err, context.Canceled) {
+	if err := (&recordSender{request: wanting(0, 4, shelf{})}).sendAcquiredRanges(ctx, nowhere); !errors.Is(err,
+		context.Canceled) {
 		t.Error(err)
 	}
 }

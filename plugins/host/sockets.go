@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// sockets is the directory for the sockets of one plugin. It stays locked until the host ends, even if the host is
-// killed.
-type sockets struct {
+// lockedSocketDir is the directory for the sockets of one plugin. It stays locked until the host ends, even if the host
+// is killed.
+type lockedSocketDir struct {
 	dir  string
 	lock *os.File
 }
 
-// socketsAge is the minimum age of a directory before its lock counts, because a new directory exists for a moment
-// without its lock.
-const socketsAge = time.Minute
+// minStaleSocketDirAge is the minimum age of a directory before its lock counts, because a new directory exists for a
+// moment without its lock.
+const minStaleSocketDirAge = time.Minute
 
-var socketsName = regexp.MustCompile(`^ackproxy-\d+$`)
+var socketDirPattern = regexp.MustCompile(`^ackproxy-\d+$`)
 
-// newSockets creates a directory below dir. It also removes directories of hosts that were killed.
-func newSockets(dir string) (*sockets, error) {
-	sweep(dir, time.Now().Add(-socketsAge))
+// newLockedSocketDir creates a directory below dir. It also removes directories of hosts that were killed.
+func newLockedSocketDir(dir string) (*lockedSocketDir, error) {
+	removeStaleSocketDirs(dir, time.Now().Add(-minStaleSocketDirAge))
 	made, err := os.MkdirTemp(dir, "ackproxy-")
 	if err != nil {
 		return nil, err
@@ -33,30 +33,33 @@ func newSockets(dir string) (*sockets, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(made))
 	}
-	return &sockets{dir: made, lock: lock}, nil
+	return &lockedSocketDir{dir: made, lock: lock}, nil
 }
 
-// renew returns s, or a new directory if s is gone, as after a cleanup of /tmp. It never creates the old name again,
-// because another user may have taken it.
-func (s *sockets) renew() (*sockets, error) {
+// recreateIfRemoved returns s, or a new directory if s is gone, as after a cleanup of /tmp. It never creates the old
+// name again, because another user may have taken it.
+func (s *lockedSocketDir) recreateIfRemoved() (*lockedSocketDir, error) {
 	locked, err := s.lock.Stat()
 	if err != nil {
 		return nil, err
 	}
+
 	named, err := os.Lstat(s.dir)
 	if err == nil && os.SameFile(locked, named) {
 		return s, nil
 	}
-	fresh, err := newSockets(filepath.Dir(s.dir))
+
+	fresh, err := newLockedSocketDir(filepath.Dir(s.dir))
 	if err != nil {
 		return nil, err
 	}
+
 	s.lock.Close()
 	return fresh, nil
 }
 
 // remove may be called twice.
-func (s *sockets) remove() error {
+func (s *lockedSocketDir) remove() error {
 	err := os.RemoveAll(s.dir)
 	if closed := s.lock.Close(); !errors.Is(closed, os.ErrClosed) {
 		err = errors.Join(err, closed)
@@ -64,13 +67,13 @@ func (s *sockets) remove() error {
 	return err
 }
 
-// sweep removes old directories of sockets whose host is gone. It leaves directories that have other files, or that it
-// cannot remove.
-func sweep(dir string, before time.Time) {
+// removeStaleSocketDirs removes old directories of sockets whose host is gone. It leaves directories that have other
+// files, or that it cannot remove.
+func removeStaleSocketDirs(dir string, before time.Time) {
 	all, _ := os.ReadDir(dir)
 	for _, d := range all {
 		info, err := d.Info()
-		isSocketDir := d.IsDir() && socketsName.MatchString(d.Name())
+		isSocketDir := d.IsDir() && socketDirPattern.MatchString(d.Name())
 		if err != nil || !isSocketDir || info.ModTime().After(before) {
 			continue
 		}
@@ -96,6 +99,7 @@ func removeSockets(dir string) {
 		}
 		return nil
 	})
+
 	for i := len(folders) - 1; i >= 0; i-- {
 		_ = os.Remove(folders[i])
 	}

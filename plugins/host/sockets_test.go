@@ -21,18 +21,21 @@ func TestLongTemporaryDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(base)
+
 	for _, length := range []int{49, maxSocketDir, maxSocketDir + 1, 120} {
 		t.Run(strconv.Itoa(length), func(t *testing.T) {
 			dir := filepath.Join(base, strings.Repeat("x", length-len(base)-1))
 			if err := os.Mkdir(dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
+
 			t.Setenv("TMPDIR", dir)
 			p := start(t, s)
-			if inside := strings.HasPrefix(p.sockets.dir, dir); inside != (length <= maxSocketDir) {
-				t.Errorf("the sockets are in %s, want TMPDIR only if it is short enough", p.sockets.dir)
+			if inside := strings.HasPrefix(p.socketDir.dir, dir); inside != (length <= maxSocketDir) {
+				t.Errorf("the sockets are in %s, want TMPDIR only if it is short enough", p.socketDir.dir)
 			}
-			found, _ := filepath.Glob(p.sockets.dir + "/*/plugin*")
+
+			found, _ := filepath.Glob(p.socketDir.dir + "/*/plugin*")
 			if len(found) != 1 || len(found[0]) > 103 {
 				t.Errorf("sockets: got %q, want one path of at most 103 bytes", found)
 			}
@@ -48,6 +51,7 @@ func TestOldSocketsAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+
 	within := func(parts ...string) string { return filepath.Join(append([]string{dir}, parts...)...) }
 	lay := func(name string) {
 		if err := os.MkdirAll(within(name, "plugin-dir1"), 0o700); err != nil {
@@ -60,37 +64,50 @@ func TestOldSocketsAreRemoved(t *testing.T) {
 		l.(*net.UnixListener).SetUnlinkOnClose(false)
 		l.Close()
 	}
+
 	for _, name := range []string{"ackproxy-1", "ackproxy-2", "ackproxy-3", "ackproxy-backup", "other-4"} {
 		lay(name)
 	}
+
 	if err := os.WriteFile(within("ackproxy-3", "notes"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	living, err := newSockets(dir)
+
+	living, err := newLockedSocketDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if all, _ := os.ReadDir(dir); len(all) != 6 {
 		t.Errorf("directories: got %v, want all 6 recent ones kept", all)
 	}
+
 	ours, err := lockDir(within("ackproxy-2"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ours.Close()
 
-	sweep(dir, time.Now().Add(time.Hour))
-	for name, want := range map[string]bool{"ackproxy-1": false, "ackproxy-2/plugin-dir1/plugin1": true, "ackproxy-3/notes": true,
-		"ackproxy-3/plugin-dir1": false, "ackproxy-backup/plugin-dir1/plugin1": true, "other-4/plugin-dir1/plugin1": true, filepath.Base(living.dir): true} {
+	removeStaleSocketDirs(dir, time.Now().Add(time.Hour))
+	for name, want := range map[string]bool{
+		"ackproxy-1":                          false,
+		"ackproxy-2/plugin-dir1/plugin1":      true,
+		"ackproxy-3/notes":                    true,
+		"ackproxy-3/plugin-dir1":              false,
+		"ackproxy-backup/plugin-dir1/plugin1": true,
+		"other-4/plugin-dir1/plugin1":         true,
+		filepath.Base(living.dir):             true,
+	} {
 		if _, err := os.Lstat(within(name)); (err == nil) != want {
 			t.Errorf("%s is there: %v, want %v", name, err == nil, want)
 		}
 	}
+
 	for range 2 {
 		if err := living.remove(); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if _, err := os.Stat(living.dir); err == nil {
 		t.Error("its own folder is left")
 	}

@@ -10,12 +10,14 @@ import (
 	"runtime"
 )
 
-func supported() error { return errors.New("plugins are not supported on " + runtime.GOOS) }
+func checkPlatformSupported() error {
+	return errors.New("plugins are not supported on " + runtime.GOOS)
+}
 
-func onlyOurs(string, fs.FileInfo) error { return nil }
+func checkNotWritableByOthers(string, fs.FileInfo) error { return nil }
 
-func isolate(*exec.Cmd) {}
+func useOwnProcessGroup(*exec.Cmd) {}
 
-func killGroup(int) {}
+func killProcessGroup(int) {}
 
-func lockDir(string) (*os.File, error) { return nil, supported() }
+func lockDir(string) (*os.File, error) { return nil, checkPlatformSupported() }

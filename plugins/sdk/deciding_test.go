@@ -37,7 +37,14 @@ func (reader) Decide(_ context.Context, r *policy.Request) (policy.Verdict, erro
 // TestManyDecisionsWantRecords checks that waiting decisions do not block the records for others.
 func TestManyDecisionsWantRecords(t *testing.T) {
 	l := &lines{ctx: t.Context(), sent: make(chan *policyv1.DecideResponse, 10)}
-	d := &deciding{stream: l, policy: reader{}, cancels: map[uint64]context.CancelFunc{}, wanting: map[uint64]*wanting{}, room: make(chan struct{}, 1)}
+	d := &decisionStream{
+		stream:   l,
+		policy:   reader{},
+		cancels:  map[uint64]context.CancelFunc{},
+		fetchers: map[uint64]*recordFetcher{},
+		slots:    make(chan struct{}, 1),
+	}
+
 	next := func() *policyv1.DecideResponse {
 		t.Helper()
 		select {
@@ -48,27 +55,34 @@ func TestManyDecisionsWantRecords(t *testing.T) {
 			return nil
 		}
 	}
+
 	const decisions = 3
 	asked := make(chan *policyv1.DecideRequest, 2*decisions) // in order, as on a stream
 	go func() {
 		for m := range asked {
-			d.take(m)
+			d.dispatchMessage(m)
 		}
 	}()
 	defer close(asked)
+
 	for id := range uint64(decisions) {
 		asked <- &policyv1.DecideRequest{Id: id + 1, TimeLeft: durationpb.New(time.Hour),
 			Request: &policyv1.Request{Carrier: policyv1.Carrier_CARRIER_SHARE_FETCH}}
 	}
+
 	for range decisions {
 		wish := next()
 		if wish.GetRecords() == nil {
 			t.Fatalf("got %v, want a request for records", wish)
 		}
-		asked <- &policyv1.DecideRequest{Id: wish.GetId(), Records: &policyv1.RecordsChunk{Last: true, Error: "there is none"}}
+		asked <- &policyv1.DecideRequest{
+			Id:      wish.GetId(),
+			Records: &policyv1.RecordsChunk{Last: true, Error: "there is none"},
+		}
 		if answer := next(); answer.GetId() != wish.GetId() || answer.GetError() != "there is none" {
 			t.Errorf("got %v, want the chunk's error for decision %d", answer, wish.GetId())
 		}
 	}
+
 	d.running.Wait()
 }

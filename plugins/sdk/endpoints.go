@@ -14,9 +14,12 @@ import (
 )
 
 // Endpoints returns the broker addresses for a client. A panic becomes the error of this call.
-func (s *server) Endpoints(ctx context.Context, m *policyv1.EndpointsRequest) (answer *policyv1.EndpointsResponse, err error) {
-	p, err := s.parts()
-	if err == nil && p.endpoints == nil {
+func (s *server) Endpoints(
+	ctx context.Context,
+	m *policyv1.EndpointsRequest,
+) (resp *policyv1.EndpointsResponse, err error) {
+	roles, err := s.configuredRoles()
+	if err == nil && roles.endpoints == nil {
 		err = status.Error(codes.Unimplemented, "maps no endpoints")
 	}
 	if err != nil {
@@ -28,10 +31,11 @@ func (s *server) Endpoints(ctx context.Context, m *policyv1.EndpointsRequest) (a
 			err = status.Errorf(codes.Internal, "panic: %v", r)
 		}
 	}()
-	client, nodes := wire.ToClient(m)
-	t, err := p.endpoints.Endpoints(ctx, client, nodes)
+
+	client, nodes := wire.ClientFromProto(m)
+	t, err := roles.endpoints.Endpoints(ctx, client, nodes)
 	if err != nil {
 		return nil, status.Error(codes.Unknown, err.Error())
 	}
-	return wire.FromTable(&t), nil
+	return wire.TableToProto(&t), nil
 }

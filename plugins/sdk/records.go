@@ -14,74 +14,89 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// wanting asks the host for the records of one decision.
-type wanting struct {
-	d      *deciding
-	ctx    context.Context // context of the decision
-	id     uint64
-	asking sync.Mutex // one record at a time, because the host serves one request after the other
-	chunks chan *policyv1.RecordsChunk
+// recordFetcher asks the host for the records of one decision.
+type recordFetcher struct {
+	stream    *decisionStream
+	ctx       context.Context // context of the decision
+	id        uint64
+	requestMu sync.Mutex // one record at a time, because the host serves one request after the other
+	chunks    chan *policyv1.RecordsChunk
 }
 
-// records returns access to the records of one decision, or nil if the policy does not use records.
-func (d *deciding) records(ctx context.Context, id uint64) policy.Records {
+// newRecordFetcher returns access to the records of one decision, or nil if the policy does not use records.
+func (d *decisionStream) newRecordFetcher(ctx context.Context, id uint64) policy.Records {
 	if !d.policy.Traits().Records {
 		return nil
 	}
-	w := &wanting{d: d, ctx: ctx, id: id, chunks: make(chan *policyv1.RecordsChunk, wire.MaxRecords/wire.ChunkSize+1)}
+
+	w := &recordFetcher{
+		stream: d,
+		ctx:    ctx,
+		id:     id,
+		chunks: make(chan *policyv1.RecordsChunk, wire.MaxRecordBytes/wire.ChunkSize+1),
+	}
+
 	d.mu.Lock()
-	d.wanting[id] = w
+	d.fetchers[id] = w
 	d.mu.Unlock()
 	return w
 }
 
-// take receives a chunk from the host. It must not block: the channel has room for everything that the host may send at
-// once.
-func (w *wanting) take(c *policyv1.RecordsChunk) {
-	if w == nil {
+// deliverChunk receives a chunk from the host. It must not block: the channel has room for everything that the host may
+// send at once.
+func (f *recordFetcher) deliverChunk(c *policyv1.RecordsChunk) {
+	if f == nil {
 		return
 	}
 	select {
-	case w.chunks <- c:
+	case f.chunks <- c:
 	default:
 	}
 }
 
 // Record asks for one record. It waits at most until the end of the decision.
-func (w *wanting) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
-	w.asking.Lock()
-	defer w.asking.Unlock()
-	if err := w.ctx.Err(); err != nil { // a late answer to the previous request could be mistaken for the next one
+func (f *recordFetcher) Record(topic codec.UUID, partition int32, offset int64) (policy.Record, error) {
+	f.requestMu.Lock()
+	defer f.requestMu.Unlock()
+
+	if err := f.ctx.Err(); err != nil { // a late answer to the previous request could be mistaken for the next one
 		return policy.Record{}, err
 	}
-	w.d.send(&policyv1.DecideResponse{Id: w.id, Result: &policyv1.DecideResponse_Records{Records: &policyv1.RecordsWanted{
-		Ranges: []*policyv1.OffsetRange{{TopicId: topic[:], Partition: partition, First: offset, Last: offset}},
-	}}})
-	data, err := w.wait()
+
+	f.stream.sendResponse(&policyv1.DecideResponse{
+		Id: f.id,
+		Result: &policyv1.DecideResponse_Records{Records: &policyv1.RecordsWanted{
+			Ranges: []*policyv1.OffsetRange{{TopicId: topic[:], Partition: partition, First: offset, Last: offset}},
+		}},
+	})
+
+	data, err := f.awaitAllChunks()
 	if err != nil {
 		return policy.Record{}, err
 	}
+
 	var all policyv1.Records
 	if err := proto.Unmarshal(data, &all); err != nil {
 		return policy.Record{}, fmt.Errorf("decode a record: %w", err)
 	}
+
 	for _, m := range all.GetRecords() {
 		switch {
 		case m.GetOffset() != offset:
 		case m.GetError() != "":
 			return policy.Record{}, errors.New(m.GetError())
 		default:
-			return wire.ToRecord(m), nil
+			return wire.RecordFromProto(m), nil
 		}
 	}
 	return policy.Record{}, policy.ErrNotKept
 }
 
-// wait joins the chunks of an answer.
-func (w *wanting) wait() (data []byte, err error) {
+// awaitAllChunks joins the chunks of an answer.
+func (f *recordFetcher) awaitAllChunks() (data []byte, err error) {
 	for {
 		select {
-		case c := <-w.chunks:
+		case c := <-f.chunks:
 			data = append(data, c.GetData()...)
 			switch {
 			case c.GetError() != "":
@@ -89,8 +104,8 @@ func (w *wanting) wait() (data []byte, err error) {
 			case c.GetLast():
 				return data, nil
 			}
-		case <-w.ctx.Done():
-			return nil, w.ctx.Err()
+		case <-f.ctx.Done():
+			return nil, f.ctx.Err()
 		}
 	}
 }

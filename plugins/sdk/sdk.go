@@ -25,11 +25,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// ErrUnavailable says that a plugin cannot start now, although its configuration may be right. ackproxy then keeps trying. Wrap it in
-// the error of open. Errors of the network and time-outs count as ErrUnavailable by themselves.
+// ErrUnavailable says that a plugin cannot start now, although its configuration may be right. ackproxy then keeps
+// trying. Wrap it in the error of open. Errors of the network and time-outs count as ErrUnavailable by themselves.
 var ErrUnavailable = errors.New("unavailable")
 
-// Serve runs a plugin. open creates the policy from its configuration, which is JSON, or {} if there is none. An error from open refuses the configuration, unless it is an ErrUnavailable. The operator sees its text. Serve never returns: it runs until ackproxy stops the process or is gone.
+// Serve runs a plugin. open creates the policy from its configuration, which is JSON, or {} if there is none. An error
+// from open refuses the configuration, unless it is an ErrUnavailable. The operator sees its text. Serve never returns:
+// it runs until ackproxy stops the process or is gone.
 //
 // The policy can implement more interfaces:
 //
@@ -38,84 +40,88 @@ var ErrUnavailable = errors.New("unavailable")
 //   - policy.EndpointPolicy decides which broker addresses clients get.
 //   - io.Closer is closed before the process ends. It has one second.
 func Serve(open func(config []byte) (policy.Policy, error)) {
-	serve(func(config []byte) (parts, error) {
+	servePlugin(func(config []byte) (pluginRoles, error) {
 		p, err := open(config)
 		if err == nil && p == nil {
 			err = fmt.Errorf("the plugin made no policy")
 		}
 		if err != nil {
-			return parts{}, err
+			return pluginRoles{}, err
 		}
 		o, _ := p.(policy.Observer)
 		e, _ := p.(policy.EndpointPolicy)
-		return parts{whole: p, policy: p, observer: o, endpoints: e, name: p.Name()}, nil
+		return pluginRoles{instance: p, policy: p, observer: o, endpoints: e, name: p.Name()}, nil
 	})
 }
 
 // ServeEndpoints is like Serve, for a plugin that only decides which broker addresses clients get.
 func ServeEndpoints(open func(config []byte) (policy.EndpointPolicy, error)) {
-	serve(func(config []byte) (parts, error) {
+	servePlugin(func(config []byte) (pluginRoles, error) {
 		p, err := open(config)
 		if err == nil && p == nil {
 			err = fmt.Errorf("the plugin made no policy")
 		}
 		if err != nil {
-			return parts{}, err
+			return pluginRoles{}, err
 		}
-		return parts{whole: p, endpoints: p, name: p.Name()}, nil
+		return pluginRoles{instance: p, endpoints: p, name: p.Name()}, nil
 	})
 }
 
 // ServeObserver is like Serve, for a plugin that only observes. name appears in logs.
 func ServeObserver(name string, open func(config []byte) (policy.Observer, error)) {
-	serve(func(config []byte) (parts, error) {
+	servePlugin(func(config []byte) (pluginRoles, error) {
 		o, err := open(config)
 		if err == nil && o == nil {
 			err = fmt.Errorf("the plugin made no observer")
 		}
-		return parts{whole: o, observer: o, name: name}, err
+		return pluginRoles{instance: o, observer: o, name: name}, err
 	})
 }
 
-// parts has the interfaces that the policy implements.
-type parts struct {
-	whole     any
+// pluginRoles has the interfaces that the policy implements.
+type pluginRoles struct {
+	instance  any
 	policy    policy.Policy         // nil if it makes no decisions
 	observer  policy.Observer       // nil if it does not observe
 	endpoints policy.EndpointPolicy // nil if it maps no endpoints
 	name      string
 }
 
-func serve(open func([]byte) (parts, error)) {
+func servePlugin(open func([]byte) (pluginRoles, error)) {
 	s := &server{open: open, stdout: os.Stdout, stderr: os.Stderr}
 	if os.Getenv(wire.CookieKey) != "" { // otherwise go-plugin explains that this is a plugin, and ends the program
-		outlive()
-		go s.endWithHost(os.Stdin)
+		surviveHostSignals()
+		go s.exitWhenStdinCloses(os.Stdin)
 	}
+
 	goplugin.Serve(&goplugin.ServeConfig{
 		HandshakeConfig: goplugin.HandshakeConfig{
-			ProtocolVersion: wire.ProtocolVersion, MagicCookieKey: wire.CookieKey, MagicCookieValue: wire.CookieValue,
+			ProtocolVersion:  wire.ProtocolVersion,
+			MagicCookieKey:   wire.CookieKey,
+			MagicCookieValue: wire.CookieValue,
 		},
 		Plugins: goplugin.PluginSet{wire.Service: &service{server: s}},
 		GRPCServer: func(opts []grpc.ServerOption) *grpc.Server {
-			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(wire.LargestMessage),
+			return grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(wire.MaxMessageBytes),
 				grpc.InitialWindowSize(wire.StreamWindow), grpc.InitialConnWindowSize(wire.ConnWindow))...)
 		},
 		Logger: hclog.New(&hclog.LoggerOptions{Name: "sdk", Level: hclog.Warn, Output: os.Stderr, JSONFormat: true}),
 	})
-	s.close()
+
+	s.closePolicy()
 	os.Exit(0)
 }
 
-// outlive keeps the process running when signals for ackproxy reach it too. A service manager may signal all processes
-// of a service, but ackproxy needs its plugins during a drain. The signals are not ignored, because processes that the
-// policy starts would inherit that.
-func outlive() { signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGHUP) }
+// surviveHostSignals keeps the process running when signals for ackproxy reach it too. A service manager may signal all
+// processes of a service, but ackproxy needs its plugins during a drain. The signals are not ignored, because processes
+// that the policy starts would inherit that.
+func surviveHostSignals() { signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGHUP) }
 
-// endWithHost ends the process when standard input ends. ackproxy holds the other end: it closes it to stop the plugin,
-// and it is also closed when ackproxy dies.
-func (s *server) endWithHost(stdin io.Reader) {
+// exitWhenStdinCloses ends the process when standard input ends. ackproxy holds the other end: it closes it to stop the
+// plugin, and it is also closed when ackproxy dies.
+func (s *server) exitWhenStdinCloses(stdin io.Reader) {
 	io.Copy(io.Discard, stdin)
-	s.close()
+	s.closePolicy()
 	os.Exit(0)
 }

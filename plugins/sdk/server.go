@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	maxDeciding = 4096        // concurrent decisions; more have to wait
-	closeTime   = time.Second // time for io.Closer
+	maxConcurrentDecisions = 4096        // concurrent decisions; more have to wait
+	closeTimeout           = time.Second // time for io.Closer
 )
 
 // service registers a server with go-plugin.
@@ -48,11 +48,11 @@ func (s *service) GRPCClient(context.Context, *goplugin.GRPCBroker, *grpc.Client
 // server implements the gRPC service that the host calls.
 type server struct {
 	policyv1.UnimplementedPolicyServiceServer
-	open           func([]byte) (parts, error)
+	open           func([]byte) (pluginRoles, error)
 	stdout, stderr *os.File
 
 	configured atomic.Bool
-	opened     atomic.Pointer[parts]
+	opened     atomic.Pointer[pluginRoles]
 	closing    sync.Once
 }
 
@@ -61,31 +61,40 @@ func (s *server) Configure(_ context.Context, m *policyv1.ConfigureRequest) (*po
 	if s.configured.Swap(true) {
 		return nil, status.Error(codes.FailedPrecondition, "configured already")
 	}
+
 	// go-plugin replaces both with its own stream, which loses the last lines of a process. This runs before any policy
 	// code.
 	os.Stdout = s.stdout
 	os.Stderr = s.stderr
-	p, err := s.open(m.GetConfig())
+
+	roles, err := s.open(m.GetConfig())
 	if err != nil {
-		return nil, status.Error(codeOf(err), err.Error())
+		return nil, status.Error(statusCodeForOpenError(err), err.Error())
 	}
-	s.opened.Store(&p)
-	answer := &policyv1.ConfigureResponse{
-		Name: p.name, Decides: p.policy != nil, Observes: p.observer != nil, MapsEndpoints: p.endpoints != nil, NeedsFrame: true, MaxMessageBytes: wire.LargestMessage,
+
+	s.opened.Store(&roles)
+	resp := &policyv1.ConfigureResponse{
+		Name:            roles.name,
+		Decides:         roles.policy != nil,
+		Observes:        roles.observer != nil,
+		MapsEndpoints:   roles.endpoints != nil,
+		NeedsFrame:      true,
+		MaxMessageBytes: wire.MaxMessageBytes,
 	}
+
 	switch {
-	case p.policy != nil:
-		traits := p.policy.Traits()
-		answer.Budget = durationpb.New(traits.Budget)
-		answer.NeedsRecords = traits.Records
-	case p.endpoints != nil:
-		answer.Budget = durationpb.New(p.endpoints.Traits().Budget)
+	case roles.policy != nil:
+		traits := roles.policy.Traits()
+		resp.Budget = durationpb.New(traits.Budget)
+		resp.NeedsRecords = traits.Records
+	case roles.endpoints != nil:
+		resp.Budget = durationpb.New(roles.endpoints.Traits().Budget)
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// codeOf tells the host whether another start can succeed after an error of open.
-func codeOf(err error) codes.Code {
+// statusCodeForOpenError tells the host whether another start can succeed after an error of open.
+func statusCodeForOpenError(err error) codes.Code {
 	_, network := errors.AsType[*net.OpError](err)
 	_, lookup := errors.AsType[*net.DNSError](err)
 	if network || lookup || errors.Is(err, ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
@@ -94,17 +103,19 @@ func codeOf(err error) codes.Code {
 	return codes.InvalidArgument
 }
 
-// close closes the policy once.
-func (s *server) close() {
+// closePolicy closes the policy once.
+func (s *server) closePolicy() {
 	s.closing.Do(func() {
-		p := s.opened.Load()
-		if p == nil {
+		roles := s.opened.Load()
+		if roles == nil {
 			return
 		}
-		c, ok := p.whole.(io.Closer)
+
+		c, ok := roles.instance.(io.Closer)
 		if !ok {
 			return
 		}
+
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -112,34 +123,44 @@ func (s *server) close() {
 				fmt.Fprintln(os.Stderr, "close:", err)
 			}
 		}()
+
 		select {
 		case <-done:
-		case <-time.After(closeTime):
+		case <-time.After(closeTimeout):
 		}
 	})
 }
 
-func (s *server) parts() (parts, error) {
-	if p := s.opened.Load(); p != nil {
-		return *p, nil
+func (s *server) configuredRoles() (pluginRoles, error) {
+	if roles := s.opened.Load(); roles != nil {
+		return *roles, nil
 	}
-	return parts{}, status.Error(codes.FailedPrecondition, "not configured")
+	return pluginRoles{}, status.Error(codes.FailedPrecondition, "not configured")
 }
 
 // Decide serves requests as they come. A policy that neither waits nor reads records gets one at a time.
 func (s *server) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, policyv1.DecideResponse]) error {
-	p, err := s.parts()
-	if err == nil && p.policy == nil {
+	roles, err := s.configuredRoles()
+	if err == nil && roles.policy == nil {
 		err = status.Error(codes.Unimplemented, "decides nothing")
 	}
 	if err != nil {
 		return err
 	}
-	d := &deciding{stream: stream, policy: p.policy, cancels: map[uint64]context.CancelFunc{}, wanting: map[uint64]*wanting{}, room: make(chan struct{}, maxDeciding)}
-	if traits := p.policy.Traits(); !traits.Waits && !traits.Records {
-		d.room = make(chan struct{}, 1)
+
+	d := &decisionStream{
+		stream:   stream,
+		policy:   roles.policy,
+		cancels:  map[uint64]context.CancelFunc{},
+		fetchers: map[uint64]*recordFetcher{},
+		slots:    make(chan struct{}, maxConcurrentDecisions),
+	}
+
+	if traits := roles.policy.Traits(); !traits.Waits && !traits.Records {
+		d.slots = make(chan struct{}, 1)
 	}
 	defer d.running.Wait()
+
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -148,29 +169,29 @@ func (s *server) Decide(stream grpc.BidiStreamingServer[policyv1.DecideRequest, 
 		if err != nil {
 			return err
 		}
-		d.take(m)
+		d.dispatchMessage(m)
 	}
 }
 
-// deciding is one stream of decisions.
-type deciding struct {
+// decisionStream is one stream of decisions.
+type decisionStream struct {
 	stream  grpc.BidiStreamingServer[policyv1.DecideRequest, policyv1.DecideResponse]
 	policy  policy.Policy
 	running sync.WaitGroup
-	room    chan struct{}
+	slots   chan struct{}
 
-	sending sync.Mutex
-	mu      sync.Mutex
-	cancels map[uint64]context.CancelFunc
-	wanting map[uint64]*wanting // decisions that use records, by id
+	sendMu   sync.Mutex
+	mu       sync.Mutex
+	cancels  map[uint64]context.CancelFunc
+	fetchers map[uint64]*recordFetcher // decisions that use records, by id
 }
 
-func (d *deciding) take(m *policyv1.DecideRequest) {
+func (d *decisionStream) dispatchMessage(m *policyv1.DecideRequest) {
 	if m.GetRequest() == nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if c := m.GetRecords(); c != nil {
-			d.wanting[m.GetId()].take(c)
+			d.fetchers[m.GetId()].deliverChunk(c)
 			return
 		}
 		if cancel := d.cancels[m.GetId()]; cancel != nil {
@@ -178,74 +199,85 @@ func (d *deciding) take(m *policyv1.DecideRequest) {
 		}
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(d.stream.Context(), m.GetTimeLeft().AsDuration())
 	d.mu.Lock()
 	d.cancels[m.GetId()] = cancel
 	d.mu.Unlock()
+
 	d.running.Go(func() {
-		// The stream is always read, so that the time of each decision runs from its arrival. One that expires before its turn gets
-		// no answer, which would hide a hang from the host.
+		// The stream is always read, so that the time of each decision runs from its arrival. One that expires before
+		// its turn gets no answer, which would hide a hang from the host.
 		select {
-		case d.room <- struct{}{}:
+		case d.slots <- struct{}{}:
 			if ctx.Err() == nil {
-				d.answer(ctx, m)
+				d.decideAndRespond(ctx, m)
 			}
-			<-d.room
+			<-d.slots
 		case <-ctx.Done():
 		}
+
 		d.mu.Lock()
 		delete(d.cancels, m.GetId())
-		delete(d.wanting, m.GetId())
+		delete(d.fetchers, m.GetId())
 		d.mu.Unlock()
 		cancel()
 	})
 }
 
-// answer makes a decision and sends it. If sending fails, the stream is over, and Recv reports that too.
-func (d *deciding) answer(ctx context.Context, m *policyv1.DecideRequest) {
-	answer := &policyv1.DecideResponse{Id: m.GetId()}
-	if v, err := decide(ctx, d.policy, m.GetRequest(), d.records(ctx, m.GetId())); err != nil {
-		answer.Result = &policyv1.DecideResponse_Error{Error: err.Error()}
+// decideAndRespond makes a decision and sends it. If sending fails, the stream is over, and Recv reports that too.
+func (d *decisionStream) decideAndRespond(ctx context.Context, m *policyv1.DecideRequest) {
+	resp := &policyv1.DecideResponse{Id: m.GetId()}
+	if v, err := decideWithRecover(ctx, d.policy, m.GetRequest(), d.newRecordFetcher(ctx, m.GetId())); err != nil {
+		resp.Result = &policyv1.DecideResponse_Error{Error: err.Error()}
 	} else {
-		answer.Result = &policyv1.DecideResponse_Verdict{Verdict: wire.FromVerdict(&v)}
+		resp.Result = &policyv1.DecideResponse_Verdict{Verdict: wire.VerdictToProto(&v)}
 	}
-	d.send(answer)
+	d.sendResponse(resp)
 }
 
-func (d *deciding) send(m *policyv1.DecideResponse) {
-	d.sending.Lock()
-	defer d.sending.Unlock()
+func (d *decisionStream) sendResponse(m *policyv1.DecideResponse) {
+	d.sendMu.Lock()
+	defer d.sendMu.Unlock()
 	_ = d.stream.Send(m)
 }
 
-// decide turns a panic into the error of this one decision.
-func decide(ctx context.Context, p policy.Policy, m *policyv1.Request, records policy.Records) (v policy.Verdict, err error) {
+// decideWithRecover turns a panic into the error of this one decision.
+func decideWithRecover(
+	ctx context.Context,
+	p policy.Policy,
+	m *policyv1.Request,
+	records policy.Records,
+) (v policy.Verdict, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			fmt.Fprintf(os.Stderr, "panic: %v\n%s", r, debug.Stack())
 			err = fmt.Errorf("panic: %v", r)
 		}
 	}()
-	r, err := wire.ToRequest(m)
+
+	r, err := wire.RequestFromProto(m)
 	if err != nil {
 		return v, err
 	}
+
 	r.Records = records
 	return p.Decide(ctx, r)
 }
 
-// dropper is an observer that wants to know how many outcomes were lost.
-type dropper interface{ Dropped(n uint64) }
+// dropObserver is an observer that wants to know how many outcomes were lost.
+type dropObserver interface{ Dropped(n uint64) }
 
 // Observe passes outcomes to the observer, in order.
 func (s *server) Observe(stream grpc.BidiStreamingServer[policyv1.ObserveRequest, policyv1.ObserveResponse]) error {
-	p, err := s.parts()
-	if err == nil && p.observer == nil {
+	roles, err := s.configuredRoles()
+	if err == nil && roles.observer == nil {
 		err = status.Error(codes.Unimplemented, "observes nothing")
 	}
 	if err != nil {
 		return err
 	}
+
 	taken := uint64(0)
 	for {
 		batch, err := stream.Recv()
@@ -255,17 +287,19 @@ func (s *server) Observe(stream grpc.BidiStreamingServer[policyv1.ObserveRequest
 		if err != nil {
 			return err
 		}
-		if d, ok := p.observer.(dropper); ok && batch.GetDropped() > 0 {
+		if d, ok := roles.observer.(dropObserver); ok && batch.GetDropped() > 0 {
 			d.Dropped(batch.GetDropped())
 		}
+
 		for _, m := range batch.GetOutcomes() {
-			learnTopics(m)
-			o, err := wire.ToOutcome(m)
+			cacheTopicNames(m)
+			o, err := wire.OutcomeFromProto(m)
 			if err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
-			p.observer.Observe(o)
+			roles.observer.Observe(o)
 		}
+
 		taken += uint64(len(batch.GetOutcomes()))
 		if err := stream.Send(&policyv1.ObserveResponse{Taken: taken}); err != nil {
 			return err

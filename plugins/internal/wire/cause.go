@@ -6,19 +6,21 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// toCause translates a cause. One that this release does not know counts as none.
-func toCause(m policyv1.Cause) policy.Cause {
+// causeFromProto translates a cause. One that this release does not know counts as none.
+func causeFromProto(m policyv1.Cause) policy.Cause {
 	if m < 0 || m > policyv1.Cause(policy.CauseBreakerOpen) {
 		return policy.NoCause
 	}
 	return policy.Cause(m)
 }
 
-// causeOf also understands a dlq of an older release, which states its causes only in its reasons. action is as in the audit log.
-func causeOf(m policyv1.Cause, action, reason string) policy.Cause {
+// causeFromProtoOrReason also understands a dlq of an older release, which states its causes only in its reasons.
+// action is as in the audit log.
+func causeFromProtoOrReason(m policyv1.Cause, action, reason string) policy.Cause {
 	if m != policyv1.Cause_CAUSE_UNSPECIFIED || reason == "" {
-		return toCause(m)
+		return causeFromProto(m)
 	}
+
 	older := event.Action{Action: action, Reason: reason}
 	switch cause, _ := older.Facts(); cause {
 	case event.CauseNoDeadLetter:
@@ -31,16 +33,16 @@ func causeOf(m policyv1.Cause, action, reason string) policy.Cause {
 	return policy.NoCause
 }
 
-func toRules(names []string) (rules []string) {
+func ruleNamesFromProto(names []string) (rules []string) {
 	for _, name := range names[:min(len(names), policy.MaxRules)] {
-		rules = append(rules, cut(name))
+		rules = append(rules, truncateText(name))
 	}
 	return rules
 }
 
-func fromRules(rules []string) (names []string) {
+func ruleNamesToProto(rules []string) (names []string) {
 	for _, name := range rules {
-		names = append(names, text(name))
+		names = append(names, toValidUTF8(name))
 	}
 	return names
 }

@@ -14,14 +14,14 @@ func TestCausesOfOlderPlugins(t *testing.T) {
 		"dead letters: 2 produced":                           policy.NoCause,
 		"the database is down":                               policy.NoCause,
 	} {
-		if got, err := ToVerdict(&policyv1.Verdict{Reason: reason}); err != nil || got.Cause != want {
+		if got, err := VerdictFromProto(&policyv1.Verdict{Reason: reason}); err != nil || got.Cause != want {
 			t.Errorf("%q has the cause %q, %v, want %q", reason, got.Cause, err, want)
 		}
 	}
 }
 
 func TestCauseOfANewerPluginCountsAsNone(t *testing.T) {
-	if got, err := ToVerdict(&policyv1.Verdict{Cause: 200}); err != nil || got.Cause != policy.NoCause {
+	if got, err := VerdictFromProto(&policyv1.Verdict{Cause: 200}); err != nil || got.Cause != policy.NoCause {
 		t.Errorf("got the cause %d, %v, want none", got.Cause, err)
 	}
 }

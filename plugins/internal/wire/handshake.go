@@ -9,7 +9,8 @@ import "math"
 const (
 	CookieKey   = "ACKPROXY_PLUGIN"
 	CookieValue = "share-group-policy"
-	// Service is the name of the policy service in go-plugin, and HealthService the name of go-plugin's own health service.
+	// Service is the name of the policy service in go-plugin, and HealthService the name of go-plugin's own health
+	// service.
 	Service       = "policy"
 	HealthService = "plugin"
 )
@@ -19,8 +20,8 @@ const ProtocolVersion = 1
 
 // Maximum sizes of messages, in bytes.
 const (
-	DefaultMessage = 4 << 20 // default of gRPC servers
-	LargestMessage = math.MaxInt32 >> 4
+	DefaultMessageBytes = 4 << 20 // default of gRPC servers
+	MaxMessageBytes     = math.MaxInt32 >> 4
 	// Windows of the flow control. They are fixed, because gRPC would otherwise send a ping with each message to
 	// measure the connection, which costs time.
 	StreamWindow = 2 << 20

@@ -12,62 +12,83 @@ import (
 
 // Limits for the records of one decision.
 const (
-	ChunkSize   = 1 << 20  // maximum bytes of data in a RecordsChunk
-	MaxRecords  = 64 << 20 // maximum bytes of data in all chunks
-	MaxLookedUp = 1 << 17  // maximum number of offsets
+	ChunkSize      = 1 << 20  // maximum bytes of data in a RecordsChunk
+	MaxRecordBytes = 64 << 20 // maximum bytes of data in all chunks
+	MaxLookups     = 1 << 17  // maximum number of offsets
 )
 
-func fromAcquired(all []policy.Acquisition) []*policyv1.Acquisition {
+func acquisitionsToProto(all []policy.Acquisition) []*policyv1.Acquisition {
 	if len(all) == 0 {
 		return nil
 	}
+
 	made := make([]*policyv1.Acquisition, len(all))
 	for i, a := range all {
-		made[i] = &policyv1.Acquisition{First: a.First, Last: a.Last, DeliveryCount: int32(a.DeliveryCount), Acquired: timestamp(a.Acquired),
-			Forwarded: policyv1.AcknowledgeType(a.Forwarded)}
+		made[i] = &policyv1.Acquisition{
+			First:         a.First,
+			Last:          a.Last,
+			DeliveryCount: int32(a.DeliveryCount),
+			Acquired:      timeToProto(a.Acquired),
+			Forwarded:     policyv1.AcknowledgeType(a.Forwarded),
+		}
 		if !a.LockUntil.IsZero() {
 			made[i].LockLeft = durationpb.New(time.Until(a.LockUntil))
 		}
 	}
+
 	return made
 }
 
-// toAcquired translates deliveries. The remaining time of a lock counts from now.
-func toAcquired(all []*policyv1.Acquisition) (made []policy.Acquisition) {
+// acquisitionsFromProto translates deliveries. The remaining time of a lock counts from now.
+func acquisitionsFromProto(all []*policyv1.Acquisition) (made []policy.Acquisition) {
 	for _, m := range all {
-		a := policy.Acquisition{First: m.GetFirst(), Last: m.GetLast(), DeliveryCount: int16(m.GetDeliveryCount()), Acquired: timeOf(m.GetAcquired()),
-			Forwarded: int8(m.GetForwarded())}
+		a := policy.Acquisition{
+			First:         m.GetFirst(),
+			Last:          m.GetLast(),
+			DeliveryCount: int16(m.GetDeliveryCount()),
+			Acquired:      timeFromProto(m.GetAcquired()),
+			Forwarded:     int8(m.GetForwarded()),
+		}
 		if left := m.GetLockLeft(); left != nil {
 			a.LockUntil = time.Now().Add(left.AsDuration())
 		}
 		made = append(made, a)
 	}
+
 	return made
 }
 
-// FromRecord translates a record, or the error err if it is not nil.
-func FromRecord(topic codec.UUID, partition int32, offset int64, r *policy.Record, err error) *policyv1.Record {
+// RecordToProto translates a record, or the error err if it is not nil.
+func RecordToProto(topic codec.UUID, partition int32, offset int64, r *policy.Record, err error) *policyv1.Record {
 	m := &policyv1.Record{TopicId: topic[:], Partition: partition, Offset: offset}
 	if err != nil {
-		m.Error = text(err.Error())
+		m.Error = toValidUTF8(err.Error())
 		return m
 	}
+
 	m.Timestamp = r.Timestamp
 	m.AppendTime = r.AppendTime
 	m.Transactional = r.Transactional
 	m.Key = r.Key
 	m.Value = r.Value
+
 	for _, h := range r.Headers {
 		m.Headers = append(m.Headers, &policyv1.RecordHeader{Key: []byte(h.Key), Value: h.Value})
 	}
 	return m
 }
 
-// ToRecord is the inverse of RecordToProto.
-func ToRecord(m *policyv1.Record) policy.Record {
+// RecordFromProto is the inverse of RecordToProto.
+func RecordFromProto(m *policyv1.Record) policy.Record {
 	r := policy.Record{
-		Offset: m.GetOffset(), Timestamp: m.GetTimestamp(), AppendTime: m.GetAppendTime(), Transactional: m.GetTransactional(), Key: m.Key, Value: m.Value,
+		Offset:        m.GetOffset(),
+		Timestamp:     m.GetTimestamp(),
+		AppendTime:    m.GetAppendTime(),
+		Transactional: m.GetTransactional(),
+		Key:           m.Key,
+		Value:         m.Value,
 	}
+
 	for _, h := range m.GetHeaders() {
 		r.Headers = append(r.Headers, policy.RecordHeader{Key: string(h.GetKey()), Value: h.Value})
 	}
