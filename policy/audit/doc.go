@@ -9,8 +9,8 @@
 // response.
 //
 // The broker responds for a whole partition, or for the whole request if the top-level error code is not zero.
-// verdict.scope says which. "accepted" means only that the broker did not refuse. If the response was not seen, the state
-// is "unknown", with a reason. The log never claims that the application made a decision, because clients may
+// verdict.scope says which. "accepted" means only that the broker did not refuse. If the response was not seen, the
+// state is "unknown", with a reason. The log never claims that the application made a decision, because clients may
 // acknowledge implicitly and the protocol does not show that. So ack.mode is "not_observable".
 //
 // A client can claim any number of offsets in one request. A large request therefore gets "share.ack" events only for
@@ -32,8 +32,8 @@
 //     and lost events ("gap").
 //
 // If policies edit the acknowledgements for a partition, there are up to two events. One has what was forwarded, with
-// the broker's response. The other one, "not_sent", has what was withheld, and what the client was told. An error that a
-// policy has put into a response is never shown as the broker's. The list "policy" says which policy did what. A
+// the broker's response. The other one, "not_sent", has what was withheld, and what the client was told. An error that
+// a policy has put into a response is never shown as the broker's. The list "policy" says which policy did what. A
 // partition that the policies did not change has the same event as without policies.
 //
 // Offsets are JSON numbers. Above 2^53 and below -2^53 they are strings, because a number would lose digits. Ranges are
@@ -48,9 +48,9 @@
 //
 // # How it is written
 //
-// Intend writes an acknowledgement to the journal before the broker gets it, and Observe adds the response. Neither waits
-// for a sink. One goroutine takes the records from the journal, counts them in the metrics, and formats their lines.
-// stream.seq numbers the lines of this process without gaps. Digests (Config.Digest) make later changes visible.
+// Intend writes an acknowledgement to the journal before the broker gets it, and Observe adds the response. Neither
+// waits for a sink. One goroutine takes the records from the journal, counts them in the metrics, and formats their
+// lines. stream.seq numbers the lines of this process without gaps. Digests (Config.Digest) make later changes visible.
 //
 // Each sink follows the lines with a cursor of its own. What it does not take at once waits in its backlog, which is in
 // Config.StateDir. What does not fit there is lost for this sink alone, and a "gap" event counts it. If the process

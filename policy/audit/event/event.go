@@ -236,8 +236,8 @@ type Range struct {
 	Superseded bool     `json:"superseded"`
 }
 
-// Verdict is the broker's response. If the acknowledgement was not forwarded (state not_sent), it is what the client was
-// told.
+// Verdict is the broker's response. If the acknowledgement was not forwarded (state not_sent), it is what the client
+// was told.
 type Verdict struct {
 	// the broker's response: "accepted" (no error, also for a Reject), "refused", "unknown" or "not_sent"
 	State        string  `json:"state"`
@@ -250,8 +250,8 @@ type Verdict struct {
 }
 
 // MayBeApplied reports whether the broker may have applied the acknowledgement. That is so if the broker accepted it,
-// if the response is not known, or if the broker failed after it had begun to store it. For example, a 4.4.0 broker that
-// lost its leadership returned NOT_LEADER_OR_FOLLOWER, but the new leader never delivered the record again.
+// if the response is not known, or if the broker failed after it had begun to store it. For example, a 4.4.0 broker
+// that lost its leadership returned NOT_LEADER_OR_FOLLOWER, but the new leader never delivered the record again.
 func (v *Verdict) MayBeApplied() bool {
 	if v.State == VerdictNotSent || v.ErrorCode == nil {
 		return v.State != VerdictNotSent
@@ -299,8 +299,8 @@ type Control struct {
 	Fetches *UnansweredFetches `json:"fetches"`
 }
 
-// UnansweredFetches counts fetches whose response the proxy has not seen. Each may have used up a delivery of any waiting
-// record.
+// UnansweredFetches counts fetches whose response the proxy has not seen. Each may have used up a delivery of any
+// waiting record.
 type UnansweredFetches struct {
 	Group         string `json:"group"`
 	BrokerID      int32  `json:"broker_id"`

@@ -1,5 +1,6 @@
 // Package join matches what a request acknowledges with the known deliveries, the policies' decision and the broker's
-// response. Events and metrics are both made from its result, so they cannot disagree. Start with [Joiner] and [Result].
+// response. Events and metrics are both made from its result, so they cannot disagree. Start with [Joiner] and
+// [Result].
 package join
 
 import (

@@ -60,7 +60,8 @@ func ResponseReachesClient(d *policy.Decision) bool {
 	return d.Close == policy.CloseNever || d.Close == policy.CloseReplied
 }
 
-// requestVerdict evaluates the top level of the response. If the result is accepted, the rows for the partitions decide.
+// requestVerdict evaluates the top level of the response. If the result is accepted, the rows for the partitions
+// decide.
 func requestVerdict(r *record.Record) Verdict {
 	exchange := &r.Exchange
 	reply := &exchange.Reply

@@ -18,8 +18,8 @@ import (
 //	header  magic, 32 bytes | settled, 8 | unsaved events, 8 | their first time, 8 | their last, 8 | length of stream, 2 | stream
 //	block   number of the entry, 8 | tag, 8 | data, 240
 //
-// An entry takes as many blocks as it needs, anywhere in the file, so a request that waits long for its response holds up
-// no other. Free blocks are reused last in, first out, so few pages are resident.
+// An entry takes as many blocks as it needs, anywhere in the file, so a request that waits long for its response holds
+// up no other. Free blocks are reused last in, first out, so few pages are resident.
 //
 // The tag of an entry's first block is the number of its last line, or 0 while it has none. The tag of a later block is
 // its index, with the highest bit set. An entry is over once its line is at most "settled": one store ends many

@@ -46,8 +46,8 @@ func (f *ControlFields) Bytes() []byte {
 	return all.b
 }
 
-// OpenControl returns a control event whose "control" object is still open, so that a digest can complete it. The result
-// is valid until the next call.
+// OpenControl returns a control event whose "control" object is still open, so that a digest can complete it. The
+// result is valid until the next call.
 func (f *Formatter) OpenControl(kind string, at time.Time, fields []byte, seq uint64) []byte {
 	f.seq = seq
 	f.out.truncate(0)

@@ -8,8 +8,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/internal/join"
 )
 
-// maxEffectsBytes limits the elements of "policy" that concern the request or the response, in bytes. Failures beyond it
-// are only counted.
+// maxEffectsBytes limits the elements of "policy" that concern the request or the response, in bytes. Failures beyond
+// it are only counted.
 const maxEffectsBytes = 1024
 
 // CloseNames has the value of "at" for each policy.Close.
@@ -18,8 +18,9 @@ var CloseNames = [...]string{
 	policy.CloseTruncated: "truncated",
 }
 
-// preparePolicyEffects formats what policies did in addition to editing ranges: errors in the response, delays, a closed
-// connection, and failures. Each element begins with a comma. injected is the error for the event's partition, or nil.
+// preparePolicyEffects formats what policies did in addition to editing ranges: errors in the response, delays, a
+// closed connection, and failures. Each element begins with a comma. injected is the error for the event's partition,
+// or nil.
 func (f *Formatter) preparePolicyEffects(topLevel *join.Verdict, injected *policy.ReplyEdit) {
 	b := &f.effects
 	b.truncate(0)
@@ -28,7 +29,8 @@ func (f *Formatter) preparePolicyEffects(topLevel *join.Verdict, injected *polic
 		return
 	}
 
-	// An error counts only if it reached the client: the response was delivered, and the broker had no error of its own.
+	// An error counts only if it reached the client: the response was delivered, and the broker had no error of its
+	// own.
 	if topLevel.State == join.Accepted && join.ResponseReachesClient(d) {
 		if injected != nil {
 			b.writeInjectedErrorAction("partition", injected)

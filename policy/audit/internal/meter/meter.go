@@ -117,8 +117,8 @@ func (m *Meter) Count(r *record.Record, joined *join.Result) {
 	}
 }
 
-// countDeliveryOrLapse counts a delivery or a lapse. Both come from a broker's response, which confirms the group and the
-// topic.
+// countDeliveryOrLapse counts a delivery or a lapse. Both come from a broker's response, which confirms the group and
+// the topic.
 func (m *Meter) countDeliveryOrLapse(r *record.Record) {
 	s := m.getSeriesCached(r.Actor.Group, join.TopicName(r, r.Lease.Topic, m.lookup))
 	if r.Lease.Lapsed {

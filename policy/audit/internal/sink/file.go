@@ -104,8 +104,8 @@ func openAndLockCurrentFile(path string, mode fs.FileMode) (*openFile, error) {
 			return nil, err
 		}
 
-		named, err := os.Stat(path)
-		if (err == nil && os.SameFile(named, open.info)) || !open.info.Mode().IsRegular() {
+		pathInfo, err := os.Stat(path)
+		if (err == nil && os.SameFile(pathInfo, open.info)) || !open.info.Mode().IsRegular() {
 			return open, nil
 		}
 		if err := open.close(); err != nil {
@@ -279,8 +279,8 @@ func (f *File) reopenIfPathChanged() (fs.FileInfo, error) {
 	}
 
 	reopenRequested := f.reopenRequested.Swap(false)
-	named, err := os.Stat(f.path)
-	if err == nil && os.SameFile(named, own) {
+	pathInfo, err := os.Stat(f.path)
+	if err == nil && os.SameFile(pathInfo, own) {
 		f.missingSince = time.Time{}
 		return own, nil
 	}

@@ -118,7 +118,7 @@ func (r *rotator) renameIfRotationDue(openInfo fs.FileInfo, nextBytes int) bool 
 	name, err := r.reserveRotatedName(reason)
 	if err == nil {
 		// Another process may have rotated the file by now.
-		if named, statErr := os.Stat(r.path); statErr != nil || !os.SameFile(named, openInfo) {
+		if pathInfo, statErr := os.Stat(r.path); statErr != nil || !os.SameFile(pathInfo, openInfo) {
 			_ = os.Remove(name) // the cleanup ignores an empty file
 			return true
 		}

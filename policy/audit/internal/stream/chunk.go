@@ -18,8 +18,8 @@ type chunk struct {
 	size   int64  // bytes that are not sent; they are the end of text
 	events uint64
 	tally  tally.Tally
-	// reportedLosses has what gap events in the chunk count for this sink. If the chunk is lost, the next gap must count
-	// it again.
+	// reportedLosses has what gap events in the chunk count for this sink. If the chunk is lost, the next gap must
+	// count it again.
 	reportedLosses tally.Tally
 	// recoveredGaps has the records of such lines from earlier runs. Once the chunk is counted, they go back to the
 	// journal, as savedGaps, until it is written or stored.

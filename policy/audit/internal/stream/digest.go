@@ -89,8 +89,8 @@ func (s *Stream) WriteStopWithDigest(fields []byte) bool {
 	return true
 }
 
-// writeDigestEvent writes a control event with a digest of the oldest lines that have none. A sink gets it if it has any
-// of them, or, if beforeLines is true, if it takes the lines that follow: their digest will cover this line.
+// writeDigestEvent writes a control event with a digest of the oldest lines that have none. A sink gets it if it has
+// any of them, or, if beforeLines is true, if it takes the lines that follow: their digest will cover this line.
 func (s *Stream) writeDigestEvent(kind string, fields []byte, beforeLines bool) {
 	d := &s.digests
 	admitted := make([]bool, len(s.cursors))

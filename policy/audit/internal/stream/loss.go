@@ -141,9 +141,9 @@ func (c *Cursor) TakeGap(ending bool) *journal.Entry {
 		return nil
 	}
 
-	hasRoom := c.intake.hasQuarterFree() ||
+	hasCapacity := c.intake.hasQuarterFree() ||
 		(time.Since(l.since) >= maxGapDelay && c.intake.quota.Used() < c.capacityBytes())
-	isDue := l.progressed && hasRoom && time.Since(l.reportedAt) >= minGapInterval
+	isDue := l.progressed && hasCapacity && time.Since(l.reportedAt) >= minGapInterval
 	if !ending && !isDue {
 		return nil
 	}

@@ -158,8 +158,8 @@ func (c *Cursor) markChunkStored(next *chunk) {
 	c.stored = append(c.stored, next)
 }
 
-// compressBacklogSegment lets the backlog compress a segment, and frees the capacity that this saves. The segment's chunks
-// become one, so that memory does not grow with the text. Only the sequencer calls it, with c.mu.
+// compressBacklogSegment lets the backlog compress a segment, and frees the capacity that this saves. The segment's
+// chunks become one, so that memory does not grow with the text. Only the sequencer calls it, with c.mu.
 func (c *Cursor) compressBacklogSegment() {
 	done, err := c.cfg.Backlog.Compress()
 	if err != nil {

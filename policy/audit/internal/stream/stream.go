@@ -84,8 +84,8 @@ func (s *Stream) Seq() uint64 { return s.seq }
 // KeptEvents returns the number of events that every sink has taken.
 func (s *Stream) KeptEvents() uint64 { return s.kept }
 
-// ReleaseSentCapacity frees the capacity of the lines that sinks have taken since the last Flush. Call it before admitting
-// more.
+// ReleaseSentCapacity frees the capacity of the lines that sinks have taken since the last Flush. Call it before
+// admitting more.
 func (s *Stream) ReleaseSentCapacity() {
 	for _, c := range s.cursors {
 		c.mu.Lock()
