@@ -145,7 +145,9 @@ func (b *budget) note(r *policy.Request) {
 	var failures []recordID // that follow the last Accept of their partition
 	var failureCount int64
 	for i := range r.Partitions {
-		p, before, countBefore := &r.Partitions[i], len(failures), failureCount
+		p := &r.Partitions[i]
+		before := len(failures)
+		countBefore := failureCount
 		eachDelivery(p, func(a *policy.Acquisition, ack int8) {
 			failed := ack == policy.Release || ack == policy.Reject
 			if ack == policy.Accept {

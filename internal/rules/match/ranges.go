@@ -32,7 +32,8 @@ func (c *Counts) UnmarshalText(b []byte) error {
 	if err == nil && low == 0 {
 		err = settings.Bad(hint, "deliveries are counted from 1 on")
 	}
-	c.low, c.high = int16(low), int16(high)
+	c.low = int16(low)
+	c.high = int16(high)
 	return err
 }
 

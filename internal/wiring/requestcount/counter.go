@@ -135,7 +135,8 @@ func (c *Counter) lockEntry(s Source, r Result) *entry {
 		if r.isEmptyFetch() {
 			return nil
 		}
-		s.Client.ClientID, s.Member = "", ""
+		s.Client.ClientID = ""
+		s.Member = ""
 		r.Partition = policy.PartitionID{}
 		k = keyOf(&s, r)
 	}

@@ -36,7 +36,8 @@ func (e *entry) reportable(now time.Time) bool {
 // take returns the count, and begins the next interval.
 func (e *entry) take(now time.Time) *Count {
 	count := e.count
-	e.count.Answers, e.count.Longest = 0, 0
+	e.count.Answers = 0
+	e.count.Longest = 0
 	e.due = now.Add(interval)
 	if count.isEmptyFetch() {
 		e.due = now.Add(min(now.Sub(e.began), longestInterval))
@@ -49,8 +50,10 @@ func (e *entry) delivered(now time.Time) (rest *Count) {
 	if e.reportable(now) {
 		rest = e.take(now)
 	}
-	e.count.Answers, e.count.Longest = 0, 0
+	e.count.Answers = 0
+	e.count.Longest = 0
 	e.count.To = now
-	e.began, e.due = time.Time{}, time.Time{}
+	e.began = time.Time{}
+	e.due = time.Time{}
 	return rest
 }
