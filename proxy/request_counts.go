@@ -55,7 +55,7 @@ func (r *responseHandler) requestSentAt() time.Time {
 // countHeartbeatResponse counts the answer to a heartbeat, once.
 func (r *responseHandler) countHeartbeatResponse(frame []byte) {
 	if code, message, ok := frames.HeartbeatError(frame); ok {
-		r.counts.Answered(r.exchange.source, requestcount.Result{API: r.exchange.key, Code: code}, message,
+		r.counts.RecordResult(r.exchange.source, requestcount.Result{API: r.exchange.key, Code: code}, message,
 			r.requestSentAt(), r.receivedAt)
 	}
 	r.exchange.source = nil
@@ -68,7 +68,7 @@ func (r *responseHandler) countFindCoordinatorErrors(resp *frames.Response) {
 		if e.Key != "" && len(e.Key) <= maxCountedNameBytes {
 			source.Group = e.Key
 		}
-		r.counts.Answered(&source, requestcount.Result{API: resp.Key, Code: e.Code}, e.Message,
+		r.counts.RecordResult(&source, requestcount.Result{API: resp.Key, Code: e.Code}, e.Message,
 			r.requestSentAt(), r.receivedAt)
 	}
 }
@@ -82,7 +82,7 @@ func (r *responseHandler) countUnansweredFetch(x *exchange) {
 	source.Group, source.Member = x.member.Names()
 	// A broker goes on waiting for records after the connection has ended.
 	wait := min(time.Duration(max(x.maxWaitMs, 0))*time.Millisecond, maxCountedFetchWait)
-	r.counts.Unanswered(&source, r.conn.info.Opened.Add(x.sentAfterOpen), time.Now().Add(wait))
+	r.counts.RecordUnansweredFetch(&source, r.conn.info.Opened.Add(x.sentAfterOpen), time.Now().Add(wait))
 }
 
 // countFetchResponse counts the answer to a ShareFetch of a tracked member.
@@ -91,7 +91,7 @@ func (r *responseHandler) countFetchResponse(resp *frames.Response) {
 	source.Group, source.Member = r.exchange.member.Names()
 	failed := resp.Reply.ErrorCode != 0 || len(resp.Errors) > 0
 	if failed { // a request without a top-level error confirms the group for the errors of its partitions
-		r.counts.Answered(&source, requestcount.Result{API: resp.Key, Code: resp.Reply.ErrorCode},
+		r.counts.RecordResult(&source, requestcount.Result{API: resp.Key, Code: resp.Reply.ErrorCode},
 			resp.Reply.ErrorMessage, r.requestSentAt(), r.receivedAt)
 	}
 	if resp.Reply.ErrorCode != 0 {
@@ -103,11 +103,11 @@ func (r *responseHandler) countFetchResponse(resp *frames.Response) {
 		if _, known := r.conn.srv.TopicName(e.Partition.Topic); known { // other ids may be invented
 			result.Partition = e.Partition
 		}
-		r.counts.Answered(&source, result, e.Message, r.requestSentAt(), r.receivedAt)
+		r.counts.RecordResult(&source, result, e.Message, r.requestSentAt(), r.receivedAt)
 	}
 
 	records := len(resp.Delivers.Partitions) > 0
 	if records || !failed {
-		r.counts.Fetched(&source, records, r.requestSentAt(), r.receivedAt)
+		r.counts.RecordFetch(&source, records, r.requestSentAt(), r.receivedAt)
 	}
 }

@@ -16,7 +16,7 @@ func (*unansweredCounter) Observe(*policy.Outcome) {}
 
 func (u *unansweredCounter) Counted(count any) {
 	if c := count.(*requestcount.Count); c.Unanswered {
-		u.fetches.Add(c.Answers)
+		u.fetches.Add(c.Responses)
 	}
 }
 

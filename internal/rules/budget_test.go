@@ -15,7 +15,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// queue is one partition with one member. Like Kafka, it offers the lowest offsets first, and the last two deliveries alone.
+// queue is one partition with one member. Like Kafka, it offers the lowest offsets first, and the last two deliveries
+// alone.
 type queue struct {
 	*rig
 	partition int32
@@ -55,15 +56,24 @@ func (q *queue) run(records int) {
 
 func (q *queue) fetch() (held holder) {
 	n := min(len(q.waiting), q.batch)
-	if isolated := slices.IndexFunc(q.waiting[:n], func(offset int) bool { return q.counts[offset] >= q.deliveryLimit()-2 }); isolated >= 0 {
+	if isolated := slices.IndexFunc(q.waiting[:n], func(offset int) bool {
+		return q.counts[offset] >= q.deliveryLimit()-2
+	}); isolated >= 0 {
 		n = max(isolated, 1)
 	}
+
 	now := time.Now()
 	for _, offset := range q.waiting[:n] {
 		q.counts[offset]++
-		held = append(held, policy.Acquisition{First: int64(offset), Last: int64(offset), DeliveryCount: q.counts[offset], Acquired: now,
-			LockUntil: now.Add(30 * time.Second)})
+		held = append(held, policy.Acquisition{
+			First:         int64(offset),
+			Last:          int64(offset),
+			DeliveryCount: q.counts[offset],
+			Acquired:      now,
+			LockUntil:     now.Add(30 * time.Second),
+		})
 	}
+
 	q.waiting = q.waiting[n:]
 	return held
 }
@@ -109,11 +119,20 @@ func (q *queue) acknowledge(done, held holder) {
 		default:
 			again = append(again, int(a.First))
 		}
+
 		partition.Batches.Append(codec.AckBatch{FirstOffset: a.First, LastOffset: a.Last, Types: []byte{byte(ack)}})
 	}
+
 	var topic codec.AckTopic
 	topic.Partitions.Append(partition)
-	r := &policy.Request{GroupID: []byte("billing"), SessionEpoch: 1, Held: []policy.Held{{Partition: q.partition, Acquired: done}}, Records: heldIn{held, q.partition}, Received: time.Now()}
+	r := &policy.Request{
+		GroupID:      []byte("billing"),
+		SessionEpoch: 1,
+		Held:         []policy.Held{{Partition: q.partition, Acquired: done}},
+		Records:      heldIn{held, q.partition},
+		Received:     time.Now(),
+	}
+
 	r.Topics.Append(topic)
 	name := func(codec.UUID) (string, bool) { return "orders", true }
 	if !q.chain.Ignores(r, name) {
@@ -156,7 +175,8 @@ func TestRecordsThatAlwaysFailCostLittle(t *testing.T) {
 			_, direct := simulate(t, "rules: []", q, 12_000)
 			for _, rules := range []string{delayRule, doubleRule} {
 				if _, took := simulate(t, rules, q, 12_000); direct.Seconds()/took.Seconds() < 0.8 {
-					t.Errorf("%s, offset %d of 50, %s: %v, want at least 80 %% of the rate without a rule (%v)", name, place, rules, took, direct)
+					t.Errorf("%s, offset %d of 50, %s: %v, want at least 80 %% of the rate without a rule (%v)",
+						name, place, rules, took, direct)
 				}
 			}
 		}
@@ -172,7 +192,8 @@ func TestRunsOfBadRecordsCostLittle(t *testing.T) {
 		q.fails = func(offset int, _ time.Duration) bool { return offset%200 >= 100 && offset%200 < 120 }
 		_, direct := simulate(t, "rules: []", q, 6000)
 		if _, took := simulate(t, delayRule, q, 6000); took-once > direct*5/4 {
-			t.Errorf("batches of %d, commit of each %v: %v, want little more than %v, and %v once", q.batch, q.each, took, direct, once)
+			t.Errorf("batches of %d, commit of each %v: %v, want little more than %v, and %v once",
+				q.batch, q.each, took, direct, once)
 		}
 	}
 }
@@ -187,7 +208,8 @@ func TestOutageAfterALongerOne(t *testing.T) {
 	first, _ := simulate(t, delayRule, queue{batch: 500, perSecond: 30, fails: long}, 1200)
 	second, _ := simulate(t, delayRule, queue{batch: 500, perSecond: 30, fails: both}, 1200)
 	if first.lost == 0 || second.lost != first.lost {
-		t.Errorf("the long outage loses %d records, and both %d; want some, and no more by the second", first.lost, second.lost)
+		t.Errorf("the long outage loses %d records, and both %d; want some, and no more by the second",
+			first.lost, second.lost)
 	}
 }
 
@@ -195,7 +217,15 @@ func TestOutageAfterALongerOne(t *testing.T) {
 func TestBadRecordsDoNotHoldUpTheirBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		q := queue{rig: newRig(t, delayRule, Options{}), batch: 5, each: true, counts: make([]int16, 5), waiting: []int{0, 1, 2, 3, 4}, began: time.Now()}
+		q := queue{
+			rig:     newRig(t, delayRule, Options{}),
+			batch:   5,
+			each:    true,
+			counts:  make([]int16, 5),
+			waiting: []int{0, 1, 2, 3, 4},
+			began:   time.Now(),
+		}
+
 		q.fails = func(offset int, _ time.Duration) bool { return offset < 3 }
 		q.work(q.fetch())
 		if took := time.Since(q.began); took != 5*workTime {
@@ -208,11 +238,16 @@ func TestOutagesAreSurvived(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
 	for i, perSecond := range []int{1, 30, 200, 1, 30, 200} {
-		for rules, length := range map[string]time.Duration{delayRule: 2900 * time.Millisecond, doubleRule: 9900 * time.Millisecond} {
+		for rules, length := range map[string]time.Duration{
+			delayRule:  2900 * time.Millisecond,
+			doubleRule: 9900 * time.Millisecond,
+		} {
 			q := queue{batch: 500, perSecond: perSecond, each: i >= 3}
-			q.fails = func(_ int, at time.Duration) bool { return at%(20*time.Second) > 20*time.Second-length } // three in a row
+			// three in a row
+			q.fails = func(_ int, at time.Duration) bool { return at%(20*time.Second) > 20*time.Second-length }
 			if q, _ = simulate(t, rules, q, 60*perSecond); q.lost > 0 {
-				t.Errorf("%d records a second, commit of each %v, %s: outages of %v lose %d records, want none", perSecond, q.each, rules, length, q.lost)
+				t.Errorf("%d records a second, commit of each %v, %s: outages of %v lose %d records, want none",
+					perSecond, q.each, rules, length, q.lost)
 			}
 		}
 	}
@@ -270,11 +305,14 @@ func TestOutageAfterBadRecords(t *testing.T) {
 				}
 				return inOutage || isBad(offset)
 			}
+
 			simulate(t, delayRule, q, 2000)
 			maps.DeleteFunc(goodFailures, func(_, n int) bool { return n < policy.DefaultDeliveryLimit })
+
 			// One record alone cannot be told from a bad one.
 			if mayLose := map[bool]int{true: 1}[q.batch == 1]; len(goodFailures) > mayLose {
-				t.Errorf("%s, %s bad: an outage loses %d good records, want %d at most", name, kind, len(goodFailures), mayLose)
+				t.Errorf("%s, %s bad: an outage loses %d good records, want %d at most",
+					name, kind, len(goodFailures), mayLose)
 			}
 		}
 	}
@@ -298,15 +336,24 @@ func TestOutageOfATenth(t *testing.T) {
 func TestDelaysOfOneLock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		q := queue{rig: newRig(t, delayRule, Options{}), batch: 40, each: true, counts: make([]int16, 40), began: time.Now()}
+		q := queue{
+			rig:    newRig(t, delayRule, Options{}),
+			batch:  40,
+			each:   true,
+			counts: make([]int16, 40),
+			began:  time.Now(),
+		}
+
 		q.fails = func(int, time.Duration) bool { return true }
 		for offset := range q.counts {
 			q.waiting = append(q.waiting, offset)
 		}
+
 		held := q.fetch()
 		for i := range held[:39] {
 			q.acknowledge(held[i:i+1], held[i:])
 		}
+
 		if total := time.Since(q.began); total != maxDelay {
 			t.Errorf("the delays total %v while the member holds other records, want %v", total, maxDelay)
 		}
@@ -316,7 +363,8 @@ func TestDelaysOfOneLock(t *testing.T) {
 func TestLastDeliveryIsNotDelayed(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, delayRule, Options{})
-	if got := fmt.Sprint(r.decide(request("l", 5)).Disturbs(), r.decide(request("l", 4)).Disturbs()); got != "false true" {
+	if got := fmt.Sprint(r.decide(request("l", 5)).Disturbs(),
+		r.decide(request("l", 4)).Disturbs()); got != "false true" {
 		t.Errorf("delays of the last delivery and the one before: %s, want false true", got)
 	}
 }
@@ -336,6 +384,7 @@ func TestOutageOnSeveralBrokers(t *testing.T) {
 				}
 			})
 		}
+
 		brokers.Wait()
 	})
 }

@@ -21,6 +21,7 @@ func TestMistakesAndWarnings(t *testing.T) {
 - {name: late, match: {group: ab, type: reject, delivery_count: 3..}, do: {delay: 1s}}
 - {name: dry, match: {type: reject}, do: {delay: 1s}, dry_run: true}
 - `
+
 	for rule, want := range map[string]string{
 		`{match: {type: reject}, do: {change: release}}`:                        "has no name",
 		`{name: early, match: {type: reject}, do: {change: release}}`:           "rules[0] has this name",
@@ -49,7 +50,8 @@ func TestMistakesAndWarnings(t *testing.T) {
 		text, isWarning := strings.CutPrefix(want, "warning: ")
 		switch {
 		case want == "" && len(found) == 0:
-		case want == "" || len(found) != 1 || isWarning != (len(m.All) == 0) || found[0].Line != 5 || !strings.Contains(found[0].Error(), text):
+		case want == "" || len(found) != 1 || isWarning != (len(m.All) == 0) || found[0].Line != 5 ||
+			!strings.Contains(found[0].Error(), text):
 			t.Errorf("%s: %v, want %q in line 5", rule, found, want)
 		}
 	}
@@ -72,6 +74,7 @@ func TestReload(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		// The kubelet links the file into ..data, and replaces that link.
 		dir := t.TempDir()
 		file := filepath.Join(dir, "rules.yaml")
@@ -84,11 +87,13 @@ func TestReload(t *testing.T) {
 			must(os.Symlink(version, dir+"/..new"))
 			must(os.Rename(dir+"/..new", dir+"/..data"))
 		}
+
 		swap("rules: []")
 		r := newRig(t, fmt.Sprintf("file: %q", file), Options{})
 		sets := make(chan *Set, 100)
 		r.rules.Watch(func(s *Set) { sets <- s })
 		defer r.rules.Close()
+
 		time.Sleep(pollInterval / 2)
 
 		for _, step := range []struct {
@@ -102,16 +107,19 @@ func TestReload(t *testing.T) {
 			{"rules: [", "l", 10 * time.Second, true, 2},
 			{"", "l", 10 * time.Second, true, 2},
 			{"missing", "l", 10 * time.Second, true, 2},
-			{strings.Repeat("#", MaxFile+1), "l", 3 * time.Second, true, 2},
+			{strings.Repeat("#", MaxFileBytes+1), "l", 3 * time.Second, true, 2},
 			{retry + "\n", "l", 10 * time.Second, false, 2},
 			{"rules:\n# none", "j", 10 * time.Second, false, 3},
 		} {
 			swap(step.text)
 			time.Sleep(step.stays)
-			if got := forwarded(r.decide(request("j", 1))); got != step.want || r.rules.broken.Load() != step.broken || len(sets) != step.sets {
-				t.Errorf("%.30q: got %s, broken %v, %d sets, want %s, %v, %d", step.text, got, r.rules.broken.Load(), len(sets), step.want, step.broken, step.sets)
+			if got := forwarded(r.decide(request("j", 1))); got != step.want ||
+				r.rules.fileBroken.Load() != step.broken || len(sets) != step.sets {
+				t.Errorf("%.30q: got %s, broken %v, %d sets, want %s, %v, %d",
+					step.text, got, r.rules.fileBroken.Load(), len(sets), step.want, step.broken, step.sets)
 			}
 		}
+
 		if n := r.log.count("the previous rules stay active"); n != 4 {
 			t.Errorf("%d warnings for 4 unusable files", n)
 		}
@@ -120,7 +128,12 @@ func TestReload(t *testing.T) {
 
 func TestTruncatedFileIsRefused(t *testing.T) {
 	t.Parallel()
-	for text, valid := range map[string]bool{"": false, "# generated\n": false, "rules:\n# - turned off\n": true, "rules: []\n": true} {
+	for text, valid := range map[string]bool{
+		"":                         false,
+		"# generated\n":            false,
+		"rules:\n# - turned off\n": true,
+		"rules: []\n":              true,
+	} {
 		if _, found := Parse([]byte(text)); (found.Err() == nil) != valid {
 			t.Errorf("%q: got error %v, want valid = %v", text, found.Err(), valid)
 		}

@@ -14,22 +14,22 @@ import (
 
 // The results of a match, as the metric names them.
 const (
-	changed      = "changed"
-	delayed      = "delayed"
-	dryRun       = "dry_run"
-	notDelayed   = "not_delayed"
-	lastDelivery = "last_delivery"
-	limitAssumed = "limit_assumed"
-	unknown      = "unknown"
-	notFailed    = "given_back"
+	resultChanged      = "changed"
+	resultDelayed      = "delayed"
+	resultDryRun       = "dry_run"
+	resultNotDelayed   = "not_delayed"
+	resultLastDelivery = "last_delivery"
+	resultLimitAssumed = "limit_assumed"
+	resultUnknown      = "unknown"
+	resultGivenBack    = "given_back"
 )
 
 // skipReasons tells the audit log why a rule has not acted.
 var skipReasons = map[string]string{
-	lastDelivery: "makes no Release of a last delivery",
-	limitAssumed: "releases only first deliveries, because the delivery limit is assumed",
-	unknown:      "is skipped where the record or its topic is not known",
-	notFailed:    "makes no Reject of records that the member gives back as it closes or leaves their partition",
+	resultLastDelivery: "makes no Release of a last delivery",
+	resultLimitAssumed: "releases only first deliveries, because the delivery limit is assumed",
+	resultUnknown:      "is skipped where the record or its topic is not known",
+	resultGivenBack:    "makes no Reject of records that the member gives back as it closes or leaves their partition",
 }
 
 // maxDryRuns limits the ranges of dry runs in a verdict, so that they cannot make it invalid. The metric counts all.
@@ -40,78 +40,94 @@ const maxNotes = 16
 
 var errNoTopicName = errors.New("the name of the topic is not known")
 
-// resultOf returns the result for records on which a rule acts.
-func (p *Policy) resultOf(r *Rule, changes bool) string {
+// actionResultLabel returns the result for records on which a rule acts.
+func (p *Policy) actionResultLabel(r *Rule, changes bool) string {
 	switch {
 	case p.IsDry(r):
-		return dryRun
+		return resultDryRun
 	case changes:
-		return changed
+		return resultChanged
 	}
-	return delayed
+	return resultDelayed
 }
 
 // evaluation builds the verdict for one request.
 type evaluation struct {
-	policy       *Policy
-	request      *policy.Request
-	limit        func() policy.DeliveryLimit
-	longestDelay func() (time.Duration, otherWork)
+	policy              *Policy
+	request             *policy.Request
+	deliveryLimit       func() policy.DeliveryLimit
+	maxDelayWithinLocks func() (time.Duration, otherWork)
 
 	verdict   policy.Verdict
 	notes     []string
-	granted   grant             // the longest delay
-	delayedBy string            // its rule
-	dryRuns   map[*prepared]int // the latest of each rule in the verdict
+	granted   delayGrant            // the longest delay
+	delayedBy string                // its rule
+	dryRuns   map[*preparedRule]int // the latest of each rule in the verdict
 }
 
 // span is delivered records of one partition with the same acknowledgement and delivery count.
 type span struct {
 	*policy.Partition
 	policy.Range
-	count int16
+	deliveryCount int16
 }
 
 // Decide implements policy.Policy. It looks only at records that the proxy has seen delivered to the member.
 func (p *Policy) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-	e := evaluation{policy: p, request: r, dryRuns: map[*prepared]int{}}
-	e.limit = sync.OnceValue(func() policy.DeliveryLimit { return p.options.Limit(ctx, string(r.GroupID)) })
-	e.longestDelay = sync.OnceValues(func() (time.Duration, otherWork) { return longestDelay(r) })
+	e := evaluation{policy: p, request: r, dryRuns: map[*preparedRule]int{}}
+	e.deliveryLimit = sync.OnceValue(func() policy.DeliveryLimit { return p.options.Limit(ctx, string(r.GroupID)) })
+	e.maxDelayWithinLocks = sync.OnceValues(func() (time.Duration, otherWork) { return maxDelayWithinLocks(r) })
+
 	set := p.set.Load()
 	for i := range r.Partitions {
-		e.partition(ctx, set, &r.Partitions[i])
+		e.evaluatePartition(ctx, set, &r.Partitions[i])
 	}
+
 	if e.verdict.DelayForward > 0 {
-		p.budgets.of(r).spend(r, e.granted)
-		p.delays.WithLabelValues(e.delayedBy).Add(e.verdict.DelayForward.Seconds())
+		p.budgets.getOrCreate(r).chargeDelay(r, e.granted)
+		p.delaySeconds.WithLabelValues(e.delayedBy).Add(e.verdict.DelayForward.Seconds())
 	}
+
 	e.verdict.Reason = strings.Join(e.notes, "; ")
 	return e.verdict, nil
 }
 
-func (e *evaluation) partition(ctx context.Context, set *Set, p *policy.Partition) {
-	eachDelivery(p, func(a *policy.Acquisition, ack int8) {
-		d := delivered{p.TopicID, p.Topic, p.Index, []policy.Acquisition{*a}, 0}
+func (e *evaluation) evaluatePartition(ctx context.Context, set *Set, p *policy.Partition) {
+	forEachAckedDelivery(p, func(a *policy.Acquisition, ack int8) {
+		d := partitionDeliveries{
+			topicID:   p.TopicID,
+			topic:     p.Topic,
+			partition: p.Index,
+			acquired:  []policy.Acquisition{*a},
+			types:     0,
+		}
+
 		d.types.add(uint8(ack))
 		if !set.mayMatch(e.request, &d) {
 			return
 		}
-		var candidates []*prepared
-		for j := range set.prepared {
-			if rule := &set.prepared[j]; rule.mayMatch(e.request, &d) {
+
+		var candidates []*preparedRule
+		for j := range set.ackRules {
+			if rule := &set.ackRules[j]; rule.mayMatch(e.request, &d) {
 				candidates = append(candidates, rule)
 			}
 		}
+
 		for first := a.First; first <= a.Last; {
-			last := alikeUntil(candidates, first, a.Last)
-			e.search(ctx, candidates, span{p, policy.Range{First: first, Last: last, Type: ack}, a.DeliveryCount})
+			last := lastOffsetMatchingAlike(candidates, first, a.Last)
+			e.applyFirstMatchingRule(ctx, candidates, span{
+				Partition:     p,
+				Range:         policy.Range{First: first, Last: last, Type: ack},
+				deliveryCount: a.DeliveryCount,
+			})
 			first = last + 1
 		}
 	})
 }
 
-// alikeUntil returns up to which offset all rules say the same as about first.
-func alikeUntil(rules []*prepared, first, last int64) int64 {
+// lastOffsetMatchingAlike returns up to which offset all rules say the same as about first.
+func lastOffsetMatchingAlike(rules []*preparedRule, first, last int64) int64 {
 	for _, rule := range rules {
 		switch from, to := rule.OffsetBounds(); {
 		case first < from:
@@ -123,46 +139,52 @@ func alikeUntil(rules []*prepared, first, last int64) int64 {
 			last = min(last, to)
 		}
 	}
+
 	return last
 }
 
-// search applies the first rule that matches, and the dry runs before it.
-func (e *evaluation) search(ctx context.Context, candidates []*prepared, s span) {
+// applyFirstMatchingRule applies the first rule that matches, and the dry runs before it.
+func (e *evaluation) applyFirstMatchingRule(ctx context.Context, candidates []*preparedRule, s span) {
 	record := sync.OnceValues(func() (policy.Record, error) {
 		if err := ctx.Err(); err != nil {
 			return policy.Record{}, err
 		}
 		return e.request.Records.Record(s.TopicID, s.Index, s.First)
 	})
+
 	uncertain := false // an earlier rule may match
 	for _, rule := range candidates {
-		matches, err := rule.matches(s, record)
+		matches, err := rule.matchesSpan(s, record)
 		switch {
-		case err != nil && s.Type == policy.Reject && rule.retries(): // a Release costs a delivery, and a Reject is for good
-			e.count(rule, s, unknown)
-			e.note(fmt.Sprintf("%s also applies where the record or its topic is not known (%s/%d)", rule.reason, s.Topic, s.Index))
-			e.policy.warn(rule.Name, "the rule %s applies to records of %q that it cannot check: %v", rule.Name, s.Topic, err)
-			e.apply(rule, s)
+		case err != nil && s.Type == policy.Reject && rule.turnsRejectIntoRelease():
+			// a Release costs a delivery, and a Reject is for good
+			e.countRecords(rule, s, resultUnknown)
+			e.addNote(fmt.Sprintf("%s also applies where the record or its topic is not known (%s/%d)",
+				rule.reason, s.Topic, s.Index))
+			e.policy.warnRateLimited(rule.Name, "the rule %s applies to records of %q that it cannot check: %v",
+				rule.Name, s.Topic, err)
+			e.applyRule(rule, s)
 		case err != nil:
-			e.skip(rule, s, unknown)
-			e.policy.warn(rule.Name, "the rule %s is skipped for records of %q: %v", rule.Name, s.Topic, err)
+			e.recordSkippedRule(rule, s, resultUnknown)
+			e.policy.warnRateLimited(rule.Name, "the rule %s is skipped for records of %q: %v", rule.Name, s.Topic, err)
 			uncertain = uncertain || !rule.DryRun
 			continue
 		case !matches:
 			continue
 		case uncertain && rule.Do.Change == "reject": // that cannot be undone
-			e.skip(rule, s, unknown)
+			e.recordSkippedRule(rule, s, resultUnknown)
 		default:
-			e.apply(rule, s)
+			e.applyRule(rule, s)
 		}
+
 		if !rule.DryRun {
 			return
 		}
 	}
 }
 
-// matches checks what mayMatch has left open. An error says why that is not possible.
-func (r *prepared) matches(s span, read func() (policy.Record, error)) (bool, error) {
+// matchesSpan checks what mayMatch has left open. An error says why that is not possible.
+func (r *preparedRule) matchesSpan(s span, read func() (policy.Record, error)) (bool, error) {
 	switch {
 	case !r.MatchesOffsets(s.First, s.Last):
 		return false, nil
@@ -175,44 +197,56 @@ func (r *prepared) matches(s span, read func() (policy.Record, error)) (bool, er
 	return err == nil && r.Match.matchesRecord(&record), err
 }
 
-func (e *evaluation) apply(rule *prepared, s span) {
-	to := rule.Do.typeFor(s.Type)
-	isLast := rule.Do.Delay > 0 && e.isLast(s.count)
+func (e *evaluation) applyRule(rule *preparedRule, s span) {
+	newType := rule.Do.forwardedAckType(s.Type)
+	isLast := rule.Do.Delay > 0 && e.isLastDelivery(s.deliveryCount)
 	if isLast {
-		e.policy.budgets.of(e.request).noteLastFailure()
+		e.policy.budgets.getOrCreate(e.request).recordLastDeliveryFailure()
 	}
-	if s.Type == policy.Reject && to == policy.Release {
-		if why := e.againstRelease(s.count); why != "" {
-			e.skip(rule, s, why)
+
+	if s.Type == policy.Reject && newType == policy.Release {
+		if result := e.reasonAgainstRelease(s.deliveryCount); result != "" {
+			e.recordSkippedRule(rule, s, result)
 			return
 		}
 	}
-	if s.Type == policy.Release && to == policy.Reject && isGivenBack(e.request, s) {
-		e.skip(rule, s, notFailed)
+	if s.Type == policy.Release && newType == policy.Reject && mayBeLibraryRelease(e.request, s) {
+		e.recordSkippedRule(rule, s, resultGivenBack)
 		return
 	}
-	var granted grant
+
+	var granted delayGrant
 	if rule.Do.Delay > 0 && !isLast {
-		granted = e.allowDelay(&rule.Do, s.count)
+		granted = e.grantDelay(&rule.Do, s.deliveryCount)
 	}
+
 	delay := granted.delay
-	if to == s.Type && delay == 0 {
-		e.count(rule, s, notDelayed)
+	if newType == s.Type && delay == 0 {
+		e.countRecords(rule, s, resultNotDelayed)
 		return
 	}
-	result := e.policy.resultOf(rule.Rule, to != s.Type)
-	e.count(rule, s, result)
+
+	result := e.policy.actionResultLabel(rule.Rule, newType != s.Type)
+	e.countRecords(rule, s, result)
 	switch result {
-	case dryRun:
-		e.addDryRun(rule, s, to, delay)
+	case resultDryRun:
+		e.addDryRun(rule, s, newType, delay)
 		return
-	case changed:
-		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Type: to,
-			Rule: rule.Name, Reason: rule.reason})
+	case resultChanged:
+		e.verdict.Edits = append(e.verdict.Edits, policy.Edit{
+			TopicID:   s.TopicID,
+			Partition: s.Index,
+			First:     s.First,
+			Last:      s.Last,
+			Type:      newType,
+			Rule:      rule.Name,
+			Reason:    rule.reason,
+		})
 	}
+
 	if delay > 0 && !slices.Contains(e.verdict.Rules, rule.Name) {
 		e.verdict.Rules = append(e.verdict.Rules, rule.Name)
-		e.note(rule.reason + " delays the request")
+		e.addNote(rule.reason + " delays the request")
 	}
 	if delay > e.verdict.DelayForward {
 		e.verdict.DelayForward = delay
@@ -221,44 +255,60 @@ func (e *evaluation) apply(rule *prepared, s span) {
 	}
 }
 
-// allowDelay returns the delay that the locks and the member's budget leave for a record.
-func (e *evaluation) allowDelay(do *Do, count int16) grant {
-	longest, other := e.longestDelay()
+// grantDelay returns the delay that the locks and the member's budget leave for a record.
+func (e *evaluation) grantDelay(do *Do, deliveryCount int16) delayGrant {
+	longest, other := e.maxDelayWithinLocks()
 	if longest == 0 {
-		return grant{}
+		return delayGrant{}
 	}
-	g := e.policy.budgets.of(e.request).allow(e.request, do, count, other)
+	g := e.policy.budgets.getOrCreate(e.request).grantDelay(e.request, do, deliveryCount, other)
 	g.delay = min(g.delay, longest).Truncate(time.Millisecond)
 	return g
 }
 
-// isLast reports whether a record is known not to come again. Its delay would then gain nothing.
-func (e *evaluation) isLast(count int16) bool {
-	return count >= policy.MinDeliveryLimit && int(count) == e.limit().Count
+// isLastDelivery reports whether a record is known not to come again. Its delay would then gain nothing.
+func (e *evaluation) isLastDelivery(deliveryCount int16) bool {
+	return deliveryCount >= policy.MinDeliveryLimit && int(deliveryCount) == e.deliveryLimit().Count
 }
 
-// againstRelease returns why a record with this delivery count may not come again after a Release, or "". The broker would then archive it without a dead letter.
-func (e *evaluation) againstRelease(count int16) string {
+// reasonAgainstRelease returns why a record with this delivery count may not come again after a Release, or "". The
+// broker would then archive it without a dead letter.
+func (e *evaluation) reasonAgainstRelease(deliveryCount int16) string {
 	switch {
-	case count < policy.MinDeliveryLimit:
+	case deliveryCount < policy.MinDeliveryLimit:
 		return ""
-	case e.policy.options.DeadLetters && e.limit().Source == policy.LimitAssumed:
+	case e.policy.options.DeadLetters && e.deliveryLimit().Source == policy.LimitAssumed:
 		group := string(e.request.GroupID)
-		e.policy.warn(group, "group %q: rules release only first deliveries, because the delivery limit is not known "+
-			"(set it in audit.delivery_limits, or give the source of dlq DescribeConfigs on the group and the cluster)", group)
-		return limitAssumed
-	case int(count) >= e.limit().Count:
-		return lastDelivery
+		e.policy.warnRateLimited(group,
+			"group %q: rules release only first deliveries, because the delivery limit is not known "+
+				"(set it in audit.delivery_limits, or give the source of dlq DescribeConfigs on the group and the cluster)",
+			group)
+		return resultLimitAssumed
+	case int(deliveryCount) >= e.deliveryLimit().Count:
+		return resultLastDelivery
 	}
+
 	return ""
 }
 
-func (e *evaluation) addDryRun(rule *prepared, s span, to int8, delay time.Duration) {
-	run := policy.DryRun{TopicID: s.TopicID, Partition: s.Index, First: s.First, Last: s.Last, Would: "change", From: s.Type, To: to,
-		Delay: delay, Rule: rule.Name, Reason: rule.reason}
-	if to == s.Type {
+func (e *evaluation) addDryRun(rule *preparedRule, s span, newType int8, delay time.Duration) {
+	run := policy.DryRun{
+		TopicID:   s.TopicID,
+		Partition: s.Index,
+		First:     s.First,
+		Last:      s.Last,
+		Would:     "change",
+		From:      s.Type,
+		To:        newType,
+		Delay:     delay,
+		Rule:      rule.Name,
+		Reason:    rule.reason,
+	}
+
+	if newType == s.Type {
 		run.Would = "delay"
 	}
+
 	if i, known := e.dryRuns[rule]; known {
 		continued := e.verdict.DryRuns[i]
 		continued.First = continued.Last + 1
@@ -268,23 +318,25 @@ func (e *evaluation) addDryRun(rule *prepared, s span, to int8, delay time.Durat
 			return
 		}
 	}
+
 	if len(e.verdict.DryRuns) < maxDryRuns {
 		e.dryRuns[rule] = len(e.verdict.DryRuns)
 		e.verdict.DryRuns = append(e.verdict.DryRuns, run)
 	}
 }
 
-func (e *evaluation) skip(rule *prepared, s span, why string) {
-	e.count(rule, s, why)
-	e.note(fmt.Sprintf("%s %s (%s/%d)", rule.reason, skipReasons[why], s.Topic, s.Index)) // the audit event of each partition has all notes
+func (e *evaluation) recordSkippedRule(rule *preparedRule, s span, result string) {
+	e.countRecords(rule, s, result)
+	// the audit event of each partition has all notes
+	e.addNote(fmt.Sprintf("%s %s (%s/%d)", rule.reason, skipReasons[result], s.Topic, s.Index))
 }
 
-func (e *evaluation) note(text string) {
+func (e *evaluation) addNote(text string) {
 	if len(e.notes) < maxNotes && !slices.Contains(e.notes, text) {
 		e.notes = append(e.notes, text)
 	}
 }
 
-func (e *evaluation) count(rule *prepared, s span, result string) {
-	e.policy.records.WithLabelValues(rule.Name, result).Add(float64(s.Last - s.First + 1))
+func (e *evaluation) countRecords(rule *preparedRule, s span, result string) {
+	e.policy.recordsTotal.WithLabelValues(rule.Name, result).Add(float64(s.Last - s.First + 1))
 }

@@ -50,13 +50,17 @@ func newRig(t *testing.T, config string, o Options, later ...policy.Member) *rig
 	if o.Limit == nil {
 		o.Limit = limit(5, policy.LimitAssumed)
 	}
+
 	o.Metrics = prometheus.NewRegistry()
 	o.Log = zerolog.New(&r.log)
 	var err error
 	if r.rules, err = New("rules", []byte(config), o); err != nil {
 		t.Fatal(err)
 	}
-	if r.chain, err = policy.NewChain(append([]policy.Member{{Policy: r.rules, Filter: r.rules, Timeout: time.Hour}}, later...)...); err != nil {
+
+	if r.chain, err = policy.NewChain(append([]policy.Member{
+		{Policy: r.rules, Filter: r.rules, Timeout: time.Hour},
+	}, later...)...); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -79,7 +83,10 @@ func (holder) Record(_ codec.UUID, _ int32, offset int64) (policy.Record, error)
 		return policy.Record{}, policy.ErrNotKept
 	}
 	tenant := []string{"acme", "other"}[offset%2]
-	return policy.Record{Key: fmt.Append(nil, "k", offset), Headers: []policy.RecordHeader{{Key: "tenant", Value: []byte(tenant)}}}, nil
+	return policy.Record{
+		Key:     fmt.Append(nil, "k", offset),
+		Headers: []policy.RecordHeader{{Key: "tenant", Value: []byte(tenant)}},
+	}, nil
 }
 
 func (h holder) Leases(each func(string, policy.PartitionID, policy.Acquisition) bool) {
@@ -98,16 +105,27 @@ type twoBrokers struct {
 
 func (b twoBrokers) Everywhere() policy.Leases { return append(b.other, b.holder...) }
 
-// request acknowledges the offsets from 0 on, with a letter for each. They were delivered just now, with a lock of 30 s.
+// request acknowledges the offsets from 0 on, with a letter for each. They were delivered just now, with a lock of 30
+// s.
 func request(types string, count int16) *policy.Request {
 	batch := codec.AckBatch{LastOffset: int64(len(types) - 1)}
 	for _, letter := range types {
 		batch.Types = append(batch.Types, byte(strings.IndexRune(letters, letter)))
 	}
+
 	now := time.Now()
 	held := holder{{Last: batch.LastOffset, DeliveryCount: count, Acquired: now, LockUntil: now.Add(30 * time.Second)}}
-	return &policy.Request{GroupID: []byte("billing"), ClientID: []byte("pod-a"), APIVersion: 2, RenewAck: strings.Contains(types, "n"), SessionEpoch: 1,
-		Topics: topics(batch), Held: []policy.Held{{Acquired: held}}, Records: held, Received: now}
+	return &policy.Request{
+		GroupID:      []byte("billing"),
+		ClientID:     []byte("pod-a"),
+		APIVersion:   2,
+		RenewAck:     strings.Contains(types, "n"),
+		SessionEpoch: 1,
+		Topics:       topics(batch),
+		Held:         []policy.Held{{Acquired: held}},
+		Records:      held,
+		Received:     now,
+	}
 }
 
 func topics(batch codec.AckBatch) (all codec.Array[codec.AckTopic]) {
@@ -168,7 +186,8 @@ func TestMatch(t *testing.T) {
 		if got := forwarded(r.decide(request("jjjaj", 2))); got != want {
 			t.Errorf("%s: forwarded %s, want %s", conditions, got, want)
 		}
-		if reads := strings.Contains(conditions, "key") || strings.Contains(conditions, "header"); r.chain.ReadsRecords() != reads {
+		if reads := strings.Contains(conditions, "key") ||
+			strings.Contains(conditions, "header"); r.chain.ReadsRecords() != reads {
 			t.Errorf("%s: records must be kept only if a rule needs them", conditions)
 		}
 	}
@@ -181,14 +200,26 @@ func TestFirstRuleDecidesAndDryRunsGoOn(t *testing.T) {
 - {name: spare, match: {type: release, offsets: 1}, do: {delay: 1s}}
 - {name: rest, match: {type: [release, renew]}, do: {change: reject}}
 - {name: undo, match: {type: reject}, do: {change: release}}`
+
 	d := newRig(t, config, Options{}).decide(request("llln", 1))
-	want := policy.DryRun{Last: 2, Would: "change", From: policy.Release, To: policy.Reject, Rule: "dry", Policy: "rules"}
+	want := policy.DryRun{
+		Last:   2,
+		Would:  "change",
+		From:   policy.Release,
+		To:     policy.Reject,
+		Rule:   "dry",
+		Policy: "rules",
+	}
+
 	for i := range d.DryRuns {
 		d.DryRuns[i].Reason = ""
 	}
-	if forwarded(d) != "jljj" || d.Partitions[0].Pieces[0].Rule != "rest" || len(d.DryRuns) != 1 || d.DryRuns[0] != want {
+
+	if forwarded(d) != "jljj" || d.Partitions[0].Pieces[0].Rule != "rest" || len(d.DryRuns) != 1 ||
+		d.DryRuns[0] != want {
 		t.Errorf("decision: got %+v, want jljj by the rule rest, and the dry run %+v", d, want)
 	}
+
 	d = newRig(t, config, Options{DryRun: true}).decide(request("lll", 1))
 	if d.Edited() || d.Disturbs() || len(d.DryRuns) != 4 {
 		t.Errorf("with dry_run for the policy: got %+v, want only 4 dry runs", d)
@@ -201,9 +232,11 @@ func TestNoRejectOnAGuess(t *testing.T) {
 - {name: spare, match: {type: [release, reject], topic: orders, key: k0}, do: {delay: 1s}}
 - {name: drop, match: {type: release}, do: {change: reject}}
 - {name: retry, match: {type: reject}, do: {change: release}}`, Options{})
-	if got := forwarded(r.decide(request("llllll", 1))) + " " + forwarded(r.decide(request("jjjjjj", 1))); got != "ljjjjl jlllll" {
+	if got := forwarded(r.decide(request("llllll", 1))) + " " +
+		forwarded(r.decide(request("jjjjjj", 1))); got != "ljjjjl jlllll" {
 		t.Errorf("without the last record: forwarded %s, want ljjjjl jlllll", got)
 	}
+
 	r.topic = ""
 	if got := forwarded(r.decide(request("llj", 1))); got != "lll" || r.log.count("the rule spare is skipped") != 1 {
 		t.Errorf("without the name of the topic: forwarded %s, want lll and one warning", got)
@@ -212,16 +245,21 @@ func TestNoRejectOnAGuess(t *testing.T) {
 
 func TestClaimsHaveNoEffect(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, `rules: [{name: retry, match: {type: reject, key: "*"}, do: {change: release, delay: 1s}}]`, Options{})
+	r := newRig(t, `rules: [{name: retry, match: {type: reject, key: "*"}, do: {change: release, delay: 1s}}]`,
+		Options{})
 	q := request("jj", 1)
 	q.Topics = topics(codec.AckBatch{LastOffset: math.MaxInt64 - 1, Types: []byte{byte(policy.Reject)}})
-	if pieces := r.decide(q).Partitions[0].Pieces; len(pieces) != 2 || pieces[0].Last != 1 || pieces[1].Forwarded != policy.Reject {
+
+	if pieces := r.decide(q).Partitions[0].Pieces; len(pieces) != 2 || pieces[0].Last != 1 ||
+		pieces[1].Forwarded != policy.Reject {
 		t.Errorf("pieces: got %+v, want offsets up to 1, and the rest still rejected", pieces)
 	}
+
 	q.Held = nil
 	if d := r.decide(q); d.Edited() || d.Disturbs() {
 		t.Errorf("without a delivery: got %+v, want no effect", d)
 	}
+
 	q = request("jj", 1)
 	q.Carrier = policy.TxnShareAcknowledge
 	if d := r.decide(q); d.Edited() || d.Disturbs() {
@@ -257,6 +295,7 @@ type slow time.Duration
 
 func (slow) Name() string          { return "slow" }
 func (slow) Traits() policy.Traits { return policy.Traits{} }
+
 func (s slow) Decide(context.Context, *policy.Request) (policy.Verdict, error) {
 	time.Sleep(time.Duration(s))
 	return policy.Verdict{}, nil
@@ -270,6 +309,7 @@ func TestDelay(t *testing.T) {
 		a.LockUntil = a.LockUntil.Add(-age)
 		return a
 	}
+
 	own := func(age time.Duration) func(*policy.Request) {
 		return func(q *policy.Request) { q.Held[0].Acquired[0] = aged(q.Held[0].Acquired[0], age) }
 	}
@@ -280,39 +320,54 @@ func TestDelay(t *testing.T) {
 			q.Records = append(q.Records.(holder), a)
 		}
 	}
+
 	elsewhere := func(age, left time.Duration) func(*policy.Request) {
 		return func(q *policy.Request) {
-			q.Records = twoBrokers{q.Records.(holder), holder{{First: 7, Last: 7, Acquired: q.Received.Add(-age), LockUntil: q.Received.Add(left)}}}
+			q.Records = twoBrokers{q.Records.(holder), holder{
+				{First: 7, Last: 7, Acquired: q.Received.Add(-age), LockUntil: q.Received.Add(left)},
+			}}
 		}
 	}
+
 	for name, c := range map[string]struct {
 		types      string
 		count      int16
 		change     func(*policy.Request)
 		wait, want time.Duration
 	}{
-		"first":                       {types: "lgj", count: 1, want: time.Second},
-		"doubled":                     {types: "l", count: 2, want: 2 * time.Second},
-		"longest":                     {types: "l", count: 200, want: 4 * time.Second},
-		"accepts":                     {types: "la", count: 1},
-		"renews":                      {types: "ln", count: 1},
-		"closes":                      {types: "l", count: 1, change: func(q *policy.Request) { q.SessionEpoch = -1 }},
-		"little lock left":            {types: "l", count: 3, change: own(28 * time.Second), want: 900 * time.Millisecond},
+		"first":   {types: "lgj", count: 1, want: time.Second},
+		"doubled": {types: "l", count: 2, want: 2 * time.Second},
+		"longest": {types: "l", count: 200, want: 4 * time.Second},
+		"accepts": {types: "la", count: 1},
+		"renews":  {types: "ln", count: 1},
+		"closes":  {types: "l", count: 1, change: func(q *policy.Request) { q.SessionEpoch = -1 }},
+		"little lock left": {
+			types:  "l",
+			count:  3,
+			change: own(28 * time.Second),
+			want:   900 * time.Millisecond,
+		},
 		"lock is over":                {types: "l", count: 1, change: own(31 * time.Second)},
 		"others near half the lock":   {types: "l", count: 3, change: other(14 * time.Second), want: time.Second},
 		"others past half the lock":   {types: "l", count: 3, change: other(16 * time.Second)},
 		"others have lost their lock": {types: "l", count: 1, change: other(31 * time.Second), want: time.Second},
 		"from another broker":         {types: "l", count: 1, change: elsewhere(20*time.Second, 10*time.Second)},
-		"a long job was renewed":      {types: "l", count: 1, change: elsewhere(time.Hour, 29*time.Second), want: time.Second},
-		"another policy waits":        {types: "l", count: 9, wait: 3 * time.Second, want: time.Second},
-		"it waits longer":             {types: "l", count: 1, wait: 3 * time.Second},
+		"a long job was renewed": {
+			types:  "l",
+			count:  1,
+			change: elsewhere(time.Hour, 29*time.Second),
+			want:   time.Second,
+		},
+		"another policy waits": {types: "l", count: 9, wait: 3 * time.Second, want: time.Second},
+		"it waits longer":      {types: "l", count: 1, wait: 3 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			q := request(c.types, c.count)
 			if c.change != nil {
 				c.change(q)
 			}
-			if got := newRig(t, config, Options{}, policy.Member{Policy: slow(c.wait)}).decide(q).DelayForward; got != c.want {
+			if got := newRig(t, config, Options{}, policy.Member{Policy: slow(c.wait)}).
+				decide(q).DelayForward; got != c.want {
 				t.Errorf("%s: got delay %v, want %v", name, got, c.want)
 			}
 		})
@@ -321,7 +376,8 @@ func TestDelay(t *testing.T) {
 
 func TestOnlyLiveRulesGuard(t *testing.T) {
 	t.Parallel()
-	if newRig(t, "rules: []", Options{}).chain.Guards() || newRig(t, retry, Options{DryRun: true}).chain.Guards() || !newRig(t, retry, Options{}).chain.Guards() {
+	if newRig(t, "rules: []", Options{}).chain.Guards() || newRig(t, retry, Options{DryRun: true}).chain.Guards() ||
+		!newRig(t, retry, Options{}).chain.Guards() {
 		t.Error("an undecodable request must close its connection only if it could avoid a rule")
 	}
 }

@@ -53,7 +53,9 @@ func TestMistakesInRulesForFetches(t *testing.T) {
 			t.Errorf("%s: %v, want one mistake with %q", rule, m.All, want)
 		}
 	}
-	if _, m := chaos.Parse([]byte("rules: [{name: x, match: {group: g, type: fetch}, do: {delay: 1s}}]")); len(m.All) == 0 {
+
+	if _, m := chaos.Parse(
+		[]byte("rules: [{name: x, match: {group: g, type: fetch}, do: {delay: 1s}}]")); len(m.All) == 0 {
 		t.Error("chaos takes the type fetch, want a mistake")
 	}
 }
@@ -61,10 +63,13 @@ func TestMistakesInRulesForFetches(t *testing.T) {
 func TestSpellingsOfValues(t *testing.T) {
 	t.Parallel()
 	want := time.Date(2999, 1, 5, 9, 30, 0, 0, time.UTC)
-	for _, until := range []string{"2999-01-05T09:30:00Z", "'2999-01-05t09:30:00z'", "2999-01-05T10:30:00+01:00", "2999-01-05 10:30:00 +0100",
+	for _, until := range []string{"2999-01-05T09:30:00Z", "'2999-01-05t09:30:00z'", "2999-01-05T10:30:00+01:00",
+		"2999-01-05 10:30:00 +0100",
 		"2999-01-05 09:30 UTC", "2999-01-05T04:30-05", "2999-01-05T09:30:00.000Z"} {
 		for _, rate := range []string{"0.5", ".5", "1/2", "'0.5'", "5e-1"} {
-			all, m := Parse(fmt.Appendf(nil, "rules:\n- name: x\n  match: {group: g, type: fetch}\n  until: %s\n  do: {rate_per_member: %s}", until, rate))
+			all, m := Parse(fmt.Appendf(nil,
+				"rules:\n- name: x\n  match: {group: g, type: fetch}\n  until: %s\n  do: {rate_per_member: %s}",
+				until, rate))
 			if m.Err() != nil || all[0].Until.UTC() != want || all[0].Do.RatePerMember != 0.5 {
 				t.Errorf("%s and %s: %v, want %v and 0.5", until, rate, m.Err(), want)
 			}
@@ -98,22 +103,29 @@ func TestFetchLimits(t *testing.T) {
 - {name: other-group, match: {group: labels, type: fetch}, do: {pause: true}, until: 2000-01-01T00:02:00Z}
 - {name: elsewhere, match: {type: reject, proxy: gateway}, do: {delay: 1s}}
 - {name: retry, match: {type: reject, proxy: pod-a}, do: {change: release}, until: 2000-01-01T00:01:00Z}`
+
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, config, Options{Instance: "pod-a"})
 		first := r.rules.FetchLimits(nil, request("a", 1))
 		for _, want := range []string{
-			"group slow slow pod+leave dry+leave; true l true", "slow slow pod+leave dry+leave; true j false", "slow slow dry+leave; false j false",
+			"group slow slow pod+leave dry+leave; true l true", "slow slow pod+leave dry+leave; true j false",
+			"slow slow dry+leave; false j false",
 		} {
 			limits := r.rules.FetchLimits(nil, request("a", 1))
 			var names []string
 			for _, l := range limits {
 				names = append(names, l.Rule+map[bool]string{true: "+leave"}[l.Leave])
 			}
-			got := fmt.Sprint(strings.Join(names, " "), "; ", r.rules.Pauses(), " ", forwarded(r.decide(request("j", 1))), " ", r.chain.Guards())
+
+			got := fmt.Sprint(strings.Join(names, " "), "; ", r.rules.Pauses(), " ",
+				forwarded(r.decide(request("j", 1))), " ", r.chain.Guards())
 			if got != want {
 				t.Errorf("at %v: %q, want %q", time.Now(), got, want)
 			}
-			inForce := slices.DeleteFunc(slices.Clone(first), func(l fetchlimit.Limit) bool { return !r.rules.InForce(l) })
+
+			inForce := slices.DeleteFunc(slices.Clone(first), func(l fetchlimit.Limit) bool {
+				return !r.rules.InForce(l)
+			})
 			if !slices.Equal(inForce, limits) {
 				t.Errorf("at %v: %v are in force, want %v", time.Now(), inForce, limits)
 			}
@@ -123,8 +135,14 @@ func TestFetchLimits(t *testing.T) {
 }
 
 func TestTakeOutOfAnyMember(t *testing.T) {
-	for match, want := range map[string]bool{`member: "*"`: true, `client_id: "*"`: true, `client_id: "pod-*"`: false, `member: "*", client_id: pod-a`: false} {
-		r := newRig(t, `rules: [{name: out, match: {group: billing, type: fetch, `+match+`}, do: {pause: true}}]`, Options{})
+	for match, want := range map[string]bool{
+		`member: "*"`:                   true,
+		`client_id: "*"`:                true,
+		`client_id: "pod-*"`:            false,
+		`member: "*", client_id: pod-a`: false,
+	} {
+		r := newRig(t, `rules: [{name: out, match: {group: billing, type: fetch, `+match+`}, do: {pause: true}}]`,
+			Options{})
 		if limits := r.rules.FetchLimits(nil, request("a", 1)); len(limits) != 1 || limits[0].AnyMember != want {
 			t.Errorf("%s gives the limits %+v, want one that is for any member: %v", match, limits, want)
 		}

@@ -11,10 +11,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/files"
 )
 
-// MaxFile is the size of the largest file of rules, and of a ConfigMap.
-const MaxFile = 1 << 20
+// MaxFileBytes is the size of the largest file of rules, and of a ConfigMap.
+const MaxFileBytes = 1 << 20
 
-const mostReads = 100
+const maxReads = 100
 
 var errChanging = errors.New("another process keeps writing it")
 
@@ -28,24 +28,26 @@ func ReadFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return readUnchanged(f)
+	return readUntilStable(f)
 }
 
-// readUnchanged reads until it gets the same text twice. Commands such as pause write the file in place, so one read can have
-// the beginning of the old text and the end of the new one. A lock would let any reader of the file hold up a proxy.
-func readUnchanged(f io.ReaderAt) ([]byte, error) {
+// readUntilStable reads until it gets the same text twice. Commands such as pause write the file in place, so one read
+// can have the beginning of the old text and the end of the new one. A lock would let any reader of the file hold up a
+// proxy.
+func readUntilStable(f io.ReaderAt) ([]byte, error) {
 	var before []byte
-	for i := range mostReads {
-		text, err := io.ReadAll(io.NewSectionReader(f, 0, MaxFile+1))
+	for i := range maxReads {
+		text, err := io.ReadAll(io.NewSectionReader(f, 0, MaxFileBytes+1))
 		switch {
 		case err != nil:
 			return nil, err
-		case len(text) > MaxFile:
-			return nil, fmt.Errorf("it is larger than %s", settings.FormatSize(MaxFile))
+		case len(text) > MaxFileBytes:
+			return nil, fmt.Errorf("it is larger than %s", settings.FormatSize(MaxFileBytes))
 		case i > 0 && bytes.Equal(text, before):
 			return text, nil
 		}
 		before = text
 	}
+
 	return nil, errChanging
 }

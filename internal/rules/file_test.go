@@ -29,9 +29,10 @@ func TestReadDuringAnEditGetsOneText(t *testing.T) {
 			}
 			return after
 		}}
-		text, err := readUnchanged(file)
+		text, err := readUntilStable(file)
 		if err != nil || string(text) != before && string(text) != after {
-			t.Errorf("with an edit after read %d: got %d bytes and %v, want the old text or the new one", lastBefore, len(text), err)
+			t.Errorf("with an edit after read %d: got %d bytes and %v, want the old text or the new one",
+				lastBefore, len(text), err)
 		}
 	}
 }
@@ -39,7 +40,7 @@ func TestReadDuringAnEditGetsOneText(t *testing.T) {
 func TestReadEndsIfEditsDoNot(t *testing.T) {
 	t.Parallel()
 	file := &editedFile{textAt: func(read int) string { return fmt.Sprint("# ", read) }}
-	if _, err := readUnchanged(file); !errors.Is(err, errChanging) {
+	if _, err := readUntilStable(file); !errors.Is(err, errChanging) {
 		t.Errorf("got %v, want %v", err, errChanging)
 	}
 }

@@ -22,9 +22,11 @@ func TestReleasesOfALibraryStay(t *testing.T) {
 	r := newRig(t, noRetries, Options{})
 	closing := request("all", 1)
 	closing.SessionEpoch = -1
+
 	if got := forwarded(r.decide(closing)); got != "all" {
 		t.Errorf("at the end of the session: %s, want all", got)
 	}
+
 	for afterDelivery, want := range map[time.Duration]string{time.Millisecond: "all", -time.Millisecond: "ajj"} {
 		q := request("all", 1)
 		q.Records = pausing{q.Records, q.Received.Add(afterDelivery)}
@@ -55,6 +57,7 @@ func TestReleaseIfARuleMayMatch(t *testing.T) {
 	if got := forwarded(newRig(t, config, Options{DeadLetters: true}).decide(request("jjjjjj", 2))); got != "jjjjjj" {
 		t.Errorf("with an assumed limit: %s, want no Release", got)
 	}
+
 	r.topic = ""
 	if got := forwarded(r.decide(request("jj", 1))); got != "ll" {
 		t.Errorf("without the name of the topic: %s, want ll", got)
@@ -80,11 +83,15 @@ func TestReloadWarnsOfLosses(t *testing.T) {
 		Options
 		rules, want string
 	}{
-		"no dlq":           {Options{}, noRetries, "are lost"},
-		"dlq":              {Options{Letters: Letters{OnReject: true}}, noRetries, ""},
-		"a dry run":        {Options{DryRun: true}, noRetries, ""},
-		"dlq cannot infer": {Options{Letters: Letters{OnReject: true, ToInfer: "give dlq a source"}}, retry, "give dlq a source"},
-		"dlq can infer":    {Options{Letters: Letters{OnReject: true}}, retry, ""},
+		"no dlq":    {Options{}, noRetries, "are lost"},
+		"dlq":       {Options{DLQ: DLQSupport{OnReject: true}}, noRetries, ""},
+		"a dry run": {Options{DryRun: true}, noRetries, ""},
+		"dlq cannot infer": {
+			Options{DLQ: DLQSupport{OnReject: true, ToInfer: "give dlq a source"}},
+			retry,
+			"give dlq a source",
+		},
+		"dlq can infer": {Options{DLQ: DLQSupport{OnReject: true}}, retry, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			path, config := fileConfig(t, "rules: []")
@@ -107,11 +114,18 @@ func TestRetriesOutlastTheirRule(t *testing.T) {
 - {name: retry, match: {group: billing, type: reject, header: {tenant: acme}, delivery_count: 1, proxy: another}, do: {change: release}}
 - {name: dry, match: {type: reject}, do: {change: release}, dry_run: true}
 - {name: wait, match: {type: [reject, release]}, do: {delay: 1s}}`)
+
 		r := newRig(t, config, Options{})
 		r.rules.Watch(func(*Set) {})
 		defer r.rules.Close()
+
 		retried := func() (all string) {
-			for _, record := range []wiring.RetryRecord{{Group: "billing"}, {Group: "billing", Offset: 1}, {Group: "billing", Offset: 5}, {Group: "labels"}} {
+			for _, record := range []wiring.RetryRecord{
+				{Group: "billing"},
+				{Group: "billing", Offset: 1},
+				{Group: "billing", Offset: 5},
+				{Group: "labels"},
+			} {
 				record.Read = func() *policy.Record {
 					content, err := holder{}.Record(record.TopicID, 0, record.Offset)
 					if err != nil {
@@ -121,16 +135,20 @@ func TestRetriesOutlastTheirRule(t *testing.T) {
 				}
 				all += fmt.Sprint(r.rules.MayHaveRetried(record), " ")
 			}
+
 			return all
 		}
+
 		const want = "true false true false "
 		before := retried()
 		write(t, path, "rules: []")
 		time.Sleep(time.Minute)
 		soon := retried()
 		time.Sleep(retriedAfterEnd)
+
 		if late := retried(); before != want || soon != want || strings.Contains(late, "true") {
-			t.Errorf("with the rule %q, soon after it %q, and later %q; want %q twice, and then none", before, soon, late, want)
+			t.Errorf("with the rule %q, soon after it %q, and later %q; want %q twice, and then none",
+				before, soon, late, want)
 		}
 	})
 }
@@ -145,6 +163,7 @@ func TestLastGoodRules(t *testing.T) {
 		write(t, path, retry)
 		time.Sleep(5 * time.Second)
 		first.rules.Close()
+
 		saved := lastGoodPath(o.StateDir, "rules")
 		if info, err := os.Stat(saved); err != nil || info.Mode().Perm() != 0o600 {
 			t.Fatalf("the copy is %v (%v), want the mode 0600", info, err)
@@ -156,7 +175,7 @@ func TestLastGoodRules(t *testing.T) {
 			"missing": func() { _ = os.Remove(path) },
 		} {
 			breakFile()
-			if r := newRig(t, config, o); forwarded(r.decide(request("j", 1))) != "l" || !r.rules.broken.Load() {
+			if r := newRig(t, config, o); forwarded(r.decide(request("j", 1))) != "l" || !r.rules.fileBroken.Load() {
 				t.Errorf("%s: want the last good rules, as stale", name)
 			}
 		}
@@ -165,10 +184,12 @@ func TestLastGoodRules(t *testing.T) {
 			_, err := New("rules", []byte(config), Options{StateDir: stateDir, Metrics: prometheus.NewRegistry()})
 			return err == nil
 		}
+
 		_, otherFile := fileConfig(t, "")
 		if starts(otherFile, o.StateDir) || starts(config, t.TempDir()) || starts(config, "") {
 			t.Error("the policy starts without a copy of its own file, want an error")
 		}
+
 		text, _ := os.ReadFile(saved)
 		write(t, saved, strings.Replace(string(text), `"version":1`, `"version":2`, 1))
 		if starts(config, o.StateDir) {

@@ -14,8 +14,8 @@ import (
 
 const lastGoodVersion = 1
 
-// lastGood is the copy in state.dir of the file of rules, as it was when it could last be used. With it, a proxy that restarts
-// after a typo goes on as before. It may have keys and values of headers, so only its owner can read it.
+// lastGood is the copy in state.dir of the file of rules, as it was when it could last be used. With it, a proxy that
+// restarts after a typo goes on as before. It may have keys and values of headers, so only its owner can read it.
 type lastGood struct {
 	Version int    `json:"version"`
 	File    string `json:"file"`
@@ -31,22 +31,26 @@ func readLastGood(stateDir, policy, file string) (*Set, error) {
 	if stateDir == "" {
 		return nil, fs.ErrNotExist
 	}
+
 	path := lastGoodPath(stateDir, policy)
 	text, err := files.Read(path)
 	if err != nil {
 		return nil, err
 	}
+
 	var saved lastGood
 	if err := json.Unmarshal(text, &saved); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	switch {
 	case saved.Version != lastGoodVersion:
 		return nil, fmt.Errorf("%s has the version %d, and this release reads %d", path, saved.Version, lastGoodVersion)
-	case saved.File != absolute(file):
+	case saved.File != absPathOrOriginal(file):
 		return nil, fmt.Errorf("%s is the copy of another file, %s", path, saved.File)
 	}
-	set, _, err := snapshot{path: file, text: string(saved.Text)}.parse(nil)
+
+	set, _, err := fileSnapshot{path: file, text: string(saved.Text)}.parseRules(nil)
 	return set, err
 }
 
@@ -56,7 +60,7 @@ func CheckLastGood(stateDir, policy, file string) error {
 	return err
 }
 
-func absolute(path string) string {
+func absPathOrOriginal(path string) string {
 	if whole, err := filepath.Abs(path); err == nil {
 		return whole
 	}
@@ -64,18 +68,26 @@ func absolute(path string) string {
 }
 
 // saveLastGood copies a file whose rules are active.
-func (p *Policy) saveLastGood(file snapshot) {
+func (p *Policy) saveLastGood(file fileSnapshot) {
 	if p.options.StateDir == "" {
 		return
 	}
+
 	path := lastGoodPath(p.options.StateDir, p.name)
-	text, _ := json.Marshal(lastGood{lastGoodVersion, absolute(file.path), []byte(file.text)}) // cannot fail
+	text, _ := json.Marshal(lastGood{
+		Version: lastGoodVersion,
+		File:    absPathOrOriginal(file.path),
+		Text:    []byte(file.text),
+	}) // cannot fail
+
 	err := files.Replace(path, text)
 	if err == nil {
 		return
 	}
-	if left := os.Remove(path); !errors.Is(left, fs.ErrNotExist) { // older rules must not return
-		err = errors.Join(err, left)
+	if removeErr := os.Remove(path); !errors.Is(removeErr, fs.ErrNotExist) { // older rules must not return
+		err = errors.Join(err, removeErr)
 	}
-	p.options.Log.Warn().Err(err).Msg("the rules cannot be copied to state.dir, so a restart would fail while their file is broken")
+
+	p.options.Log.Warn().Err(err).
+		Msg("the rules cannot be copied to state.dir, so a restart would fail while their file is broken")
 }

@@ -14,7 +14,8 @@ import (
 
 // valuePairs has two values for each type of key. The request of the tests has at most one of each pair.
 var valuePairs = [][2]string{
-	{"{tenant: one}", "{tenant: two}"}, {"10.0.0.1", "10.0.0.2"}, {"ShareFetch", "ShareAcknowledge"}, {"3", "4"}, {"3s", "4s"}, {"true", "false"},
+	{"{tenant: one}", "{tenant: two}"}, {"10.0.0.1", "10.0.0.2"}, {"ShareFetch", "ShareAcknowledge"}, {"3", "4"},
+	{"3s", "4s"}, {"true", "false"},
 }
 
 func ruleWith(typ, key, value string) string {
@@ -33,6 +34,7 @@ func eachMatchKey(t *testing.T, test func(t *testing.T, key string, values [2]st
 		if slices.Contains([]string{"type", "acknowledgements", "everything"}, key) { // the last two have no effect
 			continue
 		}
+
 		t.Run(key, func(t *testing.T) {
 			fits := func(pair [2]string) bool {
 				return isValid(ruleWith("reject", key, pair[0])) && isValid(ruleWith("reject", key, pair[1]))
@@ -54,7 +56,7 @@ func parseRule(config string) Rule {
 func TestEachKeyIsComparedWithEarlierRules(t *testing.T) {
 	eachMatchKey(t, func(t *testing.T, key string, values [2]string) {
 		one, other := parseRule(ruleWith("reject", key, values[0])), parseRule(ruleWith("reject", key, values[1]))
-		if shadowedBy(&other, []Rule{one}) != nil {
+		if findShadowingRules(&other, []Rule{one}) != nil {
 			t.Errorf(`Match.Covers ignores %s, so users are told that a good rule "can never match"`, key)
 		}
 	})
@@ -83,10 +85,13 @@ func TestEachKeySelects(t *testing.T) {
 			if key != "group" { // a rule for fetches is invalid without one
 				config = strings.Replace(config, "type: fetch", "type: fetch, group: billing", 1)
 			}
-			return !isValid(config) || newRig(t, config, Options{}).rules.FetchLimits(nil, &policy.Request{GroupID: []byte("billing")}) == nil
+			return !isValid(config) ||
+				newRig(t, config, Options{}).rules.FetchLimits(nil, &policy.Request{GroupID: []byte("billing")}) == nil
 		}
+
 		if !slices.ContainsFunc(values[:], sparesMember) {
-			t.Errorf("Policy.FetchLimits ignores %s, and a rule for fetches may have it, so that pauses all members", key)
+			t.Errorf("Policy.FetchLimits ignores %s, and a rule for fetches may have it, so that pauses all members",
+				key)
 		}
 	})
 }

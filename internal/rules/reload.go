@@ -9,69 +9,74 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// pollInterval is how often the file is read. Its content counts, not its time or inode, so any way to replace it works.
+// pollInterval is how often the file is read. Its content counts, not its time or inode, so any way to replace it
+// works.
 const pollInterval = time.Second
 
-// snapshot is the result of reading the file once.
-type snapshot struct{ path, text, failure string }
+// fileSnapshot is the result of reading the file once.
+type fileSnapshot struct{ path, text, failure string }
 
-func read(path string) snapshot {
+func readSnapshot(path string) fileSnapshot {
 	text, err := ReadFile(path)
 	if err != nil {
-		return snapshot{path: path, failure: err.Error()}
+		return fileSnapshot{path: path, failure: err.Error()}
 	}
-	return snapshot{path: path, text: string(text)}
+	return fileSnapshot{path: path, text: string(text)}
 }
 
-// parse also warns of losses, unless dlq is nil.
-func (s snapshot) parse(letters *Letters) (set *Set, warnings []error, err error) {
+// parseRules also warns of losses, unless dlq is nil.
+func (s fileSnapshot) parseRules(dlq *DLQSupport) (set *Set, warnings []error, err error) {
 	if s.failure != "" {
 		return nil, nil, fmt.Errorf("%s cannot be read: %s", s.path, s.failure)
 	}
-	rules, m := Parse([]byte(s.text))
-	if len(m.All) > 0 {
-		return nil, nil, errors.Join(s.withPlaces(m.All)...)
+	rules, problems := Parse([]byte(s.text))
+	if len(problems.All) > 0 {
+		return nil, nil, errors.Join(s.prefixWithFilePositions(problems.All)...)
 	}
-	if letters != nil {
-		WarnOfLosses(rules, *letters, m)
+	if dlq != nil {
+		WarnOfLosses(rules, *dlq, problems)
 	}
-	return newSet(s.path, []byte(s.text), rules), s.withPlaces(m.Warnings), nil
+	return newSet(s.path, []byte(s.text), rules), s.prefixWithFilePositions(problems.Warnings), nil
 }
 
-func (s snapshot) withPlaces(mistakes []*settings.Mistake) (all []error) {
+func (s fileSnapshot) prefixWithFilePositions(mistakes []*settings.Mistake) (all []error) {
 	for _, m := range mistakes {
 		all = append(all, fmt.Errorf("%s:%d:%d: %w", s.path, max(m.Line, 1), max(m.Column, 1), m))
 	}
 	return all
 }
 
-// load returns the rules with which the policy starts.
-func (p *Policy) load(path string) (*Set, error) {
-	file := read(path)
-	set, _, err := file.parse(nil)
+// loadInitialSet returns the rules with which the policy starts.
+func (p *Policy) loadInitialSet(path string) (*Set, error) {
+	file := readSnapshot(path)
+	set, _, err := file.parseRules(nil)
 	if err == nil {
 		p.saveLastGood(file)
 		return set, nil
 	}
-	set, noCopy := readLastGood(p.options.StateDir, p.name, path)
-	if noCopy != nil {
+
+	set, copyErr := readLastGood(p.options.StateDir, p.name, path)
+	if copyErr != nil {
 		return nil, err
 	}
-	p.broken.Store(true)
+
+	p.fileBroken.Store(true)
 	return set, nil
 }
 
-// Watch follows the file until Close. It calls announce with the present rules, and with each later set before that takes effect.
+// Watch follows the file until Close. It calls announce with the present rules, and with each later set before that
+// takes effect.
 func (p *Policy) Watch(announce func(*Set)) {
 	set := p.set.Load()
 	announce(set)
 	if set.File == "" {
 		return
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	p.watching.Go(func() {
-		type snapshots struct{ rules, ended snapshot }
+		type snapshots struct{ rules, ended fileSnapshot }
 		var previous, handled snapshots
 		for {
 			select {
@@ -79,10 +84,11 @@ func (p *Policy) Watch(announce func(*Set)) {
 				return
 			case <-time.After(pollInterval):
 			}
+
 			// Half of a file can be valid, and lack a dry_run. So a text counts only when it was read twice in a row.
-			now := snapshots{read(set.File), readEnded(set.File)}
+			now := snapshots{rules: readSnapshot(set.File), ended: readEndedRulesFile(set.File)}
 			if now == previous && now != handled {
-				p.reload(now.rules, now.ended, announce)
+				p.reloadRules(now.rules, now.ended, announce)
 				handled = now
 			}
 			previous = now
@@ -90,28 +96,30 @@ func (p *Policy) Watch(announce func(*Set)) {
 	})
 }
 
-func (p *Policy) reload(file, ended snapshot, announce func(*Set)) {
+func (p *Policy) reloadRules(file, ended fileSnapshot, announce func(*Set)) {
 	log := &p.options.Log
-	letters := &p.options.Letters
+	dlq := &p.options.DLQ
 	if p.options.DryRun {
-		letters = nil
+		dlq = nil
 	}
-	set, warnings, err := file.parse(letters)
-	wasBroken := p.broken.Swap(err != nil)
+
+	set, warnings, err := file.parseRules(dlq)
+	wasBroken := p.fileBroken.Swap(err != nil)
 	switch {
 	case err != nil:
-		log.Warn().Err(err).Msg("the file of rules cannot be used: the previous rules stay active, but a proxy without a saved copy of them will not start")
+		log.Warn().Err(err).
+			Msg("the file of rules cannot be used: the previous rules stay active, but a proxy without a saved copy of them will not start")
 	case set.SHA256 != p.set.Load().SHA256:
 		for _, warning := range warnings {
 			log.Warn().Msg(warning.Error())
 		}
 		announce(set)
 		p.endedFile = ended
-		p.use(set)
+		p.activateSet(set)
 		p.saveLastGood(file)
 	case ended != p.endedFile:
 		p.endedFile = ended
-		p.use(set)
+		p.activateSet(set)
 	case wasBroken:
 		log.Info().Msg("the file of rules can be used again, and contains the active rules")
 	}

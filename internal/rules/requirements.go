@@ -15,24 +15,26 @@ type Key struct {
 }
 
 // Keys returns all keys that a rule can have.
-func Keys() []Key { return keysOf(reflect.TypeFor[Rule](), "") }
+func Keys() []Key { return collectKeys(reflect.TypeFor[Rule](), "") }
 
-func keysOf(section reflect.Type, prefix string) []Key {
+func collectKeys(section reflect.Type, prefix string) []Key {
 	var keys, nested []Key
 	for _, field := range reflect.VisibleFields(section) {
 		name := field.Tag.Get("yaml")
 		if name == "" {
 			continue
 		}
+
 		keys = append(keys, Key{Name: name, Path: prefix + name, Since: release.Of(field.Tag.Get("since"))})
 		value := field.Type
 		if value.Kind() == reflect.Pointer {
 			value = value.Elem()
 		}
 		if value.Kind() == reflect.Struct {
-			nested = append(nested, keysOf(value, prefix+name+".")...)
+			nested = append(nested, collectKeys(value, prefix+name+".")...)
 		}
 	}
+
 	return append(keys, nested...)
 }
 
@@ -45,16 +47,18 @@ type Requirement struct {
 // Requirements returns what a rule requires of a release, the newest first. written reports whether the rule has a key.
 func (r *Rule) Requirements(written func(path string) bool) (all []Requirement) {
 	if written("do.ease") && !r.Do.Pause {
-		all = append(all, Requirement{"ease without pause", release.SlowStart})
+		all = append(all, Requirement{Text: "ease without pause", Since: release.SlowStart})
 	}
 	if r.LimitsFetches() {
-		all = append(all, Requirement{"type: fetch", release.FetchRules})
+		all = append(all, Requirement{Text: "type: fetch", Since: release.FetchRules})
 	}
+
 	for _, key := range Keys() {
 		if written(key.Path) && key.Since != release.Rules {
-			all = append(all, Requirement{key.Name, key.Since})
+			all = append(all, Requirement{Text: key.Name, Since: key.Since})
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b Requirement) int { return b.Since.Compare(a.Since) })
 	return all
 }

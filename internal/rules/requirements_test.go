@@ -11,7 +11,8 @@ import (
 func TestEachKeyStatesItsFirstRelease(t *testing.T) {
 	for _, key := range Keys() {
 		if !key.Since.Has(release.Rules) {
-			t.Errorf(`the key %s states no release, want the tag "since" with the number in buildinfo.Release`, key.Path)
+			t.Errorf(`the key %s states no release, want the tag "since" with the number in buildinfo.Release`,
+				key.Path)
 		}
 	}
 }

@@ -19,18 +19,18 @@ type Set struct {
 	Rules  []Rule
 
 	// These have only the rules for this proxy.
-	prepared    []prepared
+	ackRules    []preparedRule
 	types       typeSet // the types that any of ackRules matches
-	readRecords []*Rule // the rules with a key or a header
-	delays      bool
-	forFetches  []fetchRule
+	recordRules []*Rule // the rules with a key or a header
+	hasDelays   bool
+	fetchRules  []fetchRule
 	ended       []fetchRule // removed pauses and limits; limit.Until is their end
 
 	lastRecordedEnd time.Time // in the record of ended rules
 }
 
-// prepared is a rule with what each request needs of it.
-type prepared struct {
+// preparedRule is a rule with what each request needs of it.
+type preparedRule struct {
 	*Rule
 	match.Selector
 	types  typeSet
@@ -49,32 +49,34 @@ func newSet(file string, text []byte, rules []Rule) *Set {
 // Checksum returns what a proxy states for a text of rules.
 func Checksum(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
-// prepare completes a set before it takes effect.
-func (p *Policy) prepare(s *Set) {
+// prepareSet completes a set before it takes effect.
+func (p *Policy) prepareSet(s *Set) {
 	for i := range s.Rules {
 		rule := &s.Rules[i]
 		if !pattern.FitsAny(rule.Match.Proxy, p.options.Instance) {
 			continue
 		}
 		if rule.LimitsFetches() {
-			s.forFetches = append(s.forFetches, p.newFetchRules(rule)...)
+			s.fetchRules = append(s.fetchRules, p.newFetchRules(rule)...)
 			continue
 		}
-		r := prepared{Rule: rule, Selector: rule.Match.selector(), reason: "rule " + rule.Name}
+
+		r := preparedRule{Rule: rule, Selector: rule.Match.toSelector(), reason: "rule " + rule.Name}
 		for _, t := range r.Type {
 			r.types.add(uint8(t))
 		}
-		s.prepared = append(s.prepared, r)
+
+		s.ackRules = append(s.ackRules, r)
 		s.types |= r.types
 		if rule.Match.ReadsRecords() {
-			s.readRecords = append(s.readRecords, rule)
+			s.recordRules = append(s.recordRules, rule)
 		}
-		s.delays = s.delays || r.Do.Delay > 0
+		s.hasDelays = s.hasDelays || r.Do.Delay > 0
 	}
 }
 
-// delivered is the known deliveries of one partition of a request.
-type delivered struct {
+// partitionDeliveries is the known deliveries of one partition of a request.
+type partitionDeliveries struct {
 	topicID   codec.UUID
 	topic     string // empty if the name is not known
 	partition int32
@@ -83,12 +85,13 @@ type delivered struct {
 }
 
 // mayMatch reports whether any rule may match one of the records.
-func (s *Set) mayMatch(request *policy.Request, d *delivered) bool {
-	if s.types&d.types == 0 || request.Carrier == policy.TxnShareAcknowledge { // a transaction has no Release, and gets no dead letters
+func (s *Set) mayMatch(request *policy.Request, d *partitionDeliveries) bool {
+	// a transaction has no Release, and gets no dead letters
+	if s.types&d.types == 0 || request.Carrier == policy.TxnShareAcknowledge {
 		return false
 	}
-	for i := range s.prepared {
-		if s.prepared[i].mayMatch(request, d) {
+	for i := range s.ackRules {
+		if s.ackRules[i].mayMatch(request, d) {
 			return true
 		}
 	}
@@ -96,17 +99,19 @@ func (s *Set) mayMatch(request *policy.Request, d *delivered) bool {
 }
 
 // mayMatch checks all but keys, headers, and a topic whose name is not known.
-func (r *prepared) mayMatch(request *policy.Request, d *delivered) bool {
+func (r *preparedRule) mayMatch(request *policy.Request, d *partitionDeliveries) bool {
 	if r.types&d.types == 0 || !r.MatchesPartition(d.partition) {
 		return false
 	}
 	if d.topic != "" && !r.MatchesTopic(d.topic, d.topicID) {
 		return false
 	}
+
 	matchesAPI := r.Match.API == nil || slices.Contains(r.Match.API, request.Carrier)
 	if !r.MatchesMember(request) || !matchesAPI || r.Expired() {
 		return false
 	}
+
 	for i := range d.acquired {
 		if a := &d.acquired[i]; r.MatchesCount(a.DeliveryCount) && r.MatchesOffsets(a.First, a.Last) {
 			return true

@@ -20,6 +20,7 @@ func TestWhoHasSlowStart(t *testing.T) {
 		noEase  = billing + "do: {pause: true, ease: false}"
 		rate    = billing + "do: {rate_per_member: 3, max_records: 5}"
 	)
+
 	type files struct{ rules, ended string }
 	for name, c := range map[string]struct {
 		versions []files
@@ -43,7 +44,10 @@ func TestWhoHasSlowStart(t *testing.T) {
 		"an expired fit_lock":          {[]files{{rules: billing + "do: {fit_lock: true}" + ago}}, true},
 		"a cap with ease: false":       {[]files{{rules: billing + "do: {max_records: 5, ease: false}"}, {}}, false},
 		"another group":                {[]files{{ended: strings.Replace(pause, "billing", "mail", 1) + ago}}, false},
-		"another pod":                  {[]files{{ended: strings.Replace(pause, "fetch", "fetch, proxy: other", 1) + ago}}, false},
+		"another pod": {
+			[]files{{ended: strings.Replace(pause, "fetch", "fetch, proxy: other", 1) + ago}},
+			false,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "rules.yaml")
@@ -58,6 +62,7 @@ func TestWhoHasSlowStart(t *testing.T) {
 				time.Sleep(3 * pollInterval)
 				synctest.Wait()
 			}
+
 			r.rules.Close()
 			applies, stated := r.rules.SlowStart(request("a", 1)).FitLock, r.rules.SlowStartOf("billing") != nil
 			if applies != c.want || stated != c.want {
@@ -66,6 +71,7 @@ func TestWhoHasSlowStart(t *testing.T) {
 			if limits := r.rules.FetchLimits(nil, request("a", 1)); limits != nil {
 				t.Errorf("%s: the limits are %+v, want none", name, limits)
 			}
+
 			time.Sleep(SlowStartDuration + time.Minute)
 			if r.rules.SlowStart(request("a", 1)).FitLock {
 				t.Errorf("%s: slow start applies after an hour, want it ended", name)
@@ -83,8 +89,10 @@ func TestEditedCapStartsNoSlowStart(t *testing.T) {
 		writeRule(t, path, "match: {group: billing, type: fetch}, do: {max_records: 9}")
 		time.Sleep(3 * pollInterval)
 		r.rules.Close()
+
 		limits := r.rules.FetchLimits(nil, request("a", 1))
-		if slowStart := r.rules.SlowStartOf("billing"); len(limits) != 1 || limits[0].MaxRecords != 9 || slowStart != nil {
+		if slowStart := r.rules.SlowStartOf("billing"); len(limits) != 1 || limits[0].MaxRecords != 9 ||
+			slowStart != nil {
 			t.Errorf("the limits are %+v, and slow start is %+v; want only the new cap", limits, slowStart)
 		}
 	})

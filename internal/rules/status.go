@@ -8,7 +8,13 @@ import (
 // Status names the rules that are active on this proxy now.
 func (p *Policy) Status() proxystatus.RuleSet {
 	set := p.set.Load()
-	status := proxystatus.RuleSet{Policy: p.name, SHA256: set.SHA256, Stale: p.broken.Load(), InForce: []proxystatus.Rule{}}
+	status := proxystatus.RuleSet{
+		Policy:  p.name,
+		SHA256:  set.SHA256,
+		Stale:   p.fileBroken.Load(),
+		InForce: []proxystatus.Rule{},
+	}
+
 	status.LastRecordedEnd = set.lastRecordedEnd
 	for i := range set.Rules {
 		r := &set.Rules[i]
@@ -22,23 +28,24 @@ func (p *Policy) Status() proxystatus.RuleSet {
 // File returns the absolute path of the file of rules, or "" if they are in the configuration.
 func (p *Policy) File() string {
 	if file := p.set.Load().File; file != "" {
-		return absolute(file)
+		return absPathOrOriginal(file)
 	}
 	return ""
 }
 
 // LimitsOn appends what the active rules do to all members of a group that use this proxy.
 func (p *Policy) LimitsOn(to []proxystatus.Limit, group string) []proxystatus.Limit {
-	for _, r := range p.set.Load().forFetches {
+	for _, r := range p.set.Load().fetchRules {
 		switch l := &r.limit; {
 		case !l.AllMembers && !l.AnyMember, r.Expired(), !pattern.FitsAny(r.Match.Group, group):
 		case l.IsRate():
 			to = append(to, proxystatus.Rate)
-		case l.IsPause() && fitsAll(r.Match.Proxy):
+		case l.IsPause() && matchesEverything(r.Match.Proxy):
 			to = append(to, proxystatus.Paused)
 		case l.IsPause():
 			to = append(to, proxystatus.TakeOut)
 		}
 	}
+
 	return to
 }

@@ -21,6 +21,7 @@ func (r *Rate) UnmarshalText(b []byte) error {
 	if !fraction {
 		bottom = "1"
 	}
+
 	records, badTop := strconv.ParseFloat(strings.TrimSpace(top), 64)
 	seconds, badBottom := strconv.ParseFloat(strings.TrimSpace(bottom), 64)
 	rate := records / seconds
@@ -33,6 +34,7 @@ func (r *Rate) UnmarshalText(b []byte) error {
 		*r = Rate(rate)
 		return nil
 	}
+
 	return settings.Bad(hint, "the rate %s is out of range", b)
 }
 
@@ -42,12 +44,14 @@ type Time struct{ utc time.Time }
 // Before reports whether t is the earlier time.
 func (t *Time) Before(other *Time) bool { return t.utc.Before(other.utc) }
 
-// UnmarshalText reads RFC 3339, also with a space in place of the T, without seconds, or with a zone as date(1) prints it.
+// UnmarshalText reads RFC 3339, also with a space in place of the T, without seconds, or with a zone as date(1) prints
+// it.
 func (t *Time) UnmarshalText(b []byte) error {
 	text := strings.ToUpper(strings.TrimSpace(string(b)))
 	if before, found := strings.CutSuffix(text, "UTC"); found {
 		text = before + "Z"
 	}
+
 	text = strings.Replace(text, " ", "T", 1)
 	text = strings.ReplaceAll(text, " ", "")
 	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
@@ -61,6 +65,7 @@ func (t *Time) UnmarshalText(b []byte) error {
 			return settings.Bad("add Z for UTC, or an offset such as +01:00", "the time %s has no zone", b)
 		}
 	}
+
 	return settings.Bad("write date, time and zone, as in 2099-01-05T09:30:00Z", "%q is not a time", b)
 }
 

@@ -4,10 +4,11 @@ import "time"
 
 // Census reports which groups a proxy serves, and what their members hold.
 type Census interface {
-	// Groups returns the groups that have had a share session through the proxy within an hour, or are limited, by their names.
+	// Groups returns the groups that have had a share session through the proxy within an hour, or are limited, by
+	// their names.
 	Groups() []Group
-	// Holders returns who holds records, and by group how many fetches are at a broker and may still deliver. A record that such a
-	// fetch delivers during the call is in at least one of the results.
+	// Holders returns who holds records, and by group how many fetches are at a broker and may still deliver. A record
+	// that such a fetch delivers during the call is in at least one of the results.
 	Holders() (holders []Holder, fetches map[string]int)
 }
 

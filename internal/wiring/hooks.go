@@ -20,6 +20,7 @@ type LeaseHolder interface {
 
 // SessionTracker is in Request.Records, too.
 type SessionTracker interface {
-	// LeftSession returns when the member last removed a partition from its share session, or opened that with a fetch that did not wait. It is zero if it has done neither.
+	// LeftSession returns when the member last removed a partition from its share session, or opened that with a fetch
+	// that did not wait. It is zero if it has done neither.
 	LeftSession(policy.PartitionID) time.Time
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// A RetryCheck tells the policy dlq which records a rule gives further deliveries. Such a record would have had its dead letter
-// at its first Reject. So it gets one, too, if its last delivery ends without an acknowledgement.
+// A RetryCheck tells the policy dlq which records a rule gives further deliveries. Such a record would have had its
+// dead letter at its first Reject. So it gets one, too, if its last delivery ends without an acknowledgement.
 
 // RetryRecord is a delivered record.
 type RetryRecord struct {

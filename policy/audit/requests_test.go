@@ -17,7 +17,7 @@ func fetchCount(group string, code int16, confirmed bool) *requestcount.Count {
 	return &requestcount.Count{
 		Source: requestcount.Source{Client: policy.Client{Conn: testConn()}, Group: group},
 		Result: requestcount.Result{API: codec.KeyShareFetch, Code: code, Confirmed: confirmed},
-		From:   time.Unix(1, 0), To: time.Unix(9, 0), Answers: 3, Longest: time.Second,
+		From:   time.Unix(1, 0), To: time.Unix(9, 0), Responses: 3, MaxLatency: time.Second,
 	}
 }
 

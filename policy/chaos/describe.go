@@ -12,7 +12,7 @@ import (
 
 func (r *Rule) describeFaultAndTargets() string {
 	m := &r.Match
-	words := []string{match.List(m.apisOrDefault(), " and ")}
+	words := []string{match.JoinValues(m.apisOrDefault(), " and ")}
 	if m.Acknowledgements == acksPresent {
 		words[0] += " with acknowledgements"
 	}
@@ -20,7 +20,7 @@ func (r *Rule) describeFaultAndTargets() string {
 	if share && m.Group == nil {
 		words = append(words, "every group")
 	}
-	words = append(words, m.toSelector().Words()...)
+	words = append(words, m.toSelector().DescribeConditions()...)
 
 	fault := cmp.Or(r.Do.Error.name, r.Do.TopLevelError.name, r.Do.FetchError.name,
 		strings.Join(r.Do.faultKeys(), ""), "delay")
@@ -61,7 +61,7 @@ func (s *Scenario) ineffectiveRuleWarnings(proxy Protect) (warnings []string) {
 			if !slices.ContainsFunc(targets, isUnprotected) {
 				warnings = append(warnings,
 					fmt.Sprintf("the rule %s can inject no fault, because the %s %s is protected",
-						r.Name, kind.name, match.List(targets, " and ")))
+						r.Name, kind.name, match.JoinValues(targets, " and ")))
 				break
 			}
 		}

@@ -20,7 +20,7 @@ func NameUnstored(p *event.Positions) string {
 	switch {
 	case p == nil:
 	case len(p.Unstored) > 0:
-		return "has no saved start offset in " + visible(fetchlimit.NameUnstored(p))
+		return "has no saved start offset in " + visible(fetchlimit.FormatUnstored(p))
 	case p.Unknown:
 		return "may have partitions without a saved start offset: the brokers have not told the proxy"
 	}
@@ -39,7 +39,7 @@ func (row *Topic) addPauseRisk(v *ledger.View, t *ledger.Topic) {
 // pauseDoubts returns why a pause keeps a topic from being accounted for.
 func pauseDoubts(t *ledger.Topic, risk ledger.PauseRisk) (reasons []string) {
 	partitions := func(numbers []int32) string {
-		return visible(fetchlimit.NameUnstored(&event.Positions{Unstored: []event.TopicPartitions{{Topic: t.Title(), Partitions: numbers}}}))
+		return visible(fetchlimit.FormatUnstored(&event.Positions{Unstored: []event.TopicPartitions{{Topic: t.Title(), Partitions: numbers}}}))
 	}
 	since := ledger.TimeOf(risk.Since).UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z")
 	if risk.Skipped != nil {

@@ -34,7 +34,7 @@ type Selector struct {
 
 // MatchesMember checks the group, the member and the client of a request.
 func (s *Selector) MatchesMember(r *policy.Request) bool {
-	return fits(s.Group, r.GroupID) && fits(s.Member, r.MemberID) && s.MatchesClient(r)
+	return matchesAnyPattern(s.Group, r.GroupID) && matchesAnyPattern(s.Member, r.MemberID) && s.MatchesClient(r)
 }
 
 // MatchesGroup checks the name of a group.
@@ -42,21 +42,22 @@ func (s *Selector) MatchesGroup(name string) bool { return pattern.FitsAny(s.Gro
 
 // MatchesClient checks the client of a request.
 func (s *Selector) MatchesClient(r *policy.Request) bool {
-	return fits(s.ClientID, r.ClientID) && pattern.FitsAny(s.Principal, r.Principal.Name) &&
-		(s.Source == nil || r.Conn != nil && pattern.Within(s.Source, r.Conn.Client))
+	return matchesAnyPattern(s.ClientID, r.ClientID) && pattern.FitsAny(s.Principal, r.Principal.Name) &&
+		(s.Source == nil || (r.Conn != nil && pattern.Within(s.Source, r.Conn.Client)))
 }
 
-func fits(patterns []pattern.Pattern, name []byte) bool {
+func matchesAnyPattern(patterns []pattern.Pattern, name []byte) bool {
 	return patterns == nil || pattern.FitsAny(patterns, string(name))
 }
 
-// idLength is the length of a topic's id as text.
-const idLength = 22
+// topicIDLength is the length of a topic's id as text.
+const topicIDLength = 22
 
-// MatchesTopic checks a topic by its name and by its id. An id must be written in full, since a wildcard would match random ones.
+// MatchesTopic checks a topic by its name and by its id. An id must be written in full, since a wildcard would match
+// random ones.
 func (s *Selector) MatchesTopic(name string, id codec.UUID) bool {
 	return s.Topic == nil || slices.ContainsFunc(s.Topic, func(p pattern.Pattern) bool {
-		return p.Match(name) || len(p) == idLength && string(p) == id.String()
+		return p.Match(name) || (len(p) == topicIDLength && string(p) == id.String())
 	})
 }
 
@@ -70,12 +71,12 @@ func (s *Selector) MatchesType(t int8) bool { return s.Type == nil || slices.Con
 
 // MatchesOffsets reports whether any offset from first to last matches.
 func (s *Selector) MatchesOffsets(first, last int64) bool {
-	return s.Offsets == nil || first <= s.Offsets.last && last >= s.Offsets.first
+	return s.Offsets == nil || (first <= s.Offsets.last && last >= s.Offsets.first)
 }
 
 // MatchesCount checks a delivery count.
 func (s *Selector) MatchesCount(count int16) bool {
-	return s.DeliveryCount == nil || s.DeliveryCount.low <= count && count <= s.DeliveryCount.high
+	return s.DeliveryCount == nil || (s.DeliveryCount.low <= count && count <= s.DeliveryCount.high)
 }
 
 // OffsetBounds returns the lowest and the highest offset that match.
@@ -94,36 +95,41 @@ func (s *Selector) CountBounds() (low, high int16) {
 	return s.DeliveryCount.low, s.DeliveryCount.high
 }
 
-// Words describes each condition that is set.
-func (s *Selector) Words() (words []string) {
+// DescribeConditions describes each condition that is set.
+func (s *Selector) DescribeConditions() (conditions []string) {
 	add := func(key, values string) {
 		if values != "" {
-			words = append(words, key+" "+values)
+			conditions = append(conditions, key+" "+values)
 		}
 	}
-	add("group", List(s.Group, " or "))
-	add("topic", List(s.Topic, " or "))
-	add("partition", List(s.Partitions, " or "))
+
+	add("group", JoinValues(s.Group, " or "))
+	add("topic", JoinValues(s.Topic, " or "))
+	add("partition", JoinValues(s.Partitions, " or "))
+
 	if s.Offsets != nil {
-		add("offsets", spanText(s.Offsets.first, s.Offsets.last, math.MaxInt64))
+		add("offsets", formatRange(s.Offsets.first, s.Offsets.last, math.MaxInt64))
 	}
+
 	var types []string
 	for _, t := range s.Type {
 		types = append(types, TypeNames[t])
 	}
-	add("type", List(types, " or "))
-	add("client", List(s.ClientID, " or "))
-	add("member", List(s.Member, " or "))
-	add("principal", List(s.Principal, " or "))
-	add("from", List(s.Source, " or "))
+
+	add("type", JoinValues(types, " or "))
+	add("client", JoinValues(s.ClientID, " or "))
+	add("member", JoinValues(s.Member, " or "))
+	add("principal", JoinValues(s.Principal, " or "))
+	add("from", JoinValues(s.Source, " or "))
+
 	if s.DeliveryCount != nil {
-		add("delivery", spanText(int64(s.DeliveryCount.low), int64(s.DeliveryCount.high), math.MaxInt16))
+		add("delivery", formatRange(int64(s.DeliveryCount.low), int64(s.DeliveryCount.high), math.MaxInt16))
 	}
-	return words
+	return conditions
 }
 
-// List joins the texts of values.
-func List[T any](values []T, separator string) string {
+// JoinValues joins the texts of values.
+func JoinValues[T any](values []T, separator string) string {
 	texts := make([]string, len(values))
 	for i, v := range values {
 		texts[i] = fmt.Sprint(v)

@@ -1,4 +1,6 @@
-// Package fetchlimit describes the limits that the proxy puts on the fetches of share groups, and keeps track of the active ones. The policy rules makes limits, the proxy applies them, and the audit log states them. Start with [Limit], then [Tracker].
+// Package fetchlimit describes the limits that the proxy puts on the fetches of share groups, and keeps track of the
+// active ones. The policy rules makes limits, the proxy applies them, and the audit log states them. Start with
+// [Limit], then [Tracker].
 package fetchlimit
 
 import (
@@ -22,17 +24,18 @@ const (
 	Delay        Reason = event.ReasonDelay
 	Undelivered  Reason = event.ReasonUndelivered
 	Memory       Reason = event.ReasonMemory
-	Easing       Reason = event.ReasonEasing
+	SlowStarting Reason = event.ReasonEasing
 	Quota        Reason = event.ReasonQuota
 	HoldsRecords Reason = event.ReasonHoldsRecords
 	NotRejoined  Reason = event.ReasonNotRejoined // it limits no fetch, but the member gets no records all the same
 )
 
 // Reasons has all reasons for which the gate limits a fetch.
-var Reasons = []Reason{ByRule, PolicyDown, PolicyFailed, Drain, Delay, Undelivered, Memory, Easing, Quota, HoldsRecords}
+var Reasons = []Reason{ByRule, PolicyDown, PolicyFailed, Drain, Delay, Undelivered, Memory, SlowStarting,
+	Quota, HoldsRecords}
 
-// brief reports whether a reason concerns single fetches, and not a state that has an end of its own.
-func (r Reason) brief() bool { return r == Delay || r == Undelivered || r == Memory }
+// isBrief reports whether a reason concerns single fetches, and not a state that has an end of its own.
+func (r Reason) isBrief() bool { return r == Delay || r == Undelivered || r == Memory }
 
 // Limit is one reason to let fetches take fewer records than they ask for. Equal values are the same limit.
 type Limit struct {
@@ -57,23 +60,33 @@ type Limit struct {
 	AnyMember  bool // it selects members, but only by *
 }
 
-// IsRate reports whether a limit is an enforced rate. It counts as a limit only for fetches that find it used up. Otherwise a generous rate would be blamed for a group that is slow by itself.
+// IsRate reports whether a limit is an enforced rate. It counts as a limit only for fetches that find it used up.
+// Otherwise a generous rate would be blamed for a group that is slow by itself.
 func (l *Limit) IsRate() bool { return l.Rate > 0 && !l.Pause && !l.DryRun }
 
 // IsPause reports whether a limit keeps all records from its members until its cause is over.
-func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.brief() }
+func (l *Limit) IsPause() bool { return l.Pause && !l.DryRun && !l.Reason.isBrief() }
 
-// KeepsWaiting reports whether a limit lets records wait that members could take. A partition may then go for long without the acknowledgement that stores its start offset.
-func (l *Limit) KeepsWaiting() bool { return l.IsPause() || l.IsRate() || l.Reason == Easing }
+// KeepsWaiting reports whether a limit lets records wait that members could take. A partition may then go for long
+// without the acknowledgement that stores its start offset.
+func (l *Limit) KeepsWaiting() bool { return l.IsPause() || l.IsRate() || l.Reason == SlowStarting }
 
 // SlowStart returns the limit that follows a pause or a limit. With NoEase, the result only ends an earlier slow start.
 func (l *Limit) SlowStart(ended time.Time) Limit {
-	return Limit{Reason: Easing, Policy: l.Policy, Rule: l.Rule, Ended: ended, FitLock: !l.NoEase, NoEase: l.NoEase, AllMembers: l.AllMembers || l.AnyMember}
+	return Limit{
+		Reason:     SlowStarting,
+		Policy:     l.Policy,
+		Rule:       l.Rule,
+		Ended:      ended,
+		FitLock:    !l.NoEase,
+		NoEase:     l.NoEase,
+		AllMembers: l.AllMembers || l.AnyMember,
+	}
 }
 
 // Supersedes reports whether a result of SlowStart takes precedence over another, which may be the zero value.
 func (l *Limit) Supersedes(other *Limit) bool {
-	return l.Ended.After(other.Ended) || l.NoEase && l.Ended.Equal(other.Ended)
+	return l.Ended.After(other.Ended) || (l.NoEase && l.Ended.Equal(other.Ended))
 }
 
 // Positions and TopicPartitions say where a paused group has no stored start offset, in the form of the audit log.
@@ -82,8 +95,8 @@ type (
 	TopicPartitions = event.TopicPartitions
 )
 
-// NameUnstored returns the partitions without a stored start offset as Kafka's tools take them, as in "orders:1,2".
-func NameUnstored(p *event.Positions) string {
+// FormatUnstored returns the partitions without a stored start offset as Kafka's tools take them, as in "orders:1,2".
+func FormatUnstored(p *event.Positions) string {
 	var topics []string
 	for _, t := range p.Unstored {
 		numbers := make([]string, len(t.Partitions))
@@ -92,6 +105,7 @@ func NameUnstored(p *event.Positions) string {
 		}
 		topics = append(topics, t.Topic+":"+strings.Join(numbers, ","))
 	}
+
 	if p.Omitted > 0 {
 		topics = append(topics, "and "+strconv.Itoa(p.Omitted)+" more")
 	}

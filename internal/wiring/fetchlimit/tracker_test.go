@@ -29,12 +29,13 @@ type rig struct {
 func newRig() *rig {
 	r := &rig{began: time.Now()}
 	r.Log = zerolog.Nop()
-	r.InForce = func(Limit, string) bool { return !r.lifted.Load() }
+	r.IsLimitActive = func(Limit, string) bool { return !r.lifted.Load() }
 	r.Report = func(kind string, c *event.Control) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.lines = append(r.lines, *c)
-		r.said = append(r.said, fmt.Sprintf("%s %s %d", time.Since(r.began).Truncate(time.Second), kind, len(c.Members)))
+		r.said = append(r.said,
+			fmt.Sprintf("%s %s %d", time.Since(r.began).Truncate(time.Second), kind, len(c.Members)))
 	}
 	return r
 }
@@ -53,15 +54,17 @@ func TestStartRepetitionAndEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
-		r.Note(pause, Member{Group: "g", ID: "a"})
+		r.RecordLimited(pause, Member{Group: "g", ID: "a"})
 		time.Sleep(10 * time.Second)
-		r.Note(pause, Member{Group: "g", ID: "b"})
+		r.RecordLimited(pause, Member{Group: "g", ID: "b"})
 		time.Sleep(90 * time.Second)
 		r.lifted.Store(true)
 		time.Sleep(time.Second)
 		r.want(t, "0s limited 1", "10s limited 2", "1m10s limited 2", "1m40s limit_ended 2")
+
 		end := r.lines[len(r.lines)-1]
-		if !end.From.Equal(r.began) || end.To.Sub(end.From).Truncate(time.Second) != 100*time.Second || end.Limit.Fetches != 2 || end.Limit.AtStop {
+		if !end.From.Equal(r.began) || end.To.Sub(end.From).Truncate(time.Second) != 100*time.Second ||
+			end.Limit.Fetches != 2 || end.Limit.AtStop {
 			t.Errorf("the end is %+v with %+v, want 100 s and two fetches", end, end.Limit)
 		}
 	})
@@ -73,11 +76,12 @@ func TestBriefLimitsAndRatesEndWithTheirLastFetch(t *testing.T) {
 		r := newRig()
 		for _, l := range []Limit{{Reason: Delay}, {Reason: ByRule, Rate: 3}} {
 			for range 5 {
-				r.Note(l, Member{Group: "g"})
+				r.RecordLimited(l, Member{Group: "g"})
 				time.Sleep(time.Second)
 			}
 			time.Sleep(55 * time.Second)
 		}
+
 		r.want(t, "0s limited 1", "34s limit_ended 1", "1m0s limited 1", "1m34s limit_ended 1")
 		for _, end := range []event.Control{r.lines[1], r.lines[3]} {
 			if end.To.Sub(end.From) != 4*time.Second || end.Limit.AtStop {
@@ -90,9 +94,9 @@ func TestBriefLimitsAndRatesEndWithTheirLastFetch(t *testing.T) {
 func TestStopIsNoEndOfTheCause(t *testing.T) {
 	t.Parallel()
 	r := newRig()
-	r.Note(pause, Member{Group: "g"})
+	r.RecordLimited(pause, Member{Group: "g"})
 	r.Close()
-	r.Note(pause, Member{Group: "late"})
+	r.RecordLimited(pause, Member{Group: "late"})
 	r.Close()
 	if len(r.lines) != 2 || !r.lines[1].Limit.AtStop {
 		t.Errorf("the lines are %q, want a start, and an end with at_stop", r.said)
@@ -105,18 +109,26 @@ func TestOnePrincipalCannotFillTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		for i := range 2 * maxPerPrincipal {
-			r.Note(pause, Member{Principal: "User:many", Group: fmt.Sprint(i)})
-			r.Note(pause, Member{Principal: "User:many", Group: "0", ID: fmt.Sprint(i), ClientID: strings.Repeat("x", 1000)})
+			r.RecordLimited(pause, Member{Principal: "User:many", Group: fmt.Sprint(i)})
+			r.RecordLimited(pause, Member{
+				Principal: "User:many",
+				Group:     "0",
+				ID:        fmt.Sprint(i),
+				ClientID:  strings.Repeat("x", 1000),
+			})
 		}
-		r.Note(pause, Member{Principal: "User:other", Group: "other"})
+
+		r.RecordLimited(pause, Member{Principal: "User:other", Group: "other"})
 		time.Sleep(abandonedAfter + 4*time.Minute)
 		r.Close()
+
 		if most := (maxPerPrincipal + 1) * 13; len(r.lines) > most {
 			t.Errorf("%d lines without another fetch, want %d at most", len(r.lines), most)
 		}
 		if !slices.ContainsFunc(r.lines, func(c event.Control) bool { return c.Limit.Group == "other" }) {
 			t.Error("the limit of another principal has no event")
 		}
+
 		for _, c := range r.lines {
 			if len(c.Members) > maxMembers || len(c.Members[len(c.Members)-1].ClientID) > maxName {
 				t.Fatalf("a line has the members %v, want %d short ones at most", c.Members, maxMembers)
@@ -131,13 +143,15 @@ func TestCapsHideNoPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		for i := range maxPerPrincipal {
-			r.Note(Limit{Reason: ByRule, MaxRecords: 5}, Member{Group: fmt.Sprint(i)})
+			r.RecordLimited(Limit{Reason: ByRule, MaxRecords: 5}, Member{Group: fmt.Sprint(i)})
 		}
-		r.Note(pause, Member{Group: "payouts"})
+
+		r.RecordLimited(pause, Member{Group: "payouts"})
 		time.Sleep(abandonedAfter + time.Second)
 		var left []string
 		r.Each(func(_ Limit, group string) { left = append(left, group) })
 		r.Close()
+
 		if !slices.Equal(left, []string{"payouts"}) {
 			t.Errorf("%d limits are left without a fetch, want only the pause", len(left))
 		}
@@ -148,17 +162,19 @@ func TestLinesSayWhileALeaveIsUnseen(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r, m := newRig(), Member{Group: "g", ID: "a"}
-		r.Note(pause, m)
+		r.RecordLimited(pause, m)
 		for _, seen := range []bool{false, true} {
 			time.Sleep(10 * time.Second)
-			r.NoteLeave(pause, m, seen)
+			r.RecordLeave(pause, m, seen)
 		}
+
 		time.Sleep(10 * time.Second)
 		r.Close()
 		var got []bool
 		for _, c := range r.lines {
 			got = append(got, c.Limit.LeaveUnseen)
 		}
+
 		if want := []bool{false, true, false, false}; !slices.Equal(got, want) {
 			t.Errorf("the lines have leave_unseen %v, want %v", got, want)
 		}

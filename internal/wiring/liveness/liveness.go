@@ -15,9 +15,10 @@ import (
 
 // A Watchdog counts ticks, not time. So a process that was suspended as a whole is not stuck when it goes on.
 const (
-	failAfter = 30
-	// The warning comes early, because a thread that hangs in mapped memory stops all others at the next garbage collection.
-	warnAfter = 3
+	failAfterTicks = 30
+	// The warning comes early, because a thread that hangs in mapped memory stops all others at the next garbage
+	// collection.
+	warnAfterTicks = 3
 )
 
 // Watchdog calls each probe once a tick, and notices one that does not return. It is safe for concurrent use.
@@ -27,13 +28,13 @@ type Watchdog struct {
 	stop chan struct{}
 	once sync.Once
 
-	mu    sync.Mutex // guards components
-	parts []*part
+	mu         sync.Mutex // guards components
+	components []*component
 }
 
-type part struct {
-	problem string
-	stalled atomic.Int64 // ticks for which its probe has not returned
+type component struct {
+	problem      string
+	stalledTicks atomic.Int64 // ticks for which its probe has not returned
 }
 
 // New returns a Watchdog without probes.
@@ -43,14 +44,14 @@ func New(log zerolog.Logger, tick time.Duration) *Watchdog {
 
 // Watch adds a probe. problem says what it means if the probe does not return.
 func (w *Watchdog) Watch(problem string, probe func()) {
-	p := &part{problem: problem}
+	p := &component{problem: problem}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.parts = append(w.parts, p)
-	go w.watch(p, probe)
+	w.components = append(w.components, p)
+	go w.runProbeLoop(p, probe)
 }
 
-func (w *Watchdog) watch(p *part, probe func()) {
+func (w *Watchdog) runProbeLoop(p *component, probe func()) {
 	var running atomic.Bool
 	for {
 		select {
@@ -58,13 +59,15 @@ func (w *Watchdog) watch(p *part, probe func()) {
 			return
 		case <-time.After(tick.Until(w.tick)):
 		}
+
 		if running.Swap(true) {
-			w.countStall(p)
+			w.countStalledTick(p)
 			continue
 		}
-		if p.stalled.Swap(0) >= warnAfter {
+		if p.stalledTicks.Swap(0) >= warnAfterTicks {
 			w.log.Info().Str("problem", p.problem).Msg("there is progress again")
 		}
+
 		go func() {
 			probe()
 			running.Store(false)
@@ -72,16 +75,16 @@ func (w *Watchdog) watch(p *part, probe func()) {
 	}
 }
 
-func (w *Watchdog) countStall(p *part) {
-	switch ticks := p.stalled.Add(1); ticks {
-	case warnAfter:
-		w.log.Warn().Msg(w.describe(p, ticks))
-	case failAfter:
-		w.log.Error().Msg("/livez fails: " + w.describe(p, ticks))
+func (w *Watchdog) countStalledTick(p *component) {
+	switch ticks := p.stalledTicks.Add(1); ticks {
+	case warnAfterTicks:
+		w.log.Warn().Msg(w.describeStall(p, ticks))
+	case failAfterTicks:
+		w.log.Error().Msg("/livez fails: " + w.describeStall(p, ticks))
 	}
 }
 
-func (w *Watchdog) describe(p *part, ticks int64) string {
+func (w *Watchdog) describeStall(p *component, ticks int64) string {
 	return fmt.Sprintf("no progress for %v: %s", time.Duration(ticks)*w.tick, p.problem)
 }
 
@@ -90,9 +93,9 @@ func (w *Watchdog) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var errs []error
-	for _, p := range w.parts {
-		if ticks := p.stalled.Load(); ticks >= failAfter {
-			errs = append(errs, errors.New(w.describe(p, ticks)))
+	for _, p := range w.components {
+		if ticks := p.stalledTicks.Load(); ticks >= failAfterTicks {
+			errs = append(errs, errors.New(w.describeStall(p, ticks)))
 		}
 	}
 	return errors.Join(errs...)

@@ -15,21 +15,21 @@ type Hooks interface {
 // OrNone returns h, or hooks that do nothing.
 func OrNone(h Hooks) Hooks {
 	if h == nil {
-		return none{}
+		return noHooks{}
 	}
 	return h
 }
 
 // IsStock reports whether the hooks belong to a stock plugin.
 func IsStock(h Hooks) bool {
-	_, absent := h.(none)
+	_, absent := h.(noHooks)
 	return !absent
 }
 
-type none struct{}
+type noHooks struct{}
 
 // Starting implements Hooks.
-func (none) Starting() ([]*os.File, error) { return nil, nil }
+func (noHooks) Starting() ([]*os.File, error) { return nil, nil }
 
 // Stopping implements Hooks.
-func (none) Stopping(<-chan struct{}) {}
+func (noHooks) Stopping(<-chan struct{}) {}

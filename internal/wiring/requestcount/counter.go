@@ -1,4 +1,6 @@
-// Package requestcount counts the brokers' errors, and fetches without records, over intervals and across connections. The proxy counts, and the audit log writes the counts as share.requests events. Start with [Counter] and [Connection].
+// Package requestcount counts the brokers' errors, and fetches without records, over intervals and across connections.
+// The proxy counts, and the audit log writes the counts as share.requests events. Start with [Counter] and
+// [Connection].
 package requestcount
 
 import (
@@ -13,9 +15,9 @@ import (
 )
 
 const (
-	interval        = 10 * time.Second
-	longestInterval = time.Minute // for a member that stays without records
-	maxRights       = 4096
+	interval         = 10 * time.Second
+	maxInterval      = time.Minute // for a member that stays without records
+	maxGroupAccesses = 4096
 )
 
 // Source says who has sent a request. The names are the client's claims.
@@ -44,24 +46,24 @@ func (r *Result) Unauthorized() bool {
 type Count struct {
 	Source
 	Result
-	Message  string
-	From, To time.Time // the times of the first and the last response
-	Answers  int64
-	Longest  time.Duration
+	Message    string
+	From, To   time.Time // the times of the first and the last response
+	Responses  int64
+	MaxLatency time.Duration
 }
 
-// Observer is a policy.Observer that wants the counts. It must return at once. The argument is a *Count: that type stays
-// out of the signature, so that it does not become a part of the observer's public API.
+// Observer is a policy.Observer that wants the counts. It must return at once. The argument is a *Count: that type
+// stays out of the signature, so that it does not become a part of the observer's public API.
 type Observer interface{ Counted(count any) }
 
 // quota limits the entries of one kind: for each owner, and for all together.
-type quota struct{ each, all int }
+type quota struct{ perOwner, total int }
 
 var (
-	unauthorizedQuota = &quota{16, 512}
-	errorQuota        = &quota{512, 4096}
-	memberQuota       = &quota{8192, 16384}
-	unansweredQuota   = &quota{256, 1024}
+	unauthorizedQuota = &quota{perOwner: 16, total: 512}
+	errorQuota        = &quota{perOwner: 512, total: 4096}
+	memberQuota       = &quota{perOwner: 8192, total: 16384}
+	unansweredQuota   = &quota{perOwner: 256, total: 1024}
 )
 
 // account is an owner's use of a quota. The owner is a principal, or else a host. Without one, it is the use of all.
@@ -70,14 +72,14 @@ type account struct {
 	owner string
 }
 
-type key struct {
+type entryKey struct {
 	account
 	Result
 	broker                  int32
 	clientID, group, member string
 }
 
-func ownerOf(s *Source) string {
+func principalOrHost(s *Source) string {
 	if s.Client.Principal.Name != "" {
 		return s.Client.Principal.Name
 	}
@@ -85,8 +87,8 @@ func ownerOf(s *Source) string {
 	return host
 }
 
-func keyOf(s *Source, r Result) key {
-	a := account{errorQuota, ownerOf(s)}
+func newEntryKey(s *Source, r Result) entryKey {
+	a := account{quota: errorQuota, owner: principalOrHost(s)}
 	if r.Unanswered {
 		a.quota = unansweredQuota
 	} else if r.Code == 0 {
@@ -94,25 +96,33 @@ func keyOf(s *Source, r Result) key {
 	} else if r.Unauthorized() {
 		a.quota = unauthorizedQuota
 	}
-	return key{a, r, s.Client.Conn.BrokerID, s.Client.ClientID, s.Group, s.Member}
+
+	return entryKey{
+		account:  a,
+		Result:   r,
+		broker:   s.Client.Conn.BrokerID,
+		clientID: s.Client.ClientID,
+		group:    s.Group,
+		member:   s.Member,
+	}
 }
 
-// right says that a broker has let an owner use a group.
-type right struct{ owner, group string }
+// groupAccess says that a broker has let an owner use a group.
+type groupAccess struct{ owner, group string }
 
 // Counter has the counts of a proxy. It is safe for concurrent use.
 type Counter struct {
 	observers []Observer
-	rights    *lru.Cache[right, struct{}]
+	accesses  *lru.Cache[groupAccess, struct{}]
 
 	mu      sync.Mutex // taken before the lock of an entry
-	entries map[key]*entry
+	entries map[entryKey]*entry
 	used    map[account]int
 }
 
 // New returns a Counter, or nil if none of the observers is an Observer.
 func New(observers []policy.Observer) *Counter {
-	c := &Counter{entries: map[key]*entry{}, used: map[account]int{}}
+	c := &Counter{entries: map[entryKey]*entry{}, used: map[account]int{}}
 	for _, o := range observers {
 		if wants, ok := o.(Observer); ok {
 			c.observers = append(c.observers, wants)
@@ -121,7 +131,7 @@ func New(observers []policy.Observer) *Counter {
 	if c.observers == nil {
 		return nil
 	}
-	c.rights, _ = lru.New[right, struct{}](maxRights) // the size is valid
+	c.accesses, _ = lru.New[groupAccess, struct{}](maxGroupAccesses) // the size is valid
 	return c
 }
 
@@ -130,38 +140,43 @@ func New(observers []policy.Observer) *Counter {
 func (c *Counter) lockEntry(s Source, r Result) *entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	k := keyOf(&s, r)
-	if !c.fits(k, 1) {
+
+	k := newEntryKey(&s, r)
+	if !c.fitsQuota(k, 1) {
 		if r.isEmptyFetch() {
 			return nil
 		}
 		s.Client.ClientID = ""
 		s.Member = ""
 		r.Partition = policy.PartitionID{}
-		k = keyOf(&s, r)
+		k = newEntryKey(&s, r)
 	}
-	if !c.fits(k, 2) {
+
+	if !c.fitsQuota(k, 2) {
 		s = Source{Client: policy.Client{Conn: &policy.Conn{BrokerID: k.broker}}}
 		r.Confirmed = false
-		k = keyOf(&s, r)
+		k = newEntryKey(&s, r)
 	}
+
 	e := c.entries[k]
 	if e == nil {
 		e = &entry{count: Count{Result: r}}
 		c.entries[k] = e
-		c.charge(k.account, 1)
+		c.chargeQuota(k.account, 1)
 	}
+
 	e.mu.Lock()
 	e.count.Source = s
 	return e
 }
 
-func (c *Counter) fits(k key, factor int) bool {
-	return c.entries[k] != nil || c.used[k.account] < factor*k.quota.each && c.used[account{quota: k.quota}] < factor*k.quota.all
+func (c *Counter) fitsQuota(k entryKey, factor int) bool {
+	return c.entries[k] != nil ||
+		(c.used[k.account] < factor*k.quota.perOwner && c.used[account{quota: k.quota}] < factor*k.quota.total)
 }
 
-func (c *Counter) charge(own account, n int) {
-	for _, a := range [...]account{own, {quota: own.quota}} {
+func (c *Counter) chargeQuota(ownerAccount account, n int) {
+	for _, a := range [...]account{ownerAccount, {quota: ownerAccount.quota}} {
 		c.used[a] += n
 		if c.used[a] == 0 {
 			delete(c.used, a)
@@ -169,34 +184,36 @@ func (c *Counter) charge(own account, n int) {
 	}
 }
 
-// Sweep reports the counts that are due, and forgets unused entries. With final, no count waits for its interval to end.
-// A nil Counter does nothing.
+// Sweep reports the counts that are due, and forgets unused entries. With final, no count waits for its interval to
+// end. A nil Counter does nothing.
 func (c *Counter) Sweep(now time.Time, final bool) {
 	if c == nil {
 		return
 	}
+
 	var due []*Count
 	c.mu.Lock()
 	for k, e := range c.entries {
 		e.mu.Lock()
 		unused := now.Sub(e.count.To) >= interval
-		isDue := final || unused || !now.Before(e.due)
-		if e.reportable(now) && isDue {
-			due = append(due, e.take(now))
-		} else if unused && !now.Before(e.due) {
+		isDue := final || unused || !now.Before(e.nextReportAt)
+		if e.isReportable(now) && isDue {
+			due = append(due, e.takeCount(now))
+		} else if unused && !now.Before(e.nextReportAt) {
 			e.removed = true
 			delete(c.entries, k)
-			c.charge(k.account, -1)
+			c.chargeQuota(k.account, -1)
 		}
 		e.mu.Unlock()
 	}
 	c.mu.Unlock()
+
 	for _, count := range due {
-		c.report(count)
+		c.notifyObservers(count)
 	}
 }
 
-func (c *Counter) report(count *Count) {
+func (c *Counter) notifyObservers(count *Count) {
 	for _, o := range c.observers {
 		o.Counted(count)
 	}

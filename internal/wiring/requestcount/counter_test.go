@@ -19,7 +19,7 @@ type recorder struct {
 func (r *recorder) Counted(count any) {
 	c := count.(*Count)
 	r.counts = append(r.counts, c)
-	r.answers = append(r.answers, c.Answers)
+	r.answers = append(r.answers, c.Responses)
 }
 
 func newCounter() (*Counter, *recorder) {
@@ -30,12 +30,16 @@ func newCounter() (*Counter, *recorder) {
 func at(second int) time.Time { return time.Unix(int64(1000+second), 0) }
 
 func source(principal, group string) *Source {
-	return &Source{Client: policy.Client{Conn: &policy.Conn{Client: "host:1"}, Principal: policy.Principal{Name: principal}}, Group: group, Member: "m"}
+	return &Source{
+		Client: policy.Client{Conn: &policy.Conn{Client: "host:1"}, Principal: policy.Principal{Name: principal}},
+		Group:  group,
+		Member: "m",
+	}
 }
 
 // answerOnce uses a new connection.
 func answerOnce(c *Counter, s *Source, api, code int16, second int) {
-	(&Connection{Counter: c}).Answered(s, Result{API: api, Code: code}, "", at(second), at(second))
+	(&Connection{Counter: c}).RecordResult(s, Result{API: api, Code: code}, "", at(second), at(second))
 }
 
 func TestErrorsSpanConnections(t *testing.T) {
@@ -78,22 +82,30 @@ func TestConfirmed(t *testing.T) {
 
 func TestInventedNames(t *testing.T) {
 	const invented = 10000
-	for principals, most := range map[int]int{1: 2 * unauthorizedQuota.each, invented: 2 * unauthorizedQuota.all} {
+	for principals, most := range map[int]int{
+		1:        2 * unauthorizedQuota.perOwner,
+		invented: 2 * unauthorizedQuota.total,
+	} {
 		c, got := newCounter()
 		for i := range invented {
 			answerOnce(c, source(fmt.Sprint(i%principals), fmt.Sprint(i)), codec.KeyFindCoordinator, 30, 0)
 		}
+
 		answerOnce(c, source("honest", "full"), codec.KeyShareGroupHeartbeat, 81, 0)
 		answerOnce(c, source("honest", "denied"), codec.KeyFindCoordinator, 30, 0)
 		c.Sweep(at(0), false)
+
 		sum, named := int64(0), map[string]bool{}
 		for _, count := range got.counts {
-			sum += count.Answers
+			sum += count.Responses
 			named[count.Group] = count.Member != ""
 		}
+
 		if sum != invented+2 || len(got.counts) > most+3 || !named["full"] || principals == 1 && !named["denied"] {
-			t.Errorf("%d principals: got %d responses in %d counts, named %v, %v, want %d in at most %d, with names", principals, sum, len(got.counts), named["full"], named["denied"], invented+2, most+3)
+			t.Errorf("%d principals: got %d responses in %d counts, named %v, %v, want %d in at most %d, with names",
+				principals, sum, len(got.counts), named["full"], named["denied"], invented+2, most+3)
 		}
+
 		c.Sweep(at(10), false)
 		if len(c.entries)+len(c.used) > 0 {
 			t.Errorf("%d entries and %d accounts stay", len(c.entries), len(c.used))
@@ -114,11 +126,14 @@ func TestFetchesWithoutRecords(t *testing.T) {
 		conn := Connection{Counter: c}
 		for second := 1; second <= one.fetches+10; second++ {
 			if second <= one.fetches {
-				conn.Fetched(source("a", "g"), second%one.recordsEvery == 0, at(second-1), at(second))
+				conn.RecordFetch(source("a", "g"), second%one.recordsEvery == 0, at(second-1), at(second))
 			}
 			c.Sweep(at(second), false)
 		}
-		if !slices.Equal(got.answers, one.want) || slices.ContainsFunc(got.counts, func(c *Count) bool { return c.Longest != time.Second }) {
+
+		if !slices.Equal(got.answers, one.want) || slices.ContainsFunc(got.counts, func(c *Count) bool {
+			return c.MaxLatency != time.Second
+		}) {
 			t.Errorf("%s: got counts %v, want %v, each with a latency of 1s", name, got.answers, one.want)
 		}
 	}
@@ -127,11 +142,11 @@ func TestFetchesWithoutRecords(t *testing.T) {
 func TestFetchAfterPause(t *testing.T) {
 	c, got := newCounter()
 	conn := Connection{Counter: c}
-	conn.Fetched(source("a", "g"), true, at(0), at(0))
+	conn.RecordFetch(source("a", "g"), true, at(0), at(0))
 	c.Sweep(at(20), false)
-	conn.Fetched(source("a", "g"), false, at(0), at(30))
+	conn.RecordFetch(source("a", "g"), false, at(0), at(30))
 	c.Sweep(at(30), false)
-	if len(got.counts) != 1 || got.counts[0].Longest != 30*time.Second {
+	if len(got.counts) != 1 || got.counts[0].MaxLatency != 30*time.Second {
 		t.Errorf("counts: got %v, want one with a latency of 30s", got.counts)
 	}
 }
@@ -141,8 +156,8 @@ func TestFetchAllocatesNothing(t *testing.T) {
 	conn, s := Connection{Counter: c}, source("a", "g")
 	if n := testing.AllocsPerRun(100, func() {
 		onStack := *s
-		conn.Fetched(&onStack, false, at(0), at(0))
-		conn.Fetched(&onStack, true, at(0), at(0))
+		conn.RecordFetch(&onStack, false, at(0), at(0))
+		conn.RecordFetch(&onStack, true, at(0), at(0))
 	}); n > 0 {
 		t.Errorf("allocations: got %v, want 0", n)
 	}
@@ -153,18 +168,21 @@ func TestUnansweredFetchesOfTooManyGroups(t *testing.T) {
 	c, got := newCounter()
 	for i := range groups {
 		s, connection := source("a", fmt.Sprint(i)), &Connection{Counter: c}
-		connection.Fetched(s, true, at(0), at(0))
-		connection.Unanswered(s, at(0), at(1))
+		connection.RecordFetch(s, true, at(0), at(0))
+		connection.RecordUnansweredFetch(s, at(0), at(1))
 	}
+
 	c.Sweep(at(1), true)
 	var lines, fetches int64
 	for _, count := range got.counts {
 		if count.Unanswered {
 			lines++
-			fetches += count.Answers
+			fetches += count.Responses
 		}
 	}
+
 	if lines != 513 || fetches != groups {
-		t.Errorf("%d lines count %d fetches, want 512 lines with a group and one without, for %d", lines, fetches, groups)
+		t.Errorf("%d lines count %d fetches, want 512 lines with a group and one without, for %d",
+			lines, fetches, groups)
 	}
 }

@@ -1,5 +1,6 @@
-// Package spoolrequest passes a request from a command to the proxy that has a spool open. A request is an empty file in the
-// spool, so only those who may change the spool can make one. Whoever removes the file first decides whether it counts.
+// Package spoolrequest passes a request from a command to the proxy that has a spool open. A request is an empty file
+// in the spool, so only those who may change the spool can make one. Whoever removes the file first decides whether it
+// counts.
 package spoolrequest
 
 import (
@@ -32,13 +33,16 @@ func (r Request) Send(ctx context.Context, dir string) error {
 	if err != nil {
 		return fmt.Errorf("%w (run the command as the user of the proxy)", err)
 	}
+
 	err = f.Close()
 	ctx, cancel := context.WithTimeout(ctx, lifetime)
 	defer cancel()
+
 	for err == nil && ctx.Err() == nil {
 		time.Sleep(50 * time.Millisecond)
 		_, err = os.Lstat(path)
 	}
+
 	if errors.Is(os.Remove(path), fs.ErrNotExist) {
 		return nil
 	}

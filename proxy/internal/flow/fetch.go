@@ -200,7 +200,7 @@ func (c *Controller) updatePace(f *Fetch, resp *FetchResponse) {
 		Throttled: resp.Throttled,
 	})
 	if emptied {
-		c.activeLimits.Note(fetchlimit.Limit{Reason: fetchlimit.Quota}, f.member)
+		c.activeLimits.RecordLimited(fetchlimit.Limit{Reason: fetchlimit.Quota}, f.member)
 	}
 	if abandoned {
 		c.logSlowStartAbandoned(f.member)
@@ -229,7 +229,7 @@ func (c *Controller) reportLimits(f *Fetch, resp *FetchResponse, records int64) 
 			counted = append(counted, limit.Reason)
 			c.cfg.CountLimited(limit.Reason)
 		}
-		if limit.Reason == fetchlimit.ByRule || limit.Reason == fetchlimit.Easing {
+		if limit.Reason == fetchlimit.ByRule || limit.Reason == fetchlimit.SlowStarting {
 			c.warnIfIneffective(&limit, f, resp, records)
 		}
 	}

@@ -22,7 +22,7 @@ func (c *Controller) OnPolicyFailure(
 	complete func(*PolicyFailure),
 ) time.Time {
 	return c.pauses.RecordFailure(string(req.GroupID), req.Held, func() pause.Failure {
-		c.activeLimits.Note(policyFailureLimit(pause.Paused, failure.Policy), client.Member(req))
+		c.activeLimits.RecordLimited(policyFailureLimit(pause.Paused, failure.Policy), client.Member(req))
 		complete(&failure)
 		return failure
 	})
@@ -96,7 +96,7 @@ func (c *Controller) isLimitActive(l fetchlimit.Limit, group string) bool {
 	case fetchlimit.PolicyFailed:
 		state, failedPolicy := c.pauses.State([]byte(group))
 		return state != pause.Running && l == policyFailureLimit(state, failedPolicy)
-	case fetchlimit.Easing:
+	case fetchlimit.SlowStarting:
 		return c.paces.HoldsBack(l)
 	case fetchlimit.HoldsRecords, fetchlimit.NotRejoined:
 		return c.removals.IsLimitActive(l)
@@ -109,11 +109,11 @@ func (c *Controller) isLimitActive(l fetchlimit.Limit, group string) bool {
 // again.
 func (c *Controller) recordLimitIfActive(l fetchlimit.Limit, m fetchlimit.Member) {
 	if l.Rule == "" || c.isLimitActive(l, m.Group) {
-		c.activeLimits.Note(l, m)
+		c.activeLimits.RecordLimited(l, m)
 	}
 }
 
-func isSlowStart(l fetchlimit.Limit) bool { return l.Reason == fetchlimit.Easing }
+func isSlowStart(l fetchlimit.Limit) bool { return l.Reason == fetchlimit.SlowStarting }
 
 func isPause(l fetchlimit.Limit) bool { return l.IsPause() }
 

@@ -31,7 +31,7 @@ func warnRules(p *config.Policy, proxy *config.Config) error {
 }
 
 func openRules(d dependencies, name string, config []byte) (opened, error) {
-	p, err := rules.New(name, config, rules.Options{Limit: d.limit, DeadLetters: d.deadLetters, Letters: d.letters, DryRun: d.dryRun, DryFetches: d.dryFetches,
+	p, err := rules.New(name, config, rules.Options{Limit: d.limit, DeadLetters: d.deadLetters, DLQ: d.letters, DryRun: d.dryRun, DryFetches: d.dryFetches,
 		Instance: d.instance, StateDir: d.stateDir, Metrics: d.metrics, Log: d.log.With().Str("policy", name).Logger()})
 	if err != nil {
 		return opened{}, err

@@ -25,7 +25,7 @@ func (c *Config) HasDeadLetters() bool { return slices.ContainsFunc(c.Policies, 
 func isDLQ(p Policy) bool { return p.Origin() == "dlq" }
 
 // Letters tells rules what the policies dlq do.
-func (c *Config) Letters() (letters rules.Letters) {
+func (c *Config) Letters() (letters rules.DLQSupport) {
 	for _, p := range c.Policies {
 		if !isDLQ(p) {
 			continue
@@ -33,14 +33,14 @@ func (c *Config) Letters() (letters rules.Letters) {
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		switch {
 		case err != nil: // checkPolicies reports that
-			return rules.Letters{OnReject: true}
+			return rules.DLQSupport{OnReject: true}
 		case !parsed.OnReject:
 		case p.Builtin == "":
-			letters = rules.Letters{OnReject: true, ToInfer: "write builtin: dlq in place of the plugin"}
+			letters = rules.DLQSupport{OnReject: true, ToInfer: "write builtin: dlq in place of the plugin"}
 		case parsed.Source == nil && !slices.Contains(parsed.OnFailure, dlq.Spool):
-			letters = rules.Letters{OnReject: true, ToInfer: "give dlq a source, or a spool"}
+			letters = rules.DLQSupport{OnReject: true, ToInfer: "give dlq a source, or a spool"}
 		default:
-			return rules.Letters{OnReject: true}
+			return rules.DLQSupport{OnReject: true}
 		}
 	}
 	return letters

@@ -24,7 +24,7 @@ func (f *Formatter) writeRequestCountEvent() {
 
 	out.writeUnescapedString(`,"requests":{"api":`, codec.Name(c.API))
 	out.writeTime(`,"from":`, c.From, &f.eventTimes)
-	out.writeInt(`,"count":`, c.Answers)
+	out.writeInt(`,"count":`, c.Responses)
 
 	if c.Code != 0 {
 		out.writeInt(`,"error_code":`, int64(c.Code))
@@ -35,7 +35,7 @@ func (f *Formatter) writeRequestCountEvent() {
 	}
 
 	out.writeBool(`,"confirmed":`, c.Confirmed)
-	out.writeMillis(`,"longest_ms":`, c.Longest)
+	out.writeMillis(`,"longest_ms":`, c.MaxLatency)
 	out.writeRaw("}")
 	f.endLine()
 }

@@ -40,5 +40,5 @@ func (e requestErrors) countErrors(r *record.Record) {
 		labels[0] = metriclabel.Of(string(r.Actor.Group))
 		e.recent.Add(labels, struct{}{})
 	}
-	e.vec.WithLabelValues(labels[:]...).Add(float64(c.Answers))
+	e.vec.WithLabelValues(labels[:]...).Add(float64(c.Responses))
 }

@@ -28,8 +28,8 @@ func AppendRequests(dst []byte, c *requestcount.Count, lookup *Lookup) []byte {
 	e.writeString(c.Message)
 	e.writeTime(c.From)
 	e.writeTime(c.To)
-	e.writeVarint(c.Answers)
-	e.writeVarint(int64(c.Longest))
+	e.writeVarint(c.Responses)
+	e.writeVarint(int64(c.MaxLatency))
 	return e.b
 }
 
@@ -42,6 +42,6 @@ func (d *Decoder) readRequestCount(c *requestcount.Count) {
 	c.Message = d.readCopiedString()
 	c.From = d.readTime().Wall()
 	c.To = d.readTime().Wall()
-	c.Answers = d.readVarint()
-	c.Longest = time.Duration(d.readVarint())
+	c.Responses = d.readVarint()
+	c.MaxLatency = time.Duration(d.readVarint())
 }

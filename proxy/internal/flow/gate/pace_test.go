@@ -10,7 +10,7 @@ import (
 
 func TestWhatAPaceDoesToAFetch(t *testing.T) {
 	t.Parallel()
-	fit := fetchlimit.Limit{Reason: fetchlimit.Easing, FitLock: true}
+	fit := fetchlimit.Limit{Reason: fetchlimit.SlowStarting, FitLock: true}
 	five := fetchlimit.Limit{Reason: fetchlimit.ByRule, MaxRecords: 5}
 	dry := fetchlimit.Limit{Reason: fetchlimit.ByRule, FitLock: true, DryRun: true}
 	throttled := Pace{Fit: 20, QuotaWait: time.Minute}
@@ -91,7 +91,7 @@ func TestOnlyTheWaitForARateIsHalved(t *testing.T) {
 
 func TestSlowStartLeavesAFastMemberAlone(t *testing.T) {
 	t.Parallel()
-	limits := []fetchlimit.Limit{{Reason: fetchlimit.Easing, FitLock: true}}
+	limits := []fetchlimit.Limit{{Reason: fetchlimit.SlowStarting, FitLock: true}}
 	for pace, want := range map[Pace]int32{
 		{Fit: 600, WholeBatches: true}: Unlimited,
 		{Fit: 600}:                     600,

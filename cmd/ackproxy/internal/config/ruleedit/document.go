@@ -45,8 +45,8 @@ func (all Mistakes) Error() string {
 
 // Parse reads a file as a proxy does.
 func Parse(text []byte) (*Document, error) {
-	if len(text) > rules.MaxFile {
-		return nil, fmt.Errorf("a rules file holds at most %s", settings.FormatSize(rules.MaxFile))
+	if len(text) > rules.MaxFileBytes {
+		return nil, fmt.Errorf("a rules file holds at most %s", settings.FormatSize(rules.MaxFileBytes))
 	}
 	all, m := rules.Parse(text)
 	if len(m.All) > 0 {

@@ -36,7 +36,7 @@ func (p *Pause) Name() string {
 		parts = append(parts, p.Pod)
 	}
 	name := PausePrefix + strings.Join(parts, ":")
-	if len(name) <= rules.MaxName && !oddInName.MatchString(p.Group+p.Pod) {
+	if len(name) <= rules.MaxNameBytes && !oddInName.MatchString(p.Group+p.Pod) {
 		return name
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
