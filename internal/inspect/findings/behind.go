@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file answers whether the backlog of a topic drains. A large lag alone says nothing: a nightly batch has one, too.
@@ -30,11 +31,11 @@ type backlog struct {
 	hottest   *ledger.Account // the partition with the largest lag
 	unstarted int             // partitions that have records, and have had no acknowledgement
 
-	subscribed, assigned int   // members
-	partitions           int   // with a lag
-	several              bool  // the topic has more than one
-	now                  int64 // up to which the log goes, if logged
-	logged               bool  // the log has the work of the whole group, up to now
+	subscribed, assigned int         // members
+	partitions           int         // with a lag
+	several              bool        // the topic has more than one
+	now                  micros.Time // up to which the log goes, if logged
+	logged               bool        // the log has the work of the whole group, up to now
 
 	arrivalRate, finishRate float64       // records a second, lately
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
@@ -107,7 +108,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 func (b *backlog) contradictsLog(v *ledger.View, row *Topic) bool {
 	long := sharelag.Ages[ledger.Age30s]
 	settled := b.older[ledger.Age10s] == 0 && b.held == 0 && row.Balance.NoRecord == 0
-	return settled && b.logged && b.lag-b.arrived[ledger.Age30s] > int64(b.partitions) && b.now-b.lastDelivery(v) > long.Microseconds()
+	return settled && b.logged && b.lag-b.arrived[ledger.Age30s] > int64(b.partitions) && b.now.Sub(b.lastDelivery(v)) > micros.FromDuration(long)
 }
 
 // addLag adds up the partitions, or says why that is not possible.
@@ -184,25 +185,25 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 			b.finishRate = float64(max(finished, 0)) / seconds
 			b.measuredFor = survey.At.Sub(earlier.At)
 			b.rose = arrived > finished
-			b.stalled = finished <= 0 && survey.At.UnixMicro()-b.lastDelivery(v) > usualFactor*int64(row.Hold.P90Ms*1000)
+			b.stalled = finished <= 0 && micros.FromTime(survey.At).Sub(b.lastDelivery(v)) > usualFactor*micros.FromMillis(row.Hold.P90Ms)
 		}
 	}
 	if !b.logged {
 		return
 	}
 	// The brokers tell the lag and the end at different instants, so they can show progress where there is none.
-	quietFor := b.now - b.lastDelivery(v)
-	latest := w.SumOverlapping(b.now-sharelag.Ages[ledger.Age10s].Microseconds(), b.now+1)
-	if latest.Batches == 0 && quietFor > max(usualFactor*int64(row.Hold.P90Ms*1000), sharelag.Ages[ledger.Age10s].Microseconds()) {
+	quietFor := b.now.Sub(b.lastDelivery(v))
+	latest := w.SumOverlapping(b.now.Add(-micros.FromDuration(sharelag.Ages[ledger.Age10s])), b.now.Add(1))
+	if latest.Batches == 0 && quietFor > max(usualFactor*micros.FromMillis(row.Hold.P90Ms), micros.FromDuration(sharelag.Ages[ledger.Age10s])) {
 		b.stalled = true
 	}
 	// The log covers a longer time, which evens out large batches. The shortest time with a few of them is the latest rate.
 	b.measuredFor = slices.Max(sharelag.Ages)
 	for _, age := range sharelag.Ages {
-		from := max(b.now-age.Microseconds(), v.Begin, min(unlimitedSince(v, b.topic.Group.Name), b.now-ledger.MinTroubleDuration))
-		from -= from % w.Width
+		from := max(b.now.Add(-micros.FromDuration(age)), v.Begin, min(unlimitedSince(v, b.topic.Group.Name), b.now.Add(-ledger.MinTroubleDuration)))
+		from = from.Truncate(w.Width)
 		recent := w.SumStartingIn(from, b.now)
-		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.LastReleased) * 1e6 / float64(max(b.now-from, 1))
+		b.finishRate = float64(recent.Accepted+recent.Rejected+recent.LastReleased) * float64(micros.Second) / float64(max(b.now.Sub(from), 1))
 		// One acknowledgement can stand for all the work of a long hold.
 		if recent.Batches >= 4*int64(max(b.assigned, 1)) && age >= 2*b.longHold {
 			break
@@ -261,7 +262,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 	overdue := b.older[ledger.Age1m] > 0 || b.logged && b.older[ledger.Age10s] > 0
 	// Each member may hold a long job, and a marker that ends a partition can stay unsettled for good.
 	mayBeHeld := !b.logged && !noMembers && b.older[ledger.Age10s] <= int64(b.partitions+b.assigned)
-	idle := b.logged && b.held == 0 && b.now-b.lastDelivery(v) > sharelag.Ages[ledger.Age30s].Microseconds()
+	idle := b.logged && b.held == 0 && b.now.Sub(b.lastDelivery(v)) > micros.FromDuration(sharelag.Ages[ledger.Age30s])
 	rate, grows := b.grows()
 	neglected := neglectedPartition(v, b)
 
@@ -316,7 +317,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
 		// A pause of the producers, or an old answer of the brokers, is no ground for a long forecast.
 		grewLately := float64(b.arrived[ledger.Age1m]) > b.finishRate*sharelag.Ages[ledger.Age1m].Seconds()
-		if left.Microseconds() > 10*ledger.Minute && (grewLately || v.End-v.Brokers.At.UnixMicro() > ledger.MinTroubleDuration) {
+		if micros.FromDuration(left) > 10*micros.Minute && (grewLately || v.End.Sub(micros.FromTime(v.Brokers.At)) > ledger.MinTroubleDuration) {
 			return notChecked("It has not drained for long enough to tell. Look again in a minute."), nil
 		}
 		return ok("It drains in about %s: %s arrive, and %s are finished.", Duration(left.Round(time.Second)), perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
@@ -338,7 +339,7 @@ func neglectedPartition(v *ledger.View, b *backlog) *ledger.Account {
 		if slices.ContainsFunc(pauses, func(p ledger.Pause) bool { return p.Partition == c.Partition && p.Ongoing }) { // it usually flows
 			age = ledger.Age30s
 		}
-		if !b.logged || p.Lag == nil || c.Balance.InFlight > 0 || b.now-max(c.LastDelivery, v.Begin) < sharelag.Ages[age].Microseconds() {
+		if !b.logged || p.Lag == nil || c.Balance.InFlight > 0 || b.now.Sub(max(c.LastDelivery, v.Begin)) < micros.FromDuration(sharelag.Ages[age]) {
 			continue
 		}
 		if c.Waiting()-max(p.Log.Arrived[age], b.uncommitted(c)) > 1 && !b.limitsExplain(v, &c.Index) { // one may be a marker
@@ -348,7 +349,7 @@ func neglectedPartition(v *ledger.View, b *backlog) *ledger.Account {
 	return nil
 }
 
-func (b *backlog) lastDelivery(v *ledger.View) (at int64) {
+func (b *backlog) lastDelivery(v *ledger.View) (at micros.Time) {
 	for _, c := range v.Accounts[b.topic] {
 		at = max(at, c.LastDelivery)
 	}

@@ -6,13 +6,14 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // This file tells a backlog that the proxies have made from one that members have.
 
 // recoveryTime is how long after a limit the members may need to rejoin, and the rates to be their own again.
-const recoveryTime = ledger.Minute
+const recoveryTime = micros.Minute
 
 // throttles reports whether a limit sets the pace of its members. The cap of a rule does not, and it may stay for good, so
 // it must not hide a group that is too slow. Nor must a member that does not rejoin, which nobody has ordered.
@@ -28,7 +29,7 @@ func recentLimits(v *ledger.View, group string) []*limitlog.Limit {
 }
 
 // unlimitedSince returns when the last limit that throttled a group has ended, or 0.
-func unlimitedSince(v *ledger.View, group string) (at int64) {
+func unlimitedSince(v *ledger.View, group string) (at micros.Time) {
 	for _, l := range v.LimitsByGroup[group] {
 		if throttles(l) && l.State != limitlog.Active {
 			at = max(at, l.To)
@@ -64,7 +65,7 @@ func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
 
 // allTakenOut reports whether some limits have taken out each member that a topic had when they began, or has had since.
 func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all bool) {
-	var began int64
+	var began micros.Time
 	for _, l := range limits {
 		if l.Leave {
 			began = ledger.Earliest(began, l.From)

@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
@@ -50,7 +51,7 @@ func blocked(v *ledger.View) (found []Finding) {
 			idle[p.Topic] = hasIdleMember(v, p.Topic, held)
 		}
 		s.othersQuiet = len(v.Accounts[p.Topic]) > 1 && !slices.ContainsFunc(v.Accounts[p.Topic], func(c *ledger.Account) bool {
-			return c.Partition != p && (held[c.Partition] != nil || c.AdvancedAt > max(p.AdvancedAt, s.since)+s.lock)
+			return c.Partition != p && (held[c.Partition] != nil || c.AdvancedAt > max(p.AdvancedAt, s.since).Add(s.lock))
 		})
 		s.peerIsIdle = idle[p.Topic] || s.peerHasFinishedWork(v)
 		if s.blocks() {
@@ -64,13 +65,13 @@ func blocked(v *ledger.View) (found []Finding) {
 type stall struct {
 	ledger.Holding
 	partition *ledger.Partition
-	lock      int64
-	now       int64
-	since     int64 // the delivery of the record
-	age       int64
-	still     int64 // time since the partition last delivered a record for the first time, unless a limit has kept it from that
-	held      int64 // records of the partition
-	window    int64 // of the broker; 0 if it is unknown
+	lock      micros.Duration
+	now       micros.Time
+	since     micros.Time // the delivery of the record
+	age       micros.Duration
+	still     micros.Duration // time since the partition last delivered a record for the first time, unless a limit has kept it from that
+	held      int64           // records of the partition
+	window    int64           // of the broker; 0 if it is unknown
 	usual     *timeline.Histogram
 
 	asked   bool // the broker has answered
@@ -98,13 +99,13 @@ func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
 	}
 	s.since = s.Batch.Acquired
 	end := cmp.Or(s.Until, v.End)
-	s.age = end - s.since
+	s.age = end.Sub(s.since)
 	still := ledger.Span{From: max(p.AdvancedAt, s.since), To: end}
 	if s.span() < cmp.Or(s.window, defaultWindow) { // a full window stops the partition with or without a limit
 		still = v.LongestUnlimited(s.Batch.Member, still)
 	}
 	s.still = still.Length()
-	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil && v.LogCompleteUntil(p.Topic) > v.QueriedAt-ledger.HistoricAfter {
+	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil && v.LogCompleteUntil(p.Topic) > v.QueriedAt.Add(-ledger.HistoricAfter) {
 		s.asked = true
 		s.settled = told.Start > s.First
 		s.lag = *told.Lag
@@ -113,7 +114,7 @@ func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
 	return s
 }
 
-func (s *stall) longerThan(locks int64) bool { return s.still >= locks*s.lock }
+func (s *stall) longerThan(locks int64) bool { return s.still >= micros.Duration(locks)*s.lock }
 
 // span returns the number of offsets from the record to the latest that was delivered.
 func (s *stall) span() int64 { return s.partition.Highest - s.First + 1 }
@@ -160,7 +161,7 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 
 // peerHasFinishedWork reports whether another member has been ready for more records during the stall. It may hold some just now.
 func (s *stall) peerHasFinishedWork(v *ledger.View) bool {
-	during := ledger.Span{From: max(s.partition.AdvancedAt, s.since) + s.lock, Ongoing: true}
+	during := ledger.Span{From: max(s.partition.AdvancedAt, s.since).Add(s.lock), Ongoing: true}
 	return slices.ContainsFunc(v.Series[s.partition.Topic], func(peer *ledger.Series) bool {
 		m := peer.Member
 		return m.ID != s.Batch.Member.ID && peer.During(during).Batches > 0 && !v.IsGone(m) && !isWithheld(v, m, v.Present())
@@ -174,7 +175,7 @@ func (s *stall) finding(v *ledger.View) Finding {
 		Kind: Blocked, Group: m.Group, Basis: Inferred,
 		Topic: record.Topic, Partition: &record.Partition, Offset: &record.Offset, Example: record,
 		Proxy: m.Client.Proxy, ClientID: m.Client.ID, Host: m.Host, MemberID: m.ID,
-		span: ledger.Span{From: s.since, To: s.since + s.age, Ongoing: s.Until == 0}, AgeMs: s.age / 1000, LockMs: s.lock / 1000,
+		span: ledger.Span{From: s.since, To: s.since.Add(s.age), Ongoing: s.Until == 0}, AgeMs: s.age.Milliseconds(), LockMs: s.lock.Milliseconds(),
 		Advice: "Find out why the member does not finish this record. A restart counts as a delivery attempt.",
 	}
 	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
@@ -184,7 +185,7 @@ func (s *stall) finding(v *ledger.View) Finding {
 		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
 		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
 		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
-			duration(s.lock), duration(s.now-s.Until))
+			duration(s.lock), duration(s.now.Sub(s.Until)))
 	}
 	if s.usual.Count() > 0 {
 		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.", duration(s.usual.Quantile(0.99)))

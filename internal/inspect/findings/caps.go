@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/release"
 )
 
@@ -92,7 +93,7 @@ func fetchesAhead(b *ledger.LateBatch) bool { return strings.HasPrefix(b.Member.
 // suggestForExpiry is for a time in which locks expire. A pause would only make the next batches larger.
 func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger.Span) {
 	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool {
-		return b.Acquired+b.Hold < during.From || lockWasRaised(t, b)
+		return b.Acquired.Add(b.Hold) < during.From || lockWasRaised(t, b)
 	})
 	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
 		batches := int64(len(late))
@@ -105,7 +106,7 @@ func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger
 	needed := float64(expired) * earlier.TimePerRecord()
 	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
 	if len(late) == 0 && earlier.Batches >= minFaultyBatches && isLarger && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock)) {
-		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", count(expired, "record"), duration(int64(needed)))
+		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", count(expired, "record"), duration(micros.Duration(needed)))
 		suggestCap(v, t, f, recordsInLock(v, t, &earlier))
 	} else if f.span.Ongoing && len(late) == 0 {
 		f.advise("The members hang, or are still at work: only an acknowledgement can tell, so look again. A pause would make the next batches larger.")

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file has the statistics of outliers. A suspect is compared with its peers on the same topic at the same time,
@@ -24,7 +25,7 @@ const (
 
 // stratum is an interval on one topic in which both the suspect and its peers have worked.
 type stratum struct {
-	start, end int64
+	start, end micros.Time
 	own, peers ledger.Sample
 }
 
@@ -32,7 +33,7 @@ type stratum struct {
 // lock before its first delivery or after its last is left out: a pod that it has replaced is no peer.
 func strataOf(own, everybody []stratum, t *ledger.Topic) (all []stratum) {
 	reach := max(t.Lock, t.Width)
-	first, last := own[0].start-reach, own[len(own)-1].start+reach
+	first, last := own[0].start.Add(-reach), own[len(own)-1].start.Add(reach)
 	var open stratum
 	for i := range everybody {
 		s := &everybody[i]
@@ -168,7 +169,7 @@ func judge(strata []stratum, suspects int) (all []comparison) {
 		if e.Ongoing {
 			sinceThen = compare(strata[e.first:])
 		}
-		large := sinceThen.own.Rate()-sinceThen.peerRate >= minRecentExcess && (e.Ongoing || e.To-e.From >= ledger.MinTroubleDuration)
+		large := sinceThen.own.Rate()-sinceThen.peerRate >= minRecentExcess && (e.Ongoing || e.To.Sub(e.From) >= ledger.MinTroubleDuration)
 		if c.stands(tries) && (large && sinceThen.stands(tries) || farMore(whole.own.Rate(), whole.peerRate)) {
 			all = append(all, c)
 			rest = append(rest, strata[next:e.first]...)

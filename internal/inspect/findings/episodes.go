@@ -5,18 +5,19 @@ import (
 	"math/bits"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file decides when trouble begins and ends.
 
 // spanOfEvents returns the span of single events in a topic. They have ended once the next one is long overdue.
-func spanOfEvents(v *ledger.View, t *ledger.Topic, first, last, events int64) ledger.Span {
-	overdue := min(5*(last-first)/max(events-1, 1), longestPause)
-	return ledger.Span{From: first, To: last + 1, Ongoing: v.LogCompleteUntil(t)-last < max(overdue, 2*t.Lock, ledger.Minute)}
+func spanOfEvents(v *ledger.View, t *ledger.Topic, first, last micros.Time, events int64) ledger.Span {
+	overdue := min((5 * last.Sub(first)).Per(max(events-1, 1)), longestPause)
+	return ledger.Span{From: first, To: last.Add(1), Ongoing: v.LogCompleteUntil(t).Sub(last) < max(overdue, 2*t.Lock, micros.Minute)}
 }
 
 // longestPause is the longest time between two events of the same trouble.
-const longestPause = 5 * ledger.Minute
+const longestPause = 5 * micros.Minute
 
 // episode is a run of strata in which a fault goes beyond the tolerable.
 type episode struct {
@@ -42,7 +43,7 @@ func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (
 				e.own.Add(&since)
 				since = ledger.Sample{}
 			}
-			recovered := strata[i].end-e.To >= ledger.MinTroubleDuration && evidenceOf(f, &e.own, &since) >= minEvidence
+			recovered := strata[i].end.Sub(e.To) >= ledger.MinTroubleDuration && evidenceOf(f, &e.own, &since) >= minEvidence
 			e.Ongoing = sum > 0 && !recovered
 		}
 		if e.Ongoing && f != ledger.Slowness && e.isContradictedBy(strata) {
@@ -63,7 +64,7 @@ func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (
 // of a long episode falls only slowly, and a few large batches are too few trials to prove a recovery.
 func (e *episode) isContradictedBy(strata []stratum) bool {
 	const recoveryFactor = 10
-	recentFrom := strata[len(strata)-1].end - ledger.Minute
+	recentFrom := strata[len(strata)-1].end.Add(-micros.Minute)
 	var recent ledger.Sample
 	for i := len(strata) - 1; i >= e.end && strata[i].end > recentFrom; i-- {
 		recent.Add(&strata[i].own)
@@ -112,7 +113,7 @@ func strataOfWork(w *ledger.Work, f ledger.Fault) (all []stratum) {
 	for i := range w.Cells {
 		c := &w.Cells[i]
 		if s := c.SampleOf(f); s.Records > 0 || s.AllBatches > 0 {
-			all = append(all, stratum{start: c.Start, end: c.Start + w.Width, own: s})
+			all = append(all, stratum{start: c.Start, end: c.Start.Add(w.Width), own: s})
 		}
 	}
 	return all

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Analyzer makes reports from the lines in its ledger. Only one goroutine may use it at a time.
@@ -93,7 +94,7 @@ func (a *Analyzer) Snapshot(o ledger.ExternalFacts) *Report {
 }
 
 // inOrder sorts findings, and sets the fields about their times.
-func inOrder(all []Finding, now int64) []Finding {
+func inOrder(all []Finding, now micros.Time) []Finding {
 	slices.SortStableFunc(all, compareFindings)
 	effects := slices.Index(Kinds, Behind)
 	for i := range all {
@@ -103,7 +104,7 @@ func inOrder(all []Finding, now int64) []Finding {
 		if !f.Ongoing {
 			f.Until = ledger.TimeOf(min(f.span.To, now))
 		}
-		start := ledger.Span{From: cmp.Or(f.span.From, now), To: cmp.Or(f.span.From, now) + 1}
+		start := ledger.Span{From: cmp.Or(f.span.From, now), To: cmp.Or(f.span.From, now).Add(1)}
 		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" && slices.Index(Kinds, all[j].Kind) < effects; j++ {
 			other := &all[j]
 			causes := other.Kind != Limited // a limit loses and repeats nothing, and behind knows its own

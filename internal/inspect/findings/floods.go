@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // A backlog can give a member minutes of work at once. Until it acknowledges, it looks as if it hung on a record. This file tells
@@ -12,10 +13,11 @@ import (
 
 // expiredBatch is a batch that has outlasted its lock.
 type expiredBatch struct {
-	member         *ledger.Member
-	acquired, lock int64
-	records        int64
-	finished       int64 // its late acknowledgement; 0: there was none
+	member   *ledger.Member
+	acquired micros.Time
+	lock     micros.Duration
+	records  int64
+	finished micros.Time // its late acknowledgement; 0: there was none
 }
 
 // unfinishedBatches returns the expired batches that have had no acknowledgement.
@@ -41,7 +43,7 @@ type flood struct {
 	ledger.Span               // up to when the member should be done
 	member                    *ledger.Member
 	pace                      ledger.Sample
-	lock                      int64
+	lock                      micros.Duration
 	batches, records, largest int64
 }
 
@@ -52,18 +54,20 @@ func (f *flood) add(b expiredBatch) {
 	if b.finished > 0 {
 		f.To = max(f.To, b.finished)
 	} else {
-		f.To += int64(float64(b.records) * f.pace.TimePerRecord())
+		f.To = f.To.Add(micros.Duration(float64(b.records) * f.pace.TimePerRecord()))
 	}
 }
 
 // needed is the time that the records take at the earlier pace.
-func (f *flood) needed() int64 { return int64(float64(f.records) * f.pace.TimePerRecord()) }
+func (f *flood) needed() micros.Duration {
+	return micros.Duration(float64(f.records) * f.pace.TimePerRecord())
+}
 
 // findFloods returns the floods of a topic, the oldest first.
 func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
 	batches := unfinishedBatches(v, t)
 	for _, b := range t.Late {
-		batches = append(batches, expiredBatch{b.Member, b.Acquired, b.Lock, b.Records, b.Acquired + b.Hold})
+		batches = append(batches, expiredBatch{b.Member, b.Acquired, b.Lock, b.Records, b.Acquired.Add(b.Hold)})
 	}
 	slices.SortStableFunc(batches, func(a, b expiredBatch) int { return cmp.Compare(a.acquired, b.acquired) })
 	const most = 1000 // each can cost a pass over the intervals
@@ -106,7 +110,7 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 	var batches int64
 	during := ledger.Span{Ongoing: true}
 	for _, f := range floods {
-		if f.To+f.lock >= v.End && f.lock >= t.Lock && !v.IsGone(f.member) {
+		if f.To.Add(f.lock) >= v.End && f.lock >= t.Lock && !v.IsGone(f.member) {
 			latest = f
 			batches += f.batches
 			during = during.With(ledger.Span{From: f.From, To: v.End})
@@ -122,7 +126,7 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 	if i < 0 {
 		f := about(LockTooShort, t, during, "A backlog of %s comes in batches that take longer than the lock of %s.", name(t.Title()), duration(latest.lock))
 		f.Basis = Inferred
-		f.LockMs = latest.lock / 1000
+		f.LockMs = latest.lock.Milliseconds()
 		f.Records = latest.largest
 		i = len(found)
 		found = append(found, f)
@@ -139,7 +143,7 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 func withoutBystanders(late []*ledger.LateBatch) []*ledger.LateBatch {
 	return slices.DeleteFunc(slices.Clone(late), func(small *ledger.LateBatch) bool {
 		return slices.ContainsFunc(late, func(large *ledger.LateBatch) bool {
-			overlaps := small.Acquired < large.Acquired+large.Hold && large.Acquired < small.Acquired+small.Hold
+			overlaps := small.Acquired < large.Acquired.Add(large.Hold) && large.Acquired < small.Acquired.Add(small.Hold)
 			return large.Member == small.Member && overlaps && large.Records >= farSmaller*max(small.Records, 1)
 		})
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
@@ -61,11 +62,11 @@ func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
 		f.Advice = "Bring back the broker that has these audit events. Until then, proxies keep new events on their disks."
 	}
 	if !f.Since.IsZero() {
-		f.span.From = f.Since.UnixMicro()
+		f.span.From = micros.FromTime(f.Since)
 	}
 	for _, gap := range gaps {
-		f.span.To = max(f.span.To, gap.To.UnixMicro())
-		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End-f.span.To < ledger.MinTroubleDuration
+		f.span.To = max(f.span.To, micros.FromTime(gap.To))
+		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End.Sub(f.span.To) < ledger.MinTroubleDuration
 	}
 	subject := "The log"
 	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy

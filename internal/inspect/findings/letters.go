@@ -9,7 +9,7 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		waiting += c.Spooled
 	}
 	r.findings = waitingLetters(v, t, waiting)
-	if failure := &t.DeadLetterFailure; failure.Last >= v.From && failure.Last-failure.First >= ledger.MinTroubleDuration {
+	if failure := &t.DeadLetterFailure; failure.Last >= v.From && failure.Last.Sub(failure.First) >= ledger.MinTroubleDuration {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
 		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
@@ -75,7 +75,7 @@ func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 		oldest = 1
 	}
 	stuck, othersWork := t.StuckSince(oldest, since)
-	if waiting == 0 || len(stuck) == 0 || v.LogCompleteUntil(t)-since < ledger.MinTroubleDuration+t.TotalWidth || v.Offline() {
+	if waiting == 0 || len(stuck) == 0 || v.LogCompleteUntil(t).Sub(since) < ledger.MinTroubleDuration+t.TotalWidth || v.Offline() {
 		return nil
 	}
 	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 
 	. "github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // causes returns the findings with the causes of a backlog or a stall.
@@ -36,7 +37,7 @@ func TestLimitExplainsABacklog(t *testing.T) {
 	}{
 		"no limit": {write: func(Consumer) {}, want: "behind:not_fetching"},
 		"a rule": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) },
-			want: "limited:rule", text: "Rule database-down has paused group billing since " + clock(Time(100).UnixMicro()) + ", until the rule is removed."},
+			want: "limited:rule", text: "Rule database-down has paused group billing since " + clock(micros.FromTime(Time(100))) + ", until the rule is removed."},
 		"the lag": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) }, want: "limited:rule", text: "The lag is 2,000 in orders."},
 		"a policy": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonPolicyDown, PauseForDLQ) },
 			want: "limited:policy_down", text: "Policy dlq is down, so ackproxy has paused group billing"},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // recurring says how often work must outlast the lock to be a habit, and not a pause of a process or a network. The
@@ -33,7 +34,7 @@ func shortLock(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Member]bool)
 	seen := occasions(late)
 	for _, enough := range recurring {
 		for i, last := range seen[min(enough.occasions-1, len(seen)):] {
-			during := t.Work().SumOverlapping(seen[i].Acquired, last.Acquired+last.Hold+1)
+			during := t.Work().SumOverlapping(seen[i].Acquired, last.Acquired.Add(last.Hold).Add(1))
 			// Large batches are few, and have most of the records.
 			byRecords := float64(during.Late) / float64(max(during.Late+during.Accepted, 1))
 			if max(float64(during.LateBatches)/float64(max(during.Batches, 1)), byRecords) >= enough.share {
@@ -46,13 +47,13 @@ func shortLock(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Member]bool)
 
 // occasions returns the largest set of batches that did not overlap in time. One stall makes all members late at once.
 func occasions(late []*ledger.LateBatch) (apart []*ledger.LateBatch) {
-	slices.SortFunc(late, func(a, b *ledger.LateBatch) int { return cmp.Compare(a.Acquired+a.Hold, b.Acquired+b.Hold) })
-	end := int64(math.MinInt64)
+	slices.SortFunc(late, func(a, b *ledger.LateBatch) int { return cmp.Compare(a.Acquired.Add(a.Hold), b.Acquired.Add(b.Hold)) })
+	end := micros.Time(math.MinInt64)
 	for _, b := range late {
 		// A client may fetch ahead, so a batch can begin before the previous one ends. Its lock expires after that.
-		if b.Acquired+b.Lock/2 >= end {
+		if b.Acquired.Add(b.Lock/2) >= end {
 			apart = append(apart, b)
-			end = b.Acquired + b.Hold
+			end = b.Acquired.Add(b.Hold)
 		}
 	}
 	return apart
@@ -74,9 +75,9 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 	}
 	f := Finding{
 		Kind: LockTooShort, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Records: total.Distinct.Late.Records(),
-		span:    spanOfEvents(v, t, since, latest.Acquired+latest.Hold, int64(len(occasions(late)))),
+		span:    spanOfEvents(v, t, since, latest.Acquired.Add(latest.Hold), int64(len(occasions(late)))),
 		Example: longest.Example.Partition.Record(longest.Example.Offset),
-		LockMs:  lock / 1000, EnoughLockMs: enough.Milliseconds(), EnoughBatchSize: size,
+		LockMs:  lock.Milliseconds(), EnoughLockMs: enough.Milliseconds(), EnoughBatchSize: size,
 	}
 	var needed []string
 	if enough > highestLock {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file compares an outlier with its peers as they are now. A fault that is common to all reaches one of them first.
@@ -38,7 +39,7 @@ func (d *deviation) peersAreHeldUp(v *ledger.View) bool {
 		return false
 	}
 	t := d.series[0].Topic
-	long := max(int64(minSlowdown*d.peers.TimePerBatch()+ackDelay(v, t)), int64(d.own.TimePerBatch()/2))
+	long := micros.Duration(max(int64(minSlowdown*d.peers.TimePerBatch()+ackDelay(v, t)), int64(d.own.TimePerBatch()/2)))
 	present, heldUp := map[*ledger.Member]bool{}, map[*ledger.Member]bool{}
 	for _, s := range d.peerSeries() {
 		if v.IsGone(s.Member) {
@@ -46,10 +47,10 @@ func (d *deviation) peersAreHeldUp(v *ledger.View) bool {
 		}
 		present[s.Member] = true
 		for _, h := range v.Held[s.Partition] {
-			heldUp[s.Member] = heldUp[s.Member] || h.Batch.Member == s.Member && v.LogCompleteUntil(t)-h.Batch.Acquired > long
+			heldUp[s.Member] = heldUp[s.Member] || h.Batch.Member == s.Member && v.LogCompleteUntil(t).Sub(h.Batch.Acquired) > long
 		}
 		for _, a := range v.Abandoned[s.Partition] { // its lock has expired meanwhile
-			heldUp[s.Member] = heldUp[s.Member] || a.Batch.Member == s.Member && a.Cause == ledger.CauseLockExpired && a.End >= s.Member.LastSeen-t.Lock
+			heldUp[s.Member] = heldUp[s.Member] || a.Batch.Member == s.Member && a.Cause == ledger.CauseLockExpired && a.End >= s.Member.LastSeen.Add(-t.Lock)
 		}
 	}
 	count := 0

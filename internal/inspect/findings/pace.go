@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file has the statistics of slowness. They use logarithms, so that a few long jobs do not move the mean.
@@ -17,7 +18,7 @@ const (
 	// take longer at the same pace, and small ones have a worse pace if each batch has a fixed cost.
 	minSlowdown = 4
 	// noticeableHold is the time for a batch below which no difference counts.
-	noticeableHold = float64(ledger.Second / 10)
+	noticeableHold = float64(micros.Second / 10)
 	// minSpread is the least standard deviation that is assumed, because a few batches can be alike by chance.
 	minSpread = 0.3
 )
@@ -72,7 +73,7 @@ func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sam
 	for _, s := range slow {
 		p := v.Brokers.Partition(s.Member.Group, s.Topic.ID, s.Partition.Index)
 		backlog := p.HasLag() && p.Log.Arrived != nil && *p.Lag-p.Log.Arrived[ledger.Age30s] >= enoughRecords
-		if isWithheld(v, s.Member, during.With(ledger.Span{From: during.From - ledger.MinTroubleDuration})) { // the backlog is the limit's, and outlasts it
+		if isWithheld(v, s.Member, during.With(ledger.Span{From: during.From.Add(-ledger.MinTroubleDuration)})) { // the backlog is the limit's, and outlasts it
 			backlog = false
 		}
 		if isWithheld(v, s.Member, during) { // acknowledgements wait for empty fetches
@@ -95,7 +96,7 @@ func isWithheld(v *ledger.View, m *ledger.Member, during ledger.Span) bool {
 }
 
 // longestAckDelay is that of franz-go, whose fetches wait longest.
-const longestAckDelay = 5.1 * float64(ledger.Second)
+const longestAckDelay = 5.1 * float64(micros.Second)
 
 // ackDelay returns how long an acknowledgement may wait in its client. franz-go keeps it during a fetch from another broker.
 func ackDelay(v *ledger.View, t *ledger.Topic) float64 {
@@ -104,5 +105,5 @@ func ackDelay(v *ledger.View, t *ledger.Topic) float64 {
 	}) {
 		return longestAckDelay
 	}
-	return 1.1 * float64(ledger.Second)
+	return 1.1 * float64(micros.Second)
 }

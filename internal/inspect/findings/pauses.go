@@ -53,7 +53,7 @@ func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
 	window := cmp.Or(v.GroupConfig(t).Number(sharelag.Window), defaultWindow)
 	for _, p := range v.PausesOf(t) {
 		m := p.Partition.RedeliveredMarker
-		if m == nil || m.Ahead < window || p.From < m.From || p.From >= m.Until || p.To > m.Until+ledger.MinTroubleDuration {
+		if m == nil || m.Ahead < window || p.From < m.From || p.From >= m.Until || p.To > m.Until.Add(ledger.MinTroubleDuration) {
 			continue
 		}
 		record := p.Partition.Record(m.Offset)
@@ -61,7 +61,7 @@ func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
 			name(record.String()), tense(p.Span, "blocks", "blocked"), titleOf(v, m.Client), tense(p.Span, "does", "did"))
 		f.Example, f.Partition, f.Offset = record, &record.Partition, &record.Offset
 		f.Proxy, f.ClientID = m.Client.Proxy, m.Client.ID
-		f.AgeMs = (p.To - m.From) / 1000
+		f.AgeMs = p.To.Sub(m.From).Milliseconds()
 		f.addEvidence("The broker's window filled behind it, and no record was delivered for %s. That ends with its last delivery.", duration(p.Length()))
 		r.add(found(f))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
@@ -20,7 +21,7 @@ func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, 
 			own := slices.DeleteFunc(slices.Clone(v.Abandoned[c.Partition]), func(d ledger.Abandoned) bool { return d.Last < records.First || d.First > records.First })
 			slices.SortFunc(own, func(a, b ledger.Abandoned) int { return cmp.Compare(a.Batch.Acquired, b.Batch.Acquired) })
 			first, last := own[0].Batch, own[len(own)-1]
-			around := ledger.Span{From: first.Acquired, To: last.End + 2*ledger.Minute} // time for other records to succeed
+			around := ledger.Span{From: first.Acquired, To: last.End.Add(2 * micros.Minute)} // time for other records to succeed
 			others := int64(len(abandonedBatches(v, t, around)) - len(own))
 			if floodsExplain(floods, own) || !recordStandsOut(v, t, own, around, others) {
 				continue
@@ -31,7 +32,7 @@ func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, 
 			f := poisonFinding(v, c, records, own, spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
 			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.", count(max(others, 0), "batch"))
 			if c.Archived.At(records.First, records.First).Value {
-				f.span.Ongoing = v.End-last.End < ledger.Minute
+				f.span.Ongoing = v.End.Sub(last.End) < micros.Minute
 			} else if c.AwaitsDelivery(records.First) { // no member may be left to get it
 				f.span.Ongoing = true
 			}
@@ -76,8 +77,8 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 }
 
 // abandonedBatches returns those that were delivered in a time, with their ends.
-func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*ledger.Batch]int64 {
-	all := map[*ledger.Batch]int64{}
+func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*ledger.Batch]micros.Time {
+	all := map[*ledger.Batch]micros.Time{}
 	for _, c := range v.Accounts[t] {
 		for _, d := range v.Abandoned[c.Partition] {
 			if during.From <= d.Batch.Acquired && d.Batch.Acquired <= during.To {
@@ -101,7 +102,7 @@ func recordStandsOut(v *ledger.View, t *ledger.Topic, own []ledger.Abandoned, ar
 		return d.Batch.Member.Subject != first.Subject || d.Cause != ledger.CauseLockExpired
 	}):
 		ofPod := v.WorkOn(t).Without(func(s *ledger.Series) bool { return s.Member.Client != first.Client })
-		return ofPod.SumStartingIn(around.From, around.To+t.Width).Samples[ledger.Slowness].Batches > 0 && all.Samples[ledger.Slowness].Batches > others
+		return ofPod.SumStartingIn(around.From, around.To.Add(t.Width)).Samples[ledger.Slowness].Batches > 0 && all.Samples[ledger.Slowness].Batches > others
 	}
 	return others <= 0 || all.Samples[ledger.Slowness].Batches > others
 }
@@ -121,7 +122,7 @@ func poisonFinding(v *ledger.View, c *ledger.Account, records ranges.Run[int], d
 	}
 	var ends []string
 	for _, d := range deliveries {
-		ends = append(ends, fmt.Sprintf("%s (%s after %s)", titleOf(v, d.Batch.Member.Client.ClientKey), d.Cause, duration(d.End-d.Batch.Acquired)))
+		ends = append(ends, fmt.Sprintf("%s (%s after %s)", titleOf(v, d.Batch.Member.Client.ClientKey), d.Cause, duration(d.End.Sub(d.Batch.Acquired))))
 	}
 	f.addEvidence("They went to %s.", few(ends))
 	f.Advice = "The members' own logs tell whether a record had a part in that."
@@ -130,7 +131,7 @@ func poisonFinding(v *ledger.View, c *ledger.Account, records ranges.Run[int], d
 
 // unacknowledged returns a finding if batches have kept ending without an acknowledgement since the latest Accept.
 func unacknowledged(v *ledger.View, t *ledger.Topic) result {
-	var accepted int64
+	var accepted micros.Time
 	for _, c := range v.Accounts[t] {
 		accepted = max(accepted, c.LastAccept)
 	}
@@ -139,12 +140,12 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 		if end > accepted {
 			during = during.With(ledger.Span{From: max(b.Acquired, accepted), To: end})
 			batches++
-			if end >= b.Acquired+cmp.Or(b.Lock, ledger.DefaultLock) {
+			if end >= b.Acquired.Add(cmp.Or(b.Lock, ledger.DefaultLock)) {
 				expired++
 			}
 		}
 	}
-	if batches < minFaultyBatches || during.Length() < ledger.MinTroubleDuration || t.Work().SumOverlapping(during.From, v.End+1).Late > 0 {
+	if batches < minFaultyBatches || during.Length() < ledger.MinTroubleDuration || t.Work().SumOverlapping(during.From, v.End.Add(1)).Late > 0 {
 		return result{}
 	}
 	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", count(batches, "batch"), name(t.Title()))

@@ -52,7 +52,7 @@ const renewingMember = "A Java consumer takes no new records while it renews one
 func settledRenewNotes(v *ledger.View) (notes []string) {
 	for _, m := range v.Members {
 		r := m.SettledRenew
-		if r != nil && r.At > max(m.ClosedAt, m.Origin.Last-r.Partition.Topic.Lock) && !m.Origin.Stopped && !m.Origin.Killed {
+		if r != nil && r.At > max(m.ClosedAt, m.Origin.Last.Add(-r.Partition.Topic.Lock)) && !m.Origin.Stopped && !m.Origin.Killed {
 			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
 				name(m.Group), titleOf(v, m.Client.ClientKey), name(r.Partition.Record(r.Offset).String()), renewingMember))
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // causeTexts explains each cause.
@@ -50,7 +51,7 @@ func recordFindings(v *ledger.View, kind Kind) (found []Finding) {
 	for t, causes := range topics {
 		if len(causes) > 1 || causes[ledger.CauseSessionClosed] == nil {
 			f := recordFinding(v, t, kind, causes)
-			inTime := f.span.Ongoing || t.Refusal.At <= f.span.To+ledger.Minute
+			inTime := f.span.Ongoing || t.Refusal.At <= f.span.To.Add(micros.Minute)
 			if inTime && f.Causes[ledger.CauseRejected] != f.Records { // or else the refusal has not caused it
 				f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
 			}

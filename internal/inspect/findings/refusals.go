@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // isRoutine reports whether clients recover from an error by themselves, as after a restart of a broker.
@@ -22,7 +23,7 @@ func isRoutine(code int16) bool {
 }
 
 // lastServed returns when a member of a group was last seen with records.
-func lastServed(v *ledger.View, group string) (at int64) {
+func lastServed(v *ledger.View, group string) (at micros.Time) {
 	for _, m := range v.ByGroup[group] {
 		at = max(at, m.LastSeen)
 	}
@@ -33,7 +34,7 @@ func lastServed(v *ledger.View, group string) (at int64) {
 func refusedAlike(v *ledger.View, t *ledger.Topic) (all result) {
 	served := lastServed(v, t.Group.Name)
 	for _, r := range v.Refused[t.Group.Name] {
-		if r.HasMemberClientID && !r.ConcernsGroup && !isRoutine(r.Code) && (served < r.From || r.To-served >= ledger.Minute) {
+		if r.HasMemberClientID && !r.ConcernsGroup && !isRoutine(r.Code) && (served < r.From || r.To.Sub(served) >= micros.Minute) {
 			all.doubts = append(all.doubts, refusalText(r)+" They had the client id of a member, and nothing has been delivered since.")
 		}
 	}
@@ -46,10 +47,10 @@ func refusedRequests(v *ledger.View) (all []Finding) {
 		served := lastServed(v, group)
 		for _, r := range ofGroup {
 			f := Finding{Kind: Failing, Group: group, Basis: Seen, span: r.Span, Text: refusalText(r), Error: r.ErrorName}
-			f.span.Ongoing = v.End-r.To < ledger.Minute || served < r.To+ledger.Minute && v.End-served >= ledger.Minute // some clients give up at once
+			f.span.Ongoing = v.End.Sub(r.To) < micros.Minute || served < r.To.Add(micros.Minute) && v.End.Sub(served) >= micros.Minute // some clients give up at once
 			if isRoutine(r.Code) {
 				f.Kind = Broker
-				f.span = ledger.Span{From: r.Streak.From, To: r.Streak.To, Ongoing: v.End-r.Streak.To < ledger.MinTroubleDuration}
+				f.span = ledger.Span{From: r.Streak.From, To: r.Streak.To, Ongoing: v.End.Sub(r.Streak.To) < ledger.MinTroubleDuration}
 			}
 			if r.ConcernsGroup && f.span.To > v.From {
 				f.Evidence = []string{senders(v, r)}
@@ -114,7 +115,7 @@ func claimedRefusals(v *ledger.View) (notes []string) {
 }
 
 // refusalEvidence returns a sentence about the latest acknowledgement that was refused in time, if there was one since then.
-func refusalEvidence(t *ledger.Topic, since int64) []string {
+func refusalEvidence(t *ledger.Topic, since micros.Time) []string {
 	r := &t.Refusal
 	if r.At == 0 || r.At < since {
 		return nil

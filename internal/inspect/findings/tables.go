@@ -7,6 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // tables returns a report with only its pods and members, and the rows of its topics without their answers.
@@ -104,7 +105,7 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 func topicRow(t *ledger.Topic) *Topic {
 	total := t.Periods.Sum()
 	return &Topic{
-		Group: t.Group.Name, Topic: t.Title(), LockMs: t.Lock / 1000, DeadLettered: max(total.Letters, 0),
+		Group: t.Group.Name, Topic: t.Title(), LockMs: t.Lock.Milliseconds(), DeadLettered: max(total.Letters, 0),
 		Hold: holdOf(&total.Holds), AcceptedAtDelivery: append([]int64{}, total.Accepted...), Policies: t.PolicyCounts(),
 	}
 }
@@ -123,7 +124,7 @@ func (row *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
 	for _, c := range accounts {
 		row.Balance.Add(&c.Balance)
 		row.Spooled += c.Spooled
-		row.OldestWaitingMs = max(row.OldestWaitingMs, v.OldestWait(c)/1000)
+		row.OldestWaitingMs = max(row.OldestWaitingMs, v.OldestWait(c).Milliseconds())
 		if at := ledger.TimeOf(c.LastDelivery); at.After(row.LastDelivery) {
 			row.LastDelivery = at
 		}
@@ -177,8 +178,10 @@ func notes(v *ledger.View) []string {
 // sparkline divides the period of the report into equal parts.
 func sparkline(v *ledger.View, t *ledger.Topic) (line Timeline) {
 	from := max(v.Begin, v.From)
-	length := max(v.End-from, 1)
-	part := func(at int64) int64 { return min(max(at-from, 0)*TimelineParts/length, TimelineParts-1) }
+	length := max(v.End.Sub(from), 1)
+	part := func(at micros.Time) int64 {
+		return min(int64(max(at.Sub(from), 0)*TimelineParts/length), TimelineParts-1)
+	}
 	for i := range t.Total.Cells {
 		c := &t.Total.Cells[i]
 		line.Accepted[part(c.Start)] += c.Accepted

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // name returns a name that a client has chosen, for use in a sentence. It is quoted if it could pass for something
@@ -88,7 +89,7 @@ func Duration(d time.Duration) string {
 	}
 }
 
-func duration(micros int64) string { return Duration(time.Duration(micros) * time.Microsecond) }
+func duration(d micros.Duration) string { return Duration(d.Std()) }
 
 // percent returns a share, as in "25 %". Only nothing is 0 %, and only all is 100 %.
 func percent(share float64) string {
@@ -163,4 +164,4 @@ func moment(at, now time.Time) string {
 }
 
 // clock returns a time as the timeline shows it.
-func clock(micros int64) string { return time.UnixMicro(micros).Format(time.TimeOnly) }
+func clock(at micros.Time) string { return at.Std().Format(time.TimeOnly) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // holeDoubts says, for the kinds that are unknown, why they are, and what it would take.
@@ -23,7 +24,8 @@ var holeDoubts = map[ledger.HoleKind]string{
 // unseen returns the finding for the records of a topic that the group has passed without a delivery in the logs.
 func unseen(v *ledger.View, t *ledger.Topic) result {
 	f := Finding{Kind: Unseen, Group: t.Group.Name, Topic: t.Title(), Basis: Inferred, Causes: map[ledger.Cause]int64{}}
-	var since, last, places int64
+	var since, last micros.Time
+	var places int64
 	for _, c := range v.Accounts[t] {
 		for _, h := range c.Holes {
 			cause := ledger.HoleCauses[h.Kind]

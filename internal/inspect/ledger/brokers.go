@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -25,26 +26,27 @@ var brokerErrors = []*kerr.Error{
 // isBrokerFailure reports whether a broker has refused an acknowledgement with an error of its own, or has left it
 // waiting.
 func isBrokerFailure(e *story.Event) bool {
-	const responseTimeout = 4 * Second // franz-go abandons a request after five seconds
+	const responseTimeout = 4 * micros.Second // franz-go abandons a request after five seconds
 	if e.Verdict.State == event.VerdictRefused && e.Verdict.ErrorCode != nil {
 		return slices.ContainsFunc(brokerErrors, func(known *kerr.Error) bool {
 			return known.Code == *e.Verdict.ErrorCode
 		})
 	}
-	return e.Time.LostAt != nil && e.RecoveredFrom == "" && e.Time.LostAt.Sub(e.At()).Microseconds() > responseTimeout
+	return e.Time.LostAt != nil && e.RecoveredFrom == "" &&
+		micros.FromDuration(e.Time.LostAt.Sub(e.At())) > responseTimeout
 }
 
 // outage is a time in which one proxy could not reach a broker.
 type outage struct {
-	from, to int64  // to is 0 until an event has the end
-	broker   string // its address; empty if the proxy reached none
+	from, to micros.Time // to is 0 until an event has the end
+	broker   string      // its address; empty if the proxy reached none
 }
 
 // recordOutageEvent applies the event about the start or the end of an outage. Both have its start, so their order does
 // not matter.
 func (s *Stream) recordOutageEvent(e *story.Event) {
 	const maxOutages = 64
-	reported := outage{from: e.Control.From.UnixMicro()}
+	reported := outage{from: micros.FromTime(e.Control.From)}
 	if e.Control.Reason != event.ReasonAllBrokers {
 		reported.broker = strings.Clone(e.Control.Detail)
 	}
@@ -57,16 +59,16 @@ func (s *Stream) recordOutageEvent(e *story.Event) {
 		i = len(s.outages) - 1
 	}
 	if e.Control.Kind == event.KindReachable {
-		s.outages[i].to = e.At().UnixMicro()
+		s.outages[i].to = eventTime(e)
 	}
 }
 
 // outageDetectionDelay is how long after a pause its outage may begin: a proxy may probe a broker only after its client
 // has moved on.
-const outageDetectionDelay = 6 * Second
+const outageDetectionDelay = 6 * micros.Second
 
-func (v *View) outageStartsByBroker() map[string][]int64 {
-	all := map[string][]int64{}
+func (v *View) outageStartsByBroker() map[string][]micros.Time {
+	all := map[string][]micros.Time{}
 	for _, s := range v.Streams {
 		for _, o := range s.outages {
 			all[o.broker] = append(all[o.broker], o.from)
@@ -82,7 +84,7 @@ func (v *View) outageStartsByBroker() map[string][]int64 {
 func (v *View) beginsWithOutage(p *Pause) bool {
 	starts := v.outageStarts[p.upstream]
 	i, _ := slices.BinarySearch(starts, p.From)
-	return i < len(starts) && starts[i] <= min(p.To, p.From+Minute)+outageDetectionDelay
+	return i < len(starts) && starts[i] <= min(p.To, p.From.Add(micros.Minute)).Add(outageDetectionDelay)
 }
 
 // SharedOutage sums up outages that overlap.
@@ -158,11 +160,11 @@ func (v *View) brokerFailuresOf(t *Topic) *brokerFailures {
 		for r := range account.unsettled.All() {
 			p := r.Value
 			if p.overdue && p.endedAt >= v.From &&
-				v.isStreamCompleteUntil(p.member.Origin, p.endedAt+story.Noticed.Microseconds()) {
+				v.isStreamCompleteUntil(p.member.Origin, p.endedAt.Add(noticeDelay)) {
 				f.Unanswered++
 				f.Records += r.Size()
-				f.Waited = Span{From: Earliest(f.Waited.From, p.endedAt-t.Lock), To: max(f.Waited.To, p.endedAt)}
-				f.Waited.Ongoing = v.End-f.Waited.To <= HistoricAfter
+				f.Waited = Span{From: Earliest(f.Waited.From, p.endedAt.Add(-t.Lock)), To: max(f.Waited.To, p.endedAt)}
+				f.Waited.Ongoing = v.End.Sub(f.Waited.To) <= HistoricAfter
 			}
 		}
 	}
@@ -175,8 +177,8 @@ func (v *View) brokerFailuresOf(t *Topic) *brokerFailures {
 func (v *View) BrokersFailed(t *Topic, during Span) bool {
 	f := v.Failures[t]
 	margin := max(t.Lock, DefaultLock)
-	failedAt := func(at int64) bool {
-		near := Span{From: at - margin, To: at + margin}
+	failedAt := func(at micros.Time) bool {
+		near := Span{From: at.Add(-margin), To: at.Add(margin)}
 		brokersReportOutage := v.BrokerGroup(t) != nil && near.To >= v.End &&
 			v.Brokers.StateOutages(t.Group.Name, t.Name) != nil
 		stalled := func(o SharedOutage) bool { return o.Stalled.Overlaps(near) }
@@ -192,8 +194,8 @@ func (v *View) longestStallInOutage(t *Topic, o *SharedOutage) (longest Span) {
 	idle := maps.Clone(o.Proxies)
 	for _, s := range v.Series[t] {
 		// its ends are not exact
-		if (&Work{Cells: s.Cells}).SumStartingIn(o.From+MinTroubleDuration/2,
-			o.To-MinTroubleDuration/2-t.Width).Delivered > 0 {
+		if (&Work{Cells: s.Cells}).SumStartingIn(o.From.Add(MinTroubleDuration/2),
+			o.To.Add(-MinTroubleDuration/2).Add(-t.Width)).Delivered > 0 {
 			delete(idle, s.Member.Client.Proxy)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // A sidecar and the gateway behind it log the same deliveries. They name the same member and the same broker, at
@@ -56,7 +57,8 @@ func (ledger *Ledger) detectDuplicateFromChainedProxy(e *story.Event, p *Partiti
 			continue
 		}
 		otherRoute := other.routeToBroker(r.broker)
-		overlapsInTime := other.FirstSeen-Second <= m.LastSeen && m.FirstSeen <= other.LastSeen+Second
+		overlapsInTime := other.FirstSeen.Add(-micros.Second) <= m.LastSeen &&
+			m.FirstSeen <= other.LastSeen.Add(micros.Second)
 		isChained := otherRoute != nil && !otherRoute.duplicate && otherRoute.upstream != r.upstream
 		r.duplicate = r.duplicate || (isChained && overlapsInTime)
 	}

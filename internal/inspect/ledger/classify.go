@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
@@ -17,7 +18,7 @@ type deliveryEnd struct {
 	partition     *Partition
 	member        *Member
 	first, last   int64
-	at            int64
+	at            micros.Time
 	deliveryCount uint8
 	kind          deliveryEndKind
 }
@@ -31,7 +32,13 @@ const (
 	endSpoolLoss                     // a dead letter was lost from a spool, or was written later without its payload
 )
 
-func (ledger *Ledger) addDeliveryEnd(kind deliveryEndKind, m *Member, delivery *deliveryRange, first, last, at int64) {
+func (ledger *Ledger) addDeliveryEnd(
+	kind deliveryEndKind,
+	m *Member,
+	delivery *deliveryRange,
+	first, last int64,
+	at micros.Time,
+) {
 	if kind != endAfterSettling {
 		ledger.recordDiscardTimeIfAccepted(delivery.partition, first, last, at)
 		ledger.markDiscarded(delivery.partition, first, last, at)
@@ -144,7 +151,7 @@ func (v *View) classifyDeliveries(batches []*Batch, ends []deliveryEnd) (all []c
 func (v *View) appendRepeatsAfterSettling(
 	all []classification,
 	o deliveryEnd,
-	latest *ranges.Map[int64],
+	latest *ranges.Map[micros.Time],
 ) []classification {
 	for delivered := range latest.Within(o.first, o.last) {
 		item := classification{deliveryEnd: o, kind: OutcomeRepeated, cause: CauseReplayed}
@@ -166,7 +173,7 @@ func (c classification) withOffsets(first, last int64) classification {
 
 // deliveryEndTime returns when a delivery ended. One without an event about its end has ended with its lock, or with
 // its proxy. For a delivery that may still be open, it returns the time of its last event.
-func (v *View) deliveryEndTime(b *Batch, status *story.LeaseStatus) (at int64, ended bool) {
+func (v *View) deliveryEndTime(b *Batch, status *story.LeaseStatus) (at micros.Time, ended bool) {
 	origin := b.Member.Origin
 	switch {
 	case status.Ended:
@@ -188,15 +195,15 @@ func (v *View) mayEndStillBeLogged(b *Batch, delivery *deliveryRange, status *st
 	case delivery.hasAnyFlag(flagAcked), v.hasEnded(origin), status.Until > 0 && status.Until <= v.End:
 		return false
 	}
-	return v.isLogStillGrowing() || v.End-origin.Last < story.Noticed.Microseconds()
+	return v.isLogStillGrowing() || v.End.Sub(origin.Last) < noticeDelay
 }
 
 // redeliveryCause returns why the records of a range came again.
-func (v *View) redeliveryCause(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, end int64) Cause {
+func (v *View) redeliveryCause(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, end micros.Time) Cause {
 	// A member that stops closes its sessions one by one, and may drop a connection on which a fetch is under way.
-	const stopping = 5 * Second
+	const stopping = 5 * micros.Second
 	closedAt := b.Member.ClosedAt
-	if delivery.cause == CauseConnectionClosed && end-stopping <= closedAt && closedAt <= end+stopping {
+	if delivery.cause == CauseConnectionClosed && end.Add(-stopping) <= closedAt && closedAt <= end.Add(stopping) {
 		return CauseSessionClosed
 	}
 
@@ -252,7 +259,7 @@ func (v *View) appendIfArchived(
 
 	// A policy writes the dead letter for a lapse a moment after the event about it.
 	deadLetterMayFollow := v.Options.Window > 0 && !delivery.hasAnyFlag(flagReleased) &&
-		v.End < offsets.at+story.Noticed.Microseconds()
+		v.End < offsets.at.Add(noticeDelay)
 	for r := range offsets.partition.markers.Within(offsets.first, offsets.last) {
 		if r.Value {
 			continue

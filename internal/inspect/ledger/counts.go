@@ -8,27 +8,29 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Earliest returns the earlier of two times, of which 0 is none.
-func Earliest(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+// Earliest returns the lower of two times or offsets, of which 0 is none.
+func Earliest[T ~int64](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // Cell has the counts of a member and a partition in one interval. The samples count by the time of the delivery, so
 // that members are compared on the same input. All else counts by the time of its event.
 type Cell struct {
-	Start int64
+	Start micros.Time
 	Counts
-	Batches                 int64 // batches that the member has acknowledged
-	LateBatches             int64 // batches acknowledged after their lock expired
-	Busy                    int64 // sum of the times that these batches took
-	LastReleased            int64 // records that were released at the delivery limit
-	Unconfirmed             int64 // records whose acknowledgement a broker has failed
-	throttled, ThrottleTime int64 // records that came with a delay of a quota, and the sum of the delays
-	Spooled                 int64 // dead letters; only in the total of a topic
-	Samples                 [FaultKinds]Sample
-	Distinct                distinctCounts
-	extent                  deliveredOffsets
+	Batches      int64           // batches that the member has acknowledged
+	LateBatches  int64           // batches acknowledged after their lock expired
+	Busy         micros.Duration // sum of the times that these batches took
+	LastReleased int64           // records that were released at the delivery limit
+	Unconfirmed  int64           // records whose acknowledgement a broker has failed
+	throttled    int64
+	ThrottleTime micros.Duration // records that came with a delay of a quota, and the sum of the delays
+	Spooled      int64           // dead letters; only in the total of a topic
+	Samples      [FaultKinds]Sample
+	Distinct     distinctCounts
+	extent       deliveredOffsets
 }
 
 // Add adds another cell.
@@ -73,8 +75,9 @@ type Series struct {
 }
 
 type recordExample struct {
-	Partition  *Partition
-	Offset, At int64
+	Partition *Partition
+	Offset    int64
+	At        micros.Time
 }
 
 // Sum adds up all intervals.
@@ -102,7 +105,12 @@ func (m *Member) getOrAddSeries(p *Partition) *Series {
 
 // updateMemberAndTopicCells lets change edit the cells of a member and of its topic, unless the time is before
 // Options.Since.
-func (ledger *Ledger) updateMemberAndTopicCells(m *Member, delivery *deliveryRange, at int64, change func(*Cell)) {
+func (ledger *Ledger) updateMemberAndTopicCells(
+	m *Member,
+	delivery *deliveryRange,
+	at micros.Time,
+	change func(*Cell),
+) {
 	if at >= ledger.Since {
 		t := delivery.partition.Topic
 		change(m.getOrAddSeries(delivery.partition).getOrAddCell(at, t.Width, &ledger.Used.Cells))
@@ -110,12 +118,12 @@ func (ledger *Ledger) updateMemberAndTopicCells(m *Member, delivery *deliveryRan
 	}
 }
 
-func (ledger *Ledger) topicTotalCellAt(t *Topic, at int64) *Cell {
+func (ledger *Ledger) topicTotalCellAt(t *Topic, at micros.Time) *Cell {
 	return t.Total.getOrAddCell(at, t.TotalWidth, &ledger.Used.TotalCells)
 }
 
-func (s *Series) getOrAddCell(at, width int64, used *int) *Cell {
-	start := at - at%width
+func (s *Series) getOrAddCell(at micros.Time, width micros.Duration, used *int) *Cell {
+	start := at.Truncate(width)
 	i := len(s.Cells) - 1
 	if i < 0 || s.Cells[i].Start != start {
 		i = sort.Search(len(s.Cells), func(i int) bool { return s.Cells[i].Start >= start })
@@ -129,7 +137,7 @@ func (s *Series) getOrAddCell(at, width int64, used *int) *Cell {
 
 // periodTotals has what is kept for a topic or a client, and not for each member.
 type periodTotals struct {
-	start    int64
+	start    micros.Time
 	Holds    timeline.Histogram
 	Accepted []int64 // by delivery count, from 1
 	Letters  int64
@@ -139,15 +147,17 @@ type periodTotals struct {
 // periods has one period for a finite log. With Options.Window it has about ten, so that old ones can be forgotten.
 type periods []*periodTotals
 
-func (l *ledgerState) periodWidth() int64 { return l.Options.Window.Microseconds() / PeriodsInWindow }
+func (l *ledgerState) periodWidth() micros.Duration {
+	return micros.FromDuration(l.Options.Window) / PeriodsInWindow
+}
 
 // PeriodsInWindow is in how many steps a window forgets its totals.
 const PeriodsInWindow = 10
 
-func (ledger *Ledger) getOrAddPeriod(all *periods, at int64) *periodTotals {
-	start := int64(0)
+func (ledger *Ledger) getOrAddPeriod(all *periods, at micros.Time) *periodTotals {
+	start := micros.Time(0)
 	if width := ledger.periodWidth(); width > 0 {
-		start = at - at%width
+		start = at.Truncate(width)
 	}
 
 	for _, p := range slices.Backward(*all) {
@@ -215,7 +225,7 @@ func (ledger *Ledger) addDeliveredCounts(b *Batch, delivery *deliveryRange, reco
 }
 
 // countAppliedAck counts an acknowledgement that the broker has applied.
-func (ledger *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state story.State, at int64) {
+func (ledger *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state story.State, at micros.Time) {
 	if state == story.Accepted && at >= ledger.Since {
 		delivery.partition.LastAccept = max(delivery.partition.LastAccept, at)
 		if delivery.deliveryCount > 0 {
@@ -251,11 +261,11 @@ func (ledger *Ledger) countAppliedAck(m *Member, delivery *deliveryRange, state 
 }
 
 // addHoldTime adds a hold time for some records, or takes it back if their number is negative.
-func (ledger *Ledger) addHoldTime(b *Batch, delivery *deliveryRange, at, records int64) {
+func (ledger *Ledger) addHoldTime(b *Batch, delivery *deliveryRange, at micros.Time, records int64) {
 	if at < ledger.Since {
 		return
 	}
-	hold := max(at-b.Acquired, 0)
+	hold := max(at.Sub(b.Acquired), 0)
 	ledger.getOrAddPeriod(&delivery.partition.Topic.Periods, at).Holds.Add(hold, records)
 	ledger.getOrAddPeriod(&b.Member.Client.Periods, at).Holds.Add(hold, records)
 }
@@ -265,7 +275,7 @@ func (ledger *Ledger) countHoldTimeAtAck(
 	b *Batch,
 	delivery *deliveryRange,
 	status *story.LeaseStatus,
-	at int64,
+	at micros.Time,
 	late bool,
 ) {
 	// A member that was cut off before its lock ended has not worked too slowly.
@@ -284,7 +294,7 @@ func (ledger *Ledger) countHoldTimeAtAck(
 
 	ledger.addHoldTime(b, delivery, at, delivery.size())
 	ledger.addHoldTimeToTimeline(b, delivery, at)
-	took := max(b.holdTime, at-b.Acquired, 1)
+	took := max(b.holdTime, at.Sub(b.Acquired), 1)
 	ledger.updateMemberAndTopicCells(b.Member, delivery, at, func(c *Cell) {
 		if b.holdTime == 0 {
 			c.Batches++
@@ -310,7 +320,7 @@ func (ledger *Ledger) countHoldTimeAtAck(
 }
 
 // countDeliveryEnd counts a delivery once it has ended.
-func (ledger *Ledger) countDeliveryEnd(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, at int64) {
+func (ledger *Ledger) countDeliveryEnd(b *Batch, delivery *deliveryRange, status *story.LeaseStatus, at micros.Time) {
 	if !status.Ended && !status.Expired {
 		return
 	}
@@ -435,7 +445,7 @@ func (ledger *Ledger) addFaults(b *Batch, delivery *deliveryRange, fault Fault, 
 
 // countProcessingTime counts records that a member has worked on and accepted. Failures do not count, because they
 // often are immediate, or a time-out. Nor does a long job count again after its lock has expired.
-func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at int64) {
+func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at micros.Time) {
 	if b.Acquired < ledger.Since || b.hasRepeats {
 		return
 	}
@@ -443,7 +453,7 @@ func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at 
 		b.pacePartition = delivery.partition
 	}
 
-	took := float64(max(at-b.Acquired, 1))
+	took := float64(max(at.Sub(b.Acquired), 1))
 	perRecord := math.Log(took / float64(b.acceptedRecords+delivery.size()))
 	now := logTimeSums{perBatch: math.Log(took), PerRecord: perRecord, perRecordSquared: perRecord * perRecord}
 	ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: b.pacePartition}, b.Acquired, func(c *Cell) {
@@ -471,9 +481,9 @@ func (ledger *Ledger) countProcessingTime(b *Batch, delivery *deliveryRange, at 
 type LateBatch struct {
 	Member   *Member
 	Example  recordExample
-	Acquired int64
-	Hold     int64 // until its last acknowledgement
-	Lock     int64 // with renewals
+	Acquired micros.Time
+	Hold     micros.Duration // until its last acknowledgement
+	Lock     micros.Duration // with renewals
 	Records  int64
 }
 
@@ -481,7 +491,7 @@ type LateBatch struct {
 const maxLateBatches = 200
 
 // recordLateAck records an acknowledgement after the lock.
-func (b *Batch) recordLateAck(delivery *deliveryRange, status *story.LeaseStatus, at int64) {
+func (b *Batch) recordLateAck(delivery *deliveryRange, status *story.LeaseStatus, at micros.Time) {
 	if b.late == nil {
 		b.late = &LateBatch{
 			Member: b.Member,
@@ -491,7 +501,7 @@ func (b *Batch) recordLateAck(delivery *deliveryRange, status *story.LeaseStatus
 				At:        at,
 			},
 			Acquired: b.Acquired,
-			Lock:     status.Until - b.Acquired,
+			Lock:     status.Until.Sub(b.Acquired),
 		}
 
 		t := delivery.partition.Topic
@@ -501,7 +511,7 @@ func (b *Batch) recordLateAck(delivery *deliveryRange, status *story.LeaseStatus
 		t.Late = append(t.Late, b.late)
 	}
 
-	b.late.Hold = max(b.late.Hold, at-b.Acquired)
+	b.late.Hold = max(b.late.Hold, at.Sub(b.Acquired))
 	b.late.Records = b.records
 }
 

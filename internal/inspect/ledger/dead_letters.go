@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -15,9 +16,9 @@ import (
 type recordEnding struct {
 	discarded  bool // it was rejected or archived
 	deadLetter deadLetterState
-	acceptedAt int64 // when it was accepted although it was discarded, after a reset of its group; otherwise 0
+	acceptedAt micros.Time // when it was accepted although it was discarded, after a reset of its group; otherwise 0
 	// discardedAt is set only if an Accept was read before, and may have happened later.
-	discardedAt int64
+	discardedAt micros.Time
 	counted     bool // its dead letter is among the new ones of the period
 	// the delivery count for which a policy wrote the dead letter without an acknowledgement; 0 if none did
 	inferredAtCount uint8
@@ -65,7 +66,7 @@ func (ledger *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 		return
 	}
 
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	for i := range e.DeadLetters {
 		named := &e.DeadLetters[i]
 		deliveryCount := uint8(min(max(named.DeliveryCount, 0), maxDeliveryCount))
@@ -98,7 +99,7 @@ func (ledger *Ledger) recordDeadLettersOfEvent(e *story.Event) {
 
 // updateDeadLetterState applies what an event says about the dead letters of some records.
 func (ledger *Ledger) updateDeadLetterState(e *story.Event, p *Partition, reported recordEnding, first, last int64) {
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	state := reported.deadLetter
 	var spooled int64 // how many more wait than before
 	for r := range p.endings.Within(first, last) {
@@ -174,15 +175,16 @@ func (p *Partition) Accepted(first, last int64) ranges.Run[bool] {
 
 // deadLetterFailures sums up the latest streak of requests whose Rejects have got no dead letters.
 type deadLetterFailures struct {
-	First, Last, Requests int64
-	Reason                string
-	Edited                int64 // Rejects that were withheld or made a Release
-	Passed                bool  // some have reached the broker all the same
-	Deliveries            deliveriesByCount
+	First, Last micros.Time
+	Requests    int64
+	Reason      string
+	Edited      int64 // Rejects that were withheld or made a Release
+	Passed      bool  // some have reached the broker all the same
+	Deliveries  deliveriesByCount
 }
 
 func (ledger *Ledger) recordDeadLetterFailure(e *story.Event, t *Topic) {
-	if e.At().UnixMicro() < ledger.Since || len(e.Ack.Delivery) == 0 {
+	if eventTime(e) < ledger.Since || len(e.Ack.Delivery) == 0 {
 		return
 	}
 
@@ -223,8 +225,8 @@ func forwardsRejectWithoutDeadLetter(e *story.Event) bool {
 }
 
 func (f *deadLetterFailures) addRequest(e *story.Event, action *event.Action) {
-	at := e.At().UnixMicro()
-	if at > f.Last+HistoricAfter {
+	at := eventTime(e)
+	if at > f.Last.Add(HistoricAfter) {
 		*f = deadLetterFailures{}
 	}
 
@@ -269,7 +271,7 @@ func (p *Partition) recordNoPayloadExample(e *story.Event, l *event.DeadLetters,
 	if deadLetterStateOf(l) != deadLetterWithoutPayload {
 		return
 	}
-	bare, at := &p.Topic.NoPayloadExample, e.At().UnixMicro()
+	bare, at := &p.Topic.NoPayloadExample, eventTime(e)
 	if at > bare.At {
 		bare.recordExample = recordExample{Partition: p, Offset: offset, At: at}
 		bare.Reason = strings.Clone(cmp.Or(l.PayloadReason, l.Payload))

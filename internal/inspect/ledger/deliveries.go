@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -13,14 +14,14 @@ import (
 // Batch has the records that a member received with one response of a broker.
 type Batch struct {
 	Member   *Member
-	Acquired int64
-	Lock     int64 // without renewals; 0 if unknown
+	Acquired micros.Time
+	Lock     micros.Duration // without renewals; 0 if unknown
 	records  int64
 	ranges   []deliveryRange // ranges that are open, or that a rule still needs
 
 	endedRecords  [FaultKinds]int64 // records so far that could have had each fault
 	faultyRecords [FaultKinds]int64
-	holdTime      int64 // until its latest acknowledgement; 0 before the first
+	holdTime      micros.Duration // until its latest acknowledgement; 0 before the first
 	late          *LateBatch
 
 	hasRepeats      bool // it has records that are not known to have been released before
@@ -31,10 +32,11 @@ type Batch struct {
 
 // deliveryRange is a range of offsets in a batch whose records have had the same events.
 type deliveryRange struct {
-	partition        *Partition
-	first, last      int64
-	lease            story.Lease
-	successorAckedAt int64 // when the member acknowledged a later delivery of these expired records: see overlap.go
+	partition   *Partition
+	first, last int64
+	lease       story.Lease
+	// when the member acknowledged a later delivery of these expired records: see overlap.go
+	successorAckedAt micros.Time
 	deliveryCount    uint8
 	flags            rangeFlags
 	cause            Cause // why the records may come again, if an event says so
@@ -89,14 +91,14 @@ func clampedDeliveryCount(d *event.Delivery) uint8 {
 	return uint8(min(max(d.Count, 0), maxDeliveryCount))
 }
 
-func (m *Member) findBatch(acquired int64) (index int, found bool) {
-	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at int64) int {
+func (m *Member) findBatch(acquired micros.Time) (index int, found bool) {
+	return slices.BinarySearchFunc(m.batches, acquired, func(b *Batch, at micros.Time) int {
 		return cmp.Compare(b.Acquired, at)
 	})
 }
 
 // getOrAddBatch returns the batch that was delivered at a time. Call removeFinishedRanges when done with it.
-func (m *Member) getOrAddBatch(acquired int64) *Batch {
+func (m *Member) getOrAddBatch(acquired micros.Time) *Batch {
 	i, found := m.findBatch(acquired)
 	if !found {
 		m.batches = slices.Insert(m.batches, i, &Batch{Member: m, Acquired: acquired})
@@ -191,7 +193,7 @@ func (ledger *Ledger) addNewDelivery(b *Batch, template deliveryRange, first, la
 }
 
 // recordLockDuration records the length of a lock without renewals.
-func (b *Batch) recordLockDuration(t *Topic, lock int64) {
+func (b *Batch) recordLockDuration(t *Topic, lock micros.Duration) {
 	if lock <= 0 {
 		return
 	}
@@ -215,8 +217,8 @@ func (ledger *Ledger) applyAcquireEvent(e *story.Event) {
 		}
 	}
 
-	b := m.getOrAddBatch(e.At().UnixMicro())
-	b.recordLockDuration(p.Topic, e.Lease.LockTimeoutMs*1000)
+	b := m.getOrAddBatch(eventTime(e))
+	b.recordLockDuration(p.Topic, micros.FromMillis(e.Lease.LockTimeoutMs))
 	p.Topic.hasAcquireEvents = true
 
 	if e.Lease.LimitSource == event.LimitFromBroker {
@@ -249,7 +251,7 @@ func (ledger *Ledger) countThrottling(e *story.Event, b *Batch, p *Partition) {
 	ledger.updateMemberAndTopicCells(b.Member, &deliveryRange{partition: p}, b.Acquired, func(c *Cell) {
 		c.throttled += int64(e.Lease.Records)
 		if firstInResponse {
-			c.ThrottleTime += e.Lease.ThrottleMs * 1000
+			c.ThrottleTime += micros.FromMillis(e.Lease.ThrottleMs)
 		}
 	})
 }
@@ -391,7 +393,7 @@ func (ledger *Ledger) applyLapseEvent(e *story.Event) {
 		return
 	}
 	if e.Lease.Reason == event.ReasonConnectionClosed {
-		m.leftAt = max(m.leftAt, e.At().UnixMicro())
+		m.leftAt = max(m.leftAt, eventTime(e))
 	}
 
 	for i := range e.Lease.Ranges {
@@ -401,7 +403,7 @@ func (ledger *Ledger) applyLapseEvent(e *story.Event) {
 		}
 
 		if !r.Acquired.IsZero() {
-			b := m.getOrAddBatch(r.Acquired.UnixMicro())
+			b := m.getOrAddBatch(micros.FromTime(r.Acquired))
 			ledger.forEachRangeOfDelivery(e, b, p, r, int64(r.First), int64(r.Last), func(delivery *deliveryRange) {
 				ledger.applyLapseToRange(e, r, b, delivery)
 			})
@@ -422,7 +424,7 @@ func (ledger *Ledger) applyLapseEvent(e *story.Event) {
 }
 
 func (ledger *Ledger) applyLapseToRange(e *story.Event, r *event.Delivery, b *Batch, delivery *deliveryRange) {
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	delivery.lease.Apply(e, delivery.first)
 	if e.Lease.Reason == event.ReasonReleased {
 		delivery.flags &^= flagFinished

@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -43,7 +44,7 @@ func (v *View) findFetchLimits() {
 }
 
 // ProxiesServing returns the proxies that have had members of a group between two times, with duplicates.
-func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
+func (v *View) ProxiesServing(group string, from, to micros.Time) (proxies []string) {
 	for _, m := range v.ByGroup[group] {
 		if m.LastSeen >= from && m.FirstSeen <= to && !(v.IsGone(m) && to >= v.End) {
 			proxies = append(proxies, m.Client.Proxy)
@@ -61,7 +62,7 @@ func (v *View) ProxiesServing(group string, from, to int64) (proxies []string) {
 	return proxies
 }
 
-func (v *View) proxiesFetchedSince(group string, from int64) (proxies []string) {
+func (v *View) proxiesFetchedSince(group string, from micros.Time) (proxies []string) {
 	if groupActivity := v.Activities[group]; groupActivity != nil {
 		for proxy, at := range groupActivity.fetched {
 			if at >= from {
@@ -124,7 +125,7 @@ func (v *View) LongestUnlimited(m *Member, during Span) Span {
 	var withheld ranges.Set
 	for _, l := range v.LimitsByGroup[m.Group] {
 		if limited := v.spanOfLimitOnMember(l, m); l.Withholds() && limited.From > 0 && limited.Overlaps(during) {
-			withheld.Set(limited.From, min(limited.To, ranges.Max), true)
+			withheld.Set(int64(limited.From), int64(min(limited.To, ranges.Max)), true)
 		}
 	}
 
@@ -133,16 +134,20 @@ func (v *View) LongestUnlimited(m *Member, during Span) Span {
 	}
 
 	longest := Span{From: during.From, To: during.From}
-	for r := range withheld.Within(during.From, during.To) {
-		if !r.Value && r.Last-r.First > longest.Length() {
-			longest = Span{From: r.First, To: r.Last, Ongoing: during.Ongoing && r.Last == during.To}
+	for r := range withheld.Within(int64(during.From), int64(during.To)) {
+		if !r.Value && micros.Duration(r.Last-r.First) > longest.Length() {
+			longest = Span{
+				From:    micros.Time(r.First),
+				To:      micros.Time(r.Last),
+				Ongoing: during.Ongoing && micros.Time(r.Last) == during.To,
+			}
 		}
 	}
 	return longest
 }
 
 // addFetchLimitsToTimeline adds the seconds of each column in which a proxy had a limit for the group.
-func (v *View) addFetchLimitsToTimeline(table *timeline.Recorder, group string, boundaries []int64) {
+func (v *View) addFetchLimitsToTimeline(table *timeline.Recorder, group string, boundaries []micros.Time) {
 	for _, l := range v.LimitsByGroup[group] {
 		who := "rule " + l.Rule
 		if l.ByPolicy() {
@@ -157,12 +162,12 @@ func (v *View) addFetchLimitsToTimeline(table *timeline.Recorder, group string, 
 		}
 
 		for i, start := range boundaries[:len(boundaries)-1] {
-			if length := min(l.To, boundaries[i+1]) - max(l.From, start); length > 0 {
+			if length := min(l.To, boundaries[i+1]).Sub(max(l.From, start)); length > 0 {
 				table.Add(timeline.Key{
 					Measure: measure,
 					Detail:  who,
 					Of:      timeline.Group,
-				}, start, (length+Second-1)/Second)
+				}, start, int64((length+micros.Second-1)/micros.Second))
 			}
 		}
 	}

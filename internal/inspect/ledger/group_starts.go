@@ -5,30 +5,33 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file distinguishes offsets that a group has skipped from offsets that it had settled before its logs begin.
 // Neither have events, so only the timestamps of their records show the difference.
 
 // roundUpWithClockMargin returns a whole second after a time, with a margin for the clocks of producers.
-func roundUpWithClockMargin(at int64) int64 { return (at/Second + 2) * Second }
+func roundUpWithClockMargin(at micros.Time) micros.Time {
+	return at.Truncate(micros.Second).Add(2 * micros.Second)
+}
 
 // groupStart has the times from which a group is known to be in the logs of the period.
 type groupStart struct {
-	loggedSince     int64 // the first event of its proxies
-	firstDeliveryAt int64
-	startedUpBy     int64 // by then it has begun to read all its partitions
+	loggedSince     micros.Time // the first event of its proxies
+	firstDeliveryAt micros.Time
+	startedUpBy     micros.Time // by then it has begun to read all its partitions
 }
 
 func (l *ledgerState) groupStarts() map[string]groupStart {
-	logged := map[string]int64{}
+	logged := map[string]micros.Time{}
 	for _, m := range l.members {
 		logged[m.Group] = Earliest(logged[m.Group], m.Origin.firstAt)
 	}
 
 	all := map[string]groupStart{}
 	for name, g := range l.GroupsByName {
-		var delivered int64
+		var delivered micros.Time
 		for _, t := range g.Topics {
 			delivered = Earliest(delivered, t.firstAt)
 		}
@@ -36,7 +39,7 @@ func (l *ledgerState) groupStarts() map[string]groupStart {
 		all[name] = groupStart{
 			loggedSince:     min(roundUpWithClockMargin(max(logged[name], l.Since)), roundUpWithClockMargin(delivered)),
 			firstDeliveryAt: delivered,
-			startedUpBy:     (delivered/MinTroubleDuration + 2) * MinTroubleDuration,
+			startedUpBy:     delivered.Truncate(MinTroubleDuration).Add(2 * MinTroubleDuration),
 		}
 	}
 
@@ -46,7 +49,7 @@ func (l *ledgerState) groupStarts() map[string]groupStart {
 // OffsetLookupTimes returns the times for which a view needs the partitions' end offsets from the brokers.
 func (l *ledgerState) OffsetLookupTimes() []time.Time {
 	const maxTimes = 10 // of each kind, because each time costs a request
-	var logged, delivered, startedUp []int64
+	var logged, delivered, startedUp []micros.Time
 	for _, b := range l.groupStarts() {
 		logged = append(logged, b.loggedSince)
 		delivered = append(delivered, b.firstDeliveryAt)
@@ -54,7 +57,7 @@ func (l *ledgerState) OffsetLookupTimes() []time.Time {
 	}
 
 	times := []time.Time{TimeOf(roundUpWithClockMargin(max(l.Begin, l.Since)))}
-	for _, kind := range [][]int64{logged, delivered, startedUp, l.limitReports.PauseStarts()} {
+	for _, kind := range [][]micros.Time{logged, delivered, startedUp, l.limitReports.PauseStarts()} {
 		slices.Sort(kind)
 		kind = slices.Compact(kind)
 		for _, at := range kind[:min(len(kind), maxTimes)] {
@@ -68,7 +71,7 @@ func (v *View) autoOffsetReset(t *Topic) string { return v.GroupConfig(t)[sharel
 
 // partitionConsumedSince returns the time from which the records that arrive in a partition must reach the group in
 // these logs.
-func (v *View) partitionConsumedSince(account *Account) int64 {
+func (v *View) partitionConsumedSince(account *Account) micros.Time {
 	began := v.startsByGroup[account.Topic.Group.Name]
 	// a new group with the reset "latest" skips what arrives while its partitions start one after the other
 	from := began.startedUpBy
@@ -78,7 +81,7 @@ func (v *View) partitionConsumedSince(account *Account) int64 {
 	case account.Lowest == 0, v.isFirstDeliveryLate(account):
 		from = began.firstDeliveryAt
 	}
-	return max(from, v.From+MinTroubleDuration, v.CompleteSince.UnixMicro())
+	return max(from, v.From.Add(MinTroubleDuration), micros.FromTime(v.CompleteSince))
 }
 
 // CountBypassed counts the offsets before a partition's first delivery that are known to have arrived while the group
@@ -115,13 +118,13 @@ func (account *Account) isUnstarted() bool {
 // later, or a member has left before it.
 func (v *View) isFirstDeliveryLate(account *Account) bool {
 	at := account.timeOffsetWasPassed(account.Lowest - 1)
-	leftBefore := func(m *Member) bool { return v.IsGone(m) && m.LastSeen < at-account.Topic.Width }
-	return at > v.startsByGroup[account.Topic.Group.Name].startedUpBy+account.Topic.Width ||
+	leftBefore := func(m *Member) bool { return v.IsGone(m) && m.LastSeen < at.Add(-account.Topic.Width) }
+	return at > v.startsByGroup[account.Topic.Group.Name].startedUpBy.Add(account.Topic.Width) ||
 		slices.ContainsFunc(v.ByGroup[account.Topic.Group.Name], leftBefore)
 }
 
 // topicConsumedSince returns since when the records that arrive in a topic must have a delivery in the logs.
-func (v *View) topicConsumedSince(t *Topic) int64 {
+func (v *View) topicConsumedSince(t *Topic) micros.Time {
 	from := max(v.Begin, v.From)
 	if mayBeNew := t.firstAt > v.From; mayBeNew && v.autoOffsetReset(t) == "latest" {
 		return max(from, v.startsByGroup[t.Group.Name].startedUpBy)

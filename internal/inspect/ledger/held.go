@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Holding is a range of records that a member holds.
@@ -12,13 +13,13 @@ type Holding struct {
 	First int64
 	Size  int64
 	// Until is 0 if the member holds them now. Otherwise it has left at that time, or its log ends there.
-	Until   int64
+	Until   micros.Time
 	Renewed bool
 }
 
 // holderLeftGrace is how long a record can still count as blocking after its holder has left, if the partition has not
 // gone on. People stop consumers before they collect logs, and collect them one after the other.
-const holderLeftGrace = 5 * Minute
+const holderLeftGrace = 5 * micros.Minute
 
 // heldRecords returns by partition what is held now, and what was held until just now.
 func (v *View) heldRecords() map[*Partition][]Holding {
@@ -51,7 +52,7 @@ func (v *View) heldRecords() map[*Partition][]Holding {
 }
 
 // holdingEnd returns Holding.Until for a range, and whether the range is a Holding at all.
-func (v *View) holdingEnd(m *Member, delivery *deliveryRange) (until int64, isHolding bool) {
+func (v *View) holdingEnd(m *Member, delivery *deliveryRange) (until micros.Time, isHolding bool) {
 	status := delivery.lease.Status()
 	switch {
 	case delivery.hasAnyFlag(flagFinished) || status.Expired:
@@ -66,7 +67,7 @@ func (v *View) holdingEnd(m *Member, delivery *deliveryRange) (until int64, isHo
 		return 0, true
 	}
 
-	stillBlocks := v.End-until <= holderLeftGrace && delivery.partition.LastDelivery <= until
+	stillBlocks := v.End.Sub(until) <= holderLeftGrace && delivery.partition.LastDelivery <= until
 	return until, v.Options.Window == 0 && !delivery.hasAnyFlag(flagAcked) && stillBlocks
 }
 
@@ -76,7 +77,7 @@ type redeliveredMarker struct {
 	Ahead  int64 // offsets from it to the highest that was delivered
 	Client ClientKey
 	// From is about when it was first delivered, and until is when its latest lock ends.
-	From, Until int64
+	From, Until micros.Time
 }
 
 // recordRedeliveredMarker keeps the latest marker of a partition that may have filled the window.
@@ -86,9 +87,9 @@ func (p *Partition) recordRedeliveredMarker(b *Batch, offset, deliveries int64) 
 		Offset: offset,
 		Ahead:  p.Highest - offset + 1,
 		Client: b.Member.Client.ClientKey,
-		Until:  b.Acquired + lock,
+		Until:  b.Acquired.Add(lock),
 	}
-	m.From = m.Until - deliveries*lock
+	m.From = m.Until.Add(-micros.Duration(deliveries) * lock)
 	if m.Ahead >= MinRecordLocks && (p.RedeliveredMarker == nil || p.RedeliveredMarker.Until < m.Until) {
 		p.RedeliveredMarker = m
 	}
@@ -96,9 +97,10 @@ func (p *Partition) recordRedeliveredMarker(b *Batch, offset, deliveries int64) 
 
 // Abandoned is a delivery that ended with its lock, its connection or its log, and was never acknowledged.
 type Abandoned struct {
-	Batch            *Batch
-	First, Last, End int64
-	Cause            Cause
+	Batch       *Batch
+	First, Last int64
+	End         micros.Time
+	Cause       Cause
 }
 
 func (v *View) abandonedDeliveries() map[*Partition][]Abandoned {

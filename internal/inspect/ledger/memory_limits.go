@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // memoryLimits bound what a Ledger keeps. A healthy log in the order of time reaches only the limit of the cells.
@@ -64,10 +65,10 @@ func memoryLimitsFor(o Options) memoryLimits {
 type droppedCounts struct {
 	Events    int64 // events that were not applied
 	Undecided int64 // records that were forgotten before the log said whether they came again
-	lastAt    int64
+	lastAt    micros.Time
 }
 
-func (d *droppedCounts) add(at int64, counter *int64, n int64) {
+func (d *droppedCounts) add(at micros.Time, counter *int64, n int64) {
 	*counter += n
 	d.lastAt = max(d.lastAt, at)
 }
@@ -102,8 +103,8 @@ func (ledger *Ledger) enforceMemoryLimits() {
 }
 
 // memberSeriesByWidth groups the series of members by the interval width that they share.
-func (ledger *Ledger) memberSeriesByWidth() map[*int64][]*Series {
-	all := map[*int64][]*Series{}
+func (ledger *Ledger) memberSeriesByWidth() map[*micros.Duration][]*Series {
+	all := map[*micros.Duration][]*Series{}
 	for _, m := range ledger.members {
 		for _, s := range m.Series {
 			all[&s.Topic.Width] = append(all[&s.Topic.Width], s)
@@ -112,8 +113,8 @@ func (ledger *Ledger) memberSeriesByWidth() map[*int64][]*Series {
 	return all
 }
 
-func (ledger *Ledger) topicSeriesByWidth() map[*int64][]*Series {
-	all := map[*int64][]*Series{}
+func (ledger *Ledger) topicSeriesByWidth() map[*micros.Duration][]*Series {
+	all := map[*micros.Duration][]*Series{}
 	for _, g := range ledger.GroupsByName {
 		for _, t := range g.Topics {
 			all[&t.TotalWidth] = []*Series{&t.Total}
@@ -176,7 +177,7 @@ func (ledger *Ledger) evictOldSequenceNumbers() {
 
 // widenIntervalsOfLargestSeries doubles intervals until a quarter of the room is free. all has the series by the width
 // that they share. Those with the most cells go first, so a large group takes no precision from a small one.
-func (ledger *Ledger) widenIntervalsOfLargestSeries(all map[*int64][]*Series, used, limit *int) {
+func (ledger *Ledger) widenIntervalsOfLargestSeries(all map[*micros.Duration][]*Series, used, limit *int) {
 	const widest = 1 << 50 // 35 years
 	for share := *limit; *used > *limit*3/4; share = share * 3 / 4 {
 		if share == 0 { // wider intervals do not help against many series, and a window needs several
@@ -205,17 +206,17 @@ func countCells(all []*Series) (n int) {
 }
 
 // evictCellsBefore drops the cells that end before a time, and returns their number.
-func (s *Series) evictCellsBefore(from, width int64) int {
+func (s *Series) evictCellsBefore(from micros.Time, width micros.Duration) int {
 	before := len(s.Cells)
-	s.Cells = slices.DeleteFunc(s.Cells, func(c Cell) bool { return c.Start+width <= from })
+	s.Cells = slices.DeleteFunc(s.Cells, func(c Cell) bool { return c.Start.Add(width) <= from })
 	return before - len(s.Cells)
 }
 
-func (s *Series) mergeCellsToWidth(width int64) {
+func (s *Series) mergeCellsToWidth(width micros.Duration) {
 	wider := s.Cells[:0] // in place, because a copy of all cells would set the peak of the memory
 	for i := range s.Cells {
 		c := &s.Cells[i]
-		c.Start -= c.Start % width
+		c.Start = c.Start.Truncate(width)
 		if n := len(wider) - 1; n >= 0 && wider[n].Start == c.Start {
 			wider[n].Add(c)
 		} else {
@@ -230,7 +231,7 @@ func (s *Series) mergeCellsToWidth(width int64) {
 }
 
 // lateAckGrace is how long after its end a delivery is kept if there is room, because its member may still acknowledge.
-const lateAckGrace = 20 * Second
+const lateAckGrace = 20 * micros.Second
 
 // foldOldestIntoTotals replaces the oldest deliveries that have ended, and the oldest outcomes, with the totals of
 // their classifications. Only their ranges are lost by that. Deliveries that are undecided go only if the others do not
@@ -241,7 +242,7 @@ func (ledger *Ledger) foldOldestIntoTotals(rangeCount, outcomeCount int) {
 	var decided, undecided []*Batch
 	for _, m := range ledger.members {
 		for _, b := range m.batches {
-			if b.lastActivityTime()+lateAckGrace < m.Origin.Last && b.countUndecidedRecords() == 0 {
+			if b.lastActivityTime().Add(lateAckGrace) < m.Origin.Last && b.countUndecidedRecords() == 0 {
 				decided = append(decided, b)
 			} else {
 				undecided = append(undecided, b)
@@ -309,7 +310,7 @@ func (b *Batch) countUndecidedRecords() (records int64) {
 
 // selectOldestBatches returns the batches with the oldest last events, until they have rangeCount ranges.
 func selectOldestBatches(batches []*Batch, rangeCount int) []*Batch {
-	changed := make(map[*Batch]int64, len(batches))
+	changed := make(map[*Batch]micros.Time, len(batches))
 	for _, b := range batches {
 		changed[b] = b.lastActivityTime()
 	}
@@ -322,7 +323,7 @@ func selectOldestBatches(batches []*Batch, rangeCount int) []*Batch {
 }
 
 // lastActivityTime returns the time of the last event of a batch, or the end of its lock if that is later.
-func (b *Batch) lastActivityTime() (at int64) {
+func (b *Batch) lastActivityTime() (at micros.Time) {
 	for i := range b.ranges {
 		status := b.ranges[i].lease.Status()
 		at = max(at, status.Changed)
@@ -341,17 +342,19 @@ func countRanges(batches []*Batch) (n int) {
 }
 
 // evictBefore drops what has left the window.
-func (ledger *Ledger) evictBefore(from int64) {
-	oldPeriod := func(p *periodTotals) bool { return p.start+ledger.periodWidth() <= from }
+func (ledger *Ledger) evictBefore(from micros.Time) {
+	oldPeriod := func(p *periodTotals) bool { return p.start.Add(ledger.periodWidth()) <= from }
 	ledger.deliveryEnds = slices.DeleteFunc(ledger.deliveryEnds, func(o deliveryEnd) bool { return o.at < from })
-	ledger.Gaps = slices.DeleteFunc(ledger.Gaps, func(gap coverage.Gap) bool { return gap.To.UnixMicro() < from })
-	maps.DeleteFunc(ledger.totals, func(key totalKey, _ *Total) bool { return key.period+ledger.periodWidth() <= from })
+	ledger.Gaps = slices.DeleteFunc(ledger.Gaps, func(gap coverage.Gap) bool { return micros.FromTime(gap.To) < from })
+	maps.DeleteFunc(ledger.totals, func(key totalKey, _ *Total) bool {
+		return key.period.Add(ledger.periodWidth()) <= from
+	})
 	ledger.limitReports.EvictBefore(from, func(id string) bool {
 		return ledger.Streams[id] == nil || ledger.Streams[id].Stopped || ledger.Streams[id].Killed
 	})
 	ledger.unmatchedAcks.evictBefore(from)
 	maps.DeleteFunc(ledger.unanswered, func(_ string, all coverage.Unanswered) bool {
-		return all[len(all)-1].To.UnixMicro() < from
+		return micros.FromTime(all[len(all)-1].To) < from
 	})
 
 	if ledger.Dropped.lastAt < from {
@@ -395,7 +398,7 @@ func (ledger *Ledger) evictBefore(from int64) {
 	withLetters := ledger.retainRunsWithDeadLetters(from)
 	for id, s := range ledger.Streams {
 		s.served.evictBefore(from)
-		s.waited.evictBefore(from - 2*Minute) // a member waits for up to a minute beyond its last event
+		s.waited.evictBefore(from.Add(-2 * micros.Minute)) // a member waits for up to a minute beyond its last event
 		if s.Last < from && !streams[s] && !withLetters[s] {
 			ledger.Used.SequenceRuns -= s.readSequences.Len()
 			delete(ledger.Streams, id)
@@ -403,9 +406,9 @@ func (ledger *Ledger) evictBefore(from int64) {
 	}
 
 	for key, p := range ledger.partitions {
-		if p.lastEventAt+ledger.periodWidth() >= from || partitions[p] {
+		if p.lastEventAt.Add(ledger.periodWidth()) >= from || partitions[p] {
 			topics[p.Topic] = true
-			ledger.evictBurstsBefore(p, from-ledger.Options.Window.Microseconds())
+			ledger.evictBurstsBefore(p, from.Add(-micros.FromDuration(ledger.Options.Window)))
 			continue
 		}
 		ledger.Used.Runs -= p.History.Len()
@@ -417,7 +420,7 @@ func (ledger *Ledger) evictBefore(from int64) {
 	maps.DeleteFunc(ledger.GroupsByName, func(_ string, g *group) bool {
 		maps.DeleteFunc(g.Topics, func(_ string, t *Topic) bool {
 			t.Periods = slices.DeleteFunc(t.Periods, oldPeriod)
-			t.Late = slices.DeleteFunc(t.Late, func(b *LateBatch) bool { return b.Acquired+b.Hold < from })
+			t.Late = slices.DeleteFunc(t.Late, func(b *LateBatch) bool { return b.Acquired.Add(b.Hold) < from })
 			maps.DeleteFunc(t.spools, func(proxy string, s spoolActivity) bool {
 				return max(s.spooledAt, s.producedAt) < from && !proxies[proxy]
 			})
@@ -430,10 +433,10 @@ func (ledger *Ledger) evictBefore(from int64) {
 			// A burst, or a backlog that was longer than the window, must not leave the intervals wide for ever. Old
 			// cells stay as they are, because a wide interval begins where a narrow one does.
 			if ledger.Used.Cells < ledger.Limits.Cells/4 {
-				t.Width = max(t.Width/2, Second)
+				t.Width = max(t.Width/2, micros.Second)
 			}
 			if ledger.Used.TotalCells < ledger.Limits.TotalCells/4 {
-				t.TotalWidth = max(t.TotalWidth/2, Second)
+				t.TotalWidth = max(t.TotalWidth/2, micros.Second)
 			}
 			return !topics[t]
 		})
@@ -441,7 +444,7 @@ func (ledger *Ledger) evictBefore(from int64) {
 	})
 
 	maps.DeleteFunc(ledger.Activities, func(group string, groupActivity *groupTimeline) bool {
-		isOld := func(_ string, at int64) bool { return at < from }
+		isOld := func(_ string, at micros.Time) bool { return at < from }
 		maps.DeleteFunc(groupActivity.proxies, isOld)
 		maps.DeleteFunc(groupActivity.fetched, isOld)
 		return groupActivity.EvictBefore(from) && ledger.GroupsByName[group] == nil
@@ -453,13 +456,13 @@ func (ledger *Ledger) evictBefore(from int64) {
 }
 
 // evictBurstsBefore keeps the burst before a time, because it tells when a pause began, and what was usual.
-func (ledger *Ledger) evictBurstsBefore(p *Partition, from int64) {
+func (ledger *Ledger) evictBurstsBefore(p *Partition, from micros.Time) {
 	old := max(p.countBurstsStartedBy(from)-1, 0)
 	p.bursts = slices.Delete(p.bursts, 0, old)
 	ledger.Used.Bursts -= old
 }
 
-func (ledger *Ledger) evictMemberDataBefore(m *Member, from int64) {
+func (ledger *Ledger) evictMemberDataBefore(m *Member, from micros.Time) {
 	m.batches = slices.DeleteFunc(m.batches, func(b *Batch) bool {
 		if b.lastActivityTime() >= from {
 			return false

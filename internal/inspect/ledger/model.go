@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/internal/util/release"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
@@ -30,16 +31,16 @@ type group struct {
 type Topic struct {
 	Group    *group
 	ID, Name string
-	Lock     int64 // from the latest delivery that states a lock duration
-	LockAt   int64
+	Lock     micros.Duration // from the latest delivery that states a lock duration
+	LockAt   micros.Time
 	Periods  periods
 	Late     []*LateBatch             // the latest ones
-	firstAt  int64                    // time of its first event
+	firstAt  micros.Time              // time of its first event
 	spools   map[string]spoolActivity // by proxy
 
 	// Total has the sum of its members' series, in intervals that stay short however many those are.
 	Total             Series
-	Width, TotalWidth int64 // interval widths of the members' series, and of Total
+	Width, TotalWidth micros.Duration // interval widths of the members' series, and of Total
 
 	hasAcquireEvents  bool
 	Blind             bool // it has acknowledgements from a log without deliveries
@@ -88,13 +89,13 @@ type Partition struct {
 
 	// one more than the lowest offset whose first share.acquire was read, also before the period
 	firstLoggedOffset      int64
-	firstOffsetAfterPeriod int64 // one more than the lowest offset that was first delivered after the period
-	Highest                int64 // the highest offset that was delivered
-	AdvancedAt             int64 // the latest first delivery of a record
-	advancedBeforePeriodAt int64 // the latest first delivery before Options.Since
-	LastDelivery           int64
-	LastAccept             int64
-	lastEventAt            int64
+	firstOffsetAfterPeriod int64       // one more than the lowest offset that was first delivered after the period
+	Highest                int64       // the highest offset that was delivered
+	AdvancedAt             micros.Time // the latest first delivery of a record
+	advancedBeforePeriodAt micros.Time // the latest first delivery before Options.Since
+	LastDelivery           micros.Time
+	LastAccept             micros.Time
+	lastEventAt            micros.Time
 }
 
 // LowestRetainedOffset returns the lowest offset about which nothing was forgotten.
@@ -131,7 +132,7 @@ type Member struct {
 	Host        string
 	Software    string
 	Subject     timeline.Handle
-	fetchedAt   int64 // the latest delivery that was counted as a fetch
+	fetchedAt   micros.Time // the latest delivery that was counted as a fetch
 	fetchedFrom int32
 	Routes      []brokerRoute
 
@@ -141,9 +142,9 @@ type Member struct {
 
 	SettledRenew *settledRenew // nil unless it still works on a record that a policy has settled
 
-	FirstSeen, LastSeen int64
-	ClosedAt            int64 // when it last closed a session
-	leftAt              int64 // when it last lost a connection while it held records
+	FirstSeen, LastSeen micros.Time
+	ClosedAt            micros.Time // when it last closed a session
+	leftAt              micros.Time // when it last lost a connection while it held records
 
 	NoAddress bool // its proxy does not log addresses
 }
@@ -173,7 +174,7 @@ func (ledger *Ledger) getOrAddPartition(e *story.Event) *Partition {
 	p := ledger.partitions[partitionKeyOf(&e.Target)]
 	if p == nil {
 		if len(ledger.partitions) >= ledger.Limits.partitions {
-			ledger.Dropped.add(e.At().UnixMicro(), &ledger.Dropped.Events, 1)
+			ledger.Dropped.add(eventTime(e), &ledger.Dropped.Events, 1)
 			return nil
 		}
 		t := ledger.getOrAddTopic(&e.Target)
@@ -187,8 +188,8 @@ func (ledger *Ledger) getOrAddPartition(e *story.Event) *Partition {
 		p.Topic.Name = strings.Clone(e.Target.Topic)
 	}
 
-	p.Topic.firstAt = Earliest(p.Topic.firstAt, e.At().UnixMicro())
-	p.lastEventAt = max(p.lastEventAt, e.At().UnixMicro())
+	p.Topic.firstAt = Earliest(p.Topic.firstAt, eventTime(e))
+	p.lastEventAt = max(p.lastEventAt, eventTime(e))
 	return p
 }
 
@@ -205,8 +206,8 @@ func (ledger *Ledger) getOrAddTopic(target *event.Target) *Topic {
 		t = &Topic{
 			Group:      g,
 			ID:         strings.Clone(target.TopicID),
-			Width:      Second,
-			TotalWidth: Second,
+			Width:      micros.Second,
+			TotalWidth: micros.Second,
 			spools:     map[string]spoolActivity{},
 		}
 		g.Topics[t.ID] = t
@@ -250,7 +251,7 @@ func (ledger *Ledger) getOrAddMember(e *story.Event) *Member {
 		m = ledger.members[key]
 	}
 
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	if m == nil {
 		origin := ledger.getOrAddStream(key.stream)
 		if origin == nil || len(ledger.members) >= ledger.Limits.Members*2 {
@@ -302,7 +303,7 @@ func (ledger *Ledger) recordSessionClose(e *story.Event) {
 	}
 
 	key := memberKeyOf(e)
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	if m := ledger.findMember(key); m != nil {
 		m.ClosedAt = max(m.ClosedAt, at)
 		return
@@ -324,8 +325,8 @@ var hashSeed = maphash.MakeSeed()
 // IsGone reports whether a member has left, or its proxy has ended.
 func (v *View) IsGone(m *Member) bool {
 	// The events about its last records can follow the close by a moment.
-	const afterClose = Second
-	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt)+afterClose >= m.LastSeen
+	const afterClose = micros.Second
+	return v.hasEnded(m.Origin) || max(m.ClosedAt, m.leftAt).Add(afterClose) >= m.LastSeen
 }
 
 // isGroupEmpty reports whether a group had no member when the brokers were first queried. Then none of its events are

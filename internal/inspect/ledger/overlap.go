@@ -3,6 +3,7 @@ package ledger
 import (
 	"slices"
 
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
@@ -21,7 +22,7 @@ const maxOverlappedBatches = 16
 
 // markEarlierExpiredDeliveries records the time of an acknowledgement in the member's earlier deliveries of the records
 // that expired.
-func (ledger *Ledger) markEarlierExpiredDeliveries(b *Batch, delivery *deliveryRange, at int64) {
+func (ledger *Ledger) markEarlierExpiredDeliveries(b *Batch, delivery *deliveryRange, at micros.Time) {
 	end, _ := b.Member.findBatch(b.Acquired)
 	for _, earlier := range b.Member.batches[max(0, end-maxOverlappedBatches):end] {
 		ledger.forEachExpiredRange(earlier, delivery.partition, delivery.first, delivery.last,

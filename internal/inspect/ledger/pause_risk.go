@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Brokers store the start offset of a group in a partition only with the first acknowledgement. If a paused group loses
@@ -14,7 +15,7 @@ import (
 
 // PauseRisk says in which partitions of a topic a pause may have cost records.
 type PauseRisk struct {
-	Since int64 // the records are those that have arrived from then on
+	Since micros.Time // the records are those that have arrived from then on
 	// Skipped has the partitions in which the group has gone on behind such records, and Offsets counts those.
 	Skipped []int32
 	Offsets int64
@@ -94,7 +95,7 @@ func partitionsWithoutStartOffset(t *Topic, pauses []*limitlog.Limit) (named map
 }
 
 // firstOffsetSince returns the first offset that has arrived in a partition from a time on, or else its end.
-func (v *View) firstOffsetSince(account *Account, since int64) (offset int64, known bool) {
+func (v *View) firstOffsetSince(account *Account, since micros.Time) (offset int64, known bool) {
 	if account.Broker == nil || account.Broker.Log == nil {
 		return 0, false
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
@@ -14,13 +15,14 @@ import (
 // cannot tell those, because their intervals grow with the log.
 
 // minPause is above what a restart of a proxy, a member or a broker takes.
-const minPause = 10 * Second
+const minPause = 10 * micros.Second
 
 // deliveryBurst is a run of deliveries from a partition without a pause. A queue that always flows has only one.
 type deliveryBurst struct {
-	from, to, deliveries int64
-	lowest, highest      int64 // offsets
-	first, last          session
+	from, to        micros.Time
+	deliveries      int64
+	lowest, highest int64 // offsets
+	first, last     session
 }
 
 // session is a member at a broker.
@@ -43,7 +45,7 @@ func (b *deliveryBurst) merge(later *deliveryBurst) {
 }
 
 // countBurstsStartedBy counts the bursts that have begun by a time.
-func (p *Partition) countBurstsStartedBy(at int64) int {
+func (p *Partition) countBurstsStartedBy(at micros.Time) int {
 	return sort.Search(len(p.bursts), func(i int) bool { return p.bursts[i].from > at })
 }
 
@@ -62,7 +64,7 @@ func (ledger *Ledger) addToBursts(b *Batch, delivery *deliveryRange) {
 	}
 
 	i := p.countBurstsStartedBy(one.from) - 1
-	if i >= 0 && one.from-p.bursts[i].to < minPause {
+	if i >= 0 && one.from.Sub(p.bursts[i].to) < minPause {
 		p.bursts[i].merge(&one)
 	} else {
 		i++
@@ -70,7 +72,7 @@ func (ledger *Ledger) addToBursts(b *Batch, delivery *deliveryRange) {
 		ledger.Used.Bursts++
 	}
 
-	if i+1 < len(p.bursts) && p.bursts[i+1].from-p.bursts[i].to < minPause {
+	if i+1 < len(p.bursts) && p.bursts[i+1].from.Sub(p.bursts[i].to) < minPause {
 		p.bursts[i].merge(&p.bursts[i+1])
 		p.bursts = slices.Delete(p.bursts, i+1, i+2)
 		ledger.Used.Bursts--
@@ -79,16 +81,16 @@ func (ledger *Ledger) addToBursts(b *Batch, delivery *deliveryRange) {
 
 // mergeBurstsAcrossShortPauses joins bursts across the shorter half of the pauses.
 func (p *Partition) mergeBurstsAcrossShortPauses() {
-	var lengths []int64
+	var lengths []micros.Duration
 	for i := 1; i < len(p.bursts); i++ {
-		lengths = append(lengths, p.bursts[i].from-p.bursts[i-1].to)
+		lengths = append(lengths, p.bursts[i].from.Sub(p.bursts[i-1].to))
 	}
 
 	slices.Sort(lengths)
 	median := lengths[(len(lengths)-1)/2]
 	kept := []deliveryBurst{p.bursts[0]}
 	for _, b := range p.bursts[1:] {
-		if last := &kept[len(kept)-1]; b.from-last.to <= median {
+		if last := &kept[len(kept)-1]; b.from.Sub(last.to) <= median {
 			last.merge(&b)
 		} else {
 			kept = append(kept, b)
@@ -102,15 +104,15 @@ func (p *Partition) mergeBurstsAcrossShortPauses() {
 type fetchActivity struct {
 	secondsBySession map[uint64]*ranges.Set
 	runs             int
-	evictedAt        int64 // when the memory limit last cleared everything
+	evictedAt        micros.Time // when the memory limit last cleared everything
 }
 
 func sessionHash(group, member string, broker int32) uint64 {
 	return maphash.Comparable(hashSeed, [2]string{group, member}) + uint64(broker)
 }
 
-func (ledger *Ledger) recordFetchActivity(hash uint64, from, to int64) {
-	const margin, maxRuns = minPause / 2 / Second, 100_000
+func (ledger *Ledger) recordFetchActivity(hash uint64, from, to micros.Time) {
+	const margin, maxRuns = int64(minPause / 2 / micros.Second), 100_000
 	f := &ledger.fetches
 	if f.runs > maxRuns {
 		*f = fetchActivity{evictedAt: ledger.end}
@@ -122,7 +124,8 @@ func (ledger *Ledger) recordFetchActivity(hash uint64, from, to int64) {
 		f.secondsBySession[hash] = new(ranges.Set)
 	}
 
-	f.runs += f.secondsBySession[hash].Set(max(from/Second-margin, 0), max(to/Second+margin, 0), true)
+	f.runs += f.secondsBySession[hash].Set(max(from.Intervals(micros.Second)-margin, 0),
+		max(to.Intervals(micros.Second)+margin, 0), true)
 }
 
 // Pause is a time in which a partition had no delivery, although it usually has many. It goes on if the log ends with
@@ -143,7 +146,9 @@ type Pause struct {
 func (v *View) PausesOf(t *Topic) (all []Pause) {
 	const minMissedDeliveries = 10 // with random arrivals, one gap in 20,000 has room for so many deliveries
 	for _, account := range v.Accounts[t] {
-		var flowed, deliveries, paused int64 // since the flow began
+		var flowed micros.Duration
+		var deliveries int64
+		var paused micros.Duration // since the flow began
 		for i, before := range account.bursts {
 			p := Pause{
 				Span:      Span{From: before.to, To: v.LogCompleteUntil(t), Ongoing: true},
@@ -156,13 +161,13 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				after = account.bursts[i+1]
 				p.Span = Span{From: before.to, To: after.from}
 			}
-			if paused > flowed || before.to-before.from >= Minute {
+			if paused > flowed || before.to.Sub(before.from) >= micros.Minute {
 				flowed = 0
 				deliveries = 0
 				paused = 0
 			}
 
-			flowed += before.to - before.from
+			flowed += before.to.Sub(before.from)
 			deliveries += before.deliveries
 			if r := p.Member.routeToBroker(p.Broker); r != nil {
 				p.upstream = r.upstream
@@ -181,15 +186,15 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 				paused += p.Length()
 			}
 
-			unusual := (interrupted || flowed >= min(Minute, p.Length())) &&
-				deliveries*(p.Length()/Second) >= minMissedDeliveries*(flowed/Second)
+			unusual := (interrupted || flowed >= min(micros.Minute, p.Length())) &&
+				deliveries*int64(p.Length()/micros.Second) >= minMissedDeliveries*int64(flowed/micros.Second)
 			inOtherLog := after.lowest-before.highest > minMissedDeliveries
 			isReportable := p.To > v.From && p.Length() >= minPause
 			if !isReportable || !unusual || inOtherLog {
 				continue
 			}
 
-			middle := (p.From + p.To) / 2 / Second
+			middle := p.From.Add(p.Length() / 2).Intervals(micros.Second)
 			for _, s := range []session{before.last, after.first} {
 				seconds := v.fetches.secondsBySession[sessionHash(s.Member.Group, s.Member.ID, s.Broker)]
 				p.Fetched = p.Fetched || (seconds != nil && seconds.At(middle, middle).Value)
@@ -198,7 +203,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 			p.Closed = before.to <= p.Member.ClosedAt && p.Member.ClosedAt <= p.To // also under a limit before it
 			tracksAllFetches := v.Options.Topic == "" && p.From > v.fetches.evictedAt && p.Member.ID != Others
 			complete := tracksAllFetches && t.hasAcquireEvents && p.Member.Origin.logsFetches
-			due := !p.Ongoing || p.Length() >= 3*Minute // the event about its middle comes up to a minute late
+			due := !p.Ongoing || p.Length() >= 3*micros.Minute // the event about its middle comes up to a minute late
 			p.KnowsFetches = complete && due && !v.hasLogGapDuring(p.Member, p.Span)
 			p.Waited = p.Ongoing && v.settledAfterWaiting(account, p.To)
 			all = append(all, p)
@@ -210,7 +215,7 @@ func (v *View) PausesOf(t *Topic) (all []Pause) {
 
 // settledAfterWaiting reports whether the group has settled records beyond the log that had waited long at its end. The
 // lag no longer shows them, and the log does not show them yet.
-func (v *View) settledAfterWaiting(account *Account, end int64) bool {
+func (v *View) settledAfterWaiting(account *Account, end micros.Time) bool {
 	recent := slices.IndexFunc(account.Holes, func(h hole) bool {
 		return h.First == account.DeliveredEnd() && (h.Kind == holeRecent || h.Kind == HoleLate)
 	})
@@ -221,7 +226,7 @@ func (v *View) settledAfterWaiting(account *Account, end int64) bool {
 	settled := account.Holes[recent]
 	log := account.firstSnapshot.Log // the first snapshot is the closest to the end of the log
 	for age, younger := range log.Arrived {
-		if v.QueriedAt-sharelag.Ages[age].Microseconds() <= end-minPause {
+		if v.QueriedAt.Add(-micros.FromDuration(sharelag.Ages[age])) <= end.Add(-minPause) {
 			lastOld := min(log.End-younger-1, settled.Last)
 			return lastOld > settled.First // a single one may be a marker
 		}
@@ -243,6 +248,6 @@ func (v *View) longestPauseWithoutLimit(p *Pause, next *Member) Span {
 func (v *View) hasLogGapDuring(m *Member, during Span) bool {
 	return slices.ContainsFunc(slices.Concat(v.GapsByProxy[m.Client.Proxy], v.GapsByProxy[""]),
 		func(g coverage.Gap) bool {
-			return g.From.UnixMicro() <= during.To && (g.To.IsZero() || g.To.UnixMicro() >= during.From)
+			return micros.FromTime(g.From) <= during.To && (g.To.IsZero() || micros.FromTime(g.To) >= during.From)
 		})
 }

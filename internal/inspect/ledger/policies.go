@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -31,7 +32,7 @@ type PolicyCount struct {
 // maxActions limits the kinds that a topic counts by rule in a period.
 const maxActions = 256
 
-func (ledger *Ledger) countPolicyAction(t *Topic, at int64, key PolicyAction, records int64) {
+func (ledger *Ledger) countPolicyAction(t *Topic, at micros.Time, key PolicyAction, records int64) {
 	if at < ledger.Since {
 		return
 	}
@@ -64,7 +65,7 @@ func (ledger *Ledger) countAckTypeChange(e *story.Event, delivery *deliveryRange
 	if change := e.ChangeAt(delivery.first); change != nil {
 		key := PolicyAction{Policy: change.Name, Rule: story.RuleOf(change), Action: change.Action}
 		key.From, key.To = e.Ack.Types(delivery.first)
-		ledger.countPolicyAction(delivery.partition.Topic, e.At().UnixMicro(), key, delivery.size())
+		ledger.countPolicyAction(delivery.partition.Topic, eventTime(e), key, delivery.size())
 	}
 }
 
@@ -79,7 +80,7 @@ func (ledger *Ledger) countDryRuns(e *story.Event, t *Topic) {
 			key.From = run.Ranges[0].From
 			key.To = run.Ranges[0].To
 		}
-		ledger.countPolicyAction(t, e.At().UnixMicro(), key, min(int64(run.Records), maxRangeSize))
+		ledger.countPolicyAction(t, eventTime(e), key, min(int64(run.Records), maxRangeSize))
 	}
 }
 
@@ -112,8 +113,9 @@ func (t *Topic) PolicyCounts() (all []PolicyCount) {
 
 // settledRenew is a member's latest Renew of a record that was already settled.
 type settledRenew struct {
-	Partition  *Partition
-	Offset, At int64
+	Partition *Partition
+	Offset    int64
+	At        micros.Time
 }
 
 func (ledger *Ledger) recordRenewOfSettledRecord(e *story.Event) {
@@ -125,7 +127,7 @@ func (ledger *Ledger) recordRenewOfSettledRecord(e *story.Event) {
 	m.SettledRenew = nil
 	for _, r := range e.Ack.Asked {
 		if r.Type == event.AckRenew {
-			m.SettledRenew = &settledRenew{Partition: p, Offset: int64(r.First), At: e.At().UnixMicro()}
+			m.SettledRenew = &settledRenew{Partition: p, Offset: int64(r.First), At: eventTime(e)}
 		}
 	}
 }
@@ -142,7 +144,7 @@ type Injection struct {
 // recordPolicyActions counts what policies did to a request. m and t are nil unless it is from a member, and
 // acknowledges records.
 func (ledger *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	var faultRules []string
 	for i := range e.Policy {
 		action := &e.Policy[i]
@@ -195,7 +197,7 @@ func (ledger *Ledger) recordPolicyActions(e *story.Event, m *Member, t *Topic) {
 
 // countRuleDelays counts all acknowledgements of an event for each rule that has delayed its request, because they have
 // all waited.
-func (ledger *Ledger) countRuleDelays(action *event.Action, m *Member, t *Topic, at, records int64) {
+func (ledger *Ledger) countRuleDelays(action *event.Action, m *Member, t *Topic, at micros.Time, records int64) {
 	for _, rule := range story.DelayingRules(action) {
 		ledger.getOrAddGroupTimeline(m.Group).Add(timeline.Key{
 			Measure: timeline.Policy,
@@ -208,7 +210,7 @@ func (ledger *Ledger) countRuleDelays(action *event.Action, m *Member, t *Topic,
 	}
 }
 
-func (s *Stream) countInjection(rule string, m *Member, at int64) {
+func (s *Stream) countInjection(rule string, m *Member, at micros.Time) {
 	key := injectionKey{Rule: strings.Clone(rule)}
 	if m != nil {
 		key.Group = m.Group

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -43,18 +44,19 @@ type Refusals struct {
 
 // applyRequestsEvent applies a share.requests event.
 func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
-	r, at := e.Requests, e.At().UnixMicro()
+	r, at := e.Requests, eventTime(e)
 	if r == nil || r.Count <= 0 || r.Count > maxRangeSize {
 		return
 	}
 
-	count, from := r.Count, min(max(r.From.UnixMicro(), at-HistoricAfter), at)
-	longest := int64(r.LongestMs * 1000)
+	count, from := r.Count, min(max(micros.FromTime(r.From), at.Add(-HistoricAfter)), at)
+	longest := micros.FromMillis(r.LongestMs)
 	empty := r.ErrorCode == 0
 	s.logsFetches = s.logsFetches || empty
 
 	fetched := empty || (r.Confirmed && r.API == "ShareFetch")
-	if fetched && float64(count)*float64(minPause+longest) >= float64(at-from) { // or else it has stopped in between
+	// or else it has stopped in between
+	if fetched && float64(count)*float64(minPause+longest) >= float64(at.Sub(from)) {
 		ledger.recordFetchActivity(sessionHash(e.Target.Group, e.Actor.MemberID, brokerIDOf(e)), from, at)
 	}
 
@@ -113,13 +115,13 @@ func (ledger *Ledger) applyRequestsEvent(e *story.Event, s *Stream) {
 			Measure: timeline.LongestResponse,
 			Detail:  "empty fetch",
 			Of:      key.Of,
-		}, at, longest)
+		}, at, int64(longest))
 	}
 }
 
 // recordRefusedAck adds a member's acknowledgement that was refused, unless that is about its lock or a failing broker.
 func (ledger *Ledger) recordRefusedAck(e *story.Event) {
-	verdict, at := &e.Verdict, e.At().UnixMicro()
+	verdict, at := &e.Verdict, eventTime(e)
 	isRefused := verdict.State == event.VerdictRefused && verdict.ErrorCode != nil
 	if !isRefused || at < ledger.Since {
 		return
@@ -189,9 +191,9 @@ func (ledger *Ledger) addRefusals(e *story.Event, confirmed bool, more *Refusals
 
 func (r *Refusals) extendStreak(more Span) {
 	const margin, maxRuns = MinTroubleDuration / 2, 32
-	r.times.Set(more.From, more.To+2*margin, true)
+	r.times.Set(int64(more.From), int64(more.To.Add(2*margin)), true)
 	for joined := range r.times.All() {
-		run := Span{From: joined.First, To: joined.Last - 2*margin}
+		run := Span{From: micros.Time(joined.First), To: micros.Time(joined.Last).Add(-2 * margin)}
 		if run.Length() >= MinTroubleDuration && run.To >= r.Streak.To {
 			r.Streak = run
 		}

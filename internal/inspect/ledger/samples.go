@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"sort"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Fault is a way in which a member can differ from its peers.
@@ -34,7 +36,7 @@ type Sample struct {
 	// These sums over the batches show how much the faults cluster.
 	FaultySquared, recordsSquared, faultyTimesRecords float64
 	// time of the first delivery with the fault; 0 if there is none
-	First int64
+	First micros.Time
 	Pace  logTimeSums
 }
 
@@ -143,18 +145,18 @@ type Work struct {
 	Partition *Partition // nil for the whole topic
 	Series    []*Series
 	Cells     []Cell
-	Width     int64
+	Width     micros.Duration
 }
 
 // Work returns the total of the topic, without its series.
 func (t *Topic) Work() *Work {
-	return &Work{Topic: t, Cells: t.Total.Cells, Width: max(t.TotalWidth, Second)}
+	return &Work{Topic: t, Cells: t.Total.Cells, Width: max(t.TotalWidth, micros.Second)}
 }
 
 // Without returns the work of the other series.
 func (w *Work) Without(excluded func(*Series) bool) *Work {
 	rest := &Work{Topic: w.Topic, Partition: w.Partition, Width: w.Topic.Width}
-	byStart := map[int64]int{}
+	byStart := map[micros.Time]int{}
 	for _, s := range w.Series {
 		if excluded(s) {
 			continue
@@ -188,14 +190,16 @@ func SumCells(cells []Cell) (total Cell) {
 }
 
 // SumStartingIn returns the sum of the intervals that begin in a span, with both ends.
-func (w *Work) SumStartingIn(from, to int64) Cell {
+func (w *Work) SumStartingIn(from, to micros.Time) Cell {
 	first := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start >= from })
 	end := sort.Search(len(w.Cells), func(i int) bool { return w.Cells[i].Start > to })
 	return SumCells(w.Cells[first:max(first, end)])
 }
 
 // SumOverlapping returns the sum of the intervals that overlap a time.
-func (w *Work) SumOverlapping(from, to int64) Cell { return w.SumStartingIn(from-w.Width+1, to-1) }
+func (w *Work) SumOverlapping(from, to micros.Time) Cell {
+	return w.SumStartingIn(from.Add(-w.Width).Add(1), to.Add(-1))
+}
 
 // During returns the sum of the intervals that overlap a span.
 func (s *Series) During(span Span) Cell {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // This file tells which groups a gap in the log may be about. The result must not depend on the group that a report
@@ -14,22 +15,23 @@ import (
 const maxServedGroups = 1000 // of one run
 
 // groupTimes has groups with the time of their latest event.
-type groupTimes map[string]int64
+type groupTimes map[string]micros.Time
 
 func (g groupTimes) has(group string) bool {
 	_, known := g[group]
 	return known
 }
 
-func (g groupTimes) evictBefore(from int64) {
-	maps.DeleteFunc(g, func(_ string, at int64) bool { return at < from })
+func (g groupTimes) evictBefore(from micros.Time) {
+	maps.DeleteFunc(g, func(_ string, at micros.Time) bool { return at < from })
 }
 
 // recordGroupActivity adds an event of a group to s.served or s.waited.
-func (s *Stream) recordGroupActivity(in *groupTimes, group string, at int64) {
+func (s *Stream) recordGroupActivity(in *groupTimes, group string, at micros.Time) {
 	latest, known := (*in)[group]
 	switch {
-	case known && at < latest+Second: // an assignment replaces the key, which would take a copy for each event
+	case known && at < latest.Add(micros.Second):
+		// an assignment replaces the key, which would take a copy for each event
 	case !known && len(*in) >= maxServedGroups:
 		s.hasTooManyGroups = true
 	default:

@@ -11,26 +11,27 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
 // groupTimeline is the timeline of a group, which need not have had a delivery.
 type groupTimeline struct {
 	*timeline.Recorder
-	proxies map[string]int64 // when each proxy last logged a request of the group
-	fetched map[string]int64 // when the group last got a delivery or an empty response through each proxy
+	proxies map[string]micros.Time // when each proxy last logged a request of the group
+	fetched map[string]micros.Time // when the group last got a delivery or an empty response through each proxy
 }
 
-func (groupActivity *groupTimeline) recordFetchTime(proxy string, at int64) {
+func (groupActivity *groupTimeline) recordFetchTime(proxy string, at micros.Time) {
 	groupActivity.fetched[proxy] = max(groupActivity.fetched[proxy], at)
 }
 
 func (ledger *Ledger) getOrAddGroupTimeline(group string) *groupTimeline {
 	if ledger.Activities[group] == nil {
 		ledger.Activities[strings.Clone(group)] = &groupTimeline{
-			Recorder: timeline.New(&ledger.timelineBudget, ledger.Options.Window.Microseconds()),
-			proxies:  map[string]int64{},
-			fetched:  map[string]int64{},
+			Recorder: timeline.New(&ledger.timelineBudget, micros.FromDuration(ledger.Options.Window)),
+			proxies:  map[string]micros.Time{},
+			fetched:  map[string]micros.Time{},
 		}
 	}
 	return ledger.Activities[group]
@@ -76,20 +77,26 @@ func (ledger *Ledger) addRangeToTimeline(
 	detail string,
 	m *Member,
 	delivery *deliveryRange,
-	at int64,
+	at micros.Time,
 ) {
 	ledger.addToPodAndPartitionRows(timeline.Key{Measure: measure, Detail: detail}, m, delivery.partition, at,
 		delivery.size())
 }
 
-func (ledger *Ledger) addToPodAndPartitionRows(key timeline.Key, m *Member, p *Partition, at, records int64) {
+func (ledger *Ledger) addToPodAndPartitionRows(
+	key timeline.Key,
+	m *Member,
+	p *Partition,
+	at micros.Time,
+	records int64,
+) {
 	key.Of = m.Subject
 	ledger.addToTimeline(p, key, at, records)
 	key.Of = p.atBroker
 	ledger.addToTimeline(p, key, at, records)
 }
 
-func (ledger *Ledger) addToTimeline(p *Partition, key timeline.Key, at, value int64) {
+func (ledger *Ledger) addToTimeline(p *Partition, key timeline.Key, at micros.Time, value int64) {
 	if at >= max(ledger.Since, 1) {
 		p.timelineRecorder().Add(key, min(at, p.lastEventAt), value)
 	}
@@ -98,18 +105,18 @@ func (ledger *Ledger) addToTimeline(p *Partition, key timeline.Key, at, value in
 func (ledger *Ledger) addBatchToTimeline(b *Batch, p *Partition) {
 	m := b.Member
 	ledger.addToTimeline(p, timeline.Key{Measure: timeline.Batches, Of: timeline.Group}, b.Acquired, 1)
-	if m.fetchedAt/Second != b.Acquired/Second || m.fetchedFrom != p.leader {
+	if m.fetchedAt.Intervals(micros.Second) != b.Acquired.Intervals(micros.Second) || m.fetchedFrom != p.leader {
 		m.fetchedAt = b.Acquired
 		m.fetchedFrom = p.leader
 		p.Topic.Group.activity.recordFetchTime(m.Client.Proxy, b.Acquired)
 		ledger.recordFetchActivity(sessionHash(m.Group, m.ID, p.leader), b.Acquired, b.Acquired)
-		ledger.addToTimeline(p, timeline.Key{Measure: timeline.Lock, Of: timeline.Group}, b.Acquired, b.Lock)
+		ledger.addToTimeline(p, timeline.Key{Measure: timeline.Lock, Of: timeline.Group}, b.Acquired, int64(b.Lock))
 	}
 }
 
-func (ledger *Ledger) addHoldTimeToTimeline(b *Batch, delivery *deliveryRange, at int64) {
+func (ledger *Ledger) addHoldTimeToTimeline(b *Batch, delivery *deliveryRange, at micros.Time) {
 	recorder := delivery.partition.timelineRecorder()
-	hold := max(at-b.Acquired, 0)
+	hold := max(at.Sub(b.Acquired), 0)
 	recorder.Observe(timeline.Key{Measure: timeline.MedianHold, Of: b.Member.Subject}, at, hold, delivery.size())
 	recorder.Observe(timeline.Key{
 		Measure: timeline.MedianHold,
@@ -120,12 +127,15 @@ func (ledger *Ledger) addHoldTimeToTimeline(b *Batch, delivery *deliveryRange, a
 // addResponseTimeToTimeline has separate rows for responses that have also waited for records, or for a policy.
 func (ledger *Ledger) addResponseTimeToTimeline(e *story.Event, p *Partition) {
 	end := cmp.Or(e.Time.Reply, e.Time.LostAt)
-	at := e.At().UnixMicro()
+	at := eventTime(e)
 	if end == nil || at < ledger.Since || e.RecoveredFrom != "" {
 		return
 	}
 
-	key, took := timeline.Key{Measure: timeline.MedianResponse, Of: p.brokerSubject}, max(end.UnixMicro()-at, 0)
+	key, took := timeline.Key{
+		Measure: timeline.MedianResponse,
+		Of:      p.brokerSubject,
+	}, max(micros.FromTime(*end).Sub(at), 0)
 	switch {
 	case len(e.Policy) > 0:
 		key.Detail = "with policies"
@@ -146,14 +156,14 @@ func (ledger *Ledger) addAckErrorsToTimeline(e *story.Event, m *Member, p *Parti
 			ledger.addToPodAndPartitionRows(timeline.Key{
 				Measure: timeline.Errors,
 				Detail:  r.Type + ": " + problem,
-			}, m, p, e.At().UnixMicro(), int64(r.Last-r.First)+1)
+			}, m, p, eventTime(e), int64(r.Last-r.First)+1)
 		}
 	}
 }
 
 // controlEvent is an event about a proxy itself.
 type controlEvent struct {
-	at   int64
+	at   micros.Time
 	text string
 }
 
@@ -183,7 +193,7 @@ func (s *Stream) keepControlEventForTimeline(e *story.Event) {
 	}
 
 	s.controls = append(s.controls[max(len(s.controls)+1-maxControlEvents, 0):], controlEvent{
-		at:   e.At().UnixMicro(),
+		at:   eventTime(e),
 		text: strings.Clone(text),
 	})
 }
@@ -202,7 +212,7 @@ func (ledger *Ledger) recordReaderInOtherGroup(e *story.Event) {
 func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 	group := topics[0].Group.Name
 	groupActivity := cmp.Or(v.Activities[group], &groupTimeline{
-		Recorder: timeline.New(nil, v.Options.Window.Microseconds()),
+		Recorder: timeline.New(nil, micros.FromDuration(v.Options.Window)),
 	})
 
 	to := v.End
@@ -215,8 +225,8 @@ func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 		}
 	}
 
-	const withoutLog = 10 * Minute
-	from := max(cmp.Or(v.Begin, to-withoutLog), v.From)
+	const withoutLog = 10 * micros.Minute
+	from := max(cmp.Or(v.Begin, to.Add(-withoutLog)), v.From)
 	table, boundaries := groupActivity.Columns(from, to)
 	proxies := v.addJoinsAndLeavesToTimeline(table, v.ByGroup[group], from)
 	v.addFetchLimitsToTimeline(table, group, boundaries)
@@ -254,7 +264,7 @@ func (v *View) TimelineOf(topics []*Topic) *timeline.Series {
 func (v *View) addJoinsAndLeavesToTimeline(
 	table *timeline.Recorder,
 	members []*Member,
-	from int64,
+	from micros.Time,
 ) (proxies map[string]bool) {
 	proxies = map[string]bool{}
 	seen := map[string]Span{} // a member outlives a proxy, and may use several
@@ -271,9 +281,9 @@ func (v *View) addJoinsAndLeavesToTimeline(
 		left := timeline.Key{Measure: timeline.MembersLeft, Of: m.Subject}
 		switch {
 		case m.LastSeen < max(seen[m.ID].To, from):
-		case m.ClosedAt+Second >= m.LastSeen:
+		case m.ClosedAt.Add(micros.Second) >= m.LastSeen:
 			table.Add(left, m.ClosedAt, 1)
-		case m.leftAt+Second >= m.LastSeen, v.IsUnlisted(m):
+		case m.leftAt.Add(micros.Second) >= m.LastSeen, v.IsUnlisted(m):
 			left.Detail = "without a close"
 			table.Add(left, m.LastSeen, 1)
 		}
@@ -284,13 +294,18 @@ func (v *View) addJoinsAndLeavesToTimeline(
 
 // addArrivalsAndLagToTimeline adds what the brokers report about a partition. They know only the present lag. The
 // earlier one is the distance from the log's highest delivery to the end that the partition had.
-func (v *View) addArrivalsAndLagToTimeline(table *timeline.Recorder, account *Account, boundaries []int64, to int64) {
+func (v *View) addArrivalsAndLagToTimeline(
+	table *timeline.Recorder,
+	account *Account,
+	boundaries []micros.Time,
+	to micros.Time,
+) {
 	if account.Broker == nil || account.Broker.Log == nil {
 		return
 	}
 
-	const slack = 10 * Second // the live page asks every 5 s, so its newest column need not flicker
-	snapshotAt := v.Brokers.At.UnixMicro()
+	const slack = 10 * micros.Second // the live page asks every 5 s, so its newest column need not flicker
+	snapshotAt := micros.FromTime(v.Brokers.At)
 	subject := account.timelineSubjectAtBroker(-1)
 	if account.Broker.Lag != nil && to >= v.QueriedAt {
 		table.Add(timeline.Key{Measure: timeline.Lag, Detail: timeline.LagNow, Of: subject}, to, *account.Broker.Lag)
@@ -298,7 +313,8 @@ func (v *View) addArrivalsAndLagToTimeline(table *timeline.Recorder, account *Ac
 
 	for i, start := range boundaries[:len(boundaries)-1] {
 		at := min(boundaries[i+1], to)
-		if start >= snapshotAt || at > snapshotAt+slack { // what has arrived since the brokers' response is not known
+		// what has arrived since the brokers' response is not known
+		if start >= snapshotAt || at > snapshotAt.Add(slack) {
 			break
 		}
 

@@ -2,6 +2,8 @@ package ledger
 
 import (
 	"cmp"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // totalKey says which classifications are added up.
@@ -10,13 +12,13 @@ type totalKey struct {
 	Kind   Outcome
 	Cause  Cause
 	Client *Client
-	period int64 // its start, so that old totals can be forgotten
+	period micros.Time // its start, so that old totals can be forgotten
 }
 
 // Total is the sum of classifications.
 type Total struct {
 	Records, Ranges int64
-	Since           int64
+	Since           micros.Time
 	Latest          recordExample
 	Partition       *Partition // nil if there are several
 	AssumedLimit    int
@@ -57,7 +59,7 @@ func (l *ledgerState) addClassificationsToTotals(totals map[totalKey]*Total, cla
 	for _, item := range classifications {
 		key := totalKey{Topic: item.partition.Topic, Kind: item.kind, Cause: item.cause, Client: item.member.Client}
 		if width := l.periodWidth(); width > 0 {
-			key.period = item.at - item.at%width
+			key.period = item.at.Truncate(width)
 		}
 
 		AddTotal(totals, key, &Total{

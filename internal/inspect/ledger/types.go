@@ -3,6 +3,9 @@ package ledger
 import (
 	"fmt"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Balance has each offset of a topic in exactly one class.
@@ -114,19 +117,22 @@ const (
 func (r *Record) String() string { return fmt.Sprintf("%s/%d/%d", r.Topic, r.Partition, r.Offset) }
 
 const (
-	Second = int64(time.Second / time.Microsecond)
-	Minute = 60 * Second
 	// MinTroubleDuration is how long trouble must last to be more than a blip, which redeliveries are there to bridge.
-	MinTroubleDuration = 20 * Second
+	MinTroubleDuration = 20 * micros.Second
 	// DefaultLock is the brokers' default. It stands in where no event states the lock.
-	DefaultLock = 30 * Second
+	DefaultLock = 30 * micros.Second
 	// MinRecordLocks is the lowest value of group.share.partition.max.record.locks.
 	MinRecordLocks = 100
 )
 
+// noticeDelay is how long a proxy may take to notice and log the end of a delivery.
+const noticeDelay = micros.Duration(story.Noticed / time.Microsecond)
+
+func eventTime(e *story.Event) micros.Time { return micros.FromTime(e.At()) }
+
 // Span is the time of some trouble.
 type Span struct {
-	From, To int64
+	From, To micros.Time
 	Ongoing  bool // nothing shows that it has ended
 }
 
@@ -136,17 +142,19 @@ func (s Span) Overlaps(o Span) bool {
 }
 
 // Length returns the time so far.
-func (s Span) Length() int64 { return s.To - s.From }
+func (s Span) Length() micros.Duration { return s.To.Sub(s.From) }
 
 // Extended returns the span with a later end.
-func (s Span) Extended(by int64) Span { return Span{From: s.From, To: s.To + by, Ongoing: s.Ongoing} }
+func (s Span) Extended(by micros.Duration) Span {
+	return Span{From: s.From, To: s.To.Add(by), Ongoing: s.Ongoing}
+}
 
 // TimeOf returns a time in UTC, and the zero time for 0.
-func TimeOf(micros int64) time.Time {
-	if micros == 0 {
+func TimeOf(at micros.Time) time.Time {
+	if at == 0 {
 		return time.Time{}
 	}
-	return time.UnixMicro(micros).UTC()
+	return at.Std().UTC()
 }
 
 // Outcome is what has become of a record.

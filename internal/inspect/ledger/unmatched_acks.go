@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unique"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -21,7 +23,7 @@ const (
 	// maxUnmatchedAcks limits the acknowledgements that wait for their delivery. Without the other log, they wait in
 	// vain.
 	maxUnmatchedAcks = 1 << 18
-	maxClockSkew     = int64(story.MaxSkew / 1000)
+	maxClockSkew     = micros.Duration(story.MaxSkew / time.Microsecond)
 )
 
 // memberName is what a broker knows a member by.
@@ -34,8 +36,9 @@ type unmatchedAckKey struct {
 
 // unmatchedAck is a range of one acknowledgement.
 type unmatchedAck struct {
-	at, first, last int64
-	action          unique.Handle[ackAction]
+	at          micros.Time
+	first, last int64
+	action      unique.Handle[ackAction]
 }
 
 // ackAction is what an unmatched ack does.
@@ -67,7 +70,7 @@ func (ledger *Ledger) addUnmatchedAcks(e *story.Event) {
 			action.policy = change.Name
 			action.cause, _ = change.Facts()
 		}
-		rest = append(rest, unmatchedAck{at: e.At().UnixMicro(), first: first, last: last, action: unique.Make(action)})
+		rest = append(rest, unmatchedAck{at: eventTime(e), first: first, last: last, action: unique.Make(action)})
 	}
 
 	key := unmatchedAckKey{partitionKey: partitionKeyOf(&e.Target), memberID: e.Actor.MemberID}
@@ -104,10 +107,10 @@ func (ledger *Ledger) matchAcksToMember(m *Member, p *Partition, rest []unmatche
 	}
 
 	const renewals = 4 // a batch may be held for longer than one lock
-	from, _ := m.findBatch(bounds.at - renewals*p.Topic.Lock)
+	from, _ := m.findBatch(bounds.at.Add(-renewals * p.Topic.Lock))
 	var changed []*Batch
 	for _, b := range m.batches[from:] {
-		if len(rest) == 0 || b.Acquired > bounds.at+maxClockSkew {
+		if len(rest) == 0 || b.Acquired > bounds.at.Add(maxClockSkew) {
 			break
 		}
 		if !b.hasUnackedRecordOf(p, bounds) {
@@ -143,7 +146,7 @@ func (ledger *Ledger) matchWaitingAcksToBatch(b *Batch, p *Partition) {
 
 	all := ledger.unmatchedAcks.waiting[key]
 	until := b.lastUnackedLockExpiry(p)
-	for i := indexOfFirstAckFrom(all, b.Acquired-maxClockSkew); i < len(all) && all[i].at <= until; {
+	for i := indexOfFirstAckFrom(all, b.Acquired.Add(-maxClockSkew)); i < len(all) && all[i].at <= until; {
 		if !b.hasUnackedRecordOf(p, all[i]) {
 			i++
 			continue
@@ -189,7 +192,7 @@ func (b *Batch) hasUnackedRecordOf(p *Partition, ack unmatchedAck) bool {
 }
 
 // lastUnackedLockExpiry returns the end of the last lock on a record that has no acknowledgement yet, or 0.
-func (b *Batch) lastUnackedLockExpiry(p *Partition) (until int64) {
+func (b *Batch) lastUnackedLockExpiry(p *Partition) (until micros.Time) {
 	for i := range b.ranges {
 		if delivery := &b.ranges[i]; delivery.partition == p && !delivery.hasAnyFlag(flagAcked|flagFinished) {
 			until = max(until, delivery.lease.Status().Until)
@@ -224,8 +227,8 @@ func (ledger *Ledger) tryMatchAckToRange(b *Batch, delivery *deliveryRange, ack 
 	// A Release comes before its redelivery, whatever the clocks of two proxies say.
 	action := ack.action.Value()
 	releasedElsewhere := action.forwardedType == event.AckRelease && action.stream != b.Member.Origin.ID
-	if status.Moved && releasedElsewhere && at < status.Changed+maxClockSkew {
-		at = min(at, status.Changed-1)
+	if status.Moved && releasedElsewhere && at < status.Changed.Add(maxClockSkew) {
+		at = min(at, status.Changed.Add(-1))
 	}
 	if at > status.Until || (status.Ended && at >= status.Changed) {
 		return false
@@ -243,7 +246,7 @@ func (ack unmatchedAck) toAckEvent(
 	b *Batch,
 	delivery *deliveryRange,
 	status *story.LeaseStatus,
-	at int64,
+	at micros.Time,
 ) *story.Event {
 	action := ack.action.Value()
 	first := event.Offset(delivery.first)
@@ -261,7 +264,7 @@ func (ack unmatchedAck) toAckEvent(
 	e.Ack.Delivery = []event.Delivery{
 		{First: first, Last: last, Count: int(delivery.deliveryCount), Acquired: TimeOf(b.Acquired)},
 	}
-	e.Ack.LockTimeoutMs = int32(b.Lock / 1000)
+	e.Ack.LockTimeoutMs = int32(b.Lock.Milliseconds())
 	e.Ack.DeliveryLimit = status.Limit
 
 	if !status.LimitAssumed {
@@ -304,8 +307,10 @@ var lapseReasons = map[Cause]string{
 	CauseLeaderChanged:    event.ReasonRedelivered,
 }
 
-func indexOfFirstAckFrom(all []unmatchedAck, at int64) int {
-	i, _ := slices.BinarySearchFunc(all, at, func(ack unmatchedAck, at int64) int { return cmp.Compare(ack.at, at) })
+func indexOfFirstAckFrom(all []unmatchedAck, at micros.Time) int {
+	i, _ := slices.BinarySearchFunc(all, at, func(ack unmatchedAck, at micros.Time) int {
+		return cmp.Compare(ack.at, at)
+	})
 	return i
 }
 
@@ -320,7 +325,7 @@ func (all *unmatchedAckIndex) addWaiting(key unmatchedAckKey, ack unmatchedAck) 
 		index:   key.index,
 	}, memberID: strings.Clone(key.memberID)}
 	list := all.waiting[key]
-	all.waiting[key] = slices.Insert(list, indexOfFirstAckFrom(list, ack.at+1), ack)
+	all.waiting[key] = slices.Insert(list, indexOfFirstAckFrom(list, ack.at.Add(1)), ack)
 	all.count++
 }
 
@@ -340,7 +345,7 @@ func (all *unmatchedAckIndex) removeReceiver(m *Member) {
 	}
 }
 
-func (all *unmatchedAckIndex) evictBefore(at int64) {
+func (all *unmatchedAckIndex) evictBefore(at micros.Time) {
 	for key, list := range all.waiting {
 		old := indexOfFirstAckFrom(list, at)
 		all.waiting[key] = list[old:]

@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
@@ -32,7 +33,7 @@ func (s offsetState) awaitsRedelivery() bool { return s == stateAvailable || s =
 // unsettledDelivery is the latest delivery of records that no acknowledgement has settled.
 type unsettledDelivery struct {
 	member        *Member // nil if no delivery is kept
-	endedAt       int64
+	endedAt       micros.Time
 	deliveryCount uint8
 	deliveryLimit uint8 // 0 if the events have no limit, or only assume one
 	state         offsetState
@@ -170,9 +171,9 @@ func (v *View) mayBeArchivedUnseen(t *Topic, p *unsettledDelivery) bool {
 }
 
 // latestPossibleChange returns the latest time at which something may have happened to a record.
-func (v *View) latestPossibleChange(t *Topic, p *unsettledDelivery) int64 {
+func (v *View) latestPossibleChange(t *Topic, p *unsettledDelivery) micros.Time {
 	if fetches := v.unanswered[t.Group.Name]; p.state.awaitsRedelivery() && v.mayBeArchivedUnseen(t, p) {
-		return max(p.endedAt, fetches[len(fetches)-1].To.UnixMicro())
+		return max(p.endedAt, micros.FromTime(fetches[len(fetches)-1].To))
 	}
 	return p.endedAt
 }
@@ -207,7 +208,7 @@ func (v *View) awaitedRedeliveryAtPeriodStart(account *Account, r ranges.Run[uns
 	p := &r.Value
 	atLimit := int64(p.deliveryCount) == v.GroupConfig(account.Topic).Number(sharelag.DeliveryLimit) ||
 		p.isFinal(account.endings.At(r.First, r.Last).Value)
-	passedBefore := account.advancedBeforePeriodAt > p.endedAt+story.Noticed.Microseconds()
+	passedBefore := account.advancedBeforePeriodAt > p.endedAt.Add(noticeDelay)
 	expectedAgain := p.state.awaitsRedelivery() && !atLimit && !passedBefore
 	return v.Since > 0 && expectedAgain && !v.mayBeArchivedUnseen(account.Topic, p)
 }
@@ -245,7 +246,7 @@ func (ledger *Ledger) recordUnansweredFetches(e *story.Event) {
 		return
 	}
 	if ledger.unanswered[f.Group] == nil && len(ledger.unanswered) >= ledger.Limits.Members {
-		ledger.Dropped.add(e.At().UnixMicro(), &ledger.Dropped.Events, 1)
+		ledger.Dropped.add(eventTime(e), &ledger.Dropped.Events, 1)
 		return
 	}
 	all := ledger.unanswered[f.Group].With(f)
@@ -255,16 +256,16 @@ func (ledger *Ledger) recordUnansweredFetches(e *story.Event) {
 // hasGroupMovedPast reports whether the broker has gone on without records that were given back. It always delivers the
 // lowest available offsets first, so they would have come again before any new record.
 func (v *View) hasGroupMovedPast(account *Account, r ranges.Run[unsettledDelivery]) bool {
-	due := r.Value.endedAt + story.Noticed.Microseconds()
+	due := r.Value.endedAt.Add(noticeDelay)
 	return account.AdvancedAt > due || (v.QueriedAt > due && account.brokerReportsSettled(r.Last))
 }
 
 // isSettledWithoutEvent reports whether the brokers call records settled, and a further delivery of them would be in
 // the logs.
 func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDelivery]) bool {
-	noticed := story.Noticed.Microseconds()
-	due := v.latestPossibleChange(account.Topic, &r.Value) + noticed
-	logged := (account.AdvancedAt > due && v.QueriedAt-v.End < noticed) || v.logsWouldShowRecentDeliveries(account)
+	noticed := noticeDelay
+	due := v.latestPossibleChange(account.Topic, &r.Value).Add(noticed)
+	logged := (account.AdvancedAt > due && v.QueriedAt.Sub(v.End) < noticed) || v.logsWouldShowRecentDeliveries(account)
 	settledAtBroker := v.QueriedAt > due && account.brokerReportsSettled(r.Last)
 	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.LinesMissing
 }
@@ -314,7 +315,7 @@ func (v *View) classifyUnloggedLosses() (all []classification) {
 				case last.state != stateAvailable:
 					continue
 				case int64(last.deliveryCount) == brokerLimit &&
-					(v.Options.Window == 0 || v.End > last.endedAt+story.Noticed.Microseconds()):
+					(v.Options.Window == 0 || v.End > last.endedAt.Add(noticeDelay)):
 					// a dead letter may follow
 				case mayBeAtUnknownLimit && allLogs && v.hasGroupMovedPast(account, r):
 					// Without the brokers, the highest count is the limit only if no other log can have the next
@@ -361,7 +362,7 @@ func (v *View) isTopicMissingFromGroup(t *Topic) bool {
 // has settled records there, and further ones may have arrived. With the default of share.auto.offset.reset, the group
 // skips those.
 func (v *View) BrokersLostStartOffset(account *Account) bool {
-	if account.LastAccept == 0 || v.QueriedAt <= account.LastAccept+story.Noticed.Microseconds() {
+	if account.LastAccept == 0 || v.QueriedAt <= account.LastAccept.Add(noticeDelay) {
 		return false
 	}
 	if v.Brokers.Lacks(account.Topic.Group.Name) {
@@ -394,15 +395,15 @@ func (ledger *Ledger) TopicsWithoutGroup(lacks func(group string) bool) (names [
 
 // OldestWait returns how long the oldest record that is not settled has waited, at least. The brokers tell that only if
 // the group has gone in order. The log knows the earlier records that it has had, and not settled.
-func (v *View) OldestWait(account *Account) (wait int64) {
+func (v *View) OldestWait(account *Account) (wait micros.Duration) {
 	if !account.Broker.HasLag() || *account.Broker.Lag == 0 {
 		return 0
 	}
-	wait = account.Broker.Waited.Microseconds()
+	wait = micros.FromDuration(account.Broker.Waited)
 	for r := range account.unsettled.Within(max(account.Broker.Start, account.Broker.Log.Start),
 		account.DeliveredEnd()-1) {
 		if r.Value.state == stateInFlight || (r.Value.state.awaitsRedelivery() && !v.hasGroupMovedPast(account, r)) {
-			return max(wait, v.QueriedAt-min(account.timeOffsetWasPassed(r.First), r.Value.endedAt))
+			return max(wait, v.QueriedAt.Sub(min(account.timeOffsetWasPassed(r.First), r.Value.endedAt)))
 		}
 	}
 	return wait

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 func TestViewLacksWhatChangesALedger(t *testing.T) {
@@ -48,7 +49,7 @@ func TestRecordsAreCountedOnce(t *testing.T) {
 	l := new(logtest.Log)
 	deliverAgain(l.Member("pod-a"), 0, records-1, logtest.Limit).Ack(6, "release")
 	v := viewOf(t, l, Options{}, ExternalFacts{})
-	all := v.Topics()[0].Work().SumOverlapping(0, v.End+Second)
+	all := v.Topics()[0].Work().SumOverlapping(0, v.End.Add(micros.Second))
 	if all.Released != records*logtest.Limit {
 		t.Errorf("%d deliveries were released, want %d", all.Released, records*logtest.Limit)
 	}

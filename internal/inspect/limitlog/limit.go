@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -32,7 +33,7 @@ var stateOrder = []State{Active, Unknown, Ended}
 // ProxyLimit is a limit on one run of a proxy.
 type ProxyLimit struct {
 	Proxy       string
-	From, To    int64 // To is the present while it is active
+	From, To    micros.Time // To is the present while it is active
 	State       State
 	Members     map[string]string // client ids of the limited members, by member id
 	atStop      bool              // its proxy has stopped cleanly while it was active
@@ -42,8 +43,8 @@ type ProxyLimit struct {
 // Limit is a time in which some proxies had the same terms for a group.
 type Limit struct {
 	Terms
-	From, To       int64 // To is the present while it is active
-	Reported       int64 // the time of the latest event
+	From, To       micros.Time // To is the present while it is active
+	Reported       micros.Time // the time of the latest event
 	State          State
 	Fetches        int64
 	Parts          []ProxyLimit
@@ -57,14 +58,14 @@ type Limit struct {
 
 // Fleet is what a reader knows about the proxies.
 type Fleet struct {
-	Now int64
+	Now micros.Time
 	// HasEnded reports whether a stream has stopped, was killed, or has fallen silent.
 	HasEnded func(stream string) bool
 	// Serving returns the proxies that have served a group between two times.
-	Serving func(group string, from, to int64) []string
+	Serving func(group string, from, to micros.Time) []string
 	// Fetched returns the proxies through which a broker has responded to a fetch of a group without an error, from a
 	// time on. Only then does a proxy report its limits. It is nil if the reader does not know that.
-	Fetched func(group string, from int64) []string
+	Fetched func(group string, from micros.Time) []string
 }
 
 // Limits returns the active limits first, then the latest first. Dry runs come last.
@@ -124,7 +125,7 @@ func (r *limitReport) toProxyLimit(key reportKey, f Fleet) ProxyLimit {
 		p.State = Unknown
 		p.atStop = true
 	case r.to > 0:
-	case f.HasEnded(key.stream) || f.Now-r.reportedAt > MaxRepeatInterval.Microseconds():
+	case f.HasEnded(key.stream) || f.Now.Sub(r.reportedAt) > micros.FromDuration(MaxRepeatInterval):
 		p.To = max(r.reportedAt, p.From)
 		p.State = Unknown
 	default:
@@ -145,8 +146,8 @@ func (r *limitReport) toProxyLimit(key reportKey, f Fleet) ProxyLimit {
 
 // continuesAt reports whether a part that begins at a time continues the limit. A proxy's successor needs a while to
 // start.
-func (l *Limit) continuesAt(at int64) bool {
-	awaitsSuccessor := l.State == Unknown && at-l.To <= MaxRepeatInterval.Microseconds()
+func (l *Limit) continuesAt(at micros.Time) bool {
+	awaitsSuccessor := l.State == Unknown && at.Sub(l.To) <= micros.FromDuration(MaxRepeatInterval)
 	return at <= l.To || l.State == Active || awaitsSuccessor
 }
 
@@ -191,7 +192,7 @@ func (l *Limit) findProxiesWithoutLimit(f Fleet) {
 
 	from := l.From
 	if l.State == Active {
-		from = max(from, f.Now-MaxRepeatInterval.Microseconds())
+		from = max(from, f.Now.Add(-micros.FromDuration(MaxRepeatInterval)))
 	}
 
 	hasLimit := map[string]bool{}
@@ -215,7 +216,7 @@ func (l *Limit) wasLiftedByRestart(f Fleet) bool {
 	if !l.AllMembers { // the successor's members may be others
 		return false
 	}
-	return slices.ContainsFunc(f.Fetched(l.Group, l.To+clockSkew.Microseconds()), l.wouldApplyOnProxy)
+	return slices.ContainsFunc(f.Fetched(l.Group, l.To.Add(micros.FromDuration(clockSkew))), l.wouldApplyOnProxy)
 }
 
 // wouldApplyOnProxy reports whether a proxy would report the limit if that were still active. A rule can select proxies

@@ -9,16 +9,17 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // limitsAt returns the limits at a time, in a form that a test can write.
 func limitsAt(rs *Reports, now float64) string {
-	seconds := func(micros int64) int64 { return (micros - logtest.Start.UnixMicro()) / 1e6 }
+	seconds := func(at micros.Time) int64 { return int64(at.Sub(micros.FromTime(logtest.Start)) / micros.Second) }
 	var all []string
 	for _, l := range rs.Limits(Fleet{
-		Now:      logtest.Time(now).UnixMicro(),
+		Now:      micros.FromTime(logtest.Time(now)),
 		HasEnded: func(stream string) bool { return strings.HasPrefix(stream, "killed") },
-		Serving:  func(string, int64, int64) []string { return nil },
+		Serving:  func(string, micros.Time, micros.Time) []string { return nil },
 	}) {
 		all = append(all, fmt.Sprint(l.State, " ", seconds(l.From), "-", seconds(l.To)))
 	}
@@ -87,13 +88,13 @@ func TestWindowKeepsTheStartOfALimitThatLasts(t *testing.T) {
 	l.Member("b").Limited(100, 2000, event.ReasonRule, logtest.PauseByRule)
 	l.Member("b").Limited(100, 200, event.ReasonRule, logtest.CapByRule).End(200)
 	rs := reportsOf(l.Lines())
-	rs.EvictBefore(logtest.Time(1400).UnixMicro(), func(string) bool { return false })
+	rs.EvictBefore(micros.FromTime(logtest.Time(1400)), func(string) bool { return false })
 
 	if got, want := limitsAt(rs, 2000), "in_force 10-2000"; got != want {
 		t.Errorf("limits after the eviction: got %q, want %q", got, want)
 	}
 
-	rs.EvictBefore(logtest.Time(3000).UnixMicro(), func(string) bool { return false })
+	rs.EvictBefore(micros.FromTime(logtest.Time(3000)), func(string) bool { return false })
 	if len(rs.all) != 0 || rs.bytes != 0 {
 		t.Errorf("%d reports and %d bytes are left, want none", len(rs.all), rs.bytes)
 	}

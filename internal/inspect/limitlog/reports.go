@@ -11,6 +11,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -38,7 +39,7 @@ type Terms struct {
 	DryRun        bool    `json:"dry_run,omitempty"`
 	AllMembers    bool    `json:"all_members"` // on the proxies that report it
 
-	Expires int64 `json:"-"` // 0 if the rule has no end
+	Expires micros.Time `json:"-"` // 0 if the rule has no end
 }
 
 // TermsOf returns the terms in an event about a limit. They share its memory.
@@ -60,7 +61,7 @@ func TermsOf(c *event.Control) Terms {
 	}
 
 	if !l.Until.IsZero() {
-		t.Expires = l.Until.UnixMicro()
+		t.Expires = micros.FromTime(l.Until)
 	}
 	return t
 }
@@ -96,13 +97,13 @@ func IsLasting(c *event.Control) bool {
 type reportKey struct {
 	Terms
 	stream string
-	from   int64
+	from   micros.Time
 }
 
 // limitReport is what one run of a proxy has said about one limit.
 type limitReport struct {
-	reportedAt     int64 // the time of its latest event
-	to             int64 // 0 until an event has the end
+	reportedAt     micros.Time // the time of its latest event
+	to             micros.Time // 0 until an event has the end
 	atStop         bool
 	fetches        int64
 	members        map[string]string // client ids by member id
@@ -149,8 +150,8 @@ func (rs *Reports) Add(e *event.Event) {
 		return
 	}
 
-	at := e.At().UnixMicro()
-	key := reportKey{Terms: TermsOf(c), stream: e.Stream.ID, from: c.From.UnixMicro()}
+	at := micros.FromTime(e.At())
+	key := reportKey{Terms: TermsOf(c), stream: e.Stream.ID, from: micros.FromTime(c.From)}
 	if key.from <= 0 {
 		key.from = at
 	}
@@ -164,7 +165,7 @@ func (rs *Reports) Add(e *event.Event) {
 		r.leaveUnseen = c.Limit.LeaveUnseen
 	}
 	if c.Kind == event.KindLimitEnded {
-		r.to = max(cmp.Or(c.To, e.At()).UnixMicro(), key.from)
+		r.to = max(micros.FromTime(cmp.Or(c.To, e.At())), key.from)
 		r.atStop = c.Limit.AtStop
 	}
 
@@ -231,7 +232,7 @@ func (rs *Reports) evictReport(key reportKey) {
 
 // EvictBefore drops the limits of which no proxy has said anything since a time. Until then, it keeps the reports of
 // proxies that have stopped, because they tell since when the limit has lasted.
-func (rs *Reports) EvictBefore(before int64, hasEnded func(stream string) bool) {
+func (rs *Reports) EvictBefore(before micros.Time, hasEnded func(stream string) bool) {
 	rs.evictStatusRulesBefore(before, hasEnded)
 	recent := map[Terms]bool{}
 	for key, r := range rs.all {

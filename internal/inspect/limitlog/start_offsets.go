@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -24,11 +25,11 @@ type StartOffsets struct {
 	Unstored   map[Partition]bool
 
 	Latest   *event.Positions // nil unless Queried
-	latestAt int64
+	latestAt micros.Time
 }
 
 // addFromEvent takes the start offsets of an event, and returns how many bytes it keeps of them.
-func (o *StartOffsets) addFromEvent(reported *event.Positions, at int64) (bytes int) {
+func (o *StartOffsets) addFromEvent(reported *event.Positions, at micros.Time) (bytes int) {
 	if reported == nil {
 		return 0
 	}
@@ -81,8 +82,8 @@ func (o *StartOffsets) merge(other *StartOffsets) {
 
 // PauseStarts returns when the pauses of groups have begun, and the other limits that name unstored start offsets, in
 // no order.
-func (rs *Reports) PauseStarts() (all []int64) {
-	first := map[Terms]int64{} // the proxies of a group begin the same pause one after the other
+func (rs *Reports) PauseStarts() (all []micros.Time) {
+	first := map[Terms]micros.Time{} // the proxies of a group begin the same pause one after the other
 	for key, r := range rs.all {
 		risky := (key.Pause && !key.DryRun) || len(r.startOffsets.Unstored) > 0
 		if at, known := first[key.Terms]; risky && (!known || key.from < at) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // A proxy reports a limit only when that meets a request, and a busy member sends none. Its status says which rules it
@@ -20,19 +21,19 @@ type ruleName struct{ policy, rule string }
 
 // statusRule is what the statuses of one run say about a rule.
 type statusRule struct {
-	first, last int64 // the first and the last status that list the rule
+	first, last micros.Time // the first and the last status that list the rule
 	dryRun      bool
 	note        string
 }
 
 // statusRules is what the statuses of one run say.
 type statusRules struct {
-	latest int64
+	latest micros.Time
 	rules  map[ruleName]statusRule
 }
 
 // AddStatus takes a status of a run, with its time.
-func (rs *Reports) AddStatus(stream string, at int64, status *proxystatus.Status) {
+func (rs *Reports) AddStatus(stream string, at micros.Time, status *proxystatus.Status) {
 	if rs.statusByStream == nil {
 		rs.statusByStream = map[string]*statusRules{}
 	}
@@ -70,7 +71,7 @@ func (rs *Reports) AddStatus(stream string, at int64, status *proxystatus.Status
 }
 
 // evictStatusRulesBefore drops the rules that runs have lost before a time, and the runs that have ended by then.
-func (rs *Reports) evictStatusRulesBefore(before int64, hasEnded func(stream string) bool) {
+func (rs *Reports) evictStatusRulesBefore(before micros.Time, hasEnded func(stream string) bool) {
 	rs.statusRuleCount = 0
 	for stream, run := range rs.statusByStream {
 		maps.DeleteFunc(run.rules, func(_ ruleName, r statusRule) bool {
@@ -92,7 +93,7 @@ func (rs *Reports) proxiesWithRuleInStatus(l *Limit, all []*Limit, f Fleet) map[
 		r, has := run.rules[ruleName{policy: l.Policy, rule: l.Rule}]
 		stillListed := r.last == run.latest
 		hasRuleNow := func() bool { return stillListed && !f.HasEnded(stream) }
-		hadRuleDuringLimit := r.first <= l.To && (stillListed || r.last >= l.From-clockSkew.Microseconds())
+		hadRuleDuringLimit := r.first <= l.To && (stillListed || r.last >= l.From.Add(-micros.FromDuration(clockSkew)))
 		switch {
 		case !has, r.dryRun != l.DryRun:
 		case l.State == Active && hasRuleNow(), l.State != Active && hadRuleDuringLimit:
@@ -113,11 +114,11 @@ func (rs *Reports) proxiesWithRuleInStatus(l *Limit, all []*Limit, f Fleet) map[
 }
 
 // RuleNote returns the latest note of a rule that a run had stated by a time, or "".
-func (rs *Reports) RuleNote(policy, rule string, by int64) (note string) {
-	var latest int64
+func (rs *Reports) RuleNote(policy, rule string, by micros.Time) (note string) {
+	var latest micros.Time
 	for _, stream := range slices.Sorted(maps.Keys(rs.statusByStream)) {
 		if r := rs.statusByStream[stream].rules[ruleName{policy: policy, rule: rule}]; r.last > latest &&
-			r.first <= by+clockSkew.Microseconds() {
+			r.first <= by.Add(micros.FromDuration(clockSkew)) {
 			latest = r.last
 			note = r.note
 		}

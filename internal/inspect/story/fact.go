@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unique"
 
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -17,11 +18,11 @@ type Holder struct{ Stream, Member string }
 type fact struct {
 	holder   unique.Handle[Holder]
 	seq      uint64
-	at       int64
-	acquired int64 // time of the delivery
-	until    int64 // end of the lock
-	renewed  int64 // end of the lock after this renewal
-	delay    int32 // how long policies held the request back, in milliseconds
+	at       micros.Time
+	acquired micros.Time // time of the delivery
+	until    micros.Time // end of the lock
+	renewed  micros.Time // end of the lock after this renewal
+	delay    int32       // how long policies held the request back, in milliseconds
 	broker   int32
 	count    int16
 	limit    int16
@@ -106,14 +107,14 @@ func factOf(e *Event, offset int64) (fact, bool) {
 }
 
 func newFact(k kind, e *Event, held event.Delivery, limit event.Limit) fact {
-	f := fact{kind: k, holder: unique.Make(Holder{e.Origin(), e.Actor.MemberID}), seq: e.Stream.Seq, at: e.At().UnixMicro(),
+	f := fact{kind: k, holder: unique.Make(Holder{e.Origin(), e.Actor.MemberID}), seq: e.Stream.Seq, at: micros.FromTime(e.At()),
 		count: int16(min(held.Count, math.MaxInt16)), limit: int16(limit.DeliveryLimit)}
 	if e.Target.BrokerID != nil {
 		f.broker = *e.Target.BrokerID
 	}
 	if !held.Acquired.IsZero() {
-		if f.acquired = held.Acquired.UnixMicro(); held.LockMs != nil && *held.LockMs > 0 {
-			f.until = f.acquired + int64(*held.LockMs*1000)
+		if f.acquired = micros.FromTime(held.Acquired); held.LockMs != nil && *held.LockMs > 0 {
+			f.until = f.acquired.Add(micros.FromMillis(*held.LockMs))
 		}
 	}
 	if e.RecoveredFrom != "" {
@@ -153,7 +154,7 @@ func ackFact(e *Event, offset int64) (fact, bool) {
 	f.set(hadRecord, k == kindGap && (asked != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
 	f.setLetter(e.DeadLetter(offset))
 	if k == kindRenew && e.Time.Reply != nil && e.Ack.LockTimeoutMs > 0 {
-		f.renewed = e.Time.Reply.UnixMicro() + int64(e.Ack.LockTimeoutMs)*1000
+		f.renewed = micros.FromTime(*e.Time.Reply).Add(micros.FromMillis(int64(e.Ack.LockTimeoutMs)))
 	}
 	for i := range e.Policy {
 		f.delay += int32(e.Policy[i].ForwardMs)

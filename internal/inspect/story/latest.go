@@ -7,6 +7,7 @@ import (
 	"unique"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Noticed is the longest time between the end of a lock and its event in the log, on a busy machine.
@@ -22,11 +23,11 @@ const (
 // It is a comparable value that never changes, so records with the same events can share one. The result does not
 // depend on the order of the events, and a repeated event returns an equal value.
 type Latest struct {
-	Since    int64 // time of the delivery, in microseconds, which Renews do not change; 0 if unknown
-	Until    int64 // end of the lock, in microseconds; 0 if unknown
-	Changed  int64 // time of the last event that counts, in microseconds
-	Count    int16 // delivery count; 0 if unknown
-	Expiries int16 // number of deliveries whose lock expired
+	Since    micros.Time // time of the delivery, which Renews do not change; 0 if unknown
+	Until    micros.Time // end of the lock; 0 if unknown
+	Changed  micros.Time // time of the last event that counts, in microseconds
+	Count    int16       // delivery count; 0 if unknown
+	Expiries int16       // number of deliveries whose lock expired
 
 	atLeast int16 // the delivery count, or else the lowest that it can be
 	limit   int16
@@ -147,7 +148,7 @@ func (l *Latest) LacksPayload() bool { return l.flags&lacksPayload != 0 }
 // Scope is what a log shows about a group and topic, beyond the lines of one record.
 type Scope struct {
 	Group        string
-	End          int64           // time of the log's last line, in microseconds
+	End          micros.Time     // time of the log's last line, in microseconds
 	HighestCount int             // highest delivery count of any record of the group
 	Limit        int             // the group's delivery limit, if the brokers have told the reader
 	Streams      map[string]bool // streams with events of the group and topic
@@ -212,7 +213,7 @@ func (l *Latest) atDeliveryLimit(in *Scope) Result {
 
 // overdue reports whether the lock expired long before the end of the log, which does not say what happened then.
 func (l *Latest) overdue(in *Scope) bool {
-	return l.state == Acquired && l.Until > 0 && in.End > l.Until+Noticed.Microseconds()
+	return l.state == Acquired && l.Until > 0 && in.End > l.Until.Add(micros.FromDuration(Noticed))
 }
 
 // open describes a record that is not settled.

@@ -2,22 +2,23 @@ package story
 
 import (
 	"cmp"
-	"time"
 	"unique"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// lockTolerance is how long after the end of a lock an acknowledgement without an error still counts, in microseconds.
+// lockTolerance is how long after the end of a lock an acknowledgement without an error still counts.
 // The broker's timer may be that late.
-const lockTolerance = int64(250 * time.Millisecond / time.Microsecond)
+const lockTolerance = 250 * micros.Millisecond
 
 // lease is one delivery of a record, and the state machine for what happens during it.
 type lease struct {
 	holder   unique.Handle[Holder]
 	seq      uint64 // of its share.acquire line
-	acquired int64
-	began    int64 // acquired, or else the time of the first fact
-	until    int64
-	changed  int64 // time of the latest fact that counts
+	acquired micros.Time
+	began    micros.Time // acquired, or else the time of the first fact
+	until    micros.Time
+	changed  micros.Time // time of the latest fact that counts
 	broker   int32
 	count    int16
 	limit    int16
@@ -74,9 +75,9 @@ func (l *lease) apply(f *fact) (late bool) {
 func (l *lease) acknowledge(f *fact) (late bool) {
 	deadline := l.until
 	if f.is(noError) {
-		deadline += lockTolerance
+		deadline = deadline.Add(lockTolerance)
 	}
-	overdue := l.until > 0 && f.at+int64(f.delay)*1000 > deadline
+	overdue := l.until > 0 && f.at.Add(micros.FromMillis(int64(f.delay))) > deadline
 	if overdue && !l.ended && !l.inDoubt {
 		l.flags |= lockExpired
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -27,15 +28,15 @@ func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...stri
 	for _, gap := range l.Lacks {
 		ended[gap.Stream] = ended[gap.Stream] || gap.Kind == coverage.Silent
 	}
-	serving := func(group string, from, to int64) (proxies []string) {
+	serving := func(group string, from, to micros.Time) (proxies []string) {
 		for _, s := range l.Streams {
-			if l.GroupStreams[group][s.ID] && !ended[s.ID] && s.To.UnixMicro() >= from && s.From.UnixMicro() <= to {
+			if l.GroupStreams[group][s.ID] && !ended[s.ID] && micros.FromTime(s.To) >= from && micros.FromTime(s.From) <= to {
 				proxies = append(proxies, coverage.ProxyOf(s.ID))
 			}
 		}
 		return proxies
 	}
-	l.Limits = reports.Limits(limitlog.Fleet{Now: l.End.UnixMicro(), HasEnded: func(id string) bool { return ended[id] }, Serving: serving})
+	l.Limits = reports.Limits(limitlog.Fleet{Now: micros.FromTime(l.End), HasEnded: func(id string) bool { return ended[id] }, Serving: serving})
 }
 
 // limitsOn returns the limits of a group that pass a test.
@@ -50,11 +51,11 @@ func (l *Log) limitsOn(group string, test func(*limitlog.Limit) bool) (found []*
 
 // waitsFor reports whether a limit may have put off a delivery of the record, or may put off the next.
 func (s *Story) waitsFor(l *limitlog.Limit) bool {
-	first := s.Events[0].At().UnixMicro()
+	first := micros.FromTime(s.Events[0].At())
 	if !s.State.Settled() {
 		return l.State == limitlog.Active || l.To >= first
 	}
-	return !l.DryRun && len(s.Deliveries) > 1 && l.To >= first && l.From <= s.Last.Began().UnixMicro()
+	return !l.DryRun && len(s.Deliveries) > 1 && l.To >= first && l.From <= micros.FromTime(s.Last.Began())
 }
 
 // Limits returns the limits that the record may wait for, or may have waited for since the group's last progress.
@@ -63,7 +64,7 @@ func (u *Undelivered) Limits() []*limitlog.Limit {
 		return nil
 	}
 	return u.Log.limitsOn(u.Record.Group, func(l *limitlog.Limit) bool {
-		return l.State == limitlog.Active || u.Progress.Started() && l.To >= u.Progress.Highest.At.UnixMicro()
+		return l.State == limitlog.Active || u.Progress.Started() && l.To >= micros.FromTime(u.Progress.Highest.At)
 	})
 }
 

@@ -3,17 +3,17 @@ package story
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Open is a record that its own lines show as held, or as waiting. Other lines may put that in doubt.
 type Open struct {
-	Stream  string // that has its latest delivery
-	Changed int64  // time of the last event of that, in microseconds
-	Count   int    // of the deliveries that the broker may have counted
-	Limit   int    // the delivery limit in its lines; 0 if they have none, or only assume it
+	Stream  string      // that has its latest delivery
+	Changed micros.Time // time of the last event of that, in microseconds
+	Count   int         // of the deliveries that the broker may have counted
+	Limit   int         // the delivery limit in its lines; 0 if they have none, or only assume it
 	Held    bool
 }
 
@@ -33,9 +33,9 @@ func (o *Open) Doubt(in *Scope) Cause {
 func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
 	own, changed := gap.MayConcernStream(o.Stream), o.Changed
 	if !own {
-		changed -= MaxSkew.Microseconds()
+		changed = changed.Add(-micros.FromDuration(MaxSkew))
 	}
-	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && gap.To.UnixMicro() < changed {
+	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && micros.FromTime(gap.To) < changed {
 		return false
 	}
 	return (own || !o.Held) && gap.MayConcernGroup(in.Group, in.Streams)
@@ -44,7 +44,7 @@ func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
 // mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left. If no limit is
 // known, it may be as low as the highest delivery count that was seen.
 func (o *Open) mayBeUsedUp(in *Scope) bool {
-	taken, stated := in.Unanswered.DeliveriesUsedSince(time.UnixMicro(o.Changed), o.Stream, MaxSkew)
+	taken, stated := in.Unanswered.DeliveriesUsedSince(o.Changed.Std(), o.Stream, MaxSkew)
 	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, lowestLimit), in.HighestCount))
 	return taken > 0 && int64(o.Count)+taken >= int64(limit)
 }

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // MaxSkew is how far the clocks of two proxies may differ where delivery counts cannot tell the order.
@@ -66,14 +68,14 @@ func (m *merge) next(previous *lease) *lease {
 
 // activate adds the streams whose first delivery may be the earliest by the clocks.
 func (m *merge) activate() {
-	earliest := int64(math.MaxInt64)
+	earliest := micros.Time(math.MaxInt64)
 	for _, stream := range m.active {
 		earliest = min(earliest, stream[0].began)
 	}
 	for len(m.pending) > 0 {
 		stream := m.pending[0]
 		earliest = min(earliest, stream[0].began)
-		if stream[0].began > earliest+MaxSkew.Microseconds() {
+		if stream[0].began > earliest.Add(micros.FromDuration(MaxSkew)) {
 			return
 		}
 		at, _ := slices.BinarySearchFunc(m.active, stream, func(a, b []*lease) int {
@@ -109,7 +111,7 @@ func byStream(leases []*lease) (streams [][]*lease) {
 func countsTell(byCount []*lease, streams [][]*lease) bool {
 	for i, l := range byCount[:len(byCount)-1] {
 		next := byCount[i+1]
-		if l.count == 0 || l.count == next.count || (!l.ended || l.state.Settled()) && l.began > next.began+MaxSkew.Microseconds() {
+		if l.count == 0 || l.count == next.count || (!l.ended || l.state.Settled()) && l.began > next.began.Add(micros.FromDuration(MaxSkew)) {
 			return false
 		}
 	}
@@ -127,12 +129,12 @@ func nextStream(streams [][]*lease, previous *lease) (best int) {
 		}
 	}
 	lowest := int16(0) // count that can follow; a reset takes time
-	if previous != nil && !previous.state.Settled() && !previous.isLast() && streams[best][0].began < previous.changed+MaxSkew.Microseconds() {
+	if previous != nil && !previous.state.Settled() && !previous.isLast() && streams[best][0].began < previous.changed.Add(micros.FromDuration(MaxSkew)) {
 		if lowest = previous.count; previous.answered { // the broker has stored that count
 			lowest++
 		}
 	}
-	horizon := streams[best][0].began + MaxSkew.Microseconds()
+	horizon := streams[best][0].began.Add(micros.FromDuration(MaxSkew))
 	for i, s := range streams {
 		if s[0].began <= horizon && precedes(s[0], streams[best][0], lowest) {
 			best = i
@@ -165,7 +167,7 @@ func precedes(a, b *lease, lowest int16) bool {
 func wasUnderWay(l *lease, before []*lease) bool {
 	last := before[len(before)-1]
 	switch {
-	case l.count == 0 || l.count > last.count || l.began > last.changed+UnderWay.Microseconds():
+	case l.count == 0 || l.count > last.count || l.began > last.changed.Add(micros.FromDuration(UnderWay)):
 		return false
 	case l.count < last.count && !hasCount(before[:len(before)-1], l.count):
 		return true
@@ -193,7 +195,7 @@ func markOvertaken(ordered []*lease) {
 		l, next := ordered[i-1], ordered[i]
 		overtaken := next.began < l.changed
 		if l.holder.Value().Stream != next.holder.Value().Stream {
-			overtaken = l.state.Settled() && next.began < l.changed+MaxSkew.Microseconds()
+			overtaken = l.state.Settled() && next.began < l.changed.Add(micros.FromDuration(MaxSkew))
 		}
 		if overtaken && l.answered && l.count > 0 && next.count > l.count {
 			l.state, l.overtaken = Lapsed, true
@@ -221,7 +223,7 @@ func ambiguous(ordered []*lease, last *lease) bool {
 		}
 		passed[stream] = true
 		final := l.state.Settled() || l.answered && l.count >= last.count && deliveries[l.count+1] < returned[l.count]
-		if final && l.began > last.began-MaxSkew.Microseconds() && (l.state != last.state || l.isLast() != last.isLast()) {
+		if final && l.began > last.began.Add(-micros.FromDuration(MaxSkew)) && (l.state != last.state || l.isLast() != last.isLast()) {
 			return true
 		}
 	}

@@ -1,6 +1,10 @@
 package story
 
-import "time"
+import (
+	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
+)
 
 // Lease follows one delivery of a record, by the rules that Latest applies to all of them. It takes constant time and
 // memory for a line, which suits readers that count whole logs. The lines must be about this delivery. Its
@@ -16,17 +20,17 @@ type Lease struct {
 
 // LeaseStatus is what the lines so far say about a delivery.
 type LeaseStatus struct {
-	State        State // without regard to the delivery limit and dead letters
-	Cause        Cause // why the state is Unknown
-	Until        int64 // end of the lock, in microseconds; 0 if unknown
-	Changed      int64 // time of the last event that counts, in microseconds
-	Limit        int   // the delivery limit in its lines; 0 if they have none
-	Answered     bool  // the broker has applied an acknowledgement that ends the delivery
-	Ended        bool  // the member no longer holds the record
-	Expired      bool  // the lock expired before an acknowledgement ended the delivery
-	Last         bool  // the delivery ended at the delivery limit, as its proxy knew it
-	LimitAssumed bool  // neither a broker nor a setting has given it
-	Moved        bool  // the partition got a new leader, or the broker has delivered the record again
+	State        State       // without regard to the delivery limit and dead letters
+	Cause        Cause       // why the state is Unknown
+	Until        micros.Time // end of the lock; 0 if unknown
+	Changed      micros.Time // time of the last event that counts, in microseconds
+	Limit        int         // the delivery limit in its lines; 0 if they have none
+	Answered     bool        // the broker has applied an acknowledgement that ends the delivery
+	Ended        bool        // the member no longer holds the record
+	Expired      bool        // the lock expired before an acknowledgement ended the delivery
+	Last         bool        // the delivery ended at the delivery limit, as its proxy knew it
+	LimitAssumed bool        // neither a broker nor a setting has given it
+	Moved        bool        // the partition got a new leader, or the broker has delivered the record again
 }
 
 // Apply applies a line to the record at an offset. The first line must name the delivery. For an acknowledgement, Apply
@@ -88,7 +92,7 @@ func (l *Lease) Result(in *Scope) Result {
 
 // Overdue reports whether the lock ended so long before now that a running proxy would have logged it.
 func (s *LeaseStatus) Overdue(now time.Time) bool {
-	return !s.Ended && s.Until > 0 && now.UnixMicro() > s.Until+Noticed.Microseconds()
+	return !s.Ended && s.Until > 0 && micros.FromTime(now) > s.Until.Add(micros.FromDuration(Noticed))
 }
 
 // AtLimit reports whether the delivery is the last that the limit allows, however it ends.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -161,7 +162,7 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 	r.run(facts, func(f *fact, l *lease, late bool) {
 		e := events[*f]
 		if told[l] == nil {
-			told[l] = &Delivery{To: e, Lock: micros(max(0, f.until-f.acquired))}
+			told[l] = &Delivery{To: e, Lock: max(0, f.until.Sub(f.acquired)).Std()}
 		}
 		if f.kind != kindAcquire {
 			told[l].addStep(newStep(e, s.Record.Offset, f, l, late), f, l)
@@ -173,10 +174,10 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 	for _, l := range r.leases {
 		d := told[l]
 		if d.Count, d.State, d.Overtaken = int(l.count), l.state, l.overtaken; l.acquired > 0 {
-			d.At = time.UnixMicro(l.acquired).UTC()
+			d.At = l.acquired.Std().UTC()
 		}
 		if l.until > 0 {
-			d.Until = time.UnixMicro(l.until).UTC()
+			d.Until = l.until.Std().UTC()
 		}
 		s.Deliveries, s.Last = append(s.Deliveries, d), d
 	}
@@ -207,10 +208,10 @@ func newStep(e *Event, offset int64, f *fact, l *lease, late bool) Step {
 	s := Step{Event: e, At: e.At(), Letter: e.DeadLetter(offset), Late: late, Expired: f.is(lockExpired)}
 	s.Asked, s.Sent = e.Ack.Types(offset)
 	if s.Expired && l.until > 0 && l.until < f.at { // the log notices the end only later
-		s.At = time.UnixMicro(l.until).UTC()
+		s.At = l.until.Std().UTC()
 	}
 	if l.acquired > 0 {
-		s.Held = micros(s.At.UnixMicro() - l.acquired)
+		s.Held = micros.FromTime(s.At).Sub(l.acquired).Std()
 	}
 	return s
 }
@@ -218,7 +219,7 @@ func newStep(e *Event, offset int64, f *fact, l *lease, late bool) Step {
 // end sets the final state and the gaps.
 func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 	group := s.Record.Group
-	in := Scope{Group: group, End: log.End.UnixMicro(), HighestCount: log.HighestCounts[group], Streams: map[string]bool{}, Lacks: log.Lacks}
+	in := Scope{Group: group, End: micros.FromTime(log.End), HighestCount: log.HighestCounts[group], Streams: map[string]bool{}, Lacks: log.Lacks}
 	in.Unanswered = unanswered
 	maps.Copy(in.Streams, log.GroupStreams[group])
 	for _, d := range s.Deliveries {
@@ -228,7 +229,7 @@ func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 	s.scope = in
 	s.Result, s.Lacks = latest.Result(&in), s.unseen()
 	if latest.overdue(&in) {
-		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: time.UnixMicro(latest.Until).UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
+		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: latest.Until.Std().UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
 	}
 	for _, gap := range log.Lacks {
 		if !s.State.Settled() && latest.open().hiddenBy(&gap, &in) || gap.MayConcernGroup(in.Group, in.Streams) && s.overlaps(&gap) {
@@ -260,5 +261,3 @@ func (s *Story) overlaps(gap *coverage.Gap) bool {
 	}
 	return false
 }
-
-func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }

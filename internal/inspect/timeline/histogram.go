@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Histogram counts values in buckets that are at most 1/64 of their value wide. It stores only the buckets in use.
@@ -14,21 +16,21 @@ type Histogram struct {
 }
 
 type bucket struct {
-	highest int64 // the highest value in the bucket, so that a quantile is a value that has occurred
+	highest micros.Duration // the highest value in the bucket, so that a quantile is a value that has occurred
 	count   int64
 }
 
 const precisionBits = 7
 
 // bucketIndex returns the number of the bucket for a value. All values up to 128 apart from each other may share one.
-func (h *Histogram) bucketIndex(value int64) int {
+func (h *Histogram) bucketIndex(value micros.Duration) int {
 	const smallestShift = 7
 	shift := max(bits.Len64(uint64(value))-precisionBits+h.droppedBits, smallestShift)
 	return shift<<precisionBits + int(value>>shift)
 }
 
 // Add adds a value so many times, or takes it back if count is negative.
-func (h *Histogram) Add(value, count int64) {
+func (h *Histogram) Add(value micros.Duration, count int64) {
 	i, found := slices.BinarySearchFunc(h.buckets, h.bucketIndex(value), func(b bucket, wanted int) int {
 		return h.bucketIndex(b.highest) - wanted
 	})
@@ -68,7 +70,7 @@ func (h *Histogram) Count() (n int64) {
 }
 
 // Quantile returns what a share of the values did not exceed, or 0 if there are none.
-func (h *Histogram) Quantile(share float64) int64 {
+func (h *Histogram) Quantile(share float64) micros.Duration {
 	rank := int64(math.Ceil(share * float64(h.Count())))
 	for _, b := range h.buckets {
 		rank -= b.count

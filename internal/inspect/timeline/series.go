@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Series is a table over time.
@@ -34,9 +36,9 @@ type Row struct {
 
 // Series returns the rows of a Recorder from Columns. topics has the names of the topics to show, by their ids.
 func (r *Recorder) Series(topics map[string]string) *Series {
-	s := &Series{StepMs: r.width / 1000, Until: time.UnixMicro(r.last).UTC(), Rows: []Row{}}
-	for at := r.first; at <= r.last; at += r.width {
-		s.Columns = append(s.Columns, time.UnixMicro(at).UTC())
+	s := &Series{StepMs: r.width.Milliseconds(), Until: r.last.Std().UTC(), Rows: []Row{}}
+	for at := r.first; at <= r.last; at = at.Add(r.width) {
+		s.Columns = append(s.Columns, at.Std().UTC())
 	}
 
 	keys := slices.SortedFunc(maps.Keys(r.rows), func(a, b Key) int {
@@ -80,7 +82,7 @@ func (r *Recorder) columnValues(k Key, columns int) (values []*int64, events int
 	}
 
 	for _, c := range r.rows[k].cells {
-		column := int((c.start - r.first) / r.width)
+		column := int(c.start.Sub(r.first) / r.width)
 		events += c.events
 		switch {
 		case k.Measure.aggregate == aggregateGauge: // it returns to 0 in the end, so the later changes tell its value
@@ -91,7 +93,7 @@ func (r *Recorder) columnValues(k Key, columns int) (values []*int64, events int
 		case k.Measure.aggregate == aggregateMedian:
 			values[column] = roundToMillis(c.times.Quantile(0.5))
 		case k.Measure.aggregate == aggregateMax:
-			values[column] = roundToMillis(c.value)
+			values[column] = roundToMillis(micros.Duration(c.value))
 		default:
 			values[column] = &c.value
 		}
@@ -100,7 +102,9 @@ func (r *Recorder) columnValues(k Key, columns int) (values []*int64, events int
 	return values, events
 }
 
-func roundToMillis(micros int64) *int64 { return new(int64(math.Round(float64(micros) / 1000))) }
+func roundToMillis(d micros.Duration) *int64 {
+	return new(int64(math.Round(float64(d) / float64(micros.Millisecond))))
+}
 
 func valueOrZero(n *int64) int64 {
 	if n == nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unique"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // Measure is what a row counts.
@@ -101,8 +103,9 @@ type Key struct {
 }
 
 type cell struct {
-	start, value, events int64
-	times                *Histogram // for a median
+	start         micros.Time
+	value, events int64
+	times         *Histogram // for a median
 }
 
 type row struct{ cells []cell }
@@ -111,7 +114,6 @@ type row struct{ cells []cell }
 type Budget struct{ used int }
 
 const (
-	second = 1_000_000
 	// rowLimit is in rows of counts, of up to 35 cells. A row of medians takes as much as medianCost of those.
 	rowLimit, medianCost, cellBuckets = 40_000, 16, 32
 	minColumns, maxColumns            = 7, 14
@@ -130,20 +132,20 @@ func (m *Measure) memoryCost() int {
 type Recorder struct {
 	rows        map[Key]*row
 	budget      *Budget // nil for the copy of Columns
-	window      int64
-	width       int64
-	first, last int64
+	window      micros.Duration
+	width       micros.Duration
+	first, last micros.Time
 }
 
 // A Recorder with a window has short intervals while its log is young.
 const (
-	youngStep  = 10 * second
-	windowStep = 30 * second
+	youngStep  = 10 * micros.Second
+	windowStep = 30 * micros.Second
 )
 
 // WindowBoundaries returns all times at which a column of a Recorder with a window can begin, the latest first.
 func WindowBoundaries(now time.Time, window time.Duration) (all []time.Time) {
-	const short, long = youngStep * time.Microsecond, windowStep * time.Microsecond
+	const short, long = time.Duration(youngStep) * time.Microsecond, time.Duration(windowStep) * time.Microsecond
 	for at := now.Truncate(short); now.Sub(at) <= window+2*long; at = at.Add(-short) {
 		if now.Sub(at) <= (minColumns+1)*long || at.Truncate(long).Equal(at) {
 			all = append(all, at)
@@ -153,8 +155,8 @@ func WindowBoundaries(now time.Time, window time.Duration) (all []time.Time) {
 }
 
 // New returns a Recorder. If window is not 0, it keeps only so much time.
-func New(budget *Budget, window int64) *Recorder {
-	r := &Recorder{rows: map[Key]*row{}, budget: budget, window: window, width: second}
+func New(budget *Budget, window micros.Duration) *Recorder {
+	r := &Recorder{rows: map[Key]*row{}, budget: budget, window: window, width: micros.Second}
 	if window > 0 {
 		r.width = youngStep
 	}
@@ -162,22 +164,22 @@ func New(budget *Budget, window int64) *Recorder {
 }
 
 // nextIntervalWidth returns the next width of the intervals. It is a multiple, and a round time.
-func nextIntervalWidth(width int64) int64 {
+func nextIntervalWidth(width micros.Duration) micros.Duration {
 	for _, seconds := range [...]int64{5, 10, 30, 60, 300, 600, 1800, 3600, 3 * 3600} {
-		if seconds*second > width {
-			return seconds * second
+		if micros.Duration(seconds)*micros.Second > width {
+			return micros.Duration(seconds) * micros.Second
 		}
 	}
 	return 2 * width
 }
 
 // Add counts something, or records a duration for a maximum.
-func (r *Recorder) Add(k Key, at, value int64) {
+func (r *Recorder) Add(k Key, at micros.Time, value int64) {
 	r.getOrAddCell(k, at).merge(k.Measure, &cell{value: value, events: 1})
 }
 
 // Observe records a duration for a median, count times.
-func (r *Recorder) Observe(k Key, at, value, count int64) {
+func (r *Recorder) Observe(k Key, at micros.Time, value micros.Duration, count int64) {
 	c := r.getOrAddCell(k, at)
 	c.events++
 	c.times.Add(value, count)
@@ -185,10 +187,10 @@ func (r *Recorder) Observe(k Key, at, value, count int64) {
 }
 
 // Spread divides a count among the intervals of the time in which it was made.
-func (r *Recorder) Spread(k Key, from, to, count int64) {
+func (r *Recorder) Spread(k Key, from, to micros.Time, count int64) {
 	for from < to && count > 0 {
-		end := min(from-from%r.width+r.width, to)
-		share := int64(float64(count) * (float64(end-from) / float64(to-from)))
+		end := min(from.Truncate(r.width).Add(r.width), to)
+		share := int64(float64(count) * (float64(end.Sub(from)) / float64(to.Sub(from))))
 		if share > 0 {
 			r.Add(k, from, share)
 		}
@@ -202,8 +204,8 @@ func (r *Recorder) Spread(k Key, from, to, count int64) {
 }
 
 // RaiseGauge adds to a gauge for some time.
-func (r *Recorder) RaiseGauge(k Key, from, to, value int64) {
-	if from/r.width < to/r.width {
+func (r *Recorder) RaiseGauge(k Key, from, to micros.Time, value int64) {
+	if from.Intervals(r.width) < to.Intervals(r.width) {
 		r.Add(k, from, value)
 		r.Add(k, to, -value)
 	}
@@ -222,7 +224,7 @@ func (c *cell) merge(m *Measure, o *cell) {
 	}
 }
 
-func (r *Recorder) getOrAddCell(k Key, at int64) *cell {
+func (r *Recorder) getOrAddCell(k Key, at micros.Time) *cell {
 	if r.budget != nil && (at > r.last || at < r.first) {
 		r.extendTimeRange(at)
 	}
@@ -247,18 +249,19 @@ func (r *Recorder) getOrAddCell(k Key, at int64) *cell {
 		}
 	}
 
-	if r.window > 0 && int64(len(found.cells)) > r.window/r.width+2 { // a backlog can be much longer than the window
+	// a backlog can be much longer than the window
+	if r.window > 0 && int64(len(found.cells)) > int64(r.window/r.width)+2 {
 		found.cells = slices.Delete(found.cells, 0, 1)
 	}
-	return found.getOrAddCell(k.Measure, at-at%r.width)
+	return found.getOrAddCell(k.Measure, at.Truncate(r.width))
 }
 
-func (r *row) getOrAddCell(m *Measure, start int64) *cell {
+func (r *row) getOrAddCell(m *Measure, start micros.Time) *cell {
 	if n := len(r.cells); n > 0 && r.cells[n-1].start == start {
 		return &r.cells[n-1]
 	}
 
-	i, found := slices.BinarySearchFunc(r.cells, start, func(c cell, start int64) int {
+	i, found := slices.BinarySearchFunc(r.cells, start, func(c cell, start micros.Time) int {
 		return cmp.Compare(c.start, start)
 	})
 	if !found {
@@ -270,21 +273,21 @@ func (r *row) getOrAddCell(m *Measure, start int64) *cell {
 	return &r.cells[i]
 }
 
-func (r *Recorder) extendTimeRange(at int64) {
+func (r *Recorder) extendTimeRange(at micros.Time) {
 	r.first = min(cmp.Or(r.first, at), at)
 	r.last = max(r.last, at)
-	for (r.window == 0 || r.width < windowStep) && (r.last-r.first)/minColumns >= nextIntervalWidth(r.width) {
+	for (r.window == 0 || r.width < windowStep) && (r.last.Sub(r.first))/minColumns >= nextIntervalWidth(r.width) {
 		r.width = nextIntervalWidth(r.width)
 		r.rows = r.resampledRows(r.width)
 	}
 }
 
-func (r *Recorder) resampledRows(width int64) map[Key]*row {
+func (r *Recorder) resampledRows(width micros.Duration) map[Key]*row {
 	rows := make(map[Key]*row, len(r.rows))
 	for k, narrow := range r.rows {
 		wide := new(row)
 		for _, c := range narrow.cells {
-			wide.getOrAddCell(k.Measure, c.start-c.start%width).merge(k.Measure, &c)
+			wide.getOrAddCell(k.Measure, c.start.Truncate(width)).merge(k.Measure, &c)
 		}
 		rows[k] = wide
 	}
@@ -292,9 +295,9 @@ func (r *Recorder) resampledRows(width int64) map[Key]*row {
 }
 
 // EvictBefore drops what has ended before a time, and reports whether nothing is left.
-func (r *Recorder) EvictBefore(before int64) (empty bool) {
+func (r *Recorder) EvictBefore(before micros.Time) (empty bool) {
 	maps.DeleteFunc(r.rows, func(k Key, w *row) bool {
-		w.cells = slices.DeleteFunc(w.cells, func(c cell) bool { return c.start+r.width <= before })
+		w.cells = slices.DeleteFunc(w.cells, func(c cell) bool { return c.start.Add(r.width) <= before })
 		if len(w.cells) == 0 {
 			r.budget.used -= k.Measure.memoryCost()
 		}
@@ -305,9 +308,9 @@ func (r *Recorder) EvictBefore(before int64) (empty bool) {
 
 // Columns returns a copy with about a dozen intervals, to which more rows may be added, and the boundaries of those
 // intervals. They begin with the first thing that was recorded, and not before from.
-func (r *Recorder) Columns(from, to int64) (table *Recorder, boundaries []int64) {
+func (r *Recorder) Columns(from, to micros.Time) (table *Recorder, boundaries []micros.Time) {
 	from = min(max(from, r.first), to)
-	fits := func(step int64) bool { return to/step-from/step < maxColumns }
+	fits := func(step micros.Duration) bool { return to.Intervals(step)-from.Intervals(step) < maxColumns }
 	step := r.width
 	for !fits(2 * step) {
 		step = nextIntervalWidth(step)
@@ -317,8 +320,8 @@ func (r *Recorder) Columns(from, to int64) (table *Recorder, boundaries []int64)
 		step *= 2
 	}
 
-	from -= from % step
-	for at := from; at <= to+step; at += step {
+	from = from.Truncate(step)
+	for at := from; at <= to.Add(step); at = at.Add(step) {
 		boundaries = append(boundaries, at)
 	}
 
@@ -327,7 +330,7 @@ func (r *Recorder) Columns(from, to int64) (table *Recorder, boundaries []int64)
 	for k, w := range r.rows {
 		for _, c := range w.cells {
 			if c.times != nil && k.Of.Value().By != ByPartition {
-				table.Add(Key{Measure: longest[k.Measure], Of: k.Of}, c.start, c.times.Quantile(1))
+				table.Add(Key{Measure: longest[k.Measure], Of: k.Of}, c.start, int64(c.times.Quantile(1)))
 			}
 		}
 	}

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// History has the ends that partitions had at some past times, in microseconds, by the timestamps of their records.
-type History map[int64]map[place]int64
+// History has the ends that partitions had at some past times, by the timestamps of their records.
+type History map[micros.Time]map[place]int64
 
 // deleted stands for an end that nobody can tell any more, because deleted records have no times.
 const deleted = -1
@@ -26,14 +28,14 @@ func (s *Survey) AddHistory(ctx context.Context, client *kgo.Client, times []tim
 	partitions = slices.DeleteFunc(partitions, func(p Partition) bool { return p.Log == nil })
 	s.History = History{}
 	for _, at := range times {
-		if at.After(s.At) || s.History[at.UnixMicro()] != nil {
+		if at.After(s.At) || s.History[micros.FromTime(at)] != nil {
 			continue
 		}
 		ends := map[place]int64{}
 		var missing []Partition
 		for _, p := range partitions {
 			key := place{p.TopicID, p.Partition}
-			if end, found := known[at.UnixMicro()][key]; found {
+			if end, found := known[micros.FromTime(at)][key]; found {
 				ends[key] = end
 			} else {
 				missing = append(missing, p)
@@ -42,7 +44,7 @@ func (s *Survey) AddHistory(ctx context.Context, client *kgo.Client, times []tim
 		if len(missing) > 0 {
 			maps.Copy(ends, endsAt(ctx, client, missing, at))
 		}
-		s.History[at.UnixMicro()] = ends
+		s.History[micros.FromTime(at)] = ends
 	}
 }
 
@@ -66,11 +68,11 @@ func endsAt(ctx context.Context, client *kgo.Client, partitions []Partition, at 
 }
 
 // EndAt returns the end that a partition had at a time of History, or its present end for a later time.
-func (s *Survey) EndAt(p *Partition, micros int64) (end int64, known bool) {
-	if micros >= s.At.UnixMicro() {
+func (s *Survey) EndAt(p *Partition, since micros.Time) (end int64, known bool) {
+	if since >= micros.FromTime(s.At) {
 		return p.Log.End, true
 	}
-	end, known = s.History[micros][place{p.TopicID, p.Partition}]
+	end, known = s.History[since][place{p.TopicID, p.Partition}]
 	return end, known && end != deleted
 }
 
@@ -92,10 +94,10 @@ func (s *Survey) AddOthers(ctx context.Context, client *kgo.Client) {
 }
 
 // FirstSince returns the lowest offset of a partition that is known to have arrived after a time, or else its end.
-func (s *Survey) FirstSince(p *Partition, micros int64) int64 {
-	first := s.FirstInHistory(p, micros)
+func (s *Survey) FirstSince(p *Partition, since micros.Time) int64 {
+	first := s.FirstInHistory(p, since)
 	for i, arrived := range p.Log.Arrived {
-		if s.At.Add(-Ages[i]).UnixMicro() >= micros {
+		if micros.FromTime(s.At.Add(-Ages[i])) >= since {
 			first = min(first, p.Log.End-arrived)
 		}
 	}
@@ -103,10 +105,10 @@ func (s *Survey) FirstSince(p *Partition, micros int64) int64 {
 }
 
 // FirstInHistory is FirstSince by History alone.
-func (s *Survey) FirstInHistory(p *Partition, micros int64) int64 {
+func (s *Survey) FirstInHistory(p *Partition, since micros.Time) int64 {
 	first := p.Log.End
 	for at := range s.History {
-		if end, known := s.EndAt(p, at); known && at >= micros {
+		if end, known := s.EndAt(p, at); known && at >= since {
 			first = min(first, end)
 		}
 	}

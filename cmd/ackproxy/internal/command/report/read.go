@@ -19,6 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 	"github.com/ackproxy/ackproxy/internal/settings"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 const (
@@ -78,7 +79,7 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 // queue from dead consumers.
 func (a *analysis) silence(now time.Time) string {
 	age := now.Sub(a.last)
-	if a.last.IsZero() || age.Microseconds() < ledger.HistoricAfter || !a.until.IsZero() || a.outside.Brokers != nil {
+	if a.last.IsZero() || micros.FromDuration(age) < ledger.HistoricAfter || !a.until.IsZero() || a.outside.Brokers != nil {
 		return ""
 	}
 	return "The log has had no event for " + findings.Duration(age) + ", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."

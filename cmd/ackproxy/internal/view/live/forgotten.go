@@ -2,6 +2,7 @@ package live
 
 import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -12,10 +13,10 @@ const maxForgotten = 512 // ranges in a window
 // the end of a lock is written seconds later, and so is everything from a slow proxy.
 type forgotten struct {
 	offsets ranges.Set
-	changed int64 // time of the latest event about any of them, in microseconds
+	changed micros.Time // time of the latest event about any of them, in microseconds
 }
 
-func (f *forgotten) add(first, last, changed int64) {
+func (f *forgotten) add(first, last int64, changed micros.Time) {
 	f.offsets.Set(first, min(last, ranges.Max), true)
 	if f.offsets.Len() > maxForgotten {
 		f.offsets.DropLowerHalf()
@@ -36,9 +37,9 @@ func (w *window) noticeReset(e *story.Event, offset int64) {
 	}
 	after := w.forgotten.changed
 	if len(w.streams) > 1 {
-		after += story.MaxSkew.Microseconds()
+		after = after.Add(micros.FromDuration(story.MaxSkew))
 	}
-	if d, _ := event.Find(e.Lease.Ranges, offset); d.Count == 1 && e.At().UnixMicro() > after {
+	if d, _ := event.Find(e.Lease.Ranges, offset); d.Count == 1 && micros.FromTime(e.At()) > after {
 		w.forgotten, w.runs, w.size = forgotten{}, nil, 0
 	}
 }

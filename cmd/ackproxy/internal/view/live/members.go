@@ -105,7 +105,7 @@ type memberView struct {
 
 // isPresent reports whether a member still belongs on the page.
 func (m *model) isPresent(by *member, now time.Time) bool {
-	heard := time.UnixMicro(by.heard)
+	heard := by.heard.Std()
 	if m.ended.Contains(by.stream) || m.proxyGone != nil && m.proxyGone(by.stream, heard) {
 		return false
 	}
@@ -138,11 +138,11 @@ func (m *model) memberView(by *member, now time.Time) memberView {
 	v := memberView{
 		N: by.n, ID: by.id, Client: by.client, Proxy: m.named(by.proxy), Held: by.held,
 		Late:  lateLock(by.first, by.lock, now),
-		Idle:  max(0, now.UnixMilli()-by.heard/1000),
+		Idle:  max(0, now.UnixMilli()-by.heard.UnixMilli()),
 		Rates: by.rates.perSecond(now),
 	}
 	if by.since > 0 {
-		v.Oldest = max(0, now.UnixMilli()-by.since/1000)
+		v.Oldest = max(0, now.UnixMilli()-by.since.UnixMilli())
 	}
 	return v
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -27,9 +28,9 @@ const (
 type model struct {
 	windows *simplelru.LRU[windowKey, *window]
 	members *simplelru.LRU[memberKey, *member]
-	joined  int   // number of members so far
-	size    int   // of all windows
-	end     int64 // time of the latest event, in microseconds
+	joined  int         // number of members so far
+	size    int         // of all windows
+	end     micros.Time // time of the latest event, in microseconds
 	rates   *rates
 	groups  *simplelru.LRU[string, *rates] // rates of the latest groups
 	notes   notes
@@ -38,7 +39,7 @@ type model struct {
 	ruleTexts *simplelru.LRU[ruleKey, ruleText]
 
 	analysis    analysis
-	longestLock int64 // in microseconds; a record can be held so long without a line
+	longestLock micros.Duration // in microseconds; a record can be held so long without a line
 
 	facts *simplelru.LRU[string, *groupFacts] // by group
 	sink  string                              // see story.Log.Sink
@@ -67,8 +68,8 @@ type member struct {
 	group, id, client string
 	proxy, stream     string
 	// Lines of several partitions come in any order, so their times decide whether the member has left.
-	left, received int64 // when it last left, and last received records, in microseconds
-	heard          int64 // time of its latest event, in microseconds
+	left, received micros.Time // when it last left, and last received records, in microseconds
+	heard          micros.Time // time of its latest event, in microseconds
 	rates          memberRates
 	holding
 }
@@ -76,9 +77,9 @@ type member struct {
 // holding describes the records that a member holds, at the time of the last survey.
 type holding struct {
 	held  int64
-	since int64 // when it received its oldest record, in microseconds; 0 if that is not known
-	first int64 // when the first lock expires, in microseconds; 0 if the member holds nothing
-	lock  int64 // duration of that lock, in milliseconds
+	since micros.Time // when it received its oldest record; 0 if that is not known
+	first micros.Time // when the first lock expires; 0 if the member holds nothing
+	lock  int64       // duration of that lock, in milliseconds
 	in    *window
 	at    int64 // offset of a record with that lock
 }
@@ -97,7 +98,7 @@ func newModel() *model {
 // add applies an event.
 func (m *model) add(e *story.Event) {
 	m.analysis.analyzer.Add(e)
-	m.end = max(m.end, e.At().UnixMicro())
+	m.end = max(m.end, micros.FromTime(e.At()))
 	m.noteUnanswered(e)
 	switch e.Type {
 	case event.TypeControl:
@@ -122,7 +123,7 @@ const (
 
 // forgetIdle goes by the time of the log, so a page that is behind forgets no more than another.
 func (m *model) forgetIdle() {
-	before := m.end - max(idleAfter.Microseconds(), 2*m.longestLock)
+	before := m.end.Add(-max(micros.FromDuration(idleAfter), 2*m.longestLock))
 	for m.windows.Len() > keptAnyway {
 		if _, w, _ := m.windows.GetOldest(); w.heard >= before {
 			break
@@ -153,8 +154,8 @@ func (m *model) forgetIdle() {
 func (m *model) change(w *window, e *story.Event) {
 	before := w.size
 	by := m.member(e)
-	w.heard = max(w.heard, e.At().UnixMicro())
-	m.longestLock = max(m.longestLock, e.Lease.LockTimeoutMs*1000)
+	w.heard = max(w.heard, micros.FromTime(e.At()))
+	m.longestLock = max(m.longestLock, micros.FromMillis(e.Lease.LockTimeoutMs))
 	w.learn(e)
 	m.notes.deadLetters(e, w)
 	switch e.Type {
@@ -217,7 +218,7 @@ func (m *model) member(e *story.Event) *member {
 	by.proxy, m.proxy = e.Proxy.Instance, cmp.Or(m.proxy, e.Proxy.Instance)
 	m.fleet = m.fleet || by.proxy != m.proxy
 	by.stream = e.Origin()
-	at := e.At().UnixMicro()
+	at := micros.FromTime(e.At())
 	by.heard = max(by.heard, at)
 	switch {
 	case e.Type == event.TypeAcquire:
@@ -231,11 +232,11 @@ func (m *model) member(e *story.Event) *member {
 }
 
 // closedAt returns when a request had closed its session. A fetch may be answered until then.
-func closedAt(e *story.Event) int64 {
+func closedAt(e *story.Event) micros.Time {
 	if e.Time.Reply != nil {
-		return e.Time.Reply.UnixMicro()
+		return micros.FromTime(*e.Time.Reply)
 	}
-	return e.At().UnixMicro()
+	return micros.FromTime(e.At())
 }
 
 // ranged reports whether the page can show a range.

@@ -127,7 +127,7 @@ func (m *model) chaosNotes(now time.Time) (all []Note) {
 
 // miss notes that the page has not read some events.
 func (m *model) miss() {
-	m.addGap(coverage.Gap{To: time.UnixMicro(m.end)})
+	m.addGap(coverage.Gap{To: m.end.Std()})
 }
 
 // addGap remembers a gap. For the state of a record only its end matters, so it replaces an earlier one of its kind.

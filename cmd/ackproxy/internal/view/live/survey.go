@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 // survey summarises all windows. It is made once a second for all viewers.
@@ -61,7 +62,7 @@ func (m *model) look(w *window) {
 }
 
 // earliest returns the earlier of two times, of which 0 means none.
-func earliest(a, b int64) int64 {
+func earliest(a, b micros.Time) micros.Time {
 	if a == 0 || b == 0 {
 		return max(a, b)
 	}
@@ -69,8 +70,8 @@ func earliest(a, b int64) int64 {
 }
 
 // lateLock reports whether four fifths of a lock have passed.
-func lateLock(ends, lock int64, now time.Time) bool {
-	return ends > 0 && ends/1000-now.UnixMilli() < lock/5
+func lateLock(ends micros.Time, lock int64, now time.Time) bool {
+	return ends > 0 && ends.UnixMilli()-now.UnixMilli() < lock/5
 }
 
 // people summarises members and groups.
@@ -80,7 +81,7 @@ func (m *model) people(members []*member, now time.Time) {
 	for _, by := range members {
 		if lateLock(by.first, by.lock, now) {
 			partition, offset := by.in.partition, by.at
-			m.survey.locks = append(m.survey.locks, Note{Kind: "lock_ending", Client: by.client, Records: by.held, Until: by.first / 1000,
+			m.survey.locks = append(m.survey.locks, Note{Kind: "lock_ending", Client: by.client, Records: by.held, Until: by.first.UnixMilli(),
 				Group: by.group, Topic: by.in.topic, Partition: &partition, Offset: &offset})
 		}
 	}

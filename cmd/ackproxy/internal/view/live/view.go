@@ -94,9 +94,9 @@ func (v runsView) MarshalJSON() ([]byte, error) {
 		b = strconv.AppendInt(b, int64(r.Count), 10)
 		if state == "acquired" {
 			b = append(strconv.AppendInt(append(b, ','), int64(r.to.n), 10), ',')
-			b = strconv.AppendInt(b, r.Until/1000, 10)
-			if r.Since > 0 && (r.Until-r.Since)/1000 != v.lock {
-				b = fmt.Appendf(b, ",0,false,%d", r.Since/1000)
+			b = strconv.AppendInt(b, r.Until.UnixMilli(), 10)
+			if r.Since > 0 && r.Until.Sub(r.Since).Milliseconds() != v.lock {
+				b = fmt.Appendf(b, ",0,false,%d", r.Since.UnixMilli())
 			}
 		} else if result.AssumedLimit > 0 || r.LacksPayload() {
 			b = fmt.Appendf(b, ",0,0,%d,%t", result.AssumedLimit, r.LacksPayload())
@@ -165,7 +165,7 @@ func (v *viewer) next(now time.Time, cfg *Config) ([]byte, error) {
 
 // behind returns by how many seconds the model lags behind the log, or 0 if it keeps up.
 func (f *feed) behind(now time.Time) int64 {
-	lag := now.Sub(time.UnixMicro(f.model.end))
+	lag := now.Sub(f.model.end.Std())
 	if f.model.end == 0 {
 		lag = now.Sub(f.behindSince)
 	}
@@ -336,11 +336,11 @@ func (w *window) matches(text string, in *story.Scope) bool {
 func (w *window) score(by string, now time.Time, blocked bool) float64 {
 	sum, used := w.recent.sum(now), 0.0 // part of the oldest lock that has passed
 	if w.ends > 0 && w.lock > 0 {
-		used = 1 - float64(w.ends/1000-now.UnixMilli())/float64(w.lock)
+		used = 1 - float64(w.ends.UnixMilli()-now.UnixMilli())/float64(w.lock)
 	}
 	age := int64(0) // of the oldest held record, in milliseconds
 	if w.since > 0 {
-		age = now.UnixMilli() - w.since/1000
+		age = now.UnixMilli() - w.since.UnixMilli()
 	}
 	switch by {
 	case "oldest":

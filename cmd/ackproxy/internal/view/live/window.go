@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
+	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
 const (
@@ -29,7 +30,7 @@ func (r *run) records() int64 { return r.last - r.first + 1 }
 
 // window is a share partition: the records in flight, and a few before them.
 type window struct {
-	heard int64 // time of its latest event, in microseconds
+	heard micros.Time // time of its latest event, in microseconds
 
 	id           string
 	group, topic string
@@ -44,8 +45,8 @@ type window struct {
 	forgotten    forgotten
 	facts        *groupFacts
 	streams      map[string]bool // that have served the group with the topic
-	ends         int64           // when the first lock expires, in microseconds, at the time of the last survey; 0 if nothing is held
-	since        int64           // when the oldest held record was delivered, likewise
+	ends         micros.Time     // when the first lock expires, at the time of the last survey; 0 if nothing is held
+	since        micros.Time     // when the oldest held record was delivered, likewise
 }
 
 // edit calls change for each run between two offsets. change returns the new delivery. Unknown offsets come with the
