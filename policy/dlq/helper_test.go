@@ -111,7 +111,7 @@ func (r *rig) start(further map[string]any) {
 		r.t.Fatal(err)
 	}
 
-	r.policy.groups.MaxWait = r.policy.config.Budget / 2 // groupWait is too short for a busy machine
+	r.policy.groups.MaxWait = r.policy.config.Budget / 2 // maxDecisionWait is too short for a busy machine
 	r.t.Cleanup(func() { r.policy.Close() })
 }
 

@@ -87,7 +87,7 @@ func requestVerdict(r *record.Record) Verdict {
 	return Verdict{State: Accepted, By: Broker, Message: reply.ErrorMessage}
 }
 
-// proxyRefusalVerdict is for a request that the proxy has responded in place of the broker.
+// proxyRefusalVerdict is for a request to which the proxy has responded in place of the broker.
 func proxyRefusalVerdict(exchange *record.Exchange) Verdict {
 	d := exchange.Decision
 	switch {
