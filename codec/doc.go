@@ -36,7 +36,7 @@
 //
 // # How to add a message
 //
-//  1. Create a file with the struct, its highest version, Decode, Append and walk. Some fields of an array's elements
+//  1. Create a file with the struct, its highest version, Decode, Append and walkFields. Some fields of array elements
 //     may exist only in some versions or messages. Each of those needs a bit of layout, because elements know nothing
 //     else about their message.
 //  2. Add the message to the constraint message, and to the switch in walkMessage. Add its elements to element,

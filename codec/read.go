@@ -80,7 +80,7 @@ func (w *walker) readArrayLen(name string, minElementSize int) (int, bool) {
 	return 0, false
 }
 
-// reportTolerated notes something that brokers accept but that Append would not write. It ends a strict walk.
+// reportTolerated records something that brokers accept but that Append would not write. It ends a strict walk.
 func (w *walker) reportTolerated(name string, at int, format string, args ...int) {
 	if w.strict {
 		w.stop()
@@ -90,7 +90,7 @@ func (w *walker) reportTolerated(name string, at int, format string, args ...int
 	}
 }
 
-// failAsAnomalous notes something that brokers refuse, and ends the walk.
+// failAsAnomalous records something that brokers refuse, and ends the walk.
 func (w *walker) failAsAnomalous(name string, at int, format string, args ...int) {
 	if w.diag != nil && !w.stopped {
 		w.diag.recordProblem(Anomalous, name, at, format, args)

@@ -1,6 +1,6 @@
 package codec
 
-// ShareAcknowledgeResponse (key 79, v0 to v2; KIP-932) is the broker's answer, with one error code for each partition.
+// ShareAcknowledgeResponse (key 79, v0 to v2; KIP-932) is the broker's response, with one error code for each partition.
 type ShareAcknowledgeResponse struct {
 	ThrottleTimeMs           int32
 	ErrorCode                int16  // for the whole request
@@ -61,7 +61,7 @@ type AckResult struct {
 	Tags          Tags
 }
 
-// NewAckResult returns a result for an answer from the proxy itself. It names no leader.
+// NewAckResult returns a result for a response from the proxy itself. It names no leader.
 func NewAckResult(partition int32, code int16) AckResult {
 	return AckResult{PartitionIndex: partition, ErrorCode: code, CurrentLeader: NoLeader()}
 }

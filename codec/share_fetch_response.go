@@ -65,7 +65,7 @@ type FetchResult struct {
 	Tags                    Tags
 }
 
-// NewFetchResult returns a result for an answer from the proxy itself. It has no records, only the result of the
+// NewFetchResult returns a result for a response from the proxy itself. It has no records, only the result of the
 // acknowledgements.
 func NewFetchResult(partition int32, acknowledgeCode int16) FetchResult {
 	return FetchResult{

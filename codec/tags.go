@@ -169,7 +169,7 @@ func (w *walker) readFieldWithin(data []byte, field func()) {
 	}
 }
 
-// reportIfAtDefault notes a known tagged field that has its default value. A writer would have left it out.
+// reportIfAtDefault records a known tagged field that has its default value. A writer would have left it out.
 func (w *walker) reportIfAtDefault(name string, at int, isDefault bool) {
 	if isDefault && !w.appending && !w.stopped {
 		w.reportTolerated(name, at, "tagged field at its default")

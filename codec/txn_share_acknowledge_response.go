@@ -1,6 +1,6 @@
 package codec
 
-// TxnShareAcknowledgeResponse (v0, with a configured key; proposed in KIP-1289) is the answer to a
+// TxnShareAcknowledgeResponse (v0, with a configured key; proposed in KIP-1289) is the response to a
 // TxnShareAcknowledgeRequest. It has the fields of a ShareAcknowledgeResponse, except that ErrorMessage and
 // AcquisitionLockTimeoutMs are not sent.
 //

@@ -5,10 +5,12 @@ import "encoding/binary"
 // walker is the state of one walk over the fields of a message. The same walk methods read, append and trace. They name
 // each field once, in the order of the protocol. There are four kinds of walk:
 //
-//	reading, strict   the first pass of Decode: stops at the first byte that Append would have written differently
-//	reading, careful  the second pass of Decode, after the first has stopped: accepts what brokers accept, and notes the first problem with its place
-//	reading, lenient  iteration over bytes that Decode has already accepted: accepts what brokers accept, and notes nothing
-//	appending         Append
+//   - A strict walk is the first pass of Decode. It stops at the first byte that Append would have written differently.
+//   - A diagnostic walk is the second pass of Decode, after the first has stopped. It accepts what brokers accept, and
+//     records the first problem with its position.
+//   - A lenient walk iterates over bytes that Decode has already accepted. It accepts what brokers accept, and records
+//     nothing.
+//   - An appending walk implements Append.
 //
 // The methods for the basic types have a fast part, for values that are available in their common encoding. Everything
 // else is handled by a separate slow method. Only that one can append, report problems and trace, so normal reading

@@ -23,7 +23,7 @@ var absentDesc = prometheus.NewDesc("ackproxy_share_absent_seconds",
 	[]string{"group", "topic"}, nil)
 
 // ageCollector reads the leases when Prometheus scrapes, so connections do no work for it. Its labels are safe: only a
-// broker's answer creates a lease.
+// broker's response creates a lease.
 type ageCollector struct{ srv *Server }
 
 // Describe implements prometheus.Collector.

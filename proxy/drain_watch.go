@@ -9,7 +9,7 @@ const (
 	// maxPollGap limits how much of the time between two polls counts. For the rest of it, the proxy itself did not
 	// run.
 	maxPollGap = 5 * drainPollInterval
-	// catchUpPeriod lets the proxy read the answers that came while it did not run.
+	// catchUpPeriod lets the proxy read the responses that came while it did not run.
 	catchUpPeriod = 2 * maxPollGap
 )
 
@@ -72,7 +72,7 @@ func (d *drainWatch) abortReason(c *conn) error {
 	}
 
 	side, silence := c.link.UnresponsivePeer()
-	if idle { // before the drain, the peer had nothing to answer
+	if idle { // before the drain, the peer had nothing to acknowledge
 		silence = min(silence, d.runTime)
 	}
 	if silence >= d.timeout {

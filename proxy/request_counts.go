@@ -13,7 +13,7 @@ const (
 	// maxCountedNameBytes limits a group id and a member id together, as the leases do. Longer ones are counted without
 	// names.
 	maxCountedNameBytes = 1 << 10
-	// maxCountedBytes is how much of a request, or of the answer to a heartbeat, is held back in order to count it.
+	// maxCountedBytes is how much of a request, or of the response to a heartbeat, is held back in order to count it.
 	maxCountedBytes = 4 << 10
 	// maxCountedFetchWait limits a client's claim of how long its fetch waits. Clients give up a request after this
 	// time by default.
@@ -52,7 +52,7 @@ func (r *responseHandler) requestSentAt() time.Time {
 	return r.conn.info.Opened.Add(r.exchange.sentAfterOpen)
 }
 
-// countHeartbeatResponse counts the answer to a heartbeat, once.
+// countHeartbeatResponse counts the response to a heartbeat, once.
 func (r *responseHandler) countHeartbeatResponse(frame []byte) {
 	if code, message, ok := frames.HeartbeatError(frame); ok {
 		r.counts.RecordResult(r.exchange.source, requestcount.Result{API: r.exchange.key, Code: code}, message,
@@ -61,7 +61,7 @@ func (r *responseHandler) countHeartbeatResponse(frame []byte) {
 	r.exchange.source = nil
 }
 
-// countFindCoordinatorErrors counts the errors in the answer to a FindCoordinator.
+// countFindCoordinatorErrors counts the errors in the response to a FindCoordinator.
 func (r *responseHandler) countFindCoordinatorErrors(resp *frames.Response) {
 	for _, e := range resp.Errors {
 		source := *r.exchange.source
@@ -73,7 +73,7 @@ func (r *responseHandler) countFindCoordinatorErrors(resp *frames.Response) {
 	}
 }
 
-// countUnansweredFetch counts a request that will get no answer, if it is a fetch that can take records.
+// countUnansweredFetch counts a request that will get no response, if it is a fetch that can take records.
 func (r *responseHandler) countUnansweredFetch(x *exchange) {
 	if r.conn.srv.requestCounts == nil || !x.isTrackedFetch() || x.takesNoRecords {
 		return
@@ -85,7 +85,7 @@ func (r *responseHandler) countUnansweredFetch(x *exchange) {
 	r.counts.RecordUnansweredFetch(&source, r.conn.info.Opened.Add(x.sentAfterOpen), time.Now().Add(wait))
 }
 
-// countFetchResponse counts the answer to a ShareFetch of a tracked member.
+// countFetchResponse counts the response to a ShareFetch of a tracked member.
 func (r *responseHandler) countFetchResponse(resp *frames.Response) {
 	source := requestcount.Source{Client: *resp.Delivers.Client}
 	source.Group, source.Member = r.exchange.member.Names()

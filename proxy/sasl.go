@@ -28,16 +28,16 @@ type saslState struct {
 	mechanism string
 	name      string // the name that the client claims; not proven yet
 	source    string // how the name was found
-	// the last step sent; its answer decides who the client is, and how the next request is read
+	// the last step sent; its response decides who the client is, and how the next request is read
 	pendingStep   *saslStep
 	rawTokensLeft int // tokens without a header that the client will still send
 }
 
-// saslStep is one request of a SASL exchange. It is kept until its answer arrives.
+// saslStep is one request of a SASL exchange. It is kept until its response arrives.
 type saslStep struct {
 	mechanism string
 	rawTokens bool              // a SaslHandshake v0: the tokens after it have no header
-	accepted  bool              // set by the response loop before the answer is written
+	accepted  bool              // set by the response loop before the response is written
 	principal *policy.Principal // who the client is if the broker accepts this step
 }
 
@@ -53,13 +53,13 @@ func (r *requestHandler) handleSASLHandshake(x *exchange, body []byte) {
 	r.expectSASLResponse(x, &saslStep{mechanism: m.Mechanism, rawTokens: x.version == 0})
 }
 
-// expectSASLResponse makes the next request wait for the answer to x.
+// expectSASLResponse makes the next request wait for the response to x.
 func (r *requestHandler) expectSASLResponse(x *exchange, step *saslStep) {
 	x.flags |= flagSASL
 	x.sasl, r.sasl.pendingStep = step, step
 }
 
-// awaitSASLResponse waits for the answer to the last SASL step, because that answer decides as whom the client sends
+// awaitSASLResponse waits for the response to the last SASL step, because that response decides as whom the client sends
 // its next request. Well-behaved clients wait for it, too, so normally it has already been written.
 func (r *requestHandler) awaitSASLResponse() error {
 	if !r.conn.inFlight.isEmptyOrWait(false) {
@@ -229,7 +229,7 @@ func extractJWTClaim(token []byte, claim string) string {
 	return subject
 }
 
-// handleSASLResponse follows the broker's answers in a SASL exchange. A token without a header is answered only if the
+// handleSASLResponse follows the broker's responses in a SASL exchange. A token without a header is answered only if the
 // broker accepts it.
 func (r *responseHandler) handleSASLResponse(x exchange, body []byte) {
 	step := x.sasl

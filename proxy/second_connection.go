@@ -27,7 +27,7 @@ func (e *exchange) memberHasAckOnlyConn() bool {
 	return other != nil && !other.HasFetched()
 }
 
-// settleLeasesWithoutResponse tells the leases that a request will get no answer. They may outlive its connection, and
+// settleLeasesWithoutResponse tells the leases that a request will get no response. They may outlive its connection, and
 // their locks could not expire while they wait for it.
 func (e *exchange) settleLeasesWithoutResponse() {
 	if e.outcome != nil && e.member != nil {

@@ -180,7 +180,7 @@ func (r *responseHandler) recordSessionChange() {
 }
 
 // endLeases ends the leases that the broker releases with a connection. If its session is moving to another one, that
-// waits for the broker's answer there.
+// waits for the broker's response there.
 func (c *conn) endLeases(reason policy.LapseReason) {
 	s := c.srv
 	s.openings.endAllOfConn(c)

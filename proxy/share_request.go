@@ -133,7 +133,7 @@ func (r *requestHandler) runPolicies(
 	s := r.conn.srv
 	req := &outcome.Request
 
-	// The outcome stays with the exchange until the answer has come. It says which of the offsets this member was
+	// The outcome stays with the exchange until the response has come. It says which of the offsets this member was
 	// delivered.
 	outcome.Retain()
 	x.outcome = r.fillRequestMetadata(outcome)
@@ -160,7 +160,7 @@ func (r *requestHandler) runPolicies(
 		return nil, nil
 	}
 
-	// Carry out the decision: close, delay, rewrite the acknowledgements, and note what the answer will need.
+	// Carry out the decision: close, delay, rewrite the acknowledgements, and note what the response will need.
 	rewritten, err := r.applyDecision(x, bodyOffset)
 	x.addFetchErrors(fetchErrors)
 	return rewritten, err

@@ -198,7 +198,7 @@ func (b *delayBudget) recordAcks(r *policy.Request) {
 	b.streak.records = append(b.streak.records, failures[:min(len(failures), longStreak-len(b.streak.records))]...)
 }
 
-// recordLastDeliveryFailure notes that a record has failed, and will not come again.
+// recordLastDeliveryFailure records that a record has failed, and will not come again.
 func (b *delayBudget) recordLastDeliveryFailure() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -362,7 +362,7 @@ func (b *delayBudget) chargeDelay(r *policy.Request, g delayGrant) {
 
 	b.streak.sinceFirst += added
 	end := r.Received.Add(delay)
-	b.busyUntil = laterTime(b.busyUntil, end.Add(delay/10)) // the empty answer of a delayed fetch waits, too
+	b.busyUntil = laterTime(b.busyUntil, end.Add(delay/10)) // the empty response of a delayed fetch waits, too
 
 	if len(b.delays) == maxDelays { // the sum stays right for a lock that is older than both
 		b.delays[1].length += b.delays[0].length

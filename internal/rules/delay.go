@@ -68,7 +68,7 @@ func maxDelayWithinLocks(r *policy.Request) (longest time.Duration, other otherW
 
 	if member, ok := r.Records.(wiring.LeaseHolder); ok {
 		member.Leases(protect)
-		member.Everywhere().Leases(protect) // a member that waits for this answer works on nothing else
+		member.Everywhere().Leases(protect) // a member that waits for this response works on nothing else
 	}
 	return max(longest, 0), other
 }

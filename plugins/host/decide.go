@@ -46,7 +46,7 @@ type decisionStream struct {
 // sendItem is an entry of the queue. It is small: after a cancelled request, only this remains.
 type sendItem struct {
 	id     uint64
-	cancel bool // tells the plugin that nobody waits for the answer
+	cancel bool // tells the plugin that nobody waits for the response
 	chunk  bool // sends the next chunk of records
 }
 
@@ -58,7 +58,7 @@ type pendingDecision struct {
 	deadline time.Time
 	// value of decisionStream.sentBytes after this request; 0 if it was not sent
 	sentUpTo  int
-	responses chan *policyv1.DecideResponse // has room for a request for records and for the answer after it
+	responses chan *policyv1.DecideResponse // has room for a request for records and for the response after it
 
 	sendingRecords bool // records are being sent to the plugin
 	chunk          *policyv1.RecordsChunk
@@ -175,7 +175,7 @@ func (d *decisionStream) awaitResponse(
 	}
 
 	select {
-	case m := <-pending.responses: // the answer came just before the end
+	case m := <-pending.responses: // the response came just before the end
 		return m, nil
 	default:
 		return nil, ErrDown
@@ -280,7 +280,7 @@ func (d *decisionStream) takeMessageForItem(item sendItem) *policyv1.DecideReque
 	return pending.request
 }
 
-// runReceiveLoop passes on the answers until the stream ends. It returns why the stream ended.
+// runReceiveLoop passes on the responses until the stream ends. It returns why the stream ended.
 func (d *decisionStream) runReceiveLoop(onUnknown func(id uint64)) error {
 	for {
 		m, err := d.stream.Recv()

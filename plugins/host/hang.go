@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// hangChecks is into how many checks the time for an answer is divided. They are counted instead of the time, so that a
+// hangChecks is into how many checks the time for a response is divided. They are counted instead of the time, so that a
 // pause of the proxy itself is no hang of the plugin.
 const hangChecks = 5
 
@@ -42,11 +42,11 @@ func (s *session) endIfDecisionsHang(timeout time.Duration) {
 	}
 }
 
-// hangState is what has happened since a plugin's last answer.
+// hangState is what has happened since a plugin's last response.
 type hangState struct {
 	missed int     // decisions whose deadline has passed
 	checks int     // since the second of them
-	group  *string // of the oldest request without an answer; nil: none is known
+	group  *string // of the oldest request without a response; nil: none is known
 }
 
 func (d *decisionStream) countMissedDeadline() {

@@ -22,7 +22,7 @@ import (
 const (
 	maxOutcomes          = 16 << 10
 	maxOutcomeBytes      = 64 << 20
-	outcomeOverheadBytes = 1 << 10 // estimated memory of an outcome, without its frame, decision and answer, in bytes
+	outcomeOverheadBytes = 1 << 10 // estimated memory of an outcome, without its frame, decision and response, in bytes
 	partitionResultBytes = 64      // in bytes
 	maxBatch             = 256
 	maxBatchBytes        = 1 << 20
@@ -196,7 +196,7 @@ func (s *outcomeStream) addToBatch(o *policy.Outcome) error {
 }
 
 // awaitTopicNames waits until the names of an outcome's topics are known, at most until topicNameTimeout after the
-// answer. Outcomes keep their order, so later ones wait, too. The wait ends early rather than let the queue overflow.
+// response. Outcomes keep their order, so later ones wait, too. The wait ends early rather than let the queue overflow.
 func (s *outcomeStream) awaitTopicNames(o *policy.Outcome) error {
 	for s.isMissingTopicName(o) && time.Since(o.Reply.Received) < topicNameTimeout && !s.isCrowded() {
 		if err := s.sendBatch(); err != nil {
@@ -217,7 +217,7 @@ func (s *outcomeStream) awaitTopicNames(o *policy.Outcome) error {
 // isMissingTopicName reports whether an outcome acknowledges records of a topic whose name is not known, but may still
 // come.
 func (s *outcomeStream) isMissingTopicName(o *policy.Outcome) bool {
-	const maxTopics = 64 // finding a code takes a pass over the answer, and clients can name any number of topics
+	const maxTopics = 64 // finding a code takes a pass over the response, and clients can name any number of topics
 	if s.topicName == nil || o.Request.Topics.Len() > maxTopics {
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 var errTooManyRecords = errors.New("the plugin asked for too many records for one decision")
 
 // recordSender sends the plugin the records that it asked for, for one request. Only the goroutine that waits for the
-// answer uses it.
+// response uses it.
 type recordSender struct {
 	stream        *decisionStream
 	id            uint64

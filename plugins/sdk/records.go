@@ -59,7 +59,7 @@ func (f *recordFetcher) Record(topic codec.UUID, partition int32, offset int64) 
 	f.requestMu.Lock()
 	defer f.requestMu.Unlock()
 
-	if err := f.ctx.Err(); err != nil { // a late answer to the previous request could be mistaken for the next one
+	if err := f.ctx.Err(); err != nil { // a late response to the previous request could be mistaken for the next one
 		return policy.Record{}, err
 	}
 
@@ -92,7 +92,7 @@ func (f *recordFetcher) Record(topic codec.UUID, partition int32, offset int64) 
 	return policy.Record{}, policy.ErrNotKept
 }
 
-// awaitAllChunks joins the chunks of an answer.
+// awaitAllChunks joins the chunks of a response.
 func (f *recordFetcher) awaitAllChunks() (data []byte, err error) {
 	for {
 		select {

@@ -207,7 +207,7 @@ func (d *decisionStream) dispatchMessage(m *policyv1.DecideRequest) {
 
 	d.running.Go(func() {
 		// The stream is always read, so that the time of each decision runs from its arrival. One that expires before
-		// its turn gets no answer, which would hide a hang from the host.
+		// its turn gets no response, which would hide a hang from the host.
 		select {
 		case d.slots <- struct{}{}:
 			if ctx.Err() == nil {

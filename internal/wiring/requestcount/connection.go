@@ -13,14 +13,14 @@ import (
 // MaxText limits the client ids and messages that are kept. The audit log cuts them shorter, and marks the cut.
 const MaxText = 400
 
-// Connection counts the answers on one connection. It is for one goroutine.
+// Connection counts the responses on one connection. It is for one goroutine.
 type Connection struct {
 	Counter        *Counter
 	allowedGroup   string // the latest group that the broker has let this connection use
 	lastFetchEntry *entry
 }
 
-// RecordResult notes the result of a request or of one partition, and counts it if it is an error. It sets r.Confirmed.
+// RecordResult records the result of a request or of one partition, and counts it if it is an error. It sets r.Confirmed.
 func (c *Connection) RecordResult(s *Source, r Result, message string, sentAt, respondedAt time.Time) {
 	if provesGroupAccess(r) {
 		c.recordGroupAccess(s)
@@ -40,7 +40,7 @@ func (c *Connection) RecordResult(s *Source, r Result, message string, sentAt, r
 	e.countResponse(sentAt, respondedAt)
 }
 
-// RecordFetch notes a ShareFetch that has brought records, or else had no error. For the same member as before, it
+// RecordFetch records a ShareFetch that has brought records, or else had no error. For the same member as before, it
 // takes no shared lock and allocates nothing.
 func (c *Connection) RecordFetch(s *Source, hasRecords bool, sentAt, respondedAt time.Time) {
 	e := c.lockMemberEntry(s)
@@ -61,7 +61,7 @@ func (c *Connection) RecordFetch(s *Source, hasRecords bool, sentAt, respondedAt
 	}
 }
 
-// RecordUnansweredFetch counts a ShareFetch whose connection has ended before its answer. The broker may have given it
+// RecordUnansweredFetch counts a ShareFetch whose connection has ended before its response. The broker may have given it
 // records until a time. It counts only if the brokers have let this connection, or its owner, use the group.
 func (c *Connection) RecordUnansweredFetch(s *Source, sentAt, until time.Time) {
 	if s.Group == "" || (s.Group != c.allowedGroup &&

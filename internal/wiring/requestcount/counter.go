@@ -42,7 +42,7 @@ func (r *Result) Unauthorized() bool {
 	return !r.Confirmed || r.Code == kerr.GroupAuthorizationFailed.Code
 }
 
-// Count counts equal results of one source. Code 0 stands for fetches without records, or without an answer.
+// Count counts equal results of one source. Code 0 stands for fetches without records, or without a response.
 type Count struct {
 	Source
 	Result

@@ -75,7 +75,7 @@ func (r Request) Send(p policy.Policy) ([]policy.Piece, error) {
 	return result, nil
 }
 
-// buildOutcome returns the request with its deliveries and the broker's answer.
+// buildOutcome returns the request with its deliveries and the broker's response.
 func (r Request) buildOutcome() (*policy.Outcome, error) {
 	if len(r.Records) == 0 {
 		return nil, errors.New("sdktest: the request has no records")

@@ -38,7 +38,7 @@ func Read(key, version int16, frame []byte, bodyOffset int) (Request, bool) {
 	if version < 0 || version > m.MaxVersion() || m.ReadFrom(frame[bodyOffset:]) != nil {
 		return Request{}, false
 	}
-	if m.AppendTo([]byte{}) == nil { // a string is too long for Kafka, so neither request nor answer could be edited
+	if m.AppendTo([]byte{}) == nil { // a string is too long for Kafka, so neither request nor response could be edited
 		return Request{}, false
 	}
 
@@ -46,17 +46,17 @@ func Read(key, version int16, frame []byte, bodyOffset int) (Request, bool) {
 	return Request{Targets: targets, message: m, header: frame[:bodyOffset]}, len(targets) <= maxTargets
 }
 
-// Edit is the change to one answer. A nil Edit is for an answer that is not read.
+// Edit is the change to one response. A nil Edit is for a response that is not read.
 type Edit struct {
 	key, version    int16
 	errors          map[policy.Target]policy.TargetError
-	soleTargetError policy.TargetError // for every result, if the request has one target; the answer need not name it
+	soleTargetError policy.TargetError // for every result, if the request has one target; the response need not name it
 	withheld        []policy.Target
 	refused         bool
 	size            int
 }
 
-// Fail makes targets fail. It returns the edit for the answer, and the frame to forward instead, or nil to forward the
+// Fail makes targets fail. It returns the edit for the response, and the frame to forward instead, or nil to forward the
 // original.
 func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 	if r.message == nil {
@@ -94,7 +94,7 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 }
 
 // newPlaceholderRequest returns a Metadata request for no topics, with the correlation id and client id of header. It
-// replaces a refused request, so that the broker still sets the order of the answers, and still demands authentication.
+// replaces a refused request, so that the broker still sets the order of the responses, and still demands authentication.
 func newPlaceholderRequest(header []byte) []byte {
 	const version, clientID = 4, 14
 	header = slices.Clone(header[:clientID+max(0, int(int16(binary.BigEndian.Uint16(header[clientID-2:]))))])
@@ -123,7 +123,7 @@ func (e *Edit) Size() int {
 	return e.size
 }
 
-// Refusal returns the answer to a refused request.
+// Refusal returns the response to a refused request.
 func (e *Edit) Refusal(correlationID int32) []byte {
 	m := e.newEmptyResponse()
 	header := binary.BigEndian.AppendUint32(make([]byte, 4), uint32(correlationID))
@@ -133,7 +133,7 @@ func (e *Edit) Refusal(correlationID int32) []byte {
 	return encodeFrame(header, e.injectErrors(m))
 }
 
-// Reply returns the broker's own result: the first error in its answer.
+// Reply returns the broker's own result: the first error in its response.
 func (e *Edit) Reply(body []byte) (r policy.Reply) {
 	if e == nil {
 		return policy.Reply{State: policy.Unreadable}
@@ -148,7 +148,7 @@ func (e *Edit) Reply(body []byte) (r policy.Reply) {
 	return r
 }
 
-// Apply returns the broker's answer with the errors in it. It does not change frame.
+// Apply returns the broker's response with the errors in it. It does not change frame.
 func (e *Edit) Apply(frame []byte, bodyOffset int) ([]byte, error) {
 	if e == nil || len(e.errors) == 0 {
 		return frame, nil

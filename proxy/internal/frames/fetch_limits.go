@@ -64,7 +64,7 @@ func RequestNoRecords(frame []byte, bodyOffset int, version int16, initialize bo
 }
 
 // LimitRecords lets a decoded ShareFetch take at most so many records, in the mode record_limit. Version 1 has no such
-// mode, so if the broker has it, the result is a frame in version 2, whose answer has the same form. Otherwise the
+// mode, so if the broker has it, the result is a frame in version 2, whose response has the same form. Otherwise the
 // result is nil, and a fetch in version 1 still gets whole batches.
 func LimitRecords(frame []byte, bodyOffset int, version int16, records int32, brokerHasMode bool) (rewritten []byte) {
 	const recordLimit, noRenew = 1, 0

@@ -28,7 +28,7 @@ func (response *Response) noteError(e PartError, message *string) {
 
 // GroupNames reads the names in a ShareGroupHeartbeat or FindCoordinator request. prefix is the part of the frame that
 // has arrived, and needsMore says that it ends too early. ok is false unless the request is about groups. From version
-// 4 on, the groups of a FindCoordinator are left to its answer.
+// 4 on, the groups of a FindCoordinator are left to its response.
 func GroupNames(prefix []byte, key, version int16, frameSize int) (group, member []byte, ok, needsMore bool) {
 	s := scanner{buf: prefix, pos: 12, unbuffered: frameSize - len(prefix)}
 	s.skipBytes(max(0, int(s.readInt16()))) // client id
@@ -50,7 +50,7 @@ func GroupNames(prefix []byte, key, version int16, frameSize int) (group, member
 	return group, member, s.err == nil && !otherKeyType, s.err == errNeedMoreBytes
 }
 
-// HeartbeatError reads the error in the answer to a ShareGroupHeartbeat.
+// HeartbeatError reads the error in the response to a ShareGroupHeartbeat.
 func HeartbeatError(frame []byte) (code int16, message string, ok bool) {
 	s := scanner{buf: frame}
 	s.skipBytes(8) // size and correlation id

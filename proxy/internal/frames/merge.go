@@ -10,10 +10,10 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Merge is what a decision changes in the broker's answer. It is created when the request passes, and belongs to the
+// Merge is what a decision changes in the broker's response. It is created when the request passes, and belongs to the
 // request's exchange.
 //
-// An error from the broker always stays, for the whole answer and for each partition. Otherwise, a partition whose
+// An error from the broker always stays, for the whole response and for each partition. Otherwise, a partition whose
 // acknowledgements were withheld gets the error code for that. A partition whose reply a policy has edited gets the
 // policy's error. Brokers send no result for a partition if none of its acknowledgements were forwarded, so Merge adds
 // it. The order of partitions does not matter (KIP-932).
@@ -37,7 +37,7 @@ type partitionOverride struct {
 	settled      bool   // all of its records were settled before, so it succeeds without the broker
 }
 
-// NewMerge returns nil if the answer passes unchanged. It keeps no reference to d.
+// NewMerge returns nil if the response passes unchanged. It keeps no reference to d.
 func NewMerge(d *policy.Decision, carrier policy.Carrier) *Merge {
 	if !d.Answers() {
 		return nil
@@ -102,8 +102,8 @@ func (m *Merge) Size() int {
 	return len(m.rows)*(int(unsafe.Sizeof(partitionOverride{}))+64) + m.fetchErrors.Size() // 64 for the entry in index
 }
 
-// Apply returns the answer to send instead of frame, or nil to send the original. Apply does not change frame. An
-// answer that cannot be read is an error. If an answer is Tolerated and something changes, only the parts that were
+// Apply returns the response to send instead of frame, or nil to send the original. Apply does not change frame. A
+// response that cannot be read is an error. If a response is Tolerated and something changes, only the parts that were
 // read are sent.
 func (m *Merge) Apply(frame []byte, bodyOffset int, version int16) ([]byte, error) {
 	if m.carrier == policy.NoCarrier {
@@ -137,7 +137,7 @@ func (m *Merge) Apply(frame []byte, bodyOffset int, version int16) ([]byte, erro
 	return setSizePrefix(write(append(make([]byte, 0, len(frame)+256), frame[:bodyOffset]...), version)), nil
 }
 
-// applyToShareFetch edits a decoded answer, and reports whether anything changed. It never touches the records.
+// applyToShareFetch edits a decoded response, and reports whether anything changed. It never touches the records.
 func (m *Merge) applyToShareFetch(resp *codec.ShareFetchResponse) (changed bool) {
 	changed = mergeResponse(m, &resp.ErrorCode, &resp.ErrorMessage, &resp.Responses, fetchRows)
 	if m.fetchErrors != nil &&

@@ -5,7 +5,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// rowAccessors tells where the results of acknowledgements are, in an answer with topics of type T and partitions of
+// rowAccessors tells where the results of acknowledgements are, in a response with topics of type T and partitions of
 // type P.
 type rowAccessors[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult] struct {
 	topic  func(*T) (*codec.UUID, *codec.Array[P])
@@ -33,7 +33,7 @@ var fetchRows = rowAccessors[codec.FetchResultTopic, codec.FetchResult]{
 	newRow: codec.NewFetchResult,
 }
 
-// mergeTopics puts the proxy's results into the topics of an answer, and reports whether anything changed.
+// mergeTopics puts the proxy's results into the topics of a response, and reports whether anything changed.
 func mergeTopics[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
 	m *Merge, in codec.Array[T], access rowAccessors[T, P],
 ) (codec.Array[T], bool) {
@@ -82,7 +82,7 @@ func appendOverrideRows[T codec.AckResultTopic | codec.FetchResultTopic, P codec
 	}
 }
 
-// missingRows holds the results for which the broker's answer has no row.
+// missingRows holds the results for which the broker's response has no row.
 type missingRows struct {
 	order []codec.UUID // topics, each listed once
 	rows  map[codec.UUID][]*partitionOverride
@@ -95,7 +95,7 @@ func (r *missingRows) takeTopic(topic codec.UUID) []*partitionOverride {
 	return list
 }
 
-// findMissingRows finds the results for which in has no row. changesRow reports whether some row in the answer will
+// findMissingRows finds the results for which in has no row. changesRow reports whether some row in the response will
 // change.
 func findMissingRows[T codec.AckResultTopic | codec.FetchResultTopic, P codec.AckResult | codec.FetchResult](
 	m *Merge, in codec.Array[T], access rowAccessors[T, P],

@@ -70,7 +70,7 @@ func ReadRequest(
 }
 
 // ProduceAcks reads the field acks of a Produce request. prefix is the part of the frame that has arrived. It returns
-// false if prefix ends before the field. A request with acks 0 gets no answer.
+// false if prefix ends before the field. A request with acks 0 gets no response.
 func ProduceAcks(prefix []byte, version int16, frameSize int) (acks int16, ok bool, err error) {
 	s := scanner{buf: prefix, pos: 12, unbuffered: frameSize - len(prefix)}
 	s.skipBytes(max(0, int(s.readInt16()))) // client id, an old-style nullable string in every version

@@ -17,7 +17,7 @@ type endpoint struct {
 
 func (e *endpoint) addressFields() (int32, *string, *int32) { return e.id, &e.host, &e.port }
 
-// responseTail is the end of a Produce, Fetch or ShareFetch answer: the node endpoints and the other top-level tagged
+// responseTail is the end of a Produce, Fetch or ShareFetch response: the node endpoints and the other top-level tagged
 // fields.
 type responseTail struct {
 	inTag     bool // the endpoints are in tag 0; in ShareFetch, they are an array before the tags
@@ -30,7 +30,7 @@ type taggedField struct {
 	value []byte
 }
 
-// readTail reads the end of an answer. Bytes that are left over are an error, because they could contain a broker's
+// readTail reads the end of a response. Bytes that are left over are an error, because they could contain a broker's
 // address.
 func readTail(key int16, p []byte) (*responseTail, error) {
 	t := &responseTail{inTag: key != codec.KeyShareFetch} // stays on the stack as long as this function is inlined

@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// Topics learns from answers which topic ids are real.
+// Topics learns from responses which topic ids are real.
 type Topics interface {
 	// Confirm is called for a topic that exists, and that the broker lets the client use.
 	Confirm(id codec.UUID)
@@ -50,13 +50,13 @@ func EncodeClusterIDRequest(version int16, correlationID int32, clientID []byte)
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(string(clientID))).AppendRequest(nil, m, correlationID)
 }
 
-// TopicName is what a Metadata answer says about a topic id.
+// TopicName is what a Metadata response says about a topic id.
 type TopicName struct {
 	Name string // empty if the broker does not tell it
 	Err  error  // the broker's error; a topic without a leader has both
 }
 
-// ReadTopicNames reads the answer to EncodeTopicNamesRequest.
+// ReadTopicNames reads the response to EncodeTopicNamesRequest.
 func ReadTopicNames(frame []byte, version int16) (map[codec.UUID]TopicName, error) {
 	bodyOffset, err := ResponseBodyOffset(frame, codec.KeyMetadata, version)
 	if err != nil {

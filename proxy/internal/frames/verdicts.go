@@ -26,7 +26,7 @@ func asWireMessage(m *codec.ShareAcknowledgeResponse, txn bool) message {
 	return m
 }
 
-// acknowledged edits the answer to a ShareAcknowledge or a TxnShareAcknowledge.
+// acknowledged edits the response to a ShareAcknowledge or a TxnShareAcknowledge.
 func (response *Response) acknowledged(frame []byte, bodyOffset int) ([]byte, error) {
 	m := ackResponsePool.Get().(*codec.ShareAcknowledgeResponse)
 	defer ackResponsePool.Put(m)

@@ -12,8 +12,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/apiversions"
 )
 
-// ReadVersions reads the answer to an ApiVersions request of the given version. The Version of the result says which
-// version the answer has.
+// ReadVersions reads the response to an ApiVersions request of the given version. The Version of the result says which
+// version the response has.
 func ReadVersions(body []byte, version int16) (*kmsg.ApiVersionsResponse, error) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	if len(body) >= 2 && int16(binary.BigEndian.Uint16(body)) == kerr.UnsupportedVersion.Code {
@@ -22,8 +22,8 @@ func ReadVersions(body []byte, version int16) (*kmsg.ApiVersionsResponse, error)
 	return resp, decodeStrictly(resp, min(version, resp.MaxVersion()), body)
 }
 
-// ClampVersions limits the versions that an ApiVersions answer offers. For each key, offer gets the highest version in
-// the answer and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp was
+// ClampVersions limits the versions that an ApiVersions response offers. For each key, offer gets the highest version in
+// the response and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp was
 // read from the body of frame, which begins at bodyOffset.
 func ClampVersions(
 	frame []byte,
@@ -57,7 +57,7 @@ func clampAPIVersions(resp *kmsg.ApiVersionsResponse, offer func(key, highest in
 	return changed
 }
 
-// VersionsServed reports whether the body of an ApiVersions answer has no error. The code comes first in every version.
+// VersionsServed reports whether the body of an ApiVersions response has no error. The code comes first in every version.
 func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndian.Uint16(body) == 0 }
 
 // ClampNewerVersions is ClampVersions for a version that ReadVersions cannot read. Every version so far begins with the

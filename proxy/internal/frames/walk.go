@@ -32,7 +32,7 @@ func (response *Response) leaderTag(s *scanner, number int) func(tag, size int) 
 	}
 }
 
-// walk reads the body of a Produce, Fetch or ShareFetch answer up to its node endpoints. Those are an array in
+// walk reads the body of a Produce, Fetch or ShareFetch response up to its node endpoints. Those are an array in
 // ShareFetch, and top-level tag 0 in the others.
 func (response *Response) walk(s *scanner) error {
 	switch response.Key {

@@ -71,7 +71,7 @@ func Seeds(f *testing.F, kind string, add func(g Frame)) {
 	}
 }
 
-// Broker is a broker's address as an answer may contain it.
+// Broker is a broker's address as a response may contain it.
 type Broker struct {
 	ID   int32
 	Host string

@@ -17,7 +17,7 @@ const (
 	maxAbsences = 1 << 10 // for each principal
 	// sessionTimeout is the longest time between two heartbeats that brokers allow by default.
 	sessionTimeout = time.Minute
-	// minIdle keeps the late answer to a fetch that its client has given up from looking like a hang. That client may
+	// minIdle keeps the late response to a fetch that its client has given up from looking like a hang. That client may
 	// go on through another replica of a gateway, and send only its heartbeats through this one.
 	minIdle = 500 * time.Millisecond
 )
@@ -101,7 +101,7 @@ func (a *absenceTracker) addAbsence(principal string, member memberKey, entry ab
 	}
 }
 
-// RecordRequest notes that the member has sent a share request. Only one goroutine may call it for a Member.
+// RecordRequest records that the member has sent a share request. Only one goroutine may call it for a Member.
 func (m *Member) RecordRequest(principal string, r *policy.Request) {
 	a := &m.connection.tracker.absent
 	added := a.added.Load()
@@ -131,7 +131,7 @@ func (m *Member) RecordRequest(principal string, r *policy.Request) {
 // NeedsHeartbeats reports whether RecordHeartbeat can have an effect.
 func (t *Tracker) NeedsHeartbeats() bool { return t.absent.needsHeartbeats.Load() }
 
-// RecordHeartbeat notes that a member is still in its group. It has an effect only for the principal that got the
+// RecordHeartbeat records that a member is still in its group. It has an effect only for the principal that got the
 // records.
 func (t *Tracker) RecordHeartbeat(principal, group, member string) {
 	a := &t.absent

@@ -105,7 +105,7 @@ func (leases *partitionLeases) oldestLeaseAge(now time.Time) time.Duration {
 	return oldest
 }
 
-// recordLockExpiry notes the end of a lock that the sweep is about to report, unless an earlier one is still
+// recordLockExpiry records the end of a lock that the sweep is about to report, unless an earlier one is still
 // unanswered.
 func (leases *partitionLeases) recordLockExpiry(now time.Time) {
 	for i := range leases.spans {

@@ -17,7 +17,7 @@ const (
 // block is the memory for the record batches of a blob.
 type block struct{ bytes []byte }
 
-// blockPools has a pool for each size. Most records are acknowledged soon, so without a pool each answer would quickly
+// blockPools has a pool for each size. Most records are acknowledged soon, so without a pool each response would quickly
 // become garbage.
 var blockPools [(maxPooledBits + 1) << stepBits]sync.Pool
 

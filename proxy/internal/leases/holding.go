@@ -30,7 +30,7 @@ type partitionLeases struct {
 
 	settled []policy.Piece // see settled_early.go; sorted, and without overlaps with each other or with spans
 
-	spanMemory [1]span // enough for a member that acknowledges all of an answer before the next
+	spanMemory [1]span // enough for a member that acknowledges all of a response before the next
 }
 
 // scratch is working memory for changing the spans of a partition. It is pooled, so that a connection keeps none.

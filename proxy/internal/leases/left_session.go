@@ -7,7 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// RecordLeftSession notes that a ShareFetch removes partitions from the member's share session. Its records stay
+// RecordLeftSession records that a ShareFetch removes partitions from the member's share session. Its records stay
 // acquired.
 func (m *Member) RecordLeftSession(topics codec.Array[codec.ForgottenTopic]) {
 	c := m.connection

@@ -40,9 +40,9 @@ func (m *Member) Is(group, member []byte) bool {
 // Names returns the ids of the group and of the member.
 func (m *Member) Names() (group, member string) { return m.group, m.id }
 
-// FetchResult is what one ShareFetch answer delivers. Call Reset to use it again.
+// FetchResult is what one ShareFetch response delivers. Call Reset to use it again.
 type FetchResult struct {
-	Client     *policy.Client // the client that got the answer
+	Client     *policy.Client // the client that got the response
 	At         time.Time      // when it arrived, with a monotonic reading
 	Lock       time.Duration
 	WarmUp     bool // the fetch has opened a session without waiting, so a library may give its records back unseen
@@ -51,14 +51,14 @@ type FetchResult struct {
 	spans      []span  // working memory of RecordDeliveries
 }
 
-// Delivery is what an answer delivers from one partition.
+// Delivery is what a response delivers from one partition.
 type Delivery struct {
 	Partition policy.PartitionID
 	Ranges    []Range // as received; only the first MaxRanges are kept
 	Records   []byte  // the record batches, which are copied; nil: not available
 }
 
-// Range is a range of acquired offsets, as in the answer. First may be greater than Last.
+// Range is a range of acquired offsets, as in the response. First may be greater than Last.
 type Range struct {
 	First, Last int64
 	Count       int16
@@ -90,7 +90,7 @@ func (f *FetchResult) BeginPartition(partition policy.PartitionID, records []byt
 
 // AddRange adds a range to the current partition. It returns false if the limit is reached.
 func (f *FetchResult) AddRange(r Range) bool {
-	const maxRangesPerResponse = 1 << 16 // in one answer
+	const maxRangesPerResponse = 1 << 16 // in one response
 	d := &f.Partitions[len(f.Partitions)-1]
 	if len(d.Ranges) == MaxRanges || len(f.ranges) == maxRangesPerResponse {
 		return false
@@ -101,7 +101,7 @@ func (f *FetchResult) AddRange(r Range) bool {
 	return true
 }
 
-// CountRecords returns the number of offsets that the answer delivers, apart from known transaction markers.
+// CountRecords returns the number of offsets that the response delivers, apart from known transaction markers.
 func (f *FetchResult) CountRecords() (n int64) {
 	for _, d := range f.Partitions {
 		markers := batch.AppendMarkers(nil, d.Records) // sorted
@@ -114,7 +114,7 @@ func (f *FetchResult) CountRecords() (n int64) {
 	return n
 }
 
-// RecordDeliveries notes what an answer delivers.
+// RecordDeliveries records what a response delivers.
 func (m *Member) RecordDeliveries(result *FetchResult) {
 	template := span{acquiredAt: result.At, lockDuration: result.Lock}
 	if result.Lock > 0 {
@@ -143,7 +143,7 @@ func (m *Member) RecordDeliveries(result *FetchResult) {
 	}
 }
 
-// recordPartitionDelivery notes what is delivered from one partition. cached has its records, or is nil.
+// recordPartitionDelivery records what is delivered from one partition. cached has its records, or is nil.
 func (m *Member) recordPartitionDelivery(
 	partition policy.PartitionID,
 	spans []span,
@@ -187,7 +187,7 @@ func (m *Member) recordPartitionDelivery(
 	}
 }
 
-// setClient notes who has got a delivery. The caller holds the connection's lock.
+// setClient records who has got a delivery. The caller holds the connection's lock.
 func (m *Member) setClient(client *policy.Client) {
 	if m.client == client {
 		return
@@ -212,7 +212,7 @@ func (m *Member) registeredInstance() *Member {
 // cache.
 func (m *Member) hasPartitions() bool { return m.lastFound != nil || len(m.partitions) > 0 }
 
-// findPartition returns the state of a partition, or nil. A request and its answer ask for the same one five times.
+// findPartition returns the state of a partition, or nil. A request and its response ask for the same one five times.
 func (m *Member) findPartition(partition policy.PartitionID) *partitionLeases {
 	if m.lastFound == nil || m.lastFound.partition != partition {
 		m.lastFound = m.partitions[partition]

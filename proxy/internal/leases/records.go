@@ -9,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// recordBlob holds the record batches of one partition from one answer. It lives as long as a span refers to it, unless
+// recordBlob holds the record batches of one partition from one response. It lives as long as a span refers to it, unless
 // newer records need the memory. The lock of its connection guards it.
 type recordBlob struct {
 	block       *block     // nil once the blob is dropped and has no readers
@@ -58,7 +58,7 @@ func copyBatchesForSpans(spans []span, records []byte, maxBytes int64) *recordBl
 	return b
 }
 
-// registerBlob registers the records of an answer, before spans refer to them.
+// registerBlob registers the records of a response, before spans refer to them.
 func (t *Tracker) registerBlob(b *recordBlob, leases *partitionLeases) {
 	b.owner = leases.owner
 	b.lastUse = leases.lastUse

@@ -22,7 +22,7 @@ func (b *ackBuffer) parseAcks(r *policy.Request) []policy.Decided {
 	return acks
 }
 
-// Settle notes what a broker's answer says about acknowledgements, and about the end of a share session. Records that
+// Settle records what a broker's response says about acknowledgements, and about the end of a share session. Records that
 // were delivered after the request had passed are not affected.
 //
 // A TxnShareAcknowledge settles nothing, because it takes effect only when its transaction commits.
@@ -71,7 +71,7 @@ func (m *Member) Settle(o *policy.Outcome) {
 	}
 }
 
-// markRefusedAcks notes the acknowledgements that the broker has refused after their locks. The leases stay, for a dead
+// markRefusedAcks records the acknowledgements that the broker has refused after their locks. The leases stay, for a dead
 // letter.
 func (leases *partitionLeases) markRefusedAcks(pieces []policy.Piece, receivedAt time.Time) {
 	leases.editForwardedSpans(pieces, func(s *span, ack offsetRange) bool {
@@ -80,7 +80,7 @@ func (leases *partitionLeases) markRefusedAcks(pieces []policy.Piece, receivedAt
 	})
 }
 
-// AssumeAccepted notes the acknowledgements of a request whose answer nobody reads. It assumes that the broker accepts
+// AssumeAccepted records the acknowledgements of a request whose response nobody reads. It assumes that the broker accepts
 // all of them.
 func (m *Member) AssumeAccepted(r *policy.Request) {
 	if r.Carrier == policy.TxnShareAcknowledge || !m.connection.HoldsRecords() {
@@ -112,7 +112,7 @@ func (m *Member) AssumeAccepted(r *policy.Request) {
 	}
 }
 
-// decrementPendingAcks notes that a request with acknowledgements for held has been answered.
+// decrementPendingAcks records that a request with acknowledgements for held has been answered.
 func (m *Member) decrementPendingAcks(held []policy.Held) {
 	for i := range held {
 		m.connection.yieldLockPeriodically(i + 1)
@@ -160,7 +160,7 @@ func (leases *partitionLeases) applyAcceptedAcks(
 	})
 }
 
-// RecordForwarded notes which acknowledgements policies have forwarded. Until the broker has accepted them, a client
+// RecordForwarded records which acknowledgements policies have forwarded. Until the broker has accepted them, a client
 // may repeat them any number of times.
 func (m *Member) RecordForwarded(d *policy.Decision) {
 	c := m.connection
@@ -213,7 +213,7 @@ func (m *Member) releaseLeasesBefore(reason policy.LapseReason, before time.Time
 	}
 }
 
-// renewLock notes that a lock was renewed. The new lock lasts at least from the time when the proxy got the request.
+// renewLock records that a lock was renewed. The new lock lasts at least from the time when the proxy got the request.
 func (s *span) renewLock(at time.Time, lockDuration time.Duration) {
 	if lockDuration > 0 {
 		s.lockDuration = lockDuration

@@ -9,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// span is a range of offsets that were delivered in one answer and have the same state.
+// span is a range of offsets that were delivered in one response and have the same state.
 type span struct {
 	first, last      int64
 	deliveryCount    int16
@@ -130,7 +130,7 @@ func markDenseSpans(spans []span, records []byte) {
 	}
 }
 
-// rangesToSpans converts the ranges of an answer to spans, and appends them to the empty slice spans. The result is
+// rangesToSpans converts the ranges of a response to spans, and appends them to the empty slice spans. The result is
 // sorted without overlaps, and equal neighbours are joined. Brokers may send ranges with First greater than Last (with
 // a batch size of 0); these are ignored. If an offset appears twice, the range that begins first wins.
 func rangesToSpans(spans []span, ranges []Range, template span) []span {

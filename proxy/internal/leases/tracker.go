@@ -1,6 +1,6 @@
 // Package leases tracks which records brokers have delivered to the members of share groups. A lease is a range of
 // offsets that is locked for a member. The tracker knows its delivery count, the end of its lock and, on request, the
-// records themselves. All of this comes from the brokers' answers. The group, member and offsets in a client's request
+// records themselves. All of this comes from the brokers' responses. The group, member and offsets in a client's request
 // are only a claim, and can be checked against the leases. Start with [Tracker], which has a [Connection] for each
 // client, and there a [Member] for each member.
 //
@@ -33,7 +33,7 @@ const (
 )
 
 const (
-	// time after the end of a lock before the lease counts as lapsed, since an answer may be under way
+	// time after the end of a lock before the lease counts as lapsed, since a response may be under way
 	lapseGracePeriod      = 2 * time.Second
 	expiredLeaseRetention = time.Minute // time after the end of a lock before the lease is forgotten
 )

@@ -199,7 +199,7 @@ func closeWrite(c net.Conn) error {
 }
 
 // ResetOnClose makes c end with a reset (RST) when it is closed. To the client it then looks as if the broker is down.
-// Clients take a FIN before the first answer for a misconfiguration, and some give up for good.
+// Clients take a FIN before the first response for a misconfiguration, and some give up for good.
 func ResetOnClose(c net.Conn) {
 	c, _ = unwrapTLS(c)
 	if tcp, ok := c.(interface{ SetLinger(int) error }); ok {

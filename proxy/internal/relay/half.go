@@ -255,7 +255,7 @@ func (h *Half) prepareReadBuffer() ([]byte, error) {
 	return h.buf[h.w:], nil
 }
 
-// commitRead notes that n bytes were read into the memory from prepareReadBuffer.
+// commitRead records that n bytes were read into the memory from prepareReadBuffer.
 func (h *Half) commitRead(n int) {
 	if h.largeFrame != nil {
 		h.largeFrame = h.largeFrame[:len(h.largeFrame)+n]

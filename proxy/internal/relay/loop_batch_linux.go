@@ -66,8 +66,8 @@ func (h *Half) mayReadAhead() bool {
 	return !hasPendingInput && h.reg.unsent == nil && h.reg.bytesRead <= maxBatchedWrite
 }
 
-// borrowReadAheadBuffer makes what was read ahead the half's buffer, and returns its size. That saves two copies of an
-// answer's records. Requests are not worth it: they are small, and often wait for a policy.
+// borrowReadAheadBuffer makes what was read ahead the half's buffer, and returns its size. That saves two copies of a
+// response's records. Requests are not worth it: they are small, and often wait for a policy.
 func (h *Half) borrowReadAheadBuffer() int {
 	src := h.reg.src
 	n := len(src.ahead.bytes)

@@ -62,7 +62,7 @@ type tlsSession struct {
 	recordHeader    [5]byte // header of the record that tls is reading
 	recordBytesRead int     // bytes of that record that tls has already
 
-	// guards the fields below: the reading half writes, too, such as alerts and answers to a KeyUpdate
+	// guards the fields below: the reading half writes, too, such as alerts and responses to a KeyUpdate
 	mu      sync.Mutex
 	out     []byte // encrypted bytes for the half that sends
 	sending bool   // the sending half is about to call takeCiphertext
@@ -180,7 +180,7 @@ func (s *tlsSession) fillInputBuffer(poll func([]byte) (int, bool, error)) bool 
 }
 
 // maxUnsent limits the bytes that wait for the sending half while it has nothing to send. It is enough for about a
-// hundred answers to KeyUpdates.
+// hundred responses to KeyUpdates.
 const maxUnsent = 4 << 10
 
 var errKeyUpdates = errors.New("tls: too many requests for new keys")

@@ -14,7 +14,7 @@ import (
 var errBrokerAddressLeak = errors.New("the table has an address of a broker")
 
 // Advertised holds the broker addresses advertised to one client, if endpoint policies have set any. The request loop
-// creates it before it forwards a request whose answer carries addresses. The response loop only reads it. It never
+// creates it before it forwards a request whose response carries addresses. The response loop only reads it. It never
 // changes.
 type Advertised struct {
 	Tables     []policy.Table // from the policies that succeeded, in order
@@ -107,7 +107,7 @@ func (t *Topology) checkTableHidesBrokers(table *policy.Table, nodes []policy.No
 	return nil
 }
 
-// learnAndMapAddress learns a broker's address from an answer, and returns the address to advertise instead. It returns
+// learnAndMapAddress learns a broker's address from a response, and returns the address to advertise instead. It returns
 // false if the proxy has no route to the broker: the broker's own address must not be passed on.
 func (t *Topology) learnAndMapAddress(id int32, host string, port int32) (string, int32, bool) {
 	if t.learnBrokerAddress(id, host, port) {
@@ -118,7 +118,7 @@ func (t *Topology) learnAndMapAddress(id int32, host string, port int32) (string
 	return "", -1, false
 }
 
-// learnBrokerAddress notes a broker's address from an answer. It returns false if the proxy does not know where to dial
+// learnBrokerAddress records a broker's address from a response. It returns false if the proxy does not know where to dial
 // the broker.
 func (t *Topology) learnBrokerAddress(id int32, host string, port int32) bool {
 	if id < 0 {

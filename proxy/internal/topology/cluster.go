@@ -14,19 +14,19 @@ func (n *nodeTable) isBootstrap(addr string) bool {
 	return slices.ContainsFunc(n.bootstrap, func(b string) bool { return normalizeAddr(b) == normalizeAddr(addr) })
 }
 
-// clusterMatch is what a Metadata answer means for the learnt addresses.
+// clusterMatch is what a Metadata response means for the learnt addresses.
 type clusterMatch uint8
 
 const (
 	sameCluster    clusterMatch = iota
-	unknownCluster              // the answer proves nothing
+	unknownCluster              // the response proves nothing
 	firstCluster                // the addresses now have a cluster id
 	newCluster                  // the addresses belonged to another cluster, and are forgotten
-	oldCluster                  // the answer is from a cluster that the proxy has left
-	foreignCluster              // the answer is from another cluster, which has the address of a broker
+	oldCluster                  // the response is from a cluster that the proxy has left
+	foreignCluster              // the response is from another cluster, which has the address of a broker
 )
 
-// reconcileCluster compares the cluster of a Metadata answer with that of the learnt addresses. The answer came from
+// reconcileCluster compares the cluster of a Metadata response with that of the learnt addresses. The response came from
 // the address from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is the
 // right one.
 func (n *nodeTable) reconcileCluster(

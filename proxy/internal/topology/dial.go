@@ -23,7 +23,7 @@ import (
 // them.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 6}
 
-// probeResultTTL is for how long the answer to one probe holds for further bootstrap clients.
+// probeResultTTL is for how long the response to one probe holds for further bootstrap clients.
 const probeResultTTL = time.Second
 
 // brokerConn is a connection to a broker, with the address that was dialled.

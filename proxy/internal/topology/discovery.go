@@ -22,7 +22,7 @@ const (
 )
 
 // discovery decides whether the id in a server name is that of a broker. A client may have got the name from another
-// replica, so no answer need have shown the broker to this one.
+// replica, so no response need have shown the broker to this one.
 type discovery struct {
 	topology *Topology
 	probes   *rate.Limiter

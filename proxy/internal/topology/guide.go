@@ -8,11 +8,11 @@ import (
 // AddressMapper implements frames.Cluster. It maps the broker addresses in one response to the advertised ones, and
 // learns them.
 type AddressMapper struct {
-	Confirmed bool // the answer has the id of the proxy's cluster
+	Confirmed bool // the response has the id of the proxy's cluster
 
 	topology   *Topology
 	advertised *Advertised  // addresses set for this connection; nil: none
-	conn       *policy.Conn // the connection that the answer came over
+	conn       *policy.Conn // the connection that the response came over
 }
 
 // NewAddressMapper returns the mapper for a response that has come over a connection. advertised may be nil.
@@ -21,7 +21,7 @@ func (t *Topology) NewAddressMapper(from *policy.Conn, advertised *Advertised) A
 }
 
 // LearnBroker learns a broker's address before any address is replaced. A table must not send the client to a broker
-// that comes later in the same answer.
+// that comes later in the same response.
 func (m *AddressMapper) LearnBroker(id int32, host string, port int32) {
 	if m.advertised != nil && host != "" {
 		m.topology.learnBrokerAddress(id, host, port)
@@ -36,7 +36,7 @@ func (m *AddressMapper) AdvertisedAddress(id int32, host string, port int32) (st
 	}
 	fallback := policy.Endpoint{Host: host, Port: port}
 	e := m.advertised.endpointForNode(id, fallback)
-	if e != fallback && m.topology.IsBrokerAddress(e) { // this answer may have shown that the address is a broker's own
+	if e != fallback && m.topology.IsBrokerAddress(e) { // this response may have shown that the address is a broker's own
 		e = fallback
 	}
 	return e.Host, e.Port, true

@@ -77,14 +77,14 @@ func (t *Topology) NeedsClusterCheck(r *Route, addr string) bool {
 	case n.cluster == "":
 		return false
 	case n.isBootstrap(addr):
-		return r.Node != BootstrapNode && !known // the answer tells if a forgotten broker has returned
+		return r.Node != BootstrapNode && !known // the response tells if a forgotten broker has returned
 	case r.Node == BootstrapNode || n.foreign[addr] || !n.absentSince[r.Node].IsZero():
 		return true
 	}
 	return !n.isConfigured(r.Node) && time.Since(n.listedAt[addr]) > failover.ListingLasts
 }
 
-// InvalidateAddress notes that the broker at an address may have gone, so that the next one there is checked.
+// InvalidateAddress records that the broker at an address may have gone, so that the next one there is checked.
 func (t *Topology) InvalidateAddress(addr string) {
 	t.nodes.mu.Lock()
 	defer t.nodes.mu.Unlock()

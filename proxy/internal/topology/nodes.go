@@ -15,7 +15,7 @@ import (
 )
 
 // nodeTable knows the address of each broker. The static configuration comes first, then the host pattern, then the
-// addresses learnt from answers. Learnt addresses are saved in the state file. After a restart, the proxy can therefore
+// addresses learnt from responses. Learnt addresses are saved in the state file. After a restart, the proxy can therefore
 // open the brokers' ports before a client asks for metadata.
 type nodeTable struct {
 	bootstrap   []string
@@ -47,7 +47,7 @@ type addressHistory struct {
 	lastNamedAt atomic.Pointer[time.Time] // when the present address was last named
 }
 
-// addressSettleTime is how long the present address stays valid after an answer has named it.
+// addressSettleTime is how long the present address stays valid after a response has named it.
 const addressSettleTime = time.Minute
 
 // dialAddr returns the address at which to dial a node, or false if it is unknown.
@@ -82,7 +82,7 @@ func (n *nodeTable) confirmAddress(id int32, addr string) bool {
 	return true
 }
 
-// learnAddress notes that an answer has named addr for a node. It returns false if nothing has changed.
+// learnAddress records that a response has named addr for a node. It returns false if nothing has changed.
 func (n *nodeTable) learnAddress(id int32, addr string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

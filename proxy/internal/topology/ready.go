@@ -64,7 +64,7 @@ func (t *Topology) slowBrokerProbedAt() (latest time.Time) {
 	return latest
 }
 
-// MarkReached notes that a broker has answered on a new connection.
+// MarkReached records that a broker has answered on a new connection.
 func (t *Topology) MarkReached() { t.reachedAt.Store(new(time.Now())) }
 
 // LastProbe returns whether a probe has ended, and the error of the latest one.
@@ -76,20 +76,20 @@ func (t *Topology) LastProbe() (ended bool, err error) {
 	return true, *result
 }
 
-// brokerListing describes the brokers of the latest Metadata answer.
+// brokerListing describes the brokers of the latest Metadata response.
 type brokerListing struct {
 	brokers int
 	removed []int32
 }
 
-// RecordListedBrokers notes which brokers a Metadata answer has named, and which of them the client did not get.
+// RecordListedBrokers records which brokers a Metadata response has named, and which of them the client did not get.
 func (t *Topology) RecordListedBrokers(resp *frames.Response) {
 	if resp.Listed > 0 {
 		t.listed.Store(&brokerListing{brokers: resp.Listed, removed: resp.Removed})
 	}
 }
 
-// Unserved returns the brokers of the latest Metadata answer that still have no port, and whether these are all.
+// Unserved returns the brokers of the latest Metadata response that still have no port, and whether these are all.
 func (t *Topology) Unserved() (ids []int32, all bool) {
 	l := t.listed.Load()
 	if l == nil {

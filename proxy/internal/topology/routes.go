@@ -35,7 +35,7 @@ func (t *Topology) Route(id int32) *Route {
 }
 
 // OpenRoute returns the route to a broker, and opens it if necessary. It returns nil if that fails, for example because
-// another program uses the port. The broker is then left out of answers.
+// another program uses the port. The broker is then left out of responses.
 func (t *Topology) OpenRoute(id int32) *Route {
 	t.mu.Lock()
 	r := t.routes[id]

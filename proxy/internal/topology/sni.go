@@ -36,5 +36,5 @@ func (m sniMode) openRoute(id int32) (*Route, error) {
 }
 
 // Discover returns the route to the broker that a client has named in the mode sni, or the reason why the id does not
-// count as a broker. It may wait for an answer of the cluster.
+// count as a broker. It may wait for a response of the cluster.
 func (t *Topology) Discover(id int32) (*Route, error) { return t.discovery.discoverRoute(id) }

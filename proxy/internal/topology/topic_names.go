@@ -16,7 +16,7 @@ const (
 	RefusalTTL = time.Minute
 )
 
-// TopicNames has the names of topics by their ids, as Metadata answers have reported them. It is safe for concurrent
+// TopicNames has the names of topics by their ids, as Metadata responses have reported them. It is safe for concurrent
 // use.
 type TopicNames struct {
 	all *lru.Cache[codec.UUID, *topicName]
@@ -26,7 +26,7 @@ type TopicNames struct {
 	recent [256]atomic.Pointer[topicName]
 	// refused says when a broker last refused to name a topic. The entry is removed when a connection asks again.
 	refused *lru.Cache[codec.UUID, time.Time]
-	// version is the version of Metadata for asking by id. It is 0 until an ApiVersions answer has offered one.
+	// version is the version of Metadata for asking by id. It is 0 until an ApiVersions response has offered one.
 	version atomic.Int32
 }
 
@@ -70,7 +70,7 @@ func (n *TopicNames) fillCacheSlot(id codec.UUID, slot *atomic.Pointer[topicName
 	return t
 }
 
-// Add notes the name of a topic.
+// Add records the name of a topic.
 func (n *TopicNames) Add(id codec.UUID, name string) {
 	if old, ok := n.all.Get(id); ok && old.name == name {
 		return
@@ -85,7 +85,7 @@ func (n *TopicNames) Add(id codec.UUID, name string) {
 	}
 }
 
-// RecordMetadataVersions notes the versions of Metadata that a broker offers.
+// RecordMetadataVersions records the versions of Metadata that a broker offers.
 func (n *TopicNames) RecordMetadataVersions(lowest, highest int16) {
 	const firstWithIDs = 12 // brokers close the connection if an older version asks by id
 	version := max(lowest, firstWithIDs)
@@ -107,9 +107,9 @@ func (n *TopicNames) Expects(id codec.UUID) bool {
 // MetadataVersion returns the version of Metadata for asking by id, or 0 if no broker has offered one.
 func (n *TopicNames) MetadataVersion() int16 { return int16(n.version.Load()) }
 
-// ClearRefusal notes that a connection is going to ask for a name. Its client may have more rights than one that was
+// ClearRefusal records that a connection is going to ask for a name. Its client may have more rights than one that was
 // refused.
 func (n *TopicNames) ClearRefusal(id codec.UUID) { n.refused.Remove(id) }
 
-// RecordRefusal notes that a broker has refused to name a topic.
+// RecordRefusal records that a broker has refused to name a topic.
 func (n *TopicNames) RecordRefusal(id codec.UUID) { n.refused.Add(id, time.Now()) }

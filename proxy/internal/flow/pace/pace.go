@@ -22,11 +22,11 @@ const (
 	maxMembers = 1 << 16
 	// idleTimeout is after how long without a request a member is forgotten.
 	idleTimeout = 10 * time.Minute
-	// defaultLockDuration stands in until an answer has stated the lock.
+	// defaultLockDuration stands in until a response has stated the lock.
 	defaultLockDuration = 30 * time.Second
 )
 
-// Members has the measurements. Only answers of brokers create them. The zero value is ready, and is safe for
+// Members has the measurements. Only responses of brokers create them. The zero value is ready, and is safe for
 // concurrent use.
 type Members struct {
 	hasEntries atomic.Bool
@@ -109,7 +109,7 @@ func (ms *Members) Forget(key fetchlimit.MemberKey) {
 	}
 }
 
-// FetchResponse is the answer to a fetch that could take records, and was capped or in slow start.
+// FetchResponse is the response to a fetch that could take records, and was capped or in slow start.
 type FetchResponse struct {
 	Upstream  string
 	Cap       int32            // the most offsets that the fetch could take, or gate.Unlimited
@@ -120,7 +120,7 @@ type FetchResponse struct {
 	Throttled bool
 }
 
-// RecordResponse measures an answer. It reports whether a quota has emptied it: the broker has then acquired records
+// RecordResponse measures a response. It reports whether a quota has emptied it: the broker has then acquired records
 // that the member never gets. abandoned says that the member's slow start has ended because its cap cannot rise.
 func (ms *Members) RecordResponse(key fetchlimit.MemberKey, resp FetchResponse) (emptied, abandoned bool) {
 	delivery := newDelivery(resp.Delivered, resp.Cap) // without the lock, because it reads the headers of the batches

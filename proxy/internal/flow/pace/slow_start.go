@@ -106,7 +106,7 @@ func (ms *Members) SlowStartNewMemberID(key fetchlimit.MemberKey, removal fetchl
 	ms.recordBacklogLocked(limit, now.Add(defaultLockDuration))
 }
 
-// recordBacklogLocked notes a sign of a backlog. The caller holds the lock.
+// recordBacklogLocked records a sign of a backlog. The caller holds the lock.
 func (ms *Members) recordBacklogLocked(limit fetchlimit.Limit, until time.Time) {
 	if _, known := ms.backlogs[limit.Member]; known || len(ms.backlogs) < maxMembers {
 		ms.backlogs[limit.Member] = backlog{limit: limit, until: until}

@@ -33,7 +33,7 @@ const (
 	responseRetention = 2 * time.Minute
 	// responseTimeout is after how long clients give up a request by default, and with it its connection.
 	responseTimeout = 30 * time.Second
-	// maxPerPrincipal limits the groups whose answers are kept.
+	// maxPerPrincipal limits the groups whose responses are kept.
 	maxPerPrincipal = 1 << 10
 	// maxTopics and maxPartitions limit what an audit event names.
 	maxTopics, maxPartitions = 4, 64
@@ -57,7 +57,7 @@ type Response struct {
 // ErrNotOffered means that the broker does not support the query.
 var ErrNotOffered = errors.New("the broker does not offer " + codec.Name(codec.KeyDescribeShareGroupOffsets))
 
-// DecodeResponse reads the body of the answer to EncodeRequest.
+// DecodeResponse reads the body of the response to EncodeRequest.
 func DecodeResponse(body []byte) Response {
 	m := kmsg.DescribeShareGroupOffsetsResponse{Version: Version}
 	if err := m.ReadFrom(body); err != nil {
@@ -101,7 +101,7 @@ func (r *Response) AllStored() bool {
 	return r.Err == nil
 }
 
-// Groups keeps the latest answers. Each principal has its own, because it sees only the topics that it may describe.
+// Groups keeps the latest responses. Each principal has its own, because it sees only the topics that it may describe.
 // The zero value is ready, and is safe for concurrent use.
 type Groups struct {
 	mu      sync.Mutex
@@ -113,7 +113,7 @@ type cachedResponse struct {
 	Response
 	receivedAt time.Time // zero: there is no response yet
 	queriedAt  time.Time // zero unless a query is pending
-	outdated   bool      // a member has since fetched from partitions that the answer may lack
+	outdated   bool      // a member has since fetched from partitions that the response may lack
 
 	lastNeededAt time.Time     // when CheckQueryDue last relied on the response
 	interval     time.Duration // without jitter
@@ -187,12 +187,12 @@ func (g *Groups) reserveEntry(principal, group string) bool {
 	return true
 }
 
-// MarkOutdated notes that a member has added partitions to its share session.
+// MarkOutdated records that a member has added partitions to its share session.
 func (g *Groups) MarkOutdated(principal, group string) {
 	g.updateIfKnown(principal, group, func(entry *cachedResponse) { entry.outdated = true })
 }
 
-// AbandonQuery notes that a query will get no answer, and is due again.
+// AbandonQuery records that a query will get no response, and is due again.
 func (g *Groups) AbandonQuery(principal, group string) {
 	g.updateIfKnown(principal, group, func(entry *cachedResponse) {
 		entry.queriedAt = time.Time{}
@@ -209,7 +209,7 @@ func (g *Groups) updateIfKnown(principal, group string, change func(*cachedRespo
 	}
 }
 
-// Latest returns the latest answer to a principal, if that is younger than an age, and not outdated.
+// Latest returns the latest response to a principal, if that is younger than an age, and not outdated.
 func (g *Groups) Latest(principal, group string, age time.Duration) (Response, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -272,7 +272,7 @@ func (g *Groups) summaryLocked(group string) *fetchlimit.Positions {
 	return summary
 }
 
-// Sweep forgets old answers.
+// Sweep forgets old responses.
 func (g *Groups) Sweep(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -93,7 +93,7 @@ func (ms *Members) updateIfKnown(key fetchlimit.MemberKey, change func(*member))
 	}
 }
 
-// RecordPausedFetch notes that a broker has served a fetch that a rule has paused, and that the rule would remove its
+// RecordPausedFetch records that a broker has served a fetch that a rule has paused, and that the rule would remove its
 // member.
 func (ms *Members) RecordPausedFetch(identity fetchlimit.Member, rule fetchlimit.Limit) {
 	ms.mu.Lock()
@@ -101,7 +101,7 @@ func (ms *Members) RecordPausedFetch(identity fetchlimit.Member, rule fetchlimit
 	ms.getOrCreateLocked(identity, rule, time.Now())
 }
 
-// RecordLeave notes that a broker has confirmed the leave for a rule.
+// RecordLeave records that a broker has confirmed the leave for a rule.
 func (ms *Members) RecordLeave(identity fetchlimit.Member, rule fetchlimit.Limit) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -180,7 +180,7 @@ func (ms *Members) TakeFirstWarning(key fetchlimit.MemberKey) (first bool) {
 	return first
 }
 
-// RecordRefusal notes that the broker has told a member that it is not in its group.
+// RecordRefusal records that the broker has told a member that it is not in its group.
 func (ms *Members) RecordRefusal(key fetchlimit.MemberKey, conn Connection) {
 	ms.updateIfKnown(key, func(m *member) {
 		if !m.hasLeft {
@@ -194,7 +194,7 @@ func (ms *Members) RecordRefusal(key fetchlimit.MemberKey, conn Connection) {
 	})
 }
 
-// RecordJoin notes that a broker has let a member join. If the member has taken a new id, the result is the rule that
+// RecordJoin records that a broker has let a member join. If the member has taken a new id, the result is the rule that
 // had removed it.
 func (ms *Members) RecordJoin(key fetchlimit.MemberKey, conn Connection) (rule fetchlimit.Limit, renamed bool) {
 	ms.mu.Lock()
@@ -222,7 +222,7 @@ func (ms *Members) RecordJoin(key fetchlimit.MemberKey, conn Connection) (rule f
 	return rule, false
 }
 
-// RecordInGroup notes that a broker has served a heartbeat that has passed unchanged. A member that was out has then
+// RecordInGroup records that a broker has served a heartbeat that has passed unchanged. A member that was out has then
 // joined through another proxy. For any other, that is right only if the rule that has paused its fetches has ended.
 func (ms *Members) RecordInGroup(key fetchlimit.MemberKey, isActive func(rule fetchlimit.Limit) bool) {
 	ms.updateIfKnown(key, func(m *member) {
