@@ -87,7 +87,7 @@ func (r *responseHandler) countUnansweredFetch(x *exchange) {
 
 // countFetchResponse counts the response to a ShareFetch of a tracked member.
 func (r *responseHandler) countFetchResponse(resp *frames.Response) {
-	source := requestcount.Source{Client: *resp.Delivers.Client}
+	source := requestcount.Source{Client: *resp.Delivered.Client}
 	source.Group, source.Member = r.exchange.member.Names()
 	failed := resp.Reply.ErrorCode != 0 || len(resp.Errors) > 0
 	if failed { // a request without a top-level error confirms the group for the errors of its partitions
@@ -106,7 +106,7 @@ func (r *responseHandler) countFetchResponse(resp *frames.Response) {
 		r.counts.RecordResult(&source, result, e.Message, r.requestSentAt(), r.receivedAt)
 	}
 
-	records := len(resp.Delivers.Partitions) > 0
+	records := len(resp.Delivered.Partitions) > 0
 	if records || !failed {
 		r.counts.RecordFetch(&source, records, r.requestSentAt(), r.receivedAt)
 	}

@@ -56,8 +56,8 @@ type Edit struct {
 	size            int
 }
 
-// Fail makes targets fail. It returns the edit for the response, and the frame to forward instead, or nil to forward the
-// original.
+// Fail makes targets fail. It returns the edit for the response, and the frame to forward instead, or nil to forward
+// the original.
 func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 	if r.message == nil {
 		return nil, nil
@@ -94,7 +94,8 @@ func (r Request) Fail(errors map[int]policy.TargetError) (*Edit, []byte) {
 }
 
 // newPlaceholderRequest returns a Metadata request for no topics, with the correlation id and client id of header. It
-// replaces a refused request, so that the broker still sets the order of the responses, and still demands authentication.
+// replaces a refused request, so that the broker still sets the order of the responses, and still demands
+// authentication.
 func newPlaceholderRequest(header []byte) []byte {
 	const version, clientID = 4, 14
 	header = slices.Clone(header[:clientID+max(0, int(int16(binary.BigEndian.Uint16(header[clientID-2:]))))])

@@ -16,7 +16,7 @@ type PartError struct {
 	Message   string
 }
 
-func (response *Response) noteError(e PartError, message *string) {
+func (response *Response) recordPartError(e PartError, message *string) {
 	if e.Code == 0 || len(response.Errors) == maxErrors {
 		return
 	}

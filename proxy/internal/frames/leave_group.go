@@ -28,8 +28,8 @@ func LeaveGroup(frame []byte, bodyOffset int) bool {
 	return true
 }
 
-// HideLeave returns the response for a member that does not know that it has left its group: it keeps its epoch, and has
-// no partitions. The result is nil if the broker has refused the leave. The client then gets that error.
+// HideLeave returns the response for a member that does not know that it has left its group: it keeps its epoch, and
+// has no partitions. The result is nil if the broker has refused the leave. The client then gets that error.
 func HideLeave(frame []byte, bodyOffset int, version int16, member string, epoch int32) ([]byte, error) {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	if err := decodeStrictly(resp, version, frame[bodyOffset:]); err != nil {

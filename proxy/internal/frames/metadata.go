@@ -13,9 +13,9 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// metadata edits a Metadata response. Only the brokers are encoded again: decoded, the topics of a large cluster would
-// take many times the size of the frame. Nothing is learned from a malformed response.
-func (response *Response) metadata(frame []byte, bodyOffset int) ([]byte, error) {
+// editMetadata edits a Metadata response. Only the brokers are encoded again: decoded, the topics of a large cluster
+// would take many times the size of the frame. Nothing is learned from a malformed response.
+func (response *Response) editMetadata(frame []byte, bodyOffset int) ([]byte, error) {
 	s := &metadataScanner{scanner: scanner{buf: frame, pos: bodyOffset}, version: response.Version}
 	s.skipSinceVersion(3, 4) // throttle time
 	brokersStart := s.pos
@@ -35,11 +35,11 @@ func (response *Response) metadata(frame []byte, bodyOffset int) ([]byte, error)
 		return nil, err
 	}
 
-	if err := response.identify(string(clusterID), brokers); err != nil {
+	if err := response.verifyCluster(string(clusterID), brokers); err != nil {
 		return nil, err
 	}
 
-	response.Listed = len(brokers)
+	response.ListedBrokers = len(brokers)
 	atTopics.readTopics(func(id codec.UUID, name []byte) { response.Cluster.LearnTopicName(id, string(name)) })
 	brokers = rewriteBrokerAddresses(response, brokers, func(b *metadataBroker) (int32, *string, *int32) {
 		return b.id, &b.host, &b.port
@@ -55,7 +55,7 @@ func (response *Response) metadata(frame []byte, bodyOffset int) ([]byte, error)
 	return setSizePrefix(bytes.Join(parts, nil)), nil
 }
 
-func (response *Response) identify(clusterID string, brokers []metadataBroker) error {
+func (response *Response) verifyCluster(clusterID string, brokers []metadataBroker) error {
 	if clusterID == "" || len(brokers) == 0 {
 		return nil
 	}

@@ -48,10 +48,10 @@ func FuzzScan(f *testing.F) {
 		k := tailedKeys[int(which)%len(tailedKeys)]
 		v := k.from + int16(version)%k.versions
 		a, tail, err := walked(k.key, v, body)
-		pieces := &Response{Key: k.key, Version: v, Collect: true, Delivers: &leases.FetchResult{}}
+		pieces := &Response{Key: k.key, Version: v, CollectResults: true, Delivered: &leases.FetchResult{}}
 
-		inPieces := pieces.walk(windowed(body, int(window)))
-		atOnce := (&Response{Key: k.key, Version: v}).walk(&scanner{buf: body})
+		inPieces := pieces.scanUpToEndpoints(windowed(body, int(window)))
+		atOnce := (&Response{Key: k.key, Version: v}).scanUpToEndpoints(&scanner{buf: body})
 		if (inPieces == nil) != (atOnce == nil) || inPieces != nil && !errors.Is(inPieces, ErrBadFrame) {
 			t.Fatalf("scan error: got %v in pieces and %v at once, want both nil or both a bad frame", inPieces, atOnce)
 		}
@@ -62,11 +62,12 @@ func FuzzScan(f *testing.F) {
 		}
 
 		if err == nil {
-			for i := range a.Delivers.Partitions { // records are not available if the frame streams
-				a.Delivers.Partitions[i].Records = nil
+			for i := range a.Delivered.Partitions { // records are not available if the frame streams
+				a.Delivered.Partitions[i].Records = nil
 			}
-			if !reflect.DeepEqual(pieces.Delivers.Partitions, a.Delivers.Partitions) {
-				t.Fatalf("deliveries: got %+v in pieces and %+v at once, want them equal", pieces.Delivers, a.Delivers)
+			if !reflect.DeepEqual(pieces.Delivered.Partitions, a.Delivered.Partitions) {
+				t.Fatalf("deliveries: got %+v in pieces and %+v at once, want them equal",
+					pieces.Delivered, a.Delivered)
 			}
 		}
 
@@ -109,7 +110,7 @@ func FuzzTail(f *testing.F) {
 	frametest.Seeds(f, "response", func(g frametest.Frame) {
 		for _, k := range tailedKeys {
 			s := &scanner{buf: g.Bytes[9:]}
-			if k.key == g.Key && (&Response{Key: g.Key, Version: g.Version}).walk(s) == nil {
+			if k.key == g.Key && (&Response{Key: g.Key, Version: g.Version}).scanUpToEndpoints(s) == nil {
 				f.Add(g.Key == codec.KeyShareFetch, "proxy.example", s.buf[s.pos:])
 			}
 		}

@@ -19,15 +19,15 @@ import (
 // walked reads the body of an answer, and returns the result and the tail.
 func walked(key, version int16, body []byte) (*Response, *responseTail, error) {
 	a := &Response{
-		Key:      key,
-		Version:  version,
-		Collect:  true,
-		Delivers: &leases.FetchResult{},
-		leaders:  []leaderPosition{},
+		Key:            key,
+		Version:        version,
+		CollectResults: true,
+		Delivered:      &leases.FetchResult{},
+		leaders:        []leaderPosition{},
 	}
 
 	s := &scanner{buf: body}
-	if err := a.walk(s); err != nil {
+	if err := a.scanUpToEndpoints(s); err != nil {
 		return nil, nil, err
 	}
 
@@ -114,8 +114,8 @@ func compareShareFetch(t *testing.T, version int16, body []byte) {
 	if !reflect.DeepEqual(a.Reply, reply) || !sameEndpoints(tail.endpoints, endpoints) {
 		t.Fatalf("%s: %x\nscanned %+v %v\ndecoded %+v %v", differs, body, a.Reply, tail.endpoints, reply, endpoints)
 	}
-	if want := deliveriesOf(&m); !reflect.DeepEqual(a.Delivers.Partitions, want) {
-		t.Fatalf("%s: %x\nscanned %+v\ndecoded %+v", differs, body, a.Delivers.Partitions, want)
+	if want := deliveriesOf(&m); !reflect.DeepEqual(a.Delivered.Partitions, want) {
+		t.Fatalf("%s: %x\nscanned %+v\ndecoded %+v", differs, body, a.Delivered.Partitions, want)
 	}
 }
 

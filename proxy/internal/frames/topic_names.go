@@ -20,7 +20,7 @@ func codeConfirmsTopic(code int16) bool {
 	return code == 0 || code == notLeaderOrFollower || code == invalidRecordState
 }
 
-func (response *Response) confirm(id codec.UUID) {
+func (response *Response) confirmTopicID(id codec.UUID) {
 	if response.Topics != nil {
 		response.Topics.Confirm(id)
 	}

@@ -26,8 +26,8 @@ func asWireMessage(m *codec.ShareAcknowledgeResponse, txn bool) message {
 	return m
 }
 
-// acknowledged edits the response to a ShareAcknowledge or a TxnShareAcknowledge.
-func (response *Response) acknowledged(frame []byte, bodyOffset int) ([]byte, error) {
+// editAckResponse edits the response to a ShareAcknowledge or a TxnShareAcknowledge.
+func (response *Response) editAckResponse(frame []byte, bodyOffset int) ([]byte, error) {
 	m := ackResponsePool.Get().(*codec.ShareAcknowledgeResponse)
 	defer ackResponsePool.Put(m)
 
@@ -42,26 +42,26 @@ func (response *Response) acknowledged(frame []byte, bodyOffset int) ([]byte, er
 	response.Reply.LockTimeoutMs = m.AcquisitionLockTimeoutMs
 	response.ThrottleMs = m.ThrottleTimeMs
 
-	if response.Collect || response.Topics != nil {
-		response.results(m.Responses)
+	if response.CollectResults || response.Topics != nil {
+		response.readAckResults(m.Responses)
 	}
 	if m.NodeEndpoints.Len() == 0 && outcome == codec.Exact {
 		return nil, nil
 	}
 
-	m.NodeEndpoints = response.endpoints(m.NodeEndpoints)
-	m.Responses = response.leaderless(m.Responses)
+	m.NodeEndpoints = response.rewriteNodeEndpoints(m.NodeEndpoints)
+	m.Responses = response.clearRemovedLeaders(m.Responses)
 	return setSizePrefix(wire.Append(append(make([]byte, 0, len(frame)+64), frame[:bodyOffset]...), response.Version)),
 		nil
 }
 
-// results reads the result for each partition.
-func (response *Response) results(topics codec.Array[codec.AckResultTopic]) {
+// readAckResults reads the result for each partition.
+func (response *Response) readAckResults(topics codec.Array[codec.AckResultTopic]) {
 	for topic := range topics.All() {
 		confirmed := false
 		for p := range topic.Partitions.All() {
 			confirmed = confirmed || codeConfirmsTopic(p.ErrorCode)
-			if response.Collect {
+			if response.CollectResults {
 				response.Reply.Partitions = append(response.Reply.Partitions,
 					policy.PartitionResult{
 						TopicID:      topic.TopicID,
@@ -73,18 +73,20 @@ func (response *Response) results(topics codec.Array[codec.AckResultTopic]) {
 		}
 
 		if confirmed {
-			response.confirm(topic.TopicID)
+			response.confirmTopicID(topic.TopicID)
 		}
 	}
 }
 
-// endpoints returns the endpoints to advertise instead of in.
-func (response *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out codec.Array[codec.NodeEndpoint]) {
+// rewriteNodeEndpoints returns the endpoints to advertise instead of in.
+func (response *Response) rewriteNodeEndpoints(
+	in codec.Array[codec.NodeEndpoint],
+) (out codec.Array[codec.NodeEndpoint]) {
 	for e := range in.All() {
 		response.Cluster.LearnBroker(e.NodeID, string(e.Host), e.Port)
 	}
 	for e := range in.All() {
-		if host, port, ok := response.locate(e.NodeID, string(e.Host), e.Port); ok {
+		if host, port, ok := response.advertiseOrMarkRemoved(e.NodeID, string(e.Host), e.Port); ok {
 			e.Host = []byte(host)
 			e.Port = port
 			out.Append(e)
@@ -93,16 +95,18 @@ func (response *Response) endpoints(in codec.Array[codec.NodeEndpoint]) (out cod
 	return out
 }
 
-// leaderless resets the current leader of each partition whose leader was removed from the endpoints.
-func (response *Response) leaderless(in codec.Array[codec.AckResultTopic]) (out codec.Array[codec.AckResultTopic]) {
-	if len(response.Removed) == 0 {
+// clearRemovedLeaders resets the current leader of each partition whose leader was removed from the endpoints.
+func (response *Response) clearRemovedLeaders(
+	in codec.Array[codec.AckResultTopic],
+) (out codec.Array[codec.AckResultTopic]) {
+	if len(response.RemovedBrokers) == 0 {
 		return in
 	}
 
 	for topic := range in.All() {
 		var partitions codec.Array[codec.AckResult]
 		for p := range topic.Partitions.All() {
-			if slices.Contains(response.Removed, p.CurrentLeader.LeaderID) {
+			if slices.Contains(response.RemovedBrokers, p.CurrentLeader.LeaderID) {
 				// the tags of the leader stay
 				p.CurrentLeader.LeaderID = -1
 				p.CurrentLeader.LeaderEpoch = -1

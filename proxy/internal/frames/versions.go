@@ -22,9 +22,9 @@ func ReadVersions(body []byte, version int16) (*kmsg.ApiVersionsResponse, error)
 	return resp, decodeStrictly(resp, min(version, resp.MaxVersion()), body)
 }
 
-// ClampVersions limits the versions that an ApiVersions response offers. For each key, offer gets the highest version in
-// the response and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp was
-// read from the body of frame, which begins at bodyOffset.
+// ClampVersions limits the versions that an ApiVersions response offers. For each key, offer gets the highest version
+// in the response and returns the highest version to offer. It returns the new frame, or nil if nothing changes. resp
+// was read from the body of frame, which begins at bodyOffset.
 func ClampVersions(
 	frame []byte,
 	bodyOffset int,
@@ -57,7 +57,8 @@ func clampAPIVersions(resp *kmsg.ApiVersionsResponse, offer func(key, highest in
 	return changed
 }
 
-// VersionsServed reports whether the body of an ApiVersions response has no error. The code comes first in every version.
+// VersionsServed reports whether the body of an ApiVersions response has no error. The code comes first in every
+// version.
 func VersionsServed(body []byte) bool { return len(body) >= 2 && binary.BigEndian.Uint16(body) == 0 }
 
 // ClampNewerVersions is ClampVersions for a version that ReadVersions cannot read. Every version so far begins with the

@@ -12,7 +12,7 @@ type leaderPosition struct {
 	id     int32
 }
 
-func (response *Response) leader(s *scanner) {
+func (response *Response) readCurrentLeader(s *scanner) {
 	at := s.pos
 	id := s.readInt32()
 	s.readInt32() // leader epoch
@@ -22,32 +22,32 @@ func (response *Response) leader(s *scanner) {
 	s.readTaggedFields(nil)
 }
 
-// leaderTag returns a function that reads the current leader from the tagged field with this number.
-func (response *Response) leaderTag(s *scanner, number int) func(tag, size int) bool {
+// leaderTagReader returns a function that reads the current leader from the tagged field with this number.
+func (response *Response) leaderTagReader(s *scanner, number int) func(tag, size int) bool {
 	return func(tag, _ int) bool {
 		if tag == number {
-			response.leader(s)
+			response.readCurrentLeader(s)
 		}
 		return tag == number
 	}
 }
 
-// walk reads the body of a Produce, Fetch or ShareFetch response up to its node endpoints. Those are an array in
-// ShareFetch, and top-level tag 0 in the others.
-func (response *Response) walk(s *scanner) error {
+// scanUpToEndpoints reads the body of a Produce, Fetch or ShareFetch response up to its node endpoints. Those are an
+// array in ShareFetch, and top-level tag 0 in the others.
+func (response *Response) scanUpToEndpoints(s *scanner) error {
 	switch response.Key {
 	case codec.KeyProduce:
-		response.produce(s)
+		response.scanProduce(s)
 	case codec.KeyFetch:
-		response.fetch(s)
+		response.scanFetch(s)
 	case codec.KeyShareFetch:
-		response.shareFetch(s)
+		response.scanShareFetch(s)
 	}
 	return s.err
 }
 
-// produce reads ProduceResponse v10 to v13.
-func (response *Response) produce(s *scanner) {
+// scanProduce reads ProduceResponse v10 to v13.
+func (response *Response) scanProduce(s *scanner) {
 	s.forEachElement(func() {
 		var topic codec.UUID
 		confirmed := false
@@ -57,7 +57,7 @@ func (response *Response) produce(s *scanner) {
 			s.readCompactString()
 		}
 
-		s.forEachElementWithTags(response.leaderTag(s, 0), func() {
+		s.forEachElementWithTags(response.leaderTagReader(s, 0), func() {
 			s.readInt32() // index
 			confirmed = codeConfirmsTopic(s.readInt16()) || confirmed
 			// base offset, log append time, log start offset
@@ -67,18 +67,18 @@ func (response *Response) produce(s *scanner) {
 		})
 
 		if confirmed && response.Version >= 13 && s.err == nil {
-			response.confirm(topic)
+			response.confirmTopicID(topic)
 		}
 	})
 	response.ThrottleMs = s.readInt32()
 }
 
-// fetch reads FetchResponse v16 to v18.
-func (response *Response) fetch(s *scanner) {
+// scanFetch reads FetchResponse v16 to v18.
+func (response *Response) scanFetch(s *scanner) {
 	s.skipBytes(4 + 2 + 4) // throttle time, error, session id
 	s.forEachElement(func() {
 		s.readUUID()
-		s.forEachElementWithTags(response.leaderTag(s, 1), func() {
+		s.forEachElementWithTags(response.leaderTagReader(s, 1), func() {
 			// index, error, high watermark, last stable offset, log start offset
 			s.skipBytes(4 + 2 + 8 + 8 + 8)
 			s.forEachElement(func() { s.skipBytes(16) }) // aborted transactions
@@ -88,8 +88,8 @@ func (response *Response) fetch(s *scanner) {
 	})
 }
 
-// shareFetch reads ShareFetchResponse v0 to v2.
-func (response *Response) shareFetch(s *scanner) {
+// scanShareFetch reads ShareFetchResponse v0 to v2.
+func (response *Response) scanShareFetch(s *scanner) {
 	response.ThrottleMs = s.readInt32()
 	response.Reply.ErrorCode = s.readInt16()
 	response.Reply.ErrorMessage = string(s.readCompactString())
@@ -105,7 +105,7 @@ func (response *Response) shareFetch(s *scanner) {
 			result := policy.PartitionResult{TopicID: topic, Partition: s.readInt32()}
 			fetchError := s.readInt16()
 			if message := s.readCompactString(); fetchError != 0 {
-				response.noteError(PartError{
+				response.recordPartError(PartError{
 					Partition: policy.PartitionID{Topic: topic, Index: result.Partition},
 					Code:      fetchError,
 					Message:   string(message),
@@ -116,38 +116,38 @@ func (response *Response) shareFetch(s *scanner) {
 			// a broker leaves 0 for what was not asked
 			confirmed = confirmed || (codeConfirmsTopic(fetchError) && codeConfirmsTopic(result.ErrorCode))
 
-			if message := s.readCompactString(); response.Collect {
+			if message := s.readCompactString(); response.CollectResults {
 				result.ErrorMessage = string(message)
 			}
 
-			response.leader(s)
+			response.readCurrentLeader(s)
 			records := s.readBytesIfBuffered(max(0, s.readUvarint()-1))
-			if response.acquired(s, policy.PartitionID{Topic: topic, Index: result.Partition}, records) {
+			if response.readAcquiredRanges(s, policy.PartitionID{Topic: topic, Index: result.Partition}, records) {
 				confirmed = true
 			}
-			if response.Collect && s.err == nil {
+			if response.CollectResults && s.err == nil {
 				response.Reply.Partitions = append(response.Reply.Partitions, result)
 			}
 		})
 
 		if confirmed && s.err == nil {
-			response.confirm(topic)
+			response.confirmTopicID(topic)
 		}
 	})
 }
 
-// acquired reads the acquired ranges of a partition, and reports whether it has begun a delivery.
-func (response *Response) acquired(s *scanner, at policy.PartitionID, records []byte) (begun bool) {
+// readAcquiredRanges reads the acquired ranges of a partition, and reports whether it has begun a delivery.
+func (response *Response) readAcquiredRanges(s *scanner, partition policy.PartitionID, records []byte) (begun bool) {
 	s.forEachElement(func() {
 		r := leases.Range{First: s.readInt64(), Last: s.readInt64(), Count: s.readInt16()}
-		if response.Delivers == nil {
+		if response.Delivered == nil {
 			return
 		}
 		if !begun {
-			response.Delivers.BeginPartition(at, records)
+			response.Delivered.BeginPartition(partition, records)
 			begun = true
 		}
-		response.Delivers.AddRange(r)
+		response.Delivered.AddRange(r)
 	})
 	return begun
 }

@@ -17,8 +17,8 @@ const (
 // block is the memory for the record batches of a blob.
 type block struct{ bytes []byte }
 
-// blockPools has a pool for each size. Most records are acknowledged soon, so without a pool each response would quickly
-// become garbage.
+// blockPools has a pool for each size. Most records are acknowledged soon, so without a pool each response would
+// quickly become garbage.
 var blockPools [(maxPooledBits + 1) << stepBits]sync.Pool
 
 // blockPoolForSize returns the pool for n bytes, and the size of its blocks. Above the largest size, it returns nil and

@@ -147,7 +147,8 @@ func (t *Tracker) connectionsOfMember(member memberKey) []*Connection {
 	return slices.Clone(t.connections[member])
 }
 
-// updateConnIndex records whether the member holds anything over its connection. The caller holds the connection's lock.
+// updateConnIndex records whether the member holds anything over its connection. The caller holds the connection's
+// lock.
 func (m *Member) updateConnIndex(holds bool) {
 	t := m.connection.tracker
 	t.mu.Lock()

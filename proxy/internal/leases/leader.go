@@ -62,8 +62,8 @@ type leaderEvidence struct {
 	moved       bool
 }
 
-// recordDeliveringBroker records the broker of a delivery. mayVoid is false if the delivery can void no lease, as nearly
-// always.
+// recordDeliveringBroker records the broker of a delivery. mayVoid is false if the delivery can void no lease, as
+// nearly always.
 func (p *sharePartition) recordDeliveringBroker(
 	delivered []span,
 	result *FetchResult,

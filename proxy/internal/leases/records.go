@@ -9,8 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// recordBlob holds the record batches of one partition from one response. It lives as long as a span refers to it, unless
-// newer records need the memory. The lock of its connection guards it.
+// recordBlob holds the record batches of one partition from one response. It lives as long as a span refers to it,
+// unless newer records need the memory. The lock of its connection guards it.
 type recordBlob struct {
 	block       *block     // nil once the blob is dropped and has no readers
 	set         *batch.Set // the parsed block; nil until the first read, because most records are never read

@@ -22,8 +22,8 @@ func (b *ackBuffer) parseAcks(r *policy.Request) []policy.Decided {
 	return acks
 }
 
-// Settle records what a broker's response says about acknowledgements, and about the end of a share session. Records that
-// were delivered after the request had passed are not affected.
+// Settle records what a broker's response says about acknowledgements, and about the end of a share session. Records
+// that were delivered after the request had passed are not affected.
 //
 // A TxnShareAcknowledge settles nothing, because it takes effect only when its transaction commits.
 func (m *Member) Settle(o *policy.Outcome) {
@@ -71,8 +71,8 @@ func (m *Member) Settle(o *policy.Outcome) {
 	}
 }
 
-// markRefusedAcks records the acknowledgements that the broker has refused after their locks. The leases stay, for a dead
-// letter.
+// markRefusedAcks records the acknowledgements that the broker has refused after their locks. The leases stay, for a
+// dead letter.
 func (leases *partitionLeases) markRefusedAcks(pieces []policy.Piece, receivedAt time.Time) {
 	leases.editForwardedSpans(pieces, func(s *span, ack offsetRange) bool {
 		s.refused = s.refused || (ack.ackType != policy.Renew && !s.isLockedAt(receivedAt))
@@ -80,8 +80,8 @@ func (leases *partitionLeases) markRefusedAcks(pieces []policy.Piece, receivedAt
 	})
 }
 
-// AssumeAccepted records the acknowledgements of a request whose response nobody reads. It assumes that the broker accepts
-// all of them.
+// AssumeAccepted records the acknowledgements of a request whose response nobody reads. It assumes that the broker
+// accepts all of them.
 func (m *Member) AssumeAccepted(r *policy.Request) {
 	if r.Carrier == policy.TxnShareAcknowledge || !m.connection.HoldsRecords() {
 		return

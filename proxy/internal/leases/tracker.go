@@ -1,8 +1,8 @@
 // Package leases tracks which records brokers have delivered to the members of share groups. A lease is a range of
 // offsets that is locked for a member. The tracker knows its delivery count, the end of its lock and, on request, the
-// records themselves. All of this comes from the brokers' responses. The group, member and offsets in a client's request
-// are only a claim, and can be checked against the leases. Start with [Tracker], which has a [Connection] for each
-// client, and there a [Member] for each member.
+// records themselves. All of this comes from the brokers' responses. The group, member and offsets in a client's
+// request are only a claim, and can be checked against the leases. Start with [Tracker], which has a [Connection] for
+// each client, and there a [Member] for each member.
 //
 // A lease belongs to the connection over which it was delivered. That is nearly always the one of the member's share
 // session, with which brokers release its records. The acknowledgement may come over another one: see Holder.

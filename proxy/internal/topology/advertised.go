@@ -107,8 +107,8 @@ func (t *Topology) checkTableHidesBrokers(table *policy.Table, nodes []policy.No
 	return nil
 }
 
-// learnAndMapAddress learns a broker's address from a response, and returns the address to advertise instead. It returns
-// false if the proxy has no route to the broker: the broker's own address must not be passed on.
+// learnAndMapAddress learns a broker's address from a response, and returns the address to advertise instead. It
+// returns false if the proxy has no route to the broker: the broker's own address must not be passed on.
 func (t *Topology) learnAndMapAddress(id int32, host string, port int32) (string, int32, bool) {
 	if t.learnBrokerAddress(id, host, port) {
 		if r := t.OpenRoute(id); r != nil {
@@ -118,8 +118,8 @@ func (t *Topology) learnAndMapAddress(id int32, host string, port int32) (string
 	return "", -1, false
 }
 
-// learnBrokerAddress records a broker's address from a response. It returns false if the proxy does not know where to dial
-// the broker.
+// learnBrokerAddress records a broker's address from a response. It returns false if the proxy does not know where to
+// dial the broker.
 func (t *Topology) learnBrokerAddress(id int32, host string, port int32) bool {
 	if id < 0 {
 		return false

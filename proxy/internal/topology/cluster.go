@@ -26,9 +26,9 @@ const (
 	foreignCluster              // the response is from another cluster, which has the address of a broker
 )
 
-// reconcileCluster compares the cluster of a Metadata response with that of the learnt addresses. The response came from
-// the address from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is the
-// right one.
+// reconcileCluster compares the cluster of a Metadata response with that of the learnt addresses. The response came
+// from the address from, over a connection that is open since opened. Only a bootstrap broker decides which cluster is
+// the right one.
 func (n *nodeTable) reconcileCluster(
 	cluster string,
 	brokers map[int32]string,

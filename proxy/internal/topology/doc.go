@@ -2,6 +2,6 @@
 // Start with [Topology].
 //
 // It owns the listeners, the routes from them to brokers, the state file nodes.json, the names of topics, and the
-// probes that decide about readiness. It learns from configuration, from its probes, and from the responses that pass an
-// [AddressMapper]. It knows no connection of a client: it reaches its user only through the functions in [Config].
+// probes that decide about readiness. It learns from configuration, from its probes, and from the responses that pass
+// an [AddressMapper]. It knows no connection of a client: it reaches its user only through the functions in [Config].
 package topology

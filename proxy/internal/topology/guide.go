@@ -36,7 +36,8 @@ func (m *AddressMapper) AdvertisedAddress(id int32, host string, port int32) (st
 	}
 	fallback := policy.Endpoint{Host: host, Port: port}
 	e := m.advertised.endpointForNode(id, fallback)
-	if e != fallback && m.topology.IsBrokerAddress(e) { // this response may have shown that the address is a broker's own
+	// this response may have shown that the address is a broker's own
+	if e != fallback && m.topology.IsBrokerAddress(e) {
 		e = fallback
 	}
 	return e.Host, e.Port, true

@@ -96,8 +96,8 @@ func (t *Topology) Listeners() []*Listener {
 	})
 }
 
-// isProxyAddress reports whether the address that a response gives for a node belongs to one of our listeners, or to the
-// listener that the node will get. If we learnt such an address, we would dial ourselves.
+// isProxyAddress reports whether the address that a response gives for a node belongs to one of our listeners, or to
+// the listener that the node will get. If we learnt such an address, we would dial ourselves.
 func (t *Topology) isProxyAddress(id int32, host string, port int32) bool {
 	ip := net.ParseIP(host)
 	bind, _, _ := net.SplitHostPort(t.cfg.Bootstrap)

@@ -15,8 +15,8 @@ import (
 )
 
 // nodeTable knows the address of each broker. The static configuration comes first, then the host pattern, then the
-// addresses learnt from responses. Learnt addresses are saved in the state file. After a restart, the proxy can therefore
-// open the brokers' ports before a client asks for metadata.
+// addresses learnt from responses. Learnt addresses are saved in the state file. After a restart, the proxy can
+// therefore open the brokers' ports before a client asks for metadata.
 type nodeTable struct {
 	bootstrap   []string
 	mu          sync.RWMutex

@@ -84,8 +84,8 @@ type brokerListing struct {
 
 // RecordListedBrokers records which brokers a Metadata response has named, and which of them the client did not get.
 func (t *Topology) RecordListedBrokers(resp *frames.Response) {
-	if resp.Listed > 0 {
-		t.listed.Store(&brokerListing{brokers: resp.Listed, removed: resp.Removed})
+	if resp.ListedBrokers > 0 {
+		t.listed.Store(&brokerListing{brokers: resp.ListedBrokers, removed: resp.RemovedBrokers})
 	}
 }
 
