@@ -411,7 +411,9 @@ func TestStalledHandshakes(t *testing.T) {
 		c.Write([]byte("\x16\x03\x01\x01\x00\x01")[:n%7]) // the beginning of a ClientHello
 	}
 
-	testkit.Eventually(t, "all have come", func() bool { return s.admission.TrackedEntries() > 3*admission.MaxHandshakes })
+	testkit.Eventually(t, "all have come", func() bool {
+		return s.admission.TrackedEntries() > 3*admission.MaxHandshakes
+	})
 	if _, err := reach(t, s, i.as(), opaque(1, 0)); err != nil {
 		t.Error(err)
 	}

@@ -18,7 +18,8 @@ func (errorCounts) Observe(*policy.Outcome) {}
 
 func (e errorCounts) Counted(count any) {
 	c := count.(*requestcount.Count)
-	e[fmt.Sprintf("%s %s/%d error %d %v", apiName(c.API), c.Group, c.Partition.Index, c.Code, c.Confirmed)] += c.Responses
+	e[fmt.Sprintf("%s %s/%d error %d %v",
+		apiName(c.API), c.Group, c.Partition.Index, c.Code, c.Confirmed)] += c.Responses
 }
 
 func TestOnlyErrorsOfBrokersAreCounted(t *testing.T) {

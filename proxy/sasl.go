@@ -59,17 +59,17 @@ func (r *requestHandler) expectSASLResponse(x *exchange, step *saslStep) {
 	x.sasl, r.sasl.pendingStep = step, step
 }
 
-// awaitSASLResponse waits for the response to the last SASL step, because that response decides as whom the client sends
-// its next request. Well-behaved clients wait for it, too, so normally it has already been written.
+// awaitSASLResponse waits for the response to the last SASL step, because that response decides as whom the client
+// sends its next request. Well-behaved clients wait for it, too, so normally it has already been written.
 func (r *requestHandler) awaitSASLResponse() error {
 	if !r.conn.inFlight.isEmptyOrWait(false) {
 		if err := r.half.PrepareWait(); err != nil {
 			return err
 		}
 		stop := r.conn.link.WatchForReset()
-		answered := r.conn.inFlight.isEmptyOrWait(true)
+		responded := r.conn.inFlight.isEmptyOrWait(true)
 		stop()
-		if !answered {
+		if !responded {
 			return relay.ErrClosed
 		}
 	}
@@ -229,8 +229,8 @@ func extractJWTClaim(token []byte, claim string) string {
 	return subject
 }
 
-// handleSASLResponse follows the broker's responses in a SASL exchange. A token without a header is answered only if the
-// broker accepts it.
+// handleSASLResponse follows the broker's responses in a SASL exchange. A token without a header is answered only if
+// the broker accepts it.
 func (r *responseHandler) handleSASLResponse(x exchange, body []byte) {
 	step := x.sasl
 	if x.flags&flagRawSASLToken == 0 {

@@ -27,8 +27,8 @@ func (e *exchange) memberHasAckOnlyConn() bool {
 	return other != nil && !other.HasFetched()
 }
 
-// settleLeasesWithoutResponse tells the leases that a request will get no response. They may outlive its connection, and
-// their locks could not expire while they wait for it.
+// settleLeasesWithoutResponse tells the leases that a request will get no response. They may outlive its connection,
+// and their locks could not expire while they wait for it.
 func (e *exchange) settleLeasesWithoutResponse() {
 	if e.outcome != nil && e.member != nil {
 		e.holder.Settle(e.outcome)
