@@ -1,6 +1,7 @@
 package codec
 
-// ShareAcknowledgeResponse (key 79, v0 to v2; KIP-932) is the broker's response, with one error code for each partition.
+// ShareAcknowledgeResponse (key 79, v0 to v2; KIP-932) is the broker's response, with one error code for each
+// partition.
 type ShareAcknowledgeResponse struct {
 	ThrottleTimeMs           int32
 	ErrorCode                int16  // for the whole request

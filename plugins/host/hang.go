@@ -7,8 +7,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// hangChecks is into how many checks the time for a response is divided. They are counted instead of the time, so that a
-// pause of the proxy itself is no hang of the plugin.
+// hangChecks is into how many checks the time for a response is divided. They are counted instead of the time, so that
+// a pause of the proxy itself is no hang of the plugin.
 const hangChecks = 5
 
 // endIfDecisionsHang ends the session if the plugin has missed several decisions, and responds to none within timeout,

@@ -56,9 +56,9 @@ func (o *outputLogger) Write(p []byte) (int, error) {
 			piece = p[:end]
 		}
 
-		room := maxLine - len(o.line)
-		o.truncated = o.truncated || len(piece) > room
-		o.line = append(o.line, piece[:min(len(piece), room)]...)
+		capacity := maxLine - len(o.line)
+		o.truncated = o.truncated || len(piece) > capacity
+		o.line = append(o.line, piece[:min(len(piece), capacity)]...)
 
 		if end < 0 {
 			break
