@@ -12,6 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/e2e/kafka"
 	"github.com/ackproxy/ackproxy/internal/testkit"
+	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
 // report is the output of "ackproxy report -o json".
@@ -68,7 +69,7 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 	result := &Result{Lock: r.Lock, Scenarios: len(r.stages)}
 	var killed time.Time
 	for _, s := range r.stages {
-		s.ledger.with(func() { killed = later(killed, s.ledger.killedAt) })
+		s.ledger.with(func() { killed = times.Later(killed, s.ledger.killedAt) })
 		if why := s.disturbance(); why != "" {
 			result.Disturbed = append(result.Disturbed, s.name+": "+why)
 		}
@@ -117,13 +118,6 @@ func (r *run) judge(ctx context.Context) (*Result, error) {
 		}
 	}
 	return result, nil
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 func (s *stage) disturbance() (why string) {

@@ -10,6 +10,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -210,7 +211,7 @@ func (b *delayBudget) refillUpTo(r *policy.Request) {
 	delivered := r.Received
 	for i := range r.Partitions {
 		for _, a := range r.Partitions[i].Acquired {
-			delivered = earlierTime(delivered, a.Acquired)
+			delivered = times.Earlier(delivered, a.Acquired)
 		}
 	}
 
@@ -228,8 +229,8 @@ func (b *delayBudget) refillUpTo(r *policy.Request) {
 		b.badStreak = 0
 	}
 
-	b.updatedAt = laterTime(b.updatedAt, r.Received)
-	b.busyUntil = laterTime(b.busyUntil, r.Received)
+	b.updatedAt = times.Later(b.updatedAt, r.Received)
+	b.busyUntil = times.Later(b.busyUntil, r.Received)
 }
 
 // endFailureStreak is called for an Accept. recovered says that a record was accepted that had failed before.
@@ -362,25 +363,11 @@ func (b *delayBudget) chargeDelay(r *policy.Request, g delayGrant) {
 
 	b.streak.sinceFirst += added
 	end := r.Received.Add(delay)
-	b.busyUntil = laterTime(b.busyUntil, end.Add(delay/10)) // the empty response of a delayed fetch waits, too
+	b.busyUntil = times.Later(b.busyUntil, end.Add(delay/10)) // the empty response of a delayed fetch waits, too
 
 	if len(b.delays) == maxDelays { // the sum stays right for a lock that is older than both
 		b.delays[1].length += b.delays[0].length
 		b.delays = slices.Delete(b.delays, 0, 1)
 	}
 	b.delays = append(b.delays, pastDelay{end: end, length: added})
-}
-
-func earlierTime(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func laterTime(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/internal/wiring"
 	"github.com/ackproxy/ackproxy/policy"
 )
@@ -45,7 +46,7 @@ func maxDelayWithinLocks(r *policy.Request) (longest time.Duration, other otherW
 
 	for i := range r.Partitions {
 		for _, a := range r.Partitions[i].Acquired {
-			delivered = laterTime(delivered, a.Acquired)
+			delivered = times.Later(delivered, a.Acquired)
 			redelivered = redelivered || a.DeliveryCount > 1
 			longest = min(longest, nearlyHalf(a.LockUntil.Sub(r.Received)))
 			lock = min(lock, a.LockUntil.Sub(a.Acquired))

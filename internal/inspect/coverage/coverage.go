@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -80,16 +81,9 @@ func newStreamGap(kind Kind, stream, what string, from, to time.Time) Gap {
 	return Gap{Kind: kind, What: what, From: from, To: to, Stream: stream, Proxy: ProxyOf(stream)}
 }
 
-func count(n uint64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // MissingEvents returns the gap between two events of a stream whose numbers do not follow each other.
 func MissingEvents(stream string, events uint64, from, to time.Time) Gap {
-	return newStreamGap(Hole, stream, count(events, "line")+" of "+stream, from, to)
+	return newStreamGap(Hole, stream, english.Count(events, "line")+" of "+stream, from, to)
 }
 
 // Silence returns the gap of a stream that has stopped writing without a stop event. groups may be nil.
@@ -124,7 +118,7 @@ func OfflineEvents(reason string, now time.Time) Gap {
 // WithoutDeliveries returns the gap of a stream that has acknowledgements, and no deliveries.
 func WithoutDeliveries(stream string, acks uint64, from, to time.Time) Gap {
 	what := fmt.Sprintf("the deliveries of %s, as do logs that a plugin or the first release wrote",
-		count(acks, "acknowledgement"))
+		english.Count(acks, "acknowledgement"))
 	return newStreamGap(NoDeliveries, stream, what, from, to)
 }
 
@@ -171,7 +165,7 @@ func originStream(e *event.Event) string { return cmp.Or(e.RecoveredFrom, e.Stre
 // droppedEventsGap returns the gap of a gap event.
 func droppedEventsGap(e *event.Event, reason string) Gap {
 	c := e.Control
-	gap := newStreamGap(Dropped, originStream(e), count(c.LostEvents(), "event")+", "+reason, c.From, c.To)
+	gap := newStreamGap(Dropped, originStream(e), english.Count(c.LostEvents(), "event")+", "+reason, c.From, c.To)
 	if len(c.Groups) > 0 && !c.GroupsTruncated {
 		gap.Groups = c.Groups
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -67,7 +68,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 		}
 	}
 	if b.subscribed > 0 && b.assigned == 0 && v.Brokers.NoStateTopic != "" {
-		f := b.finding(CauseNoAssignment, "%s of %s %s connected, and %s no partition.", count(int64(b.subscribed), "member"), name(t.Title()), verb(int64(b.subscribed), "is", "are"), verb(int64(b.subscribed), "gets", "get"))
+		f := b.finding(CauseNoAssignment, "%s of %s %s connected, and %s no partition.", english.GroupedCount(int64(b.subscribed), "member"), name(t.Title()), english.OneOrMany(int64(b.subscribed), "is", "are"), english.OneOrMany(int64(b.subscribed), "gets", "get"))
 		f.Evidence = []string{"The topic " + v.Brokers.NoStateTopic + "."}
 		f.Advice = "Add brokers, or set share.coordinator.state.topic.replication.factor and share.coordinator.state.topic.min.isr to at most their number."
 		return answer{}, found(f)
@@ -95,7 +96,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 		a = notChecked("A partition has only one replica in sync. Grant DescribeConfigs on the topic, to see whether records get through.")
 	}
 	if a.Answer == OK && b.unstarted > 0 {
-		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", count(int64(b.unstarted), "partition"))
+		a = notChecked("The brokers know the lag of %s only after a first acknowledgement there.", english.GroupedCount(int64(b.unstarted), "partition"))
 	}
 	if a.Answer == OK && b.contradictsLog(v, row) {
 		a = notChecked("The brokers count older records that the log shows as settled. If the group's offsets were reset, that takes effect only when its members restart.")
@@ -278,7 +279,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s] && b.repeats && b.finishRate == 0:
 		return notChecked("Members hold records that have come again, and nothing was finished lately."), nil
 	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s]:
-		return ok("Members hold %s of them. None of the others is older than 10 s.", Number(b.held)), nil
+		return ok("Members hold %s of them. None of the others is older than 10 s.", english.GroupDigits(b.held)), nil
 	case b.older[ledger.Age10s] == 0:
 		return ok("None of the waiting records is older than 10 s."), nil
 	case mayBeHeld:
@@ -295,12 +296,12 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		if v.WorksUnlogged(b.topic) && !v.Offline() {
 			cause = CauseProxySilent
 		}
-		f := b.finding(cause, text, topic, count(b.lag, "record"), verb(b.lag, "waits", "wait"))
+		f := b.finding(cause, text, topic, english.GroupedCount(b.lag, "record"), english.OneOrMany(b.lag, "waits", "wait"))
 		f.span.From = b.lastDelivery(v)
 		return found(f)
 	case neglected != nil:
 		lag := *neglected.Broker.Lag
-		f := b.finding(CauseNotFetching, "Partition %d of %s has no deliveries, and %s %s there.", neglected.Index, topic, count(lag, "record"), verb(lag, "waits", "wait"))
+		f := b.finding(CauseNotFetching, "Partition %d of %s has no deliveries, and %s %s there.", neglected.Index, topic, english.GroupedCount(lag, "record"), english.OneOrMany(lag, "waits", "wait"))
 		f.addEvidence("It is assigned to %s.", few(b.holdersOf(neglected)))
 		f.Partition = &neglected.Index
 		f.span.From = neglected.LastDelivery
@@ -364,7 +365,7 @@ func (b *backlog) rateFinding(format string, arrivalRate float64) Finding {
 	case b.stalled:
 		return b.finding(CauseNotFetching, "Nothing is finished in %s at present, and %s arrive.", name(b.topic.Title()), perSecond(arrivalRate))
 	case window > 0 && float64(held) >= almostAll*float64(window):
-		f.addEvidence("Members hold %s of partition %d, and %s is %d.", count(held, "record"), hot.Index, sharelag.Window, window)
+		f.addEvidence("Members hold %s of partition %d, and %s is %d.", english.GroupedCount(held, "record"), hot.Index, sharelag.Window, window)
 		return f.withCause(CauseWindowFull, b.lag)
 	case b.several && share >= almostAll:
 		f.Partition = &hot.Index
@@ -396,7 +397,7 @@ func (b *backlog) transactionFinding() Finding {
 	f.Partition = &c.Index
 	f.Offset = &offset
 	f.Evidence = append(f.Evidence, fmt.Sprintf("It began more than %s ago. A group that reads committed records gets none of the %s from there on.",
-		Duration(sharelag.Ages[ledger.Age1m]), count(c.Broker.Log.Uncommitted, "offset")))
+		Duration(sharelag.Ages[ledger.Age1m]), english.GroupedCount(c.Broker.Log.Uncommitted, "offset")))
 	f.Advice = "Kafka's kafka-transactions.sh describes the producers of a partition."
 	return f
 }
@@ -408,12 +409,12 @@ func (b *backlog) finding(cause ledger.Cause, format string, args ...any) Findin
 	for age, older := range slices.Backward(b.older) {
 		if older > 0 {
 			f.Evidence = append(f.Evidence, fmt.Sprintf("The lag is %s. At least %s older than %s.",
-				Number(b.lag), count(older, "record")+verb(older, " is", " are"), Duration(sharelag.Ages[age])))
+				english.GroupDigits(b.lag), english.GroupedCount(older, "record")+english.OneOrMany(older, " is", " are"), Duration(sharelag.Ages[age])))
 			break
 		}
 	}
 	if b.group.Described {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("The group is %s, and has %s with a partition of the topic.", name(b.group.State), count(int64(b.assigned), "member")))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The group is %s, and has %s with a partition of the topic.", name(b.group.State), english.GroupedCount(int64(b.assigned), "member")))
 	}
 	return f
 }
@@ -422,5 +423,5 @@ func perSecond(records float64) string {
 	if records > 0 && records < 10 {
 		return fmt.Sprintf("%.2g per second", records)
 	}
-	return Number(int64(records+0.5)) + " per second"
+	return english.GroupDigits(int64(records+0.5)) + " per second"
 }

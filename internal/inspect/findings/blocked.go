@@ -8,6 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -192,13 +193,13 @@ func (s *stall) finding(v *ledger.View) Finding {
 	}
 	still := fmt.Sprintf("The partition has delivered nothing new for %s", duration(s.still))
 	if !s.hasRoom() {
-		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full", count(s.span()-1, "offset"))
+		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full", english.GroupedCount(s.span()-1, "offset"))
 	}
 	waiting := "The log cannot show whether records wait: an idle producer looks the same."
 	if s.asked {
 		f.Basis = Seen
 		f.Records = s.waiting
-		waiting = fmt.Sprintf("The broker says that %s %s behind it.", count(s.waiting, "record"), verb(s.waiting, "waits", "wait"))
+		waiting = fmt.Sprintf("The broker says that %s %s behind it.", english.GroupedCount(s.waiting, "record"), english.OneOrMany(s.waiting, "waits", "wait"))
 	}
 	f.Evidence = []string{renewal, still + ".", waiting}
 	if s.hasRoom() && (s.window > 0 || !s.starves()) {
@@ -206,7 +207,7 @@ func (s *stall) finding(v *ledger.View) Finding {
 		f.Evidence = append(f.Evidence, "The broker's window is not full.")
 	}
 	if s.held > 1 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", Number(s.held)))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", english.GroupDigits(s.held)))
 	}
 	if s.Renewed {
 		s.suggest(v, &f)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/release"
 )
@@ -81,7 +82,7 @@ func suggestCap(v *ledger.View, t *ledger.Topic, f *Finding, records int64) {
 		ahead = " franz-go fetches the next batch while it works, so two must fit."
 	}
 	r := capFor(v, t, records)
-	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s", count(r.maxRecords, "record"), ahead)
+	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s", english.GroupedCount(r.maxRecords, "record"), ahead)
 	if r.fitLock {
 		effect = "give each member only what it finishes in half a lock, without a deploy. Hold times grow with the batch size, so smaller batches help."
 	}
@@ -97,7 +98,7 @@ func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger
 	})
 	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
 		batches := int64(len(late))
-		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.", count(batches, "batch"), verb(batches, "was", "were"))
+		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.", english.GroupedCount(batches, "batch"), english.OneOrMany(batches, "was", "were"))
 		suggestCap(v, t, f, size)
 		return
 	}
@@ -106,7 +107,7 @@ func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger
 	needed := float64(expired) * earlier.TimePerRecord()
 	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
 	if len(late) == 0 && earlier.Batches >= minFaultyBatches && isLarger && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock)) {
-		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", count(expired, "record"), duration(micros.Duration(needed)))
+		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", english.GroupedCount(expired, "record"), duration(micros.Duration(needed)))
 		suggestCap(v, t, f, recordsInLock(v, t, &earlier))
 	} else if f.span.Ongoing && len(late) == 0 {
 		f.advise("The members hang, or are still at work: only an acknowledgement can tell, so look again. A pause would make the next batches larger.")

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -77,7 +78,7 @@ func (a *Analyzer) Snapshot(o ledger.ExternalFacts) *Report {
 		}
 		if replayed := max(row.Replayed, row.Balance.Replayed); replayed > 0 {
 			r.Notes = append(r.Notes, fmt.Sprintf("%s of %s that group %s had not accepted %s replayed. The copies count as new records.",
-				count(replayed, "record"), name(row.Topic), name(row.Group), verb(replayed, "was", "were")))
+				english.GroupedCount(replayed, "record"), name(row.Topic), name(row.Group), english.OneOrMany(replayed, "was", "were")))
 		}
 		check(v, t, row, all, keepsUp)
 		r.Topics = append(r.Topics, *row)

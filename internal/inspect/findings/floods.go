@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -133,7 +134,7 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 	}
 	f := &found[i]
 	f.span.Ongoing = true
-	f.addEvidence("%s has got %s, which take %s at the earlier pace.", titleOf(v, latest.member.Client.ClientKey), count(latest.records, "record"), duration(latest.needed()))
+	f.addEvidence("%s has got %s, which take %s at the earlier pace.", titleOf(v, latest.member.Client.ClientKey), english.GroupedCount(latest.records, "record"), duration(latest.needed()))
 	suggestCap(v, t, f, recordsInLock(v, t, &latest.pace))
 	return found
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -83,7 +84,7 @@ func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("%s also lacks %s.", when, visible(gap.What)))
 	}
 	if len(rest) > listed {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", count(int64(len(rest)-listed), "more gap")))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", english.GroupedCount(int64(len(rest)-listed), "more gap")))
 	}
 	return f
 }
@@ -95,10 +96,10 @@ func droppedFinding(v *ledger.View) []Finding {
 		Advice: "Choose a group, a topic or a shorter time.",
 	}
 	if n := v.Dropped.Events; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", count(n, "line")))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", english.GroupedCount(n, "line")))
 	}
 	if n := v.Dropped.Undecided; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.", count(n, "record")))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.", english.GroupedCount(n, "record")))
 	}
 	if f.Evidence == nil {
 		return nil

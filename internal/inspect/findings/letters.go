@@ -1,6 +1,9 @@
 package findings
 
-import "github.com/ackproxy/ackproxy/internal/inspect/ledger"
+import (
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
+)
 
 // deadLetters returns the dead letters that wait, or were refused.
 func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
@@ -13,7 +16,7 @@ func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
 		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
-		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", count(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Reason))
+		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", english.GroupedCount(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Reason))
 		f.Advice = "Each redelivery of these records counts as a delivery attempt. ackproxy validate --online checks the topic."
 		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
@@ -33,7 +36,7 @@ func missingPayloads(v *ledger.View) (found []Finding) {
 	for t, total := range totals {
 		during := spanOfEvents(v, t, total.Since, total.Latest.At, total.Records)
 		f := about(Lost, t, during, "%s of %s %s no payload.",
-			count(total.Records, "dead letter"), name(t.Title()), verb(total.Records, "has", "have"))
+			english.GroupedCount(total.Records, "dead letter"), name(t.Title()), english.OneOrMany(total.Records, "has", "have"))
 		f.topicID = t.ID
 		f.addEvidence("The reason for the latest: %s.", visible(t.NoPayloadExample.Reason))
 		f.Text += describeHandledLosses(v, t)
@@ -53,7 +56,7 @@ func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 	during := spanOfEvents(v, t, b.First, b.Last, b.Requests)
 	f := about(Failing, t, during, "So many records of %s were rejected that the breaker of dlq has held back their dead letters.", name(t.Title()))
 	if b.Edited > 0 {
-		f.addEvidence("At least %s became a Release, so those records reach the delivery limit before they get a dead letter.", count(b.Edited, "Reject"))
+		f.addEvidence("At least %s became a Release, so those records reach the delivery limit before they get a dead letter.", english.GroupedCount(b.Edited, "Reject"))
 	}
 	if b.Passed {
 		f.addEvidence("Rejects have passed without a dead letter.")
@@ -81,7 +84,7 @@ func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))
 	f.questions = []Question{Accounted}
 	f.Proxy = only(stuck)
-	f.addEvidence("%s went to a proxy's disk, and no audit event says that it has passed them on.", count(waiting, "dead letter"))
+	f.addEvidence("%s went to a proxy's disk, and no audit event says that it has passed them on.", english.GroupedCount(waiting, "dead letter"))
 	if othersWork {
 		f.addEvidence("Other proxies write theirs.")
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -86,7 +87,7 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 		needed = append(needed, "a lock of "+Duration(enough))
 	}
 	if size > 0 {
-		needed = append(needed, "batches of "+count(size, "record"))
+		needed = append(needed, "batches of "+english.GroupedCount(size, "record"))
 	}
 	f.Advice = "The timeline shows whether the holds, the batches or the lock have changed. The lock is the group's share.record.lock.duration.ms."
 	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s", name(t.Title()), tense(f.span, "takes", "took"), duration(lock))
@@ -96,14 +97,14 @@ func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late 
 	f.Text += "."
 	f.advise(lockLimitAdvice(enough))
 
-	by := count(int64(len(clients)), "pod")
+	by := english.GroupedCount(int64(len(clients)), "pod")
 	if len(clients) == 1 {
 		by = titleOf(v, latest.Member.Client.ClientKey)
 	}
 	f.Evidence = []string{
 		fmt.Sprintf("%s of %s, with %s, %s acknowledged after the lock had expired, by %s.",
-			Number(total.LateBatches), count(max(total.Batches, total.LateBatches), "batch"), count(total.Late, "delivery"), verb(total.LateBatches, "was", "were"), by),
-		fmt.Sprintf("The slowest had %s and took %s.", count(longest.Records, "record"), duration(longest.Hold)),
+			english.GroupDigits(total.LateBatches), english.GroupedCount(max(total.Batches, total.LateBatches), "batch"), english.GroupedCount(total.Late, "delivery"), english.OneOrMany(total.LateBatches, "was", "were"), by),
+		fmt.Sprintf("The slowest had %s and took %s.", english.GroupedCount(longest.Records, "record"), duration(longest.Hold)),
 	}
 	f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
 	if lockWasRaised(t, latest) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
@@ -30,7 +31,7 @@ func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, 
 				deliveries[d.Batch.Member]++
 			}
 			f := poisonFinding(v, c, records, own, spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
-			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.", count(max(others, 0), "batch"))
+			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.", english.GroupedCount(max(others, 0), "batch"))
 			if c.Archived.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End.Sub(last.End) < micros.Minute
 			} else if c.AwaitsDelivery(records.First) { // no member may be left to get it
@@ -113,7 +114,7 @@ func poisonFinding(v *ledger.View, c *ledger.Account, records ranges.Run[int], d
 	if records.Size() > 1 {
 		subject += fmt.Sprint(" to ", records.Last)
 	}
-	f := about(Poison, c.Topic, during, "%s of %s ended without an acknowledgement.", count(int64(len(deliveries)), "delivery"), subject)
+	f := about(Poison, c.Topic, during, "%s of %s ended without an acknowledgement.", english.GroupedCount(int64(len(deliveries)), "delivery"), subject)
 	f.Basis = Inferred // that it has to do with the record
 	f.Example, f.Partition = record, &record.Partition
 	f.Records = records.Size()
@@ -148,7 +149,7 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 	if batches < minFaultyBatches || during.Length() < ledger.MinTroubleDuration || t.Work().SumOverlapping(during.From, v.End.Add(1)).Late > 0 {
 		return result{}
 	}
-	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", count(batches, "batch"), name(t.Title()))
+	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", english.GroupedCount(batches, "batch"), name(t.Title()))
 	if 2*expired < batches { // the members crash
 		suggestPause(v, t, &f)
 	} else {

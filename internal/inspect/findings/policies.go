@@ -10,6 +10,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -34,7 +35,7 @@ func policyNotes(group, topic string, counts []ledger.PolicyCount, noteOf func(p
 		if c.DryRun {
 			who += ", in a dry run, would have"
 		}
-		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), count(c.Records, "acknowledgement"), name(topic), name(group))
+		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), english.GroupedCount(c.Records, "acknowledgement"), name(topic), name(group))
 		if c.To != "" {
 			text += fmt.Sprintf(" from %s to %s", name(c.From), name(c.To))
 		}
@@ -100,7 +101,7 @@ func injections(v *ledger.View) (all []Injection) {
 		all = append(all, Injection{
 			Rule: rule, Times: one.Times, Since: ledger.TimeOf(one.From), Until: ledger.TimeOf(one.To),
 			Groups: append([]string{}, slices.Sorted(maps.Keys(one.groups))...), Proxies: slices.Sorted(maps.Keys(one.proxies)),
-			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).", clock(one.From), clock(one.To), name(rule), where, count(one.Times, "audit event")),
+			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).", clock(one.From), clock(one.To), name(rule), where, english.GroupedCount(one.Times, "audit event")),
 		})
 	}
 	return all

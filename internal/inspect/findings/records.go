@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -83,7 +84,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 		if who := actors(t); who != "" {
 			text = strings.Replace(text, "a policy", "the policy "+who, 1)
 		}
-		f.addEvidence("%s: %s (held by %s).", count(f.Causes[cause], "record"), text, holders(v, causes[cause]))
+		f.addEvidence("%s: %s (held by %s).", english.GroupedCount(f.Causes[cause], "record"), text, holders(v, causes[cause]))
 		if latest := byCause[cause].Latest; f.Example == nil && cause != ledger.CauseSessionClosed {
 			f.Example = latest.Partition.Record(latest.Offset)
 		}
@@ -99,15 +100,15 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	if all.Records == 1 {
 		f.Offset = &all.Latest.Offset
 	}
-	records := count(all.Records, "record") + " of " + name(t.Title())
+	records := english.GroupedCount(all.Records, "record") + " of " + name(t.Title())
 	if kind == Repeated {
 		if f.Causes[ledger.CauseEndNotLogged] == all.Records { // the missing line may be a Release
 			f.Basis = Inferred
 		}
-		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, verb(all.Records, "was", "were"))
+		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, english.OneOrMany(all.Records, "was", "were"))
 		return f
 	}
-	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.", records, verb(all.Records, "has", "have"))
+	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.", records, english.OneOrMany(all.Records, "has", "have"))
 	f.Text += describeHandledLosses(v, t)
 	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
@@ -143,10 +144,10 @@ func describeHandledLosses(v *ledger.View, t *ledger.Topic) (text string) {
 	}
 	discarded, elsewhere := v.HandledLosses(t)
 	if discarded > 0 {
-		text += fmt.Sprintf(" %s %s discarded on purpose.", count(discarded, "lost record"), verb(discarded, "was", "were"))
+		text += fmt.Sprintf(" %s %s discarded on purpose.", english.GroupedCount(discarded, "lost record"), english.OneOrMany(discarded, "was", "were"))
 	}
 	if elsewhere > 0 {
-		text += fmt.Sprintf(" %s %s already replayed to another topic.", count(elsewhere, "lost record"), verb(elsewhere, "was", "were"))
+		text += fmt.Sprintf(" %s %s already replayed to another topic.", english.GroupedCount(elsewhere, "lost record"), english.OneOrMany(elsewhere, "was", "were"))
 	}
 	return text
 }
@@ -182,7 +183,7 @@ func holders(v *ledger.View, clients map[*ledger.Client]*ledger.Total) string {
 		names = append(names, titleOf(v, c.ClientKey))
 	}
 	if len(all) > named {
-		names = append(names, count(int64(len(all)-named), "other"))
+		names = append(names, english.GroupedCount(int64(len(all)-named), "other"))
 	}
 	return list(names)
 }

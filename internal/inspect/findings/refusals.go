@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -62,9 +63,9 @@ func refusedRequests(v *ledger.View) (all []Finding) {
 }
 
 func refusalText(r *ledger.Refusals) string {
-	what := count(r.Count, "acknowledgement")
+	what := english.GroupedCount(r.Count, "acknowledgement")
 	if r.API != "" {
-		what = count(r.Count, name(r.API)+" request")
+		what = english.GroupedCount(r.Count, name(r.API)+" request")
 	}
 	if r.Topic != "" {
 		what += " for " + name(r.Topic)

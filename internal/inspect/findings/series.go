@@ -10,6 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // Series returns the timeline of a group of the latest Snapshot, or nil.
@@ -47,7 +48,7 @@ func (a *Analyzer) Series(group string) *timeline.Series {
 		}
 		members.add(what, name(m.ClientID))
 	}
-	say("The brokers list "+count(int64(len(g.Members)), "member")+": %s.", members.phrases())
+	say("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.", members.phrases())
 	say("Settings of the group: %s.", settingsOf(g.Config))
 	for _, t := range topics {
 		if settings := settingsOf(v.Brokers.Topics[t.Name]); settings != nil && !v.Deleted[t] {
@@ -103,7 +104,7 @@ func (s sets) phrases() (all []string) {
 	const most = 20
 	for _, key := range slices.Sorted(maps.Keys(s)) {
 		if len(all) == most {
-			return append(all, count(int64(len(s)-most), "other"))
+			return append(all, english.GroupedCount(int64(len(s)-most), "other"))
 		}
 		slices.Sort(s[key])
 		all = append(all, key+" ("+few(slices.Compact(s[key]))+")")

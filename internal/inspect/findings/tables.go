@@ -7,6 +7,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -161,7 +162,7 @@ func notes(v *ledger.View) []string {
 		}
 		if late > 0 {
 			notes = append(notes, fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
-				count(late, "record"), name(t.Title()), name(t.Group.Name)))
+				english.GroupedCount(late, "record"), name(t.Title()), name(t.Group.Name)))
 		}
 	}
 	if outage != nil {
@@ -170,7 +171,7 @@ func notes(v *ledger.View) []string {
 	notes = append(notes, claimedGaps(v)...)
 	if unseen := v.UnseenDeliveries(); unseen > 0 {
 		notes = append(notes, fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker responded to a member that had just left.",
-			count(unseen, "record"), verb(unseen, "was", "were")))
+			english.GroupedCount(unseen, "record"), english.OneOrMany(unseen, "was", "were")))
 	}
 	return notes
 }

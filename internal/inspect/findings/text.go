@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -34,37 +35,6 @@ func visible(text string) string {
 		return strconv.Quote(text)
 	}
 	return text
-}
-
-// Number returns a number with commas between the thousands.
-func Number(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
-
-// count returns a number with its noun, as in "1 record" and "2 batches".
-func count(n int64, noun string) string {
-	switch {
-	case n == 1:
-	case strings.HasSuffix(noun, "ry"):
-		noun = strings.TrimSuffix(noun, "y") + "ies"
-	case strings.HasSuffix(noun, "ch"):
-		noun += "es"
-	default:
-		noun += "s"
-	}
-	return Number(n) + " " + noun
-}
-
-// verb returns the form of a verb for a number of things.
-func verb(n int64, one, several string) string {
-	if n == 1 {
-		return one
-	}
-	return several
 }
 
 // Duration returns a length of time with the precision that a reader wants, as in "167 ms" and "19 min 41 s".
@@ -115,7 +85,7 @@ func list(phrases []string) string {
 func few(phrases []string) string {
 	const most = 4
 	if len(phrases) > most {
-		phrases = append(phrases[:most-1:most-1], count(int64(len(phrases)-most+1), "other"))
+		phrases = append(phrases[:most-1:most-1], english.GroupedCount(int64(len(phrases)-most+1), "other"))
 	}
 	return list(phrases)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
@@ -54,22 +55,22 @@ func unseen(v *ledger.View, t *ledger.Topic) result {
 		return result{}
 	}
 	f.span = spanOfEvents(v, t, since, last, places)
-	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.", count(f.Records, "record"), name(t.Title()))
-	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.", count(places, "range"), name(f.Example.String()))}
+	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.", english.GroupedCount(f.Records, "record"), name(t.Title()))
+	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.", english.GroupedCount(places, "range"), name(f.Example.String()))}
 	f.Advice = "Check that you have given the logs of all proxies. A member without a proxy, a reset of the group's offsets, retention and lost responses leave such holes, too."
 	if n := f.Causes[ledger.CauseDeleted]; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.", Number(n)))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.", english.GroupDigits(n)))
 	}
 	switch g := v.BrokerGroup(t); {
 	case g == nil:
 		f.Evidence = append(f.Evidence, "With --upstream, the brokers can tell whether the topic still has them.")
 	case f.Causes[ledger.CauseNotLogged] == 0:
-		f.Text = fmt.Sprintf("%s of %s were deleted without a delivery in these logs.", count(f.Records, "record"), name(t.Title()))
+		f.Text = fmt.Sprintf("%s of %s were deleted without a delivery in these logs.", english.GroupedCount(f.Records, "record"), name(t.Title()))
 		f.Advice = "Unless a log is missing, the group has never received them."
 	default:
 		f.Evidence = append(f.Evidence, strangers(v, t, g)...)
 		if slices.ContainsFunc(v.Accounts[t], func(c *ledger.Account) bool { return c.Broker != nil && c.Broker.Log != nil }) {
-			f.Evidence = append(f.Evidence, fmt.Sprintf("The topic still has %s of them, so retention is not the cause.", Number(f.Causes[ledger.CauseNotLogged])))
+			f.Evidence = append(f.Evidence, fmt.Sprintf("The topic still has %s of them, so retention is not the cause.", english.GroupDigits(f.Causes[ledger.CauseNotLogged])))
 		}
 	}
 	return found(f)
@@ -91,5 +92,5 @@ func strangers(v *ledger.View, t *ledger.Topic, g *sharelag.Group) []string {
 		return nil
 	}
 	slices.Sort(names)
-	return []string{fmt.Sprintf("The brokers list %s without a delivery in these logs: %s.", count(int64(len(names)), "member"), few(names))}
+	return []string{fmt.Sprintf("The brokers list %s without a delivery in these logs: %s.", english.GroupedCount(int64(len(names)), "member"), few(names))}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/internal/wiring/fetchlimit"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
@@ -46,7 +47,7 @@ func pauseDoubts(t *ledger.Topic, risk ledger.PauseRisk) (reasons []string) {
 		reasons = append(reasons, fmt.Sprintf("After a pause or a rate limit, the group has begun behind %s in %s, where it had no saved start offset. Unless a log is missing, it has skipped them. "+
 			"To bring them back, replay the list of --records lost with --include skipped_in_pause. "+
 			"Or remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
-			count(risk.Offsets, "offset"), partitions(risk.Skipped), since))
+			english.GroupedCount(risk.Offsets, "offset"), partitions(risk.Skipped), since))
 	}
 	if risk.Undelivered != nil {
 		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused or slowed group had no saved start offset, and none has been delivered. "+

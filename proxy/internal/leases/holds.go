@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/internal/wiring"
 )
 
@@ -26,12 +27,12 @@ func (t *Tracker) Holders() []wiring.Holder {
 			holder.ClientID = leases.client.ClientID
 		}
 
-		lastAckAt[member] = laterTime(lastAckAt[member], leases.member.lastAckAt)
-		expired[member] = laterTime(expired[member], leases.firstExpiredAt)
+		lastAckAt[member] = times.Later(lastAckAt[member], leases.member.lastAckAt)
+		expired[member] = times.Later(expired[member], leases.firstExpiredAt)
 		for i := range leases.spans {
 			if s := &leases.spans[i]; s.isLockedAt(now) {
 				holder.Records += s.last - s.first + 1
-				holder.Since = earlierNonZeroTime(holder.Since, s.acquiredAt)
+				holder.Since = times.EarlierNonZero(holder.Since, s.acquiredAt)
 			} else if !s.void && !s.refused && !now.Before(s.lockedUntil) {
 				unfinished[member] = true
 			}
@@ -50,11 +51,4 @@ func (t *Tracker) Holders() []wiring.Holder {
 	return slices.DeleteFunc(slices.Collect(maps.Values(holders)), func(h wiring.Holder) bool {
 		return h.Records == 0 && !h.Overdue
 	})
-}
-
-func laterTime(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

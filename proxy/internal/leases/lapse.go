@@ -3,6 +3,7 @@ package leases
 import (
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -31,7 +32,7 @@ func (leases *partitionLeases) sweepExpired(now time.Time) {
 	for _, s := range leases.spans {
 		if !s.isPastRetention(now) {
 			current = append(current, s)
-			leases.nextSweepAt = earlierNonZeroTime(leases.nextSweepAt, s.nextSweepTime())
+			leases.nextSweepAt = times.EarlierNonZero(leases.nextSweepAt, s.nextSweepTime())
 		}
 	}
 	leases.replaceSpans(current)
@@ -109,12 +110,4 @@ func (s *span) nextSweepTime() time.Time {
 		return s.lockedUntil.Add(expiredLeaseRetention)
 	}
 	return s.lockedUntil.Add(lapseGracePeriod)
-}
-
-// earlierNonZeroTime returns the earlier of two times. A zero time is unknown, and ignored.
-func earlierNonZeroTime(a, b time.Time) time.Time {
-	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
-		return b
-	}
-	return a
 }

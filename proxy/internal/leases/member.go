@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/kafka/batch"
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -174,7 +175,7 @@ func (m *Member) recordPartitionDelivery(
 	leases.highestOffset = max(leases.highestOffset, spans[len(spans)-1].last)
 
 	// all new spans have the same end
-	leases.nextSweepAt = earlierNonZeroTime(leases.nextSweepAt, spans[0].nextSweepTime())
+	leases.nextSweepAt = times.EarlierNonZero(leases.nextSweepAt, spans[0].nextSweepTime())
 	leases.addSpans(spans)
 
 	if cached != nil && cached.spanRefs == 0 {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
 // Clients choose server names before any broker has accepted them, so all that a name causes is limited.
@@ -113,7 +115,7 @@ func (d *discovery) refreshMetadata() {
 	}
 
 	close(done)
-	t.sleepUnlessStopped(refreshInterval)
+	contexts.Sleep(t.ctx, refreshInterval)
 }
 
 func (d *discovery) knownAddresses() (all []string) {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -62,7 +63,7 @@ func (t *Topology) startAcceptLoop(l *Listener) {
 					t.cfg.Log.Error().Err(err).Str("listener", l.Route.Name).Msg("accept failed, trying again")
 				}
 				t.cfg.AcceptFailed()
-				t.sleepUnlessStopped(100 * time.Millisecond)
+				contexts.Sleep(t.ctx, 100*time.Millisecond)
 				continue
 			}
 			t.cfg.WaitGroup.Go(func() { t.cfg.Accept(l.Route, c) })

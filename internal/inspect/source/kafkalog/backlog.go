@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
 // clockMargin is how far the clock of a proxy may be ahead of the brokers', without a reader missing its first lines
@@ -102,7 +103,7 @@ func (f *follower) stepBack(ctx context.Context, s *snapshot, u *unread) (matche
 	var oldest time.Time
 	err = f.topic.cursor(s, u.partition, from, u.end).each(ctx, func(r *kgo.Record) {
 		oldest = cmp.Or(oldest, r.Timestamp)
-		f.newest = later(f.newest, r.Timestamp)
+		f.newest = times.Later(f.newest, r.Timestamp)
 		line := bytes.TrimSpace(r.Value)
 		if _, kind := audittopic.ReadHeader(line); kind != audittopic.Current {
 			f.line(r) // counts it

@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 	"github.com/ackproxy/ackproxy/internal/util/backoff"
+	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
 const (
@@ -254,7 +255,7 @@ func (f *follower) poll(ctx context.Context) (err error) {
 }
 
 func (f *follower) heartbeat(r *kgo.Record) {
-	f.newest = later(f.newest, r.Timestamp)
+	f.newest = times.Later(f.newest, r.Timestamp)
 	switch e := f.entry(r); {
 	case e.Kind == audittopic.KindHeartbeat && f.Heartbeat != nil:
 		f.Heartbeat(e, r.Timestamp)
@@ -264,7 +265,7 @@ func (f *follower) heartbeat(r *kgo.Record) {
 }
 
 func (f *follower) add(ctx context.Context, r *kgo.Record) {
-	f.newest = later(f.newest, r.Timestamp)
+	f.newest = times.Later(f.newest, r.Timestamp)
 	if line := f.line(r); line != nil && (f.Exclude == nil || !f.Exclude(line)) {
 		f.batch.Lines = append(append(f.batch.Lines, line...), '\n')
 	}

@@ -3,6 +3,8 @@ package kafkalog
 import (
 	"context"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
 // expiredUntil returns the time until which records of the partitions first to last may have expired, or zero if none has.
@@ -21,14 +23,7 @@ func (t *Topic) expiredUntil(ctx context.Context, s *snapshot, first, last int32
 		if r != nil {
 			at = r.Timestamp
 		}
-		until = later(until, at)
+		until = times.Later(until, at)
 	}
 	return until, nil
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 	"github.com/ackproxy/ackproxy/internal/auditformat/audittopic"
+	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
 // The fetches of all partitions share mergeBytes, because each keeps its records until they are merged.
@@ -114,7 +115,7 @@ func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittop
 func (v *View) Now(ctx context.Context, newest time.Time) (time.Time, error) {
 	const maxClockError = 25 * time.Hour // a wrong time zone, or a day
 	if age := v.Taken.Sub(newest); age < audittopic.SilentAfter || age > maxClockError {
-		return later(v.Taken, newest), nil
+		return times.Later(v.Taken, newest), nil
 	}
 	now, alive, err := v.topic.brokerTime(ctx, v.index, v.Taken, newest)
 	if err != nil || !alive {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
 // Group has the goroutines of a policy. They end when the policy is closed.
@@ -47,11 +49,4 @@ func (g *Group) End() {
 func (g *Group) Wait() { g.wg.Wait() }
 
 // Sleep waits for d. It returns false if the policy is closed first.
-func (g *Group) Sleep(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-g.ctx.Done():
-		return false
-	}
-}
+func (g *Group) Sleep(d time.Duration) bool { return contexts.Sleep(g.ctx, d) == nil }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/internal/inspect/verify"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 const exportHelp = `Write the events of an audit log to standard output, byte for byte, without duplicates, and in
@@ -61,14 +62,14 @@ func export(cmd *cobra.Command, in *input, files []string) error {
 	result.judge(false)
 	result.printFindings(cmd.ErrOrStderr())
 	if topic, ok := log.source.(*verify.Topic); ok && topic.Offline() != "" {
-		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: %s", count(lines, "line"), topic.Offline()))
+		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: %s", english.Count(lines, "line"), topic.Offline()))
 	}
 	if files, ok := log.source.(*verify.Files); ok && files.Damaged() {
-		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: a file is damaged", count(lines, "line")))
+		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: a file is damaged", english.Count(lines, "line")))
 	}
 	if lines == 0 {
 		return cli.Failed(errors.New("nothing was exported: the input has no audit events" + result.period()))
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", count(lines, "line"), result.Verdict)
+	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", english.Count(lines, "line"), result.Verdict)
 	return nil
 }

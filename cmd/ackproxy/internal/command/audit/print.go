@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/verify"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // maxListed limits the problems, the doubts and the notes in the text output.
@@ -29,7 +30,7 @@ func (r *result) judge(strict bool) {
 	if r.Signatures {
 		counts += " and signatures"
 	}
-	doubts := count(r.DoubtCount, "doubt")
+	doubts := english.Count(r.DoubtCount, "doubt")
 	var verdict string
 	switch {
 	case r.ProblemCount > 0:
@@ -71,16 +72,16 @@ func (r *result) limits() (all []string) {
 		all = append(all, r.Offline)
 	}
 	if r.Lost > 0 {
-		all = append(all, "the sink lost "+count(r.Lost, "event"))
+		all = append(all, "the sink lost "+english.Count(r.Lost, "event"))
 	}
 	if r.Dropped > 0 {
-		all = append(all, "the proxies dropped "+count(r.Dropped, "event"))
+		all = append(all, "the proxies dropped "+english.Count(r.Dropped, "event"))
 	}
 	if r.Elsewhere > 0 {
-		all = append(all, "another sink lost "+count(r.Elsewhere, "event"))
+		all = append(all, "another sink lost "+english.Count(r.Elsewhere, "event"))
 	}
 	if r.Arrived > 0 {
-		all = append(all, "gap events count "+count(r.Arrived, "event")+" whose lines are there")
+		all = append(all, "gap events count "+english.Count(r.Arrived, "event")+" whose lines are there")
 	}
 	if !r.OK {
 		return all
@@ -110,13 +111,13 @@ func (r *result) limits() (all []string) {
 		}
 	}
 	if cutOff > 0 {
-		all = append(all, count(cutOff, "run")+" ended without a stop, known only as far as the journal could be written")
+		all = append(all, english.Count(cutOff, "run")+" ended without a stop, known only as far as the journal could be written")
 	}
 	if unlinked > 0 {
-		all = append(all, count(unlinked, "run")+" without a link to the run before")
+		all = append(all, english.Count(unlinked, "run")+" without a link to the run before")
 	}
 	if len(open) > 0 {
-		all = append(all, fmt.Sprintf("%s without a stop, known up to %s", count(len(open), "run"), utc(slices.MinFunc(open, time.Time.Compare))))
+		all = append(all, fmt.Sprintf("%s without a stop, known up to %s", english.Count(len(open), "run"), utc(slices.MinFunc(open, time.Time.Compare))))
 	}
 	if r.noIndex != nil {
 		all = append(all, "the index was not read")
@@ -176,11 +177,3 @@ func (r *result) notes() (all []string) {
 
 // utc returns a time as --since and --until read it.
 func utc(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z") }
-
-// count returns a number with its noun.
-func count[N int | int64 | uint64](n N, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
-}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ackproxy/ackproxy/codec"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
@@ -139,9 +140,9 @@ func (t *textPrinter) value(n *node) string {
 	case int64:
 		switch n.Type {
 		case codec.CompactArray:
-			return plural(v, "element")
+			return countOrNone(v, "element")
 		case codec.TagSection:
-			return plural(v, "field")
+			return countOrNone(v, "field")
 		case codec.TagHeader:
 			return "tag " + strconv.FormatInt(v, 10)
 		}
@@ -150,14 +151,11 @@ func (t *textPrinter) value(n *node) string {
 	return ""
 }
 
-func plural(n int64, what string) string {
-	switch n {
-	case 0:
-		return "no " + what + "s"
-	case 1:
-		return "1 " + what
+func countOrNone(n int64, noun string) string {
+	if n == 0 {
+		return "no " + noun + "s"
 	}
-	return strconv.FormatInt(n, 10) + " " + what + "s"
+	return english.Count(n, noun)
 }
 
 // shownTypes is the maximum number of acknowledgement types that are printed for one batch.
@@ -180,7 +178,7 @@ func (t *textPrinter) bytes(n *node, v []byte) string {
 	case n.Type == codec.TaggedField, n.Type == codec.CompactNullableBytes && t.payloads:
 		return hex.EncodeToString(v)
 	case n.Type == codec.CompactNullableBytes:
-		return plural(int64(len(v)), "byte")
+		return countOrNone(int64(len(v)), "byte")
 	}
 	return strconv.Quote(string(v))
 }

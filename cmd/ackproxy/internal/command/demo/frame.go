@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 const (
@@ -102,8 +102,8 @@ func (d *demo) heading(now time.Time, l look) []line {
 // progress returns the progress: a bar if the number of records is limited, and a chart.
 func (d *demo) progress(s *snapshot, columns int, l look) []line {
 	produced := d.producer.produced.Load()
-	numbers := line{text(fmt.Sprintf(" %s produced %s %s delivered %s %s settled", findings.Number(produced), l.Dot, findings.Number(s.deliveries), l.Dot, findings.Number(s.settled)))}
-	rate := fmt.Sprintf(" %s acknowledgements/s ", findings.Number(int64(d.history.rate())))
+	numbers := line{text(fmt.Sprintf(" %s produced %s %s delivered %s %s settled", english.GroupDigits(produced), l.Dot, english.GroupDigits(s.deliveries), l.Dot, english.GroupDigits(s.settled)))}
+	rate := fmt.Sprintf(" %s acknowledgements/s ", english.GroupDigits(int64(d.history.rate())))
 	chart := line{{bold, rate}, {green, d.history.picture(l.Glyphs)}}
 	if d.Records == 0 {
 		return []line{numbers, chart}
@@ -125,15 +125,15 @@ func (d *demo) comparison(s *snapshot, l look) line {
 	escapes := d.stage.lookout.escapes()
 	leaked := piece{green, "no address leaked"}
 	if escapes > 0 {
-		leaked = piece{alarm, findings.Number(escapes) + " addresses leaked"}
+		leaked = piece{alarm, english.GroupDigits(escapes) + " addresses leaked"}
 	}
-	return line{text(" members sent "), {bold, findings.Number(said)}, text(dot + "audit log has "), {bold, findings.Number(s.audited())},
-		{dim, dot + findings.Number(s.waiting) + " on the way" + dot}, leaked}
+	return line{text(" members sent "), {bold, english.GroupDigits(said)}, text(dot + "audit log has "), {bold, english.GroupDigits(s.audited())},
+		{dim, dot + english.GroupDigits(s.waiting) + " on the way" + dot}, leaked}
 }
 
 // letterLines returns the number of dead letters and the latest one, in at most most lines.
 func letterLines(s *snapshot, columns, most int) []line {
-	lines := []line{{text(" "), {bold, findings.Number(s.letters)}, text(" dead letters in " + dlqTopic), {dim, ", each written before the broker got the Reject"}}}
+	lines := []line{{text(" "), {bold, english.GroupDigits(s.letters)}, text(" dead letters in " + dlqTopic), {dim, ", each written before the broker got the Reject"}}}
 	latest := s.letter
 	if latest == nil {
 		return lines[:min(1, most)]

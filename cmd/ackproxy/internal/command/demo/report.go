@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // summaryWidth is the width for the headers of a dead letter, in columns.
@@ -35,7 +35,7 @@ func (d *demo) report() Report {
 // WriteText writes a readable summary. getenv is used as in NewScreen.
 func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(string) string) error {
 	l := term.LookOf(terminal, getenv)
-	lines := []line{{text(fmt.Sprintf(" %s records, delivered %s times to %d members in %s", findings.Number(r.Records), findings.Number(r.Deliveries), rep.Members,
+	lines := []line{{text(fmt.Sprintf(" %s records, delivered %s times to %d members in %s", english.GroupDigits(r.Records), english.GroupDigits(r.Deliveries), rep.Members,
 		rep.Took.Round(100*time.Millisecond)))}, {}}
 	lines = append(lines, ackTable(rep.rows, 0, l.Glyphs)...)
 	lines = append(lines, line{})
@@ -74,5 +74,5 @@ func finding(n int64, of string) line {
 	if n > 0 {
 		s = alarm
 	}
-	return line{{s, fmt.Sprintf(" %6s %s", findings.Number(n), of)}}
+	return line{{s, fmt.Sprintf(" %6s %s", english.GroupDigits(n), of)}}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // drawEvery is the time between two frames.
@@ -75,7 +75,7 @@ func (s *Screen) follow(ctx context.Context, frame func(columns, rows int, l loo
 func (s *Screen) draw(lines []line, columns, rows int) {
 	var b strings.Builder
 	if s.drawn > 0 {
-		b.WriteString("\r\x1b[" + findings.Number(int64(s.drawn)) + "A")
+		b.WriteString("\r\x1b[" + english.GroupDigits(int64(s.drawn)) + "A")
 	}
 	lines = lines[:min(len(lines), max(rows, 0))]
 	for _, l := range lines {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 func TestScreenStaysInPlace(t *testing.T) {
@@ -120,7 +120,7 @@ func TestScreenShowsARun(t *testing.T) {
 func TestNumbers(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -100: "-100"} {
-		if got := findings.Number(n); got != want {
+		if got := english.GroupDigits(n); got != want {
 			t.Errorf("%d: %s", n, got)
 		}
 	}

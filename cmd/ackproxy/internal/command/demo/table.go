@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // column is one column of a table.
@@ -146,5 +146,5 @@ func count(n int64) piece {
 	if n == 0 {
 		return piece{dim, "-"}
 	}
-	return text(findings.Number(n))
+	return text(english.GroupDigits(n))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // load prints how much waits, and how much has gone to dead letters. All answers can be ok with a lot of either.
@@ -32,10 +33,10 @@ func lagText(d *document) string {
 	}
 	text := "Lag: " + sumText(d, lags)
 	if unknown > 0 {
-		text += ", and not known for " + plural(unknown, "topic", "topics")
+		text += ", and not known for " + english.GroupedCount(unknown, "topic")
 	}
 	if partitions > 0 {
-		text += ", and not known for " + plural(partitions, "partition", "partitions") + " with records"
+		text += ", and not known for " + english.GroupedCount(partitions, "partition") + " with records"
 	}
 	oldest := slices.MaxFunc(d.Topics, func(a, b findings.Topic) int { return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs) })
 	if oldest.OldestWaitingMs > 0 {
@@ -69,7 +70,7 @@ func sumText(d *document, byGroup map[string]int64) string {
 		}
 	}
 	if len(d.Groups) < 2 || sum == 0 {
-		return findings.Number(sum)
+		return english.GroupDigits(sum)
 	}
-	return fmt.Sprintf("%s (%s in %s)", findings.Number(sum), findings.Number(byGroup[most]), term.Visible(most))
+	return fmt.Sprintf("%s (%s in %s)", english.GroupDigits(sum), english.GroupDigits(byGroup[most]), term.Visible(most))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // next returns the command that comes after a finding, for the same log, or nothing.
@@ -66,7 +67,7 @@ func deadLetterNote(r *findings.Report) string {
 		return ""
 	}
 	note := fmt.Sprintf("ackproxy dlq inspect shows the %s of %s.",
-		plural(records, "new dead letter", "new dead letters"), some(groups))
+		english.GroupedCount(records, "new dead letter"), some(groups))
 	if suggest.ViaKubectl() {
 		return note
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // withoutOtherGroups returns the groups that the text report is about, and remembers the rest. On a shared
@@ -58,5 +59,5 @@ func (o *options) otherGroupsLine(inReport []string) string {
 		names += ", ..."
 	}
 	return fmt.Sprintf("Not checked: %s not found in this audit log (%s). Add --all or --group NAME.",
-		plural(int64(len(others)), "share group", "share groups"), term.Visible(names))
+		english.GroupedCount(int64(len(others)), "share group"), term.Visible(names))
 }

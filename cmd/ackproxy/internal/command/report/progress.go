@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/internal/inspect/findings"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // progress says every two seconds how much has been read. On a terminal it keeps to one line.
@@ -36,7 +36,7 @@ func (p *progress) show(lines int64, bytes int) {
 	}
 	p.next = time.Now().Add(progressEvery)
 	p.clear()
-	fmt.Fprintf(p.w, "%s: %s events, %.1f MB", p.doing, findings.Number(lines), float64(p.bytes)/1e6)
+	fmt.Fprintf(p.w, "%s: %s events, %.1f MB", p.doing, english.GroupDigits(lines), float64(p.bytes)/1e6)
 	p.shown = true
 	if !p.terminal {
 		fmt.Fprintln(p.w)

@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // listedRange is a line of --records in JSON. Each line repeats what the list covers, because lists are saved, cut and
@@ -79,7 +80,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 		addGap := func(offsets int64, format string) {
 			if offsets > 0 {
 				subject := fmt.Sprintf("%s of %s in group %s",
-					plural(offsets, "offset", "offsets"), term.Visible(t.Topic), term.Visible(t.Group))
+					english.GroupedCount(offsets, "offset"), term.Visible(t.Topic), term.Visible(t.Group))
 				gaps = append(gaps, fmt.Sprintf(format, subject))
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -268,7 +269,7 @@ func (p *printer) gaps(gaps []*finding, l layout) {
 			for _, other := range gaps[i:] {
 				proxies = append(proxies, cmp.Or(other.Proxy, "(no proxy named)"))
 			}
-			more := plural(int64(len(proxies)), "more gap", "more gaps")
+			more := english.GroupedCount(int64(len(proxies)), "more gap")
 			p.paragraph(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.Few(proxies, 10)))
 			return
 		}
@@ -335,13 +336,13 @@ func (p *printer) omissions(s *screen, l layout) {
 		}
 	}
 	if n := len(s.ranked) - l.findings; n > 0 {
-		parts = append(parts, plural(int64(n), "finding", "findings")+" ("+strings.Join(kinds, ", ")+")")
+		parts = append(parts, english.GroupedCount(int64(n), "finding")+" ("+strings.Join(kinds, ", ")+")")
 	}
 	if n := len(s.remarks) - max(l.notes, s.firstEnded); n > 0 {
-		parts = append(parts, plural(int64(n), "ended limit", "ended limits"))
+		parts = append(parts, english.GroupedCount(int64(n), "ended limit"))
 	}
 	if n := s.firstEnded - l.notes; n > 0 {
-		parts = append(parts, plural(int64(n), "note", "notes"))
+		parts = append(parts, english.GroupedCount(int64(n), "note"))
 	}
 	if len(parts) > 0 {
 		p.paragraph(term.Bold, "", "", "Not shown: "+strings.Join(parts, ", ")+". --all prints everything.")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // This file prints a few lines for each group, when several are in trouble.
@@ -48,7 +49,7 @@ func (p *printer) summaries(d *document) {
 	omitted := p.some("Gap: ", gaps) + p.some("Ended: ", ended) + p.some("Note: ", d.Notes)
 	more := ""
 	if omitted > 0 {
-		more = ", and " + plural(int64(omitted), "more remark", "more remarks")
+		more = ", and " + english.GroupedCount(int64(omitted), "more remark")
 	}
 	p.paragraph(term.Plain, "", "", fmt.Sprintf("--group NAME --full prints the checks, findings and timeline of a group. --all prints all %d%s.", len(d.Groups), more))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // shownRows is how many rows of a table are printed without --all.
@@ -83,7 +84,7 @@ func cellOf(name string) string {
 
 func numbers(all ...int64) (cells []string) {
 	for _, n := range all {
-		cells = append(cells, findings.Number(n))
+		cells = append(cells, english.GroupDigits(n))
 	}
 	return cells
 }
@@ -128,7 +129,7 @@ func mostTroubled[Row any](p *printer, rows []Row, counts func(*Row) *ledger.Cou
 
 func (p *printer) leftOut(shown, all int) {
 	if shown < all {
-		fmt.Fprintf(p.w, "These are the %d of %s with the most deliveries that were not accepted; --all prints all.\n", shown, findings.Number(int64(all)))
+		fmt.Fprintf(p.w, "These are the %d of %s with the most deliveries that were not accepted; --all prints all.\n", shown, english.GroupDigits(int64(all)))
 	}
 }
 
@@ -149,7 +150,7 @@ func outcomeTable(topics []findings.Topic) table {
 	for _, row := range topics {
 		lag := none
 		if row.Lag != nil {
-			lag = findings.Number(*row.Lag)
+			lag = english.GroupDigits(*row.Lag)
 			lagKnown = true
 		}
 		counts := numbers(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.GivenUp, row.DeadLettered, row.Held)
@@ -215,10 +216,10 @@ func (p *printer) ranges(all []ledger.Range, kind string) {
 		}
 		records += r.Last - r.First + 1
 		t.rows = append(t.rows, []string{cellOf(r.Group), fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, describeCause(&r),
-			p.moment(r.Time), cellOf(r.Proxy), cellOf(r.ClientID), cellOf(principal), letter, findings.Number(r.Last - r.First + 1)})
+			p.moment(r.Time), cellOf(r.Proxy), cellOf(r.ClientID), cellOf(principal), letter, english.GroupDigits(r.Last - r.First + 1)})
 	}
 	p.print(t)
-	fmt.Fprintf(p.w, "\n%s in %s.\n", plural(records, "record", "records"), plural(int64(len(all)), "range", "ranges"))
+	fmt.Fprintf(p.w, "\n%s in %s.\n", english.GroupedCount(records, "record"), english.GroupedCount(int64(len(all)), "range"))
 }
 
 // describeCause returns the cause of a range, with what limits or ends it.

@@ -17,6 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/limitlog"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 const (
@@ -87,14 +88,14 @@ func (p *printer) limits(all []findings.FetchLimit) {
 		p.paragraph(style, "", "", l.Text)
 	}
 	if more := len(all) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "--all prints %s.\n", plural(int64(more), "more pause or limit", "more pauses and limits"))
+		fmt.Fprintf(p.w, "--all prints %s.\n", english.GroupDigits(int64(more))+english.OneOrMany(more, " more pause or limit", " more pauses and limits"))
 	}
 }
 
 func (p *printer) injected(faults []findings.Injection) {
 	for i, fault := range faults {
 		if p.oneScreen && i == shownBeside {
-			p.paragraph(term.Alarm, "", "", "Faults were injected by "+plural(int64(len(faults)-i), "more chaos rule", "more chaos rules")+".")
+			p.paragraph(term.Alarm, "", "", "Faults were injected by "+english.GroupedCount(int64(len(faults)-i), "more chaos rule")+".")
 			return
 		}
 		p.paragraph(term.Alarm, "", "", fault.Text)
@@ -192,18 +193,18 @@ func (p *printer) headline(d *document) (string, term.Style) {
 		delivered += d.Topics[i].Delivered
 	}
 	proxies := deliveringProxies(d)
-	through := plural(int64(len(proxies)), "proxy", "proxies")
+	through := english.GroupedCount(int64(len(proxies)), "proxy")
 	if len(proxies) == 1 {
 		through = term.Visible(proxies[0])
 	}
-	scope := fmt.Sprintf("%s through %s, %s", plural(delivered, "delivery", "deliveries"), through, span(d.From, d.To))
+	scope := fmt.Sprintf("%s through %s, %s", english.GroupedCount(delivered, "delivery"), through, span(d.From, d.To))
 	if d.Lines == 0 {
 		scope = "the brokers' data alone"
 	}
 	open := openQuestions(d.Checks)
 	switch {
 	case len(d.Findings) > 0:
-		return plural(int64(len(d.Findings)), "finding", "findings") + " in " + scope + ".", term.Bold
+		return english.GroupedCount(int64(len(d.Findings)), "finding") + " in " + scope + ".", term.Bold
 	case open != "":
 		return "No finding in " + scope + ". Not checked: " + open + ".", term.Bold
 	}
@@ -245,15 +246,8 @@ func (p *printer) answers(topics []findings.Topic) {
 		}
 	}
 	if more := len(topics) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "\nThe checks of %s are no worse; --all prints them.\n", plural(int64(more), "more topic", "more topics"))
+		fmt.Fprintf(p.w, "\nThe checks of %s are no worse; --all prints them.\n", english.GroupedCount(int64(more), "more topic"))
 	}
-}
-
-func plural(n int64, one, several string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return findings.Number(n) + " " + several
 }
 
 // span returns a period, with the date only once if it is the same.

@@ -9,6 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
 // detailedGroups is for how many groups the details are printed without --all.
@@ -88,7 +89,7 @@ func (p *printer) triageRow(g *triage.Group) []string {
 		since = p.moment(g.Since)
 	}
 	if g.Records > 0 {
-		records = findings.Number(g.Records)
+		records = english.GroupDigits(g.Records)
 	}
 	accepted, failed := g.Timeline.Accepted[:], g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
@@ -130,7 +131,7 @@ var trendWords = map[findings.Trend]string{
 func waitText(w *triage.LongWait) string {
 	lag := "lag not known"
 	if w.Lag != nil {
-		lag = "lag " + findings.Number(*w.Lag) + ", " + trendWords[w.LagTrend]
+		lag = "lag " + english.GroupDigits(*w.Lag) + ", " + trendWords[w.LagTrend]
 	}
 	return "a record has waited " + millis(float64(w.OldestWaitingMs)) + ", " + lag
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/timeline"
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -192,7 +193,7 @@ func (a *analysis) spoolNotes(q *query) (notes []Note) {
 	}
 	for i := range a.latest.Topics {
 		if t := &a.latest.Topics[i]; t.Group == q.group && t.Spooled > 0 {
-			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.", term.Visible(t.Topic), findings.Number(t.Spooled))
+			text := fmt.Sprintf("Dead letters of %s that are not known to have left the disk of a proxy: %s.", term.Visible(t.Topic), english.GroupDigits(t.Spooled))
 			notes = append(notes, Note{Kind: "letters_spooled", Text: text, Group: t.Group})
 		}
 	}

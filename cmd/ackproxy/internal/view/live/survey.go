@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/inspect/ledger"
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
@@ -47,8 +48,8 @@ func (m *model) look(w *window) {
 			continue
 		}
 		r.to.held += r.records()
-		r.to.since = earliest(r.to.since, r.Since)
-		w.since = earliest(w.since, r.Since)
+		r.to.since = ledger.Earliest(r.to.since, r.Since)
+		w.since = ledger.Earliest(w.since, r.Since)
 		if r.Until == 0 {
 			continue
 		}
@@ -59,14 +60,6 @@ func (m *model) look(w *window) {
 			h.first, h.lock, h.in, h.at = r.Until, w.lock, w, r.first
 		}
 	}
-}
-
-// earliest returns the earlier of two times, of which 0 means none.
-func earliest(a, b micros.Time) micros.Time {
-	if a == 0 || b == 0 {
-		return max(a, b)
-	}
-	return min(a, b)
 }
 
 // lateLock reports whether four fifths of a lock have passed.

@@ -11,6 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/proxystatus"
 	"github.com/ackproxy/ackproxy/internal/inspect/findings"
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
+	"github.com/ackproxy/ackproxy/internal/util/english"
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
@@ -92,7 +93,7 @@ func stateText(p *roster.Proxy) string {
 		text += ", no broker"
 	}
 	if p.Restarts > 0 {
-		text += ", " + counted(p.Restarts, "restart", "restarts")
+		text += ", " + english.Count(p.Restarts, "restart")
 	}
 	return text
 }
@@ -164,7 +165,7 @@ func lettersText(spools []proxystatus.Letters, stranded int, now time.Time) stri
 		parts = append(parts, fmt.Sprintf("%d refused", sum.Refused))
 	}
 	if stranded > 0 {
-		parts = append(parts, counted(stranded, "spool", "spools")+" without a policy")
+		parts = append(parts, english.Count(stranded, "spool")+" without a policy")
 	}
 	if sum.Unknown {
 		parts = append(parts, notKnown)
@@ -176,7 +177,7 @@ func lettersText(spools []proxystatus.Letters, stranded int, now time.Time) stri
 func rosterRemarks(p *roster.Proxy, now time.Time) (remarks []string) {
 	for _, d := range p.Differs {
 		remarks = append(remarks, fmt.Sprintf("differs in its %s: it has %s, and %d of %s %s %s", term.Visible(words(string(d.In))),
-			aspectText(d.In, d.Own), d.Having, counted(d.Peers, "peer", "peers"), oneOrMany(d.Having, "has", "have"), aspectText(d.In, d.Theirs)))
+			aspectText(d.In, d.Own), d.Having, english.Count(d.Peers, "peer"), english.OneOrMany(d.Having, "has", "have"), aspectText(d.In, d.Theirs)))
 	}
 	for _, c := range p.Concerns {
 		if text := concernText(c, p); text != "" {
@@ -216,7 +217,7 @@ func noteRemarks(sets []proxystatus.RuleSet) (remarks []string) {
 func heldRemarks(groups []proxystatus.Group) (remarks []string) {
 	for _, g := range groups {
 		if g.IsStopped() && g.Held != nil && g.Held.Records > 0 {
-			remarks = append(remarks, fmt.Sprintf("pauses %s, whose members still hold %s", term.Visible(g.Name), counted(int(g.Held.Records), "record", "records")))
+			remarks = append(remarks, fmt.Sprintf("pauses %s, whose members still hold %s", term.Visible(g.Name), english.Count(int(g.Held.Records), "record")))
 		}
 	}
 	return remarks
@@ -264,11 +265,11 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 	case c == roster.NoBroker:
 		return "reaches no broker for its clients; its log and status --check have the reason"
 	case c == roster.WasKilled:
-		return "has had " + counted(p.Kills, "run", "runs") + " that ended without a graceful shutdown"
+		return "has had " + english.Count(p.Kills, "run") + " that ended without a graceful shutdown"
 	case c == roster.LinesWait:
 		return "has audit events that a sink does not take; they are lost with its disk"
 	case c == roster.LettersLeft:
-		return "had " + counted(p.LeftBehind, "dead letter", "dead letters") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
+		return "had " + english.Count(p.LeftBehind, "dead letter") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
 	case c == roster.SpoolsStranded:
 		return "has found dead letters at its start in a spool that no policy delivers; its log names the directory"
 	case c == roster.PoliciesFail:
@@ -328,15 +329,6 @@ func someNames(names []string, omitted int) string {
 	}
 	return cmp.Or(text, "none")
 }
-
-func oneOrMany(n int, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
-}
-
-func counted(n int, one, many string) string { return fmt.Sprint(n, " ", oneOrMany(n, one, many)) }
 
 func roughAge(d time.Duration) string {
 	switch {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -185,17 +186,10 @@ func (b *book) settledBetween(from, to time.Time) (records int, last time.Time) 
 	for _, e := range b.entries {
 		if e.settled.After(from) && !e.settled.After(to) {
 			records++
-			last = later(last, e.settled)
+			last = times.Later(last, e.settled)
 		}
 	}
 	return records, last
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // acknowledged notes the acknowledgements for one partition, and reports whether the broker has applied an Accept.

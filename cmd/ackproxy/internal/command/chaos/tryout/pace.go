@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -86,8 +87,8 @@ func (m *member) measure(r *policy.Request) {
 		}
 		for _, e := range t.book.ask(&r.Partitions[i]) {
 			records++
-			began = later(began, e.firstDelivery)
-			t.pace.longestHold = max(t.pace.longestHold, time.Since(later(e.lastDelivery, p.resumed)))
+			began = times.Later(began, e.firstDelivery)
+			t.pace.longestHold = max(t.pace.longestHold, time.Since(times.Later(e.lastDelivery, p.resumed)))
 		}
 	}
 	if records > 0 {

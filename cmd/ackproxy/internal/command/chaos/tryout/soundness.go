@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ackproxy/ackproxy/internal/util/times"
 )
 
 // This file decides how far the evidence of a finished run can be trusted.
@@ -170,7 +172,7 @@ func (t *trial) keysComeInBlocks(lines []keyLine) bool {
 	const late, together = 20 * time.Millisecond, 2 * time.Millisecond
 	settled := map[string]time.Time{}
 	for _, e := range t.book.entries {
-		settled[e.ID] = later(settled[e.ID], e.settled)
+		settled[e.ID] = times.Later(settled[e.ID], e.settled)
 	}
 	block := 0
 	for i, line := range lines {

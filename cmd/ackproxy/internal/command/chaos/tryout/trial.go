@@ -16,6 +16,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 	"github.com/ackproxy/ackproxy/codec"
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
+	"github.com/ackproxy/ackproxy/internal/util/times"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
@@ -257,7 +258,7 @@ func (t *trial) overdue(starting time.Duration) string {
 	case time.Since(c.progress) > expect.Stall+t.stage.addedLock():
 		return fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
 	case c.fault.IsZero():
-	case time.Since(later(c.fault, c.progress)) > expect.Recovered+t.stage.addedLock():
+	case time.Since(times.Later(c.fault, c.progress)) > expect.Recovered+t.stage.addedLock():
 		return fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
 	case t.crawls(c):
 		t.crawled = true
