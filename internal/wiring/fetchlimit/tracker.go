@@ -349,11 +349,11 @@ func (t *Tracker) buildEvent(p *limitPeriod, kind string) event.Control {
 
 func toAuditTime(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
 
-func (t *Tracker) reportEvents(lines []limitEvent) {
-	for i := range lines {
-		t.logEvent(&lines[i])
+func (t *Tracker) reportEvents(events []limitEvent) {
+	for i := range events {
+		t.logEvent(&events[i])
 		if t.Report != nil {
-			t.Report(lines[i].Kind, &lines[i].Control)
+			t.Report(events[i].Kind, &events[i].Control)
 		}
 	}
 }

@@ -20,7 +20,8 @@ type Connection struct {
 	lastFetchEntry *entry
 }
 
-// RecordResult records the result of a request or of one partition, and counts it if it is an error. It sets r.Confirmed.
+// RecordResult records the result of a request or of one partition, and counts it if it is an error. It sets
+// r.Confirmed.
 func (c *Connection) RecordResult(s *Source, r Result, message string, sentAt, respondedAt time.Time) {
 	if provesGroupAccess(r) {
 		c.recordGroupAccess(s)
@@ -61,8 +62,8 @@ func (c *Connection) RecordFetch(s *Source, hasRecords bool, sentAt, respondedAt
 	}
 }
 
-// RecordUnansweredFetch counts a ShareFetch whose connection has ended before its response. The broker may have given it
-// records until a time. It counts only if the brokers have let this connection, or its owner, use the group.
+// RecordUnansweredFetch counts a ShareFetch whose connection has ended before its response. The broker may have given
+// it records until a time. It counts only if the brokers have let this connection, or its owner, use the group.
 func (c *Connection) RecordUnansweredFetch(s *Source, sentAt, until time.Time) {
 	if s.Group == "" || (s.Group != c.allowedGroup &&
 		!c.Counter.accesses.Contains(groupAccess{owner: principalOrHost(s), group: s.Group})) {
