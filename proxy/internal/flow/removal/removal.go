@@ -3,7 +3,7 @@
 //
 // A member is out from the leave that the broker has confirmed. The first of its heartbeats that passes unchanged is
 // refused with UNKNOWN_MEMBER_ID, and it then has to join. Some clients take a new id for that, and some never do it.
-package takeout
+package removal
 
 import (
 	"sync"

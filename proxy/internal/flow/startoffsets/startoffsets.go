@@ -3,7 +3,7 @@
 //
 // A broker stores it only with the first acknowledgement. Until then it keeps the start offset in memory, for as long
 // as the group has a share session there. Afterwards it chooses a new one, by default the end of the partition.
-package positions
+package startoffsets
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package positions
+package startoffsets
 
 import (
 	"encoding/json"

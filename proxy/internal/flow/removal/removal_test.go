@@ -1,4 +1,4 @@
-package takeout
+package removal
 
 import (
 	"fmt"
