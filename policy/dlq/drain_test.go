@@ -146,6 +146,7 @@ func TestPartitionDown(t *testing.T) {
 func TestOrderAtTheEndOfAnOutage(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
+	r.probeTimeout = testkit.Patience // after it, a large dead letter may be overtaken
 	up := r.deny()
 	r.start(nil)
 	r.keep(2)

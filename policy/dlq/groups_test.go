@@ -213,7 +213,7 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 	t.Parallel()
 	for _, quiet := range []time.Duration{2*groups.RetryInterval + time.Millisecond, time.Hour} {
 		for _, how := range []string{"off", "unreadable", "silent"} {
-			r := newImpatientRig(t)
+			r := newRig(t)
 			var now atomic.Value
 			now.Store("on")
 			r.cluster.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) {
@@ -245,6 +245,9 @@ func TestBrokerQueueTurnedOff(t *testing.T) {
 			}
 
 			now.Store(how)
+			if how != "off" { // the wait for the settings must time out
+				r.policy.groups.MaxWait = 100 * time.Millisecond
+			}
 			r.ahead.Store(int64(quiet))
 			for range 2 {
 				if v := r.decide(r.request(1, reject(0, 0))); !hasProduced(v, 1) {

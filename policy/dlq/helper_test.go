@@ -36,6 +36,8 @@ type rig struct {
 	limit   time.Duration // time limit for a decision
 	read    []kgo.Opt     // options for reading dead letters, such as a login
 	ahead   atomic.Int64  // how far the policy's clock is ahead, in nanoseconds
+
+	probeTimeout time.Duration // 0: the default
 }
 
 // noticeLog collects the notices of the policy.
@@ -106,6 +108,7 @@ func (r *rig) start(further map[string]any) {
 		Now:          r.now,
 		Deliveries:   true,
 		DeadLettered: r.report,
+		probeTimeout: r.probeTimeout,
 	})
 	if err != nil {
 		r.t.Fatal(err)

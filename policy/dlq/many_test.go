@@ -45,12 +45,16 @@ func TestMany(t *testing.T) {
 		r.kept[o] = policy.Record{Offset: o, Value: append([]byte{byte(o)}, value...)}
 	}
 
+	// Without a deadline, a decision allows the spool only two seconds.
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testkit.Patience)
+	defer cancel()
+
 	var rejecting sync.WaitGroup
 	for c := range int64(connections) {
 		rejecting.Go(func() {
 			for i := range int64(each / 4) {
 				first := c*each + 4*i
-				if v, err := r.policy.Decide(context.Background(), r.request(1, reject(first, first+3))); err != nil ||
+				if v, err := r.policy.Decide(ctx, r.request(1, reject(first, first+3))); err != nil ||
 					len(v.Edits) > 0 {
 					t.Errorf("Decide: got %+v, %v; want no edits and no error", v, err)
 				}

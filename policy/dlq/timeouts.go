@@ -171,8 +171,8 @@ func minRemainingItemLock(partitions []partitionItems, now time.Time, fallback t
 	return max(left, 0)
 }
 
-// minRemainingLock returns the shortest remaining time of all locks that matter: those of rejected records, and those
-// of other acknowledged records that have not run out yet.
+// minRemainingLock returns the shortest remaining time of all locks that matter: the locks of rejected records, and
+// the unexpired locks of other acknowledged records.
 func (w *writeJob) minRemainingLock(now time.Time) time.Duration {
 	left := minRemainingItemLock(w.partitions, now, w.group.Lock)
 	for i := range w.request.Partitions {

@@ -104,7 +104,7 @@ func (f *dlqFixture) rejectOffsets(p policy.Policy, last int64, count int16) (po
 	r.Partitions = []policy.Partition{{TopicID: f.cluster.TopicInfo("orders").TopicID, Topic: "orders", Index: 1,
 		Ranges: []policy.Range{{First: 0, Last: last, Type: policy.Reject}},
 		Acquired: []policy.Acquisition{
-			{First: 0, Last: last, DeliveryCount: count, Acquired: now, LockUntil: now.Add(time.Minute)},
+			{First: 0, Last: last, DeliveryCount: count, Acquired: now, LockUntil: now.Add(4 * testkit.Patience)},
 		}}}
 	return p.Decide(timeoutContext(f.t), r)
 }
@@ -201,7 +201,7 @@ func countDeadLetters(v *policy.Verdict, spooled bool) (letters int64) {
 
 func testDeadLettersArrive(t *testing.T, open OpenDeadLetters) {
 	f := newDLQFixture(t)
-	p, _, err := open(t, f.configJSON(`, "max_record": "8MiB"`), t.TempDir())
+	p, _, err := open(t, f.configJSON(`, "max_record": "8MiB", "budget": "30s"`), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

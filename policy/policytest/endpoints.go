@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ackproxy/ackproxy/internal/testkit"
 	"github.com/ackproxy/ackproxy/policy"
 )
 
@@ -122,7 +123,7 @@ func testEndpointConfigErrors(t *testing.T, open func(t *testing.T, config strin
 
 // timeoutContext returns a context whose deadline is long enough for every policy that works.
 func timeoutContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	t.Cleanup(cancel)
 	return ctx
 }
