@@ -39,7 +39,8 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 	if err := printWitness(w, &r.Result); err != nil {
 		return err
 	}
-	if (r.Ended != "" || r.Rejects+r.Releases > 0) && r.Output != "" && !c.verbose {
+	outputMayExplain := r.Ended != "" || r.Rejects+r.Releases > 0
+	if outputMayExplain && r.Output != "" && !c.verbose {
 		fmt.Fprintln(w, "\nThe last output of the consumer:")
 		lines := slices.Collect(strings.Lines(r.Output))
 		for _, line := range lines[max(0, len(lines)-40):] {

@@ -210,13 +210,17 @@ func (b *book) acknowledged(o *policy.Outcome, d *policy.Decided, limit policy.D
 					accepted = accepted || e.result == policy.Accept
 					b.advance(e)
 				}
-			case p.Forwarded == policy.Release && answered && e.count >= limit.Count && limit.Source == policy.LimitFromBroker:
+			case p.Forwarded == policy.Release && answered && e.hasReachedBrokerLimit(limit):
 				e.finished = true
 				b.advance(e)
 			}
 		}
 	}
 	return accepted
+}
+
+func (e *entry) hasReachedBrokerLimit(limit policy.DeliveryLimit) bool {
+	return e.count >= limit.Count && limit.Source == policy.LimitFromBroker
 }
 
 // startsAt notes the group's start offset, and reports whether the partition is settled. The broker has given up each
@@ -237,7 +241,8 @@ func (b *book) startsAt(partition int32, offset int64) bool {
 func (b *book) caughtUp(partition int32, noLag bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !slices.ContainsFunc(b.partitions[partition], func(e *entry) bool { return !e.confirmed && !e.finished && (!noLag || e.delivered == 0) })
+	mayBeUnsettled := func(e *entry) bool { return !e.confirmed && !e.finished && (!noLag || e.delivered == 0) }
+	return !slices.ContainsFunc(b.partitions[partition], mayBeUnsettled)
 }
 
 // nearLimit reports whether another fault could help to use up the deliveries of a record.

@@ -63,7 +63,8 @@ func findSocket(from, to int) string {
 				continue
 			}
 			f := strings.Fields(line)
-			if len(f) > 9 && strings.HasSuffix(f[1], local) && strings.HasSuffix(f[2], remote) && f[3] == established {
+			portsMatch := len(f) > 9 && strings.HasSuffix(f[1], local) && strings.HasSuffix(f[2], remote)
+			if portsMatch && f[3] == established {
 				return "socket:[" + f[9] + "]"
 			}
 		}
