@@ -1,4 +1,4 @@
-// Package audit is the command "ackproxy audit".
+// Package audit is the command "ackproxy audit", which verifies and exports stored logs. Start with verifyOptions.
 package audit
 
 import (

@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// maxListed limits the problems, the doubts and the notes in the text output.
+// maxListed limits the problems, the doubts and the records in the text output.
 const maxListed = 20
 
 // result is the output of -o json.

@@ -52,7 +52,7 @@ type openLog struct {
 	closeSource  func()
 }
 
-// open opens the files or the topic, which will be read so many times. The caller must call close.
+// open opens the files or the topic, which will be read in the given number of passes. The caller must call close.
 func (in *input) open(cmd *cobra.Command, files []string, readings int64) (*openLog, error) {
 	named := cli.LogInput{Files: files}
 	isTopic, err := in.from.Given(cmd, named)

@@ -1,6 +1,6 @@
 //go:build !nochaos
 
-// Package chaos is the command "ackproxy chaos".
+// Package chaos is the command "ackproxy chaos", which tests consumers with injected faults. Start with testCommand.
 package chaos
 
 import (
@@ -70,7 +70,7 @@ Exit codes:
 	}
 }
 
-// readScenario reads a scenario from a file, or a built-in one. It prints all mistakes.
+// readScenario reads a scenario from a file, or a built-in one. It prints all validation errors.
 func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *settings.Mistakes)) (*chaos.Scenario, []byte, error) {
 	text, err := readText(name)
 	if errors.Is(err, fs.ErrNotExist) {

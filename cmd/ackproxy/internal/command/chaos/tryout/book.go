@@ -28,7 +28,7 @@ type entry struct {
 	delivered int
 	count     int  // the highest delivery count
 	result    int8 // Accept or Reject, if the broker got one for the latest delivery and has not refused it
-	confirmed bool // the broker has answered that one
+	confirmed bool // the broker has responded to that acknowledgement
 	finished  bool // the broker does not deliver it again
 
 	firstDelivery time.Time
@@ -48,21 +48,21 @@ type book struct {
 	partitions [][]*entry // by partition and offset
 
 	mu      sync.Mutex
-	sent    map[int8]int // acknowledged records by type, whatever the answer was
+	sent    map[int8]int // acknowledged records by type, whatever the response was
 	clock   clock
 	largest int // the most records in one delivery from a partition
 }
 
 type clock struct {
 	progress   time.Time // when a record was last settled; zero before the first delivery
-	began      time.Time // of the first delivery
+	began      time.Time
 	firstFault time.Time
-	fault      time.Time     // of the last fault
+	fault      time.Time
 	stall      time.Duration // the longest time without progress
-	lock       time.Duration // as the broker has told it
+	lock       time.Duration // as the broker reports it
 }
 
-// newBook gives each record its place in a new topic.
+// newBook gives each record its position in a new topic.
 func newBook(t chaos.Traffic, records []Record) *book {
 	b := &book{partitions: make([][]*entry, t.Partitions), sent: map[int8]int{}}
 	for i, r := range records {
@@ -118,7 +118,7 @@ func (b *book) resetClock() {
 	}
 }
 
-// advance notes that a record is settled. The caller holds b.mu.
+// markSettled records the progress that a settled record means. The caller holds the tracker's mutex.
 func (b *book) advance(e *entry) {
 	if e.settled.IsZero() {
 		e.settled = time.Now()
@@ -128,7 +128,7 @@ func (b *book) advance(e *entry) {
 	}
 }
 
-// delivered notes a delivery, and returns the number of its records.
+// recordDelivery returns the number of records in the delivery.
 func (b *book) delivered(d *policy.Delivery) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -164,7 +164,7 @@ func (b *book) largestDelivery() int {
 	return b.largest
 }
 
-// ask notes acknowledgements that the consumer has sent. It returns copies of the records that had none before.
+// ask records acknowledgements that the consumer has sent. It returns copies of the records that had none before.
 func (b *book) ask(p *policy.Partition) (first []entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -192,7 +192,7 @@ func (b *book) settledBetween(from, to time.Time) (records int, last time.Time) 
 	return records, last
 }
 
-// acknowledged notes the acknowledgements for one partition, and reports whether the broker has applied an Accept.
+// acknowledged records the acknowledgements for one partition, and reports whether the broker has applied an Accept.
 func (b *book) acknowledged(o *policy.Outcome, d *policy.Decided, limit policy.DeliveryLimit) (accepted bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -223,8 +223,7 @@ func (e *entry) hasReachedBrokerLimit(limit policy.DeliveryLimit) bool {
 	return e.count >= limit.Count && limit.Source == policy.LimitFromBroker
 }
 
-// startsAt notes the group's start offset, and reports whether the partition is settled. The broker has given up each
-// earlier record that nobody has accepted or rejected.
+// startsAt records the group's start offset, and reports whether the partition is settled. The broker has archived each earlier record that nobody has accepted or rejected.
 func (b *book) startsAt(partition int32, offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

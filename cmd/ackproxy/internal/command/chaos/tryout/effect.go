@@ -16,7 +16,7 @@ import (
 
 const startRemedy = "Start it without a daemon or a container in between, for example with java -jar or gradle --no-daemon run"
 
-// noteRequest looks at a request of a member that a fault has struck. The request may have been on its way already.
+// noteRequest looks at a request of a member that got a fault's signal. The request may have been on its way already.
 func (s *schedule) noteRequest(hit *strike, r *policy.Request) {
 	switch {
 	case hit.Do == chaos.Terminate:
@@ -38,7 +38,7 @@ func acknowledgesDeliveryAfter(r *policy.Request, at time.Time) bool {
 	})
 }
 
-// refute notes that a fault has not struck after all. sign says what the consumer has done.
+// markFaultIneffective records that a signal has not reached the consumer. sign says what the consumer has done.
 func (s *schedule) refute(hit *strike, sign string) {
 	if s.noEffect != "" {
 		return
@@ -62,7 +62,7 @@ func (m *member) confirmEnd(ctx context.Context, hit *strike) {
 	if !hit.whole {
 		return
 	}
-	deadline := time.Now().Add(stopTimeout) // the proxy keeps a connection until the broker has answered a waiting fetch
+	deadline := time.Now().Add(stopTimeout) // the proxy keeps a connection until the broker has responded to a waiting fetch
 	for m.connected() && contexts.Sleep(ctx, pollInterval/5) == nil {
 		if time.Now().After(deadline) {
 			m.trial.mu.Lock()

@@ -20,7 +20,7 @@ import (
 type evidence struct {
 	source string         // empty: there is none
 	counts map[string]int // by id
-	lines  []keyLine      // that were counted; none for a topic
+	lines  []keyLine      // the lines that were counted; none for a topic
 	hint   string         // follows the report of a loss; may be empty
 
 	// The rest says why the counts are not to be trusted. Each text has the cause and the remedy, and may be empty.
@@ -135,7 +135,7 @@ func (t *trial) collect(ctx context.Context) (e evidence, err error) {
 	return e, err
 }
 
-// runShell runs a command of the user to its end. It gets the brokers' own address, so no fault strikes it.
+// runShell runs a command of the user to its end. It gets the brokers' own address, so no fault affects it.
 func (t *trial) runShell(ctx context.Context, command string, stdout func([]byte)) error {
 	stderr, brokers := &tail{}, strings.Join(t.stage.brokers, ",")
 	p, err := startProcess(shell(t.expand(command, brokers, 0, ShellQuote)), environment(brokers),
