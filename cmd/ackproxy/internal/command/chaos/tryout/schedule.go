@@ -87,7 +87,8 @@ func (s *schedule) moment(n int) float64 {
 // event counts an event of the current process for the next fault, and strikes if it is time. The caller holds trial.mu.
 func (m *member) event(e chaos.ProcessEvent) {
 	t, s := m.trial, &m.trial.schedule
-	if s.next == len(s.faults) || s.due != nil || s.noEffect != "" || m.fault != nil {
+	hasNoMoreFaults := s.next == len(s.faults) || s.noEffect != ""
+	if hasNoMoreFaults || s.due != nil || m.fault != nil {
 		return
 	}
 	f, count := &s.faults[s.next], &s.counts[s.next]
@@ -148,7 +149,8 @@ func (m *member) limitWait(records int) {
 // holds trial.mu.
 func (m *member) strikeIfDue() *strike {
 	t, s, p := m.trial, &m.trial.schedule, m.current
-	if s.due == nil || s.due.member != m || time.Now().Before(s.due.notBefore) || p == nil || t.over {
+	isDue := s.due != nil && s.due.member == m && !time.Now().Before(s.due.notBefore)
+	if !isDue || p == nil || t.over {
 		return nil
 	}
 	s.due = nil
