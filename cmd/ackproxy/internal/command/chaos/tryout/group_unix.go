@@ -35,7 +35,7 @@ type group struct {
 	clients map[int]uint64
 }
 
-// startGroup starts cmd, whose output goes to the given pipes. The caller must call release.
+// startGroup starts cmd, whose output goes to the given pipes. The caller must call stopWatchdog.
 func startGroup(cmd *exec.Cmd, stdout, stderr *os.File) (*group, error) {
 	outName, outErr := pipeName(stdout)
 	errName, errErr := pipeName(stderr)

@@ -8,8 +8,7 @@ import (
 
 const leaveEpoch = -1
 
-// removeMembers takes the members of a dead process out of the group. Otherwise they would keep their partitions until
-// the session timeout of 45 s.
+// removeMembers removes the members of a dead process from the group. Otherwise they would keep their partitions until the session timeout of 45 s.
 func (s *stage) removeMembers(ids map[string]bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()

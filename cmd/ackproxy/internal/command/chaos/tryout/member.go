@@ -17,8 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// member is one instance of the consumer. It has a proxy of its own, which tells whose process a request comes from.
-// It is that proxy's guest and observer.
+// member is one instance of the consumer. It has a proxy of its own, which tells whose process a request comes from. It is that proxy's dynamic policy and observer.
 type member struct {
 	*chaos.Policy // shared by all members
 
@@ -175,7 +174,7 @@ func (m *member) print(output outputLine, stderr bool) {
 	}
 }
 
-// printedKey notes that the consumer has printed a key.
+// printedKey records that the consumer has printed a key.
 func (m *member) printedKey() {
 	t, now := m.trial, time.Now()
 	t.mu.Lock()
@@ -210,7 +209,7 @@ func (m *member) Decide(ctx context.Context, r *policy.Request) (policy.Verdict,
 	return m.Policy.Decide(ctx, r)
 }
 
-// requested learns from a share request. If the request must not reach the broker, it returns the fault that is why.
+// onShareRequest updates the test's state from a request. If a fault must keep the request from the broker, it returns that fault.
 func (m *member) requested(r *policy.Request) *strike {
 	t := m.trial
 	t.mu.Lock()
@@ -286,7 +285,7 @@ func (m *member) Delivered(d *policy.Delivery) {
 	m.event(chaos.AfterDelivery)
 }
 
-// Lapsed implements policy.LeaseObserver. The group's start offset tells whether the broker has given up a record.
+// Lapsed implements policy.LeaseObserver. The group's start offset tells whether the broker has archived a record.
 func (*member) Lapsed(*policy.Lapse) {}
 
 // Observe implements policy.Observer.

@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// mending is the listener of an embedded broker. It repairs the answers that differ from those of real brokers, and that
+// mending is the listener of an embedded broker. It repairs the responses that differ from those of real brokers, and that
 // Java's client cannot read.
 type mending struct {
 	net.Listener
@@ -28,14 +28,14 @@ func (l mending) Accept() (net.Conn, error) {
 	return &mended{Conn: c, topicName: l.topicName, open: map[int32]api{}}, nil
 }
 
-// mended is a connection to an embedded broker. The broker reads in one goroutine, and writes one answer at a time.
+// mended is a connection to an embedded broker. The broker reads in one goroutine, and writes one response at a time.
 type mended struct {
 	net.Conn
 	topicName func(id [16]byte) string
 	request   []byte // part of a request that the broker has not read yet
 
 	mu   sync.Mutex
-	open map[int32]api // unanswered requests by correlation id
+	open map[int32]api // requests that await a response, by correlation id
 }
 
 // api is the kind of a request.
@@ -59,7 +59,7 @@ func (c *mended) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// note remembers a request whose answer needs mending.
+// note remembers a request whose response needs patching.
 func (c *mended) note(request []byte) {
 	if len(request) < 12 {
 		return

@@ -11,7 +11,7 @@ import (
 // mendedAdminKeys has the APIs that mendAdmin has a case for.
 var mendedAdminKeys = []kmsg.Key{kmsg.CreateTopics, kmsg.DescribeTopicPartitions, kmsg.DescribeClientQuotas, kmsg.ConsumerGroupDescribe}
 
-// mendAdmin fills in what the embedded broker leaves out of an answer, and real brokers do not. Mostly that is an empty list
+// mendAdmin fills in what the embedded broker leaves out of a response, and real brokers do not. Mostly that is an empty list
 // in place of null.
 func mendAdmin(frame []byte, asked api, topicName func(id [16]byte) string) []byte {
 	answer := kmsg.ResponseForKey(asked.key)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// pipeLook is the time between two looks at an empty pipe.
+// pipePollInterval is the time between two polls of an empty pipe.
 const pipeLook = 5 * time.Millisecond
 
 // Read implements io.Reader. Only the system call tells that the pipe is empty: a deadline can pass without any.

@@ -28,7 +28,7 @@ type keyLine struct {
 	notBefore time.Time // see outputLine
 	text      string    // without colours, and shortened; empty for a bare key
 	words     []string  // sorted; without those that have a digit, because times, ids and threads differ from line to line
-	lead      []string  // those of the words that come before the id
+	lead      []string  // the words that come before the id
 }
 
 // printedKeys collects the lines of the consumer's output that name a record.

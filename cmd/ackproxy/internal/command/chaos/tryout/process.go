@@ -78,8 +78,7 @@ func (p *process) hasExited() bool {
 	}
 }
 
-// flush lets wrappers and filters pass on the last output of a consumer that has ended. They then end by themselves.
-// If they do not, flush returns once they are quiet.
+// flush lets wrappers and filters pass on the last output of a consumer that has ended. They then end by themselves. If they do not, it returns once they are quiet.
 func (p *process) flush(ctx context.Context) {
 	const quiet, limit = 5 * time.Second, 30 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, limit)

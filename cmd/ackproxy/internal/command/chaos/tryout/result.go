@@ -25,7 +25,7 @@ type Result struct {
 	Faults     []chaos.Count `json:"faults"`
 	Checks     []Check       `json:"checks"`
 	Ended      string        `json:"ended,omitempty"` // why the test ended before all records were settled
-	Audit      []byte        `json:"-"`               // lines of the audit log
+	Audit      []byte        `json:"-"`               // the audit log
 	Output     string        `json:"-"`               // the end of the consumer's output
 }
 
@@ -45,7 +45,7 @@ type Check struct {
 	Status Status `json:"status"`
 	What   string `json:"what"`            // the expectation
 	Found  string `json:"found"`           // what happened
-	Place  *Place `json:"place,omitempty"` // of a record for which the check failed
+	Place  *Place `json:"place,omitempty"` // a record for which the check failed
 }
 
 func newCheck(s Status, what, found string) Check {
@@ -109,8 +109,7 @@ func (r *Result) add(s Status, what, found string) {
 	r.Checks = append(r.Checks, newCheck(s, what, found))
 }
 
-// checkFaults checks that faults were injected: without any, the test proves nothing. missed names a process fault
-// that has not struck, and noEffect says why one has not reached the consumer. Both may be empty.
+// checkFaults checks that faults were injected: without any, the test proves nothing. missed names a process fault that was injected too rarely, and noEffect says why one has not reached the consumer. Both may be empty.
 func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 	const what, hint = "faults are injected", "Use more records, or let the consumer take fewer at a time"
 	n, matched := 0, 0
@@ -150,8 +149,7 @@ func (r *Result) stalled(c clock, most, addedLock time.Duration) {
 	r.add(passedIf(ok), what, found)
 }
 
-// checkRecords checks what has become of the records that the consumer had to work on. doubt says why the test may have
-// missed something; it may be empty.
+// checkRecords checks what has become of the records that the consumer had to work on. uncheckedReason says why the test may have missed something; it may be empty.
 func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect chaos.Expect, doubt string) {
 	dropped := filter(all, (*entry).dropped)
 	if expect.Rejected >= 0 {
@@ -220,8 +218,7 @@ func (w evidence) only(counts map[string]int) evidence {
 	return w
 }
 
-// missing returns the records that do not come again, and that nobody has worked on. Without evidence, only records
-// that were rejected or given up count. mayDrop excuses those.
+// missing returns the records that do not come again, and that nobody has worked on. Without evidence, only records that were rejected or archived count. mayDrop excuses those.
 func (w evidence) missing(all []*entry, mayDrop bool) []*entry {
 	needed := map[string]int{}
 	return filter(all, func(e *entry) bool {
@@ -248,8 +245,7 @@ func (w evidence) repeated(all []*entry, ids idSet) (again []*entry) {
 	return again
 }
 
-// atMost adds a check that limits the number of some records. basis says what was looked at. doubt says why there may be more
-// of them; it may be empty.
+// atMost adds a check that limits the number of some records. basis says what was looked at. uncheckedReason says why there may be more of them; it may be empty.
 func (r *Result) atMost(most int, records []*entry, what, found, basis, doubt string) {
 	switch {
 	case len(records) > most:

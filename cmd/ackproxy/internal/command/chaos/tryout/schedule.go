@@ -15,13 +15,12 @@ import (
 
 // schedule is the state of a scenario's process faults. trial.mu guards it.
 //
-// Events in the proxy trigger most faults, and the signal is sent before the proxy goes on. So such a fault strikes at
-// the same point of the exchange on a busy machine as on an idle one.
+// Events in the proxy trigger most faults, and the signal is sent before the proxy goes on. So such a fault is injected at the same point of the exchange on a busy machine as on an idle one.
 type schedule struct {
 	faults       []chaos.ProcessFault
 	counts       []chaos.Count // one for each fault
 	next         int           // the fault whose turn it is
-	events       int           // for that fault, since the previous strike
+	events       int           // events counted for that fault since the previous injection
 	due          *dueFault     // nil until there have been enough events
 	offset       float64       // from the seed: where in the work on a record the first moment lies
 	lateKills    int           // kills that may have come less than printDelay before a key
@@ -34,7 +33,7 @@ type schedule struct {
 	lateWork  string // work may have gone on after a kill
 }
 
-// dueFault is a fault that strikes a member as soon as that works on its batch.
+// dueFault is a fault that is injected as soon as its member works on its batch.
 type dueFault struct {
 	member    *member
 	notBefore time.Time
@@ -66,7 +65,7 @@ func countStrikes(faults []chaos.ProcessFault) (n int) {
 	return n
 }
 
-// missed returns the name of a fault that has struck less than half as often as it should, or "".
+// missed returns the name of a fault that was injected less than half as often as it should, or "".
 func (s *schedule) missed() string {
 	for i, count := range s.counts {
 		if 2*count.Struck < s.faults[i].Times {
@@ -76,15 +75,14 @@ func (s *schedule) missed() string {
 	return ""
 }
 
-// moment returns how far the work on a record has come at the nth strike of a fault. Steps of the golden ratio spread any
-// number of moments evenly. They keep away from the end, where the work is done but its key is not printed yet.
+// moment returns how far the work on a record has come at the nth injection of a fault. Steps of the golden ratio spread any number of moments evenly. They keep away from the end, where the work is done but its key is not printed yet.
 func (s *schedule) moment(n int) float64 {
 	const first, last = 0.03, 0.9
 	_, fraction := math.Modf(s.offset + float64(n)*math.Phi)
 	return first + fraction*(last-first)
 }
 
-// event counts an event of the current process for the next fault, and strikes if it is time. The caller holds trial.mu.
+// event counts an event of the current process for the next fault, and injects the fault if it is time. The caller holds trial.mu.
 func (m *member) event(e chaos.ProcessEvent) {
 	t, s := m.trial, &m.trial.schedule
 	hasNoMoreFaults := s.next == len(s.faults) || s.noEffect != ""
@@ -119,7 +117,7 @@ func (m *member) event(e chaos.ProcessEvent) {
 	}
 }
 
-// strikeAfter strikes with the due fault after a while, unless it has struck by then. The caller holds trial.mu.
+// injectDueFaultAfter does nothing if the fault has been injected by then. The caller holds trial.mu.
 func (m *member) strikeAfter(wait time.Duration) {
 	t, due := m.trial, m.trial.schedule.due
 	time.AfterFunc(wait, func() {
@@ -131,8 +129,7 @@ func (m *member) strikeAfter(wait time.Duration) {
 	})
 }
 
-// limitWait notes a delivery. If the consumer is much quicker than its pace so far, a fault that waits for its moment
-// strikes now, so that records are left for the other faults. The caller holds trial.mu.
+// limitWait records a delivery. If the consumer is much quicker than its pace so far, a fault that waits for its moment is injected now, so that records are left for the other faults. The caller holds trial.mu.
 func (m *member) limitWait(records int) {
 	t, due := m.trial, m.trial.schedule.due
 	if due == nil || due.member != m || due.notBefore.IsZero() {

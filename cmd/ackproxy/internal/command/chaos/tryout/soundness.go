@@ -20,7 +20,7 @@ const (
 
 func (t *trial) usesPrintedKeys() bool { return t.EvidenceCommand == "" && t.EvidenceTopic == "" }
 
-// examineEvidence notes in t.work what speaks against it.
+// examineEvidence records in t.work what speaks against it.
 func (t *trial) examineEvidence(ctx context.Context) {
 	w, all := &t.work, t.book.workable()
 	if w.source == "" || t.unreadable != nil {
