@@ -128,7 +128,9 @@ func readRow(text string, width int, swapped bool) (row []byte) {
 			b[0], b[1] = b[1], b[0]
 		}
 		row, text = append(row, b...), strings.TrimLeft(rest, " ")
-		if spaces := 1 + len(rest) - len(text); spaces > 1 && !swapped && (spaces > 2 || width != 2 || len(row) != 8) {
+		spaces := 1 + len(rest) - len(text)
+		isMidRowGap := spaces <= 2 && width == 2 && len(row) == 8
+		if spaces > 1 && !swapped && !isMidRowGap {
 			break
 		}
 	}

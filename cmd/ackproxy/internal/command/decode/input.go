@@ -116,7 +116,9 @@ func looksLikeRequest(b []byte, txnKey int16) bool {
 		return true // too short to decide, and clients speak first
 	}
 	key, version := int16(binary.BigEndian.Uint16(b[4:])), int16(binary.BigEndian.Uint16(b[6:]))
-	if sizeProblem(b) != "" || !codec.Known(key) && key != txnKey || version < 0 || version > codec.MaxVersion(key)+1 {
+	isKnownKey := codec.Known(key) || key == txnKey
+	isPlausibleAPI := isKnownKey && version >= 0 && version <= codec.MaxVersion(key)+1
+	if sizeProblem(b) != "" || !isPlausibleAPI {
 		return false
 	}
 	if len(b) < 14 {

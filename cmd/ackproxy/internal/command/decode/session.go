@@ -115,7 +115,8 @@ func (s *session) match(frame []byte) (asked, bool) {
 
 // remember updates the state that later frames depend on.
 func (s *session) remember(o *object, frame []byte) {
-	if len(frame) < 12 && o.Kind == codec.Request || len(frame) < 10 || !o.Known {
+	isTooShort := len(frame) < 12 && o.Kind == codec.Request || len(frame) < 10
+	if isTooShort || !o.Known {
 		return
 	}
 	if o.Kind == codec.Request && s.fixed == nil {

@@ -82,7 +82,10 @@ func (t *textPrinter) node(n, parent *node, depth int) {
 	for _, p := range n.parts {
 		t.node(p, n, depth+1)
 	}
-	if p := t.object.Problem; p != nil && !t.marked && len(n.parts) == 0 && n.Len > 0 && p.At < n.At+n.Len && t.object.Outcome == codec.Tolerated {
+	p := t.object.Problem
+	isLeaf := len(n.parts) == 0 && n.Len > 0
+	hasProblem := p != nil && isLeaf && p.At < n.At+n.Len
+	if hasProblem && !t.marked && t.object.Outcome == codec.Tolerated {
 		t.mark()
 	}
 }

@@ -287,7 +287,8 @@ func (t *trial) drain(ctx context.Context) {
 		if len(work.counts) > seen {
 			last, seen = time.Now(), len(work.counts)
 		}
-		if err != nil || work.source == "" || seen == len(t.ids.records) || time.Since(last) > quiet || contexts.Sleep(ctx, 3*pollInterval) != nil {
+		isDone := err != nil || work.source == "" || seen == len(t.ids.records)
+		if isDone || time.Since(last) > quiet || contexts.Sleep(ctx, 3*pollInterval) != nil {
 			return
 		}
 	}

@@ -176,7 +176,8 @@ func (f *file) block() (*frame, error) {
 		fixed = 4
 	}
 	skipped := fixed == 0 || f.unknown && kind != blockSection
-	if size < 0 || !skipped && (size < fixed || size > maxBlock) {
+	isSizeOutOfRange := size < fixed || size > maxBlock
+	if size < 0 || !skipped && isSizeOutOfRange {
 		return nil, fmt.Errorf("a block of type %#x cannot have a length of %d bytes", kind, size+12)
 	}
 	if skipped {
