@@ -1,4 +1,4 @@
-// Package decode is the command "ackproxy decode".
+// Package decode is the command "ackproxy decode", which prints Kafka frames field by field. Start with decoder.
 package decode
 
 import (

@@ -54,7 +54,7 @@ func (s *splitter) complete() iter.Seq[piece] {
 	}
 }
 
-// finish yields the complete frames, and then the rest as a last piece.
+// finish yields the complete frames, and then the rest as an incomplete frame.
 func (s *splitter) finish() iter.Seq[piece] {
 	return func(yield func(piece) bool) {
 		for p := range s.complete() {

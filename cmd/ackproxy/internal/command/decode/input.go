@@ -109,7 +109,7 @@ func (d *decoder) chunk(s *session, l *lane, c capture.Chunk) error {
 }
 
 // looksLikeRequest reports whether the first bytes from one side can come from a client: they need a known key and
-// version, and a printable client id. An answer begins with its correlation id. That can look like a key and a version,
+// version, and a printable client id. A response begins with its correlation id. That can look like a key and a version,
 // but what follows rarely looks like a client id.
 func looksLikeRequest(b []byte, txnKey int16) bool {
 	if len(b) < 8 {

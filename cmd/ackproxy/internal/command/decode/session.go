@@ -7,15 +7,15 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// asked is a request that still needs an answer.
+// asked is a request that still needs a response.
 type asked struct{ key, version, txnKey int16 }
 
-// session is the state of one connection: its unanswered requests, and whether bare SASL tokens follow.
+// session is the state of one connection: its pending requests, and whether raw SASL tokens follow.
 type session struct {
 	txnKey int16
 	open   map[int32][]asked // by correlation id, oldest first
-	fixed  *asked            // set if no requests are seen: all answers belong to this one
-	tokens [2]int            // bare SASL tokens that are still expected, indexed by codec.Kind
+	fixed  *asked            // set if no requests are seen: all responses belong to this one
+	tokens [2]int            // raw SASL tokens that are still expected, indexed by codec.Kind
 	answer int               // number of tokens that the broker sends after it accepts the handshake
 }
 
@@ -36,7 +36,6 @@ type object struct {
 	tree       *node
 }
 
-// inspect decodes one piece of a stream.
 func (s *session) inspect(kind codec.Kind, p piece) object {
 	o := object{Offset: p.offset, Bytes: len(p.bytes)}
 	o.Kind = kind
@@ -82,7 +81,6 @@ func (s *session) inspect(kind codec.Kind, p piece) object {
 	return o
 }
 
-// spoil marks an object as an incomplete frame.
 func (o *object) spoil(p piece) {
 	o.Outcome = codec.Anomalous
 	o.Problem = &codec.Problem{Reason: p.reason, At: len(p.bytes)}
@@ -92,7 +90,7 @@ func (o *object) spoil(p piece) {
 	o.Trailing = nil
 }
 
-// match finds the request that belongs to an answer. Requests that get no answer stay in the list, which does no harm.
+// match finds the request that belongs to a response. Requests that get no response stay in the list, which does no harm.
 func (s *session) match(frame []byte) (asked, bool) {
 	if s.fixed != nil {
 		return *s.fixed, true
@@ -143,7 +141,7 @@ func (s *session) remember(o *object, frame []byte) {
 	}
 }
 
-// tokensOf returns how many bare tokens each side sends after a SaslHandshake v0. body has the name of the mechanism.
+// tokensOf returns how many raw tokens each side sends after a SaslHandshake v0. body has the name of the mechanism.
 func tokensOf(body []byte) int {
 	if len(body) < 2 || int(binary.BigEndian.Uint16(body)) != len(body)-2 {
 		return allTokens
@@ -154,7 +152,7 @@ func tokensOf(body []byte) int {
 	return allTokens
 }
 
-// token reports whether a frame is a bare SASL token, which must not be shown. Clients of Kafka 0.9 start with a
+// token reports whether a frame is a raw SASL token, which must not be shown. Clients of Kafka 0.9 start with a
 // Kerberos token; no request starts with the same byte.
 func (s *session) token(kind codec.Kind, frame []byte) bool {
 	if kind == codec.Request && len(frame) > 4 && frame[4] == 0x60 {

@@ -62,7 +62,7 @@ func (t textPrinter) print(number int) {
 
 func length(n int) string { return strconv.Itoa(n) + "B" }
 
-// node prints a field and its parts. If the problem is in this field, its line follows.
+// node prints a field and its children. If the problem is in this field, its line follows.
 func (t *textPrinter) node(n, parent *node, depth int) {
 	if n.Type == codec.Struct && len(n.parts) == 0 {
 		return

@@ -9,14 +9,14 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// node is one field of a frame, with its parts.
+// node is one field of a frame, with its children.
 type node struct {
 	codec.Field
-	end   int // position after the last part
+	end   int // position after the last child
 	parts []*node
 }
 
-// part returns the part with this name, or nil.
+// childNamed returns nil if there is no such child.
 func (n *node) part(name string) *node {
 	if n == nil {
 		return nil
@@ -29,7 +29,7 @@ func (n *node) part(name string) *node {
 	return nil
 }
 
-// number returns the value of the integer part with this name.
+// number returns the value of the integer child with this name.
 func (n *node) number(name string) (int64, bool) {
 	if p := n.part(name); p != nil {
 		v, ok := p.Value.(int64)
@@ -111,7 +111,7 @@ func (o *object) json(payloads bool) []byte {
 	return w.Bytes()
 }
 
-// jsonWriter writes JSON objects and keeps the order of their members.
+// jsonWriter writes JSON objects and keeps the order of their fields.
 type jsonWriter struct {
 	bytes.Buffer
 	payloads bool

@@ -27,8 +27,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// leastBatches is the number of batches that the records are split into. Faults strike only some requests, so a consumer
-// that took all records at once would see none.
+// leastBatches is the number of batches that the records are split into. Faults affect only some requests, so a consumer that took all records at once would see none.
 const leastBatches = 20
 
 // batchesPerStrike is the number of batches that a process fault may use up.
@@ -38,7 +37,7 @@ const batchesPerStrike = 4
 var Compressions = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
 	"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 
-// stage is the brokers of a test, with its topics. The caller must close it, even if open has failed.
+// stage is the brokers of a test, with its topics. The caller must close it, even if setUpTopicsAndGroup has failed.
 type stage struct {
 	chaos.Traffic
 	cluster     *kfake.Cluster // nil with --upstream
@@ -50,12 +49,12 @@ type stage struct {
 	nodes       map[int32]string // the addresses of all brokers by node id; only with a range of ports
 	batch       int              // records in a batch
 	fetchLimit  atomic.Int32     // the most records that the embedded broker delivers at a time
-	added       atomic.Int64     // what fitPace has added to the lock of the scenario
-	limit       int              // the group's delivery limit; 0 if the brokers do not tell
+	added       atomic.Int64     // what adaptLockAndBatchSize has added to the lock of the scenario
+	limit       int              // the group's delivery limit; 0 if the brokers do not report it
 	anyTopic    bool             // the topic may exist already
 	warn        func(string)     // may be nil
 	filled      time.Time
-	outputStart map[int32]kadm.ListedOffset // of an evidence topic that existed before
+	outputStart map[int32]kadm.ListedOffset // the initial end offsets of an evidence topic that already existed
 }
 
 // open creates the topics, and makes the group start with the first record.
@@ -151,8 +150,7 @@ func (s *stage) topicName(id [16]byte) string {
 	return ""
 }
 
-// fitPace gives a slow consumer a longer lock, up to Kafka's default, and then smaller batches. The scenario's lock is
-// short only to save time. Without this, locks would expire by themselves until the broker gives up the records.
+// fitPace gives a slow consumer a longer lock, up to Kafka's default, and then smaller batches. The scenario's lock is short only to save time. Without this, locks would expire by themselves until the broker archives the records.
 func (s *stage) fitPace(ctx context.Context, perRecord, longestHold time.Duration) error {
 	const (
 		defaultLock = 30 * time.Second
@@ -258,7 +256,7 @@ func (s *stage) checkGroup(ctx context.Context) error {
 	return fmt.Errorf("the group %s already exists with share.auto.offset.reset=%s: set that to earliest, or name another with --group", s.Group, own)
 }
 
-// groupExists asks all brokers, which is quick also on a new cluster. If one is silent, the group's coordinator decides.
+// groupExists asks all brokers, which is quick also on a new cluster. If one is unresponsive, the group's coordinator decides.
 func (s *stage) groupExists(ctx context.Context) (bool, error) {
 	listing, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -320,7 +318,7 @@ func (s *stage) close(deleteTopic bool) (err error) {
 }
 
 // deliveryLimit asks for the delivery limit of a group, and then for that of the brokers, because older ones have no
-// setting for groups. It returns 0 if there is no answer.
+// setting for groups. It returns 0 if there is no response.
 func deliveryLimit(ctx context.Context, cl *kgo.Client, group string) int {
 	places := []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, ConfigNames: []string{"share.delivery.count.limit"}}}
 	if brokers, err := kadm.NewClient(cl).ListBrokers(ctx); err == nil && len(brokers) > 0 {

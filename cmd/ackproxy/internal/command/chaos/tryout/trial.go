@@ -35,7 +35,7 @@ type Options struct {
 	Upstream        *config.Upstream // Kafka brokers; nil means an embedded broker
 	DeleteTopic     bool             // delete the topic that the test has created, so that another test can follow
 	Output          io.Writer        // receives the output of the consumer; may be nil
-	Warn            func(string)     // is told what a new topic lacks; may be nil
+	Warn            func(string)     // receives warnings about a new topic; may be nil
 	Compression     string           // of the records: a key of Compressions; empty means none
 	FixedLock       bool             // keep the lock of the scenario, even if the consumer is too slow for it
 	Ports           portrange.Range
@@ -72,10 +72,10 @@ type trial struct {
 	mu         sync.Mutex // taken before book.mu
 	schedule   schedule
 	pace       pace
-	direct     bool      // no other program passes on the standard output of the consumer
-	over       bool      // no more process faults
-	joined     time.Time // of the first share request
-	otherGroup string    // a group that the consumer has used, and that is not the scenario's
+	direct     bool // no other program passes on the standard output of the consumer
+	over       bool // no more process faults
+	joined     time.Time
+	otherGroup string // a group that the consumer has used, and that is not the scenario's
 }
 
 // Run tests a consumer and stops it. An error means that the test could not run.
