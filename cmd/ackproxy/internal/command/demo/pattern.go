@@ -40,7 +40,8 @@ func (p pattern) decide(topic string, partition int32, offset int64, deliveries 
 // of the first offsets.
 func (p pattern) late(topic string, partition int32, offset int64, deliveries int32) bool {
 	const calmFrom = 100
-	return deliveries == 1 && (!p.calm || offset < calmFrom) && p.draw(topic, partition, offset, 0) < 2
+	isEligible := deliveries == 1 && (!p.calm || offset < calmFrom)
+	return isEligible && p.draw(topic, partition, offset, 0) < 2
 }
 
 // fails reports whether the faulty member releases a record that the others may not: nine in ten.

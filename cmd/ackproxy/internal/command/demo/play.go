@@ -64,7 +64,8 @@ func (d *demo) watch(ctx context.Context, stop <-chan struct{}, all <-chan struc
 		}
 		settled, deliveries := d.tally.finished()
 		produced, ending := d.producer.produced.Load(), ended(over) && ended(all)
-		if hasRules || deliveries != last || settled >= produced && !ending {
+		awaitsRecords := settled >= produced && !ending
+		if hasRules || deliveries != last || awaitsRecords {
 			last, progress = deliveries, time.Now()
 		}
 		if time.Since(progress) > stalled {

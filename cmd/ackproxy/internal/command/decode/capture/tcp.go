@@ -47,7 +47,8 @@ type assembler struct {
 func (a *assembler) add(g segment) error {
 	f := flow{g.from, g.to}
 	c := a.conns[f]
-	if c != nil && g.syn && !g.ack && c.reused(g) {
+	isClientSYN := g.syn && !g.ack
+	if c != nil && isClientSYN && c.reused(g) {
 		if err := a.end(c); err != nil {
 			return err
 		}
@@ -90,13 +91,17 @@ func (a *assembler) add(g segment) error {
 // missed gives up segments that the sender of g has acknowledged but the capture lacks.
 func (a *assembler) missed(c *conn, g segment) error {
 	for _, s := range c.sides {
-		for g.ack && s.from != g.from && len(s.held) > 0 && int32(g.acked-s.held[0].seq) > 0 && g.at.Sub(s.held[0].at) >= lateBy {
+		for g.ack && s.from != g.from && s.hasOverdueGapAckedBy(g) {
 			if err := a.skip(c, s); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+func (s *side) hasOverdueGapAckedBy(g segment) bool {
+	return len(s.held) > 0 && int32(g.acked-s.held[0].seq) > 0 && g.at.Sub(s.held[0].at) >= lateBy
 }
 
 // reused reports whether a SYN begins a new connection between the same ports.
