@@ -21,7 +21,7 @@ const (
 	crashRecords = 5
 )
 
-// crashes starts a consumer again and again, which receives a few records and dies without a word.
+// crashes starts a consumer again and again, which receives a few records and dies without closing its session.
 func crashes(ctx context.Context, stop <-chan struct{}, s *stage, note func(string)) {
 	for n := 1; !ended(stop); n++ {
 		err := crash(ctx, stop, s, fmt.Sprintf("%s-%d", crashName, n))

@@ -45,7 +45,7 @@ type Options struct {
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
 	Between func(comparison io.Writer) io.Writer
 	started func(*stage) // called once brokers and proxies run; may be nil
-	joined  func(*stage) // likewise, once the members have joined
+	joined  func(*stage) // called once the members have joined; may be nil
 }
 
 // demo is one run of the demo.
@@ -222,7 +222,7 @@ func (n *notes) add(s string) {
 	}
 }
 
-// Write adds a line of the proxy's log, unless it only says that a rule of the visitor acts.
+// Write adds a line of the proxy's log, unless it only says that a rule of the user acts.
 func (n *notes) Write(line []byte) (int, error) {
 	var entry struct{ Reason string }
 	if json.Unmarshal(line, &entry) != nil || entry.Reason != auditevent.ReasonRule {

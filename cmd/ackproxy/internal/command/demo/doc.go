@@ -2,11 +2,7 @@
 // policy, a producer, and members of a share group, all in this process. It compares what the members did with the
 // audit log, record by record.
 //
-// stage.go starts the brokers, the proxy and the audit log. play.go runs the producer and the members, and decides when
-// the demo is over. The members report each acknowledgement to the tally. The tally also reads the audit log, and keeps
-// the difference. latecomer.go acknowledges records of other members, so that the broker refuses something. letters.go
-// creates the dead-letter policy and reads its topic; the tally compares that topic with the Rejects in the audit log.
-// The lookout checks all connections of clients for broker addresses. The screen shows the tally.
+// environment.go starts the brokers, the proxy and the audit log. run.go runs the producer and the members, and decides when the demo is over. The members report each acknowledgement to the tally. The tally also reads the audit log, and keeps the difference. latecomer.go acknowledges records of other members, so that the broker refuses something. dead_letters.go creates the dead-letter policy and reads its topic; the tally compares that topic with the Rejects in the audit log. The leakDetector checks all connections of clients for broker addresses. The screen shows the tally.
 //
 // With Options.Once, what a member does with a record depends only on the seed, the record's position and its delivery
 // count. So the same seed gives the same acknowledgements, whichever member receives a record. A demo that runs on has two

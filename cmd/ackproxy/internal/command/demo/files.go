@@ -33,7 +33,7 @@ func newFiles() (f files, err error) {
 
 func (f *files) rules() string { return filepath.Join(f.dir, "rules.yaml") }
 
-// resetRules ends whatever the visitor has added.
+// resetRules ends whatever the user has added.
 func (f *files) resetRules() error {
 	next := f.rules() + ".new"
 	if err := errors.Join(os.MkdirAll(f.dir, 0o700), os.WriteFile(next, []byte(firstRules), 0o600)); err != nil {

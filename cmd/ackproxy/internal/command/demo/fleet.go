@@ -22,11 +22,11 @@ import (
 
 const (
 	auditTopic = "ackproxy.audit"
-	// keptLines is the number of audit lines that a long demo keeps.
+	// keptLines is the number of audit events that a long demo keeps.
 	keptLines = 100_000
 )
 
-// fleetSink has one partition, so that the stop of a proxy comes after all its lines.
+// fleetSink has one partition, so that the stop of a proxy comes after all its events.
 var fleetSink = audit.Sink{Type: audit.Kafka, Topic: auditTopic, Linger: 200 * time.Millisecond, Create: &audit.Create{Partitions: 1}}
 
 // fleetReaders read the audit topic: one for the comparison, so that it checks the whole way, and one for the page.
@@ -75,7 +75,7 @@ func copyLines(to io.Writer, from source.Source, stops int) error {
 	return nil
 }
 
-// close waits for the last lines of the proxies, which must have stopped.
+// close waits for the last events of the proxies, which must have stopped.
 func (f *fleetReaders) close(ctx context.Context) error {
 	defer context.AfterFunc(ctx, f.cancel)()
 	err := <-f.complete

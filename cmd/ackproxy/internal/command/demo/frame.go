@@ -131,7 +131,7 @@ func (d *demo) comparison(s *snapshot, l look) line {
 		{dim, dot + english.GroupDigits(s.waiting) + " on the way" + dot}, leaked}
 }
 
-// letterLines returns the number of dead letters and the latest one, in at most most lines.
+// letterLines returns the number of dead letters and the latest one, in at most maxLines lines.
 func letterLines(s *snapshot, columns, most int) []line {
 	lines := []line{{text(" "), {bold, english.GroupDigits(s.letters)}, text(" dead letters in " + dlqTopic), {dim, ", each written before the broker got the Reject"}}}
 	latest := s.letter
@@ -154,8 +154,7 @@ func letterLines(s *snapshot, columns, most int) []line {
 	return lines[:min(len(lines), most)]
 }
 
-// eventLines returns a title and up to room events of the audit log: first the latest unusual event of each kind, then
-// the latest events.
+// eventLines returns a title and up to maxEvents events of the audit log: first the latest unusual event of each kind, then the latest events.
 func eventLines(s *snapshot, room int, g glyphs) []line {
 	lines := []line{{piece{dim, " from the audit log: member, acknowledgement, records, and the broker's response"}}}
 	for _, kind := range slices.Sorted(maps.Keys(s.telling)) {

@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/remedy"
 )
 
-// This file says what a visitor can type.
+// This file says what a user can type.
 
 // target returns how commands reach the proxies of the demo.
 func (s *stage) target(o *Options) remedy.Target {

@@ -38,7 +38,7 @@ type mailbox struct {
 	next  int64 // next offset; only one goroutine uses it at a time
 }
 
-// newMailbox returns a mailbox. The caller must close its client.
+// newDLQReader returns a reader whose client the caller must close.
 func newMailbox(s *stage, t *tally) (*mailbox, error) {
 	cl, err := s.client("demo-letters", kgo.FetchMaxWait(fetchWait),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{dlqTopic: {0: kgo.NewOffset().AtStart()}}))

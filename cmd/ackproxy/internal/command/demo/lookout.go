@@ -12,7 +12,7 @@ import (
 
 // lookout searches the connections of all clients for broker addresses. Clients may connect only to the proxy, and
 // nothing that they receive may contain the address of a broker in Kafka's format: the host as text, followed by the
-// port in four bytes. This finds addresses in all answers, even in those that the proxy does not decode.
+// port in four bytes. This finds addresses in all responses, even in those that the proxy does not decode.
 type lookout struct {
 	hosts   [][]byte
 	brokers map[string]bool // host:port
@@ -26,8 +26,7 @@ type lookout struct {
 // escape is a broker address that reached a client.
 type escape struct{ client, addr string }
 
-// newLookout returns a lookout for these brokers, given as host:port. own reports whether an address belongs to the
-// proxy.
+// newLookout returns a detector for these brokers, given as host:port. isProxyAddr reports whether an address belongs to the proxy.
 func newLookout(brokers []string, own func(addr string) bool) (*lookout, error) {
 	l := &lookout{brokers: map[string]bool{}, own: own, seen: map[escape]bool{}}
 	hosts := map[string]bool{}

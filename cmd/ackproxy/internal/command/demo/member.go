@@ -26,7 +26,7 @@ const (
 	faultyJob  = 40 * time.Millisecond
 )
 
-// behaviour is how a member differs from those of --once.
+// behaviour is how a member differs from a member in a run with --once.
 type behaviour struct {
 	hurry  <-chan struct{} // until this is closed, the member works slowly, so that there is something to see; may be nil
 	faulty bool            // after faultAfter, it releases most records that it gets
@@ -92,7 +92,7 @@ func (m *member) OnFetchRecordUnbuffered(r *kgo.Record, polled bool) {
 	delete(m.held, placeOf(r))
 }
 
-// OnBrokerRead is called for each answer. A missing answer ends the connection and its session. Then the client drops
+// OnBrokerRead is called for each response. A missing response ends the connection and its session. Then the client drops
 // acknowledgements that it has not sent: kgo waits for a ShareFetch five seconds longer than the broker may take.
 func (m *member) OnBrokerRead(b kgo.BrokerMetadata, key int16, _ int, wait, read time.Duration, err error) {
 	closedForTakeOut := m.hurry != nil && errors.Is(err, io.EOF) // a lost acknowledgement has a note of its own
@@ -102,7 +102,7 @@ func (m *member) OnBrokerRead(b kgo.BrokerMetadata, key int16, _ int, wait, read
 	}
 }
 
-// answered receives the results of acknowledgements, for each partition.
+// responded receives the results of acknowledgements, for each partition.
 func (m *member) answered(_ *kgo.Client, results kgo.ShareAckResults) {
 	for _, r := range results {
 		if r.Err != nil {

@@ -29,7 +29,7 @@ type producer struct {
 	err  error
 }
 
-// run produces until the limit is reached, stop is closed or a record fails. Then it waits for the last answers.
+// run produces until the limit is reached, stop is closed or a record fails. Then it waits for the last responses.
 func (p *producer) run(ctx context.Context, stop <-chan struct{}) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

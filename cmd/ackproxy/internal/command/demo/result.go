@@ -13,7 +13,7 @@ type Carriers struct {
 	ShareAcknowledge int64 `json:"share_acknowledge"`
 }
 
-// Verdicts counts records by the broker's answer to their acknowledgement.
+// Verdicts counts records by the broker's response to their acknowledgement.
 type Verdicts struct {
 	Accepted int64 `json:"accepted"`
 	Refused  int64 `json:"refused"`

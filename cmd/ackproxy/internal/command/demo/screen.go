@@ -32,7 +32,7 @@ const (
 	alarm  = term.Alarm
 )
 
-// piece is text in one style. A line is a list of pieces.
+// span is text in one style. A line is a list of spans.
 type (
 	piece struct {
 		style style

@@ -60,12 +60,12 @@ var (
 	kinds    = []string{"accept", "release", "reject"}
 )
 
-// answers has other words for some verdicts: "reject, accepted" would look like a contradiction.
+// responses has other words for some verdicts: "reject, accepted" would look like a contradiction.
 var answers = map[string]string{"accepted": "ok"}
 
 func answer(verdict string) string { return cmp.Or(answers[verdict], verdict) }
 
-// ackTable returns the table of acknowledgements: what consumers asked, what the broker answered, and how often, by
+// ackTable returns the table of acknowledgements: what consumers asked, what the broker responded, and how often, by
 // carrier. bars is the maximum length of the bars in an extra column; 0 leaves the column out.
 func ackTable(counts map[row]int64, bars int, g glyphs) []line {
 	columns := []column{{title: "topic"}, {title: "consumer asked"}, {title: "broker response"}, {title: "ShareFetch", right: true},

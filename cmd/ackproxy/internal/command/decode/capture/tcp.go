@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// maxHeld limits the bytes of one direction that wait for a missing segment. After that, the segment is given up.
+	// maxHeld limits the bytes of one direction that wait for a missing segment. After that, the segment is skipped.
 	maxHeld = 16 << 20
 	// lateBy is how long later data waits for a missing segment that the other side has acknowledged. It will not be
 	// sent again, but captures can contain packets in the wrong order.
@@ -32,7 +32,7 @@ type side struct {
 	started bool
 	next    uint32 // next expected sequence number
 	held    []segment
-	size    int // number of held bytes
+	size    int
 	last    time.Time
 }
 
@@ -88,7 +88,7 @@ func (a *assembler) add(g segment) error {
 	return nil
 }
 
-// missed gives up segments that the sender of g has acknowledged but the capture lacks.
+// missed skips segments that the sender of g has acknowledged but the capture lacks.
 func (a *assembler) missed(c *conn, g segment) error {
 	for _, s := range c.sides {
 		for g.ack && s.from != g.from && s.hasOverdueGapAckedBy(g) {
@@ -172,7 +172,7 @@ func (s *side) take() {
 	s.held = s.held[1:]
 }
 
-// skip gives up the bytes before the first held segment, and continues with that segment.
+// skip skips the bytes before the first buffered segment, and continues with that segment.
 func (a *assembler) skip(c *conn, s *side) error {
 	g := s.held[0]
 	s.take()
