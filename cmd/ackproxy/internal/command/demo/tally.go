@@ -140,13 +140,17 @@ func (t *tally) Write(lines []byte) (int, error) {
 		case e.Type == "share.ack":
 			t.audited(e)
 		case e.Requests != nil:
-		case e.Type == "share.session" || e.Lease.Connection != "" || e.Type == "audit.control" && e.Control != nil && e.Control.Kind != "gap" && e.Control.Kind != "coverage":
+		case e.Type == "share.session" || e.Lease.Connection != "" || isRoutineControlEvent(e):
 		default:
 			t.problem("audit: " + string(bytes.TrimSpace(line)))
 		}
 		t.mu.Unlock()
 	}
 	return len(lines), nil
+}
+
+func isRoutineControlEvent(e *audit.Event) bool {
+	return e.Type == "audit.control" && e.Control != nil && e.Control.Kind != "gap" && e.Control.Kind != "coverage"
 }
 
 // audited adds an audit line. The caller holds t.mu.

@@ -95,7 +95,8 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 		return dlqPlace{}, err
 	}
 	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Implementation() == "dlq" })
-	if !hasPolicy && cli.NamesCluster(cmd) && f.policy == "" && f.cluster == "" {
+	namesPolicy := f.policy != "" || f.cluster != ""
+	if !hasPolicy && cli.NamesCluster(cmd) && !namesPolicy {
 		return f.readersPlace(cmd)
 	}
 	p, err := f.find(c.Policies)

@@ -39,7 +39,8 @@ func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
 	filters, _ := i.cmd.Flags().GetStringArray("filter") // the flag exists
 	for _, field := range rowFields {
 		differs := func(other redrive.Row) bool {
-			return other.DLQ == row.DLQ && (other.Template == row.Template || other.Mixed) && field.of(&other) != field.of(row)
+			mayShareTemplate := other.Template == row.Template || other.Mixed
+			return other.DLQ == row.DLQ && mayShareTemplate && field.of(&other) != field.of(row)
 		}
 		// The topic is always named, because whoever writes a dead letter chooses the target of its replay.
 		isNeeded := field.key == "topic" || slices.ContainsFunc(all, differs)

@@ -157,7 +157,9 @@ func (i *inspection) spooled(named, configured string) error {
 		return nil
 	}
 	unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
-		if i.cluster != "" && i.cluster != w.Cluster || len(i.topics) > 0 && !slices.Contains(i.topics, w.Topic) {
+		isOtherCluster := i.cluster != "" && i.cluster != w.Cluster
+		isOtherTopic := len(i.topics) > 0 && !slices.Contains(i.topics, w.Topic)
+		if isOtherCluster || isOtherTopic {
 			return
 		}
 		record := recordOf(w)
@@ -209,7 +211,8 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 	count := newCounter(i.cmd, "records read:")
 	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
 		l, is, chosen := history.Inspect(r, i.filter, time.Now())
-		if is && chosen && (i.showsPayloads || i.letters) && term.IsTerminal(i.cmd.OutOrStdout()) {
+		willPrint := is && chosen && (i.showsPayloads || i.letters)
+		if willPrint && term.IsTerminal(i.cmd.OutOrStdout()) {
 			count.hide()
 		}
 		i.take(&l, r, is, chosen)

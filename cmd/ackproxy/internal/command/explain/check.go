@@ -52,7 +52,10 @@ func (x *inquiry) checkInTopic(ctx context.Context, a *answer, s *story.Story) {
 // hasSettled reports whether the brokers say that the group will not get a record again.
 func (s *sourceTopic) hasSettled(ctx context.Context, r story.Record) bool {
 	g := s.group(ctx, r.Group, r.Partition)
-	return g != nil && g.Started && (g.Start > r.Offset || g.Lag != nil && *g.Lag+g.Deleted == 0)
+	if g == nil || !g.Started {
+		return false
+	}
+	return g.Start > r.Offset || g.Lag != nil && *g.Lag+g.Deleted == 0
 }
 
 // hasGroup reports whether the audit cluster has a share group. Then it is the cluster of that group's records, too.
