@@ -37,7 +37,7 @@ type ack struct {
 // row identifies a row of the table.
 type row struct{ group, topic, carrier, kind, verdict string }
 
-// event is an audit line about one range, for the screen.
+// event is an audit event about one range, for the screen.
 type event struct {
 	row
 	member      string
@@ -153,10 +153,10 @@ func isRoutineControlEvent(e *audit.Event) bool {
 	return e.Type == "audit.control" && e.Control != nil && e.Control.Kind != "gap" && e.Control.Kind != "coverage"
 }
 
-// audited adds an audit line. The caller holds t.mu.
+// audited adds an audit event. The caller holds t.mu.
 func (t *tally) audited(e *audit.Event) {
 	member, ok := t.names[e.Actor.MemberID]
-	if !ok { // one that was taken out may return with a new id
+	if !ok { // a removed member may rejoin with a new id
 		member = strings.TrimSuffix(*cmp.Or(e.Actor.Claimed.ClientID, &e.Actor.MemberID), onPurpose)
 	}
 	r := row{group: e.Target.Group, topic: e.Target.Topic, carrier: e.Request.Carrier, verdict: e.Verdict.State}

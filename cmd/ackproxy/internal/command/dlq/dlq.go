@@ -1,4 +1,4 @@
-// Package dlq is the command "ackproxy dlq".
+// Package dlq is the command "ackproxy dlq", which inspects, discards and replays dead letters. Start with dlqFlags, which every subcommand but "refused" uses to find them.
 package dlq
 
 import (
@@ -71,10 +71,10 @@ func (f *dlqFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil, "use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
 }
 
-// dlqPlace is the result of the flags.
+// dlqLocation says where the dead letters are.
 type dlqPlace struct {
 	opts   []kgo.Opt
-	names  dlqname.Scheme       // of the dead-letter topics
+	names  dlqname.Scheme       // matches the names of dead-letter topics
 	source *kafkaclient.Cluster // the cluster of the records, if that may be another cluster
 	spool  string               // spool directory of the policy; empty if it has none
 }
@@ -177,8 +177,7 @@ func singleTopic(cmd *cobra.Command, topics []string) (string, error) {
 // ofFile matches the keys of credential files, which may exist only on the machine of the proxy.
 var ofFile = regexp.MustCompile(`^policies\[[0-9]+\]\.config\.(cluster|clusters\..+|source)\.(tls\.(ca|cert|key)|sasl\.(\w+_file|token_ca))$`)
 
-// load reads the configuration and refuses the same mistakes as "ackproxy run", except files that are missing on this
-// machine: plugins are not started here, and the files of the chosen cluster are checked later.
+// load reads the configuration and refuses the same errors as "ackproxy run", except files that are missing on this machine: plugins are not started here, and the files of the chosen cluster are checked later.
 func (f *dlqFlags) load(cmd *cobra.Command) (c config.Config, err error) {
 	return f.from.Load(cmd, app.Builtins(), func(p config.Problem) bool { return cli.OfPlugin.MatchString(p.Key) || ofFile.MatchString(p.Key) })
 }

@@ -114,9 +114,9 @@ type inspection struct {
 	filter  redrive.Filter
 	letters bool
 	topics  []string // chosen topics; empty means all
-	cluster string   // also chooses letters in a spool
+	cluster string   // also selects dead letters in a spool
 	none    string   // why there is no topic to read
-	unknown bool     // it is not known which dead letters were returned or accepted
+	unknown bool     // it is not known which dead letters were replayed or accepted
 	sums    redrive.Summary
 	err     error // error while writing the output
 
@@ -234,7 +234,7 @@ func (i *inspection) produced(at dlqPlace) (err error) {
 	return nil
 }
 
-// take counts a letter, and prints it with --letters.
+// take counts a dead letter, and prints it with --letters.
 func (i *inspection) take(l *redrive.Letter, record *kgo.Record, is, chosen bool) {
 	if !chosen {
 		return
@@ -268,7 +268,7 @@ func location(l *redrive.Letter) string {
 	return fmt.Sprintf("%s/%d/%d", term.Visible(l.DLQ), l.Partition, l.Offset)
 }
 
-// outcome returns the last column for a letter, if something has become of its record.
+// outcome returns the last column for a dead letter, if something has become of its record.
 func outcome(l *redrive.Letter) string {
 	switch {
 	case l.ReturnedTo != "":
@@ -290,7 +290,7 @@ func returned(r *redrive.Row) string {
 	return fmt.Sprintf("%d to %s", r.Returned, term.Visible(r.ReturnedTo))
 }
 
-// where describes the place of a letter: "topic", "spool" or "spool (refused, for archive)".
+// where describes the place of a dead letter: "topic", "spool" or "spool (refused, for archive)".
 func where(w redrive.Where, cluster string, refused bool) string {
 	var more []string
 	if refused {

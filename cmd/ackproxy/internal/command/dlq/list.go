@@ -218,14 +218,14 @@ func (l *recordList) printCaveats(cmd *cobra.Command, included []string, target 
 // line each byte came.
 type numberedLines struct {
 	scanner *bufio.Scanner
-	unread  []byte    // of the current line
-	size    int64     // of the lines that were passed on
-	number  int       // of the current line
-	ends    []lineEnd // of the lines that numberAt has not passed
+	unread  []byte    // the rest of the current line
+	size    int64     // bytes passed on so far
+	number  int       // the current line's number
+	ends    []lineEnd // the line ends that lineNumberAt has not passed
 }
 
 type lineEnd struct {
-	offset int64 // of the line feed
+	offset int64 // the line feed's position
 	number int
 }
 

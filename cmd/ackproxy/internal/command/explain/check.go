@@ -26,7 +26,7 @@ func (x *inquiry) checkStories(ctx context.Context, a *answer) {
 		switch {
 		case x.source != nil && x.source.id == s.Record.TopicID:
 			x.checkInTopic(ctx, a, s)
-		case x.source == nil && !errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition): // the brokers have not answered
+		case x.source == nil && !errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition): // the brokers have not responded
 		case a.Topic == s.Record.TopicID: // the brokers were asked for that as a name
 		case isOpen(s) && (x.sourceNamed || x.hasGroup(ctx, s.Record.Group)):
 			s.Result = story.Result{State: story.Unknown, Cause: story.TopicGone}
@@ -62,7 +62,7 @@ func (s *sourceTopic) hasSettled(ctx context.Context, r story.Record) bool {
 func (x *inquiry) hasGroup(ctx context.Context, group string) bool {
 	ctx, cancel := context.WithTimeout(ctx, firstContactTime)
 	defer cancel()
-	described, _ := kadm.NewClient(x.records.Client().Client).DescribeShareGroups(ctx, group) // without an answer, it is not known to
+	described, _ := kadm.NewClient(x.records.Client().Client).DescribeShareGroups(ctx, group) // without a response, the group counts as absent
 	found, listed := described[group]
 	return listed && found.Err == nil
 }
