@@ -136,7 +136,8 @@ func (x *inquiry) letterCluster(ctx context.Context, s *story.Story) []string {
 			return nil
 		}
 	}
-	if x.cmd.Flags().Changed("config") || *x.sourceFile != "" || x.cluster.TLS != nil || x.cluster.SASL != nil {
+	isSecured := x.cluster.TLS != nil || x.cluster.SASL != nil
+	if x.cmd.Flags().Changed("config") || *x.sourceFile != "" || isSecured {
 		return cli.ConnectionFlags(x.cmd, "config", "from", "upstream", "source")
 	}
 	return []string{"--bootstrap", strings.Join(x.cluster.Bootstrap, ",")}

@@ -82,7 +82,8 @@ func (p *progress) addAll(lines []byte) {
 func (p *progress) latestID(partition int32) (id string) {
 	var latest story.Mark
 	for key, g := range p.groups {
-		if key.partition == partition && p.ids[key.topicID] && g.Started() && g.Highest.At.After(latest.At) {
+		isSamePartition := key.partition == partition && p.ids[key.topicID]
+		if isSamePartition && g.Started() && g.Highest.At.After(latest.At) {
 			id = key.topicID
 			latest = g.Highest
 		}

@@ -114,7 +114,7 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 	switch {
 	case kafkalog.IsMissing(err):
 		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)", topic.Name)
-	case err != nil && (topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota) || errors.Is(err, kerr.TopicAuthorizationFailed)):
+	case err != nil && mayBeAccessError(topic, err):
 		err = fmt.Errorf("%w (--bootstrap-server and --command-config set the brokers and the credentials for this topic; if the audit topic is on another cluster, use --source)", err)
 	case err != nil:
 	case result.found == 0 && result.Offline != "":
@@ -128,6 +128,11 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 		result.newest[i].topicID = result.TopicID
 	}
 	return result.newest, cli.ReadFailed(err)
+}
+
+// mayBeAccessError reports whether other brokers or credentials could fix a failed search.
+func mayBeAccessError(topic *kafkalog.Topic, err error) bool {
+	return topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota) || errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
 func (s *search) scan(cmd *cobra.Command, topic *kafkalog.Topic, conditions []condition) (result *scan, err error) {

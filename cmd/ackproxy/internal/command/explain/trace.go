@@ -31,7 +31,10 @@ func (id traceID) in(h kgo.RecordHeader) bool {
 	for _, name := range traceHeaders {
 		if strings.EqualFold(h.Key, name) {
 			other, ok := parseTraceID(string(h.Value))
-			return ok && other[16:] == id[16:] && (other[:16] == id[:16] || other[:16] == zeros || id[:16] == zeros)
+			if !ok || other[16:] != id[16:] {
+				return false
+			}
+			return other[:16] == id[:16] || other[:16] == zeros || id[:16] == zeros
 		}
 	}
 	return false

@@ -68,7 +68,8 @@ func (c *call) takePluginFlags(root *cobra.Command, args []string) error {
 			name, value, isJoined = "-n", name[len("-n"):], true
 		}
 		words := 1
-		if !isJoined && len(args) > 1 && (targets[name] != nil || takesValue(cmd, name)) {
+		usesNextArg := !isJoined && len(args) > 1 && (targets[name] != nil || takesValue(cmd, name))
+		if usesNextArg {
 			value = args[1]
 			words = 2
 		}
