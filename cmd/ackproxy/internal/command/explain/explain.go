@@ -1,4 +1,4 @@
-// Package explain is the command "ackproxy explain".
+// Package explain is the command "ackproxy explain", which shows what happened to one record. Start with options.run and explainer.
 package explain
 
 import (
@@ -171,7 +171,7 @@ func (x *inquiry) askTopic(ctx context.Context, subjects []subject) (answers []*
 	return answers, nil
 }
 
-// conclude reports the records without an answer, and returns the exit status.
+// conclude reports the records without a delivery, and returns the exit status.
 func (x *inquiry) conclude(answers []*answer) (err error) {
 	delivered := false
 	for _, a := range answers {

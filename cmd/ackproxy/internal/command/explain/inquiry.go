@@ -19,8 +19,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-// firstContactTime limits the wait for the brokers of the records when the log has an answer already. A reader often
-// reaches only the audit cluster.
+// firstContactTime limits the wait for the brokers of the records when the log already explains the record. A reader often reaches only the audit cluster.
 const firstContactTime = 10 * time.Second
 
 // inquiry is one run of the command.
@@ -30,12 +29,12 @@ type inquiry struct {
 	config config.Config
 	topic  *topicLog // nil: the log is not in a topic
 
-	cluster     kafkaclient.Cluster // of the records
+	cluster     kafkaclient.Cluster // the cluster of the records
 	records     *kafkalog.Topic     // nil: no flag names that cluster, so nothing connects to it
 	sourceNamed bool                // it is more than a guess that the audit cluster has the records
-	source      *sourceTopic        // nil: not asked yet, or no answer
+	source      *sourceTopic        // nil: not queried yet, or no response
 	sourceAsked bool
-	sourceErr   error // why there is no answer
+	sourceErr   error // why the query has failed
 
 	warned       map[string]bool
 	stopProgress func()

@@ -30,7 +30,7 @@ type answer struct {
 
 	log         *story.Log
 	gaps        []coverage.Gap // the likeliest to concern the record come first
-	progress    *progress      // of the groups without a story; nil if there are none
+	progress    *progress      // covers the groups without a story; nil if there are none
 	undelivered []*story.Undelivered
 }
 
@@ -44,14 +44,14 @@ func (a *answer) keepOwnTopic() {
 	a.stories = slices.DeleteFunc(a.stories, func(s *story.Story) bool { return a.topicID != "" && s.Record.TopicID != a.topicID })
 }
 
-// groupsWithoutStory returns the groups that have lines about the topic, but none about the record.
+// groupsWithoutStory returns the groups that have events about the topic, but none about the record.
 func (a *answer) groupsWithoutStory(only string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.log.GroupStreams)), func(group string) bool {
 		return a.hasStory(group) || only != "" && group != only
 	})
 }
 
-// topicLog answers from the audit topic.
+// topicLog explains records from the audit topic.
 type topicLog struct {
 	topic *kafkalog.Topic
 	group string
@@ -79,7 +79,7 @@ func (l *topicLog) ask(ctx context.Context, s subject) (*answer, error) {
 	return a, nil
 }
 
-// wholeStory returns the story of an offset from all its lines, or nil. The lines that show a group's progress are only a
+// wholeStory returns the story of an offset from all its events, or nil. The events that show a group's progress are only a
 // part of them.
 func (l *topicLog) wholeStory(ctx context.Context, r story.Record, topic string) (*story.Story, error) {
 	stories, err := fleet.Stories(ctx, l.topic, source.Record{Topic: topic, Partition: r.Partition, Offset: r.Offset}, r.Group, l.warn)
@@ -116,7 +116,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 			errs[i] = err
 			return
 		}
-		if i > 0 { // a copy has only lines
+		if i > 0 { // a copy has only events
 			found.Log.Lacks = append(found.Log.Lacks, damagedFiles...)
 		}
 		a := &answer{subject: subjects[i], log: &found.Log, gaps: latestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Lacks...))}
@@ -150,7 +150,7 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 		return nil, cli.ReadFailed(err)
 	}
 
-	// Most records have a story in each group. Only the others are worth parsing all lines of their partition.
+	// Most records have a story in each group. Only the others are worth parsing all events of their partition.
 	for _, a := range answers {
 		a.progress = groups
 		for _, name := range a.groupsWithoutStory(group) {
@@ -182,7 +182,7 @@ func canReadAgain(in cli.LogInput) bool {
 	})
 }
 
-// keptLines has the first and the last lines about the partitions, out of a log that cannot be read again.
+// keptLines has the first and the last events about the partitions, out of a log that cannot be read again.
 type keptLines struct {
 	progress            *progress
 	first, older, newer []byte
@@ -212,7 +212,7 @@ func (k *keptLines) flush() {
 	}
 }
 
-// tee is a Source that also writes its lines to pipes, and may keep some.
+// tee is a Source that also writes its events to pipes, and may keep some.
 type tee struct {
 	source.Source
 	copies  []*io.PipeWriter

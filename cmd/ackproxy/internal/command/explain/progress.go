@@ -23,7 +23,7 @@ type progress struct {
 	partitions []int32
 	wants      func(group string) bool
 
-	ids    map[string]bool // that the topic has had
+	ids    map[string]bool // all ids that the topic has had
 	groups map[groupPartition]*story.Progress
 }
 
@@ -35,7 +35,7 @@ func newProgress(subjects []subject, wants func(group string) bool) *progress {
 	return p
 }
 
-// targetOf returns the target of a line, if it may be one of the partitions.
+// targetOf returns the target of an event, if it may be one of the partitions.
 func (p *progress) targetOf(line []byte) (target auditline.Target, ok bool) {
 	scanned := auditline.Scan(line)
 	target, ok = scanned.Target()
@@ -45,7 +45,7 @@ func (p *progress) targetOf(line []byte) (target auditline.Target, ok bool) {
 	return target, target.Topic == nil || string(target.Topic) == p.topic || string(target.TopicID) == p.topic
 }
 
-// add takes a line of any kind.
+// add takes an event of any kind.
 func (p *progress) add(line []byte) {
 	target, ok := p.targetOf(line)
 	if !ok {
@@ -62,7 +62,7 @@ func (p *progress) add(line []byte) {
 	if err != nil {
 		return // the search for the record has reported it
 	}
-	e.Line = nil // it is only lent
+	e.Line = nil // the caller reuses its buffer
 	if p.groups[key] == nil {
 		if len(p.groups) == maxGroups || len(e.Lease.Ranges)+len(e.Ack.Delivery) == 0 && e.Verdict.State != "accepted" {
 			return

@@ -75,13 +75,13 @@ func (s *search) check(topic string) error {
 	return nil
 }
 
-// subject is a record to explain. Only the match of a search has more than its place.
+// subject is a record to explain. Only the match of a search has more than its position.
 type subject struct {
 	source.Record
 	topicID   string
 	key       *shownKey
 	timestamp time.Time
-	letter    letter.Info // of the dead letter from which a redrive has returned it; without an ID if none has
+	letter    letter.Info // the dead letter from which a redrive has replayed it; without an ID if none has
 }
 
 // scan is one pass over a topic.

@@ -110,7 +110,7 @@ func (x *inquiry) oldestUnsettled(ctx context.Context, a *answer, u *story.Undel
 		r := u.Record
 		if s := u.Progress.Oldest(from, *a.log); s != nil {
 			r.Offset = s.Record.Offset
-		} else if u.Group != nil && u.Progress.Started() && from == u.Group.Start { // its lines may be older than those that were read
+		} else if u.Group != nil && u.Progress.Started() && from == u.Group.Start { // its events may be older than those that were read
 			r.Offset = from
 		} else {
 			break
