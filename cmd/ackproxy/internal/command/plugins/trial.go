@@ -208,7 +208,8 @@ func (t *trial) exchange(ctx context.Context, s sample) (o *policy.Outcome, late
 	}
 	defer m.client.Close()
 	o, err = t.acknowledge(ctx, m, s)
-	if err != nil || !o.Request.RenewAck || o.Decision == nil || !o.Decision.Edited() || o.Decision.Close != policy.CloseNever {
+	isRenewChanged := err == nil && o.Request.RenewAck && o.Decision != nil && o.Decision.Edited()
+	if !isRenewChanged || o.Decision.Close != policy.CloseNever {
 		return o, "", err
 	}
 	next, err := t.acknowledge(ctx, m, afterRenew)

@@ -16,7 +16,8 @@ import (
 // cluster, those belong to other teams. inReport has the groups with events in the report's period. The index also knows the groups
 // that stopped before it. Without that evidence, no group is left out.
 func (o *options) withoutOtherGroups(cmd *cobra.Command, listed, inReport []string) []string {
-	if !o.inTopic || o.all || o.topic != "" || o.records != "" || o.format == cli.FormatJSON {
+	wantsAllGroups := o.all || o.topic != "" || o.records != "" || o.format == cli.FormatJSON
+	if !o.inTopic || wantsAllGroups {
 		return listed
 	}
 	if o.indexedGroups == nil {
