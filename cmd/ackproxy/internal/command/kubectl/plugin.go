@@ -1,4 +1,4 @@
-// Package kubectl is the plugin "kubectl ackproxy". It decides where a command runs, and calls kubectl for the rest.
+// Package kubectl is the plugin "kubectl ackproxy". It decides where a command runs, and calls kubectl for the rest. Start with invocation.
 package kubectl
 
 import (

@@ -1,4 +1,4 @@
-// Package live is the command "ackproxy live".
+// Package live is the command "ackproxy live", which serves the web UI for a fleet. New assembles a fleet.Page.
 package live
 
 import (

@@ -1,4 +1,4 @@
-// Package plugins is the command "ackproxy plugins".
+// Package plugins is the command "ackproxy plugins", which lists policies and tests plugins. Start with trial.
 package plugins
 
 import (
@@ -76,8 +76,7 @@ Exit codes:
 	return cmd
 }
 
-// loadPolicies reads the configuration and refuses the same mistakes as "ackproxy run". With later, it ignores problems
-// with the files of plugins, because the caller checks them.
+// loadPolicies reads the configuration and refuses the same errors as "ackproxy run". With skipPluginFiles, it ignores problems with the files of plugins, because the caller checks them.
 func loadPolicies(cmd *cobra.Command, file string, later bool) (config.Config, error) {
 	s, err := cli.Sources(cmd, file, app.Builtins())
 	if err != nil {

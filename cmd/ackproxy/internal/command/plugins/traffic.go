@@ -47,13 +47,13 @@ type traffic struct {
 	key       string
 	headers   []string // NAME=VALUE
 	partition int32
-	offset    int64 // of the first record
+	offset    int64 // the first record's offset
 }
 
-// user returns the name for the login, which is empty without one.
+// saslUser returns "" for a client that does not authenticate.
 func (t *traffic) user() string { return strings.TrimPrefix(t.principal, "User:") }
 
-// password is that of the embedded broker, which lives for a moment and has only invented records.
+// password is for the embedded broker, which lives for a moment and has only invented records.
 const password = "check"
 
 // broker is the embedded broker, with a client that does not pass the proxy.
@@ -148,7 +148,7 @@ type member struct {
 	*traffic
 	id     string
 	topic  [16]byte
-	client *kgo.Client // of the proxy
+	client *kgo.Client // connects to the proxy
 }
 
 // fetch opens a share session, and takes the records.

@@ -25,15 +25,15 @@ import (
 type trial struct {
 	policy   config.Policy
 	traffic  *traffic
-	limit    int    // of deliveries, as configured for the group; 0: the default
+	limit    int    // as configured for the group; 0: the default
 	instance string // the name of the proxy, as configured
 
 	report   *trialReport
 	broker   *broker
-	proxy    string // its address
+	proxy    string
 	plugin   *host.Plugin
-	outcomes chan *policy.Outcome // of the samples
-	client   *policy.Client       // that has sent the latest one
+	outcomes chan *policy.Outcome // one for each sample that is sent
+	client   *policy.Client       // the sender of the latest sample
 }
 
 // Observe implements policy.Observer. The outcomes are never released, so they stay valid.

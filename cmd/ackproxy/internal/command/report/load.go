@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// load prints how much waits, and how much has gone to dead letters. All answers can be ok with a lot of either.
+// load prints how much waits, and how much has gone to dead letters. All checks can be ok with a lot of either.
 func (p *printer) load(d *document) {
 	if len(d.Topics) > 0 {
 		p.paragraph(term.Plain, "", "", lagText(d)+" "+lettersText(d))
