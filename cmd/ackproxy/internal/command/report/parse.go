@@ -158,7 +158,8 @@ func (p *blockParser) parse(b *block) {
 func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	line := auditline.Scan(text)
 	at, ok := line.Time()
-	if !ok || at.UnixMicro() <= 0 || !line.Numbered || line.Control {
+	hasTime := ok && at.UnixMicro() > 0
+	if !hasTime || !line.Numbered || line.Control {
 		return false
 	}
 	target := p.targetOf(&line)
@@ -174,13 +175,14 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	if late && string(line.Type) == event.TypeAcquire && at.Sub(p.until) < time.Minute {
 		return false // it tells which offsets belong to the time after the period
 	}
-	if !old && !late && !target.other {
+	inPeriod := !old && !late
+	if inPeriod && !target.other {
 		return false
 	}
-	if !old && !late && line.Unanswered() {
+	if inPeriod && line.Unanswered() {
 		return false // its fetch may have taken records of any topic
 	}
-	if !old && !late && string(line.Type) == event.TypeAcquire && target.hasNewClient(text) {
+	if inPeriod && string(line.Type) == event.TypeAcquire && target.hasNewClient(text) {
 		return false // the timeline names the other readers of a topic
 	}
 	to.skipped = ledger.SkippedEvent{Stream: p.streamID(&line), Seq: line.Seq, At: at, Group: target.group, HasDelivery: line.HasDelivery(), Old: old}

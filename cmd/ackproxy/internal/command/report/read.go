@@ -79,7 +79,8 @@ func (o *options) begin(now time.Time) (*analysis, error) {
 // queue from dead consumers.
 func (a *analysis) silence(now time.Time) string {
 	age := now.Sub(a.last)
-	if a.last.IsZero() || micros.FromDuration(age) < ledger.HistoricAfter || !a.until.IsZero() || a.outside.Brokers != nil {
+	isStale := !a.last.IsZero() && micros.FromDuration(age) >= ledger.HistoricAfter
+	if !isStale || !a.until.IsZero() || a.outside.Brokers != nil {
 		return ""
 	}
 	return "The log has had no event for " + findings.Duration(age) + ", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
@@ -207,7 +208,8 @@ func (o *options) read(cmd *cobra.Command) (*analysis, error) {
 // noteShortMemory keeps the last seconds of a busy proxy from passing for the period.
 func (o *options) noteShortMemory(a *analysis) {
 	r := o.in.Running
-	if r == nil || r.Files != nil || r.FromStart || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {
+	hasOnlyRecentEvents := r != nil && r.Files == nil && !r.FromStart
+	if !hasOnlyRecentEvents || r.First.Before(cmp.Or(a.since, time.Now().Add(-defaultPeriod))) {
 		return
 	}
 	a.outside.Forgotten = "The proxy's memory has only its latest events. Only its files or its topic can tell whether records were lost before."
@@ -373,7 +375,8 @@ func (a *analysis) noteSilent(read *kafkalog.Coverage) (others []string) {
 	group := a.selection.group
 	a.outside.SilentGroups = map[string][]string{}
 	for _, s := range slices.Concat(read.Silent, silentAt(a.until, read.Killed)) {
-		if group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group) || a.MayHaveServed(coverage.ProxyOf(s.Stream), group) {
+		heartbeatMatches := group == "" || len(s.Groups) == 0 || slices.Contains(s.Groups, group)
+		if heartbeatMatches || a.MayHaveServed(coverage.ProxyOf(s.Stream), group) {
 			a.outside.Silent[s.Stream] = s.Heard
 			a.outside.SilentGroups[s.Stream] = s.Groups
 		} else {

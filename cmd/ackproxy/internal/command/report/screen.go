@@ -120,7 +120,8 @@ func (s *screen) collect() {
 		for rank, i := range slices.DeleteFunc(slices.Clone(g.Findings), isRoutineAt) {
 			f := &s.Findings[i]
 			isCause := g.Underlying != nil && g.Underlying.Finding == i
-			if rank == 0 || isCause || f.Urgent != "" || f.Command != "" && !hasFix {
+			isFirstFix := f.Command != "" && !hasFix
+			if rank == 0 || isCause || f.Urgent != "" || isFirstFix {
 				add(i)
 			}
 			hasFix = hasFix || f.Command != ""

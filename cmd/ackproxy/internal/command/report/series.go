@@ -22,7 +22,9 @@ func (o *options) addSeries(cmd *cobra.Command, brokers *kgo.Client, log *analys
 		for i := range groups {
 			g := &groups[i]
 			doubtful := len(groups) == 1 && g.Checks[findings.Succeeds] != findings.OK && log.lines > 0
-			if g.InTrouble() && troubled == 1 || doubtful || o.group != "" || o.all || o.format == cli.FormatJSON {
+			isRequested := o.group != "" || o.all || o.format == cli.FormatJSON
+			isOnlyTroubledGroup := g.InTrouble() && troubled == 1
+			if isOnlyTroubledGroup || doubtful || isRequested {
 				g.Series = log.Series(g.Group)
 				times = append(append(times, g.Series.Columns...), g.Series.Until)
 			}

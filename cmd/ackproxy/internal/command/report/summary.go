@@ -32,7 +32,9 @@ func withoutRow(d *document) []finding {
 
 func (p *printer) summaries(d *document) {
 	for i := range d.Groups {
-		if g := &d.Groups[i]; g.InTrouble() && (i < shownRows || g.State == triage.Ongoing || g.State == triage.Unknown) { // as in the table
+		g := &d.Groups[i]
+		hasTableRow := i < shownRows || g.State == triage.Ongoing || g.State == triage.Unknown
+		if g.InTrouble() && hasTableRow {
 			p.summary(g, d.Findings)
 		}
 	}

@@ -361,7 +361,8 @@ func (p *printer) paragraph(style term.Style, first, later, text string) {
 	words := strings.Split(suggest.InText(text), " ")
 	for i := 0; i < len(words); i++ {
 		word := words[i]
-		if i+1 < len(words) && word != "" && strings.Trim(word, "0123456789.,<") == "" && len(words[i+1]) <= len("min.") {
+		isNumber := word != "" && strings.Trim(word, "0123456789.,<") == ""
+		if isNumber && i+1 < len(words) && len(words[i+1]) <= len("min.") {
 			i++
 			word += " " + words[i]
 		}
