@@ -32,7 +32,7 @@ type parsedLine struct {
 	event   *story.Event
 
 	skipped      ledger.SkippedEvent
-	group, topic string // of the first skipped delivery from a partition
+	group, topic string // set for the first skipped delivery from a partition
 }
 
 // block is the unit of work. One goroutine has it at a time.
@@ -119,9 +119,9 @@ type blockParser struct {
 // target is what a blockParser knows about a partition of a group.
 type target struct {
 	group, topic string
-	other        bool     // it is not selected
+	other        bool
 	delivered    bool     // a delivery from it was skipped
-	clients      []string // the first few of its deliveries, in JSON
+	clients      []string // the first few client ids of its deliveries, in JSON
 }
 
 func (t *target) hasNewClient(line []byte) bool {

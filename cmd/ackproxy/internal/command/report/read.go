@@ -25,8 +25,7 @@ import (
 const (
 	// defaultPeriod is how far a report on a topic, or on the files of a running proxy, looks back.
 	defaultPeriod = time.Hour
-	// margin is how much of a topic is read before and after the period. The lines before it say which offsets are
-	// transaction markers, and which deliveries were open. A line is stored some time after its event.
+	// margin is how much of a topic is read before and after the period. The events before it say which offsets are transaction markers, and which deliveries were open. An event is stored some time after it happened.
 	margin = 5 * time.Minute
 	// largeLog is the size of text from which files, too, are parsed only from margin before the period.
 	largeLog = 64 << 20
@@ -39,10 +38,10 @@ type analysis struct {
 	*findings.Analyzer
 	outside      ledger.ExternalFacts
 	since, until time.Time
-	first, last  time.Time // of all lines, whatever the period is
+	first, last  time.Time // the times of the first and last event, whatever the period is
 	lines        int64
 	damaged      int
-	groups       map[string]bool // that have deliveries, whatever --group says
+	groups       map[string]bool // the groups that have deliveries, whatever --group says
 	topics       map[string]bool
 	selection    selection
 }
@@ -249,8 +248,7 @@ func (a *analysis) read(cmd *cobra.Command, src source.Source) error {
 	return cli.ReadFailed(err)
 }
 
-// findEnd reads the log once to find the time of its last line, from which ages count. If a part of the input cannot be
-// read again, as a pipe, it returns a copy of all lines. The caller must close that, even with an error.
+// findEnd reads the log once to find the time of its last event, from which ages count. If a part of the input cannot be read again, as a pipe, it returns a copy of all lines. The caller must close that, even with an error.
 func (o *options) findEnd(cmd *cobra.Command, damaged func(file string)) (copied io.ReadCloser, end time.Time, err error) {
 	src, err := o.in.Open(cmd)
 	if err != nil {
@@ -358,8 +356,7 @@ func (o *options) readTopic(cmd *cobra.Command) (*analysis, error) {
 	return a, nil
 }
 
-// silentAt returns the killed runs that nobody had replaced at the end of a past period. The line that reports such a kill
-// comes after the period.
+// silentAt returns the killed runs that nobody had replaced at the end of a past period. The event that reports such a kill comes after the period.
 func silentAt(until time.Time, killed []kafkalog.Killed) (silent []kafkalog.Silent) {
 	for _, k := range killed {
 		if !until.IsZero() && k.Heard.Before(until) && k.Replaced.After(until) {
@@ -369,8 +366,7 @@ func silentAt(until time.Time, killed []kafkalog.Killed) (silent []kafkalog.Sile
 	return silent
 }
 
-// noteSilent passes on the silent proxies that may concern the selected group. A heartbeat names only the groups that have had
-// deliveries in its run, and not those that were paused or idle. The proxy's lines show these. It returns the other silent proxies.
+// noteSilent passes on the unresponsive proxies that may concern the selected group. A heartbeat names only the groups that have had deliveries in its run, and not those that were paused or idle. The proxy's events show these. It returns the other unresponsive proxies.
 func (a *analysis) noteSilent(read *kafkalog.Coverage) (others []string) {
 	group := a.selection.group
 	a.outside.SilentGroups = map[string][]string{}

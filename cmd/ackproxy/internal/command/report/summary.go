@@ -11,7 +11,7 @@ import (
 
 // This file prints a few lines for each group, when several are in trouble.
 
-// shownBeside is how many notes, gaps and ended limits are printed beside those, of each.
+// maxRemarksPerKind limits the notes, the gaps and the ended limits that are printed beside the summaries.
 const shownBeside = 2
 
 func countTroubled(groups []triage.Group) (n int) {

@@ -56,7 +56,7 @@ func (p *printer) print(t table) {
 	}
 }
 
-// dropEmpty removes those of the named columns that have nothing but zeros and dashes.
+// dropEmpty removes the named columns that have nothing but zeros and dashes.
 func (t *table) dropEmpty(heads ...string) {
 	for _, head := range heads {
 		i := slices.Index(t.head, head)

@@ -25,7 +25,7 @@ const (
 	textWidth = 110
 	// shownOfKind is how many findings of a kind are printed for a group without --all. Others that go on get one sentence.
 	shownOfKind = 3
-	// shownAnswers is for how many topics the answers are printed without --all.
+	// shownAnswers is for how many topics the check results are printed without --all.
 	shownAnswers = 10
 	// shownLimits is how many limits come before the headline without --all.
 	shownLimits = 5
@@ -119,7 +119,7 @@ func (p *printer) scope(text string) {
 	}
 }
 
-// verdict prints the headline and the load. empty is the headline for a document without records.
+// verdict prints the headline and the load. emptyHeadline is the headline for a document without records.
 func (p *printer) verdict(d *document, empty string) {
 	headline, style := p.headline(d)
 	if len(d.Topics) == 0 {
@@ -216,7 +216,7 @@ func words[Name ~string](name Name) string { return strings.ReplaceAll(string(na
 
 var answerStyles = map[findings.Answer]term.Style{findings.OK: term.Green, findings.Found: term.Alarm, findings.NotChecked: term.Yellow}
 
-// answers prints the three answers of each topic, the worst topics first.
+// check results prints the three check results of each topic, the worst topics first.
 func (p *printer) answers(topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
 		for _, answer := range t.Checks {

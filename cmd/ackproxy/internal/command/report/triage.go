@@ -149,7 +149,7 @@ func (p *printer) sparkline(values []int64, top int64) string {
 	return line.String()
 }
 
-// details prints the answers, findings and tables of the worst groups.
+// details prints the check results, findings and tables of the worst groups.
 func (p *printer) details(d *document) {
 	shown := d.Groups
 	if !p.all && len(shown) > detailedGroups {
