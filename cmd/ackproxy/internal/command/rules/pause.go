@@ -144,7 +144,9 @@ that start later learn that from a second file, which is named like the rules fi
 func planResume(d *ruleedit.Document, group, pod string) change {
 	c := change{resumes: &ruleedit.Pause{Group: group, Pod: pod}}
 	for i := range d.Rules {
-		if p, added := ruleedit.PauseOf(&d.Rules[i]); added && p.Group == group && (pod == "" || p.Pod == pod) {
+		p, added := ruleedit.PauseOf(&d.Rules[i])
+		pausesGroup := added && p.Group == group
+		if pausesGroup && (pod == "" || p.Pod == pod) {
 			c.remove = append(c.remove, &d.Rules[i])
 		}
 	}
