@@ -44,7 +44,7 @@ func (w *watch) mayLackDeliveries(p *proxy) bool {
 	return age < youngFor && (p.wasKilled || awaitsHeartbeat || slices.ContainsFunc(groups, isBusy))
 }
 
-// holds completes "It" with why a proxy is not known to be drained, or returns "".
+// notDrainedReason returns why a proxy is not known to be drained, as a phrase that follows its name, or "".
 func (w *watch) holds(p *proxy) string {
 	if !w.change.selects(p.name) {
 		return ""
@@ -83,7 +83,7 @@ func (w *watch) cannotTell(p *proxy) bool {
 	return p.status == nil || !p.status.NamesAllGroups() && len(w.pausedGroups(p)) == 0
 }
 
-// silentStrangers is about the silent proxies that are not known to serve the group. Any of them may have got a member of it since.
+// silentStrangers is about the unresponsive proxies that are not known to serve the group. Any of them may have got a member of it since.
 // It returns those for which that is likely, and warns of the others.
 func (w *watch) silentStrangers() (likely []string) {
 	var others []string
@@ -103,7 +103,7 @@ func (w *watch) silentStrangers() (likely []string) {
 	return likely
 }
 
-// mayShareFile reports whether a silent proxy has had the same rules. An empty file says nothing about a pod of another
+// mayShareFile reports whether an unresponsive proxy has had the same rules. An empty file says nothing about a pod of another
 // workload, because all applications begin with one.
 func (w *watch) mayShareFile(p *proxy) bool {
 	last := proxy{status: p.lastStatus}

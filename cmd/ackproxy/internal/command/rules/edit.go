@@ -28,7 +28,7 @@ Exit codes:
   1  nothing was changed; or the file was, and a proxy lags or a time-out has passed
   2  the command line is wrong`
 
-// checkTime is how long proxies that do not answer can delay a change. They are asked again afterwards.
+// checkTime is how long proxies that do not respond can delay a change. They are queried again afterwards.
 const checkTime = 15 * time.Second
 
 // options has the flags that all these commands share.
@@ -72,7 +72,7 @@ type request struct {
 	// plan is called again whenever the file turns out to have changed.
 	plan     func(*ruleedit.Document) (change, error)
 	drains   bool   // it waits until nothing is held
-	achieved string // a sentence for when the change is in force
+	achieved string // a sentence for when the change is active
 	undo     string // a command
 }
 
@@ -211,7 +211,7 @@ func (e *edit) prepare(text []byte) (after *ruleedit.Document, err error) {
 	return e.after, err
 }
 
-// write checks the change, and makes it. Asking the proxies can take long, so the file is read again afterwards.
+// write checks the change, and makes it. Querying the proxies can take long, so the file is read again afterwards.
 func (e *edit) write() error {
 	text, err := e.store.read(e.ctx)
 	if err == nil {

@@ -24,7 +24,7 @@ type result struct {
 	Diff     []string `json:"diff"`
 	SHA256   string   `json:"sha256"`
 
-	InForce       bool          `json:"in_force"` // some proxy was asked, and none that was lags
+	InForce       bool          `json:"in_force"` // some proxy was queried, and none that was lags
 	Drained       *bool         `json:"drained,omitempty"`
 	Proxies       []proxyResult `json:"proxies"`
 	StillPausedBy []string      `json:"still_paused_by,omitempty"`
