@@ -23,7 +23,9 @@ func beginningOf(line []byte) *beginning {
 
 // warnOfOlder says so if the user has asked for more old events than this log has, and there were more.
 func (t *tail) warnOfOlder(cmd *cobra.Command, in cli.LogInput) {
-	if t.beginning == nil || !t.beginning.cut || !t.filter.since.Time.IsZero() && t.filter.since.Time.After(t.beginning.at) {
+	hasOlderEvents := t.beginning != nil && t.beginning.cut
+	since := t.filter.since.Time
+	if !hasOlderEvents || !since.IsZero() && since.After(t.beginning.at) {
 		return
 	}
 	if t.lines != allLines && (len(t.pending) == t.lines || !cmd.Flags().Changed("lines")) {

@@ -150,7 +150,8 @@ func (f *eventFilter) focuses(r event.Range) bool {
 func (f *eventFilter) choosesRange(e *story.Event) bool {
 	kind := f.kind
 	if kind == "dead_letter" { // most dead letters are named in the line of their acknowledgement
-		return f.offset < 0 && (len(e.DeadLetters) > 0 || e.Type == event.TypeDeadLetter) || e.DeadLetter(f.offset) != nil
+		hasDeadLetters := len(e.DeadLetters) > 0 || e.Type == event.TypeDeadLetter
+		return f.offset < 0 && hasDeadLetters || e.DeadLetter(f.offset) != nil
 	}
 	if slices.Contains(eventTypes, kind) {
 		if strings.TrimPrefix(e.Type, "share.") != kind {
