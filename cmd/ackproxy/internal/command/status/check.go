@@ -13,7 +13,7 @@ import (
 // healthCheck is --check or --check-live.
 type healthCheck struct {
 	flag  string
-	state string // of a healthy proxy; also the key in JSON
+	state string // the word for a healthy proxy; also the key in JSON
 	query func(ctx context.Context, baseURL string) error
 }
 

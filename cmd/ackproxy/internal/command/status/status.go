@@ -1,4 +1,4 @@
-// Package status is the command "ackproxy status".
+// Package status is the command "ackproxy status", which prints a roster.Roster or runs a healthCheck.
 package status
 
 import (

@@ -9,10 +9,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
-// beginning is the first line of a file, or of what a running proxy remembers.
+// beginning is the first event of a file, or of what a running proxy remembers.
 type beginning struct {
 	at  time.Time
-	cut bool // its proxy has written earlier lines
+	cut bool // its proxy has written earlier events
 }
 
 func beginningOf(line []byte) *beginning {

@@ -33,7 +33,7 @@ type eventFilter struct {
 	offset                                     int64
 	since, until                               cli.Since
 
-	topics *topicMatcher // set by check; nil without a topic
+	topics *topicMatcher // set by normalizeAndValidate; nil without a topic
 }
 
 func (f *eventFilter) flags(cmd *cobra.Command) {
@@ -100,8 +100,7 @@ func (f *eventFilter) inPeriod(at time.Time) bool {
 	return at.IsZero() || !at.Before(f.since.Time) && (f.until.Time.IsZero() || !at.After(f.until.Time))
 }
 
-// choosesLine reports whether a line matches. The error says that it is damaged. With hold, f.topics keeps a line
-// that matches unless its topic turns out to be another.
+// choosesLine reports whether a line matches. The error says that it is damaged. With buffer, f.topics keeps a line that matches unless its topic turns out to be another.
 func (f *eventFilter) choosesLine(line []byte, hold bool) (bool, error) {
 	if !f.mayChoose(line) {
 		return false, nil
@@ -149,7 +148,7 @@ func (f *eventFilter) focuses(r event.Range) bool {
 
 func (f *eventFilter) choosesRange(e *story.Event) bool {
 	kind := f.kind
-	if kind == "dead_letter" { // most dead letters are named in the line of their acknowledgement
+	if kind == "dead_letter" { // most dead letters are named in the event of their acknowledgement
 		hasDeadLetters := len(e.DeadLetters) > 0 || e.Type == event.TypeDeadLetter
 		return f.offset < 0 && hasDeadLetters || e.DeadLetter(f.offset) != nil
 	}

@@ -1,4 +1,4 @@
-// Package tail is the command "ackproxy tail".
+// Package tail is the command "ackproxy tail", which follows the audit log. Start with the types tail and eventFilter.
 package tail
 
 import (
@@ -137,7 +137,7 @@ func topicID(ctx context.Context, audit *kafkalog.Topic, name string) string {
 
 // followLog follows a file, a pipe or a running proxy.
 func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
-	// A line is written a moment after its event.
+	// An event is written a moment after it happened.
 	const writeDelay = 2 * time.Second
 	ctx, cancel := context.WithCancel(cli.ContextOf(cmd))
 	defer cancel()

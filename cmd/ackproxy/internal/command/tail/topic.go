@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxHeldBytes limits the lines that wait until another line tells the name of their topic.
+	// maxBufferedBytes limits the events that wait until another event names their topic.
 	maxHeldBytes = 64 << 20
 	// maxTopicIDs limits the ids that are remembered. Clients can invent any number.
 	maxTopicIDs = 1 << 16
@@ -22,8 +22,7 @@ const (
 // noName is in every line that has only the id of its topic.
 var noName = []byte(`"topic":null`)
 
-// topicMatcher applies --topic. A line may have only the id of its topic, if the proxy did not know the name. Such a line
-// matches if any other line has that id with the wanted name, even a later one. It is safe for concurrent use.
+// topicMatcher applies --topic. An event may have only the id of its topic, if the proxy did not know the name. Such an event matches if any other event has that id with the wanted name, even a later one. It is safe for concurrent use.
 type topicMatcher struct {
 	wanted string        // a name or an id
 	askID  func() string // asks a cluster for the id of the name; called at most once; may be nil
@@ -32,11 +31,11 @@ type topicMatcher struct {
 	matches   map[string]bool   // by id, for the ids whose names are known
 	undecided map[string]*lines // by id, for the others that a line had
 	heldBytes int
-	released  [][]byte // held lines that have turned out to match
+	released  [][]byte // buffered events that have turned out to match
 	revised   bool     // a line has turned out to match after it was refused
 }
 
-// lines are those about one topic id that match in all other respects.
+// undecidedEvents has the events about one topic id that match in all other respects.
 type lines struct {
 	held    [][]byte // the oldest ones, as far as they had room
 	dropped int
@@ -61,7 +60,7 @@ func (m *topicMatcher) mayMatch(line []byte) bool {
 	return mentioned || bytes.Contains(line, noName)
 }
 
-// learn notes the id and the name that a line has. The caller holds m.mu.
+// learn records the id and the name that a line has. The caller holds m.mu.
 func (m *topicMatcher) learn(line []byte) {
 	scanned := auditline.Scan(line)
 	target, ok := scanned.Target()
@@ -73,7 +72,7 @@ func (m *topicMatcher) learn(line []byte) {
 	}
 }
 
-// decide notes whether an id is that of the wanted topic. The caller holds m.mu.
+// decide records whether an id is that of the wanted topic. The caller holds m.mu.
 func (m *topicMatcher) decide(id string, matches bool) {
 	if matches || len(m.matches) < maxTopicIDs {
 		m.matches[id] = matches
@@ -95,8 +94,7 @@ func (m *topicMatcher) decide(id string, matches bool) {
 	}
 }
 
-// match reports whether an event that all other filters accept is about the wanted topic. If that is not known yet, the
-// result is false, and with hold a copy of the line is kept for takeReleased.
+// match reports whether an event that all other filters accept is about the wanted topic. If that is not known yet, the result is false, and with buffer a copy of the line is kept for takeReleased.
 func (m *topicMatcher) match(e *story.Event, line []byte, hold bool) bool {
 	t := &e.Target
 	if t.Topic != "" || t.TopicID == "" {
@@ -132,7 +130,7 @@ func (m *topicMatcher) match(e *story.Event, line []byte, hold bool) bool {
 	return false
 }
 
-// takeReleased returns the held lines that have turned out to match since the last call.
+// takeReleased returns the buffered events that have turned out to match since the last call.
 func (m *topicMatcher) takeReleased() [][]byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -141,7 +139,7 @@ func (m *topicMatcher) takeReleased() [][]byte {
 	return released
 }
 
-// takeRevised reports whether a line has turned out to match since the last call, after match had refused it.
+// takeRevised reports whether a line has turned out to match since the last call, after matchOrBuffer had refused it.
 func (m *topicMatcher) takeRevised() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
