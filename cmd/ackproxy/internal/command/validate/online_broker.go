@@ -17,9 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-// askedBroker is a connection without a login. A broker that requires SASL answers one ApiVersions and one
-// SaslHandshake request on it, and closes it after anything else. Client libraries send ApiVersions themselves, so they
-// cannot be used here.
+// askedBroker is an unauthenticated connection. A broker that requires SASL responds to one ApiVersions and one SaslHandshake request on it, and closes it after anything else. Client libraries send ApiVersions themselves, so they cannot be used here.
 type askedBroker struct {
 	net.Conn
 	certificateEnds *time.Time // nil without TLS
@@ -143,7 +141,7 @@ func (a asker) speaksTLS(ctx context.Context, address string) bool {
 	return kafkaclient.SpeaksTLS(ctx, address)
 }
 
-// ownMetadata asks one broker with ackproxy's own credentials.
+// ownMetadata queries one broker with ackproxy's own credentials.
 func (a asker) ownMetadata(ctx context.Context, address string) (*kmsg.MetadataResponse, error) {
 	cluster := kafkaclient.Cluster{Bootstrap: []string{address}, TLS: a.own.TLS, SASL: a.own.SASL}
 	options, err := cluster.Options(clientID)

@@ -21,7 +21,7 @@ type policyReport struct {
 	Notes    []string `json:"notes,omitempty"` // checks that were not possible
 }
 
-// policyTime limits how long the clusters of one policy are asked.
+// policyTime limits how long the clusters of one policy are queried.
 const policyTime = 30 * time.Second
 
 // askPolicies checks the clusters of each dead-letter policy.

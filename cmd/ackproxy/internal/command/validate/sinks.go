@@ -34,8 +34,7 @@ func allSinks(c config.Config) []audit.Sink {
 	return sinks
 }
 
-// fileWarnings names files that cannot be written or rotated, and a state directory that cannot be used.
-// They are no mistakes, because the proxy may run on another machine or as another user.
+// fileWarnings names files that cannot be written or rotated, and a state directory that cannot be used. They are not errors, because the proxy may run on another machine or as another user.
 func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
 	for _, s := range allSinks(c) {
 		if err := s.CheckFile(); err != nil {

@@ -4,7 +4,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/config"
 )
 
-// listedBrokers returns the ids that the brokers have listed for a client without a login.
+// listedBrokers returns the ids that the brokers have listed for an unauthenticated client.
 func listedBrokers(reports []brokerReport) (ids []int32) {
 	for _, r := range reports {
 		ids = append(ids, r.Nodes...)
