@@ -34,7 +34,7 @@ func TestKeepAYear(t *testing.T) {
 		cmd.Dir = program.Dir
 		cmd.Env = append(slices.Clone(program.Env), "PATH="+bin+":"+os.Getenv("PATH"))
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the archive script failed: %v\n%s", err, out)
 		}
 	}
 	archive := must(filepath.Glob(program.Dir + "/archive/*.gz"))
@@ -42,7 +42,7 @@ func TestKeepAYear(t *testing.T) {
 		t.Fatalf("only old days may be deleted: %v, %q", err, archive)
 	}
 	if r := judged(t, "ok", archive, f.key, period(0, 72)); r.Verified != int64(len(between(lines, 0, 72))) {
-		t.Errorf("%d lines are verified", r.Verified)
+		t.Errorf("verified events: got %d, want %d", r.Verified, len(between(lines, 0, 72)))
 	}
 	judged(t, "doubt expired", archive[0], archive[2], f.key, period(0, 72)) // so --strict fails
 }

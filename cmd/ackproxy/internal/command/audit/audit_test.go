@@ -91,7 +91,7 @@ func threeRuns(t *testing.T, key, compress string, n int64) []string {
 	run(t, sink(after, compress), after, key, n).Close(t.Context())
 	files := must(filepath.Glob(after + "/audit.jsonl*"))
 	if len(files) < 3 {
-		t.Fatalf("not rotated: %v", files)
+		t.Fatalf("rotated files: got %v, want at least 3", files)
 	}
 	return append(files[1:], files[0])
 }

@@ -104,7 +104,7 @@ func TestZerosInFront(t *testing.T) {
 			expect(t, 0, "ok: 7 of 7 lines", "--strict", "--key", public, sink.Path)
 		}
 		if _, err := audit.NewReader(strings.NewReader(zeros + log)).Next(); err != nil {
-			t.Errorf("%d zeros: %v", n, err)
+			t.Errorf("reading a log after %d zeros: got %v, want no error", n, err)
 		}
 	}
 }

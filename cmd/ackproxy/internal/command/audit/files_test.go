@@ -68,7 +68,7 @@ func TestTornLines(t *testing.T) {
 		file := save(t, slices.Concat(linesOf(crashed), []string{torn + "\n"}, linesOf(next)))
 		judged(t, "ok", file)
 		if got := exported(t, file); !slices.Equal(got, linesOf(crashed, next)) {
-			t.Errorf("the export has %d lines", len(got))
+			t.Errorf("export: got %d lines, want exactly the events of both runs", len(got))
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestGapLines(t *testing.T) {
 		got := judged(t, "lost", save(t, part))
 		lastLineHas(got, "the sink lost 622 events")
 		if got.Lost != 622 || len(got.Gaps) != 1 || got.ProblemCount != 1 {
-			t.Errorf("%+v", got)
+			t.Errorf("verify: got %+v, want 622 lost events, 1 gap and 1 problem", got)
 		}
 	}
 	judged(t, "lost", save(t, lines), period(2, 3))
@@ -172,7 +172,7 @@ func TestRunBeforeANewFile(t *testing.T) {
 	judged(t, "doubt expired", save(t, linesOf(next)), period(5, 8))
 	unlinked := stopped(f.start("a", fileSink, hour(3), nil))
 	if r := judged(t, "ok", save(t, linesOf(first, unlinked))); !strings.Contains(r.Verdict, "1 run without a link to the run before") {
-		t.Error(r.Verdict)
+		t.Errorf("verdict: got %q, want 1 run without a link", r.Verdict)
 	}
 	judged(t, "missing", save(t, linesOf(first, crashed, next)), period(1, 8))
 }
@@ -219,7 +219,7 @@ func TestNumbersThatDiedInMemory(t *testing.T) {
 	file := save(t, linesOf(killed, next))
 	for _, file := range []string{file, save(t, exported(t, file))} {
 		if r := judged(t, "lost", file, f.key); r.ProblemCount != 1 || r.Lost != 8 {
-			t.Errorf("%+v", r)
+			t.Errorf("verify: got %+v, want 1 problem and 8 lost events", r)
 		}
 	}
 	judged(t, "doubt unsent", file, f.key, period(2, 3))
@@ -306,7 +306,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 					}
 					slices.Sort(names)
 					if r := judged(t, "ok", names, f.key, period(2.7, 4)); r.Lines != 7 || r.Repeated > 0 {
-						t.Errorf("%d lines, %d repeated", r.Lines, r.Repeated)
+						t.Errorf("verify: got %d events and %d repeated, want 7 and 0", r.Lines, r.Repeated)
 					}
 					expect(t, 0, "lines are verified", names...)
 
@@ -314,7 +314,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 					read := ""
 					src := source.Files(names, nil, func(warning string) {
 						if !strings.Contains(warning, "has just expired") && !strings.Contains(warning, "is read too") {
-							t.Error(warning)
+							t.Errorf("unexpected warning: %s", warning)
 						}
 					})
 					defer src.Close()
@@ -324,7 +324,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 					})
 					for _, line := range between(lines, 1, 4) {
 						if n := strings.Count(read, line); n != 1 || err != nil {
-							t.Fatalf("a line is read %d times: %v", n, err)
+							t.Fatalf("an event was read %d times (error %v), want once", n, err)
 						}
 					}
 				})
@@ -407,7 +407,7 @@ func TestManyRuns(t *testing.T) {
 	t.Parallel()
 	r := clitest.Reading(manyRuns(20_000), "audit", "verify", "-")
 	if r.Status != 0 || !strings.Contains(r.Out, "of 60000 lines") || strings.Count(r.Out, "\n") > 50 {
-		t.Errorf("status %d: %.2000s%s", r.Status, r.Out, r.Err)
+		t.Errorf("verify: got status %d, want 0 and at most 50 lines about 60000 events: %.2000s%s", r.Status, r.Out, r.Err)
 	}
 }
 

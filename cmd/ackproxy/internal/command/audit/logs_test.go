@@ -101,7 +101,7 @@ func judged(t *testing.T, want string, arguments ...any) result {
 	strict := clitest.Reading("", append(command, "--strict", "-o=json")...)
 	var r result
 	if err := json.Unmarshal([]byte(strict.Out), &r); err != nil {
-		t.Fatalf("%v: %s%s", err, strict.Out, strict.Err)
+		t.Fatalf("parsing the JSON of verify: %v: %s%s", err, strict.Out, strict.Err)
 	}
 	got := "ok"
 	statuses := [2]int{0, 0}

@@ -98,13 +98,13 @@ func TestPeriodOlderThanTheLog(t *testing.T) {
 	judged(t, "ok", save(t, between(lines, 1, 99)), period(3, 6))
 
 	if r := judged(t, "ok", save(t, lines), period(-5, 3)); !strings.Contains(r.Verdict, "the log begins at 2026-01-13T00:00") {
-		t.Error(r.Verdict)
+		t.Errorf("verdict: got %q, want the log to begin at 00:00", r.Verdict)
 	}
 
 	// Without --since, the last line says where a log begins that was cut at a digest.
 	export := save(t, exported(t, save(t, lines), period(2, 3)))
 	if r := judged(t, "ok", export); !strings.Contains(r.Verdict, "whole only from 2026-01-13T01:30") {
-		t.Error(r.Verdict)
+		t.Errorf("verdict: got %q, want the log to be whole only from 01:30", r.Verdict)
 	}
 	judged(t, "doubt expired", export, period(0, 3))
 	judged(t, "doubt empty", export, f.key, period(9, 10))
@@ -123,7 +123,7 @@ func TestRepeatedDigest(t *testing.T) {
 	for _, lines := range [][]string{linesOf(crashed, next), linesOf(next, crashed)} {
 		export := clitest.Reading(strings.Join(lines, ""), args("audit", "export", period(1, 2))...)
 		if r := judged(t, "ok", save(t, []string{export.Out}), f.key, period(1, 2)); r.Verified != 7 {
-			t.Errorf("%d lines are verified", r.Verified)
+			t.Errorf("verified events: got %d, want 7", r.Verified)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestExportOfAPipe(t *testing.T) {
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(dump), func(i, j int) { dump[i], dump[j] = dump[j], dump[i] })
 	got := clitest.Reading(strings.Join(dump, "")+lines[0], "audit", "export")
 	if got.Status != 0 || got.Out != string(r.Lines) || !strings.Contains(got.Err, fmt.Sprint("exported ", len(lines), " lines")) {
-		t.Errorf("status %d, %d of %d bytes: %s", got.Status, len(got.Out), len(r.Lines), got.Err)
+		t.Errorf("export: got status %d and %d of %d bytes, want 0, the ordered log and its count: %s", got.Status, len(got.Out), len(r.Lines), got.Err)
 	}
 }
 
@@ -190,11 +190,11 @@ func TestExportKeepsWhatIsWrong(t *testing.T) {
 	} {
 		r := clitest.Reading(strings.Join(log, ""), "audit", "export", "-")
 		if r.Status != 0 || !strings.Contains(r.Err, "failed: the first bad place") {
-			t.Errorf("%s: status %d: %s", want, r.Status, r.Err)
+			t.Errorf("%s: got status %d, want 0 and the first bad place: %s", want, r.Status, r.Err)
 		}
 		judged(t, want, save(t, []string{r.Out}))
 	}
 	if r := clitest.Reading("", args("audit", "export", save(t, lines), period(-9, -8))...); r.Status != 1 || r.Out != "" {
-		t.Errorf("status %d: %s", r.Status, r.Out)
+		t.Errorf("export of an empty period: got status %d, want 1 and no output: %s", r.Status, r.Out)
 	}
 }

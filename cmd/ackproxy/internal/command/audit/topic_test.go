@@ -144,7 +144,7 @@ func TestExpiryInATopic(t *testing.T) {
 	judged(t, "doubt expired", save(t, export), f.key)
 	judged(t, "missing", save(t, without(export, between(lines, 8, 9)[:1])), f.key)
 	if added := without(export, lines); len(added) != 1 || !slices.Equal(exported(t, save(t, export)), export) {
-		t.Errorf("the export has added %q", added)
+		t.Errorf("the export has added %q, want one event, and no change by a second export", added)
 	}
 
 	// Expiry is no excuse for lines that are younger than what is left.
@@ -162,7 +162,7 @@ func TestLossBesideAnEmptyPartition(t *testing.T) {
 	for _, empty := range []int32{2, 0} { // the gap line is in partition 0, and then only in the index
 		got := judged(t, "lost", newTopic(t).put(lines).expire(empty, hour(99)).from)
 		if got.Lost != 622 || !strings.Contains(got.Verdict, "lost 622 events") {
-			t.Errorf("%+v", got)
+			t.Errorf("verify: got %+v, want 622 lost events", got)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 	gone := stopped(workHours(f.start("b", topicSink, hour(4), nil), 4, 6))
 	k := newTopic(t).put(kept).index(linesOf(gone))
 	if r := judged(t, "missing", k.from); r.Problems[0].Stream != gone.Stream() {
-		t.Errorf("%+v", r.Problems)
+		t.Errorf("problems: got %+v, want the missing run first", r.Problems)
 	}
 	judged(t, "missing", k.from, period(5, 6))
 	judged(t, "missing", save(t, exported(t, k.from, period(5, 6))))
@@ -199,7 +199,7 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 
 	must(kadm.NewClient(k.client).DeleteTopic(t.Context(), "audit.index"))
 	if r := judged(t, "ok", k.from, period(10, 11)); r.Index || !strings.Contains(r.Verdict, "the index was not read") {
-		t.Error(r.Verdict)
+		t.Errorf("verdict: got %q, want it to say that the index was not read", r.Verdict)
 	}
 }
 

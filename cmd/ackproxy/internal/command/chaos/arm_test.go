@@ -46,14 +46,14 @@ func TestArmSaysWhatItHits(t *testing.T) {
 	} {
 		r := clitest.InProcess(t, append([]string{"chaos", "arm", "--for=1h", "--admin", p.Admin}, strings.Fields(c.args)...)...)
 		if r.Status != c.status || !strings.Contains(r.Out, c.hits) || !strings.Contains(r.Err, c.says) || c.says == "" && r.Err != "" {
-			t.Errorf("%s: status %d\n%s%s", c.args, r.Status, r.Out, r.Err)
+			t.Errorf("chaos arm: got %+v, want %+v", r, c)
 		}
 		r = clitest.InProcess(t, "chaos", "status", "--admin", p.Admin)
 		if strings.HasPrefix(r.Out, "error") || strings.Contains(r.Out, "error:") {
 			t.Errorf("want a status that does not read like a failure, got\n%s", r.Out)
 		}
 		if !strings.Contains(r.Out, c.hits) || strings.Contains(r.Out, "Nothing is armed") != (c.status != 0) {
-			t.Errorf("%s: the status is\n%s", c.args, r.Out)
+			t.Errorf("chaos status: got %q, want it to match %+v", r.Out, c)
 		}
 		clitest.InProcess(t, "chaos", "off", "--admin", p.Admin)
 	}

@@ -35,7 +35,7 @@ func arm(p *clitest.Instance, args ...string) {
 	p.T.Helper()
 	args = append([]string{"chaos", "arm", "lock-expiry", "--for", "1h", "--group", "billing", "--admin", p.Admin}, args...)
 	if out, err := clitest.Command(p.T, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), `. Scenario "lock-expiry" is armed for 1h`) {
-		p.T.Fatalf("%v: %s", err, out)
+		p.T.Fatalf("chaos arm: got error %v, want the scenario armed for 1h: %s", err, out)
 	}
 }
 
@@ -46,7 +46,7 @@ func TestChaosKillSwitches(t *testing.T) {
 	for why, end := range map[string]func(){
 		"chaos off was called": func() {
 			if out, err := clitest.Command(t, "chaos", "off", "--admin", p.Admin).CombinedOutput(); err != nil {
-				t.Errorf("%v: %s", err, out)
+				t.Errorf("chaos off failed: %v: %s", err, out)
 			}
 		},
 		"a signal": func() { p.Signal(syscall.SIGUSR1) },
@@ -85,7 +85,7 @@ func TestChaosIsRefused(t *testing.T) {
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t))
 	r := clitest.InProcess(t, "chaos", "arm", "lock-expiry", "--for", "1m", "--group", "g", "--admin", p.Admin)
 	if r.Status != 1 || !strings.Contains(r.Err, "start it with --allow-chaos") {
-		t.Errorf("status %d: %s", r.Status, r.Err)
+		t.Errorf("chaos arm: got status %d, want 1 and a hint at --allow-chaos: %s", r.Status, r.Err)
 	}
 	p = clitest.Start(t, "--upstream", clitest.Cluster(t), "--allow-chaos")
 	for _, c := range []struct {
@@ -110,7 +110,7 @@ func TestChaosIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if answer.Body.Close(); answer.StatusCode != c.status {
-			t.Errorf("%+v: status %d", c, answer.StatusCode)
+			t.Errorf("%+v: got HTTP status %d, want %d", c, answer.StatusCode, c.status)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func TestServeEnds(t *testing.T) {
 	for _, p := range []*clitest.Instance{first, second} {
 		err := p.Cmd.Wait()
 		if files, _ := os.ReadDir(p.Cmd.Dir); err != nil || len(files) > 0 || !strings.HasPrefix(p.Admin, "127.0.0.1:") || !strings.HasPrefix(p.Address, "127.0.0.1:") {
-			t.Errorf("%v, files %v, at %s and %s", err, files, p.Admin, p.Address)
+			t.Errorf("got error %v, files %v, addresses %s and %s; want no error, no files, and 127.0.0.1", err, files, p.Admin, p.Address)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestServeMistakes(t *testing.T) {
 	for args, says := range map[string]string{"--topic a/b": "--topic", "--group=": "--group", "--lock 0s": "--lock", "--lock 9s --upstream 127.0.0.1:1": "embedded",
 		"--listen 19092": "--listen", "--advertise 0.0.0.0": "--advertise", "--advertise host:9092": "without port", "--broker-ports x": "--broker-ports"} {
 		if r := clitest.InProcess(t, strings.Fields("chaos serve "+args)...); r.Status != 2 || !strings.Contains(r.Err, says) {
-			t.Errorf("%s: %+v", args, r)
+			t.Errorf("%s: got %+v, want status 2 and %q", args, r, says)
 		}
 	}
 	p, _ := serve(t)
@@ -277,7 +277,7 @@ func TestStopEndsFaults(t *testing.T) {
 	status := p.Wait()
 	text, _ := os.ReadFile(log)
 	if status != 0 || !regexp.MustCompile(`"state":"accepted".*"rules":\["slow"\]`).Match(text) || !strings.Contains(string(text), "chaos_off") {
-		t.Errorf("status %d:\n%s", status, text)
+		t.Errorf("got status %d, want 0, and a log with the delayed acknowledgement and chaos_off:\n%s", status, text)
 	}
 }
 
@@ -290,7 +290,7 @@ func TestOnlyServeHasNoLimits(t *testing.T) {
 	file := clitest.ConfigFile(t, "rules: [{name: a, match: {api: Produce, topic: orders}, do: {delay: 1ms}}]")
 	for p, want := range map[*clitest.Instance]string{served: `"struck":105,`, running: `"struck":10,`} {
 		if out, err := clitest.Command(t, "chaos", "arm", file, "--for", "1h", "--admin", p.Admin).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("chaos arm failed: %v: %s", err, out)
 		}
 		producer := connect(p)
 		for range 105 {
@@ -328,7 +328,7 @@ func TestServeKeepsTheSettingOfAGroup(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		timer.Stop()
 		if err == nil || !strings.Contains(string(out), "reset=latest") {
-			t.Errorf("%s: %v: %s", group, err, out)
+			t.Errorf("group %s: got error %v, want a refusal with reset=latest: %s", group, err, out)
 		}
 	}
 }
@@ -391,6 +391,6 @@ func TestServeChangesNoGroupThatItCannotSee(t *testing.T) {
 	cmd := clitest.Command(t, "chaos", "serve", "--group", "team", "--upstream", cluster.ListenAddrs()[0])
 	defer time.AfterFunc(clitest.Patience, func() { cmd.Process.Kill() }).Stop()
 	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "whether the group team is in use") {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("got error %v, want a refusal because the group may be in use: %s", err, out)
 	}
 }

@@ -29,7 +29,7 @@ func TestRecordsFile(t *testing.T) {
 	for form, content := range filestest.Forms(text) {
 		c := &testCommand{records: clitest.ConfigFile(t, string(content))}
 		if err := c.readRecords(); err != nil || !reflect.DeepEqual(c.Records, want) {
-			t.Errorf("%s: %v, %+v", form, err, c.Records)
+			t.Errorf("%s: got records %+v (error %v), want %+v", form, c.Records, err, want)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestScenarioEncodings(t *testing.T) {
 		cmd.SetErr(warnings)
 		_, text, err := readScenario(cmd, clitest.ConfigFile(t, string(content)), nil)
 		if err != nil || string(text) != want || !strings.Contains(warnings.String(), "warning: the rule a forces") {
-			t.Errorf("%s: %q, %v, %s", form, text, err, warnings)
+			t.Errorf("%s: got %q, error %v and warnings %s; want the original text and a warning about rule a", form, text, err, warnings)
 		}
 	}
 }
@@ -97,6 +97,6 @@ func TestWrongInputStartsNothing(t *testing.T) {
 func TestArmLargeScenario(t *testing.T) {
 	file := clitest.ConfigFile(t, "rules: [{name: a, do: {delay: 1s}}]\n#"+strings.Repeat("<", 200_000))
 	if r := clitest.InProcess(t, "chaos", "arm", file, "--for=1m", "--group=g", "--admin", clitest.HangsUp(t)); r.Status != 2 || !strings.Contains(r.Err, "1 MiB") {
-		t.Errorf("status %d: %s", r.Status, r.Err)
+		t.Errorf("got status %d, want 2 and the limit of 1 MiB: %s", r.Status, r.Err)
 	}
 }

@@ -100,11 +100,11 @@ func TestCaptureOfTLS(t *testing.T) {
 		r.client([]byte("more of it"))
 		status, o := clitest.DecodeJSON(t, r.out.Bytes())
 		if status != 0 || len(o) != 2 {
-			t.Fatalf("%s: status %d, %+v", name, status, o)
+			t.Fatalf("%s: got status %d and %+v, want 0 and 2 frames", name, status, o)
 		}
 		for _, one := range o {
 			if one.Decode != "opaque" || !strings.Contains(one.Note, "TLS") || one.Error != nil {
-				t.Errorf("%s: %+v", name, one)
+				t.Errorf("%s: got %+v, want an opaque frame with a note about TLS", name, one)
 			}
 		}
 	}
@@ -126,18 +126,18 @@ func TestCapture(t *testing.T) {
 			r.broker(append(answer[100:], acked.Bytes(t)...))
 			status, o := clitest.DecodeJSON(t, r.out.Bytes())
 			if status != 0 || len(o) != 4 {
-				t.Fatalf("status %d, %+v", status, o)
+				t.Fatalf("got status %d and %+v, want 0 and 4 frames", status, o)
 			}
 			for i, want := range []clitest.Vector{fetch, ack, fetched, acked} {
 				if o[i].Kind != want.Kind || o[i].Decode != "exact" || *o[i].API != want.API || *o[i].APIVersion != want.APIVersion {
 					t.Errorf("%d: %+v, want %s", i, o[i], want.Name)
 				}
 				if o[i].Connection != "10.0.0.1:50001 > 10.0.0.2:9092" || !strings.HasPrefix(o[i].Time, "2026-11-29T12:00:00.00") {
-					t.Errorf("%d: %s at %s", i, o[i].Connection, o[i].Time)
+					t.Errorf("frame %d: got %s at %s, want the connection and time of the capture", i, o[i].Connection, o[i].Time)
 				}
 			}
 			if o[1].Offset != int64(len(fetch.Bytes(t))) || o[3].Offset != int64(len(answer)) {
-				t.Errorf("offsets %d and %d", o[1].Offset, o[3].Offset)
+				t.Errorf("offsets of the second frames: got %d and %d, want the sizes of the first frames", o[1].Offset, o[3].Offset)
 			}
 		})
 	}
@@ -151,12 +151,12 @@ func TestLooksLikeRequest(t *testing.T) {
 			want = false // not distinguishable from an answer, or not a frame
 		}
 		if got := looksLikeRequest(v.Bytes(t), 95); got != want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("looksLikeRequest(%s): got %v, want %v", name, got, want)
 		}
 	}
 	for id := range int32(100) { // small correlation ids look like versions of Produce
 		if looksLikeRequest(response(id, "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01"), 0) {
-			t.Errorf("an answer with id %d is taken for a request", id)
+			t.Errorf("a response with id %d is taken for a request", id)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestCaptureKey80(t *testing.T) {
 	r.broker(all["txn_share_ack_resp_v0_ok"].Bytes(t))
 	status, o := clitest.DecodeJSON(t, r.out.Bytes(), "--txn-api-key", "80")
 	if status != 0 || len(o) != 4 {
-		t.Fatalf("status %d, %+v", status, o)
+		t.Fatalf("got status %d and %+v, want 0 and 4 frames", status, o)
 	}
 	for i, want := range []string{"AddRaftVoter", "AddRaftVoter", "TxnShareAcknowledge", "TxnShareAcknowledge"} {
 		if *o[i].API != want || o[i].Decode != "exact" {
@@ -192,22 +192,22 @@ func TestCaptureGaps(t *testing.T) {
 	r.client(ack[:20])
 	status, o := clitest.DecodeJSON(t, r.out.Bytes())
 	if status != 1 || len(o) != 4 {
-		t.Fatalf("status %d, %+v", status, o)
+		t.Fatalf("got status %d and %+v, want 1 and 4 frames", status, o)
 	}
 	if o[0].Decode != "opaque" || o[0].API != nil || o[0].Note == "" {
-		t.Errorf("%+v", o[0])
+		t.Errorf("frame 0: got %+v, want opaque, with a note and no API", o[0])
 	}
 	if o[1].Decode != "anomalous" || o[1].FrameBytes != 50 || !strings.Contains(o[1].Error.Reason, "the capture lacks 9 bytes") {
-		t.Errorf("%+v", o[1])
+		t.Errorf("frame 1: got %+v, want 50 anomalous bytes before a gap of 9", o[1])
 	}
 	if o[2].Decode != "exact" || o[2].Offset != 59 {
-		t.Errorf("%+v", o[2])
+		t.Errorf("frame 2: got %+v, want exact at offset 59", o[2])
 	}
 	if o[3].Decode != "anomalous" || o[3].FrameBytes != 20 {
-		t.Errorf("%+v", o[3])
+		t.Errorf("frame 3: got %+v, want 20 anomalous bytes", o[3])
 	}
 	if status := clitest.Execute([]string{"decode", "--response", "--api-key", "79", "--api-version", "1"}, bytes.NewReader(r.out.Bytes()), new(bytes.Buffer), new(bytes.Buffer)); status != cli.StatusUsage {
-		t.Errorf("--response with a capture: status %d", status)
+		t.Errorf("--response with a capture: got status %d, want a usage error", status)
 	}
 }
 
@@ -253,7 +253,7 @@ func TestSASLIsHidden(t *testing.T) {
 					clitest.Execute([]string{"decode", "--payloads", "-o", format}, bytes.NewReader(in), &out, &errs)
 					for _, s := range []string{"alice", "hunter", hex.EncodeToString([]byte("hunter")), "29292"} {
 						if strings.Contains(out.String()+errs.String(), s) {
-							t.Errorf("%q in\n%s", s, out.String())
+							t.Errorf("the output leaks %q:\n%s", s, out.String())
 						}
 					}
 				}
@@ -264,6 +264,6 @@ func TestSASLIsHidden(t *testing.T) {
 	answers := append(response(1, "\x00\x00\x00\x00\x00\x00"), token...)
 	clitest.Execute([]string{"decode", "--response", "--api-key", "17", "--api-version", "0"}, bytes.NewReader(answers), &out, &out)
 	if !strings.Contains(out.String(), "a SASL token, not shown") || strings.Contains(out.String(), "6382697") {
-		t.Error(out.String())
+		t.Errorf("want the SASL token hidden, got\n%s", out.String())
 	}
 }

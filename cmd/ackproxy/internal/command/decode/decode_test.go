@@ -54,7 +54,7 @@ func TestGoldenFrames(t *testing.T) {
 		})
 	}
 	if n < 150 {
-		t.Errorf("only %d frames", n)
+		t.Errorf("golden frames: got %d, want at least 150", n)
 	}
 }
 
@@ -62,7 +62,7 @@ func decodeText(t *testing.T, args ...string) string {
 	t.Helper()
 	var out, errs bytes.Buffer
 	if clitest.Execute(append([]string{"decode"}, args...), strings.NewReader(""), &out, &errs); errs.Len() > 0 {
-		t.Fatal(errs.String())
+		t.Fatalf("standard error: got %q, want nothing", errs.String())
 	}
 	return out.String()
 }
@@ -88,7 +88,7 @@ func TestInputForms(t *testing.T) {
 		status, objects := clitest.DecodeJSON(t, in)
 		if status != 0 || len(objects) != 2 || objects[0].Decode != "exact" || objects[1].Decode != "exact" ||
 			objects[1].Offset != int64(len(a)) || objects[1].FrameBytes != len(b) {
-			t.Errorf("%s: status %d, %+v", name, status, objects)
+			t.Errorf("%s: got status %d and %+v, want 0 and 2 consecutive exact frames", name, status, objects)
 		}
 	}
 	file := filepath.Join(t.TempDir(), "frames.bin")
@@ -96,10 +96,10 @@ func TestInputForms(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, objects := clitest.DecodeJSON(t, nil, file); status != 0 || len(objects) != 2 {
-		t.Errorf("file: status %d, %d objects", status, len(objects))
+		t.Errorf("file: got status %d and %d frames, want 0 and 2", status, len(objects))
 	}
 	if status, objects := clitest.DecodeJSON(t, frames, "-"); status != 0 || len(objects) != 2 {
-		t.Errorf("-: status %d, %d objects", status, len(objects))
+		t.Errorf("standard input: got status %d and %d frames, want 0 and 2", status, len(objects))
 	}
 }
 
@@ -123,12 +123,12 @@ func TestLeftovers(t *testing.T) {
 		}
 		status, objects := clitest.DecodeJSON(t, append(append([]byte{}, good...), tail...))
 		if status != 1 || len(objects) != 2 {
-			t.Errorf("%s: status %d, %d objects", name, status, len(objects))
+			t.Errorf("%s: got status %d and %d frames, want 1 and 2", name, status, len(objects))
 			continue
 		}
 		o := objects[1]
 		if o.Decode != "anomalous" || o.Offset != int64(len(good)) || o.FrameBytes != len(tail) || o.Error.At != c.at || !strings.Contains(o.Error.Reason, c.reason) {
-			t.Errorf("%s: %+v %+v", name, o, o.Error)
+			t.Errorf("%s: got %+v with error %+v, want an anomalous frame with %+v", name, o, o.Error, c)
 		}
 	}
 }
@@ -143,10 +143,10 @@ func TestPayloads(t *testing.T) {
 	}
 	secret := hex.EncodeToString([]byte("order-1"))
 	if text := decodeText(t, append(v.Args(), "--hex", v.Hex)...); strings.Contains(text, secret) {
-		t.Error("records shown unasked")
+		t.Error("records are shown without --payloads")
 	}
 	if text := decodeText(t, append(v.Args(), "--payloads", "--hex", v.Hex)...); !strings.Contains(text, secret) {
-		t.Error("records not shown")
+		t.Error("records are not shown with --payloads")
 	}
 }
 
@@ -156,9 +156,9 @@ func TestTxnKey(t *testing.T) {
 	all := clitest.Golden(t)
 	txn, raft := all["txn_share_ack_req_v0_key80"], all["add_raft_voter_req_v0"]
 	if status, o := clitest.DecodeJSON(t, nil, "--hex", txn.Hex); status != 1 || *o[0].API != "AddRaftVoter" || o[0].Decode != "anomalous" {
-		t.Errorf("status %d, %+v", status, o[0])
+		t.Errorf("got status %d and %+v, want 1 and an anomalous AddRaftVoter", status, o[0])
 	}
 	if status, o := clitest.DecodeJSON(t, nil, "--txn-api-key", "80", "--hex", raft.Hex); status != 0 || *o[0].API != "AddRaftVoter" || o[0].Decode != "exact" {
-		t.Errorf("status %d, %+v", status, o[0])
+		t.Errorf("got status %d and %+v, want 0 and an exact AddRaftVoter", status, o[0])
 	}
 }

@@ -24,13 +24,13 @@ func FuzzDecode(f *testing.F) {
 		var out bytes.Buffer
 		sum := decodeAll(t, &o, in, &out)
 		if sum != len(in) {
-			t.Fatalf("%d of %d bytes in %s", sum, len(in), out.String())
+			t.Fatalf("decoded bytes: got %d, want %d, in %s", sum, len(in), out.String())
 		}
 		o.format = cli.FormatText
 		out.Reset()
 		decodeAll(t, &o, in, &out)
 		if len(in) > 0 && !strings.HasPrefix(out.String(), "#1 ") {
-			t.Fatal(out.String())
+			t.Fatalf("text output: got %q, want it to begin with frame #1", out.String())
 		}
 	})
 }
@@ -51,7 +51,7 @@ func decodeAll(t *testing.T, o *decodeOptions, in []byte, out *bytes.Buffer) (su
 			continue
 		}
 		if err := json.Unmarshal([]byte(line), &shown); err != nil {
-			t.Fatalf("%v: %s", err, line)
+			t.Fatalf("parsing the JSON output: %v: %s", err, line)
 		}
 		sum += shown.FrameBytes
 	}

@@ -22,7 +22,7 @@ func TestDumpsOfTools(t *testing.T) {
 		command, dump, _ := strings.Cut(dump, "\n")
 		for name, form := range filestest.Forms(dump) {
 			if got, err := unpack(form); string(got) != want {
-				t.Errorf("%s, %s: %q, %v", command, name, got, err)
+				t.Errorf("%s, %s: got %q (error %v), want %q", command, name, got, err, want)
 				break
 			}
 		}
@@ -36,7 +36,7 @@ func TestHexText(t *testing.T) {
 		"+--------+---+\n|00000000| 00 00 00 02 61 62 |....ab|\n+--------+---+",
 	} {
 		if got, err := unpack([]byte(text)); string(got) != "\x00\x00\x00\x02ab" {
-			t.Errorf("%q: %x, %v", text, got, err)
+			t.Errorf("%q: got %x (error %v), want 000000026162", text, got, err)
 		}
 	}
 	for text, want := range map[string]string{

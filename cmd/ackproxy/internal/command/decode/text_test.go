@@ -86,6 +86,6 @@ func TestJSONEscapes(t *testing.T) {
 	var w jsonWriter
 	w.quote("<a\u009b2J\u202eb\x7f\x1b")
 	if got, want := w.String(), `"<a\u009b2J\u202eb\u007f\u001b"`; got != want {
-		t.Errorf("%s, not %s", got, want)
+		t.Errorf("quoted string: got %s, want %s", got, want)
 	}
 }

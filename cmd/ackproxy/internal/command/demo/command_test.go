@@ -26,12 +26,12 @@ func TestDemoOnce(t *testing.T) {
 	for i := range results {
 		var out, errs bytes.Buffer
 		if status := clitest.Execute([]string{"demo", "--once", "--records", "2000", "--seed", "5", "-o", "json"}, nil, &out, &errs); status != 0 {
-			t.Fatalf("status %d\n%s%s", status, &out, &errs)
+			t.Fatalf("demo: got status %d, want 0\n%s%s", status, &out, &errs)
 		}
 		lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 		last := lines[len(lines)-1]
 		if !demoLine.MatchString(last) {
-			t.Errorf("not as it must be: %s", last)
+			t.Errorf("last line: got %s, want a match of %s", last, demoLine)
 		}
 		if errs.Len() > 0 {
 			t.Errorf("standard error: %s", &errs)
@@ -87,10 +87,10 @@ func TestDemoFaultsAreStatus1(t *testing.T) {
 			}
 			var r Result
 			if err := json.Unmarshal(out.Bytes(), &r); err != nil {
-				t.Fatalf("%v: %s", err, &out)
+				t.Fatalf("parsing the result: %v: %s", err, &out)
 			}
 			if r.Match || (r.Unaudited > 0) == twice || (r.Invented > 0) != twice {
-				t.Errorf("%+v", r)
+				t.Errorf("got %+v, want a mismatch (invented instead of unaudited: %t)", r, twice)
 			}
 		})
 	}
@@ -110,7 +110,7 @@ func TestDemoStatus(t *testing.T) {
 		err := demoStatus(c.result, c.err)
 		var e *cli.Exit
 		if got := errors.As(err, &e); got != (c.want != 0) || got && e.Status != c.want {
-			t.Errorf("%+v, %v: %v", c.result, c.err, err)
+			t.Errorf("%+v, %v: got %v, want status %d", c.result, c.err, err, c.want)
 		}
 	}
 }
@@ -120,10 +120,10 @@ func TestDemoTLS(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var out, errs bytes.Buffer
 	if status := clitest.Execute([]string{"demo", "--once", "--records", "200", "--tls"}, nil, &out, &errs); status != 0 || errs.Len() > 0 {
-		t.Fatalf("status %d\n%s%s", status, &out, &errs)
+		t.Fatalf("demo: got status %d, want 0 and no messages\n%s%s", status, &out, &errs)
 	}
 	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
-		t.Errorf("%v %v", err, left)
+		t.Errorf("temporary files: got %v (error %v), want none", left, err)
 	}
 }
 
@@ -131,10 +131,10 @@ func TestDemoText(t *testing.T) {
 	t.Parallel()
 	var out, errs bytes.Buffer
 	if status := clitest.Execute([]string{"demo", "--once", "--records", "50"}, nil, &out, &errs); status != 0 {
-		t.Fatalf("status %d\n%s%s", status, &out, &errs)
+		t.Fatalf("demo: got status %d, want 0\n%s%s", status, &out, &errs)
 	}
 	if !strings.Contains(out.String(), "The audit log is right") {
-		t.Errorf("%s", &out)
+		t.Errorf("want a summary that says that the audit log is right, got\n%s", &out)
 	}
 }
 
@@ -146,7 +146,7 @@ func TestDemoMisused(t *testing.T) {
 	} {
 		var out, errs bytes.Buffer
 		if status := clitest.Execute(append([]string{"demo"}, args...), nil, &out, &errs); status != cli.StatusUsage || errs.Len() == 0 || out.Len() > 0 {
-			t.Errorf("%v: status %d, %q, %q", args, status, &out, &errs)
+			t.Errorf("%v: got status %d, %q and %q; want only a usage error", args, status, &out, &errs)
 		}
 	}
 }
@@ -155,6 +155,6 @@ func TestDemoHelp(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	if status := clitest.Execute([]string{"demo", "-h"}, nil, &out, io.Discard); status != 0 || !strings.Contains(out.String(), "ackproxy demo --once") {
-		t.Errorf("status %d: %s", status, &out)
+		t.Errorf("help: got status %d, want 0 and an example: %s", status, &out)
 	}
 }

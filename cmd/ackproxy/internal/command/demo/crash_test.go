@@ -50,6 +50,6 @@ func TestReportFindsTheFaults(t *testing.T) {
 	}
 	r, report, err := Run(ctx, x.found, Options{Members: 3, Brokers: 3, Rate: demoRate, Seed: 1, Between: between})
 	if err != nil || !r.Match {
-		t.Fatalf("%v %v %+v\nfindings: %+v", err, report.Notes, r, x.latest)
+		t.Fatalf("got error %v, notes %v and %+v; want a match\nfindings: %+v", err, report.Notes, r, x.latest)
 	}
 }

@@ -21,7 +21,7 @@ func perform(t *testing.T, o Options) Result {
 	defer cancel()
 	r, rep, err := Run(ctx, make(chan struct{}), o)
 	if err != nil {
-		t.Fatalf("%v %v %+v", err, rep.Notes, r)
+		t.Fatalf("the demo failed: %v; notes %v, result %+v", err, rep.Notes, r)
 	}
 	return r
 }
@@ -64,10 +64,10 @@ func TestOnce(t *testing.T) {
 			t.Errorf("%+v\ngot  %+v\nwant %+v", o, r, all)
 		}
 		if late == 0 || r.Verdicts != (Verdicts{Accepted: c.sum(), Refused: late}) || r.DeadLetters != c.Reject || r.Unlettered != 0 || r.Unaudited != 0 || r.Invented != 0 || r.Escapes != 0 {
-			t.Errorf("%+v: %+v", o, r)
+			t.Errorf("%+v: got %+v, want the latecomer refused, a dead letter for each Reject, and no differences", o, r)
 		}
 		if r.Carriers.ShareFetch == 0 || r.Carriers.ShareAcknowledge == 0 || r.Carriers.ShareFetch+r.Carriers.ShareAcknowledge != all.sum() {
-			t.Errorf("%+v: %+v", o, r.Carriers)
+			t.Errorf("%+v: got carriers %+v, want both used and every acknowledgement counted", o, r.Carriers)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestFaultsAreFound(t *testing.T) {
 				Between: func(w io.Writer) io.Writer { f.to = w; return f }})
 			want := c.want(f.records)
 			if f.records == 0 || r.Match || r.Unaudited != want.Unaudited || r.Invented != want.Invented || r.Verdicts.Unknown != want.Verdicts.Unknown {
-				t.Errorf("%d records: %+v", f.records, r)
+				t.Errorf("%d changed records: got %+v, want the differences of %+v", f.records, r, want)
 			}
 		})
 	}
@@ -130,7 +130,7 @@ func TestEscapeIsFound(t *testing.T) {
 	}
 	r := perform(t, Options{Records: 10, Members: 1, Brokers: 1, Once: true, started: dial})
 	if r.Escapes != 1 || r.Match || r.Unaudited != 0 || r.Invented != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a mismatch only for 1 leaked address", r)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestTLS(t *testing.T) {
 		}
 	}
 	if r := perform(t, Options{Records: 10, Members: 1, Brokers: 1, Once: true, TLS: true, started: greet}); !r.Match {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a match", r)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestStop(t *testing.T) {
 	stop := make(chan struct{})
 	r, rep, err := Run(t.Context(), stop, Options{Members: 3, Brokers: 2, Rate: 5000, Between: after(50, func() { close(stop) })})
 	if err != nil || !r.Match || r.Records == 0 || r.Client.Accept+r.Client.Reject != r.Records+r.Verdicts.Refused+r.Retried {
-		t.Errorf("%+v %v %v", r, err, rep.Notes)
+		t.Errorf("got %+v, error %v and notes %v; want a match with all records settled", r, err, rep.Notes)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestInterrupted(t *testing.T) {
 	defer cancel()
 	r, rep, err := Run(ctx, make(chan struct{}), Options{Records: 50_000, Members: 3, Brokers: 2, Once: true, Between: after(100, cancel)})
 	if err == nil || r.Invented+r.Escapes > 0 || r.Client.Accept+r.Client.Reject >= 50_000 {
-		t.Errorf("%+v %v %v", r, err, rep.Notes)
+		t.Errorf("got %+v, error %v and notes %v; want an early error, and nothing invented or leaked", r, err, rep.Notes)
 	}
 	// On a very busy machine, an answer can take five seconds. Then kgo gives up the session and drops
 	// acknowledgements, and the demo reports that.
@@ -250,6 +250,6 @@ func TestPorts(t *testing.T) {
 	}
 	outside := func(address string) bool { return address < "127.0.0.1:22000" || address > "127.0.0.1:22999" }
 	if r := perform(t, o); !r.Match || len(addresses) != 9 || slices.ContainsFunc(addresses, outside) {
-		t.Errorf("%v: %+v", addresses, r)
+		t.Errorf("got %v and %+v, want 9 addresses in the range, and a match", addresses, r)
 	}
 }

@@ -30,7 +30,7 @@ func TestLookoutReadsAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := l.escapes(); n != 3 {
-		t.Errorf("%d escapes, 3 brokers", n)
+		t.Errorf("leaked addresses: got %d, want 3", n)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestLookoutCountsDials(t *testing.T) {
 		}
 		c.Close()
 		if l.escapes() != want {
-			t.Errorf("%d escapes", l.escapes())
+			t.Errorf("leaked addresses: got %d, want %d", l.escapes(), want)
 		}
 		own = ln.Addr().String()
 	}
@@ -83,7 +83,7 @@ func TestLookoutFindsSplitAddresses(t *testing.T) {
 			}
 		}
 		if len(found) != 2 || !found["127.0.0.1:9093"] || !found["localhost:9092"] {
-			t.Fatalf("in pieces of %d bytes: %v", size, found)
+			t.Fatalf("in pieces of %d bytes: got %v, want both broker addresses", size, found)
 		}
 	}
 }

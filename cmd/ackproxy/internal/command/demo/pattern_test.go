@@ -14,13 +14,13 @@ func TestPattern(t *testing.T) {
 		s := pattern{seed: 7}.decide("orders", 1, offset, 1)
 		counts[s]++
 		if s != (pattern{seed: 7}).decide("orders", 1, offset, 1) {
-			t.Fatal("decides otherwise the second time")
+			t.Fatal("the same seed gave a different acknowledgement")
 		}
 		if s != (pattern{seed: 8}).decide("orders", 1, offset, 1) {
 			other++
 		}
 		if last := (pattern{seed: 7}).decide("orders", 1, offset, lastRelease+1); last == kgo.AckRelease {
-			t.Fatalf("offset %d is released at the last", offset)
+			t.Fatalf("offset %d is released at a delivery after lastRelease", offset)
 		}
 	}
 	for s, want := range map[kgo.AckStatus]int{kgo.AckAccept: 7200, kgo.AckRelease: 1800, kgo.AckReject: 1000} {
@@ -29,6 +29,6 @@ func TestPattern(t *testing.T) {
 		}
 	}
 	if other < 1000 {
-		t.Errorf("another seed decides otherwise for %d records only", other)
+		t.Errorf("records that differ with another seed: got %d, want at least 1000", other)
 	}
 }

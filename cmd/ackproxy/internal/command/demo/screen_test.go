@@ -31,7 +31,7 @@ func TestColorTakesNoRoom(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got := l.render(false, 100); got != "abcdefghi" {
-		t.Errorf("%q", got)
+		t.Errorf("without colour: got %q, want abcdefghi", got)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestTable(t *testing.T) {
 		{group, "orders", "share_fetch", "release", "unknown"}: 2,
 	}, 0, term.Box)
 	if len(some) != len(none)+1 {
-		t.Errorf("%d and %d lines", len(none), len(some))
+		t.Errorf("table rows: got %d when empty and %d when filled, want one more", len(none), len(some))
 	}
 	width := len([]rune(none[0].render(false, 1000)))
 	for _, l := range append(none, some...) {
@@ -97,10 +97,10 @@ func TestRates(t *testing.T) {
 		t.Errorf("%v a second, 100 wanted", r)
 	}
 	if len(h.samples) > 12 || len(h.chart) != chartLength {
-		t.Errorf("%d samples and %d columns kept", len(h.samples), len(h.chart))
+		t.Errorf("got %d samples and %d columns, want at most 12 and chartLength", len(h.samples), len(h.chart))
 	}
 	if p := h.picture(term.ASCII); p != strings.Repeat("#", chartLength) {
-		t.Errorf("%q", p)
+		t.Errorf("chart: got %q, want only full bars", p)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestNumbers(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -100: "-100"} {
 		if got := english.GroupDigits(n); got != want {
-			t.Errorf("%d: %s", n, got)
+			t.Errorf("GroupDigits(%d): got %s, want %s", n, got, want)
 		}
 	}
 }

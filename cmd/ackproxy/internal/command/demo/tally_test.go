@@ -77,15 +77,15 @@ func TestUnlettered(t *testing.T) {
 	tl.acknowledged(ack{group, "orders", 0, 7, "reject", "member-1"})
 	lines := []string{auditLine("id1", "orders", 0, 7, 7, "reject", "share_fetch", "accepted")}
 	if r := outcome(tl, lines); r.Unlettered != 1 || r.Match {
-		t.Errorf("no letter: %+v", r)
+		t.Errorf("without a dead letter: got %+v, want 1 missing and a mismatch", r)
 	}
 	tl.letter(deadLetter(6))
 	if r := outcome(tl, nil); r.Unlettered != 1 || r.Match {
-		t.Errorf("another record's: %+v", r)
+		t.Errorf("with another record's dead letter: got %+v, want 1 missing and a mismatch", r)
 	}
 	tl.letter(deadLetter(7))
 	if r := outcome(tl, nil); r.Unlettered != 0 || !r.Match {
-		t.Errorf("with its letter: %+v", r)
+		t.Errorf("with its dead letter: got %+v, want a match", r)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestUnexpectedVerdicts(t *testing.T) {
 		tl := newTally()
 		tl.Write([]byte(auditLine(who, "orders", 0, 1, 1, "accept", "share_fetch", verdict)))
 		if len(tl.problems) != 1 {
-			t.Errorf("%s, %s: %q", who, verdict, tl.problems)
+			t.Errorf("%s, %s: got problems %q, want 1", who, verdict, tl.problems)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestTallyAuditFirst(t *testing.T) {
 	late.enrol(map[string]string{"id1": "member-1", "id2": "member-2"})
 	late.Write([]byte(strings.Join(lines, "")))
 	if r := late.result(); r.Invented != 6 || r.Unaudited != 0 {
-		t.Errorf("before the members spoke: %+v", r)
+		t.Errorf("before the members have reported: got %+v, want 6 invented and 0 unaudited", r)
 	}
 	for offset := range int64(4) {
 		late.acknowledged(ack{"demo", "orders", 0, offset, "accept", "member-1"})
@@ -117,7 +117,7 @@ func TestTallyAuditFirst(t *testing.T) {
 	late.acknowledged(ack{"demo", "orders", 0, 4, "release", "member-1"})
 	late.acknowledged(ack{"demo", "orders", 0, 4, "reject", "member-2"})
 	if r := outcome(late, nil); !r.Match || len(late.diff) != 0 {
-		t.Errorf("%+v, %v left", r, late.diff)
+		t.Errorf("got %+v and differences %v, want a match without any", r, late.diff)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestTallyFaults(t *testing.T) {
 			tl, lines := played()
 			r := outcome(tl, c.change(lines))
 			if r.Match || r.Unaudited != c.unaudited || r.Invented != c.invented || r.Verdicts.Unknown != c.unknown {
-				t.Errorf("%+v", r)
+				t.Errorf("got %+v, want a mismatch with %d unaudited, %d invented and %d unknown", r, c.unaudited, c.invented, c.unknown)
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func TestEscapeDoesNotMatch(t *testing.T) {
 	r := outcome(played())
 	r.Escapes = 1
 	if r.judge(); r.Match {
-		t.Error("matches")
+		t.Error("got a match despite a leaked address")
 	}
 }
 
@@ -176,7 +176,7 @@ func TestTallyNotOfSums(t *testing.T) {
 	tl.acknowledged(ack{"demo", "orders", 0, 1, "accept", "member-1"})
 	r := outcome(tl, []string{auditLine("id1", "orders", 0, 2, 2, "accept", "share_fetch", "accepted")})
 	if r.Acks != r.Client || r.Unaudited != 1 || r.Invented != 1 || r.Match {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want equal sums, but 1 unaudited and 1 invented", r)
 	}
 }
 
@@ -187,6 +187,6 @@ func TestTallyIsBounded(t *testing.T) {
 		tl.acknowledged(ack{"demo", "orders", 0, i, "accept", "member-1"})
 	}
 	if r := tl.result(); len(tl.diff) != maxDifferences || r.Unaudited != maxDifferences+5 {
-		t.Errorf("%d remembered, %d unaudited", len(tl.diff), r.Unaudited)
+		t.Errorf("got %d differences and %d unaudited, want maxDifferences and 5 more", len(tl.diff), r.Unaudited)
 	}
 }

@@ -55,16 +55,16 @@ func TestRowsByMessage(t *testing.T) {
 	r := clitest.InProcess(t, "dlq", "inspect", "-c", reader)
 	commands := clitest.Suggested(t, r.Out)
 	if len(commands) != len(rows) || !strings.Contains(r.Out, "cannot parse payment <*>: unknown field vat_id\n") || strings.Contains(r.Out, "\x1b") {
-		t.Fatalf("%+v", r)
+		t.Fatalf("inspect: got %+v, want escaped templates and a command for each row", r)
 	}
 	for i, args := range commands {
 		if r := clitest.InProcess(t, args...); r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf(", %d would be replayed", rows[i].letters)) {
-			t.Errorf("%q: %+v", args, r)
+			t.Errorf("%q: got %+v, want %d that would be replayed", args, r, rows[i].letters)
 		}
 	}
 	r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", broker, "--letters")
 	if !strings.Contains(r.Out, "\tcannot parse payment 17: unknown field vat_id\n") || strings.Count(r.Out, "\n") != len(records) || strings.Contains(r.Out, "\x1b") {
-		t.Errorf("%+v", r)
+		t.Errorf("inspect: got %+v, want one escaped line for each dead letter, with its message", r)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestWarnsOfAQuota(t *testing.T) {
 		return answer, nil, true
 	})
 	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", cluster.ListenAddrs()[0]); r.Status != 0 || !strings.Contains(r.Err, "consumer_byte_rate") {
-		t.Errorf("%+v", r)
+		t.Errorf("inspect: got %+v, want status 0 and a quota warning", r)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestCommandsThatCouldDoNothing(t *testing.T) {
 			args = append(args, "--filter", filter)
 		}
 		if r := clitest.InProcess(t, args...); r.Status != status || !strings.Contains(r.Out+r.Err, want) {
-			t.Errorf("%v: %+v", args, r)
+			t.Errorf("%v: got %+v, want status %d and %q", args, r, status, want)
 		}
 	}
 	for filters, want := range map[string]string{

@@ -17,10 +17,10 @@ func TestRefusedAsksTheProxy(t *testing.T) {
 		go func() { done <- clitest.InProcess(t, "dlq", "refused", "--spool", dir, flag) }()
 		testkit.Eventually(t, flag, func() bool { return request.Take(dir) })
 		if r := <-done; !strings.Contains(r.Out, "1 refused, 1 unreadable; the proxy now") {
-			t.Errorf("%s: %+v", flag, r)
+			t.Errorf("%s: got %+v, want 1 refused, 1 unreadable, and the request taken", flag, r)
 		}
 	}
 	if r := clitest.InProcess(t, "dlq", "refused", "--spool", dir, "--retry", "--delete"); !strings.Contains(r.Err, "together") {
-		t.Errorf("%+v", r)
+		t.Errorf("--retry with --delete: got %+v, want a refusal", r)
 	}
 }

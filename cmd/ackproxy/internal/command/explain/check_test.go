@@ -19,7 +19,7 @@ func expectState(t *testing.T, want, log string, args ...string) {
 	r := clitest.Reading(log, append([]string{"explain", "-o", "json"}, args...)...)
 	var got struct{ State, Cause string }
 	if err := json.NewDecoder(strings.NewReader(r.Out)).Decode(&got); err != nil {
-		t.Fatalf("%v: %+v", err, r)
+		t.Fatalf("parsing the JSON of explain: %v: %+v", err, r)
 	}
 	if state := strings.TrimSpace(got.State + " " + got.Cause); state != want {
 		t.Errorf("with %q, the state is %q, want %q", args, state, want)

@@ -42,15 +42,15 @@ func TestExplainJSON(t *testing.T) {
 			Lacks  []any
 		}
 		if err := json.Unmarshal([]byte(line), &s); err != nil {
-			t.Fatalf("%v: %s", err, line)
+			t.Fatalf("parsing the JSON of explain: %v: %s", err, line)
 		}
 		if s.Record.Topic != "orders.v1" || s.Record.Offset != 1048 || s.Events[0].Type != "share.acquire" || s.Lacks == nil {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want offset 1048 of orders.v1, a delivery first, and a list of gaps", s)
 		}
 		states[s.Record.Group] = s.State
 	}
 	if len(states) != 2 || states["orders"] != "dead_lettered" || states["billing"] != "released" {
-		t.Errorf("%v", states)
+		t.Errorf("states: got %v, want orders dead_lettered and billing released", states)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestExplainFiles(t *testing.T) {
 		}
 		r := clitest.Reading("", args...)
 		if r.Status != want.status || !strings.Contains(r.Out, want.out) || !strings.Contains(r.Err, want.err) || want.err == "" && r.Err != "" {
-			t.Errorf("%s: status %d\n%s%s", files, r.Status, r.Out, r.Err)
+			t.Errorf("%s: got %+v, want %+v", files, r, want)
 		}
 	}
 }
@@ -107,11 +107,11 @@ func TestExplainRunningProxy(t *testing.T) {
 	defer proxy.Close()
 	address := strings.TrimPrefix(proxy.URL, "http://")
 	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 0 || !strings.Contains(r.Out, "Delivered 3 times") {
-		t.Errorf("%+v", r)
+		t.Errorf("running proxy: got %+v, want 3 deliveries", r)
 	}
 	proxy.Close()
 	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 || !strings.Contains(r.Err, "no ackproxy responds at "+address) {
-		t.Errorf("%+v", r)
+		t.Errorf("stopped proxy: got %+v, want status 1 and its address", r)
 	}
 }
 
@@ -122,11 +122,11 @@ func TestNothingToExplain(t *testing.T) {
 		"orders.v1/4/1048 --group others": "in group others; groups that had it: orders, billing",
 	} {
 		if r := clitest.Reading(clitest.Trouble(t), append([]string{"explain"}, strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {
-			t.Errorf("%s: %+v", args, r)
+			t.Errorf("%s: got %+v, want status 1 and %q", args, r, want)
 		}
 	}
 	if r := clitest.Reading("no log\n", "explain", "orders/3/1"); r.Status != 1 || !strings.Contains(r.Err, "has no audit log") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want status 1 for input without an audit log", r)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestNothingToExplain(t *testing.T) {
 func TestExplainDemo(t *testing.T) {
 	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"instance":"orders-7d9f"`, `"instance":"demo"`), "explain", "orders.v1/4/1048", "--group", "orders")
 	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq inspect --bootstrap k:9092 --letters") {
-		t.Error(r.Out, r.Err)
+		t.Errorf("got %+v, want a dlq command with --bootstrap", r)
 	}
 }
 
@@ -142,11 +142,11 @@ func TestExplainDemo(t *testing.T) {
 func TestExplainQuotes(t *testing.T) {
 	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), "orders-1", `x\u001b[2J\ny`), "explain", "orders.v1/4/1048")
 	if r.Status != 0 || strings.Contains(r.Out, "\x1b") || !strings.Contains(r.Out, `"x\x1b[2J\ny"`) {
-		t.Errorf("%q", r.Out)
+		t.Errorf("got %q, want the client id escaped", r.Out)
 	}
 	r = clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"group":"orders"`, `"group":"a'; reboot; '"`), "explain", "orders.v1/4/1048")
 	if !strings.Contains(r.Out, `--filter 'id=a'\''; reboot; '\''/`) { // users will paste this into a shell
-		t.Error(r.Out)
+		t.Errorf("got %q, want the group quoted for a shell", r.Out)
 	}
 }
 
@@ -158,9 +158,9 @@ func TestProxyThatKnowsNothing(t *testing.T) {
 	}))
 	defer proxy.Close()
 	if r := clitest.Reading("", "explain", "orders/0/3", "--admin", proxy.URL+"/"); r.Status != 1 || !strings.Contains(r.Err, hint) {
-		t.Errorf("%+v", r)
+		t.Errorf("from a proxy: got %+v, want status 1 and %q", r, hint)
 	}
 	if r := clitest.Reading(clitest.Trouble(t), "explain", "orders/0/3"); r.Status != 1 || strings.Contains(r.Err, hint) {
-		t.Errorf("%+v", r)
+		t.Errorf("from a pipe: got %+v, want status 1 without %q", r, hint)
 	}
 }

@@ -185,7 +185,7 @@ func TestAssumptionsInJSON(t *testing.T) {
 	releases(a, 5)
 	r := clitest.Reading(strings.Join(a.Written(), "")+`{"v":2,"type":"share.ack"}`, "explain", "orders/0/0", "-o", "json")
 	if !strings.Contains(r.Out, `"state":"archived"`) || !strings.HasSuffix(r.Out, `"lacks":[],"proxies":["a"],"assumed_limit":5}`+"\n") || !strings.Contains(r.Err, "newer") {
-		t.Error(r.Out, r.Err)
+		t.Errorf("got %+v, want archived with an assumed limit of 5, and a warning about a newer event", r)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 	for kept, lacks := range map[int]bool{len(a.Written()) - 1: true, len(a.Written()): false} {
 		r := clitest.Reading(strings.Join(a.Written()[:kept], "")+gap+"\n", "explain", "orders/0/0")
 		if strings.Contains(r.Out, `1 event, which the sink "stdout" did not take`) != lacks {
-			t.Errorf("with %d lines: %s%s", kept, r.Out, r.Err)
+			t.Errorf("with %d events: got %+v, want the sink's loss named: %t", kept, r, lacks)
 		}
 	}
 }
@@ -215,6 +215,6 @@ func TestNothingKnownNamesGaps(t *testing.T) {
 	a.Crash(3)
 	r := clitest.Reading(strings.Join(a.Written(), ""), "explain", "orders/1/7")
 	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") || !strings.Contains(r.Err, "of 2 gaps") {
-		t.Error(r.Err)
+		t.Errorf("got %q, want the kill named as one of 2 gaps", r.Err)
 	}
 }

@@ -29,7 +29,7 @@ func TestLongStories(t *testing.T) {
 			log := strings.Join(lines, "")
 			text := clitest.Reading(log, "explain", "orders/0/0").Out
 			if rows := strings.Count(text, "\n"); rows > 70 {
-				t.Errorf("%d rows", rows)
+				t.Errorf("rows: got %d, want at most 70", rows)
 			}
 			for _, part := range want[name] {
 				if !strings.Contains(text, part) {
@@ -43,7 +43,7 @@ func TestLongStories(t *testing.T) {
 			var answer struct{ Events, Lacks []json.RawMessage }
 			err := json.Unmarshal([]byte(clitest.Reading(log, "explain", "orders/0/0", "-o", "json").Out), &answer)
 			if err != nil || len(answer.Events) != len(lines) || len(answer.Lacks) > 25 {
-				t.Errorf("%d of %d events, %d gaps, %v", len(answer.Events), len(lines), len(answer.Lacks), err)
+				t.Errorf("got %d of %d events, %d gaps and error %v; want all events and at most 25 gaps", len(answer.Events), len(lines), len(answer.Lacks), err)
 			}
 		})
 	}

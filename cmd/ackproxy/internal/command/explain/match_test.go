@@ -67,6 +67,6 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 	}
 	r := clitest.Reading("", "explain", "orders", "-", "--upstream", broker, "--key-hex", "0000000000001267", "-o", "json")
 	if !strings.Contains(r.Out, `"key_hex":"0000000000001267"`) {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want the record with the binary key", r)
 	}
 }

@@ -60,7 +60,7 @@ func TestOnlyPodsThatCanConcernTheRecord(t *testing.T) {
 			named = named || strings.Contains(line, "fallen silent") && strings.Contains(line, "billing-1") && strings.Contains(line, death.Format(time.DateTime))
 		}
 		if !named || strings.Contains(all, "mail-") {
-			t.Errorf("%s: billing-1 died at %s\n%s", record, death.Format(time.DateTime), all)
+			t.Errorf("%s: want only billing-1 named, which died at %s; got\n%s", record, death.Format(time.DateTime), all)
 		}
 	}
 }

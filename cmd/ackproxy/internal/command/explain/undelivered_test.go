@@ -77,10 +77,10 @@ func TestCommandForTheBlockingRecord(t *testing.T) {
 	r := clitest.Reading("", "explain", "orders/0/3000", clitest.ConfigFile(t, strings.Join(p.Written(), "")))
 	commands := clitest.Suggested(t, r.Out)
 	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waits behind a blocked offset") {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want status 1, a blocked offset and one command", r)
 	}
 	if r := clitest.Reading("", commands[0]...); !strings.HasPrefix(r.Out, "orders/0/7 in group it's: a member holds it") {
-		t.Errorf("%+v", r)
+		t.Errorf("suggested command: got %+v, want offset 7 held by a member", r)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestUndeliveredNamesGaps(t *testing.T) {
 	p.Crash(602)
 	r := clitest.Reading(strings.Join(p.Written(), ""), "explain", "orders/0/10")
 	if !strings.Contains(r.Out, "before ackproxy was killed") || strings.Contains(r.Out, "missed") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want the kill named, and nothing missed", r)
 	}
 }
 
@@ -108,11 +108,11 @@ func TestAbortedWithUnknownSettings(t *testing.T) {
 		u.Progress.Add(e)
 	}
 	if got := u.Reason(); got != story.Aborted {
-		t.Error(got)
+		t.Errorf("reason with unknown settings: got %v, want Aborted", got)
 	}
 	u.Group = &story.SourceGroup{IsolationLevel: "read_uncommitted"}
 	if got := u.Reason(); got != story.Passed {
-		t.Error(got)
+		t.Errorf("reason with read_uncommitted: got %v, want Passed", got)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestBrokersTellTheDeliveryLimit(t *testing.T) {
 		cluster.SetGroupConfigs("g", map[string]string{"share.delivery.count.limit": limit})
 		r := clitest.Reading(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) || strings.Contains(r.Out, `"assumed_limit"`) {
-			t.Errorf("limit %s: %+v", limit, r)
+			t.Errorf("limit %s: got %+v, want %s and no assumed limit", limit, r, want)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestDeletedRecordIsNotRedelivered(t *testing.T) {
 	for record, want := range map[string]string{"orders/0/0": `"cause":"deleted"`, "orders/0/1": `"state":"released"`} {
 		r := clitest.Reading(log, "explain", record, "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) {
-			t.Errorf("%s: %+v", record, r)
+			t.Errorf("%s: got %+v, want %s", record, r, want)
 		}
 	}
 }

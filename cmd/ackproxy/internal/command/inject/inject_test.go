@@ -41,7 +41,7 @@ func TestInject(t *testing.T) {
 		t.Run(test.args, func(t *testing.T) {
 			got := clitest.InProcess(t, append([]string{"inject"}, strings.Fields(strings.ReplaceAll(test.args, "%", files+"/"))...)...)
 			if got.Status != test.status || !strings.Contains(got.Out, test.out) || !strings.Contains(got.Err, test.err) || test.status != 0 && got.Out != "" {
-				t.Errorf("%+v", got)
+				t.Errorf("inject: got %+v, want %+v", got, test)
 			}
 		})
 	}

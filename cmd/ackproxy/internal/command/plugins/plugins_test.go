@@ -32,10 +32,10 @@ func TestPluginsList(t *testing.T) {
 		t.Errorf("status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, strings.Join(want, "\n"))
 	}
 	if r := clitest.InProcess(t, "plugins", "list", "-c", file); r.Status != 1 || strings.Count(r.Out, "\n") != 6 || !strings.Contains(r.Out, "changed: sha256: ") {
-		t.Errorf("status %d\n%s", r.Status, r.Out)
+		t.Errorf("list: got status %d, want 1 and 6 lines with the changed checksum\n%s", r.Status, r.Out)
 	}
 	if r := clitest.InProcess(t, "plugins", "check", "-c", file); r.Status != 2 || !strings.Contains(r.Err, "policies[3].plugin.sha256: ") {
-		t.Errorf("status %d\n%s", r.Status, r.Err)
+		t.Errorf("check: got status %d, want 2 for the changed checksum\n%s", r.Status, r.Err)
 	}
 }
 
@@ -44,7 +44,7 @@ func decodeReports(t *testing.T, output string) (all []trialReport) {
 	for d := json.NewDecoder(strings.NewReader(output)); d.More(); {
 		var one trialReport
 		if err := d.Decode(&one); err != nil {
-			t.Fatal(err, output)
+			t.Fatalf("parsing the reports: %v: %s", err, output)
 		}
 		all = append(all, one)
 	}
@@ -59,37 +59,37 @@ func TestPluginsCheck(t *testing.T) {
 	r := clitest.InProcess(t, "plugins", "check", "-c", file, "--rounds", "3", "--topic", "t", "-o", "json")
 	all := decodeReports(t, r.Out)
 	if r.Status != 1 || len(all) != 3 {
-		t.Fatalf("status %d\n%s%s", r.Status, r.Out, r.Err)
+		t.Fatalf("check: got status %d, want 1 and 3 reports\n%s%s", r.Status, r.Out, r.Err)
 	}
 	good, bad, refuses := all[0], all[1], all[2]
 	if !good.OK || !good.Decides || !good.Observes || !good.MapsEndpoints || !good.WantsRecords || good.Program != "gives" || good.BudgetMs != 60000 || good.Observed != 18 ||
 		good.Endpoints != "1 is at edge:19101, 2 is at edge:19102" || len(good.Requests) != 6 {
-		t.Errorf("%+v", good)
+		t.Errorf("working plugin: got %+v, want ok with all capabilities, 6 requests and 18 outcomes", good)
 	}
 	decided := map[string]string{}
 	for _, q := range good.Requests {
 		decided[q.Request] = q.Acknowledged + ": " + q.Decided + ": " + q.Answer
 		if q.Rounds != 3 || q.MedianMs <= 0 || q.MaxMs < q.MedianMs {
-			t.Errorf("%+v", q)
+			t.Errorf("sample: got %+v, want 3 rounds and 0 < median <= max", q)
 		}
 	}
 	if decided["mixed"] != "accept 0, release 1, reject 2 of t/0, with the next fetch: reject 2 becomes release: no error" ||
 		!strings.HasSuffix(decided["accept"], ": forward: no error") || !strings.HasSuffix(decided["refused"], ": refused, with INVALID_SHARE_SESSION_EPOCH") {
-		t.Error(decided)
+		t.Errorf("decisions: got %v, want the Reject released, the Accept forwarded, and the wrong epoch refused", decided)
 	}
 	if bad.OK || len(bad.Problems) != 6 || !strings.HasSuffix(bad.Problems[0], "round 1: the plugin says: not in the mood") || bad.Requests[0].Decided != "failed" {
-		t.Errorf("%+v", bad)
+		t.Errorf("failing plugin: got %+v, want 6 problems with its error", bad)
 	}
 	if refuses.OK || len(refuses.Problems) != 1 || !strings.Contains(refuses.Problems[0], "it refuses its configuration: ") {
-		t.Errorf("%+v", refuses)
+		t.Errorf("refusing plugin: got %+v, want 1 problem about its configuration", refuses)
 	}
 	if r := clitest.InProcess(t, "plugins", "check", "-c", file, "edge"); r.Status != 2 || !strings.Contains(r.Err, "edge is a built-in policy") {
-		t.Errorf("status %d\n%s", r.Status, r.Err)
+		t.Errorf("built-in policy: got status %d, want 2 and a refusal\n%s", r.Status, r.Err)
 	}
 	r = clitest.InProcess(t, "plugins", "check", "--path", path, "--sha256", sum, "--arg", clitest.PluginArg, "--rounds", "1")
 	if r.Status != 0 || !strings.Contains(r.Out, "as gives: decides, maps endpoints, observes, wants records; budget 60000 ms") ||
 		!strings.HasSuffix(r.Out, "  ok: it gave 6 valid decisions in time, one at a time, took all 6 outcomes, named addresses for 2 brokers, did not crash\n") {
-		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+		t.Errorf("--path: got status %d, want 0, the capabilities and the summary\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
 
@@ -117,11 +117,11 @@ func TestPluginsCheckHasRealTraffic(t *testing.T) {
 	}
 	r := check(`{"reads": true}`)
 	if r.Status != 0 || !strings.Contains(r.Err, "check | read key-2=<order/>\n") || !strings.HasPrefix(r.Err, "warning: check will get invented records") {
-		t.Errorf("a plugin that reads records: status %d\n%s%s", r.Status, r.Out, r.Err)
+		t.Errorf("a plugin that reads records: got status %d, want 0, a warning and its output\n%s%s", r.Status, r.Out, r.Err)
 	}
 	r = check(`{"reads": true, "crashes": true}`)
 	if r.Status != 1 || !strings.Contains(r.Out, "FAILED: reject, round 1: ") || strings.Contains(r.Out, "FAILED: refused") || !strings.Contains(r.Err, "no webhook") {
-		t.Errorf("an observer that crashes: status %d\n%s%s", r.Status, r.Out, r.Err)
+		t.Errorf("an observer that crashes: got status %d, want 1 and a failure at reject\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestPluginsDieWithAckproxy(t *testing.T) {
 		})
 		pids := p.PluginPIDs(2)
 		if len(pids) != 2 {
-			t.Fatalf("children %v", pids)
+			t.Fatalf("plugin processes: got %v, want 2", pids)
 		}
 		p.Signal(s)
 		p.Wait()
@@ -179,6 +179,6 @@ func TestSignalWhileStarting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); err != nil || !strings.Contains(log.String(), "stopped during the start") || strings.Contains(log.String(), "not healthy") {
-		t.Errorf("%v\n%s", err, &log)
+		t.Errorf("got error %v, want a clean stop during the start\n%s", err, &log)
 	}
 }

@@ -53,16 +53,16 @@ func TestOnlyBrokers(t *testing.T) {
 		t.Errorf("the brokers were not asked about a log that has long been silent: %+v", d.Topics)
 	}
 	if kinds != "" || len(d.Topics) != 1 || d.Checks[findings.KeepsUp] != findings.OK || d.Checks[findings.Accounted] != findings.NotChecked {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want no findings, 1 topic, KeepsUp ok and Accounted not checked", d)
 	}
 	if r := clitest.Reading("", "report", "--upstream", address, "--group", "billing"); !regexp.MustCompile(`arrived( +0)+ +1\b`).MatchString(r.Out) {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want 1 arrival in the timeline", r)
 	}
 	if r := clitest.Reading("", "report", "--upstream", address, "--group", "biling"); !strings.Contains(r.Out, "no such share group") {
-		t.Errorf("%+v", r)
+		t.Errorf("mistyped group: got %+v, want no such share group", r)
 	}
 	if r := clitest.Reading("", "report", "--upstream", testkit.UnusedAddress(t)); r.Status != cli.StatusNo || r.Out != "" {
-		t.Errorf("without brokers: %+v", r)
+		t.Errorf("without brokers: got %+v, want a failure without output", r)
 	}
 }
 
@@ -72,11 +72,11 @@ func TestUnseenRecordsAreListed(t *testing.T) {
 	l.Member("pod-b").Deliver(602, 1020, 1029, 1).Ack(603, "accept")
 	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", write(t, "audit.jsonl", l.String())))
 	if kinds != "unseen" {
-		t.Fatal(kinds)
+		t.Fatalf("findings: got %q, want unseen", kinds)
 	}
 	r := clitest.Reading("", append(strings.Fields(d.Findings[0].Next)[1:], "-o", "json")...)
 	if !strings.Contains(r.Out, `"first":1000,"last":1009,"cause":"not_logged"`) {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want offsets 1000 to 1009 as not_logged", r)
 	}
 }
 

@@ -51,10 +51,10 @@ func TestBesideAProxy(t *testing.T) {
 		first, _, _ := strings.Cut(clitest.InProcess(t, "report", "--admin", admin.URL).Out, "\n")
 		d, kinds := parse(t, clitest.InProcess(t, "report", "--admin", admin.URL, "-o", "json"))
 		if !strings.Contains(first, c.first) || kinds != c.kinds || d.Checks[findings.Accounted] == findings.OK {
-			t.Errorf("%s: %q, %v: %s", name, kinds, d.Checks, first)
+			t.Errorf("%s: got %q, %v and %q; want %q, Accounted not ok, and %q", name, kinds, d.Checks, first, c.kinds, c.first)
 		}
 		if kinds == "lost" && d.Topics[0].Delivered != 100 {
-			t.Errorf("%d deliveries in the last hour", d.Topics[0].Delivered)
+			t.Errorf("deliveries in the last hour: got %d, want 100", d.Topics[0].Delivered)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestSkippingChangesNothing(t *testing.T) {
 			}
 			got, want := report(wanted), report(selection{})
 			if (got.Checks[findings.Accounted] == findings.OK) != (name == "whole") {
-				t.Errorf("%s, %+v: %v", name, wanted, got.Checks)
+				t.Errorf("%s, %+v: got %v, want Accounted ok only for the whole log", name, wanted, got.Checks)
 			}
 			sameLines := wanted.from.IsZero() || name != "a hole into the period" // otherwise only one knows the offsets before the hole
 			if sameLines && (!reflect.DeepEqual(got.Topics, want.Topics) || !reflect.DeepEqual(got.Findings, want.Findings) || got.Lines != want.Lines) {
@@ -103,11 +103,11 @@ func TestSilentLogIsNamed(t *testing.T) {
 	now := time.Now()
 	old := now.Add(-33 * time.Minute)
 	if got := (&analysis{last: old}).silence(now); !strings.Contains(got, "no event for 33 min") {
-		t.Errorf("an old log: %q", got)
+		t.Errorf("an old log: got %q, want a warning about 33 min", got)
 	}
 	for name, a := range map[string]*analysis{"fresh": {last: now.Add(-time.Minute)}, "empty": {}, "about the past": {last: old, until: old}} {
 		if got := a.silence(now); got != "" {
-			t.Errorf("%s: %q", name, got)
+			t.Errorf("%s: got %q, want no warning", name, got)
 		}
 	}
 }

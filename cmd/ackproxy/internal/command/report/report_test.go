@@ -60,7 +60,7 @@ func parse(t *testing.T, r clitest.Result) (d struct {
 }, kinds string) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(r.Out), &d); err != nil || r.Status != 0 {
-		t.Fatalf("%v: %+v", err, r)
+		t.Fatalf("report: got error %v for %+v, want JSON and status 0", err, r)
 	}
 	for _, f := range d.Findings {
 		kinds += string(f.Kind) + " "
@@ -93,10 +93,10 @@ billing  pod-a  worker        500       500         0         0        0        
 billing  pod-b  worker        500       500         0         0        0        0  250 ms  250 ms
 `
 	if r := clitest.Reading(healthy().String(), "report"); r != (clitest.Result{Out: want}) {
-		t.Errorf("%d\n%s%s", r.Status, r.Out, r.Err)
+		t.Errorf("report: got status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, want)
 	}
 	if r := clitest.Reading(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out, `"findings":[]`) || strings.Count(r.Out, "\n") != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want one line with empty findings", r)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 	file := write(t, "audit.jsonl", troubled().String())
 	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", file))
 	if kinds != "lost repeated" {
-		t.Fatal(kinds)
+		t.Fatalf("findings: got %q, want lost and repeated", kinds)
 	}
 	r := clitest.Reading("", append(strings.Fields(d.Findings[1].Next)[1:], "-o", "json")...)
 	const want = `{"group":"billing","topic":"orders","partition":1,"first":1000,"last":1004,"cause":"connection_closed","principal":"User:billing",` +
@@ -112,10 +112,10 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 		`"kind":"repeated","topic_id":"ordersAAAAAAAAAAAAAAAA","uncertain":true,` +
 		`"since":"2026-01-15T09:00:00Z","until":"2026-01-15T09:09:54.25Z","incomplete":false}` + "\n"
 	if r != (clitest.Result{Out: want}) {
-		t.Errorf("%+v", r)
+		t.Errorf("list: got %+v, want %s", r, want)
 	}
 	if r := clitest.Reading("", "report", "--records", "rejected", file); !strings.Contains(r.Out, " 1005 ") || !strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
-		t.Errorf("%+v", r)
+		t.Errorf("rejected records: got %+v, want only offset 1005", r)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestAgesCountFromTheEndOfTheLog(t *testing.T) {
 	} {
 		for _, input := range []string{file, "-"} {
 			if _, got := parse(t, clitest.Reading(log, append(strings.Fields("report -o json "+flags), input)...)); got != want {
-				t.Errorf("%s %s: %q", flags, input, got)
+				t.Errorf("%s %s: got findings %q, want %q", flags, input, got, want)
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 	} {
 		r := clitest.Reading(healthy().String(), strings.Fields("report "+flags)...)
 		if !strings.Contains(strings.ReplaceAll(r.Out, "\n", " "), want) || strings.Contains(r.Out, " ok ") {
-			t.Errorf("%s: %+v", flags, r)
+			t.Errorf("%s: got %+v, want %q and no ok", flags, r, want)
 		}
 	}
 }
@@ -160,17 +160,17 @@ func TestNothingToReportOnIsNotCalm(t *testing.T) {
 func TestPeriodInTheFuture(t *testing.T) {
 	r := clitest.Reading(healthy().String(), "report", "--since", time.Now().Add(time.Hour).Format(time.RFC3339))
 	if r.Status != cli.StatusUsage || !strings.Contains(r.Err, "in the future") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a usage error about the future", r)
 	}
 }
 
 func TestDamagedLine(t *testing.T) {
 	log := strings.Replace(healthy().String(), `"count":1`, `"count":"x"`, 1)
 	if d, kinds := parse(t, clitest.Reading(log, "report", "-o", "json")); kinds != "log_incomplete" || !strings.Contains(d.Findings[0].Text, "damaged") {
-		t.Errorf("%+v", d.Findings)
+		t.Errorf("findings: got %+v, want log_incomplete for the damaged line", d.Findings)
 	}
 	if r := clitest.Reading(log, "report", "--records", "lost"); !strings.Contains(r.Err, "may be incomplete") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a warning that the list may be incomplete", r)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestStatuses(t *testing.T) {
 		"--source no-such-file -":      cli.StatusUsage,
 	} {
 		if r := clitest.Reading("no audit log\n", strings.Fields("report "+args)...); r.Status != want || r.Out != "" || r.Err == "" {
-			t.Errorf("%s: %+v", args, r)
+			t.Errorf("%s: got %+v, want status %d and only an error", args, r, want)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestNamesStayText(t *testing.T) {
 		file := write(t, "my log", l.String())
 		for _, args := range [][]string{{"report", file}, {"report", "--records", "lost", file}} {
 			if r := clitest.Reading("", args...); strings.ContainsAny(r.Out, "\x1b\u202e") || strings.Contains(r.Out, "\nLOST \\") {
-				t.Errorf("%q", r.Out)
+				t.Errorf("got %q, want all names escaped", r.Out)
 			}
 		}
 		d, _ := parse(t, clitest.Reading("", "report", "-o", "json", file))
@@ -211,7 +211,7 @@ func TestNamesStayText(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := clitest.Reading("", strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")...); !strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
-			t.Errorf("%s: %+v", d.Findings[0].Next, r)
+			t.Errorf("%s: got %+v, want 1 record in 1 range", d.Findings[0].Next, r)
 		}
 	}
 }
@@ -225,10 +225,10 @@ func TestLongReportIsCut(t *testing.T) {
 	}
 	r := clitest.Reading(l.String(), "report")
 	if strings.Count(r.Out, "Next:") != shownOfKind || strings.Count(r.Out, "Also:") != 27 || !strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "billing  pod-0") {
-		t.Error(r.Out)
+		t.Errorf("want the findings and the pods cut to the worst, got\n%s", r.Out)
 	}
 	if r := clitest.Reading(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 || !strings.Contains(r.Out, "pod-0") {
-		t.Error(r.Out)
+		t.Errorf("--all: want 30 findings and all pods, got\n%s", r.Out)
 	}
 }
 
@@ -237,7 +237,7 @@ func TestAdminPort(t *testing.T) {
 	defer server.Close()
 	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", "--admin", server.Listener.Addr().String()))
 	if kinds != "lost repeated" || !strings.HasSuffix(d.Findings[0].Next, "--admin "+server.Listener.Addr().String()) {
-		t.Errorf("%+v", d.Findings)
+		t.Errorf("findings: got %+v, want lost and repeated, with --admin in the next command", d.Findings)
 	}
 }
 
@@ -264,10 +264,10 @@ func TestTopic(t *testing.T) {
 	} {
 		d, got := parse(t, clitest.Reading("", strings.Fields("report -o json "+from+" "+flags)...))
 		if got != want || strings.HasPrefix(got, "lost") && d.Findings[0].Records != 1 || len(d.Topics) > 0 && d.Topics[0].Lag != nil {
-			t.Errorf("%s: %+v", flags, d)
+			t.Errorf("%s: got %+v, want findings %q and no lag", flags, d, want)
 		}
 	}
 	if r := clitest.Reading("", "report", from); !strings.Contains(r.Out, "--since looks further") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a hint at --since", r)
 	}
 }

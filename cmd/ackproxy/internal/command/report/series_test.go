@@ -78,10 +78,10 @@ func TestOddPodStandsOutAmongHundreds(t *testing.T) {
 	log := l.String()
 	lines := timelineIn(t, log, "--group", "billing")
 	if len(lines) > 25 || !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "pod-137 ") }) {
-		t.Error(strings.Join(lines, "\n"))
+		t.Errorf("timeline: want at most 25 lines, one for pod-137; got\n%s", strings.Join(lines, "\n"))
 	}
 	if all := timelineIn(t, log, "--all"); len(all) < 2*(200+100) {
-		t.Errorf("--all has %d lines", len(all))
+		t.Errorf("--all: got %d lines, want at least 600", len(all))
 	}
 }
 
@@ -119,12 +119,12 @@ func TestInjectedFaultsComeFirst(t *testing.T) {
 	}
 	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit events)."
 	if r := clitest.Reading(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
-		t.Error(r.Out)
+		t.Errorf("report: got %q, want the prefix %q", r.Out, want)
 	}
 	if d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json")); len(d.Injected) != 1 || d.Injected[0].Text != want {
-		t.Errorf("%+v", d.Injected)
+		t.Errorf("injected faults: got %+v, want only %q", d.Injected, want)
 	}
 	if r := clitest.Reading(l.String(), "report", "--until", "1m"); strings.Contains(r.Out, "injected") {
-		t.Error(r.Out)
+		t.Errorf("want no injected faults in an earlier period, got\n%s", r.Out)
 	}
 }

@@ -34,10 +34,10 @@ func TestFirstScreenHasEveryGroupInTrouble(t *testing.T) {
 	rows := strings.Split(out, "\n")[4:]
 	for i, row := range rows[:groups-healthy] {
 		if !strings.HasPrefix(row, fmt.Sprint("group-", groups-1-i, "  ongoing")) || !strings.HasSuffix(row, "failing: orders; lost") {
-			t.Fatalf("row %d:\n%s", i, out)
+			t.Fatalf("row %d: want the next group as ongoing, failing and lost; got\n%s", i, out)
 		}
 	}
 	if !strings.HasPrefix(rows[groups-healthy], "No finding") || rows[groups-healthy+1] != "" || strings.Count(out, "\nFAILING") != groups-healthy {
-		t.Error(out)
+		t.Errorf("want one line for the healthy groups, and FAILING for each other; got\n%s", out)
 	}
 }

@@ -32,7 +32,7 @@ func TestSignsOfLife(t *testing.T) {
 		s.noteRequest(hit, &policy.Request{Conn: &policy.Conn{Opened: c.opened}, SessionEpoch: c.epoch,
 			Partitions: []policy.Partition{{Acquired: []policy.Acquisition{{Acquired: c.acquired}}}}})
 		if !strings.Contains(s.noEffect, c.want) || (hit.count.Struck == 1) != (c.want == "") || s.outputCut != "" && c.want == "" {
-			t.Errorf("%+v: %q, %+v", c, s.noEffect, hit.count)
+			t.Errorf("%+v: got reason %q and count %+v, want reason %q", c, s.noEffect, hit.count, c.want)
 		}
 	}
 }
@@ -48,11 +48,11 @@ func TestMomentsAreSpread(t *testing.T) {
 		}
 		firsts[s.moment(0)] = true
 		if !quarters[0] || !quarters[1] || !quarters[2] {
-			t.Errorf("seed %d: %v", seed, quarters)
+			t.Errorf("seed %d: got quarters %v, want the first three covered", seed, quarters)
 		}
 	}
 	if len(firsts) != 100 {
-		t.Errorf("100 seeds give %d first moments", len(firsts))
+		t.Errorf("distinct first moments of 100 seeds: got %d, want 100", len(firsts))
 	}
 }
 
@@ -76,7 +76,7 @@ func TestKillBeforePrinting(t *testing.T) {
 			test.schedule.lateKills++
 		}
 		if got := test.killedBeforePrinting(c.missing); (got != "") != c.excused {
-			t.Errorf("%+v: %q", c, got)
+			t.Errorf("%+v: got explanation %q, want one: %t", c, got, c.excused)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestGarbledOutput(t *testing.T) {
 		test := &trial{direct: true, schedule: schedule{terminations: 1}, printed: newPrintedKeys(newIDSet([]Record{{ID: "a-1"}}, false), nil)}
 		test.printed.add(outputLine{text: []byte(line)}, false)
 		if got := test.garbledAtSIGTERM([]*entry{{}}); (got != "") != excused || test.garbledAtSIGTERM([]*entry{{}, {}}) != "" {
-			t.Errorf("%q: %q", line, got)
+			t.Errorf("%q: got explanation %q, want one: %t, and none for two missing keys", line, got, excused)
 		}
 	}
 }

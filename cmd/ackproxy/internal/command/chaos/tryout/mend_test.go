@@ -18,13 +18,13 @@ func TestMend(t *testing.T) {
 	out := mend(frame, 2)
 	var got codec.ShareFetchResponse
 	if outcome, problem := got.Decode(out[9:], 9, 2); outcome != codec.Exact || int(out[3]) != len(out)-4 || out[7] != 7 || got.AcquisitionLockTimeoutMs != 3000 {
-		t.Fatalf("%v, %x", problem, out)
+		t.Fatalf("patched response: got problem %v in %x, want a valid frame with the same correlation id and lock", problem, out)
 	}
 	for topic := range got.Responses.All() {
 		for p := range topic.Partitions.All() {
 			want := map[int32]string{3: "", 4: "records"}[p.PartitionIndex]
 			if p.Records == nil || string(p.Records) != want || p.PartitionIndex == 3 && p.AcknowledgeErrorCode != 121 {
-				t.Errorf("%+v", p)
+				t.Errorf("patched partition: got %+v, want non-null records %q and the same error code", p, want)
 			}
 		}
 	}

@@ -14,15 +14,15 @@ func TestNoFaults(t *testing.T) {
 	for matched, want := range map[int]string{0: "no rule matched any request", 2: "too few requests: no rule matched more than 2."} {
 		c := checkFaults([]chaos.Count{{Rule: "a", Matched: matched}, {Rule: "b"}}, "", "")
 		if c.Status != Failed || !strings.HasPrefix(c.Found, want) {
-			t.Errorf("%d requests matched: %+v", matched, c)
+			t.Errorf("%d requests matched: got %+v, want a failure with %q", matched, c, want)
 		}
 	}
 	if c := checkFaults([]chaos.Count{{Rule: "a", Matched: 1, Struck: 1}, {Rule: "b"}}, "", ""); c.Status != NotChecked || !strings.Contains(c.Found, "rule b") {
-		t.Errorf("a rule that matches nothing: %+v", c)
+		t.Errorf("a rule that matches nothing: got %+v, want NotChecked because of rule b", c)
 	}
 	none := &trial{Options: Options{Scenario: &chaos.Scenario{}}, stage: &stage{}}
 	if c := none.checkRecovery(t.Context()); c.Status != NotChecked {
-		t.Errorf("%+v", c)
+		t.Errorf("recovery without a fault: got %+v, want NotChecked", c)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestRecordChecks(t *testing.T) {
 		}
 		r.checkRecords(b.entries, ids, printed.evidence(), chaos.Expect{Rejected: c.mayReject}, "")
 		if got := fmt.Sprint([]Status{r.Checks[0].Status, r.Checks[1].Status, r.Checks[2].Status}); got != c.want {
-			t.Errorf("%+v: %+v", c, r.Checks)
+			t.Errorf("%+v: got checks %+v, want %s", c, r.Checks, c.want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestFitPace(t *testing.T) {
 		}
 		has := func(setting kadm.Config) bool { return setting.Key == lockSetting && setting.MaybeValue() == c.lock }
 		if !slices.ContainsFunc(brokers[0].Configs, has) || s.fetchLimit.Load() != c.batch {
-			t.Errorf("%+v: %s added, batches of %d", c, s.addedLock(), s.fetchLimit.Load())
+			t.Errorf("want the lock and batch size of %+v, got %s added and batches of %d", c, s.addedLock(), s.fetchLimit.Load())
 		}
 	}
 }

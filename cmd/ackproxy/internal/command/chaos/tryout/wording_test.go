@@ -25,7 +25,7 @@ func TestWording(t *testing.T) {
 		printed.add(outputLine{text: fmt.Appendf(nil, c.other, "a-1")}, false)
 		lines, _ := printed.best()
 		if w := newWording(lines); !w.reportsWork(lines[0]) || w.reportsWork(lines[9]) != c.work {
-			t.Errorf("%+v: %+v", c, w)
+			t.Errorf("%+v: with %+v, want the usual line to report work, and the other line: %t", c, w, c.work)
 		}
 	}
 }

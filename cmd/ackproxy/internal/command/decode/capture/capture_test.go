@@ -153,12 +153,12 @@ func TestLinkTypes(t *testing.T) {
 		layers.LinkTypeLoop, layers.LinkTypeRaw, layers.LinkTypeIPv4, layers.LinkTypeIPv6} {
 		if link != layers.LinkTypeIPv6 {
 			if got, err := read(t, pcap(t, link, conversation(client4, server4)...)); got != "C0:question S0:answer C0. S0." || err != nil {
-				t.Errorf("IPv4 on %v (%d): %s, %v", link, link, got, err)
+				t.Errorf("IPv4 on %v (%d): got %s (error %v), want the whole conversation", link, link, got, err)
 			}
 		}
 		if link != layers.LinkTypeIPv4 {
 			if got, err := read(t, pcap(t, link, conversation(client6, server6)...)); got != "C0:question S0:answer C0. S0." || err != nil {
-				t.Errorf("IPv6 on %v (%d): %s, %v", link, link, got, err)
+				t.Errorf("IPv6 on %v (%d): got %s (error %v), want the whole conversation", link, link, got, err)
 			}
 		}
 	}
@@ -185,7 +185,7 @@ func TestPcapng(t *testing.T) {
 		t.Error("not taken for a capture")
 	}
 	if got, err := read(t, out.Bytes()); got != "C0:question S0:answer C0. S0." || err != nil {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("pcapng: got %s (error %v), want the whole conversation", got, err)
 	}
 }
 
@@ -242,7 +242,7 @@ func TestGapIsGivenUp(t *testing.T) {
 		if c.Missing > 0 {
 			before = total
 			if c.Missing != 1 {
-				t.Errorf("%d bytes missing", c.Missing)
+				t.Errorf("missing bytes: got %d, want 1", c.Missing)
 			}
 		}
 		total += len(c.Data)
@@ -256,10 +256,10 @@ func TestGapIsGivenUp(t *testing.T) {
 func TestBrokenCaptures(t *testing.T) {
 	whole := pcap(t, layers.LinkTypeRaw, conversation(client4, server4)...)
 	if got, err := read(t, whole[:len(whole)-3]); got != "C0:question C0. S0." || err == nil {
-		t.Errorf("cut: %s, %v", got, err)
+		t.Errorf("cut packet: got %s and %v, want the client's data and an error", got, err)
 	}
 	if got, err := read(t, whole[:10]); got != "" || err == nil {
-		t.Errorf("cut header: %s, %v", got, err)
+		t.Errorf("cut header: got %s and %v, want only an error", got, err)
 	}
 	if IsCapture([]byte{0xa1}) || IsCapture([]byte("0000001c")) {
 		t.Error("taken for a capture")
@@ -269,7 +269,7 @@ func TestBrokenCaptures(t *testing.T) {
 		t.Errorf("emit's error came back as %v", err)
 	}
 	if err := Read(strings.NewReader(""), nil, nil); err == nil || !strings.Contains(err.Error(), io.EOF.Error()) {
-		t.Errorf("empty: %v", err)
+		t.Errorf("empty capture: got %v, want EOF", err)
 	}
 }
 
@@ -281,7 +281,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = Read(bytes.NewReader(b), func([]byte) bool { return true }, func(c Chunk) error {
 			if c.Missing < 0 || c.Conn == nil {
-				t.Errorf("%d bytes missing", c.Missing)
+				t.Errorf("chunk: got %+v, want a connection and no negative gap", c)
 			}
 			return nil
 		})

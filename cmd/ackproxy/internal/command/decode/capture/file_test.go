@@ -215,7 +215,7 @@ func TestPcapHeaders(t *testing.T) {
 			b[5] ^= 3
 			b[4] ^= 3
 			if _, err := frames(b); err == nil || !strings.Contains(err.Error(), "only 2.4 is known") {
-				t.Errorf("other version: %v", err)
+				t.Errorf("other version: got %v, want an error that names 2.4", err)
 			}
 		}
 	}
@@ -321,7 +321,7 @@ func testCuts(t *testing.T, file []byte, starts map[int]bool) {
 				t.Errorf("cut at %d, between packets: %v", n, err)
 			}
 		case !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), fmt.Sprintf("at byte %d: ", last)):
-			t.Errorf("cut at %d, in what begins at %d: %v", n, last, err)
+			t.Errorf("cut at %d: want an unexpected EOF at byte %d, got %v", n, last, err)
 		}
 	}
 }
@@ -337,6 +337,6 @@ func TestTimeOfPackets(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(err, io.ErrUnexpectedEOF) || len(at) != 2 || at[0] != epoch.Add(3*time.Second) || at[1] != epoch.Add(4*time.Second) {
-		t.Errorf("%v, %v", at, err)
+		t.Errorf("packet times: got %v and %v, want seconds 3 and 4 and an unexpected EOF", at, err)
 	}
 }

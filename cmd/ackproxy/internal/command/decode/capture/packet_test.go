@@ -233,7 +233,7 @@ func TestOracleIsSure(t *testing.T) {
 		}
 	}
 	if sure < 25 {
-		t.Errorf("gopacket has a say in %d cases only", sure)
+		t.Errorf("cases that gopacket decides: got %d, want at least 25", sure)
 	}
 }
 
