@@ -24,7 +24,7 @@ func statusAfter(t *testing.T, address, header, request string) int {
 	fmt.Fprintf(c, "%s%s HTTP/1.1\r\nHost: localhost\r\n\r\n", header, request)
 	answer, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
-		t.Fatalf("%q, %s: %v", header, request, err)
+		t.Fatalf("reading the response to %q, %s: %v", header, request, err)
 	}
 	return answer.StatusCode
 }
@@ -56,7 +56,7 @@ func TestProxyHeaderOnTheAdminPort(t *testing.T) {
 	trusting.Answers("/readyz", http.StatusOK)
 	for request, local := range map[string]bool{"GET /readyz": false, "GET /metrics": false, "GET /": true, "GET /chaos": true, "GET /debug/pprof/heap": true} {
 		if got := statusAfter(t, trusting.Admin, "", request); got != http.StatusOK {
-			t.Errorf("%s without a header: %d", request, got)
+			t.Errorf("%s without a header: got %d, want 200", request, got)
 		}
 		want := http.StatusOK
 		if local {
@@ -69,13 +69,13 @@ func TestProxyHeaderOnTheAdminPort(t *testing.T) {
 		}
 	}
 	if got := statusAfter(t, trusting.Admin, "", "POST /readyz"); got != http.StatusMethodNotAllowed {
-		t.Errorf("a method that begins like a header: %d", got)
+		t.Errorf("a method that begins like a header: got %d, want 405", got)
 	}
 
 	other := start("192.0.2.0/24")
 	for _, header := range headers {
 		if got := statusAfter(t, other.Admin, header, "GET /readyz"); got != http.StatusBadRequest {
-			t.Errorf("%.40q from another network: %d", header, got)
+			t.Errorf("%.40q from another network: got %d, want 400", header, got)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestHangupReportsChanges(t *testing.T) {
 	var unchanged strings.Builder
 	readStartupFile(config.Sources{File: file}).reportChange(zerolog.New(&unchanged))
 	if unchanged.Len() > 0 {
-		t.Error(unchanged.String())
+		t.Errorf("log for an unchanged file: got %q, want nothing", unchanged.String())
 	}
 	p := clitest.Start(t, "-c", file, "--upstream", clitest.Cluster(t), "--audit", "none")
 	after := func(err error, want string) {

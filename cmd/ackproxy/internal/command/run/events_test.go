@@ -44,7 +44,7 @@ func TestWhoMayReadEvents(t *testing.T) {
 		w := httptest.NewRecorder()
 		live.Local(func(http.ResponseWriter, *http.Request) {})(w, r)
 		if w.Code != c.want {
-			t.Errorf("%+v: %d", c, w.Code)
+			t.Errorf("%+v: got HTTP status %d, want %d", c, w.Code, c.want)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func TestEvents(t *testing.T) {
 			for lines.Scan() && !strings.Contains(lines.Text(), `"first":150382,"last":150391,"type":"reject"`) {
 			}
 			if status, body := p.Get("/events"); status != http.StatusOK || !strings.Contains(body, `"first":150382`) {
-				t.Errorf("%d %s", status, body)
+				t.Errorf("/events: got %d %s, want 200 and the Reject", status, body)
 			}
 			c.Close()
 			p.Signal(syscall.SIGTERM)
@@ -76,7 +76,7 @@ func TestEvents(t *testing.T) {
 				last = lines.Text()
 			}
 			if !strings.Contains(last, `"kind":"stop"`) || lines.Err() != nil {
-				t.Errorf("the last line is %s, %v", last, lines.Err())
+				t.Errorf("last event: got %s (error %v), want the stop", last, lines.Err())
 			}
 		})
 	}
@@ -104,7 +104,7 @@ func TestEventsFromElsewhere(t *testing.T) {
 			}
 			answer.Body.Close()
 			if (answer.StatusCode == http.StatusForbidden) != closed {
-				t.Errorf("%s from %s: %d", path, from, answer.StatusCode)
+				t.Errorf("%s from %s: got %d, want forbidden: %t", path, from, answer.StatusCode, closed)
 			}
 		}
 	}

@@ -60,6 +60,6 @@ func TestFlood(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := strings.Count(string(text), `"type":"share.summary"`); n != requests || len(text) > requests*2000 {
-		t.Errorf("%d summaries in %d bytes, after %d requests of %d bytes", n, len(text), requests, each)
+		t.Errorf("got %d summaries in %d bytes after %d requests of %d bytes, want one summary and at most 2000 bytes each", n, len(text), requests, each)
 	}
 }

@@ -123,7 +123,7 @@ func TestFurtherLogIsReopenedAndVerified(t *testing.T) {
 			t.Errorf("no digest:\n%s", text)
 		}
 		if out, err := clitest.Command(t, "audit", "verify", log+".1", log).CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("audit verify failed: %v\n%s", err, out)
 		}
 		// A plugin's log cannot show that no record was given up. That must be clear without its start line, too.
 		want := `"accounted":\s*"ok"`
@@ -170,7 +170,7 @@ func TestProducerIDIsRefused(t *testing.T) {
 			file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}\nstate: {dir: %q}\npolicies: [{name: p, %s, config: "+one.config+"}]",
 				orders(t), t.TempDir(), as(one.policy), k.ListenAddrs()[0]))
 			if out, err := clitest.Command(t, "validate", "--online", "-c", file).CombinedOutput(); err == nil || !strings.Contains(string(out), permission) {
-				t.Errorf("%v\n%s", err, out)
+				t.Errorf("validate: got error %v, want a failure that names the permission\n%s", err, out)
 			}
 			p := clitest.Start(t, "-c", file, "--audit", "file:own.jsonl")
 			p.AwaitPlugins()

@@ -87,7 +87,7 @@ func TestHungReaderOfTheLog(t *testing.T) {
 			defer time.AfterFunc(2*clitest.Patience, func() { p.Cmd.Process.Kill() }).Stop()
 			p.Cmd.Wait()
 			if status := p.Cmd.ProcessState.ExitCode(); status != len(signals)-1 {
-				t.Errorf("status %d", status)
+				t.Errorf("exit status: got %d, want %d", status, len(signals)-1)
 			}
 		})
 	}

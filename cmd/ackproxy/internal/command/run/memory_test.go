@@ -33,7 +33,7 @@ func TestLimitMemory(t *testing.T) {
 				t.Errorf("the limit is %d, want %d; that of a batch is %d", got, c.want, batch.Limit())
 			}
 			if !strings.Contains(log.String(), c.says) || (c.says == "") != (log.Len() == 0) {
-				t.Errorf("logged: %s", log.String())
+				t.Errorf("log: got %q, want %q", log.String(), c.says)
 			}
 		})
 	}

@@ -29,20 +29,20 @@ func TestOrphansOfPlugins(t *testing.T) {
 	for range 3 {
 		pids := children(t, p.Cmd.Process.Pid)
 		if len(pids) != 1 {
-			t.Fatalf("children %v", pids)
+			t.Fatalf("child processes: got %v, want 1", pids)
 		}
 		if err := syscall.Kill(pids[0], syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		if why := p.Line("message", "plugin is down")["why"]; why != "the process ended (signal: killed)" {
-			t.Errorf("the plugin is down: %v", why)
+			t.Errorf("reason why the plugin is down: got %v, want the kill", why)
 		}
 		p.Line("message", "plugin runs")
 		testkit.Eventually(t, "the plugin to be the only child", func() bool { return len(children(t, p.Cmd.Process.Pid)) <= 1 })
 	}
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
-		t.Errorf("status %d", status)
+		t.Errorf("exit status: got %d, want 0", status)
 	}
 }
 

@@ -32,7 +32,7 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 		for _, log := range []string{own, further} {
 			content, _ := os.ReadFile(log)
 			if text := string(content); strings.Contains(text, `"address":"`) || !strings.Contains(text, `"address":null`) {
-				t.Errorf("%s:\n%s", log, text)
+				t.Errorf("%s: want only null addresses, got\n%s", log, text)
 			}
 		}
 		redrive := "dlq redrive --dry-run --topic dlq.orders --bootstrap " + broker
@@ -49,7 +49,7 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 		} {
 			out, err := clitest.Command(t, strings.Fields(c.command)...).CombinedOutput()
 			if refused := strings.HasSuffix(c.command, " billing"); c.command != redrive && refused != (err != nil) {
-				t.Errorf("%s: %v", c.command, err)
+				t.Errorf("%s: got error %v, want an error: %t", c.command, err, refused)
 			}
 			if text := strings.Join(strings.Fields(string(out)), " "); !strings.Contains(text, c.want) || strings.Contains(text, "no payload") {
 				t.Errorf("%s, want %q:\n%s", c.command, c.want, out)
@@ -73,6 +73,6 @@ func TestStartLineNamesPoliciesWithoutTheirSettings(t *testing.T) {
 	settings := fmt.Sprintf("%x", sha256.Sum256([]byte(`{"topic":"dlq.secret"}`)))
 	want := []event.Policy{{Name: "mine", SHA256: sum, OnFailure: "forward"}, {Name: "letters", Builtin: "dlq", Config: settings, OnFailure: "close", DeadLetters: true}}
 	if err != nil || !reflect.DeepEqual(start.Control.Policies, want) || strings.Contains(line, "secret") {
-		t.Errorf("%v: %s", err, line)
+		t.Errorf("start event: got %s (error %v), want %+v and no settings", line, err, want)
 	}
 }

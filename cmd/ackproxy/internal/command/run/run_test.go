@@ -33,13 +33,13 @@ func TestRun(t *testing.T) {
 	}
 	p.Answers("/readyz", http.StatusOK)
 	if status, body := p.Get("/livez"); status != http.StatusOK || body != "ok\n" {
-		t.Errorf("/livez: %d %q", status, body)
+		t.Errorf("/livez: got %d %q, want 200 ok", status, body)
 	}
 	acknowledge := clitest.Golden(t)["share_ack_req_v1_reject_range"]
 	c := p.Dial()
 	answer := clitest.Ask(t, c, acknowledge.Bytes(t))
 	if status, o := clitest.DecodeJSON(t, answer, "--response", "--api-key", "79", "--api-version", "1"); status != 0 || o[0].Decode != "exact" {
-		t.Errorf("the answer is %+v", o)
+		t.Errorf("decoded response: got %+v, want exact", o)
 	}
 	status, body := p.Get("/metrics")
 	for _, want := range []string{`ackproxy_build_info{kafka_schema="4.4",version="`, "ackproxy_connections", "go_goroutines", "process_open_fds"} {
@@ -50,7 +50,7 @@ func TestRun(t *testing.T) {
 	c.Close()
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
-		t.Errorf("status %d after a drain", status)
+		t.Errorf("exit status: got %d, want 0", status)
 	}
 	info, err := os.Stat(audit)
 	if err != nil {
@@ -58,7 +58,7 @@ func TestRun(t *testing.T) {
 	}
 	text, err := os.ReadFile(audit)
 	if err != nil || info.Mode().Perm()&^0o640 != 0 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
+		t.Errorf("audit file: got mode %v (error %v), want at most 0640", info.Mode(), err)
 	}
 	for _, want := range []string{`"type":"share.ack"`, `"first":150382,"last":150391,"type":"reject"`, `"kind":"start"`, `"kind":"stop"`} {
 		if !strings.Contains(string(text), want) {
@@ -155,7 +155,7 @@ func TestHangup(t *testing.T) {
 	clitest.Ask(t, p.Dial(), clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
-		t.Errorf("status %d", status)
+		t.Errorf("exit status: got %d, want 0", status)
 	}
 	for file, want := range map[string]string{audit + ".1": `"kind":"start"`, audit: `"type":"share.ack"`} {
 		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), want) {
@@ -171,7 +171,7 @@ func TestNoUpstream(t *testing.T) {
 	p := clitest.Start(t, "--upstream", address, "--audit", "none")
 	p.Line("message", "upstream not reached")
 	if status, body := p.Get("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "no upstream") {
-		t.Errorf("/readyz: %d %q", status, body)
+		t.Errorf("/readyz: got %d %q, want 503 and no upstream", status, body)
 	}
 	c, err := net.Dial("tcp", p.Address)
 	if err == nil { // otherwise the reset came before the connection was complete
@@ -183,7 +183,7 @@ func TestNoUpstream(t *testing.T) {
 	}
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
-		t.Errorf("status %d", status)
+		t.Errorf("exit status: got %d, want 0", status)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestCannotStart(t *testing.T) {
 		cmd := clitest.Command(t, append([]string{"run", "--audit", "file:" + audit}, args...)...)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != 1 || len(out) == 0 || strings.Contains(string(out), "listening") {
-			t.Errorf("%s: %v, said %s", name, err, out)
+			t.Errorf("%s: got %v, want exit status 1 and a message before it listens: %s", name, err, out)
 		}
 		if _, err := os.Stat(audit); err == nil && name != "audit" && name != "pipe" {
 			t.Errorf("%s: an audit log was begun", name)
@@ -241,7 +241,7 @@ func TestAuditReaderLeaves(t *testing.T) {
 	c.Close()
 	p.Line("message", "draining: nothing reads the audit log")
 	if status := p.Wait(); status != 0 {
-		t.Errorf("status %d", status)
+		t.Errorf("exit status: got %d, want 0", status)
 	}
 }
 

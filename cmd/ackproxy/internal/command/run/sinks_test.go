@@ -38,7 +38,7 @@ func TestUnsentLinesGoToStandardOutput(t *testing.T) {
 	p.Signal(syscall.SIGTERM)
 	out, _ := io.ReadAll(p.Out)
 	if strings.Count(string(out), `"sinks":["kafka:audit"]`) != 1 || strings.Count(string(out), `"kind":"stop"`) != 1 {
-		t.Errorf("%s", out)
+		t.Errorf("standard output: got %s, want the Kafka sink named once, and one stop event", out)
 	}
 	p.Line("error", "copied to standard output")
 }

@@ -37,7 +37,7 @@ func TestStalledStandardOutput(t *testing.T) {
 			for line := range bytes.Lines(append(first, rest...)) {
 				e, err := audit.ParseLine(line)
 				if err != nil {
-					t.Fatalf("%v: %s", err, line)
+					t.Fatalf("parsing an audit event: %v: %s", err, line)
 				}
 				if e.Type == "share.ack" && e.Verdict.State != "unknown" {
 					groups[e.Target.Group] = true

@@ -30,7 +30,7 @@ func TestStockLogSaysWhatItMissed(t *testing.T) {
 	p.Signal(syscall.SIGTERM)
 	p.Wait()
 	if text, _ := os.ReadFile(log); !strings.Contains(string(text), `"kind":"missed"`) {
-		t.Errorf("%s", text)
+		t.Errorf("audit log: got %s, want an event of the kind missed", text)
 	}
 }
 
@@ -52,6 +52,6 @@ func TestStockDLQDelaysOnlyItsOwnRequests(t *testing.T) {
 		return strings.Contains(string(text), `"release"`)
 	})
 	if strings.Contains(string(text), "not_sent") {
-		t.Errorf("%s", text)
+		t.Errorf("audit log: got %s, want no withheld acknowledgement", text)
 	}
 }

@@ -63,10 +63,10 @@ func TestLastThatMatch(t *testing.T) {
 	}
 	rotated := clitest.ConfigFile(t, strings.Join(rejects[20:], ""))
 	if r := clitest.Reading("", "tail", rotated, "-n", "1000", "--until", "1m"); !strings.Contains(r.Err, "the file begins at") {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want a note on where the file begins", r)
 	}
 	if r := clitest.Reading(string(log), "tail", "-o", "json", "--type", "reject", "--since", minute(3), "--until", minute(5)); r.Out != rejects[3]+rejects[4] {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want the Rejects of minutes 3 and 4", r)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestAskedAcknowledgementLeads(t *testing.T) {
 	} {
 		r := clitest.Reading(strings.Join(p.Written(), ""), strings.Fields("tail "+args)...)
 		if words := strings.Fields(r.Out); strings.Count(r.Out, "\n") != 1 || words[2] != want {
-			t.Errorf("%s: %+v", args, r)
+			t.Errorf("%s: got %+v, want one line with %q", args, r, want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ func TestEmptyFetchesOnlyOnRequest(t *testing.T) {
 			line := fmt.Appendf(nil, `{"v":1,"type":"share.requests","requests":{"error_code":%d}}`, code)
 			chosen, err := f.choosesLine(line, false)
 			if err != nil || chosen != (code != 0 || kind != "") {
-				t.Errorf("type %q, error %d: chosen %v, %v", kind, code, chosen, err)
+				t.Errorf("type %q, error code %d: got match %v (error %v), want a match only with a type or an error code", kind, code, chosen, err)
 			}
 		}
 	}

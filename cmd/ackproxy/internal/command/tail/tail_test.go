@@ -31,7 +31,7 @@ func TestTailHostileLog(t *testing.T) {
 	const bad = `x\u001b[2J\ny`
 	r := clitest.Reading(`{"v":1,"type":"`+bad+`","verdict":{"state":"`+bad+`"}}`+"\n", "tail")
 	if r.Status != 0 || strings.Contains(r.Out, "\x1b") || strings.Count(r.Out, `"x\x1b[2J\ny"`) != 2 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want the type and the verdict escaped", r)
 	}
 }
 

@@ -97,7 +97,7 @@ func TestTopicIDFromTheCluster(t *testing.T) {
 	args := []string{"tail", auditTopic(t, broker, line), "-o", "json", "--until", "1m", "--topic"}
 	for topic, want := range map[string]string{"shipments": line, "another": ""} {
 		if r := clitest.Reading("", slices.Concat(args, []string{topic})...); r.Status != 0 || r.Out != want {
-			t.Errorf("%s: %+v", topic, r)
+			t.Errorf("%s: got %+v, want %q", topic, r, want)
 		}
 	}
 }

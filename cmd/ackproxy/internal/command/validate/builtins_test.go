@@ -31,7 +31,7 @@ func TestIAMWithoutTLS(t *testing.T) {
 			file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [\"k:1\"], tls: {enabled: %t}}\n"+
 				"policies: [{name: dlq, builtin: dlq, config: {cluster: {%ssasl: {mechanism: OAUTHBEARER, aws_region: eu-west-1}}}}]\n", secure, bootstrap))
 			if r := clitest.InProcess(t, "validate", "-c", file); (r.Status == 0) != secure || strings.Contains(r.Out, "IAM needs TLS") == secure {
-				t.Errorf("TLS %t, %q: status %d\n%s", secure, bootstrap, r.Status, r.Out)
+				t.Errorf("TLS %t, %q: got status %d, want IAM refused only without TLS\n%s", secure, bootstrap, r.Status, r.Out)
 			}
 		}
 	}

@@ -16,7 +16,7 @@ func TestDial(t *testing.T) {
 	for list, status := range map[string]int{up: 0, down + "," + up: 0, "SSL://" + up: 0, down: 1, "no-port": 1} {
 		r := clitest.InProcess(t, "validate", "--dial", up, "--dial", list)
 		if r.Status != status || strings.Contains(r.Out, list+": not reachable") != (status == 1) {
-			t.Errorf("%s: status %d\n%s%s", list, r.Status, r.Out, r.Err)
+			t.Errorf("%s: got %+v, want status %d, and the list named only on failure", list, r, status)
 		}
 	}
 }

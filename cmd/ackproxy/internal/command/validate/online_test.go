@@ -34,7 +34,7 @@ func TestOnlineAsksAdvertisedAddresses(t *testing.T) {
 		})
 		file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s], %s}", broker.ListenAddrs()[0], c.settings))
 		if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != c.status || !strings.Contains(r.Out, c.want) {
-			t.Errorf("%+v: status %d\n%s%s", c, r.Status, r.Out, r.Err)
+			t.Errorf("validate: got %+v, want %+v", r, c)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestOnlineFindsASharedAddress(t *testing.T) {
 	first := testkit.Broker(t, kfake.NumBrokers(2)).ListenAddrs()[0]
 	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s], nodes: {1: %[1]s}}", first))
 	if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != 1 || !strings.Contains(r.Out, "0 and 1 both have the address") {
-		t.Errorf("status %d\n%s%s", r.Status, r.Out, r.Err)
+		t.Errorf("validate: got status %d, want 1 for the shared address\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
 

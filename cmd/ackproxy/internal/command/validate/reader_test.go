@@ -40,7 +40,7 @@ func TestFlagsOfAReaderAreNotIgnored(t *testing.T) {
 	for _, args := range []string{"--from kafka:a", "--online --dlq-prefix dlq.", "--online --source a.yaml"} {
 		r := clitest.InProcess(t, append([]string{"validate"}, strings.Fields(args)...)...)
 		if r.Status != 2 || !strings.Contains(r.Err, "write --online --from") {
-			t.Errorf("%s: %+v", args, r)
+			t.Errorf("%s: got %+v, want status 2 and a hint at --online --from", args, r)
 		}
 	}
 }

@@ -45,11 +45,11 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 		os.Chmod(log, c.file)
 		out, err := validate()
 		if err != nil || strings.Contains(string(out), log+" "+c.warning) != (c.warning != "") {
-			t.Errorf("%+v: %v: %s", c, err, out)
+			t.Errorf("want the warning of %+v, got error %v: %s", c, err, out)
 		}
 		// The default is in the working directory.
 		if strings.Contains(string(out), "ackproxy-state cannot be written") != (c.dir == 0o555) {
-			t.Errorf("state.dir, %+v: %s", c, out)
+			t.Errorf("%+v: want a warning about state.dir only in a read-only directory, got %s", c, out)
 		}
 	}
 
@@ -60,7 +60,7 @@ func TestFileThatCannotBeRotated(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := validate(); err != nil || !strings.Contains(string(out), "ackproxy-state/audit cannot be written by this user") {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("want a warning about ackproxy-state/audit, got error %v: %s", err, out)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestAuditFileWithoutItsDirectory(t *testing.T) {
 		config := clitest.ConfigFile(t, "state: {dir: "+dir+"/lib/state}\naudit: {sinks: [{type: file, path: "+dir+sub+"/audit.jsonl}]}\n")
 		r := clitest.InProcess(t, "validate", "-c", config)
 		if r.Status != 0 || strings.Contains(r.Err, "the directory "+dir+sub+" does not exist") != warns {
-			t.Errorf("%q: %+v", sub, r)
+			t.Errorf("%q: got %+v, want status 0, and a warning: %t", sub, r, warns)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestAuditPathIsNoFile(t *testing.T) {
 	for name, want := range map[string]string{"": "is a directory", "/dangling": "gone, which does not exist", "/new": ""} {
 		r := clitest.InProcess(t, "validate", "-c", clitest.ConfigFile(t, "audit: {sinks: [{type: file, path: "+dir+name+"}]}\n"))
 		if r.Status != 0 || !strings.Contains(r.Err, want) || want == "" && r.Err != "" {
-			t.Errorf("%q: %+v", name, r)
+			t.Errorf("%q: got %+v, want status 0 and the warning %q", name, r, want)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestValidateSNI(t *testing.T) {
 			clitest.Keys(t, certgen.NewCA("test").Server([]string{c.name})), c.upstream))
 		r := clitest.InProcess(t, "validate", "-c", file, fmt.Sprint("--online=", c.online))
 		if !strings.Contains(r.Out, file+": ok") || (r.Err == "") != (c.want == "") || !strings.Contains(r.Err, c.want) {
-			t.Errorf("%+v:\n%s%s", c, r.Out, r.Err)
+			t.Errorf("want ok and the warning of %+v, got\n%s%s", c, r.Out, r.Err)
 		}
 	}
 }

@@ -34,10 +34,10 @@ func TestValidateCertificates(t *testing.T) {
 		r := clitest.InProcess(t, "validate", "-c", file)
 		ends := "listen.tls.cert: the certificate expires on " + c.pair.Leaf.NotAfter.UTC().Format("2006-01-02 15:04")
 		if r.Status != 0 || !strings.Contains(r.Out, ends) || (r.Err == "") != (c.want == "") || !strings.Contains(r.Err, c.want) {
-			t.Errorf("%s: status %d\n%s%s", name, r.Status, r.Out, r.Err)
+			t.Errorf("%s: got %+v, want %q and the warning %q", name, r, ends, c.want)
 		}
 		if c.want != "" && !strings.HasPrefix(r.Err, "warning: "+file+": listen.tls.cert: ") {
-			t.Errorf("%s: %s", name, r.Err)
+			t.Errorf("%s: got %s, want a warning about listen.tls.cert", name, r.Err)
 		}
 	}
 }
@@ -75,12 +75,12 @@ func TestValidateOnlineTLS(t *testing.T) {
 		file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q], dial_timeout: 5s, tls: {enabled: true, ca: %s/ca.crt%s}}\n", c.broker, dir, c.own))
 		r := clitest.InProcess(t, "validate", "--online", "-c", file)
 		if r.Status != c.status || !strings.Contains(r.Out, c.want) {
-			t.Errorf("%s: status %d, %s%s", name, r.Status, r.Out, r.Err)
+			t.Errorf("%s: got %+v, want status %d and %q", name, r, c.status, c.want)
 		}
 		var v validation
 		r = clitest.InProcess(t, "validate", "--online", "-o", "json", "-c", file)
 		if err := json.Unmarshal([]byte(r.Out), &v); err != nil || (v.Online[0].CertificateEnds != nil) != (c.status == 0) || (len(v.Certificates) == 1) != (c.own != "") {
-			t.Errorf("%s: %v, %s", name, err, r.Out)
+			t.Errorf("%s: want the certificates in use in the JSON, got error %v: %s", name, err, r.Out)
 		}
 	}
 }
