@@ -75,7 +75,8 @@ func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *
 	text, err := readText(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if preset, ok := chaos.Preset(name); ok {
-			text, err = preset, nil
+			text = preset
+			err = nil
 		} else {
 			err = fmt.Errorf("%w, and no built-in scenario has this name: write one of %s", err, strings.Join(chaos.Presets(), ", "))
 		}

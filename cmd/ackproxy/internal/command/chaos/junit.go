@@ -56,12 +56,14 @@ func (c *testCommand) writeJUnit(reports []*report) error {
 func (r *report) junit(strict bool) junitSuite {
 	s := junitSuite{Name: r.Name, Seconds: r.Seconds, Output: r.Output}
 	if r.Error != "" {
-		s.Errors, s.Cases = 1, []junitCase{{Class: r.Name, Name: "the test runs", Error: &junitMessage{r.Error, r.Repeat}}}
+		s.Errors = 1
+		s.Cases = []junitCase{{Class: r.Name, Name: "the test runs", Error: &junitMessage{r.Error, r.Repeat}}}
 	}
 	var checks strings.Builder
 	printChecks(&checks, r)
 	for _, check := range r.Checks {
-		c, message := junitCase{Class: r.Name, Name: check.What}, string(check.Status)+": "+check.Found
+		c := junitCase{Class: r.Name, Name: check.What}
+		message := string(check.Status) + ": " + check.Found
 		if check.Fails(strict) {
 			c.Failure = &junitMessage{message, checks.String() + "\nTo repeat this test:\n  " + r.Repeat}
 			s.Failures++

@@ -72,7 +72,8 @@ Exit codes:
 		if err != nil {
 			return cli.Misused("--for: %w", err)
 		}
-		if in.Seconds = d.Seconds(); in.Check() != nil {
+		in.Seconds = d.Seconds()
+		if in.Check() != nil {
 			return cli.Misused("%w", in.Check())
 		}
 		in.RatioUnset = !cmd.Flags().Changed("ratio")

@@ -54,7 +54,8 @@ func (c *testCommand) runAll(reports []*report) error {
 				return err
 			}
 		}
-		if r.Audit = nil; r.Deliveries == 0 && !slices.ContainsFunc(r.Faults, func(f chaos.Count) bool { return f.Struck > 0 }) {
+		r.Audit = nil
+		if r.Deliveries == 0 && !slices.ContainsFunc(r.Faults, func(f chaos.Count) bool { return f.Struck > 0 }) {
 			break // no fault is to blame, so the other scenarios would fail in the same way
 		}
 	}
@@ -75,7 +76,8 @@ func (c *testCommand) runOne(ctx context.Context, r *report) error {
 	} else {
 		r.Result, r.Error = *result, ""
 	}
-	if r.Seconds = float64(time.Since(began).Milliseconds()) / 1000; !r.OK {
+	r.Seconds = float64(time.Since(began).Milliseconds()) / 1000
+	if !r.OK {
 		r.Repeat = c.repeatCommand(r)
 	}
 	return err
@@ -104,7 +106,8 @@ func (c *testCommand) repeatCommand(r *report) string {
 
 // writeLog writes the audit log of a scenario. Each has its own file, because all use the same offsets.
 func (c *testCommand) writeLog(reports []*report, i int) error {
-	path, r := c.log, reports[i]
+	path := c.log
+	r := reports[i]
 	if path == "" || r.Error != "" {
 		return nil
 	}

@@ -106,7 +106,8 @@ func (c *testCommand) run(args []string) error {
 		return cli.Misused("write the scenario, then -- and the command that starts your consumer")
 	}
 	c.Warn = warner(c.cmd)
-	if c.Command = args[dash:]; c.verbose {
+	c.Command = args[dash:]
+	if c.verbose {
 		c.Output = c.cmd.ErrOrStderr()
 	}
 	if err := cmp.Or(c.checkFlags(), c.readPattern(), c.readRecords()); err != nil {

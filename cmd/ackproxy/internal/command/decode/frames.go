@@ -39,7 +39,8 @@ func (s *splitter) complete() iter.Seq[piece] {
 	return func(yield func(piece) bool) {
 		for len(s.buf) >= 4 && !s.dead {
 			p := piece{offset: s.offset}
-			if p.reason = sizeProblem(s.buf); p.reason != "" {
+			p.reason = sizeProblem(s.buf)
+			if p.reason != "" {
 				s.dead = true
 				p.bytes = s.take(len(s.buf))
 			} else if n := 4 + int(binary.BigEndian.Uint32(s.buf)); n <= len(s.buf) {
@@ -71,7 +72,8 @@ func (s *splitter) finish() iter.Seq[piece] {
 // gap skips missing bytes. It returns the frame that was cut off by the gap, if there is one. The next frame is assumed
 // to begin after the gap.
 func (s *splitter) gap(missing int) (p piece, cut bool) {
-	if cut = len(s.buf) > 0; cut {
+	cut = len(s.buf) > 0
+	if cut {
 		p = s.rest(fmt.Sprintf("the capture lacks %d bytes", missing))
 	}
 	s.offset += int64(missing)

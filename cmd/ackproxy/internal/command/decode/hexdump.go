@@ -81,7 +81,10 @@ func fromDump(text string, width int, swapped bool) ([]byte, error) {
 
 func readRows(text string, base, width int, swapped bool) (out []byte, err error) {
 	var row []byte
-	start, number, repeats := 0, 0, false // start is where the latest dump begins in out
+	// start is where the latest dump begins in out
+	start := 0
+	number := 0
+	repeats := false
 	for line := range strings.Lines(text) {
 		number++
 		label, rest, _ := strings.Cut(strings.ReplaceAll(strings.TrimSpace(line), "\t", "  "), " ")
@@ -106,7 +109,8 @@ func readRows(text string, base, width int, swapped bool) (out []byte, err error
 		case missing != 0:
 			return nil, fmt.Errorf("line %d of the dump has the offset %s, but %d bytes come before it: copy all rows of one direction", number, label, len(out)-start)
 		}
-		row, repeats = readRow(rest, width, swapped), false
+		row = readRow(rest, width, swapped)
+		repeats = false
 		out = append(out, row...)
 	}
 	return out, nil

@@ -85,7 +85,8 @@ func (d *decoder) capture(in *bufio.Reader) error {
 func (d *decoder) chunk(s *session, l *lane, c capture.Chunk) error {
 	show := func(p piece) error {
 		o := s.inspect(l.kind, p)
-		o.Connection, o.Time = c.Conn.Client+" > "+c.Conn.Server, c.Time
+		o.Connection = c.Conn.Client + " > " + c.Conn.Server
+		o.Time = c.Time
 		return d.print(o)
 	}
 	if c.Missing > 0 {
@@ -115,7 +116,8 @@ func looksLikeRequest(b []byte, txnKey int16) bool {
 	if len(b) < 8 {
 		return true // too short to decide, and clients speak first
 	}
-	key, version := int16(binary.BigEndian.Uint16(b[4:])), int16(binary.BigEndian.Uint16(b[6:]))
+	key := int16(binary.BigEndian.Uint16(b[4:]))
+	version := int16(binary.BigEndian.Uint16(b[6:]))
 	isKnownKey := codec.Known(key) || key == txnKey
 	isPlausibleAPI := isKnownKey && version >= 0 && version <= codec.MaxVersion(key)+1
 	if sizeProblem(b) != "" || !isPlausibleAPI {
@@ -124,7 +126,8 @@ func looksLikeRequest(b []byte, txnKey int16) bool {
 	if len(b) < 14 {
 		return true
 	}
-	n, rest := int(int16(binary.BigEndian.Uint16(b[12:]))), b[14:]
+	n := int(int16(binary.BigEndian.Uint16(b[12:])))
+	rest := b[14:]
 	if n == -1 {
 		return true
 	}

@@ -52,10 +52,14 @@ func (s *session) inspect(kind codec.Kind, p piece) object {
 	q := codec.Query{Kind: kind, TxnKey: s.txnKey}
 	if kind == codec.Response {
 		var a asked
-		if a, o.Known = s.match(p.bytes); o.Known {
-			q.APIKey, q.APIVersion, q.TxnKey = a.key, a.version, a.txnKey
+		a, o.Known = s.match(p.bytes)
+		if o.Known {
+			q.APIKey = a.key
+			q.APIVersion = a.version
+			q.TxnKey = a.txnKey
 		} else {
-			q.APIKey, q.TxnKey = -1, 0
+			q.APIKey = -1
+			q.TxnKey = 0
 		}
 	}
 	var t treeBuilder
@@ -85,7 +89,8 @@ func (o *object) spoil(p piece) {
 	o.Outcome = codec.Anomalous
 	o.Problem = &codec.Problem{Reason: p.reason, At: len(p.bytes)}
 	if len(p.bytes) >= 4 && sizeProblem(p.bytes) != "" {
-		o.Problem.At, o.Problem.Field = 0, "Size"
+		o.Problem.At = 0
+		o.Problem.Field = "Size"
 	}
 	o.Trailing = nil
 }

@@ -79,7 +79,8 @@ func copyLines(to io.Writer, from source.Source, stops int) error {
 func (f *fleetReaders) close(ctx context.Context) error {
 	defer context.AfterFunc(ctx, f.cancel)()
 	err := <-f.complete
-	if f.cancel(); f.server != nil {
+	f.cancel()
+	if f.server != nil {
 		f.server.Close()
 	}
 	f.running.Wait()

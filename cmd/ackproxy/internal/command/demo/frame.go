@@ -48,7 +48,8 @@ func (h *history) add(s sample) {
 
 // rate returns acknowledgements a second.
 func (h *history) rate() float64 {
-	first, last := h.samples[0], h.samples[len(h.samples)-1]
+	first := h.samples[0]
+	last := h.samples[len(h.samples)-1]
 	if s := last.at.Sub(first.at).Seconds(); s > 0 {
 		return float64(last.total-first.total) / s
 	}

@@ -31,7 +31,8 @@ func newKeys() (k keys, err error) {
 	}
 	trusted := x509.NewCertPool()
 	trusted.AddCert(authority.Leaf)
-	k.brokers, k.clients = &tls.Config{Certificates: []tls.Certificate{pair}}, &tls.Config{RootCAs: trusted, ServerName: "127.0.0.1"}
+	k.brokers = &tls.Config{Certificates: []tls.Certificate{pair}}
+	k.clients = &tls.Config{RootCAs: trusted, ServerName: "127.0.0.1"}
 	return k, nil
 }
 

@@ -51,7 +51,9 @@ func (l *latecomer) accept(r *kgo.Record) error {
 		}
 	}
 	batch := kmsg.NewShareAcknowledgeRequestTopicPartitionAcknowledgementBatch()
-	batch.FirstOffset, batch.LastOffset, batch.AcknowledgeTypes = r.Offset, r.Offset, []int8{int8(kgo.AckAccept)}
+	batch.FirstOffset = r.Offset
+	batch.LastOffset = r.Offset
+	batch.AcknowledgeTypes = []int8{int8(kgo.AckAccept)}
 	partition := kmsg.NewShareAcknowledgeRequestTopicPartition()
 	partition.Partition = r.Partition
 	partition.AcknowledgementBatches = append(partition.AcknowledgementBatches, batch)

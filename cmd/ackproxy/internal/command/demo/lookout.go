@@ -108,7 +108,8 @@ func (l *lookout) search(b []byte, found func(addr string)) {
 			if i < 0 {
 				break
 			}
-			if rest = rest[i+len(host):]; len(rest) < 4 {
+			rest = rest[i+len(host):]
+			if len(rest) < 4 {
 				break
 			}
 			addr := net.JoinHostPort(string(host), strconv.FormatUint(uint64(binary.BigEndian.Uint32(rest)), 10))

@@ -150,7 +150,8 @@ func (m *member) work(ctx context.Context, records int) {
 
 // flushes reports whether to flush after this poll.
 func (m *member) flushes() bool {
-	if m.left--; m.left < 0 {
+	m.left--
+	if m.left < 0 {
 		m.flush, m.left = !m.flush, m.rng.IntN(sameWay)
 	}
 	return m.flush

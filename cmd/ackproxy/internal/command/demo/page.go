@@ -19,7 +19,8 @@ func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error
 	}
 	address := "http://" + ln.Addr().String() + "/"
 	cmd.PrintErrln("Web UI: " + address)
-	o.Page, o.Admin = address, ln
+	o.Page = address
+	o.Admin = ln
 	if open {
 		if err := browse(address); err != nil {
 			cmd.PrintErrf("cannot open a browser: %v\n", err)
@@ -40,12 +41,14 @@ func listenForPage(o *Options) (net.Listener, error) {
 
 // browse opens an address in the browser of the user.
 func browse(address string) error {
-	name, args := "xdg-open", []string{address}
+	name := "xdg-open"
+	args := []string{address}
 	switch runtime.GOOS {
 	case "darwin":
 		name = "open"
 	case "windows":
-		name, args = "rundll32", []string{"url.dll,FileProtocolHandler", address}
+		name = "rundll32"
+		args = []string{"url.dll,FileProtocolHandler", address}
 	}
 	cmd := exec.Command(name, args...)
 	if err := cmd.Start(); err != nil {

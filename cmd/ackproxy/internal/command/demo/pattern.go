@@ -23,9 +23,11 @@ type pattern struct {
 // decide returns the acknowledgement for a record. For the first two deliveries, 18 of 100 records are released and 10 rejected,
 // or 3 and 2 if the pattern is calm. Later deliveries are never released.
 func (p pattern) decide(topic string, partition int32, offset int64, deliveries int32) kgo.AckStatus {
-	rejected, released := 10, 18
+	rejected := 10
+	released := 18
 	if p.calm {
-		rejected, released = 2, 3
+		rejected = 2
+		released = 3
 	}
 	switch n := p.draw(topic, partition, offset, deliveries); {
 	case n < rejected:

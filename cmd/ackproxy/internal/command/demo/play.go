@@ -50,7 +50,9 @@ func (d *demo) watch(ctx context.Context, stop <-chan struct{}, all <-chan struc
 	if !d.Once {
 		over = stop
 	}
-	last, progress, trimmed := int64(-1), time.Now(), time.Now()
+	last := int64(-1)
+	progress := time.Now()
+	trimmed := time.Now()
 	hasRules := !d.Once
 	for contexts.Sleep(ctx, checkEvery) == nil {
 		if err := d.producer.failure(); err != nil {
@@ -63,10 +65,12 @@ func (d *demo) watch(ctx context.Context, stop <-chan struct{}, all <-chan struc
 			}
 		}
 		settled, deliveries := d.tally.finished()
-		produced, ending := d.producer.produced.Load(), ended(over) && ended(all)
+		produced := d.producer.produced.Load()
+		ending := ended(over) && ended(all)
 		awaitsRecords := settled >= produced && !ending
 		if hasRules || deliveries != last || awaitsRecords {
-			last, progress = deliveries, time.Now()
+			last = deliveries
+			progress = time.Now()
 		}
 		if time.Since(progress) > stalled {
 			return fmt.Errorf("nothing was delivered for %s, but not all records are settled (%d of %d)", stalled, settled, produced)
@@ -106,7 +110,8 @@ func (d *demo) settled(ctx context.Context) (all bool, through kadm.Offsets, err
 	if err != nil {
 		return false, nil, fmt.Errorf("reading the progress of the group: %w", err)
 	}
-	all, through = true, kadm.Offsets{}
+	all = true
+	through = kadm.Offsets{}
 	for _, t := range d.topics() {
 		for p := range t.partitions {
 			end, ok := d.producer.end(t.name, p)

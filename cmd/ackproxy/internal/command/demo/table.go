@@ -70,7 +70,8 @@ func answer(verdict string) string { return cmp.Or(answers[verdict], verdict) }
 func ackTable(counts map[row]int64, bars int, g glyphs) []line {
 	columns := []column{{title: "topic"}, {title: "consumer asked"}, {title: "broker response"}, {title: "ShareFetch", right: true},
 		{title: "ShareAcknowledge", right: true}}
-	sums, top := map[row]int64{}, int64(1)
+	sums := map[row]int64{}
+	top := int64(1)
 	for r, n := range counts {
 		r.carrier = ""
 		sums[r] += n

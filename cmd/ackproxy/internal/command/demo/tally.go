@@ -168,7 +168,8 @@ func (t *tally) audited(e *audit.Event) {
 			continue
 		}
 		r.kind = asked.Type
-		first, last := int64(asked.First), int64(asked.Last)
+		first := int64(asked.First)
+		last := int64(asked.Last)
 		if asked.Type == "" || last < first || last-first >= maxRange {
 			t.invented++
 			t.problem("audit: no range of records: " + r.topic)
@@ -227,13 +228,15 @@ func (t *tally) letter(r *kgo.Record) {
 	info, _ := letter.Read(headers)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.letters, t.latest = r.Offset+1, r
+	t.letters = r.Offset + 1
+	t.latest = r
 	t.owe(place{info.Topic, info.Partition, info.Offset}, -1)
 }
 
 // owe adds n to the number of dead letters that a record still needs. The caller holds t.mu.
 func (t *tally) owe(p place, n int64) {
-	if t.owed[p] += n; t.owed[p] == 0 {
+	t.owed[p] += n
+	if t.owed[p] == 0 {
 		delete(t.owed, p)
 	}
 }

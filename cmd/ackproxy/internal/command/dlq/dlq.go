@@ -107,11 +107,13 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 	if err != nil {
 		return dlqPlace{}, cli.Misused("policy %s: %w", p.Name, err)
 	}
-	cluster, key := parsed.Cluster, "cluster"
+	cluster := parsed.Cluster
+	key := "cluster"
 	if f.cluster != "" {
 		key = "clusters." + f.cluster
 		var known bool
-		if cluster, known = parsed.Clusters[f.cluster]; !known {
+		cluster, known = parsed.Clusters[f.cluster]
+		if !known {
 			return dlqPlace{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
 		}
 	}

@@ -164,7 +164,9 @@ func (i *inspection) spooled(named, configured string) error {
 		}
 		record := recordOf(w)
 		l, is, chosen := redrive.Inspect(record, i.filter, time.Now())
-		l.Where, l.Cluster, l.Refused = redrive.InSpool, w.Cluster, w.Refused
+		l.Where = redrive.InSpool
+		l.Cluster = w.Cluster
+		l.Refused = w.Refused
 		i.take(&l, record, is, chosen)
 	})
 	i.sums.Others += unreadable

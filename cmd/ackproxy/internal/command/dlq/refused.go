@@ -37,16 +37,19 @@ Exit codes:
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete them permanently")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		request, outcome := spoolrequest.Request(""), ""
+		request := spoolrequest.Request("")
+		outcome := ""
 		switch {
 		case dir == "":
 			return cli.Misused("--spool is missing (write STATE/dlq-NAME, as in /var/lib/ackproxy/dlq-dlq)")
 		case retry && remove:
 			return cli.Misused("--retry and --delete cannot be used together")
 		case retry:
-			request, outcome = spoolrequest.Retry, "; the proxy now tries the refused ones again"
+			request = spoolrequest.Retry
+			outcome = "; the proxy now tries the refused ones again"
 		case remove:
-			request, outcome = spoolrequest.Delete, "; the proxy now deletes the refused ones"
+			request = spoolrequest.Delete
+			outcome = "; the proxy now deletes the refused ones"
 		}
 		refused := 0
 		unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
@@ -58,7 +61,8 @@ Exit codes:
 			return spoolFailed(dir, err)
 		}
 		if refused+unreadable == 0 {
-			request, outcome = "", ""
+			request = ""
+			outcome = ""
 		}
 		if request != "" {
 			ctx, stop := signal.NotifyContext(cmd.Context(), stopSignals()...)

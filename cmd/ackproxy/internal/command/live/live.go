@@ -74,7 +74,8 @@ Exit codes:
 		limit.Apply(memoryShare)
 		var c config.Config
 		var err error
-		page, subject := fleet.NewBrokersPage(), "the brokers"
+		page := fleet.NewBrokersPage()
+		subject := "the brokers"
 		if from.URL == "" {
 			c, err = from.Config(cmd)
 		} else {

@@ -154,7 +154,8 @@ type member struct {
 // fetch opens a share session, and takes the records.
 func (m *member) fetch(ctx context.Context, from *kgo.Broker) error {
 	q := kmsg.NewPtrShareFetchRequest()
-	q.GroupID, q.MemberID = &m.group, &m.id
+	q.GroupID = &m.group
+	q.MemberID = &m.id
 	q.MaxRecords = 10
 	q.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition}}}}
 	answer, err := q.RequestWith(ctx, from)

@@ -172,7 +172,8 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 		if o.Decision != nil {
 			took = append(took, o.Decision.Trail[0].Took)
 			decided = describeDecision(o.Decision)
-			if failure = o.Decision.Trail[0].Err; failure != nil {
+			failure = o.Decision.Trail[0].Err
+			if failure != nil {
 				decided = "failed"
 			}
 		}

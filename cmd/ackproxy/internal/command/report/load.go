@@ -18,7 +18,8 @@ func (p *printer) load(d *document) {
 }
 
 func lagText(d *document) string {
-	lags, unknown := map[string]int64{}, int64(0)
+	lags := map[string]int64{}
+	unknown := int64(0)
 	var partitions int64
 	for _, t := range d.Topics {
 		if t.Lag == nil {

@@ -239,7 +239,8 @@ func (p *printer) groupStates(groups []triage.Group) {
 // uncheckedTopics names each check that could not run, with its groups and the first reason.
 func (p *printer) uncheckedTopics(topics []findings.Topic, l layout) {
 	for _, q := range findings.Questions {
-		groups, reasons := map[string]bool{}, map[string]bool{}
+		groups := map[string]bool{}
+		reasons := map[string]bool{}
 		reason := ""
 		for i := range topics {
 			if t := &topics[i]; t.Checks[q] == findings.NotChecked {

@@ -63,7 +63,8 @@ func (p *printer) series(g *triage.Group) {
 	const nameWidth, widest = 18, 48
 	var section string
 	for _, r := range s.Rows {
-		name, label := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": ")), ""
+		name := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": "))
+		label := ""
 		if r.Label != "" {
 			label = cellOf(p.withoutLoneProxy(r.Label))
 		}

@@ -204,7 +204,8 @@ func (p *printer) ranges(all []ledger.Range, kind string) {
 		if r.Last > r.First {
 			offsets += "-" + strconv.FormatInt(r.Last, 10)
 		}
-		principal, letter := "", none
+		principal := ""
+		letter := none
 		if r.Principal != nil {
 			principal = *r.Principal
 		}

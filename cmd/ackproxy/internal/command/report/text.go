@@ -274,7 +274,8 @@ var kindStyles = map[findings.Kind]term.Style{
 }
 
 func (p *printer) findings(all []finding) {
-	seen, omitted := map[findings.Kind]int{}, map[findings.Kind]int{}
+	seen := map[findings.Kind]int{}
+	omitted := map[findings.Kind]int{}
 	for i := range all {
 		f := &all[i]
 		seen[f.Kind]++
@@ -351,11 +352,13 @@ func (p *printer) command(label, command string) {
 
 // paragraph prints text in lines of the printer's width. A number stays with the word after it.
 func (p *printer) paragraph(style term.Style, first, later, text string) {
-	prefix, line := first, ""
+	prefix := first
+	line := ""
 	room := p.width - len(colourCodes.ReplaceAllString(first, ""))
 	flush := func() {
 		fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
-		prefix, line = later, ""
+		prefix = later
+		line = ""
 		room = p.width - len(later)
 	}
 	words := strings.Split(suggest.InText(text), " ")
@@ -371,7 +374,8 @@ func (p *printer) paragraph(style term.Style, first, later, text string) {
 		}
 		for p.oneScreen && utf8.RuneCountInString(word) > room {
 			runes := []rune(word)
-			line, word = string(runes[:room]), string(runes[room:])
+			line = string(runes[:room])
+			word = string(runes[room:])
 			flush()
 		}
 		if line != "" {

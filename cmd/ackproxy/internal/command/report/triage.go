@@ -81,7 +81,9 @@ func (p *printer) groupLine(style term.Style, title string, names []string) {
 }
 
 func (p *printer) triageRow(g *triage.Group) []string {
-	state, since, records := words(g.State), none, none
+	state := words(g.State)
+	since := none
+	records := none
 	if g.State == triage.Ended {
 		state += " " + p.moment(g.Until)
 	}
@@ -91,7 +93,8 @@ func (p *printer) triageRow(g *triage.Group) []string {
 	if g.Records > 0 {
 		records = english.GroupDigits(g.Records)
 	}
-	accepted, failed := g.Timeline.Accepted[:], g.Timeline.Failed[:]
+	accepted := g.Timeline.Accepted[:]
+	failed := g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
 	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), p.withoutLoneProxy(causesText(g))}
 }

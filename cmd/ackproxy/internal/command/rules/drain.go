@@ -38,7 +38,8 @@ func (w *watch) noteHolding(p proxy) {
 
 // mayLackDeliveries reports whether members may still have records from before the start of a proxy.
 func (w *watch) mayLackDeliveries(p *proxy) bool {
-	age, groups := time.Since(p.status.Started), w.pausedGroups(p)
+	age := time.Since(p.status.Started)
+	groups := w.pausedGroups(p)
 	isBusy := func(g proxystatus.Group) bool { return g.Held != nil && g.Held.NoFetch }
 	awaitsHeartbeat := len(groups) == 0 && time.Since(w.inForceAt) < positionsTime // only that shows a busy member
 	return age < youngFor && (p.wasKilled || awaitsHeartbeat || slices.ContainsFunc(groups, isBusy))

@@ -183,7 +183,8 @@ func (e *edit) open(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		e.store, own = m, m.observePods
+		e.store = m
+		own = m.observePods
 	case e.file != "":
 		f := &file{path: e.file}
 		e.store, own = f, f.observeIfItsReader(base, atPort)

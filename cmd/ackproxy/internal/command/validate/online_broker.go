@@ -100,7 +100,9 @@ func (b askedBroker) ask(q kmsg.Request) ([]byte, error) {
 func (b askedBroker) versions() (*kmsg.ApiVersionsResponse, error) {
 	for _, version := range []int16{4, 0} {
 		q := kmsg.NewPtrApiVersionsRequest()
-		q.Version, q.ClientSoftwareName, q.ClientSoftwareVersion = version, "ackproxy-validate", buildinfo.KafkaSchema
+		q.Version = version
+		q.ClientSoftwareName = "ackproxy-validate"
+		q.ClientSoftwareVersion = buildinfo.KafkaSchema
 		body, err := b.ask(q)
 		if err != nil {
 			return nil, err
@@ -116,7 +118,8 @@ func (b askedBroker) versions() (*kmsg.ApiVersionsResponse, error) {
 
 func (b askedBroker) metadata() (*kmsg.MetadataResponse, error) {
 	q := kmsg.NewPtrMetadataRequest()
-	q.Version, q.Topics = 7, []kmsg.MetadataRequestTopic{}
+	q.Version = 7
+	q.Topics = []kmsg.MetadataRequestTopic{}
 	body, err := b.ask(q)
 	if err != nil {
 		return nil, err

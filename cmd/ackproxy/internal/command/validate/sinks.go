@@ -147,7 +147,8 @@ func askSinks(ctx context.Context, c config.Config) (all []sinkReport) {
 const accepted = "and refused neither its credentials nor its permissions"
 
 func (r *sinkReport) print(w io.Writer) {
-	if fmt.Fprintf(w, "audit sink %s:", r.Sink); len(r.Problems) == 0 {
+	fmt.Fprintf(w, "audit sink %s:", r.Sink)
+	if len(r.Problems) == 0 {
 		fmt.Fprint(w, " its cluster can be reached, ", accepted)
 	}
 	fmt.Fprintln(w)

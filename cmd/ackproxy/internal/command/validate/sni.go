@@ -17,9 +17,11 @@ func discoveryWarnings(c config.Config, file string, online []brokerReport) []co
 	if c.Listen.Mode != config.ModeSNI || c.Upstream.HostPattern != "" || len(listedBrokers(online)) > 0 {
 		return nil
 	}
-	cause, hint := "the brokers do not respond to Metadata without authentication, so", "set it, as in kafka-{id}.kafka:9092"
+	cause := "the brokers do not respond to Metadata without authentication, so"
+	hint := "set it, as in kafka-{id}.kafka:9092"
 	if online == nil {
-		cause, hint = "if the brokers require authentication,", hint+"; --online checks whether it is needed"
+		cause = "if the brokers require authentication,"
+		hint = hint + "; --online checks whether it is needed"
 	}
 	return []config.Problem{{File: file, Key: "upstream.host_pattern", Hint: hint,
 		Problem: cause + " a replica refuses brokers that are not in upstream.nodes until a client has asked it for metadata"}}

@@ -68,7 +68,8 @@ func newBook(t chaos.Traffic, records []Record) *book {
 	for i, r := range records {
 		p := i % t.Partitions
 		e := &entry{Record: r, place: Place{t.Topic, int32(p), int64(i / t.Partitions)}}
-		b.entries, b.partitions[p] = append(b.entries, e), append(b.partitions[p], e)
+		b.entries = append(b.entries, e)
+		b.partitions[p] = append(b.partitions[p], e)
 	}
 	return b
 }
@@ -84,7 +85,9 @@ func (b *book) between(partition int32, first, last int64) []*entry {
 		return nil
 	}
 	all := b.partitions[partition]
-	if first, last = max(first, 0), min(last, int64(len(all))-1); first > last {
+	first = max(first, 0)
+	last = min(last, int64(len(all))-1)
+	if first > last {
 		return nil
 	}
 	return all[first : last+1]
@@ -114,7 +117,8 @@ func (b *book) resetClock() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c := &b.clock; !c.progress.IsZero() {
-		c.progress, c.fault = time.Now(), time.Now()
+		c.progress = time.Now()
+		c.fault = time.Now()
 	}
 }
 
@@ -124,7 +128,8 @@ func (b *book) advance(e *entry) {
 		e.settled = time.Now()
 	}
 	if c := &b.clock; !c.progress.IsZero() {
-		c.stall, c.progress = max(c.stall, time.Since(c.progress)), time.Now()
+		c.stall = max(c.stall, time.Since(c.progress))
+		c.progress = time.Now()
 	}
 }
 
@@ -145,8 +150,11 @@ func (b *book) delivered(d *policy.Delivery) int {
 			if e.delivered == 0 {
 				e.firstDelivery = e.lastDelivery
 			}
-			if e.delivered++; int(a.DeliveryCount) > e.count {
-				e.count, e.result, e.confirmed = int(a.DeliveryCount), 0, false
+			e.delivered++
+			if int(a.DeliveryCount) > e.count {
+				e.count = int(a.DeliveryCount)
+				e.result = 0
+				e.confirmed = false
 			}
 			if e.Poison {
 				b.clock.noteFault(time.Now())
@@ -199,14 +207,17 @@ func (b *book) acknowledged(o *policy.Outcome, d *policy.Decided, limit policy.D
 	code, answered := o.Reply.Code(d.TopicID, d.Index)
 	for _, p := range d.Pieces {
 		entries := b.between(d.Index, p.First, p.Last)
-		if b.sent[p.Asked] += len(entries); code != 0 || p.Withheld || o.Decision.Close == policy.CloseBefore {
+		b.sent[p.Asked] += len(entries)
+		if code != 0 || p.Withheld || o.Decision.Close == policy.CloseBefore {
 			continue
 		}
 		for _, e := range entries {
 			switch {
 			case e.confirmed:
 			case p.Forwarded == policy.Accept || p.Forwarded == policy.Reject:
-				if e.result, e.confirmed = p.Forwarded, answered; answered {
+				e.result = p.Forwarded
+				e.confirmed = answered
+				if answered {
 					accepted = accepted || e.result == policy.Accept
 					b.advance(e)
 				}

@@ -31,7 +31,8 @@ func (g *group) identify(from, to int) (outsider string) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	members, holders := g.members(), map[int]bool{}
+	members := g.members()
+	holders := map[int]bool{}
 	hidden := false
 	for _, p := range members {
 		holds, err := holdsFile(p.id, socket)
@@ -54,7 +55,8 @@ func (g *group) identify(from, to int) (outsider string) {
 // findSocket returns the name that /proc has for the socket of an open connection, or "".
 func findSocket(from, to int) string {
 	const established = "01"
-	local, remote := fmt.Sprintf(":%04X", from), fmt.Sprintf(":%04X", to)
+	local := fmt.Sprintf(":%04X", from)
+	remote := fmt.Sprintf(":%04X", to)
 	// Java connects to IPv4 addresses through IPv6 sockets. A table can skip a line while other sockets come and go.
 	for _, table := range slices.Repeat([]string{"tcp", "tcp6"}, 3) {
 		text, _ := os.ReadFile("/proc/net/" + table)
@@ -130,7 +132,8 @@ func (g *group) killConsumer(spareReaders bool) (readers []string, known bool) {
 	}
 	signalAll(clients, syscall.SIGSTOP) // so that it gets no further while the others are looked up
 	members := g.members()
-	parents, outputs := map[int]int{}, map[string]bool{}
+	parents := map[int]int{}
+	outputs := map[string]bool{}
 	for _, p := range members {
 		parents[p.id] = p.parent
 		outputs[openFile(p.id, 1)] = true

@@ -51,7 +51,8 @@ func newIDSet(records []Record, generated bool) idSet {
 		if r.ID == "" || r.Poison {
 			continue
 		}
-		if s.records[r.ID]++; word.FindString(r.ID) != r.ID || !strings.ContainsFunc(r.ID, unicode.IsLetter) || !strings.ContainsFunc(r.ID, unicode.IsDigit) {
+		s.records[r.ID]++
+		if word.FindString(r.ID) != r.ID || !strings.ContainsFunc(r.ID, unicode.IsLetter) || !strings.ContainsFunc(r.ID, unicode.IsDigit) {
 			s.pattern = nil
 		}
 	}
@@ -63,7 +64,8 @@ func newIDSet(records []Record, generated bool) idSet {
 
 // find returns the first id in text, or "". exact says that the text has nothing else.
 func (s idSet) find(text []byte) (id string, exact bool) {
-	if text = bytes.TrimSpace(text); s.records[string(text)] > 0 {
+	text = bytes.TrimSpace(text)
+	if s.records[string(text)] > 0 {
 		return string(text), true
 	}
 	if s.pattern != nil {
@@ -108,7 +110,8 @@ func (t *trial) collect(ctx context.Context) (e evidence, err error) {
 			return "", false
 		}
 		for _, text := range texts {
-			if id, exact = t.ids.find(text); id != "" {
+			id, exact = t.ids.find(text)
+			if id != "" {
 				e.counts[id]++
 				break
 			}
@@ -149,7 +152,8 @@ func (t *trial) runShell(ctx context.Context, command string, stdout func([]byte
 	case <-time.After(evidenceTimeout):
 		err = fmt.Errorf("it did not end within %s", evidenceTimeout)
 	}
-	if p.close(); err == nil && !p.cmd.ProcessState.Success() {
+	p.close()
+	if err == nil && !p.cmd.ProcessState.Success() {
 		err = fmt.Errorf("%s: %s", p.cmd.ProcessState, strings.TrimSpace(stderr.String()))
 	}
 	return err

@@ -90,7 +90,8 @@ func (g *group) signalGroup(s syscall.Signal) { g.ended = g.ended || syscall.Kil
 func (g *group) running() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.signalGroup(0); runtime.GOOS == "linux" {
+	g.signalGroup(0)
+	if runtime.GOOS == "linux" {
 		return len(g.members()) > 0 // without zombies, which nobody reaps in many containers
 	}
 	return !g.ended

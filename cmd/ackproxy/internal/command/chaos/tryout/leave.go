@@ -14,7 +14,9 @@ func (s *stage) removeMembers(ids map[string]bool) {
 	defer cancel()
 	for id := range ids {
 		leave := kmsg.NewPtrShareGroupHeartbeatRequest()
-		leave.GroupID, leave.MemberID, leave.MemberEpoch = s.Group, id, leaveEpoch
+		leave.GroupID = s.Group
+		leave.MemberID = id
+		leave.MemberEpoch = leaveEpoch
 		_, _ = leave.RequestWith(ctx, s.client) // some have left by themselves
 	}
 }

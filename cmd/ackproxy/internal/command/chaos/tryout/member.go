@@ -50,7 +50,9 @@ var _ policy.LeaseObserver = (*member)(nil)
 
 // serve starts the member's proxy. After a success, the caller must call close.
 func (m *member) serve(ctx context.Context) (err error) {
-	c, s, name := m.trial.stage.proxyConfig(&m.audit), m.trial.stage, "chaos"
+	c := m.trial.stage.proxyConfig(&m.audit)
+	s := m.trial.stage
+	name := "chaos"
 	c.Drain.Timeout = time.Second // a killed consumer may have left connections
 	if m.trial.Members > 1 {
 		name = fmt.Sprintf("chaos-%d", m.number)
@@ -163,20 +165,23 @@ func (m *member) supervise(ctx context.Context, p *instance) error {
 }
 
 func (m *member) print(output outputLine, stderr bool) {
-	t, line := m.trial, output.text
+	t := m.trial
+	line := output.text
 	if t.printed.add(output, stderr) {
 		m.printedKey()
 	}
 	t.outputMu.Lock()
 	defer t.outputMu.Unlock()
-	if t.output.add(line); t.Output != nil {
+	t.output.add(line)
+	if t.Output != nil {
 		_, _ = t.Output.Write(line)
 	}
 }
 
 // printedKey records that the consumer has printed a key.
 func (m *member) printedKey() {
-	t, now := m.trial, time.Now()
+	t := m.trial
+	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if m.fault != nil {
@@ -290,7 +295,8 @@ func (*member) Lapsed(*policy.Lapse) {}
 
 // Observe implements policy.Observer.
 func (m *member) Observe(o *policy.Outcome) {
-	s, accepted := m.trial.stage, false
+	s := m.trial.stage
+	accepted := false
 	if o.Decision == nil || string(o.Request.GroupID) != s.Group {
 		return
 	}

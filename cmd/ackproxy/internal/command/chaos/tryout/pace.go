@@ -79,8 +79,10 @@ func (t *trial) fitPace(ctx context.Context) error {
 
 // measure takes a sample from a request with acknowledgements. The caller holds trial.mu.
 func (m *member) measure(r *policy.Request) {
-	t, p := m.trial, m.current
-	records, began := 0, p.busySince
+	t := m.trial
+	p := m.current
+	records := 0
+	began := p.busySince
 	for i := range r.Partitions {
 		if r.Partitions[i].TopicID != t.stage.topicID {
 			continue
@@ -110,7 +112,8 @@ func (b *book) timePerRecord(until time.Time) time.Duration {
 // crawls reports whether the consumer is so much slower than before the faults that waiting for the end is pointless.
 func (t *trial) crawls(c clock) bool {
 	const deadlines, slowdown = 4, 10
-	waited, deadline := time.Since(c.fault), t.expect(c).Recovered+t.stage.addedLock()
+	waited := time.Since(c.fault)
+	deadline := t.expect(c).Recovered + t.stage.addedLock()
 	if waited < deadlines*deadline {
 		return false
 	}

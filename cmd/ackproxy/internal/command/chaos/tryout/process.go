@@ -40,7 +40,9 @@ func startProcess(command, env []string, stdout, stderr func(outputLine)) (*proc
 			})
 		})
 	}
-	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(os.Environ(), env...), ends[0], ends[1]
+	p.cmd.Env = append(os.Environ(), env...)
+	p.cmd.Stdout = ends[0]
+	p.cmd.Stderr = ends[1]
 	var err error
 	if p.group, err = startGroup(p.cmd, ends[0], ends[1]); err != nil {
 		return nil, err
@@ -83,10 +85,12 @@ func (p *process) flush(ctx context.Context) {
 	const quiet, limit = 5 * time.Second, 30 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	lines, lastLine := p.printed.Load(), time.Now()
+	lines := p.printed.Load()
+	lastLine := time.Now()
 	for !p.hasExited() || p.filterRunning() {
 		if now := p.printed.Load(); now != lines {
-			lines, lastLine = now, time.Now()
+			lines = now
+			lastLine = time.Now()
 		}
 		if time.Since(lastLine) > quiet || contexts.Sleep(ctx, pollInterval/10) != nil {
 			return

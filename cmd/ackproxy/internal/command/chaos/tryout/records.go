@@ -47,7 +47,8 @@ func traffic(t chaos.Traffic, own []Record) []Record {
 func ParseRecords(name string, text []byte) (all []Record, err error) {
 	n := 0
 	for line := range bytes.Lines(text) {
-		if n++; len(bytes.TrimSpace(line)) == 0 {
+		n++
+		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
 		r, err := parseRecord(bytes.TrimSpace(line))
@@ -111,7 +112,8 @@ func parseHeaders(raw json.RawMessage) (all []kgo.RecordHeader, err error) {
 	for _, item := range list {
 		f, problem := parseFields(item, "key", "value", "value_base64")
 		value, invalid := f.bytes("value")
-		if err = cmp.Or(err, problem, invalid); err == nil && content(f["key"]) == nil {
+		err = cmp.Or(err, problem, invalid)
+		if err == nil && content(f["key"]) == nil {
 			err = errors.New("a header has no key")
 		}
 		all = append(all, kgo.RecordHeader{Key: string(content(f["key"])), Value: value})
@@ -147,7 +149,8 @@ func eachField(object []byte, visit func(string, json.RawMessage) error) error {
 	for d.More() {
 		var value json.RawMessage
 		name, err := d.Token()
-		if err = cmp.Or(err, d.Decode(&value)); err == nil {
+		err = cmp.Or(err, d.Decode(&value))
+		if err == nil {
 			err = visit(name.(string), value)
 		}
 		if err != nil {
@@ -159,7 +162,8 @@ func eachField(object []byte, visit func(string, json.RawMessage) error) error {
 
 // bytes returns the field name, or the decoded field name_base64.
 func (f fields) bytes(name string) ([]byte, error) {
-	plain, encoded := content(f[name]), content(f[name+"_base64"])
+	plain := content(f[name])
+	encoded := content(f[name+"_base64"])
 	switch {
 	case encoded == nil:
 		return plain, nil

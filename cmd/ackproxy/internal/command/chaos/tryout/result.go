@@ -90,7 +90,8 @@ func (t *trial) judge(recovery Check) *Result {
 		r.add(Failed, "the evidence of work can be read", t.unreadable.Error())
 		work = evidence{}
 	}
-	r.Effects, r.Evidence = work.source != "", work.source
+	r.Effects = work.source != ""
+	r.Evidence = work.source
 	r.Sample = typicalLine(work.lines)
 	doubt := ""
 	switch {
@@ -112,7 +113,8 @@ func (r *Result) add(s Status, what, found string) {
 // checkFaults checks that faults were injected: without any, the test proves nothing. missed names a process fault that was injected too rarely, and noEffect says why one has not reached the consumer. Both may be empty.
 func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 	const what, hint = "faults are injected", "Use more records, or let the consumer take fewer at a time"
-	n, matched := 0, 0
+	n := 0
+	matched := 0
 	for _, f := range faults {
 		n += f.Struck
 		matched = max(matched, f.Matched)
@@ -137,7 +139,8 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 
 // stalled checks the longest time without progress. addedLock is the longer wait that the test itself has caused.
 func (r *Result) stalled(c clock, most, addedLock time.Duration) {
-	what, found := fmt.Sprintf("no stall longer than %s", most), "the longest was "+round(c.stall)
+	what := fmt.Sprintf("no stall longer than %s", most)
+	found := "the longest was " + round(c.stall)
 	ok := c.stall <= most+addedLock
 	if r.Ended != "" && ok {
 		r.add(NotChecked, what, notSettled)
@@ -153,7 +156,8 @@ func (r *Result) stalled(c clock, most, addedLock time.Duration) {
 func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect chaos.Expect, doubt string) {
 	dropped := filter(all, (*entry).dropped)
 	if expect.Rejected >= 0 {
-		what, rejected := "no record is rejected or archived", len(filter(dropped, (*entry).rejected))
+		what := "no record is rejected or archived"
+		rejected := len(filter(dropped, (*entry).rejected))
 		if expect.Rejected > 0 {
 			what = fmt.Sprintf("at most %d records are rejected or archived", expect.Rejected)
 		}
@@ -239,7 +243,8 @@ func (w evidence) repeated(all []*entry, ids idSet) (again []*entry) {
 	seen := map[string]bool{}
 	for _, e := range all {
 		if extra := w.counts[e.ID] - ids.records[e.ID]; extra > 0 && !seen[e.ID] {
-			again, seen[e.ID] = append(again, slices.Repeat([]*entry{e}, extra)...), true
+			again = append(again, slices.Repeat([]*entry{e}, extra)...)
+			seen[e.ID] = true
 		}
 	}
 	return again

@@ -84,12 +84,14 @@ func (s *schedule) moment(n int) float64 {
 
 // event counts an event of the current process for the next fault, and injects the fault if it is time. The caller holds trial.mu.
 func (m *member) event(e chaos.ProcessEvent) {
-	t, s := m.trial, &m.trial.schedule
+	t := m.trial
+	s := &m.trial.schedule
 	hasNoMoreFaults := s.next == len(s.faults) || s.noEffect != ""
 	if hasNoMoreFaults || s.due != nil || m.fault != nil {
 		return
 	}
-	f, count := &s.faults[s.next], &s.counts[s.next]
+	f := &s.faults[s.next]
+	count := &s.counts[s.next]
 	if f.After != e {
 		return
 	}
@@ -119,7 +121,8 @@ func (m *member) event(e chaos.ProcessEvent) {
 
 // injectDueFaultAfter does nothing if the fault has been injected by then. The caller holds trial.mu.
 func (m *member) strikeAfter(wait time.Duration) {
-	t, due := m.trial, m.trial.schedule.due
+	t := m.trial
+	due := m.trial.schedule.due
 	time.AfterFunc(wait, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -131,7 +134,8 @@ func (m *member) strikeAfter(wait time.Duration) {
 
 // limitWait records a delivery. If the consumer is much quicker than its pace so far, a fault that waits for its moment is injected now, so that records are left for the other faults. The caller holds trial.mu.
 func (m *member) limitWait(records int) {
-	t, due := m.trial, m.trial.schedule.due
+	t := m.trial
+	due := m.trial.schedule.due
 	if due == nil || due.member != m || due.notBefore.IsZero() {
 		return
 	}
@@ -145,7 +149,9 @@ func (m *member) limitWait(records int) {
 // strikeIfDue sends the signal of the fault that is due for the member. It returns nil if it sends none. The caller
 // holds trial.mu.
 func (m *member) strikeIfDue() *strike {
-	t, s, p := m.trial, &m.trial.schedule, m.current
+	t := m.trial
+	s := &m.trial.schedule
+	p := m.current
 	isDue := s.due != nil && s.due.member == m && !time.Now().Before(s.due.notBefore)
 	if !isDue || p == nil || t.over {
 		return nil
@@ -178,7 +184,8 @@ func (m *member) strikeIfDue() *strike {
 
 // keyIsNear reports whether the consumer may be about to print a key. The caller holds trial.mu.
 func (m *member) keyIsNear() bool {
-	p, last := &m.trial.pace, m.current.lastKey
+	p := &m.trial.pace
+	last := m.current.lastKey
 	if last.IsZero() { // the process is at its first record
 		last = m.current.busySince
 	}
@@ -208,7 +215,8 @@ func (t *trial) signal(s *strike) {
 func (m *member) complete(ctx context.Context, p *instance, s *strike) {
 	t := m.trial
 	t.mu.Lock() // strikeIfDue holds it until the signal is sent
-	whole, began := s.whole, s.at
+	whole := s.whole
+	began := s.at
 	t.mu.Unlock()
 	switch s.Do {
 	case chaos.Kill:
@@ -229,11 +237,13 @@ func (m *member) complete(ctx context.Context, p *instance, s *strike) {
 		p.resume()
 		m.fault = nil
 	case chaos.Terminate:
-		status, found := Failed, "it had to be killed"
+		status := Failed
+		found := "it had to be killed"
 		if p.stop(ctx, whole, s.Grace) {
 			status, found = Passed, "it took "+round(time.Since(began))
 		} else if ctx.Err() != nil {
-			status, found = NotChecked, "the test ended first"
+			status = NotChecked
+			found = "the test ended first"
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()

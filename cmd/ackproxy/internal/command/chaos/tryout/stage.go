@@ -160,7 +160,8 @@ func (s *stage) fitPace(ctx context.Context, perRecord, longestHold time.Duratio
 		return nil
 	}
 	s.fetchLimit.Store(int32(max(1, min(int64(s.batch), int64(defaultLock/(batches*perRecord))))))
-	current, lock := s.Lock+s.addedLock(), batches*time.Duration(s.batch)*perRecord
+	current := s.Lock + s.addedLock()
+	lock := batches * time.Duration(s.batch) * perRecord
 	if longestHold > current*3/4 { // the usual pace says nothing about the slowest batches
 		lock = max(lock, 2*longestHold)
 	}
@@ -190,7 +191,8 @@ func (s *stage) createOutputs(ctx context.Context, o *Options) error {
 		}
 		_, err := s.createTopic(ctx, topic)
 		if errors.Is(err, kerr.TopicAlreadyExists) {
-			if err = nil; i == 0 {
+			err = nil
+			if i == 0 {
 				s.outputStart, err = s.endOffsets(ctx, topic)
 			}
 		}

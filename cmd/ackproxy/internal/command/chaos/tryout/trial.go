@@ -285,7 +285,8 @@ func (t *trial) drain(ctx context.Context) {
 	for last, seen := time.Now(), 0; ; {
 		work, err := t.collect(ctx)
 		if len(work.counts) > seen {
-			last, seen = time.Now(), len(work.counts)
+			last = time.Now()
+			seen = len(work.counts)
 		}
 		isDone := err != nil || work.source == "" || seen == len(t.ids.records)
 		if isDone || time.Since(last) > quiet || contexts.Sleep(ctx, 3*pollInterval) != nil {

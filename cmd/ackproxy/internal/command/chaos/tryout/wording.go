@@ -18,7 +18,8 @@ var troubleWord = regexp.MustCompile(`(?i)^(warn(ing)?|err(or)?|severe|fatal|fai
 // newWording takes the words of all lines for the message, and those that most lines have before the id. What follows
 // the id is often payload, in which a value may be common without being part of the message.
 func newWording(lines []keyLine) wording {
-	w, leading := wording{lines: len(lines), seen: map[string]int{}}, map[string]int{}
+	w := wording{lines: len(lines), seen: map[string]int{}}
+	leading := map[string]int{}
 	for _, line := range lines {
 		for _, word := range line.words {
 			w.seen[word]++

@@ -47,10 +47,12 @@ func open(r *bufio.Reader) (*file, error) {
 	}
 	f := &file{r: r}
 	if isNg(head) {
-		f.read, f.order = f.block, binary.LittleEndian
+		f.read = f.block
+		f.order = binary.LittleEndian
 		return f, nil
 	}
-	if f.order, f.tick = pcapMagic(head); f.order == nil {
+	f.order, f.tick = pcapMagic(head)
+	if f.order == nil {
 		return nil, fmt.Errorf("it begins with % x, which is neither pcap nor pcapng", head)
 	}
 	f.read = f.record
@@ -126,7 +128,8 @@ func (f *file) record() (*frame, error) {
 		return nil, err
 	}
 	at := time.Unix(int64(f.order.Uint32(head)), int64(f.order.Uint32(head[4:]))*int64(f.tick)).UTC()
-	captured, sent := f.order.Uint32(head[8:]), f.order.Uint32(head[12:])
+	captured := f.order.Uint32(head[8:])
+	sent := f.order.Uint32(head[12:])
 	if captured > maxPacket || captured > sent {
 		return nil, fmt.Errorf("%d bytes captured of a packet of %d bytes, at most %d are possible", captured, sent, min(sent, maxPacket))
 	}
@@ -209,7 +212,8 @@ func (f *file) sectionOrder() error {
 func (f *file) known(kind uint32, b []byte) (*frame, error) {
 	switch kind {
 	case blockSection:
-		f.unknown, f.interfaces = f.order.Uint16(b[4:]) != 1, nil
+		f.unknown = f.order.Uint16(b[4:]) != 1
+		f.interfaces = nil
 		return nil, nil
 	case blockInterface:
 		i, err := f.readInterface(b)
@@ -247,7 +251,8 @@ func (f *file) packet(id, captured uint32, b []byte) (*frame, error) {
 func (f *file) readInterface(b []byte) (netInterface, error) {
 	i := netInterface{link: linkType(f.order.Uint16(b)), snap: f.order.Uint32(b[4:]), ticks: 1e6}
 	for b = b[8:]; len(b) >= 4; {
-		code, size := f.order.Uint16(b), int(f.order.Uint16(b[2:]))
+		code := f.order.Uint16(b)
+		size := int(f.order.Uint16(b[2:]))
 		if code == 0 { // opt_endofopt
 			break
 		}

@@ -97,7 +97,8 @@ func ofEtherType(b []byte, typeAt, size int) []byte {
 		case 0x0800, 0x86dd: // IPv4, IPv6
 			return b
 		case 0x8100, 0x88a8, 0x9100: // 802.1Q, 802.1ad and its predecessor
-			typeAt, size = 2, 4
+			typeAt = 2
+			size = 4
 		default:
 			return nil
 		}
@@ -147,7 +148,8 @@ func payload6(b []byte) []byte {
 		switch next {
 		case protocolHopByHop, protocolRouting, protocolDestination:
 		case protocolFragment:
-			if size = 8; binary.BigEndian.Uint16(b[2:])&0xfff9 != 0 { // skip real fragments; a fragment header without offset and further fragments has the whole packet
+			size = 8
+			if binary.BigEndian.Uint16(b[2:])&0xfff9 != 0 { // skip real fragments; a fragment header without offset and further fragments has the whole packet
 				return nil
 			}
 		default:
@@ -156,7 +158,8 @@ func payload6(b []byte) []byte {
 		if size > len(b) {
 			return nil
 		}
-		next, b = b[0], b[size:]
+		next = b[0]
+		b = b[size:]
 	}
 	return b
 }

@@ -68,7 +68,8 @@ func (a *assembler) add(g segment) error {
 	}
 	s := c.side(g.from)
 	if !s.started && (g.syn || len(g.data) > 0) {
-		s.started, s.next = true, g.seq
+		s.started = true
+		s.next = g.seq
 	}
 	if len(g.data) == 0 {
 		return nil
