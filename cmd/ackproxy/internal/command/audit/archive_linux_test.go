@@ -21,14 +21,18 @@ func TestKeepAYear(t *testing.T) {
 	script := must(filepath.Abs("../../../../../deploy/archive-day.sh"))
 	topic := strings.TrimPrefix(newTopic(t).put(lines).from, "--from=")
 	key := strings.TrimPrefix(f.key, "--key=")
+
 	program := clitest.Command(t)
 	bin := t.TempDir()
 	if err := os.Symlink(program.Path, filepath.Join(bin, "ackproxy")); err != nil {
 		t.Fatal(err)
 	}
-	older := exec.Command("sh", "-c", "mkdir archive && touch -d '400 days ago' archive/2020-01-01.jsonl.gz archive/retired.pub")
+
+	older := exec.Command("sh", "-c",
+		"mkdir archive && touch -d '400 days ago' archive/2020-01-01.jsonl.gz archive/retired.pub")
 	older.Dir = program.Dir
 	must(older.Output())
+
 	for day := range 3 {
 		cmd := exec.Command(script, topic, key, "archive", tuesday.AddDate(0, 0, day).Format(time.DateOnly))
 		cmd.Dir = program.Dir
@@ -37,6 +41,7 @@ func TestKeepAYear(t *testing.T) {
 			t.Fatalf("the archive script failed: %v\n%s", err, out)
 		}
 	}
+
 	archive := must(filepath.Glob(program.Dir + "/archive/*.gz"))
 	if _, err := os.Stat(program.Dir + "/archive/retired.pub"); err != nil || len(archive) != 3 {
 		t.Fatalf("only old days may be deleted: %v, %q", err, archive)

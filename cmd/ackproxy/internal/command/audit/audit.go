@@ -16,6 +16,6 @@ func New() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newVerify(), newExport())
+	cmd.AddCommand(newVerifyCmd(), newExportCmd())
 	return cmd
 }

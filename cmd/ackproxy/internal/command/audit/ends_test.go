@@ -13,7 +13,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-// killed returns a directory with the log and the state of a run, as a kill leaves them. The log has 1 + n lines, and digests.
+// killed returns a directory with the log and the state of a run, as a kill leaves them. The log has 1 + n lines, and
+// digests.
 func killed(t *testing.T, key string, n int64) (dir string, sink audit.Sink) {
 	before, dir := t.TempDir(), t.TempDir()
 	a := run(t, audit.Sink{Type: audit.File, Path: before + "/audit.jsonl"}, before, key, n)
@@ -48,13 +49,22 @@ func TestKillAtABadMoment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, sink := killed(t, key, 20)
-			rewrite(dir+"/audit/audit/head", func(head []byte) []byte { return head[:max(0, len(head)-c.unnoted*sha256.Size)] })
+			rewrite(dir+"/audit/audit/head", func(head []byte) []byte {
+				return head[:max(0, len(head)-c.unnoted*sha256.Size)]
+			})
 			rewrite(sink.Path, func(log []byte) []byte { return withoutLastLines(log, c.unwritten) })
+
 			sinks := []audit.Sink{sink}
 			if c.secondSink {
 				sinks = append(sinks, audit.Sink{Type: audit.Writer, W: new(bytes.Buffer)})
 			}
-			must(audit.New(audit.Config{Sinks: sinks, StateDir: dir, Digest: audit.Digest{Every: time.Hour, KeyFile: key}})).Close(t.Context())
+
+			must(audit.New(audit.Config{
+				Sinks:    sinks,
+				StateDir: dir,
+				Digest:   audit.Digest{Every: time.Hour, KeyFile: key},
+			})).Close(t.Context())
+
 			expect(t, 0, "1 run ended without a stop", "--strict", "--key", public, sink.Path)
 
 			rewrite(sink.Path, func(log []byte) []byte {
@@ -72,7 +82,8 @@ func TestEndThatTheJournalCannotVouchFor(t *testing.T) {
 	dir, sink := killed(t, key, 20)
 	for _, name := range []string{"head", "offered"} {
 		rewrite(filepath.Join(dir, "audit/audit", name), func(head []byte) []byte {
-			return regexp.MustCompile(`"stopped":false(,"mount":"[^"]*")?`).ReplaceAll(head, []byte(`"stopped":false,"mount":"earlier"`))
+			return regexp.MustCompile(`"stopped":false(,"mount":"[^"]*")?`).
+				ReplaceAll(head, []byte(`"stopped":false,"mount":"earlier"`))
 		})
 	}
 	run(t, sink, dir, key, 5).Close(t.Context())
@@ -86,7 +97,8 @@ func TestResultSaysWhereTheLogEnds(t *testing.T) {
 	since := time.Now().Add(-time.Hour).Format(time.RFC3339)
 	run(t, sink, dir, "", 5).Close(t.Context())
 	expect(t, 0, "the log ends at", "--since", since, sink.Path)
-	expect(t, 0, "the log ends at", "--since", since, "--until", time.Now().Add(time.Hour).Format(time.RFC3339), sink.Path)
+	expect(t, 0, "the log ends at", "--since", since, "--until",
+		time.Now().Add(time.Hour).Format(time.RFC3339), sink.Path)
 }
 
 func TestZerosInFront(t *testing.T) {
@@ -95,6 +107,7 @@ func TestZerosInFront(t *testing.T) {
 	dir := t.TempDir()
 	sink := audit.Sink{Type: audit.File, Path: dir + "/audit.jsonl"}
 	run(t, sink, dir, key, 5).Close(t.Context())
+
 	log := string(must(os.ReadFile(sink.Path)))
 	first, rest, _ := strings.Cut(log, "\n")
 	for _, n := range []int{1, 3, 4096, 1<<16 - 5, 1<<18 - 1, 1<<20 - 20, 3 << 20} {

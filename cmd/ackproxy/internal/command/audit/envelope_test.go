@@ -20,7 +20,8 @@ func inEnvelopes(lines []string) (wrapped []string) {
 func searchResponse(envelopes []string) []string {
 	var hits []string
 	for _, e := range slices.Backward(envelopes) {
-		hits = append(hits, `{"_index":"pods","_source":{"time":"2026-01-13T00:00:00Z","level":"info",`+strings.TrimSpace(e[1:])+"}")
+		hits = append(hits,
+			`{"_index":"pods","_source":{"time":"2026-01-13T00:00:00Z","level":"info",`+strings.TrimSpace(e[1:])+"}")
 	}
 	return []string{`{"took":1,"hits":{"hits":[` + strings.Join(hits, ",") + "]}}"}
 }
@@ -29,7 +30,10 @@ func TestEnvelopes(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	lines := linesOf(stopped(workHours(f.start("a", "stdout", hour(0), nil), 0, 50))) // more than a reader's buffer
-	for name, form := range map[string]func([]string) []string{"standard output": slices.Clone[[]string], "search response": searchResponse} {
+	for name, form := range map[string]func([]string) []string{
+		"standard output": slices.Clone[[]string],
+		"search response": searchResponse,
+	} {
 		t.Run(name, func(t *testing.T) {
 			file := save(t, form(inEnvelopes(lines)))
 			judged(t, "ok", file, f.key)
@@ -59,6 +63,7 @@ func TestTornEnvelope(t *testing.T) {
 			judged(t, "ok", save(t, slices.Concat(torn, lines[at:])))
 		})
 	}
+
 	judged(t, "ok", save(t, slices.Concat(lines[:at], []string{lines[at][:400]}, wrapped[at:])))
 }
 

@@ -29,47 +29,55 @@ Exit codes:
   1  the log could not be read in full, has no events for the period, or the output could not be written
   2  the command line is wrong`
 
-func newExport() *cobra.Command {
-	in := &input{}
+func newExportCmd() *cobra.Command {
+	in := &inputFlags{}
 	cmd := &cobra.Command{
 		Use:   "export [FILE...]",
 		Short: "Copy an audit log, or a period of it, so that the copy can be verified",
 		Long:  exportHelp,
 		Example: `  ackproxy audit export --from kafka://localhost:9092/ackproxy.audit --since 24h > day.jsonl
   ackproxy audit export /var/log/ackproxy/audit.jsonl* --since 24h | zstd > day.jsonl.zst`,
-		RunE: func(cmd *cobra.Command, files []string) error { return export(cmd, in, files) },
+		RunE: func(cmd *cobra.Command, files []string) error { return runExport(cmd, in, files) },
 	}
 	in.addFlags(cmd)
 	return cmd
 }
 
-func export(cmd *cobra.Command, in *input, files []string) error {
-	log, err := in.open(cmd, files, 2)
+func runExport(cmd *cobra.Command, in *inputFlags, files []string) error {
+	log, err := in.openLog(cmd, files, 2)
 	if err != nil {
 		return err
 	}
 	defer log.close()
-	defer saveMemory()()
+	defer lowerGCPercent()()
+
 	verifier, result, err := log.verify(cmd, nil)
 	if err != nil {
 		return err
 	}
+
 	lines, err := verifier.Export(cli.ContextOf(cmd), log.source, cmd.OutOrStdout())
 	if err != nil {
 		return cli.ReadFailed(err)
 	}
+
 	log.stopProgress()
-	result.judge(false)
+	result.setVerdict(false)
 	result.printFindings(cmd.ErrOrStderr())
+
 	if topic, ok := log.source.(*verify.Topic); ok && topic.Offline() != "" {
-		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: %s", english.Count(lines, "line"), topic.Offline()))
+		return cli.Failed(
+			fmt.Errorf("the export is incomplete, with %s: %s", english.Count(lines, "line"), topic.Offline()))
 	}
 	if files, ok := log.source.(*verify.Files); ok && files.Damaged() {
-		return cli.Failed(fmt.Errorf("the export is incomplete, with %s: a file is damaged", english.Count(lines, "line")))
+		return cli.Failed(
+			fmt.Errorf("the export is incomplete, with %s: a file is damaged", english.Count(lines, "line")))
 	}
 	if lines == 0 {
-		return cli.Failed(errors.New("nothing was exported: the input has no audit events" + result.period()))
+		return cli.Failed(errors.New("nothing was exported: the input has no audit events" + result.periodText()))
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n", english.Count(lines, "line"), result.Verdict)
+
+	fmt.Fprintf(cmd.ErrOrStderr(), "exported %s; check of the log, without keys: %s\n",
+		english.Count(lines, "line"), result.Verdict)
 	return nil
 }

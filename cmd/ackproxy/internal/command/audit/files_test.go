@@ -26,6 +26,7 @@ func TestUnreadableLines(t *testing.T) {
 	t.Parallel()
 	r := workHours(newFleet(t).start("a", fileSink, hour(0), nil), 0, 3)
 	r.Stop()
+
 	lines := linesOf(r)
 	n := len(lines)
 	for name, edit := range map[string][]string{
@@ -39,12 +40,19 @@ func TestUnreadableLines(t *testing.T) {
 		"syntax":      {`"proxy":{`, `"proxy"{`},
 		"other types": {`"sinks":[`, `"sinks":[1,`, `"proxy":{`, `"proxy":{"x":1,`},
 	} {
-		for part, r := range map[string][2]int{"all": {0, n}, "first": {0, 1}, "beginning": {0, 8}, "last": {n - 1, n}, "end": {n - 9, n}} {
+		for part, r := range map[string][2]int{
+			"all":       {0, n},
+			"first":     {0, 1},
+			"beginning": {0, 8},
+			"last":      {n - 1, n},
+			"end":       {n - 9, n},
+		} {
 			t.Run(name+"/"+part, func(t *testing.T) {
 				expect(t, 1, "failed", save(t, replaced(lines, r[0], r[1], edit...)))
 			})
 		}
 	}
+
 	judged(t, "changed", save(t, append(slices.Clone(lines[:n-1]), sortKeys(lines[n-1]))))
 	judged(t, "missing", save(t, slices.Concat([]string{lines[0][:200] + "\n"}, lines[1:])))
 	judged(t, "missing", save(t, slices.Concat(lines[:n-2], []string{lines[n-2][:200] + "\n", lines[n-1][:200]})))
@@ -63,7 +71,9 @@ func TestTornLines(t *testing.T) {
 		judged(t, "ok", save(t, append(linesOf(crashed), torn)), period(0, 1))
 
 		next := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: hour(3)}}
-		next.Control("start", fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":true}]`, fileSink, crashed.Stream(), crashed.Seq()))
+		next.Control("start",
+			fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":true}]`,
+				fileSink, crashed.Stream(), crashed.Seq()))
 		next.Stop()
 		file := save(t, slices.Concat(linesOf(crashed), []string{torn + "\n"}, linesOf(next)))
 		judged(t, "ok", file)
@@ -83,10 +93,12 @@ func TestLineThatLackedOnlyItsEnd(t *testing.T) {
 	lines := linesOf(killed)
 	next := func(torn bool) []string {
 		r := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: hour(3), Restarts: 9}}
-		r.Control("start", fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":%t}]`,
-			fileSink, killed.Stream(), found, torn))
+		r.Control("start",
+			fmt.Sprintf(`,"sinks":[%q],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"cut_off","stream":%q,"seq":%d,"torn":%t}]`,
+				fileSink, killed.Stream(), found, torn))
 		return linesOf(stopped(r))
 	}
+
 	judged(t, "doubt unverified", save(t, slices.Concat(lines[:found+1], next(true))))
 	judged(t, "inserted", save(t, slices.Concat(lines[:found+1], next(false))))
 	judged(t, "inserted", save(t, slices.Concat(lines[:found+2], next(true))))
@@ -101,10 +113,12 @@ func TestGapLines(t *testing.T) {
 			t.Errorf("%q lacks %q", r.Verdict, text)
 		}
 	}
+
 	r := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 	r.Now = hour(2.5)
 	r.Lose(fileSink, 311)
 	workHours(r, 3, 6).Stop()
+
 	lines := linesOf(r)
 	for _, part := range [][]string{lines, between(lines, 2, 9)} { // the lines before the loss have expired
 		got := judged(t, "lost", save(t, part))
@@ -113,6 +127,7 @@ func TestGapLines(t *testing.T) {
 			t.Errorf("verify: got %+v, want 622 lost events, 1 gap and 1 problem", got)
 		}
 	}
+
 	judged(t, "lost", save(t, lines), period(2, 3))
 	judged(t, "ok", save(t, lines), period(0, 1))
 	judged(t, "ok", save(t, lines), period(5, 6))
@@ -120,17 +135,23 @@ func TestGapLines(t *testing.T) {
 
 	// The next run reports what a run has lost that left no line at all.
 	next := f.start("a", fileSink, hour(7), nil)
-	next.Control("gap", `,"reason":"sink_error","sink":"`+fileSink+`","first_seq":1,"last_seq":9,"lost":{"share.ack":8}},"recovered_from":"a/gone","x":{"y":1`)
+	next.Control("gap", `,"reason":"sink_error","sink":"`+fileSink+
+		`","first_seq":1,"last_seq":9,"lost":{"share.ack":8}},"recovered_from":"a/gone","x":{"y":1`)
 	next.Stop()
 	lastLineHas(judged(t, "lost", save(t, linesOf(next))), "lost 8 events")
 
 	for members, want := range map[string][2]string{
-		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`:                              {"doubt dropped", "dropped 7 events"},
-		`gap ,"reason":"of a later release","lost":{"share.new":3}`:                                        {"doubt dropped", "dropped 3 events"},
-		`gap ,"reason":"sink_error","sink":"` + fileSink + `","first_seq":2,"last_seq":3,"lost":{"a.b":2}`: {"ok", "2 events whose lines are there"},
+		`gap ,"reason":"queue_full","lost":{"share.ack":5,"share.acquire":2}`: {"doubt dropped",
+			"dropped 7 events"},
+		`gap ,"reason":"of a later release","lost":{"share.new":3}`: {"doubt dropped",
+			"dropped 3 events"},
+		`gap ,"reason":"sink_error","sink":"` + fileSink +
+			`","first_seq":2,"last_seq":3,"lost":{"a.b":2}`: {"ok", "2 events whose lines are there"},
 		`missed ,"outcomes":4`: {"doubt dropped", "dropped 4 events"},
-		`gap ,"reason":"stopped","sink":"` + fileSink + `","lost":{"share.ack":6}`:                {"lost", "lost 6 events"},
-		`gap ,"reason":"sink_error","sink":"kafka:a","first_seq":2,"last_seq":4,"lost":{"a.b":3}`: {"ok", "another sink lost 3 events"},
+		`gap ,"reason":"stopped","sink":"` + fileSink +
+			`","lost":{"share.ack":6}`: {"lost", "lost 6 events"},
+		`gap ,"reason":"sink_error","sink":"kafka:a","first_seq":2,"last_seq":4,"lost":{"a.b":3}`: {"ok",
+			"another sink lost 3 events"},
 	} {
 		r := workHours(f.start("a", fileSink, hour(0), nil), 0, 2)
 		kind, members, _ := strings.Cut(members, " ")
@@ -166,12 +187,16 @@ func TestRunBeforeANewFile(t *testing.T) {
 	judged(t, "doubt expired", save(t, linesOf(last)), f.key, period(1, 5))
 
 	next := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: hour(7)}}
-	next.Control("start", fmt.Sprintf(`,"sinks":[%q,"kafka:a"],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"unknown"},{"sink":"kafka:a","ended":"stopped","stream":%q,"seq":%d}]`, fileSink, last.Stream(), last.Seq()))
+	next.Control("start",
+		fmt.Sprintf(`,"sinks":[%q,"kafka:a"],"digest_every_ms":1,"previous":[{"sink":%[1]q,"ended":"unknown"},{"sink":"kafka:a","ended":"stopped","stream":%q,"seq":%d}]`,
+			fileSink, last.Stream(), last.Seq()))
 	stopped(next)
 	judged(t, "ok", save(t, linesOf(last, next)), period(5, 8))
 	judged(t, "doubt expired", save(t, linesOf(next)), period(5, 8))
+
 	unlinked := stopped(f.start("a", fileSink, hour(3), nil))
-	if r := judged(t, "ok", save(t, linesOf(first, unlinked))); !strings.Contains(r.Verdict, "1 run without a link to the run before") {
+	if r := judged(t, "ok", save(t, linesOf(first, unlinked))); !strings.Contains(r.Verdict,
+		"1 run without a link to the run before") {
 		t.Errorf("verdict: got %q, want 1 run without a link", r.Verdict)
 	}
 	judged(t, "missing", save(t, linesOf(first, crashed, next)), period(1, 8))
@@ -188,7 +213,8 @@ func TestLinesBetweenTwoDigests(t *testing.T) {
 	expect(t, 1, "failed: 0 of 6 lines are verified", save(t, left), f.key)
 
 	next := f.start("a", fileSink, hour(4), nil)
-	gap := fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":8},"from":%q,"to":%[4]q`,
+	gap := fmt.Sprintf(
+		`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":8},"from":%q,"to":%[4]q`,
 		fileSink, r.Seq()+1, r.Seq()+9, hour(3.5).Format(time.RFC3339))
 	next.Control("gap", fmt.Sprintf(`%s},"recovered_from":%q,"x":{"y":1`, gap, r.Stream()))
 	file := save(t, slices.Concat(left, linesOf(stopped(next))))
@@ -203,8 +229,8 @@ func TestLinesBetweenTwoDigests(t *testing.T) {
 	judged(t, "signature", save(t, tooMany), f.key)
 }
 
-// The gap line that a run writes for a killed one shows that it gave out higher numbers, but not that the sink ever got those
-// before the gap. The events of such lines are written again.
+// The gap line that a run writes for a killed one shows that it gave out higher numbers, but not that the sink ever got
+// those before the gap. The events of such lines are written again.
 func TestNumbersThatDiedInMemory(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -212,20 +238,24 @@ func TestNumbersThatDiedInMemory(t *testing.T) {
 	killed.Now = hour(2.5)
 	killed.Work(3)
 	next := f.start("a", fileSink, hour(4), killed)
-	gap := fmt.Sprintf(`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":8},"from":%q,"to":%[4]q`,
+	gap := fmt.Sprintf(
+		`,"reason":"sink_error","sink":%q,"first_seq":%d,"last_seq":%d,"lost":{"share.ack":8},"from":%q,"to":%[4]q`,
 		fileSink, killed.Seq()+13, killed.Seq()+20, hour(3.5).Format(time.RFC3339))
 	next.Control("gap", fmt.Sprintf(`%s},"recovered_from":%q,"x":{"y":1`, gap, killed.Stream()))
 	stopped(next)
+
 	file := save(t, linesOf(killed, next))
 	for _, file := range []string{file, save(t, exported(t, file))} {
 		if r := judged(t, "lost", file, f.key); r.ProblemCount != 1 || r.Lost != 8 {
 			t.Errorf("verify: got %+v, want 1 problem and 8 lost events", r)
 		}
 	}
+
 	judged(t, "doubt unsent", file, f.key, period(2, 3))
 
 	lines := linesOf(killed)
-	expect(t, 1, fmt.Sprintf("line %d of %s", killed.Seq(), killed.Stream()), save(t, slices.Concat(lines[:len(lines)-1], linesOf(next))))
+	expect(t, 1, fmt.Sprintf("line %d of %s", killed.Seq(), killed.Stream()),
+		save(t, slices.Concat(lines[:len(lines)-1], linesOf(next))))
 }
 
 func TestRepeatedLines(t *testing.T) {
@@ -245,7 +275,8 @@ func TestSeveralProxiesOnAHost(t *testing.T) {
 	early.Stop()
 	other := workHours(f.start("host", "file:b.jsonl", hour(2), nil), 2, 5)
 	dir := t.TempDir()
-	judged(t, "doubt expired", saveAs(dir, "a.jsonl", linesOf(early)), saveAs(dir, "b.jsonl", linesOf(other)[3:]), f.key)
+	judged(t, "doubt expired", saveAs(dir, "a.jsonl", linesOf(early)),
+		saveAs(dir, "b.jsonl", linesOf(other)[3:]), f.key)
 
 	next := workHours(f.start("pod-2", "file:a.jsonl", hour(2), early), 2, 5)
 	last := workHours(f.start("pod-3", "file:a.jsonl", hour(6), next), 6, 7)
@@ -272,14 +303,27 @@ func TestEveryStepOfARotation(t *testing.T) {
 	text := func(h float64) string { return strings.Join(part(h), "") }
 	old := func(h int) string { return fmt.Sprintf("-2026-01-13T0%d-59-00.000-size", h) }
 	type files map[string]string // by what follows audit.jsonl
+
 	z := func(h float64) string { return compressed(part(h)) }
 	for name, steps := range map[string][]files{
 		"ackproxy": {
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), "": text(3)},
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3)},
 			{old(0) + ".zst": z(0), old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), "": ""},
-			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp": z(3)[:50], "": text(4)},
-			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst.tmp.zst": compressed([]string{z(3)[:50]}), "": text(4)},
+			{
+				old(1) + ".zst":     z(1),
+				old(2) + ".zst":     z(2),
+				old(3):              text(3),
+				old(3) + ".zst.tmp": z(3)[:50],
+				"":                  text(4),
+			},
+			{
+				old(1) + ".zst":         z(1),
+				old(2) + ".zst":         z(2),
+				old(3):                  text(3),
+				old(3) + ".zst.tmp.zst": compressed([]string{z(3)[:50]}),
+				"":                      text(4),
+			},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3): text(3), old(3) + ".zst": z(3), "": text(4)},
 			{old(1) + ".zst": z(1), old(2) + ".zst": z(2), old(3) + ".zst": z(3), "": text(4)},
 		},
@@ -300,14 +344,17 @@ func TestEveryStepOfARotation(t *testing.T) {
 					for ending, content := range found {
 						saveAs(dir, "audit.jsonl"+ending, []string{content})
 					}
+
 					var names []string
 					for ending := range listed {
 						names = append(names, filepath.Join(dir, "audit.jsonl"+ending))
 					}
+
 					slices.Sort(names)
 					if r := judged(t, "ok", names, f.key, period(2.7, 4)); r.Lines != 7 || r.Repeated > 0 {
 						t.Errorf("verify: got %d events and %d repeated, want 7 and 0", r.Lines, r.Repeated)
 					}
+
 					expect(t, 0, "lines are verified", names...)
 
 					// explain, tail and report read files like this.
@@ -318,6 +365,7 @@ func TestEveryStepOfARotation(t *testing.T) {
 						}
 					})
 					defer src.Close()
+
 					err := source.Each(src, func(b source.Batch) error {
 						read += string(b.Lines)
 						return nil
@@ -343,29 +391,46 @@ func TestFilesThatAreNotThere(t *testing.T) {
 	expect(t, 1, "no such file", current, oldest, current+"-20260114")
 	expect(t, 1, "no such file", current+".7")
 	expect(t, 1, "no such file", current, current+"x")
-	expect(t, 1, "unexpected EOF", current, oldest, saveAs(dir, "audit.jsonl-20260114.zst", []string{compressed(between(lines, 1, 2))[:99]}))
+	expect(t, 1, "unexpected EOF", current, oldest,
+		saveAs(dir, "audit.jsonl-20260114.zst", []string{compressed(between(lines, 1, 2))[:99]}))
 }
 
 func TestWhileAProxyRotates(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	sink := audit.Sink{Type: audit.File, Path: dir + "/audit.jsonl", Rotate: &audit.Rotate{MaxBytes: 20_000, MaxFiles: 30, Compress: "zstd"}}
-	a := must(audit.New(audit.Config{Sinks: []audit.Sink{sink}, Acquisitions: true, Digest: audit.Digest{Every: 20 * time.Millisecond}}))
+	sink := audit.Sink{
+		Type:   audit.File,
+		Path:   dir + "/audit.jsonl",
+		Rotate: &audit.Rotate{MaxBytes: 20_000, MaxFiles: 30, Compress: "zstd"},
+	}
+
+	a := must(audit.New(audit.Config{
+		Sinks:        []audit.Sink{sink},
+		Acquisitions: true,
+		Digest:       audit.Digest{Every: 20 * time.Millisecond},
+	}))
 	defer a.Close(t.Context())
+
 	done := make(chan struct{})
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer close(done)
+
 	writing.Go(func() {
 		for i := int64(0); ; i++ {
 			select {
 			case <-done:
 				return
 			case <-time.After(time.Millisecond):
-				a.Delivered(&policy.Delivery{Client: &policy.Client{Conn: &policy.Conn{}}, Group: "billing", Acquired: []policy.Acquisition{{First: i, Last: i, DeliveryCount: 1, Acquired: time.Now()}}})
+				a.Delivered(&policy.Delivery{
+					Client:   &policy.Client{Conn: &policy.Conn{}},
+					Group:    "billing",
+					Acquired: []policy.Acquisition{{First: i, Last: i, DeliveryCount: 1, Acquired: time.Now()}},
+				})
 			}
 		}
 	})
+
 	for rotated := map[string]bool{}; len(rotated) < 40 && !t.Failed(); time.Sleep(time.Millisecond) {
 		names := must(filepath.Glob(sink.Path + "*"))
 		if len(names) < 3 {
@@ -407,7 +472,8 @@ func TestManyRuns(t *testing.T) {
 	t.Parallel()
 	r := clitest.Reading(manyRuns(20_000), "audit", "verify", "-")
 	if r.Status != 0 || !strings.Contains(r.Out, "of 60000 lines") || strings.Count(r.Out, "\n") > 50 {
-		t.Errorf("verify: got status %d, want 0 and at most 50 lines about 60000 events: %.2000s%s", r.Status, r.Out, r.Err)
+		t.Errorf("verify: got status %d, want 0 and at most 50 lines about 60000 events: %.2000s%s",
+			r.Status, r.Out, r.Err)
 	}
 }
 
@@ -420,5 +486,7 @@ func TestBeforeTheFirstDigest(t *testing.T) {
 
 	// The last line of the next run is verified, because it is the digest of the killed one.
 	next := f.start("a", fileSink, hour(1), killed)
-	expect(t, 0, "1 line of "+next.Stream()+" is not verified, and no digest covers the lines from 1 on: it is still to come", save(t, linesOf(killed, next)), f.key)
+	expect(t, 0, "1 line of "+next.Stream()+
+		" is not verified, and no digest covers the lines from 1 on: it is still to come",
+		save(t, linesOf(killed, next)), f.key)
 }

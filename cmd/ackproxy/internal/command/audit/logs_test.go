@@ -41,7 +41,15 @@ func newFleet(t *testing.T) *fleet {
 func (f *fleet) start(name, sink string, at time.Time, previous *logtest.Run) *logtest.Run {
 	f.runs++
 	r := &logtest.Run{Key: must(auditdigest.ReadPrivateKey(f.private))}
-	r.Proxy = logtest.Proxy{Name: name, Group: "billing", Topic: "orders", Partition: int32(f.runs), Now: at, Restarts: f.runs}
+	r.Proxy = logtest.Proxy{
+		Name:      name,
+		Group:     "billing",
+		Topic:     "orders",
+		Partition: int32(f.runs),
+		Now:       at,
+		Restarts:  f.runs,
+	}
+
 	r.Start(sink, previous)
 	return r
 }
@@ -66,7 +74,9 @@ func linesOf(runs ...*logtest.Run) (lines []string) {
 func timeOf(line string) time.Time { return must(event.Parse([]byte(line))).At() }
 
 func between(lines []string, from, to float64) []string {
-	return slices.DeleteFunc(slices.Clone(lines), func(l string) bool { return timeOf(l).Before(hour(from)) || !timeOf(l).Before(hour(to)) })
+	return slices.DeleteFunc(slices.Clone(lines), func(l string) bool {
+		return timeOf(l).Before(hour(from)) || !timeOf(l).Before(hour(to))
+	})
 }
 
 func without(lines, gone []string) []string {
@@ -92,17 +102,19 @@ func args(all ...any) (flat []string) {
 	return flat
 }
 
-// judged runs verify in all its forms, and checks that they agree. want is ok, or the kind of the first problem, or "doubt"
-// and the kind of one of the doubts.
+// judged runs verify in all its forms, and checks that they agree. want is ok, or the kind of the first problem, or
+// "doubt" and the kind of one of the doubts.
 func judged(t *testing.T, want string, arguments ...any) result {
 	t.Helper()
 	command := args("audit", "verify", args(arguments...))
 	text := clitest.Reading("", command...)
+
 	strict := clitest.Reading("", append(command, "--strict", "-o=json")...)
 	var r result
 	if err := json.Unmarshal([]byte(strict.Out), &r); err != nil {
 		t.Fatalf("parsing the JSON of verify: %v: %s%s", err, strict.Out, strict.Err)
 	}
+
 	got := "ok"
 	statuses := [2]int{0, 0}
 	for _, d := range r.Doubts {
@@ -111,13 +123,17 @@ func judged(t *testing.T, want string, arguments ...any) result {
 			got = "doubt " + d.Kind
 		}
 	}
+
 	if r.ProblemCount > 0 {
 		got = r.Problems[0].Kind
 		statuses = [2]int{1, 1}
 	}
+
 	r.Verdict = text.Out[strings.LastIndexByte(strings.TrimSpace(text.Out), '\n')+1:]
-	if got != want || statuses != [2]int{text.Status, strict.Status} || strings.HasPrefix(r.Verdict, "ok") != (want == "ok") {
-		t.Errorf("%s with the statuses %d and %d, want %s:\n%s%s", got, text.Status, strict.Status, want, text.Out, text.Err)
+	if got != want || statuses != [2]int{text.Status, strict.Status} ||
+		strings.HasPrefix(r.Verdict, "ok") != (want == "ok") {
+		t.Errorf("%s with the statuses %d and %d, want %s:\n%s%s",
+			got, text.Status, strict.Status, want, text.Out, text.Err)
 	}
 	return r
 }

@@ -40,12 +40,14 @@ func TestEveryPeriod(t *testing.T) {
 					judged(t, "doubt empty", file, f.key, period(from, to))
 					return
 				}
+
 				export := exported(t, file, period(from, to))
 				for _, log := range []string{file, save(t, export)} {
 					if r := judged(t, "ok", log, f.key, period(from, to)); r.Verified != int64(len(want)) {
 						t.Errorf("%d lines are verified, want %d", r.Verified, len(want))
 					}
 				}
+
 				judged(t, "ok", save(t, export), f.key)
 				if len(without(want, export)) > 0 || len(without(export, lines)) > 0 || len(export) > len(want)+30 {
 					t.Errorf("%d lines were exported for %d", len(export), len(want))
@@ -53,6 +55,7 @@ func TestEveryPeriod(t *testing.T) {
 			})
 		}
 	}
+
 	judged(t, "doubt unverified", file, f.key, period(13, 15))
 	if all := exported(t, file, file); !slices.Equal(all, lines) {
 		t.Errorf("%d of %d lines were exported", len(all), len(lines))
@@ -83,6 +86,7 @@ func TestEditsAndThePeriod(t *testing.T) {
 				judged(t, "ok", edit(edited(line)), f.key, flags)
 			}
 		}
+
 		for _, line := range export[:len(export)-1] {
 			expect(t, 1, "failed", save(t, without(export, []string{line})), f.key, "--strict")
 		}
@@ -97,7 +101,8 @@ func TestPeriodOlderThanTheLog(t *testing.T) {
 	judged(t, "doubt expired", save(t, between(lines, 4, 99)), period(3, 6))
 	judged(t, "ok", save(t, between(lines, 1, 99)), period(3, 6))
 
-	if r := judged(t, "ok", save(t, lines), period(-5, 3)); !strings.Contains(r.Verdict, "the log begins at 2026-01-13T00:00") {
+	if r := judged(t, "ok", save(t, lines), period(-5, 3)); !strings.Contains(r.Verdict,
+		"the log begins at 2026-01-13T00:00") {
 		t.Errorf("verdict: got %q, want the log to begin at 00:00", r.Verdict)
 	}
 
@@ -120,6 +125,7 @@ func TestRepeatedDigest(t *testing.T) {
 	next := f.start("a", topicSink, hour(3), &journal)
 	workHours(crashed, 1, 2)
 	stopped(next)
+
 	for _, lines := range [][]string{linesOf(crashed, next), linesOf(next, crashed)} {
 		export := clitest.Reading(strings.Join(lines, ""), args("audit", "export", period(1, 2))...)
 		if r := judged(t, "ok", save(t, []string{export.Out}), f.key, period(1, 2)); r.Verified != 7 {
@@ -142,14 +148,15 @@ func TestLineJustAfterThePeriod(t *testing.T) {
 	r.Stop()
 	judged(t, "ok", save(t, linesOf(r)), period(0, 1))
 	judged(t, "doubt late", save(t, without(linesOf(r), late)), period(0, 1))
+
 	if !slices.Contains(exported(t, save(t, linesOf(r)), period(0, 1)), late[0]) {
 		t.Error("the export lacks the late line")
 	}
 }
 
 // The dump of a topic has lines in any order, and repeats some. It is larger than what an export keeps in memory.
-// A run that is killed soon after its start has no digest for the line with which it has signed the run before it. That line
-// is verified by the lines that it covers, so the export needs them.
+// A run that is killed soon after its start has no digest for the line with which it has signed the run before it. That
+// line is verified by the lines that it covers, so the export needs them.
 func TestExportOfADigestForAnEarlierRun(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -157,7 +164,9 @@ func TestExportOfADigestForAnEarlierRun(t *testing.T) {
 	first.Work(2)
 	lines := linesOf(first, f.start("a", fileSink, hour(4), first))
 	digest := timeOf(lines[len(lines)-1])
-	only := []string{"--since", digest.Format(time.RFC3339Nano), "--until", digest.Add(time.Microsecond).Format(time.RFC3339Nano)}
+
+	only := []string{"--since", digest.Format(time.RFC3339Nano), "--until",
+		digest.Add(time.Microsecond).Format(time.RFC3339Nano)}
 	file := save(t, lines)
 	for _, file := range []string{file, save(t, exported(t, file, only))} {
 		expect(t, 0, "ok: 1 of 1 lines", args(file, f.key, only)...)
@@ -173,9 +182,12 @@ func TestExportOfAPipe(t *testing.T) {
 	lines := linesOf(r)
 	dump := slices.Concat(lines[1:], lines[100:200], []string{"hello\n"})
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(dump), func(i, j int) { dump[i], dump[j] = dump[j], dump[i] })
+
 	got := clitest.Reading(strings.Join(dump, "")+lines[0], "audit", "export")
-	if got.Status != 0 || got.Out != string(r.Lines) || !strings.Contains(got.Err, fmt.Sprint("exported ", len(lines), " lines")) {
-		t.Errorf("export: got status %d and %d of %d bytes, want 0, the ordered log and its count: %s", got.Status, len(got.Out), len(r.Lines), got.Err)
+	if got.Status != 0 || got.Out != string(r.Lines) ||
+		!strings.Contains(got.Err, fmt.Sprint("exported ", len(lines), " lines")) {
+		t.Errorf("export: got status %d and %d of %d bytes, want 0, the ordered log and its count: %s",
+			got.Status, len(got.Out), len(r.Lines), got.Err)
 	}
 }
 
@@ -194,7 +206,9 @@ func TestExportKeepsWhatIsWrong(t *testing.T) {
 		}
 		judged(t, want, save(t, []string{r.Out}))
 	}
-	if r := clitest.Reading("", args("audit", "export", save(t, lines), period(-9, -8))...); r.Status != 1 || r.Out != "" {
+
+	if r := clitest.Reading("", args("audit", "export", save(t, lines), period(-9, -8))...); r.Status != 1 ||
+		r.Out != "" {
 		t.Errorf("export of an empty period: got status %d, want 1 and no output: %s", r.Status, r.Out)
 	}
 }

@@ -21,15 +21,16 @@ type result struct {
 	Verdict string `json:"verdict"` // the last line of the text output
 	verify.Report
 
-	noIndex error // why the index of a topic was not read
+	indexErr error // why the index of a topic was not read
 }
 
-// judge sets OK and Verdict.
-func (r *result) judge(strict bool) {
-	counts := fmt.Sprintf("%d of %d lines%s are verified by digests", r.Verified, r.Lines, r.period())
+// setVerdict sets OK and Verdict.
+func (r *result) setVerdict(strict bool) {
+	counts := fmt.Sprintf("%d of %d lines%s are verified by digests", r.Verified, r.Lines, r.periodText())
 	if r.Signatures {
 		counts += " and signatures"
 	}
+
 	doubts := english.Count(r.DoubtCount, "doubt")
 	var verdict string
 	switch {
@@ -40,7 +41,8 @@ func (r *result) judge(strict bool) {
 	case !r.HasLines:
 		verdict = "failed: the input has no audit events that this release reads"
 	case r.Signatures && r.Lines > 0 && !r.Authentic:
-		verdict = "failed: " + counts + "; --key needs at least one: if the proxy has only just started, try again after its first digest (audit.digest.every)"
+		verdict = "failed: " + counts +
+			"; --key needs at least one: if the proxy has only just started, try again after its first digest (audit.digest.every)"
 	case r.DoubtCount > 0 && strict:
 		verdict = fmt.Sprintf("failed because of --strict: %s; %s", doubts, counts)
 	case r.Verified < r.Lines:
@@ -53,21 +55,22 @@ func (r *result) judge(strict bool) {
 		r.OK = true
 		verdict = "ok: " + counts
 	}
-	r.Verdict = term.Visible(strings.Join(append([]string{verdict}, r.limits()...), "; "))
+
+	r.Verdict = term.Visible(strings.Join(append([]string{verdict}, r.verdictCaveats()...), "; "))
 }
 
-func (r *result) period() (text string) {
+func (r *result) periodText() (text string) {
 	if !r.Since.IsZero() {
-		text += " from " + utc(r.Since)
+		text += " from " + formatUTC(r.Since)
 	}
 	if !r.Until.IsZero() {
-		text += " until " + utc(r.Until)
+		text += " until " + formatUTC(r.Until)
 	}
 	return text
 }
 
-// limits returns what belongs in the last line, whatever the verdict is.
-func (r *result) limits() (all []string) {
+// verdictCaveats returns what belongs in the last line, whatever the verdict is.
+func (r *result) verdictCaveats() (all []string) {
 	if r.Offline != "" {
 		all = append(all, r.Offline)
 	}
@@ -83,18 +86,20 @@ func (r *result) limits() (all []string) {
 	if r.Arrived > 0 {
 		all = append(all, "gap events count "+english.Count(r.Arrived, "event")+" whose lines are there")
 	}
+
 	if !r.OK {
 		return all
 	}
 	if !r.WholeFrom.IsZero() {
-		all = append(all, "the log is whole only from "+utc(r.WholeFrom)+" on")
+		all = append(all, "the log is whole only from "+formatUTC(r.WholeFrom)+" on")
 	}
 	if !r.Begins.IsZero() {
-		all = append(all, "the log begins at "+utc(r.Begins))
+		all = append(all, "the log begins at "+formatUTC(r.Begins))
 	}
 	if !r.Ends.IsZero() {
-		all = append(all, "the log ends at "+utc(r.Ends))
+		all = append(all, "the log ends at "+formatUTC(r.Ends))
 	}
+
 	var open []time.Time
 	cutOff := 0
 	unlinked := 0
@@ -110,24 +115,28 @@ func (r *result) limits() (all []string) {
 			cutOff++
 		}
 	}
+
 	if cutOff > 0 {
-		all = append(all, english.Count(cutOff, "run")+" ended without a stop, known only as far as the journal could be written")
+		all = append(all,
+			english.Count(cutOff, "run")+" ended without a stop, known only as far as the journal could be written")
 	}
 	if unlinked > 0 {
 		all = append(all, english.Count(unlinked, "run")+" without a link to the run before")
 	}
 	if len(open) > 0 {
-		all = append(all, fmt.Sprintf("%s without a stop, known up to %s", english.Count(len(open), "run"), utc(slices.MinFunc(open, time.Time.Compare))))
+		all = append(all, fmt.Sprintf("%s without a stop, known up to %s",
+			english.Count(len(open), "run"), formatUTC(slices.MinFunc(open, time.Time.Compare))))
 	}
-	if r.noIndex != nil {
+	if r.indexErr != nil {
 		all = append(all, "the index was not read")
 	}
+
 	return all
 }
 
 func (r *result) print(w io.Writer) {
 	r.printFindings(w)
-	printList(w, "note: ", r.notes(), 0)
+	printList(w, "note: ", r.noteTexts(), 0)
 	fmt.Fprintln(w, r.Verdict)
 }
 
@@ -136,13 +145,17 @@ func (r *result) printFindings(w io.Writer) {
 	for _, p := range r.Problems {
 		problems = append(problems, p.Place+": "+p.Text)
 	}
+
 	for _, d := range r.Doubts {
 		doubts = append(doubts, d.Text)
 	}
+
 	printList(w, "", problems, r.ProblemCount)
 	printList(w, "doubt: ", doubts, r.DoubtCount)
-	if r.noIndex != nil {
-		fmt.Fprintln(w, term.Visible("note: without the index, a proxy whose events are all gone is not noticed: "+r.noIndex.Error()))
+	if r.indexErr != nil {
+		fmt.Fprintln(w,
+			term.Visible("note: without the index, a proxy whose events are all gone is not noticed: "+
+				r.indexErr.Error()))
 	}
 }
 
@@ -157,7 +170,7 @@ func printList(w io.Writer, prefix string, lines []string, total int64) {
 	}
 }
 
-func (r *result) notes() (all []string) {
+func (r *result) noteTexts() (all []string) {
 	if r.Repeated > 0 {
 		all = append(all, fmt.Sprintf("repeated lines: %d", r.Repeated))
 	}
@@ -165,15 +178,19 @@ func (r *result) notes() (all []string) {
 		all = append(all, "the log has signatures, which were not checked: use --key")
 	}
 	if !r.WholeFrom.IsZero() {
-		all = append(all, "runs begin at a digest, as in an export: earlier lines were left out, or removed; to check that a period is whole, use --since")
+		all = append(all,
+			"runs begin at a digest, as in an export: earlier lines were left out, or removed; to check that a period is whole, use --since")
 	}
+
 	for _, run := range r.Runs {
 		if run.Open {
-			all = append(all, fmt.Sprintf("%s has no stop after line %d at %s: it still runs, it crashed, or its end was left out or removed", run.Stream, run.Last, utc(run.LastTime)))
+			all = append(all,
+				fmt.Sprintf("%s has no stop after line %d at %s: it still runs, it crashed, or its end was left out or removed",
+					run.Stream, run.Last, formatUTC(run.LastTime)))
 		}
 	}
 	return all
 }
 
-// utc returns a time as --since and --until read it.
-func utc(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z") }
+// formatUTC returns a time as --since and --until read it.
+func formatUTC(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z") }

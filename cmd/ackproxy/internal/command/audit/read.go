@@ -23,8 +23,8 @@ For one day, write --since 2026-01-13 --until 2026-01-14.`
 // keeps has few pointers, so more collections cost little.
 const gcPercent = 25
 
-// saveMemory applies gcPercent unless the user has set GOGC, until undo is called.
-func saveMemory() (undo func()) {
+// lowerGCPercent applies gcPercent unless the user has set GOGC, until undo is called.
+func lowerGCPercent() (undo func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}
 	}
@@ -32,13 +32,13 @@ func saveMemory() (undo func()) {
 	return func() { debug.SetGCPercent(before) }
 }
 
-// input has the flags that name a log and a period.
-type input struct {
+// inputFlags has the flags that name a log and a period.
+type inputFlags struct {
 	from         *cli.From
 	since, until cli.Since
 }
 
-func (in *input) addFlags(cmd *cobra.Command) {
+func (in *inputFlags) addFlags(cmd *cobra.Command) {
 	in.from = cli.AddFromFlags(cmd)
 	cmd.Flags().Var(&in.since, "since", "only the events since this age or time")
 	cmd.Flags().Var(&in.until, "until", "only the events before this age or time")
@@ -46,21 +46,22 @@ func (in *input) addFlags(cmd *cobra.Command) {
 
 // openLog is a log that a command reads.
 type openLog struct {
-	*input
+	*inputFlags
 	source       verify.Source
 	stopProgress func() // may be called more than once
 	closeSource  func()
 }
 
-// open opens the files or the topic, which will be read in the given number of passes. The caller must call close.
-func (in *input) open(cmd *cobra.Command, files []string, readings int64) (*openLog, error) {
+// openLog opens the files or the topic, which will be read in the given number of passes. The caller must call close.
+func (in *inputFlags) openLog(cmd *cobra.Command, files []string, passes int64) (*openLog, error) {
 	named := cli.LogInput{Files: files}
 	isTopic, err := in.from.Given(cmd, named)
 	switch {
 	case err != nil:
 		return nil, err
 	case !in.until.Time.IsZero() && !in.until.Time.After(in.since.Time):
-		return nil, cli.Misused("--until must be later than --since (for one day, write --since 2026-01-13 --until 2026-01-14)")
+		return nil, cli.Misused(
+			"--until must be later than --since (for one day, write --since 2026-01-13 --until 2026-01-14)")
 	case isTopic:
 		return in.openTopic(cmd)
 	case named.Stdin(cmd):
@@ -68,25 +69,39 @@ func (in *input) open(cmd *cobra.Command, files []string, readings int64) (*open
 	case len(files) == 0:
 		return nil, cli.Misused("name the files of the log, or its topic with --from")
 	}
+
 	source, err := verify.OpenFiles(files, cmd.InOrStdin(), cli.Warn(cmd))
 	if err != nil {
 		return nil, cli.ReadFailed(err)
 	}
-	source.KeepPipes = readings > 1
-	return &openLog{input: in, source: source, stopProgress: showProgress(cmd, source, readings), closeSource: source.Close}, nil
+
+	source.KeepPipes = passes > 1
+	return &openLog{
+		inputFlags:   in,
+		source:       source,
+		stopProgress: showProgress(cmd, source, passes),
+		closeSource:  source.Close,
+	}, nil
 }
 
-func (in *input) openTopic(cmd *cobra.Command) (*openLog, error) {
+func (in *inputFlags) openTopic(cmd *cobra.Command) (*openLog, error) {
 	topic, _, err := in.from.Open(cmd)
 	if err != nil {
 		return nil, err
 	}
+
 	source, err := verify.OpenTopic(cli.ContextOf(cmd), topic)
 	if err != nil {
 		topic.Close()
 		return nil, cli.ReadFailed(err)
 	}
-	return &openLog{input: in, source: source, stopProgress: cli.ShowProgress(cmd, topic), closeSource: topic.Close}, nil
+
+	return &openLog{
+		inputFlags:   in,
+		source:       source,
+		stopProgress: cli.ShowProgress(cmd, topic),
+		closeSource:  topic.Close,
+	}, nil
 }
 
 func (l *openLog) close() {
@@ -101,13 +116,13 @@ func (l *openLog) verify(cmd *cobra.Command, keys []ed25519.PublicKey) (*verify.
 	}
 	r := &result{Report: v.Finish()}
 	if topic, ok := l.source.(*verify.Topic); ok {
-		r.noIndex = topic.NoIndex
+		r.indexErr = topic.NoIndex
 	}
 	return v, r, nil
 }
 
 // showProgress says every two seconds how much of the files is read, until stop is called.
-func showProgress(cmd *cobra.Command, files *verify.Files, readings int64) (stop func()) {
+func showProgress(cmd *cobra.Command, files *verify.Files, passes int64) (stop func()) {
 	w := cmd.ErrOrStderr()
 	erase := ""
 	end := "\n"
@@ -115,6 +130,7 @@ func showProgress(cmd *cobra.Command, files *verify.Files, readings int64) (stop
 		erase = "\r\x1b[K"
 		end = ""
 	}
+
 	done := make(chan struct{})
 	var printing sync.WaitGroup
 	printing.Go(func() {
@@ -123,7 +139,7 @@ func showProgress(cmd *cobra.Command, files *verify.Files, readings int64) (stop
 			case <-time.After(2 * time.Second):
 				read := files.Done.Load()
 				share := ""
-				if total := readings * files.Total.Load(); total > 0 && read <= total {
+				if total := passes * files.Total.Load(); total > 0 && read <= total {
 					share = fmt.Sprintf(", %d%%", 100*read/total)
 				}
 				fmt.Fprintf(w, "%sreading: %.1f MB%s%s", erase, float64(read)/1e6, share, end)
@@ -133,6 +149,7 @@ func showProgress(cmd *cobra.Command, files *verify.Files, readings int64) (stop
 			}
 		}
 	})
+
 	return sync.OnceFunc(func() {
 		close(done)
 		printing.Wait()

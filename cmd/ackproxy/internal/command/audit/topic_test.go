@@ -29,15 +29,17 @@ type topic struct {
 
 func newTopic(t *testing.T) *topic {
 	broker := clitest.Cluster(t)
-	client := must(kgo.NewClient(kgo.SeedBrokers(broker), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0)))
+	client := must(
+		kgo.NewClient(kgo.SeedBrokers(broker), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0)))
 	t.Cleanup(client.Close)
-	must(kadm.NewClient(client).CreateTopics(t.Context(), 4, 1, map[string]*string{"retention.ms": new("-1")}, "audit", "audit.index"))
+	must(kadm.NewClient(client).
+		CreateTopics(t.Context(), 4, 1, map[string]*string{"retention.ms": new("-1")}, "audit", "audit.index"))
 	return &topic{t, client, "--from=kafka://" + broker + "/audit"}
 }
 
-func (k *topic) produce(records ...*kgo.Record) {
+func (t *topic) produce(records ...*kgo.Record) {
 	slices.SortStableFunc(records, func(a, b *kgo.Record) int { return a.Timestamp.Compare(b.Timestamp) })
-	must(0, k.client.ProduceSync(k.t.Context(), records...).FirstErr())
+	must(0, t.client.ProduceSync(t.t.Context(), records...).FirstErr())
 }
 
 func storedAt(line string, notBefore time.Time) time.Time {
@@ -49,7 +51,7 @@ func storedAt(line string, notBefore time.Time) time.Time {
 }
 
 // log stores lines when they were written, but not before a time.
-func (k *topic) log(lines []string, notBefore time.Time) *topic {
+func (t *topic) log(lines []string, notBefore time.Time) *topic {
 	var records []*kgo.Record
 	for _, line := range lines {
 		r := &kgo.Record{Topic: "audit", Value: []byte(strings.TrimSpace(line)), Timestamp: storedAt(line, notBefore)}
@@ -58,8 +60,8 @@ func (k *topic) log(lines []string, notBefore time.Time) *topic {
 		}
 		records = append(records, r)
 	}
-	k.produce(records...)
-	return k
+	t.produce(records...)
+	return t
 }
 
 func entry(partition int32, at time.Time, e audittopic.Entry) *kgo.Record {
@@ -68,35 +70,41 @@ func entry(partition int32, at time.Time, e audittopic.Entry) *kgo.Record {
 }
 
 // index stores the copies of control lines.
-func (k *topic) index(lines []string) *topic {
+func (t *topic) index(lines []string) *topic {
 	var records []*kgo.Record
 	for _, line := range lines {
 		if audittopic.ConcernsAll([]byte(line)) {
-			e := audittopic.Entry{Kind: audittopic.KindControl, Stream: auditline.Scan([]byte(line)).StreamID(), Line: []byte(line)}
+			e := audittopic.Entry{
+				Kind:   audittopic.KindControl,
+				Stream: auditline.Scan([]byte(line)).StreamID(),
+				Line:   []byte(line),
+			}
 			records = append(records, entry(0, storedAt(line, tuesday), e))
 		}
 	}
-	k.produce(records...)
-	return k
+
+	t.produce(records...)
+	return t
 }
 
-func (k *topic) heartbeat(at time.Time, runs ...*logtest.Run) *topic {
+func (t *topic) heartbeat(at time.Time, runs ...*logtest.Run) *topic {
 	for _, r := range runs {
-		k.produce(entry(1, at, audittopic.Entry{Kind: audittopic.KindHeartbeat, Stream: r.Stream()}))
+		t.produce(entry(1, at, audittopic.Entry{Kind: audittopic.KindHeartbeat, Stream: r.Stream()}))
 	}
-	return k
+	return t
 }
 
-func (k *topic) put(lines []string) *topic { return k.log(lines, tuesday).index(lines) }
+func (t *topic) put(lines []string) *topic { return t.log(lines, tuesday).index(lines) }
 
 // expire removes the records of a partition that were stored before a time.
-func (k *topic) expire(partition int32, before time.Time) *topic {
-	admin := kadm.NewClient(k.client)
-	listed, _ := must(admin.ListOffsetsAfterMilli(k.t.Context(), before.UnixMilli(), "audit")).Lookup("audit", partition)
+func (t *topic) expire(partition int32, before time.Time) *topic {
+	admin := kadm.NewClient(t.client)
+	listed, _ := must(admin.ListOffsetsAfterMilli(t.t.Context(), before.UnixMilli(), "audit")).
+		Lookup("audit", partition)
 	var offsets kadm.Offsets
 	offsets.AddOffset("audit", partition, listed.Offset, -1)
-	must(0, must(admin.DeleteRecords(k.t.Context(), offsets)).Error())
-	return k
+	must(0, must(admin.DeleteRecords(t.t.Context(), offsets)).Error())
+	return t
 }
 
 func stopped(r *logtest.Run) *logtest.Run {
@@ -113,7 +121,11 @@ func TestPeriodsOfATopic(t *testing.T) {
 	cutOff := stopped(workHours(f.start("b", topicSink, hour(0.2), nil), 0, 13))
 	k := newTopic(t).put(slices.Concat(lines, linesOf(idle))).log(linesOf(cutOff), hour(20)).index(linesOf(cutOff))
 	k.heartbeat(hour(21), idle)
-	k.produce(entry(1, hour(21), audittopic.Entry{Kind: audittopic.KindHeartbeat, Stream: auditline.Scan([]byte(lines[len(lines)-1])).StreamID()}))
+	k.produce(entry(1, hour(21), audittopic.Entry{
+		Kind:   audittopic.KindHeartbeat,
+		Stream: auditline.Scan([]byte(lines[len(lines)-1])).StreamID(),
+	}))
+
 	all := slices.Concat(lines, linesOf(idle, cutOff))
 	for from := 0.0; from < 14; from++ {
 		want := between(all, from, from+1)
@@ -171,22 +183,27 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	kept := linesOf(stopped(workHours(f.start("a", topicSink, hour(0), nil), 0, 12)))
+
 	gone := stopped(workHours(f.start("b", topicSink, hour(4), nil), 4, 6))
 	k := newTopic(t).put(kept).index(linesOf(gone))
 	if r := judged(t, "missing", k.from); r.Problems[0].Stream != gone.Stream() {
 		t.Errorf("problems: got %+v, want the missing run first", r.Problems)
 	}
+
 	judged(t, "missing", k.from, period(5, 6))
 	judged(t, "missing", save(t, exported(t, k.from, period(5, 6))))
 	judged(t, "ok", k.from, period(0, 3))
 	judged(t, "ok", k.from, period(7, 9))
+
 	for p := range int32(4) {
 		k.expire(p, hour(2))
 	}
+
 	judged(t, "missing", k.from, period(5, 6))
 	for p := range int32(4) {
 		k.expire(p, hour(7))
 	}
+
 	judged(t, "doubt expired", k.from, period(5, 9))
 	if export := exported(t, k.from, period(5, 9)); !strings.Contains(strings.Join(export, ""), gone.Stream()) {
 		t.Error("the export does not name the run that has expired")
@@ -194,6 +211,7 @@ func TestProxyWhoseLinesAreAllGone(t *testing.T) {
 
 	// Only heartbeats name a proxy that is older than the index.
 	judged(t, "missing", newTopic(t).put(kept).heartbeat(hour(5.5), gone).from, period(5, 6))
+
 	// The index also shows a removed end.
 	judged(t, "missing", newTopic(t).log(kept[:8], tuesday).index(kept).from)
 

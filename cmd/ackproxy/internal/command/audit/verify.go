@@ -30,13 +30,13 @@ Exit codes:
   2  the command line is wrong`
 
 type verifyOptions struct {
-	input
+	inputFlags
 	keys   []string
 	strict bool
 	format cli.OutputFormat
 }
 
-func newVerify() *cobra.Command {
+func newVerifyCmd() *cobra.Command {
 	o := &verifyOptions{}
 	cmd := &cobra.Command{
 		Use:   "verify [FILE...]",
@@ -46,6 +46,7 @@ func newVerify() *cobra.Command {
   ackproxy audit verify --from kafka://localhost:9092/ackproxy.audit --key audit.pub --since 24h`,
 		RunE: o.run,
 	}
+
 	o.addFlags(cmd)
 	cmd.Flags().StringArrayVar(&o.keys, "key", nil, "PEM `FILE` with Ed25519 public keys; may be repeated")
 	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail unless every event is verified and there is no doubt")
@@ -62,18 +63,21 @@ func (o *verifyOptions) run(cmd *cobra.Command, files []string) error {
 		}
 		keys = append(keys, more...)
 	}
-	log, err := o.open(cmd, files, 1)
+
+	log, err := o.openLog(cmd, files, 1)
 	if err != nil {
 		return err
 	}
 	defer log.close()
-	defer saveMemory()()
+	defer lowerGCPercent()()
+
 	_, result, err := log.verify(cmd, keys)
 	if err != nil {
 		return err
 	}
+
 	log.stopProgress()
-	result.judge(o.strict)
+	result.setVerdict(o.strict)
 	if o.format == cli.FormatJSON {
 		err = cli.WriteJSON(cmd.OutOrStdout(), result)
 	} else {
@@ -82,5 +86,6 @@ func (o *verifyOptions) run(cmd *cobra.Command, files []string) error {
 	if err == nil && !result.OK {
 		return &cli.Exit{Status: cli.StatusNo}
 	}
+
 	return err
 }

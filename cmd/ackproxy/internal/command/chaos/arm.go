@@ -16,48 +16,71 @@ import (
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// useScenario puts a file or a built-in scenario into a request.
-func useScenario(cmd *cobra.Command, in *app.ArmRequest, name string) error {
+// setRequestScenario puts a file or a built-in scenario into a request.
+func setRequestScenario(cmd *cobra.Command, in *app.ArmRequest, name string) error {
 	s, text, err := readScenario(cmd, name, in.Narrow)
 	if err != nil {
 		return err
 	}
+
 	in.Name = filepath.Base(name)
 	in.Scenario = string(text)
-	if err := checkAim(cmd, s, "group", in.Groups, func(m *chaos.Match) []chaos.Pattern { return m.Group }); err != nil {
+	if err := checkFlagAgainstRuleTargets(cmd, s, "group", in.Groups, func(m *chaos.Match) []chaos.Pattern {
+		return m.Group
+	}); err != nil {
 		return err
 	}
-	return checkAim(cmd, s, "topic", in.Topics, func(m *chaos.Match) []chaos.Pattern { return m.Topic })
+
+	return checkFlagAgainstRuleTargets(cmd, s, "topic", in.Topics, func(m *chaos.Match) []chaos.Pattern {
+		return m.Topic
+	})
 }
 
-// checkAim warns of each rule that names other targets than a flag, because the rule wins. It refuses a flag that no rule follows.
-func checkAim(cmd *cobra.Command, s *chaos.Scenario, kind string, flag []string, targets func(*chaos.Match) []chaos.Pattern) error {
+// checkFlagAgainstRuleTargets warns of each rule that names other targets than a flag, because the rule wins. It
+// refuses a flag that no rule follows.
+func checkFlagAgainstRuleTargets(
+	cmd *cobra.Command,
+	s *chaos.Scenario,
+	kind string,
+	flag []string,
+	targets func(*chaos.Match) []chaos.Pattern,
+) error {
 	if len(flag) == 0 {
 		return nil
 	}
+
 	var elsewhere []string
 	for i := range s.Rules {
 		var others []string
 		for _, target := range targets(&s.Rules[i].Match) {
-			if !slices.ContainsFunc(flag, func(named string) bool { return chaos.Pattern(named).Match(string(target)) }) {
+			if !slices.ContainsFunc(flag, func(named string) bool {
+				return chaos.Pattern(named).Match(string(target))
+			}) {
 				others = append(others, string(target))
 			}
 		}
+
 		if len(others) > 0 {
-			elsewhere = append(elsewhere, term.Visible(fmt.Sprintf("the rule %s hits the %s %s", s.Rules[i].Name, kind, strings.Join(others, " and "))))
+			elsewhere = append(elsewhere,
+				term.Visible(fmt.Sprintf("the rule %s hits the %s %s",
+					s.Rules[i].Name, kind, strings.Join(others, " and "))))
 		}
 	}
+
 	if len(elsewhere) == len(s.Rules) {
-		return cli.Misused("--%s applies to no rule, because each names its own: %s (remove the flag, or %[1]s from the rules)", kind, strings.Join(elsewhere, "; "))
+		return cli.Misused(
+			"--%s applies to no rule, because each names its own: %s (remove the flag, or %[1]s from the rules)",
+			kind, strings.Join(elsewhere, "; "))
 	}
+
 	for _, text := range elsewhere {
 		cmd.PrintErrf("warning: --%s does not apply: %s\n", kind, text)
 	}
 	return nil
 }
 
-// useError turns --error into a scenario, which older proxies understand too.
-func useError(cmd *cobra.Command, in *app.ArmRequest) error {
+// convertErrorFlagToScenario turns --error into a scenario, which older proxies understand too.
+func convertErrorFlagToScenario(cmd *cobra.Command, in *app.ArmRequest) error {
 	warnings, err := in.UseError()
 	if err != nil {
 		return cli.Misused("%w", err)

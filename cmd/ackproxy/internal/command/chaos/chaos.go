@@ -36,7 +36,9 @@ locks and crashes.
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newChaosTestCmd(), newChaosServeCmd(), newChaosListCmd(), newChaosArmCmd(), newChaosStatusCmd(), newChaosOffCmd())
+
+	cmd.AddCommand(newChaosTestCmd(), newChaosServeCmd(), newChaosListCmd(), newChaosArmCmd(), newChaosStatusCmd(),
+		newChaosOffCmd())
 	return cmd
 }
 
@@ -55,11 +57,13 @@ Exit codes:
 			if len(args) > 0 {
 				text, ok := chaos.Preset(args[0])
 				if !ok {
-					return cli.Misused("there is no scenario %s: write one of %s", term.Visible(args[0]), strings.Join(chaos.Presets(), ", "))
+					return cli.Misused("there is no scenario %s: write one of %s",
+						term.Visible(args[0]), strings.Join(chaos.Presets(), ", "))
 				}
 				_, err := cmd.OutOrStdout().Write(text)
 				return err
 			}
+
 			for _, name := range chaos.Presets() {
 				text, _ := chaos.Preset(name)
 				s, _ := chaos.Parse(text)
@@ -71,38 +75,48 @@ Exit codes:
 }
 
 // readScenario reads a scenario from a file, or a built-in one. It prints all validation errors.
-func readScenario(cmd *cobra.Command, name string, check func(*chaos.Scenario, *settings.Mistakes)) (*chaos.Scenario, []byte, error) {
-	text, err := readText(name)
+func readScenario(
+	cmd *cobra.Command,
+	name string,
+	check func(*chaos.Scenario, *settings.Mistakes),
+) (*chaos.Scenario, []byte, error) {
+	text, err := readTextFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if preset, ok := chaos.Preset(name); ok {
 			text = preset
 			err = nil
 		} else {
-			err = fmt.Errorf("%w, and no built-in scenario has this name: write one of %s", err, strings.Join(chaos.Presets(), ", "))
+			err = fmt.Errorf("%w, and no built-in scenario has this name: write one of %s",
+				err, strings.Join(chaos.Presets(), ", "))
 		}
 	}
+
 	if err != nil {
 		return nil, nil, cli.Misused("%w", err)
 	}
+
 	s, m := chaos.Parse(text)
 	if check != nil && len(m.All) == 0 {
 		check(s, m)
 	}
+
 	cli.PrintSyntaxWarnings(cmd, config.ProblemsIn(name, m.Warnings))
 	for _, problem := range config.ProblemsIn(term.Visible(name), m.All) {
 		fmt.Fprintln(cmd.ErrOrStderr(), problem)
 	}
+
 	if len(m.All) > 0 {
 		return nil, nil, &cli.Exit{Status: cli.StatusUsage}
 	}
+
 	for _, warning := range s.Warnings() {
 		cmd.PrintErrf("%s: warning: %s\n", term.Visible(name), term.Visible(warning))
 	}
 	return s, text, nil
 }
 
-// readText reads a file or a pipe that the user has named.
-func readText(name string) ([]byte, error) {
+// readTextFile reads a file or a pipe that the user has named.
+func readTextFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err

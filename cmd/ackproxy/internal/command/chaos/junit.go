@@ -38,34 +38,39 @@ type junitReport struct {
 	Suites  []junitSuite `xml:"testsuite"`
 }
 
-func (c *testCommand) writeJUnit(reports []*report) error {
-	if c.junit == "" {
+func (c *testCommand) writeJUnit(reports []*scenarioReport) error {
+	if c.junitPath == "" {
 		return nil
 	}
+
 	var all junitReport
 	for _, r := range reports {
-		all.Suites = append(all.Suites, r.junit(c.Strict))
+		all.Suites = append(all.Suites, r.toJUnitSuite(c.Strict))
 	}
+
 	text, err := xml.MarshalIndent(all, "", "  ") // escapes markup, and replaces characters that XML forbids
 	if err != nil {
 		return err
 	}
-	return writeFile("--junit", c.junit, fmt.Appendf(nil, "%s%s\n", xml.Header, text), 0o644)
+	return writeFile("--junit", c.junitPath, fmt.Appendf(nil, "%s%s\n", xml.Header, text), 0o644)
 }
 
-func (r *report) junit(strict bool) junitSuite {
+func (r *scenarioReport) toJUnitSuite(strict bool) junitSuite {
 	s := junitSuite{Name: r.Name, Seconds: r.Seconds, Output: r.Output}
 	if r.Error != "" {
 		s.Errors = 1
-		s.Cases = []junitCase{{Class: r.Name, Name: "the test runs", Error: &junitMessage{r.Error, r.Repeat}}}
+		s.Cases = []junitCase{
+			{Class: r.Name, Name: "the test runs", Error: &junitMessage{Message: r.Error, Text: r.Repeat}},
+		}
 	}
+
 	var checks strings.Builder
 	printChecks(&checks, r)
 	for _, check := range r.Checks {
 		c := junitCase{Class: r.Name, Name: check.What}
 		message := string(check.Status) + ": " + check.Found
 		if check.Fails(strict) {
-			c.Failure = &junitMessage{message, checks.String() + "\nTo repeat this test:\n  " + r.Repeat}
+			c.Failure = &junitMessage{Message: message, Text: checks.String() + "\nTo repeat this test:\n  " + r.Repeat}
 			s.Failures++
 		} else if !check.OK {
 			c.Skipped = &junitMessage{Message: message}
@@ -73,6 +78,7 @@ func (r *report) junit(strict bool) junitSuite {
 		}
 		s.Cases = append(s.Cases, c)
 	}
+
 	s.Tests = len(s.Cases)
 	return s
 }

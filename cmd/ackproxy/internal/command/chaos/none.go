@@ -11,7 +11,9 @@ import (
 // New returns a command that says why there is no fault injection.
 func New() *cobra.Command {
 	return &cobra.Command{
-		Use: "chaos", Short: "Inject faults: not in this binary, which was built without it", Example: "  ackproxy chaos",
+		Use:     "chaos",
+		Short:   "Inject faults: not in this binary, which was built without it",
+		Example: "  ackproxy chaos",
 		RunE: func(*cobra.Command, []string) error {
 			return cli.Misused("this ackproxy was built with the tag nochaos")
 		},

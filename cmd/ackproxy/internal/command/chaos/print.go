@@ -18,7 +18,7 @@ import (
 )
 
 // printReport prints the result of a scenario. If a check failed, it also prints the story of a record that shows why.
-func (c *testCommand) printReport(r *report, heading bool) error {
+func (c *testCommand) printReport(r *scenarioReport, heading bool) error {
 	w := c.cmd.OutOrStdout()
 	if heading {
 		fmt.Fprintf(w, "=== %s\n", term.Visible(r.Name))
@@ -28,17 +28,20 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 		fmt.Fprintf(w, "The test could not run: %s\n", term.Visible(r.Error))
 		return nil
 	}
+
 	printChecks(w, r)
 	if !r.Effects && r.Deliveries > 0 && c.EvidenceTopic+c.EvidenceCommand == "" {
-		fmt.Fprintln(w, "\nThe consumer prints no record keys, so only its acknowledgements were checked (see ackproxy chaos test -h).")
+		fmt.Fprintln(w,
+			"\nThe consumer prints no record keys, so only its acknowledgements were checked (see ackproxy chaos test -h).")
 		fmt.Fprintln(w, "Log lines on standard error count only if they match --evidence-pattern.")
 	}
 	if r.OK {
 		return nil
 	}
-	if err := printWitness(w, &r.Result); err != nil {
+	if err := printFailedRecordStory(w, &r.Result); err != nil {
 		return err
 	}
+
 	outputMayExplain := r.Ended != "" || r.Rejects+r.Releases > 0
 	if outputMayExplain && r.Output != "" && !c.verbose {
 		fmt.Fprintln(w, "\nThe last output of the consumer:")
@@ -47,6 +50,7 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 			fmt.Fprintf(w, "| %s\n", term.Visible(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")))
 		}
 	}
+
 	fmt.Fprintf(w, "\nTo repeat this test:\n  %s\n", r.Repeat)
 	if c.Upstream != nil {
 		fmt.Fprintf(w, "Delete the topic %s first.\n", r.scenario.Traffic.Topic)
@@ -54,11 +58,12 @@ func (c *testCommand) printReport(r *report, heading bool) error {
 	return nil
 }
 
-func printChecks(w io.Writer, r *report) {
+func printChecks(w io.Writer, r *scenarioReport) {
 	var faults []string
 	for _, f := range r.Faults {
 		faults = append(faults, fmt.Sprintf("%s %d", term.Visible(f.Rule), f.Struck))
 	}
+
 	fmt.Fprintf(w, "%d records, %d deliveries. Faults: %s.\n", r.Records, r.Deliveries, strings.Join(faults, ", "))
 	fmt.Fprintf(w, "%d accepts, %d releases, %d rejects.", r.Accepts, r.Releases, r.Rejects)
 	if r.Effects {
@@ -67,21 +72,24 @@ func printChecks(w io.Writer, r *report) {
 	if r.Sample != "" {
 		fmt.Fprintf(w, "\nLines like this one count as finished work: %s", term.Visible(r.Sample))
 	}
+
 	fmt.Fprint(w, "\n\n")
 	for _, c := range r.Checks {
-		fmt.Fprintf(w, "%s  %s: %s\n", mark(w, c.Status), c.What, term.Visible(c.Found))
+		fmt.Fprintf(w, "%s  %s: %s\n", coloredStatus(w, c.Status), c.What, term.Visible(c.Found))
 	}
-	if r.allowedDuplicates() {
-		fmt.Fprintf(w, "note    %d processed again. This run allows that: --no-duplicates makes it a failure\n", *r.Duplicates)
+
+	if r.hasUncheckedDuplicates() {
+		fmt.Fprintf(w, "note    %d processed again. This run allows that: --no-duplicates makes it a failure\n",
+			*r.Duplicates)
 	}
 }
 
-// allowedDuplicates reports whether there were duplicates that no check is about.
-func (r *report) allowedDuplicates() bool {
+// hasUncheckedDuplicates reports whether there were duplicates that no check is about.
+func (r *scenarioReport) hasUncheckedDuplicates() bool {
 	return r.Duplicates != nil && *r.Duplicates > 0 && r.scenario.Expect.Duplicates < 0
 }
 
-func mark(w io.Writer, s tryout.Status) string {
+func coloredStatus(w io.Writer, s tryout.Status) string {
 	switch look := term.LookOf(term.IsTerminal(w), os.Getenv); s {
 	case tryout.Passed:
 		return look.Paint(term.Green, "ok    ")
@@ -92,7 +100,7 @@ func mark(w io.Writer, s tryout.Status) string {
 }
 
 // printSummary prints the JSON, or a line for each of several scenarios.
-func (c *testCommand) printSummary(reports []*report, ok bool) error {
+func (c *testCommand) printSummary(reports []*scenarioReport, ok bool) error {
 	w := c.cmd.OutOrStdout()
 	switch {
 	case c.format == cli.FormatJSON && len(reports) == 1:
@@ -102,19 +110,23 @@ func (c *testCommand) printSummary(reports []*report, ok bool) error {
 	case len(reports) == 1:
 		return nil
 	}
+
 	fmt.Fprintln(w, "=== summary")
 	for _, r := range reports {
-		status, why := r.verdict()
-		fmt.Fprintln(w, strings.TrimSpace(fmt.Sprintf("%-20s %5.1f s  %s  %s", term.Visible(r.Name), r.Seconds, mark(w, status), term.Visible(why))))
+		status, reason := r.overallStatus()
+		fmt.Fprintln(w,
+			strings.TrimSpace(fmt.Sprintf("%-20s %5.1f s  %s  %s",
+				term.Visible(r.Name), r.Seconds, coloredStatus(w, status), term.Visible(reason))))
 	}
 	return nil
 }
 
-// verdict returns the status of the whole scenario, and the check that has decided it.
-func (r *report) verdict() (tryout.Status, string) {
+// overallStatus returns the status of the whole scenario, and the check that has decided it.
+func (r *scenarioReport) overallStatus() (tryout.Status, string) {
 	if r.Error != "" {
 		return tryout.NotChecked, r.Error
 	}
+
 	for _, status := range []tryout.Status{tryout.Failed, tryout.NotChecked} {
 		if i := slices.IndexFunc(r.Checks, func(c tryout.Check) bool { return c.Status == status }); i >= 0 {
 			if !r.OK {
@@ -123,27 +135,32 @@ func (r *report) verdict() (tryout.Status, string) {
 			return status, r.Checks[i].What + ": " + r.Checks[i].Found
 		}
 	}
+
 	// Without evidence, the check for losses would not have passed.
 	return tryout.Passed, fmt.Sprintf("%d records: none lost, %d processed again", r.Records, *r.Duplicates)
 }
 
-// printWitness prints the story of the first record that a failed check names.
-func printWitness(w io.Writer, r *tryout.Result) error {
+// printFailedRecordStory prints the story of the first record that a failed check names.
+func printFailedRecordStory(w io.Writer, r *tryout.Result) error {
 	for _, c := range r.Checks {
 		if c.Place == nil {
 			continue
 		}
+
 		record := source.Record{Topic: c.Place.Topic, Partition: c.Place.Partition, Offset: c.Place.Offset}
 		found, err := render.Find(source.NewReader(bytes.NewReader(r.Audit), nil), record)
 		if err != nil {
 			return cli.Failed(err)
 		}
+
 		stories, err := found.Stories("")
 		if err != nil { // the record was never delivered
 			return nil
 		}
+
 		fmt.Fprintln(w)
 		return render.PrintStories(w, stories, false)
 	}
+
 	return nil
 }

@@ -22,7 +22,7 @@ import (
 
 func newChaosArmCmd() *cobra.Command {
 	var format cli.OutputFormat
-	var admin, lasts string
+	var admin, duration string
 	var in app.ArmRequest
 	cmd := &cobra.Command{
 		Use:   "arm SCENARIO|--error CODE --for TIME",
@@ -49,12 +49,18 @@ Exit codes:
   ackproxy chaos arm mine.yaml --for 1m --dry-run`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().StringVar(&lasts, "for", "", "inject faults for this `TIME`, at most 1h")
-	cmd.Flags().StringVar(&in.Error, "error", "", "inject the Kafka error `CODE`, a name or a number, instead of a scenario")
-	cmd.Flags().StringVar(&in.Phase, "phase", "", "`PHASE` of --error: request keeps the acknowledgement from the broker, response lets the broker apply it")
-	cmd.Flags().StringSliceVar(&in.Groups, "group", nil, "share groups `NAME,NAME` to affect, for rules that name none; * matches any text")
-	cmd.Flags().StringSliceVar(&in.Topics, "topic", nil, "topics `NAME,NAME` to affect, for rules that name none; * matches any text")
-	cmd.Flags().Float64Var(&in.Ratio, "ratio", app.DefaultRatio, "affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
+
+	cmd.Flags().StringVar(&duration, "for", "", "inject faults for this `TIME`, at most 1h")
+	cmd.Flags().StringVar(&in.Error, "error", "",
+		"inject the Kafka error `CODE`, a name or a number, instead of a scenario")
+	cmd.Flags().StringVar(&in.Phase, "phase", "",
+		"`PHASE` of --error: request keeps the acknowledgement from the broker, response lets the broker apply it")
+	cmd.Flags().StringSliceVar(&in.Groups, "group", nil,
+		"share groups `NAME,NAME` to affect, for rules that name none; * matches any text")
+	cmd.Flags().StringSliceVar(&in.Topics, "topic", nil,
+		"topics `NAME,NAME` to affect, for rules that name none; * matches any text")
+	cmd.Flags().Float64Var(&in.Ratio, "ratio", app.DefaultRatio,
+		"affect at most this `SHARE` of the requests that match a rule, from 0 to 1")
 	cmd.Flags().IntVar(&in.Times, "times", app.DefaultTimes, "at most `N` faults per rule")
 	cmd.Flags().BoolVar(&in.DryRun, "dry-run", false, "only count the faults, and inject none")
 	cli.AddAdminFlag(cmd, &admin)
@@ -63,63 +69,80 @@ Exit codes:
 		if (in.Error == "") == (len(args) == 0) {
 			return cli.Misused("write a scenario, or --error with a code, but not both")
 		}
+
 		for _, names := range [][]string{in.Groups, in.Topics} {
 			for i := range names {
 				names[i] = strings.TrimSpace(names[i])
 			}
 		}
-		d, err := settings.ParseDuration(lasts)
+
+		d, err := settings.ParseDuration(duration)
 		if err != nil {
 			return cli.Misused("--for: %w", err)
 		}
+
 		in.Seconds = d.Seconds()
 		if in.Check() != nil {
 			return cli.Misused("%w", in.Check())
 		}
+
 		in.RatioUnset = !cmd.Flags().Changed("ratio")
 		in.TimesUnset = !cmd.Flags().Changed("times")
 		if in.Error != "" {
-			err = useError(cmd, &in)
+			err = convertErrorFlagToScenario(cmd, &in)
 		} else {
-			err = useScenario(cmd, &in, args[0])
+			err = setRequestScenario(cmd, &in, args[0])
 		}
 		if err != nil {
 			return err
 		}
-		return askChaos(cmd, admin, "POST /chaos", &in, format)
+
+		return callAdminAndPrintStatus(cmd, admin, "POST /chaos", &in, format)
 	}
 	return cmd
 }
 
 func newChaosStatusCmd() *cobra.Command {
-	return chaosAsks("status", "GET /chaos", "Show which faults a running proxy injects",
+	return newAdminRequestCmd("status", "GET /chaos", "Show which faults a running proxy injects",
 		"Show which scenario is armed in the proxy on this machine, for how much longer, what each rule\nhits, and how many faults it has injected. If none is armed, show why the last one ended.")
 }
 
 func newChaosOffCmd() *cobra.Command {
-	return chaosAsks("off", "POST /chaos/off", "Stop injecting faults into a running proxy",
+	return newAdminRequestCmd("off", "POST /chaos/off", "Stop injecting faults into a running proxy",
 		"Stop injecting faults into the proxy on this machine. Delayed requests and responses pass at once,\nand a connection that waits in no_answer is closed.")
 }
 
-func chaosAsks(name, what, short, long string) *cobra.Command {
+func newAdminRequestCmd(name, route, short, long string) *cobra.Command {
 	var format cli.OutputFormat
 	var admin string
 	cmd := &cobra.Command{
-		Use: name, Short: short, Long: long + "\n\nExit codes:\n  0  done\n  1  no proxy responds, or it runs without --allow-chaos\n  2  the command line is wrong",
+		Use:   name,
+		Short: short,
+		Long: long +
+			"\n\nExit codes:\n  0  done\n  1  no proxy responds, or it runs without --allow-chaos\n  2  the command line is wrong",
 		Example: "  ackproxy chaos " + name,
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return askChaos(cmd, admin, what, nil, format) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return callAdminAndPrintStatus(cmd, admin, route, nil, format)
+		},
 	}
+
 	cli.AddAdminFlag(cmd, &admin)
 	format.Flag(cmd)
 	return cmd
 }
 
-// askChaos sends a request to a running proxy and prints the resulting status.
-func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format cli.OutputFormat) error {
+// callAdminAndPrintStatus sends a request to a running proxy and prints the resulting status.
+func callAdminAndPrintStatus(
+	cmd *cobra.Command,
+	admin, route string,
+	in *app.ArmRequest,
+	format cli.OutputFormat,
+) error {
 	if admin == "" {
 		admin = cli.DefaultAdmin
 	}
+
 	body, err := json.Marshal(in)
 	if err != nil {
 		return cli.Failed(err)
@@ -127,45 +150,55 @@ func askChaos(cmd *cobra.Command, admin, what string, in *app.ArmRequest, format
 	if len(body) > 1<<20 {
 		return cli.Misused("the scenario is too large: a running proxy takes at most 1 MiB")
 	}
-	method, path, _ := strings.Cut(what, " ")
+
+	method, path, _ := strings.Cut(route, " ")
 	base, err := settings.AdminURL(admin)
 	if err != nil {
 		return cli.Misused("--admin: %w", err)
 	}
-	r, err := http.NewRequestWithContext(cli.ContextOf(cmd), method, base+path, bytes.NewReader(body))
+
+	req, err := http.NewRequestWithContext(cli.ContextOf(cmd), method, base+path, bytes.NewReader(body))
 	if err != nil {
 		return cli.Misused("--admin: %w", err)
 	}
-	r.Header.Set("Content-Type", "application/json")
-	answer, err := (&http.Transport{}).RoundTrip(r) // without a proxy from the environment
+
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := (&http.Transport{}).RoundTrip(req) // without a proxy from the environment
 	if err != nil {
-		return cli.Failed(fmt.Errorf("no ackproxy responds at %s: %w (use --admin to set its address)", term.Visible(admin), err))
+		return cli.Failed(
+			fmt.Errorf("no ackproxy responds at %s: %w (use --admin to set its address)", term.Visible(admin), err))
 	}
-	defer answer.Body.Close()
-	said, err := io.ReadAll(io.LimitReader(answer.Body, 1<<20))
-	var s chaos.Status
+	defer resp.Body.Close()
+
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	var status chaos.Status
 	switch {
 	case err != nil:
 		return cli.Failed(err)
-	case answer.StatusCode == http.StatusNotFound, answer.StatusCode == http.StatusMethodNotAllowed:
-		return cli.Failed(fmt.Errorf("the ackproxy at %s does not allow faults: start it with --allow-chaos, or for a sidecar, set chaos.namespaces in the chart ackproxy-inject", term.Visible(admin)))
-	case answer.StatusCode != http.StatusOK:
-		return cli.Failed(fmt.Errorf("%s: %s", term.Visible(admin), term.Visible(strings.TrimSpace(string(said)))))
+	case resp.StatusCode == http.StatusNotFound, resp.StatusCode == http.StatusMethodNotAllowed:
+		return cli.Failed(fmt.Errorf("the ackproxy at %s does not allow faults: start it with --allow-chaos, or for a sidecar, set chaos.namespaces in the chart ackproxy-inject",
+			term.Visible(admin)))
+	case resp.StatusCode != http.StatusOK:
+		return cli.Failed(fmt.Errorf("%s: %s", term.Visible(admin), term.Visible(strings.TrimSpace(string(respBody)))))
 	}
-	if err := json.Unmarshal(said, &s); err != nil {
+
+	if err := json.Unmarshal(respBody, &status); err != nil {
 		return cli.Failed(fmt.Errorf("%s: %w", term.Visible(admin), err))
 	}
-	for _, warning := range s.Warnings {
+
+	for _, warning := range status.Warnings {
 		cmd.PrintErrf("warning: %s\n", term.Visible(warning))
 	}
+
 	if format == cli.FormatJSON {
-		return cli.WriteJSON(cmd.OutOrStdout(), s)
+		return cli.WriteJSON(cmd.OutOrStdout(), status)
 	}
-	printChaos(cmd.OutOrStdout(), &s, in != nil)
+
+	printChaosStatus(cmd.OutOrStdout(), &status, in != nil)
 	return nil
 }
 
-func printChaos(w io.Writer, s *chaos.Status, justArmed bool) {
+func printChaosStatus(w io.Writer, s *chaos.Status, justArmed bool) {
 	switch left := (time.Duration(s.LeftMs) * time.Millisecond).Round(time.Second); {
 	case s.Armed && s.DryRun:
 		fmt.Fprintf(w, "Dry run: counting faults without injecting them. Scenario %q is armed for %s.\n", s.Name, left)
@@ -176,11 +209,13 @@ func printChaos(w io.Writer, s *chaos.Status, justArmed bool) {
 	default:
 		fmt.Fprintln(w, "Nothing is armed.")
 	}
+
 	for _, r := range s.Rules {
 		if justArmed {
 			fmt.Fprintf(w, "  Rule %q is ready.\n", r.Rule)
 		} else {
-			fmt.Fprintf(w, "  Rule %q: faults injected: %d, matches: %d, faults prevented by a limit: %d\n", r.Rule, r.Struck, r.Matched, r.Spared)
+			fmt.Fprintf(w, "  Rule %q: faults injected: %d, matches: %d, faults prevented by a limit: %d\n",
+				r.Rule, r.Struck, r.Matched, r.Spared)
 		}
 		if r.Hits != "" { // earlier releases do not say
 			fmt.Fprintf(w, "    %s\n", term.Visible(r.Hits))

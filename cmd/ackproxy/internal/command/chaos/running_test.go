@@ -33,8 +33,10 @@ func chaosIs(p *clitest.Instance, want string) {
 // arm arms a scenario for an hour.
 func arm(p *clitest.Instance, args ...string) {
 	p.T.Helper()
-	args = append([]string{"chaos", "arm", "lock-expiry", "--for", "1h", "--group", "billing", "--admin", p.Admin}, args...)
-	if out, err := clitest.Command(p.T, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), `. Scenario "lock-expiry" is armed for 1h`) {
+	args = append([]string{"chaos", "arm", "lock-expiry", "--for", "1h", "--group", "billing", "--admin", p.Admin},
+		args...)
+	if out, err := clitest.Command(p.T, args...).CombinedOutput(); err != nil ||
+		!strings.Contains(string(out), `. Scenario "lock-expiry" is armed for 1h`) {
 		p.T.Fatalf("chaos arm: got error %v, want the scenario armed for 1h: %s", err, out)
 	}
 }
@@ -64,6 +66,7 @@ func TestChaosKillSwitches(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if _, metrics := p.Get("/metrics"); !strings.Contains(metrics, "ackproxy_chaos_armed_seconds 0") {
 		t.Error("no metric says that nothing is armed")
 	}
@@ -87,6 +90,7 @@ func TestChaosIsRefused(t *testing.T) {
 	if r.Status != 1 || !strings.Contains(r.Err, "start it with --allow-chaos") {
 		t.Errorf("chaos arm: got status %d, want 1 and a hint at --allow-chaos: %s", r.Status, r.Err)
 	}
+
 	p = clitest.Start(t, "--upstream", clitest.Cluster(t), "--allow-chaos")
 	for _, c := range []struct {
 		path, host, kind string
@@ -99,10 +103,12 @@ func TestChaosIsRefused(t *testing.T) {
 		{"/chaos", "", "application/json", http.StatusBadRequest},
 		{"/chaos/off", "", "application/json", http.StatusOK},
 	} {
-		r, err := http.NewRequest(http.MethodPost, "http://"+p.Admin+c.path, strings.NewReader(`{"scenario": "rules: []", "seconds": 60}`))
+		r, err := http.NewRequest(http.MethodPost, "http://"+p.Admin+c.path,
+			strings.NewReader(`{"scenario": "rules: []", "seconds": 60}`))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.Host = c.host
 		r.Header.Set("Content-Type", c.kind)
 		answer, err := http.DefaultClient.Do(r)

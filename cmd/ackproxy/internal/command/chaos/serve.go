@@ -52,6 +52,7 @@ func newChaosServeCmd() *cobra.Command {
 			"  ackproxy chaos serve --listen 0.0.0.0:0 --advertise host.docker.internal",
 		Args: cobra.NoArgs,
 	}
+
 	f := cmd.Flags()
 	f.StringVar(&traffic.Topic, "topic", "orders", "the consumer reads the topic `NAME`")
 	f.StringVar(&traffic.Group, "group", "orders", "the consumer joins the share group `NAME`")
@@ -60,45 +61,59 @@ func newChaosServeCmd() *cobra.Command {
 	f.StringVar(&lock, "lock", "5s", "the embedded broker locks a delivered record for this `TIME`")
 	f.StringVar(&rules, "rules", "", "YAML `FILE` with rules for acknowledgements and deliveries")
 	cli.AddListenFlags(cmd, "127.0.0.1:0", "0")
-	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false, "also stop when standard input ends, so that a killed test leaves no process behind")
+	f.BoolVar(&untilStdinCloses, "until-stdin-closes", false,
+		"also stop when standard input ends, so that a killed test leaves no process behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		brokers, err := cli.UpstreamOfFlags(cmd)
 		if err != nil {
 			return err
 		}
+
 		traffic.Lock, err = settings.ParseDuration(lock)
 		switch {
 		case err != nil || traffic.Lock < time.Second || traffic.Lock > time.Hour:
 			return cli.Misused("--lock: write a time from 1s to 1h")
 		case f.Changed("lock") && brokers != nil:
-			return cli.Misused("--lock is only for the embedded broker: set share.record.lock.duration.ms of the group instead")
-		case !topicName.MatchString(traffic.Topic):
+			return cli.Misused(
+				"--lock is only for the embedded broker: set share.record.lock.duration.ms of the group instead")
+		case !topicNamePattern.MatchString(traffic.Topic):
 			return cli.Misused("--topic: %s", topicHint)
 		case strings.TrimSpace(traffic.Group) == "":
 			return cli.Misused("--group: write the name of a share group")
 		}
+
 		listen, err := cli.Listen(cmd)
 		if err != nil {
 			return err
 		}
+
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
 		defer stop()
+
 		if untilStdinCloses {
 			go func() {
 				_, _ = io.Copy(io.Discard, cmd.InOrStdin()) // an error ends the input, too
 				stop()
 			}()
 		}
-		err = tryout.Serve(ctx, tryout.Service{Traffic: traffic, Upstream: brokers, Listen: listen, Rules: rules, Warn: warner(cmd)}, cmd.OutOrStdout())
+
+		err = tryout.Serve(ctx, tryout.Service{
+			Traffic:  traffic,
+			Upstream: brokers,
+			Listen:   listen,
+			Rules:    rules,
+			Warn:     newWarningPrinter(cmd),
+		}, cmd.OutOrStdout())
 		if err != nil && ctx.Err() == nil {
 			return cli.Failed(err)
 		}
+
 		return nil
 	}
 	return cmd
 }
 
-// warner returns a function that prints a warning.
-func warner(cmd *cobra.Command) func(string) {
+// newWarningPrinter returns a function that prints a warning.
+func newWarningPrinter(cmd *cobra.Command) func(string) {
 	return func(text string) { cmd.PrintErrln("warning: " + term.Visible(text)) }
 }

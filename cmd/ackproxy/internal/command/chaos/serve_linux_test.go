@@ -19,7 +19,8 @@ func TestServeForContainers(t *testing.T) {
 		client := connect(p)
 		cluster, err := kafkaclient.Metadata(t.Context(), client)
 		if err != nil || !strings.HasPrefix(p.Address, outside+":") || cluster.Brokers[0].Host != outside {
-			t.Fatalf("%s: clients start at %s, and learn %+v, %v; want %s in both", flags, p.Address, cluster, err, outside)
+			t.Fatalf("%s: clients start at %s, and learn %+v, %v; want %s in both",
+				flags, p.Address, cluster, err, outside)
 		}
 		expect(p, "/chaos", `{"error": "INVALID_RECORD_STATE", "times": 1}`, 200, "")
 		produce(t, client)

@@ -21,8 +21,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// report is the result of one scenario.
-type report struct {
+// scenarioReport is the result of one scenario.
+type scenarioReport struct {
 	Name string `json:"scenario"`
 	tryout.Result
 	Seconds float64 `json:"seconds"`
@@ -32,50 +32,59 @@ type report struct {
 	scenario *chaos.Scenario
 }
 
-// runAll runs the scenarios one after the other, because an application may have one port and one database.
-func (c *testCommand) runAll(reports []*report) error {
+// runScenarios runs the scenarios one after the other, because an application may have one port and one database.
+func (c *testCommand) runScenarios(reports []*scenarioReport) error {
 	ctx, done := signal.NotifyContext(cli.ContextOf(c.cmd), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer done()
+
 	for _, r := range reports {
 		r.Error = "not run"
 	}
+
 	// The report is written first and after each scenario, so that a killed job leaves no earlier success behind.
 	if err := c.writeJUnit(reports); err != nil {
 		return cli.Misused("%w", err)
 	}
+
 	for i, r := range reports {
 		c.DeleteTopic = i < len(reports)-1
-		failure := c.runOne(ctx, r)
-		if err := errors.Join(c.writeJUnit(reports), c.writeLog(reports, i)); err != nil || failure != nil && len(reports) == 1 {
+		failure := c.runScenario(ctx, r)
+		if err := errors.Join(c.writeJUnit(reports), c.writeAuditLog(reports, i)); err != nil ||
+			(failure != nil && len(reports) == 1) {
 			return cli.Failed(errors.Join(failure, err))
 		}
+
 		if c.format != cli.FormatJSON {
 			if err := c.printReport(r, len(reports) > 1); err != nil {
 				return err
 			}
 		}
+
 		r.Audit = nil
 		if r.Deliveries == 0 && !slices.ContainsFunc(r.Faults, func(f chaos.Count) bool { return f.Struck > 0 }) {
 			break // no fault is to blame, so the other scenarios would fail in the same way
 		}
 	}
-	ok := !slices.ContainsFunc(reports, func(r *report) bool { return !r.OK })
+
+	ok := !slices.ContainsFunc(reports, func(r *scenarioReport) bool { return !r.OK })
 	if err := c.printSummary(reports, ok); err != nil || ok {
 		return err
 	}
 	return &cli.Exit{Status: cli.StatusNo}
 }
 
-func (c *testCommand) runOne(ctx context.Context, r *report) error {
+func (c *testCommand) runScenario(ctx context.Context, r *scenarioReport) error {
 	began := time.Now()
 	c.Scenario = r.scenario
 	c.FixedLock = c.fixedLock[r.scenario]
+
 	result, err := tryout.Run(ctx, c.Options)
 	if err != nil {
 		r.Error = err.Error()
 	} else {
 		r.Result, r.Error = *result, ""
 	}
+
 	r.Seconds = float64(time.Since(began).Milliseconds()) / 1000
 	if !r.OK {
 		r.Repeat = c.repeatCommand(r)
@@ -84,7 +93,7 @@ func (c *testCommand) runOne(ctx context.Context, r *report) error {
 }
 
 // repeatCommand returns the command line that runs one scenario again. It overwrites no report.
-func (c *testCommand) repeatCommand(r *report) string {
+func (c *testCommand) repeatCommand(r *scenarioReport) string {
 	words := []string{os.Args[0], "chaos", "test", r.Name, fmt.Sprintf("--seed=%d", r.scenario.Seed)}
 	c.cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch list, isList := f.Value.(pflag.SliceValue); {
@@ -97,6 +106,7 @@ func (c *testCommand) repeatCommand(r *report) string {
 			words = append(words, "--"+f.Name)
 		}
 	})
+
 	words = append(append(words, "--"), c.Command...)
 	for i, word := range words {
 		words[i] = tryout.ShellQuote(word)
@@ -104,15 +114,16 @@ func (c *testCommand) repeatCommand(r *report) string {
 	return strings.Join(words, " ")
 }
 
-// writeLog writes the audit log of a scenario. Each has its own file, because all use the same offsets.
-func (c *testCommand) writeLog(reports []*report, i int) error {
-	path := c.log
+// writeAuditLog writes the audit log of a scenario. Each has its own file, because all use the same offsets.
+func (c *testCommand) writeAuditLog(reports []*scenarioReport, i int) error {
+	path := c.logPath
 	r := reports[i]
 	if path == "" || r.Error != "" {
 		return nil
 	}
 	if ext := filepath.Ext(path); len(reports) > 1 {
-		path = fmt.Sprintf("%s.%d-%s%s", strings.TrimSuffix(path, ext), i+1, strings.TrimSuffix(filepath.Base(r.Name), filepath.Ext(r.Name)), ext)
+		path = fmt.Sprintf("%s.%d-%s%s",
+			strings.TrimSuffix(path, ext), i+1, strings.TrimSuffix(filepath.Base(r.Name), filepath.Ext(r.Name)), ext)
 	}
 	return writeFile("--log", path, r.Audit, 0o640)
 }

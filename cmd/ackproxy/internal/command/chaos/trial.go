@@ -51,13 +51,13 @@ const maxMembers = 16
 // testCommand is "chaos test" with its flags.
 type testCommand struct {
 	tryout.Options
-	cmd                                    *cobra.Command
-	format                                 cli.OutputFormat
-	seed                                   int
-	records, topic, group, log, junit      string
-	pattern                                string
-	fixedLock                              map[*chaos.Scenario]bool // the scenario names its lock
-	verbose, allowDuplicates, noDuplicates bool
+	cmd                                           *cobra.Command
+	format                                        cli.OutputFormat
+	seed                                          int
+	recordsPath, topic, group, logPath, junitPath string
+	pattern                                       string
+	fixedLock                                     map[*chaos.Scenario]bool // the scenario names its lock
+	verbose, allowDuplicates, noDuplicates        bool
 }
 
 func newChaosTestCmd() *cobra.Command {
@@ -74,26 +74,38 @@ func newChaosTestCmd() *cobra.Command {
 		Args: cobra.MinimumNArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error { return c.run(args) },
 	}
+
 	f := c.cmd.Flags()
 	f.BoolVar(&c.Strict, "strict", false, "fail if something was not checked")
-	f.BoolVar(&c.allowDuplicates, "allow-duplicates", false, "let the consumer process a record more than once in every scenario")
-	f.BoolVar(&c.noDuplicates, "no-duplicates", false, "fail in every scenario if the consumer processes a record more than once")
+	f.BoolVar(&c.allowDuplicates, "allow-duplicates", false,
+		"let the consumer process a record more than once in every scenario")
+	f.BoolVar(&c.noDuplicates, "no-duplicates", false,
+		"fail in every scenario if the consumer processes a record more than once")
 	f.IntVar(&c.Members, "members", 1, fmt.Sprintf("run `N` processes of the consumer, at most %d", maxMembers))
-	f.StringVar(&c.records, "records", "", "fill the topic from `FILE`: JSON lines with key, value or value_base64, and headers")
+	f.StringVar(&c.recordsPath, "records", "",
+		"fill the topic from `FILE`: JSON lines with key, value or value_base64, and headers")
 	f.StringVar(&c.topic, "topic", "", "the consumer reads the topic `NAME` instead of the scenario's (orders)")
 	f.StringVar(&c.group, "group", "", "the consumer joins the share group `NAME` instead of the scenario's (orders)")
-	f.StringSliceVar(&c.OutputTopics, "output-topic", nil, "also create the topics `NAME,NAME`, which the consumer writes to")
-	f.StringVar(&c.EvidenceTopic, "evidence-topic", "", "create the topic `NAME`, and count a record as processed if its key is there")
-	f.StringVar(&c.EvidenceCommand, "evidence-command", "", "shell `COMMAND` that prints the keys of the processed records, one per line")
-	f.StringVar(&c.pattern, "evidence-pattern", "", "count only the lines or output records that match `REGEXP`, as in 'processed'")
-	f.StringVar(&c.SetupCommand, "setup-command", "", "shell `COMMAND` to run before each scenario, for example to empty a table")
+	f.StringSliceVar(&c.OutputTopics, "output-topic", nil,
+		"also create the topics `NAME,NAME`, which the consumer writes to")
+	f.StringVar(&c.EvidenceTopic, "evidence-topic", "",
+		"create the topic `NAME`, and count a record as processed if its key is there")
+	f.StringVar(&c.EvidenceCommand, "evidence-command", "",
+		"shell `COMMAND` that prints the keys of the processed records, one per line")
+	f.StringVar(&c.pattern, "evidence-pattern", "",
+		"count only the lines or output records that match `REGEXP`, as in 'processed'")
+	f.StringVar(&c.SetupCommand, "setup-command", "",
+		"shell `COMMAND` to run before each scenario, for example to empty a table")
 	cli.AddKafkaFlags(c.cmd)
-	f.StringSlice("upstream", nil, "use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
-	f.StringVar(&c.Compression, "compression", "none", "compress the records with `CODEC`: none, gzip, snappy, lz4 or zstd")
+	f.StringSlice("upstream", nil,
+		"use the Kafka brokers at `ADDR,ADDR` instead of starting one; the topic must not exist yet")
+	f.StringVar(&c.Compression, "compression", "none",
+		"compress the records with `CODEC`: none, gzip, snappy, lz4 or zstd")
 	f.Var(&c.Ports, "ports", portrange.Usage)
 	f.IntVar(&c.seed, "seed", 0, "use the seed `N` instead of the scenario's")
-	f.StringVar(&c.junit, "junit", "", "write a JUnit XML report to `FILE`")
-	f.StringVar(&c.log, "log", "", "write the proxy's audit log to `FILE`; several scenarios add their numbers and names to it")
+	f.StringVar(&c.junitPath, "junit", "", "write a JUnit XML report to `FILE`")
+	f.StringVar(&c.logPath, "log", "",
+		"write the proxy's audit log to `FILE`; several scenarios add their numbers and names to it")
 	f.BoolVarP(&c.verbose, "verbose", "v", false, "show the consumer's output on standard error")
 	c.format.Flag(c.cmd)
 	return c.cmd
@@ -105,29 +117,33 @@ func (c *testCommand) run(args []string) error {
 	if dash < 1 || dash == len(args) {
 		return cli.Misused("write the scenario, then -- and the command that starts your consumer")
 	}
-	c.Warn = warner(c.cmd)
+
+	c.Warn = newWarningPrinter(c.cmd)
 	c.Command = args[dash:]
 	if c.verbose {
 		c.Output = c.cmd.ErrOrStderr()
 	}
-	if err := cmp.Or(c.checkFlags(), c.readPattern(), c.readRecords()); err != nil {
+	if err := cmp.Or(c.checkFlags(), c.compileEvidencePattern(), c.readRecords()); err != nil {
 		return err
 	}
-	var reports []*report
-	for _, name := range c.expandAll(args[:dash]) {
-		s, _, err := readScenario(c.cmd, name, c.adapt)
+
+	var reports []*scenarioReport
+	for _, name := range c.expandScenarioNames(args[:dash]) {
+		s, _, err := readScenario(c.cmd, name, c.applyFlagsToScenario)
 		if err != nil {
 			return err
 		}
-		reports = append(reports, &report{Name: name, scenario: s})
+		reports = append(reports, &scenarioReport{Name: name, scenario: s})
 	}
-	if _, err := exec.LookPath(c.Command[0]); err != nil && c.SetupCommand == "" && !strings.Contains(c.Command[0], "{") {
+
+	if _, err := exec.LookPath(c.Command[0]); err != nil && c.SetupCommand == "" &&
+		!strings.Contains(c.Command[0], "{") {
 		return cli.Failed(fmt.Errorf("the consumer does not start: %w", err))
 	}
-	return c.runAll(reports)
+	return c.runScenarios(reports)
 }
 
-var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
+var topicNamePattern = regexp.MustCompile(`^[\w.-]{1,249}$`)
 
 const topicHint = "write up to 249 letters, digits, dots, hyphens and underscores"
 
@@ -140,13 +156,16 @@ func (c *testCommand) checkFlags() (err error) {
 	case c.EvidenceTopic != "" && c.EvidenceCommand != "":
 		return cli.Misused("write --evidence-topic or --evidence-command, not both")
 	}
+
 	if _, known := tryout.Compressions[c.Compression]; !known && c.Compression != "" {
 		return cli.Misused("--compression: write none, gzip, snappy, lz4 or zstd")
 	}
+
 	c.Upstream, err = cli.UpstreamOfFlags(c.cmd)
 	if err != nil {
 		return err
 	}
+
 	ports := 2 * c.Members // each member's proxy has a bootstrap port, and one for each broker
 	if c.Upstream == nil {
 		ports++
@@ -154,16 +173,17 @@ func (c *testCommand) checkFlags() (err error) {
 	if err := c.Ports.Require(ports); err != nil {
 		return cli.Misused("%w", err)
 	}
+
 	c.OutputTopics = strings.Fields(strings.Join(c.OutputTopics, " "))
 	for _, name := range append([]string{c.topic, c.EvidenceTopic}, c.OutputTopics...) {
-		if name != "" && !topicName.MatchString(name) {
+		if name != "" && !topicNamePattern.MatchString(name) {
 			return cli.Misused("%q is not the name of a topic: %s", name, topicHint)
 		}
 	}
 	return nil
 }
 
-func (c *testCommand) readPattern() (err error) {
+func (c *testCommand) compileEvidencePattern() (err error) {
 	if c.pattern == "" {
 		return nil
 	}
@@ -175,12 +195,12 @@ func (c *testCommand) readPattern() (err error) {
 }
 
 func (c *testCommand) readRecords() error {
-	if c.records == "" {
+	if c.recordsPath == "" {
 		return nil
 	}
-	text, err := readText(c.records)
+	text, err := readTextFile(c.recordsPath)
 	if err == nil {
-		c.Records, err = tryout.ParseRecords(term.Visible(c.records), text)
+		c.Records, err = tryout.ParseRecords(term.Visible(c.recordsPath), text)
 	}
 	if err != nil {
 		return cli.Misused("%w", err)
@@ -188,24 +208,30 @@ func (c *testCommand) readRecords() error {
 	return nil
 }
 
-// expandAll replaces "all" with the built-in scenarios that fit, and drops repeated names.
-func (c *testCommand) expandAll(args []string) (names []string) {
+// expandScenarioNames replaces "all" with the built-in scenarios that fit, and drops repeated names.
+func (c *testCommand) expandScenarioNames(args []string) (names []string) {
 	for _, arg := range args {
 		more := []string{arg}
 		if arg == "all" {
-			more = slices.DeleteFunc(chaos.Presets(), func(name string) bool { return name == "produce-errors" && c.EvidenceTopic == "" })
+			more = slices.DeleteFunc(chaos.Presets(), func(name string) bool {
+				return name == "produce-errors" && c.EvidenceTopic == ""
+			})
 		}
-		names = append(names, slices.DeleteFunc(more, func(name string) bool { return slices.Contains(names, name) })...)
+		names = append(names, slices.DeleteFunc(more, func(name string) bool {
+			return slices.Contains(names, name)
+		})...)
 	}
+
 	return names
 }
 
-// adapt applies the flags to a scenario, and checks that it can run.
-func (c *testCommand) adapt(s *chaos.Scenario, m *settings.Mistakes) {
+// applyFlagsToScenario applies the flags to a scenario, and checks that it can run.
+func (c *testCommand) applyFlagsToScenario(s *chaos.Scenario, m *settings.Mistakes) {
 	s.Traffic.Topic, s.Traffic.Group = cmp.Or(c.topic, s.Traffic.Topic), cmp.Or(c.group, s.Traffic.Group)
 	if c.cmd.Flags().Changed("seed") {
 		s.Seed = c.seed
 	}
+
 	c.fixedLock[s] = m.Written("traffic.lock")
 	if c.allowDuplicates {
 		s.Expect.Duplicates = -1
@@ -213,12 +239,16 @@ func (c *testCommand) adapt(s *chaos.Scenario, m *settings.Mistakes) {
 	if c.noDuplicates {
 		s.Expect.Duplicates = 0
 	}
+
 	switch {
-	case !topicName.MatchString(s.Traffic.Topic):
+	case !topicNamePattern.MatchString(s.Traffic.Topic):
 		m.Add("traffic.topic", "is not the name of a topic", topicHint)
 	case s.Traffic.Topic == c.EvidenceTopic:
-		m.Add("traffic.topic", "the input is no evidence of work", "name a topic that the consumer writes to in --evidence-topic")
-	case !tryout.HasSignals && slices.ContainsFunc(s.Process, func(f chaos.ProcessFault) bool { return f.Do != chaos.Kill }):
+		m.Add("traffic.topic", "the input is no evidence of work",
+			"name a topic that the consumer writes to in --evidence-topic")
+	case !tryout.HasSignals && slices.ContainsFunc(s.Process, func(f chaos.ProcessFault) bool {
+		return f.Do != chaos.Kill
+	}):
 		m.Add("process", "this system can only kill a process", "run this scenario on Linux or macOS")
 	}
 }

@@ -21,13 +21,20 @@ func TestRecordsFile(t *testing.T) {
 
 {"key_base64": "AAE=", "value_base64": "_w", "id": 7, "headers": [{"key": "h", "value_base64": "/w=="}]}
 {"key": "", "value": null, "poison": true, "headers": null}`
+
 	want := []tryout.Record{
-		{Key: []byte("é-1"), ID: "é-1", Value: []byte(`{"n": 12345678901234567890}`), Headers: []kgo.RecordHeader{{Key: "b", Value: []byte("x")}, {Key: "a"}}},
+		{
+			Key:     []byte("é-1"),
+			ID:      "é-1",
+			Value:   []byte(`{"n": 12345678901234567890}`),
+			Headers: []kgo.RecordHeader{{Key: "b", Value: []byte("x")}, {Key: "a"}},
+		},
 		{Key: []byte{0, 1}, ID: "7", Value: []byte{255}, Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{255}}}},
 		{Key: []byte{}, Poison: true},
 	}
+
 	for form, content := range filestest.Forms(text) {
-		c := &testCommand{records: clitest.ConfigFile(t, string(content))}
+		c := &testCommand{recordsPath: clitest.ConfigFile(t, string(content))}
 		if err := c.readRecords(); err != nil || !reflect.DeepEqual(c.Records, want) {
 			t.Errorf("%s: got records %+v (error %v), want %+v", form, c.Records, err, want)
 		}
@@ -41,7 +48,8 @@ func TestScenarioEncodings(t *testing.T) {
 		cmd.SetErr(warnings)
 		_, text, err := readScenario(cmd, clitest.ConfigFile(t, string(content)), nil)
 		if err != nil || string(text) != want || !strings.Contains(warnings.String(), "warning: the rule a forces") {
-			t.Errorf("%s: got %q, error %v and warnings %s; want the original text and a warning about rule a", form, text, err, warnings)
+			t.Errorf("%s: got %q, error %v and warnings %s; want the original text and a warning about rule a",
+				form, text, err, warnings)
 		}
 	}
 }
@@ -96,7 +104,8 @@ func TestWrongInputStartsNothing(t *testing.T) {
 
 func TestArmLargeScenario(t *testing.T) {
 	file := clitest.ConfigFile(t, "rules: [{name: a, do: {delay: 1s}}]\n#"+strings.Repeat("<", 200_000))
-	if r := clitest.InProcess(t, "chaos", "arm", file, "--for=1m", "--group=g", "--admin", clitest.HangsUp(t)); r.Status != 2 || !strings.Contains(r.Err, "1 MiB") {
+	if r := clitest.InProcess(t, "chaos", "arm", file, "--for=1m", "--group=g", "--admin",
+		clitest.HangsUp(t)); r.Status != 2 || !strings.Contains(r.Err, "1 MiB") {
 		t.Errorf("got status %d, want 2 and the limit of 1 MiB: %s", r.Status, r.Err)
 	}
 }

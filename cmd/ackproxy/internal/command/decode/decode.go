@@ -57,25 +57,27 @@ Exit codes:
   tcpdump -i any -w - port 9092 | ackproxy decode -o json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := o.check(cmd, args); err != nil {
+			if err := o.checkFlags(cmd, args); err != nil {
 				return err
 			}
 			return o.run(cmd, args)
 		},
 	}
+
 	f := cmd.Flags()
 	f.StringVar(&o.hex, "hex", "", "decode this `HEX` text instead of a file")
 	f.BoolVar(&o.request, "request", false, "the input has requests (default)")
 	f.BoolVar(&o.response, "response", false, "the input has responses; add --api-key and --api-version")
 	f.Int16Var(&o.apiKey, "api-key", 0, "API `KEY` of the corresponding request")
 	f.Int16Var(&o.apiVersion, "api-version", 0, "API `VERSION` of the corresponding request")
-	f.Int16Var(&o.txnKey, "txn-api-key", 0, "API `KEY` of TxnShareAcknowledge (KIP-1289), which no Kafka release has yet; 80 means AddRaftVoter unless you set it here")
+	f.Int16Var(&o.txnKey, "txn-api-key", 0,
+		"API `KEY` of TxnShareAcknowledge (KIP-1289), which no Kafka release has yet; 80 means AddRaftVoter unless you set it here")
 	f.BoolVar(&o.payloads, "payloads", false, "show the bytes of the records")
 	o.format.Flag(cmd)
 	return cmd
 }
 
-func (o *decodeOptions) check(cmd *cobra.Command, args []string) error {
+func (o *decodeOptions) checkFlags(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
 	switch {
 	case o.request && o.response:
@@ -87,6 +89,7 @@ func (o *decodeOptions) check(cmd *cobra.Command, args []string) error {
 	case given("hex") && len(args) > 0:
 		return cli.Misused("--hex and a file cannot be used together")
 	}
+
 	if given("txn-api-key") {
 		var k config.APIKey
 		if err := k.UnmarshalText(fmt.Append(nil, o.txnKey)); err != nil {
@@ -100,7 +103,7 @@ func (o *decodeOptions) run(cmd *cobra.Command, args []string) error {
 	in := cmd.InOrStdin()
 	switch {
 	case cmd.Flags().Changed("hex"):
-		b, err := fromHex(o.hex)
+		b, err := parseHexText(o.hex)
 		if err != nil || len(b) == 0 {
 			return cli.Misused("--hex: write an even number of hex digits")
 		}
@@ -113,8 +116,9 @@ func (o *decodeOptions) run(cmd *cobra.Command, args []string) error {
 		defer f.Close()
 		in = f
 	}
+
 	d := newDecoder(o, cmd.OutOrStdout())
-	err := d.decode(bufio.NewReaderSize(in, 1<<16))
+	err := d.decodeInput(bufio.NewReaderSize(in, 1<<16))
 	if flushErr := d.out.Flush(); err == nil && flushErr != nil {
 		err = cli.Failed(flushErr)
 	}
@@ -126,65 +130,69 @@ func (o *decodeOptions) run(cmd *cobra.Command, args []string) error {
 
 // decoder decodes the input and prints one object for each frame.
 type decoder struct {
-	options   *decodeOptions
-	out       *bufio.Writer
-	printed   int
-	anomalous int
-	live      bool // flush after each frame, because the input may be a pipe that stays open
+	options        *decodeOptions
+	out            *bufio.Writer
+	printed        int
+	anomalous      int
+	flushEachFrame bool // flush after each frame, because the input may be a pipe that stays open
 }
 
 func newDecoder(o *decodeOptions, out io.Writer) *decoder {
 	return &decoder{options: o, out: bufio.NewWriterSize(out, 1<<16)}
 }
 
-func (d *decoder) decode(in *bufio.Reader) error {
+func (d *decoder) decodeInput(in *bufio.Reader) error {
 	if head, _ := in.Peek(4); capture.IsCapture(head) {
 		if d.options.request || d.options.response {
 			return cli.Misused("a capture has both directions: remove --request and --response")
 		}
-		d.live = true
-		return d.capture(in)
+		d.flushEachFrame = true
+		return d.decodeCapture(in)
 	}
+
 	all, err := io.ReadAll(io.LimitReader(in, maxInput+1))
 	if err != nil {
 		return cli.Failed(err)
 	}
-	raw, err := unpack(all)
+
+	raw, err := decodeIfHexOrBase64(all)
 	if err != nil {
 		return cli.Failed(err)
 	}
-	return d.frames(raw)
+	return d.decodeFrames(raw)
 }
 
-// frames decodes consecutive frames of one direction.
-func (d *decoder) frames(raw []byte) error {
+// decodeFrames decodes consecutive frames of one direction.
+func (d *decoder) decodeFrames(raw []byte) error {
 	s := newSession(d.options.txnKey)
-	s.fixed = &asked{key: d.options.apiKey, version: d.options.apiVersion, txnKey: d.options.txnKey}
+	s.fixed = &pendingRequest{key: d.options.apiKey, version: d.options.apiVersion, txnKey: d.options.txnKey}
 	kind := codec.Request
 	if d.options.response {
 		kind = codec.Response
 	}
-	var split splitter
+
+	var split frameSplitter
 	split.push(raw)
-	for p := range split.finish() {
-		if err := d.print(s.inspect(kind, p)); err != nil {
+	for p := range split.remainingFrames() {
+		if err := d.printFrame(s.decodeFrame(kind, p)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *decoder) print(o object) error {
+func (d *decoder) printFrame(o decodedFrame) error {
 	d.printed++
 	if o.Outcome == codec.Anomalous {
 		d.anomalous++
 	}
 	if d.options.format == cli.FormatJSON {
-		d.out.Write(o.json(d.options.payloads))
+		d.out.Write(o.jsonLine(d.options.payloads))
 	} else {
-		textPrinter{out: d.out, object: &o, payloads: d.options.payloads}.print(d.printed)
+		textPrinter{out: d.out, frame: &o, payloads: d.options.payloads}.printFrame(d.printed)
 	}
-	if d.live {
+
+	if d.flushEachFrame {
 		if err := d.out.Flush(); err != nil {
 			return cli.Failed(err)
 		}

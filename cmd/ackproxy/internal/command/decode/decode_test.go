@@ -22,6 +22,7 @@ func TestGoldenFrames(t *testing.T) {
 		if v.Schema == "TxnShareAcknowledge-genA" {
 			continue // an abandoned draft with one byte instead of the array
 		}
+
 		n++
 		t.Run(name, func(t *testing.T) {
 			status, objects := clitest.DecodeJSON(t, nil, append(v.Args(), "--payloads", "--hex", v.Hex)...)
@@ -32,7 +33,9 @@ func TestGoldenFrames(t *testing.T) {
 			default:
 				want, v.Fields = "opaque", nil
 			}
-			if o.Decode != want || o.Kind != v.Kind || o.Trailing != v.Trailing || (status == 1) != (want == "anomalous") || status > 1 {
+
+			if o.Decode != want || o.Kind != v.Kind || o.Trailing != v.Trailing ||
+				(status == 1) != (want == "anomalous") || status > 1 {
 				t.Errorf("%s %s, trailing %q, status %d; want %s", o.Kind, o.Decode, o.Trailing, status, want)
 			}
 			if v.Header != nil && !reflect.DeepEqual(o.Header, v.Header) {
@@ -44,15 +47,19 @@ func TestGoldenFrames(t *testing.T) {
 			if (o.Error != nil) != (want == "tolerated" || want == "anomalous") {
 				t.Errorf("error %v of a frame that is %s", o.Error, want)
 			}
-			if name != "bad_negative_size" && (*o.API != v.API || *o.APIKey != v.APIKey || *o.APIVersion != v.APIVersion) {
+
+			if name != "bad_negative_size" &&
+				(*o.API != v.API || *o.APIKey != v.APIKey || *o.APIVersion != v.APIVersion) {
 				t.Errorf("%s %d v%d, want %s", *o.API, *o.APIKey, *o.APIVersion, v.API)
 			}
+
 			text := decodeText(t, append(v.Args(), "--hex", v.Hex)...)
 			if strings.Contains(text, ">> 0x") != (o.Error != nil) {
 				t.Errorf("marked where it should not be, or not where it should:\n%s", text)
 			}
 		})
 	}
+
 	if n < 150 {
 		t.Errorf("golden frames: got %d, want at least 150", n)
 	}
@@ -76,6 +83,7 @@ func TestInputForms(t *testing.T) {
 	for i, c := range frames {
 		spaced += hex.EncodeToString([]byte{c}) + []string{" ", "\n", ""}[i%3]
 	}
+
 	for name, in := range map[string][]byte{
 		"raw":        frames,
 		"hex":        []byte(hex.EncodeToString(frames) + "\n"),
@@ -91,6 +99,7 @@ func TestInputForms(t *testing.T) {
 			t.Errorf("%s: got status %d and %+v, want 0 and 2 consecutive exact frames", name, status, objects)
 		}
 	}
+
 	file := filepath.Join(t.TempDir(), "frames.bin")
 	if err := os.WriteFile(file, frames, 0o600); err != nil {
 		t.Fatal(err)
@@ -121,13 +130,16 @@ func TestLeftovers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		status, objects := clitest.DecodeJSON(t, append(append([]byte{}, good...), tail...))
 		if status != 1 || len(objects) != 2 {
 			t.Errorf("%s: got status %d and %d frames, want 1 and 2", name, status, len(objects))
 			continue
 		}
+
 		o := objects[1]
-		if o.Decode != "anomalous" || o.Offset != int64(len(good)) || o.FrameBytes != len(tail) || o.Error.At != c.at || !strings.Contains(o.Error.Reason, c.reason) {
+		if o.Decode != "anomalous" || o.Offset != int64(len(good)) || o.FrameBytes != len(tail) || o.Error.At != c.at ||
+			!strings.Contains(o.Error.Reason, c.reason) {
 			t.Errorf("%s: got %+v with error %+v, want an anomalous frame with %+v", name, o, o.Error, c)
 		}
 	}
@@ -141,6 +153,7 @@ func TestPayloads(t *testing.T) {
 	if want := (map[string]any{"bytes": json.Number("152")}); !reflect.DeepEqual(partition["Records"], want) {
 		t.Errorf("records %v, want %v", partition["Records"], want)
 	}
+
 	secret := hex.EncodeToString([]byte("order-1"))
 	if text := decodeText(t, append(v.Args(), "--hex", v.Hex)...); strings.Contains(text, secret) {
 		t.Error("records are shown without --payloads")
@@ -155,10 +168,12 @@ func TestPayloads(t *testing.T) {
 func TestTxnKey(t *testing.T) {
 	all := clitest.Golden(t)
 	txn, raft := all["txn_share_ack_req_v0_key80"], all["add_raft_voter_req_v0"]
-	if status, o := clitest.DecodeJSON(t, nil, "--hex", txn.Hex); status != 1 || *o[0].API != "AddRaftVoter" || o[0].Decode != "anomalous" {
+	if status, o := clitest.DecodeJSON(t, nil, "--hex", txn.Hex); status != 1 || *o[0].API != "AddRaftVoter" ||
+		o[0].Decode != "anomalous" {
 		t.Errorf("got status %d and %+v, want 1 and an anomalous AddRaftVoter", status, o[0])
 	}
-	if status, o := clitest.DecodeJSON(t, nil, "--txn-api-key", "80", "--hex", raft.Hex); status != 0 || *o[0].API != "AddRaftVoter" || o[0].Decode != "exact" {
+	if status, o := clitest.DecodeJSON(t, nil, "--txn-api-key", "80", "--hex", raft.Hex); status != 0 ||
+		*o[0].API != "AddRaftVoter" || o[0].Decode != "exact" {
 		t.Errorf("got status %d and %+v, want 0 and an exact AddRaftVoter", status, o[0])
 	}
 }

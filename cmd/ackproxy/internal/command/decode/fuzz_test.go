@@ -16,19 +16,31 @@ func FuzzDecode(f *testing.F) {
 	if len(all) == 0 {
 		f.Fatal("no seeds")
 	}
+
 	for _, v := range all {
 		f.Add(v.Bytes(f), v.Kind == "response", v.APIKey, v.APIVersion)
 	}
+
 	f.Fuzz(func(t *testing.T, in []byte, response bool, key, version int16) {
-		o := decodeOptions{response: response, apiKey: key, apiVersion: version, txnKey: 95, payloads: true, format: cli.FormatJSON}
+		o := decodeOptions{
+			response:   response,
+			apiKey:     key,
+			apiVersion: version,
+			txnKey:     95,
+			payloads:   true,
+			format:     cli.FormatJSON,
+		}
+
 		var out bytes.Buffer
 		sum := decodeAll(t, &o, in, &out)
 		if sum != len(in) {
 			t.Fatalf("decoded bytes: got %d, want %d, in %s", sum, len(in), out.String())
 		}
+
 		o.format = cli.FormatText
 		out.Reset()
 		decodeAll(t, &o, in, &out)
+
 		if len(in) > 0 && !strings.HasPrefix(out.String(), "#1 ") {
 			t.Fatalf("text output: got %q, want it to begin with frame #1", out.String())
 		}
@@ -39,9 +51,10 @@ func FuzzDecode(f *testing.F) {
 func decodeAll(t *testing.T, o *decodeOptions, in []byte, out *bytes.Buffer) (sum int) {
 	t.Helper()
 	d := newDecoder(o, out)
-	if err := d.frames(in); err != nil {
+	if err := d.decodeFrames(in); err != nil {
 		t.Fatal(err)
 	}
+
 	d.out.Flush()
 	for line := range strings.Lines(out.String()) {
 		var shown struct {
@@ -55,5 +68,6 @@ func decodeAll(t *testing.T, o *decodeOptions, in []byte, out *bytes.Buffer) (su
 		}
 		sum += shown.FrameBytes
 	}
+
 	return sum
 }

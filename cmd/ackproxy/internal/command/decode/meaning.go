@@ -10,8 +10,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit"
 )
 
-// meaning explains a value that does not explain itself, or returns "".
-func meaning(n, parent *node, o *object) string {
+// explainValue explains a value that does not explain itself, or returns "".
+func explainValue(n, parent *node, o *decodedFrame) string {
 	switch v := n.Value.(type) {
 	case codec.UUID:
 		if v == (codec.UUID{}) {
@@ -19,7 +19,7 @@ func meaning(n, parent *node, o *object) string {
 		}
 		return "Kafka writes it " + v.String()
 	case int64:
-		return numberMeaning(n, v, o)
+		return explainNumber(n, v, o)
 	case bool:
 		if n.Name == "IsRenewAck" && v {
 			return "acknowledgements may renew locks (KIP-1222)"
@@ -31,15 +31,16 @@ func meaning(n, parent *node, o *object) string {
 	case nil:
 		switch {
 		case n.Name == "CurrentLeader":
-			return leaderMeaning(n)
+			return explainCurrentLeader(n)
 		case parent != nil && parent.Name == "AcknowledgementBatches":
-			return batchMeaning(n)
+			return explainAckBatch(n)
 		}
 	}
+
 	return ""
 }
 
-func numberMeaning(n *node, v int64, o *object) string {
+func explainNumber(n *node, v int64, o *decodedFrame) string {
 	switch name := n.Name; {
 	case name == "RequestApiKey":
 		return o.API
@@ -49,9 +50,9 @@ func numberMeaning(n *node, v int64, o *object) string {
 		}
 		return "not an error of Kafka 4.4"
 	case name == "ShareSessionEpoch":
-		return epochMeaning(v, o)
+		return explainSessionEpoch(v, o)
 	case name == "ShareAcquireMode":
-		return acquireMode(v)
+		return acquireModeName(v)
 	case name == "DeliveryCount":
 		return "how often each was delivered, this time included"
 	case name == "LeaderId" && v == -1:
@@ -69,10 +70,11 @@ func numberMeaning(n *node, v int64, o *object) string {
 	case name == "Topics" && v == 0 && o.APIKey == codec.KeyShareAcknowledge:
 		return "nothing is acknowledged, but the session epoch still advances"
 	}
+
 	return ""
 }
 
-func epochMeaning(v int64, o *object) string {
+func explainSessionEpoch(v int64, o *decodedFrame) string {
 	switch {
 	case v == -1:
 		return "closes the share session"
@@ -86,7 +88,7 @@ func epochMeaning(v int64, o *object) string {
 	return ""
 }
 
-func acquireMode(v int64) string {
+func acquireModeName(v int64) string {
 	switch v {
 	case 0:
 		return "batch-optimized"
@@ -96,25 +98,26 @@ func acquireMode(v int64) string {
 	return "refused"
 }
 
-// leaderMeaning explains the zeros that Java brokers write if they have no hint about the leader.
-func leaderMeaning(n *node) string {
-	id, _ := n.number("LeaderId")
-	epoch, ok := n.number("LeaderEpoch")
+// explainCurrentLeader explains the zeros that Java brokers write if they have no hint about the leader.
+func explainCurrentLeader(n *node) string {
+	id, _ := n.intChild("LeaderId")
+	epoch, ok := n.intChild("LeaderEpoch")
 	if ok && id == 0 && epoch == 0 {
 		return "0/0 is no hint, unless the error is 6 or 74"
 	}
 	return ""
 }
 
-// batchMeaning summarises a batch, or names the rule that it breaks. A single type applies to the whole range.
+// explainAckBatch summarises a batch, or names the rule that it breaks. A single type applies to the whole range.
 // Otherwise there must be one type for each offset.
-func batchMeaning(n *node) string {
-	first, _ := n.number("FirstOffset")
-	last, ok := n.number("LastOffset")
-	p := n.part("AcknowledgeTypes")
+func explainAckBatch(n *node) string {
+	first, _ := n.intChild("FirstOffset")
+	last, ok := n.intChild("LastOffset")
+	p := n.childNamed("AcknowledgeTypes")
 	if !ok || p == nil {
 		return ""
 	}
+
 	types, _ := p.Value.([]byte)
 	count := uint64(last) - uint64(first) + 1
 	switch {
@@ -127,5 +130,6 @@ func batchMeaning(n *node) string {
 	case uint64(len(types)) != count:
 		return fmt.Sprintf("brokers refuse it: %d types for %d offsets", len(types), count)
 	}
+
 	return fmt.Sprintf("one type for each of %d to %d", first, last)
 }

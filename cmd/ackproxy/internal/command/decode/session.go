@@ -7,25 +7,27 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// asked is a request that still needs a response.
-type asked struct{ key, version, txnKey int16 }
+// pendingRequest is a request that still needs a response.
+type pendingRequest struct{ key, version, txnKey int16 }
 
 // session is the state of one connection: its pending requests, and whether raw SASL tokens follow.
 type session struct {
-	txnKey int16
-	open   map[int32][]asked // by correlation id, oldest first
-	fixed  *asked            // set if no requests are seen: all responses belong to this one
-	tokens [2]int            // raw SASL tokens that are still expected, indexed by codec.Kind
-	answer int               // number of tokens that the broker sends after it accepts the handshake
+	txnKey       int16
+	pending      map[int32][]pendingRequest // by correlation id, oldest first
+	fixed        *pendingRequest            // set if no requests are seen: all responses belong to this one
+	tokens       [2]int                     // raw SASL tokens that are still expected, indexed by codec.Kind
+	brokerTokens int                        // number of tokens that the broker sends after it accepts the handshake
 }
 
 // allTokens hides the rest of a connection, because the number of tokens of its SASL mechanism is unknown.
 const allTokens = 1 << 30
 
-func newSession(txnKey int16) *session { return &session{txnKey: txnKey, open: map[int32][]asked{}} }
+func newSession(txnKey int16) *session {
+	return &session{txnKey: txnKey, pending: map[int32][]pendingRequest{}}
+}
 
-// object is one frame in printable form.
-type object struct {
+// decodedFrame is one frame in printable form.
+type decodedFrame struct {
 	codec.Inspection
 	Offset     int64
 	Bytes      int
@@ -36,23 +38,25 @@ type object struct {
 	tree       *node
 }
 
-func (s *session) inspect(kind codec.Kind, p piece) object {
-	o := object{Offset: p.offset, Bytes: len(p.bytes)}
+func (s *session) decodeFrame(kind codec.Kind, p rawFrame) decodedFrame {
+	o := decodedFrame{Offset: p.offset, Bytes: len(p.bytes)}
 	o.Kind = kind
-	if s.token(kind, p.bytes) {
+	if s.consumeSASLToken(kind, p.bytes) {
 		o.Outcome = codec.Opaque
 		o.Note = "a SASL token, not shown"
 		return o
 	}
+
 	if protocol, _ := codec.Foreign(p.bytes); protocol == "TLS" && p.offset == 0 {
 		o.Outcome = codec.Opaque
 		o.Note = "TLS, which cannot be decoded. Capture traffic without TLS, or use the audit log"
 		return o
 	}
+
 	q := codec.Query{Kind: kind, TxnKey: s.txnKey}
 	if kind == codec.Response {
-		var a asked
-		a, o.Known = s.match(p.bytes)
+		var a pendingRequest
+		a, o.Known = s.popMatchingRequest(p.bytes)
 		if o.Known {
 			q.APIKey = a.key
 			q.APIVersion = a.version
@@ -62,18 +66,20 @@ func (s *session) inspect(kind codec.Kind, p piece) object {
 			q.TxnKey = 0
 		}
 	}
+
 	var t treeBuilder
 	frame := p.bytes
-	if p.reason != "" && len(frame) >= 4 && sizeProblem(frame) != "" {
+	if p.reason != "" && len(frame) >= 4 && invalidSizeReason(frame) != "" {
 		frame = frame[:4] // the rest may not be Kafka at all
 	}
+
 	o.Inspection = codec.Inspect(frame, q, &t)
 	o.tree = &t.root
 	if kind == codec.Request {
-		o.Known = o.tree.part("header").part("RequestApiVersion") != nil
+		o.Known = o.tree.childNamed("header").childNamed("RequestApiVersion") != nil
 	}
 	if p.reason != "" {
-		o.spoil(p)
+		o.markIncomplete(p)
 	}
 	if o.Known && o.API == "" {
 		o.API = codec.Name(o.APIKey)
@@ -81,73 +87,81 @@ func (s *session) inspect(kind codec.Kind, p piece) object {
 	if kind == codec.Response && !o.Known && o.Outcome == codec.Opaque {
 		o.Note = "the corresponding request was not seen"
 	}
-	s.remember(&o, p.bytes)
+
+	s.trackRequestAndSASLState(&o, p.bytes)
 	return o
 }
 
-func (o *object) spoil(p piece) {
-	o.Outcome = codec.Anomalous
-	o.Problem = &codec.Problem{Reason: p.reason, At: len(p.bytes)}
-	if len(p.bytes) >= 4 && sizeProblem(p.bytes) != "" {
-		o.Problem.At = 0
-		o.Problem.Field = "Size"
+func (f *decodedFrame) markIncomplete(p rawFrame) {
+	f.Outcome = codec.Anomalous
+	f.Problem = &codec.Problem{Reason: p.reason, At: len(p.bytes)}
+	if len(p.bytes) >= 4 && invalidSizeReason(p.bytes) != "" {
+		f.Problem.At = 0
+		f.Problem.Field = "Size"
 	}
-	o.Trailing = nil
+	f.Trailing = nil
 }
 
-// match finds the request that belongs to a response. Requests that get no response stay in the list, which does no harm.
-func (s *session) match(frame []byte) (asked, bool) {
+// popMatchingRequest finds the request that belongs to a response. Requests that get no response stay in the list,
+// which does no harm.
+func (s *session) popMatchingRequest(frame []byte) (pendingRequest, bool) {
 	if s.fixed != nil {
 		return *s.fixed, true
 	}
 	if len(frame) < 8 {
-		return asked{}, false
+		return pendingRequest{}, false
 	}
+
 	id := int32(binary.BigEndian.Uint32(frame[4:]))
-	list := s.open[id]
+	list := s.pending[id]
 	if len(list) == 0 {
-		return asked{}, false
+		return pendingRequest{}, false
 	}
 	if len(list) == 1 {
-		delete(s.open, id)
+		delete(s.pending, id)
 	} else {
-		s.open[id] = list[1:]
+		s.pending[id] = list[1:]
 	}
+
 	return list[0], true
 }
 
-// remember updates the state that later frames depend on.
-func (s *session) remember(o *object, frame []byte) {
-	isTooShort := len(frame) < 12 && o.Kind == codec.Request || len(frame) < 10
+// trackRequestAndSASLState updates the state that later frames depend on.
+func (s *session) trackRequestAndSASLState(o *decodedFrame, frame []byte) {
+	isTooShort := (len(frame) < 12 && o.Kind == codec.Request) || len(frame) < 10
 	if isTooShort || !o.Known {
 		return
 	}
+
 	if o.Kind == codec.Request && s.fixed == nil {
-		a := asked{key: o.APIKey, version: o.APIVersion}
+		a := pendingRequest{key: o.APIKey, version: o.APIVersion}
 		if o.API != codec.Name(codec.KeyAddRaftVoter) {
 			a.txnKey = s.txnKey
 		}
 		id := int32(binary.BigEndian.Uint32(frame[8:]))
-		s.open[id] = append(s.open[id], a)
+		s.pending[id] = append(s.pending[id], a)
 	}
+
 	if o.APIKey != codec.KeySASLHandshake || o.APIVersion != 0 {
 		return
 	}
+
 	switch {
 	case o.Kind == codec.Request:
-		s.answer = tokensOf(frame[min(o.Body, len(frame)):])
-		s.tokens[codec.Request] = s.answer
+		s.brokerTokens = rawSASLTokenCount(frame[min(o.Body, len(frame)):])
+		s.tokens[codec.Request] = s.brokerTokens
 	case binary.BigEndian.Uint16(frame[8:]) != 0:
 		s.tokens[codec.Request] = 0 // the broker refused the mechanism, so normal requests follow
 	case s.fixed != nil:
 		s.tokens[codec.Response] = allTokens
 	default:
-		s.tokens[codec.Response] = s.answer
+		s.tokens[codec.Response] = s.brokerTokens
 	}
 }
 
-// tokensOf returns how many raw tokens each side sends after a SaslHandshake v0. body has the name of the mechanism.
-func tokensOf(body []byte) int {
+// rawSASLTokenCount returns how many raw tokens each side sends after a SaslHandshake v0. body has the name of the
+// mechanism.
+func rawSASLTokenCount(body []byte) int {
 	if len(body) < 2 || int(binary.BigEndian.Uint16(body)) != len(body)-2 {
 		return allTokens
 	}
@@ -157,9 +171,9 @@ func tokensOf(body []byte) int {
 	return allTokens
 }
 
-// token reports whether a frame is a raw SASL token, which must not be shown. Clients of Kafka 0.9 start with a
-// Kerberos token; no request starts with the same byte.
-func (s *session) token(kind codec.Kind, frame []byte) bool {
+// consumeSASLToken reports whether a frame is a raw SASL token, which must not be shown. Clients of Kafka 0.9 start
+// with a Kerberos token; no request starts with the same byte.
+func (s *session) consumeSASLToken(kind codec.Kind, frame []byte) bool {
 	if kind == codec.Request && len(frame) > 4 && frame[4] == 0x60 {
 		s.tokens = [2]int{allTokens, allTokens}
 	}

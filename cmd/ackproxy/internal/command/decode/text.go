@@ -15,14 +15,14 @@ import (
 
 // textPrinter prints one frame as a tree: position, length, name, wire type, value and meaning.
 type textPrinter struct {
-	out      *bufio.Writer
-	object   *object
-	payloads bool
-	marked   bool // whether the line for the problem is printed
+	out            *bufio.Writer
+	frame          *decodedFrame
+	payloads       bool
+	problemPrinted bool // whether the line for the problem is printed
 }
 
-func (t textPrinter) print(number int) {
-	o := t.object
+func (t textPrinter) printFrame(number int) {
+	o := t.frame
 	api := ""
 	if o.Known {
 		api = " " + cmp.Or(o.API, "of an unknown API") + fmt.Sprintf(" v%d (key %d)", o.APIVersion, o.APIKey)
@@ -30,72 +30,82 @@ func (t textPrinter) print(number int) {
 	if number > 1 {
 		fmt.Fprintln(t.out)
 	}
+
 	fmt.Fprintf(t.out, "#%d %s%s, %d bytes at %d: %s\n", number, o.Kind, api, o.Bytes, o.Offset, o.Outcome)
 	if o.Connection != "" {
-		fmt.Fprintf(t.out, "   %s %s\n", stamp(o.Time), o.Connection)
+		fmt.Fprintf(t.out, "   %s %s\n", formatPacketTime(o.Time), o.Connection)
 	}
 	if o.tree != nil {
-		for _, n := range o.tree.parts {
-			t.node(n, nil, 0)
+		for _, n := range o.tree.children {
+			t.printNode(n, nil, 0)
 		}
 	}
+
 	switch hidden := o.Bytes - max(o.Body, 4); {
 	case o.Note != "":
 		fmt.Fprintf(t.out, "   %s\n", o.Note)
 	case o.Outcome != codec.Opaque || hidden <= 0:
 	case o.APIKey == codec.KeySASLHandshake, o.APIKey == codec.KeySASLAuthenticate:
-		fmt.Fprintf(t.out, "   0x%04x %5s body, never shown: SASL\n", o.Body, length(hidden))
+		fmt.Fprintf(t.out, "   0x%04x %5s body, never shown: SASL\n", o.Body, formatByteCount(hidden))
 	default:
-		fmt.Fprintf(t.out, "   0x%04x %5s body, not decoded for this API\n", o.Body, length(hidden))
+		fmt.Fprintf(t.out, "   0x%04x %5s body, not decoded for this API\n", o.Body, formatByteCount(hidden))
 	}
+
 	if n := len(o.Trailing); n > 0 {
 		shown := hex.EncodeToString(o.Trailing[:min(n, 32)])
 		if n > 32 {
 			shown += "…"
 		}
-		fmt.Fprintf(t.out, "   0x%04x %5s trailing = %s, which a broker ignores\n", o.Bytes-n, length(n), shown)
+		fmt.Fprintf(t.out, "   0x%04x %5s trailing = %s, which a broker ignores\n",
+			o.Bytes-n, formatByteCount(n), shown)
 	}
-	if o.Problem != nil && !t.marked {
-		t.mark()
+
+	if o.Problem != nil && !t.problemPrinted {
+		t.printProblem()
 	}
 }
 
-func length(n int) string { return strconv.Itoa(n) + "B" }
+func formatByteCount(n int) string { return strconv.Itoa(n) + "B" }
 
-// node prints a field and its children. If the problem is in this field, its line follows.
-func (t *textPrinter) node(n, parent *node, depth int) {
-	if n.Type == codec.Struct && len(n.parts) == 0 {
+// printNode prints a field and its children. If the problem is in this field, its line follows.
+func (t *textPrinter) printNode(n, parent *node, depth int) {
+	if n.Type == codec.Struct && len(n.children) == 0 {
 		return
 	}
+
 	size := ""
 	if n.Len > 0 {
-		size = length(n.Len)
+		size = formatByteCount(n.Len)
 	}
-	line := fmt.Sprintf("   0x%04x %5s %s%s", n.At, size, strings.Repeat("  ", depth), t.title(n, parent))
-	if v := t.value(n); v != "" {
+
+	line := fmt.Sprintf("   0x%04x %5s %s%s", n.At, size, strings.Repeat("  ", depth), t.fieldNameAndType(n, parent))
+	if v := t.formatValue(n); v != "" {
 		line += " = " + v
 	}
-	if m := meaning(n, parent, t.object); m != "" {
+	if m := explainValue(n, parent, t.frame); m != "" {
 		line += "  " + m
 	}
+
 	fmt.Fprintln(t.out, line)
-	for _, p := range n.parts {
-		t.node(p, n, depth+1)
+	for _, p := range n.children {
+		t.printNode(p, n, depth+1)
 	}
-	p := t.object.Problem
-	isLeaf := len(n.parts) == 0 && n.Len > 0
+
+	p := t.frame.Problem
+	isLeaf := len(n.children) == 0 && n.Len > 0
 	hasProblem := p != nil && isLeaf && p.At < n.At+n.Len
-	if hasProblem && !t.marked && t.object.Outcome == codec.Tolerated {
-		t.mark()
+	if hasProblem && !t.problemPrinted && t.frame.Outcome == codec.Tolerated {
+		t.printProblem()
 	}
 }
 
-// title returns the name and type of a field. An array element gets the name of its array and its index.
-func (t *textPrinter) title(n, parent *node) string {
+// fieldNameAndType returns the name and type of a field. An array element gets the name of its array and its index.
+func (t *textPrinter) fieldNameAndType(n, parent *node) string {
 	name := n.Name
 	if name == "" && parent != nil {
 		name = fmt.Sprintf("%s[%d]", parent.Name, n.Index)
 	}
+
 	switch n.Type {
 	case codec.Struct:
 		switch {
@@ -103,10 +113,10 @@ func (t *textPrinter) title(n, parent *node) string {
 			return name
 		case n.Name != "header":
 			return "body"
-		case t.object.Header.Version < 0:
-			return t.object.Kind.String() + " header, version not known"
+		case t.frame.Header.Version < 0:
+			return t.frame.Kind.String() + " header, version not known"
 		}
-		return fmt.Sprintf("%s header v%d", t.object.Kind, t.object.Header.Version)
+		return fmt.Sprintf("%s header v%d", t.frame.Kind, t.frame.Header.Version)
 	case codec.CompactInt8Array:
 		return name + " []int8"
 	case codec.CompactArray:
@@ -114,12 +124,13 @@ func (t *textPrinter) title(n, parent *node) string {
 	case codec.TaggedField:
 		return name + " tag " + strconv.FormatInt(n.Tag, 10)
 	}
+
 	return name + " " + n.Type.String()
 }
 
-// mark prints where decoding stopped, or what a broker tolerates.
-func (t *textPrinter) mark() {
-	o := t.object
+// printProblem prints where decoding stopped, or what a broker tolerates.
+func (t *textPrinter) printProblem() {
+	o := t.frame
 	what := "STOPS HERE"
 	if o.Outcome == codec.Tolerated {
 		what = "TOLERATED"
@@ -129,17 +140,17 @@ func (t *textPrinter) mark() {
 		line += " (" + o.Problem.Field + ")"
 	}
 	fmt.Fprintln(t.out, line)
-	t.marked = true
+	t.problemPrinted = true
 }
 
-func (t *textPrinter) value(n *node) string {
+func (t *textPrinter) formatValue(n *node) string {
 	switch v := n.Value.(type) {
 	case bool:
 		return strconv.FormatBool(v)
 	case codec.UUID:
 		return v.Text36()
 	case []byte:
-		return t.bytes(n, v)
+		return t.formatBytes(n, v)
 	case int64:
 		switch n.Type {
 		case codec.CompactArray:
@@ -151,6 +162,7 @@ func (t *textPrinter) value(n *node) string {
 		}
 		return strconv.FormatInt(v, 10)
 	}
+
 	return ""
 }
 
@@ -164,7 +176,7 @@ func countOrNone(n int64, noun string) string {
 // shownTypes is the maximum number of acknowledgement types that are printed for one batch.
 const shownTypes = 40
 
-func (t *textPrinter) bytes(n *node, v []byte) string {
+func (t *textPrinter) formatBytes(n *node, v []byte) string {
 	switch {
 	case n.Type == codec.CompactInt8Array:
 		parts := make([]string, 0, min(len(v), shownTypes))
@@ -183,5 +195,6 @@ func (t *textPrinter) bytes(n *node, v []byte) string {
 	case n.Type == codec.CompactNullableBytes:
 		return countOrNone(int64(len(v)), "byte")
 	}
+
 	return strconv.Quote(string(v))
 }

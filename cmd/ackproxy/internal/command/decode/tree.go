@@ -12,16 +12,16 @@ import (
 // node is one field of a frame, with its children.
 type node struct {
 	codec.Field
-	end   int // position after the last child
-	parts []*node
+	end      int // position after the last child
+	children []*node
 }
 
 // childNamed returns nil if there is no such child.
-func (n *node) part(name string) *node {
+func (n *node) childNamed(name string) *node {
 	if n == nil {
 		return nil
 	}
-	for _, p := range n.parts {
+	for _, p := range n.children {
 		if p.Name == name {
 			return p
 		}
@@ -29,9 +29,9 @@ func (n *node) part(name string) *node {
 	return nil
 }
 
-// number returns the value of the integer child with this name.
-func (n *node) number(name string) (int64, bool) {
-	if p := n.part(name); p != nil {
+// intChild returns the value of the integer child with this name.
+func (n *node) intChild(name string) (int64, bool) {
+	if p := n.childNamed(name); p != nil {
 		v, ok := p.Value.(int64)
 		return v, ok
 	}
@@ -44,70 +44,76 @@ type treeBuilder struct {
 	stack []*node
 }
 
-func (t *treeBuilder) top() *node {
+func (t *treeBuilder) currentParent() *node {
 	if len(t.stack) == 0 {
 		return &t.root
 	}
 	return t.stack[len(t.stack)-1]
 }
 
-func (t *treeBuilder) add(f codec.Field) *node {
+func (t *treeBuilder) addChild(f codec.Field) *node {
 	n := &node{Field: f, end: f.At + f.Len}
-	top := t.top()
-	top.parts = append(top.parts, n)
+	top := t.currentParent()
+	top.children = append(top.children, n)
 	return n
 }
 
 // Field implements codec.Tracer.
-func (t *treeBuilder) Field(f codec.Field) { t.add(f) }
+func (t *treeBuilder) Field(f codec.Field) { t.addChild(f) }
 
 // Open implements codec.Tracer.
-func (t *treeBuilder) Open(f codec.Field) { t.stack = append(t.stack, t.add(f)) }
+func (t *treeBuilder) Open(f codec.Field) { t.stack = append(t.stack, t.addChild(f)) }
 
 // Close implements codec.Tracer.
 func (t *treeBuilder) Close(end int) {
-	t.top().end = end
+	t.currentParent().end = end
 	t.stack = t.stack[:len(t.stack)-1]
 }
 
-// json returns the frame as one line of JSON.
-func (o *object) json(payloads bool) []byte {
+// jsonLine returns the frame as one line of JSON.
+func (f *decodedFrame) jsonLine(payloads bool) []byte {
 	var w jsonWriter
 	w.payloads = payloads
-	w.str(`{"offset":`, strconv.FormatInt(o.Offset, 10), `,"frame_bytes":`, strconv.Itoa(o.Bytes), `,"kind":`)
-	w.quote(o.Kind.String())
-	if o.Known {
-		w.str(`,"api":`)
-		if o.API == "" {
-			w.str("null")
+	w.writeRaw(`{"offset":`, strconv.FormatInt(f.Offset, 10), `,"frame_bytes":`, strconv.Itoa(f.Bytes), `,"kind":`)
+	w.writeQuoted(f.Kind.String())
+
+	if f.Known {
+		w.writeRaw(`,"api":`)
+		if f.API == "" {
+			w.writeRaw("null")
 		} else {
-			w.quote(o.API)
+			w.writeQuoted(f.API)
 		}
-		w.str(`,"api_key":`, strconv.Itoa(int(o.APIKey)), `,"api_version":`, strconv.Itoa(int(o.APIVersion)))
+		w.writeRaw(`,"api_key":`, strconv.Itoa(int(f.APIKey)), `,"api_version":`, strconv.Itoa(int(f.APIVersion)))
 	} else {
-		w.str(`,"api":null,"api_key":null,"api_version":null`)
+		w.writeRaw(`,"api":null,"api_key":null,"api_version":null`)
 	}
+
 	for _, name := range []string{"header", "fields"} {
-		w.str(`,"`, name, `":`)
-		if n := o.tree.part(name); n == nil || len(n.parts) == 0 {
-			w.str("null")
+		w.writeRaw(`,"`, name, `":`)
+		if n := f.tree.childNamed(name); n == nil || len(n.children) == 0 {
+			w.writeRaw("null")
 		} else {
-			w.value(n)
+			w.writeValue(n)
 		}
 	}
-	w.str(`,"decode":`)
-	w.quote(o.Outcome.String())
-	w.problem(o.Problem)
-	if len(o.Trailing) > 0 {
-		w.str(`,"trailing":"`, hex.EncodeToString(o.Trailing), `"`)
+
+	w.writeRaw(`,"decode":`)
+	w.writeQuoted(f.Outcome.String())
+	w.writeProblem(f.Problem)
+
+	if len(f.Trailing) > 0 {
+		w.writeRaw(`,"trailing":"`, hex.EncodeToString(f.Trailing), `"`)
 	}
-	for _, m := range [][2]string{{"note", o.Note}, {"connection", o.Connection}, {"time", stamp(o.Time)}} {
+
+	for _, m := range [][2]string{{"note", f.Note}, {"connection", f.Connection}, {"time", formatPacketTime(f.Time)}} {
 		if m[1] != "" {
-			w.str(`,"`, m[0], `":`)
-			w.quote(m[1])
+			w.writeRaw(`,"`, m[0], `":`)
+			w.writeQuoted(m[1])
 		}
 	}
-	w.str("}\n")
+
+	w.writeRaw("}\n")
 	return w.Bytes()
 }
 
@@ -117,90 +123,90 @@ type jsonWriter struct {
 	payloads bool
 }
 
-func (w *jsonWriter) str(parts ...string) {
+func (w *jsonWriter) writeRaw(parts ...string) {
 	for _, p := range parts {
 		w.WriteString(p)
 	}
 }
 
-func (w *jsonWriter) quote(s string) {
+func (w *jsonWriter) writeQuoted(s string) {
 	if cli.WriteJSON(&w.Buffer, s) == nil {
 		w.Truncate(w.Len() - 1) // the newline
 	}
 }
 
-func (w *jsonWriter) problem(p *codec.Problem) {
+func (w *jsonWriter) writeProblem(p *codec.Problem) {
 	if p == nil {
-		w.str(`,"error":null`)
+		w.writeRaw(`,"error":null`)
 		return
 	}
-	w.str(`,"error":{"reason":`)
-	w.quote(p.Reason)
-	w.str(`,"at":`, strconv.Itoa(p.At), `,"field":`)
-	w.quote(p.Field)
-	w.str("}")
+	w.writeRaw(`,"error":{"reason":`)
+	w.writeQuoted(p.Reason)
+	w.writeRaw(`,"at":`, strconv.Itoa(p.At), `,"field":`)
+	w.writeQuoted(p.Field)
+	w.writeRaw("}")
 }
 
-// value writes a field in the form of the message schemas.
-func (w *jsonWriter) value(n *node) {
+// writeValue writes a field in the form of the message schemas.
+func (w *jsonWriter) writeValue(n *node) {
 	switch v := n.Value.(type) {
 	case bool:
-		w.str(strconv.FormatBool(v))
+		w.writeRaw(strconv.FormatBool(v))
 	case codec.UUID:
-		w.quote(v.Text36())
+		w.writeQuoted(v.Text36())
 	case []byte:
-		w.bytes(n, v)
+		w.writeBytesValue(n, v)
 	case int64:
 		if n.Type == codec.CompactArray {
-			w.elements(n)
+			w.writeArray(n)
 		} else {
-			w.str(strconv.FormatInt(v, 10))
+			w.writeRaw(strconv.FormatInt(v, 10))
 		}
 	default:
-		w.members(n)
+		w.writeObject(n)
 	}
 }
 
-func (w *jsonWriter) bytes(n *node, v []byte) {
+func (w *jsonWriter) writeBytesValue(n *node, v []byte) {
 	switch {
 	case n.Type == codec.CompactInt8Array:
-		w.str("[")
+		w.writeRaw("[")
 		for i, b := range v {
 			if i > 0 {
-				w.str(",")
+				w.writeRaw(",")
 			}
-			w.str(strconv.Itoa(int(int8(b))))
+			w.writeRaw(strconv.Itoa(int(int8(b))))
 		}
-		w.str("]")
+		w.writeRaw("]")
 	case v == nil:
-		w.str("null")
+		w.writeRaw("null")
 	case n.Type == codec.TaggedField, n.Type == codec.CompactNullableBytes && w.payloads:
-		w.str(`"`, hex.EncodeToString(v), `"`)
+		w.writeRaw(`"`, hex.EncodeToString(v), `"`)
 	case n.Type == codec.CompactNullableBytes:
-		w.str(`{"bytes":`, strconv.Itoa(len(v)), `}`)
+		w.writeRaw(`{"bytes":`, strconv.Itoa(len(v)), `}`)
 	default:
-		w.quote(string(v))
+		w.writeQuoted(string(v))
 	}
 }
 
-func (w *jsonWriter) elements(n *node) {
-	w.str("[")
-	for i, p := range n.parts {
+func (w *jsonWriter) writeArray(n *node) {
+	w.writeRaw("[")
+	for i, p := range n.children {
 		if i > 0 {
-			w.str(",")
+			w.writeRaw(",")
 		}
-		w.value(p)
+		w.writeValue(p)
 	}
-	w.str("]")
+	w.writeRaw("]")
 }
 
-// members writes a struct. If a tag occurs twice, the last one counts, as in a broker.
-func (w *jsonWriter) members(n *node) {
-	w.str("{")
+// writeObject writes a struct. If a tag occurs twice, the last one counts, as in a broker.
+func (w *jsonWriter) writeObject(n *node) {
+	w.writeRaw("{")
 	comma := ""
 	tags := map[int64]*node{}
 	var order []int64
-	for _, p := range n.parts {
+	for _, p := range n.children {
 		switch p.Type {
 		case codec.TagSection, codec.TagHeader:
 			continue
@@ -211,20 +217,23 @@ func (w *jsonWriter) members(n *node) {
 			tags[p.Tag] = p
 			continue
 		}
-		w.str(comma, `"`, p.Name, `":`)
-		w.value(p)
+
+		w.writeRaw(comma, `"`, p.Name, `":`)
+		w.writeValue(p)
 		comma = ","
 	}
+
 	if len(order) > 0 {
-		w.str(comma, `"_tags":{`)
+		w.writeRaw(comma, `"_tags":{`)
 		for i, tag := range order {
 			if i > 0 {
-				w.str(",")
+				w.writeRaw(",")
 			}
-			w.str(`"`, strconv.FormatInt(tag, 10), `":`)
-			w.value(tags[tag])
+			w.writeRaw(`"`, strconv.FormatInt(tag, 10), `":`)
+			w.writeValue(tags[tag])
 		}
-		w.str("}")
+		w.writeRaw("}")
 	}
-	w.str("}")
+
+	w.writeRaw("}")
 }

@@ -54,6 +54,7 @@ Exit codes:
   ackproxy demo --members 5 --brokers 1 --seed 7`,
 		Args: cobra.NoArgs,
 	}
+
 	cmd.Flags().Int64Var(&o.Records, "records", 0, "produce `N` records (default 5000 with --once, otherwise no limit)")
 	cmd.Flags().IntVar(&o.Members, "members", 3, "start `N` members of the share group")
 	cmd.Flags().IntVar(&o.Brokers, "brokers", 3, "start `N` brokers")
@@ -65,11 +66,11 @@ Exit codes:
 	cmd.Flags().Var(&o.Ports, "ports", portrange.Usage)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := checkDemo(cmd, &o, !o.Once || open); err != nil {
+		if err := checkFlagsAndSetDefaults(cmd, &o, !o.Once || open); err != nil {
 			return err
 		}
 		if !o.Once || open {
-			p, err := newDemoPage(cmd, &o, open)
+			p, err := listenAndAnnounceWebUI(cmd, &o, open)
 			if err != nil {
 				return cli.Failed(err)
 			}
@@ -80,11 +81,12 @@ Exit codes:
 	return cmd
 }
 
-// checkDemo validates the flags and fills in defaults.
-func checkDemo(cmd *cobra.Command, o *Options, page bool) error {
+// checkFlagsAndSetDefaults validates the flags and fills in defaults.
+func checkFlagsAndSetDefaults(cmd *cobra.Command, o *Options, page bool) error {
 	if !cmd.Flags().Changed("members") {
 		o.Members = min(max(o.Members, o.Proxies), MaxMembers)
 	}
+
 	switch {
 	case cmd.Flags().Changed("records") && o.Records < 1:
 		return cli.Misused("--records: write 1 or more")
@@ -95,6 +97,7 @@ func checkDemo(cmd *cobra.Command, o *Options, page bool) error {
 	case o.Brokers < 1 || o.Brokers > MaxBrokers:
 		return cli.Misused("--brokers: write 1 to %d", MaxBrokers)
 	}
+
 	ports := o.Brokers + o.Proxies*(1+o.Brokers)
 	if page {
 		ports++
@@ -105,6 +108,7 @@ func checkDemo(cmd *cobra.Command, o *Options, page bool) error {
 	if o.Once && o.Records == 0 {
 		o.Records = demoRecords
 	}
+
 	o.Rate = demoRate
 	return nil
 }
@@ -115,26 +119,30 @@ func runDemo(cmd *cobra.Command, format cli.OutputFormat, o Options) error {
 		o.Screen = NewScreen(terminal, os.Getenv)
 	}
 	if !o.Once {
-		o.joined = func(s *stage) { cmd.PrintErrln(strings.Join(s.guide(&o), "\n")) }
+		o.onJoined = func(s *environment) { cmd.PrintErrln(strings.Join(s.suggestedCommandLines(&o), "\n")) }
 	}
-	ctx, stop, done := interrupts(cmd.Context())
+
+	ctx, stop, done := handleInterruptSignals(cmd.Context())
 	defer done()
+
 	result, report, err := Run(ctx, stop, o)
 	for _, note := range report.Notes {
 		cmd.PrintErrln(note)
 	}
+
 	if report.Played {
 		if format == cli.FormatJSON {
 			err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
 		} else {
-			err = cmp.Or(err, result.WriteText(cmd.OutOrStdout(), report, term.IsTerminal(cmd.OutOrStdout()), os.Getenv))
+			err = cmp.Or(err,
+				result.WriteText(cmd.OutOrStdout(), report, term.IsTerminal(cmd.OutOrStdout()), os.Getenv))
 		}
 	}
-	return demoStatus(result, err)
+	return exitErrorForResult(result, err)
 }
 
-// demoStatus returns an error if the demo did not finish, or if the audit log does not match.
-func demoStatus(result Result, err error) error {
+// exitErrorForResult returns an error if the demo did not finish, or if the audit log does not match.
+func exitErrorForResult(result Result, err error) error {
 	switch {
 	case err != nil:
 		return cli.Failed(err)
@@ -144,11 +152,12 @@ func demoStatus(result Result, err error) error {
 	return nil
 }
 
-// interrupts closes stop at the first signal, and cancels ctx at the second.
-func interrupts(parent context.Context) (ctx context.Context, stop chan struct{}, done func()) {
+// handleInterruptSignals closes stop at the first signal, and cancels ctx at the second.
+func handleInterruptSignals(parent context.Context) (ctx context.Context, stop chan struct{}, done func()) {
 	if parent == nil {
 		parent = context.Background()
 	}
+
 	ctx, cancel := context.WithCancel(parent)
 	stop = make(chan struct{})
 	signals := make(chan os.Signal, 2)

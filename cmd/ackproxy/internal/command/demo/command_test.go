@@ -25,9 +25,11 @@ func TestDemoOnce(t *testing.T) {
 	var results [2]Result
 	for i := range results {
 		var out, errs bytes.Buffer
-		if status := clitest.Execute([]string{"demo", "--once", "--records", "2000", "--seed", "5", "-o", "json"}, nil, &out, &errs); status != 0 {
+		if status := clitest.Execute([]string{"demo", "--once", "--records", "2000", "--seed", "5", "-o", "json"}, nil,
+			&out, &errs); status != 0 {
 			t.Fatalf("demo: got status %d, want 0\n%s%s", status, &out, &errs)
 		}
+
 		lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
 		last := lines[len(lines)-1]
 		if !demoLine.MatchString(last) {
@@ -40,8 +42,10 @@ func TestDemoOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r := results[0]
-	if r.Acks.Accept == 0 || r.Acks.Release == 0 || r.Acks.Reject == 0 || r.Carriers.ShareFetch == 0 || r.Carriers.ShareAcknowledge == 0 ||
+	if r.Acks.Accept == 0 || r.Acks.Release == 0 || r.Acks.Reject == 0 || r.Carriers.ShareFetch == 0 ||
+		r.Carriers.ShareAcknowledge == 0 ||
 		r.Verdicts.Refused == 0 || r.DeadLetters != r.Acks.Reject {
 		t.Errorf("all types, both carriers, refusals and no topic accepts a dead letter for each reject wanted: %+v", r)
 	}
@@ -79,12 +83,14 @@ func TestDemoFaultsAreStatus1(t *testing.T) {
 			var out bytes.Buffer
 			cmd.SetOut(&out)
 			cmd.SetErr(io.Discard)
+
 			err := runDemo(cmd, cli.FormatJSON, Options{Records: 100, Members: 2, Brokers: 1, Once: true,
 				Between: func(w io.Writer) io.Writer { return &lost{to: w, twice: twice} }})
 			var e *cli.Exit
 			if !errors.As(err, &e) || e.Status != cli.StatusNo {
 				t.Errorf("%v: status 1 wanted", err)
 			}
+
 			var r Result
 			if err := json.Unmarshal(out.Bytes(), &r); err != nil {
 				t.Fatalf("parsing the result: %v: %s", err, &out)
@@ -107,7 +113,7 @@ func TestDemoStatus(t *testing.T) {
 		{Result{Escapes: 1}, nil, cli.StatusNo},
 		{Result{Match: true}, errors.New("stuck"), cli.StatusNo},
 	} {
-		err := demoStatus(c.result, c.err)
+		err := exitErrorForResult(c.result, c.err)
 		var e *cli.Exit
 		if got := errors.As(err, &e); got != (c.want != 0) || got && e.Status != c.want {
 			t.Errorf("%+v, %v: got %v, want status %d", c.result, c.err, err, c.want)
@@ -119,7 +125,8 @@ func TestDemoStatus(t *testing.T) {
 func TestDemoTLS(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var out, errs bytes.Buffer
-	if status := clitest.Execute([]string{"demo", "--once", "--records", "200", "--tls"}, nil, &out, &errs); status != 0 || errs.Len() > 0 {
+	if status := clitest.Execute([]string{"demo", "--once", "--records", "200", "--tls"}, nil, &out,
+		&errs); status != 0 || errs.Len() > 0 {
 		t.Fatalf("demo: got status %d, want 0 and no messages\n%s%s", status, &out, &errs)
 	}
 	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
@@ -141,11 +148,13 @@ func TestDemoText(t *testing.T) {
 func TestDemoMisused(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{
-		{"--records", "0"}, {"--records", "-1"}, {"--records", "many"}, {"--members", "0"}, {"--members", "33"}, {"--brokers", "0"}, {"--brokers", "17"},
+		{"--records", "0"}, {"--records", "-1"}, {"--records", "many"}, {"--members", "0"}, {"--members", "33"},
+		{"--brokers", "0"}, {"--brokers", "17"},
 		{"--seed", "-1"}, {"-o", "yaml"}, {"--twice"}, {"now"},
 	} {
 		var out, errs bytes.Buffer
-		if status := clitest.Execute(append([]string{"demo"}, args...), nil, &out, &errs); status != cli.StatusUsage || errs.Len() == 0 || out.Len() > 0 {
+		if status := clitest.Execute(append([]string{"demo"}, args...), nil, &out, &errs); status != cli.StatusUsage ||
+			errs.Len() == 0 || out.Len() > 0 {
 			t.Errorf("%v: got status %d, %q and %q; want only a usage error", args, status, &out, &errs)
 		}
 	}
@@ -154,7 +163,8 @@ func TestDemoMisused(t *testing.T) {
 func TestDemoHelp(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	if status := clitest.Execute([]string{"demo", "-h"}, nil, &out, io.Discard); status != 0 || !strings.Contains(out.String(), "ackproxy demo --once") {
+	if status := clitest.Execute([]string{"demo", "-h"}, nil, &out, io.Discard); status != 0 ||
+		!strings.Contains(out.String(), "ackproxy demo --once") {
 		t.Errorf("help: got status %d, want 0 and an example: %s", status, &out)
 	}
 }

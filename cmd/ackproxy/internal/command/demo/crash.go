@@ -21,10 +21,11 @@ const (
 	crashRecords = 5
 )
 
-// crashes starts a consumer again and again, which receives a few records and dies without closing its session.
-func crashes(ctx context.Context, stop <-chan struct{}, s *stage, note func(string)) {
-	for n := 1; !ended(stop); n++ {
-		err := crash(ctx, stop, s, fmt.Sprintf("%s-%d", crashName, n))
+// runCrashingConsumers starts a consumer again and again, which receives a few records and dies without closing its
+// session.
+func runCrashingConsumers(ctx context.Context, stop <-chan struct{}, s *environment, note func(string)) {
+	for n := 1; !isClosed(stop); n++ {
+		err := fetchAndCrash(ctx, stop, s, fmt.Sprintf("%s-%d", crashName, n))
 		if err != nil && ctx.Err() == nil {
 			note(crashName + ": " + err.Error())
 		}
@@ -34,17 +35,20 @@ func crashes(ctx context.Context, stop <-chan struct{}, s *stage, note func(stri
 	}
 }
 
-// crash fetches until it holds records, and drops its connection. It sends its requests itself, because a client library
-// would close its session.
-func crash(ctx context.Context, stop <-chan struct{}, s *stage, memberID string) error {
-	cl, err := s.client(crashName + onPurpose)
+// fetchAndCrash fetches until it holds records, and drops its connection. It sends its requests itself, because a
+// client library would close its session.
+func fetchAndCrash(ctx context.Context, stop <-chan struct{}, s *environment, memberID string) error {
+	cl, err := s.newClient(crashName + onPurpose)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl); err != nil { // the client has to know the broker first
+
+	// the client has to know the broker first
+	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl); err != nil {
 		return err
 	}
+
 	name := topicNames[len(topicNames)-1]
 	leader := cl.Broker(int(s.cluster.LeaderFor(name, 0)))
 	req := kmsg.NewPtrShareFetchRequest()
@@ -55,8 +59,14 @@ func crash(ctx context.Context, stop <-chan struct{}, s *stage, memberID string)
 	req.MaxBytes = 1 << 20
 	req.MaxRecords = crashRecords
 	req.BatchSize = crashRecords
-	req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: s.cluster.TopicInfo(name).TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: 0}}}}
-	for ; !ended(stop); req.ShareSessionEpoch++ {
+	req.Topics = []kmsg.ShareFetchRequestTopic{
+		{
+			TopicID:    s.cluster.TopicInfo(name).TopicID,
+			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: 0}},
+		},
+	}
+
+	for ; !isClosed(stop); req.ShareSessionEpoch++ {
 		resp, err := req.RequestWith(ctx, leader)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
@@ -65,14 +75,15 @@ func crash(ctx context.Context, stop <-chan struct{}, s *stage, memberID string)
 			req.ShareSessionEpoch = -1
 			continue
 		}
-		if err != nil || holdsRecords(resp) {
+		if err != nil || hasAcquiredRecords(resp) {
 			return err
 		}
 	}
+
 	return nil
 }
 
-func holdsRecords(resp *kmsg.ShareFetchResponse) bool {
+func hasAcquiredRecords(resp *kmsg.ShareFetchResponse) bool {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if len(p.AcquiredRecords) > 0 {

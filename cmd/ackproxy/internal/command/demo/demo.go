@@ -43,118 +43,133 @@ type Options struct {
 	Ports portrange.Range // of brokers, proxies and the page
 
 	// Between, if set, wraps the writer that compares the audit log with the members. Tests use it to inject mistakes.
-	Between func(comparison io.Writer) io.Writer
-	started func(*stage) // called once brokers and proxies run; may be nil
-	joined  func(*stage) // called once the members have joined; may be nil
+	Between   func(comparison io.Writer) io.Writer
+	onStarted func(*environment) // called once brokers and proxies run; may be nil
+	onJoined  func(*environment) // called once the members have joined; may be nil
 }
 
 // demo is one run of the demo.
 type demo struct {
 	Options
-	began    time.Time
-	stage    *stage
-	tally    *tally
-	notes    notes
-	admin    *kadm.Client
-	producer *producer
-	members  []*member
-	late     *latecomer
-	mailbox  *mailbox
-	work     sync.WaitGroup // the loops of the members
-	leave    context.CancelFunc
-	history  history // for the screen
+	startedAt time.Time
+	env       *environment
+	tally     *tally
+	notes     notes
+	admin     *kadm.Client
+	producer  *producer
+	members   []*member
+	latecomer *latecomer
+	dlqReader *dlqReader
+	work      sync.WaitGroup // the loops of the members
+	leave     context.CancelFunc
+	history   history // for the screen
 }
 
 // Run runs the demo until it is finished or stop is closed. After stop, it produces no more records and settles the
 // existing ones. If ctx is cancelled, the members leave at once and release their records. If Report.Played is true,
 // the Result is valid even if there is an error. The error says why the demo did not finish.
 func Run(ctx context.Context, stop <-chan struct{}, o Options) (Result, Report, error) {
-	d := &demo{Options: o, began: time.Now(), tally: newTally(), notes: notes{seen: map[string]bool{}}}
+	d := &demo{Options: o, startedAt: time.Now(), tally: newTally(), notes: notes{seen: map[string]bool{}}}
 	if err := d.start(ctx, stop); err != nil {
-		return Result{}, d.report(), errors.Join(err, d.end())
+		return Result{}, d.buildReport(), errors.Join(err, d.shutDown())
 	}
-	if o.joined != nil {
-		o.joined(d.stage)
+	if o.onJoined != nil {
+		o.onJoined(d.env)
 	}
-	err := errors.Join(d.play(ctx, stop), d.end())
-	r := d.tally.result()
-	r.Records, r.Escapes = d.producer.produced.Load(), d.stage.lookout.escapes()
-	r.judge()
-	report := d.report()
+
+	err := errors.Join(d.produceUntilSettled(ctx, stop), d.shutDown())
+	r := d.tally.buildResult()
+	r.Records, r.Escapes = d.producer.produced.Load(), d.env.leakDetector.leakCount()
+	r.setMatch()
+	report := d.buildReport()
 	report.Played = true
 	return r, report, err
 }
 
-// lines returns the writer for the audit log.
-func (d *demo) lines() io.Writer {
+// auditWriter returns the writer for the audit log.
+func (d *demo) auditWriter() io.Writer {
 	if d.Between != nil {
 		return d.Between(d.tally)
 	}
 	return d.tally
 }
 
-// topics returns the topics. One has a partition on each broker, so that a member can have one for itself. The other
-// has fewer partitions than there are members, if possible, so that members share them and a released record can go to
-// another member.
-func (d *demo) topics() []topic {
+// sourceTopics returns the topics. One has a partition on each broker, so that a member can have one for itself. The
+// other has fewer partitions than there are members, if possible, so that members share them and a released record can
+// go to another member.
+func (d *demo) sourceTopics() []topic {
 	return []topic{{"orders", int32(d.Brokers)}, {"refunds", int32(max(1, min(d.Brokers, d.Members-1)))}}
 }
 
 // start starts all parts and waits until all members have joined the group and have their partitions.
 func (d *demo) start(ctx context.Context, stop <-chan struct{}) error {
 	var err error
-	if d.stage, err = newStage(d.Options, d.lines(), &d.notes); err != nil {
+	if d.env, err = startEnvironment(d.Options, d.auditWriter(), &d.notes); err != nil {
 		return err
 	}
+
 	d.leave = func() {}
-	if d.started != nil {
-		d.started(d.stage)
+	if d.onStarted != nil {
+		d.onStarted(d.env)
 	}
-	cl, err := d.stage.client("demo-producer", kgo.RecordPartitioner(kgo.ManualPartitioner()))
+
+	cl, err := d.env.newClient("demo-producer", kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}
+
 	d.admin = kadm.NewClient(cl)
-	d.producer = &producer{cl: cl, topics: d.topics(), limit: d.Records, ends: map[string]map[int32]int64{},
-		settled: func() int64 { settled, _ := d.tally.finished(); return settled }}
+	d.producer = &producer{
+		cl:      cl,
+		topics:  d.sourceTopics(),
+		limit:   d.Records,
+		ends:    map[string]map[int32]int64{},
+		settled: func() int64 { settled, _ := d.tally.progressCounts(); return settled },
+	}
+
 	if !d.Once {
 		d.producer.rate = d.Rate
 	}
-	if err := d.stage.createTopics(ctx, d.admin, append(d.topics(), topic{dlqTopic, 1})); err != nil {
+	if err := d.env.createTopics(ctx, d.admin,
+		append(d.sourceTopics(), topic{name: dlqTopic, partitions: 1})); err != nil {
 		return err
 	}
-	if d.late, err = newLatecomer(d.stage, d.tally); err != nil {
+	if d.latecomer, err = newLatecomer(d.env, d.tally); err != nil {
 		return err
 	}
-	if d.mailbox, err = newMailbox(d.stage, d.tally); err != nil {
+	if d.dlqReader, err = newDLQReader(d.env, d.tally); err != nil {
 		return err
 	}
+
 	running, leave := context.WithCancel(ctx)
 	d.leave = leave
-	d.work.Go(func() { d.mailbox.read(running, math.MaxInt64) })
+	d.work.Go(func() { d.dlqReader.readUntilOffset(running, math.MaxInt64) })
+
 	for i := range d.Members {
 		var b behaviour
 		if !d.Once {
-			b.hurry = stop
+			b.slowUntil = stop
 			b.faulty = i > 0 && i == d.Members-1
 		}
-		m, err := newMember(d.stage, i+1, pattern{seed: d.Seed, calm: !d.Once}, b, d.late, d.notes.add)
+		m, err := newMember(d.env, i+1, pattern{seed: d.Seed, calm: !d.Once}, b, d.latecomer, d.notes.add)
 		if err != nil {
 			return err
 		}
 		d.members = append(d.members, m)
 		d.work.Go(func() { m.run(running) })
 	}
+
 	if !d.Once {
-		d.work.Go(func() { crashes(running, stop, d.stage, d.notes.add) })
+		d.work.Go(func() { runCrashingConsumers(running, stop, d.env, d.notes.add) })
 	}
-	return d.join(ctx)
+	return d.waitForMembers(ctx)
 }
 
-// join waits until all members have the latest assignment, and gives their ids to the tally.
-func (d *demo) join(ctx context.Context) error {
+// waitForMembers waits until all members have the latest assignment, and gives their ids to the tally.
+func (d *demo) waitForMembers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+
 	for {
 		described, err := d.admin.DescribeShareGroups(ctx, group)
 		g := described[group]
@@ -164,8 +179,9 @@ func (d *demo) join(ctx context.Context) error {
 				ids[m.MemberID] = m.ClientID
 			}
 		}
+
 		if len(ids) == len(d.members) {
-			d.tally.enrol(ids)
+			d.tally.setMemberNames(ids)
 			return nil
 		}
 		if contexts.Sleep(ctx, 20*time.Millisecond) != nil {
@@ -174,33 +190,37 @@ func (d *demo) join(ctx context.Context) error {
 	}
 }
 
-// end makes the members leave and closes everything else. After that, both sides of the tally are complete.
-func (d *demo) end() error {
-	if d.stage == nil {
+// shutDown makes the members leave and closes everything else. After that, both sides of the tally are complete.
+func (d *demo) shutDown() error {
+	if d.env == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+
 	d.leave()
 	d.work.Wait()
 	var closing sync.WaitGroup
 	for _, m := range d.members {
 		closing.Go(func() { m.close(ctx) })
 	}
+
 	closing.Wait()
-	if d.late != nil {
-		d.late.cl.Close()
+	if d.latecomer != nil {
+		d.latecomer.cl.Close()
 	}
-	if d.mailbox != nil {
-		if letters := d.stage.cluster.PartitionInfo(dlqTopic, 0); letters != nil {
-			d.mailbox.read(ctx, letters.HighWatermark)
+	if d.dlqReader != nil {
+		if letters := d.env.cluster.PartitionInfo(dlqTopic, 0); letters != nil {
+			d.dlqReader.readUntilOffset(ctx, letters.HighWatermark)
 		}
-		d.mailbox.cl.Close()
+		d.dlqReader.cl.Close()
 	}
+
 	if d.admin != nil {
 		d.admin.Close() // also closes the client of the producer
 	}
-	return d.stage.close()
+	return d.env.close()
 }
 
 // notes collects problems, each one once. It also receives the log of the proxy.

@@ -27,23 +27,24 @@ func newFiles() (f files, err error) {
 	if f.dir, err = os.MkdirTemp("", suggest.DemoDir); err != nil {
 		return f, err
 	}
-	f.program = f.findProgram()
+	f.program = f.findOrLinkExecutable()
 	return f, f.resetRules()
 }
 
-func (f *files) rules() string { return filepath.Join(f.dir, "rules.yaml") }
+func (f *files) rulesPath() string { return filepath.Join(f.dir, "rules.yaml") }
 
 // resetRules ends whatever the user has added.
 func (f *files) resetRules() error {
-	next := f.rules() + ".new"
+	next := f.rulesPath() + ".new"
 	if err := errors.Join(os.MkdirAll(f.dir, 0o700), os.WriteFile(next, []byte(firstRules), 0o600)); err != nil {
 		return err
 	}
-	return os.Rename(next, f.rules())
+	return os.Rename(next, f.rulesPath())
 }
 
-// findProgram makes a link with a short path, unless PATH has this very program. After "go run", it has none, or an older one.
-func (f *files) findProgram() suggest.Program {
+// findOrLinkExecutable makes a link with a short path, unless PATH has this very program. After "go run", it has none,
+// or an older one.
+func (f *files) findOrLinkExecutable() suggest.Program {
 	self, err := os.Executable()
 	if err != nil {
 		return ""
@@ -51,6 +52,7 @@ func (f *files) findProgram() suggest.Program {
 	if installed, err := exec.LookPath("ackproxy"); err == nil && isSameFile(installed, self) {
 		return ""
 	}
+
 	link := filepath.Join(f.dir, "ackproxy"+filepath.Ext(self))
 	if os.Symlink(self, link) != nil && os.Link(self, link) != nil { // Windows allows only the latter to all users
 		return suggest.ProgramAt(self)
@@ -67,5 +69,6 @@ func isSameFile(a, b string) bool {
 // writeTLSConfig returns a configuration with which other commands trust the brokers.
 func (f *files) writeTLSConfig(broker, ca string) (path string, err error) {
 	path = filepath.Join(f.dir, "ackproxy.yaml")
-	return path, os.WriteFile(path, fmt.Appendf(nil, "upstream: {bootstrap: [%q], tls: {enabled: true, ca: %q}}\n", broker, ca), 0o600)
+	return path, os.WriteFile(path,
+		fmt.Appendf(nil, "upstream: {bootstrap: [%q], tls: {enabled: true, ca: %q}}\n", broker, ca), 0o600)
 }

@@ -22,12 +22,17 @@ import (
 
 const (
 	auditTopic = "ackproxy.audit"
-	// keptLines is the number of audit events that a long demo keeps.
-	keptLines = 100_000
+	// retainedEvents is the number of audit events that a long demo keeps.
+	retainedEvents = 100_000
 )
 
 // fleetSink has one partition, so that the stop of a proxy comes after all its events.
-var fleetSink = audit.Sink{Type: audit.Kafka, Topic: auditTopic, Linger: 200 * time.Millisecond, Create: &audit.Create{Partitions: 1}}
+var fleetSink = audit.Sink{
+	Type:   audit.Kafka,
+	Topic:  auditTopic,
+	Linger: 200 * time.Millisecond,
+	Create: &audit.Create{Partitions: 1},
+}
 
 // fleetReaders read the audit topic: one for the comparison, so that it checks the whole way, and one for the page.
 type fleetReaders struct {
@@ -38,21 +43,23 @@ type fleetReaders struct {
 	running  sync.WaitGroup
 }
 
-func (s *stage) readFleet(o Options, c config.Config, lines io.Writer) (*fleetReaders, error) {
+func (e *environment) startAuditTopicReaders(o Options, c config.Config, auditLog io.Writer) (*fleetReaders, error) {
 	topic, err := cli.OpenTopic(*fleetSink.Resolve(c.Upstream.Client()).Cluster, auditTopic)
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	f, quiet := &fleetReaders{topic: topic, cancel: cancel, complete: make(chan error, 1)}, func(string) {}
 	f.running.Go(func() {
-		source := topic.Follow(ctx, kafkalog.FollowOptions{Backlog: keptLines, Wait: true, Warn: quiet})
+		source := topic.Follow(ctx, kafkalog.FollowOptions{Backlog: retainedEvents, Wait: true, Warn: quiet})
 		defer source.Close()
-		f.complete <- copyLines(lines, source, o.Proxies)
+		f.complete <- copyEventsUntilStops(auditLog, source, o.Proxies)
 	})
+
 	if o.Admin != nil {
 		page := fleet.NewPage(topic, quiet)
-		page.SetTarget(s.target(&o))
+		page.SetTarget(e.commandTarget(&o))
 		f.running.Go(func() { page.WatchLag(ctx, topic.Client().Client, quiet) })
 		f.server = app.NewHTTPServer(o.Admin, page.Handler(false))
 		f.running.Go(func() { _ = page.Run(ctx) }) // the other reader gets the same error
@@ -61,7 +68,7 @@ func (s *stage) readFleet(o Options, c config.Config, lines io.Writer) (*fleetRe
 	return f, nil
 }
 
-func copyLines(to io.Writer, from source.Source, stops int) error {
+func copyEventsUntilStops(to io.Writer, from source.Source, stops int) error {
 	for stops > 0 {
 		b, err := from.Next()
 		if err == nil {
@@ -88,11 +95,14 @@ func (f *fleetReaders) close(ctx context.Context) error {
 	return err
 }
 
-// oldLines adds the records of the audit topic, and the heartbeats, that a long demo no longer needs.
-func (s *stage) oldLines(through kadm.Offsets) {
-	for topic, partition := range map[string]int32{auditTopic: 0, auditTopic + audittopic.IndexSuffix: audittopic.HeartbeatPartition(3)} {
-		if p := s.cluster.PartitionInfo(topic, partition); p != nil && p.HighWatermark > keptLines {
-			through.AddOffset(topic, partition, p.HighWatermark-keptLines, -1)
+// addAuditTrimOffsets adds the records of the audit topic, and the heartbeats, that a long demo no longer needs.
+func (e *environment) addAuditTrimOffsets(through kadm.Offsets) {
+	for topic, partition := range map[string]int32{
+		auditTopic:                          0,
+		auditTopic + audittopic.IndexSuffix: audittopic.HeartbeatPartition(3),
+	} {
+		if p := e.cluster.PartitionInfo(topic, partition); p != nil && p.HighWatermark > retainedEvents {
+			through.AddOffset(topic, partition, p.HighWatermark-retainedEvents, -1)
 		}
 	}
 }

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// rateOver is the period for calculating rates.
-	rateOver = 2 * time.Second
+	// rateWindow is the period for calculating rates.
+	rateWindow = 2 * time.Second
 	// chartLength is the number of samples in the chart.
 	chartLength = 40
-	// fewEvents is the number of acknowledgements that are shown even on a small screen. The headers of a dead letter
-	// get only the space that is left after them.
-	fewEvents = 4
+	// minEventsShown is the number of acknowledgements that are shown even on a small screen. The headers of a dead
+	// letter get only the space that is left after them.
+	minEventsShown = 4
 	// tableWidth is the width of the table without its bars, in columns.
 	tableWidth = 79
 )
@@ -28,7 +28,7 @@ type sample struct {
 	total int64
 }
 
-// history has the data for the rate and the chart: the samples of the last rateOver, and the new acknowledgements of
+// history has the data for the rate and the chart: the samples of the last rateWindow, and the new acknowledgements of
 // each frame.
 type history struct {
 	samples []sample
@@ -41,13 +41,13 @@ func (h *history) add(s sample) {
 		h.chart = h.chart[max(0, len(h.chart)-chartLength):]
 	}
 	h.samples = append(h.samples, s)
-	for len(h.samples) > 2 && s.at.Sub(h.samples[1].at) >= rateOver {
+	for len(h.samples) > 2 && s.at.Sub(h.samples[1].at) >= rateWindow {
 		h.samples = h.samples[1:]
 	}
 }
 
-// rate returns acknowledgements a second.
-func (h *history) rate() float64 {
+// acksPerSecond returns acknowledgements a second.
+func (h *history) acksPerSecond() float64 {
 	first := h.samples[0]
 	last := h.samples[len(h.samples)-1]
 	if s := last.at.Sub(first.at).Seconds(); s > 0 {
@@ -56,8 +56,8 @@ func (h *history) rate() float64 {
 	return 0
 }
 
-// picture returns the chart as text.
-func (h *history) picture(g glyphs) string {
+// sparkline returns the chart as text.
+func (h *history) sparkline(g glyphs) string {
 	top := max(1, slices.Max(append(h.chart, 0)))
 	var b strings.Builder
 	for _, n := range h.chart {
@@ -66,83 +66,100 @@ func (h *history) picture(g glyphs) string {
 	return b.String()
 }
 
-// frame returns the lines for the screen. The table comes first; the rest uses the remaining rows.
-func (d *demo) frame(columns, rows int, l look) []line {
+// screenLines returns the lines for the screen. The table comes first; the rest uses the remaining rows.
+func (d *demo) screenLines(columns, rows int, l look) []line {
 	now, s := time.Now(), d.tally.snapshot()
-	d.history.add(sample{now, s.audited()})
-	lines := d.heading(now, l)
-	lines = append(lines, d.progress(&s, columns, l)...)
+	d.history.add(sample{at: now, total: s.auditedAckCount()})
+	lines := d.headingLines(now, l)
+	lines = append(lines, d.progressLines(&s, columns, l)...)
 	lines = append(lines, line{})
 	lines = append(lines, ackTable(s.rows, max(0, min(columns-tableWidth, 20)), l.Glyphs)...)
-	lines = append(lines, line{}, d.comparison(&s, l))
-	lines = append(lines, letterLines(&s, columns, max(1, rows-len(lines)-2-fewEvents))...)
+	lines = append(lines, line{}, d.ackComparisonLine(&s, l))
+	lines = append(lines, deadLetterLines(&s, columns, max(1, rows-len(lines)-2-minEventsShown))...)
 	return append(append(lines, line{}), eventLines(&s, rows-len(lines)-2, l.Glyphs)...)
 }
 
-func (d *demo) heading(now time.Time, l look) []line {
+func (d *demo) headingLines(now time.Time, l look) []line {
 	end := "Ctrl-C ends"
 	if d.Once {
 		end = "ends when all records are settled"
 	}
+
 	dot := " " + l.Dot + " "
-	title := line{text(" "), {bold, "ackproxy demo"}, {dim, dot + now.Sub(d.began).Truncate(time.Second).String() + dot + end}}
+	title := line{plainSpan(" "), {bold, "ackproxy demo"},
+		{dim, dot + now.Sub(d.startedAt).Truncate(time.Second).String() + dot + end}}
 	if d.Page != "" {
-		title = append(title, text(dot+d.Page))
+		title = append(title, plainSpan(dot+d.Page))
 	}
-	proxies := "ackproxy " + d.stage.server.Addr()
+
+	proxies := "ackproxy " + d.env.server.Addr()
 	if d.Proxies > 1 {
 		proxies = fmt.Sprintf("%d proxies", d.Proxies)
 	}
+
 	return []line{
 		title,
-		{text(fmt.Sprintf(" %d members %s ", d.Members, l.Arrow)), {bold, proxies},
-			text(fmt.Sprintf(" %s %d embedded brokers", l.Arrow, d.Brokers))},
+		{plainSpan(fmt.Sprintf(" %d members %s ", d.Members, l.Arrow)), {bold, proxies},
+			plainSpan(fmt.Sprintf(" %s %d embedded brokers", l.Arrow, d.Brokers))},
 	}
 }
 
-// progress returns the progress: a bar if the number of records is limited, and a chart.
-func (d *demo) progress(s *snapshot, columns int, l look) []line {
+// progressLines returns the progress: a bar if the number of records is limited, and a chart.
+func (d *demo) progressLines(s *snapshot, columns int, l look) []line {
 	produced := d.producer.produced.Load()
-	numbers := line{text(fmt.Sprintf(" %s produced %s %s delivered %s %s settled", english.GroupDigits(produced), l.Dot, english.GroupDigits(s.deliveries), l.Dot, english.GroupDigits(s.settled)))}
-	rate := fmt.Sprintf(" %s acknowledgements/s ", english.GroupDigits(int64(d.history.rate())))
-	chart := line{{bold, rate}, {green, d.history.picture(l.Glyphs)}}
+	numbers := line{plainSpan(fmt.Sprintf(" %s produced %s %s delivered %s %s settled", english.GroupDigits(produced),
+		l.Dot, english.GroupDigits(s.deliveries), l.Dot, english.GroupDigits(s.settled)))}
+	rate := fmt.Sprintf(" %s acknowledgements/s ", english.GroupDigits(int64(d.history.acksPerSecond())))
+
+	chart := line{{bold, rate}, {green, d.history.sparkline(l.Glyphs)}}
 	if d.Records == 0 {
 		return []line{numbers, chart}
 	}
+
 	width := min(columns-8, 60)
 	full := int(min(s.settled, d.Records) * int64(width) / d.Records)
-	bar := line{text(" "), {green, strings.Repeat(l.Full, max(0, full))}, {dim, strings.Repeat(l.Empty, max(0, width-full))},
-		text(fmt.Sprintf(" %d%%", s.settled*100/d.Records))}
+	bar := line{plainSpan(" "), {green, strings.Repeat(l.Full, max(0, full))},
+		{dim, strings.Repeat(l.Empty, max(0, width-full))},
+		plainSpan(fmt.Sprintf(" %d%%", s.settled*100/d.Records))}
 	return []line{numbers, bar, chart}
 }
 
-// comparison compares the number of acknowledgements on both sides.
-func (d *demo) comparison(s *snapshot, l look) line {
-	said := int64(0)
+// ackComparisonLine compares the number of acknowledgements on both sides.
+func (d *demo) ackComparisonLine(s *snapshot, l look) line {
+	sent := int64(0)
 	for _, c := range s.byMember {
-		said += c.sum()
+		sent += c.sum()
 	}
+
 	dot := " " + l.Dot + " "
-	escapes := d.stage.lookout.escapes()
-	leaked := piece{green, "no address leaked"}
+	escapes := d.env.leakDetector.leakCount()
+	leaked := span{style: green, text: "no address leaked"}
 	if escapes > 0 {
-		leaked = piece{alarm, english.GroupDigits(escapes) + " addresses leaked"}
+		leaked = span{style: alarm, text: english.GroupDigits(escapes) + " addresses leaked"}
 	}
-	return line{text(" members sent "), {bold, english.GroupDigits(said)}, text(dot + "audit log has "), {bold, english.GroupDigits(s.audited())},
+
+	return line{plainSpan(" members sent "), {bold, english.GroupDigits(sent)}, plainSpan(dot + "audit log has "),
+		{bold, english.GroupDigits(s.auditedAckCount())},
 		{dim, dot + english.GroupDigits(s.waiting) + " on the way" + dot}, leaked}
 }
 
-// letterLines returns the number of dead letters and the latest one, in at most maxLines lines.
-func letterLines(s *snapshot, columns, most int) []line {
-	lines := []line{{text(" "), {bold, english.GroupDigits(s.letters)}, text(" dead letters in " + dlqTopic), {dim, ", each written before the broker got the Reject"}}}
-	latest := s.letter
-	if latest == nil {
-		return lines[:min(1, most)]
+// deadLetterLines returns the number of dead letters and the latest one, in at most maxLines lines.
+func deadLetterLines(s *snapshot, columns, maxLines int) []line {
+	lines := []line{
+		{plainSpan(" "), {bold, english.GroupDigits(s.deadLetters)}, plainSpan(" dead letters in " + dlqTopic),
+			{dim, ", each written before the broker got the Reject"}},
 	}
+
+	latest := s.latestDeadLetter
+	if latest == nil {
+		return lines[:min(1, maxLines)]
+	}
+
 	facts := []string{"the latest: key=" + string(latest.Key), "value=" + string(latest.Value)}
 	for _, h := range latest.Headers {
 		facts = append(facts, h.Key+"="+string(h.Value))
 	}
+
 	row := " "
 	for _, f := range facts {
 		if len(row) > 1 && len(row)+1+len(f) > columns {
@@ -151,17 +168,21 @@ func letterLines(s *snapshot, columns, most int) []line {
 		}
 		row += " " + f
 	}
+
 	lines = append(lines, line{{dim, row}})
-	return lines[:min(len(lines), most)]
+	return lines[:min(len(lines), maxLines)]
 }
 
-// eventLines returns a title and up to maxEvents events of the audit log: first the latest unusual event of each kind, then the latest events.
-func eventLines(s *snapshot, room int, g glyphs) []line {
-	lines := []line{{piece{dim, " from the audit log: member, acknowledgement, records, and the broker's response"}}}
-	for _, kind := range slices.Sorted(maps.Keys(s.telling)) {
-		lines = append(lines, eventLine(s.telling[kind], g))
+// eventLines returns a title and up to maxEvents events of the audit log: first the latest unusual event of each kind,
+// then the latest events.
+func eventLines(s *snapshot, maxEvents int, g glyphs) []line {
+	lines := []line{
+		{span{style: dim, text: " from the audit log: member, acknowledgement, records, and the broker's response"}},
 	}
-	for _, e := range s.events[max(0, len(s.events)-max(0, room+1-len(lines))):] {
+	for _, kind := range slices.Sorted(maps.Keys(s.notableEvents)) {
+		lines = append(lines, eventLine(s.notableEvents[kind], g))
+	}
+	for _, e := range s.events[max(0, len(s.events)-max(0, maxEvents+1-len(lines))):] {
 		lines = append(lines, eventLine(e, g))
 	}
 	return lines
@@ -172,14 +193,15 @@ func eventLine(e event, g glyphs) line {
 	if e.last > e.first {
 		where += fmt.Sprintf("%s%d", g.Dash, e.last)
 	}
-	l := line{text(fmt.Sprintf(" %-9s ", e.member)), {kindStyle(e.kind), fmt.Sprintf("%-7s ", e.kind)},
-		text(fmt.Sprintf("%-21s ", where)), {dim, g.Arrow + " "},
-		{verdictStyle(e.verdict), strings.TrimSpace(answer(e.verdict) + " " + e.errorName)}}
+
+	l := line{plainSpan(fmt.Sprintf(" %-9s ", e.member)), {ackTypeStyle(e.kind), fmt.Sprintf("%-7s ", e.kind)},
+		plainSpan(fmt.Sprintf("%-21s ", where)), {dim, g.Arrow + " "},
+		{verdictStyle(e.verdict), strings.TrimSpace(verdictLabel(e.verdict) + " " + e.errorName)}}
 	if e.member == lateName {
-		l = append(l, piece{cyan, " (on purpose)"})
+		l = append(l, span{style: cyan, text: " (on purpose)"})
 	}
 	if e.policy != "" {
-		l = append(l, piece{cyan, " (" + e.policy + ")"})
+		l = append(l, span{style: cyan, text: " (" + e.policy + ")"})
 	}
-	return append(l, piece{dim, fmt.Sprintf(" %.2f ms", e.tookMs)})
+	return append(l, span{style: dim, text: fmt.Sprintf(" %.2f ms", e.tookMs)})
 }

@@ -11,24 +11,26 @@ import (
 	"github.com/ackproxy/ackproxy/internal/certs/certgen"
 )
 
-// keys has the certificates for TLS. The zero value means no TLS. The proxy and the dead-letter policy read
+// certificates has the certificates for TLS. The zero value means no TLS. The proxy and the dead-letter policy read
 // certificates from files, which are in a temporary directory.
-type keys struct {
+type certificates struct {
 	dir              string
 	brokers, clients *tls.Config
 }
 
-// newKeys creates the certificates. The caller must remove dir, even after an error.
-func newKeys() (k keys, err error) {
+// newCertificates creates the certificates. The caller must remove dir, even after an error.
+func newCertificates() (k certificates, err error) {
 	if k.dir, err = os.MkdirTemp("", "ackproxy-demo-"); err != nil {
 		return k, err
 	}
+
 	authority := certgen.NewCA("ackproxy demo")
 	own := authority.Server([]string{"127.0.0.1"})
 	pair, err := tls.X509KeyPair(own.Cert, own.Key)
-	if err = errors.Join(err, own.Write(k.dir), os.WriteFile(k.ca(), authority.Cert, 0o600)); err != nil {
+	if err = errors.Join(err, own.Write(k.dir), os.WriteFile(k.caPath(), authority.Cert, 0o600)); err != nil {
 		return k, err
 	}
+
 	trusted := x509.NewCertPool()
 	trusted.AddCert(authority.Leaf)
 	k.brokers = &tls.Config{Certificates: []tls.Certificate{pair}}
@@ -36,12 +38,12 @@ func newKeys() (k keys, err error) {
 	return k, nil
 }
 
-// configure makes a proxy use the certificates, if there are any.
-func (k *keys) configure(c *config.Config) {
+// applyToProxyConfig makes a proxy use the certificates, if there are any.
+func (k *certificates) applyToProxyConfig(c *config.Config) {
 	if k.dir != "" {
 		c.Listen.TLS.Cert, c.Listen.TLS.Key = filepath.Join(k.dir, "tls.crt"), filepath.Join(k.dir, "tls.key")
-		c.Upstream.TLS = config.UpstreamTLS{Enabled: true, CA: k.ca()}
+		c.Upstream.TLS = config.UpstreamTLS{Enabled: true, CA: k.caPath()}
 	}
 }
 
-func (k *keys) ca() string { return filepath.Join(k.dir, "ca.crt") }
+func (k *certificates) caPath() string { return filepath.Join(k.dir, "ca.crt") }

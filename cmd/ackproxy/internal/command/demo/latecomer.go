@@ -17,14 +17,15 @@ const lateName = "latecomer"
 // onPurpose ends the client ids of those that do something wrong, so that the page and the report say so.
 const onPurpose = "-on-purpose"
 
-// sessionTrust is how long an unused session is taken to be open. kgo closes an idle connection, which ends its session.
-const sessionTrust = 2 * time.Second
+// sessionIdleTimeout is how long an unused session is taken to be open. kgo closes an idle connection, which ends its
+// session.
+const sessionIdleTimeout = 2 * time.Second
 
 // latecomer accepts records that another member holds, like a consumer whose lock has expired. The broker refuses that.
 // It sends its requests itself, because no client library does this on purpose.
 type latecomer struct {
 	cl    *kgo.Client
-	stage *stage
+	env   *environment
 	tally *tally
 
 	mu     sync.Mutex
@@ -33,23 +34,26 @@ type latecomer struct {
 }
 
 // newLatecomer returns a latecomer. It does not connect yet. The caller must close its client.
-func newLatecomer(s *stage, t *tally) (*latecomer, error) {
-	cl, err := s.client(lateName + onPurpose)
-	return &latecomer{cl: cl, stage: s, tally: t, epochs: map[int32]int32{}, used: map[int32]time.Time{}}, err
+func newLatecomer(s *environment, t *tally) (*latecomer, error) {
+	cl, err := s.newClient(lateName + onPurpose)
+	return &latecomer{cl: cl, env: s, tally: t, epochs: map[int32]int32{}, used: map[int32]time.Time{}}, err
 }
 
-// accept accepts a record of another member.
-func (l *latecomer) accept(r *kgo.Record) error {
+// acceptOthersRecord accepts a record of another member.
+func (l *latecomer) acceptOthersRecord(r *kgo.Record) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	leader := l.stage.cluster.LeaderFor(r.Topic, r.Partition)
-	if time.Since(l.used[leader]) > sessionTrust {
-		if err := l.open(ctx, leader); err != nil {
+
+	leader := l.env.cluster.LeaderFor(r.Topic, r.Partition)
+	if time.Since(l.used[leader]) > sessionIdleTimeout {
+		if err := l.openEmptySession(ctx, leader); err != nil {
 			return err
 		}
 	}
+
 	batch := kmsg.NewShareAcknowledgeRequestTopicPartitionAcknowledgementBatch()
 	batch.FirstOffset = r.Offset
 	batch.LastOffset = r.Offset
@@ -58,12 +62,20 @@ func (l *latecomer) accept(r *kgo.Record) error {
 	partition.Partition = r.Partition
 	partition.AcknowledgementBatches = append(partition.AcknowledgementBatches, batch)
 	topic := kmsg.NewShareAcknowledgeRequestTopic()
-	topic.TopicID = l.stage.cluster.TopicInfo(r.Topic).TopicID
+	topic.TopicID = l.env.cluster.TopicInfo(r.Topic).TopicID
 	topic.Partitions = append(topic.Partitions, partition)
 	req := kmsg.NewPtrShareAcknowledgeRequest()
 	req.GroupID, req.MemberID, req.ShareSessionEpoch = kmsg.StringPtr(group), kmsg.StringPtr(lateName), l.epochs[leader]
 	req.Topics = append(req.Topics, topic)
-	l.tally.acknowledged(ack{group, r.Topic, r.Partition, r.Offset, kgo.AckAccept.String(), lateName})
+	l.tally.addMemberAck(ack{
+		group:     group,
+		topic:     r.Topic,
+		partition: r.Partition,
+		offset:    r.Offset,
+		kind:      kgo.AckAccept.String(),
+		member:    lateName,
+	})
+
 	resp, err := req.RequestWith(ctx, l.cl.Broker(int(leader)))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
@@ -71,16 +83,19 @@ func (l *latecomer) accept(r *kgo.Record) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", lateName, err)
 	}
+
 	l.epochs[leader]++
 	l.used[leader] = time.Now()
 	return nil
 }
 
-// open opens a share session without partitions, so that it receives no records. The caller holds l.mu.
-func (l *latecomer) open(ctx context.Context, broker int32) error {
-	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, l.cl); err != nil { // the client has to know the broker first
+// openEmptySession opens a share session without partitions, so that it receives no records. The caller holds l.mu.
+func (l *latecomer) openEmptySession(ctx context.Context, broker int32) error {
+	// the client has to know the broker first
+	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, l.cl); err != nil {
 		return fmt.Errorf("%s: %w", lateName, err)
 	}
+
 	req := kmsg.NewPtrShareFetchRequest()
 	req.GroupID, req.MemberID = kmsg.StringPtr(group), kmsg.StringPtr(lateName)
 	resp, err := req.RequestWith(ctx, l.cl.Broker(int(broker)))
@@ -90,6 +105,7 @@ func (l *latecomer) open(ctx context.Context, broker int32) error {
 	if err != nil {
 		return fmt.Errorf("%s: no session with broker %d: %w", lateName, broker, err)
 	}
+
 	l.epochs[broker] = 1
 	return nil
 }

@@ -14,43 +14,48 @@ const (
 	dlqName = "dlq"
 	// dlqTopic is the dead-letter topic.
 	dlqTopic = "dlq." + group
-	// keptLetters is the number of dead letters that a long demo keeps.
-	keptLetters = 10_000
+	// retainedDeadLetters is the number of dead letters that a long demo keeps.
+	retainedDeadLetters = 10_000
 )
 
-// dlqPolicy returns the built-in dead-letter policy. It has no spool, because the demo keeps nothing on disk. Its budget
-// is long enough for a busy machine.
-func dlqPolicy(brokers []string, k *keys) config.Policy {
+// dlqPolicy returns the built-in dead-letter policy. It has no spool, because the demo keeps nothing on disk. Its
+// budget is long enough for a busy machine.
+func dlqPolicy(brokers []string, k *certificates) config.Policy {
 	cluster := map[string]any{"bootstrap": brokers}
 	if k.dir != "" {
-		cluster["tls"] = map[string]string{"ca": k.ca()}
+		cluster["tls"] = map[string]string{"ca": k.caPath()}
 	}
+
 	settings, _ := json.Marshal(map[string]any{
-		"cluster": cluster, "source": cluster, "topic": dlqTopic, "on_failure": []string{"release", "withhold"}, "budget": "10s",
+		"cluster":    cluster,
+		"source":     cluster,
+		"topic":      dlqTopic,
+		"on_failure": []string{"release", "withhold"},
+		"budget":     "10s",
 	})
 	return config.Policy{Name: dlqName, Builtin: "dlq", Config: settings}
 }
 
-// mailbox reads the dead-letter topic and reports each dead letter to the tally.
-type mailbox struct {
+// dlqReader reads the dead-letter topic and reports each dead letter to the tally.
+type dlqReader struct {
 	cl    *kgo.Client
 	tally *tally
 	next  int64 // next offset; only one goroutine uses it at a time
 }
 
 // newDLQReader returns a reader whose client the caller must close.
-func newMailbox(s *stage, t *tally) (*mailbox, error) {
-	cl, err := s.client("demo-letters", kgo.FetchMaxWait(fetchWait),
+func newDLQReader(s *environment, t *tally) (*dlqReader, error) {
+	cl, err := s.newClient("demo-letters", kgo.FetchMaxWait(fetchWait),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{dlqTopic: {0: kgo.NewOffset().AtStart()}}))
-	return &mailbox{cl: cl, tally: t}, err
+	return &dlqReader{cl: cl, tally: t}, err
 }
 
-// read reads until the offset end, or until ctx is cancelled.
-func (m *mailbox) read(ctx context.Context, end int64) {
-	for ctx.Err() == nil && m.next < end {
-		m.cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-			m.next = r.Offset + 1
-			m.tally.letter(r)
+// readUntilOffset reads until the offset end, or until ctx is cancelled.
+func (d *dlqReader) readUntilOffset(ctx context.Context, end int64) {
+	for ctx.Err() == nil && d.next < end {
+		d.cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			d.next = r.Offset + 1
+			d.tally.addDeadLetter(r)
 		})
 	}
 }

@@ -10,25 +10,26 @@ import (
 	"sync"
 )
 
-// lookout searches the connections of all clients for broker addresses. Clients may connect only to the proxy, and
+// leakDetector searches the connections of all clients for broker addresses. Clients may connect only to the proxy, and
 // nothing that they receive may contain the address of a broker in Kafka's format: the host as text, followed by the
 // port in four bytes. This finds addresses in all responses, even in those that the proxy does not decode.
-type lookout struct {
-	hosts   [][]byte
-	brokers map[string]bool // host:port
-	own     func(addr string) bool
-	tls     *tls.Config // TLS settings of the clients; nil without TLS
+type leakDetector struct {
+	hosts       [][]byte
+	brokers     map[string]bool // host:port
+	isProxyAddr func(addr string) bool
+	tls         *tls.Config // TLS settings of the clients; nil without TLS
 
 	mu   sync.Mutex
-	seen map[escape]bool
+	seen map[addressLeak]bool
 }
 
-// escape is a broker address that reached a client.
-type escape struct{ client, addr string }
+// addressLeak is a broker address that reached a client.
+type addressLeak struct{ client, addr string }
 
-// newLookout returns a detector for these brokers, given as host:port. isProxyAddr reports whether an address belongs to the proxy.
-func newLookout(brokers []string, own func(addr string) bool) (*lookout, error) {
-	l := &lookout{brokers: map[string]bool{}, own: own, seen: map[escape]bool{}}
+// newLeakDetector returns a detector for these brokers, given as host:port. isProxyAddr reports whether an address
+// belongs to the proxy.
+func newLeakDetector(brokers []string, isProxyAddr func(addr string) bool) (*leakDetector, error) {
+	l := &leakDetector{brokers: map[string]bool{}, isProxyAddr: isProxyAddr, seen: map[addressLeak]bool{}}
 	hosts := map[string]bool{}
 	for _, b := range brokers {
 		host, port, err := net.SplitHostPort(b)
@@ -40,32 +41,34 @@ func newLookout(brokers []string, own func(addr string) bool) (*lookout, error) 
 			l.brokers[net.JoinHostPort(name, port)] = true
 		}
 	}
+
 	for name := range hosts {
 		l.hosts = append(l.hosts, []byte(name))
 	}
 	return l, nil
 }
 
-// escapes returns how many addresses reached clients. Each address counts once for each client.
-func (l *lookout) escapes() int64 {
+// leakCount returns how many addresses reached clients. Each address counts once for each client.
+func (l *leakDetector) leakCount() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return int64(len(l.seen))
 }
 
-func (l *lookout) report(client, addr string) {
+func (l *leakDetector) recordLeak(client, addr string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seen[escape{client, addr}] = true
+	l.seen[addressLeak{client: client, addr: addr}] = true
 }
 
-// dialer returns a dialer for a client. If the address does not belong to the proxy, it is reported, but the connection
-// is still made.
-func (l *lookout) dialer(client string) func(context.Context, string, string) (net.Conn, error) {
+// scanningDialer returns a dialer for a client. If the address does not belong to the proxy, it is reported, but the
+// connection is still made.
+func (l *leakDetector) scanningDialer(client string) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if !l.own(addr) {
-			l.report(client, addr)
+		if !l.isProxyAddr(addr) {
+			l.recordLeak(client, addr)
 		}
+
 		var d net.Dialer
 		c, err := d.DialContext(ctx, network, addr)
 		if err != nil {
@@ -74,44 +77,46 @@ func (l *lookout) dialer(client string) func(context.Context, string, string) (n
 		if l.tls != nil {
 			c = tls.Client(c, l.tls)
 		}
-		return &watched{Conn: c, found: func(addr string) { l.report(client, addr) }, lookout: l}, nil
+		return &scannedConn{Conn: c, found: func(addr string) { l.recordLeak(client, addr) }, detector: l}, nil
 	}
 }
 
-// watched is a connection whose incoming bytes are searched.
-type watched struct {
+// scannedConn is a connection whose incoming bytes are searched.
+type scannedConn struct {
 	net.Conn
-	lookout *lookout
-	found   func(addr string)
-	window  []byte // the end of the previous data, followed by the new data; only the reader uses it
+	detector *leakDetector
+	found    func(addr string)
+	window   []byte // the end of the previous data, followed by the new data; only the reader uses it
 }
 
-// longest is the length of the longest search text with its port.
-const longest = 64
+// maxAddressBytes is the length of the longest search text with its port.
+const maxAddressBytes = 64
 
 // Read implements io.Reader.
-func (w *watched) Read(p []byte) (int, error) {
-	n, err := w.Conn.Read(p)
+func (c *scannedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
 	if n > 0 {
-		w.window = append(w.window, p[:n]...)
-		w.lookout.search(w.window, w.found)
-		w.window = append(w.window[:0], w.window[max(0, len(w.window)-longest):]...)
+		c.window = append(c.window, p[:n]...)
+		c.detector.findBrokerAddrs(c.window, c.found)
+		c.window = append(c.window[:0], c.window[max(0, len(c.window)-maxAddressBytes):]...)
 	}
 	return n, err
 }
 
-// search finds broker addresses in b.
-func (l *lookout) search(b []byte, found func(addr string)) {
+// findBrokerAddrs finds broker addresses in b.
+func (l *leakDetector) findBrokerAddrs(b []byte, found func(addr string)) {
 	for _, host := range l.hosts {
 		for rest := b; ; {
 			i := bytes.Index(rest, host)
 			if i < 0 {
 				break
 			}
+
 			rest = rest[i+len(host):]
 			if len(rest) < 4 {
 				break
 			}
+
 			addr := net.JoinHostPort(string(host), strconv.FormatUint(uint64(binary.BigEndian.Uint32(rest)), 10))
 			if l.brokers[addr] {
 				found(addr)

@@ -11,18 +11,20 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 )
 
-// newDemoPage prints the address of the live page, and binds its port for the proxy.
-func newDemoPage(cmd *cobra.Command, o *Options, open bool) (net.Listener, error) {
+// listenAndAnnounceWebUI prints the address of the live page, and binds its port for the proxy.
+func listenAndAnnounceWebUI(cmd *cobra.Command, o *Options, open bool) (net.Listener, error) {
 	ln, err := listenForPage(o)
 	if err != nil {
 		return nil, fmt.Errorf("the web UI: %w", err)
 	}
+
 	address := "http://" + ln.Addr().String() + "/"
 	cmd.PrintErrln("Web UI: " + address)
 	o.Page = address
 	o.Admin = ln
+
 	if open {
-		if err := browse(address); err != nil {
+		if err := openInBrowser(address); err != nil {
 			cmd.PrintErrf("cannot open a browser: %v\n", err)
 		}
 	}
@@ -39,8 +41,8 @@ func listenForPage(o *Options) (net.Listener, error) {
 	return o.Ports.Listen()
 }
 
-// browse opens an address in the browser of the user.
-func browse(address string) error {
+// openInBrowser opens an address in the browser of the user.
+func openInBrowser(address string) error {
 	name := "xdg-open"
 	args := []string{address}
 	switch runtime.GOOS {
@@ -50,10 +52,12 @@ func browse(address string) error {
 		name = "rundll32"
 		args = []string{"url.dll,FileProtocolHandler", address}
 	}
+
 	cmd := exec.Command(name, args...)
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	go func() { _ = cmd.Wait() }()
 	return nil
 }

@@ -33,10 +33,11 @@ type producer struct {
 func (p *producer) run(ctx context.Context, stop <-chan struct{}) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	began := time.Now()
-	for p.failure() == nil && (p.limit == 0 || p.sent < p.limit) {
-		for n := p.due(time.Since(began)); n > 0; n-- {
-			p.produce(ctx)
+	for p.firstError() == nil && (p.limit == 0 || p.sent < p.limit) {
+		for n := p.recordsDue(time.Since(began)); n > 0; n-- {
+			p.produceNextRecord(ctx)
 		}
 		select {
 		case <-tick.C:
@@ -46,13 +47,14 @@ func (p *producer) run(ctx context.Context, stop <-chan struct{}) {
 		}
 		break
 	}
+
 	if err := p.cl.Flush(ctx); err != nil {
-		p.fail(err)
+		p.recordError(err)
 	}
 }
 
-// due returns how many records to produce now.
-func (p *producer) due(since time.Duration) int64 {
+// recordsDue returns how many records to produce now.
+func (p *producer) recordsDue(since time.Duration) int64 {
 	n := maxUnsettled - (p.sent - p.settled())
 	if p.rate > 0 {
 		n = min(n, int64(since.Seconds()*float64(p.rate))-p.sent)
@@ -63,17 +65,20 @@ func (p *producer) due(since time.Duration) int64 {
 	return n
 }
 
-func (p *producer) produce(ctx context.Context) {
+func (p *producer) produceNextRecord(ctx context.Context) {
 	n := p.sent
 	p.sent++
 	t := p.topics[n%int64(len(p.topics))]
 	r := &kgo.Record{
-		Topic: t.name, Partition: int32(n / int64(len(p.topics)) % int64(t.partitions)),
-		Key: fmt.Appendf(nil, "%08d", n), Value: fmt.Appendf(nil, `{"%s":%d}`, t.name, n),
+		Topic:     t.name,
+		Partition: int32(n / int64(len(p.topics)) % int64(t.partitions)),
+		Key:       fmt.Appendf(nil, "%08d", n),
+		Value:     fmt.Appendf(nil, `{"%s":%d}`, t.name, n),
 	}
+
 	p.cl.Produce(ctx, r, func(r *kgo.Record, err error) {
 		if err != nil {
-			p.fail(err)
+			p.recordError(err)
 			return
 		}
 		p.produced.Add(1)
@@ -86,7 +91,7 @@ func (p *producer) produce(ctx context.Context) {
 	})
 }
 
-func (p *producer) fail(err error) {
+func (p *producer) recordError(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err == nil {
@@ -94,15 +99,15 @@ func (p *producer) fail(err error) {
 	}
 }
 
-// failure returns the first error.
-func (p *producer) failure() error {
+// firstError returns the first error.
+func (p *producer) firstError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
 }
 
-// end returns the end offset of a partition, or false if it has no records.
-func (p *producer) end(topic string, partition int32) (int64, bool) {
+// endOffset returns the end offset of a partition, or false if it has no records.
+func (p *producer) endOffset(topic string, partition int32) (int64, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	end, ok := p.ends[topic][partition]

@@ -23,39 +23,57 @@ type Report struct {
 	snapshot
 }
 
-func (d *demo) report() Report {
+func (d *demo) buildReport() Report {
 	s := d.tally.snapshot()
 	d.notes.mu.Lock()
 	defer d.notes.mu.Unlock()
 	d.tally.mu.Lock()
 	defer d.tally.mu.Unlock()
-	return Report{Members: len(d.members), Took: time.Since(d.began), Notes: slices.Concat(d.notes.list, d.tally.problems), snapshot: s}
+	return Report{
+		Members:  len(d.members),
+		Took:     time.Since(d.startedAt),
+		Notes:    slices.Concat(d.notes.list, d.tally.problems),
+		snapshot: s,
+	}
 }
 
 // WriteText writes a readable summary. getenv is used as in NewScreen.
 func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(string) string) error {
 	l := term.LookOf(terminal, getenv)
-	lines := []line{{text(fmt.Sprintf(" %s records, delivered %s times to %d members in %s", english.GroupDigits(r.Records), english.GroupDigits(r.Deliveries), rep.Members,
-		rep.Took.Round(100*time.Millisecond)))}, {}}
+	lines := []line{
+		{plainSpan(fmt.Sprintf(" %s records, delivered %s times to %d members in %s",
+			english.GroupDigits(r.Records), english.GroupDigits(r.Deliveries), rep.Members,
+			rep.Took.Round(100*time.Millisecond)))},
+		{},
+	}
+
 	lines = append(lines, ackTable(rep.rows, 0, l.Glyphs)...)
 	lines = append(lines, line{})
-	lines = append(lines, table([]column{{}, {title: "accept", right: true}, {title: "release", right: true}, {title: "reject", right: true}},
-		[]line{typesLine("members sent", r.Client), typesLine("audit log has", r.Acks)}, l.Glyphs)...)
+	lines = append(lines, formatTable([]column{
+		{},
+		{title: "accept", right: true},
+		{title: "release", right: true},
+		{title: "reject", right: true},
+	},
+		[]line{ackCountsRow("members sent", r.Client), ackCountsRow("audit log has", r.Acks)}, l.Glyphs)...)
+
 	lines = append(lines, line{},
-		finding(r.Unaudited, "acknowledgements missing from the audit log"),
-		finding(r.Invented, "acknowledgements in the audit log that no member sent"),
-		finding(r.Escapes, "broker addresses that reached a client"),
-		finding(r.Verdicts.Unknown, "acknowledgements without the broker's response"),
-		finding(r.Unlettered, "rejected records without a dead letter"), line{})
+		problemCountLine(r.Unaudited, "acknowledgements missing from the audit log"),
+		problemCountLine(r.Invented, "acknowledgements in the audit log that no member sent"),
+		problemCountLine(r.Escapes, "broker addresses that reached a client"),
+		problemCountLine(r.Verdicts.Unknown, "acknowledgements without the broker's response"),
+		problemCountLine(r.Unlettered, "rejected records without a dead letter"), line{})
+
 	lines = append(lines, eventLines(&rep.snapshot, 0, l.Glyphs)...)
 	lines = append(lines, line{})
-	lines = append(lines, letterLines(&rep.snapshot, summaryWidth, math.MaxInt)...)
+	lines = append(lines, deadLetterLines(&rep.snapshot, summaryWidth, math.MaxInt)...)
 	lines = append(lines, line{})
 	if r.Match {
 		lines = append(lines, line{{green, " The audit log is right about every record."}})
 	} else {
 		lines = append(lines, line{{alarm, " The audit log does not match what the members did."}})
 	}
+
 	for _, each := range lines {
 		if _, err := fmt.Fprintln(w, each.render(l.Color, 1<<20)); err != nil {
 			return err
@@ -64,12 +82,12 @@ func (r Result) WriteText(w io.Writer, rep Report, terminal bool, getenv func(st
 	return nil
 }
 
-func typesLine(who string, c Types) line {
-	return line{text(who), count(c.Accept), count(c.Release), count(c.Reject)}
+func ackCountsRow(who string, c Types) line {
+	return line{plainSpan(who), countCell(c.Accept), countCell(c.Release), countCell(c.Reject)}
 }
 
-// finding returns a line with a number that should be 0.
-func finding(n int64, of string) line {
+// problemCountLine returns a line with a number that should be 0.
+func problemCountLine(n int64, of string) line {
 	s := plain
 	if n > 0 {
 		s = alarm

@@ -34,14 +34,14 @@ const (
 
 // span is text in one style. A line is a list of spans.
 type (
-	piece struct {
+	span struct {
 		style style
 		text  string
 	}
-	line []piece
+	line []span
 )
 
-func text(s string) piece { return piece{plain, s} }
+func plainSpan(s string) span { return span{style: plain, text: s} }
 
 // Screen draws the demo on a terminal, always in the same place.
 type Screen struct {
@@ -57,31 +57,33 @@ func NewScreen(terminal *os.File, getenv func(string) string) *Screen {
 	return &Screen{w: terminal, size: func() (int, int) { return term.Size(terminal) }, look: term.LookOf(true, getenv)}
 }
 
-// follow draws frames until ctx is cancelled, and then clears the last one.
-func (s *Screen) follow(ctx context.Context, frame func(columns, rows int, l look) []line) {
+// redrawUntilDone draws frames until ctx is cancelled, and then clears the last one.
+func (s *Screen) redrawUntilDone(ctx context.Context, frame func(columns, rows int, l look) []line) {
 	io.WriteString(s.w, "\x1b[?25l")
 	for {
 		columns, rows := s.size()
-		s.draw(frame(columns-1, rows-1, s.look), columns-1, rows-1)
+		s.drawFrame(frame(columns-1, rows-1, s.look), columns-1, rows-1)
 		if contexts.Sleep(ctx, drawEvery) != nil {
 			break
 		}
 	}
-	s.draw(nil, 0, 0)
+	s.drawFrame(nil, 0, 0)
 	io.WriteString(s.w, "\x1b[?25h")
 }
 
-// draw replaces the last frame. It uses a single write to avoid flicker.
-func (s *Screen) draw(lines []line, columns, rows int) {
+// drawFrame replaces the last frame. It uses a single write to avoid flicker.
+func (s *Screen) drawFrame(lines []line, columns, rows int) {
 	var b strings.Builder
 	if s.drawn > 0 {
 		b.WriteString("\r\x1b[" + english.GroupDigits(int64(s.drawn)) + "A")
 	}
+
 	lines = lines[:min(len(lines), max(rows, 0))]
 	for _, l := range lines {
 		b.WriteString(l.render(s.look.Color, columns))
 		b.WriteString("\x1b[K\n")
 	}
+
 	b.WriteString("\x1b[J")
 	s.drawn = len(lines)
 	io.WriteString(s.w, b.String())

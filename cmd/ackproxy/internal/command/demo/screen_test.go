@@ -13,12 +13,14 @@ func TestScreenStaysInPlace(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	s := &Screen{w: &b}
-	s.draw([]line{{text("one")}, {text("two and more")}, {text("three")}}, 7, 2)
+	s.drawFrame([]line{{plainSpan("one")}, {plainSpan("two and more")}, {plainSpan("three")}}, 7, 2)
+
 	if want := "one\x1b[K\ntwo and\x1b[K\n\x1b[J"; b.String() != want {
 		t.Errorf("%q, want %q", b.String(), want)
 	}
+
 	b.Reset()
-	s.draw(nil, 0, 0)
+	s.drawFrame(nil, 0, 0)
 	if want := "\r\x1b[2A\x1b[J"; b.String() != want {
 		t.Errorf("%q, want %q", b.String(), want)
 	}
@@ -26,7 +28,7 @@ func TestScreenStaysInPlace(t *testing.T) {
 
 func TestColorTakesNoRoom(t *testing.T) {
 	t.Parallel()
-	l := line{{green, "abc"}, text("def"), {red, "ghi"}}
+	l := line{{green, "abc"}, plainSpan("def"), {red, "ghi"}}
 	if got, want := l.render(true, 5), "\x1b[32mabc\x1b[0mde"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -46,17 +48,21 @@ func TestTable(t *testing.T) {
 	if len(some) != len(none)+1 {
 		t.Errorf("table rows: got %d when empty and %d when filled, want one more", len(none), len(some))
 	}
+
 	width := len([]rune(none[0].render(false, 1000)))
 	for _, l := range append(none, some...) {
 		if n := len([]rune(l.render(false, 1000))); n > 79 || n != width {
 			t.Errorf("%d columns, not %d: %s", n, width, l.render(false, 1000))
 		}
 	}
+
 	var b strings.Builder
 	for _, l := range some {
 		b.WriteString(l.render(false, 100) + "\n")
 	}
-	for _, want := range []string{"consumer asked │ broker response │", "accept         │ ok              │  1,234,567 │", "release        │ unknown         │          2 │",
+
+	for _, want := range []string{"consumer asked │ broker response │",
+		"accept         │ ok              │  1,234,567 │", "release        │ unknown         │          2 │",
 		"reject         │ ok "} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, &b)
@@ -69,7 +75,9 @@ func TestEvents(t *testing.T) {
 	t.Parallel()
 	tl, lines := played()
 	outcome(tl, append(lines, auditLine(lateName, "orders", 0, 2, 2, "accept", "share_acknowledge", "refused"),
-		auditLine("id1", "orders", 0, 8, 8, "accept", "share_fetch", "accepted"), auditLine("id1", "orders", 0, 9, 9, "accept", "share_fetch", "accepted")))
+		auditLine("id1", "orders", 0, 8, 8, "accept", "share_fetch", "accepted"),
+		auditLine("id1", "orders", 0, 9, 9, "accept", "share_fetch", "accepted")))
+
 	s := tl.snapshot()
 	for room, want := range map[int]string{0: "2 4", 3: "2 4 9", 4: "2 4 8 9", 100: "2 4 0–3 4 4 2 8 9"} {
 		var offsets []string
@@ -80,8 +88,10 @@ func TestEvents(t *testing.T) {
 			t.Errorf("%d lines: offsets %s, want %s", room, got, want)
 		}
 	}
+
 	first := eventLines(&s, 0, term.Box)[1].render(false, 79)
-	if want := " latecomer accept  orders/0 2            → refused INVALID_RECORD_STATE"; !strings.HasPrefix(first, want) {
+	if want := " latecomer accept  orders/0 2            → refused INVALID_RECORD_STATE"; !strings.HasPrefix(first,
+		want) {
 		t.Errorf("%q, want %q", first, want)
 	}
 }
@@ -93,13 +103,14 @@ func TestRates(t *testing.T) {
 	for i := range int64(100) {
 		h.add(sample{at: at.Add(time.Duration(i) * drawEvery), total: i * 20})
 	}
-	if r := h.rate(); r < 99 || r > 101 {
+
+	if r := h.acksPerSecond(); r < 99 || r > 101 {
 		t.Errorf("%v a second, 100 wanted", r)
 	}
 	if len(h.samples) > 12 || len(h.chart) != chartLength {
 		t.Errorf("got %d samples and %d columns, want at most 12 and chartLength", len(h.samples), len(h.chart))
 	}
-	if p := h.picture(term.ASCII); p != strings.Repeat("#", chartLength) {
+	if p := h.sparkline(term.ASCII); p != strings.Repeat("#", chartLength) {
 		t.Errorf("chart: got %q, want only full bars", p)
 	}
 }
@@ -110,7 +121,8 @@ func TestScreenShowsARun(t *testing.T) {
 	var b strings.Builder
 	s := &Screen{w: &b, size: func() (int, int) { return 120, 40 }, look: look{Glyphs: term.Box}}
 	perform(t, Options{Records: 300, Members: 2, Brokers: 1, Once: true, Screen: s, Page: "http://page/"})
-	for _, want := range []string{"\x1b[?25l", "ackproxy demo", "http://page/", "ShareAcknowledge", "members sent", "dead letters in dlq.demo", "\x1b[?25h"} {
+	for _, want := range []string{"\x1b[?25l", "ackproxy demo", "http://page/", "ShareAcknowledge", "members sent",
+		"dead letters in dlq.demo", "\x1b[?25h"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("never drawn: %q", want)
 		}
@@ -119,7 +131,14 @@ func TestScreenShowsARun(t *testing.T) {
 
 func TestNumbers(t *testing.T) {
 	t.Parallel()
-	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -100: "-100"} {
+	for n, want := range map[int64]string{
+		0:       "0",
+		999:     "999",
+		1000:    "1,000",
+		1234567: "1,234,567",
+		-1000:   "-1,000",
+		-100:    "-100",
+	} {
 		if got := english.GroupDigits(n); got != want {
 			t.Errorf("GroupDigits(%d): got %s, want %s", n, got, want)
 		}

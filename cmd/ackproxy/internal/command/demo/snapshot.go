@@ -9,38 +9,49 @@ import (
 
 // snapshot is the state of the tally at one moment.
 type snapshot struct {
-	deliveries int64
-	settled    int64 // records that members accepted or rejected
-	byMember   map[string]Types
-	rows       map[row]int64
-	events     []event
-	telling    map[string]event
-	waiting    int64 // records whose acknowledgement only one side has so far
-	letters    int64
-	letter     *kgo.Record // the latest dead letter
+	deliveries       int64
+	settled          int64 // records that members accepted or rejected
+	byMember         map[string]Types
+	rows             map[row]int64
+	events           []event
+	notableEvents    map[string]event
+	waiting          int64 // records whose acknowledgement only one side has so far
+	deadLetters      int64
+	latestDeadLetter *kgo.Record // the latest dead letter
 }
 
 func (t *tally) snapshot() snapshot {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := snapshot{deliveries: t.deliveries, settled: t.settled(), letters: t.letters, letter: t.latest, byMember: make(map[string]Types, len(t.byMember)), rows: maps.Clone(t.rows), events: slices.Clone(t.events),
-		telling: maps.Clone(t.telling)}
+
+	s := snapshot{
+		deliveries:       t.deliveries,
+		settled:          t.settledCountLocked(),
+		deadLetters:      t.deadLetters,
+		latestDeadLetter: t.latestDeadLetter,
+		byMember:         make(map[string]Types, len(t.byMember)),
+		rows:             maps.Clone(t.rows),
+		events:           slices.Clone(t.events),
+		notableEvents:    maps.Clone(t.notableEvents),
+	}
+
 	for name, c := range t.byMember {
 		s.byMember[name] = *c
 	}
+
 	s.waiting = int64(len(t.diff))
 	return s
 }
 
-// finished counts the records that members accepted or rejected, and all deliveries.
-func (t *tally) finished() (settled, deliveries int64) {
+// progressCounts counts the records that members accepted or rejected, and all deliveries.
+func (t *tally) progressCounts() (settled, deliveries int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.settled(), t.deliveries
+	return t.settledCountLocked(), t.deliveries
 }
 
-// settled counts the records that members accepted or rejected. The caller holds t.mu.
-func (t *tally) settled() (n int64) {
+// settledCountLocked counts the records that members accepted or rejected. The caller holds t.mu.
+func (t *tally) settledCountLocked() (n int64) {
 	for name, c := range t.byMember {
 		if name != lateName { // its acknowledgements settle nothing
 			n += c.Accept + c.Reject
@@ -49,24 +60,33 @@ func (t *tally) settled() (n int64) {
 	return n - t.retried
 }
 
-// audited returns the number of acknowledged records in the audit log.
-func (s *snapshot) audited() (n int64) {
+// auditedAckCount returns the number of acknowledged records in the audit log.
+func (s *snapshot) auditedAckCount() (n int64) {
 	for _, each := range s.rows {
 		n += each
 	}
 	return n
 }
 
-// result returns the comparison. Call it when both sides are complete.
-func (t *tally) result() Result {
+// buildResult returns the comparison. Call it when both sides are complete.
+func (t *tally) buildResult() Result {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := Result{Deliveries: t.deliveries, Unaudited: t.unaudited, Invented: t.invented, DeadLetters: t.letters, Retried: t.retried}
+
+	r := Result{
+		Deliveries:  t.deliveries,
+		Unaudited:   t.unaudited,
+		Invented:    t.invented,
+		DeadLetters: t.deadLetters,
+		Retried:     t.retried,
+	}
+
 	for _, c := range t.byMember {
 		r.Client.Accept += c.Accept
 		r.Client.Release += c.Release
 		r.Client.Reject += c.Reject
 	}
+
 	for row, n := range t.rows {
 		r.Acks.add(row.kind, n)
 		switch row.carrier {
@@ -75,6 +95,7 @@ func (t *tally) result() Result {
 		case "share_acknowledge":
 			r.Carriers.ShareAcknowledge += n
 		}
+
 		switch row.verdict {
 		case "accepted":
 			r.Verdicts.Accepted += n
@@ -84,9 +105,11 @@ func (t *tally) result() Result {
 			r.Verdicts.Unknown += n
 		}
 	}
-	for _, n := range t.owed {
+
+	for _, n := range t.missingDeadLetters {
 		r.Unlettered += max(n, 0)
 	}
+
 	for _, d := range t.diff {
 		r.Unaudited += max(d, 0)
 		r.Invented += max(-d, 0)

@@ -21,8 +21,8 @@ const (
 	maxDifferences = 1 << 17
 	// maxRange limits the ranges that are compared record by record. A member never has longer ranges.
 	maxRange = 1 << 17
-	// keptEvents is the number of recent acknowledgements to keep for the screen.
-	keptEvents = 16
+	// maxRecentEvents is the number of recent acknowledgements to keep for the screen.
+	maxRecentEvents = 16
 )
 
 // ack is one acknowledgement of one record.
@@ -60,35 +60,42 @@ type tally struct {
 	retried    int64             // Rejects that the broker got as Releases
 	byMember   map[string]*Types // from the members
 	rows       map[row]int64     // from the audit log
-	events     []event           // the latest keptEvents
-	telling    map[string]event  // the latest by type and verdict, if a policy acted or the broker refused
-	letters    int64             // number of dead letters in the topic
-	latest     *kgo.Record       // the latest dead letter
-	owed       map[place]int64   // rejected records in the audit log minus dead letters; never zero
-	problems   []string          // invalid audit lines
+	events     []event           // the latest maxRecentEvents
+	// the latest by type and verdict, if a policy acted or the broker refused
+	notableEvents      map[string]event
+	deadLetters        int64                    // number of dead letters in the topic
+	latestDeadLetter   *kgo.Record              // the latest dead letter
+	missingDeadLetters map[recordPosition]int64 // rejected records in the audit log minus dead letters; never zero
+	problems           []string                 // invalid audit lines
 }
 
 func newTally() *tally {
-	return &tally{names: map[string]string{}, diff: map[ack]int64{}, byMember: map[string]*Types{}, rows: map[row]int64{}, telling: map[string]event{},
-		owed: map[place]int64{}}
+	return &tally{
+		names:              map[string]string{},
+		diff:               map[ack]int64{},
+		byMember:           map[string]*Types{},
+		rows:               map[row]int64{},
+		notableEvents:      map[string]event{},
+		missingDeadLetters: map[recordPosition]int64{},
+	}
 }
 
-// enrol stores the names of members. The audit log has only their ids.
-func (t *tally) enrol(names map[string]string) {
+// setMemberNames stores the names of members. The audit log has only their ids.
+func (t *tally) setMemberNames(names map[string]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.names = names
 }
 
-// delivered counts delivered records.
-func (t *tally) delivered(n int) {
+// countDeliveries counts delivered records.
+func (t *tally) countDeliveries(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.deliveries += int64(n)
 }
 
-// acknowledged adds an acknowledgement of a member.
-func (t *tally) acknowledged(a ack) {
+// addMemberAck adds an acknowledgement of a member.
+func (t *tally) addMemberAck(a ack) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := t.byMember[a.member]
@@ -97,24 +104,24 @@ func (t *tally) acknowledged(a ack) {
 		t.byMember[a.member] = m
 	}
 	m.add(a.kind, 1)
-	t.count(a, 1)
+	t.adjustAckDifference(a, 1)
 }
 
-func (c *Types) add(kind string, n int64) {
+func (t *Types) add(kind string, n int64) {
 	switch kind {
 	case "accept":
-		c.Accept += n
+		t.Accept += n
 	case "release":
-		c.Release += n
+		t.Release += n
 	case "reject":
-		c.Reject += n
+		t.Reject += n
 	}
 }
 
-func (c *Types) sum() int64 { return c.Accept + c.Release + c.Reject }
+func (t *Types) sum() int64 { return t.Accept + t.Release + t.Reject }
 
-// count adds n (1 or -1) to the difference for a. The caller holds t.mu.
-func (t *tally) count(a ack, n int64) {
+// adjustAckDifference adds n (1 or -1) to the difference for a. The caller holds t.mu.
+func (t *tally) adjustAckDifference(a ack, n int64) {
 	d, known := t.diff[a]
 	switch d += n; {
 	case d == 0:
@@ -136,16 +143,17 @@ func (t *tally) Write(lines []byte) (int, error) {
 		switch {
 		case err != nil:
 			t.invented++
-			t.problem(err.Error())
+			t.addProblem(err.Error())
 		case e.Type == "share.ack":
-			t.audited(e)
+			t.addAuditedAck(e)
 		case e.Requests != nil:
 		case e.Type == "share.session" || e.Lease.Connection != "" || isRoutineControlEvent(e):
 		default:
-			t.problem("audit: " + string(bytes.TrimSpace(line)))
+			t.addProblem("audit: " + string(bytes.TrimSpace(line)))
 		}
 		t.mu.Unlock()
 	}
+
 	return len(lines), nil
 }
 
@@ -153,47 +161,68 @@ func isRoutineControlEvent(e *audit.Event) bool {
 	return e.Type == "audit.control" && e.Control != nil && e.Control.Kind != "gap" && e.Control.Kind != "coverage"
 }
 
-// audited adds an audit event. The caller holds t.mu.
-func (t *tally) audited(e *audit.Event) {
+// addAuditedAck adds an audit event. The caller holds t.mu.
+func (t *tally) addAuditedAck(e *audit.Event) {
 	member, ok := t.names[e.Actor.MemberID]
 	if !ok { // a removed member may rejoin with a new id
 		member = strings.TrimSuffix(*cmp.Or(e.Actor.Claimed.ClientID, &e.Actor.MemberID), onPurpose)
 	}
+
 	r := row{group: e.Target.Group, topic: e.Target.Topic, carrier: e.Request.Carrier, verdict: e.Verdict.State}
 	if (r.verdict == "accepted") == (member == lateName) {
-		t.problem("audit: " + r.verdict + " " + e.Verdict.ErrorName + e.Verdict.Reason + " for " + member + " at " + r.topic)
+		t.addProblem("audit: " + r.verdict + " " + e.Verdict.ErrorName + e.Verdict.Reason + " for " + member +
+			" at " + r.topic)
 	}
-	for _, asked := range e.Ack.Asked {
-		if asked.Superseded {
+
+	for _, ackRange := range e.Ack.Asked {
+		if ackRange.Superseded {
 			continue
 		}
-		r.kind = asked.Type
-		first := int64(asked.First)
-		last := int64(asked.Last)
-		if asked.Type == "" || last < first || last-first >= maxRange {
+
+		r.kind = ackRange.Type
+		first := int64(ackRange.First)
+		last := int64(ackRange.Last)
+		if ackRange.Type == "" || last < first || last-first >= maxRange {
 			t.invented++
-			t.problem("audit: no range of records: " + r.topic)
+			t.addProblem("audit: no range of records: " + r.topic)
 			continue
 		}
+
 		t.rows[r] += last - first + 1
 		_, sent := e.Ack.Types(first)
 		rejected := sent == "reject" && r.verdict == "accepted"
+
 		if r.kind == "reject" && sent == "release" {
 			t.retried += last - first + 1
 		}
+
 		for offset := first; offset <= last; offset++ {
-			t.count(ack{r.group, r.topic, e.Target.Partition, offset, r.kind, member}, -1)
+			t.adjustAckDifference(ack{
+				group:     r.group,
+				topic:     r.topic,
+				partition: e.Target.Partition,
+				offset:    offset,
+				kind:      r.kind,
+				member:    member,
+			}, -1)
+
 			if rejected {
-				t.owe(place{r.topic, e.Target.Partition, offset}, 1)
+				t.adjustMissingDeadLetters(recordPosition{
+					topic:     r.topic,
+					partition: e.Target.Partition,
+					offset:    offset,
+				}, 1)
 			}
 		}
+
 		shown := newEvent(e, r, member, first, last)
 		t.events = append(t.events, shown)
 		if shown.policy != "" || shown.errorName != "" {
-			t.telling[r.kind+" "+r.verdict+" "+sent] = shown
+			t.notableEvents[r.kind+" "+r.verdict+" "+sent] = shown
 		}
 	}
-	if n := len(t.events) - keptEvents; n > 0 {
+
+	if n := len(t.events) - maxRecentEvents; n > 0 {
 		t.events = slices.Delete(t.events, 0, n)
 	}
 }
@@ -203,6 +232,7 @@ func newEvent(e *audit.Event, r row, member string, first, last int64) event {
 	if r.verdict != "accepted" {
 		shown.errorName = e.Verdict.ErrorName
 	}
+
 	for i := range e.Policy {
 		a := &e.Policy[i]
 		if edit := story.EditAt(a, first); edit != nil && edit.To != "" {
@@ -213,14 +243,15 @@ func newEvent(e *audit.Event, r row, member string, first, last int64) event {
 			shown.policy = a.Name + ": " + a.Reason
 		}
 	}
+
 	if e.Time.TookMs != nil {
 		shown.tookMs = *e.Time.TookMs
 	}
 	return shown
 }
 
-// letter adds a record of the dead-letter topic.
-func (t *tally) letter(r *kgo.Record) {
+// addDeadLetter adds a record of the dead-letter topic.
+func (t *tally) addDeadLetter(r *kgo.Record) {
 	headers := make([]policy.RecordHeader, len(r.Headers))
 	for i, h := range r.Headers {
 		headers[i] = policy.RecordHeader(h)
@@ -228,21 +259,21 @@ func (t *tally) letter(r *kgo.Record) {
 	info, _ := letter.Read(headers)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.letters = r.Offset + 1
-	t.latest = r
-	t.owe(place{info.Topic, info.Partition, info.Offset}, -1)
+	t.deadLetters = r.Offset + 1
+	t.latestDeadLetter = r
+	t.adjustMissingDeadLetters(recordPosition{topic: info.Topic, partition: info.Partition, offset: info.Offset}, -1)
 }
 
-// owe adds n to the number of dead letters that a record still needs. The caller holds t.mu.
-func (t *tally) owe(p place, n int64) {
-	t.owed[p] += n
-	if t.owed[p] == 0 {
-		delete(t.owed, p)
+// adjustMissingDeadLetters adds n to the number of dead letters that a record still needs. The caller holds t.mu.
+func (t *tally) adjustMissingDeadLetters(p recordPosition, n int64) {
+	t.missingDeadLetters[p] += n
+	if t.missingDeadLetters[p] == 0 {
+		delete(t.missingDeadLetters, p)
 	}
 }
 
-// problem keeps the first few problems. The caller holds t.mu.
-func (t *tally) problem(s string) {
+// addProblem keeps the first few problems. The caller holds t.mu.
+func (t *tally) addProblem(s string) {
 	if len(t.problems) < 10 {
 		t.problems = append(t.problems, s)
 	}

@@ -29,13 +29,14 @@ func auditLine(member, topic string, partition int, first, last int64, kind, car
 // and a reject.
 func played() (*tally, []string) {
 	t := newTally()
-	t.enrol(map[string]string{"id1": "member-1", "id2": "member-2"})
+	t.setMemberNames(map[string]string{"id1": "member-1", "id2": "member-2"})
 	for offset := range int64(4) {
-		t.acknowledged(ack{"demo", "orders", 0, offset, "accept", "member-1"})
+		t.addMemberAck(ack{"demo", "orders", 0, offset, "accept", "member-1"})
 	}
-	t.acknowledged(ack{"demo", "orders", 0, 4, "release", "member-1"})
-	t.acknowledged(ack{"demo", "orders", 0, 4, "reject", "member-2"})
-	t.delivered(6)
+
+	t.addMemberAck(ack{"demo", "orders", 0, 4, "release", "member-1"})
+	t.addMemberAck(ack{"demo", "orders", 0, 4, "reject", "member-2"})
+	t.countDeliveries(6)
 	return t, []string{
 		auditLine("id1", "orders", 0, 0, 3, "accept", "share_fetch", "accepted"),
 		auditLine("id1", "orders", 0, 4, 4, "release", "share_fetch", "accepted"),
@@ -45,15 +46,23 @@ func played() (*tally, []string) {
 
 func outcome(t *tally, lines []string) Result {
 	t.Write([]byte(strings.Join(lines, "")))
-	r := t.result()
-	r.judge()
+	r := t.buildResult()
+	r.setMatch()
 	return r
 }
 
 func TestTallyMatches(t *testing.T) {
 	t.Parallel()
 	got := outcome(played())
-	want := Result{Deliveries: 6, Acks: Types{4, 1, 1}, Carriers: Carriers{5, 1}, Verdicts: Verdicts{5, 1, 0}, Client: Types{4, 1, 1}, Match: true}
+	want := Result{
+		Deliveries: 6,
+		Acks:       Types{4, 1, 1},
+		Carriers:   Carriers{5, 1},
+		Verdicts:   Verdicts{5, 1, 0},
+		Client:     Types{4, 1, 1},
+		Match:      true,
+	}
+
 	if got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
@@ -73,17 +82,20 @@ func deadLetter(offset int64) *kgo.Record {
 func TestUnlettered(t *testing.T) {
 	t.Parallel()
 	tl := newTally()
-	tl.enrol(map[string]string{"id1": "member-1"})
-	tl.acknowledged(ack{group, "orders", 0, 7, "reject", "member-1"})
+	tl.setMemberNames(map[string]string{"id1": "member-1"})
+	tl.addMemberAck(ack{group, "orders", 0, 7, "reject", "member-1"})
+
 	lines := []string{auditLine("id1", "orders", 0, 7, 7, "reject", "share_fetch", "accepted")}
 	if r := outcome(tl, lines); r.Unlettered != 1 || r.Match {
 		t.Errorf("without a dead letter: got %+v, want 1 missing and a mismatch", r)
 	}
-	tl.letter(deadLetter(6))
+
+	tl.addDeadLetter(deadLetter(6))
 	if r := outcome(tl, nil); r.Unlettered != 1 || r.Match {
 		t.Errorf("with another record's dead letter: got %+v, want 1 missing and a mismatch", r)
 	}
-	tl.letter(deadLetter(7))
+
+	tl.addDeadLetter(deadLetter(7))
 	if r := outcome(tl, nil); r.Unlettered != 0 || !r.Match {
 		t.Errorf("with its dead letter: got %+v, want a match", r)
 	}
@@ -106,16 +118,19 @@ func TestTallyAuditFirst(t *testing.T) {
 	t.Parallel()
 	_, lines := played()
 	late := newTally()
-	late.enrol(map[string]string{"id1": "member-1", "id2": "member-2"})
+	late.setMemberNames(map[string]string{"id1": "member-1", "id2": "member-2"})
 	late.Write([]byte(strings.Join(lines, "")))
-	if r := late.result(); r.Invented != 6 || r.Unaudited != 0 {
+
+	if r := late.buildResult(); r.Invented != 6 || r.Unaudited != 0 {
 		t.Errorf("before the members have reported: got %+v, want 6 invented and 0 unaudited", r)
 	}
+
 	for offset := range int64(4) {
-		late.acknowledged(ack{"demo", "orders", 0, offset, "accept", "member-1"})
+		late.addMemberAck(ack{"demo", "orders", 0, offset, "accept", "member-1"})
 	}
-	late.acknowledged(ack{"demo", "orders", 0, 4, "release", "member-1"})
-	late.acknowledged(ack{"demo", "orders", 0, 4, "reject", "member-2"})
+
+	late.addMemberAck(ack{"demo", "orders", 0, 4, "release", "member-1"})
+	late.addMemberAck(ack{"demo", "orders", 0, 4, "reject", "member-2"})
 	if r := outcome(late, nil); !r.Match || len(late.diff) != 0 {
 		t.Errorf("got %+v and differences %v, want a match without any", r, late.diff)
 	}
@@ -135,25 +150,53 @@ func TestTallyFaults(t *testing.T) {
 			return append(l, line("id1", "orders", 0, 9, 9, "accept", "share_fetch", "accepted"))
 		}, 0, 1, 0},
 		{"a line is there twice", func(l []string) []string { return append(l, l[1]) }, 0, 1, 0},
-		{"another type", func(l []string) []string { l[1] = strings.Replace(l[1], `"release"`, `"accept"`, 1); return l }, 1, 1, 0},
-		{"another member", func(l []string) []string { l[2] = strings.Replace(l[2], "id2", "id1", 1); return l }, 1, 1, 0},
-		{"a member that nobody knows", func(l []string) []string { l[2] = strings.Replace(l[2], "id2", "id3", 1); return l }, 1, 1, 0},
-		{"another topic", func(l []string) []string { l[2] = strings.Replace(l[2], "orders", "order", 1); return l }, 1, 1, 0},
-		{"another group", func(l []string) []string { l[2] = strings.Replace(l[2], "demo", "other", 1); return l }, 1, 1, 0},
-		{"another partition", func(l []string) []string { l[2] = strings.Replace(l[2], `"partition":0`, `"partition":1`, 1); return l }, 1, 1, 0},
-		{"a range too long", func(l []string) []string { l[0] = strings.Replace(l[0], `"last":3`, `"last":4`, 1); return l }, 0, 1, 0},
+		{"another type", func(l []string) []string {
+			l[1] = strings.Replace(l[1], `"release"`, `"accept"`, 1)
+			return l
+		}, 1, 1, 0},
+		{"another member", func(l []string) []string {
+			l[2] = strings.Replace(l[2], "id2", "id1", 1)
+			return l
+		}, 1, 1, 0},
+		{"a member that nobody knows", func(l []string) []string {
+			l[2] = strings.Replace(l[2], "id2", "id3", 1)
+			return l
+		}, 1, 1, 0},
+		{"another topic", func(l []string) []string {
+			l[2] = strings.Replace(l[2], "orders", "order", 1)
+			return l
+		}, 1, 1, 0},
+		{"another group", func(l []string) []string {
+			l[2] = strings.Replace(l[2], "demo", "other", 1)
+			return l
+		}, 1, 1, 0},
+		{"another partition", func(l []string) []string {
+			l[2] = strings.Replace(l[2], `"partition":0`, `"partition":1`, 1)
+			return l
+		}, 1, 1, 0},
+		{"a range too long", func(l []string) []string {
+			l[0] = strings.Replace(l[0], `"last":3`, `"last":4`, 1)
+			return l
+		}, 0, 1, 0},
 		{"a range without end", func(l []string) []string {
 			return append(l, line("id1", "orders", 0, 9, 1<<62, "accept", "share_fetch", "accepted"))
 		}, 0, 1, 0},
 		{"no JSON", func(l []string) []string { return append(l, "half a line\n") }, 0, 1, 0},
-		{"no verdict", func(l []string) []string { l[0] = strings.Replace(l[0], `"accepted"`, `"unknown"`, 1); return l }, 0, 0, 4},
-		{"a verdict that is none", func(l []string) []string { l[0] = strings.Replace(l[0], `"accepted"`, `""`, 1); return l }, 0, 0, 4},
+		{"no verdict", func(l []string) []string {
+			l[0] = strings.Replace(l[0], `"accepted"`, `"unknown"`, 1)
+			return l
+		}, 0, 0, 4},
+		{"a verdict that is none", func(l []string) []string {
+			l[0] = strings.Replace(l[0], `"accepted"`, `""`, 1)
+			return l
+		}, 0, 0, 4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			tl, lines := played()
 			r := outcome(tl, c.change(lines))
 			if r.Match || r.Unaudited != c.unaudited || r.Invented != c.invented || r.Verdicts.Unknown != c.unknown {
-				t.Errorf("got %+v, want a mismatch with %d unaudited, %d invented and %d unknown", r, c.unaudited, c.invented, c.unknown)
+				t.Errorf("got %+v, want a mismatch with %d unaudited, %d invented and %d unknown",
+					r, c.unaudited, c.invented, c.unknown)
 			}
 		})
 	}
@@ -163,7 +206,7 @@ func TestEscapeDoesNotMatch(t *testing.T) {
 	t.Parallel()
 	r := outcome(played())
 	r.Escapes = 1
-	if r.judge(); r.Match {
+	if r.setMatch(); r.Match {
 		t.Error("got a match despite a leaked address")
 	}
 }
@@ -172,8 +215,8 @@ func TestEscapeDoesNotMatch(t *testing.T) {
 func TestTallyNotOfSums(t *testing.T) {
 	t.Parallel()
 	tl := newTally()
-	tl.enrol(map[string]string{"id1": "member-1"})
-	tl.acknowledged(ack{"demo", "orders", 0, 1, "accept", "member-1"})
+	tl.setMemberNames(map[string]string{"id1": "member-1"})
+	tl.addMemberAck(ack{"demo", "orders", 0, 1, "accept", "member-1"})
 	r := outcome(tl, []string{auditLine("id1", "orders", 0, 2, 2, "accept", "share_fetch", "accepted")})
 	if r.Acks != r.Client || r.Unaudited != 1 || r.Invented != 1 || r.Match {
 		t.Errorf("got %+v, want equal sums, but 1 unaudited and 1 invented", r)
@@ -184,9 +227,9 @@ func TestTallyIsBounded(t *testing.T) {
 	t.Parallel()
 	tl := newTally()
 	for i := range int64(maxDifferences + 5) {
-		tl.acknowledged(ack{"demo", "orders", 0, i, "accept", "member-1"})
+		tl.addMemberAck(ack{"demo", "orders", 0, i, "accept", "member-1"})
 	}
-	if r := tl.result(); len(tl.diff) != maxDifferences || r.Unaudited != maxDifferences+5 {
+	if r := tl.buildResult(); len(tl.diff) != maxDifferences || r.Unaudited != maxDifferences+5 {
 		t.Errorf("got %d differences and %d unaudited, want maxDifferences and 5 more", len(tl.diff), r.Unaudited)
 	}
 }

@@ -41,19 +41,22 @@ Exit codes:
   ackproxy dlq discard -c ackproxy.yaml --topic dlq.orders --all --dry-run`,
 		Args: cobra.NoArgs,
 	}
-	flags.add(cmd)
+
+	flags.addToCommand(cmd)
 	format.Flag(cmd)
 	addFilterFlag(cmd, &terms)
 	cmd.Flags().StringArrayVar(&topics, "topic", nil, "dead-letter `TOPIC` to read")
-	cmd.Flags().StringVar(&o.Reread, "reread", "", "filter by the keys and headers in this source `TOPIC` if dead letters lack them")
+	cmd.Flags().StringVar(&o.Reread, "reread", "",
+		"filter by the keys and headers in this source `TOPIC` if dead letters lack them")
 	cmd.Flags().BoolVar(&all, "all", false, "discard all dead letters that the topic has now")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only count what would be discarded")
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		o.Topic, err = singleTopic(cmd, topics)
+		o.Topic, err = requireSingleTopic(cmd, topics)
 		if err != nil {
 			return err
 		}
+
 		o.Filter, err = redrive.ParseFilter(terms)
 		switch {
 		case err != nil:
@@ -64,25 +67,35 @@ Exit codes:
 			return cli.Misused("--all and --filter cannot be used together")
 		}
 
-		at, err := flags.place(cmd)
+		location, err := flags.resolveLocation(cmd)
 		if err != nil {
 			return err
 		}
-		o.Client = withQuotaWarning(cmd, at.opts)
+
+		o.Client = withQuotaWarning(cmd, location.opts)
 		if o.Reread != "" {
-			if err := requireSourceCluster(cmd.Context(), at); err != nil {
+			if err := requireSourceCluster(cmd.Context(), location); err != nil {
 				return err
 			}
 		}
-		chosen := spoolSelection{cluster: flags.cluster, topic: o.Topic, filter: o.Filter, withoutPayload: ignorePayload(terms)}
-		return withSpoolCheck(cmd, at, chosen, func() error { return runDiscard(cmd, format, o) })
+
+		chosen := spoolSelection{
+			cluster:        flags.cluster,
+			topic:          o.Topic,
+			filter:         o.Filter,
+			withoutPayload: filterWithoutPayloadTerms(terms),
+		}
+		return runThenFailIfSpooled(cmd, location, chosen, func() error { return runDiscard(cmd, format, o) })
 	}
 	return cmd
 }
 
-// ignorePayload returns a filter for the dead letters that may match, whatever their unknown key and headers are.
-func ignorePayload(terms []string) redrive.Filter {
-	needsPayload := func(term string) bool { return strings.HasPrefix(term, "key") || strings.HasPrefix(term, "header.") }
+// filterWithoutPayloadTerms returns a filter for the dead letters that may match, whatever their unknown key and
+// headers are.
+func filterWithoutPayloadTerms(terms []string) redrive.Filter {
+	needsPayload := func(term string) bool {
+		return strings.HasPrefix(term, "key") || strings.HasPrefix(term, "header.")
+	}
 	filter, _ := redrive.ParseFilter(slices.DeleteFunc(slices.Clone(terms), needsPayload)) // all terms have been parsed
 	return filter
 }
@@ -91,21 +104,21 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	ctx, stop := signal.NotifyContext(cmd.Context(), stopSignals()...)
 	defer stop()
 
-	count := newCounter(cmd, "records read:")
-	o.Progress = count.progress
-	o.Warn = warner(cmd)
+	count := newProgressLine(cmd, "records read:")
+	o.Progress = count.update
+	o.Warn = newWarningPrinter(cmd)
 	result, err := redrive.Discard(ctx, o)
-	count.end()
+	count.finishLine()
 
 	if format == cli.FormatJSON {
 		err = cmp.Or(err, cli.WriteJSON(cmd.OutOrStdout(), result))
 	} else if err == nil || result.Read > 0 {
-		printDiscard(cmd.OutOrStdout(), result)
+		printDiscardResult(cmd.OutOrStdout(), result)
 	}
 
 	switch {
 	case err != nil:
-		return interrupted(cmd, err, ": run the command again to continue")
+		return exitErrorWithAdvice(cmd, err, ": run the command again to continue")
 	case result.Read > 0 && result.Unreadable == result.Read:
 		return noDeadLettersError(cmd, o.Topic)
 	case result.Unchecked > 0:
@@ -117,13 +130,13 @@ func runDiscard(cmd *cobra.Command, format cli.OutputFormat, o redrive.DiscardOp
 	return nil
 }
 
-func printDiscard(out io.Writer, result redrive.DiscardResult) {
+func printDiscardResult(out io.Writer, result redrive.DiscardResult) {
 	verb := "discarded"
 	if result.DryRun {
 		verb = "would be discarded"
 	}
 	fmt.Fprintf(out, "%s: %d records read, %d %s\n", result.Topic, result.Read, result.Discarded, verb)
-	printCount(out, result.Filtered, "not chosen by the filter")
-	printCount(out, result.Duplicates, "already covered by a discard of the same record and group")
-	printCount(out, result.Unreadable, "skipped: not dead letters, or written by a newer ackproxy")
+	printCountIfPositive(out, result.Filtered, "not chosen by the filter")
+	printCountIfPositive(out, result.Duplicates, "already covered by a discard of the same record and group")
+	printCountIfPositive(out, result.Unreadable, "skipped: not dead letters, or written by a newer ackproxy")
 }

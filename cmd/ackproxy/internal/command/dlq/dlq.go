@@ -1,4 +1,5 @@
-// Package dlq is the command "ackproxy dlq", which inspects, discards and replays dead letters. Start with dlqFlags, which every subcommand but "refused" uses to find them.
+// Package dlq is the command "ackproxy dlq", which inspects, discards and replays dead letters. Start with dlqFlags,
+// which every subcommand but "refused" uses to find them.
 package dlq
 
 import (
@@ -43,6 +44,7 @@ to their source topics. Lost records that have no dead letter can be replayed to
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(newInspectCmd(), newShowCmd(), newDiscardCmd(), newRedriveCmd(), newRefusedCmd())
 	return cmd
 }
@@ -62,51 +64,59 @@ type dlqFlags struct {
 	bootstrap []string
 }
 
-func (f *dlqFlags) add(cmd *cobra.Command) {
+func (f *dlqFlags) addToCommand(cmd *cobra.Command) {
 	f.from = cli.AddFromFlags(cmd)
 	f.source = cli.AddSourceFlags(cmd, "the dead letters")
 	cmd.Flags().Lookup("from").Usage = "without a policy, use the cluster of the audit topic at `kafka://HOST:PORT/TOPIC`"
 	cmd.Flags().StringVar(&f.policy, "policy", "", "`NAME` of the dlq policy, if the configuration has several")
-	cmd.Flags().StringVar(&f.cluster, "cluster", "", "`NAME` of one of the policy's clusters (default its main cluster)")
-	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil, "use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
+	cmd.Flags().StringVar(&f.cluster, "cluster", "",
+		"`NAME` of one of the policy's clusters (default its main cluster)")
+	cmd.Flags().StringSliceVar(&f.bootstrap, "bootstrap", nil,
+		"use the brokers at `ADDR,ADDR` instead of a configuration, without SASL; SSL://ADDR uses TLS")
 }
 
 // dlqLocation says where the dead letters are.
-type dlqPlace struct {
-	opts   []kgo.Opt
-	names  dlqname.Scheme       // matches the names of dead-letter topics
-	source *kafkaclient.Cluster // the cluster of the records, if that may be another cluster
-	spool  string               // spool directory of the policy; empty if it has none
+type dlqLocation struct {
+	opts     []kgo.Opt
+	names    dlqname.Scheme       // matches the names of dead-letter topics
+	source   *kafkaclient.Cluster // the cluster of the records, if that may be another cluster
+	spoolDir string               // spool directory of the policy; empty if it has none
 }
 
-func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
+func (f *dlqFlags) resolveLocation(cmd *cobra.Command) (dlqLocation, error) {
 	if len(f.bootstrap) > 0 {
 		if cli.NamesCluster(cmd) || f.policy != "" || f.cluster != "" {
-			return dlqPlace{}, cli.Misused("--bootstrap and a configuration cannot be used together (write --bootstrap-server)")
+			return dlqLocation{},
+				cli.Misused("--bootstrap and a configuration cannot be used together (write --bootstrap-server)")
 		}
 		opts, err := (&dlq.Cluster{Bootstrap: f.bootstrap}).Options()
 		if err != nil {
-			return dlqPlace{}, cli.Misused("--%w", err)
+			return dlqLocation{}, cli.Misused("--%w", err)
 		}
-		return dlqPlace{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
+		return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 	}
-	c, err := f.load(cmd)
+
+	c, err := f.loadConfig(cmd)
 	if err != nil {
-		return dlqPlace{}, err
+		return dlqLocation{}, err
 	}
+
 	hasPolicy := slices.ContainsFunc(c.Policies, func(p config.Policy) bool { return p.Implementation() == "dlq" })
 	namesPolicy := f.policy != "" || f.cluster != ""
 	if !hasPolicy && cli.NamesCluster(cmd) && !namesPolicy {
-		return f.readersPlace(cmd)
+		return f.locationWithoutPolicy(cmd)
 	}
-	p, err := f.find(c.Policies)
+
+	p, err := f.findDLQPolicy(c.Policies)
 	if err != nil {
-		return dlqPlace{}, err
+		return dlqLocation{}, err
 	}
+
 	parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 	if err != nil {
-		return dlqPlace{}, cli.Misused("policy %s: %w", p.Name, err)
+		return dlqLocation{}, cli.Misused("policy %s: %w", p.Name, err)
 	}
+
 	cluster := parsed.Cluster
 	key := "cluster"
 	if f.cluster != "" {
@@ -114,78 +124,88 @@ func (f *dlqFlags) place(cmd *cobra.Command) (dlqPlace, error) {
 		var known bool
 		cluster, known = parsed.Clusters[f.cluster]
 		if !known {
-			return dlqPlace{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
+			return dlqLocation{}, cli.Misused("--cluster: policy %s has no cluster %q", p.Name, f.cluster)
 		}
 	}
-	source := separateSource(c, &parsed, cluster)
+
+	source := sourceClusterIfSeparate(c, &parsed, cluster)
 	cluster = dlq.Cluster(cli.Redirect(cmd, c, kafkaclient.Cluster(cluster), ""))
 	opts, err := cluster.Options()
 	if err != nil {
-		return dlqPlace{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.Below(key, err)))
+		return dlqLocation{}, cli.Failed(fmt.Errorf("policy %s: %w", p.Name, settings.Below(key, err)))
 	}
-	at := dlqPlace{opts: opts, source: source}
-	at.names = dlqname.Scheme{Prefix: parsed.AllowedPrefix, Templates: []string{parsed.Topic}}
+
+	location := dlqLocation{opts: opts, source: source}
+	location.names = dlqname.Scheme{Prefix: parsed.AllowedPrefix, Templates: []string{parsed.Topic}}
 	for _, rule := range parsed.Rules {
 		if rule.Target != "" {
-			at.names.Templates = append(at.names.Templates, rule.Target)
+			location.names.Templates = append(location.names.Templates, rule.Target)
 		}
 	}
+
 	if c.State.Dir != "" { // read the spool even if on_failure does not name it now: it may have named it before
-		at.spool = dlq.SpoolDir(c.State.Dir, p.Name)
+		location.spoolDir = dlq.SpoolDir(c.State.Dir, p.Name)
 	}
-	return at, nil
+	return location, nil
 }
 
 // defaultPrefix begins the names of dead-letter topics unless a policy says otherwise.
 const defaultPrefix = "dlq."
 
-// readersPlace returns the cluster of the records, which is where a policy writes dead letters by default.
-func (f *dlqFlags) readersPlace(cmd *cobra.Command) (dlqPlace, error) {
+// locationWithoutPolicy returns the cluster of the records, which is where a policy writes dead letters by default.
+func (f *dlqFlags) locationWithoutPolicy(cmd *cobra.Command) (dlqLocation, error) {
 	if _, err := f.from.Given(cmd, cli.LogInput{}); err != nil {
-		return dlqPlace{}, err
+		return dlqLocation{}, err
 	}
+
 	cluster, err := f.from.SourceCluster(cmd, *f.source)
 	if err != nil {
-		return dlqPlace{}, err
+		return dlqLocation{}, err
 	}
+
 	opts, err := cluster.Options("ackproxy-reader")
 	if err != nil {
-		return dlqPlace{}, cli.Misused("the cluster of the dead letters: %s", term.Visible(err.Error()))
+		return dlqLocation{}, cli.Misused("the cluster of the dead letters: %s", term.Visible(err.Error()))
 	}
-	return dlqPlace{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
+	return dlqLocation{opts: opts, names: dlqname.Scheme{Prefix: defaultPrefix}}, nil
 }
 
-// suggestion returns a dlq command for the same cluster as that of cmd.
-func suggestion(cmd *cobra.Command, name string, args ...string) string {
+// suggestDLQCommand returns a dlq command for the same cluster as that of cmd.
+func suggestDLQCommand(cmd *cobra.Command, name string, args ...string) string {
 	cluster := cli.ConnectionFlags(cmd, "config", "policy", "cluster", "bootstrap", "from", "upstream", "source")
 	return suggest.Command(slices.Concat([]string{"dlq", name}, cluster, args)...)
 }
 
 func addFilterFlag(cmd *cobra.Command, terms *[]string) {
-	cmd.Flags().StringArrayVar(terms, "filter", nil, "choose dead letters by `KEY=VALUE` or KEY!=VALUE; may be repeated")
+	cmd.Flags().StringArrayVar(terms, "filter", nil,
+		"choose dead letters by `KEY=VALUE` or KEY!=VALUE; may be repeated")
 }
 
-// singleTopic returns the value of --topic for a command that reads exactly one topic.
-func singleTopic(cmd *cobra.Command, topics []string) (string, error) {
+// requireSingleTopic returns the value of --topic for a command that reads exactly one topic.
+func requireSingleTopic(cmd *cobra.Command, topics []string) (string, error) {
 	switch {
 	case len(slices.Compact(slices.Clone(topics))) > 1:
 		return "", cli.Misused("--topic: a run reads one topic, so run the command for each")
 	case cmp.Or(topics...) == "":
-		return "", cli.Misused("--topic is missing (%s lists the topics)", suggestion(cmd, "inspect"))
+		return "", cli.Misused("--topic is missing (%s lists the topics)", suggestDLQCommand(cmd, "inspect"))
 	}
 	return topics[0], nil
 }
 
-// ofFile matches the keys of credential files, which may exist only on the machine of the proxy.
-var ofFile = regexp.MustCompile(`^policies\[[0-9]+\]\.config\.(cluster|clusters\..+|source)\.(tls\.(ca|cert|key)|sasl\.(\w+_file|token_ca))$`)
+// credentialFileKey matches the keys of credential files, which may exist only on the machine of the proxy.
+var credentialFileKey = regexp.MustCompile(
+	`^policies\[[0-9]+\]\.config\.(cluster|clusters\..+|source)\.(tls\.(ca|cert|key)|sasl\.(\w+_file|token_ca))$`)
 
-// load reads the configuration and refuses the same errors as "ackproxy run", except files that are missing on this machine: plugins are not started here, and the files of the chosen cluster are checked later.
-func (f *dlqFlags) load(cmd *cobra.Command) (c config.Config, err error) {
-	return f.from.Load(cmd, app.Builtins(), func(p config.Problem) bool { return cli.OfPlugin.MatchString(p.Key) || ofFile.MatchString(p.Key) })
+// loadConfig reads the configuration and refuses the same errors as "ackproxy run", except files that are missing on
+// this machine: plugins are not started here, and the files of the chosen cluster are checked later.
+func (f *dlqFlags) loadConfig(cmd *cobra.Command) (c config.Config, err error) {
+	return f.from.Load(cmd, app.Builtins(), func(p config.Problem) bool {
+		return cli.OfPlugin.MatchString(p.Key) || credentialFileKey.MatchString(p.Key)
+	})
 }
 
-// find returns the chosen dead-letter policy.
-func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
+// findDLQPolicy returns the chosen dead-letter policy.
+func (f *dlqFlags) findDLQPolicy(all []config.Policy) (*config.Policy, error) {
 	var found []*config.Policy
 	var names []string
 	for i := range all {
@@ -196,40 +216,48 @@ func (f *dlqFlags) find(all []config.Policy) (*config.Policy, error) {
 			}
 		}
 	}
+
 	switch {
 	case len(found) == 1:
 		return found[0], nil
 	case len(names) == 0:
-		return nil, cli.Misused("the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap-server ADDR)")
+		return nil, cli.Misused(
+			"the configuration has no policy of builtin dlq (name the file with -c, or use --bootstrap-server ADDR)")
 	case len(found) == 0:
-		return nil, cli.Misused("--policy: there is no policy %q (write one of %s)", f.policy, strings.Join(names, ", "))
+		return nil, cli.Misused("--policy: there is no policy %q (write one of %s)",
+			f.policy, strings.Join(names, ", "))
 	}
-	return nil, cli.Misused("several policies write dead letters (add --policy with one of %s)", strings.Join(names, ", "))
+
+	return nil, cli.Misused("several policies write dead letters (add --policy with one of %s)",
+		strings.Join(names, ", "))
 }
 
-// deadLetterTopics returns the topics with the name of a dead-letter topic, sorted.
-func deadLetterTopics(ctx context.Context, p dlqPlace) ([]string, error) {
+// listDeadLetterTopics returns the topics with the name of a dead-letter topic, sorted.
+func listDeadLetterTopics(ctx context.Context, p dlqLocation) ([]string, error) {
 	cl, err := kafkaread.NewClient(p.opts)
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
+
 	all, err := kadm.NewClient(cl.Client).ListTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var topics []string
 	for _, t := range all.Names() {
 		if p.names.Matches(t) && t != redrive.HistoryTopic {
 			topics = append(topics, t)
 		}
 	}
+
 	slices.Sort(topics)
 	return topics, nil
 }
 
-// warner returns a function that prints a warning.
-func warner(cmd *cobra.Command) func(string) {
+// newWarningPrinter returns a function that prints a warning.
+func newWarningPrinter(cmd *cobra.Command) func(string) {
 	return func(text string) { cmd.PrintErrln("warning: " + term.Visible(text)) }
 }
 
@@ -241,45 +269,46 @@ func (warn quotaWarning) OnBrokerThrottle(kgo.BrokerMetadata, time.Duration, boo
 
 // withQuotaWarning returns options whose clients print one warning if a quota slows them.
 func withQuotaWarning(cmd *cobra.Command, opts []kgo.Opt) []kgo.Opt {
-	warn := sync.OnceFunc(func() { warner(cmd)(cli.QuotaAdvice) })
+	warn := sync.OnceFunc(func() { newWarningPrinter(cmd)(cli.QuotaAdvice) })
 	return append(slices.Clip(opts), kgo.WithHooks(quotaWarning(warn)))
 }
 
-// counter shows the progress of a long operation, only on a terminal.
-type counter struct {
-	w     io.Writer
-	what  string
-	begun time.Time
-	shown time.Time
+// progressLine shows the progress of a long operation, only on a terminal.
+type progressLine struct {
+	w         io.Writer
+	label     string
+	startedAt time.Time
+	shownAt   time.Time
 }
 
-func newCounter(cmd *cobra.Command, what string) *counter {
-	c := &counter{what: what, begun: time.Now()}
+func newProgressLine(cmd *cobra.Command, label string) *progressLine {
+	c := &progressLine{label: label, startedAt: time.Now()}
 	if w := cmd.ErrOrStderr(); term.IsTerminal(w) {
 		c.w = w
 	}
 	return c
 }
 
-func (c *counter) progress(done, total int64) {
-	if now := time.Now(); c.w != nil && (now.Sub(c.shown) > 200*time.Millisecond || done == total) {
-		c.shown = now
-		fmt.Fprintf(c.w, "\r%s %d of %d (%.0f/s)\x1b[K", c.what, done, total, float64(done)/max(now.Sub(c.begun).Seconds(), 0.001))
+func (l *progressLine) update(done, total int64) {
+	if now := time.Now(); l.w != nil && (now.Sub(l.shownAt) > 200*time.Millisecond || done == total) {
+		l.shownAt = now
+		fmt.Fprintf(l.w, "\r%s %d of %d (%.0f/s)\x1b[K",
+			l.label, done, total, float64(done)/max(now.Sub(l.startedAt).Seconds(), 0.001))
 	}
 }
 
 // hide erases the progress line, and shows no more progress.
-func (c *counter) hide() {
-	if c.w != nil {
-		fmt.Fprint(c.w, "\r\x1b[K")
-		c.w = nil
+func (l *progressLine) hide() {
+	if l.w != nil {
+		fmt.Fprint(l.w, "\r\x1b[K")
+		l.w = nil
 	}
 }
 
-// end finishes the progress line.
-func (c *counter) end() {
-	if c.w != nil && !c.shown.IsZero() {
-		fmt.Fprintln(c.w)
+// finishLine finishes the progress line.
+func (l *progressLine) finishLine() {
+	if l.w != nil && !l.shownAt.IsZero() {
+		fmt.Fprintln(l.w)
 	}
 }
 
@@ -290,38 +319,46 @@ var remedies = []struct {
 }{
 	{kerr.SaslAuthenticationFailed, "check sasl of the cluster"},
 	{kerr.TransactionalIDAuthorizationFailed, "allow WRITE on that transactional id"},
-	{kerr.ClusterAuthorizationFailed, "allow IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently"},
+	{kerr.ClusterAuthorizationFailed,
+		"allow IdempotentWrite on the cluster; with IAM, kafka-cluster:WriteDataIdempotently"},
 	{kerr.GroupAuthorizationFailed, "allow READ on that group"},
-	{kerr.TopicAuthorizationFailed, "allow READ on the dead-letter topics, and WRITE on the topics that the dead letters are replayed to"},
-	{kerr.CoordinatorNotAvailable, "on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
-	{kerr.InconsistentGroupProtocol, "--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
+	{kerr.TopicAuthorizationFailed,
+		"allow READ on the dead-letter topics, and WRITE on the topics that the dead letters are replayed to"},
+	{kerr.CoordinatorNotAvailable,
+		"on a cluster with fewer than three brokers, lower offsets.topic.replication.factor, transaction.state.log.replication.factor and transaction.state.log.min.isr"},
+	{kerr.InconsistentGroupProtocol,
+		"--group must name a new group, so prefer --afresh; --filter group=NAME chooses the dead letters of a share group"},
 	{kerr.UnknownTopicID, "a topic was deleted, or a broker has just failed: run the command again"},
 	{kerr.CoordinatorLoadInProgress, "a broker has just failed or started: run the command again"},
-	{kerr.InvalidTimestamp, "the clock of this machine is too far from the brokers' clocks: set it, and run the command again"},
+	{kerr.InvalidTimestamp,
+		"the clock of this machine is too far from the brokers' clocks: set it, and run the command again"},
 }
 
-// interrupted turns an error into one that says how to continue, or what to do about it.
-func interrupted(cmd *cobra.Command, err error, how string) error {
+// exitErrorWithAdvice turns an error into one that says how to continue, or what to do about it.
+func exitErrorWithAdvice(cmd *cobra.Command, err error, resumeHint string) error {
 	if errors.Is(err, context.Canceled) {
-		return cli.Failed(errors.New("interrupted" + how))
+		return cli.Failed(errors.New("interrupted" + resumeHint))
 	}
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return cli.Failed(fmt.Errorf("%w (%s lists the topics)", err, suggestion(cmd, "inspect")))
+		return cli.Failed(fmt.Errorf("%w (%s lists the topics)", err, suggestDLQCommand(cmd, "inspect")))
 	}
+
 	for _, r := range remedies {
 		if errors.Is(err, r.err) {
 			err = fmt.Errorf("%w (%s)", err, r.what)
 			break
 		}
 	}
-	if isDenied(err) {
+
+	if isAuthorizationError(err) {
 		err = fmt.Errorf("%w\nThis needs a user with the operator role (see %s). On a host, add --command-config with that user's file",
 			err, suggest.Command("acls", "-h"))
 	}
 	return cli.Failed(err)
 }
 
-func isDenied(err error) bool {
-	denials := []error{kerr.TransactionalIDAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed}
+func isAuthorizationError(err error) bool {
+	denials := []error{kerr.TransactionalIDAuthorizationFailed, kerr.GroupAuthorizationFailed,
+		kerr.TopicAuthorizationFailed}
 	return slices.ContainsFunc(denials, func(denial error) bool { return errors.Is(err, denial) })
 }

@@ -27,17 +27,29 @@ func withLetters(t *testing.T, n int) string {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
 	for i := range n {
-		l := letter.Letter{Group: "billing", Topic: "orders", TopicID: codec.UUID{1}, Offset: int64(i), Reason: letter.ClientReject, Payload: letter.Full,
-			Time: time.Now().Add(-3 * time.Hour), Source: &policy.Record{Value: []byte("secret")}}
+		l := letter.Letter{
+			Group:   "billing",
+			Topic:   "orders",
+			TopicID: codec.UUID{1},
+			Offset:  int64(i),
+			Reason:  letter.ClientReject,
+			Payload: letter.Full,
+			Time:    time.Now().Add(-3 * time.Hour),
+			Source:  &policy.Record{Value: []byte("secret")},
+		}
+
 		r := &kgo.Record{Topic: "dlq.orders", Value: l.Source.Value}
 		for _, h := range l.Headers(letter.KIP1191) {
 			r.Headers = append(r.Headers, kgo.RecordHeader(h))
 		}
+
 		if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return k.ListenAddrs()[0]
 }
 
@@ -49,23 +61,30 @@ func TestDLQInspect(t *testing.T) {
 			t.Errorf("no %q in status %d: %s%s", want, r.Status, r.Out, r.Err)
 		}
 	}
+
 	r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "-o", "json")
 	var row redrive.Row
-	if err := json.Unmarshal([]byte(r.Out), &row); err != nil || row.Letters != 3 || row.Topic != "orders" || row.DLQ != "dlq.orders" || row.Group != "billing" {
+	if err := json.Unmarshal([]byte(r.Out), &row); err != nil || row.Letters != 3 || row.Topic != "orders" ||
+		row.DLQ != "dlq.orders" || row.Group != "billing" {
 		t.Errorf("row: got %s (error %v), want 3 dead letters of billing in dlq.orders", r.Out, err)
 	}
+
 	r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "-o", "json", "--letters", "--filter", "offset=1")
 	var one redrive.Letter
-	if err := json.Unmarshal([]byte(r.Out), &one); err != nil || one.SourceOffset != 1 || one.Offset != 1 || one.ID == "" || one.KeyBytes != -1 || one.ValueBytes != 6 {
+	if err := json.Unmarshal([]byte(r.Out), &one); err != nil || one.SourceOffset != 1 || one.Offset != 1 ||
+		one.ID == "" || one.KeyBytes != -1 || one.ValueBytes != 6 {
 		t.Errorf("got %s (error %v), want the dead letter of offset 1, with no key and a value of 6 bytes", r.Out, err)
 	}
 	if strings.Contains(r.Out, "secret") {
 		t.Error("a value was shown")
 	}
-	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--filter", "older=5h"); r.Status != 0 || r.Out != "no dead letters in dlq.orders\n" {
+	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--filter", "older=5h"); r.Status != 0 ||
+		r.Out != "no dead letters in dlq.orders\n" {
 		t.Errorf("got status %d, want 0 and no dead letters: %s%s", r.Status, r.Out, r.Err)
 	}
-	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 || !strings.Contains(r.Err, "dlq.nothing") {
+
+	if r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 ||
+		!strings.Contains(r.Err, "dlq.nothing") {
 		t.Errorf("got status %d, want 1 and the missing topic's name: %s%s", r.Status, r.Out, r.Err)
 	}
 }
@@ -77,23 +96,29 @@ func TestDLQInspectNothing(t *testing.T) {
 	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at); r.Status != 0 || r.Out != want || r.Err != "" {
 		t.Errorf("inspect: got %+v, want %q", r, want)
 	}
-	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "-o", "json"); r.Status != 0 || r.Out+r.Err != "" {
+	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "-o", "json"); r.Status != 0 ||
+		r.Out+r.Err != "" {
 		t.Errorf("got status %d, want 0 and no output: %s%s", r.Status, r.Out, r.Err)
 	}
+
 	file := dlqConfig(t, at, withSpool(t))
-	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 0 || !strings.Contains(r.Out, "spool (refused)") || strings.Contains(r.Out, "no topic") {
+	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 0 ||
+		!strings.Contains(r.Out, "spool (refused)") || strings.Contains(r.Out, "no topic") {
 		t.Errorf("got status %d, want 0 and the spool's rows: %s%s", r.Status, r.Out, r.Err)
 	}
 }
 
 // With an empty allowed_prefix, inspect does not read all topics of the cluster.
 func TestDLQInspectNoPrefix(t *testing.T) {
-	file := clitest.ConfigFile(t, fmt.Sprintf("policies:\n  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: [%q]}, allowed_prefix: \"\", topic: \"{topic}.dlq\"}}\n"+
-		"state: {dir: %q}\n", withLetters(t, 1), t.TempDir()))
-	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 0 || !strings.Contains(r.Out, "no topic is named {topic}.dlq") {
+	file := clitest.ConfigFile(t,
+		fmt.Sprintf("policies:\n  - {name: dead, builtin: dlq, config: {cluster: {bootstrap: [%q]}, allowed_prefix: \"\", topic: \"{topic}.dlq\"}}\n"+
+			"state: {dir: %q}\n", withLetters(t, 1), t.TempDir()))
+	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 0 ||
+		!strings.Contains(r.Out, "no topic is named {topic}.dlq") {
 		t.Errorf("got status %d, want 0 and the template that no topic matches: %s%s", r.Status, r.Out, r.Err)
 	}
-	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file, "--topic", "dlq.orders"); r.Status != 0 || r.Err != "" || !strings.Contains(r.Out, "billing") {
+	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file, "--topic", "dlq.orders"); r.Status != 0 || r.Err != "" ||
+		!strings.Contains(r.Out, "billing") {
 		t.Errorf("got status %d, want 0 and a row for billing: %s%s", r.Status, r.Out, r.Err)
 	}
 }
@@ -109,19 +134,25 @@ func TestDLQElsewhere(t *testing.T) {
       clusters: {archive: {bootstrap: ["a:1"], tls: {ca: /nowhere/ca, cert: /nowhere/cert, key: /nowhere/key}}}
       source: {bootstrap: ["s:1"], sasl: {mechanism: PLAIN, username: u, password_file: /nowhere/password}}
 `
-	file := clitest.ConfigFile(t, fmt.Sprintf(policies, withLetters(t, 1))+fmt.Sprintf("state: {dir: %q}\n", t.TempDir()))
+
+	file := clitest.ConfigFile(t,
+		fmt.Sprintf(policies, withLetters(t, 1))+fmt.Sprintf("state: {dir: %q}\n", t.TempDir()))
 	for _, args := range [][]string{{"inspect"}, {"redrive", "--topic", "dlq.orders"}} {
 		r := clitest.InProcess(t, append([]string{"dlq", args[0], "-c", file}, args[1:]...)...)
 		if r.Status != 0 || r.Err != "" || !strings.Contains(r.Out, "dlq.orders") {
 			t.Errorf("%v: got status %d, want 0 and dlq.orders: %s%s", args, r.Status, r.Out, r.Err)
 		}
 		r = clitest.InProcess(t, append([]string{"dlq", args[0], "-c", file, "--cluster", "archive"}, args[1:]...)...)
-		if r.Status != 1 || !strings.Contains(r.Err, "clusters.archive.tls.ca: the file cannot be read: open /nowhere/ca") {
-			t.Errorf("%v: got status %d, want 1 for the chosen cluster's missing CA: %s%s", args, r.Status, r.Out, r.Err)
+		if r.Status != 1 ||
+			!strings.Contains(r.Err, "clusters.archive.tls.ca: the file cannot be read: open /nowhere/ca") {
+			t.Errorf("%v: got status %d, want 1 for the chosen cluster's missing CA: %s%s",
+				args, r.Status, r.Out, r.Err)
 		}
 	}
+
 	file = clitest.ConfigFile(t, fmt.Sprintf(policies, "k:http"))
-	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 2 || !strings.Contains(r.Err, "policies[1].config.cluster.bootstrap[0]") || strings.Count(r.Err, "\n") != 1 {
+	if r := clitest.InProcess(t, "dlq", "inspect", "-c", file); r.Status != 2 ||
+		!strings.Contains(r.Err, "policies[1].config.cluster.bootstrap[0]") || strings.Count(r.Err, "\n") != 1 {
 		t.Errorf("got status %d, want 2 and one error about the bootstrap address: %s%s", r.Status, r.Out, r.Err)
 	}
 }
@@ -129,34 +160,48 @@ func TestDLQElsewhere(t *testing.T) {
 func TestDLQRedrive(t *testing.T) {
 	at := withLetters(t, 5)
 	for range 2 {
-		if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--filter", "older=4h"); r.Status != 0 ||
+		if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--filter",
+			"older=4h"); r.Status != 0 ||
 			r.Out != "dlq.orders: 0 records read, 0 replayed\n  5 left for a later run: not old enough yet, or behind a dead letter that is not\n" {
 			t.Errorf("got status %d, want 0 and 5 left for later: %s%s", r.Status, r.Out, r.Err)
 		}
 	}
-	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "--dry-run"); r.Status != 0 ||
+
+	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders",
+		"--dry-run"); r.Status != 0 ||
 		r.Out != "dlq.orders: 5 records read, 5 would be replayed (5 to orders)\n" {
 		t.Errorf("got status %d, want 0 and 5 that would be replayed: %s%s", r.Status, r.Out, r.Err)
 	}
+
 	r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders", "-o", "json")
 	var result redrive.Result
-	if err := json.Unmarshal([]byte(r.Out), &result); err != nil || result.Redriven != 5 || result.To["orders"] != 5 || !result.Done || result.Group != "ackproxy-redrive.dlq.orders" {
+	if err := json.Unmarshal([]byte(r.Out), &result); err != nil || result.Redriven != 5 || result.To["orders"] != 5 ||
+		!result.Done || result.Group != "ackproxy-redrive.dlq.orders" {
 		t.Errorf("want 5 replayed to orders, got status %d: %s%s (error %v)", r.Status, r.Out, r.Err, err)
 	}
 	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"); r.Status != 0 ||
 		r.Out != "dlq.orders: 0 records read, 0 replayed\n  the topic has no unread dead letters (a redrive skips any that an earlier run has read)\n" {
 		t.Errorf("second run: got status %d, want 0 and nothing replayed: %s%s", r.Status, r.Out, r.Err)
 	}
-	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 || r.Out != "" || // the topic could not be read
-		!strings.Contains(r.Err, "dlq.nothing") || !strings.HasSuffix(r.Err, "(ackproxy dlq inspect --bootstrap "+at+" lists the topics)\n") {
+
+	// the topic could not be read
+	if r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.nothing"); r.Status != 1 ||
+		r.Out != "" ||
+		!strings.Contains(r.Err, "dlq.nothing") ||
+		!strings.HasSuffix(r.Err, "(ackproxy dlq inspect --bootstrap "+at+" lists the topics)\n") {
 		t.Errorf("missing topic: got status %d, want 1 and the command that lists topics: %s%s", r.Status, r.Out, r.Err)
 	}
 }
 
 func TestAge(t *testing.T) {
 	now := time.Now()
-	for d, want := range map[time.Duration]string{4 * time.Second: "4s", 90 * time.Second: "1m", 3*time.Hour + 5*time.Minute: "3h05m", 50 * time.Hour: "2d"} {
-		if got := age(now, now.Add(-d)); got != want {
+	for d, want := range map[time.Duration]string{
+		4 * time.Second:             "4s",
+		90 * time.Second:            "1m",
+		3*time.Hour + 5*time.Minute: "3h05m",
+		50 * time.Hour:              "2d",
+	} {
+		if got := formatAge(now, now.Add(-d)); got != want {
 			t.Errorf("%v: %s, want %s", d, got, want)
 		}
 	}
@@ -171,25 +216,39 @@ func TestDLQRedriveLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	gone := &kgo.Record{Topic: "dlq.orders", Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "__dlq.errors.topic", Value: []byte("gone")}}}
+
+	gone := &kgo.Record{
+		Topic:   "dlq.orders",
+		Value:   []byte("x"),
+		Headers: []kgo.RecordHeader{{Key: "__dlq.errors.topic", Value: []byte("gone")}},
+	}
 	if err := cl.ProduceSync(t.Context(), gone).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	redrive := func(status int, out, errs string, args ...string) {
 		t.Helper()
-		r := clitest.InProcess(t, append([]string{"dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"}, args...)...)
-		if r.Status != status || !strings.HasPrefix(r.Out, out) || !strings.Contains("\n"+r.Err, "\n"+errs) || (errs == "") != (r.Err == "") {
+		r := clitest.InProcess(t,
+			append([]string{"dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders"}, args...)...)
+		if r.Status != status || !strings.HasPrefix(r.Out, out) || !strings.Contains("\n"+r.Err, "\n"+errs) ||
+			(errs == "") != (r.Err == "") {
 			t.Errorf("%v: got %+v, want status %d, %q and %q", args, r, status, out, errs)
 		}
 	}
+
 	const left = "\n  1 skipped: their topic is missing\n"
-	redrive(1, "dlq.orders: 3 records read, 2 would be replayed (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped", "--dry-run")
-	redrive(1, "dlq.orders: 3 records read, 2 replayed (2 to orders)"+left, "ackproxy: 1 dead letters of dlq.orders were skipped")
+	redrive(1, "dlq.orders: 3 records read, 2 would be replayed (2 to orders)"+left,
+		"ackproxy: 1 dead letters of dlq.orders were skipped", "--dry-run")
+	redrive(1, "dlq.orders: 3 records read, 2 replayed (2 to orders)"+left,
+		"ackproxy: 1 dead letters of dlq.orders were skipped")
 	redrive(0, "dlq.orders: 0 records read, 0 replayed\n", "")
 	redrive(2, "", "ackproxy: --topic: a run reads one topic", "--topic", "dlq.other")
 	redrive(0, "dlq.orders: 3 records read, 0 replayed\n", "warning: the filters match none", "--filter", "key=a,b")
-	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "orders"); r.Status != 1 || !strings.Contains(r.Out, "2 skipped: not dead letters") {
-		t.Errorf("replayed records: got status %d, want 1 and 2 skipped as not dead letters: %s%s", r.Status, r.Out, r.Err)
+
+	if r := clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "orders"); r.Status != 1 ||
+		!strings.Contains(r.Out, "2 skipped: not dead letters") {
+		t.Errorf("replayed records: got status %d, want 1 and 2 skipped as not dead letters: %s%s",
+			r.Status, r.Out, r.Err)
 	}
 	redrive(0, "dlq.orders: 3 records read, 1 replayed (1 to orders)\n", "", "--filter", "topic=gone", "--to", "orders")
 }
@@ -202,27 +261,35 @@ func TestDLQInspectEscapes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
+
 	const bad = "a\x1b[2J\r\nforged\tb\u202ec\u009b2J\x7f\x9b\xff"
 	var headers []kgo.RecordHeader
-	for _, name := range []string{"__dlq.errors.topic", "__dlq.errors.group", "__dlq.errors.message", letter.HeaderReason, letter.HeaderPayload} {
+	for _, name := range []string{"__dlq.errors.topic", "__dlq.errors.group", "__dlq.errors.message",
+		letter.HeaderReason, letter.HeaderPayload} {
 		headers = append(headers, kgo.RecordHeader{Key: name, Value: []byte(bad)})
 	}
-	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "dlq.orders", Headers: headers, Value: []byte("x")}).FirstErr(); err != nil {
+
+	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "dlq.orders", Headers: headers, Value: []byte("x")}).
+		FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	var one redrive.Letter
 	r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", at, "-o", "json", "--letters")
 	if err := json.Unmarshal([]byte(r.Out), &one); err != nil || one.Topic != strings.ToValidUTF8(bad, "\ufffd\ufffd") {
 		t.Errorf("topic in JSON: got %q (error %v), want the original as valid UTF-8", one.Topic, err)
 	}
+
 	for lines, args := range map[int][]string{1: {"inspect", "--letters"}, 5: {"inspect"}} {
 		for _, format := range []string{"text", "json"} {
 			r := clitest.InProcess(t, append([]string{"dlq", args[0], "--bootstrap", at, "-o", format}, args[1:]...)...)
-			if n := strings.Count(r.Out, "\n"); r.Status != 0 || strings.ContainsAny(r.Out, "\x1b\r\u202e\u009b\x7f") || format == "text" && n != lines || format == "json" && n != 1 || !strings.Contains(r.Out, "forged") {
+			if n := strings.Count(r.Out, "\n"); r.Status != 0 || strings.ContainsAny(r.Out, "\x1b\r\u202e\u009b\x7f") ||
+				format == "text" && n != lines || format == "json" && n != 1 || !strings.Contains(r.Out, "forged") {
 				t.Errorf("%v as %s: got status %d, want 0 and escaped output: %q", args, format, r.Status, r.Out)
 			}
 		}
 	}
+
 	r = clitest.InProcess(t, "dlq", "redrive", "--bootstrap", at, "--topic", "dlq.orders")
 	if r.Status != 1 || strings.Contains(r.Out+r.Err, "forged\t") || strings.Contains(r.Out+r.Err, "\x1b") {
 		t.Errorf("redrive: got status %d, want 1 and escaped output: %q %q", r.Status, r.Out, r.Err)

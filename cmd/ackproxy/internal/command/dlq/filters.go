@@ -30,12 +30,13 @@ var rowFields = []struct {
 	{"payload", func(r *redrive.Row) string { return r.Payload }},
 }
 
-// filtersOf returns the filters that select the dead letters of a row: the user's own, the template, and what else tells
-// it from the other rows. No filter selects a mixed row.
-func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
+// filtersSelectingRow returns the filters that select the dead letters of a row: the user's own, the template, and what
+// else tells it from the other rows. No filter selects a mixed row.
+func (i *inspection) filtersSelectingRow(row *redrive.Row, all []redrive.Row) []string {
 	if row.Mixed {
 		return nil
 	}
+
 	filters, _ := i.cmd.Flags().GetStringArray("filter") // the flag exists
 	for _, field := range rowFields {
 		differs := func(other redrive.Row) bool {
@@ -48,35 +49,43 @@ func (i *inspection) filtersOf(row *redrive.Row, all []redrive.Row) []string {
 			filters = append(filters, filter)
 		}
 	}
+
 	if own := "template=" + row.Template; !slices.Contains(filters, own) {
 		filters = append(filters, own)
 	}
 	return filters
 }
 
-// printCommands prints for each row the command that comes next.
-func (i *inspection) printCommands(out io.Writer, rows []redrive.Row) {
-	fmt.Fprintln(out, "\nThese commands select the dead letters of each row. Run the dry run first: it says how to replay them safely.")
-	if i.unknown {
+// printRowCommands prints for each row the command that comes next.
+func (i *inspection) printRowCommands(out io.Writer, rows []redrive.Row) {
+	fmt.Fprintln(out,
+		"\nThese commands select the dead letters of each row. Run the dry run first: it says how to replay them safely.")
+	if i.historyUnknown {
 		fmt.Fprintln(out, "Without the history, they replay records again that a run with another filter has replayed.")
 	}
+
 	for _, row := range rows[:min(len(rows), maxCommands)] {
 		if row.Mixed {
 			continue
 		}
+
 		args := []string{"--topic", row.DLQ}
-		for _, filter := range i.filtersOf(&row, rows) {
+		for _, filter := range i.filtersSelectingRow(&row, rows) {
 			args = append(args, "--filter", filter)
 		}
+
 		if row.Where == redrive.InTopic && row.Topic != "" && lacksPayload(row.Payload, row.Bytes == 0) {
 			args = append(args, suggest.Flag("--reread", row.Topic)...)
 		}
-		command := suggestion(i.cmd, "redrive", append(args, "--dry-run")...)
+
+		command := suggestDLQCommand(i.cmd, "redrive", append(args, "--dry-run")...)
 		if row.Where == redrive.InSpool { // they cannot be replayed yet
-			command = suggestion(i.cmd, "inspect", slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
+			command = suggestDLQCommand(i.cmd, "inspect",
+				slices.Concat(cli.GivenFlags(i.cmd, "spool"), args, []string{"--letters"})...)
 		}
 		fmt.Fprintf(out, "  %s\n", command)
 	}
+
 	if more := len(rows) - maxCommands; more > 0 {
 		fmt.Fprintf(out, "-o json has the filters of the other %d rows.\n", more)
 	}

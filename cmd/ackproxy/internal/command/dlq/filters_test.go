@@ -33,11 +33,22 @@ func TestRowsByMessage(t *testing.T) {
 		{7, "billing", "cannot parse payment %d"},
 		{6, "billing", "it's $(broken)\x1b[2J at\n[%d]"},
 	}
+
 	var records []*kgo.Record
 	for _, row := range rows {
 		for range row.letters {
-			l := letter.Letter{Group: row.group, Topic: "orders", TopicID: codec.UUID{1}, Offset: int64(len(records)), Reason: letter.ClientReject,
-				Message: strings.ReplaceAll(row.message, "%d", fmt.Sprint(len(records))), Payload: letter.Full, Time: time.Now(), Source: &policy.Record{}}
+			l := letter.Letter{
+				Group:   row.group,
+				Topic:   "orders",
+				TopicID: codec.UUID{1},
+				Offset:  int64(len(records)),
+				Reason:  letter.ClientReject,
+				Message: strings.ReplaceAll(row.message, "%d", fmt.Sprint(len(records))),
+				Payload: letter.Full,
+				Time:    time.Now(),
+				Source:  &policy.Record{},
+			}
+
 			r := &kgo.Record{Topic: "dlq.orders", Value: []byte("v")}
 			for _, h := range l.Headers(letter.KIP1191) {
 				r.Headers = append(r.Headers, kgo.RecordHeader(h))
@@ -45,25 +56,33 @@ func TestRowsByMessage(t *testing.T) {
 			records = append(records, r)
 		}
 	}
+
 	client, _ := kgo.NewClient(kgo.SeedBrokers(broker))
 	defer client.Close()
+
 	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 
-	reader := clitest.ConfigFile(t, fmt.Sprintf("audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: [%q]}}]}", broker))
+	reader := clitest.ConfigFile(t,
+		fmt.Sprintf("audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: [%q]}}]}", broker))
 	r := clitest.InProcess(t, "dlq", "inspect", "-c", reader)
 	commands := clitest.Suggested(t, r.Out)
-	if len(commands) != len(rows) || !strings.Contains(r.Out, "cannot parse payment <*>: unknown field vat_id\n") || strings.Contains(r.Out, "\x1b") {
+	if len(commands) != len(rows) || !strings.Contains(r.Out, "cannot parse payment <*>: unknown field vat_id\n") ||
+		strings.Contains(r.Out, "\x1b") {
 		t.Fatalf("inspect: got %+v, want escaped templates and a command for each row", r)
 	}
+
 	for i, args := range commands {
-		if r := clitest.InProcess(t, args...); r.Status != 0 || !strings.Contains(r.Out, fmt.Sprintf(", %d would be replayed", rows[i].letters)) {
+		if r := clitest.InProcess(t, args...); r.Status != 0 ||
+			!strings.Contains(r.Out, fmt.Sprintf(", %d would be replayed", rows[i].letters)) {
 			t.Errorf("%q: got %+v, want %d that would be replayed", args, r, rows[i].letters)
 		}
 	}
+
 	r = clitest.InProcess(t, "dlq", "inspect", "--bootstrap", broker, "--letters")
-	if !strings.Contains(r.Out, "\tcannot parse payment 17: unknown field vat_id\n") || strings.Count(r.Out, "\n") != len(records) || strings.Contains(r.Out, "\x1b") {
+	if !strings.Contains(r.Out, "\tcannot parse payment 17: unknown field vat_id\n") ||
+		strings.Count(r.Out, "\n") != len(records) || strings.Contains(r.Out, "\x1b") {
 		t.Errorf("inspect: got %+v, want one escaped line for each dead letter, with its message", r)
 	}
 }
@@ -72,15 +91,19 @@ func TestWarnsOfAQuota(t *testing.T) {
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "dlq.orders"))
 	client, _ := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	defer client.Close()
+
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "dlq.orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	cluster.ControlKey(int16(kmsg.Fetch), func(q kmsg.Request) (kmsg.Response, error, bool) {
 		answer := q.ResponseKind().(*kmsg.FetchResponse)
 		answer.ThrottleMillis = 10
 		return answer, nil, true
 	})
-	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", cluster.ListenAddrs()[0]); r.Status != 0 || !strings.Contains(r.Err, "consumer_byte_rate") {
+
+	if r := clitest.InProcess(t, "dlq", "inspect", "--bootstrap", cluster.ListenAddrs()[0]); r.Status != 0 ||
+		!strings.Contains(r.Err, "consumer_byte_rate") {
 		t.Errorf("inspect: got %+v, want status 0 and a quota warning", r)
 	}
 }
@@ -97,17 +120,31 @@ func TestCommandsThatCouldDoNothing(t *testing.T) {
 			t.Errorf("%v: got %+v, want status %d and %q", args, r, status, want)
 		}
 	}
+
 	for filters, want := range map[string]string{
-		"key=a key=b": "key.in=", "key=[a key=[b": "key.in=", "offset=1 offset=2": "offset.in=", "template=a* template=ab": "both",
-		"group=a group=b*": "both", "key=a* key=b*": "both", "key.in=a,b key=c": "both", "older=2h newer=1h": "longer time",
-		"reason=rejected": "client_reject", "payload.in=full,ful": "no payload", "hops=-1": "negative", "key.in=": "list", "key.in=a,": "empty",
+		"key=a key=b":             "key.in=",
+		"key=[a key=[b":           "key.in=",
+		"offset=1 offset=2":       "offset.in=",
+		"template=a* template=ab": "both",
+		"group=a group=b*":        "both",
+		"key=a* key=b*":           "both",
+		"key.in=a,b key=c":        "both",
+		"older=2h newer=1h":       "longer time",
+		"reason=rejected":         "client_reject",
+		"payload.in=full,ful":     "no payload",
+		"hops=-1":                 "negative",
+		"key.in=":                 "list",
+		"key.in=a,":               "empty",
 	} {
 		run("redrive", "dlq.orders", filters, 2, want)
 		run("inspect", "dlq.orders", filters, 2, want)
 	}
-	for _, filters := range []string{"group=billing group=b*", "group=b* group=*g", "offset=1 offset=01", "older=1h newer=9h", `group.in="a,b",bill*`} {
+
+	for _, filters := range []string{"group=billing group=b*", "group=b* group=*g", "offset=1 offset=01",
+		"older=1h newer=9h", `group.in="a,b",bill*`} {
 		run("inspect", "dlq.orders", filters, 0, "billing")
 	}
+
 	run("redrive", "orders", "", 0, "0 records read")
 	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 2 replayed")
 	run("redrive", "dlq.orders", "offset.in=0,2", 0, " 0 replayed")
@@ -115,6 +152,7 @@ func TestCommandsThatCouldDoNothing(t *testing.T) {
 	broker = withLetters(t, 0)
 	client, _ := kgo.NewClient(kgo.SeedBrokers(broker))
 	defer client.Close()
+
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,8 @@ func TestDryRunPrintsARuleAgainstTheFlood(t *testing.T) {
 		t.Fatalf("want a warning with a command, and max_records:\n%s", r.Err)
 	}
 	rule, err := ruleedit.ParseEntry(command[1])
-	if err != nil || !rule.Do.FitLock || rule.Until == nil || rule.Expired() || fmt.Sprint(rule.Match.Group) != "[billing]" {
+	if err != nil || !rule.Do.FitLock || rule.Until == nil || rule.Expired() ||
+		fmt.Sprint(rule.Match.Group) != "[billing]" {
 		t.Errorf("got %s (%v), want fit_lock for billing, with an end in the future", command[1], err)
 	}
 }

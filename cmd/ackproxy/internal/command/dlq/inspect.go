@@ -50,9 +50,10 @@ Exit codes:
   ackproxy dlq inspect --spool /var/lib/ackproxy/dlq-dlq`,
 		Args: cobra.NoArgs,
 	}
+
 	i := &inspection{cmd: cmd}
 	i.bindCommand()
-	cmd.Flags().BoolVar(&i.letters, "letters", false, "print each dead letter")
+	cmd.Flags().BoolVar(&i.listsEach, "letters", false, "print each dead letter")
 	return cmd
 }
 
@@ -62,7 +63,7 @@ func (i *inspection) bindCommand() {
 	var terms []string
 	var spool string
 	cmd := i.cmd
-	flags.add(cmd)
+	flags.addToCommand(cmd)
 	i.format.Flag(cmd)
 	addFilterFlag(cmd, &terms)
 	cmd.Flags().StringSliceVar(&i.topics, "topic", nil,
@@ -83,13 +84,14 @@ func (i *inspection) bindCommand() {
 			if flags.policy != "" || flags.cluster != "" {
 				return cli.Misused("--policy and --cluster need a configuration (-c)")
 			}
-			return i.run(dlqPlace{}, spool)
+			return i.run(dlqLocation{}, spool)
 		}
-		at, err := flags.place(cmd)
+
+		location, err := flags.resolveLocation(cmd)
 		if err != nil {
 			return err
 		}
-		return i.run(at, spool)
+		return i.run(location, spool)
 	}
 }
 
@@ -109,16 +111,16 @@ Filters that contradict each other, such as key=a and key=b, are refused.`
 
 // inspection is one run of "dlq inspect" or "dlq show".
 type inspection struct {
-	cmd     *cobra.Command
-	format  cli.OutputFormat
-	filter  redrive.Filter
-	letters bool
-	topics  []string // chosen topics; empty means all
-	cluster string   // also selects dead letters in a spool
-	none    string   // why there is no topic to read
-	unknown bool     // it is not known which dead letters were replayed or accepted
-	sums    redrive.Summary
-	err     error // error while writing the output
+	cmd            *cobra.Command
+	format         cli.OutputFormat
+	filter         redrive.Filter
+	listsEach      bool
+	topics         []string // chosen topics; empty means all
+	cluster        string   // also selects dead letters in a spool
+	noTopicReason  string   // why there is no topic to read
+	historyUnknown bool     // it is not known which dead letters were replayed or accepted
+	summary        redrive.Summary
+	outputErr      error // error while writing the output
 
 	showsPayloads bool // the command is "dlq show"
 	limit, shown  int  // numbers of dead letters; a limit of 0 means all
@@ -126,23 +128,24 @@ type inspection struct {
 }
 
 // run reads the spool and the topics. If one of them fails, it still shows the other.
-func (i *inspection) run(at dlqPlace, spool string) error {
-	err := i.spooled(spool, at.spool)
-	if at.opts != nil {
-		err = errors.Join(err, i.produced(at))
+func (i *inspection) run(location dlqLocation, spool string) error {
+	err := i.readSpool(spool, location.spoolDir)
+	if location.opts != nil {
+		err = errors.Join(err, i.readTopics(location))
 	}
 	if i.showsPayloads {
 		i.printShowSummary(err == nil)
-	} else if i.err == nil && !i.letters {
-		i.err = i.print(err == nil)
+	} else if i.outputErr == nil && !i.listsEach {
+		i.outputErr = i.printSummary(err == nil)
 	}
-	if i.err != nil || err == nil {
-		return i.err
+
+	if i.outputErr != nil || err == nil {
+		return i.outputErr
 	}
 	return cli.Failed(err)
 }
 
-func recordOf(w *dlq.Waiting) *kgo.Record {
+func spooledToRecord(w *dlq.Waiting) *kgo.Record {
 	r := &kgo.Record{Topic: w.Topic, Partition: -1, Offset: -1, Timestamp: w.Since, Key: w.Key, Value: w.Value}
 	for _, h := range w.Headers {
 		r.Headers = append(r.Headers, kgo.RecordHeader(h))
@@ -150,128 +153,143 @@ func recordOf(w *dlq.Waiting) *kgo.Record {
 	return r
 }
 
-// spooled reads the named spool, or else the configured one.
-func (i *inspection) spooled(named, configured string) error {
+// readSpool reads the named spool, or else the configured one.
+func (i *inspection) readSpool(named, configured string) error {
 	dir := cmp.Or(named, configured)
 	if dir == "" {
 		return nil
 	}
+
 	unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
 		isOtherCluster := i.cluster != "" && i.cluster != w.Cluster
 		isOtherTopic := len(i.topics) > 0 && !slices.Contains(i.topics, w.Topic)
 		if isOtherCluster || isOtherTopic {
 			return
 		}
-		record := recordOf(w)
-		l, is, chosen := redrive.Inspect(record, i.filter, time.Now())
+		record := spooledToRecord(w)
+		l, isDeadLetter, matchesFilter := redrive.Inspect(record, i.filter, time.Now())
 		l.Where = redrive.InSpool
 		l.Cluster = w.Cluster
 		l.Refused = w.Refused
-		i.take(&l, record, is, chosen)
+		i.countOrPrintDeadLetter(&l, record, isDeadLetter, matchesFilter)
 	})
-	i.sums.Others += unreadable
+
+	i.summary.Others += unreadable
 	if errors.Is(err, fs.ErrNotExist) && named == "" { // the spool was never needed, or is on another machine
-		if _, err := os.Stat(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) { // the parent directory exists wherever a proxy has run
-			i.cmd.PrintErrf("the spool was not read, because there is no directory %s (state.dir) here (use --spool to name the spool)\n", filepath.Dir(dir))
+		// the parent directory exists wherever a proxy has run
+		if _, err := os.Stat(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) {
+			i.cmd.PrintErrf("the spool was not read, because there is no directory %s (state.dir) here (use --spool to name the spool)\n",
+				filepath.Dir(dir))
 		}
 		return nil
 	}
+
 	if err != nil {
-		return spoolFailed(dir, err)
+		return spoolReadError(dir, err)
 	}
 	return nil
 }
 
-// spoolFailed says where a spool is, if the directory is none.
-func spoolFailed(dir string, err error) error {
+// spoolReadError says where a spool is, if the directory is none.
+func spoolReadError(dir string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%s is not a spool (a policy called NAME has its spool in dlq-NAME, below state.dir): %w", dir, err)
+		err = fmt.Errorf("%s is not a spool (a policy called NAME has its spool in dlq-NAME, below state.dir): %w",
+			dir, err)
 	}
 	return cli.Failed(err)
 }
 
-// produced reads the dead-letter topics.
-func (i *inspection) produced(at dlqPlace) (err error) {
+// readTopics reads the dead-letter topics.
+func (i *inspection) readTopics(location dlqLocation) (err error) {
 	ctx, stop := signal.NotifyContext(i.cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	at.opts = withQuotaWarning(i.cmd, at.opts)
+
+	location.opts = withQuotaWarning(i.cmd, location.opts)
 	named := len(i.topics) > 0
 	if !named {
-		if i.topics, err = deadLetterTopics(ctx, at); err != nil {
-			return interrupted(i.cmd, err, "")
+		if i.topics, err = listDeadLetterTopics(ctx, location); err != nil {
+			return exitErrorWithAdvice(i.cmd, err, "")
 		}
 		if len(i.topics) == 0 {
-			i.none = fmt.Sprintf("no topic %s, or the user cannot see it", at.names)
+			i.noTopicReason = fmt.Sprintf("no topic %s, or the user cannot see it", location.names)
 			return nil
 		}
 	}
-	history, err := redrive.NewInspector(ctx, at.opts, warner(i.cmd))
+
+	history, err := redrive.NewInspector(ctx, location.opts, newWarningPrinter(i.cmd))
 	if err != nil {
-		return interrupted(i.cmd, err, "")
+		return exitErrorWithAdvice(i.cmd, err, "")
 	}
-	i.unknown = history.HistoryDenied()
-	count := newCounter(i.cmd, "records read:")
-	err = redrive.Read(ctx, at.opts, i.topics, func(r *kgo.Record) {
-		l, is, chosen := history.Inspect(r, i.filter, time.Now())
-		willPrint := is && chosen && (i.showsPayloads || i.letters)
+
+	i.historyUnknown = history.HistoryDenied()
+	count := newProgressLine(i.cmd, "records read:")
+	err = redrive.Read(ctx, location.opts, i.topics, func(r *kgo.Record) {
+		l, isDeadLetter, matchesFilter := history.Inspect(r, i.filter, time.Now())
+		willPrint := isDeadLetter && matchesFilter && (i.showsPayloads || i.listsEach)
 		if willPrint && term.IsTerminal(i.cmd.OutOrStdout()) {
 			count.hide()
 		}
-		i.take(&l, r, is, chosen)
-		if i.truncated || i.err != nil {
+		i.countOrPrintDeadLetter(&l, r, isDeadLetter, matchesFilter)
+		if i.truncated || i.outputErr != nil {
 			stop()
 		}
-	}, count.progress)
-	count.end()
+	}, count.update)
+
+	count.finishLine()
 	if i.truncated {
 		return nil
 	}
 	if !named && redrive.IsTopicMissing(err) { // it was deleted after it was listed
-		warner(i.cmd)(strings.ReplaceAll(err.Error(), "\n", "; "))
+		newWarningPrinter(i.cmd)(strings.ReplaceAll(err.Error(), "\n", "; "))
 		return nil
 	}
 	if err != nil {
-		return interrupted(i.cmd, err, "")
+		return exitErrorWithAdvice(i.cmd, err, "")
 	}
+
 	return nil
 }
 
-// take counts a dead letter, and prints it with --letters.
-func (i *inspection) take(l *redrive.Letter, record *kgo.Record, is, chosen bool) {
-	if !chosen {
+// countOrPrintDeadLetter counts a dead letter, and prints it with --letters.
+func (i *inspection) countOrPrintDeadLetter(l *redrive.Letter, record *kgo.Record, isDeadLetter, matchesFilter bool) {
+	if !matchesFilter {
 		return
 	}
 	if i.showsPayloads {
-		if is && i.err == nil {
-			i.err = i.showLetter(l, record)
+		if isDeadLetter && i.outputErr == nil {
+			i.outputErr = i.showDeadLetter(l, record)
 		}
 		return
 	}
-	i.sums.Add(*l, is)
-	if !i.letters || !is || i.err != nil {
+
+	i.summary.Add(*l, isDeadLetter)
+	if !i.listsEach || !isDeadLetter || i.outputErr != nil {
 		return
 	}
 	if i.format == cli.FormatJSON {
-		i.err = cli.WriteJSON(i.cmd.OutOrStdout(), l)
+		i.outputErr = cli.WriteJSON(i.cmd.OutOrStdout(), l)
 		return
 	}
-	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s\t%s/%d/%d\t%s\t%s\t%s\t%s\t%s%s\n", location(l), term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
-		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload), dash(l.Message), outcome(l))
+
+	_, err := fmt.Fprintf(i.cmd.OutOrStdout(), "%s\t%s/%d/%d\t%s\t%s\t%s\t%s\t%s%s\n",
+		formatDeadLetterLocation(l), term.Visible(l.Topic), l.SourcePartition, l.SourceOffset,
+		term.Visible(l.Group), term.Visible(l.Reason), l.Time.Format(time.RFC3339), term.Visible(l.Payload),
+		visibleOrDash(l.Message), formatOutcomeColumn(l))
 	if err != nil {
-		i.err = cli.Failed(err)
+		i.outputErr = cli.Failed(err)
 	}
 }
 
-// location says where a dead letter is, as in "dlq.orders/0/17" or "dlq.orders/spool".
-func location(l *redrive.Letter) string {
+// formatDeadLetterLocation says where a dead letter is, as in "dlq.orders/0/17" or "dlq.orders/spool".
+func formatDeadLetterLocation(l *redrive.Letter) string {
 	if l.Where == redrive.InSpool {
-		return term.Visible(l.DLQ) + "/" + where(l.Where, l.Cluster, l.Refused)
+		return term.Visible(l.DLQ) + "/" + formatStorageColumn(l.Where, l.Cluster, l.Refused)
 	}
 	return fmt.Sprintf("%s/%d/%d", term.Visible(l.DLQ), l.Partition, l.Offset)
 }
 
-// outcome returns the last column for a dead letter, if something has become of its record.
-func outcome(l *redrive.Letter) string {
+// formatOutcomeColumn returns the last column for a dead letter, if something has become of its record.
+func formatOutcomeColumn(l *redrive.Letter) string {
 	switch {
 	case l.ReturnedTo != "":
 		return "\treplayed to " + term.Visible(l.ReturnedTo)
@@ -285,15 +303,15 @@ func outcome(l *redrive.Letter) string {
 	return ""
 }
 
-func returned(r *redrive.Row) string {
+func formatReplayedColumn(r *redrive.Row) string {
 	if r.Returned == 0 {
 		return "-"
 	}
 	return fmt.Sprintf("%d to %s", r.Returned, term.Visible(r.ReturnedTo))
 }
 
-// where describes the place of a dead letter: "topic", "spool" or "spool (refused, for archive)".
-func where(w redrive.Where, cluster string, refused bool) string {
+// formatStorageColumn describes the place of a dead letter: "topic", "spool" or "spool (refused, for archive)".
+func formatStorageColumn(w redrive.Where, cluster string, refused bool) string {
 	var more []string
 	if refused {
 		more = append(more, "refused")
@@ -307,74 +325,82 @@ func where(w redrive.Where, cluster string, refused bool) string {
 	return fmt.Sprintf("%s (%s)", w, strings.Join(more, ", "))
 }
 
-// print prints the summary. It says that there are no dead letters only if everything was read.
-func (i *inspection) print(all bool) error {
+// printSummary prints the summary. It says that there are no dead letters only if everything was read.
+func (i *inspection) printSummary(readAll bool) error {
 	out := i.cmd.OutOrStdout()
-	rows := i.sums.Rows()
+	rows := i.summary.Rows()
 	if i.format == cli.FormatJSON {
 		for _, r := range rows {
-			if err := cli.WriteJSON(out, rowWithFilters{r, i.filtersOf(&r, rows)}); err != nil {
+			if err := cli.WriteJSON(out, rowWithFilters{Row: r, Filters: i.filtersSelectingRow(&r, rows)}); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
+
 	switch {
 	case len(rows) > 0:
-		i.table(out, rows)
-		if !all {
+		i.printTable(out, rows)
+		if !readAll {
 			fmt.Fprintln(out, "These counts are incomplete: not everything could be read.")
 		}
 		for _, r := range rows {
 			if r.AcceptedLate > 0 {
-				fmt.Fprintf(out, "%d of group %s in %s were finished and accepted late, after their lock. A redrive runs that work again; --letters marks them.\n",
-					r.AcceptedLate, dash(r.Group), term.Visible(r.DLQ))
+				fmt.Fprintf(out,
+					"%d of group %s in %s were finished and accepted late, after their lock. A redrive runs that work again; --letters marks them.\n",
+					r.AcceptedLate, visibleOrDash(r.Group), term.Visible(r.DLQ))
 			}
 		}
-		i.printCommands(out, rows)
-	case all && i.none != "":
-		fmt.Fprintf(out, "no dead letters: %s\n", i.none)
-	case all:
+		i.printRowCommands(out, rows)
+	case readAll && i.noTopicReason != "":
+		fmt.Fprintf(out, "no dead letters: %s\n", i.noTopicReason)
+	case readAll:
 		fmt.Fprintf(out, "no dead letters in %s\n", cmp.Or(strings.Join(i.topics, ", "), "the spool"))
 	}
-	if n := i.sums.Others; n > 0 {
+
+	if n := i.summary.Others; n > 0 {
 		fmt.Fprintf(out, "%d records are not dead letters\n", n)
 	}
 	return nil
 }
 
-func (i *inspection) table(out io.Writer, rows []redrive.Row) {
+func (i *inspection) printTable(out io.Writer, rows []redrive.Row) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tDISCARDED\tREPLAYED\tMESSAGE")
+	fmt.Fprintln(w,
+		"DEAD-LETTER TOPIC\tWHERE\tFROM\tGROUP\tREASON\tPAYLOAD\tLETTERS\tIDS\tBYTES\tHOPS\tOLDEST\tNEWEST\tACCEPTED\tDISCARDED\tREPLAYED\tMESSAGE")
+
 	now := time.Now()
 	for _, r := range rows {
-		outcomes := fmt.Sprintf("%d\t%d\t%s", r.Accepted, r.Discarded, returned(&r))
-		if i.unknown {
+		outcomes := fmt.Sprintf("%d\t%d\t%s", r.Accepted, r.Discarded, formatReplayedColumn(&r))
+		if i.historyUnknown {
 			outcomes = "?\t?\t?"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", term.Visible(r.DLQ), where(r.Where, r.Cluster, r.Refused), dash(r.Topic),
-			dash(r.Group), dash(r.Reason), dash(r.Payload), r.Letters, r.IDs, r.Bytes, r.MaxHops, age(now, r.Oldest), age(now, r.Newest),
-			outcomes, message(&r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n",
+			term.Visible(r.DLQ), formatStorageColumn(r.Where, r.Cluster, r.Refused), visibleOrDash(r.Topic),
+			visibleOrDash(r.Group), visibleOrDash(r.Reason), visibleOrDash(r.Payload), r.Letters, r.IDs, r.Bytes,
+			r.MaxHops, formatAge(now, r.Oldest), formatAge(now, r.Newest),
+			outcomes, formatMessageColumn(&r))
 	}
+
 	w.Flush()
 }
 
-func message(r *redrive.Row) string {
+func formatMessageColumn(r *redrive.Row) string {
 	if r.Mixed {
 		return "(various)"
 	}
-	return dash(r.Template)
+	return visibleOrDash(r.Template)
 }
 
-func dash(s string) string {
+func visibleOrDash(s string) string {
 	if s == "" {
 		return "-"
 	}
 	return term.Visible(s)
 }
 
-// age formats a duration in its largest useful unit.
-func age(now, then time.Time) string {
+// formatAge formats a duration in its largest useful unit.
+func formatAge(now, then time.Time) string {
 	d := max(now.Sub(then), 0) // this machine's clock may be behind
 	switch {
 	case then.IsZero():
@@ -386,5 +412,6 @@ func age(now, then time.Time) string {
 	case d < 48*time.Hour:
 		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
 	}
+
 	return fmt.Sprintf("%dd", int(d.Hours())/24)
 }

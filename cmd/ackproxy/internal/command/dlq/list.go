@@ -34,7 +34,7 @@ type recordList struct {
 	incomplete   bool      // that report's audit log had gaps
 	replayedTo   []string  // the distinct values of replayed_to
 
-	texts map[string]string // see shareTexts
+	interned map[string]string // see internStrings
 }
 
 // listEntry is one line of a list. Its pointers tell a missing number from 0.
@@ -71,27 +71,27 @@ func (t *listTime) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// readList reads a whole list, so that a damaged list replays nothing. The name "-" stands for stdin.
-func readList(name string, stdin io.Reader) (*recordList, error) {
+// readRecordList reads a whole list, so that a damaged list replays nothing. The name "-" stands for stdin.
+func readRecordList(name string, stdin io.Reader) (*recordList, error) {
 	if name == "-" {
-		return parseList(stdin)
+		return parseRecordList(stdin)
 	}
 	file, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	return parseList(file)
+	return parseRecordList(file)
 }
 
-// parseList reads JSON lines. It also takes what jq makes of them: indented objects, and an array.
-func parseList(in io.Reader) (*recordList, error) {
+// parseRecordList reads JSON lines. It also takes what jq makes of them: indented objects, and an array.
+func parseRecordList(in io.Reader) (*recordList, error) {
 	lines := &numberedLines{scanner: bufio.NewScanner(files.NewTextReader(in))}
 	lines.scanner.Buffer(nil, maxListLineBytes)
 	buffered := bufio.NewReader(lines)
 	decoder := json.NewDecoder(buffered)
 	lineError := func(offset int64, err error) error {
-		return fmt.Errorf("line %d: %s (%s)", lines.numberAt(offset), describeJSONError(err), listExample)
+		return fmt.Errorf("line %d: %s (%s)", lines.lineNumberAt(offset), describeJSONError(err), listExample)
 	}
 
 	start, _ := buffered.Peek(1) // the decoder gets the same error
@@ -100,15 +100,15 @@ func parseList(in io.Reader) (*recordList, error) {
 		_, _ = decoder.Token() // the bracket is in the buffer
 	}
 
-	list := &recordList{texts: map[string]string{}}
+	list := &recordList{interned: map[string]string{}}
 	for decoder.More() {
 		offset := decoder.InputOffset() + 1 // an array has a comma here, which may end the previous line
 		var entry listEntry
 		if err := decoder.Decode(&entry); err != nil {
 			return nil, lineError(offset, err)
 		}
-		entry.Line = lines.numberAt(offset)
-		if err := list.add(&entry); err != nil {
+		entry.Line = lines.lineNumberAt(offset)
+		if err := list.addEntry(&entry); err != nil {
 			return nil, lineError(offset, err)
 		}
 	}
@@ -139,10 +139,11 @@ func describeJSONError(err error) string {
 	case errors.Is(err, bufio.ErrTooLong):
 		return fmt.Sprintf("the line is longer than %d MiB", maxListLineBytes>>20)
 	}
+
 	return term.Visible(err.Error())
 }
 
-func (l *recordList) add(entry *listEntry) error {
+func (l *recordList) addEntry(entry *listEntry) error {
 	switch {
 	case entry.Partition == nil:
 		return errors.New(`"partition" is missing`)
@@ -159,7 +160,7 @@ func (l *recordList) add(entry *listEntry) error {
 	listed.First = *entry.First
 	listed.Last = *entry.Last
 	listed.Time = entry.Time.Time
-	l.shareTexts(&listed)
+	l.internStrings(&listed)
 	l.ranges = append(l.ranges, listed)
 
 	l.incomplete = l.incomplete || entry.Incomplete
@@ -172,23 +173,24 @@ func (l *recordList) add(entry *listEntry) error {
 	if entry.Until.After(l.until) {
 		l.until = entry.Until.Time
 	}
+
 	return nil
 }
 
-// shareTexts keeps one copy of the names that most lines repeat.
-func (l *recordList) shareTexts(r *redrive.Range) {
+// internStrings keeps one copy of the names that most lines repeat.
+func (l *recordList) internStrings(r *redrive.Range) {
 	for _, text := range []*string{&r.Topic, &r.TopicID, &r.Group, &r.Cause, &r.Member, &r.ClientID, &r.Principal} {
-		if shared, ok := l.texts[*text]; ok {
+		if shared, ok := l.interned[*text]; ok {
 			*text = shared
 		} else {
-			l.texts[*text] = *text
+			l.interned[*text] = *text
 		}
 	}
 }
 
 // printCaveats says what a replay of the list does not promise.
 func (l *recordList) printCaveats(cmd *cobra.Command, included []string, target string) {
-	warn := warner(cmd)
+	warn := newWarningPrinter(cmd)
 	if len(l.ranges) == 0 {
 		warn("the list is empty (check the period and the messages of the report that wrote it)")
 		return
@@ -201,11 +203,14 @@ func (l *recordList) printCaveats(cmd *cobra.Command, included []string, target 
 	if l.incomplete {
 		warn("the list comes from an incomplete audit log, so it may lack records, or have records that were accepted")
 	}
+
 	for _, earlier := range l.replayedTo {
 		if !slices.Contains(strings.Split(earlier, ","), target) {
-			warn("some of these records were already replayed to " + earlier + ", and " + target + " gets another copy (see replayed_to)")
+			warn("some of these records were already replayed to " + earlier + ", and " + target +
+				" gets another copy (see replayed_to)")
 		}
 	}
+
 	for _, cause := range included {
 		hasCause := func(listed redrive.Range) bool { return listed.Cause == cause }
 		if cause != redrive.IncludeDiscarded && !slices.ContainsFunc(l.ranges, hasCause) {
@@ -238,6 +243,7 @@ func (n *numberedLines) Read(p []byte) (int, error) {
 		if n.scanner.Err() != nil || !n.scanner.Scan() {
 			return 0, cmp.Or(n.scanner.Err(), io.EOF)
 		}
+
 		n.number++
 		line := strings.Trim(n.scanner.Text(), " \t\r\ufeff\u00a0\x1a")
 		if line == "" || strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") {
@@ -248,6 +254,7 @@ func (n *numberedLines) Read(p []byte) (int, error) {
 		if strings.HasSuffix(line, ",") {
 			n.unread = []byte(line + "\n")
 		}
+
 		n.size += int64(len(n.unread))
 		n.ends = append(n.ends, lineEnd{offset: n.size - 1, number: n.number})
 	}
@@ -257,8 +264,9 @@ func (n *numberedLines) Read(p []byte) (int, error) {
 	return copied, nil
 }
 
-// numberAt returns the number of the line with a byte. A line feed belongs to the next line. Offsets must not decrease.
-func (n *numberedLines) numberAt(offset int64) int {
+// lineNumberAt returns the number of the line with a byte. A line feed belongs to the next line. Offsets must not
+// decrease.
+func (n *numberedLines) lineNumberAt(offset int64) int {
 	for len(n.ends) > 0 && n.ends[0].offset <= offset {
 		n.ends = n.ends[1:]
 	}

@@ -32,6 +32,7 @@ Exit codes:
 		Example: `  ackproxy dlq refused --spool /var/lib/ackproxy/dlq-dlq --retry`,
 		Args:    cobra.NoArgs,
 	}
+
 	format.Flag(cmd)
 	cmd.Flags().StringVar(&dir, "spool", "", "the spool's `DIR`: dlq-NAME in state.dir, for a policy called NAME")
 	cmd.Flags().BoolVar(&retry, "retry", false, "send them to their topic again")
@@ -51,6 +52,7 @@ Exit codes:
 			request = spoolrequest.Delete
 			outcome = "; the proxy now deletes the refused ones"
 		}
+
 		refused := 0
 		unreadable, err := dlq.ReadSpool(dir, func(w *dlq.Waiting) {
 			if w.Refused {
@@ -58,12 +60,13 @@ Exit codes:
 			}
 		})
 		if err != nil {
-			return spoolFailed(dir, err)
+			return spoolReadError(dir, err)
 		}
 		if refused+unreadable == 0 {
 			request = ""
 			outcome = ""
 		}
+
 		if request != "" {
 			ctx, stop := signal.NotifyContext(cmd.Context(), stopSignals()...)
 			defer stop()
@@ -71,10 +74,17 @@ Exit codes:
 				return cli.Failed(err)
 			}
 		}
+
 		if format == cli.FormatJSON {
-			return cli.WriteJSON(cmd.OutOrStdout(), map[string]any{"refused": refused, "unreadable": unreadable, "requested": request != ""})
+			return cli.WriteJSON(cmd.OutOrStdout(), map[string]any{
+				"refused":    refused,
+				"unreadable": unreadable,
+				"requested":  request != "",
+			})
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "dead letters: %d refused, %d unreadable%s\n", refused, unreadable, outcome)
+
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "dead letters: %d refused, %d unreadable%s\n",
+			refused, unreadable, outcome)
 		return err
 	}
 	return cmd

@@ -12,7 +12,10 @@ import (
 
 func TestRefusedAsksTheProxy(t *testing.T) {
 	dir := filepath.Join(withSpool(t), "dlq-dead")
-	for flag, request := range map[string]spoolrequest.Request{"--retry": spoolrequest.Retry, "--delete": spoolrequest.Delete} {
+	for flag, request := range map[string]spoolrequest.Request{
+		"--retry":  spoolrequest.Retry,
+		"--delete": spoolrequest.Delete,
+	} {
 		done := make(chan clitest.Result, 1)
 		go func() { done <- clitest.InProcess(t, "dlq", "refused", "--spool", dir, flag) }()
 		testkit.Eventually(t, flag, func() bool { return request.Take(dir) })
@@ -20,7 +23,9 @@ func TestRefusedAsksTheProxy(t *testing.T) {
 			t.Errorf("%s: got %+v, want 1 refused, 1 unreadable, and the request taken", flag, r)
 		}
 	}
-	if r := clitest.InProcess(t, "dlq", "refused", "--spool", dir, "--retry", "--delete"); !strings.Contains(r.Err, "together") {
+
+	if r := clitest.InProcess(t, "dlq", "refused", "--spool", dir, "--retry",
+		"--delete"); !strings.Contains(r.Err, "together") {
 		t.Errorf("--retry with --delete: got %+v, want a refusal", r)
 	}
 }

@@ -28,7 +28,8 @@ func TestShowDiscardAndReplay(t *testing.T) {
 	if got := strings.Count(shown.Out, "value    secret"); got != 10 {
 		t.Errorf("got %d values, want 10", got)
 	}
-	wantOutput(t, "", "show -o json --filter offset=11"+at, 0, `"key_base64":null,"value":"secret","value_base64":"c2VjcmV0"`)
+	wantOutput(t, "", "show -o json --filter offset=11"+at, 0,
+		`"key_base64":null,"value":"secret","value_base64":"c2VjcmV0"`)
 
 	wantOutput(t, "", "discard"+at, 2, "--all")
 	wantOutput(t, "", "discard --all --dry-run"+at, 0, "12 would be discarded")
@@ -59,16 +60,19 @@ func TestListIsCheckedBeforeAnyReplay(t *testing.T) {
 
 	with := func(old, replacement string) string { return strings.Replace(listLine, old, replacement, 1) }
 	for _, bad := range []string{
-		"GROUP TOPIC", "7", "}", "null", listLine[:20], listLine + " x", with(`"partition":0,`, ""), with(`"orders"`, `""`),
+		"GROUP TOPIC", "7", "}", "null", listLine[:20], listLine + " x", with(`"partition":0,`, ""),
+		with(`"orders"`, `""`),
 		with(":1}", `:"1"}`), with(":1}", ":-1}"), with(":1}", ":9223372036854775807}"), with("}", `,"time":"noon"}`),
 	} {
 		wantOutput(t, listLine+"\n\n"+bad+"\n"+listLine, command, 2, "line 3:")
 	}
+
 	wantOutput(t, listLine+"\n"+with(":1}", ":99}"), command, 1, "line 2:")
 	wantOutput(t, listLine, command+" --filter reason=policy", 2, "only dead letters have reason")
 	wantOutput(t, listLine, "redrive --records -"+at, 2, "needs --reread")
 	wantOutput(t, with("orders", "secrets"), command, 1, " 0 replayed", "not in the topic that --reread names")
-	wantOutput(t, with("}", `,"cause":"not_logged","incomplete":true}`), command, 1, "--include not_logged", "incomplete audit")
+	wantOutput(t, with("}", `,"cause":"not_logged","incomplete":true}`), command, 1, "--include not_logged",
+		"incomplete audit")
 	wantOutput(t, with("}", `,"replayed_to":"retry"}`), command+" --dry-run", 0, "already replayed to retry")
 	wantOutput(t, listLine, command, 0, " 2 replayed", "Lost means not accepted")
 }
@@ -83,7 +87,8 @@ func TestListForms(t *testing.T) {
 		indented + "\n" + indented:                      3,
 		"[\n" + indented + ",\n" + indented + "\n]":     4,
 	} {
-		if list, err := parseList(strings.NewReader(text)); err != nil || len(list.ranges) != 2 || list.ranges[1].Line != wantLine {
+		if list, err := parseRecordList(strings.NewReader(text)); err != nil || len(list.ranges) != 2 ||
+			list.ranges[1].Line != wantLine {
 			t.Errorf("%q: got %+v, %v; want a second range in line %d", text, list, err, wantLine)
 		}
 	}
@@ -92,7 +97,8 @@ func TestListForms(t *testing.T) {
 func TestRereadRefusesAnotherCluster(t *testing.T) {
 	upstream := clitest.Cluster(t, kfake.ClusterID("records"), kfake.SeedTopics(1, "orders"))
 	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%q]}\nstate: {dir: %q}\n"+
-		"policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}}}]", upstream, t.TempDir(), withLetters(t, 1)))
+		"policies: [{name: dlq, builtin: dlq, config: {cluster: {bootstrap: [%q]}}}]",
+		upstream, t.TempDir(), withLetters(t, 1)))
 	wantOutput(t, "", "redrive --topic dlq.orders --reread orders -c "+file, 2, "the DLQ is in another cluster")
 }
 

@@ -18,41 +18,49 @@ import (
 
 // This file prints the result of a redrive.
 
-func printCount(out io.Writer, count int64, meaning string) {
+func printCountIfPositive(out io.Writer, count int64, meaning string) {
 	if count > 0 {
 		fmt.Fprintf(out, "  %d %s\n", count, meaning)
 	}
 }
 
-func printRedrive(cmd *cobra.Command, r redrive.Result) {
+func printRedriveResult(cmd *cobra.Command, r redrive.Result) {
 	out := cmd.OutOrStdout()
 	verb := "replayed"
 	if r.DryRun {
 		verb = "would be replayed"
 	}
+
 	var targets []string
 	for _, topic := range slices.Sorted(maps.Keys(r.To)) {
 		targets = append(targets, fmt.Sprintf("%d to %s", r.To[topic], topic))
 	}
+
 	fmt.Fprintf(out, "%s: %d records read, %d %s", cmp.Or(r.Topic, "the list"), r.Read, r.Redriven, verb)
 	if len(targets) > 0 {
 		fmt.Fprintf(out, " (%s)", strings.Join(targets, ", "))
 	}
+
 	fmt.Fprintln(out)
 
-	printCount(out, r.AcceptedLate, "of these were finished and accepted late, after their lock: that work runs again")
-	printCount(out, r.Filtered, "not chosen by the filter")
+	printCountIfPositive(out, r.AcceptedLate,
+		"of these were finished and accepted late, after their lock: that work runs again")
+	printCountIfPositive(out, r.Filtered, "not chosen by the filter")
 	printSkipped(out, r)
-	printCount(out, r.Duplicates, "duplicates: their record is replayed only once")
-	printCount(out, r.Accepted, "not needed: their group accepted the record later")
-	printCount(out, r.Discarded, "discarded (--include discarded replays them)")
-	printCount(out, r.NoRecord, "offsets without a record: transaction markers, or aborted or compacted records")
-	printCount(out, r.KnownExpired, "expired, as an earlier run has reported")
-	printCount(out, r.Skipped.NoLetter, "skipped: not dead letters")
+	printCountIfPositive(out, r.Duplicates, "duplicates: their record is replayed only once")
+	printCountIfPositive(out, r.Accepted, "not needed: their group accepted the record later")
+	printCountIfPositive(out, r.Discarded, "discarded (--include discarded replays them)")
+	printCountIfPositive(out, r.NoRecord,
+		"offsets without a record: transaction markers, or aborted or compacted records")
+	printCountIfPositive(out, r.KnownExpired, "expired, as an earlier run has reported")
+	printCountIfPositive(out, r.Skipped.NoLetter, "skipped: not dead letters")
+
 	if r.Topic != "" && r.Read == 0 && r.Younger == 0 {
 		fmt.Fprintln(out, "  the topic has no unread dead letters (a redrive skips any that an earlier run has read)")
 	}
-	printCount(out, r.Younger, "left for a later run: not old enough yet, or behind a dead letter that is not")
+
+	printCountIfPositive(out, r.Younger,
+		"left for a later run: not old enough yet, or behind a dead letter that is not")
 	if r.Limited {
 		fmt.Fprintln(out, "  stopped at --limit: the next run continues, with or without that flag")
 	} else if !r.Done {
@@ -68,22 +76,26 @@ func printRedrive(cmd *cobra.Command, r redrive.Result) {
 
 func printSkipped(out io.Writer, r redrive.Result) {
 	skipped := r.Skipped
-	printCount(out, skipped.Hops, "skipped: more hops than --max-hops")
+	printCountIfPositive(out, skipped.Hops, "skipped: more hops than --max-hops")
 	if r.Topic == "" {
-		printCount(out, skipped.NoPayload, "skipped: not in the topic that --reread names")
+		printCountIfPositive(out, skipped.NoPayload, "skipped: not in the topic that --reread names")
 	} else {
-		printCount(out, skipped.NoPayload, "skipped: without payload (a redrive needs --reread TOPIC for them)")
+		printCountIfPositive(out, skipped.NoPayload,
+			"skipped: without payload (a redrive needs --reread TOPIC for them)")
 	}
-	printCount(out, skipped.NoTopic, "skipped: their topic is missing")
-	printCount(out, skipped.Refused, "skipped: their topic refuses them (too large, or without a key)")
-	printCount(out, skipped.Superseded,
+
+	printCountIfPositive(out, skipped.NoTopic, "skipped: their topic is missing")
+	printCountIfPositive(out, skipped.Refused, "skipped: their topic refuses them (too large, or without a key)")
+	printCountIfPositive(out, skipped.Superseded,
 		"skipped: their topic is compacted, and their key has a newer value or was deleted (--overwrite replays them)")
-	printCount(out, skipped.Newer, "skipped: written by a newer ackproxy")
-	printCount(out, skipped.Expired, "skipped: expired, so the source topic no longer has them")
-	printCount(out, skipped.Recreated, "skipped: the source topic was recreated or truncated after they failed")
-	printCount(out, skipped.Timestamp, "skipped: their timestamps suggest that the source topic was recreated "+
-		"(if a producer's clock is ahead instead, --ignore-timestamps replays them)")
-	printCount(out, skipped.Uncertain, "skipped: it is uncertain whether they were lost")
+	printCountIfPositive(out, skipped.Newer, "skipped: written by a newer ackproxy")
+	printCountIfPositive(out, skipped.Expired, "skipped: expired, so the source topic no longer has them")
+	printCountIfPositive(out, skipped.Recreated,
+		"skipped: the source topic was recreated or truncated after they failed")
+	printCountIfPositive(out, skipped.Timestamp,
+		"skipped: their timestamps suggest that the source topic was recreated "+
+			"(if a producer's clock is ahead instead, --ignore-timestamps replays them)")
+	printCountIfPositive(out, skipped.Uncertain, "skipped: it is uncertain whether they were lost")
 }
 
 // printRetryCommands prints the commands that replay what the run has skipped for lack of a flag.
@@ -96,26 +108,32 @@ func printRetryCommands(cmd *cobra.Command, r redrive.Result) {
 		}
 	}
 
-	topics := slices.DeleteFunc(slices.Sorted(maps.Keys(r.NoPayloadTopics)), func(topic string) bool { return topic == "" })
+	topics := slices.DeleteFunc(slices.Sorted(maps.Keys(r.NoPayloadTopics)), func(topic string) bool {
+		return topic == ""
+	})
 	if len(topics) > 0 {
-		cmd.PrintErrln("To replay the skipped records from their source topic, check that you expect this topic, and run:")
+		cmd.PrintErrln(
+			"To replay the skipped records from their source topic, check that you expect this topic, and run:")
 	}
+
 	for _, topic := range topics[:min(len(topics), maxCommands)] {
 		added := suggest.Flag("--reread", topic)
 		if filter := suggest.Filter("topic", topic); !slices.Contains(args, filter) {
 			added = append(added, "--filter", filter)
 		}
-		cmd.PrintErrln("  " + suggestion(cmd, "redrive", slices.Concat(args, added)...))
+		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
 	}
 
 	if len(r.UncertainCauses) > 0 {
-		added := append(cli.GivenFlags(cmd, "reread"), suggest.Flag("--include", strings.Join(r.UncertainCauses, ","))...)
-		cmd.PrintErrln("The uncertain records may have been processed, or may still be delivered. To replay them anyway:")
-		cmd.PrintErrln("  " + suggestion(cmd, "redrive", slices.Concat(args, added)...))
+		added := append(cli.GivenFlags(cmd, "reread"),
+			suggest.Flag("--include", strings.Join(r.UncertainCauses, ","))...)
+		cmd.PrintErrln(
+			"The uncertain records may have been processed, or may still be delivered. To replay them anyway:")
+		cmd.PrintErrln("  " + suggestDLQCommand(cmd, "redrive", slices.Concat(args, added)...))
 	}
 }
 
 func noDeadLettersError(cmd *cobra.Command, topic string) error {
 	return cli.Failed(fmt.Errorf("none of the records read from %s is a dead letter (%s lists the dead-letter topics)",
-		topic, suggestion(cmd, "inspect")))
+		topic, suggestDLQCommand(cmd, "inspect")))
 }

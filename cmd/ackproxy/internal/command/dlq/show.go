@@ -45,6 +45,7 @@ Exit codes:
   ackproxy dlq show -c ackproxy.yaml --filter header.tenant=acme --limit 0 -o json`,
 		Args: cobra.NoArgs,
 	}
+
 	i := &inspection{cmd: cmd, showsPayloads: true}
 	i.bindCommand()
 	cmd.Flags().IntVar(&i.limit, "limit", defaultShowLimit, "print at most `N` dead letters; 0 means all")
@@ -69,15 +70,15 @@ func newKeyValue(key, value []byte) keyValue {
 	return keyValue{Key: asText(key), KeyBase64: key, Value: asText(value), ValueBase64: value}
 }
 
-// shownLetter is the JSON form of a dead letter with its payload.
-type shownLetter struct {
+// shownDeadLetter is the JSON form of a dead letter with its payload.
+type shownDeadLetter struct {
 	*redrive.Letter
 	keyValue
 	Headers []keyValue `json:"headers"`
 }
 
-// showLetter prints a dead letter, or stops the reading if the limit is reached.
-func (i *inspection) showLetter(l *redrive.Letter, record *kgo.Record) error {
+// showDeadLetter prints a dead letter, or stops the reading if the limit is reached.
+func (i *inspection) showDeadLetter(l *redrive.Letter, record *kgo.Record) error {
 	if i.limit > 0 && i.shown == i.limit {
 		i.truncated = true
 		return nil
@@ -88,7 +89,7 @@ func (i *inspection) showLetter(l *redrive.Letter, record *kgo.Record) error {
 	for _, h := range record.Headers {
 		headers = append(headers, policy.RecordHeader(h))
 	}
-	shown := shownLetter{Letter: l, keyValue: newKeyValue(record.Key, record.Value), Headers: []keyValue{}}
+	shown := shownDeadLetter{Letter: l, keyValue: newKeyValue(record.Key, record.Value), Headers: []keyValue{}}
 	for _, h := range letter.Original(headers) {
 		shown.Headers = append(shown.Headers, newKeyValue([]byte(h.Key), h.Value))
 	}
@@ -96,13 +97,13 @@ func (i *inspection) showLetter(l *redrive.Letter, record *kgo.Record) error {
 	if i.format == cli.FormatJSON {
 		return cli.WriteJSON(i.cmd.OutOrStdout(), shown)
 	}
-	if _, err := fmt.Fprintln(i.cmd.OutOrStdout(), shown.text()); err != nil {
+	if _, err := fmt.Fprintln(i.cmd.OutOrStdout(), shown.formatText()); err != nil {
 		return cli.Failed(err)
 	}
 	return nil
 }
 
-func (l *shownLetter) text() string {
+func (l *shownDeadLetter) formatText() string {
 	var out strings.Builder
 	printField := func(name, text string) {
 		if text != "" {
@@ -110,13 +111,13 @@ func (l *shownLetter) text() string {
 		}
 	}
 
-	fmt.Fprintln(&out, location(l.Letter))
-	printField("origin", fmt.Sprintf("%s/%d/%d", dash(l.Topic), l.SourcePartition, l.SourceOffset))
+	fmt.Fprintln(&out, formatDeadLetterLocation(l.Letter))
+	printField("origin", fmt.Sprintf("%s/%d/%d", visibleOrDash(l.Topic), l.SourcePartition, l.SourceOffset))
 	printField("group", term.Visible(l.Group))
 	printField("time", l.Time.UTC().Format(time.RFC3339))
 	printField("reason", term.Visible(l.Reason))
 	printField("message", term.Visible(l.Message))
-	printField("status", strings.TrimSpace(outcome(l.Letter)))
+	printField("status", strings.TrimSpace(formatOutcomeColumn(l.Letter)))
 
 	isEmpty := l.KeyBase64 == nil && l.ValueBase64 == nil && len(l.Headers) == 0
 	if lacksPayload(l.Payload, isEmpty) {
@@ -167,8 +168,8 @@ func (i *inspection) printShowSummary(readAll bool) {
 	case i.truncated:
 		i.cmd.PrintErrf("These are the first %d matching dead letters. --limit 0 prints all.\n", i.shown)
 	case i.shown > 0 || !readAll:
-	case i.none != "":
-		i.cmd.PrintErrln("no dead letters: " + i.none)
+	case i.noTopicReason != "":
+		i.cmd.PrintErrln("no dead letters: " + i.noTopicReason)
 	default:
 		i.cmd.PrintErrln("no matching dead letters in " + cmp.Or(strings.Join(i.topics, ", "), "the spool"))
 	}

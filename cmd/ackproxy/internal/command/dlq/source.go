@@ -14,9 +14,9 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
-// separateSource returns the cluster of the records if the configuration gives it other addresses than the cluster of
-// the dead letters. Otherwise it returns nil.
-func separateSource(c config.Config, parsed *dlq.Config, deadLetters dlq.Cluster) *kafkaclient.Cluster {
+// sourceClusterIfSeparate returns the cluster of the records if the configuration gives it other addresses than the
+// cluster of the dead letters. Otherwise it returns nil.
+func sourceClusterIfSeparate(c config.Config, parsed *dlq.Config, deadLetters dlq.Cluster) *kafkaclient.Cluster {
 	source := kafkaclient.Cluster{}.Resolve(c.Upstream.Client())
 	switch {
 	case parsed.Source != nil:
@@ -35,20 +35,20 @@ func separateSource(c config.Config, parsed *dlq.Config, deadLetters dlq.Cluster
 
 // requireSourceCluster refuses --reread unless the records are in the cluster of the dead letters. Another cluster may
 // have a topic of the same name with other records.
-func requireSourceCluster(ctx context.Context, at dlqPlace) error {
-	if at.source == nil {
+func requireSourceCluster(ctx context.Context, location dlqLocation) error {
+	if location.source == nil {
 		return nil
 	}
 	const remedy = `list the records with "report --records lost -o json", and replay them with --records, ` +
 		"with --bootstrap-server or --command-config for their own cluster in place of -c"
 
-	deadLetterID, err := fetchClusterID(ctx, at.opts)
+	deadLetterID, err := fetchClusterID(ctx, location.opts)
 	if err != nil {
 		return cli.Failed(err)
 	}
 
 	var sourceID string
-	opts, err := at.source.Options("ackproxy-reader")
+	opts, err := location.source.Options("ackproxy-reader")
 	if err == nil {
 		sourceID, err = fetchClusterID(ctx, opts)
 	}

@@ -34,9 +34,11 @@ func TestRecordOfATopicThatIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer producer.Close()
+
 	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	l := new(logtest.Log)
 	l.Member("pod-a").Deliver(1, 0, 0, 1).Lapse(2, "session_closed")
 	id := codec.UUID(cluster.TopicInfo("orders").TopicID).String()

@@ -1,4 +1,5 @@
-// Package explain is the command "ackproxy explain", which shows what happened to one record. Start with options.run and explainer.
+// Package explain is the command "ackproxy explain", which shows what happened to one record. Start with options.run
+// and explainer.
 package explain
 
 import (
@@ -57,10 +58,11 @@ Exit codes:
 		Args: cobra.MinimumNArgs(1),
 		RunE: o.run,
 	}
+
 	cmd.Flags().StringVar(&o.group, "group", "", "show only the share group `NAME`")
 	cli.AddAdminFlag(cmd, &o.in.Admin)
 	o.from = cli.AddFromFlags(cmd)
-	o.search.flags(cmd)
+	o.search.addFlags(cmd)
 	o.sourceFile = cli.AddSourceFlags(cmd, "TOPIC")
 	o.format.Flag(cmd)
 	return cmd
@@ -84,28 +86,33 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if err := o.in.UseConfiguredAdmin(cmd, o.from); err != nil {
 		return err
 	}
-	x := &inquiry{options: o, cmd: cmd, warned: map[string]bool{}}
+
+	x := &explainer{options: o, cmd: cmd, warned: map[string]bool{}}
 	defer x.close()
-	subjects, err := x.subjects(args[0])
+
+	subjects, err := x.resolveRecordsToExplain(args[0])
 	if err != nil {
 		return err
 	}
+
 	ctx := cli.ContextOf(cmd)
-	var answers []*answer
+	var answers []*explanation
 	if inTopic {
-		answers, err = x.askTopic(ctx, subjects)
+		answers, err = x.explainFromAuditTopic(ctx, subjects)
 	} else {
-		answers, err = x.askProxyOrFiles(subjects)
+		answers, err = x.explainFromProxyOrFiles(subjects)
 	}
 	if err != nil {
 		return err
 	}
+
 	for _, a := range answers {
-		if err := x.findUndelivered(ctx, a); err != nil {
+		if err := x.explainUndeliveredGroups(ctx, a); err != nil {
 			return cli.ReadFailed(err)
 		}
 	}
-	x.findReplays(ctx, answers)
+
+	x.addReplayHistory(ctx, answers)
 	if o.format == cli.FormatJSON {
 		err = x.printJSON(answers)
 	} else {
@@ -114,55 +121,59 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	return x.conclude(answers)
+	return x.failIfNoneDelivered(answers)
 }
 
-// subjects returns the record that the argument names, or those that a search finds.
-func (x *inquiry) subjects(arg string) ([]subject, error) {
-	conditions, err := x.search.conditions(x.cmd)
+// resolveRecordsToExplain returns the record that the argument names, or those that a search finds.
+func (e *explainer) resolveRecordsToExplain(arg string) ([]subject, error) {
+	conditions, err := e.search.parseConditions(e.cmd)
 	if err != nil {
 		return nil, err
 	}
+
 	if conditions != nil {
-		if err := x.search.check(arg); err != nil {
+		if err := e.search.checkTopicAndMax(arg); err != nil {
 			return nil, err
 		}
-		if err := x.connect(arg); err != nil {
+		if err := e.openRecordTopic(arg); err != nil {
 			return nil, err
 		}
-		x.sourceNamed = true
-		return x.search.run(x.cmd, x.records, conditions)
+		e.sourceNamed = true
+		return e.search.findNewestMatches(e.cmd, e.records, conditions)
 	}
+
 	record, err := source.ParseRecord(arg)
 	if err != nil {
 		return nil, cli.Misused("%s: %w", term.Visible(arg), err)
 	}
-	if cli.NamesCluster(x.cmd) {
-		err = x.connect(record.Topic)
+	if cli.NamesCluster(e.cmd) {
+		err = e.openRecordTopic(record.Topic)
 	}
 	return []subject{{Record: record}}, err
 }
 
-func (x *inquiry) askProxyOrFiles(subjects []subject) ([]*answer, error) {
-	if err := x.in.AskProxy(x.cmd); err != nil {
+func (e *explainer) explainFromProxyOrFiles(subjects []subject) ([]*explanation, error) {
+	if err := e.in.AskProxy(e.cmd); err != nil {
 		return nil, err
 	}
-	if scope := x.in.Scope(x.cmd, ""); scope != "" {
-		x.cmd.PrintErrln(scope)
+	if scope := e.in.Scope(e.cmd, ""); scope != "" {
+		e.cmd.PrintErrln(scope)
 	}
-	return askLog(x.cmd, x.in, subjects, x.group)
+	return explainFromLog(e.cmd, e.in, subjects, e.group)
 }
 
-func (x *inquiry) askTopic(ctx context.Context, subjects []subject) (answers []*answer, err error) {
-	topic, _, err := x.from.Open(x.cmd)
+func (e *explainer) explainFromAuditTopic(ctx context.Context, subjects []subject) (answers []*explanation, err error) {
+	topic, _, err := e.from.Open(e.cmd)
 	if err != nil {
 		return nil, err
 	}
-	x.topic = &topicLog{topic: topic, group: x.group, warn: x.warn}
-	x.stopProgress = cli.ShowProgress(x.cmd, topic)
-	defer x.stopProgress()
+
+	e.topic = &topicLog{topic: topic, group: e.group, warn: e.warnOnce}
+	e.stopProgress = cli.ShowProgress(e.cmd, topic)
+	defer e.stopProgress()
+
 	for _, s := range subjects {
-		a, err := x.topic.ask(ctx, s)
+		a, err := e.topic.explainRecord(ctx, s)
 		if err != nil {
 			return nil, cli.ReadFailed(err)
 		}
@@ -171,8 +182,8 @@ func (x *inquiry) askTopic(ctx context.Context, subjects []subject) (answers []*
 	return answers, nil
 }
 
-// conclude reports the records without a delivery, and returns the exit status.
-func (x *inquiry) conclude(answers []*answer) (err error) {
+// failIfNoneDelivered reports the records without a delivery, and returns the exit status.
+func (e *explainer) failIfNoneDelivered(answers []*explanation) (err error) {
 	delivered := false
 	for _, a := range answers {
 		switch {
@@ -181,32 +192,35 @@ func (x *inquiry) conclude(answers []*answer) (err error) {
 		case len(a.undelivered) > 0 && len(a.log.Streams) > 0: // otherwise the user should hear that the log is empty
 			err = errors.Join(err, fmt.Errorf("the log has no delivery of %s", term.Visible(a.Record.String())))
 		default:
-			err = errors.Join(err, cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name", render.ErrNothingKnown, a.Record)))
+			err = errors.Join(err,
+				cmp.Or(a.err, fmt.Errorf("%w about %s: the log has only another topic of this name",
+					render.ErrNothingKnown, a.Record)))
 		}
 	}
+
 	if !delivered {
-		return cli.Failed(errors.Join(err, x.memoryHint(err), x.sourceHint(answers[0].Topic)))
+		return cli.Failed(errors.Join(err, e.olderEventsHint(err), e.brokerAccessHint(answers[0].Topic)))
 	}
 	if err != nil {
-		x.cmd.PrintErrln(err)
+		e.cmd.PrintErrln(err)
 	}
 	return nil
 }
 
-// memoryHint says where older events are, if a running proxy was asked and knows nothing.
-func (x *inquiry) memoryHint(err error) error {
-	onlyMemory := x.in.Running != nil && x.in.Running.Files == nil
+// olderEventsHint says where older events are, if a running proxy was asked and knows nothing.
+func (e *explainer) olderEventsHint(err error) error {
+	onlyMemory := e.in.Running != nil && e.in.Running.Files == nil
 	if !onlyMemory || !errors.Is(err, render.ErrNothingKnown) {
 		return nil
 	}
 	return errors.New("a proxy remembers only its latest events, and none from before a restart: add the audit files to the command, such as audit.jsonl*, or the audit topic with --from")
 }
 
-func (x *inquiry) close() {
-	if x.records != nil {
-		x.records.Close()
+func (e *explainer) close() {
+	if e.records != nil {
+		e.records.Close()
 	}
-	if x.topic != nil {
-		x.topic.topic.Close()
+	if e.topic != nil {
+		e.topic.topic.Close()
 	}
 }

@@ -23,7 +23,8 @@ func TestExplain(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := "listening on 127.0.0.1:19092\n" + clitest.Trouble(t) + `{"level":"info"}` + "\n"
-	if r := clitest.Reading(log, "explain", "orders.v1/4/1048", "--group", "orders"); r.Status != 0 || r.Out != string(want) || r.Err != "" {
+	if r := clitest.Reading(log, "explain", "orders.v1/4/1048", "--group", "orders"); r.Status != 0 ||
+		r.Out != string(want) || r.Err != "" {
 		t.Errorf("status %d: %s\n%s\nwant\n%s", r.Status, r.Err, r.Out, want)
 	}
 }
@@ -41,14 +42,17 @@ func TestExplainJSON(t *testing.T) {
 			Events []struct{ Type string }
 			Lacks  []any
 		}
+
 		if err := json.Unmarshal([]byte(line), &s); err != nil {
 			t.Fatalf("parsing the JSON of explain: %v: %s", err, line)
 		}
-		if s.Record.Topic != "orders.v1" || s.Record.Offset != 1048 || s.Events[0].Type != "share.acquire" || s.Lacks == nil {
+		if s.Record.Topic != "orders.v1" || s.Record.Offset != 1048 || s.Events[0].Type != "share.acquire" ||
+			s.Lacks == nil {
 			t.Errorf("got %+v, want offset 1048 of orders.v1, a delivery first, and a list of gaps", s)
 		}
 		states[s.Record.Group] = s.State
 	}
+
 	if len(states) != 2 || states["orders"] != "dead_lettered" || states["billing"] != "released" {
 		t.Errorf("states: got %v, want orders dead_lettered and billing released", states)
 	}
@@ -62,18 +66,26 @@ func TestExplainFiles(t *testing.T) {
 	g := gzip.NewWriter(&old)
 	g.Write([]byte(log[:half]))
 	g.Close()
+
 	z, err := zstd.NewWriter(&new)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	z.Write([]byte(log[half:]))
 	z.Close()
 	dir := t.TempDir()
-	for name, b := range map[string][]byte{"new": new.Bytes(), "old.gz": old.Bytes(), "cut": old.Bytes()[:old.Len()-9], "bad": []byte("\x1f\x8bno")} {
+	for name, b := range map[string][]byte{
+		"new":    new.Bytes(),
+		"old.gz": old.Bytes(),
+		"cut":    old.Bytes()[:old.Len()-9],
+		"bad":    []byte("\x1f\x8bno"),
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for files, want := range map[string]struct {
 		status   int
 		out, err string
@@ -89,7 +101,8 @@ func TestExplainFiles(t *testing.T) {
 			args = append(args, filepath.Join(dir, name))
 		}
 		r := clitest.Reading("", args...)
-		if r.Status != want.status || !strings.Contains(r.Out, want.out) || !strings.Contains(r.Err, want.err) || want.err == "" && r.Err != "" {
+		if r.Status != want.status || !strings.Contains(r.Out, want.out) || !strings.Contains(r.Err, want.err) ||
+			want.err == "" && r.Err != "" {
 			t.Errorf("%s: got %+v, want %+v", files, r, want)
 		}
 	}
@@ -105,12 +118,16 @@ func TestExplainRunningProxy(t *testing.T) {
 		w.Write([]byte(log))
 	}))
 	defer proxy.Close()
+
 	address := strings.TrimPrefix(proxy.URL, "http://")
-	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 0 || !strings.Contains(r.Out, "Delivered 3 times") {
+	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 0 ||
+		!strings.Contains(r.Out, "Delivered 3 times") {
 		t.Errorf("running proxy: got %+v, want 3 deliveries", r)
 	}
+
 	proxy.Close()
-	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 || !strings.Contains(r.Err, "no ackproxy responds at "+address) {
+	if r := clitest.Reading("", "explain", "orders.v1/4/1048", "--admin", address); r.Status != 1 ||
+		!strings.Contains(r.Err, "no ackproxy responds at "+address) {
 		t.Errorf("stopped proxy: got %+v, want status 1 and its address", r)
 	}
 }
@@ -121,18 +138,22 @@ func TestNothingToExplain(t *testing.T) {
 		"orders.v1/4/9":                   "nothing is known about orders.v1/4/9: the log covers 2026-01-15 09:21:00 to 2026-01-15 09:21:40. The log of proxy orders-7d9f was read. Other proxies may know more.",
 		"orders.v1/4/1048 --group others": "in group others; groups that had it: orders, billing",
 	} {
-		if r := clitest.Reading(clitest.Trouble(t), append([]string{"explain"}, strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {
+		if r := clitest.Reading(clitest.Trouble(t), append([]string{"explain"},
+			strings.Fields(args)...)...); r.Status != 1 || r.Out != "" || !strings.Contains(r.Err, want) {
 			t.Errorf("%s: got %+v, want status 1 and %q", args, r, want)
 		}
 	}
-	if r := clitest.Reading("no log\n", "explain", "orders/3/1"); r.Status != 1 || !strings.Contains(r.Err, "has no audit log") {
+
+	if r := clitest.Reading("no log\n", "explain", "orders/3/1"); r.Status != 1 ||
+		!strings.Contains(r.Err, "has no audit log") {
 		t.Errorf("got %+v, want status 1 for input without an audit log", r)
 	}
 }
 
 // The demo has no configuration file, so the command for its dead letters names a broker.
 func TestExplainDemo(t *testing.T) {
-	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"instance":"orders-7d9f"`, `"instance":"demo"`), "explain", "orders.v1/4/1048", "--group", "orders")
+	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"instance":"orders-7d9f"`, `"instance":"demo"`),
+		"explain", "orders.v1/4/1048", "--group", "orders")
 	if r.Status != 0 || !strings.Contains(r.Out, "ackproxy dlq inspect --bootstrap k:9092 --letters") {
 		t.Errorf("got %+v, want a dlq command with --bootstrap", r)
 	}
@@ -140,11 +161,13 @@ func TestExplainDemo(t *testing.T) {
 
 // Text from clients can neither end a line nor control the terminal.
 func TestExplainQuotes(t *testing.T) {
-	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), "orders-1", `x\u001b[2J\ny`), "explain", "orders.v1/4/1048")
+	r := clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), "orders-1", `x\u001b[2J\ny`), "explain",
+		"orders.v1/4/1048")
 	if r.Status != 0 || strings.Contains(r.Out, "\x1b") || !strings.Contains(r.Out, `"x\x1b[2J\ny"`) {
 		t.Errorf("got %q, want the client id escaped", r.Out)
 	}
-	r = clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"group":"orders"`, `"group":"a'; reboot; '"`), "explain", "orders.v1/4/1048")
+	r = clitest.Reading(strings.ReplaceAll(clitest.Trouble(t), `"group":"orders"`, `"group":"a'; reboot; '"`),
+		"explain", "orders.v1/4/1048")
 	if !strings.Contains(r.Out, `--filter 'id=a'\''; reboot; '\''/`) { // users will paste this into a shell
 		t.Errorf("got %q, want the group quoted for a shell", r.Out)
 	}
@@ -157,10 +180,13 @@ func TestProxyThatKnowsNothing(t *testing.T) {
 		w.Header().Set("Content-Type", "application/x-ndjson")
 	}))
 	defer proxy.Close()
-	if r := clitest.Reading("", "explain", "orders/0/3", "--admin", proxy.URL+"/"); r.Status != 1 || !strings.Contains(r.Err, hint) {
+
+	if r := clitest.Reading("", "explain", "orders/0/3", "--admin", proxy.URL+"/"); r.Status != 1 ||
+		!strings.Contains(r.Err, hint) {
 		t.Errorf("from a proxy: got %+v, want status 1 and %q", r, hint)
 	}
-	if r := clitest.Reading(clitest.Trouble(t), "explain", "orders/0/3"); r.Status != 1 || strings.Contains(r.Err, hint) {
+	if r := clitest.Reading(clitest.Trouble(t), "explain", "orders/0/3"); r.Status != 1 ||
+		strings.Contains(r.Err, hint) {
 		t.Errorf("from a pipe: got %+v, want status 1 without %q", r, hint)
 	}
 }

@@ -19,125 +19,142 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-// firstContactTime limits the wait for the brokers of the records when the log already explains the record. A reader often reaches only the audit cluster.
-const firstContactTime = 10 * time.Second
+// firstContactTimeout limits the wait for the brokers of the records when the log already explains the record. A reader
+// often reaches only the audit cluster.
+const firstContactTimeout = 10 * time.Second
 
-// inquiry is one run of the command.
-type inquiry struct {
+// explainer is one run of the command.
+type explainer struct {
 	*options
 	cmd    *cobra.Command
 	config config.Config
 	topic  *topicLog // nil: the log is not in a topic
 
-	cluster     kafkaclient.Cluster // the cluster of the records
-	records     *kafkalog.Topic     // nil: no flag names that cluster, so nothing connects to it
-	sourceNamed bool                // it is more than a guess that the audit cluster has the records
-	source      *sourceTopic        // nil: not queried yet, or no response
-	sourceAsked bool
-	sourceErr   error // why the query has failed
+	cluster       kafkaclient.Cluster // the cluster of the records
+	records       *kafkalog.Topic     // nil: no flag names that cluster, so nothing connects to it
+	sourceNamed   bool                // it is more than a guess that the audit cluster has the records
+	source        *sourceTopic        // nil: not queried yet, or no response
+	sourceQueried bool
+	sourceErr     error // why the query has failed
 
 	warned       map[string]bool
 	stopProgress func()
 }
 
-// connect prepares the reader for the topic of the records.
-func (x *inquiry) connect(topic string) (err error) {
-	x.config, err = x.from.Config(x.cmd)
+// openRecordTopic prepares the reader for the topic of the records.
+func (e *explainer) openRecordTopic(topic string) (err error) {
+	e.config, err = e.from.Config(e.cmd)
 	if err != nil {
 		return err
 	}
-	x.cluster, err = x.from.SourceCluster(x.cmd, *x.sourceFile)
+
+	e.cluster, err = e.from.SourceCluster(e.cmd, *e.sourceFile)
 	if err != nil {
 		return err
 	}
-	hasUpstream := !slices.Equal(x.config.Upstream.Bootstrap, config.Defaults().Upstream.Bootstrap)
-	x.sourceNamed = hasUpstream || cli.NamesBrokers(x.cmd)
-	x.records, err = cli.OpenTopic(x.cluster, topic)
+
+	hasUpstream := !slices.Equal(e.config.Upstream.Bootstrap, config.Defaults().Upstream.Bootstrap)
+	e.sourceNamed = hasUpstream || cli.NamesBrokers(e.cmd)
+	e.records, err = cli.OpenTopic(e.cluster, topic)
 	return err
 }
 
-// warn prints a warning once.
-func (x *inquiry) warn(text string) {
-	if x.warned[text] {
+// warnOnce prints a warning once.
+func (e *explainer) warnOnce(text string) {
+	if e.warned[text] {
 		return
 	}
-	x.warned[text] = true
-	if x.stopProgress != nil {
-		x.stopProgress()
+	e.warned[text] = true
+	if e.stopProgress != nil {
+		e.stopProgress()
 	}
-	cli.Warn(x.cmd)(text)
+	cli.Warn(e.cmd)(text)
 }
 
-// dependsOnLimit reports whether the state of a record holds only with a delivery limit that was assumed.
-func dependsOnLimit(s *story.Story) bool { return s.AssumedLimit > 0 }
+// dependsOnAssumedLimit reports whether the state of a record holds only with a delivery limit that was assumed.
+func dependsOnAssumedLimit(s *story.Story) bool { return s.AssumedLimit > 0 }
 
-// sourceOf returns the brokers of a record's topic, or nil.
-func (x *inquiry) sourceOf(ctx context.Context, a *answer) *sourceTopic {
-	if x.records == nil || x.sourceAsked {
-		return x.source
+// openSourceIfNeeded returns the brokers of a record's topic, or nil.
+func (e *explainer) openSourceIfNeeded(ctx context.Context, a *explanation) *sourceTopic {
+	if e.records == nil || e.sourceQueried {
+		return e.source
 	}
-	if x.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, needsBrokers) { // nothing is left to ask
+
+	// nothing is left to ask
+	if e.group != "" && len(a.stories) > 0 && !slices.ContainsFunc(a.stories, needsBrokerCheck) {
 		return nil
 	}
-	x.sourceAsked = true
+
+	e.sourceQueried = true
 	if len(a.stories) > 0 {
-		limited, cancel := context.WithTimeout(ctx, firstContactTime)
+		limited, cancel := context.WithTimeout(ctx, firstContactTimeout)
 		defer cancel()
 		ctx = limited
 	}
-	x.source, x.sourceErr = openSource(ctx, x.records.Client(), a.Topic, x.warn)
+
+	e.source, e.sourceErr = openSourceTopic(ctx, e.records.Client(), a.Topic, e.warnOnce)
 	// It is normal for a reader that the audit cluster lacks the topic, or hides it.
-	notHere := errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition) || errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed)
-	if x.sourceErr != nil && !notHere {
-		x.warn("only the log was asked, not the brokers of the record: " + x.sourceErr.Error())
+	notHere := errors.Is(e.sourceErr, kerr.UnknownTopicOrPartition) ||
+		errors.Is(e.sourceErr, kerr.TopicAuthorizationFailed)
+	if e.sourceErr != nil && !notHere {
+		e.warnOnce("only the log was asked, not the brokers of the record: " + e.sourceErr.Error())
 	}
-	return x.source
+	return e.source
 }
 
-// sourceHint says what the user can do to have the brokers asked. It is nil if they were, or if a warning has said it.
-func (x *inquiry) sourceHint(topic string) error {
+// brokerAccessHint says what the user can do to have the brokers asked. It is nil if they were, or if a warning has
+// said it.
+func (e *explainer) brokerAccessHint(topic string) error {
 	switch {
-	case x.records == nil:
-		return errors.New("the brokers of the record can tell more: name them with --bootstrap-server or --command-config")
-	case errors.Is(x.sourceErr, kerr.UnknownTopicOrPartition):
-		return fmt.Errorf("the brokers have no topic %s (if it is on another cluster, name that with --upstream)", term.Visible(topic))
-	case errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--command-config sets the credentials, or --source if the audit topic is on another cluster)", term.Visible(topic))
+	case e.records == nil:
+		return errors.New(
+			"the brokers of the record can tell more: name them with --bootstrap-server or --command-config")
+	case errors.Is(e.sourceErr, kerr.UnknownTopicOrPartition):
+		return fmt.Errorf("the brokers have no topic %s (if it is on another cluster, name that with --upstream)",
+			term.Visible(topic))
+	case errors.Is(e.sourceErr, kerr.TopicAuthorizationFailed):
+		return fmt.Errorf("the brokers can tell more to a user with Describe on the topic %s and its groups (--command-config sets the credentials, or --source if the audit topic is on another cluster)",
+			term.Visible(topic))
 	}
+
 	return nil
 }
 
-// letterCluster returns the flags with which "ackproxy dlq" reaches the dead letter of a story, or nil if the user's flags
-// do not lead there.
-func (x *inquiry) letterCluster(ctx context.Context, s *story.Story) []string {
-	if x.records == nil || s.State != story.DeadLettered {
+// dlqConnectionFlags returns the flags with which "ackproxy dlq" reaches the dead letter of a story, or nil if the
+// user's flags do not lead there.
+func (e *explainer) dlqConnectionFlags(ctx context.Context, s *story.Story) []string {
+	if e.records == nil || s.State != story.DeadLettered {
 		return nil
 	}
+
 	var policies []string
-	for _, p := range x.config.Policies {
+	for _, p := range e.config.Policies {
 		if p.Implementation() == "dlq" {
 			policies = append(policies, p.Name)
 		}
 	}
+
 	if len(policies) > 0 {
-		flags := cli.ConnectionFlags(x.cmd, "config", "upstream")
+		flags := cli.ConnectionFlags(e.cmd, "config", "upstream")
 		if len(policies) > 1 && slices.Contains(policies, s.Letter.Policy) {
 			flags = append(flags, "--policy", s.Letter.Policy)
 		}
 		return flags
 	}
+
 	if s.Letter.Topic != "" {
-		limited, cancel := context.WithTimeout(ctx, firstContactTime)
+		limited, cancel := context.WithTimeout(ctx, firstContactTimeout)
 		defer cancel()
 		// A user without the permission cannot tell, and learns from the command what to allow.
-		_, err := x.records.Client().Describe(limited, s.Letter.Topic)
+		_, err := e.records.Client().Describe(limited, s.Letter.Topic)
 		if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			return nil
 		}
 	}
-	isSecured := x.cluster.TLS != nil || x.cluster.SASL != nil
-	if x.cmd.Flags().Changed("config") || *x.sourceFile != "" || isSecured {
-		return cli.ConnectionFlags(x.cmd, "config", "from", "upstream", "source")
+
+	isSecured := e.cluster.TLS != nil || e.cluster.SASL != nil
+	if e.cmd.Flags().Changed("config") || *e.sourceFile != "" || isSecured {
+		return cli.ConnectionFlags(e.cmd, "config", "from", "upstream", "source")
 	}
-	return []string{"--bootstrap", strings.Join(x.cluster.Bootstrap, ",")}
+	return []string{"--bootstrap", strings.Join(e.cluster.Bootstrap, ",")}
 }

@@ -14,7 +14,9 @@ const maxKeyBytes = 256
 
 // isText reports whether a user could have typed a key.
 func isText(key []byte) bool {
-	return utf8.Valid(key) && !bytes.ContainsFunc(key, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
+	return utf8.Valid(key) && !bytes.ContainsFunc(key, func(r rune) bool {
+		return unicode.IsControl(r) && !unicode.IsSpace(r)
+	})
 }
 
 // shownKey is the key of a match, in forms that are safe for a terminal.
@@ -26,7 +28,7 @@ type shownKey struct {
 	binary bool
 }
 
-func showKey(key []byte) *shownKey {
+func newShownKey(key []byte) *shownKey {
 	if key == nil {
 		return &shownKey{}
 	}

@@ -33,21 +33,40 @@ var known = map[string]struct {
 	}, "kept as a dead letter", "to dlq.orders", "delivery 3"},
 	"limit 2, in a log without fields": {func(a, _ *logtest.Consumer) {
 		releases(a, 1)
-		a.Deliver(2, 0, 0, 2).Ack(3, "release", logtest.Accepted, `"policy":[{"name":"dlq","action":"pass","reason":"dead letters: 1 produced, 1 for a release at the delivery limit"}]`)
+		a.Deliver(2, 0, 0, 2).Ack(3, "release", logtest.Accepted,
+			`"policy":[{"name":"dlq","action":"pass","reason":"dead letters: 1 produced, 1 for a release at the delivery limit"}]`)
 	}, "kept as a dead letter", "", "delivery 3"},
 	"a letter does not make a refuted limit true": {func(a, _ *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 5).Ack(2, "release", logtest.Accepted, logtest.Letters(0, 0, ""))
 		a.Deliver(3, 9, 9, 6)
 	}, "released, will be delivered again", "A dead letter was written nonetheless", ""},
-	"limit 8":                          {func(a, _ *logtest.Consumer) { a.Limit, a.LimitSource = 8, "configured"; releases(a, 5) }, "released, will be delivered again", "as delivery 6", "Lost"},
-	"at a known limit":                 {func(a, _ *logtest.Consumer) { a.Limit, a.LimitSource = 3, "broker"; releases(a, 3) }, "archived by the broker", "Lost", "assumed"},
-	"at an assumed limit":              {func(a, _ *logtest.Consumer) { releases(a, 5) }, "archived by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
-	"below an assumed limit":           {func(a, _ *logtest.Consumer) { releases(a, 2) }, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have archived it", ""},
-	"another record refutes the limit": {func(a, b *logtest.Consumer) { releases(a, 5); b.Deliver(7, 9, 9, 6) }, "released, will be delivered again", "", "last delivery"},
-	"another group does not":           {func(a, b *logtest.Consumer) { releases(a, 5); b.Group = "h"; b.Deliver(7, 9, 9, 6) }, "archived by the broker, if the delivery limit is 5 (assumed)", "", ""},
+	"limit 8": {func(a, _ *logtest.Consumer) {
+		a.Limit, a.LimitSource = 8, "configured"
+		releases(a, 5)
+	}, "released, will be delivered again", "as delivery 6", "Lost"},
+	"at a known limit": {func(a, _ *logtest.Consumer) {
+		a.Limit, a.LimitSource = 3, "broker"
+		releases(a, 3)
+	}, "archived by the broker", "Lost", "assumed"},
+	"at an assumed limit": {func(a, _ *logtest.Consumer) {
+		releases(a, 5)
+	}, "archived by the broker, if the delivery limit is 5 (assumed)", "", "Lost"},
+	"below an assumed limit": {func(a, _ *logtest.Consumer) {
+		releases(a, 2)
+	}, "released, will be delivered again, if the delivery limit is 5 (assumed)", "may have archived it", ""},
+	"another record refutes the limit": {func(a, b *logtest.Consumer) {
+		releases(a, 5)
+		b.Deliver(7, 9, 9, 6)
+	}, "released, will be delivered again", "", "last delivery"},
+	"another group does not": {func(a, b *logtest.Consumer) {
+		releases(a, 5)
+		b.Group = "h"
+		b.Deliver(7, 9, 9, 6)
+	}, "archived by the broker, if the delivery limit is 5 (assumed)", "", ""},
 	"the log begins after the last Release": {func(a, _ *logtest.Consumer) {
 		a.Limit, a.LimitSource = 2, "broker"
-		a.Line("share.presumed_archived", 3, `"lease":{"ranges":[{"first":0,"last":0,"count":2}],"reason":"released","assumed_limit":2,"delivery_limit":2,"limit_source":"broker"}`)
+		a.Line("share.presumed_archived", 3,
+			`"lease":{"ranges":[{"first":0,"last":0,"count":2}],"reason":"released","assumed_limit":2,"delivery_limit":2,"limit_source":"broker"}`)
 	}, "archived by the broker", "do not show whether it has a dead letter", "had not acknowledged"},
 	"a new leader repeats the count": {func(a, _ *logtest.Consumer) {
 		releases(a, 4)
@@ -88,7 +107,9 @@ var known = map[string]struct {
 		a.Deliver(20, 0, 0, 1).Ack(20.1, "release", logtest.Accepted)
 		b.Deliver(21, 0, 0, 2).Ack(21.1, "accept", logtest.Accepted)
 	}, "accepted", "", ""},
-	"a marker": {func(a, _ *logtest.Consumer) { a.Deliver(1, 0, 0, 1).Ack(2, "gap", logtest.Accepted) }, "there is no record at this offset", "", "Lost"},
+	"a marker": {func(a, _ *logtest.Consumer) {
+		a.Deliver(1, 0, 0, 1).Ack(2, "gap", logtest.Accepted)
+	}, "there is no record at this offset", "", "Lost"},
 	"a marker that nobody acknowledges": {func(a, _ *logtest.Consumer) {
 		a.Line("share.acquire", 1, `"lease":{"ranges":[{"first":0,"last":1,"count":4}],"markers":[0]}`)
 		a.Deliver(20, 0, 1, 5).Lapse(34, "lock_timeout")
@@ -111,8 +132,12 @@ var known = map[string]struct {
 		a.Skew = -60
 		a.Deliver(2, 0, 0, 2).Ack(3, "accept", logtest.Accepted)
 	}, "accepted", "", ""},
-	"one sidecar":                {func(a, _ *logtest.Consumer) { releases(a, 1) }, "released, will be delivered again", "The log of proxy a was read. Other proxies may know more.", ""},
-	"no error for a late Accept": {func(a, _ *logtest.Consumer) { a.Deliver(1, 0, 0, 1).Ack(14, "accept", logtest.Accepted) }, "unknown", "no longer held it", ""},
+	"one sidecar": {func(a, _ *logtest.Consumer) {
+		releases(a, 1)
+	}, "released, will be delivered again", "The log of proxy a was read. Other proxies may know more.", ""},
+	"no error for a late Accept": {func(a, _ *logtest.Consumer) {
+		a.Deliver(1, 0, 0, 1).Ack(14, "accept", logtest.Accepted)
+	}, "unknown", "no longer held it", ""},
 	"no response to the last Accept": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(1, 0, 0, 5)
 		d.Ack(2, "accept", logtest.NoAnswer)
@@ -125,7 +150,8 @@ var known = map[string]struct {
 		a.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(1, 1, ""))
 	}, "rejected", "no dead letter", ""},
 	"an older log does not say whose": {func(a, _ *logtest.Consumer) {
-		a.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted, `"policy":[{"action":"pass","reason":"dead letters: 1 produced, 1 forwarded"}]`)
+		a.Deliver(1, 0, 1, 1).Ack(2, "reject", logtest.Accepted,
+			`"policy":[{"action":"pass","reason":"dead letters: 1 produced, 1 forwarded"}]`)
 	}, "rejected", "does not say which", "no dead letter"},
 	"an inferred letter": {func(a, _ *logtest.Consumer) {
 		a.Limit, a.LimitSource = 2, "broker"
@@ -136,16 +162,34 @@ var known = map[string]struct {
 		a.Deliver(1, 0, 0, 1).Ack(2, "reject", logtest.Accepted, logtest.Letters(0, 0, ""))
 		b.Line("share.dead_letter", 60, logtest.Letters(0, 0, "too large"))
 	}, "kept as a dead letter without its payload", "too large", "twice"},
-	"missed requests":                     {func(a, _ *logtest.Consumer) { a.Deliver(1, 0, 0, 1); a.Control(2, `"kind":"missed","outcomes":3`) }, "unknown", "3 requests", ""},
-	"an unrelated proxy crashes":          {func(a, b *logtest.Consumer) { releases(a, 1); b.Group = "h"; b.Deliver(1, 9, 9, 1); b.Crash(3) }, "released, will be delivered again", "", "killed"},
-	"another proxy of the group crashes":  {func(a, b *logtest.Consumer) { releases(a, 1); b.Deliver(1, 9, 9, 1); b.Crash(3) }, "unknown", "killed (proxy b)", ""},
-	"it crashes while the record is held": {func(a, b *logtest.Consumer) { a.Deliver(1, 0, 0, 1); b.Deliver(1, 9, 9, 1); b.Crash(3) }, "a member holds it", "", "killed"},
+	"missed requests": {func(a, _ *logtest.Consumer) {
+		a.Deliver(1, 0, 0, 1)
+		a.Control(2, `"kind":"missed","outcomes":3`)
+	}, "unknown", "3 requests", ""},
+	"an unrelated proxy crashes": {func(a, b *logtest.Consumer) {
+		releases(a, 1)
+		b.Group = "h"
+		b.Deliver(1, 9, 9, 1)
+		b.Crash(3)
+	}, "released, will be delivered again", "", "killed"},
+	"another proxy of the group crashes": {func(a, b *logtest.Consumer) {
+		releases(a, 1)
+		b.Deliver(1, 9, 9, 1)
+		b.Crash(3)
+	}, "unknown", "killed (proxy b)", ""},
+	"it crashes while the record is held": {func(a, b *logtest.Consumer) {
+		a.Deliver(1, 0, 0, 1)
+		b.Deliver(1, 9, 9, 1)
+		b.Crash(3)
+	}, "a member holds it", "", "killed"},
 	"an intent that has its line": {func(a, _ *logtest.Consumer) {
 		d := a.Deliver(1, 0, 0, 1)
 		d.Ack(2, "accept", logtest.Refused)
 		d.Ack(2, "accept", logtest.NoAnswer, `"recovered_from":"a/1"`)
 	}, "a member holds it", "", "No response"},
-	"an Accept in a transaction": {func(a, _ *logtest.Consumer) { a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction) }, "unknown, not final: it depends on a transaction", "", "Done"},
+	"an Accept in a transaction": {func(a, _ *logtest.Consumer) {
+		a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction)
+	}, "unknown, not final: it depends on a transaction", "", "Done"},
 	"and another delivery": {func(a, b *logtest.Consumer) {
 		a.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted, inTransaction)
 		b.Deliver(3, 0, 0, 2)
@@ -161,7 +205,8 @@ var known = map[string]struct {
 	}, "accepted", "no error.\n09:00:16.000  a accepted it too late", ""},
 	"a log without deliveries": {func(a, _ *logtest.Consumer) {
 		for at := range 5 {
-			a.Line("share.ack", float64(at), `"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+logtest.Accepted)
+			a.Line("share.ack", float64(at),
+				`"ack":{"asked":[{"first":0,"last":0,"type":"release"}],"forwarded":"same"},`+logtest.Accepted)
 		}
 	}, "archived by the broker, if the delivery limit is 5 (assumed)", "Delivered 5 times", "too late"},
 }
@@ -172,8 +217,10 @@ func TestSaysWhatIsKnown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := logtest.Sidecar("a"), logtest.Sidecar("b")
 			c.write(a, b)
-			r := clitest.Reading(strings.Join(slices.Concat(b.Written(), a.Written(), b.Written()), ""), "explain", "orders-0@0", "--group", "g")
-			if !strings.HasPrefix(r.Out, "orders/0/0 in group g: "+c.headline+"\n") || !strings.Contains(r.Out, c.with) || c.without != "" && strings.Contains(r.Out, c.without) {
+			r := clitest.Reading(strings.Join(slices.Concat(b.Written(), a.Written(), b.Written()), ""), "explain",
+				"orders-0@0", "--group", "g")
+			if !strings.HasPrefix(r.Out, "orders/0/0 in group g: "+c.headline+"\n") ||
+				!strings.Contains(r.Out, c.with) || c.without != "" && strings.Contains(r.Out, c.without) {
 				t.Errorf("want %q, with %q, without %q:\n%s%s", c.headline, c.with, c.without, r.Out, r.Err)
 			}
 		})
@@ -183,8 +230,10 @@ func TestSaysWhatIsKnown(t *testing.T) {
 func TestAssumptionsInJSON(t *testing.T) {
 	a := logtest.Sidecar("a")
 	releases(a, 5)
-	r := clitest.Reading(strings.Join(a.Written(), "")+`{"v":2,"type":"share.ack"}`, "explain", "orders/0/0", "-o", "json")
-	if !strings.Contains(r.Out, `"state":"archived"`) || !strings.HasSuffix(r.Out, `"lacks":[],"proxies":["a"],"assumed_limit":5}`+"\n") || !strings.Contains(r.Err, "newer") {
+	r := clitest.Reading(strings.Join(a.Written(), "")+`{"v":2,"type":"share.ack"}`, "explain",
+		"orders/0/0", "-o", "json")
+	if !strings.Contains(r.Out, `"state":"archived"`) || !strings.HasSuffix(r.Out,
+		`"lacks":[],"proxies":["a"],"assumed_limit":5}`+"\n") || !strings.Contains(r.Err, "newer") {
 		t.Errorf("got %+v, want archived with an assumed limit of 5, and a warning about a newer event", r)
 	}
 }
@@ -197,6 +246,7 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"a/next","seq":2},"time":{"event":%[1]q},"control":{"kind":"gap",`+
 		`"reason":"sink_error","sink":"stdout","first_seq":%[2]d,"last_seq":%[2]d,"lost":{"share.ack":1},"from":%[1]q,"to":%[1]q},"recovered_from":%[3]q}`,
 		last.At().Format(time.RFC3339Nano), last.Stream.Seq, last.Stream.ID)
@@ -214,7 +264,8 @@ func TestNothingKnownNamesGaps(t *testing.T) {
 	a.Control(2, `"kind":"missed","outcomes":3`)
 	a.Crash(3)
 	r := clitest.Reading(strings.Join(a.Written(), ""), "explain", "orders/1/7")
-	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") || !strings.Contains(r.Err, "of 2 gaps") {
+	if !strings.Contains(r.Err, "but lacks the last events before ackproxy was killed") ||
+		!strings.Contains(r.Err, "of 2 gaps") {
 		t.Errorf("got %q, want the kill named as one of 2 gaps", r.Err)
 	}
 }

@@ -29,12 +29,17 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 		later         func(logtest.ReportedLimit)
 		first, state  string
 	}{
-		"not delivered yet":     {"orders/0/300", logtest.PauseByRule, nil, pauseInForce, "ackproxy has paused the deliveries"},
-		"waits for redelivery":  {"orders/0/0", logtest.PauseByRule, nil, pauseInForce, "released"},
-		"settled before":        {"orders/0/1", logtest.PauseByRule, nil, "orders/0/1 in group g", "accepted"},
-		"a rate":                {"orders/0/300", logtest.RateByRule, nil, "Rule go-slowly has limited group g", "has not come this far"},
-		"a dry run":             {"orders/0/300", logtest.PauseByRule + `,"dry_run":true`, nil, "Rule database-down, in a dry run,", "blocked offset"},
-		"its proxy has crashed": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) { l.Crash(201) }, "Rule database-down paused", "not known to be active"},
+		"not delivered yet": {"orders/0/300", logtest.PauseByRule, nil, pauseInForce,
+			"ackproxy has paused the deliveries"},
+		"waits for redelivery": {"orders/0/0", logtest.PauseByRule, nil, pauseInForce, "released"},
+		"settled before":       {"orders/0/1", logtest.PauseByRule, nil, "orders/0/1 in group g", "accepted"},
+		"a rate": {"orders/0/300", logtest.RateByRule, nil, "Rule go-slowly has limited group g",
+			"has not come this far"},
+		"a dry run": {"orders/0/300", logtest.PauseByRule + `,"dry_run":true`, nil,
+			"Rule database-down, in a dry run,", "blocked offset"},
+		"its proxy has crashed": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) {
+			l.Crash(201)
+		}, "Rule database-down paused", "not known to be active"},
 		"redelivered after it": {"orders/0/0", logtest.PauseByRule, func(l logtest.ReportedLimit) {
 			l.End(200)
 			l.Deliver(201, 0, 0, 2).Ack(202, "accept")
@@ -45,10 +50,12 @@ func TestExplainBeginsWithAPause(t *testing.T) {
 		if c.later != nil {
 			c.later(limit)
 		}
+
 		r := clitest.Reading(m.String(), "explain", c.record, "-")
 		if !strings.HasPrefix(r.Out, c.first) || !strings.Contains(r.Out, c.state) {
 			t.Errorf("%s: want %q first, and %q, in\n%s%s", name, c.first, c.state, r.Out, r.Err)
 		}
+
 		r = clitest.Reading(m.String(), "explain", c.record, "-", "-o", "json")
 		if want := strings.HasPrefix(c.first, "Rule"); strings.Contains(r.Out, `"limits":[{"group":"g"`) != want {
 			t.Errorf("%s: want limits in the JSON: %v; got %s", name, want, r.Out)
@@ -64,12 +71,18 @@ func TestPauseIsFoundThroughTheIndex(t *testing.T) {
 	m.Skew = time.Since(logtest.Start).Seconds() - 200
 	pausedAt10(m, logtest.PauseByRule)
 	producer := &audittopic.Producer{
-		Topics: audittopic.Topics{Name: "audit", Partitions: 3}, Options: []kgo.Opt{kgo.SeedBrokers(broker)}, Stream: "a/1", OnError: func(err error) { t.Log(err) },
+		Topics:  audittopic.Topics{Name: "audit", Partitions: 3},
+		Options: []kgo.Opt{kgo.SeedBrokers(broker)},
+		Stream:  "a/1",
+		OnError: func(err error) { t.Log(err) },
 	}
 	defer producer.Close()
-	if err := errors.Join(producer.Send(t.Context(), []byte(m.String())), producer.Heartbeat(t.Context(), false)); err != nil {
+
+	if err := errors.Join(producer.Send(t.Context(), []byte(m.String())),
+		producer.Heartbeat(t.Context(), false)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, record := range []string{"orders/0/0", "orders/0/300"} {
 		r := clitest.Reading("", "explain", record, "--from", "kafka://"+broker+"/audit")
 		if !strings.HasPrefix(r.Out, pauseInForce) || strings.Contains(r.Err, "no usable index") {

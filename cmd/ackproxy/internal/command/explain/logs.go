@@ -22,32 +22,35 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
-// answer is what the log has about one record.
-type answer struct {
+// explanation is what the log has about one record.
+type explanation struct {
 	subject
 	stories []*story.Story
 	err     error // why there are none
 
 	log         *story.Log
 	gaps        []coverage.Gap // the likeliest to concern the record come first
-	progress    *progress      // covers the groups without a story; nil if there are none
+	progress    *groupProgress // covers the groups without a story; nil if there are none
 	undelivered []*story.Undelivered
 }
 
 // hasStory reports whether the record has a story in a group.
-func (a *answer) hasStory(group string) bool {
-	return slices.ContainsFunc(a.stories, func(s *story.Story) bool { return s.Record.Group == group })
+func (e *explanation) hasStory(group string) bool {
+	return slices.ContainsFunc(e.stories, func(s *story.Story) bool { return s.Record.Group == group })
 }
 
-// keepOwnTopic drops the stories from an earlier topic with the same name, if the record's topic is known.
-func (a *answer) keepOwnTopic() {
-	a.stories = slices.DeleteFunc(a.stories, func(s *story.Story) bool { return a.topicID != "" && s.Record.TopicID != a.topicID })
+// dropStoriesOfOtherTopicIDs drops the stories from an earlier topic with the same name, if the record's topic is
+// known.
+func (e *explanation) dropStoriesOfOtherTopicIDs() {
+	e.stories = slices.DeleteFunc(e.stories, func(s *story.Story) bool {
+		return e.topicID != "" && s.Record.TopicID != e.topicID
+	})
 }
 
 // groupsWithoutStory returns the groups that have events about the topic, but none about the record.
-func (a *answer) groupsWithoutStory(only string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.log.GroupStreams)), func(group string) bool {
-		return a.hasStory(group) || only != "" && group != only
+func (e *explanation) groupsWithoutStory(onlyGroup string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.log.GroupStreams)), func(group string) bool {
+		return e.hasStory(group) || (onlyGroup != "" && group != onlyGroup)
 	})
 }
 
@@ -58,34 +61,43 @@ type topicLog struct {
 	warn  source.Warn
 }
 
-func (l *topicLog) ask(ctx context.Context, s subject) (*answer, error) {
+func (l *topicLog) explainRecord(ctx context.Context, s subject) (*explanation, error) {
 	search, err := fleet.Find(ctx, l.topic, s.Record, l.group, l.warn)
 	if err != nil {
 		return nil, err
 	}
-	a := &answer{subject: s, log: &search.Findings.Log}
+
+	a := &explanation{subject: s, log: &search.Findings.Log}
 	a.stories, a.err = search.Stories()
-	a.keepOwnTopic()
+	a.dropStoriesOfOtherTopicIDs()
+
 	if groups := a.groupsWithoutStory(l.group); len(groups) > 0 {
 		if err := search.ConfirmSilent(ctx); err != nil {
 			return nil, err
 		}
-		a.progress = newProgress([]subject{s}, func(group string) bool { return slices.Contains(groups, group) })
-		if err := search.Found.Neighbours(ctx, groups, a.progress.add); err != nil {
+		a.progress = newGroupProgress([]subject{s}, func(group string) bool { return slices.Contains(groups, group) })
+		if err := search.Found.Neighbours(ctx, groups, a.progress.addEvent); err != nil {
 			return nil, err
 		}
 	}
-	a.gaps = slices.Concat(search.Offline(), search.Silent(), latestFirst(story.ReportedGaps(search.Findings.Events, a.log.Sink)))
+
+	a.gaps = slices.Concat(search.Offline(), search.Silent(),
+		sortGapsLatestFirst(story.ReportedGaps(search.Findings.Events, a.log.Sink)))
 	return a, nil
 }
 
-// wholeStory returns the story of an offset from all its events, or nil. The events that show a group's progress are only a
-// part of them.
-func (l *topicLog) wholeStory(ctx context.Context, r story.Record, topic string) (*story.Story, error) {
-	stories, err := fleet.Stories(ctx, l.topic, source.Record{Topic: topic, Partition: r.Partition, Offset: r.Offset}, r.Group, l.warn)
+// readFullStory returns the story of an offset from all its events, or nil. The events that show a group's progress are
+// only a part of them.
+func (l *topicLog) readFullStory(ctx context.Context, r story.Record, topic string) (*story.Story, error) {
+	stories, err := fleet.Stories(ctx, l.topic, source.Record{
+		Topic:     topic,
+		Partition: r.Partition,
+		Offset:    r.Offset,
+	}, r.Group, l.warn)
 	if err != nil && !errors.Is(err, render.ErrNothingKnown) {
 		return nil, err
 	}
+
 	for _, s := range stories {
 		if s.Record.TopicID == r.TopicID {
 			return s, nil
@@ -94,23 +106,24 @@ func (l *topicLog) wholeStory(ctx context.Context, r story.Record, topic string)
 	return nil, nil
 }
 
-func latestFirst(gaps []coverage.Gap) []coverage.Gap {
+func sortGapsLatestFirst(gaps []coverage.Gap) []coverage.Gap {
 	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int { return b.From.Compare(a.From) })
 	return gaps
 }
 
-// askLog reads the log once for all records, because standard input cannot be read again.
-func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group string) ([]*answer, error) {
+// explainFromLog reads the log once for all records, because standard input cannot be read again.
+func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group string) ([]*explanation, error) {
 	log, err := in.Open(cmd)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	answers := make([]*answer, len(subjects))
+
+	answers := make([]*explanation, len(subjects))
 	errs := make([]error, len(subjects))
 	damaged := make([]int, len(subjects))
 	var damagedFiles []coverage.Gap // complete before the copies of the log end
-	ask := func(i int, src source.Source) {
+	explainSubject := func(i int, src source.Source) {
 		found, err := render.Find(src, subjects[i].Record)
 		if err != nil {
 			errs[i] = err
@@ -119,31 +132,41 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 		if i > 0 { // a copy has only events
 			found.Log.Lacks = append(found.Log.Lacks, damagedFiles...)
 		}
-		a := &answer{subject: subjects[i], log: &found.Log, gaps: latestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Lacks...))}
+
+		a := &explanation{
+			subject: subjects[i],
+			log:     &found.Log,
+			gaps:    sortGapsLatestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Lacks...)),
+		}
+
 		a.stories, a.err = found.Stories(group)
-		a.keepOwnTopic()
+		a.dropStoriesOfOtherTopicIDs()
 		answers[i] = a
 		damaged[i] = found.Damaged
 	}
+
 	wanted := map[string]bool{}
-	groups := newProgress(subjects, func(group string) bool { return wanted[group] })
-	first := tee{Source: log, damaged: &damagedFiles}
+	groups := newGroupProgress(subjects, func(group string) bool { return wanted[group] })
+	first := teeSource{Source: log, damaged: &damagedFiles}
 	if in.Running == nil && !canReadAgain(in) {
-		first.kept = &keptLines{progress: groups}
+		first.retained = &retainedEvents{progress: groups}
 	}
+
 	var others sync.WaitGroup
 	for i := 1; i < len(subjects); i++ {
 		r, w := io.Pipe()
 		first.copies = append(first.copies, w)
 		others.Go(func() {
 			defer r.Close()
-			ask(i, source.NewReader(r, nil))
+			explainSubject(i, source.NewReader(r, nil))
 		})
 	}
-	ask(0, first)
+
+	explainSubject(0, first)
 	for _, w := range first.copies {
 		w.Close()
 	}
+
 	others.Wait()
 	source.ReportDamaged(log, slices.Max(damaged))
 	if err := errors.Join(errs...); err != nil {
@@ -157,20 +180,23 @@ func askLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, group strin
 			wanted[name] = true
 		}
 	}
+
 	if len(wanted) == 0 {
 		return answers, nil
 	}
-	if first.kept != nil {
-		first.kept.flush()
+	if first.retained != nil {
+		first.retained.feedToProgress()
 		return answers, nil
 	}
+
 	again := source.Files(in.Files, nil, func(string) {}) // the first pass has warned
 	if in.Running != nil {
 		again = in.Running.Open(time.Time{}, func(string) {})
 	}
 	defer again.Close()
+
 	return answers, cli.ReadFailed(source.Each(again, func(b source.Batch) error {
-		groups.addAll(b.Lines)
+		groups.addEvents(b.Lines)
 		return nil
 	}))
 }
@@ -182,56 +208,59 @@ func canReadAgain(in cli.LogInput) bool {
 	})
 }
 
-// keptLines has the first and the last events about the partitions, out of a log that cannot be read again.
-type keptLines struct {
-	progress            *progress
+// retainedEvents has the first and the last events about the partitions, out of a log that cannot be read again.
+type retainedEvents struct {
+	progress            *groupProgress
 	first, older, newer []byte
 }
 
-func (k *keptLines) add(lines []byte) {
+func (e *retainedEvents) retainMatching(lines []byte) {
 	const partBytes = 8 << 20
 	for line := range bytes.Lines(lines) {
-		if _, ok := k.progress.targetOf(line); !ok {
+		if _, ok := e.progress.matchEventTarget(line); !ok {
 			continue
 		}
-		k.newer = append(k.newer, line...)
+
+		e.newer = append(e.newer, line...)
 		switch {
-		case len(k.newer) < partBytes:
-		case k.first == nil:
-			k.first = k.newer
-			k.newer = nil
+		case len(e.newer) < partBytes:
+		case e.first == nil:
+			e.first = e.newer
+			e.newer = nil
 		default:
-			k.older, k.newer = k.newer, k.older[:0]
+			e.older, e.newer = e.newer, e.older[:0]
 		}
 	}
 }
 
-func (k *keptLines) flush() {
-	for _, lines := range [][]byte{k.first, k.older, k.newer} {
-		k.progress.addAll(lines)
+func (e *retainedEvents) feedToProgress() {
+	for _, lines := range [][]byte{e.first, e.older, e.newer} {
+		e.progress.addEvents(lines)
 	}
 }
 
-// tee is a Source that also writes its events to pipes, and may keep some.
-type tee struct {
+// teeSource is a Source that also writes its events to pipes, and may keep some.
+type teeSource struct {
 	source.Source
-	copies  []*io.PipeWriter
-	damaged *[]coverage.Gap
-	kept    *keptLines // may be nil
+	copies   []*io.PipeWriter
+	damaged  *[]coverage.Gap
+	retained *retainedEvents // may be nil
 }
 
-func (t tee) Next() (source.Batch, error) {
+func (t teeSource) Next() (source.Batch, error) {
 	b, err := t.Source.Next()
 	if b.Damaged != "" {
 		*t.damaged = append(*t.damaged, coverage.DamagedFile(b.Damaged))
 	}
+
 	for _, w := range t.copies {
 		if len(b.Lines) > 0 {
 			w.Write(b.Lines) // a search that has ended reports its own error
 		}
 	}
-	if t.kept != nil {
-		t.kept.add(b.Lines)
+
+	if t.retained != nil {
+		t.retained.retainMatching(b.Lines)
 	}
 	return b, err
 }

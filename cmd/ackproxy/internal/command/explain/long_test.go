@@ -14,15 +14,18 @@ import (
 func TestLongStories(t *testing.T) {
 	const n = 1000
 	want := map[string][]string{
-		"renewals":       {"a member holds it", "a asked for more time another 998 times, within 16 min 37 s.", "a asked for more time after 16 min 40 s."},
-		"one refusal":    {"The broker refused it: INVALID_RECORD_STATE", "another 498 times", "another 499 times"},
-		"alternation":    {"996 more events, within 16 min 35 s: 498 renew (refused), 498 renew."},
-		"deliveries":     {"Delivered 1000 times, to a,", "more deliveries to a, within", "released, will be delivered again"},
+		"renewals": {"a member holds it", "a asked for more time another 998 times, within 16 min 37 s.",
+			"a asked for more time after 16 min 40 s."},
+		"one refusal": {"The broker refused it: INVALID_RECORD_STATE", "another 498 times", "another 499 times"},
+		"alternation": {"996 more events, within 16 min 35 s: 498 renew (refused), 498 renew."},
+		"deliveries": {"Delivered 1000 times, to a,", "more deliveries to a, within",
+			"released, will be delivered again"},
 		"one count":      {"990 more deliveries to a, within 16 min 29 s: 990 not acknowledged."},
 		"many proxies":   {"Delivered 1000 times, to p0, p1, p2 and 997 more"},
 		"no ends":        {"990 with an unknown end", "more gaps hide"},
 		"late responses": {"the log has 1000 of them"},
 	}
+
 	for name, write := range logtest.Long {
 		t.Run(name, func(t *testing.T) {
 			lines := write(n)
@@ -31,11 +34,13 @@ func TestLongStories(t *testing.T) {
 			if rows := strings.Count(text, "\n"); rows > 70 {
 				t.Errorf("rows: got %d, want at most 70", rows)
 			}
+
 			for _, part := range want[name] {
 				if !strings.Contains(text, part) {
 					t.Errorf("no %q in\n%s", part, text)
 				}
 			}
+
 			if len(want[name]) == 0 {
 				t.Errorf("nothing checks\n%s", text)
 			}
@@ -43,7 +48,8 @@ func TestLongStories(t *testing.T) {
 			var answer struct{ Events, Lacks []json.RawMessage }
 			err := json.Unmarshal([]byte(clitest.Reading(log, "explain", "orders/0/0", "-o", "json").Out), &answer)
 			if err != nil || len(answer.Events) != len(lines) || len(answer.Lacks) > 25 {
-				t.Errorf("got %d of %d events, %d gaps and error %v; want all events and at most 25 gaps", len(answer.Events), len(lines), len(answer.Lacks), err)
+				t.Errorf("got %d of %d events, %d gaps and error %v; want all events and at most 25 gaps",
+					len(answer.Events), len(lines), len(answer.Lacks), err)
 			}
 		})
 	}

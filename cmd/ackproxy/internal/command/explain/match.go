@@ -23,11 +23,12 @@ const searchFlags = "--key, --key-hex, --contains, --trace or --header"
 // condition is one thing that a record must have.
 type condition func(*kgo.Record) bool
 
-// conditions returns what the flags ask for, or nil if the record is named by its offset.
-func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
+// parseConditions returns what the flags ask for, or nil if the record is named by its offset.
+func (s *search) parseConditions(cmd *cobra.Command) (all []condition, err error) {
 	if cmd.Flags().Changed("key") {
 		all = append(all, hasKey([]byte(s.key.text)))
 	}
+
 	if cmd.Flags().Changed("key-hex") {
 		digits := strings.NewReplacer("0x", "", " ", "", ":", "").Replace(strings.ToLower(s.keyHex.text))
 		key, err := hex.DecodeString(digits)
@@ -36,19 +37,23 @@ func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
 		}
 		all = append(all, hasKey(key))
 	}
+
 	for _, text := range s.contains {
 		if text == "" {
 			return nil, cli.Misused("--contains: the text is empty")
 		}
-		all = append(all, contains(text))
+		all = append(all, containsText(text))
 	}
+
 	if cmd.Flags().Changed("trace") {
 		id, ok := parseTraceID(s.trace.text)
 		if !ok {
-			return nil, cli.Misused("--trace: write the 16 or 32 hex digits of a trace id, or a whole traceparent or b3")
+			return nil, cli.Misused(
+				"--trace: write the 16 or 32 hex digits of a trace id, or a whole traceparent or b3")
 		}
-		all = append(all, hasHeader(id.in))
+		all = append(all, hasHeader(id.matchesHeader))
 	}
+
 	for _, header := range s.headers {
 		name, value, ok := strings.Cut(header, "=")
 		if !ok || name == "" {
@@ -56,6 +61,7 @@ func (s *search) conditions(cmd *cobra.Command) (all []condition, err error) {
 		}
 		all = append(all, hasHeader(func(h kgo.RecordHeader) bool { return h.Key == name && string(h.Value) == value }))
 	}
+
 	for _, flag := range []string{"since", "max"} {
 		if all == nil && cmd.Flags().Changed(flag) {
 			return nil, cli.Misused("--%s needs %s", flag, searchFlags)
@@ -72,10 +78,10 @@ func hasHeader(matches func(kgo.RecordHeader) bool) condition {
 	return func(r *kgo.Record) bool { return slices.ContainsFunc(r.Headers, matches) }
 }
 
-// contains looks for a text in the key, the value and the headers. If the text is a number, it also finds a key that is
-// this number in binary.
-func contains(text string) condition {
-	forms := jsonForms(text)
+// containsText looks for a text in the key, the value and the headers. If the text is a number, it also finds a key
+// that is this number in binary.
+func containsText(text string) condition {
+	forms := jsonEscapedVariants(text)
 	in := func(b []byte) bool {
 		return slices.ContainsFunc(forms, func(form []byte) bool { return bytes.Contains(b, form) })
 	}
@@ -90,8 +96,8 @@ func contains(text string) condition {
 	}
 }
 
-// jsonForms returns a text as it is, and as those writers of JSON have it that escape all but ASCII.
-func jsonForms(text string) [][]byte {
+// jsonEscapedVariants returns a text as it is, and as those writers of JSON have it that escape all but ASCII.
+func jsonEscapedVariants(text string) [][]byte {
 	forms := [][]byte{[]byte(text)}
 	for _, escape := range []string{`\u%04x`, `\u%04X`} {
 		var form []byte
@@ -104,6 +110,7 @@ func jsonForms(text string) [][]byte {
 		}
 		forms = append(forms, form)
 	}
+
 	return slices.CompactFunc(forms, bytes.Equal)
 }
 

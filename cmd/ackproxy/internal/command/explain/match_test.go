@@ -17,9 +17,11 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 	broker := clitest.Cluster(t, kfake.SeedTopics(1, "orders"))
 	client, _ := kgo.NewClient(kgo.SeedBrokers(broker), kgo.DefaultProduceTopic("orders"))
 	defer client.Close()
+
 	header := func(name, value string) *kgo.Record {
 		return &kgo.Record{Headers: []kgo.RecordHeader{{Key: name, Value: []byte(value)}}}
 	}
+
 	err := client.ProduceSync(t.Context(),
 		&kgo.Record{Key: []byte("\x00\x00\x00\x00\x07\x14order-4711")},
 		&kgo.Record{Key: binary.BigEndian.AppendUint64(nil, 4711)},
@@ -34,11 +36,15 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 		header("b3", strings.Repeat("2", 32)+"-"+low),
 		header("b3", "0"),
 		&kgo.Record{Value: []byte(`{"name":"M\u00fcller"}`), Headers: []kgo.RecordHeader{
-			{Key: "ackproxy.dlq.id", Value: []byte("billing/AAAAAAAAAAAAAAAAAAAAAA/0/3")}, {Key: "ackproxy.dlq.hops", Value: []byte("1")}}},
+			{
+				Key:   "ackproxy.dlq.id",
+				Value: []byte("billing/AAAAAAAAAAAAAAAAAAAAAA/0/3"),
+			}, {Key: "ackproxy.dlq.hops", Value: []byte("1")}}},
 	).FirstErr()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := regexp.MustCompile(`(?m)^Found orders/0/(\d+),`)
 	for _, one := range []struct{ args, offsets, says string }{
 		{"--contains order-4711", "0 3 4", `with the key "\x1b[2J\u202e"`},
@@ -61,11 +67,14 @@ func TestSearchOrdinaryRecords(t *testing.T) {
 			offsets = append(offsets, match[1])
 		}
 		all := r.Out + r.Err
-		if strings.Join(offsets, " ") != one.offsets || !strings.Contains(all, one.says) || strings.ContainsAny(all, "\x1b\u202e\x00") || strings.Contains(all, "further back") {
+		if strings.Join(offsets, " ") != one.offsets || !strings.Contains(all, one.says) ||
+			strings.ContainsAny(all, "\x1b\u202e\x00") || strings.Contains(all, "further back") {
 			t.Errorf("%s: offsets %v, want %s\n%s", one.args, offsets, one.offsets, all)
 		}
 	}
-	r := clitest.Reading("", "explain", "orders", "-", "--upstream", broker, "--key-hex", "0000000000001267", "-o", "json")
+
+	r := clitest.Reading("", "explain", "orders", "-", "--upstream", broker, "--key-hex",
+		"0000000000001267", "-o", "json")
 	if !strings.Contains(r.Out, `"key_hex":"0000000000001267"`) {
 		t.Errorf("got %+v, want the record with the binary key", r)
 	}

@@ -17,8 +17,8 @@ type groupPartition struct {
 	partition      int32
 }
 
-// progress collects how far groups have come in some partitions of one topic.
-type progress struct {
+// groupProgress collects how far groups have come in some partitions of one topic.
+type groupProgress struct {
 	topic      string // its name or id
 	partitions []int32
 	wants      func(group string) bool
@@ -27,16 +27,21 @@ type progress struct {
 	groups map[groupPartition]*story.Progress
 }
 
-func newProgress(subjects []subject, wants func(group string) bool) *progress {
-	p := &progress{topic: subjects[0].Topic, wants: wants, ids: map[string]bool{subjects[0].Topic: true}, groups: map[groupPartition]*story.Progress{}}
+func newGroupProgress(subjects []subject, wants func(group string) bool) *groupProgress {
+	p := &groupProgress{
+		topic:  subjects[0].Topic,
+		wants:  wants,
+		ids:    map[string]bool{subjects[0].Topic: true},
+		groups: map[groupPartition]*story.Progress{},
+	}
 	for _, s := range subjects {
 		p.partitions = append(p.partitions, s.Partition)
 	}
 	return p
 }
 
-// targetOf returns the target of an event, if it may be one of the partitions.
-func (p *progress) targetOf(line []byte) (target auditline.Target, ok bool) {
+// matchEventTarget returns the target of an event, if it may be one of the partitions.
+func (p *groupProgress) matchEventTarget(line []byte) (target auditline.Target, ok bool) {
 	scanned := auditline.Scan(line)
 	target, ok = scanned.Target()
 	if !ok || !slices.Contains(p.partitions, target.Partition) {
@@ -45,26 +50,34 @@ func (p *progress) targetOf(line []byte) (target auditline.Target, ok bool) {
 	return target, target.Topic == nil || string(target.Topic) == p.topic || string(target.TopicID) == p.topic
 }
 
-// add takes an event of any kind.
-func (p *progress) add(line []byte) {
-	target, ok := p.targetOf(line)
+// addEvent takes an event of any kind.
+func (p *groupProgress) addEvent(line []byte) {
+	target, ok := p.matchEventTarget(line)
 	if !ok {
 		return
 	}
-	key := groupPartition{auditline.Unquote(target.Group), string(target.TopicID), target.Partition}
+
+	key := groupPartition{
+		group:     auditline.Unquote(target.Group),
+		topicID:   string(target.TopicID),
+		partition: target.Partition,
+	}
 	if target.Topic != nil {
 		p.ids[key.topicID] = true
 	}
 	if !p.wants(key.group) {
 		return
 	}
+
 	e, err := story.Parse(line)
 	if err != nil {
 		return // the search for the record has reported it
 	}
+
 	e.Line = nil // the caller reuses its buffer
 	if p.groups[key] == nil {
-		if len(p.groups) == maxGroups || len(e.Lease.Ranges)+len(e.Ack.Delivery) == 0 && e.Verdict.State != "accepted" {
+		if len(p.groups) == maxGroups ||
+			(len(e.Lease.Ranges)+len(e.Ack.Delivery) == 0 && e.Verdict.State != "accepted") {
 			return
 		}
 		p.groups[key] = &story.Progress{}
@@ -72,14 +85,14 @@ func (p *progress) add(line []byte) {
 	p.groups[key].Add(e)
 }
 
-func (p *progress) addAll(lines []byte) {
+func (p *groupProgress) addEvents(lines []byte) {
 	for line := range bytes.Lines(lines) {
-		p.add(line)
+		p.addEvent(line)
 	}
 }
 
-// latestID returns the id that the topic had at the latest delivery from a partition, or "".
-func (p *progress) latestID(partition int32) (id string) {
+// latestTopicID returns the id that the topic had at the latest delivery from a partition, or "".
+func (p *groupProgress) latestTopicID(partition int32) (id string) {
 	var latest story.Mark
 	for key, g := range p.groups {
 		isSamePartition := key.partition == partition && p.ids[key.topicID]
@@ -91,8 +104,8 @@ func (p *progress) latestID(partition int32) (id string) {
 	return id
 }
 
-// in returns the groups that have had a delivery from a partition.
-func (p *progress) in(topicID string, partition int32) map[string]*story.Progress {
+// groupsInPartition returns the groups that have had a delivery from a partition.
+func (p *groupProgress) groupsInPartition(topicID string, partition int32) map[string]*story.Progress {
 	groups := map[string]*story.Progress{}
 	for key, g := range p.groups {
 		if key.topicID == topicID && key.partition == partition && g.Started() {

@@ -11,8 +11,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/story"
 )
 
-// findReplays adds to each story the topics to which a redrive has replayed the record, if the history can be read.
-func (x *inquiry) findReplays(ctx context.Context, answers []*answer) {
+// addReplayHistory adds to each story the topics to which a redrive has replayed the record, if the history can be
+// read.
+func (e *explainer) addReplayHistory(ctx context.Context, answers []*explanation) {
 	var unaccepted []*story.Story
 	for _, a := range answers {
 		for _, s := range a.stories {
@@ -23,15 +24,18 @@ func (x *inquiry) findReplays(ctx context.Context, answers []*answer) {
 	}
 
 	// A reader may have Read on the history without any permission for the record's topic.
-	brokersFailed := x.sourceErr != nil && !errors.Is(x.sourceErr, kerr.TopicAuthorizationFailed)
-	if len(unaccepted) == 0 || x.records == nil || brokersFailed {
+	brokersFailed := e.sourceErr != nil && !errors.Is(e.sourceErr, kerr.TopicAuthorizationFailed)
+	if len(unaccepted) == 0 || e.records == nil || brokersFailed {
 		return
 	}
-	opts, err := x.cluster.Options("ackproxy-reader")
+
+	opts, err := e.cluster.Options("ackproxy-reader")
 	if err != nil {
 		return
 	}
-	history, _ := cli.ReadReplays(ctx, opts, answers[0].Topic, x.warn) // without it, a story says nothing about replays
+
+	// without it, a story says nothing about replays
+	history, _ := cli.ReadReplays(ctx, opts, answers[0].Topic, e.warnOnce)
 
 	for _, s := range unaccepted {
 		r := s.Record

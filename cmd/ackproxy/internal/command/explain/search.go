@@ -25,39 +25,40 @@ const maxMatches = 200
 
 // search has the flags that find records in their source topic.
 type search struct {
-	key, keyHex, trace once
+	key, keyHex, trace singleUseFlag
 	contains, headers  []string
 	since              cli.Since
 	max                int
 }
 
-// once is the value of a flag that must not be repeated, because a record that is left out would look missing. It
-// implements pflag.Value.
-type once struct {
+// singleUseFlag is the value of a flag that must not be repeated, because a record that is left out would look missing.
+// It implements pflag.Value.
+type singleUseFlag struct {
 	text string
 	set  bool
 }
 
 // String returns the text.
-func (o *once) String() string { return o.text }
+func (f *singleUseFlag) String() string { return f.text }
 
 // Type returns the type for the help.
-func (o *once) Type() string { return "string" }
+func (f *singleUseFlag) Type() string { return "string" }
 
 // Set takes the first value.
-func (o *once) Set(text string) error {
-	if o.set {
+func (f *singleUseFlag) Set(text string) error {
+	if f.set {
 		return errors.New("a record has only one; run the command for each")
 	}
-	*o = once{text, true}
+	*f = singleUseFlag{text: text, set: true}
 	return nil
 }
 
-func (s *search) flags(cmd *cobra.Command) {
+func (s *search) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.Var(&s.key, "key", "find the records of TOPIC with this `KEY`")
 	f.Var(&s.keyHex, "key-hex", "find the records whose key has these bytes, in `HEX`")
-	f.StringArrayVar(&s.contains, "contains", nil, "find the records with `TEXT` in their key, value or headers; may be repeated")
+	f.StringArrayVar(&s.contains, "contains", nil,
+		"find the records with `TEXT` in their key, value or headers; may be repeated")
 	f.Var(&s.trace, "trace", "find the records with this trace `ID` in a header of W3C, B3 or Jaeger")
 	f.StringArrayVar(&s.headers, "header", nil, "find the records with the header `NAME=VALUE`; may be repeated")
 	_ = s.since.Set("24h")
@@ -65,7 +66,7 @@ func (s *search) flags(cmd *cobra.Command) {
 	f.IntVar(&s.max, "max", 20, "explain the newest `N` matches")
 }
 
-func (s *search) check(topic string) error {
+func (s *search) checkTopicAndMax(topic string) error {
 	if topic == "" || strings.ContainsAny(topic, "/@") {
 		return cli.Misused("%s: with %s, write only the topic", term.Visible(topic), searchFlags)
 	}
@@ -78,14 +79,14 @@ func (s *search) check(topic string) error {
 // subject is a record to explain. Only the match of a search has more than its position.
 type subject struct {
 	source.Record
-	topicID   string
-	key       *shownKey
-	timestamp time.Time
-	letter    letter.Info // the dead letter from which a redrive has replayed it; without an ID if none has
+	topicID      string
+	key          *shownKey
+	timestamp    time.Time
+	replayedFrom letter.Info // the dead letter from which a redrive has replayed it; without an ID if none has
 }
 
-// scan is one pass over a topic.
-type scan struct {
+// scanResult is one pass over a topic.
+type scanResult struct {
 	kafkalog.Visited
 	newest      []subject
 	read, found int
@@ -96,14 +97,19 @@ type scan struct {
 	similar         int       // records that --contains would find
 }
 
-// run returns the newest records that meet all conditions, oldest first. It reads all partitions even for a key, because
-// producers differ in how they choose one.
-func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []condition) ([]subject, error) {
+// findNewestMatches returns the newest records that meet all conditions, oldest first. It reads all partitions even for
+// a key, because producers differ in how they choose one.
+func (s *search) findNewestMatches(
+	cmd *cobra.Command,
+	topic *kafkalog.Topic,
+	conditions []condition,
+) ([]subject, error) {
 	stop := cli.ShowProgress(cmd, topic)
-	result, err := s.scan(cmd, topic, conditions)
+	result, err := s.scanTopic(cmd, topic, conditions)
 	if errors.Is(err, kafkaread.ErrTopicDeleted) { // another may have its name now
-		result, err = s.scan(cmd, topic, conditions)
+		result, err = s.scanTopic(cmd, topic, conditions)
 	}
+
 	stop()
 	if result.Offline != "" {
 		cli.Warn(cmd)("the search is incomplete: " + result.Offline)
@@ -111,19 +117,22 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 	if result.Unreadable > 0 {
 		cmd.PrintErrf("batches that could not be read: %d\n", result.Unreadable)
 	}
+
 	switch {
 	case kafkalog.IsMissing(err):
-		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)", topic.Name)
+		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)",
+			topic.Name)
 	case err != nil && mayBeAccessError(topic, err):
 		err = fmt.Errorf("%w (--bootstrap-server and --command-config set the brokers and the credentials for this topic; if the audit topic is on another cluster, use --source)", err)
 	case err != nil:
 	case result.found == 0 && result.Offline != "":
 		err = errors.New("no record matches in the other partitions")
 	case result.found == 0:
-		err = s.miss(cmd, topic.Name, result)
+		err = s.noMatchError(cmd, topic.Name, result)
 	case result.found > s.max:
 		cmd.PrintErrf("%d records match; these are the newest %d (--max shows more)\n", result.found, s.max)
 	}
+
 	for i := range result.newest {
 		result.newest[i].topicID = result.TopicID
 	}
@@ -132,13 +141,18 @@ func (s *search) run(cmd *cobra.Command, topic *kafkalog.Topic, conditions []con
 
 // mayBeAccessError reports whether other brokers or credentials could fix a failed search.
 func mayBeAccessError(topic *kafkalog.Topic, err error) bool {
-	return topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota) || errors.Is(err, kerr.TopicAuthorizationFailed)
+	return (topic.Done.Load() == 0 && !errors.Is(err, kafkaread.ErrQuota)) ||
+		errors.Is(err, kerr.TopicAuthorizationFailed)
 }
 
-func (s *search) scan(cmd *cobra.Command, topic *kafkalog.Topic, conditions []condition) (result *scan, err error) {
-	result = &scan{}
-	text := s.looseText(cmd)
-	isSimilar := contains(text)
+func (s *search) scanTopic(
+	cmd *cobra.Command,
+	topic *kafkalog.Topic,
+	conditions []condition,
+) (result *scanResult, err error) {
+	result = &scanResult{}
+	text := s.textForContainsHint(cmd)
+	isSimilar := containsText(text)
 	result.Visited, err = topic.Records(cli.ContextOf(cmd), s.since.Time, func(r *kgo.Record) {
 		result.read++
 		if !slices.ContainsFunc(conditions, func(met condition) bool { return !met(r) }) {
@@ -150,38 +164,46 @@ func (s *search) scan(cmd *cobra.Command, topic *kafkalog.Topic, conditions []co
 	return result, err
 }
 
-func (s *scan) addMatch(r *kgo.Record, most int) {
+func (s *scanResult) addMatch(r *kgo.Record, limit int) {
 	s.found++
-	match := subject{Record: source.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}, key: showKey(r.Key), timestamp: r.Timestamp}
+	match := subject{
+		Record:    source.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset},
+		key:       newShownKey(r.Key),
+		timestamp: r.Timestamp,
+	}
+
 	var headers []policy.RecordHeader
 	for _, h := range r.Headers {
 		headers = append(headers, policy.RecordHeader(h))
 	}
+
 	if info, _ := letter.Read(headers); info.Topic == "" { // a dead letter itself names its topic
-		match.letter = info
+		match.replayedFrom = info
 	}
+
 	s.newest = append(s.newest, match)
 	slices.SortStableFunc(s.newest, func(a, b subject) int { return a.timestamp.Compare(b.timestamp) })
-	s.newest = s.newest[max(len(s.newest)-most, 0):]
+	s.newest = s.newest[max(len(s.newest)-limit, 0):]
 }
 
-func (s *scan) addMiss(r *kgo.Record, similar bool) {
+func (s *scanResult) addMiss(r *kgo.Record, similar bool) {
 	if similar {
 		s.similar++
 	}
+
 	switch {
 	case r.Key == nil:
 		s.keyless++
 	case !isText(r.Key):
 		s.binary++
 		if s.binaryKey == nil {
-			s.binaryKey = showKey(r.Key)
+			s.binaryKey = newShownKey(r.Key)
 		}
 	}
 }
 
-// looseText returns what the user has asked for exactly, and might find with --contains.
-func (s *search) looseText(cmd *cobra.Command) string {
+// textForContainsHint returns what the user has asked for exactly, and might find with --contains.
+func (s *search) textForContainsHint(cmd *cobra.Command) string {
 	switch {
 	case len(s.contains) > 0:
 		return ""
@@ -193,22 +215,27 @@ func (s *search) looseText(cmd *cobra.Command) string {
 		_, value, _ := strings.Cut(s.headers[0], "=")
 		return value
 	}
+
 	return ""
 }
 
-// miss says that nothing matches, and what the topic suggests to try instead.
-func (s *search) miss(cmd *cobra.Command, topic string, result *scan) error {
-	text := fmt.Sprintf("no match among the %d records that %s has since %s", result.read, topic, s.since.Time.Local().Format(time.DateTime))
+// noMatchError says that nothing matches, and what the topic suggests to try instead.
+func (s *search) noMatchError(cmd *cobra.Command, topic string, result *scanResult) error {
+	text := fmt.Sprintf("no match among the %d records that %s has since %s",
+		result.read, topic, s.since.Time.Local().Format(time.DateTime))
 	byKey := cmd.Flags().Changed("key") || cmd.Flags().Changed("key-hex")
 	if result.binary > 0 && (byKey || len(s.contains) > 0) {
-		text += fmt.Sprintf(". %d of their keys are binary; one record has %s. --key-hex takes such bytes", result.binary, result.binaryKey)
+		text += fmt.Sprintf(". %d of their keys are binary; one record has %s. --key-hex takes such bytes",
+			result.binary, result.binaryKey)
 	}
 	if byKey && result.keyless > 0 {
 		text += fmt.Sprintf(". Records without a key: %d", result.keyless)
 	}
 	if result.similar > 0 {
-		text += fmt.Sprintf(". With --contains instead, %d would match: it searches keys, values and headers", result.similar)
+		text += fmt.Sprintf(". With --contains instead, %d would match: it searches keys, values and headers",
+			result.similar)
 	}
+
 	if result.Older > 0 {
 		text += fmt.Sprintf(". Older offsets: %d; --since looks further back", result.Older)
 	}

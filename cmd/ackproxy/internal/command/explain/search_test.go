@@ -19,13 +19,19 @@ import (
 
 func TestSearchSourceTopic(t *testing.T) {
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	broker := clitest.Cluster(t, kfake.SeedTopics(1, "orders"), kfake.EnableSASL(), kfake.Superuser("PLAIN", "me", "secret"))
-	options := []kgo.Opt{kgo.SeedBrokers(broker), kgo.SASL(plain.Auth{User: "me", Pass: "secret"}.AsMechanism()), kgo.DefaultProduceTopic("orders")}
+	broker := clitest.Cluster(t, kfake.SeedTopics(1, "orders"), kfake.EnableSASL(),
+		kfake.Superuser("PLAIN", "me", "secret"))
+	options := []kgo.Opt{kgo.SeedBrokers(broker), kgo.SASL(plain.Auth{User: "me", Pass: "secret"}.AsMechanism()),
+		kgo.DefaultProduceTopic("orders")}
 	client, _ := kgo.NewClient(options...)
 	defer client.Close()
+
 	for _, r := range []*kgo.Record{
 		{Key: []byte("a"), Timestamp: time.Now().Add(-48 * time.Hour)},
-		{Key: []byte("a"), Headers: []kgo.RecordHeader{{Key: "tag", Value: []byte("x")}, {Key: "tag", Value: []byte("y=1,2")}}},
+		{
+			Key:     []byte("a"),
+			Headers: []kgo.RecordHeader{{Key: "tag", Value: []byte("x")}, {Key: "tag", Value: []byte("y=1,2")}},
+		},
 		{Headers: []kgo.RecordHeader{{Key: "traceparent", Value: []byte("00-" + trace + "-00f067aa0ba902b7-01")}}},
 		{Key: []byte("a")},
 		{Key: []byte("undelivered")},
@@ -34,17 +40,25 @@ func TestSearchSourceTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	topic, _ := kafkaclient.Topic(t.Context(), client, "orders")
 	p := logtest.Proxy{Name: "pod", Group: "billing", Topic: "orders"}
 	log := string(p.Settle(nil, 0, 9, 1, "reject")) // of an earlier topic with the same name
 	log += strings.ReplaceAll(string(p.Settle(nil, 0, 3, 1, "accept")), p.TopicID(), audittopic.ID(topic.TopicID))
-	producer := audittopic.Producer{Topics: audittopic.Topics{Name: "audit"}, Options: options, Stream: p.Stream(), OnError: func(err error) { t.Fatal(err) }}
+	producer := audittopic.Producer{
+		Topics:  audittopic.Topics{Name: "audit"},
+		Options: options,
+		Stream:  p.Stream(),
+		OnError: func(err error) { t.Fatal(err) },
+	}
 	defer producer.Close()
+
 	producer.Send(t.Context(), []byte(log))
 	login := fmt.Sprintf("{sasl: {mechanism: PLAIN, username: me, password_file: %s}}", clitest.ConfigFile(t, "secret"))
 
 	for _, where := range []string{
-		"--from kafka://" + broker + "/audit -c " + clitest.ConfigFile(t, "audit: {sinks: [{type: kafka, topic: audit, cluster: "+login+"}]}"),
+		"--from kafka://" + broker + "/audit -c " +
+			clitest.ConfigFile(t, "audit: {sinks: [{type: kafka, topic: audit, cluster: "+login+"}]}"),
 		"- --upstream " + broker + " --source " + clitest.ConfigFile(t, login),
 	} {
 		for args, want := range map[string]string{
@@ -65,7 +79,8 @@ func TestSearchSourceTopic(t *testing.T) {
 				json.Unmarshal([]byte(line), &s)
 				offsets = append(offsets, s.Record.Offset)
 			}
-			if said, ok := strings.CutPrefix(want, fmt.Sprint(r.Status, offsets)); !ok || !strings.Contains(r.Err, strings.TrimSpace(said)) {
+			if said, ok := strings.CutPrefix(want, fmt.Sprint(r.Status, offsets)); !ok ||
+				!strings.Contains(r.Err, strings.TrimSpace(said)) {
 				t.Errorf("%s %s: %d %v %s, want %s", args, where, r.Status, offsets, r.Err, want)
 			}
 		}

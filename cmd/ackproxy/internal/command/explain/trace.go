@@ -25,8 +25,9 @@ func parseTraceID(text string) (id traceID, ok bool) {
 // traceHeaders has the names of the headers with a trace id. Bridges from JMS write underscores for dashes.
 var traceHeaders = []string{"traceparent", "b3", "X-B3-TraceId", "X_B3_TraceId", "uber-trace-id"}
 
-// in reports whether a header has the id. A service that knows only 64 bits passes on the lower half of an id.
-func (id traceID) in(h kgo.RecordHeader) bool {
+// matchesHeader reports whether a header has the id. A service that knows only 64 bits passes on the lower half of an
+// id.
+func (id traceID) matchesHeader(h kgo.RecordHeader) bool {
 	const zeros = "0000000000000000"
 	for _, name := range traceHeaders {
 		if strings.EqualFold(h.Key, name) {

@@ -38,19 +38,23 @@ func TestUndeliveredByTheLog(t *testing.T) {
 		"a small window, for long": {func(p *logtest.Consumer) { blockAt7(p, 106, 60) }, "blocked 7"},
 		"a long job":               {func(p *logtest.Consumer) { blockAt7(p, 20, 60) }, "not_reached 7"},
 		"a busy group":             {func(p *logtest.Consumer) { p.Deliver(3, 0, 1999, 1) }, "not_reached 0"},
-		"a backlog":                {func(p *logtest.Consumer) { p.Deliver(1, 0, 9, 1).Ack(2, "accept", logtest.Accepted) }, "not_reached 0"},
+		"a backlog": {func(p *logtest.Consumer) {
+			p.Deliver(1, 0, 9, 1).Ack(2, "accept", logtest.Accepted)
+		}, "not_reached 0"},
 		"a reset": {func(p *logtest.Consumer) {
 			p.Deliver(1, 0, 9, 1).Ack(2, "accept", logtest.Accepted)
 			p.Deliver(3, 5000, 5009, 1)
 		}, "passed 0"},
 		"a later start": {func(p *logtest.Consumer) { p.Deliver(3, 5000, 5009, 1) }, "passed 0"},
 		"only a claim": {func(p *logtest.Consumer) {
-			p.Line("share.ack", 1, `"ack":{"asked":[{"first":0,"last":9,"type":"accept"}],"forwarded":"same"},`+logtest.Refused)
+			p.Line("share.ack", 1,
+				`"ack":{"asked":[{"first":0,"last":9,"type":"accept"}],"forwarded":"same"},`+logtest.Refused)
 		}, ""},
 	} {
 		g, h := logtest.Sidecar("a"), logtest.Sidecar("b").In("h")
 		one.write(g)
 		h.Deliver(1, 3000, 3000, 1).Ack(2, "accept", logtest.Accepted)
+
 		log := strings.Join(slices.Concat(g.Written(), h.Written()), "")
 		for _, input := range []string{"-", clitest.ConfigFile(t, log)} {
 			r := clitest.Reading(log, "explain", "orders/0/3000", input, "-o", "json")
@@ -64,6 +68,7 @@ func TestUndeliveredByTheLog(t *testing.T) {
 				json.Unmarshal([]byte(other), &u)
 				got = fmt.Sprint(u.Reason, " ", u.Oldest)
 			}
+
 			if r.Status != 0 || !strings.Contains(accepted, `"state":"accepted"`) || got != one.want {
 				t.Errorf("%s, from %s: %q, want %q: %s%s", name, input, got, one.want, other, r.Err)
 			}
@@ -79,7 +84,8 @@ func TestCommandForTheBlockingRecord(t *testing.T) {
 	if r.Status != 1 || len(commands) != 1 || !strings.Contains(r.Out, "waits behind a blocked offset") {
 		t.Fatalf("got %+v, want status 1, a blocked offset and one command", r)
 	}
-	if r := clitest.Reading("", commands[0]...); !strings.HasPrefix(r.Out, "orders/0/7 in group it's: a member holds it") {
+	if r := clitest.Reading("", commands[0]...); !strings.HasPrefix(r.Out,
+		"orders/0/7 in group it's: a member holds it") {
 		t.Errorf("suggested command: got %+v, want offset 7 held by a member", r)
 	}
 }
@@ -101,15 +107,18 @@ func TestAbortedWithUnknownSettings(t *testing.T) {
 	p := logtest.Sidecar("a")
 	p.Deliver(1, 0, 1, 1)
 	p.Deliver(2, 4, 5, 1)
+
 	u := story.Undelivered{Record: story.Record{Group: "g", Offset: 2}, Progress: &story.Progress{}, Log: &story.Log{},
 		Source: &story.SourcePartition{Partitions: 1, End: 6, StableEnd: 6, Content: story.ContentAborted}}
 	for _, line := range p.Written() {
 		e, _ := story.Parse([]byte(line))
 		u.Progress.Add(e)
 	}
+
 	if got := u.Reason(); got != story.Aborted {
 		t.Errorf("reason with unknown settings: got %v, want Aborted", got)
 	}
+
 	u.Group = &story.SourceGroup{IsolationLevel: "read_uncommitted"}
 	if got := u.Reason(); got != story.Passed {
 		t.Errorf("reason with read_uncommitted: got %v, want Passed", got)
@@ -122,10 +131,12 @@ func TestBrokersTellTheDeliveryLimit(t *testing.T) {
 	p.Deliver(1, 0, 0, 1).Ack(2, "release", logtest.Accepted)
 	p.Deliver(3, 0, 0, 2).Ack(4, "release", logtest.Accepted)
 	id := audittopic.ID(cluster.TopicInfo("orders").TopicID)
+
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
 	for limit, want := range map[string]string{"2": `"state":"archived"`, "3": `"state":"released"`} {
 		cluster.SetGroupConfigs("g", map[string]string{"share.delivery.count.limit": limit})
-		r := clitest.Reading(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
+		r := clitest.Reading(log, "explain", "orders/0/0", "-", "--group", "g", "--upstream",
+			cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) || strings.Contains(r.Out, `"assumed_limit"`) {
 			t.Errorf("limit %s: got %+v, want %s and no assumed limit", limit, r, want)
 		}
@@ -139,18 +150,22 @@ func TestDeletedRecordIsNotRedelivered(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	if err := client.ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := kadm.NewClient(client).DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {At: 1}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	p := logtest.Sidecar("a").In("g")
 	p.Deliver(1, 0, 1, 1).Ack(2, "release", logtest.Accepted)
 	id := audittopic.ID(cluster.TopicInfo("orders").TopicID)
+
 	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), id)
 	for record, want := range map[string]string{"orders/0/0": `"cause":"deleted"`, "orders/0/1": `"state":"released"`} {
-		r := clitest.Reading(log, "explain", record, "-", "--group", "g", "--upstream", cluster.ListenAddrs()[0], "-o", "json")
+		r := clitest.Reading(log, "explain", record, "-", "--group", "g", "--upstream",
+			cluster.ListenAddrs()[0], "-o", "json")
 		if !strings.Contains(r.Out, want) {
 			t.Errorf("%s: got %+v, want %s", record, r, want)
 		}
@@ -164,17 +179,22 @@ func TestGroupsOfOtherTopicsAreSkipped(t *testing.T) {
 	asked := testkit.CountLagRequests(cluster)
 	p := logtest.Sidecar("a").In("g")
 	p.Deliver(1, 0, 0, 1).Ack(2, "accept", logtest.Accepted)
-	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"), audittopic.ID(cluster.TopicInfo("orders").TopicID))
+	log := strings.ReplaceAll(strings.Join(p.Written(), ""), logtest.TopicID("orders"),
+		audittopic.ID(cluster.TopicInfo("orders").TopicID))
+
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer producer.Close()
+
 	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	r := clitest.Reading(log, "explain", "orders/0/0", "-", "--upstream", cluster.ListenAddrs()[0])
 	if asked("shipping") != 1 || asked("other-") != 0 {
-		t.Errorf("asked for %d groups of the topic and %d others, want 1 and 0: %+v", asked("shipping"), asked("other-"), r)
+		t.Errorf("asked for %d groups of the topic and %d others, want 1 and 0: %+v",
+			asked("shipping"), asked("other-"), r)
 	}
 }

@@ -52,7 +52,8 @@ Exit codes:
   0  the manifest was printed
   1  a file could not be read
   2  the manifest or the values are not valid, or a setting of a pod is missing or wrong`,
-		Example: `  ackproxy inject -f deployment.yaml --image registry.example.com/ackproxy:` + buildinfo.Release + ` | kubectl apply -f -
+		Example: `  ackproxy inject -f deployment.yaml --image registry.example.com/ackproxy:` + buildinfo.Release +
+			` | kubectl apply -f -
   kubectl kustomize . | ackproxy inject -f - --values values.yaml | kubectl apply --server-side -f -`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -66,9 +67,12 @@ Exit codes:
 			return injectFile(cmd, file, options)
 		},
 	}
+
 	cmd.Flags().StringVarP(&file, "filename", "f", "", "manifest `FILE`, or - for standard input")
-	cmd.Flags().StringVar(&options.Image, "image", "", "`IMAGE` of the sidecar, for pods without the annotation ackproxy.io/image")
-	cmd.Flags().StringArrayVar(&valuesFiles, "values", nil, "values `FILE` of the chart ackproxy-inject; can be repeated, and a later one overrides")
+	cmd.Flags().StringVar(&options.Image, "image", "",
+		"`IMAGE` of the sidecar, for pods without the annotation ackproxy.io/image")
+	cmd.Flags().StringArrayVar(&valuesFiles, "values", nil,
+		"values `FILE` of the chart ackproxy-inject; can be repeated, and a later one overrides")
 	return cmd
 }
 
@@ -77,6 +81,7 @@ func readValues(cmd *cobra.Command, names []string) (*inject.Values, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
+
 	var all []inject.File
 	for _, name := range names {
 		text, err := readFile(name)
@@ -85,6 +90,7 @@ func readValues(cmd *cobra.Command, names []string) (*inject.Values, error) {
 		}
 		all = append(all, inject.File{Name: name, Text: text})
 	}
+
 	values, err := inject.ReadValues(all...)
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
@@ -120,13 +126,16 @@ func injectFile(cmd *cobra.Command, file string, options inject.Options) error {
 	if err != nil {
 		return cli.Failed(err)
 	}
+
 	result, err := inject.Manifest(manifest, options)
 	if err != nil {
 		return cli.Misused("%s: %w", file, err)
 	}
+
 	for _, warning := range result.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), term.Visible("warning: "+file+": "+warning))
 	}
+
 	switch {
 	case result.Changed > 0:
 	case result.OptedOut > 0: // the deployed pods may still have a sidecar
@@ -134,6 +143,7 @@ func injectFile(cmd *cobra.Command, file string, options inject.Options) error {
 	default:
 		fmt.Fprintln(cmd.ErrOrStderr(), "ackproxy: nothing to do: no pod names Kafka, or all have the sidecar already")
 	}
+
 	_, err = cmd.OutOrStdout().Write(result.Manifest)
 	return err
 }

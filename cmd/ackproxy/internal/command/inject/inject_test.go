@@ -23,6 +23,7 @@ func TestInject(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, test := range []struct {
 		args     string
 		status   int
@@ -39,8 +40,10 @@ func TestInject(t *testing.T) {
 		{"-f -", 0, "", "nothing to do"},
 	} {
 		t.Run(test.args, func(t *testing.T) {
-			got := clitest.InProcess(t, append([]string{"inject"}, strings.Fields(strings.ReplaceAll(test.args, "%", files+"/"))...)...)
-			if got.Status != test.status || !strings.Contains(got.Out, test.out) || !strings.Contains(got.Err, test.err) || test.status != 0 && got.Out != "" {
+			got := clitest.InProcess(t,
+				append([]string{"inject"}, strings.Fields(strings.ReplaceAll(test.args, "%", files+"/"))...)...)
+			if got.Status != test.status || !strings.Contains(got.Out, test.out) ||
+				!strings.Contains(got.Err, test.err) || test.status != 0 && got.Out != "" {
 				t.Errorf("inject: got %+v, want %+v", got, test)
 			}
 		})

@@ -18,8 +18,8 @@ const (
 	besideRemedy = "for a sidecar's files and credentials, use " + suggest.BesideScript + " COMMAND"
 )
 
-// call is one command line of the plugin.
-type call struct {
+// invocation is one command line of the plugin.
+type invocation struct {
 	newRoot func() *cobra.Command
 
 	namespace, chartNamespace, context, kubeconfig string
@@ -32,10 +32,10 @@ type call struct {
 	isInvalid bool
 }
 
-func parseCall(newRoot func() *cobra.Command, args []string) (*call, error) {
+func parseInvocation(newRoot func() *cobra.Command, args []string) (*invocation, error) {
 	root := newRoot()
-	c := &call{newRoot: newRoot, chartNamespace: defaultChartNamespace, args: []string{}}
-	if err := c.takePluginFlags(root, args); err != nil {
+	c := &invocation{newRoot: newRoot, chartNamespace: defaultChartNamespace, args: []string{}}
+	if err := c.extractPluginFlags(root, args); err != nil {
 		return nil, err
 	}
 	if len(c.args) > 0 && c.args[0] == "help" {
@@ -52,23 +52,25 @@ func parseCall(newRoot func() *cobra.Command, args []string) (*call, error) {
 	return c, nil
 }
 
-// takePluginFlags separates the plugin's flags from the command. They may stand anywhere before "--".
-func (c *call) takePluginFlags(root *cobra.Command, args []string) error {
+// extractPluginFlags separates the plugin's flags from the command. They may stand anywhere before "--".
+func (i *invocation) extractPluginFlags(root *cobra.Command, args []string) error {
 	targets := map[string]*string{
-		"-n":                &c.namespace,
-		"--namespace":       &c.namespace,
-		"--chart-namespace": &c.chartNamespace,
-		"--context":         &c.context,
-		"--kubeconfig":      &c.kubeconfig,
+		"-n":                &i.namespace,
+		"--namespace":       &i.namespace,
+		"--chart-namespace": &i.chartNamespace,
+		"--context":         &i.context,
+		"--kubeconfig":      &i.kubeconfig,
 	}
+
 	for len(args) > 0 && args[0] != "--" {
-		cmd, _, _ := root.Find(c.args) // parseCall reports an unknown command
+		cmd, _, _ := root.Find(i.args) // parseInvocation reports an unknown command
 		name, value, isJoined := strings.Cut(args[0], "=")
 		if !isJoined && len(name) > len("-n") && strings.HasPrefix(name, "-n") {
 			name, value, isJoined = "-n", name[len("-n"):], true
 		}
+
 		words := 1
-		usesNextArg := !isJoined && len(args) > 1 && (targets[name] != nil || takesValue(cmd, name))
+		usesNextArg := !isJoined && len(args) > 1 && (targets[name] != nil || flagTakesValue(cmd, name))
 		if usesNextArg {
 			value = args[1]
 			words = 2
@@ -77,20 +79,22 @@ func (c *call) takePluginFlags(root *cobra.Command, args []string) error {
 		isLineCount := name == "-n" && cmd.Name() == "tail" && strings.Trim(value, "0123456789") == ""
 		switch {
 		case targets[name] == nil || isLineCount:
-			c.args = append(c.args, args[:words]...)
+			i.args = append(i.args, args[:words]...)
 		case value == "" || strings.HasPrefix(value, "-"): // as from a variable that is not set
 			return cli.Misused("%s needs a value", name)
 		default:
 			*targets[name] = value
-			c.pluginFlags = append(c.pluginFlags, name, value)
+			i.pluginFlags = append(i.pluginFlags, name, value)
 		}
+
 		args = args[words:]
 	}
-	c.args = append(c.args, args...)
+
+	i.args = append(i.args, args...)
 	return nil
 }
 
-func takesValue(cmd *cobra.Command, written string) (takes bool) {
+func flagTakesValue(cmd *cobra.Command, written string) (takes bool) {
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
 		if written == "--"+flag.Name || (flag.Shorthand != "" && written == "-"+flag.Shorthand) {
 			takes = flag.NoOptDefVal == ""
@@ -99,47 +103,47 @@ func takesValue(cmd *cobra.Command, written string) (takes bool) {
 	return takes
 }
 
-// isOneOf reports whether the command is one of some commands, or a subcommand of one.
-func (c *call) isOneOf(names ...string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(c.name+" ", name+" ") })
+// isCommand reports whether the command is one of some commands, or a subcommand of one.
+func (i *invocation) isCommand(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(i.name+" ", name+" ") })
 }
 
-func (c *call) hasFlag(name string) bool { return c.cmd.Flags().Changed(name) }
+func (i *invocation) hasFlag(name string) bool { return i.cmd.Flags().Changed(name) }
 
 // setFlag overrides a flag of the command, if the command has it and the value is not empty.
-func (c *call) setFlag(name, value string) {
-	if value == "" || c.cmd.Flags().Lookup(name) == nil {
+func (i *invocation) setFlag(name, value string) {
+	if value == "" || i.cmd.Flags().Lookup(name) == nil {
 		return
 	}
-	end := len(c.args)
-	if before := c.cmd.ArgsLenAtDash(); before >= 0 {
-		end -= c.cmd.Flags().NArg() - before + 1
+	end := len(i.args)
+	if before := i.cmd.ArgsLenAtDash(); before >= 0 {
+		end -= i.cmd.Flags().NArg() - before + 1
 	}
-	c.args = slices.Insert(c.args, end, suggest.Flag("--"+name, value)...)
+	i.args = slices.Insert(i.args, end, suggest.Flag("--"+name, value)...)
 }
 
-// logFiles returns the arguments that name audit files.
-func (c *call) logFiles() []string {
-	args := c.cmd.Flags().Args()
+// auditFileArgs returns the arguments that name audit files.
+func (i *invocation) auditFileArgs() []string {
+	args := i.cmd.Flags().Args()
 	switch {
-	case c.editsRules():
+	case i.editsRules():
 		return nil
-	case c.isOneOf("explain") && len(args) > 0:
+	case i.isCommand("explain") && len(args) > 0:
 		return args[1:]
 	}
 	return args
 }
 
 // refuseLocalInput refuses paths, which would mean other files in a pod, and addresses, which only the chart may set.
-func (c *call) refuseLocalInput() (err error) {
-	for _, file := range c.logFiles() {
+func (i *invocation) refuseLocalInput() (err error) {
+	for _, file := range i.auditFileArgs() {
 		if file != "-" {
 			return cli.Misused("%q is a local path, and the command runs in a pod "+
 				"(run ackproxy without kubectl, or write - and pipe the file in)", file)
 		}
 	}
 
-	c.cmd.Flags().Visit(func(flag *pflag.Flag) {
+	i.cmd.Flags().Visit(func(flag *pflag.Flag) {
 		switch placeholder, _ := pflag.UnquoteUsage(flag); {
 		case flag.Name == "records": // its file is streamed
 		case placeholder == "FILE" || placeholder == "DIR":

@@ -40,7 +40,7 @@ type container struct {
 	VolumeMounts []struct{ Name, MountPath string }
 }
 
-func (s *podSpec) container(name string) container {
+func (s *podSpec) containerNamed(name string) container {
 	for _, c := range slices.Concat(s.InitContainers, s.Containers) {
 		if c.Name == name {
 			return c
@@ -49,7 +49,7 @@ func (s *podSpec) container(name string) container {
 	return container{}
 }
 
-func (c container) variable(name string) (value string) {
+func (c container) envValue(name string) (value string) {
 	for _, entry := range c.Env {
 		if entry.Name == name {
 			value = entry.Value
@@ -58,11 +58,11 @@ func (c container) variable(name string) (value string) {
 	return value
 }
 
-// kubectl prepares a call in a namespace. The empty namespace means the context's namespace.
-func (c *call) kubectl(ctx context.Context, namespace string, args ...string) *exec.Cmd {
+// kubectlCmd prepares a call in a namespace. The empty namespace means the context's namespace.
+func (i *invocation) kubectlCmd(ctx context.Context, namespace string, args ...string) *exec.Cmd {
 	var global []string
-	if c.context != "" {
-		global = append(global, "--context="+c.context)
+	if i.context != "" {
+		global = append(global, "--context="+i.context)
 	}
 	if namespace != "" {
 		global = append(global, "--namespace="+namespace)
@@ -72,20 +72,20 @@ func (c *call) kubectl(ctx context.Context, namespace string, args ...string) *e
 	return cmd
 }
 
-// kubectlLine returns a command for the user, in the chart's namespace.
-func (c *call) kubectlLine(args ...string) string {
-	args = append(args, "-n", c.chartNamespace)
-	if c.context != "" {
-		args = append(args, "--context", c.context)
+// suggestKubectlCommand returns a command for the user, in the chart's namespace.
+func (i *invocation) suggestKubectlCommand(args ...string) string {
+	args = append(args, "-n", i.chartNamespace)
+	if i.context != "" {
+		args = append(args, "--context", i.context)
 	}
-	if c.kubeconfig != "" {
-		args = append(args, "--kubeconfig", c.kubeconfig)
+	if i.kubeconfig != "" {
+		args = append(args, "--kubeconfig", i.kubeconfig)
 	}
 	return suggest.Program("kubectl").Command(args...)
 }
 
-// request runs kubectl, and returns its output. The user sees its messages, which may ask for a login.
-func request(cmd *exec.Cmd, permission string) ([]byte, error) {
+// runKubectl runs kubectl, and returns its output. The user sees its messages, which may ask for a login.
+func runKubectl(cmd *exec.Cmd, permission string) ([]byte, error) {
 	if cmd.Stdin == nil && term.IsTerminal(os.Stdin) {
 		cmd.Stdin = os.Stdin
 	}
@@ -94,13 +94,13 @@ func request(cmd *exec.Cmd, permission string) ([]byte, error) {
 
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, explainFailure(err, messages.String(), permission)
+		return nil, explainKubectlFailure(err, messages.String(), permission)
 	}
 	return out, nil
 }
 
-// explainFailure reads kubectl's messages, because its exit code is 1 for every failure.
-func explainFailure(err error, messages, permission string) error {
+// explainKubectlFailure reads kubectl's messages, because its exit code is 1 for every failure.
+func explainKubectlFailure(err error, messages, permission string) error {
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
 		return errors.New("kubectl is not in PATH (install it)")
@@ -110,13 +110,13 @@ func explainFailure(err error, messages, permission string) error {
 	return fmt.Errorf("kubectl could not %s: %w", permission, err)
 }
 
-// getFromChart reads an object in the chart's namespace. It returns errNotFound if there is none.
-func (c *call) getFromChart(ctx context.Context, resource, name string, into any) error {
+// getChartObject reads an object in the chart's namespace. It returns errNotFound if there is none.
+func (i *invocation) getChartObject(ctx context.Context, resource, name string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	get := c.kubectl(ctx, c.chartNamespace, "get", resource, name, "--ignore-not-found", "--output=json")
-	out, err := request(get, c.inChart("get "+resource))
+	get := i.kubectlCmd(ctx, i.chartNamespace, "get", resource, name, "--ignore-not-found", "--output=json")
+	out, err := runKubectl(get, i.describeInChartNamespace("get "+resource))
 	if err != nil {
 		return err
 	}
@@ -126,9 +126,11 @@ func (c *call) getFromChart(ctx context.Context, resource, name string, into any
 	return json.Unmarshal(out, into)
 }
 
-func (c *call) inChart(action string) string { return action + " in the namespace " + c.chartNamespace }
+func (i *invocation) describeInChartNamespace(action string) string {
+	return action + " in the namespace " + i.chartNamespace
+}
 
-func (c *call) missingPart(part, values string) error {
+func (i *invocation) missingChartObjectError(part, values string) error {
 	return fmt.Errorf("the namespace %s has no %s (set %s in the chart ackproxy-inject; "+
-		"if the chart is in another namespace, add --chart-namespace NAME)", c.chartNamespace, part, values)
+		"if the chart is in another namespace, add --chart-namespace NAME)", i.chartNamespace, part, values)
 }

@@ -27,15 +27,15 @@ const (
 
 var errOldImage = errors.New("the chart's image is too old for the plugin (upgrade the chart and its image.tag)")
 
-// target is a container of the chart.
-type target struct {
+// execTarget is a container of the chart.
+type execTarget struct {
 	object    string // as kubectl exec names it
 	container container
 }
 
-func (c *call) runInPod(ctx context.Context) error {
-	session := session{Kubectl: suggest.Kubectl{Flags: c.pluginFlags}}
-	input, err := c.openInput(&session)
+func (i *invocation) runInPod(ctx context.Context) error {
+	session := session{Kubectl: suggest.Kubectl{Flags: i.pluginFlags}}
+	input, err := i.openInput(&session)
 	if err != nil {
 		return err
 	}
@@ -43,21 +43,22 @@ func (c *call) runInPod(ctx context.Context) error {
 		defer input.Close()
 	}
 
-	run := func(t target) error { return c.execute(ctx, t, session, input) }
-	if c.readsRecords() {
-		err := c.withOperatorPod(ctx, run)
+	run := func(t execTarget) error { return i.execInContainer(ctx, t, session, input) }
+	if i.needsOperatorRole() {
+		err := i.withOperatorPod(ctx, run)
 		if !errors.Is(err, errNotFound) {
 			return err
 		}
-		missing := c.missingPart("PodTemplate "+operatorName, "operator.enabled and operator.kafkaClient.secret")
-		if !c.isOneOf("explain", "dlq inspect") {
+		missing := i.missingChartObjectError("PodTemplate "+operatorName,
+			"operator.enabled and operator.kafkaClient.secret")
+		if !i.isCommand("explain", "dlq inspect") {
 			return missing
 		}
 		// These commands print no values, and the web UI's user may be allowed to read their topics.
 		fmt.Fprintln(os.Stderr, "warning: running as the web UI's user, because", missing)
 	}
 
-	live, err := c.findLive(ctx)
+	live, err := i.findWebUIContainer(ctx)
 	if err != nil {
 		return err
 	}
@@ -65,52 +66,60 @@ func (c *call) runInPod(ctx context.Context) error {
 }
 
 // openInput returns what the command reads as standard input, or nil.
-func (c *call) openInput(s *session) (*os.File, error) {
-	if len(c.logFiles()) > 0 {
+func (i *invocation) openInput(s *session) (*os.File, error) {
+	if len(i.auditFileArgs()) > 0 {
 		return os.Stdin, nil
 	}
-	if !c.isOneOf("dlq") || !c.hasFlag("records") {
+	if !i.isCommand("dlq") || !i.hasFlag("records") {
 		return nil, nil
 	}
 
-	path := c.cmd.Flags().Lookup("records").Value.String()
+	path := i.cmd.Flags().Lookup("records").Value.String()
 	if path == "-" {
 		return os.Stdin, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() { // it would arrive as an empty list
 		return nil, cli.Misused("--records: %q is a directory (name a file)", path)
 	}
+
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, cli.Misused("--records: %w", err)
 	}
+
 	s.RecordsFile = path
-	c.setFlag("records", "-")
+	i.setFlag("records", "-")
 	return file, nil
 }
 
-func (c *call) findLive(ctx context.Context) (target, error) {
+func (i *invocation) findWebUIContainer(ctx context.Context) (execTarget, error) {
 	var deployment struct {
 		Spec struct {
 			Replicas int
 			Template struct{ Spec podSpec }
 		}
 	}
-	err := c.getFromChart(ctx, "deployments", liveName, &deployment)
+
+	err := i.getChartObject(ctx, "deployments", liveName, &deployment)
 	if errors.Is(err, errNotFound) {
-		err = c.missingPart("Deployment "+liveName, "live.enabled and audit.topic")
+		err = i.missingChartObjectError("Deployment "+liveName, "live.enabled and audit.topic")
 	}
 	if err == nil && deployment.Spec.Replicas == 0 {
-		err = fmt.Errorf("%s has no pod (run: %s)", liveName, c.kubectlLine("scale", "deployment/"+liveName, "--replicas", "1"))
+		err = fmt.Errorf("%s has no pod (run: %s)",
+			liveName, i.suggestKubectlCommand("scale", "deployment/"+liveName, "--replicas", "1"))
 	}
-	return target{object: "deployment/" + liveName, container: deployment.Spec.Template.Spec.container("live")}, err
+
+	return execTarget{
+		object:    "deployment/" + liveName,
+		container: deployment.Spec.Template.Spec.containerNamed("live"),
+	}, err
 }
 
-// execute runs the command with kubectl exec, so that its output reaches no pod log.
-func (c *call) execute(ctx context.Context, t target, s session, input *os.File) error {
-	if len(c.logFiles()) == 0 && !c.isOneOf("validate") {
-		c.setFlag("from", t.container.variable(fromVariable))
-		c.setFlag("source", t.container.variable(sourceVariable))
+// execInContainer runs the command with kubectl exec, so that its output reaches no pod log.
+func (i *invocation) execInContainer(ctx context.Context, t execTarget, s session, input *os.File) error {
+	if len(i.auditFileArgs()) == 0 && !i.isCommand("validate") {
+		i.setFlag("from", t.container.envValue(fromVariable))
+		i.setFlag("source", t.container.envValue(sourceVariable))
 	}
 
 	options := []string{"exec", t.object, "--container=" + t.container.Name, "--stdin"}
@@ -135,15 +144,16 @@ func (c *call) execute(ctx context.Context, t target, s session, input *os.File)
 	if err != nil {
 		return err
 	}
+
 	program := []string{"--", "/ackproxy", sessionFlag + string(encoded)}
-	cmd := c.kubectl(ctx, c.chartNamespace, slices.Concat(options, program, c.args)...)
+	cmd := i.kubectlCmd(ctx, i.chartNamespace, slices.Concat(options, program, i.args)...)
 	cmd.Stdin = input
 	cmd.Stdout = os.Stdout
-	return c.awaitExit(cmd, t)
+	return i.awaitExit(cmd, t)
 }
 
 // awaitExit tells the exit code of the command from a failure of kubectl.
-func (c *call) awaitExit(cmd *exec.Cmd, t target) error {
+func (i *invocation) awaitExit(cmd *exec.Cmd, t execTarget) error {
 	reader, writer := io.Pipe()
 	cmd.Stderr = writer
 	result := make(chan error, 1)
@@ -151,7 +161,8 @@ func (c *call) awaitExit(cmd *exec.Cmd, t target) error {
 		result <- cmd.Run()
 		writer.Close()
 	}()
-	lastMessage, commandHasExited := relayMessages(reader)
+
+	lastMessage, commandHasExited := relayKubectlStderr(reader)
 
 	switch err := <-result; {
 	case err == nil:
@@ -163,15 +174,17 @@ func (c *call) awaitExit(cmd *exec.Cmd, t target) error {
 	case cmd.ProcessState != nil && !cmd.ProcessState.Exited(): // by a signal, as when head has read enough
 		return &cli.Exit{Status: statusInterrupted}
 	default:
-		if err := explainFailure(err, lastMessage, c.inChart("get and list pods, and create pods/exec,")); errors.Is(err, errForbidden) {
+		if err := explainKubectlFailure(err, lastMessage,
+			i.describeInChartNamespace("get and list pods, and create pods/exec,")); errors.Is(err, errForbidden) {
 			return err
 		}
-		return fmt.Errorf("the command in %s has no result (see: %s)", t.object, c.kubectlLine("describe", "pods"))
+		return fmt.Errorf("the command in %s has no result (see: %s)",
+			t.object, i.suggestKubectlCommand("describe", "pods"))
 	}
 }
 
-// relayMessages copies kubectl's standard error, except the line in which kubectl repeats the command's exit code.
-func relayMessages(from io.Reader) (last string, commandHasExited bool) {
+// relayKubectlStderr copies kubectl's standard error, except the line in which kubectl repeats the command's exit code.
+func relayKubectlStderr(from io.Reader) (last string, commandHasExited bool) {
 	lines := bufio.NewReader(from)
 	for {
 		line, err := lines.ReadString('\n')

@@ -17,11 +17,11 @@ var (
 )
 
 // printHelp prints the help of the command, with examples for the plugin.
-func (c *call) printHelp() error {
+func (i *invocation) printHelp() error {
 	var help strings.Builder
-	c.cmd.SetOut(&help)
-	c.cmd.Example = strings.Join(c.adaptExamples(), "\n")
-	if err := c.cmd.Help(); err != nil {
+	i.cmd.SetOut(&help)
+	i.cmd.Example = strings.Join(i.adaptExamples(), "\n")
+	if err := i.cmd.Help(); err != nil {
 		return err
 	}
 
@@ -30,15 +30,15 @@ func (c *call) printHelp() error {
 }
 
 // adaptExamples leaves out the examples that the plugin would refuse.
-func (c *call) adaptExamples() (examples []string) {
-	for line := range strings.SplitSeq(c.cmd.Example, "\n") {
+func (i *invocation) adaptExamples() (examples []string) {
+	for line := range strings.SplitSeq(i.cmd.Example, "\n") {
 		command, isCommand := strings.CutPrefix(suppliedByChart.ReplaceAllString(line, ""), "  ackproxy ")
 		if !isCommand {
 			continue
 		}
 
-		parsed, err := parseCall(c.newRoot, strings.Fields(redirection.ReplaceAllString(command, "")))
-		if err != nil || parsed.isProbe() || parsed.refuseLocalInput() != nil {
+		parsed, err := parseInvocation(i.newRoot, strings.Fields(redirection.ReplaceAllString(command, "")))
+		if err != nil || parsed.isHealthProbe() || parsed.refuseLocalInput() != nil {
 			continue
 		}
 
@@ -47,5 +47,6 @@ func (c *call) adaptExamples() (examples []string) {
 			examples = append(examples, example)
 		}
 	}
+
 	return examples
 }

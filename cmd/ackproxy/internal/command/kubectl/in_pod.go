@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// sessionFlag, with a session in JSON, is the first argument of a command that the plugin starts in a pod. The image
-	// has no program that could set a variable instead.
+	// sessionFlag, with a session in JSON, is the first argument of a command that the plugin starts in a pod. The
+	// image has no program that could set a variable instead.
 	sessionFlag = "--kubectl-session="
 	// idleFlag is the only argument of the operator's pod, which does nothing but wait for kubectl exec.
 	idleFlag = "--kubectl-idle"
@@ -59,7 +59,7 @@ func RunInPod(root *cobra.Command, args []string) int {
 
 	var s session
 	if encoded, ok := strings.CutPrefix(args[0], sessionFlag); ok {
-		if err := s.begin(encoded); err != nil {
+		if err := s.decodeAndStart(encoded); err != nil {
 			cli.PrintError(os.Stderr, err)
 			return statusNoResult
 		}
@@ -76,7 +76,7 @@ func RunInPod(root *cobra.Command, args []string) int {
 	return status
 }
 
-func (s *session) begin(encoded string) error {
+func (s *session) decodeAndStart(encoded string) error {
 	if err := json.Unmarshal([]byte(encoded), s); err != nil {
 		return fmt.Errorf("%s: %w", sessionFlag, err)
 	}

@@ -29,16 +29,18 @@ const (
 )
 
 // withOperatorPod runs a pod from the chart's template while use runs. It returns errNotFound without a template.
-func (c *call) withOperatorPod(ctx context.Context, use func(target) error) error {
+func (i *invocation) withOperatorPod(ctx context.Context, use func(execTarget) error) error {
 	var object struct {
 		Template struct {
 			Metadata struct{ Labels, Annotations map[string]string }
 			Spec     json.RawMessage
 		}
 	}
-	if err := c.getFromChart(ctx, "podtemplates", operatorName, &object); err != nil {
+
+	if err := i.getChartObject(ctx, "podtemplates", operatorName, &object); err != nil {
 		return err
 	}
+
 	template := object.Template
 	var spec podSpec
 	if err := json.Unmarshal(template.Spec, &spec); err != nil {
@@ -47,41 +49,53 @@ func (c *call) withOperatorPod(ctx context.Context, use func(target) error) erro
 
 	// The name is chosen here, so that the pod can be deleted even if its creation is interrupted.
 	name := operatorName + "-" + strings.ToLower(rand.Text()[:8])
-	metadata := map[string]any{"name": name, "labels": template.Metadata.Labels, "annotations": template.Metadata.Annotations}
-	manifest, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.Spec})
+	metadata := map[string]any{
+		"name":        name,
+		"labels":      template.Metadata.Labels,
+		"annotations": template.Metadata.Annotations,
+	}
+
+	manifest, err := json.Marshal(map[string]any{
+		"apiVersion": "v1",
+		"kind":       "Pod",
+		"metadata":   metadata,
+		"spec":       template.Spec,
+	})
 	if err != nil {
 		return err
 	}
 
-	create := c.kubectl(ctx, c.chartNamespace, "create", "--filename=-")
+	create := i.kubectlCmd(ctx, i.chartNamespace, "create", "--filename=-")
 	create.Stdin = bytes.NewReader(manifest)
-	_, err = request(create, c.inChart("create pods"))
+	_, err = runKubectl(create, i.describeInChartNamespace("create pods"))
 	if !errors.Is(err, errForbidden) {
-		defer c.deletePod(name)
+		defer i.deletePod(name)
 	}
 	if err != nil {
 		return err
 	}
-	if err := c.awaitPod(ctx, name); err != nil {
+	if err := i.awaitPod(ctx, name); err != nil {
 		return err
 	}
 
-	err = use(target{object: "pod/" + name, container: spec.container("operator")})
-	if exit, ok := errors.AsType[*cli.Exit](err); ok && (exit.Status == statusKilled || exit.Status == statusTerminated) {
-		exit.Err = errors.New("the command was stopped (check the chart's operator.deadlineSeconds and operator.resources)")
+	err = use(execTarget{object: "pod/" + name, container: spec.containerNamed("operator")})
+	if exit, ok := errors.AsType[*cli.Exit](err); ok &&
+		(exit.Status == statusKilled || exit.Status == statusTerminated) {
+		exit.Err = errors.New(
+			"the command was stopped (check the chart's operator.deadlineSeconds and operator.resources)")
 	}
 	return err
 }
 
-func (c *call) deletePod(name string) {
+func (i *invocation) deletePod(name string) {
 	signal.Ignore(os.Interrupt) // kubectl inherits this, so a second Ctrl-C does not leave the pod behind
 	ctx, cancel := context.WithTimeout(context.Background(), podDeleteTimeout)
 	defer cancel()
 
-	deletion := c.kubectl(ctx, c.chartNamespace, "delete", "pod", name, "--ignore-not-found", "--wait=false")
-	if _, err := request(deletion, c.inChart("delete pods")); err != nil {
+	deletion := i.kubectlCmd(ctx, i.chartNamespace, "delete", "pod", name, "--ignore-not-found", "--wait=false")
+	if _, err := runKubectl(deletion, i.describeInChartNamespace("delete pods")); err != nil {
 		fmt.Fprintf(os.Stderr, "warning: %v. The pod runs until its deadline. Delete it with: %s\n",
-			err, c.kubectlLine("delete", "pod", name))
+			err, i.suggestKubectlCommand("delete", "pod", name))
 	}
 }
 
@@ -110,17 +124,17 @@ func (s *podStatus) startFailure() error {
 	return nil
 }
 
-func (c *call) awaitPod(ctx context.Context, name string) error {
+func (i *invocation) awaitPod(ctx context.Context, name string) error {
 	notice := time.AfterFunc(podNoticeDelay, func() {
 		fmt.Fprintf(os.Stderr, "waiting up to %v for the pod to start (see: %s)\n",
-			podStartTimeout, c.kubectlLine("events", "--for", "pod/"+name))
+			podStartTimeout, i.suggestKubectlCommand("events", "--for", "pod/"+name))
 	})
 	defer notice.Stop()
 
 	deadline := time.Now().Add(podStartTimeout)
 	for {
 		var pod struct{ Status podStatus }
-		err := c.getFromChart(ctx, "pods", name, &pod)
+		err := i.getChartObject(ctx, "pods", name, &pod)
 		if err == nil {
 			err = pod.Status.startFailure()
 		}
@@ -132,7 +146,7 @@ func (c *call) awaitPod(ctx context.Context, name string) error {
 			return nil
 		case phase != "Pending" || time.Now().After(deadline):
 			return fmt.Errorf("the pod %s has not started: it is %s (see: %s)",
-				name, phase, c.kubectlLine("events", "--for", "pod/"+name))
+				name, phase, i.suggestKubectlCommand("events", "--for", "pod/"+name))
 		}
 		time.Sleep(podPollInterval)
 	}

@@ -1,4 +1,5 @@
-// Package kubectl is the plugin "kubectl ackproxy". It decides where a command runs, and calls kubectl for the rest. Start with invocation.
+// Package kubectl is the plugin "kubectl ackproxy". It decides where a command runs, and calls kubectl for the rest.
+// Start with invocation.
 package kubectl
 
 import (
@@ -56,7 +57,7 @@ func IsPlugin(path string) bool {
 
 // Run runs a command line of the plugin, and returns its exit code. newRoot builds the commands of ackproxy.
 func Run(newRoot func() *cobra.Command, args []string) int {
-	call, err := parseCall(newRoot, args)
+	call, err := parseInvocation(newRoot, args)
 	if err == nil {
 		err = call.dispatch()
 	}
@@ -74,87 +75,91 @@ func Run(newRoot func() *cobra.Command, args []string) int {
 	return exit.Status
 }
 
-func (c *call) dispatch() error {
-	if c.kubeconfig != "" { // the rules commands also start kubectl
-		if _, err := os.Stat(c.kubeconfig); err != nil { // kubectl ignores a missing file in the variable
+func (i *invocation) dispatch() error {
+	if i.kubeconfig != "" { // the rules commands also start kubectl
+		if _, err := os.Stat(i.kubeconfig); err != nil { // kubectl ignores a missing file in the variable
 			return cli.Misused("--kubeconfig: %w", err)
 		}
-		if err := os.Setenv("KUBECONFIG", c.kubeconfig); err != nil {
+		if err := os.Setenv("KUBECONFIG", i.kubeconfig); err != nil {
 			return err
 		}
 	}
 
 	switch {
-	case c.name == "" && (len(c.args) == 0 || c.wantsHelp):
+	case i.name == "" && (len(i.args) == 0 || i.wantsHelp):
 		fmt.Print(usage)
 		return nil
-	case c.isOneOf("version", "acls", "init", "inject", "decode"):
-		return c.runHere()
-	case c.wantsHelp && !c.isDispatched():
-		return c.runHere()
+	case i.isCommand("version", "acls", "init", "inject", "decode"):
+		return i.runLocally()
+	case i.wantsHelp && !i.isPluginCommand():
+		return i.runLocally()
 	}
 
-	suggest.UseKubectl(suggest.Kubectl{Flags: c.pluginFlags})
+	suggest.UseKubectl(suggest.Kubectl{Flags: i.pluginFlags})
 	switch {
-	case c.wantsHelp:
-		return c.printHelp()
-	case c.isInvalid || c.cmd.HasSubCommands(): // ackproxy says what is wrong
-		return c.runHere()
-	case c.isOneOf("dlq refused", "plugins") || c.hasFlag("spool"):
+	case i.wantsHelp:
+		return i.printHelp()
+	case i.isInvalid || i.cmd.HasSubCommands(): // ackproxy says what is wrong
+		return i.runLocally()
+	case i.isCommand("dlq refused", "plugins") || i.hasFlag("spool"):
 		return cli.Misused("this needs a sidecar's own disk (%s)", besideRemedy)
-	case c.isProbe():
+	case i.isHealthProbe():
 		return cli.Misused("this would check the web UI, and no sidecar (to see the sidecars, run: %s)",
 			suggest.Command("status"))
-	case c.isOneOf("chaos"):
+	case i.isCommand("chaos"):
 		return cli.Misused("faults are injected in one sidecar (use kubectl exec POD -c ackproxy -- /ackproxy chaos)")
-	case c.isOneOf("live"):
+	case i.isCommand("live"):
 		return cli.Misused("the chart runs the web UI (open it with: %s)",
-			c.kubectlLine("port-forward", "service/"+liveName, "9464"))
-	case !c.isDispatched():
-		return cli.Misused("%s is not a command of the plugin (run it without kubectl)", c.name)
+			i.suggestKubectlCommand("port-forward", "service/"+liveName, "9464"))
+	case !i.isPluginCommand():
+		return cli.Misused("%s is not a command of the plugin (run it without kubectl)", i.name)
 	}
-	if err := c.refuseLocalInput(); err != nil {
+
+	if err := i.refuseLocalInput(); err != nil {
 		return err
 	}
 
-	if c.editsRules() {
-		return c.editRules(context.Background())
+	if i.editsRules() {
+		return i.editRules(context.Background())
 	}
 
 	// Each of these signals must leave time to delete the operator's pod.
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP,
+		syscall.SIGPIPE)
 	defer stop()
-	err := c.runInPod(ctx)
+
+	err := i.runInPod(ctx)
 	if ctx.Err() == nil {
 		return err
 	}
 
 	exit := &cli.Exit{Status: statusInterrupted}
-	if c.isOneOf("dlq redrive") && !c.hasFlag("dry-run") { // the signal has also ended kubectl, so the summary is lost
+	// the signal has also ended kubectl, so the summary is lost
+	if i.isCommand("dlq redrive") && !i.hasFlag("dry-run") {
 		exit.Err = errors.New("interrupted: some records may have been replayed " +
 			"(run the command again to continue, or add --dry-run to count the rest)")
 	}
 	return exit
 }
 
-// isDispatched reports whether the plugin has a place to run the command.
-func (c *call) isDispatched() bool {
-	return c.editsRules() || c.isOneOf("report", "status", "explain", "tail", "audit", "validate", "dlq")
+// isPluginCommand reports whether the plugin has a place to run the command.
+func (i *invocation) isPluginCommand() bool {
+	return i.editsRules() || i.isCommand("report", "status", "explain", "tail", "audit", "validate", "dlq")
 }
 
-func (c *call) editsRules() bool { return c.isOneOf("pause", "resume", "rules") }
+func (i *invocation) editsRules() bool { return i.isCommand("pause", "resume", "rules") }
 
-// isProbe reports whether the command checks the health of the pod in which it runs.
-func (c *call) isProbe() bool {
-	return c.isOneOf("status") && (c.hasFlag("check") || c.hasFlag("check-live"))
+// isHealthProbe reports whether the command checks the health of the pod in which it runs.
+func (i *invocation) isHealthProbe() bool {
+	return i.isCommand("status") && (i.hasFlag("check") || i.hasFlag("check-live"))
 }
 
-// readsRecords reports whether the command needs more than the reader's role.
-func (c *call) readsRecords() bool {
-	isSearch := slices.ContainsFunc([]string{"key", "key-hex", "header", "contains", "trace"}, c.hasFlag)
-	return c.isOneOf("dlq") || (c.isOneOf("explain") && isSearch)
+// needsOperatorRole reports whether the command needs more than the reader's role.
+func (i *invocation) needsOperatorRole() bool {
+	isSearch := slices.ContainsFunc([]string{"key", "key-hex", "header", "contains", "trace"}, i.hasFlag)
+	return i.isCommand("dlq") || (i.isCommand("explain") && isSearch)
 }
 
-func (c *call) runHere() error {
-	return &cli.Exit{Status: cli.Execute(c.newRoot(), c.args, os.Stdin, os.Stdout, os.Stderr)}
+func (i *invocation) runLocally() error {
+	return &cli.Exit{Status: cli.Execute(i.newRoot(), i.args, os.Stdin, os.Stdout, os.Stderr)}
 }

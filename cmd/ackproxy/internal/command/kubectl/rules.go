@@ -19,31 +19,31 @@ import (
 )
 
 // editRules runs the command on this machine, for the ConfigMap of the application.
-func (c *call) editRules(ctx context.Context) error {
-	if !c.hasFlag("configmap") {
-		configMap, err := c.findConfigMap(ctx)
+func (i *invocation) editRules(ctx context.Context) error {
+	if !i.hasFlag("configmap") {
+		configMap, err := i.findConfigMap(ctx)
 		if err != nil {
 			return err
 		}
-		c.setFlag("configmap", configMap)
+		i.setFlag("configmap", configMap)
 	}
-	c.setFlag("context", c.context)
-	return c.runHere()
+	i.setFlag("context", i.context)
+	return i.runLocally()
 }
 
 // findConfigMap returns a value for --configmap. It never chooses between two ConfigMaps that both fit.
-func (c *call) findConfigMap(ctx context.Context) (string, error) {
+func (i *invocation) findConfigMap(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	podsByConfigMap, err := c.listRulesConfigMaps(ctx)
+	podsByConfigMap, err := i.listRulesConfigMaps(ctx)
 	if err != nil {
 		return "", err
 	}
 	candidates := slices.Sorted(maps.Keys(podsByConfigMap))
 
 	if len(candidates) > 1 {
-		concerned, err := c.findConcernedPods(ctx)
+		concerned, err := i.findPodsWithGroupOrRule(ctx)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "warning: it is not known which pods serve the group:", err)
 		}
@@ -65,25 +65,27 @@ func (c *call) findConfigMap(ctx context.Context) (string, error) {
 
 	var commands []string
 	for _, configMap := range candidates {
-		choice := *c
-		choice.args = slices.Clone(c.args)
+		choice := *i
+		choice.args = slices.Clone(i.args)
 		choice.setFlag("configmap", configMap)
 		commands = append(commands, suggest.Command(choice.args...))
 	}
-	return "", cli.Misused("several ConfigMaps may apply, so nothing was changed. Run the command for each that you mean:\n  %s",
+	return "", cli.Misused(
+		"several ConfigMaps may apply, so nothing was changed. Run the command for each that you mean:\n  %s",
 		strings.Join(commands, "\n  "))
 }
 
 // listRulesConfigMaps returns the names of the sidecars' pods by their rules ConfigMap.
-func (c *call) listRulesConfigMaps(ctx context.Context) (map[string][]string, error) {
+func (i *invocation) listRulesConfigMaps(ctx context.Context) (map[string][]string, error) {
 	args := []string{"get", "pods", "--output=json"}
-	permission := "list pods in the namespace " + c.namespace
-	if c.namespace == "" {
+	permission := "list pods in the namespace " + i.namespace
+	if i.namespace == "" {
 		args = append(args, "--all-namespaces")
 		permission = "list pods in all namespaces"
 	}
-	out, err := request(c.kubectl(ctx, c.namespace, args...), permission)
-	if errors.Is(err, errForbidden) && c.namespace == "" {
+
+	out, err := runKubectl(i.kubectlCmd(ctx, i.namespace, args...), permission)
+	if errors.Is(err, errForbidden) && i.namespace == "" {
 		err = fmt.Errorf("add -n with the application's namespace; without it, %w", err)
 	}
 	if err != nil {
@@ -96,9 +98,11 @@ func (c *call) listRulesConfigMaps(ctx context.Context) (map[string][]string, er
 			Spec     podSpec
 		}
 	}
+
 	if err := json.Unmarshal(out, &pods); err != nil {
 		return nil, err
 	}
+
 	found := map[string][]string{}
 	for _, pod := range pods.Items {
 		if name := pod.Spec.rulesConfigMap(); name != "" {
@@ -111,8 +115,8 @@ func (c *call) listRulesConfigMaps(ctx context.Context) (map[string][]string, er
 
 // rulesConfigMap returns NAME or NAME/KEY for the rules file of the pod's proxy, or "".
 func (s *podSpec) rulesConfigMap() string {
-	proxy := s.container("ackproxy")
-	file := proxy.variable("ACKPROXY_RULES")
+	proxy := s.containerNamed("ackproxy")
+	file := proxy.envValue("ACKPROXY_RULES")
 	for _, mount := range proxy.VolumeMounts {
 		for _, volume := range s.Volumes {
 			if mount.MountPath == path.Dir(file) && volume.Name == mount.Name && volume.ConfigMap.Name != "" {
@@ -123,22 +127,24 @@ func (s *podSpec) rulesConfigMap() string {
 	return ""
 }
 
-// findConcernedPods asks the audit topic which proxies have the command's group or rule.
-func (c *call) findConcernedPods(ctx context.Context) (map[string]bool, error) {
-	if pod, _ := c.cmd.Flags().GetString("pod"); pod != "" {
+// findPodsWithGroupOrRule asks the audit topic which proxies have the command's group or rule.
+func (i *invocation) findPodsWithGroupOrRule(ctx context.Context) (map[string]bool, error) {
+	if pod, _ := i.cmd.Flags().GetString("pod"); pod != "" {
 		return map[string]bool{pod: true}, nil
 	}
 
-	live, err := c.findLive(ctx)
+	live, err := i.findWebUIContainer(ctx)
 	if err != nil {
 		return nil, err
 	}
-	status := c.kubectl(ctx, c.chartNamespace, "exec", live.object, "--container=live", "--",
-		"/ackproxy", "status", "--output=json", "--from="+live.container.variable(fromVariable))
-	out, err := request(status, c.inChart("create pods/exec"))
+
+	status := i.kubectlCmd(ctx, i.chartNamespace, "exec", live.object, "--container=live", "--",
+		"/ackproxy", "status", "--output=json", "--from="+live.container.envValue(fromVariable))
+	out, err := runKubectl(status, i.describeInChartNamespace("create pods/exec"))
 	if err != nil {
 		return nil, err
 	}
+
 	var fleet roster.Roster
 	if err := json.Unmarshal(out, &fleet); err != nil {
 		return nil, err
@@ -146,27 +152,30 @@ func (c *call) findConcernedPods(ctx context.Context) (map[string]bool, error) {
 
 	concerned := map[string]bool{}
 	for _, proxy := range fleet.Proxies {
-		if slices.ContainsFunc(c.cmd.Flags().Args(), func(argument string) bool { return c.concerns(argument, &proxy) }) {
+		if slices.ContainsFunc(i.cmd.Flags().Args(), func(argument string) bool {
+			return i.argumentSelectsProxy(argument, &proxy)
+		}) {
 			concerned[proxy.Name] = true
 		}
 	}
 	return concerned, nil
 }
 
-// concerns reports whether an argument of the command selects a proxy: as a group, a rule, or the name of a rule.
-func (c *call) concerns(argument string, proxy *roster.Proxy) bool {
-	switch c.name {
+// argumentSelectsProxy reports whether an argument of the command selects a proxy: as a group, a rule, or the name of a
+// rule.
+func (i *invocation) argumentSelectsProxy(argument string, proxy *roster.Proxy) bool {
+	switch i.name {
 	case "rules add":
 		entry, err := ruleedit.ParseEntry(argument)
 		matches := func(group string) bool { return pattern.FitsAny(entry.Rule.Match.Group, group) }
 		return err == nil && slices.ContainsFunc(proxy.Groups, matches)
 	case "rules remove":
-		return hasRule(proxy, argument)
+		return hasActiveRule(proxy, argument)
 	}
-	return slices.Contains(proxy.Groups, argument) || hasRule(proxy, (&ruleedit.Pause{Group: argument}).Name())
+	return slices.Contains(proxy.Groups, argument) || hasActiveRule(proxy, (&ruleedit.Pause{Group: argument}).Name())
 }
 
-func hasRule(proxy *roster.Proxy, name string) bool {
+func hasActiveRule(proxy *roster.Proxy, name string) bool {
 	if proxy.Status == nil {
 		return false
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // Kubernetes signals only the first process of a container, and kills the others when that one ends. A killed redrive
-// leaves its transaction open, for which the topic's consumers wait a minute. So the first process passes the signal on.
+// leaves its transaction open, for which the topic's consumers wait a minute. So the first process passes the signal
+// on.
 
 // shutdownSocket is an abstract socket, which needs no writable directory and exists only inside the pod.
 const shutdownSocket = "@ackproxy-operator-shutdown"

@@ -8,8 +8,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/dlq"
 )
 
-// matchGroups returns the test for the values of --group. They are patterns as in the rules of policies.
-func matchGroups(patterns []string) (func(group string) bool, error) {
+// newGroupMatcher returns the test for the values of --group. They are patterns as in the rules of policies.
+func newGroupMatcher(patterns []string) (func(group string) bool, error) {
 	var included, excluded []dlq.Pattern
 	for _, text := range patterns {
 		pattern, negated := strings.CutPrefix(strings.TrimSpace(text), "!")
@@ -22,6 +22,7 @@ func matchGroups(patterns []string) (func(group string) bool, error) {
 			included = append(included, dlq.Pattern(pattern))
 		}
 	}
+
 	return func(group string) bool {
 		matches := func(p dlq.Pattern) bool { return p.Match(group) }
 		return (included == nil || slices.ContainsFunc(included, matches)) && !slices.ContainsFunc(excluded, matches)

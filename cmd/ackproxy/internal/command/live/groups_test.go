@@ -25,16 +25,23 @@ func TestPagesShareAFleet(t *testing.T) {
 		m.Group = group
 		m.Deliver(0, 0, 0, 1).Ack(1, "accept")
 	}
+
 	l.Control("pod", 2, `"kind":"gap","reason":"queue_full","lost":{"share.ack":1}`)
 	producer, _ := kgo.NewClient(seeds, kgo.DefaultProduceTopic("audit"))
 	defer producer.Close()
+
 	for _, line := range l.Lines() {
 		producer.ProduceSync(t.Context(), kgo.StringRecord(line))
 	}
-	for _, c := range []struct{ pattern, own, other string }{{"b?ll*", "billing/eu", "shipping"}, {"!bill*", "shipping", "billing"}} {
+
+	for _, c := range []struct{ pattern, own, other string }{
+		{"b?ll*", "billing/eu", "shipping"},
+		{"!bill*", "shipping", "billing"},
+	} {
 		topic, _ := kafkalog.Open("audit", []kgo.Opt{seeds})
 		defer topic.Close()
-		matches, _ := matchGroups([]string{c.pattern})
+
+		matches, _ := newGroupMatcher([]string{c.pattern})
 		page := fleet.NewPage(topic, func(string) {})
 		page.SelectGroups(c.pattern, matches)
 		go page.Run(t.Context())
@@ -43,14 +50,17 @@ func TestPagesShareAFleet(t *testing.T) {
 			page.Handler(true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 			return w.Body.String()
 		}
+
 		testkit.Eventually(t, "the gap in "+c.own, func() bool {
 			return strings.Contains(scrape(), `group="`+c.own+`",kind="log_incomplete"`)
 		})
+
 		if strings.Contains(scrape(), c.other) { // parts of the last scrape may be older than the gap
 			t.Errorf("%s shows %s", c.pattern, c.other)
 		}
 	}
-	if _, err := matchGroups([]string{"a", "!"}); err == nil {
+
+	if _, err := newGroupMatcher([]string{"a", "!"}); err == nil {
 		t.Error("an empty pattern is accepted")
 	}
 }

@@ -60,16 +60,20 @@ Exit codes:
   ackproxy live --upstream localhost:9092`,
 		Args: cobra.NoArgs,
 	}
+
 	from := cli.AddFromFlags(cmd)
 	from.Serves = true
-	cmd.Flags().String("admin", "", "serve the web UI, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
+	cmd.Flags().String("admin", "",
+		"serve the web UI, metrics and health checks at `ADDR` (default "+cli.DefaultAdmin+")")
 	sourceFile := cli.AddSourceFlags(cmd, "the share groups")
-	groups := cmd.Flags().StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
+	groups := cmd.Flags().
+		StringArray("group", nil, "show only the share groups that match `PATTERN,PATTERN`; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if from.URL == "" && !cli.NamesBrokers(cmd) {
 			return cli.Misused("--from is missing (write --from kafka://HOST:PORT/TOPIC, or --upstream HOST:PORT for the brokers' data alone; " +
 				"a single proxy serves its web UI on its admin port)")
 		}
+
 		limit, _ := config.ReadMemoryLimit() // without it, live only collects garbage later
 		limit.Apply(memoryShare)
 		var c config.Config
@@ -84,51 +88,70 @@ Exit codes:
 			if err == nil {
 				defer topic.Close()
 				page = fleet.NewPage(topic, cli.Warn(cmd))
-				page.SetTarget(remedy.Target{Program: suggest.ThisProgram(), Flags: cli.ConnectionFlags(cmd, "from", "config")})
+				page.SetTarget(remedy.Target{
+					Program: suggest.ThisProgram(),
+					Flags:   cli.ConnectionFlags(cmd, "from", "config"),
+				})
 				subject = topic.Name
 			}
 		}
+
 		if err != nil {
 			return err
 		}
+
 		if len(*groups) > 0 {
 			patterns := strings.Join(*groups, ",")
-			matches, err := matchGroups(strings.Split(patterns, ","))
+			matches, err := newGroupMatcher(strings.Split(patterns, ","))
 			if err != nil {
 				return err
 			}
 			page.SelectGroups(patterns, matches)
 		}
+
 		if c.Admin.Listen == config.AdminNone {
-			return cli.Misused("admin.listen is none, but the web UI needs an address (write --admin %s)", cli.DefaultAdmin)
+			return cli.Misused("admin.listen is none, but the web UI needs an address (write --admin %s)",
+				cli.DefaultAdmin)
 		}
-		source, err := openSource(cmd, from, *sourceFile)
+
+		source, err := newSourceClusterClient(cmd, from, *sourceFile)
 		if err != nil {
 			return err
 		}
 		defer source.Close()
+
 		ln, err := net.Listen("tcp", string(c.Admin.Listen))
 		if err != nil {
 			return cli.Failed(fmt.Errorf("%w (choose another address with --admin)", err))
 		}
+
 		ln = app.AcceptProxyHeaders(ln, c.Listen.ProxyProtocol.Prefixes())
 		ctx, stop := signal.NotifyContext(cli.ContextOf(cmd), os.Interrupt, syscall.SIGTERM)
 		cmd.PrintErrf("the web UI for %s is at http://%s/\n", subject, ln.Addr())
 		var watching sync.WaitGroup
 		defer watching.Wait()
 		defer stop()
+
 		expiry := prometheus.NewRegistry()
 		if err := watchCertificates(ctx, cmd, from, *sourceFile, expiry); err != nil {
 			return err
 		}
+
 		watching.Go(func() { page.WatchLag(ctx, source, cli.Warn(cmd)) })
-		return cli.ReadFailed(serve(ctx, page, app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere, expiry))))
+		return cli.ReadFailed(serveWebUI(ctx, page,
+			app.NewHTTPServer(ln, page.Handler(c.Admin.ReadableFrom == config.Anywhere, expiry))))
 	}
 	return cmd
 }
 
 // watchCertificates logs unusable renewals of the client certificates, and exports their expiry.
-func watchCertificates(ctx context.Context, cmd *cobra.Command, from *cli.From, file string, r prometheus.Registerer) error {
+func watchCertificates(
+	ctx context.Context,
+	cmd *cobra.Command,
+	from *cli.From,
+	file string,
+	r prometheus.Registerer,
+) error {
 	source, err := from.SourceCluster(cmd, file)
 	if err != nil {
 		return err
@@ -140,17 +163,19 @@ func watchCertificates(ctx context.Context, cmd *cobra.Command, from *cli.From, 
 	return cli.ReadFailed(app.WatchOwnCertificates(ctx, certificates, r, warn))
 }
 
-// openSource returns a client for the cluster that has the share groups. The caller must close it.
-func openSource(cmd *cobra.Command, from *cli.From, file string) (*kgo.Client, error) {
+// newSourceClusterClient returns a client for the cluster that has the share groups. The caller must close it.
+func newSourceClusterClient(cmd *cobra.Command, from *cli.From, file string) (*kgo.Client, error) {
 	cluster, err := from.SourceCluster(cmd, file)
 	if err != nil {
 		return nil, err
 	}
+
 	cluster = from.WithBackoff(cluster)
 	options, err := cluster.Options("ackproxy-reader")
 	if err != nil {
 		return nil, cli.Misused("the cluster for the lag: %w", err)
 	}
+
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, cli.Misused("the cluster for the lag: %w", err)
@@ -158,7 +183,7 @@ func openSource(cmd *cobra.Command, from *cli.From, file string) (*kgo.Client, e
 	return client, nil
 }
 
-func serve(ctx context.Context, page *fleet.Page, server *app.AdminServer) error {
+func serveWebUI(ctx context.Context, page *fleet.Page, server *app.AdminServer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	served := make(chan error, 1)
 	go func() {

@@ -23,12 +23,14 @@ func TestMain(m *testing.M) { clitest.Main(m, New, run.New) }
 func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*clitest.Patience)
 	defer cancel()
+
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	args := []string{"--upstream", cluster.ListenAddrs()[0], "--audit", "kafka:audit", "--state", t.TempDir()}
 	proxy := clitest.Start(t, args...)
 	topic, _ := kafkalog.Open("audit", []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)})
 	defer topic.Close()
+
 	page := fleet.NewPage(topic, func(string) {})
 	go page.Run(ctx)
 	await := func(path, text string) {
@@ -39,8 +41,10 @@ func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 		})
 	}
 
-	member, _ := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(proxy.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.FetchMaxWait(50*time.Millisecond))
+	member, _ := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(proxy.Address), kgo.ConsumeTopics("orders"),
+		kgo.ShareGroup("billing"), kgo.FetchMaxWait(50*time.Millisecond))
 	defer func() { cancel(); member.Close() }()
+
 	member.ProduceSync(ctx, &kgo.Record{Topic: "orders"})
 	for last := false; !last && ctx.Err() == nil; {
 		member.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
@@ -49,6 +53,7 @@ func TestLastDeliveryDiesWithItsProxy(t *testing.T) {
 			}
 		})
 	}
+
 	const record = "/explain?topic=orders&partition=0&offset=0"
 	await(record, `"count":5`)
 	await("/metrics", "ackproxy_fleet_orphaned_records 0")
@@ -64,8 +69,10 @@ func TestReadyOnceBrokersAnswer(t *testing.T) {
 	gone := testkit.Broker(t)
 	addresses := map[int][]string{200: testkit.Broker(t).ListenAddrs(), 503: gone.ListenAddrs()}
 	gone.Close()
+
 	for want, seeds := range addresses {
-		topic, _ := kafkalog.Open("audit", []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.RetryBackoffFn(func(int) time.Duration { return 0 })})
+		topic, _ := kafkalog.Open("audit",
+			[]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.RetryBackoffFn(func(int) time.Duration { return 0 })})
 		defer topic.Close()
 		w := httptest.NewRecorder()
 		fleet.NewPage(topic, func(string) {}).Handler(false).ServeHTTP(w, httptest.NewRequest("GET", "/readyz", nil))

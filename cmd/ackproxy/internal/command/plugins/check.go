@@ -41,35 +41,41 @@ Exit codes:
   ackproxy plugins check --path /opt/mine --sha256 $(sha256sum /opt/mine | cut -c-64) --settings '{"topic": "orders"}'
   ackproxy plugins check -c ackproxy.yaml mine --topic orders --group billing --client-id billing-7 --principal User:alice --delivery-count 5`,
 	}
+
 	file := cli.AddConfigFlag(cmd)
 	cli.AddRulesFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.path, "path", "", "test this `PROGRAM`, an absolute path, instead of a configuration")
 	flags.StringVar(&f.sha256, "sha256", "", "SHA-256 `CHECKSUM` of the plugin, in hex")
 	flags.StringArrayVar(&f.args, "arg", nil, "`ARGUMENT` for the plugin; may be repeated")
-	flags.StringArrayVar(&f.files, "file", nil, "`PATH=SHA256` of another file that the plugin consists of; may be repeated")
+	flags.StringArrayVar(&f.files, "file", nil,
+		"`PATH=SHA256` of another file that the plugin consists of; may be repeated")
 	flags.StringArrayVar(&f.env, "env", nil, "pass the environment variable `NAME` to the plugin; may be repeated")
-	flags.StringVar(&f.sockets, "socket-dir", "", "create the plugin's socket in this `DIR` (default the system's directory for temporary files)")
+	flags.StringVar(&f.sockets, "socket-dir", "",
+		"create the plugin's socket in this `DIR` (default the system's directory for temporary files)")
 	flags.StringVar(&f.settings, "settings", "", "settings for the plugin, as `JSON`")
 	flags.DurationVar(&f.timeout, "timeout", 0, "maximum `TIME` for a decision (default what the plugin declares)")
 	s := &f.traffic
 	flags.StringVar(&s.topic, "topic", "orders", "topic `NAME` in the requests")
 	flags.StringVar(&s.group, "group", "billing", "share `GROUP` in the requests")
 	flags.StringVar(&s.clientID, "client-id", "ackproxy-check", "client `ID` in the requests")
-	flags.StringVar(&s.principal, "principal", "User:golden", "principal `NAME` of the client; empty for a client that has not authenticated")
+	flags.StringVar(&s.principal, "principal", "User:golden",
+		"principal `NAME` of the client; empty for a client that has not authenticated")
 	flags.Int32Var(&s.partition, "partition", 0, "the records are in partition `N`")
 	flags.Int64Var(&s.offset, "offset", 0, "the first of the three records has offset `N`")
 	flags.StringVar(&s.key, "key", "", "the key of each record, as `TEXT` (default key-0, key-1 and key-2)")
 	flags.StringArrayVar(&s.headers, "header", nil, "give each record the header `NAME=VALUE`; may be repeated")
 	flags.StringVar(&s.value, "value", "", "the `TEXT` of each record (default a small JSON object)")
-	flags.Int16Var(&s.deliveries, "delivery-count", 1, "deliver the records `N` times before they are acknowledged; 0 means that the proxy does not see the delivery")
+	flags.Int16Var(&s.deliveries, "delivery-count", 1,
+		"deliver the records `N` times before they are acknowledged; 0 means that the proxy does not see the delivery")
 	flags.IntVar(&s.rounds, "rounds", 10, "send each request `N` times; rules get it once")
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		trials, err := f.trials(cmd, *file, names)
+		trials, err := f.buildTrials(cmd, *file, names)
 		if err != nil {
 			return err
 		}
+
 		ok := true
 		for _, t := range trials {
 			r := t.run(cmd.Context(), cmd.ErrOrStderr())
@@ -78,6 +84,7 @@ Exit codes:
 				return err
 			}
 		}
+
 		if !ok {
 			return &cli.Exit{Status: cli.StatusNo}
 		}
@@ -94,10 +101,15 @@ type checkFlags struct {
 	traffic                         traffic
 }
 
-// policy returns the plugin that the flags describe.
-func (f *checkFlags) policy() (config.Policy, error) {
-	p := config.Policy{Name: "check", Timeout: f.timeout, Config: []byte(f.settings),
-		Plugin: config.Plugin{Path: f.path, SHA256: f.sha256, Args: f.args, Env: f.env, SocketDir: f.sockets}}
+// toPluginPolicy returns the plugin that the flags describe.
+func (f *checkFlags) toPluginPolicy() (config.Policy, error) {
+	p := config.Policy{
+		Name:    "check",
+		Timeout: f.timeout,
+		Config:  []byte(f.settings),
+		Plugin:  config.Plugin{Path: f.path, SHA256: f.sha256, Args: f.args, Env: f.env, SocketDir: f.sockets},
+	}
+
 	for _, file := range f.files {
 		i := len(file) - 65 // length of "=" and the checksum
 		if i < 1 || file[i] != '=' {
@@ -105,14 +117,15 @@ func (f *checkFlags) policy() (config.Policy, error) {
 		}
 		p.Plugin.Files = append(p.Plugin.Files, config.PluginFile{Path: file[:i], SHA256: file[i+1:]})
 	}
+
 	if f.sha256 == "" {
 		return p, cli.Misused("--sha256 is missing: write what sha256sum %s prints", f.path)
 	}
 	return p, nil
 }
 
-// trials returns the plugins to test.
-func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]trial, error) {
+// buildTrials returns the plugins to test.
+func (f *checkFlags) buildTrials(cmd *cobra.Command, file string, names []string) ([]trial, error) {
 	switch {
 	case f.traffic.rounds < 1 || f.traffic.rounds > 1_000_000:
 		return nil, cli.Misused("--rounds: write 1 to 1000000")
@@ -129,6 +142,7 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 	case f.traffic.deliveries < 0:
 		return nil, cli.Misused("--delivery-count: write 0 to 32767")
 	}
+
 	if f.path != "" {
 		if file != "" || len(names) > 0 || cmd.Flags().Changed(config.Rules) {
 			return nil, cli.Misused("--path and the plugins of a configuration cannot be used together")
@@ -136,18 +150,21 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		if f.settings != "" && !json.Valid([]byte(f.settings)) {
 			return nil, cli.Misused("--settings is not JSON")
 		}
-		p, err := f.policy()
+		p, err := f.toPluginPolicy()
 		return []trial{{policy: p, traffic: &f.traffic}}, err
 	}
+
 	for _, flag := range []string{"sha256", "arg", "file", "env", "socket-dir", "settings", "timeout"} {
 		if cmd.Flags().Changed(flag) {
 			return nil, cli.Misused("--%s works only with --path", flag)
 		}
 	}
+
 	c, err := loadPolicies(cmd, file, false)
 	if err != nil {
 		return nil, err
 	}
+
 	var trials []trial
 	var found, plugins []string
 	for _, p := range c.Policies {
@@ -158,26 +175,34 @@ func (f *checkFlags) trials(cmd *cobra.Command, file string, names []string) ([]
 		if len(names) > 0 && !slices.Contains(names, p.Name) {
 			continue
 		}
+
 		found = append(found, p.Name)
 		if canTry {
 			limit := cmp.Or(c.Audit.DeliveryLimits[f.traffic.group], c.Audit.DeliveryLimit)
-			trials = append(trials, trial{policy: p, traffic: &f.traffic, limit: limit, instance: c.Audit.Instance})
+			trials = append(trials, trial{
+				policy:        p,
+				traffic:       &f.traffic,
+				deliveryLimit: limit,
+				instance:      c.Audit.Instance,
+			})
 		} else if len(names) > 0 {
 			return nil, cli.Misused("%s is a built-in policy, not a plugin", p.Name)
 		}
 	}
+
 	for _, name := range names {
 		if !slices.Contains(found, name) {
-			return nil, cli.Misused("there is no policy %s; the plugins are %s", name, orNone(plugins))
+			return nil, cli.Misused("there is no policy %s; the plugins are %s", name, joinOrNone(plugins))
 		}
 	}
+
 	if len(trials) == 0 {
 		return nil, cli.Misused("no plugin is configured: use -c FILE, --rules FILE or --path PROGRAM")
 	}
 	return trials, nil
 }
 
-func orNone(names []string) string {
+func joinOrNone(names []string) string {
 	if len(names) == 0 {
 		return "none"
 	}

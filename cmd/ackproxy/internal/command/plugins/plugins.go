@@ -28,15 +28,16 @@ func New() *cobra.Command {
 	return cmd
 }
 
-// listed is one line of "plugins list".
-type listed struct {
-	Name       string   `json:"name"`
-	Kind       string   `json:"kind"` // "builtin" or "plugin"
-	Builtin    string   `json:"builtin,omitempty"`
-	Stock      string   `json:"stock,omitempty"`
-	Path       string   `json:"path,omitempty"`
-	SHA256     string   `json:"sha256,omitempty"`
-	ChecksumOK bool     `json:"checksum_ok"` // the program and its files match their checksums, and no other user can write to them
+// listedPolicy is one line of "plugins list".
+type listedPolicy struct {
+	Name    string `json:"name"`
+	Kind    string `json:"kind"` // "builtin" or "plugin"
+	Builtin string `json:"builtin,omitempty"`
+	Stock   string `json:"stock,omitempty"`
+	Path    string `json:"path,omitempty"`
+	SHA256  string `json:"sha256,omitempty"`
+	// the program and its files match their checksums, and no other user can write to them
+	ChecksumOK bool     `json:"checksum_ok"`
 	OnFailure  string   `json:"on_failure"`
 	Timeout    string   `json:"timeout"` // empty: the policy declares it
 	Problems   []string `json:"problems"`
@@ -57,6 +58,7 @@ Exit codes:
 		Example: "  ackproxy plugins list -c ackproxy.yaml -o json",
 		Args:    cobra.NoArgs,
 	}
+
 	file := cli.AddConfigFlag(cmd)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -64,8 +66,9 @@ Exit codes:
 		if err != nil {
 			return err
 		}
+
 		all, ok := listPolicies(c)
-		if err := printList(cmd, format, all); err != nil {
+		if err := printPolicyList(cmd, format, all); err != nil {
 			return err
 		}
 		if !ok {
@@ -76,32 +79,45 @@ Exit codes:
 	return cmd
 }
 
-// loadPolicies reads the configuration and refuses the same errors as "ackproxy run". With skipPluginFiles, it ignores problems with the files of plugins, because the caller checks them.
-func loadPolicies(cmd *cobra.Command, file string, later bool) (config.Config, error) {
+// loadPolicies reads the configuration and refuses the same errors as "ackproxy run". With skipPluginFiles, it ignores
+// problems with the files of plugins, because the caller checks them.
+func loadPolicies(cmd *cobra.Command, file string, skipPluginFiles bool) (config.Config, error) {
 	s, err := cli.Sources(cmd, file, app.Builtins())
 	if err != nil {
 		return config.Config{}, err
 	}
+
 	c, report := config.Load(s)
 	cli.PrintSyntaxWarnings(cmd, report.Warnings)
 	refused := false
 	for _, p := range report.Problems {
-		if later && cli.OfPlugin.MatchString(p.Key) {
+		if skipPluginFiles && cli.OfPlugin.MatchString(p.Key) {
 			continue
 		}
 		refused = true
 		fmt.Fprintln(cmd.ErrOrStderr(), p)
 	}
+
 	if refused {
 		return c, &cli.Exit{Status: cli.StatusUsage}
 	}
 	return c, nil
 }
 
-func listPolicies(c config.Config) (all []listed, ok bool) {
+func listPolicies(c config.Config) (all []listedPolicy, ok bool) {
 	ok = true
 	for _, p := range c.Policies {
-		l := listed{Name: p.Name, Kind: "plugin", Builtin: p.Builtin, Stock: p.Plugin.Stock, Path: p.Plugin.Path, SHA256: p.Plugin.SHA256, ChecksumOK: true, Problems: []string{}}
+		l := listedPolicy{
+			Name:       p.Name,
+			Kind:       "plugin",
+			Builtin:    p.Builtin,
+			Stock:      p.Plugin.Stock,
+			Path:       p.Plugin.Path,
+			SHA256:     p.Plugin.SHA256,
+			ChecksumOK: true,
+			Problems:   []string{},
+		}
+
 		ours, known := app.Builtins()[p.Origin()]
 		if p.Builtin != "" {
 			l.Kind = "builtin"
@@ -113,6 +129,7 @@ func listPolicies(c config.Config) (all []listed, ok bool) {
 			l.ChecksumOK = len(l.Problems) == 0
 			ok = ok && l.ChecksumOK
 		}
+
 		if !known || ours.Decides {
 			l.OnFailure = string(app.OnFailure(p))
 		}
@@ -121,10 +138,11 @@ func listPolicies(c config.Config) (all []listed, ok bool) {
 		}
 		all = append(all, l)
 	}
+
 	return all, ok
 }
 
-func printList(cmd *cobra.Command, format cli.OutputFormat, all []listed) error {
+func printPolicyList(cmd *cobra.Command, format cli.OutputFormat, all []listedPolicy) error {
 	out := cmd.OutOrStdout()
 	if format == cli.FormatJSON {
 		for _, l := range all {
@@ -134,10 +152,12 @@ func printList(cmd *cobra.Command, format cli.OutputFormat, all []listed) error 
 		}
 		return nil
 	}
+
 	if len(all) == 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "no policy is configured")
 		return nil
 	}
+
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tKIND\tPROGRAM\tCHECKSUM\tON FAILURE\tTIMEOUT")
 	for _, l := range all {
@@ -148,11 +168,14 @@ func printList(cmd *cobra.Command, format cli.OutputFormat, all []listed) error 
 		case !l.ChecksumOK:
 			checksum = "no"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Kind, cmp.Or(l.Path, l.Builtin, l.Stock), checksum, cmp.Or(l.OnFailure, "-"), cmp.Or(l.Timeout, "-"))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Kind, cmp.Or(l.Path, l.Builtin, l.Stock), checksum,
+			cmp.Or(l.OnFailure, "-"), cmp.Or(l.Timeout, "-"))
 	}
+
 	if err := w.Flush(); err != nil {
 		return cli.Failed(err)
 	}
+
 	for _, l := range all {
 		for _, p := range l.Problems {
 			fmt.Fprintf(out, "%s: %s\n", l.Name, p)

@@ -17,28 +17,30 @@ import (
 
 // trialReport is the result of "plugins check" for one plugin.
 type trialReport struct {
-	Name          string   `json:"name"`
-	Path          string   `json:"path"`
-	OK            bool     `json:"ok"`
-	StartMs       float64  `json:"start_ms"`
-	Program       string   `json:"program,omitempty"` // the name that the plugin gives itself
-	Decides       bool     `json:"decides"`
-	Observes      bool     `json:"observes"`
-	MapsEndpoints bool     `json:"maps_endpoints"`
-	NeedsFrame    bool     `json:"needs_frame"`
-	WantsRecords  bool     `json:"wants_records"`
-	BudgetMs      float64  `json:"budget_ms"`
-	Requests      []tried  `json:"requests"`
-	Observed      uint64   `json:"observed"`            // outcomes that the plugin received
-	Endpoints     string   `json:"endpoints,omitempty"` // addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
-	Problems      []string `json:"problems"`
+	Name          string         `json:"name"`
+	Path          string         `json:"path"`
+	OK            bool           `json:"ok"`
+	StartMs       float64        `json:"start_ms"`
+	Program       string         `json:"program,omitempty"` // the name that the plugin gives itself
+	Decides       bool           `json:"decides"`
+	Observes      bool           `json:"observes"`
+	MapsEndpoints bool           `json:"maps_endpoints"`
+	NeedsFrame    bool           `json:"needs_frame"`
+	WantsRecords  bool           `json:"wants_records"`
+	BudgetMs      float64        `json:"budget_ms"`
+	Requests      []sampleResult `json:"requests"`
+	Observed      uint64         `json:"observed"` // outcomes that the plugin received
+	// addresses of brokers 1 and 2; without the plugin they are proxy:19101 and proxy:19102
+	Endpoints string   `json:"endpoints,omitempty"`
+	Problems  []string `json:"problems"`
 
-	Matched      map[string]int `json:"matched,omitzero"`        // for rules: the records or fetches that each has matched
+	// for rules: the records or fetches that each has matched
+	Matched      map[string]int `json:"matched,omitzero"`
 	LimitFetches []string       `json:"limit_fetches,omitempty"` // the rules that would limit the member's fetches
 }
 
-// tried is the result for one sample. The texts are about its first round, or about the one that failed.
-type tried struct {
+// sampleResult is the result for one sample. The texts are about its first round, or about the one that failed.
+type sampleResult struct {
 	Request      string  `json:"request"`
 	Carrier      string  `json:"carrier"`
 	Rounds       int     `json:"rounds"`
@@ -51,74 +53,91 @@ type tried struct {
 	MaxMs        float64 `json:"max_ms"`
 }
 
-func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+func toMilliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-func (r *trialReport) problem(format string, args ...any) {
+func (r *trialReport) addProblem(format string, args ...any) {
 	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
 }
 
-func (r *trialReport) declared(p *host.Plugin) {
+func (r *trialReport) setDeclaredCapabilities(p *host.Plugin) {
 	d := p.Declared()
 	r.Program, r.Decides, r.Observes, r.MapsEndpoints = d.Program, p.Decides(), p.Observes(), p.MapsEndpoints()
-	r.NeedsFrame, r.WantsRecords, r.BudgetMs = d.NeedsFrame, d.Records, milliseconds(d.Budget)
+	r.NeedsFrame, r.WantsRecords, r.BudgetMs = d.NeedsFrame, d.Records, toMilliseconds(d.Budget)
 }
 
 func (r *trialReport) print(w io.Writer, format cli.OutputFormat) error {
 	if format == cli.FormatJSON {
 		return cli.WriteJSON(w, r)
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s\n", r.Name, r.Path)
 	if r.Program != "" {
 		var does []string
-		for what, yes := range map[string]bool{"decides": r.Decides, "observes": r.Observes, "maps endpoints": r.MapsEndpoints,
-			"wants records": r.WantsRecords} {
+		for what, yes := range map[string]bool{
+			"decides":        r.Decides,
+			"observes":       r.Observes,
+			"maps endpoints": r.MapsEndpoints,
+			"wants records":  r.WantsRecords,
+		} {
 			if yes {
 				does = append(does, what)
 			}
 		}
+
 		slices.Sort(does)
-		fmt.Fprintf(&b, "  started in %.0f ms as %s: %s; budget %g ms\n", r.StartMs, term.Visible(r.Program), strings.Join(does, ", "), r.BudgetMs)
+		fmt.Fprintf(&b, "  started in %.0f ms as %s: %s; budget %g ms\n",
+			r.StartMs, term.Visible(r.Program), strings.Join(does, ", "), r.BudgetMs)
 	}
+
 	for _, q := range r.Requests {
 		fmt.Fprintf(&b, "  %-8s %s\n", q.Request+":", term.Visible(q.Acknowledged))
 		if r.Matched != nil {
 			fmt.Fprintf(&b, "           rules:  %s\n", term.Visible(q.Decided))
 		} else if q.Decided != "" {
-			fmt.Fprintf(&b, "           plugin: %s (median %.2f ms, max %.2f ms)\n", term.Visible(q.Decided), q.MedianMs, q.MaxMs)
+			fmt.Fprintf(&b, "           plugin: %s (median %.2f ms, max %.2f ms)\n",
+				term.Visible(q.Decided), q.MedianMs, q.MaxMs)
 		}
 		fmt.Fprintf(&b, "           broker: %s\n", q.Answer)
 		if q.Later != "" {
 			fmt.Fprintf(&b, "           later:  %s\n", term.Visible(q.Later))
 		}
 	}
+
 	for _, rule := range r.LimitFetches {
-		fmt.Fprintf(&b, "  fetch:   the rule %s would limit this member's fetches; the check lets them pass\n", term.Visible(rule))
+		fmt.Fprintf(&b, "  fetch:   the rule %s would limit this member's fetches; the check lets them pass\n",
+			term.Visible(rule))
 	}
+
 	if r.Endpoints != "" {
 		fmt.Fprintf(&b, "  endpoints: %s\n", term.Visible(r.Endpoints))
 	}
+
 	for _, p := range r.Problems {
 		for i, line := range strings.Split(p, "\n") {
 			fmt.Fprintf(&b, "  %s%s\n", []string{"FAILED: ", "        "}[min(i, 1)], term.Visible(line))
 		}
 	}
+
 	if r.OK {
-		fmt.Fprintf(&b, "  ok: %s\n", r.checked())
+		fmt.Fprintf(&b, "  ok: %s\n", r.successSummary())
 	}
+
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// checked says what an ok stands for. Whether the decisions are the right ones, only the author knows.
-func (r *trialReport) checked() string {
+// successSummary says what an ok stands for. Whether the decisions are the right ones, only the author knows.
+func (r *trialReport) successSummary() string {
 	if r.Matched != nil {
-		return term.Visible(r.checkedRules())
+		return term.Visible(r.rulesSuccessSummary())
 	}
+
 	requests := 0
 	for _, q := range r.Requests {
 		requests += q.Rounds
 	}
+
 	var did []string
 	if r.Decides {
 		did = append(did, fmt.Sprintf("gave %d valid decisions in time, one at a time", requests))
@@ -129,13 +148,14 @@ func (r *trialReport) checked() string {
 	if r.MapsEndpoints {
 		did = append(did, "named addresses for 2 brokers")
 	}
+
 	return "it " + strings.Join(append(did, "did not crash"), ", ")
 }
 
-var kinds = [...]string{"gap", "accept", "release", "reject", "renew"}
+var ackTypeNames = [...]string{"gap", "accept", "release", "reject", "renew"}
 
-// offsets names the offsets of a piece.
-func offsets(p policy.Piece) string {
+// formatOffsetRange names the offsets of a piece.
+func formatOffsetRange(p policy.Piece) string {
 	if p.First == p.Last {
 		return fmt.Sprint(p.First)
 	}
@@ -144,12 +164,13 @@ func offsets(p policy.Piece) string {
 
 // describeRequest says what a request acknowledges.
 func describeRequest(r *policy.Request, topic string) string {
-	asked, _ := policy.Asked(r) // the samples can be read
-	var words []string
-	for _, piece := range asked[0].Pieces {
-		words = append(words, kinds[piece.Asked]+" "+offsets(piece))
+	partitions, _ := policy.Asked(r) // the samples can be read
+	var parts []string
+	for _, piece := range partitions[0].Pieces {
+		parts = append(parts, ackTypeNames[piece.Asked]+" "+formatOffsetRange(piece))
 	}
-	text := fmt.Sprintf("%s of %s/%d", strings.Join(words, ", "), topic, asked[0].Index)
+
+	text := fmt.Sprintf("%s of %s/%d", strings.Join(parts, ", "), topic, partitions[0].Index)
 	switch {
 	case r.Carrier == policy.ShareFetch:
 		return text + ", with the next fetch"
@@ -168,23 +189,28 @@ func describeDecision(d *policy.Decision) string {
 		for _, x := range p.Pieces {
 			switch {
 			case x.AlreadySettled():
-				words = append(words, fmt.Sprintf("%s %s is left out", kinds[x.Asked], offsets(x)))
+				words = append(words, fmt.Sprintf("%s %s is left out", ackTypeNames[x.Asked], formatOffsetRange(x)))
 			case x.Withheld:
-				words = append(words, fmt.Sprintf("%s %s is withheld, with %s", kinds[x.Asked], offsets(x), errorName(x.ErrorCode)))
+				words = append(words, fmt.Sprintf("%s %s is withheld, with %s",
+					ackTypeNames[x.Asked], formatOffsetRange(x), errorName(x.ErrorCode)))
 			case x.Forwarded != x.Asked:
-				words = append(words, fmt.Sprintf("%s %s becomes %s", kinds[x.Asked], offsets(x), kinds[x.Forwarded]))
+				words = append(words, fmt.Sprintf("%s %s becomes %s",
+					ackTypeNames[x.Asked], formatOffsetRange(x), ackTypeNames[x.Forwarded]))
 			default:
 				continue
 			}
+
 			if x.Reason != "" {
 				words[len(words)-1] += fmt.Sprintf(" (%s)", x.Reason)
 			}
 		}
 	}
+
 	for _, run := range d.DryRuns {
-		text := fmt.Sprintf("dry run: would %s %s %s", run.Would, kinds[run.From], offsets(policy.Piece{First: run.First, Last: run.Last}))
+		text := fmt.Sprintf("dry run: would %s %s %s",
+			run.Would, ackTypeNames[run.From], formatOffsetRange(policy.Piece{First: run.First, Last: run.Last}))
 		if run.Would == "change" {
-			text += " to " + kinds[run.To]
+			text += " to " + ackTypeNames[run.To]
 		}
 		if run.Delay > 0 {
 			text += fmt.Sprintf(", after %v", run.Delay)
@@ -192,11 +218,14 @@ func describeDecision(d *policy.Decision) string {
 		if run.Reason != "" {
 			text += fmt.Sprintf(" (%s)", run.Reason)
 		}
+
 		words = append(words, text)
 	}
+
 	for _, e := range d.Replies {
 		words = append(words, "the client is told "+errorName(e.ErrorCode))
 	}
+
 	if d.DelayForward > 0 || d.DelayReply > 0 {
 		words = append(words, fmt.Sprintf("delayed %v, its response %v", d.DelayForward, d.DelayReply))
 	}
@@ -206,6 +235,7 @@ func describeDecision(d *policy.Decision) string {
 	if len(words) == 0 {
 		words = append(words, "forward")
 	}
+
 	for _, step := range d.Trail {
 		if !strings.Contains(words[0], step.Reason) {
 			words = append(words, step.Reason)
@@ -224,14 +254,14 @@ func countDeadLetters(d *policy.Decision) (records int64) {
 	return records
 }
 
-// describeAnswer says what the broker has made of a request.
-func describeAnswer(o *policy.Outcome) string {
-	asked, _ := policy.Asked(&o.Request)
-	code, answered := o.Reply.Code(asked[0].TopicID, asked[0].Index)
+// describeBrokerResponse says what the broker has made of a request.
+func describeBrokerResponse(o *policy.Outcome) string {
+	partitions, _ := policy.Asked(&o.Request)
+	code, responded := o.Reply.Code(partitions[0].TopicID, partitions[0].Index)
 	switch {
 	case code != 0:
 		return "refused, with " + errorName(code)
-	case answered && !withholdsAll(o.Decision):
+	case responded && !withholdsAll(o.Decision):
 		return "no error"
 	}
 	return "got none of it"

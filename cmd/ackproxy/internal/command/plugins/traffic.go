@@ -36,13 +36,19 @@ var samples = []sample{
 }
 
 // afterRenew is what a member sends when it has finished the records that it has renewed.
-var afterRenew = sample{"later", [3]int8{policy.Accept, policy.Accept, policy.Accept}, policy.ShareAcknowledge, 2}
+var afterRenew = sample{
+	name:    "later",
+	types:   [3]int8{policy.Accept, policy.Accept, policy.Accept},
+	carrier: policy.ShareAcknowledge,
+	epoch:   2,
+}
 
 // traffic says who sends the samples, and how often.
 type traffic struct {
 	topic, group, clientID, principal, value string
-	deliveries                               int16 // delivery count of each record; 0: the proxy does not see the delivery
-	rounds                                   int
+	// delivery count of each record; 0: the proxy does not see the delivery
+	deliveries int16
+	rounds     int
 
 	key       string
 	headers   []string // NAME=VALUE
@@ -51,7 +57,7 @@ type traffic struct {
 }
 
 // saslUser returns "" for a client that does not authenticate.
-func (t *traffic) user() string { return strings.TrimPrefix(t.principal, "User:") }
+func (t *traffic) saslUser() string { return strings.TrimPrefix(t.principal, "User:") }
 
 // password is for the embedded broker, which lives for a moment and has only invented records.
 const password = "check"
@@ -66,16 +72,20 @@ type broker struct {
 
 func startBroker(t *traffic) (b *broker, err error) {
 	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.SeedTopics(1, t.topic),
-		kfake.BrokerConfigs(map[string]string{"group.share.delivery.count.limit": strconv.Itoa(max(policy.DefaultDeliveryLimit, int(t.deliveries)))})}
-	if t.user() != "" {
-		opts = append(opts, kfake.EnableSASL(), kfake.Superuser("PLAIN", t.user(), password))
+		kfake.BrokerConfigs(map[string]string{
+			"group.share.delivery.count.limit": strconv.Itoa(max(policy.DefaultDeliveryLimit, int(t.deliveries))),
+		})}
+	if t.saslUser() != "" {
+		opts = append(opts, kfake.EnableSASL(), kfake.Superuser("PLAIN", t.saslUser(), password))
 	}
+
 	b = &broker{traffic: t}
 	if b.cluster, err = embedded.NewCluster(opts...); err != nil {
 		return nil, err
 	}
+
 	b.cluster.SetGroupConfigs(t.group, map[string]string{"share.auto.offset.reset": "earliest"})
-	if b.direct, err = b.client(b.address()); err != nil {
+	if b.direct, err = b.newClient(b.address()); err != nil {
 		b.cluster.Close()
 		return nil, err
 	}
@@ -89,57 +99,66 @@ func (b *broker) close() {
 	b.cluster.Close()
 }
 
-// client returns a client that dials only one address, whatever a plugin tells it about the brokers.
-func (b *broker) client(address string) (*kgo.Client, error) {
+// newClient returns a client that dials only one address, whatever a plugin tells it about the brokers.
+func (b *broker) newClient(address string) (*kgo.Client, error) {
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	opts := []kgo.Opt{kgo.SeedBrokers(address), kgo.Dialer(dial), kgo.ClientID(b.clientID), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
-		kgo.RequestTimeoutOverhead(answerTimeout), kgo.MetadataMinAge(10 * time.Millisecond)}
-	if b.user() != "" {
-		opts = append(opts, kgo.SASL(plain.Auth{User: b.user(), Pass: password}.AsMechanism()))
+	opts := []kgo.Opt{kgo.SeedBrokers(address), kgo.Dialer(dial), kgo.ClientID(b.clientID),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.RequestTimeoutOverhead(responseTimeout), kgo.MetadataMinAge(10 * time.Millisecond)}
+	if b.saslUser() != "" {
+		opts = append(opts, kgo.SASL(plain.Auth{User: b.saslUser(), Pass: password}.AsMechanism()))
 	}
 	return kgo.NewClient(opts...)
 }
 
-// answerTimeout is longer than any delay that makes sense for a policy.
-const answerTimeout = 2 * time.Minute
+// responseTimeout is longer than any delay that makes sense for a policy.
+const responseTimeout = 2 * time.Minute
 
-// deliver writes three records, and lets a new member fetch them through the proxy. The caller must close the member's client.
-func (b *broker) deliver(ctx context.Context, proxy string) (m *member, err error) {
-	if err := b.fillTopic(ctx); err != nil {
+// deliverToNewMember writes three records, and lets a new member fetch them through the proxy. The caller must close
+// the member's client.
+func (b *broker) deliverToNewMember(ctx context.Context, proxy string) (m *member, err error) {
+	if err := b.recreateTopicWithRecords(ctx); err != nil {
 		return nil, err
 	}
 
 	// Earlier deliveries end with the close of their session.
 	m = &member{traffic: b.traffic, id: fmt.Sprint("member-", b.members), topic: b.cluster.TopicInfo(b.topic).TopicID}
 	b.members++
+
 	direct := b.direct.SeedBrokers()[0]
 	for range b.deliveries - 1 {
-		if err := m.fetch(ctx, direct); err != nil {
+		if err := m.fetchInNewSession(ctx, direct); err != nil {
 			return nil, err
 		}
-		if _, err := direct.Request(ctx, &kmsg.ShareAcknowledgeRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: -1}); err != nil {
+		if _, err := direct.Request(ctx, &kmsg.ShareAcknowledgeRequest{
+			GroupID:           &m.group,
+			MemberID:          &m.id,
+			ShareSessionEpoch: -1,
+		}); err != nil {
 			return nil, err
 		}
 	}
 
 	// The member begins as a real one does, so that the proxy knows the topic's name.
-	if m.client, err = b.client(proxy); err != nil {
+	if m.client, err = b.newClient(proxy); err != nil {
 		return nil, err
 	}
+
 	from := m.client.SeedBrokers()[0]
 	_, err = from.Request(ctx, kmsg.NewPtrMetadataRequest())
 	if b.deliveries == 0 {
 		from = direct
 	}
 	if err == nil {
-		err = m.fetch(ctx, from)
+		err = m.fetchInNewSession(ctx, from)
 	}
 	if err != nil {
 		m.client.Close()
 		return nil, err
 	}
+
 	return m, nil
 }
 
@@ -151,31 +170,54 @@ type member struct {
 	client *kgo.Client // connects to the proxy
 }
 
-// fetch opens a share session, and takes the records.
-func (m *member) fetch(ctx context.Context, from *kgo.Broker) error {
-	q := kmsg.NewPtrShareFetchRequest()
-	q.GroupID = &m.group
-	q.MemberID = &m.id
-	q.MaxRecords = 10
-	q.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition}}}}
-	answer, err := q.RequestWith(ctx, from)
+// fetchInNewSession opens a share session, and takes the records.
+func (m *member) fetchInNewSession(ctx context.Context, from *kgo.Broker) error {
+	req := kmsg.NewPtrShareFetchRequest()
+	req.GroupID = &m.group
+	req.MemberID = &m.id
+	req.MaxRecords = 10
+	req.Topics = []kmsg.ShareFetchRequestTopic{
+		{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition}}},
+	}
+
+	resp, err := req.RequestWith(ctx, from)
 	if err != nil {
 		return err
 	}
-	if len(answer.Topics) == 0 || len(answer.Topics[0].Partitions[0].AcquiredRecords) == 0 {
-		return fmt.Errorf("it has delivered no records (%v)", kerr.ErrorForCode(answer.ErrorCode))
+	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions[0].AcquiredRecords) == 0 {
+		return fmt.Errorf("it has delivered no records (%v)", kerr.ErrorForCode(resp.ErrorCode))
 	}
 	return nil
 }
 
-func (m *member) acknowledgement(s sample) kmsg.Request {
+func (m *member) buildAckRequest(s sample) kmsg.Request {
 	last := m.offset + int64(len(s.types)-1)
 	if s.carrier == policy.ShareFetch {
-		return &kmsg.ShareFetchRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: s.epoch, MaxBytes: 1, MaxRecords: 1,
-			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition,
-				AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{FirstOffset: m.offset, LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
+		return &kmsg.ShareFetchRequest{
+			GroupID:           &m.group,
+			MemberID:          &m.id,
+			ShareSessionEpoch: s.epoch,
+			MaxBytes:          1,
+			MaxRecords:        1,
+			Topics: []kmsg.ShareFetchRequestTopic{
+				{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: m.partition,
+					AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+						{FirstOffset: m.offset, LastOffset: last, AcknowledgeTypes: s.types[:]},
+					}}}},
+			},
+		}
 	}
-	return &kmsg.ShareAcknowledgeRequest{GroupID: &m.group, MemberID: &m.id, ShareSessionEpoch: s.epoch, IsRenewAck: s.types[0] == policy.Renew,
-		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: m.partition,
-			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: m.offset, LastOffset: last, AcknowledgeTypes: s.types[:]}}}}}}}
+
+	return &kmsg.ShareAcknowledgeRequest{
+		GroupID:           &m.group,
+		MemberID:          &m.id,
+		ShareSessionEpoch: s.epoch,
+		IsRenewAck:        s.types[0] == policy.Renew,
+		Topics: []kmsg.ShareAcknowledgeRequestTopic{
+			{TopicID: m.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: m.partition,
+				AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
+					{FirstOffset: m.offset, LastOffset: last, AcknowledgeTypes: s.types[:]},
+				}}}},
+		},
+	}
 }

@@ -23,17 +23,17 @@ import (
 
 // trial is the test of one plugin, or of rules.
 type trial struct {
-	policy   config.Policy
-	traffic  *traffic
-	limit    int    // as configured for the group; 0: the default
-	instance string // the name of the proxy, as configured
+	policy        config.Policy
+	traffic       *traffic
+	deliveryLimit int    // as configured for the group; 0: the default
+	instance      string // the name of the proxy, as configured
 
-	report   *trialReport
-	broker   *broker
-	proxy    string
-	plugin   *host.Plugin
-	outcomes chan *policy.Outcome // one for each sample that is sent
-	client   *policy.Client       // the sender of the latest sample
+	report    *trialReport
+	broker    *broker
+	proxyAddr string
+	plugin    *host.Plugin
+	outcomes  chan *policy.Outcome // one for each sample that is sent
+	client    *policy.Client       // the sender of the latest sample
 }
 
 // Observe implements policy.Observer. The outcomes are never released, so they stay valid.
@@ -42,9 +42,16 @@ func (t *trial) Observe(o *policy.Outcome) {
 	t.outcomes <- o
 }
 
-// run starts a broker and a proxy with the plugin, sends all samples, and stops everything. The plugin's output goes to printed.
+// run starts a broker and a proxy with the plugin, sends all samples, and stops everything. The plugin's output goes to
+// printed.
 func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
-	r = &trialReport{Name: t.policy.Name, Path: cmp.Or(t.policy.Plugin.Path, "stock "+t.policy.Plugin.Stock), Requests: []tried{}, Problems: []string{}}
+	r = &trialReport{
+		Name:     t.policy.Name,
+		Path:     cmp.Or(t.policy.Plugin.Path, "stock "+t.policy.Plugin.Stock),
+		Requests: []sampleResult{},
+		Problems: []string{},
+	}
+
 	t.report = r
 	t.outcomes = make(chan *policy.Outcome, 1) // one request is under way at a time
 	defer func() { r.OK = len(r.Problems) == 0 }()
@@ -59,16 +66,17 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 		t.broker, err = startBroker(t.traffic)
 	}
 	if err != nil {
-		r.problem("the check cannot begin: %v", err)
+		r.addProblem("the check cannot begin: %v", err)
 		return r
 	}
 	defer t.broker.close()
 
 	began := time.Now()
 	proxy, err := t.startProxy(ctx, dir, printed)
-	r.StartMs = milliseconds(time.Since(began))
+	r.StartMs = toMilliseconds(time.Since(began))
+
 	if err != nil {
-		r.problem("it does not start: %s", strings.TrimPrefix(err.Error(), "plugin "+t.policy.Name+": "))
+		r.addProblem("it does not start: %s", strings.TrimPrefix(err.Error(), "plugin "+t.policy.Name+": "))
 		return r
 	}
 	defer func() {
@@ -76,97 +84,119 @@ func (t *trial) run(ctx context.Context, printed io.Writer) (r *trialReport) {
 		cancel() // the members are gone, so there is nothing to drain
 		_ = proxy.Stop(now)
 	}()
+
 	if t.policy.Builtin == config.Rules {
-		t.tryRules(ctx, proxy)
+		t.runSamplesAgainstRules(ctx, proxy)
 		return r
 	}
+
 	t.plugin = proxy.Plugin(0)
-	r.declared(t.plugin)
-	r.BudgetMs = cmp.Or(milliseconds(t.policy.Timeout), r.BudgetMs)
+	r.setDeclaredCapabilities(t.plugin)
+	r.BudgetMs = cmp.Or(toMilliseconds(t.policy.Timeout), r.BudgetMs)
+
 	if t.policy.Origin() == "" {
 		warnOfRealSettings(printed, r.Name)
 	}
 
 	for _, s := range samples {
-		if !t.try(ctx, s) {
+		if !t.runSampleRounds(ctx, s) {
 			break
 		}
 	}
+
 	if r.MapsEndpoints && t.client != nil {
-		t.endpoints(ctx, t.client)
+		t.checkEndpointMapping(ctx, t.client)
 	}
-	time.Sleep(lateCrash)
+
+	time.Sleep(backgroundCrashWait)
 	stats := t.plugin.Stats()
 	r.Observed = stats.Observed
+
 	if down := t.plugin.Ready(); len(r.Problems) == 0 && (down != nil || stats.Starts > 1) {
-		r.problem("its process has ended during the check: see its output")
+		r.addProblem("its process has ended during the check: see its output")
 	}
 	return r
 }
 
 // warnOfRealSettings is for a plugin that no sandbox can hold. A person gets time to stop the command.
 func warnOfRealSettings(w io.Writer, name string) {
-	fmt.Fprintf(w, "warning: %s will get invented records, with the real settings: whatever a plugin writes or calls is real\n", term.Visible(name))
+	fmt.Fprintf(w,
+		"warning: %s will get invented records, with the real settings: whatever a plugin writes or calls is real\n",
+		term.Visible(name))
 	if term.IsTerminal(w) {
 		fmt.Fprintln(w, "The check begins in 3 s. Ctrl-C stops it.")
 		time.Sleep(3 * time.Second)
 	}
 }
 
-// lateCrash is how long the check waits for a crash in work that a plugin does in the background.
-const lateCrash = 300 * time.Millisecond
+// backgroundCrashWait is how long the check waits for a crash in work that a plugin does in the background.
+const backgroundCrashWait = 300 * time.Millisecond
 
 func (t *trial) startProxy(ctx context.Context, dir string, printed io.Writer) (proxy *app.App, err error) {
 	p := t.policy
 	if p.Origin() != "" && p.Builtin == "" {
-		if p, err = sandbox(p, t.broker, dir); err != nil {
+		if p, err = sandboxStockPlugin(p, t.broker, dir); err != nil {
 			return nil, err
 		}
 	}
+
 	c := app.Embedded([]string{t.broker.address()}, nil)
 	c.Audit.Sinks = nil
-	c.Audit.DeliveryLimit = cmp.Or(t.limit, c.Audit.DeliveryLimit)
+	c.Audit.DeliveryLimit = cmp.Or(t.deliveryLimit, c.Audit.DeliveryLimit)
 	c.State.Dir = dir
 	c.Policies = []config.Policy{p}
+
 	// The samples need their records, whatever a rule says about fetches.
-	options := app.Options{Instance: t.instance, Observers: []policy.Observer{t}, RequirePlugins: true, DryFetchRules: true}
-	proxy, err = app.New(ctx, c, zerolog.New(pluginLines{printed}).Level(zerolog.InfoLevel), options)
+	options := app.Options{
+		Instance:       t.instance,
+		Observers:      []policy.Observer{t},
+		RequirePlugins: true,
+		DryFetchRules:  true,
+	}
+
+	proxy, err = app.New(ctx, c, zerolog.New(pluginLogWriter{printed}).Level(zerolog.InfoLevel), options)
 	if err != nil {
 		return nil, err
 	}
+
 	proxy.Start()
-	t.proxy = proxy.Server().Addr()
+	t.proxyAddr = proxy.Server().Addr()
 	return proxy, nil
 }
 
-// pluginLines writes what the proxy logs about a plugin, which includes all that the plugin prints.
-type pluginLines struct{ to io.Writer }
+// pluginLogWriter writes what the proxy logs about a plugin, which includes all that the plugin prints.
+type pluginLogWriter struct{ to io.Writer }
 
-func (w pluginLines) Write(line []byte) (int, error) {
+func (w pluginLogWriter) Write(line []byte) (int, error) {
 	var entry struct{ Plugin, Message, Pid, Why string }
-	if json.Unmarshal(line, &entry) == nil && entry.Plugin != "" && entry.Pid == "" { // the line with the process id says only that it runs
+	// the line with the process id says only that it runs
+	if json.Unmarshal(line, &entry) == nil && entry.Plugin != "" && entry.Pid == "" {
 		fmt.Fprintln(w.to, term.Visible(strings.TrimSuffix(entry.Plugin+" | "+entry.Message+": "+entry.Why, ": ")))
 	}
 	return len(line), nil
 }
 
-// try sends the rounds of one sample, until the plugin fails. It returns false if no other sample can be tried either.
-func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
+// runSampleRounds sends the rounds of one sample, until the plugin fails. It returns false if no other sample can be
+// tried either.
+func (t *trial) runSampleRounds(ctx context.Context, s sample) (goOn bool) {
 	r := t.report
-	if !t.await(ctx, func() bool { return t.plugin.Ready() == nil }) { // an earlier sample may have ended its process
-		r.problem("%v", cmp.Or(ctx.Err(), t.plugin.Ready()))
+	// an earlier sample may have ended its process
+	if !t.pollUntil(ctx, func() bool { return t.plugin.Ready() == nil }) {
+		r.addProblem("%v", cmp.Or(ctx.Err(), t.plugin.Ready()))
 		return false
 	}
-	one := tried{Request: s.name, Carrier: s.carrier.String()}
+
+	one := sampleResult{Request: s.name, Carrier: s.carrier.String()}
 	var took []time.Duration
 	var failure error
 	for failure == nil && one.Rounds < t.traffic.rounds {
 		before := t.plugin.Stats()
-		o, later, err := t.exchange(ctx, s)
+		o, later, err := t.deliverAndAckSample(ctx, s)
 		if err != nil {
-			r.problem("%s: the check cannot continue, because of the embedded broker: %v", s.name, err)
+			r.addProblem("%s: the check cannot continue, because of the embedded broker: %v", s.name, err)
 			return false
 		}
+
 		one.Rounds++
 		decided := ""
 		if o.Decision != nil {
@@ -177,6 +207,7 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 				decided = "failed"
 			}
 		}
+
 		if failure == nil && r.Observes {
 			failure = t.awaitObserved(ctx, before)
 		}
@@ -184,54 +215,64 @@ func (t *trial) try(ctx context.Context, s sample) (goOn bool) {
 			one.Acknowledged = describeRequest(&o.Request, t.traffic.topic)
 			one.Decided = decided
 			one.DeadLetters = countDeadLetters(o.Decision)
-			one.Answer = describeAnswer(o)
+			one.Answer = describeBrokerResponse(o)
 			one.Later = later
 		}
 	}
+
 	if failure != nil {
-		r.problem("%s, round %d: %v", s.name, one.Rounds, failure)
+		r.addProblem("%s, round %d: %v", s.name, one.Rounds, failure)
 	}
 	if len(took) > 0 {
 		slices.Sort(took)
-		one.MedianMs = milliseconds(took[len(took)/2])
-		one.MaxMs = milliseconds(took[len(took)-1])
+		one.MedianMs = toMilliseconds(took[len(took)/2])
+		one.MaxMs = toMilliseconds(took[len(took)-1])
 	}
+
 	r.Requests = append(r.Requests, one)
 	return true
 }
 
-// exchange sends a sample once, and returns what the proxy has seen. If the policy has changed a Renew, the member then accepts its
-// records, and later says what became of that.
-func (t *trial) exchange(ctx context.Context, s sample) (o *policy.Outcome, later string, err error) {
-	m, err := t.broker.deliver(ctx, t.proxy)
+// deliverAndAckSample sends a sample once, and returns what the proxy has seen. If the policy has changed a Renew, the
+// member then accepts its records, and later says what became of that.
+func (t *trial) deliverAndAckSample(ctx context.Context, s sample) (o *policy.Outcome, later string, err error) {
+	m, err := t.broker.deliverToNewMember(ctx, t.proxyAddr)
 	if err != nil {
 		return nil, "", err
 	}
 	defer m.client.Close()
-	o, err = t.acknowledge(ctx, m, s)
+
+	o, err = t.ackAndAwaitOutcome(ctx, m, s)
 	isRenewChanged := err == nil && o.Request.RenewAck && o.Decision != nil && o.Decision.Edited()
 	if !isRenewChanged || o.Decision.Close != policy.CloseNever {
 		return o, "", err
 	}
-	next, err := t.acknowledge(ctx, m, afterRenew)
+
+	next, err := t.ackAndAwaitOutcome(ctx, m, afterRenew)
 	if err != nil {
 		return nil, "", err
 	}
+
 	later = describeRequest(&next.Request, t.traffic.topic)
 	if next.Decision != nil {
 		later += "; " + describeDecision(next.Decision)
 	}
-	return o, later + "; broker: " + describeAnswer(next), nil
+	return o, later + "; broker: " + describeBrokerResponse(next), nil
 }
 
-func (t *trial) acknowledge(ctx context.Context, m *member, s sample) (*policy.Outcome, error) {
-	_, _ = m.client.SeedBrokers()[0].Request(ctx, m.acknowledgement(s)) // a plugin may close the connection
+func (t *trial) ackAndAwaitOutcome(ctx context.Context, m *member, s sample) (*policy.Outcome, error) {
+	_, _ = m.client.SeedBrokers()[0].Request(ctx, m.buildAckRequest(s)) // a plugin may close the connection
 	select {
 	case o := <-t.outcomes:
 		q := &o.Request
-		t.client = &policy.Client{Conn: q.Conn, Principal: q.Principal, ClientID: string(q.ClientID), Software: q.Software}
+		t.client = &policy.Client{
+			Conn:      q.Conn,
+			Principal: q.Principal,
+			ClientID:  string(q.ClientID),
+			Software:  q.Software,
+		}
 		return o, nil
-	case <-time.After(patience):
+	case <-time.After(pluginTimeout):
 		return nil, errors.New("the acknowledgement has not reached the proxy")
 	}
 }
@@ -240,10 +281,11 @@ func (t *trial) acknowledge(ctx context.Context, m *member, s sample) (*policy.O
 func (t *trial) awaitObserved(ctx context.Context, before host.Stats) error {
 	var down error
 	taken := func() bool { return t.plugin.Stats().Observed > before.Observed }
-	t.await(ctx, func() bool {
+	t.pollUntil(ctx, func() bool {
 		down = t.plugin.Ready()
 		return taken() || down != nil || t.plugin.Stats().Starts > before.Starts
 	})
+
 	switch {
 	case t.plugin.Stats().FailedOutcomes > before.FailedOutcomes:
 		return errors.New("it has failed to observe the broker's response: see its output")
@@ -252,15 +294,15 @@ func (t *trial) awaitObserved(ctx context.Context, before host.Stats) error {
 	case down != nil || t.plugin.Stats().Starts > before.Starts:
 		return errors.New("its process has ended while it observed the broker's response: see its output")
 	}
-	return fmt.Errorf("it has not observed the broker's response within %v", patience)
+	return fmt.Errorf("it has not observed the broker's response within %v", pluginTimeout)
 }
 
-// patience limits each wait for the plugin. It is longer than the time for a start.
-const patience = 15 * time.Second
+// pluginTimeout limits each wait for the plugin. It is longer than the time for a start.
+const pluginTimeout = 15 * time.Second
 
-// await reports whether a condition has become true in time.
-func (t *trial) await(ctx context.Context, condition func() bool) bool {
-	for end := time.Now().Add(patience); !condition(); time.Sleep(time.Millisecond) {
+// pollUntil reports whether a condition has become true in time.
+func (t *trial) pollUntil(ctx context.Context, condition func() bool) bool {
+	for end := time.Now().Add(pluginTimeout); !condition(); time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil || time.Now().After(end) {
 			return false
 		}
@@ -268,21 +310,28 @@ func (t *trial) await(ctx context.Context, condition func() bool) bool {
 	return true
 }
 
-// endpoints asks the plugin for the broker addresses of one client.
-func (t *trial) endpoints(ctx context.Context, client *policy.Client) {
+// checkEndpointMapping asks the plugin for the broker addresses of one client.
+func (t *trial) checkEndpointMapping(ctx context.Context, client *policy.Client) {
 	nodes := []policy.Node{
-		{ID: 1, Host: "proxy", Port: 19101, Upstream: "kafka-1.example.com:9092"}, {ID: 2, Host: "proxy", Port: 19102, Upstream: "kafka-2.example.com:9092"},
+		{ID: 1, Host: "proxy", Port: 19101, Upstream: "kafka-1.example.com:9092"}, {
+			ID:       2,
+			Host:     "proxy",
+			Port:     19102,
+			Upstream: "kafka-2.example.com:9092",
+		},
 	}
+
 	m := policy.EndpointMember{Policy: t.plugin, Timeout: t.policy.Timeout}
 	table, err := m.Ask(ctx, client, nodes)
 	if err != nil {
-		t.report.problem("endpoints: %v", err)
+		t.report.addProblem("endpoints: %v", err)
 		return
 	}
-	var told []string
+
+	var advertised []string
 	for _, n := range nodes {
 		e, _ := table.Of(n.ID, policy.Endpoint{Host: n.Host, Port: n.Port})
-		told = append(told, fmt.Sprintf("%d is at %v", n.ID, e))
+		advertised = append(advertised, fmt.Sprintf("%d is at %v", n.ID, e))
 	}
-	t.report.Endpoints = strings.Join(told, ", ")
+	t.report.Endpoints = strings.Join(advertised, ", ")
 }

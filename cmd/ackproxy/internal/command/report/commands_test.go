@@ -30,7 +30,8 @@ func TestMissingRulesFileIsNamedBeforeTheCommand(t *testing.T) {
 	} {
 		l := outageWithDeadLetters()
 		l.Control("pod-a", 0, control)
-		if out := clitest.Reading(l.String(), "report", "-").Out; !strings.Contains(out, want+"\n  Fix: ackproxy pause billing") {
+		if out := clitest.Reading(l.String(), "report", "-").Out; !strings.Contains(out,
+			want+"\n  Fix: ackproxy pause billing") {
 			t.Errorf("with %s, want %q just before the command:\n%s", control, want, out)
 		}
 	}

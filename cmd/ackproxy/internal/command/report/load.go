@@ -10,10 +10,11 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// load prints how much waits, and how much has gone to dead letters. All checks can be ok with a lot of either.
-func (p *printer) load(d *document) {
+// printLagAndDeadLetters prints how much waits, and how much has gone to dead letters. All checks can be ok with a lot
+// of either.
+func (p *printer) printLagAndDeadLetters(d *document) {
 	if len(d.Topics) > 0 {
-		p.paragraph(term.Plain, "", "", lagText(d)+" "+lettersText(d))
+		p.printWrapped(term.Plain, "", "", lagText(d)+" "+deadLettersText(d))
 	}
 }
 
@@ -29,19 +30,24 @@ func lagText(d *document) string {
 			lags[t.Group] += *t.Lag
 		}
 	}
+
 	if len(lags) == 0 {
 		return "Lag: not known."
 	}
-	text := "Lag: " + sumText(d, lags)
+
+	text := "Lag: " + formatSumWithTopGroup(d, lags)
 	if unknown > 0 {
 		text += ", and not known for " + english.GroupedCount(unknown, "topic")
 	}
 	if partitions > 0 {
 		text += ", and not known for " + english.GroupedCount(partitions, "partition") + " with records"
 	}
-	oldest := slices.MaxFunc(d.Topics, func(a, b findings.Topic) int { return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs) })
+
+	oldest := slices.MaxFunc(d.Topics, func(a, b findings.Topic) int {
+		return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs)
+	})
 	if oldest.OldestWaitingMs > 0 {
-		text += "; the oldest record has waited at least " + millis(float64(oldest.OldestWaitingMs))
+		text += "; the oldest record has waited at least " + formatMillis(float64(oldest.OldestWaitingMs))
 		if len(d.Groups) > 1 {
 			text += ", in " + term.Visible(oldest.Group)
 		}
@@ -49,7 +55,7 @@ func lagText(d *document) string {
 	return text + "."
 }
 
-func lettersText(d *document) string {
+func deadLettersText(d *document) string {
 	if d.Lines == 0 {
 		return "New dead letters: not known."
 	}
@@ -57,21 +63,24 @@ func lettersText(d *document) string {
 	for _, t := range d.Topics {
 		letters[t.Group] += t.DeadLettered
 	}
-	return "New dead letters: " + sumText(d, letters) + "."
+	return "New dead letters: " + formatSumWithTopGroup(d, letters) + "."
 }
 
-// sumText returns the sum of all groups. If the report has several, it names the one with the most.
-func sumText(d *document, byGroup map[string]int64) string {
+// formatSumWithTopGroup returns the sum of all groups. If the report has several, it names the one with the most.
+func formatSumWithTopGroup(d *document, byGroup map[string]int64) string {
 	var sum int64
-	var most string
+	var topGroup string
 	for group, n := range byGroup {
 		sum += n
-		if cmp.Or(cmp.Compare(n, byGroup[most]), cmp.Compare(most, group)) > 0 {
-			most = group
+		if cmp.Or(cmp.Compare(n, byGroup[topGroup]), cmp.Compare(topGroup, group)) > 0 {
+			topGroup = group
 		}
 	}
+
 	if len(d.Groups) < 2 || sum == 0 {
 		return english.GroupDigits(sum)
 	}
-	return fmt.Sprintf("%s (%s in %s)", english.GroupDigits(sum), english.GroupDigits(byGroup[most]), term.Visible(most))
+
+	return fmt.Sprintf("%s (%s in %s)",
+		english.GroupDigits(sum), english.GroupDigits(byGroup[topGroup]), term.Visible(topGroup))
 }

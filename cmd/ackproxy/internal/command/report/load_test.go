@@ -15,7 +15,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-// idleGroup returns a broker on which the group billing has accepted one record, and has left. Others of some ages wait.
+// idleGroup returns a broker on which the group billing has accepted one record, and has left. Others of some ages
+// wait.
 func idleGroup(t *testing.T, ages ...time.Duration) (address string) {
 	t.Helper()
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
@@ -27,15 +28,19 @@ func idleGroup(t *testing.T, ages ...time.Duration) (address string) {
 			t.Fatal(err)
 		}
 		defer producer.Close()
-		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).FirstErr(); err != nil {
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).
+			FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	produce(24 * time.Hour)
-	member, err := kgo.NewClient(seeds, kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	member, err := kgo.NewClient(seeds, kgo.ShareGroup("billing"), kgo.ConsumeTopics("orders"),
+		kgo.FetchMaxWait(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	member.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckAccept) })
 	member.Close()
 	for _, age := range ages {
@@ -52,7 +57,8 @@ func firstParagraph(text string) string {
 func TestFirstLinesHaveTheLagAndTheOldestRecord(t *testing.T) {
 	address := idleGroup(t, time.Hour, time.Minute, 0)
 	d, _ := parse(t, clitest.Reading("", "report", "-o", "json", "--upstream", address))
-	if got := time.Duration(d.Topics[0].OldestWaitingMs) * time.Millisecond; got < 59*time.Minute || got > time.Hour+testkit.Patience {
+	if got := time.Duration(d.Topics[0].OldestWaitingMs) * time.Millisecond; got < 59*time.Minute ||
+		got > time.Hour+testkit.Patience {
 		t.Errorf("the oldest record has waited %v, want an hour", got)
 	}
 	const want = "Lag: 3; the oldest record has waited at least "
@@ -93,15 +99,18 @@ func TestRecordsAreNotCountedOnceForEachDelivery(t *testing.T) {
 			d.Ack(at+0.05, "release")
 		}
 	}
+
 	d, kinds := parse(t, clitest.Reading(l.String(), "report", "-o", "json"))
 	if !strings.Contains(kinds, "failing") {
 		t.Fatalf("the findings are %q, want failing among them", kinds)
 	}
+
 	for _, f := range d.Findings {
 		if f.Records != records {
 			t.Errorf("%s is about %d records, want %d", f.Kind, f.Records, records)
 		}
 	}
+
 	text := strings.Join(strings.Fields(clitest.Reading(l.String(), "report").Out), " ")
 	if wrong := fmt.Sprint(records*logtest.Limit, " records"); strings.Contains(text, wrong) {
 		t.Errorf("the report has %q, want them called deliveries: %s", wrong, text)
@@ -113,12 +122,14 @@ func TestKilledProxyCountsOnlyForItsOwnGroups(t *testing.T) {
 	other := l.Member("other-app")
 	other.In("shipping").Deliver(100, 0, 9, 1).Ack(101, "accept")
 	other.Crash(200)
+
 	for _, args := range [][]string{nil, {"--group", "billing"}, {"--group", "shipping"}} {
 		d, _ := parse(t, clitest.Reading(l.String(), append([]string{"report", "-o", "json"}, args...)...))
 		var got []string
 		for _, f := range d.Findings {
 			got = append(got, string(f.Kind)+" "+f.Group)
 		}
+
 		want := "log_incomplete shipping"
 		if len(args) > 0 && args[1] == "billing" {
 			want = ""
@@ -136,6 +147,7 @@ func TestUnansweredFetchOfAnotherTopic(t *testing.T) {
 	for count := 1; count < logtest.Limit; count++ {
 		m.Deliver(float64(count), 0, 0, count).Ack(float64(count)+0.5, "release")
 	}
+
 	m.Topic = "refunds"
 	m.Deliver(4, 0, 0, 1).Ack(5, "accept", logtest.NoAnswer)
 	log := strings.ReplaceAll(l.String(), `"carrier":"share_acknowledge"`, `"carrier":"share_fetch"`)
@@ -149,7 +161,8 @@ func TestUnansweredFetchOfAnotherTopic(t *testing.T) {
 
 func TestLetterFromBeforeTheLogIsNotAccountedFor(t *testing.T) {
 	l := healthy()
-	l.Control("pod-a", 300, `"kind":"status","status":{"letters":[{"policy":"dlq","waiting":3,"oldest":`+l.Stamp(-900)+`}]}`)
+	l.Control("pod-a", 300,
+		`"kind":"status","status":{"letters":[{"policy":"dlq","waiting":3,"oldest":`+l.Stamp(-900)+`}]}`)
 	d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json"))
 	if got := d.Checks[findings.Accounted]; got != findings.NotChecked {
 		t.Errorf("accounted is %s, want %s", got, findings.NotChecked)
@@ -157,7 +170,11 @@ func TestLetterFromBeforeTheLogIsNotAccountedFor(t *testing.T) {
 }
 
 func TestLagNamesWhatItLacks(t *testing.T) {
-	d := &document{Report: &findings.Report{Topics: []findings.Topic{{Group: "billing", Lag: new(int64), PartitionsWithoutLag: 1}}}}
+	d := &document{
+		Report: &findings.Report{
+			Topics: []findings.Topic{{Group: "billing", Lag: new(int64), PartitionsWithoutLag: 1}},
+		},
+	}
 	if got, want := lagText(d), "Lag: 0, and not known for 1 partition with records."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -19,38 +19,41 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// next returns the command that comes after a finding, for the same log, or nothing.
-func (o *options) next(cmd *cobra.Command, a *analysis, f *findings.Finding) string {
-	var words []string
+// followUpCommand returns the command that comes after a finding, for the same log, or nothing.
+func (o *options) followUpCommand(cmd *cobra.Command, a *analysis, f *findings.Finding) string {
+	var args []string
 	switch {
-	case f.Kind == findings.Lost && f.Causes[findings.CauseNoPayload] == 0, f.Kind == findings.Repeated, f.Kind == findings.Unseen:
-		words = o.listArguments(cmd, a, string(f.Kind), f.Group, f.Topic)
+	case f.Kind == findings.Lost && f.Causes[findings.CauseNoPayload] == 0, f.Kind == findings.Repeated,
+		f.Kind == findings.Unseen:
+		args = o.listRecordsArgs(cmd, a, string(f.Kind), f.Group, f.Topic)
 	case f.Example != nil:
 		record := f.Example.String()
 		if strings.HasPrefix(record, "-") { // it would pass for a flag
-			words = append(words, "explain")
-			words = append(words, suggest.Flag("--group", f.Group)...)
-			return o.withLog(cmd, words, []string{record})
+			args = append(args, "explain")
+			args = append(args, suggest.Flag("--group", f.Group)...)
+			return o.commandForSameLog(cmd, args, []string{record})
 		}
-		words = append(words, "explain", record)
-		words = append(words, suggest.Flag("--group", f.Group)...)
+		args = append(args, "explain", record)
+		args = append(args, suggest.Flag("--group", f.Group)...)
 	default:
 		return ""
 	}
-	return o.withLog(cmd, words, nil)
+
+	return o.commandForSameLog(cmd, args, nil)
 }
 
 // sameInputRemark ends a command that needs the same standard input.
 const sameInputRemark = " # with the same input"
 
-// listArguments returns the arguments that list a topic's records of a kind, for withLog.
-func (o *options) listArguments(cmd *cobra.Command, a *analysis, kind, group, topic string) []string {
-	words := slices.Concat([]string{"report", "--records", kind}, suggest.Flag("--group", group), suggest.Flag("--topic", topic),
-		o.period(cmd, a), cli.GivenFlags(cmd, "upstream", "source"))
+// listRecordsArgs returns the arguments that list a topic's records of a kind, for commandForSameLog.
+func (o *options) listRecordsArgs(cmd *cobra.Command, a *analysis, kind, group, topic string) []string {
+	args := slices.Concat([]string{"report", "--records", kind}, suggest.Flag("--group", group),
+		suggest.Flag("--topic", topic),
+		o.periodFlags(cmd, a), cli.GivenFlags(cmd, "upstream", "source"))
 	if !o.inTopic { // the list depends on what the brokers say
-		words = append(words, cli.GivenFlags(cmd, "config")...)
+		args = append(args, cli.GivenFlags(cmd, "config")...)
 	}
-	return words
+	return args
 }
 
 // deadLetterNote names the command for the dead letters of the period, or returns "".
@@ -63,19 +66,21 @@ func deadLetterNote(r *findings.Report) string {
 			groups[t.Group] = true
 		}
 	}
+
 	if records == 0 {
 		return ""
 	}
+
 	note := fmt.Sprintf("ackproxy dlq inspect shows the %s of %s.",
-		english.GroupedCount(records, "new dead letter"), some(groups))
+		english.GroupedCount(records, "new dead letter"), joinFirstNames(groups))
 	if suggest.ViaKubectl() {
 		return note
 	}
 	return note + " Give it -c FILE, --command-config FILE or --bootstrap-server HOST:PORT."
 }
 
-// target returns how the commands of remedies reach the same proxies.
-func (o *options) target(cmd *cobra.Command) remedy.Target {
+// remedyTarget returns how the commands of remedies reach the same proxies.
+func (o *options) remedyTarget(cmd *cobra.Command) remedy.Target {
 	names := []string{"admin", "rules", "configmap"}
 	if o.inTopic {
 		names = append(names, "from", "config", config.BootstrapServerFlag, config.CommandConfigFlag)
@@ -83,78 +88,90 @@ func (o *options) target(cmd *cobra.Command) remedy.Target {
 	return remedy.Target{Program: suggest.ThisProgram(), Flags: cli.GivenFlags(cmd, names...)}
 }
 
-// period returns the flags for the same period. Where ages count from the clock, they become times.
-func (o *options) period(cmd *cobra.Command, a *analysis) (words []string) {
-	moves := o.inTopic || o.asksProxy(cmd)
+// periodFlags returns the flags for the same period. Where ages count from the clock, they become times.
+func (o *options) periodFlags(cmd *cobra.Command, a *analysis) (args []string) {
+	moves := o.inTopic || o.readsFromAdminPort(cmd)
 	add := func(name, written string, at time.Time) {
 		switch {
 		case at.IsZero():
 		case moves:
-			words = append(words, name, at.Local().Format(time.RFC3339))
+			args = append(args, name, at.Local().Format(time.RFC3339))
 		default:
-			words = append(words, name, written)
+			args = append(args, name, written)
 		}
 	}
+
 	add("--since", o.since.String(), a.since)
 	add("--until", o.until.String(), a.until)
-	return words
+	return args
 }
 
-// withLog completes a command with the flags and files that name the log. arguments come before the files.
-func (o *options) withLog(cmd *cobra.Command, words, arguments []string) string {
+// commandForSameLog completes a command with the flags and files that name the log. arguments come before the files.
+func (o *options) commandForSameLog(cmd *cobra.Command, args, arguments []string) string {
 	switch {
 	case o.inTopic:
-		words = append(words, "--from", o.from.URL)
+		args = append(args, "--from", o.from.URL)
 		if *o.from.File != "" {
-			words = append(words, "-c", *o.from.File)
+			args = append(args, "-c", *o.from.File)
 		}
 	case o.in.Admin != "":
-		words = append(words, "--admin", o.in.Admin)
+		args = append(args, "--admin", o.in.Admin)
 	}
-	words = append(words, cli.ConnectionFlags(cmd)...)
+
+	args = append(args, cli.ConnectionFlags(cmd)...)
 	arguments = append(arguments, o.in.Files...)
 	if slices.ContainsFunc(arguments, func(s string) bool { return len(s) > 1 && s[0] == '-' }) {
-		words = append(words, "--")
+		args = append(args, "--")
 	}
-	words = append(words, arguments...)
-	command := suggest.Command(words...)
+
+	args = append(args, arguments...)
+	command := suggest.Command(args...)
 	if !o.inTopic && !o.onlyBrokers && o.in.Stdin(cmd) {
 		command += sameInputRemark
 	}
 	return command
 }
 
-// nothingDelivered explains a report without any records.
-func (o *options) nothingDelivered(a *analysis) string {
+// explainEmptyReport explains a report without any records.
+func (o *options) explainEmptyReport(a *analysis) string {
 	const nothing = "There is nothing to report on: "
 	switch {
-	case o.onlyBrokers && o.group != "" && a.outside.Brokers != nil && a.outside.Brokers.Groups[o.group].Problem != "":
-		return nothing + "there is no log, and " + term.Visible(a.outside.Brokers.Groups[o.group].Problem) + "."
+	case o.onlyBrokers && o.group != "" && a.external.Brokers != nil &&
+		a.external.Brokers.Groups[o.group].Problem != "":
+		return nothing + "there is no log, and " + term.Visible(a.external.Brokers.Groups[o.group].Problem) + "."
 	case o.onlyBrokers:
-		return nothing + "there is no log, and the brokers list no such topic of a share group that this user may describe."
+		return nothing +
+			"there is no log, and the brokers list no such topic of a share group that this user may describe."
 	case o.group != "" && len(a.groups) > 0 && !a.groups[o.group]:
-		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.", strconv.Quote(o.group), some(a.groups))
+		return fmt.Sprintf(nothing+"the log has no deliveries to the group %s. It has %s.",
+			strconv.Quote(o.group), joinFirstNames(a.groups))
 	case o.topic != "" && len(a.topics) > 0 && !a.topics[o.topic]:
-		return fmt.Sprintf(nothing+"the log has no deliveries from the topic %s. It has %s.", strconv.Quote(o.topic), some(a.topics))
+		return fmt.Sprintf(nothing+"the log has no deliveries from the topic %s. It has %s.",
+			strconv.Quote(o.topic), joinFirstNames(a.topics))
 	case o.inTopic, o.readsProxyFiles() && a.first.Before(a.since):
-		return fmt.Sprintf(nothing+"the log has no deliveries since %s. --since looks further back.", a.since.Local().Format(time.DateTime))
-	case a.lines > 0 && !a.selection.from.IsZero() && a.first.Before(a.since):
-		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It ends at %s.", a.last.Local().Format(time.DateTime))
-	case a.lines > 0 && (!o.since.Time.IsZero() || !a.until.IsZero()):
-		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It covers %s.", span(a.first, a.last))
+		return fmt.Sprintf(nothing+"the log has no deliveries since %s. --since looks further back.",
+			a.since.Local().Format(time.DateTime))
+	case a.eventCount > 0 && !a.selection.from.IsZero() && a.first.Before(a.since):
+		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It ends at %s.",
+			a.last.Local().Format(time.DateTime))
+	case a.eventCount > 0 && (!o.since.Time.IsZero() || !a.until.IsZero()):
+		return fmt.Sprintf(nothing+"the log has no deliveries in this period. It covers %s.",
+			formatPeriod(a.first, a.last))
 	}
-	return nothing + "the log has no deliveries. Do the consumers connect through ackproxy, and can their proxies write the audit log?"
+
+	return nothing +
+		"the log has no deliveries. Do the consumers connect through ackproxy, and can their proxies write the audit log?"
 }
 
-// some lists a few names.
-func some(names map[string]bool) string {
-	const most = 8
+// joinFirstNames lists a few names.
+func joinFirstNames(names map[string]bool) string {
+	const maxShown = 8
 	all := slices.Sorted(maps.Keys(names))
-	shown := all[:min(len(all), most)]
+	shown := all[:min(len(all), maxShown)]
 	for i := range shown {
 		shown[i] = term.Visible(shown[i])
 	}
-	if len(all) > most {
+	if len(all) > maxShown {
 		return strings.Join(shown, ", ") + " and more"
 	}
 	return strings.Join(shown, ", ")

@@ -12,10 +12,10 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// withoutOtherGroups returns the groups that the text report is about, and remembers the rest. On a shared
-// cluster, those belong to other teams. inReport has the groups with events in the report's period. The index also knows the groups
-// that stopped before it. Without that evidence, no group is left out.
-func (o *options) withoutOtherGroups(cmd *cobra.Command, listed, inReport []string) []string {
+// excludeGroupsNotInLog returns the groups that the text report is about, and remembers the rest. On a shared
+// cluster, those belong to other teams. inReport has the groups with events in the report's period. The index also
+// knows the groups that stopped before it. Without that evidence, no group is left out.
+func (o *options) excludeGroupsNotInLog(cmd *cobra.Command, listed, inReport []string) []string {
 	wantsAllGroups := o.all || o.topic != "" || o.records != "" || o.format == cli.FormatJSON
 	if !o.inTopic || wantsAllGroups {
 		return listed
@@ -23,6 +23,7 @@ func (o *options) withoutOtherGroups(cmd *cobra.Command, listed, inReport []stri
 	if o.indexedGroups == nil {
 		o.indexedGroups = o.readIndexedGroups(cmd, listed)
 	}
+
 	o.otherGroups = nil
 	var own []string
 	for _, group := range listed {
@@ -51,14 +52,18 @@ func (o *options) readIndexedGroups(cmd *cobra.Command, listed []string) []strin
 // otherGroupsLine sums up the groups that were left out, or is empty.
 func (o *options) otherGroupsLine(inReport []string) string {
 	const named = 3
-	others := slices.DeleteFunc(slices.Sorted(slices.Values(o.otherGroups)), func(group string) bool { return slices.Contains(inReport, group) })
+	others := slices.DeleteFunc(slices.Sorted(slices.Values(o.otherGroups)), func(group string) bool {
+		return slices.Contains(inReport, group)
+	})
 	if len(others) == 0 {
 		return ""
 	}
+
 	names := strings.Join(others[:min(named, len(others))], ", ")
 	if len(others) > named {
 		names += ", ..."
 	}
+
 	return fmt.Sprintf("Not checked: %s not found in this audit log (%s). Add --all or --group NAME.",
 		english.GroupedCount(int64(len(others)), "share group"), term.Visible(names))
 }

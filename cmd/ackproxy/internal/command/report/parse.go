@@ -54,20 +54,27 @@ type pipeline struct {
 func startPipeline(wanted selection, apply func(*parsedLine)) *pipeline {
 	parsers := min(runtime.GOMAXPROCS(0), maxParsers)
 	blocks := 2*parsers + 2
-	p := &pipeline{free: make(chan *block, blocks), toParse: make(chan *block, blocks), toApply: make(chan *block, blocks)}
+	p := &pipeline{
+		free:    make(chan *block, blocks),
+		toParse: make(chan *block, blocks),
+		toApply: make(chan *block, blocks),
+	}
+
 	for range blocks {
 		p.free <- &block{parsed: make(chan struct{}, 1)}
 	}
+
 	p.filling = <-p.free
 	for range parsers {
 		p.running.Go(func() {
 			parser := blockParser{selection: wanted, streams: map[string]string{}, targets: map[string]*target{}}
 			for b := range p.toParse {
-				parser.parse(b)
+				parser.parseBlock(b)
 				b.parsed <- struct{}{}
 			}
 		})
 	}
+
 	p.running.Go(func() {
 		for b := range p.toApply {
 			<-b.parsed
@@ -81,13 +88,13 @@ func startPipeline(wanted selection, apply func(*parsedLine)) *pipeline {
 	return p
 }
 
-// add copies whole lines. The last may lack its end.
-func (p *pipeline) add(lines []byte) {
+// addLines copies whole lines. The last may lack its end.
+func (p *pipeline) addLines(lines []byte) {
 	if len(lines) == 0 {
 		return
 	}
 	if len(p.filling.text)+len(lines) > blockBytes {
-		p.submit()
+		p.submitBlock()
 	}
 	p.filling.text = append(p.filling.text, lines...)
 	if lines[len(lines)-1] != '\n' {
@@ -95,15 +102,15 @@ func (p *pipeline) add(lines []byte) {
 	}
 }
 
-func (p *pipeline) submit() {
+func (p *pipeline) submitBlock() {
 	p.toApply <- p.filling
 	p.toParse <- p.filling
 	p.filling = <-p.free
 }
 
-// finish returns when all lines are applied.
-func (p *pipeline) finish() {
-	p.submit()
+// flushAndWait returns when all lines are applied.
+func (p *pipeline) flushAndWait() {
+	p.submitBlock()
 	close(p.toParse)
 	close(p.toApply)
 	p.running.Wait()
@@ -119,30 +126,32 @@ type blockParser struct {
 // target is what a blockParser knows about a partition of a group.
 type target struct {
 	group, topic string
-	other        bool
+	isUnselected bool
 	delivered    bool     // a delivery from it was skipped
 	clients      []string // the first few client ids of its deliveries, in JSON
 }
 
-func (t *target) hasNewClient(line []byte) bool {
-	const mostClients = 8
+func (t *target) addClientIfNew(line []byte) bool {
+	const maxClients = 8
 	_, id, _ := bytes.Cut(line, []byte(`{"client_id":`))
 	id, _, _ = bytes.Cut(id, []byte(`,"`))
-	if len(t.clients) == mostClients || slices.ContainsFunc(t.clients, func(known string) bool { return known == string(id) }) {
+	if len(t.clients) == maxClients || slices.ContainsFunc(t.clients, func(known string) bool {
+		return known == string(id)
+	}) {
 		return false
 	}
 	t.clients = append(t.clients, string(id))
 	return true
 }
 
-func (p *blockParser) parse(b *block) {
+func (p *blockParser) parseBlock(b *block) {
 	b.lines = b.lines[:0]
 	events := 0
 	selects := p.selection != selection{}
 	for text := range bytes.Lines(b.text) {
 		b.lines = append(b.lines, parsedLine{})
 		line := &b.lines[len(b.lines)-1]
-		if selects && p.skips(text, line) {
+		if selects && p.skipIfUnselected(text, line) {
 			continue
 		}
 		if events == len(b.events) {
@@ -154,38 +163,51 @@ func (p *blockParser) parse(b *block) {
 	}
 }
 
-// skips reports whether a line is certain not to be selected, and describes it if so.
-func (p *blockParser) skips(text []byte, to *parsedLine) bool {
+// skipIfUnselected reports whether a line is certain not to be selected, and describes it if so.
+func (p *blockParser) skipIfUnselected(text []byte, to *parsedLine) bool {
 	line := auditline.Scan(text)
 	at, ok := line.Time()
 	hasTime := ok && at.UnixMicro() > 0
 	if !hasTime || !line.Numbered || line.Control {
 		return false
 	}
-	target := p.targetOf(&line)
+
+	target := p.cachedTarget(&line)
 	if target == nil {
 		return false
 	}
+
 	old := false
 	if at.Before(p.from) {
 		written, _ := line.Written()
 		old = written.Before(p.from)
 	}
+
 	late := !p.until.IsZero() && at.After(p.until) && !line.HasDeadLetters()
 	if late && string(line.Type) == event.TypeAcquire && at.Sub(p.until) < time.Minute {
 		return false // it tells which offsets belong to the time after the period
 	}
+
 	inPeriod := !old && !late
-	if inPeriod && !target.other {
+	if inPeriod && !target.isUnselected {
 		return false
 	}
 	if inPeriod && line.Unanswered() {
 		return false // its fetch may have taken records of any topic
 	}
-	if inPeriod && string(line.Type) == event.TypeAcquire && target.hasNewClient(text) {
+	if inPeriod && string(line.Type) == event.TypeAcquire && target.addClientIfNew(text) {
 		return false // the timeline names the other readers of a topic
 	}
-	to.skipped = ledger.SkippedEvent{Stream: p.streamID(&line), Seq: line.Seq, At: at, Group: target.group, HasDelivery: line.HasDelivery(), Old: old}
+
+	to.skipped = ledger.SkippedEvent{
+		Stream:      p.cachedStreamID(&line),
+		Seq:         line.Seq,
+		At:          at,
+		Group:       target.group,
+		HasDelivery: line.HasDelivery(),
+		Old:         old,
+	}
+
 	if !target.delivered && to.skipped.HasDelivery && string(line.Type) != event.TypeAck {
 		to.group = target.group
 		to.topic = target.topic
@@ -194,25 +216,28 @@ func (p *blockParser) skips(text []byte, to *parsedLine) bool {
 	return true
 }
 
-// targetOf returns nil for a line that is about no partition, or has an unusual form.
-func (p *blockParser) targetOf(line *auditline.Line) *target {
+// cachedTarget returns nil for a line that is about no partition, or has an unusual form.
+func (p *blockParser) cachedTarget(line *auditline.Line) *target {
 	text := line.TargetText()
 	if known := p.targets[string(text)]; known != nil || text == nil {
 		return known
 	}
+
 	read, _ := line.Target()
 	t := &target{group: auditline.Unquote(read.Group), topic: auditline.Unquote(read.Topic)}
 	otherGroup := p.group != "" && t.group != p.group
 	otherTopic := p.topic != "" && t.topic != "" && t.topic != p.topic && auditline.Unquote(read.TopicID) != p.topic
-	t.other = otherGroup || otherTopic
+	t.isUnselected = otherGroup || otherTopic
+
 	if len(p.targets) >= maxNames {
 		clear(p.targets)
 	}
+
 	p.targets[string(text)] = t
 	return t
 }
 
-func (p *blockParser) streamID(line *auditline.Line) string {
+func (p *blockParser) cachedStreamID(line *auditline.Line) string {
 	id, known := p.streams[string(line.Stream)]
 	if !known {
 		if len(p.streams) >= maxNames {

@@ -28,14 +28,14 @@ func newProgress(cmd *cobra.Command, doing string) *progress {
 	return &progress{w: w, doing: doing, terminal: term.IsTerminal(w), next: time.Now().Add(progressEvery)}
 }
 
-// show takes the lines so far, and the bytes since the last call.
-func (p *progress) show(lines int64, bytes int) {
+// printIfDue takes the lines so far, and the bytes since the last call.
+func (p *progress) printIfDue(lines int64, bytes int) {
 	p.bytes += int64(bytes)
 	if time.Now().Before(p.next) {
 		return
 	}
 	p.next = time.Now().Add(progressEvery)
-	p.clear()
+	p.clearLine()
 	fmt.Fprintf(p.w, "%s: %s events, %.1f MB", p.doing, english.GroupDigits(lines), float64(p.bytes)/1e6)
 	p.shown = true
 	if !p.terminal {
@@ -43,7 +43,7 @@ func (p *progress) show(lines int64, bytes int) {
 	}
 }
 
-func (p *progress) clear() {
+func (p *progress) clearLine() {
 	if p.terminal && p.shown {
 		fmt.Fprint(p.w, "\r\x1b[K")
 	}

@@ -25,9 +25,9 @@ type listedRange struct {
 }
 
 func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analysis, brokersNote string) error {
-	listed := log.Records(ledger.Outcome(o.records), log.outside)
-	report := log.Snapshot(log.outside)
-	if scope := o.scope(cmd, log); scope != "" {
+	listed := log.Records(ledger.Outcome(o.records), log.external)
+	report := log.Snapshot(log.external)
+	if scope := o.describeProxyLogScope(cmd, log); scope != "" {
 		cmd.PrintErrln(scope)
 	} else if o.inTopic && o.since.Time.IsZero() {
 		cmd.PrintErrf("The list begins at %s. --since looks further back.\n", log.since.Local().Format(time.DateTime))
@@ -38,19 +38,21 @@ func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analy
 	for _, gap := range gaps {
 		cli.Warn(cmd)("The list may be incomplete. " + gap)
 	}
+
 	// A group that was paused has a row even if the log has none of the selected deliveries.
 	hasDeliveries := slices.ContainsFunc(report.Topics, func(t findings.Topic) bool { return !t.LastDelivery.IsZero() })
 	if len(listed) == 0 && !hasDeliveries {
-		cli.Warn(cmd)(o.nothingDelivered(log))
+		cli.Warn(cmd)(o.explainEmptyReport(log))
 	}
 	if o.replaysErr != nil {
-		cli.Warn(cmd)(o.replaysNote())
+		cli.Warn(cmd)(o.replayHistoryErrorNote())
 	}
 
 	if o.format != cli.FormatJSON {
-		o.newPrinter(cmd, out, report).ranges(listed, o.records)
+		o.newPrinter(cmd, out, report).printRecordRanges(listed, o.records)
 		return nil
 	}
+
 	for i := range listed {
 		line := listedRange{Range: &listed[i], Since: report.From, Until: report.To, Incomplete: len(gaps) > 0}
 		if err := cli.WriteJSON(out, line); err != nil {
@@ -60,7 +62,7 @@ func (o *options) printRecords(cmd *cobra.Command, out *bufio.Writer, log *analy
 	return nil
 }
 
-func (o *options) replaysNote() string {
+func (o *options) replayHistoryErrorNote() string {
 	return "It is not known which records were replayed: " + term.Visible(o.replaysErr.Error()) + "."
 }
 
@@ -71,6 +73,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 			gaps = append(gaps, f.Text)
 		}
 	}
+
 	if brokersNote != "" {
 		gaps = append(gaps, brokersNote)
 	}
@@ -84,6 +87,7 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 				gaps = append(gaps, fmt.Sprintf(format, subject))
 			}
 		}
+
 		if kind != ledger.OutcomeUnknown {
 			addGap(t.Balance.Unknown, "The end of %s is unknown. See --records unknown.")
 		}
@@ -93,5 +97,6 @@ func (o *options) describeGaps(report *findings.Report, brokersNote string) (gap
 			gaps = append(gaps, t.UnlistedSkips...)
 		}
 	}
+
 	return gaps
 }

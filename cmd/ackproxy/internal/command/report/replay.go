@@ -21,8 +21,8 @@ import (
 // maxRecoveries limits the recoveries in the text output.
 const maxRecoveries = 2
 
-// readReplays returns the history of redrives, or nil if it cannot be read.
-func (o *options) readReplays(cmd *cobra.Command) *replays.History {
+// readReplayHistory returns the history of redrives, or nil if it cannot be read.
+func (o *options) readReplayHistory(cmd *cobra.Command) *replays.History {
 	if o.connection == nil {
 		return nil
 	}
@@ -34,7 +34,8 @@ func (o *options) readReplays(cmd *cobra.Command) *replays.History {
 // replayCommands returns the commands that list a topic's records of a kind, and replay them.
 func (o *options) replayCommands(cmd *cobra.Command, a *analysis, kind ledger.Outcome, t *findings.Topic) []string {
 	file := string(kind) + ".jsonl"
-	list := o.withLog(cmd, append(o.listArguments(cmd, a, string(kind), t.Group, t.Topic), "-o", "json"), nil)
+	list := o.commandForSameLog(cmd, append(o.listRecordsArgs(cmd, a, string(kind), t.Group, t.Topic), "-o", "json"),
+		nil)
 	list, readsStdin := strings.CutSuffix(list, sameInputRemark)
 	list += " > " + file
 	if readsStdin {
@@ -49,8 +50,13 @@ func (o *options) replayCommands(cmd *cobra.Command, a *analysis, kind ledger.Ou
 	return []string{list, suggest.Command(replay...)}
 }
 
-// replayCommandsFor returns the commands for a finding about lost records that still exist, or nil.
-func (o *options) replayCommandsFor(cmd *cobra.Command, a *analysis, r *findings.Report, f *findings.Finding) []string {
+// replayCommandsForFinding returns the commands for a finding about lost records that still exist, or nil.
+func (o *options) replayCommandsForFinding(
+	cmd *cobra.Command,
+	a *analysis,
+	r *findings.Report,
+	f *findings.Finding,
+) []string {
 	if f.Kind != findings.Lost || f.Causes[ledger.CauseTopicDeleted] > 0 {
 		return nil
 	}
@@ -76,10 +82,14 @@ func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Re
 		t := &r.Topics[i]
 		add := func(kind ledger.Outcome, format string) {
 			all = append(all, recovery{
-				Group: t.Group, Topic: t.Topic, Kind: kind, Commands: o.replayCommands(cmd, a, kind, t),
-				Text: fmt.Sprintf(format, term.Visible(t.Group), term.Visible(t.Topic)),
+				Group:    t.Group,
+				Topic:    t.Topic,
+				Kind:     kind,
+				Commands: o.replayCommands(cmd, a, kind, t),
+				Text:     fmt.Sprintf(format, term.Visible(t.Group), term.Visible(t.Topic)),
 			})
 		}
+
 		if t.SkippedInPause > 0 {
 			add(ledger.OutcomeLost, "To bring back what group %s has skipped in %s during a pause:")
 		}
@@ -87,22 +97,24 @@ func (o *options) findRecoveries(cmd *cobra.Command, a *analysis, r *findings.Re
 			add(ledger.OutcomeSpooled, "If the spool with the dead letters of group %s from %s is lost:")
 		}
 	}
+
 	return all
 }
 
 func (p *printer) printRecoveries(all []recovery) {
 	for _, r := range all[:min(len(all), maxRecoveries)] {
-		p.paragraph(term.Plain, "", "", r.Text)
+		p.printWrapped(term.Plain, "", "", r.Text)
 		p.printReplayCommands(r.Commands)
 	}
 	if more := len(all) - maxRecoveries; more > 0 {
-		p.paragraph(term.Plain, "", "", fmt.Sprintf("--group and --topic select the commands for %d more such cases.", more))
+		p.printWrapped(term.Plain, "", "",
+			fmt.Sprintf("--group and --topic select the commands for %d more such cases.", more))
 	}
 }
 
 func (p *printer) printReplayCommands(commands []string) {
 	if commands != nil {
-		p.command("List", commands[0])
-		p.command("Replay", commands[1])
+		p.printCommand("List", commands[0])
+		p.printCommand("Replay", commands[1])
 	}
 }

@@ -25,6 +25,7 @@ func TestReplayEndsTheFinding(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	topics, err := kadm.NewClient(client).ListTopics(t.Context())
 	if err = errors.Join(err, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()); err != nil {
 		t.Fatal(err)
@@ -41,10 +42,12 @@ func TestReplayEndsTheFinding(t *testing.T) {
 		}
 		return r.Out
 	}
+
 	report("> lost.jsonl # with the same input\n  Replay: ackproxy dlq redrive --records lost.jsonl --reread orders --bootstrap-server")
 
 	o := redrive.Options{Client: connection, Reread: "orders", Records: make([]redrive.Range, 1)}
-	if err := json.Unmarshal([]byte(report(`"kind":"lost"`, "--records", "lost", "-o", "json")), &o.Records[0]); err != nil {
+	if err := json.Unmarshal([]byte(report(`"kind":"lost"`, "--records", "lost", "-o", "json")),
+		&o.Records[0]); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := redrive.Run(t.Context(), o); err != nil {
@@ -63,7 +66,8 @@ func TestListOfAMistypedTopicWarns(t *testing.T) {
 	member.Deliver(1, 0, 0, 1).Ack(2, "reject")
 	member.Limited(3, 100, event.ReasonRule, logtest.PauseByRule)
 
-	r := clitest.Reading(l.String(), "report", "--records", "lost", "--group", "billing", "--topic", "order", "-o", "json")
+	r := clitest.Reading(l.String(), "report", "--records", "lost", "--group", "billing", "--topic",
+		"order", "-o", "json")
 	if !strings.Contains(r.Err, "the log has no deliveries") {
 		t.Errorf("got %+v, want a warning that the log has no such deliveries", r)
 	}

@@ -28,7 +28,8 @@ import (
 func healthy() *logtest.Log {
 	l := new(logtest.Log)
 	for i := range int64(100) {
-		l.Member([]string{"pod-a", "pod-b"}[i%2]).Deliver(float64(6*i), 10*i, 10*i+9, 1).Ack(float64(6*i)+0.25, "accept")
+		l.Member([]string{"pod-a", "pod-b"}[i%2]).Deliver(float64(6*i), 10*i, 10*i+9, 1).
+			Ack(float64(6*i)+0.25, "accept")
 	}
 	return l
 }
@@ -95,7 +96,9 @@ billing  pod-b  worker        500       500         0         0        0        
 	if r := clitest.Reading(healthy().String(), "report"); r != (clitest.Result{Out: want}) {
 		t.Errorf("report: got status %d\n%s%s\nwant\n%s", r.Status, r.Out, r.Err, want)
 	}
-	if r := clitest.Reading(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out, `"findings":[]`) || strings.Count(r.Out, "\n") != 1 {
+
+	if r := clitest.Reading(healthy().String(), "report", "-o", "json"); !strings.Contains(r.Out, `"findings":[]`) ||
+		strings.Count(r.Out, "\n") != 1 {
 		t.Errorf("got %+v, want one line with empty findings", r)
 	}
 }
@@ -106,6 +109,7 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 	if kinds != "lost repeated" {
 		t.Fatalf("findings: got %q, want lost and repeated", kinds)
 	}
+
 	r := clitest.Reading("", append(strings.Fields(d.Findings[1].Next)[1:], "-o", "json")...)
 	const want = `{"group":"billing","topic":"orders","partition":1,"first":1000,"last":1004,"cause":"connection_closed","principal":"User:billing",` +
 		`"proxy":"pod-a","client_id":"worker","member_id":"member-of-pod-a","delivery":1,"time":"2026-01-15T09:00:21Z","dead_letter":false,` +
@@ -114,7 +118,8 @@ func TestNextCommandListsTheRecords(t *testing.T) {
 	if r != (clitest.Result{Out: want}) {
 		t.Errorf("list: got %+v, want %s", r, want)
 	}
-	if r := clitest.Reading("", "report", "--records", "rejected", file); !strings.Contains(r.Out, " 1005 ") || !strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
+	if r := clitest.Reading("", "report", "--records", "rejected", file); !strings.Contains(r.Out, " 1005 ") ||
+		!strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
 		t.Errorf("rejected records: got %+v, want only offset 1005", r)
 	}
 }
@@ -128,16 +133,19 @@ func TestAgesCountFromTheEndOfTheLog(t *testing.T) {
 	file := write(t, "audit.jsonl.gz", packed.String())
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
+
 	for flags, want := range map[string]string{
 		"--since 1m": "lost", "--until 1m": "repeated", "--since 5m --until 1m": "", "--since 1d": "lost repeated",
 		"--since 2026-01-15T09:05:00Z": "lost", "--until 2026-01-15T09:05:00Z": "repeated",
 	} {
 		for _, input := range []string{file, "-"} {
-			if _, got := parse(t, clitest.Reading(log, append(strings.Fields("report -o json "+flags), input)...)); got != want {
+			if _, got := parse(t,
+				clitest.Reading(log, append(strings.Fields("report -o json "+flags), input)...)); got != want {
 				t.Errorf("%s %s: got findings %q, want %q", flags, input, got, want)
 			}
 		}
 	}
+
 	if left, _ := os.ReadDir(temporary); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
@@ -166,7 +174,8 @@ func TestPeriodInTheFuture(t *testing.T) {
 
 func TestDamagedLine(t *testing.T) {
 	log := strings.Replace(healthy().String(), `"count":1`, `"count":"x"`, 1)
-	if d, kinds := parse(t, clitest.Reading(log, "report", "-o", "json")); kinds != "log_incomplete" || !strings.Contains(d.Findings[0].Text, "damaged") {
+	if d, kinds := parse(t, clitest.Reading(log, "report", "-o", "json")); kinds != "log_incomplete" ||
+		!strings.Contains(d.Findings[0].Text, "damaged") {
 		t.Errorf("findings: got %+v, want log_incomplete for the damaged line", d.Findings)
 	}
 	if r := clitest.Reading(log, "report", "--records", "lost"); !strings.Contains(r.Err, "may be incomplete") {
@@ -185,7 +194,8 @@ func TestStatuses(t *testing.T) {
 		"--from kafka://x:1/t a.jsonl": cli.StatusUsage,
 		"--source no-such-file -":      cli.StatusUsage,
 	} {
-		if r := clitest.Reading("no audit log\n", strings.Fields("report "+args)...); r.Status != want || r.Out != "" || r.Err == "" {
+		if r := clitest.Reading("no audit log\n", strings.Fields("report "+args)...); r.Status != want ||
+			r.Out != "" || r.Err == "" {
 			t.Errorf("%s: got %+v, want status %d and only an error", args, r, want)
 		}
 	}
@@ -199,18 +209,22 @@ func TestNamesStayText(t *testing.T) {
 		m.Client = name
 		m.Principal = name
 		m.Deliver(0, 0, 0, 1).Ack(1, "reject")
+
 		file := write(t, "my log", l.String())
 		for _, args := range [][]string{{"report", file}, {"report", "--records", "lost", file}} {
-			if r := clitest.Reading("", args...); strings.ContainsAny(r.Out, "\x1b\u202e") || strings.Contains(r.Out, "\nLOST \\") {
+			if r := clitest.Reading("", args...); strings.ContainsAny(r.Out, "\x1b\u202e") ||
+				strings.Contains(r.Out, "\nLOST \\") {
 				t.Errorf("got %q, want all names escaped", r.Out)
 			}
 		}
+
 		d, _ := parse(t, clitest.Reading("", "report", "-o", "json", file))
 		words, err := exec.Command("bash", "-c", `ackproxy() { printf '%s\0' "$@"; }; `+d.Findings[0].Next).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := clitest.Reading("", strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")...); !strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
+		if r := clitest.Reading("", strings.Split(strings.TrimSuffix(string(words), "\x00"),
+			"\x00")...); !strings.HasSuffix(r.Out, "1 record in 1 range.\n") {
 			t.Errorf("%s: got %+v, want 1 record in 1 range", d.Findings[0].Next, r)
 		}
 	}
@@ -223,17 +237,22 @@ func TestLongReportIsCut(t *testing.T) {
 		m.Topic = fmt.Sprint("topic-", i)
 		m.Deliver(0, 0, int64(i), 1).Ack(1, "reject")
 	}
+
 	r := clitest.Reading(l.String(), "report")
-	if strings.Count(r.Out, "Next:") != shownOfKind || strings.Count(r.Out, "Also:") != 27 || !strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "billing  pod-0") {
+	if strings.Count(r.Out, "Next:") != maxFindingsPerKind || strings.Count(r.Out, "Also:") != 27 ||
+		!strings.Contains(r.Out, "pod-29") || strings.Contains(r.Out, "billing  pod-0") {
 		t.Errorf("want the findings and the pods cut to the worst, got\n%s", r.Out)
 	}
-	if r := clitest.Reading(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 || !strings.Contains(r.Out, "pod-0") {
+	if r := clitest.Reading(l.String(), "report", "--all"); strings.Count(r.Out, "Next:") != 30 ||
+		!strings.Contains(r.Out, "pod-0") {
 		t.Errorf("--all: want 30 findings and all pods, got\n%s", r.Out)
 	}
 }
 
 func TestAdminPort(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, troubled().String()) }))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, troubled().String())
+	}))
 	defer server.Close()
 	d, kinds := parse(t, clitest.Reading("", "report", "-o", "json", "--admin", server.Listener.Addr().String()))
 	if kinds != "lost repeated" || !strings.HasSuffix(d.Findings[0].Next, "--admin "+server.Listener.Addr().String()) {
@@ -244,29 +263,42 @@ func TestAdminPort(t *testing.T) {
 // The topic has lines that were stored when they happened, long ago, and no index.
 func TestTopic(t *testing.T) {
 	cluster := testkit.Broker(t, kfake.SeedTopics(3, "audit"))
-	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer producer.Close()
+
 	l := troubled()
 	l.Member("pod-a").Deliver(295, 1000, 1000, logtest.Limit, 1000).Expire() // a marker, just before --since
 	var records []*kgo.Record
 	for i, line := range l.Lines() {
-		records = append(records, &kgo.Record{Topic: "audit", Value: []byte(line), Timestamp: timeOfLine([]byte(line)).Add(time.Duration(i) * time.Millisecond)})
+		records = append(records, &kgo.Record{
+			Topic:     "audit",
+			Value:     []byte(line),
+			Timestamp: scanEventTime([]byte(line)).Add(time.Duration(i) * time.Millisecond),
+		})
 	}
+
 	if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	from := "--from=kafka://" + cluster.ListenAddrs()[0] + "/audit"
 	for flags, want := range map[string]string{
-		"": "", "--since 2026-01-15T09:00:00Z": "lost repeated", "--since 2026-01-15T09:05:00Z": "lost", "--until 2026-01-15T09:05:00Z": "repeated",
+		"":                             "",
+		"--since 2026-01-15T09:00:00Z": "lost repeated",
+		"--since 2026-01-15T09:05:00Z": "lost",
+		"--until 2026-01-15T09:05:00Z": "repeated",
 	} {
 		d, got := parse(t, clitest.Reading("", strings.Fields("report -o json "+from+" "+flags)...))
-		if got != want || strings.HasPrefix(got, "lost") && d.Findings[0].Records != 1 || len(d.Topics) > 0 && d.Topics[0].Lag != nil {
+		if got != want || strings.HasPrefix(got, "lost") && d.Findings[0].Records != 1 ||
+			len(d.Topics) > 0 && d.Topics[0].Lag != nil {
 			t.Errorf("%s: got %+v, want findings %q and no lag", flags, d, want)
 		}
 	}
+
 	if r := clitest.Reading("", "report", from); !strings.Contains(r.Out, "--since looks further") {
 		t.Errorf("got %+v, want a hint at --since", r)
 	}

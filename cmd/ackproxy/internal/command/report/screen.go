@@ -17,8 +17,8 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// This file fits a report on one screen. It drops details first, then notes, then the least urgent findings. The verdict
-// and the reasons to doubt it always stay.
+// This file fits a report on one screen. It drops details first, then notes, then the least urgent findings. The
+// verdict and the reasons to doubt it always stay.
 
 const (
 	screenRows    = 38 // leaves two of 40 rows for the command and the next prompt
@@ -39,31 +39,38 @@ type screen struct {
 	*document
 	empty    string   // the headline if there are no records
 	warnings string   // already formatted
-	doubts   []string // about what was not read or asked
+	caveats  []string // about what was not read or asked
 
 	ranked  []*finding // most urgent first, without gaps
 	gaps    []*finding
 	remarks []string // notes, and limits that no finding states
-	// firstEnded is the index in remarks of the first limit that has ended. The headline counts these limits as findings.
+	// firstEnded is the index in remarks of the first limit that has ended. The headline counts these limits as
+	// findings.
 	firstEnded int
 }
 
-func (p *printer) screen(s *screen) {
-	s.collect()
-	l := layout{checks: true, evidence: true, findings: min(len(s.ranked), screenRows), notes: min(len(s.remarks), screenRows)}
+func (p *printer) printFittedScreen(s *screen) {
+	s.rankFindingsAndRemarks()
+	l := layout{
+		checks:   true,
+		evidence: true,
+		findings: min(len(s.ranked), screenRows),
+		notes:    min(len(s.remarks), screenRows),
+	}
+
 	for {
-		text := p.capture(func(p *printer) { p.screenWith(s, l) })
-		if p.rows(text) <= screenRows || !l.shrink() {
+		text := p.captureOutput(func(p *printer) { p.printScreenWithLayout(s, l) })
+		if p.countTerminalRows(text) <= screenRows || !l.dropLeastImportantPart() {
 			fmt.Fprint(p.w, text)
 			return
 		}
 	}
 }
 
-// shrink drops the least important part, and reports whether there was one.
-func (l *layout) shrink() bool {
+// dropLeastImportantPart drops the least important part, and reports whether there was one.
+func (l *layout) dropLeastImportantPart() bool {
 	switch {
-	case l.notes > shownBeside:
+	case l.notes > maxRemarksPerKind:
 		l.notes--
 	case l.checks:
 		l.checks = false
@@ -78,10 +85,11 @@ func (l *layout) shrink() bool {
 	default:
 		return false
 	}
+
 	return true
 }
 
-func (p *printer) capture(write func(*printer)) string {
+func (p *printer) captureOutput(write func(*printer)) string {
 	var text strings.Builder
 	buffered := *p
 	buffered.w = &text
@@ -91,8 +99,8 @@ func (p *printer) capture(write func(*printer)) string {
 
 var colourCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-// rows includes the rows into which the terminal wraps a long command.
-func (p *printer) rows(text string) (n int) {
+// countTerminalRows includes the rows into which the terminal wraps a long command.
+func (p *printer) countTerminalRows(text string) (n int) {
 	for line := range strings.Lines(colourCodes.ReplaceAllString(text, "")) {
 		width := utf8.RuneCountInString(strings.TrimSuffix(line, "\n"))
 		n += 1 + max(width-1, 0)/(p.width+1)
@@ -100,8 +108,8 @@ func (p *printer) rows(text string) (n int) {
 	return n
 }
 
-// collect ranks the essential findings of every group before the remaining findings of any group.
-func (s *screen) collect() {
+// rankFindingsAndRemarks ranks the essential findings of every group before the remaining findings of any group.
+func (s *screen) rankFindingsAndRemarks() {
 	added := map[int]bool{}
 	add := func(i int) {
 		if added[i] {
@@ -114,7 +122,8 @@ func (s *screen) collect() {
 			s.ranked = append(s.ranked, f)
 		}
 	}
-	isRoutineAt := func(i int) bool { return isRoutine(&s.Findings[i]) }
+
+	isRoutineAt := func(i int) bool { return isSlowStartOrEndedRule(&s.Findings[i]) }
 	for _, g := range s.Groups {
 		hasFix := false
 		for rank, i := range slices.DeleteFunc(slices.Clone(g.Findings), isRoutineAt) {
@@ -127,11 +136,13 @@ func (s *screen) collect() {
 			hasFix = hasFix || f.Command != ""
 		}
 	}
+
 	for i := range s.Findings {
 		if !isRoutineAt(i) {
 			add(i)
 		}
 	}
+
 	for i := range s.Findings {
 		if s.Findings[i].Ongoing {
 			add(i)
@@ -140,11 +151,12 @@ func (s *screen) collect() {
 	s.collectRemarks()
 }
 
-// isRoutine reports whether a finding is only a slow start, or a rule that has ended. These must not hide real problems.
-func isRoutine(f *finding) bool {
+// isSlowStartOrEndedRule reports whether a finding is only a slow start, or a rule that has ended. These must not hide
+// real problems.
+func isSlowStartOrEndedRule(f *finding) bool {
 	_, byRule := f.Causes[event.ReasonRule]
 	_, slowStart := f.Causes[event.ReasonEasing]
-	return f.Kind == findings.Limited && f.Urgent == "" && !f.EndUnknown && (slowStart || byRule && !f.Ongoing)
+	return f.Kind == findings.Limited && f.Urgent == "" && !f.EndUnknown && (slowStart || (byRule && !f.Ongoing))
 }
 
 // collectRemarks puts the routine findings that have ended last, so that they are the first to be cut.
@@ -154,72 +166,83 @@ func (s *screen) collectRemarks() {
 	for i := range s.Findings {
 		f := &s.Findings[i]
 		stated[f.Text] = true
-		if isRoutine(f) && !f.Ongoing {
+		if isSlowStartOrEndedRule(f) && !f.Ongoing {
 			ended = append(ended, f.Text)
 		}
 	}
+
 	for _, l := range s.Limits {
 		if !stated[l.Text] {
 			s.remarks = append(s.remarks, l.Text)
 		}
 	}
+
 	for _, note := range s.Notes {
-		if !slices.Contains(s.doubts, note) {
+		if !slices.Contains(s.caveats, note) {
 			s.remarks = append(s.remarks, note)
 		}
 	}
+
 	s.firstEnded = len(s.remarks)
 	s.remarks = append(s.remarks, ended...)
 }
 
-func (p *printer) screenWith(s *screen, l layout) {
+func (p *printer) printScreenWithLayout(s *screen, l layout) {
 	fmt.Fprint(p.w, s.warnings)
-	p.verdict(s.document, s.empty)
-	p.groupStates(s.Groups)
+	p.printHeadlineAndLag(s.document, s.empty)
+	p.printGroupStates(s.Groups)
+
 	if l.checks {
-		p.answers(s.Topics)
+		p.printCheckResults(s.Topics)
 	}
-	if !l.checks || len(s.Topics) > shownAnswers {
-		p.uncheckedTopics(s.Topics, l)
+	if !l.checks || len(s.Topics) > maxTopicsWithChecks {
+		p.printUncheckedTopics(s.Topics, l)
 	}
-	p.gaps(s.gaps, l)
-	for _, doubt := range s.doubts {
-		if doubt != "" {
-			p.paragraph(term.Yellow, "", "", doubt)
+
+	p.printLogGaps(s.gaps, l)
+	for _, caveat := range s.caveats {
+		if caveat != "" {
+			p.printWrapped(term.Yellow, "", "", caveat)
 		}
 	}
+
 	shown := s.ranked[:l.findings]
 	printed := map[string]bool{}
 	for i, f := range shown {
 		if i == 0 || l.evidence {
 			fmt.Fprintln(p.w)
 		}
-		p.screenFinding(f, l, printed)
+		p.printScreenFinding(f, l, printed)
 	}
+
 	fmt.Fprintln(p.w)
 	if !l.crowded {
 		p.printRecoveries(s.Recoveries)
 	}
-	if !p.knowsFile && slices.ContainsFunc(shown, func(f *finding) bool { return f.Command != "" || f.End != "" }) {
-		p.paragraph(term.Plain, "", "", rulesFileHint)
+	if !p.knowsRulesFile && slices.ContainsFunc(shown, func(f *finding) bool {
+		return f.Command != "" || f.End != ""
+	}) {
+		p.printWrapped(term.Plain, "", "", rulesFileHint)
 	}
+
 	for i, remark := range s.remarks[:l.notes] {
 		label := "Note: "
 		if i >= s.firstEnded {
 			label = "Ended: "
 		}
-		p.paragraph(term.Plain, label, strings.Repeat(" ", len(label)), remark)
+		p.printWrapped(term.Plain, label, strings.Repeat(" ", len(label)), remark)
 	}
-	p.omissions(s, l)
+	p.printOmissions(s, l)
 }
 
-func (p *printer) groupStates(groups []triage.Group) {
+func (p *printer) printGroupStates(groups []triage.Group) {
 	if len(groups) == 1 && groups[0].LongWait != nil {
-		p.paragraph(term.Yellow, "", "", "Backlog: "+waitText(groups[0].LongWait)+".")
+		p.printWrapped(term.Yellow, "", "", "Backlog: "+describeLongWait(groups[0].LongWait)+".")
 	}
 	if len(groups) < 2 {
 		return
 	}
+
 	var troubled, waiting, healthy []string
 	for _, g := range groups {
 		switch name := term.Visible(g.Group); {
@@ -231,13 +254,14 @@ func (p *printer) groupStates(groups []triage.Group) {
 			healthy = append(healthy, name)
 		}
 	}
-	p.groupLine(term.Plain, "Groups with findings", troubled)
-	p.groupLine(term.Yellow, "Records have waited long", waiting)
-	p.groupLine(term.Green, "All ok", healthy)
+
+	p.printGroupNamesLine(term.Plain, "Groups with findings", troubled)
+	p.printGroupNamesLine(term.Yellow, "Records have waited long", waiting)
+	p.printGroupNamesLine(term.Green, "All ok", healthy)
 }
 
-// uncheckedTopics names each check that could not run, with its groups and the first reason.
-func (p *printer) uncheckedTopics(topics []findings.Topic, l layout) {
+// printUncheckedTopics names each check that could not run, with its groups and the first reason.
+func (p *printer) printUncheckedTopics(topics []findings.Topic, l layout) {
 	for _, q := range findings.Questions {
 		groups := map[string]bool{}
 		reasons := map[string]bool{}
@@ -249,6 +273,7 @@ func (p *printer) uncheckedTopics(topics []findings.Topic, l layout) {
 				reasons[t.Reasons[q]] = true
 			}
 		}
+
 		if len(reasons) > 1 && l.crowded {
 			reason = fmt.Sprintf("--all prints the %d reasons.", len(reasons))
 		} else if len(reasons) > 1 {
@@ -256,87 +281,95 @@ func (p *printer) uncheckedTopics(topics []findings.Topic, l layout) {
 		}
 		if len(groups) > 0 {
 			names := term.Few(slices.Sorted(maps.Keys(groups)), 3)
-			p.paragraph(term.Yellow, "", indent, fmt.Sprintf("Not checked (%s): %s. %s", words(q), names, reason))
+			p.printWrapped(term.Yellow, "",
+				indent, fmt.Sprintf("Not checked (%s): %s. %s", underscoresToSpaces(q), names, reason))
 		}
 	}
 }
 
-func (p *printer) gaps(gaps []*finding, l layout) {
+func (p *printer) printLogGaps(gaps []*finding, l layout) {
 	used := 0
 	for i, f := range gaps {
-		text := p.capture(func(p *printer) { p.screenFinding(f, l, map[string]bool{}) })
-		used += p.rows(text)
+		text := p.captureOutput(func(p *printer) { p.printScreenFinding(f, l, map[string]bool{}) })
+		used += p.countTerminalRows(text)
 		if l.crowded && used > gapRows && i > 0 {
 			var proxies []string
 			for _, other := range gaps[i:] {
 				proxies = append(proxies, cmp.Or(other.Proxy, "(no proxy named)"))
 			}
 			more := english.GroupedCount(int64(len(proxies)), "more gap")
-			p.paragraph(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.Few(proxies, 10)))
+			p.printWrapped(term.Bold, "", indent, fmt.Sprintf("The audit log has %s: %s.", more, term.Few(proxies, 10)))
 			return
 		}
+
 		fmt.Fprint(p.w, text)
 	}
 }
 
-// screenFinding leaves out the commands and advice that are in printed, and adds its own.
-func (p *printer) screenFinding(f *finding, l layout, printed map[string]bool) {
+// printScreenFinding leaves out the commands and advice that are in printed, and adds its own.
+func (p *printer) printScreenFinding(f *finding, l layout, printed map[string]bool) {
 	isNew := func(text string) bool {
 		seen := printed[text]
 		printed[text] = true
 		return text != "" && !seen
 	}
-	label := p.label(f.Kind) + "  "
+
+	label := p.styledKindLabel(f.Kind) + "  "
 	advice := f.Advice
 	if l.evidence {
-		p.paragraph(term.Dim, label, indent, p.about(f))
-		p.paragraph(term.Bold, indent, indent, f.Text)
+		p.printWrapped(term.Dim, label, indent, p.describeGroupAndPeriod(f))
+		p.printWrapped(term.Bold, indent, indent, f.Text)
 		for _, evidence := range f.Evidence {
-			p.paragraph(term.Plain, indent+"- ", indent+"  ", evidence)
+			p.printWrapped(term.Plain, indent+"- ", indent+"  ", evidence)
 		}
 	} else {
-		p.paragraph(term.Plain, label, indent, p.about(f)+": "+f.Text)
+		p.printWrapped(term.Plain, label, indent, p.describeGroupAndPeriod(f)+": "+f.Text)
 		if f.Remedy != nil {
 			advice = f.Remedy.Effect
 		} else if l.crowded { // otherwise the advice stays, because it is the finding's only fix
 			advice = strings.TrimPrefix(f.Urgent, f.Text+" ")
 		}
 	}
+
 	if printed[f.Command] && f.Remedy != nil {
-		advice = strings.TrimSpace(strings.Replace(advice, f.Remedy.Effect, "", 1) + " The fix above also covers this finding.")
+		advice = strings.TrimSpace(strings.Replace(advice, f.Remedy.Effect, "", 1) +
+			" The fix above also covers this finding.")
 	}
 	if advice != "" {
-		p.paragraph(term.Plain, indent, indent, advice)
+		p.printWrapped(term.Plain, indent, indent, advice)
 	}
 	if needs := remedy.Needs(&f.Finding); f.Command+f.End != "" && isNew(needs) {
-		p.paragraph(term.Alarm, indent, indent, needs)
+		p.printWrapped(term.Alarm, indent, indent, needs)
 	}
 	if isNew(f.Command) {
-		p.command("Fix", f.Command)
+		p.printCommand("Fix", f.Command)
 	}
+
 	if isNew(f.End) {
-		p.command("To lift the limit", f.End)
+		p.printCommand("To lift the limit", f.End)
 	}
 	if !l.crowded && isNew(strings.Join(f.Replay, "\n")) {
 		p.printReplayCommands(f.Replay)
 	}
 	if l.evidence && f.Replay == nil && isNew(f.Next) {
-		p.command("Next", f.Next)
+		p.printCommand("Next", f.Next)
 	}
 }
 
-// omissions counts what the screen lacks, and says how to get it.
-func (p *printer) omissions(s *screen, l layout) {
+// printOmissions counts what the screen lacks, and says how to get it.
+func (p *printer) printOmissions(s *screen, l layout) {
 	byKind := map[findings.Kind]int{}
 	for _, f := range s.ranked[l.findings:] {
 		byKind[f.Kind]++
 	}
+
 	var kinds, parts []string
 	for _, kind := range findings.Kinds {
 		if n := byKind[kind]; n > 0 {
-			kinds = append(kinds, fmt.Sprintf("%d %s", n, words(kind)))
+			kinds = append(kinds, fmt.Sprintf("%d %s", n, underscoresToSpaces(kind)))
 		}
 	}
+
 	if n := len(s.ranked) - l.findings; n > 0 {
 		parts = append(parts, english.GroupedCount(int64(n), "finding")+" ("+strings.Join(kinds, ", ")+")")
 	}
@@ -347,11 +380,12 @@ func (p *printer) omissions(s *screen, l layout) {
 		parts = append(parts, english.GroupedCount(int64(n), "note"))
 	}
 	if len(parts) > 0 {
-		p.paragraph(term.Bold, "", "", "Not shown: "+strings.Join(parts, ", ")+". --all prints everything.")
+		p.printWrapped(term.Bold, "", "", "Not shown: "+strings.Join(parts, ", ")+". --all prints everything.")
 	}
+
 	if len(s.Groups) > 1 {
-		p.paragraph(term.Plain, "", "", "Add --group NAME --full for the details, timeline and tables of a group.")
+		p.printWrapped(term.Plain, "", "", "Add --group NAME --full for the details, timeline and tables of a group.")
 	} else if len(s.Topics) > 0 {
-		p.paragraph(term.Plain, "", "", "Add --full for the details, timeline and tables.")
+		p.printWrapped(term.Plain, "", "", "Add --full for the details, timeline and tables.")
 	}
 }

@@ -20,10 +20,13 @@ func TestReportFitsOneScreen(t *testing.T) {
 		return func(d *document) {
 			for i := range n {
 				proxy := fmt.Sprint("silent-", i)
-				d.Findings = append(d.Findings, finding{Finding: findings.Finding{Kind: findings.LogIncomplete, Proxy: proxy, Text: proxy + " is silent."}})
+				d.Findings = append(d.Findings, finding{
+					Finding: findings.Finding{Kind: findings.LogIncomplete, Proxy: proxy, Text: proxy + " is silent."},
+				})
 			}
 		}
 	}
+
 	for name, c := range map[string]struct {
 		group  string
 		change func(*document)
@@ -32,15 +35,29 @@ func TestReportFitsOneScreen(t *testing.T) {
 		"seven groups": {"", gaps(0), []string{"Not shown: ", "Not checked (keeps up)", "pause payouts"}},
 		"a few gaps":   {"", gaps(3), []string{"silent-0 is silent", "silent-2 is silent"}},
 		"many gaps":    {"", gaps(100), []string{"silent-0 is silent", "92 more gaps: silent-8"}},
-		"the same fix": {"thumbnails", func(d *document) { d.Findings = append(d.Findings, d.Findings...) }, []string{"Fix: "}},
-		"a pause":      {"paused", gaps(0), []string{"Rule database-down has paused"}},
+		"the same fix": {"thumbnails", func(d *document) {
+			d.Findings = append(d.Findings, d.Findings...)
+		}, []string{"Fix: "}},
+		"a pause": {"paused", gaps(0), []string{"Rule database-down has paused"}},
 		"many ended pauses": {"shipping", func(d *document) {
-			ended := findings.Finding{Kind: findings.Limited, Text: "A pause has ended.", Causes: map[ledger.Cause]int64{event.ReasonRule: 0}}
+			ended := findings.Finding{
+				Kind:   findings.Limited,
+				Text:   "A pause has ended.",
+				Causes: map[ledger.Cause]int64{event.ReasonRule: 0},
+			}
 			d.Findings = append(d.Findings, slices.Repeat([]finding{{Finding: ended}}, 40)...)
 		}, []string{"  accounted ", "Next: ", "Ended: A pause has ended.\nNot shown: ", " ended limits. --all"}},
-		"a long wait": {"labels", func(d *document) { d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000} }, []string{"Backlog: "}},
+		"a long wait": {"labels", func(d *document) {
+			d.Groups[0].LongWait = &triage.LongWait{OldestWaitingMs: 90_000}
+		}, []string{"Backlog: "}},
 		"advice without a command": {"labels", func(d *document) {
-			d.Findings = append(d.Findings, finding{Finding: findings.Finding{Kind: findings.Slow, Advice: "Raise the quota.", Evidence: slices.Repeat([]string{"Evidence."}, 40)}})
+			d.Findings = append(d.Findings, finding{
+				Finding: findings.Finding{
+					Kind:     findings.Slow,
+					Advice:   "Raise the quota.",
+					Evidence: slices.Repeat([]string{"Evidence."}, 40),
+				},
+			})
 		}, []string{"Raise the quota."}},
 		"a long name": {"labels", func(d *document) { d.Findings[0].Group = strings.Repeat("g", 249) }, nil},
 	} {
@@ -50,22 +67,29 @@ func TestReportFitsOneScreen(t *testing.T) {
 			if err := json.Unmarshal([]byte(out), &d); err != nil {
 				t.Fatal(err)
 			}
+
 			for _, f := range d.Findings {
 				d.Report.Findings = append(d.Report.Findings, f.Finding)
 			}
+
 			d.Groups = triage.Groups(d.Report) // the JSON lacks the ranking
 			c.change(&d)
 			p := &printer{width: screenColumns - 1, now: d.To, oneScreen: true}
-			text := p.capture(func(p *printer) { p.screen(&screen{document: &d, doubts: []string{"A doubt."}}) })
+			text := p.captureOutput(func(p *printer) {
+				p.printFittedScreen(&screen{document: &d, caveats: []string{"A doubt."}})
+			})
 			t.Log("\n" + text)
+
 			if n := strings.Count(text, "\n"); n > 40 {
 				t.Errorf("got %d lines, want at most 40", n)
 			}
+
 			for line := range strings.SplitSeq(text, "\n") {
 				if len(line) > 120 && !strings.Contains(line, ": ackproxy ") {
 					t.Errorf("want at most 120 columns: %s", line)
 				}
 			}
+
 			for _, want := range append(c.once, "--full", "A doubt.") {
 				if n := strings.Count(text, want); n != 1 {
 					t.Errorf("got %q %d times, want it once", want, n)
@@ -87,10 +111,12 @@ func TestLoneProxyIsNamedOnlyInJSON(t *testing.T) {
 			offset += 5
 		}
 	}
+
 	text := clitest.Reading(l.String(), "report", "-").Out
 	if !strings.Contains(text, "outlier: worker-2") || strings.Contains(text, " on gate") {
 		t.Errorf("want the outlier without the name of the only proxy, got\n%s", text)
 	}
+
 	out := clitest.Reading(l.String(), "report", "-", "-o", "json").Out
 	for _, want := range []string{`"cause":"worker-2 on gate"`, `"label":"worker-2 on gate"`} {
 		if !strings.Contains(out, want) {

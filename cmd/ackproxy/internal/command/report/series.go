@@ -15,13 +15,13 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/triage"
 )
 
-// addSeries gives groups their timelines.
-func (o *options) addSeries(cmd *cobra.Command, brokers *kgo.Client, log *analysis, groups []triage.Group) {
-	troubled := countTroubled(groups)
+// addTimelines gives groups their timelines.
+func (o *options) addTimelines(cmd *cobra.Command, brokers *kgo.Client, log *analysis, groups []triage.Group) {
+	troubled := countTroubledGroups(groups)
 	add := func() (times []time.Time) {
 		for i := range groups {
 			g := &groups[i]
-			doubtful := len(groups) == 1 && g.Checks[findings.Succeeds] != findings.OK && log.lines > 0
+			doubtful := len(groups) == 1 && g.Checks[findings.Succeeds] != findings.OK && log.eventCount > 0
 			isRequested := o.group != "" || o.all || o.format == cli.FormatJSON
 			isOnlyTroubledGroup := g.InTrouble() && troubled == 1
 			if isOnlyTroubledGroup || doubtful || isRequested {
@@ -31,16 +31,17 @@ func (o *options) addSeries(cmd *cobra.Command, brokers *kgo.Client, log *analys
 		}
 		return times
 	}
+
 	times := add()
 	// Only the columns tell for which times to ask.
-	if told := log.outside.Brokers; told != nil && told.Answered() && times != nil {
+	if told := log.external.Brokers; told != nil && told.Answered() && times != nil {
 		told.AddHistory(cli.ContextOf(cmd), brokers, times, nil)
 		told.AddOthers(cli.ContextOf(cmd), brokers)
 		add()
 	}
 }
 
-func (p *printer) series(g *triage.Group) {
+func (p *printer) printTimeline(g *triage.Group) {
 	s := g.Series
 	if s == nil {
 		return
@@ -48,9 +49,12 @@ func (p *printer) series(g *triage.Group) {
 	if !p.all {
 		s = s.Merged()
 	}
+
 	step := time.Duration(s.StepMs) * time.Millisecond
-	t := table{names: 1, head: []string{""}}
-	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s per column", term.Visible(g.Group), p.moment(s.Columns[0]), p.moment(s.Until), findings.Duration(step))
+	t := table{nameColumns: 1, head: []string{""}}
+	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s per column",
+		term.Visible(g.Group), p.formatTime(s.Columns[0]), p.formatTime(s.Until), findings.Duration(step))
+
 	for _, at := range s.Columns {
 		layout := "15:04"
 		if at.Second() != 0 {
@@ -60,23 +64,27 @@ func (p *printer) series(g *triage.Group) {
 		}
 		t.head = append(t.head, at.Local().Format(layout))
 	}
+
 	const nameWidth, widest = 18, 48
 	var section string
 	for _, r := range s.Rows {
 		name := term.Visible(strings.TrimSuffix(r.Name+": "+r.Detail, ": "))
 		label := ""
 		if r.Label != "" {
-			label = cellOf(p.withoutLoneProxy(r.Label))
+			label = truncatedNameCell(p.stripOnlyProxyName(r.Label))
 		}
+
 		shown := name
 		if name == section {
 			shown = ""
 		}
+
 		section = name
-		if len(shown) > widest || len(shown) > nameWidth && label != "" { // it would widen every row
+		if len(shown) > widest || (len(shown) > nameWidth && label != "") { // it would widen every row
 			t.rows = append(t.rows, []string{shown})
 			shown = ""
 		}
+
 		row := []string{fmt.Sprintf("%-*s %s", nameWidth, shown, label)}
 		for _, n := range r.Values {
 			if n == nil {
@@ -87,8 +95,9 @@ func (p *printer) series(g *triage.Group) {
 		}
 		t.rows = append(t.rows, row)
 	}
-	p.print(t)
+
+	p.printTable(t)
 	for _, sentence := range s.Context {
-		p.paragraph(term.Plain, "", indent, sentence)
+		p.printWrapped(term.Plain, "", indent, sentence)
 	}
 }

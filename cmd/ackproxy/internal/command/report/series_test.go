@@ -41,6 +41,7 @@ func TestTimelineShowsADeployThatSkipsTheWork(t *testing.T) {
 		}
 		l.Member(pod).Deliver(float64(2*i), i, i, 1).Ack(float64(2*i)+hold, "accept")
 	}
+
 	other := l.Member("pod-x")
 	other.Group, other.Client = "staging", "test\x1b"
 	other.Deliver(100, 0, 0, 1).Ack(101, "accept")
@@ -54,7 +55,9 @@ func TestTimelineShowsADeployThatSkipsTheWork(t *testing.T) {
 		"median hold, ms pod-a 1400 1400 1400 1400 . . . .",
 		"pod-d . . . . 4 4 4 4",
 		`Other groups that read its topics: staging ("test\x1b").`)
-	wantLines(t, timelineIn(t, l.String(), "--group", "billing", "--since", "2026-01-15T09:03:20Z", "--until", "2026-01-15T09:04:39Z"),
+
+	wantLines(t, timelineIn(t, l.String(), "--group", "billing", "--since", "2026-01-15T09:03:20Z", "--until",
+		"2026-01-15T09:04:39Z"),
 		":20 :30 :40 :50 09:04 :10 :20 :30", "delivered pod-a 5 5 5 5 . . . .")
 }
 
@@ -75,9 +78,12 @@ func TestOddPodStandsOutAmongHundreds(t *testing.T) {
 		m.Deliver(at, next[m.Partition], next[m.Partition]+size-1, 1).Ack(at+hold, "accept")
 		next[m.Partition] += size
 	}
+
 	log := l.String()
 	lines := timelineIn(t, log, "--group", "billing")
-	if len(lines) > 25 || !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "pod-137 ") }) {
+	if len(lines) > 25 || !slices.ContainsFunc(lines, func(line string) bool {
+		return strings.HasPrefix(line, "pod-137 ")
+	}) {
 		t.Errorf("timeline: want at most 25 lines, one for pod-137; got\n%s", strings.Join(lines, "\n"))
 	}
 	if all := timelineIn(t, log, "--all"); len(all) < 2*(200+100) {
@@ -91,6 +97,7 @@ func TestSeriesAddUpToTheCounts(t *testing.T) {
 	if err := json.Unmarshal([]byte(clitest.Reading(l.String(), "report", "-o", "json").Out), &d); err != nil {
 		t.Fatal(err)
 	}
+
 	sums := map[string]int64{}
 	for _, r := range d.Groups[0].Series.Rows {
 		for _, n := range r.Values {
@@ -99,10 +106,19 @@ func TestSeriesAddUpToTheCounts(t *testing.T) {
 			}
 		}
 	}
+
 	c := d.Topics[0]
 	for row, want := range map[string]int64{
-		"delivered/pod": c.Delivered, "delivered/partition": c.Delivered, "redelivered/": c.Redelivered, "accepted/": c.Accepted, "released/pod": c.Released,
-		"rejected/partition": c.Rejected, "error/pod": c.Refused, "lock ended/pod": c.Expired, "dead letters/": c.DeadLettered, "at delivery limit/": c.GivenUp,
+		"delivered/pod":       c.Delivered,
+		"delivered/partition": c.Delivered,
+		"redelivered/":        c.Redelivered,
+		"accepted/":           c.Accepted,
+		"released/pod":        c.Released,
+		"rejected/partition":  c.Rejected,
+		"error/pod":           c.Refused,
+		"lock ended/pod":      c.Expired,
+		"dead letters/":       c.DeadLettered,
+		"at delivery limit/":  c.GivenUp,
 	} {
 		if sums[row] != want || want == 0 {
 			t.Errorf("%s: %d, want %d", row, sums[row], want)
@@ -117,11 +133,13 @@ func TestInjectedFaultsComeFirst(t *testing.T) {
 		l.Member("pod-a").Deliver(float64(600+5*i), 1000+i, 1000+i, 1).Ack(float64(601+5*i), "accept", logtest.Accepted,
 			`"policy":[{"action":"delay","forward_ms":100},{"name":"chaos","action":"pass","reason":"rule slow"}]`)
 	}
+
 	const want = "Faults were injected from 09:10:01 to 09:10:06: the chaos rule slow acted on pod-a, in group billing (2 audit events)."
 	if r := clitest.Reading(l.String(), "report"); !strings.HasPrefix(strings.ReplaceAll(r.Out, "\n", " "), want) {
 		t.Errorf("report: got %q, want the prefix %q", r.Out, want)
 	}
-	if d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json")); len(d.Injected) != 1 || d.Injected[0].Text != want {
+	if d, _ := parse(t, clitest.Reading(l.String(), "report", "-o", "json")); len(d.Injected) != 1 ||
+		d.Injected[0].Text != want {
 		t.Errorf("injected faults: got %+v, want only %q", d.Injected, want)
 	}
 	if r := clitest.Reading(l.String(), "report", "--until", "1m"); strings.Contains(r.Out, "injected") {

@@ -12,9 +12,15 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// accountedForBilling reports on the group billing, which works well through pod-b. The heartbeats of pod-a name only the group
-// mail and those in named, and end at the time 100. It is replaced at the time 200, if that is set.
-func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options ledger.Options, replaced bool, named ...string) findings.Answer {
+// accountedForBilling reports on the group billing, which works well through pod-b. The heartbeats of pod-a name only
+// the group mail and those in named, and end at the time 100. It is replaced at the time 200, if that is set.
+func accountedForBilling(
+	t *testing.T,
+	onPodA func(logtest.Consumer),
+	options ledger.Options,
+	replaced bool,
+	named ...string,
+) findings.Answer {
 	t.Helper()
 	l := new(logtest.Log)
 	l.Member("pod-b").Deliver(40, 0, 9, 1).Ack(41, "accept")
@@ -36,13 +42,15 @@ func accountedForBilling(t *testing.T, onPodA func(logtest.Consumer), options le
 		}
 		a.Add(&story.Event{Event: *e})
 	}
+
 	read := kafkalog.Coverage{Silent: []kafkalog.Silent{silent}}
 	if replaced {
 		read = kafkalog.Coverage{Killed: []kafkalog.Killed{{Silent: silent, Replaced: logtest.Time(200)}}}
 	}
-	a.outside.Silent = map[string]time.Time{}
-	a.noteSilent(&read)
-	return a.Snapshot(a.outside).Checks[findings.Accounted]
+
+	a.external.Silent = map[string]time.Time{}
+	a.recordUnresponsiveProxies(&read)
+	return a.Snapshot(a.external).Checks[findings.Accounted]
 }
 
 func waitsForRecords(m logtest.Consumer) { m.Requests(30, 90, 100, logtest.EmptyFetches) }
@@ -89,7 +97,8 @@ func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 func TestPeriodEndsBetweenAKillAndTheRestart(t *testing.T) {
 	t.Parallel()
 	for until, want := range map[float64]findings.Answer{95: findings.OK, 150: findings.NotChecked} {
-		if got := accountedForBilling(t, waitsForRecords, ledger.Options{Until: logtest.Time(until)}, true); got != want {
+		if got := accountedForBilling(t, waitsForRecords, ledger.Options{Until: logtest.Time(until)},
+			true); got != want {
 			t.Errorf("until %v, accounted is %s, want %s", until, got, want)
 		}
 	}

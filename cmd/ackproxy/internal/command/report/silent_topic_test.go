@@ -17,25 +17,34 @@ import (
 	"github.com/ackproxy/ackproxy/internal/testkit/logtest"
 )
 
-// topicWithLastHeartbeat returns the address of an audit topic. In it, billing works well through pod-b from the time 900 to 1500,
-// which also serves payouts. The heartbeats of pod-a end with last, at a time. If last has a line, a copy of that follows in the index.
+// topicWithLastHeartbeat returns the address of an audit topic. In it, billing works well through pod-b from the time
+// 900 to 1500, which also serves payouts. The heartbeats of pod-a end with last, at a time. If last has a line, a copy
+// of that follows in the index.
 func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) string {
 	t.Helper()
 	const index = "audit" + audittopic.IndexSuffix
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "audit", index))
+
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer producer.Close()
+
 	l := new(logtest.Log)
 	for i := range int64(100) {
 		l.Member("pod-b").Deliver(float64(900+6*i), 10*i, 10*i+9, 1).Ack(float64(900+6*i)+0.25, "accept")
 	}
+
 	var records []*kgo.Record
 	for _, line := range l.Lines() {
-		records = append(records, &kgo.Record{Topic: "audit", Value: []byte(line), Timestamp: timeOfLine([]byte(line))})
+		records = append(records, &kgo.Record{
+			Topic:     "audit",
+			Value:     []byte(line),
+			Timestamp: scanEventTime([]byte(line)),
+		})
 	}
+
 	write := func(kind string, e audittopic.Entry, at float64) {
 		e.V = 1
 		e.Kind = kind
@@ -45,11 +54,16 @@ func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) str
 		}
 		records = append(records, &kgo.Record{Topic: index, Value: value, Timestamp: logtest.Time(at)})
 	}
+
 	last.Stream = "pod-a/1"
 	line := last.Line
 	last.Line = nil
+
 	for now := 0.0; now < 2000; now += 10 {
-		write(audittopic.KindHeartbeat, audittopic.Entry{Stream: "pod-b/1", Groups: []string{"billing", "payouts"}}, now)
+		write(audittopic.KindHeartbeat, audittopic.Entry{
+			Stream: "pod-b/1",
+			Groups: []string{"billing", "payouts"},
+		}, now)
 		if now == at {
 			write(audittopic.KindHeartbeat, last, now)
 		}
@@ -57,6 +71,7 @@ func topicWithLastHeartbeat(t *testing.T, last audittopic.Entry, at float64) str
 			write(audittopic.KindControl, audittopic.Entry{Stream: last.Stream, Line: line}, now)
 		}
 	}
+
 	if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +106,9 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 				if got[findings.Accounted] != c.want || got[findings.Succeeds] != c.want {
 					t.Errorf("with %q: got %v, want %s for accounted and succeeds", selection, got, c.want)
 				}
-				listed := slices.ContainsFunc(d.Findings, func(f finding) bool { return f.Kind == findings.LogIncomplete })
+				listed := slices.ContainsFunc(d.Findings, func(f finding) bool {
+					return f.Kind == findings.LogIncomplete
+				})
 				if listed && d.Checks[findings.Accounted] == findings.OK {
 					t.Errorf("with %q: the whole report is accounted for, want not_checked beside a gap", selection)
 				}
@@ -102,7 +119,8 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 
 func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
 	t.Parallel()
-	r := clitest.Reading("", "report", "--group", "mail", "--from", topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 0),
+	r := clitest.Reading("", "report", "--group", "mail", "--from",
+		topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 0),
 		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
 	if !strings.Contains(r.Out, "pod-a, which has fallen silent") {
 		t.Errorf("want the name of the silent proxy in:\n%s%s", r.Out, r.Err)
@@ -112,7 +130,8 @@ func TestOnlyProxyOfAGroupIsSilentThroughoutAPastPeriod(t *testing.T) {
 // A member of the group may have begun to use it after its last heartbeat.
 func TestSilentProxyOfAnotherGroupIsNamed(t *testing.T) {
 	t.Parallel()
-	r := clitest.Reading("", "report", "--group", "billing", "--from", topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 1300),
+	r := clitest.Reading("", "report", "--group", "billing", "--from",
+		topicWithLastHeartbeat(t, audittopic.Entry{Groups: []string{"mail"}}, 1300),
 		"--since", logtest.Time(1200).Format(time.RFC3339), "--until", logtest.Time(1400).Format(time.RFC3339))
 	if want := "not known to serve this group: pod-a"; !strings.Contains(r.Err, want) {
 		t.Errorf("the warnings are %q, want %q in them", r.Err, want)

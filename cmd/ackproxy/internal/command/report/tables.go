@@ -15,18 +15,18 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// shownRows is how many rows of a table are printed without --all.
-const shownRows = 20
+// maxTableRows is how many rows of a table are printed without --all.
+const maxTableRows = 20
 
 // table has cells of text. The first columns have names, and the others are aligned to the right.
 type table struct {
-	title string
-	names int
-	head  []string
-	rows  [][]string
+	title       string
+	nameColumns int
+	head        []string
+	rows        [][]string
 }
 
-func (p *printer) print(t table) {
+func (p *printer) printTable(t table) {
 	widths := make([]int, len(t.head))
 	for _, row := range append([][]string{t.head}, t.rows...) {
 		for i, cell := range row {
@@ -35,11 +35,12 @@ func (p *printer) print(t table) {
 			}
 		}
 	}
+
 	format := func(row []string) string {
 		var line strings.Builder
 		for i, cell := range row {
 			padding := strings.Repeat(" ", max(widths[i]-utf8.RuneCountInString(cell), 0))
-			if i < t.names {
+			if i < t.nameColumns {
 				line.WriteString(cell + padding + "  ")
 			} else {
 				line.WriteString(padding + cell + "  ")
@@ -47,20 +48,22 @@ func (p *printer) print(t table) {
 		}
 		return strings.TrimRight(line.String(), " ")
 	}
+
 	if t.title != "" {
 		fmt.Fprintf(p.w, "\n%s\n", p.look.Paint(term.Bold, t.title))
 	}
+
 	fmt.Fprintln(p.w, p.look.Paint(term.Dim, format(t.head)))
 	for _, row := range t.rows {
 		fmt.Fprintln(p.w, format(row))
 	}
 }
 
-// dropEmpty removes the named columns that have nothing but zeros and dashes.
-func (t *table) dropEmpty(heads ...string) {
+// dropEmptyColumns removes the named columns that have nothing but zeros and dashes.
+func (t *table) dropEmptyColumns(heads ...string) {
 	for _, head := range heads {
 		i := slices.Index(t.head, head)
-		if slices.ContainsFunc(t.rows, func(row []string) bool { return row[i] != "0" && row[i] != none }) {
+		if slices.ContainsFunc(t.rows, func(row []string) bool { return row[i] != "0" && row[i] != emptyCell }) {
 			continue
 		}
 		t.head = slices.Delete(t.head, i, i+1)
@@ -70,142 +73,182 @@ func (t *table) dropEmpty(heads ...string) {
 	}
 }
 
-// none is a cell without a value.
-const none = "-"
+// emptyCell is a cell without a value.
+const emptyCell = "-"
 
-// cellOf returns a name that a client has chosen. One long name must not widen every row.
-func cellOf(name string) string {
-	const longest = 60
-	if runes := []rune(name); len(runes) > longest {
-		name = string(runes[:longest/2]) + "..." + string(runes[len(runes)-longest/2+3:])
+// truncatedNameCell returns a name that a client has chosen. One long name must not widen every row.
+func truncatedNameCell(name string) string {
+	const maxRunes = 60
+	if runes := []rune(name); len(runes) > maxRunes {
+		name = string(runes[:maxRunes/2]) + "..." + string(runes[len(runes)-maxRunes/2+3:])
 	}
-	return term.Visible(cmp.Or(name, none))
+	return term.Visible(cmp.Or(name, emptyCell))
 }
 
-func numbers(all ...int64) (cells []string) {
+func numberCells(all ...int64) (cells []string) {
 	for _, n := range all {
 		cells = append(cells, english.GroupDigits(n))
 	}
 	return cells
 }
 
-func millis(ms float64) string {
+func formatMillis(ms float64) string {
 	return findings.Duration(time.Duration(ms * float64(time.Millisecond)))
 }
 
-func holds(h findings.Hold, times ...float64) (cells []string) {
+func holdTimeCells(h findings.Hold, times ...float64) (cells []string) {
 	for _, ms := range times {
 		if h.Records == 0 {
-			cells = append(cells, none)
+			cells = append(cells, emptyCell)
 		} else {
-			cells = append(cells, millis(ms))
+			cells = append(cells, formatMillis(ms))
 		}
 	}
 	return cells
 }
 
-// mostTroubled returns the rows to print, in their order: all, or else those with the most trouble.
-func mostTroubled[Row any](p *printer, rows []Row, counts func(*Row) *ledger.Counts) []Row {
-	if p.all || len(rows) <= shownRows {
+// rowsWithMostFailures returns the rows to print, in their order: all, or else those with the most trouble.
+func rowsWithMostFailures[Row any](p *printer, rows []Row, counts func(*Row) *ledger.Counts) []Row {
+	if p.all || len(rows) <= maxTableRows {
 		return rows
 	}
+
 	trouble := func(i int) int64 {
 		c := counts(&rows[i])
 		return c.Released + c.Rejected + c.Refused + c.Expired
 	}
+
 	order := make([]int, len(rows))
 	for i := range order {
 		order[i] = i
 	}
+
 	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Or(cmp.Compare(trouble(b), trouble(a)), cmp.Compare(counts(&rows[b]).Delivered, counts(&rows[a]).Delivered))
+		return cmp.Or(cmp.Compare(trouble(b), trouble(a)),
+			cmp.Compare(counts(&rows[b]).Delivered, counts(&rows[a]).Delivered))
 	})
+
 	var shown []Row
-	for _, i := range slices.Sorted(slices.Values(order[:shownRows])) {
+	for _, i := range slices.Sorted(slices.Values(order[:maxTableRows])) {
 		shown = append(shown, rows[i])
 	}
 	return shown
 }
 
-func (p *printer) leftOut(shown, all int) {
+func (p *printer) printOmittedRowsNote(shown, all int) {
 	if shown < all {
-		fmt.Fprintf(p.w, "These are the %d of %s with the most deliveries that were not accepted; --all prints all.\n", shown, english.GroupDigits(int64(all)))
+		fmt.Fprintf(p.w, "These are the %d of %s with the most deliveries that were not accepted; --all prints all.\n",
+			shown, english.GroupDigits(int64(all)))
 	}
 }
 
-func (p *printer) tables(r *findings.Report) {
-	topics := mostTroubled(p, r.Topics, func(t *findings.Topic) *ledger.Counts { return &t.Counts })
-	p.print(outcomeTable(topics))
-	p.leftOut(len(topics), len(r.Topics))
-	p.print(holdTable(topics))
-	pods := mostTroubled(p, r.Pods, func(p *findings.Pod) *ledger.Counts { return &p.Counts })
-	p.print(podTable(pods))
-	p.leftOut(len(pods), len(r.Pods))
+func (p *printer) printTables(r *findings.Report) {
+	topics := rowsWithMostFailures(p, r.Topics, func(t *findings.Topic) *ledger.Counts { return &t.Counts })
+	p.printTable(outcomeTable(topics))
+	p.printOmittedRowsNote(len(topics), len(r.Topics))
+	p.printTable(holdTimeTable(topics))
+	pods := rowsWithMostFailures(p, r.Pods, func(p *findings.Pod) *ledger.Counts { return &p.Counts })
+	p.printTable(podTable(pods))
+	p.printOmittedRowsNote(len(pods), len(r.Pods))
 }
 
 func outcomeTable(topics []findings.Topic) table {
-	t := table{title: "Deliveries by topic", names: 2,
-		head: []string{"group", "topic", "delivered", "accepted", "released", "rejected", "refused", "given up", "dead letters", "held", "lag"}}
+	t := table{
+		title:       "Deliveries by topic",
+		nameColumns: 2,
+		head: []string{"group", "topic", "delivered", "accepted", "released", "rejected", "refused", "given up",
+			"dead letters", "held", "lag"},
+	}
+
 	lagKnown := false
 	for _, row := range topics {
-		lag := none
+		lag := emptyCell
 		if row.Lag != nil {
 			lag = english.GroupDigits(*row.Lag)
 			lagKnown = true
 		}
-		counts := numbers(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.GivenUp, row.DeadLettered, row.Held)
-		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Topic)}, counts, []string{lag}))
+		counts := numberCells(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.GivenUp,
+			row.DeadLettered, row.Held)
+		t.rows = append(t.rows,
+			slices.Concat([]string{truncatedNameCell(row.Group), truncatedNameCell(row.Topic)}, counts, []string{lag}))
 	}
-	t.dropEmpty("given up", "dead letters")
+
+	t.dropEmptyColumns("given up", "dead letters")
 	if !lagKnown {
-		t.dropEmpty("lag")
+		t.dropEmptyColumns("lag")
 	}
 	return t
 }
 
-func holdTable(topics []findings.Topic) table {
-	t := table{title: "Hold times, and the delivery at which records were accepted", names: 2,
-		head: []string{"group", "topic", "lock", "median", "p99", "longest", "expired", "late", "1st", "2nd", "3rd", "later"}}
+func holdTimeTable(topics []findings.Topic) table {
+	t := table{
+		title:       "Hold times, and the delivery at which records were accepted",
+		nameColumns: 2,
+		head: []string{"group", "topic", "lock", "median", "p99", "longest", "expired", "late", "1st", "2nd",
+			"3rd", "later"},
+	}
+
 	for _, row := range topics {
-		lock := none
+		lock := emptyCell
 		if row.LockMs > 0 {
-			lock = millis(float64(row.LockMs))
+			lock = formatMillis(float64(row.LockMs))
 		}
+
 		var accepted [4]int64
 		for i, n := range row.AcceptedAtDelivery {
 			accepted[min(i, len(accepted)-1)] += n
 		}
-		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Topic), lock},
-			holds(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms, row.Hold.MaxMs), numbers(row.Expired, row.Late), numbers(accepted[:]...)))
+
+		t.rows = append(t.rows,
+			slices.Concat([]string{truncatedNameCell(row.Group), truncatedNameCell(row.Topic), lock},
+				holdTimeCells(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms, row.Hold.MaxMs),
+				numberCells(row.Expired, row.Late),
+				numberCells(accepted[:]...)))
 	}
+
 	return t
 }
 
 func podTable(pods []findings.Pod) table {
-	t := table{title: "Deliveries by pod", names: 3,
-		head: []string{"group", "proxy", "client", "delivered", "accepted", "released", "rejected", "refused", "expired", "median", "p99"}}
+	t := table{
+		title:       "Deliveries by pod",
+		nameColumns: 3,
+		head: []string{"group", "proxy", "client", "delivered", "accepted", "released", "rejected", "refused",
+			"expired", "median", "p99"},
+	}
+
 	for _, row := range pods {
-		t.rows = append(t.rows, slices.Concat([]string{cellOf(row.Group), cellOf(row.Proxy), cellOf(row.ClientID)},
-			numbers(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.Expired), holds(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms)))
+		t.rows = append(t.rows,
+			slices.Concat(
+				[]string{truncatedNameCell(row.Group), truncatedNameCell(row.Proxy), truncatedNameCell(row.ClientID)},
+				numberCells(row.Delivered, row.Accepted, row.Released, row.Rejected, row.Refused, row.Expired),
+				holdTimeCells(row.Hold, row.Hold.P50Ms, row.Hold.P99Ms)))
 	}
 	return t
 }
 
-// ranges prints the list of --records.
-func (p *printer) ranges(all []ledger.Range, kind string) {
+// printRecordRanges prints the list of --records.
+func (p *printer) printRecordRanges(all []ledger.Range, kind string) {
 	if len(all) == 0 {
 		fmt.Fprintf(p.w, "The log has no %s records.\n", kind)
 		return
 	}
-	t := table{names: 9, head: []string{"group", "topic/partition", "offsets", "cause", "time", "proxy", "client", "principal", "dead letter", "records"}}
+
+	t := table{
+		nameColumns: 9,
+		head: []string{"group", "topic/partition", "offsets", "cause", "time", "proxy", "client", "principal",
+			"dead letter", "records"},
+	}
+
 	records := int64(0)
 	for _, r := range all {
 		offsets := strconv.FormatInt(r.First, 10)
 		if r.Last > r.First {
 			offsets += "-" + strconv.FormatInt(r.Last, 10)
 		}
+
 		principal := ""
-		letter := none
+		letter := emptyCell
 		if r.Principal != nil {
 			principal = *r.Principal
 		}
@@ -215,12 +258,17 @@ func (p *printer) ranges(all []ledger.Range, kind string) {
 		if kind == string(ledger.OutcomeSpooled) {
 			letter = "spooled"
 		}
+
 		records += r.Last - r.First + 1
-		t.rows = append(t.rows, []string{cellOf(r.Group), fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, describeCause(&r),
-			p.moment(r.Time), cellOf(r.Proxy), cellOf(r.ClientID), cellOf(principal), letter, english.GroupDigits(r.Last - r.First + 1)})
+		t.rows = append(t.rows, []string{truncatedNameCell(r.Group),
+			fmt.Sprintf("%s/%d", term.Visible(r.Topic), r.Partition), offsets, describeCause(&r),
+			p.formatTime(r.Time), truncatedNameCell(r.Proxy), truncatedNameCell(r.ClientID),
+			truncatedNameCell(principal), letter, english.GroupDigits(r.Last - r.First + 1)})
 	}
-	p.print(t)
-	fmt.Fprintf(p.w, "\n%s in %s.\n", english.GroupedCount(records, "record"), english.GroupedCount(int64(len(all)), "range"))
+
+	p.printTable(t)
+	fmt.Fprintf(p.w, "\n%s in %s.\n",
+		english.GroupedCount(records, "record"), english.GroupedCount(int64(len(all)), "range"))
 }
 
 // describeCause returns the cause of a range, with what limits or ends it.

@@ -23,13 +23,14 @@ import (
 const (
 	// textWidth is the width of sentences, unless the terminal is narrower.
 	textWidth = 110
-	// shownOfKind is how many findings of a kind are printed for a group without --all. Others that go on get one sentence.
-	shownOfKind = 3
-	// shownAnswers is for how many topics the check results are printed without --all.
-	shownAnswers = 10
-	// shownLimits is how many limits come before the headline without --all.
-	shownLimits = 5
-	indent      = "  "
+	// maxFindingsPerKind is how many findings of a kind are printed for a group without --all. Others that go on get
+	// one sentence.
+	maxFindingsPerKind = 3
+	// maxTopicsWithChecks is for how many topics the check results are printed without --all.
+	maxTopicsWithChecks = 10
+	// maxLimitsShown is how many limits come before the headline without --all.
+	maxLimitsShown = 5
+	indent         = "  "
 
 	rulesFileHint = "Unless the proxy runs on this machine, add --configmap NAMESPACE/NAME or --rules FILE."
 )
@@ -41,14 +42,15 @@ type printer struct {
 	width int
 	all   bool
 	now   time.Time
-	// knowsFile says that the commands find the file of rules by themselves, because the report is of the proxy on this machine.
-	knowsFile bool
-	oneScreen bool   // see screen.go
-	loneProxy string // the name of the only proxy, if there is no other
+	// knowsRulesFile says that the commands find the file of rules by themselves, because the report is of the proxy on
+	// this machine.
+	knowsRulesFile bool
+	oneScreen      bool   // see screen.go
+	loneProxy      string // the name of the only proxy, if there is no other
 }
 
-// withoutLoneProxy shortens a label for people. JSON keeps the whole label.
-func (p *printer) withoutLoneProxy(label string) string {
+// stripOnlyProxyName shortens a label for people. JSON keeps the whole label.
+func (p *printer) stripOnlyProxyName(label string) string {
 	if p.loneProxy == "" {
 		return label
 	}
@@ -56,10 +58,19 @@ func (p *printer) withoutLoneProxy(label string) string {
 }
 
 func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report) *printer {
-	p := &printer{w: w, look: term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv), width: textWidth, all: o.all, now: r.To}
-	p.knowsFile = o.asksProxy(cmd) && (o.in.Admin == "" || o.in.Running != nil && o.in.Running.OnThisMachine)
-	p.knowsFile = p.knowsFile || suggest.ViaKubectl() || cli.GivenFlags(cmd, "rules", "configmap") != nil
+	p := &printer{
+		w:     w,
+		look:  term.LookOf(term.IsTerminal(cmd.OutOrStdout()), os.Getenv),
+		width: textWidth,
+		all:   o.all,
+		now:   r.To,
+	}
+
+	p.knowsRulesFile = o.readsFromAdminPort(cmd) &&
+		(o.in.Admin == "" || (o.in.Running != nil && o.in.Running.OnThisMachine))
+	p.knowsRulesFile = p.knowsRulesFile || suggest.ViaKubectl() || cli.GivenFlags(cmd, "rules", "configmap") != nil
 	p.oneScreen = term.IsTerminal(cmd.OutOrStdout()) && !o.full && !o.all && o.records == ""
+
 	if r.LoneProxy && len(r.Proxies) == 1 {
 		p.loneProxy = r.Proxies[0]
 	}
@@ -74,36 +85,42 @@ func (o *options) newPrinter(cmd *cobra.Command, w io.Writer, r *findings.Report
 
 func hasEnded(l findings.FetchLimit) bool { return l.State == limitlog.Ended }
 
-// limits prints how the proxies have paused or limited deliveries. All else must be read with those in mind that last.
-func (p *printer) limits(all []findings.FetchLimit) {
+// printFetchLimits prints how the proxies have paused or limited deliveries. All else must be read with those in mind
+// that last.
+func (p *printer) printFetchLimits(all []findings.FetchLimit) {
 	shown := all
 	if !p.all {
-		shown = all[:min(len(all), shownLimits)]
+		shown = all[:min(len(all), maxLimitsShown)]
 	}
+
 	for _, l := range shown {
 		style := term.Plain
 		if l.State == limitlog.Active && !l.DryRun {
 			style = term.Bold + ";" + term.Yellow
 		}
-		p.paragraph(style, "", "", l.Text)
+		p.printWrapped(style, "", "", l.Text)
 	}
+
 	if more := len(all) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "--all prints %s.\n", english.GroupDigits(int64(more))+english.OneOrMany(more, " more pause or limit", " more pauses and limits"))
+		fmt.Fprintf(p.w, "--all prints %s.\n",
+			english.GroupDigits(int64(more))+english.OneOrMany(more, " more pause or limit", " more pauses and limits"))
 	}
 }
 
-func (p *printer) injected(faults []findings.Injection) {
+func (p *printer) printInjectedFaults(faults []findings.Injection) {
 	for i, fault := range faults {
-		if p.oneScreen && i == shownBeside {
-			p.paragraph(term.Alarm, "", "", "Faults were injected by "+english.GroupedCount(int64(len(faults)-i), "more chaos rule")+".")
+		if p.oneScreen && i == maxRemarksPerKind {
+			p.printWrapped(term.Alarm, "", "",
+				"Faults were injected by "+english.GroupedCount(int64(len(faults)-i), "more chaos rule")+".")
 			return
 		}
-		p.paragraph(term.Alarm, "", "", fault.Text)
+		p.printWrapped(term.Alarm, "", "", fault.Text)
 	}
 }
 
-// scope prints what was read of a running proxy. A command at its end stays on one line, so that it can be copied.
-func (p *printer) scope(text string) {
+// printLogScope prints what was read of a running proxy. A command at its end stays on one line, so that it can be
+// copied.
+func (p *printer) printLogScope(text string) {
 	if text == "" {
 		return
 	}
@@ -111,68 +128,72 @@ func (p *printer) scope(text string) {
 		fmt.Fprintln(p.w, text)
 		return
 	}
+
 	command := suggest.Command("report")
 	sentence, arguments, hasCommand := strings.Cut(text, " "+command)
-	p.paragraph(term.Plain, "", "", sentence)
+	p.printWrapped(term.Plain, "", "", sentence)
+
 	if hasCommand {
 		fmt.Fprintln(p.w, indent+command+arguments)
 	}
 }
 
-// verdict prints the headline and the load. emptyHeadline is the headline for a document without records.
-func (p *printer) verdict(d *document, empty string) {
-	headline, style := p.headline(d)
+// printHeadlineAndLag prints the headline and the load. emptyHeadline is the headline for a document without records.
+func (p *printer) printHeadlineAndLag(d *document, emptyHeadline string) {
+	headline, style := p.headlineAndStyle(d)
 	if len(d.Topics) == 0 {
-		headline = empty
+		headline = emptyHeadline
 		if len(d.Notes) > 0 {
 			headline = "No group has a delivery in this report. See the notes."
 		}
 		style = term.Bold
 	}
-	p.paragraph(style, "", "", headline)
-	p.load(d)
+	p.printWrapped(style, "", "", headline)
+	p.printLagAndDeadLetters(d)
 }
 
-func (p *printer) report(d *document, empty string) {
-	p.verdict(d, empty)
-	p.triage(d)
-	if !p.all && countTroubled(d.Groups) > 1 {
-		p.summaries(d)
+func (p *printer) printFullReport(d *document, emptyHeadline string) {
+	p.printHeadlineAndLag(d, emptyHeadline)
+	p.printTriageTable(d)
+	if !p.all && countTroubledGroups(d.Groups) > 1 {
+		p.printGroupSummaries(d)
 		return
 	}
-	p.endedLimits(d)
-	p.details(d)
-	p.notes(d.Notes)
+	p.printEndedLimits(d)
+	p.printGroupDetails(d)
+	p.printNotes(d.Notes)
 }
 
-func (p *printer) endedLimits(d *document) {
-	if ended := slices.DeleteFunc(slices.Clone(d.Limits), func(l findings.FetchLimit) bool { return !hasEnded(l) }); len(ended) > 0 {
+func (p *printer) printEndedLimits(d *document) {
+	if ended := slices.DeleteFunc(slices.Clone(d.Limits), func(l findings.FetchLimit) bool {
+		return !hasEnded(l)
+	}); len(ended) > 0 {
 		fmt.Fprintln(p.w)
-		p.limits(ended)
+		p.printFetchLimits(ended)
 	}
 }
 
-func (p *printer) notes(all []string) {
+func (p *printer) printNotes(all []string) {
 	if len(all) > 0 {
 		fmt.Fprintln(p.w)
 	}
 	for _, note := range all {
-		p.paragraph(term.Plain, "Note: ", "      ", note)
+		p.printWrapped(term.Plain, "Note: ", "      ", note)
 	}
 }
 
-// editCommand prints a command of a finding that edits the rules, after what it still needs.
-func (p *printer) editCommand(label, command string, f *finding) {
+// printRuleEditCommand prints a command of a finding that edits the rules, after what it still needs.
+func (p *printer) printRuleEditCommand(label, command string, f *finding) {
 	if command == "" {
 		return
 	}
-	if !p.knowsFile {
-		p.paragraph(term.Plain, indent, indent, rulesFileHint)
+	if !p.knowsRulesFile {
+		p.printWrapped(term.Plain, indent, indent, rulesFileHint)
 	}
 	if needs := remedy.Needs(&f.Finding); needs != "" {
-		p.paragraph(term.Alarm, indent, indent, needs)
+		p.printWrapped(term.Alarm, indent, indent, needs)
 	}
-	p.command(label, command)
+	p.printCommand(label, command)
 }
 
 // deliveringProxies returns the proxies of the report's deliveries. Without any, it returns all whose logs were read.
@@ -187,21 +208,25 @@ func deliveringProxies(d *document) (names []string) {
 	return slices.Compact(names)
 }
 
-func (p *printer) headline(d *document) (string, term.Style) {
+func (p *printer) headlineAndStyle(d *document) (string, term.Style) {
 	var delivered int64
 	for i := range d.Topics {
 		delivered += d.Topics[i].Delivered
 	}
+
 	proxies := deliveringProxies(d)
 	through := english.GroupedCount(int64(len(proxies)), "proxy")
 	if len(proxies) == 1 {
 		through = term.Visible(proxies[0])
 	}
-	scope := fmt.Sprintf("%s through %s, %s", english.GroupedCount(delivered, "delivery"), through, span(d.From, d.To))
+
+	scope := fmt.Sprintf("%s through %s, %s",
+		english.GroupedCount(delivered, "delivery"), through, formatPeriod(d.From, d.To))
 	if d.Lines == 0 {
 		scope = "the brokers' data alone"
 	}
-	open := openQuestions(d.Checks)
+
+	open := joinChecksNotOK(d.Checks)
 	switch {
 	case len(d.Findings) > 0:
 		return english.GroupedCount(int64(len(d.Findings)), "finding") + " in " + scope + ".", term.Bold
@@ -211,24 +236,32 @@ func (p *printer) headline(d *document) (string, term.Style) {
 	return "All three checks are ok for " + scope + ".", term.Green
 }
 
-// words returns a name of the JSON output for a person.
-func words[Name ~string](name Name) string { return strings.ReplaceAll(string(name), "_", " ") }
+// underscoresToSpaces returns a name of the JSON output for a person.
+func underscoresToSpaces[Name ~string](name Name) string {
+	return strings.ReplaceAll(string(name), "_", " ")
+}
 
-var answerStyles = map[findings.Answer]term.Style{findings.OK: term.Green, findings.Found: term.Alarm, findings.NotChecked: term.Yellow}
+var checkResultStyles = map[findings.Answer]term.Style{
+	findings.OK:         term.Green,
+	findings.Found:      term.Alarm,
+	findings.NotChecked: term.Yellow,
+}
 
 // check results prints the three check results of each topic, the worst topics first.
-func (p *printer) answers(topics []findings.Topic) {
+func (p *printer) printCheckResults(topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
 		for _, answer := range t.Checks {
 			n += map[findings.Answer]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[answer]
 		}
 		return n
 	}
+
 	shown := slices.Clone(topics)
 	slices.SortStableFunc(shown, func(a, b findings.Topic) int { return badness(b) - badness(a) })
 	if !p.all {
-		shown = shown[:min(len(shown), shownAnswers)]
+		shown = shown[:min(len(shown), maxTopicsWithChecks)]
 	}
+
 	for _, t := range shown {
 		title := "group " + term.Visible(t.Group)
 		if t.Topic != "" {
@@ -237,21 +270,25 @@ func (p *printer) answers(topics []findings.Topic) {
 		if t.Deleted {
 			title += " (deleted)"
 		}
+
 		fmt.Fprintln(p.w)
-		p.paragraph(term.Bold, "", "", title)
+		p.printWrapped(term.Bold, "", "", title)
 		for _, q := range findings.Questions {
-			answer := fmt.Sprintf("%-13s", words(t.Checks[q]))
-			question := fmt.Sprintf("%s%-11s", indent, words(q))
-			p.paragraph(term.Plain, question+p.look.Paint(answerStyles[t.Checks[q]], answer), strings.Repeat(" ", len(question+answer)), t.Reasons[q])
+			answer := fmt.Sprintf("%-13s", underscoresToSpaces(t.Checks[q]))
+			question := fmt.Sprintf("%s%-11s", indent, underscoresToSpaces(q))
+			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], answer),
+				strings.Repeat(" ", len(question+answer)), t.Reasons[q])
 		}
 	}
+
 	if more := len(topics) - len(shown); more > 0 {
-		fmt.Fprintf(p.w, "\nThe checks of %s are no worse; --all prints them.\n", english.GroupedCount(int64(more), "more topic"))
+		fmt.Fprintf(p.w, "\nThe checks of %s are no worse; --all prints them.\n",
+			english.GroupedCount(int64(more), "more topic"))
 	}
 }
 
-// span returns a period, with the date only once if it is the same.
-func span(from, to time.Time) string {
+// formatPeriod returns a period, with the date only once if it is the same.
+func formatPeriod(from, to time.Time) string {
 	from, to = from.Local(), to.Local()
 	end := to.Format(time.DateTime + " MST")
 	if from.Format(time.DateOnly) == to.Format(time.DateOnly) {
@@ -260,8 +297,8 @@ func span(from, to time.Time) string {
 	return from.Format(time.DateTime) + " to " + end
 }
 
-// moment returns a time, with its date unless that is the last day of the report.
-func (p *printer) moment(at time.Time) string {
+// formatTime returns a time, with its date unless that is the last day of the report.
+func (p *printer) formatTime(at time.Time) string {
 	if at.Local().Format(time.DateOnly) == p.now.Local().Format(time.DateOnly) {
 		return at.Local().Format(time.TimeOnly)
 	}
@@ -273,115 +310,122 @@ var kindStyles = map[findings.Kind]term.Style{
 	findings.Broker: term.Alarm, findings.Lost: term.Alarm, findings.LogIncomplete: term.Bold,
 }
 
-func (p *printer) findings(all []finding) {
+func (p *printer) printFindings(all []finding) {
 	seen := map[findings.Kind]int{}
 	omitted := map[findings.Kind]int{}
 	for i := range all {
 		f := &all[i]
 		seen[f.Kind]++
-		if p.all || seen[f.Kind] <= shownOfKind {
-			p.finding(f)
+		if p.all || seen[f.Kind] <= maxFindingsPerKind {
+			p.printFinding(f)
 		} else if f.Ongoing && f.Group != "" {
-			p.paragraph(term.Plain, indent+"Also: ", indent+"      ", f.Text)
+			p.printWrapped(term.Plain, indent+"Also: ", indent+"      ", f.Text)
 		} else {
 			omitted[f.Kind]++
 		}
 	}
+
 	for _, kind := range findings.Kinds {
 		if more := omitted[kind]; more > 0 {
-			fmt.Fprintf(p.w, "\n%s %d more; --all prints them.\n", p.label(kind), more)
+			fmt.Fprintf(p.w, "\n%s %d more; --all prints them.\n", p.styledKindLabel(kind), more)
 		}
 	}
 }
 
-func (p *printer) label(kind findings.Kind) string {
+func (p *printer) styledKindLabel(kind findings.Kind) string {
 	style, known := kindStyles[kind]
 	if !known {
 		style = term.Bold + ";" + term.Yellow
 	}
-	return p.look.Paint(style, strings.ToUpper(words(kind)))
+	return p.look.Paint(style, strings.ToUpper(underscoresToSpaces(kind)))
 }
 
-// about returns the group, period and basis of a finding.
-func (p *printer) about(f *finding) string {
+// describeGroupAndPeriod returns the group, period and basis of a finding.
+func (p *printer) describeGroupAndPeriod(f *finding) string {
 	var about []string
 	if f.Group != "" {
 		about = append(about, "group "+term.Visible(f.Group))
 	}
 	if !f.Since.IsZero() {
-		about = append(about, "since "+p.moment(f.Since))
+		about = append(about, "since "+p.formatTime(f.Since))
 	}
+
 	if f.EndUnknown {
-		about = append(about, "last reported "+p.moment(f.Until))
+		about = append(about, "last reported "+p.formatTime(f.Until))
 	} else if !f.Until.IsZero() {
-		about = append(about, "ended "+p.moment(f.Until))
+		about = append(about, "ended "+p.formatTime(f.Until))
 	}
+
 	about = append(about, string(f.Basis))
 	if f.EffectOf != "" {
-		about = append(about, "began during "+strings.ToUpper(words(f.EffectOf)))
+		about = append(about, "began during "+strings.ToUpper(underscoresToSpaces(f.EffectOf)))
 	}
 	return strings.Join(about, ", ")
 }
 
-// heading prints the kind of a finding, and its sentence.
-func (p *printer) heading(f *finding) {
-	fmt.Fprintf(p.w, "\n%s  %s\n", p.label(f.Kind), p.look.Paint(term.Dim, p.about(f)))
-	p.paragraph(term.Bold, indent, indent, f.Text)
+// printFindingHeading prints the kind of a finding, and its sentence.
+func (p *printer) printFindingHeading(f *finding) {
+	fmt.Fprintf(p.w, "\n%s  %s\n", p.styledKindLabel(f.Kind), p.look.Paint(term.Dim, p.describeGroupAndPeriod(f)))
+	p.printWrapped(term.Bold, indent, indent, f.Text)
 }
 
-func (p *printer) finding(f *finding) {
-	p.heading(f)
+func (p *printer) printFinding(f *finding) {
+	p.printFindingHeading(f)
 	for _, evidence := range f.Evidence {
-		p.paragraph(term.Plain, indent+"- ", indent+"  ", evidence)
+		p.printWrapped(term.Plain, indent+"- ", indent+"  ", evidence)
 	}
 	if f.Advice != "" {
-		p.paragraph(term.Plain, indent, indent, f.Advice)
+		p.printWrapped(term.Plain, indent, indent, f.Advice)
 	}
-	p.editCommand("Fix", f.Command, f)
-	p.editCommand("To lift the limit", f.End, f)
-	p.command("Next", f.Next)
+	p.printRuleEditCommand("Fix", f.Command, f)
+	p.printRuleEditCommand("To lift the limit", f.End, f)
+	p.printCommand("Next", f.Next)
 	p.printReplayCommands(f.Replay)
 }
 
-// command prints a command on one line, so that it can be copied.
-func (p *printer) command(label, command string) {
+// printCommand prints a command on one line, so that it can be copied.
+func (p *printer) printCommand(label, command string) {
 	if command != "" {
 		fmt.Fprintf(p.w, "%s%s: %s\n", indent, label, p.look.Paint(term.Cyan, command))
 	}
 }
 
-// paragraph prints text in lines of the printer's width. A number stays with the word after it.
-func (p *printer) paragraph(style term.Style, first, later, text string) {
-	prefix := first
+// printWrapped prints text in lines of the printer's width. A number stays with the word after it.
+func (p *printer) printWrapped(style term.Style, firstPrefix, laterPrefix, text string) {
+	prefix := firstPrefix
 	line := ""
-	room := p.width - len(colourCodes.ReplaceAllString(first, ""))
+	available := p.width - len(colourCodes.ReplaceAllString(firstPrefix, ""))
 	flush := func() {
 		fmt.Fprintln(p.w, prefix+p.look.Paint(style, line))
-		prefix = later
+		prefix = laterPrefix
 		line = ""
-		room = p.width - len(later)
+		available = p.width - len(laterPrefix)
 	}
-	words := strings.Split(suggest.InText(text), " ")
-	for i := 0; i < len(words); i++ {
-		word := words[i]
+
+	args := strings.Split(suggest.InText(text), " ")
+	for i := 0; i < len(args); i++ {
+		word := args[i]
 		isNumber := word != "" && strings.Trim(word, "0123456789.,<") == ""
-		if isNumber && i+1 < len(words) && len(words[i+1]) <= len("min.") {
+		if isNumber && i+1 < len(args) && len(args[i+1]) <= len("min.") {
 			i++
-			word += " " + words[i]
+			word += " " + args[i]
 		}
-		if line != "" && utf8.RuneCountInString(line+" "+word) > room {
+		if line != "" && utf8.RuneCountInString(line+" "+word) > available {
 			flush()
 		}
-		for p.oneScreen && utf8.RuneCountInString(word) > room {
+
+		for p.oneScreen && utf8.RuneCountInString(word) > available {
 			runes := []rune(word)
-			line = string(runes[:room])
-			word = string(runes[room:])
+			line = string(runes[:available])
+			word = string(runes[available:])
 			flush()
 		}
+
 		if line != "" {
 			line += " "
 		}
 		line += word
 	}
+
 	flush()
 }

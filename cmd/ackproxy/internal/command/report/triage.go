@@ -15,10 +15,11 @@ import (
 // detailedGroups is for how many groups the details are printed without --all.
 const detailedGroups = 3
 
-// triage prints a row for each group that is in trouble or lets records wait, and a line for the others. Only rows that have ended or are steady are left out.
-func (p *printer) triage(d *document) {
+// printTriageTable prints a row for each group that is in trouble or lets records wait, and a line for the others. Only
+// rows that have ended or are steady are left out.
+func (p *printer) printTriageTable(d *document) {
 	t := table{head: []string{"group", "state", "since", "records", "accepted", "failed", "findings"}}
-	t.names = len(t.head)
+	t.nameColumns = len(t.head)
 	var omitted, healthy []string
 	open := map[string][]string{} // by the questions that are not checked
 	for _, g := range d.Groups {
@@ -29,45 +30,48 @@ func (p *printer) triage(d *document) {
 		case g.State == triage.OK:
 			healthy = append(healthy, name)
 		case !g.InTrouble():
-			questions := openQuestions(g.Checks)
+			questions := joinChecksNotOK(g.Checks)
 			open[questions] = append(open[questions], name)
-		case p.all || g.State == triage.Ongoing || g.State == triage.Unknown || len(t.rows) < shownRows:
+		case p.all || g.State == triage.Ongoing || g.State == triage.Unknown || len(t.rows) < maxTableRows:
 			t.rows = append(t.rows, p.triageRow(&g))
 		default:
 			omitted = append(omitted, name)
 		}
 	}
+
 	if len(t.rows) > 0 || len(d.Groups) > 1 {
 		fmt.Fprintln(p.w)
 	}
 	if len(t.rows) > 0 {
-		p.print(t)
+		p.printTable(t)
 	}
 	if len(d.Groups) < 2 {
 		return
 	}
-	p.groupLine(term.Plain, "With more findings, ended or steady", omitted)
+
+	p.printGroupNamesLine(term.Plain, "With more findings, ended or steady", omitted)
 	for _, questions := range slices.Sorted(maps.Keys(open)) {
-		p.groupLine(term.Yellow, "No finding, but not checked ("+questions+")", open[questions])
+		p.printGroupNamesLine(term.Yellow, "No finding, but not checked ("+questions+")", open[questions])
 	}
-	p.groupLine(term.Green, "All ok", healthy)
+	p.printGroupNamesLine(term.Green, "All ok", healthy)
 }
 
-func openQuestions(checks map[findings.Question]findings.Answer) string {
+func joinChecksNotOK(checks map[findings.Question]findings.Answer) string {
 	var open []string
 	for _, q := range findings.Questions {
 		if checks[q] != findings.OK {
-			open = append(open, words(q))
+			open = append(open, underscoresToSpaces(q))
 		}
 	}
 	return strings.Join(open, ", ")
 }
 
-// groupLine prints as many names as fit in a line.
-func (p *printer) groupLine(style term.Style, title string, names []string) {
+// printGroupNamesLine prints as many names as fit in a line.
+func (p *printer) printGroupNamesLine(style term.Style, title string, names []string) {
 	if len(names) == 0 {
 		return
 	}
+
 	line := title + ": " + names[0]
 	for i, name := range names[1:] {
 		more := fmt.Sprintf(" and %d more", len(names)-1-i)
@@ -77,32 +81,35 @@ func (p *printer) groupLine(style term.Style, title string, names []string) {
 		}
 		line += ", " + name
 	}
-	p.paragraph(style, "", "", line+".")
+	p.printWrapped(style, "", "", line+".")
 }
 
 func (p *printer) triageRow(g *triage.Group) []string {
-	state := words(g.State)
-	since := none
-	records := none
+	state := underscoresToSpaces(g.State)
+	since := emptyCell
+	records := emptyCell
+
 	if g.State == triage.Ended {
-		state += " " + p.moment(g.Until)
+		state += " " + p.formatTime(g.Until)
 	}
 	if !g.Since.IsZero() {
-		since = p.moment(g.Since)
+		since = p.formatTime(g.Since)
 	}
 	if g.Records > 0 {
 		records = english.GroupDigits(g.Records)
 	}
+
 	accepted := g.Timeline.Accepted[:]
 	failed := g.Timeline.Failed[:]
 	top := max(slices.Max(accepted), slices.Max(failed))
-	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top), p.withoutLoneProxy(causesText(g))}
+	return []string{term.Visible(g.Group), state, since, records, p.sparkline(accepted, top), p.sparkline(failed, top),
+		p.stripOnlyProxyName(causesText(g))}
 }
 
 // causesText begins with the trouble itself, and not with the limit that holds it back.
 func causesText(g *triage.Group) string {
 	named := func(kind findings.Kind, cause string) string {
-		return strings.TrimSuffix(words(kind)+": "+term.Visible(cause), ": ")
+		return strings.TrimSuffix(underscoresToSpaces(kind)+": "+term.Visible(cause), ": ")
 	}
 	var parts []string
 	if u := g.Underlying; u != nil && u.Ongoing {
@@ -110,33 +117,40 @@ func causesText(g *triage.Group) string {
 	} else if u != nil {
 		parts = append(parts, "earlier "+named(u.Kind, u.Cause))
 	}
+
 	if g.InTrouble() {
 		parts = append(parts, named(g.Kind, g.Cause))
 	}
+
 	for _, kind := range g.Also {
 		if g.Underlying == nil || kind != g.Underlying.Kind {
-			parts = append(parts, words(kind))
+			parts = append(parts, underscoresToSpaces(kind))
 		}
 	}
+
 	for _, kind := range g.AlsoSteady {
-		parts = append(parts, "steady: "+words(kind))
+		parts = append(parts, "steady: "+underscoresToSpaces(kind))
 	}
+
 	if w := g.LongWait; w != nil {
-		parts = append(parts, waitText(w))
+		parts = append(parts, describeLongWait(w))
 	}
 	return strings.Join(parts, "; ")
 }
 
 var trendWords = map[findings.Trend]string{
-	findings.Falls: "falling", findings.Stays: "not falling", findings.Grows: "growing", findings.NotKnown: "trend not known",
+	findings.Falls:    "falling",
+	findings.Stays:    "not falling",
+	findings.Grows:    "growing",
+	findings.NotKnown: "trend not known",
 }
 
-func waitText(w *triage.LongWait) string {
+func describeLongWait(w *triage.LongWait) string {
 	lag := "lag not known"
 	if w.Lag != nil {
 		lag = "lag " + english.GroupDigits(*w.Lag) + ", " + trendWords[w.LagTrend]
 	}
-	return "a record has waited " + millis(float64(w.OldestWaitingMs)) + ", " + lag
+	return "a record has waited " + formatMillis(float64(w.OldestWaitingMs)) + ", " + lag
 }
 
 // sparkline draws values up to top. Only zero is blank.
@@ -152,26 +166,31 @@ func (p *printer) sparkline(values []int64, top int64) string {
 	return line.String()
 }
 
-// details prints the check results, findings and tables of the worst groups.
-func (p *printer) details(d *document) {
+// printGroupDetails prints the check results, findings and tables of the worst groups.
+func (p *printer) printGroupDetails(d *document) {
 	shown := d.Groups
 	if !p.all && len(shown) > detailedGroups {
-		shown = slices.DeleteFunc(slices.Clone(shown[:detailedGroups]), func(g triage.Group) bool { return g.State == triage.OK })
+		shown = slices.DeleteFunc(slices.Clone(shown[:detailedGroups]), func(g triage.Group) bool {
+			return g.State == triage.OK
+		})
 	}
+
 	for _, g := range shown {
 		topics := slices.DeleteFunc(slices.Clone(d.Topics), func(t findings.Topic) bool { return t.Group != g.Group })
 		var own []finding
 		for _, i := range g.Findings {
 			own = append(own, d.Findings[i])
 		}
-		p.answers(topics)
-		p.findings(own)
-		p.series(&g)
+		p.printCheckResults(topics)
+		p.printFindings(own)
+		p.printTimeline(&g)
 	}
-	p.findings(withoutRow(d))
+
+	p.printFindings(findingsWithoutGroup(d))
 	if len(shown) < len(d.Groups) {
-		fmt.Fprintf(p.w, "\n--group NAME --full prints the details and the timeline of a group. --all prints all %d.\n", len(d.Groups))
+		fmt.Fprintf(p.w, "\n--group NAME --full prints the details and the timeline of a group. --all prints all %d.\n",
+			len(d.Groups))
 	} else if len(d.Pods) > 0 {
-		p.tables(d.Report)
+		p.printTables(d.Report)
 	}
 }

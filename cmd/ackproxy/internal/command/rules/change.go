@@ -10,10 +10,10 @@ import (
 
 // change is what a command does to a document.
 type change struct {
-	add     []*ruleedit.Entry // each replaces a rule with its name
-	remove  []*rules.Rule
-	resumes *ruleedit.Pause // it should no longer be paused, whether or not there is a rule to remove
-	noEase  *rules.Rule     // for the record of ended rules, where it ends slow start
+	add         []*ruleedit.Entry // each replaces a rule with its name
+	remove      []*rules.Rule
+	resumes     *ruleedit.Pause // it should no longer be paused, whether or not there is a rule to remove
+	noSlowStart *rules.Rule     // for the record of ended rules, where it ends slow start
 }
 
 // applyTo also removes the pauses that have expired.
@@ -23,13 +23,14 @@ func (c *change) applyTo(before *ruleedit.Document) (d *ruleedit.Document, err e
 		r := &before.Rules[i]
 		_, isPause := ruleedit.PauseOf(r)
 		isReplaced := slices.ContainsFunc(c.add, func(e *ruleedit.Entry) bool { return e.Name == r.Name })
-		if isReplaced || !c.removes(r.Name) && !(isPause && r.Expired()) {
+		if isReplaced || (!c.removesRule(r.Name) && !(isPause && r.Expired())) {
 			continue
 		}
 		if d, err = d.Without(r.Name); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, e := range c.add {
 		switch {
 		case d.Has(e):
@@ -42,45 +43,49 @@ func (c *change) applyTo(before *ruleedit.Document) (d *ruleedit.Document, err e
 			return nil, err
 		}
 	}
+
 	return d, nil
 }
 
-func (c *change) removes(name string) bool {
+func (c *change) removesRule(name string) bool {
 	return slices.ContainsFunc(c.remove, func(r *rules.Rule) bool { return r.Name == name })
 }
 
-// holdsIn reports whether a later version of the file still has the change.
-func (c *change) holdsIn(d *ruleedit.Document) bool {
+// isAppliedIn reports whether a later version of the file still has the change.
+func (c *change) isAppliedIn(d *ruleedit.Document) bool {
 	isMissing := func(e *ruleedit.Entry) bool { return !d.Has(e) }
 	isBack := func(r *rules.Rule) bool { return d.Rule(r.Name) != nil }
 	return !slices.ContainsFunc(c.add, isMissing) && !slices.ContainsFunc(c.remove, isBack)
 }
 
-func (c *change) added() (all []*rules.Rule) {
+func (c *change) addedRules() (all []*rules.Rule) {
 	for _, e := range c.add {
 		all = append(all, &e.Rule)
 	}
 	return all
 }
 
-// concerns reports whether the change can make a difference to a group.
-func (c *change) concerns(group string) bool {
+// affectsGroup reports whether the change can make a difference to a group.
+func (c *change) affectsGroup(group string) bool {
 	matches := func(r *rules.Rule) bool { return pattern.FitsAny(r.Match.Group, group) }
-	return c.resumes != nil && c.resumes.Group == group || slices.ContainsFunc(append(c.added(), c.remove...), matches)
+	return (c.resumes != nil && c.resumes.Group == group) ||
+		slices.ContainsFunc(append(c.addedRules(), c.remove...), matches)
 }
 
-// selects reports whether the change can make a difference on a proxy.
-func (c *change) selects(proxy string) bool {
-	changed := append(c.added(), c.remove...)
-	return len(changed) == 0 || slices.ContainsFunc(changed, func(r *rules.Rule) bool { return pattern.FitsAny(r.Match.Proxy, proxy) })
+// affectsProxy reports whether the change can make a difference on a proxy.
+func (c *change) affectsProxy(proxy string) bool {
+	changed := append(c.addedRules(), c.remove...)
+	return len(changed) == 0 || slices.ContainsFunc(changed, func(r *rules.Rule) bool {
+		return pattern.FitsAny(r.Match.Proxy, proxy)
+	})
 }
 
 func (c *change) hasExpired() bool {
-	return len(c.add) > 0 && !slices.ContainsFunc(c.added(), func(r *rules.Rule) bool { return !r.Expired() })
+	return len(c.add) > 0 && !slices.ContainsFunc(c.addedRules(), func(r *rules.Rule) bool { return !r.Expired() })
 }
 
-// pauses reports whether one of some rules pauses members of a group on a proxy.
-func pauses(all []*rules.Rule, group, proxy string) bool {
+// anyRulePauses reports whether one of some rules pauses members of a group on a proxy.
+func anyRulePauses(all []*rules.Rule, group, proxy string) bool {
 	return slices.ContainsFunc(all, func(r *rules.Rule) bool {
 		return r.Do.Pause && !r.DryRun && pattern.FitsAny(r.Match.Group, group) && pattern.FitsAny(r.Match.Proxy, proxy)
 	})

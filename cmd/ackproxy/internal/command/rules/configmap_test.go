@@ -27,8 +27,8 @@ const standInPods = `{"items": [
  {"metadata": {"name": "other"}, "status": {"phase": "Running"},
   "spec": {"volumes": [{"name": "v", "configMap": {"name": "other"}}], "containers": [{"name": "c", "volumeMounts": [{"name": "v"}]}]}}]}`
 
-// standInKubectl keeps a ConfigMap in the folder of KUBECONFIG. Somebody else edits it just before the first patch, and the pod gets
-// a change only when it is annotated. make k8s-pods has a real cluster.
+// standInKubectl keeps a ConfigMap in the folder of KUBECONFIG. Somebody else edits it just before the first patch, and
+// the pod gets a change only when it is annotated. make k8s-pods has a real cluster.
 func standInKubectl(args []string) int {
 	path := func(name string) string { return filepath.Join(os.Getenv("KUBECONFIG"), name) }
 	read := func(name string) []byte { text, _ := os.ReadFile(path(name)); return text }
@@ -40,8 +40,20 @@ func standInKubectl(args []string) int {
 			fmt.Fprintln(os.Stderr, loginPrompt)
 			awaitInKubectl(func() bool { return read("login") == nil })
 		}
-		metadata := map[string]any{"resourceVersion": rules.Checksum(text), "annotations": map[string]string{"meta.helm.sh/release-name": "r"}}
-		err = json.NewEncoder(os.Stdout).Encode(map[string]any{"metadata": metadata, "data": map[string]string{rulesKey: string(text), endedKey: string(read(endedKey)), "team.yaml": string(read("team.yaml"))}})
+
+		metadata := map[string]any{
+			"resourceVersion": rules.Checksum(text),
+			"annotations":     map[string]string{"meta.helm.sh/release-name": "r"},
+		}
+
+		err = json.NewEncoder(os.Stdout).Encode(map[string]any{
+			"metadata": metadata,
+			"data": map[string]string{
+				rulesKey:    string(text),
+				endedKey:    string(read(endedKey)),
+				"team.yaml": string(read("team.yaml")),
+			},
+		})
 	case strings.HasPrefix(command, "--namespace=shop get pods ") && read("pods") != nil:
 		fmt.Printf("%s", read("pods"))
 	case strings.HasPrefix(command, "--namespace=shop annotate pods many-"):
@@ -70,10 +82,14 @@ func standInKubectl(args []string) int {
 	case strings.HasPrefix(command, "--namespace=shop annotate pods pod-a "):
 		err = os.WriteFile(path("mounted"), text, 0o600)
 	case strings.HasPrefix(command, "--namespace=shop exec pod-a --container=ackproxy -- /ackproxy status"):
-		err = json.NewEncoder(os.Stdout).Encode(roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{standIn("pod-a", "0.9.0", read("mounted"))}})
+		err = json.NewEncoder(os.Stdout).Encode(roster.Roster{
+			Basis:   roster.FromProxy,
+			Proxies: []roster.Proxy{standIn("pod-a", "0.9.0", read("mounted"))},
+		})
 	default:
 		err = fmt.Errorf("not found: %s", command)
 	}
+
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -130,9 +146,11 @@ func TestLoginPromptIsShown(t *testing.T) {
 	c.write("login", "needed")
 	cmd := c.command("pause", "payouts", "--configmap", "shop/rules", "--dry-run")
 	stderr, _ := cmd.StderrPipe()
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	first, _ := bufio.NewReader(stderr).ReadString('\n')
 	if err := os.Remove(filepath.Join(c.dir, "login")); err != nil {
 		t.Fatal(err)
@@ -150,15 +168,18 @@ func TestManyPodsAreAnnotatedInParallel(t *testing.T) {
 	for i := range pods {
 		items = append(items, fmt.Sprintf(`{"metadata": {"name": "many-%d"}, %s}`, i, spec))
 	}
+
 	c := newMockCluster(t)
 	c.write("pods", `{"items": [`+strings.Join(items, ",")+"]}")
 	got := c.run("pause", "payouts", "--configmap", "shop/rules")
 	got.want(t, 0, "terminating pods keep their earlier rules until they have stopped: many-old")
+
 	annotated := 0
 	calls, _ := filepath.Glob(filepath.Join(c.dir, "annotated-*"))
 	for _, call := range calls {
 		annotated += strings.Count(textOf(t, call), "many-")
 	}
+
 	if annotated != pods || strings.Contains(got.text, "not all pods") {
 		t.Errorf("%d pods were annotated, want %d, by processes that overlap:\n%s", annotated, pods, got.text)
 	}
@@ -169,15 +190,19 @@ func TestConfigMapThatRefusesTheRecord(t *testing.T) {
 	c := newMockCluster(t)
 	c.write("one-key", "only")
 	c.run("pause", "payouts", "--configmap", "shop/rules").want(t, 0)
-	c.run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "cannot be recorded (kubectl patch: denied by a policy)", "Group payouts is resumed.")
+	c.run("resume", "payouts", "--configmap", "shop/rules").
+		want(t, 0, "cannot be recorded (kubectl patch: denied by a policy)", "Group payouts is resumed.")
 }
 
 func TestConfigMap(t *testing.T) {
 	t.Parallel()
 	c := newMockCluster(t)
 	file, run := filepath.Join(c.dir, rulesKey), c.run
-	run("pause", "payouts", "--wait", "--configmap", "shop/rules").want(t, 0, "warning: Helm manages the ConfigMap shop/rules", "No member holds a record of the group on this proxy.")
+	run("pause", "payouts", "--wait", "--configmap", "shop/rules").
+		want(t, 0, "warning: Helm manages the ConfigMap shop/rules",
+			"No member holds a record of the group on this proxy.")
 	run("resume", "payouts", "--configmap", "shop/rules").want(t, 0, "Group payouts is resumed.")
+
 	if got, want := textOf(t, file), "# somebody else\n"+noRules; got != want {
 		t.Errorf("the ConfigMap has %q, want %q", got, want)
 	}

@@ -17,122 +17,135 @@ import (
 // This file is for --wait. A record that is no longer locked does not prove that the work on it has ended.
 
 const (
-	heldTime = 2 * time.Minute
-	// youngFor is how long members may still work on what an earlier run of a proxy has delivered. Brokers allow no longer lock by default.
-	youngFor = time.Minute
+	drainTimeout = 2 * time.Minute
+	// restartGracePeriod is how long members may still work on what an earlier run of a proxy has delivered. Brokers
+	// allow no longer lock by default.
+	restartGracePeriod = time.Minute
 )
 
-// noteHolding remembers the runs that have not been seen to finish, because a later run knows nothing of their records.
-func (w *watch) noteHolding(p proxy) {
+// trackHeldRecords remembers the runs that have not been seen to finish, because a later run knows nothing of their
+// records.
+func (w *watch) trackHeldRecords(p proxy) {
 	earlier, held := w.holding[p.name]
-	if p.status == nil || held && !earlier.status.Started.Equal(p.status.Started) {
+	if p.status == nil || (held && !earlier.status.Started.Equal(p.status.Started)) {
 		return
 	}
 	delete(w.holding, p.name)
 	for _, g := range p.status.Groups {
-		if g.Held != nil && !g.Held.IsEmpty() && pauses(w.change.added(), g.Name, p.name) {
+		if g.Held != nil && !g.Held.IsEmpty() && anyRulePauses(w.change.addedRules(), g.Name, p.name) {
 			w.holding[p.name] = p
 		}
 	}
 }
 
-// mayLackDeliveries reports whether members may still have records from before the start of a proxy.
-func (w *watch) mayLackDeliveries(p *proxy) bool {
+// mayHoldRecordsFromBeforeStart reports whether members may still have records from before the start of a proxy.
+func (w *watch) mayHoldRecordsFromBeforeStart(p *proxy) bool {
 	age := time.Since(p.status.Started)
 	groups := w.pausedGroups(p)
 	isBusy := func(g proxystatus.Group) bool { return g.Held != nil && g.Held.NoFetch }
-	awaitsHeartbeat := len(groups) == 0 && time.Since(w.inForceAt) < positionsTime // only that shows a busy member
-	return age < youngFor && (p.wasKilled || awaitsHeartbeat || slices.ContainsFunc(groups, isBusy))
+	awaitsHeartbeat := len(groups) == 0 && time.Since(w.activeAt) < startOffsetsTimeout // only that shows a busy member
+	return age < restartGracePeriod && (p.wasKilled || awaitsHeartbeat || slices.ContainsFunc(groups, isBusy))
 }
 
 // notDrainedReason returns why a proxy is not known to be drained, as a phrase that follows its name, or "".
-func (w *watch) holds(p *proxy) string {
-	if !w.change.selects(p.name) {
+func (w *watch) notDrainedReason(p *proxy) string {
+	if !w.change.affectsProxy(p.name) {
 		return ""
 	}
-	if why := w.lacksRules(p); why != "" {
-		return why
+	if reason := w.notActiveReason(p); reason != "" {
+		return reason
 	}
+
 	for _, g := range w.pausedGroups(p) {
 		if g.Held != nil && !g.Held.IsEmpty() {
-			return describeHeld(g.Held)
+			return describeHeldRecords(g.Held)
 		}
 	}
-	if w.mayLackDeliveries(p) {
+
+	if w.mayHoldRecordsFromBeforeStart(p) {
 		return "has only just started, and members may still have records from before"
 	}
 	return ""
 }
 
-func describeHeld(held *proxystatus.Held) string {
+func describeHeldRecords(held *proxystatus.Held) string {
 	var holders []string
 	for _, h := range held.Holders {
 		if h.Records > 0 {
-			holders = append(holders, fmt.Sprintf("%d by the client %s (member %s), for %v", h.Records, h.ClientID, h.MemberID, time.Since(h.Since).Round(time.Second)))
+			holders = append(holders, fmt.Sprintf("%d by the client %s (member %s), for %v",
+				h.Records, h.ClientID, h.MemberID, time.Since(h.Since).Round(time.Second)))
 		} else if held.Records == 0 {
-			return fmt.Sprintf("has the client %s (member %s), which has lost records with their lock or its connection, and may still work on them", h.ClientID, h.MemberID)
+			return fmt.Sprintf("has the client %s (member %s), which has lost records with their lock or its connection, and may still work on them",
+				h.ClientID, h.MemberID)
 		}
 	}
+
 	if holders == nil {
 		return "has a fetch from before the pause at a broker, which may still deliver"
 	}
 	return fmt.Sprintf("has held records, %d in all: %s", held.Records, strings.Join(holders, "; "))
 }
 
-// cannotTell reports whether a proxy may have members that hold records, and does not say so.
-func (w *watch) cannotTell(p *proxy) bool {
-	return p.status == nil || !p.status.NamesAllGroups() && len(w.pausedGroups(p)) == 0
+// isHeldStateUnknown reports whether a proxy may have members that hold records, and does not say so.
+func (w *watch) isHeldStateUnknown(p *proxy) bool {
+	return p.status == nil || (!p.status.NamesAllGroups() && len(w.pausedGroups(p)) == 0)
 }
 
-// silentStrangers is about the unresponsive proxies that are not known to serve the group. Any of them may have got a member of it since.
-// It returns those for which that is likely, and warns of the others.
-func (w *watch) silentStrangers() (likely []string) {
+// unresponsiveProxiesLikelyAffected is about the unresponsive proxies that are not known to serve the group. Any of
+// them may have got a member of it since. It returns those for which that is likely, and warns of the others.
+func (w *watch) unresponsiveProxiesLikelyAffected() (likely []string) {
 	var others []string
-	for _, id := range slices.Sorted(maps.Keys(w.silent)) {
-		p := w.silent[id]
+	for _, id := range slices.Sorted(maps.Keys(w.unresponsive)) {
+		p := w.unresponsive[id]
 		switch {
-		case !w.change.selects(p.name), slices.ContainsFunc(w.latest, func(known proxy) bool { return known.id == id }):
-		case p.mayHaveAnyGroup(), slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareFile(&p):
+		case !w.change.affectsProxy(p.name), slices.ContainsFunc(w.latest, func(known proxy) bool {
+			return known.id == id
+		}):
+		case p.mayHaveAnyGroup(), slices.ContainsFunc(w.latest, p.isReplicaOf), w.mayShareRulesFile(&p):
 			likely = append(likely, p.name)
 		default:
 			others = append(others, p.name)
 		}
 	}
+
 	if others != nil {
-		w.out.warn("not checked: %s, silent and with other groups. A member that has begun to use it since can still get records", few(others))
+		w.out.warnOnce("not checked: %s, silent and with other groups. A member that has begun to use it since can still get records",
+			joinFirstNames(others))
 	}
 	return likely
 }
 
-// mayShareFile reports whether an unresponsive proxy has had the same rules. An empty file says nothing about a pod of another
-// workload, because all applications begin with one.
-func (w *watch) mayShareFile(p *proxy) bool {
+// mayShareRulesFile reports whether an unresponsive proxy has had the same rules. An empty file says nothing about a
+// pod of another workload, because all applications begin with one.
+func (w *watch) mayShareRulesFile(p *proxy) bool {
 	last := proxy{status: p.lastStatus}
-	return last.hasChecksum(w.before.Checksum()) && (len(w.before.Rules) > 0 || roster.WorkloadOf(p.name) == "")
+	return last.hasRulesChecksum(w.before.Checksum()) && (len(w.before.Rules) > 0 || roster.WorkloadOf(p.name) == "")
 }
 
 func (w *watch) awaitDrain() error {
 	w.out.Drained = new(false)
-	w.askTheRest()
-	holding := w.until(cmp.Or(w.timeout, heldTime), w.holds, func([]string) {})
+	w.retryProxiesWithoutStatus()
+	holding := w.pollUntilNonePending(cmp.Or(w.timeout, drainTimeout), w.notDrainedReason, func([]string) {})
+
 	var drained, unknown, silent []string
 	hasGroup := w.force
 	for _, p := range w.latest {
-		w.noteHeld(&p)
-		hasGroup = hasGroup || slices.ContainsFunc(p.groups, w.change.concerns)
-		switch why := w.holds(&p); {
-		case !w.change.selects(p.name):
-		case why != "" && w.answered[p.id]:
-			w.out.say("%s %s.", term.Visible(p.name), term.Visible(why))
-		case p.silent:
+		w.addHeldRecordsToResult(&p)
+		hasGroup = hasGroup || slices.ContainsFunc(p.groups, w.change.affectsGroup)
+		switch reason := w.notDrainedReason(&p); {
+		case !w.change.affectsProxy(p.name):
+		case reason != "" && w.responded[p.id]:
+			w.out.printUnlessJSON("%s %s.", term.Visible(p.name), term.Visible(reason))
+		case p.unresponsive:
 			silent = append(silent, p.name)
-		case w.cannotTell(&p):
+		case w.isHeldStateUnknown(&p):
 			unknown = append(unknown, p.name)
 		default:
 			drained = append(drained, p.name)
 		}
 	}
-	silent = append(silent, w.silentStrangers()...)
+
+	silent = append(silent, w.unresponsiveProxiesLikelyAffected()...)
 	const but = "the file has the pause, but "
 	switch {
 	case w.undone:
@@ -140,31 +153,36 @@ func (w *watch) awaitDrain() error {
 	case w.change.hasExpired():
 		return errors.New("the pause has ended before the members were known to hold nothing (choose a longer --for)")
 	case holding != nil:
-		return fmt.Errorf(but+"records may still be held on %s (--timeout waits longer)", few(holding))
+		return fmt.Errorf(but+"records may still be held on %s (--timeout waits longer)", joinFirstNames(holding))
 	case unknown != nil:
-		return fmt.Errorf(but+"%s does not report what its members hold: it does not respond, or is older than 0.9.0", few(unknown))
+		return fmt.Errorf(but+"%s does not report what its members hold: it does not respond, or is older than 0.9.0",
+			joinFirstNames(unknown))
 	case len(w.holding) > 0:
-		return fmt.Errorf(but+"%s has ended while its members held records, so they may still be at work", few(slices.Sorted(maps.Keys(w.holding))))
+		return fmt.Errorf(but+"%s has ended while its members held records, so they may still be at work",
+			joinFirstNames(slices.Sorted(maps.Keys(w.holding))))
 	case silent != nil && !w.force:
-		return fmt.Errorf(but+"%s may still deliver, unless it is gone (if you know that it is, add --force)", few(silent))
+		return fmt.Errorf(but+"%s may still deliver, unless it is gone (if you know that it is, add --force)",
+			joinFirstNames(silent))
 	case len(w.gaps) > 0:
 		return fmt.Errorf(but+"not all proxies have reported what their members hold: %s", w.gaps[0])
 	case drained == nil:
-		return errors.New(but + "no proxy that it selects has reported what its members hold (name them with --admin or --from)")
+		return errors.New(but +
+			"no proxy that it selects has reported what its members hold (name them with --admin or --from)")
 	case !hasGroup:
 		return errors.New(but + "no proxy is known to have that group (check its name, or add --force)")
 	}
+
 	w.out.Drained = new(true)
 	if w.hasLoneProxy() {
-		w.out.say("No member holds a record of the group on this proxy.")
+		w.out.printUnlessJSON("No member holds a record of the group on this proxy.")
 	} else {
-		w.out.say("No member holds a record of the group on %s.", few(drained))
+		w.out.printUnlessJSON("No member holds a record of the group on %s.", joinFirstNames(drained))
 	}
 	return nil
 }
 
-// noteHeld adds to the result what a proxy says its members hold.
-func (w *watch) noteHeld(p *proxy) {
+// addHeldRecordsToResult adds to the result what a proxy says its members hold.
+func (w *watch) addHeldRecordsToResult(p *proxy) {
 	for _, g := range w.pausedGroups(p) {
 		if i := slices.IndexFunc(w.out.Proxies, func(r proxyResult) bool { return r.Name == p.name }); i >= 0 {
 			w.out.Proxies[i].Held = g.Held

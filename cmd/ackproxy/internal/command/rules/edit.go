@@ -28,8 +28,8 @@ Exit codes:
   1  nothing was changed; or the file was, and a proxy lags or a time-out has passed
   2  the command line is wrong`
 
-// checkTime is how long proxies that do not respond can delay a change. They are queried again afterwards.
-const checkTime = 15 * time.Second
+// checkTimeout is how long proxies that do not respond can delay a change. They are queried again afterwards.
+const checkTimeout = 15 * time.Second
 
 // options has the flags that all these commands share.
 type options struct {
@@ -46,10 +46,12 @@ func addFlags(cmd *cobra.Command) *options {
 	o := &options{from: cli.AddFromFlags(cmd)}
 	f := cmd.Flags()
 	f.StringVar(&o.file, "rules", "", "edit this rules `FILE`")
-	f.StringVar(&o.configMap, "configmap", "", "edit the ConfigMap `NAMESPACE/NAME`; append /KEY unless the key is rules.yaml")
+	f.StringVar(&o.configMap, "configmap", "",
+		"edit the ConfigMap `NAMESPACE/NAME`; append /KEY unless the key is rules.yaml")
 	f.StringVar(&o.context, "context", "", "`NAME` of kubectl's context, for --configmap")
 	f.BoolVar(&o.dryRun, "dry-run", false, "check and show the change, and do not make it")
-	f.DurationVar(&o.timeout, "timeout", 0, "wait for at most this `DURATION` (default 20s for the proxies, and 2m for held records)")
+	f.DurationVar(&o.timeout, "timeout", 0,
+		"wait for at most this `DURATION` (default 20s for the proxies, and 2m for held records)")
 	f.Lookup("from").Usage = "ask the proxies that write to the audit topic at `kafka://HOST:PORT/TOPIC`"
 	cli.AddAdminFlag(cmd, &o.admin)
 	o.format.Flag(cmd)
@@ -57,12 +59,13 @@ func addFlags(cmd *cobra.Command) *options {
 	return o
 }
 
-func (o *options) addForce(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&o.force, "force", false, "accept a group or a pod that no proxy has, and assume that a silent proxy has stopped")
+func (o *options) addForceFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.force, "force", false,
+		"accept a group or a pod that no proxy has, and assume that a silent proxy has stopped")
 }
 
-// sameTarget returns another command for the same file and the same proxies.
-func sameTarget(cmd *cobra.Command, command, arguments []string) string {
+// commandForSameTarget returns another command for the same file and the same proxies.
+func commandForSameTarget(cmd *cobra.Command, command, arguments []string) string {
 	flags := cli.ConnectionFlags(cmd, "pod", "rules", "configmap", "context", "admin", "from", "config")
 	return suggest.Command(append(command, suggest.Arguments(arguments, flags)...)...)
 }
@@ -70,30 +73,31 @@ func sameTarget(cmd *cobra.Command, command, arguments []string) string {
 // request is what a command wants.
 type request struct {
 	// plan is called again whenever the file turns out to have changed.
-	plan     func(*ruleedit.Document) (change, error)
-	drains   bool   // it waits until nothing is held
-	achieved string // a sentence for when the change is active
-	undo     string // a command
+	plan          func(*ruleedit.Document) (change, error)
+	waitsForDrain bool   // it waits until nothing is held
+	successText   string // a sentence for when the change is active
+	undoCommand   string // a command
 }
 
 // store is where a file of rules is kept.
 type store interface {
 	fmt.Stringer
 	read(context.Context) ([]byte, error)
-	// update replaces the file and its record of ended rules with the results of the editor, which may be called several times.
-	// No other update comes in between.
+	// update replaces the file and its record of ended rules with the results of the editor, which may be called
+	// several times. No other update comes in between.
 	update(ctx context.Context, e editor) error
-	// announce tells the proxies with these names, or all, that the file has changed, if they would notice that only late.
-	announce(ctx context.Context, names []string) error
+	// notifyProxies tells the proxies with these names, or all, that the file has changed, if they would notice that
+	// only late.
+	notifyProxies(ctx context.Context, names []string) error
 }
 
 // editor makes the new contents of a store.
 type editor interface {
-	prepare(rulesFile []byte) (*ruleedit.Document, error)
-	// recordEnded returns the record of ended rules for the prepared change, or nil if it stays as it is.
-	recordEnded(record []byte) []byte
-	// recordFailed says why the store changes the rules file without that record.
-	recordFailed(error)
+	applyChangeInMemory(rulesFile []byte) (*ruleedit.Document, error)
+	// updatedEndedRules returns the record of ended rules for the prepared change, or nil if it stays as it is.
+	updatedEndedRules(record []byte) []byte
+	// setEndedRulesError says why the store changes the rules file without that record.
+	setEndedRulesError(error)
 }
 
 // edit is one run of a command.
@@ -107,15 +111,16 @@ type edit struct {
 
 	change        change
 	before, after *ruleedit.Document
-	first         survey             // from before the change
+	initial       fleetSnapshot      // from before the change
 	ended         *ruleedit.Document // the record of ended rules, if the command has written it
-	notRecorded   error
+	endedRulesErr error
 }
 
-func (o *options) run(cmd *cobra.Command, r request) error {
+func (o *options) runEdit(cmd *cobra.Command, r request) error {
 	if err := o.checkFlags(cmd); err != nil {
 		return err
 	}
+
 	e := &edit{request: r, options: o, ctx: cli.ContextOf(cmd), out: newOutput(cmd, o)}
 	if cmd.Flags().Changed("from") {
 		topic, _, err := o.from.Open(cmd)
@@ -123,23 +128,25 @@ func (o *options) run(cmd *cobra.Command, r request) error {
 			return err
 		}
 		defer topic.Close()
-		e.observe = observeTopic(topic)
+		e.observe = newAuditTopicObserver(topic)
 	}
-	if err := e.open(cmd); err != nil {
-		return failed(err)
+
+	if err := e.selectStoreAndObserver(cmd); err != nil {
+		return toExitError(err)
 	}
-	if err := e.write(); err != nil {
-		return failed(err)
+	if err := e.checkAndWriteChange(); err != nil {
+		return toExitError(err)
 	}
+
 	var err error
 	if !o.dryRun {
-		err = e.await()
+		err = e.waitForProxies()
 	}
-	return errors.Join(failed(err), e.out.finish())
+	return errors.Join(toExitError(err), e.out.printResultIfJSON())
 }
 
-// failed ends a command with an error that may repeat text from anywhere.
-func failed(err error) error {
+// toExitError ends a command with an error that may repeat text from anywhere.
+func toExitError(err error) error {
 	if _, isExit := errors.AsType[*cli.Exit](err); isExit {
 		return err
 	}
@@ -153,33 +160,38 @@ func (o *options) checkFlags(cmd *cobra.Command) error {
 			return cli.Misused("--%s is empty", name)
 		}
 	}
+
 	switch {
 	case given("context") && !given("configmap"):
 		return cli.Misused("--context is for --configmap, which is missing")
 	case given("config") && !given("from"):
-		return cli.Misused("-c has the credentials for --from, which is missing (for the rules file, write --rules FILE)")
+		return cli.Misused(
+			"-c has the credentials for --from, which is missing (for the rules file, write --rules FILE)")
 	case cli.UsesKafkaFlags(cmd) && !given("from"):
 		return cli.ErrKafkaFlagsNeedFrom
 	case given("timeout") && o.timeout <= 0:
 		return cli.Misused("--timeout: write a duration such as 5m")
 	}
+
 	return nil
 }
 
-// open finds the file, and the proxies unless --from has named them.
-func (e *edit) open(cmd *cobra.Command) error {
-	base, err := cli.OwnAdminURL(e.admin)
+// selectStoreAndObserver finds the file, and the proxies unless --from has named them.
+func (e *edit) selectStoreAndObserver(cmd *cobra.Command) error {
+	baseURL, err := cli.OwnAdminURL(e.admin)
 	if err != nil {
 		return err
 	}
-	atPort := observePort(base, cli.Warn(cmd))
+
+	atPort := newAdminPortObserver(baseURL, cli.Warn(cmd))
 	if e.observe == nil && e.admin != "" {
 		e.observe = atPort
 	}
+
 	own := atPort
 	switch {
 	case e.configMap != "":
-		m, err := newConfigMap(e.configMap, e.context, e.out.warn, cmd.ErrOrStderr())
+		m, err := newConfigMap(e.configMap, e.context, e.out.warnOnce, cmd.ErrOrStderr())
 		if err != nil {
 			return err
 		}
@@ -187,21 +199,23 @@ func (e *edit) open(cmd *cobra.Command) error {
 		own = m.observePods
 	case e.file != "":
 		f := &file{path: e.file}
-		e.store, own = f, f.observeIfItsReader(base, atPort)
+		e.store, own = f, f.observeOnlyIfProxyReadsFile(baseURL, atPort)
 	default:
-		if e.store, err = fileOfProxy(e.ctx, base); err != nil {
+		if e.store, err = findLocalProxyRulesFile(e.ctx, baseURL); err != nil {
 			return err
 		}
 	}
+
 	if e.observe == nil {
 		e.observe = own
 	}
+
 	e.out.File = e.store.String()
 	return nil
 }
 
-// prepare makes the change in memory.
-func (e *edit) prepare(text []byte) (after *ruleedit.Document, err error) {
+// applyChangeInMemory makes the change in memory.
+func (e *edit) applyChangeInMemory(text []byte) (after *ruleedit.Document, err error) {
 	if e.before, err = ruleedit.Parse(text); err != nil {
 		return nil, fmt.Errorf("fix the file first: %w", err)
 	}
@@ -212,19 +226,22 @@ func (e *edit) prepare(text []byte) (after *ruleedit.Document, err error) {
 	return e.after, err
 }
 
-// write checks the change, and makes it. Querying the proxies can take long, so the file is read again afterwards.
-func (e *edit) write() error {
+// checkAndWriteChange checks the change, and makes it. Querying the proxies can take long, so the file is read again
+// afterwards.
+func (e *edit) checkAndWriteChange() error {
 	text, err := e.store.read(e.ctx)
 	if err == nil {
-		_, err = e.prepare(text)
+		_, err = e.applyChangeInMemory(text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", e.store, err)
 	}
-	asking, cancel := context.WithTimeout(e.ctx, checkTime)
-	e.first = e.observe(asking, nil)
+
+	queryCtx, cancel := context.WithTimeout(e.ctx, checkTimeout)
+	e.initial = e.observe(queryCtx, nil)
 	cancel()
-	if err := e.check(); err != nil {
+
+	if err := e.checkChange(); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	if !e.dryRun {
@@ -232,19 +249,22 @@ func (e *edit) write() error {
 			return fmt.Errorf("%s: %w", e.store, err)
 		}
 	}
-	e.describeChange()
-	return e.checkRecorded()
+
+	e.reportChange()
+	return e.checkEndedRulesSaved()
 }
 
-func (e *edit) describeChange() {
+func (e *edit) reportChange() {
 	out := e.out
 	out.SHA256 = e.after.Checksum()
 	out.Diff = append(out.Diff, ruleedit.Diff(e.before, e.after)...)
+
 	for _, r := range e.before.Rules {
 		if e.after.Rule(r.Name) == nil {
 			out.Removed = append(out.Removed, r.Name)
 		}
 	}
+
 	for _, r := range e.after.Rules {
 		if old := e.before.Rule(r.Name); old == nil {
 			out.Added = append(out.Added, r.Name)
@@ -252,14 +272,16 @@ func (e *edit) describeChange() {
 			out.Replaced = append(out.Replaced, r.Name)
 		}
 	}
+
 	out.printChange()
-	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 && e.change.noEase == nil {
-		out.say("The file has no rule that ackproxy pause has added for %s.", term.Visible(p.Group+onPod(p.Pod)))
+	if p := e.change.resumes; p != nil && len(e.change.remove) == 0 && e.change.noSlowStart == nil {
+		out.printUnlessJSON("The file has no rule that ackproxy pause has added for %s.",
+			term.Visible(p.Group+podSuffix(p.Pod)))
 	}
 	e.warnOfOtherPauses()
 }
 
-func onPod(pod string) string {
+func podSuffix(pod string) string {
 	if pod == "" {
 		return ""
 	}

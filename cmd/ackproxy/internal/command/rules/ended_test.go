@@ -21,13 +21,16 @@ func TestProxyThatStartsAfterResume(t *testing.T) {
 	if err := os.Symlink(file, link); err != nil {
 		t.Fatal(err)
 	}
+
 	offline(t, file, "pause", "payouts").want(t, 0)
 	offline(t, file, "resume", "payouts").want(t, 0)
-	proxy := clitest.Start(t, "--upstream", clitest.Cluster(t, kfake.SeedTopics(1, "orders")), "--rules", link, "--state", t.TempDir())
+	proxy := clitest.Start(t, "--upstream", clitest.Cluster(t, kfake.SeedTopics(1, "orders")), "--rules", link,
+		"--state", t.TempDir())
 	admin := "--admin=" + proxy.Admin
 	holdRecord(t, proxy)
 	execute("status", admin).want(t, 0, "applies slow start to payouts")
 	execute("resume", "payouts", "--no-ease", admin, patiently).want(t, 0, "Slow start is off")
+
 	if status := execute("status", admin).text; strings.Contains(status, "slow start") {
 		t.Errorf("want no slow start after --no-ease:\n%s", status)
 	}
@@ -46,25 +49,31 @@ func TestRecordOfEndedRules(t *testing.T) {
 - {name: cap, match: {type: fetch, group: g}, do: {max_records: 1}}
 - {name: old, match: {type: fetch, group: g}, do: {pause: true}, until: 1970-01-02T00:00:00Z}
 `
+
 	file := rulesFile(t, text)
 	other := rulesFile(t, "not ours")
 	if err := os.Symlink(other, file+rules.EndedSuffix); err != nil {
 		t.Fatal(err)
 	}
+
 	offline(t, file, "rules", "remove", "rate", "cap", "old").want(t, 0)
 	offline(t, file, "rules", "remove", "pause").want(t, 0)
 	want, _ := rules.Parse([]byte(text))
+
 	got, mistakes := rules.Parse([]byte(textOf(t, file+rules.EndedSuffix)))
 	for i := range got {
 		got[i].Until = nil
 	}
+
 	if !reflect.DeepEqual(got, want[:3]) {
 		t.Errorf("the record has %+v (%v), want %+v", got, mistakes.Err(), want[:3])
 	}
+
 	own, _ := os.Stat(file)
 	record, _ := os.Lstat(file + rules.EndedSuffix)
 	if record.Mode() != own.Mode() || textOf(t, other) != "not ours" {
-		t.Errorf("the record has the mode %v, and the target of the link has %q; want %v, and that file unchanged", record.Mode(), textOf(t, other), own.Mode())
+		t.Errorf("the record has the mode %v, and the target of the link has %q; want %v, and that file unchanged",
+			record.Mode(), textOf(t, other), own.Mode())
 	}
 }
 
@@ -84,10 +93,16 @@ func TestResumeWithoutARecord(t *testing.T) {
 
 func TestProxyThatDoesNotReadTheRecord(t *testing.T) {
 	t.Parallel()
-	for release, want := range map[string]string{"0.9.0": "applies no slow start after a rate limit", "0.10.0": "mount the whole directory"} {
+	for release, want := range map[string]string{
+		"0.9.0":  "applies no slow start after a rate limit",
+		"0.10.0": "mount the whole directory",
+	} {
 		file := rulesFile(t, "rules: [{name: slow, match: {group: payouts, type: fetch}, do: {rate_per_member: 3}}]")
 		admin := serve(t, map[string]func() any{"/status": func() any {
-			return roster.Roster{Basis: roster.FromProxy, Proxies: []roster.Proxy{standIn("a", release, []byte(textOf(t, file)))}}
+			return roster.Roster{
+				Basis:   roster.FromProxy,
+				Proxies: []roster.Proxy{standIn("a", release, []byte(textOf(t, file)))},
+			}
 		}})
 		execute("rules", "remove", "slow", "--rules", file, admin, patiently).want(t, 0, "warning: a", want)
 	}

@@ -33,9 +33,9 @@ type result struct {
 
 // The states of a proxyResult.
 const (
-	inForce    = "in_force"
-	lags       = "lags"
-	notChecked = "not_checked"
+	stateActive     = "in_force"
+	stateLagging    = "lags"
+	stateNotChecked = "not_checked"
 )
 
 type proxyResult struct {
@@ -53,17 +53,25 @@ type output struct {
 }
 
 func newOutput(cmd *cobra.Command, o *options) *output {
-	empty := result{DryRun: o.dryRun, Added: []string{}, Replaced: []string{}, Removed: []string{}, Diff: []string{}, Proxies: []proxyResult{}, Warnings: []string{}}
+	empty := result{
+		DryRun:   o.dryRun,
+		Added:    []string{},
+		Replaced: []string{},
+		Removed:  []string{},
+		Diff:     []string{},
+		Proxies:  []proxyResult{},
+		Warnings: []string{},
+	}
 	return &output{result: empty, cmd: cmd, json: o.format == cli.FormatJSON}
 }
 
-func (o *output) say(format string, args ...any) {
+func (o *output) printUnlessJSON(format string, args ...any) {
 	if !o.json {
 		fmt.Fprintln(o.cmd.OutOrStdout(), suggest.InText(fmt.Sprintf(format, args...)))
 	}
 }
 
-func (o *output) warn(format string, args ...any) {
+func (o *output) warnOnce(format string, args ...any) {
 	text := suggest.InText(fmt.Sprintf(format, args...))
 	if !slices.Contains(o.Warnings, text) {
 		o.Warnings = append(o.Warnings, text)
@@ -71,7 +79,7 @@ func (o *output) warn(format string, args ...any) {
 	}
 }
 
-func (o *output) finish() error {
+func (o *output) printResultIfJSON() error {
 	if !o.json {
 		return nil
 	}
@@ -82,22 +90,23 @@ func (o *output) printChange() {
 	file := term.Visible(o.File)
 	switch {
 	case len(o.Diff) == 0:
-		o.say("%s needs no change.", file)
+		o.printUnlessJSON("%s needs no change.", file)
 	case o.DryRun:
-		o.say("This is a dry run. %s would change like this:", file)
+		o.printUnlessJSON("This is a dry run. %s would change like this:", file)
 	default:
-		o.say("Changed %s:", file)
+		o.printUnlessJSON("Changed %s:", file)
 	}
+
 	for _, line := range o.Diff {
-		o.say("%s", term.Visible(strings.ReplaceAll(line, "\t", "  ")))
+		o.printUnlessJSON("%s", term.Visible(strings.ReplaceAll(line, "\t", "  ")))
 	}
 }
 
-// few names the first of some proxies or rules.
-func few(names []string) string { return term.Few(names, 5) }
+// joinFirstNames names the first of some proxies or rules.
+func joinFirstNames(names []string) string { return term.Few(names, 5) }
 
-// nearest continues a sentence about a name that is not among the known ones.
-func nearest(name string, known []string) string {
+// nearestNameHint continues a sentence about a name that is not among the known ones.
+func nearestNameHint(name string, known []string) string {
 	if len(known) == 0 {
 		return ""
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// shortestPause outlasts the time that a proxy needs to read its file.
-const shortestPause = 5 * time.Second
+// minPause outlasts the time that a proxy needs to read its file.
+const minPause = 5 * time.Second
 
 // NewPause returns the command "pause".
 func NewPause() *cobra.Command {
@@ -34,6 +34,7 @@ requires. A second pause of a group, or of the same pod, replaces the first.
   ackproxy pause thumbnails --pod thumbnails-7d9f-x2k4q --configmap shop/ackproxy-rules`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	var p ruleedit.Pause
 	var length string
 	var wait bool
@@ -42,41 +43,52 @@ requires. A second pause of a group, or of the same pod, replaces the first.
 	f.BoolVar(&wait, "wait", false, "also wait until the members hold no records")
 	f.StringVar(&p.Note, "note", "", "`TEXT` that says who has paused and why, for status, report and the audit log")
 	f.BoolVar(&p.NoEase, "no-ease", false, "disable slow start after the pause, for bulk workloads")
-	f.StringVar(&p.Pod, "pod", "", "remove from the group only the members of the sidecar with this `NAME`, as in ackproxy status")
+	f.StringVar(&p.Pod, "pod", "",
+		"remove from the group only the members of the sidecar with this `NAME`, as in ackproxy status")
 	f.BoolVar(&p.AllOut, "all-out", false, "remove all members from the group")
 	cmd.MarkFlagsMutuallyExclusive("pod", "all-out")
 	o := addFlags(cmd)
-	o.addForce(cmd)
+	o.addForceFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		p.Group = args[0]
-		if err := checkNames(cmd, p.Group, p.Pod); err != nil {
+		if err := checkGroupAndPodNames(cmd, p.Group, p.Pod); err != nil {
 			return err
 		}
+
 		if cmd.Flags().Changed("for") {
 			d, err := settings.ParseDuration(length)
-			if err != nil || d < shortestPause {
-				return cli.Misused("--for: write a duration of at least %v, such as 30m or 2h", shortestPause)
+			if err != nil || d < minPause {
+				return cli.Misused("--for: write a duration of at least %v, such as 30m or 2h", minPause)
 			}
 			p.Until = time.Now().Add(d).Round(time.Second)
 		}
+
 		entry, err := p.Entry()
 		if err != nil {
 			return cli.Misused("%s", term.Visible(err.Error()))
 		}
+
 		plan := func(d *ruleedit.Document) (change, error) {
 			if old := d.Rule(entry.Name); old != nil {
 				if _, added := ruleedit.PauseOf(old); !added {
-					return change{}, fmt.Errorf("its rule %s is not one that this command has added (rename it)", entry.Name)
+					return change{},
+						fmt.Errorf("its rule %s is not one that this command has added (rename it)", entry.Name)
 				}
 			}
 			return change{add: []*ruleedit.Entry{entry}}, nil
 		}
-		return o.run(cmd, request{plan: plan, drains: wait, achieved: describePause(&p), undo: sameTarget(cmd, []string{"resume"}, args)})
+
+		return o.runEdit(cmd, request{
+			plan:          plan,
+			waitsForDrain: wait,
+			successText:   describePause(&p),
+			undoCommand:   commandForSameTarget(cmd, []string{"resume"}, args),
+		})
 	}
 	return cmd
 }
 
-func checkNames(cmd *cobra.Command, group, pod string) error {
+func checkGroupAndPodNames(cmd *cobra.Command, group, pod string) error {
 	if err := ruleedit.CheckName(group); err != nil {
 		return cli.Misused("the group %q: %w", group, err)
 	}
@@ -90,10 +102,12 @@ func describePause(p *ruleedit.Pause) string {
 	group := term.Visible(p.Group)
 	text := "Group " + group + " is paused"
 	if p.Pod != "" {
-		text = fmt.Sprintf("The members of %s on %s get no records, and leave the group with their next heartbeat", group, term.Visible(p.Pod))
+		text = fmt.Sprintf("The members of %s on %s get no records, and leave the group with their next heartbeat",
+			group, term.Visible(p.Pod))
 	} else if p.AllOut {
 		text = fmt.Sprintf("The members of %s get no records, and leave the group with their next heartbeat", group)
 	}
+
 	if p.Until.IsZero() {
 		return text + "."
 	}
@@ -116,14 +130,16 @@ that start later learn that from a second file, which is named like the rules fi
   ackproxy resume thumbnails --pod thumbnails-7d9f-x2k4q --configmap shop/ackproxy-rules`,
 		Args: cobra.ExactArgs(1),
 	}
+
 	pod := cmd.Flags().String("pod", "", "resume only the members of the sidecar with this `NAME`")
 	noEase := cmd.Flags().Bool("no-ease", false, "disable slow start, including a slow start that is already active")
 	o := addFlags(cmd)
-	o.addForce(cmd)
+	o.addForceFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := checkNames(cmd, args[0], *pod); err != nil {
+		if err := checkGroupAndPodNames(cmd, args[0], *pod); err != nil {
 			return err
 		}
+
 		plan := func(d *ruleedit.Document) (change, error) {
 			c := planResume(d, args[0], *pod)
 			if !*noEase {
@@ -133,10 +149,10 @@ that start later learn that from a second file, which is named like the rules fi
 			if err != nil {
 				return c, err
 			}
-			c.noEase = &entry.Rule
+			c.noSlowStart = &entry.Rule
 			return c, nil
 		}
-		return o.run(cmd, request{plan: plan})
+		return o.runEdit(cmd, request{plan: plan})
 	}
 	return cmd
 }

@@ -1,6 +1,6 @@
-// Package rules has the commands "ackproxy pause", "resume" and "rules". Each makes a request for an edit, and edit.go takes
-// it through the same steps: check it against the proxies (checks.go), change the file (file.go or configmap.go), and wait until
-// the proxies have it (wait.go).
+// Package rules has the commands "ackproxy pause", "resume" and "rules". Each makes a request for an edit, and edit.go
+// takes it through the same steps: check it against the proxies (checks.go), change the file (file.go or configmap.go),
+// and wait until the proxies have it (wait.go).
 package rules
 
 import (
@@ -27,11 +27,12 @@ func New() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newAdd(), newRemove())
+
+	cmd.AddCommand(newAddCmd(), newRemoveCmd())
 	return cmd
 }
 
-func newAdd() *cobra.Command {
+func newAddCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add RULE...",
 		Short: "Add rules to the end of the file",
@@ -47,8 +48,9 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
   ackproxy rules add --configmap shop/ackproxy-rules '{name: retry, match: {group: billing, type: reject}, do: {change: release, delay: 1s}}'`,
 		Args: cobra.MinimumNArgs(1),
 	}
+
 	o := addFlags(cmd)
-	o.addForce(cmd)
+	o.addForceFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var entries []*ruleedit.Entry
 		var names []string
@@ -58,16 +60,22 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
 				return cli.Misused("rule %d: %s", i+1, term.Visible(err.Error()))
 			}
 			if strings.HasPrefix(e.Name, ruleedit.PausePrefix) {
-				return cli.Misused("rule %d: names that begin with %s are reserved for ackproxy pause (write another)", i+1, ruleedit.PausePrefix)
+				return cli.Misused("rule %d: names that begin with %s are reserved for ackproxy pause (write another)",
+					i+1, ruleedit.PausePrefix)
 			}
 			if slices.Contains(names, e.Name) {
 				return cli.Misused("rule %d: an earlier one has the name %s (write another)", i+1, term.Visible(e.Name))
 			}
+
 			entries = append(entries, e)
 			names = append(names, e.Name)
 		}
+
 		plan := func(d *ruleedit.Document) (change, error) { return planAdd(d, entries) }
-		return o.run(cmd, request{plan: plan, undo: sameTarget(cmd, []string{"rules", "remove"}, names)})
+		return o.runEdit(cmd, request{
+			plan:        plan,
+			undoCommand: commandForSameTarget(cmd, []string{"rules", "remove"}, names),
+		})
 	}
 	return cmd
 }
@@ -75,13 +83,14 @@ replace a dry run with its name. With type: fetch, these limit the deliveries to
 func planAdd(d *ruleedit.Document, entries []*ruleedit.Entry) (change, error) {
 	for _, e := range entries {
 		if old := d.Rule(e.Name); old != nil && !old.DryRun && !d.Has(e) {
-			return change{}, fmt.Errorf("it has another rule with the name %s (write another name, or first use ackproxy rules remove)", e.Name)
+			return change{}, fmt.Errorf(
+				"it has another rule with the name %s (write another name, or first use ackproxy rules remove)", e.Name)
 		}
 	}
 	return change{add: entries}, nil
 }
 
-func newRemove() *cobra.Command {
+func newRemoveCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME...",
 		Short: "Remove rules from the file",
@@ -90,9 +99,10 @@ func newRemove() *cobra.Command {
   ackproxy rules remove --rules /etc/ackproxy/rules.yaml --dry-run retry`,
 		Args: cobra.MinimumNArgs(1),
 	}
+
 	o := addFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		return o.run(cmd, request{plan: func(d *ruleedit.Document) (change, error) { return planRemove(d, names) }})
+		return o.runEdit(cmd, request{plan: func(d *ruleedit.Document) (change, error) { return planRemove(d, names) }})
 	}
 	return cmd
 }
@@ -102,10 +112,11 @@ func planRemove(d *ruleedit.Document, names []string) (c change, err error) {
 	for _, r := range d.Rules {
 		known = append(known, r.Name)
 	}
+
 	for _, name := range names {
 		r := d.Rule(name)
 		if r == nil {
-			return c, fmt.Errorf("it has no rule %s%s", name, nearest(name, known))
+			return c, fmt.Errorf("it has no rule %s%s", name, nearestNameHint(name, known))
 		}
 		c.remove = append(c.remove, r)
 	}

@@ -22,14 +22,15 @@ func readStartupFile(s config.Sources) *startupFile {
 		return nil
 	}
 	text, _ := files.ReadText(s.File) // config.Load reports the error
-	return &startupFile{s, text}
+	return &startupFile{sources: s, text: text}
 }
 
-// reportChange tells those who expect SIGHUP to reload the file what they have to do.
-func (f *startupFile) reportChange(log zerolog.Logger) {
+// logIfChanged tells those who expect SIGHUP to reload the file what they have to do.
+func (f *startupFile) logIfChanged(log zerolog.Logger) {
 	if f == nil {
 		return
 	}
+
 	log = log.With().Str("file", f.sources.File).Logger()
 	text, err := files.ReadText(f.sources.File)
 	if err != nil {
@@ -39,8 +40,10 @@ func (f *startupFile) reportChange(log zerolog.Logger) {
 	if bytes.Equal(text, f.text) {
 		return
 	}
+
 	if _, report := config.Load(f.sources); len(report.Problems) > 0 {
-		log.Error().Stringer("first", report.Problems[0]).Msg("the configuration file has changed, and has mistakes: a restart would fail (ackproxy validate lists them)")
+		log.Error().Stringer("first", report.Problems[0]).
+			Msg("the configuration file has changed, and has mistakes: a restart would fail (ackproxy validate lists them)")
 		return
 	}
 	log.Warn().Msg("the configuration file has changed: a restart applies it")

@@ -16,10 +16,12 @@ func TestHangupReportsChanges(t *testing.T) {
 	t.Parallel()
 	file := clitest.ConfigFile(t, "drain: {timeout: 1s}\n")
 	var unchanged strings.Builder
-	readStartupFile(config.Sources{File: file}).reportChange(zerolog.New(&unchanged))
+	readStartupFile(config.Sources{File: file}).logIfChanged(zerolog.New(&unchanged))
+
 	if unchanged.Len() > 0 {
 		t.Errorf("log for an unchanged file: got %q, want nothing", unchanged.String())
 	}
+
 	p := clitest.Start(t, "-c", file, "--upstream", clitest.Cluster(t), "--audit", "none")
 	after := func(err error, want string) {
 		if err != nil {
@@ -28,8 +30,10 @@ func TestHangupReportsChanges(t *testing.T) {
 		p.Signal(syscall.SIGHUP)
 		p.Line("message", "the configuration file "+want)
 	}
+
 	after(os.WriteFile(file, []byte("drain: {timeout: 2s}\n"), 0o600), "has changed: a restart applies it")
-	after(os.WriteFile(file, []byte("drain: {timeout: 2}\n"), 0o600), "has changed, and has mistakes: a restart would fail (ackproxy validate lists them)")
+	after(os.WriteFile(file, []byte("drain: {timeout: 2}\n"), 0o600),
+		"has changed, and has mistakes: a restart would fail (ackproxy validate lists them)")
 	after(os.Remove(file), "cannot be read any more: a restart would fail")
 }
 
@@ -37,7 +41,8 @@ func TestHangupReportsChanges(t *testing.T) {
 func TestStopReportsWaitingLetters(t *testing.T) {
 	t.Parallel()
 	state := t.TempDir()
-	if err := os.CopyFS(state+"/dlq-dlq", os.DirFS("../../../../../e2e/compat/testdata/543eeac/state/dlq-dlq")); err != nil {
+	if err := os.CopyFS(state+"/dlq-dlq",
+		os.DirFS("../../../../../e2e/compat/testdata/543eeac/state/dlq-dlq")); err != nil {
 		t.Fatal(err)
 	}
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "none", "--state", state)

@@ -14,8 +14,10 @@ import (
 // the flags.
 func addChaosFlags(cmd *cobra.Command) func() (config.Chaos, error) {
 	var c config.Chaos
-	cmd.Flags().BoolVar(&c.Allowed, "allow-chaos", false, "let users of this machine inject faults with \"ackproxy chaos arm\"")
-	cmd.Flags().StringSliceVar(&c.Protect, "chaos-protect", nil, "never inject faults for `KIND:NAME`, as in group:payments-*, topic:orders or principal:User:ops; may be repeated")
+	cmd.Flags().BoolVar(&c.Allowed, "allow-chaos", false,
+		"let users of this machine inject faults with \"ackproxy chaos arm\"")
+	cmd.Flags().StringSliceVar(&c.Protect, "chaos-protect", nil,
+		"never inject faults for `KIND:NAME`, as in group:payments-*, topic:orders or principal:User:ops; may be repeated")
 	return func() (config.Chaos, error) {
 		if _, err := chaos.ParseProtect(c.Protect); err != nil {
 			return c, cli.Misused("--chaos-protect: %w", err)

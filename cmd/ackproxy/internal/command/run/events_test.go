@@ -39,10 +39,13 @@ func TestWhoMayReadEvents(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, own), "GET", "/events", nil)
+
+		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, own), "GET",
+			"/events", nil)
 		r.RemoteAddr, r.Host = c.remote, c.host
 		w := httptest.NewRecorder()
 		live.Local(func(http.ResponseWriter, *http.Request) {})(w, r)
+
 		if w.Code != c.want {
 			t.Errorf("%+v: got HTTP status %d, want %d", c, w.Code, c.want)
 		}
@@ -61,20 +64,24 @@ func TestEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer following.Body.Close()
+
 			c := p.Dial()
 			clitest.Ask(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 			lines := bufio.NewScanner(following.Body)
 			for lines.Scan() && !strings.Contains(lines.Text(), `"first":150382,"last":150391,"type":"reject"`) {
 			}
+
 			if status, body := p.Get("/events"); status != http.StatusOK || !strings.Contains(body, `"first":150382`) {
 				t.Errorf("/events: got %d %s, want 200 and the Reject", status, body)
 			}
+
 			c.Close()
 			p.Signal(syscall.SIGTERM)
 			last := ""
 			for lines.Scan() {
 				last = lines.Text()
 			}
+
 			if !strings.Contains(last, `"kind":"stop"`) || lines.Err() != nil {
 				t.Errorf("last event: got %s (error %v), want the stop", last, lines.Err())
 			}
@@ -90,18 +97,28 @@ func TestEventsFromElsewhere(t *testing.T) {
 		if err := os.WriteFile(file, []byte("admin: {readable_from: "+from+"}"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		p := clitest.Start(t, "-c", file, "--upstream", clitest.Cluster(t))
-		for path, closed := range map[string]bool{"/events": closed, "/": closed, "/live": closed, "/explain": closed, "/livez": false, "/metrics": false,
-			"/debug/pprof/heap": true} {
+		for path, closed := range map[string]bool{
+			"/events":           closed,
+			"/":                 closed,
+			"/live":             closed,
+			"/explain":          closed,
+			"/livez":            false,
+			"/metrics":          false,
+			"/debug/pprof/heap": true,
+		} {
 			r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Admin+path, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			r.Host = "proxy.example"
 			answer, err := http.DefaultClient.Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			answer.Body.Close()
 			if (answer.StatusCode == http.StatusForbidden) != closed {
 				t.Errorf("%s from %s: got %d, want forbidden: %t", path, from, answer.StatusCode, closed)

@@ -21,6 +21,7 @@ func madeUp(group string, n int) []byte {
 	for i := range batch.Types {
 		batch.Types[i] = byte(1 + i%2)
 	}
+
 	var p codec.AckPartition
 	p.Batches.Append(batch)
 	topic := codec.AckTopic{TopicID: codec.UUID{1}}
@@ -38,28 +39,35 @@ func TestFlood(t *testing.T) {
 	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit)
+
 	c := p.Dial()
 	const requests, each = 20, 100_000
 	for i := range requests {
 		clitest.Ask(t, c, madeUp(fmt.Sprintf("invented\x1b[31m-%d", i), each))
 	}
-	written := fmt.Sprintf(`ackproxy_audit_events_total{result="written",stream="audit"} %d`, 2+requests) // with start and status
+
+	// with start and status
+	written := fmt.Sprintf(`ackproxy_audit_events_total{result="written",stream="audit"} %d`, 2+requests)
 	testkit.Eventually(t, written, func() bool {
 		_, metrics := p.Get("/metrics")
 		return strings.Contains(metrics, written)
 	})
+
 	_, metrics := p.Get("/metrics") // the last scrape may have read the groups before the counter
 	if strings.Contains(metrics, "invented") || strings.Contains(metrics, "\x1b") {
 		t.Error("an invented group has series")
 	}
+
 	c.Close()
 	p.Signal(syscall.SIGTERM)
 	p.Wait()
+
 	text, err := os.ReadFile(audit)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if n := strings.Count(string(text), `"type":"share.summary"`); n != requests || len(text) > requests*2000 {
-		t.Errorf("got %d summaries in %d bytes after %d requests of %d bytes, want one summary and at most 2000 bytes each", n, len(text), requests, each)
+		t.Errorf("got %d summaries in %d bytes after %d requests of %d bytes, want one summary and at most 2000 bytes each",
+			n, len(text), requests, each)
 	}
 }

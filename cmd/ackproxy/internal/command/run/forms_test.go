@@ -50,11 +50,14 @@ func deliver(t *testing.T, address string, deliveries, releases int) (crash func
 		}
 		return conn, err
 	}
-	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.Dialer(dial),
+
+	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
+		kgo.Dialer(dial),
 		kgo.WithContext(ctx), kgo.FetchMaxWait(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(member.Close)
 	err = member.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("v")}).FirstErr()
 	for n := 0; n < deliveries && err == nil; err = cmp.Or(err, ctx.Err()) {
@@ -66,6 +69,7 @@ func deliver(t *testing.T, address string, deliveries, releases int) (crash func
 			}
 		}
 	}
+
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,10 +88,15 @@ func awaitMetric(p *clitest.Instance, pattern string) {
 // Without a source, only audit.delivery_limits tells that the second delivery is the last.
 func TestConfiguredDeliveryLimit(t *testing.T) {
 	inBothForms(t, func(t *testing.T, as form) {
-		for releases, want := range map[int]string{2: `ackproxy_dlq_offsets_total.*"produced"} 1`, 1: `ackproxy_dlq_lost\w*{policy="letters"} 1`} {
-			file := clitest.ConfigFile(t, fmt.Sprintf("audit: {delivery_limits: {billing: 2}}\npolicies: [{name: letters, %s, config: {budget: 10s, cluster: {bootstrap: [%s]}}}]",
-				as("dlq"), clitest.Cluster(t, kfake.SeedTopics(1, "dlq.orders"))))
-			p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
+		for releases, want := range map[int]string{
+			2: `ackproxy_dlq_offsets_total.*"produced"} 1`,
+			1: `ackproxy_dlq_lost\w*{policy="letters"} 1`,
+		} {
+			file := clitest.ConfigFile(t,
+				fmt.Sprintf("audit: {delivery_limits: {billing: 2}}\npolicies: [{name: letters, %s, config: {budget: 10s, cluster: {bootstrap: [%s]}}}]",
+					as("dlq"), clitest.Cluster(t, kfake.SeedTopics(1, "dlq.orders"))))
+			p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit",
+				"file:own.jsonl")
 			p.AwaitPlugins()
 			crash := deliver(t, p.Address, 2, releases)
 			crash()
@@ -100,37 +109,44 @@ func TestFurtherLogIsReopenedAndVerified(t *testing.T) {
 	inBothForms(t, func(t *testing.T, as form) {
 		log := filepath.Join(t.TempDir(), "copy.jsonl")
 		file := clitest.ConfigFile(t, fmt.Sprintf("audit: {instance: pod-7, digest: {every: 1h}}\n"+
-			"policies: [{name: copy, %s, config: {sinks: [{type: file, path: %q}]}}, {name: letters, %s, config: {budget: 10s, create: {}}}]", as("audit"), log, as("dlq")))
+			"policies: [{name: copy, %s, config: {sinks: [{type: file, path: %q}]}}, {name: letters, %s, config: {budget: 10s, create: {}}}]",
+			as("audit"), log, as("dlq")))
 		p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
 		p.AwaitPlugins()
 		testkit.Eventually(t, "the start line", func() bool {
 			text, _ := os.ReadFile(log)
 			return strings.Contains(string(text), `"pod-7/`)
 		})
+
 		if err := os.Rename(log, log+".1"); err != nil {
 			t.Fatal(err)
 		}
+
 		p.Signal(syscall.SIGHUP)
 		testkit.Eventually(t, "a new file", func() bool {
 			_, err := os.Stat(log)
 			return err == nil
 		})
+
 		rejectOne(t, p.Address, 1)
 		awaitMetric(p, `ackproxy_audit_events_total{result="written",stream="policies.copy"} [1-9].*`)
 		p.Signal(syscall.SIGTERM)
 		p.Wait()
+
 		if text, _ := os.ReadFile(log); !strings.Contains(string(text), `"digest":{`) {
 			t.Errorf("no digest:\n%s", text)
 		}
 		if out, err := clitest.Command(t, "audit", "verify", log+".1", log).CombinedOutput(); err != nil {
 			t.Errorf("audit verify failed: %v\n%s", err, out)
 		}
+
 		// A plugin's log cannot show that no record was given up. That must be clear without its start line, too.
 		want := `"accounted":\s*"ok"`
 		if as("audit") == asStock("audit") {
 			want = `"accounted":\s*"not_checked"`
 		}
-		if out, _ := clitest.Command(t, "report", "-o", "json", log).CombinedOutput(); !regexp.MustCompile(want).Match(out) {
+		if out, _ := clitest.Command(t, "report", "-o", "json", log).
+			CombinedOutput(); !regexp.MustCompile(want).Match(out) {
 			t.Errorf("want %s in %s", want, out)
 		}
 	})
@@ -143,7 +159,9 @@ func TestKillDuringOutage(t *testing.T) {
 		outage := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1})
 		file := clitest.ConfigFile(t, fmt.Sprintf(`policies:
   - {name: copy, %s, config: {sinks: [{type: kafka, topic: copy, create: {partitions: 1}, cluster: {bootstrap: [%[3]s]}}]}}
-  - {name: letters, %[2]s, timeout: 30s, config: {budget: 100ms, cluster: {bootstrap: [%[3]s]}}}`, as("audit"), as("dlq"), k.ListenAddrs()[0]))
+  - {name: letters, %[2]s, timeout: 30s, config: {budget: 100ms, cluster: {bootstrap: [%[3]s]}}}`, as("audit"),
+			as("dlq"), k.ListenAddrs()[0]))
+
 		state := t.TempDir()
 		args := []string{"-c", file, "--upstream", orders(t), "--state", state, "--audit", "file:own.jsonl"}
 		p := clitest.Start(t, args...)
@@ -166,18 +184,29 @@ func TestProducerIDIsRefused(t *testing.T) {
 			{"audit", "{sinks: [{type: kafka, topic: copy, cluster: {bootstrap: [%s]}}]}", "copy", `"reject"`},
 		} {
 			k := testkit.Broker(t, kfake.SeedTopics(3, "dlq.orders", "copy", "copy.index"))
-			denial := k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ClusterAuthorizationFailed, Count: -1})
-			file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}\nstate: {dir: %q}\npolicies: [{name: p, %s, config: "+one.config+"}]",
-				orders(t), t.TempDir(), as(one.policy), k.ListenAddrs()[0]))
-			if out, err := clitest.Command(t, "validate", "--online", "-c", file).CombinedOutput(); err == nil || !strings.Contains(string(out), permission) {
+			denial := k.Fault(kfake.Fault{
+				Keys:  []kmsg.Key{kmsg.InitProducerID},
+				Err:   kerr.ClusterAuthorizationFailed,
+				Count: -1,
+			})
+
+			file := clitest.ConfigFile(t,
+				fmt.Sprintf("upstream: {bootstrap: [%s]}\nstate: {dir: %q}\npolicies: [{name: p, %s, config: "+
+					one.config+"}]",
+					orders(t), t.TempDir(), as(one.policy), k.ListenAddrs()[0]))
+			if out, err := clitest.Command(t, "validate", "--online", "-c", file).CombinedOutput(); err == nil ||
+				!strings.Contains(string(out), permission) {
 				t.Errorf("validate: got error %v, want a failure that names the permission\n%s", err, out)
 			}
+
 			p := clitest.Start(t, "-c", file, "--audit", "file:own.jsonl")
 			p.AwaitPlugins()
 			rejectOne(t, p.Address, 1)
+
 			for line := ""; !strings.Contains(line, permission); {
 				line = fmt.Sprint(p.Line("message", ""))
 			}
+
 			denial.Remove()
 			awaitRecords(t, k, map[[2]string]bool{{one.topic, one.value}: true})
 		}

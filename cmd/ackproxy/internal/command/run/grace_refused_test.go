@@ -49,10 +49,16 @@ func TestStopSendsRefusedLettersLast(t *testing.T) {
 		raise()
 		auditUp()
 		p.Line("message", "has now taken 1 of the dead letters that it had refused")
+
 		if status := p.Wait(); status != 0 {
 			t.Errorf("exit status: got %d, want 0", status)
 		}
-		awaitRecords(t, k, map[[2]string]bool{{"dlq.orders", ""}: true, {"audit", `"share.dead_letter"`}: true, {"audit", `"kind":"stop"`}: true})
+
+		awaitRecords(t, k, map[[2]string]bool{
+			{"dlq.orders", ""}:               true,
+			{"audit", `"share.dead_letter"`}: true,
+			{"audit", `"kind":"stop"`}:       true,
+		})
 	})
 }
 

@@ -24,14 +24,17 @@ func brokerTLS(t *testing.T) (config *tls.Config, caFile string) {
 	t.Helper()
 	ca := certgen.NewCA("test")
 	server := ca.Server([]string{"localhost", "127.0.0.1"})
+
 	pair, err := tls.X509KeyPair(server.Cert, server.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	caFile = filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(caFile, ca.Cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	trusted := x509.NewCertPool()
 	trusted.AddCert(ca.Leaf)
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: trusted, ServerName: "localhost"}, caFile
@@ -41,7 +44,8 @@ func brokerTLS(t *testing.T) (config *tls.Config, caFile string) {
 func serveClients(t *testing.T, when, address string) {
 	t.Helper()
 	for i := range 5 {
-		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RequestRetries(0), kgo.RequestTimeoutOverhead(testkit.Patience))
+		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RequestRetries(0),
+			kgo.RequestTimeoutOverhead(testkit.Patience))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,6 +80,7 @@ func bootstrapBrokerHangsUp(t *testing.T, way testkit.HangUp, secure bool) {
 		options = append(options, kfake.TLS(config))
 		settings += "upstream: {tls: {enabled: true, ca: " + ca + "}}"
 	}
+
 	k := testkit.Broker(t, options...)
 	bootstrap, kill := testkit.Balancer(t, k.ListenAddrs()[0], config, way)
 	state := t.TempDir()
@@ -85,11 +90,13 @@ func bootstrapBrokerHangsUp(t *testing.T, way testkit.HangUp, secure bool) {
 		saved, _ := os.ReadFile(filepath.Join(state, "nodes.json"))
 		return strings.Contains(string(saved), k.ListenAddrs()[1])
 	})
+
 	kill()
 	serveClients(t, "after the broker's death", p.Address)
 	if way == testkit.AfterAnswer {
 		return // to a new process, that is how a live broker looks that wants a login
 	}
+
 	p.Signal(syscall.SIGTERM)
 	p.Wait()
 
@@ -97,5 +104,7 @@ func bootstrapBrokerHangsUp(t *testing.T, way testkit.HangUp, secure bool) {
 	p = clitest.Start(t, args...)
 	testkit.Eventually(t, "readiness", func() bool { status, _ := p.Get("/readyz"); return status == 200 })
 	serveClients(t, "after a restart", p.Address)
-	testkit.Eventually(t, "audit lines of the second run", func() bool { return k.PartitionInfo("audit", 0).HighWatermark > sent })
+	testkit.Eventually(t, "audit lines of the second run", func() bool {
+		return k.PartitionInfo("audit", 0).HighWatermark > sent
+	})
 }

@@ -24,20 +24,24 @@ func withHungReader(t *testing.T) (p *clitest.Instance, output *os.File) {
 	p.Cmd = clitest.Command(t, "run", "--listen", p.Address, "--admin", p.Admin, "--broker-ports", fmt.Sprint(port+2),
 		"--upstream", testkit.Broker(t).ListenAddrs()[0])
 	p.Cmd.Env = append(p.Cmd.Env, "ACKPROXY_LOG_LEVEL=debug")
+
 	output, input, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer input.Close()
+
 	p.Cmd.Stdout, p.Cmd.Stderr = input, input
 	if err := p.Cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		p.Cmd.Process.Kill()
 		p.Cmd.Wait()
 		output.Close()
 	})
+
 	output.SetReadDeadline(time.Now().Add(10 * clitest.Patience))
 	awaitText(t, output, "Kafka APIs that this proxy audits")
 
@@ -53,6 +57,7 @@ func withHungReader(t *testing.T) (p *clitest.Instance, output *os.File) {
 			c.(*net.TCPConn).SetLinger(0)
 			c.Close()
 		}
+
 		_, metrics := p.Get("/metrics")
 		return dropped.MatchString(metrics)
 	})
@@ -72,19 +77,26 @@ func awaitText(t *testing.T, from io.Reader, text string) {
 func TestHungReaderOfTheLog(t *testing.T) {
 	testenv.Bulk(t)
 	t.Parallel()
-	for name, signals := range map[string][]os.Signal{"stop": {syscall.SIGTERM}, "second signal": {syscall.SIGTERM, syscall.SIGINT}, "recovery": nil} {
+	for name, signals := range map[string][]os.Signal{
+		"stop":          {syscall.SIGTERM},
+		"second signal": {syscall.SIGTERM, syscall.SIGINT},
+		"recovery":      nil,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p, output := withHungReader(t)
 			p.Answers("/livez", 200)
+
 			if signals == nil {
 				awaitText(t, output, "lines of this log were dropped")
 				return
 			}
+
 			for _, s := range signals {
 				p.Signal(s)
 			}
 			defer time.AfterFunc(2*clitest.Patience, func() { p.Cmd.Process.Kill() }).Stop()
+
 			p.Cmd.Wait()
 			if status := p.Cmd.ProcessState.ExitCode(); status != len(signals)-1 {
 				t.Errorf("exit status: got %d, want %d", status, len(signals)-1)
@@ -95,7 +107,8 @@ func TestHungReaderOfTheLog(t *testing.T) {
 
 func TestWarnsOfReleaseWithoutSpool(t *testing.T) {
 	t.Parallel()
-	file := clitest.ConfigFile(t, "policies: [{name: letters, builtin: dlq, config: {on_failure: [release, withhold]}}]")
+	file := clitest.ConfigFile(t,
+		"policies: [{name: letters, builtin: dlq, config: {on_failure: [release, withhold]}}]")
 	taken := testkit.Broker(t).ListenAddrs()[0] // so the proxy ends after its warnings
 	p := clitest.Command(t, "run", "-c", file, "--admin", taken)
 	if out, _ := p.CombinedOutput(); !strings.Contains(string(out), "has no spool") {

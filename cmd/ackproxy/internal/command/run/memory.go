@@ -11,14 +11,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/batch"
 )
 
-// limitMemory applies the limits that concern the whole process, and says which budgets were lowered.
-func limitMemory(limit config.MemoryLimit, fitted config.Memory, log zerolog.Logger) {
+// applyMemoryLimits applies the limits that concern the whole process, and says which budgets were lowered.
+func applyMemoryLimits(limit config.MemoryLimit, fitted config.Memory, log zerolog.Logger) {
 	if limit.Go == 0 {
 		return
 	}
 	if !limit.Overridden || len(fitted.Stock) > 0 {
 		debug.SetMemoryLimit(cmp.Or(fitted.Proxy, limit.Go))
 	}
+
 	batch.SetLimits(fitted.LargestBatch, fitted.LargestRecord)
 	event := log.Info().Int64("bytes", limit.Go).Str("from", limit.From())
 	if limit.Container > 0 {
@@ -33,5 +34,6 @@ func limitMemory(limit config.MemoryLimit, fitted config.Memory, log zerolog.Log
 	if len(fitted.Lowered) > 0 {
 		event.Str("lowered", strings.Join(fitted.Lowered, ", "))
 	}
+
 	event.Msg("memory limit set")
 }

@@ -20,15 +20,19 @@ func TestLimitMemory(t *testing.T) {
 		want  int64
 		says  string // expected in the log; empty for nothing
 	}{
-		"cgroup":     {config.ContainerLimit(1000 << 20), 900 << 20, `"bytes":943718400,"from":"cgroup"`},
-		"no limit":   {config.MemoryLimit{}, math.MaxInt64, ""},
-		"GOMEMLIMIT": {config.MemoryLimit{Go: 700 << 20, Overridden: true}, math.MaxInt64, `"bytes":734003200,"from":"GOMEMLIMIT"`},
+		"cgroup":   {config.ContainerLimit(1000 << 20), 900 << 20, `"bytes":943718400,"from":"cgroup"`},
+		"no limit": {config.MemoryLimit{}, math.MaxInt64, ""},
+		"GOMEMLIMIT": {
+			config.MemoryLimit{Go: 700 << 20, Overridden: true},
+			math.MaxInt64,
+			`"bytes":734003200,"from":"GOMEMLIMIT"`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
 			defer batch.SetLimit(batch.MaxSize)
 			var log bytes.Buffer
-			limitMemory(c.limit, config.Memory{LargestBatch: 64 << 20}, zerolog.New(&log))
+			applyMemoryLimits(c.limit, config.Memory{LargestBatch: 64 << 20}, zerolog.New(&log))
 			if got := debug.SetMemoryLimit(-1); got != c.want || (batch.Limit() == batch.MaxSize) != (c.says == "") {
 				t.Errorf("the limit is %d, want %d; that of a batch is %d", got, c.want, batch.Limit())
 			}

@@ -14,18 +14,18 @@ import (
 //
 // The kernel gives orphans to the first thread of the process. That thread is reserved for main, which starts no
 // processes. Processes that other threads start (in plugins/host) are waited for there, and not here.
-var inherits = os.Getpid() == 1
+var isPID1 = os.Getpid() == 1
 
 func init() {
-	if inherits {
+	if isPID1 {
 		runtime.LockOSThread() // init runs on the first thread, and so main will too
 	}
 }
 
-// orphans returns a channel that receives a value when reapOrphans may have work to do.
-func orphans() chan os.Signal {
+// orphanExitSignals returns a channel that receives a value when reapOrphans may have work to do.
+func orphanExitSignals() chan os.Signal {
 	ended := make(chan os.Signal, 1)
-	if inherits {
+	if isPID1 {
 		signal.Notify(ended, syscall.SIGCHLD)
 	}
 	return ended

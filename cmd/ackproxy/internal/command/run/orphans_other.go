@@ -6,6 +6,6 @@ import (
 	"os"
 )
 
-func orphans() chan os.Signal { return nil }
+func orphanExitSignals() chan os.Signal { return nil }
 
 func reapOrphans() {}

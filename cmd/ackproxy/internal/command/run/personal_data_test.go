@@ -19,8 +19,11 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 	testenv.Bulk(t)
 	inBothForms(t, func(t *testing.T, as form) {
 		own, further := filepath.Join(t.TempDir(), "own.jsonl"), filepath.Join(t.TempDir(), "copy.jsonl")
-		file := clitest.ConfigFile(t, fmt.Sprintf("audit: {client_addresses: false}\npolicies: [{name: copy, %s, config: {sinks: [{type: file, path: %q}]}}, "+
-			"{name: letters, %s, config: {budget: 10s, create: {}, payload: omitted}}]", as("audit"), further, as("dlq")))
+		file := clitest.ConfigFile(t,
+			fmt.Sprintf("audit: {client_addresses: false}\npolicies: [{name: copy, %s, config: {sinks: [{type: file, path: %q}]}}, "+
+				"{name: letters, %s, config: {budget: 10s, create: {}, payload: omitted}}]",
+				as("audit"), further, as("dlq")))
+
 		broker := orders(t)
 		p := clitest.Start(t, "-c", file, "--upstream", broker, "--state", t.TempDir(), "--audit", "file:"+own)
 		p.AwaitPlugins()
@@ -29,12 +32,15 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 		awaitMetric(p, `ackproxy_dlq_letters_total{payload="unavailable".* 0`)
 		p.Signal(syscall.SIGTERM)
 		p.Wait()
+
 		for _, log := range []string{own, further} {
 			content, _ := os.ReadFile(log)
-			if text := string(content); strings.Contains(text, `"address":"`) || !strings.Contains(text, `"address":null`) {
+			if text := string(content); strings.Contains(text, `"address":"`) ||
+				!strings.Contains(text, `"address":null`) {
 				t.Errorf("%s: want only null addresses, got\n%s", log, text)
 			}
 		}
+
 		redrive := "dlq redrive --dry-run --topic dlq.orders --bootstrap " + broker
 		for _, c := range []struct{ command, want string }{
 			{"audit verify " + own, "ok"},
@@ -51,7 +57,8 @@ func TestReadersWithoutPersonalData(t *testing.T) {
 			if refused := strings.HasSuffix(c.command, " billing"); c.command != redrive && refused != (err != nil) {
 				t.Errorf("%s: got error %v, want an error: %t", c.command, err, refused)
 			}
-			if text := strings.Join(strings.Fields(string(out)), " "); !strings.Contains(text, c.want) || strings.Contains(text, "no payload") {
+			if text := strings.Join(strings.Fields(string(out)), " "); !strings.Contains(text, c.want) ||
+				strings.Contains(text, "no payload") {
 				t.Errorf("%s, want %q:\n%s", c.command, c.want, out)
 			}
 		}
@@ -62,7 +69,8 @@ func TestStartLineNamesPoliciesWithoutTheirSettings(t *testing.T) {
 	t.Parallel()
 	plugin, sum := clitest.PluginFile(t)
 	log := filepath.Join(t.TempDir(), "audit.jsonl")
-	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("mine", plugin, sum, "")+"  - {name: letters, builtin: dlq, on_failure: close, config: {topic: dlq.secret}}\n")
+	file := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("mine", plugin, sum, "")+
+		"  - {name: letters, builtin: dlq, on_failure: close, config: {topic: dlq.secret}}\n")
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:"+log)
 	p.AwaitPlugins()
 	p.Signal(syscall.SIGTERM)
@@ -71,7 +79,11 @@ func TestStartLineNamesPoliciesWithoutTheirSettings(t *testing.T) {
 	line, _, _ := strings.Cut(string(text), "\n")
 	start, err := event.Parse([]byte(line))
 	settings := fmt.Sprintf("%x", sha256.Sum256([]byte(`{"topic":"dlq.secret"}`)))
-	want := []event.Policy{{Name: "mine", SHA256: sum, OnFailure: "forward"}, {Name: "letters", Builtin: "dlq", Config: settings, OnFailure: "close", DeadLetters: true}}
+
+	want := []event.Policy{
+		{Name: "mine", SHA256: sum, OnFailure: "forward"},
+		{Name: "letters", Builtin: "dlq", Config: settings, OnFailure: "close", DeadLetters: true},
+	}
 	if err != nil || !reflect.DeepEqual(start.Control.Policies, want) || strings.Contains(line, "secret") {
 		t.Errorf("start event: got %s (error %v), want %+v and no settings", line, err, want)
 	}

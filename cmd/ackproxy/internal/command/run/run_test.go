@@ -25,46 +25,63 @@ func TestRun(t *testing.T) {
 	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.jsonl")
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "file:"+audit, "--state", "st")
+
 	l := p.Line("message", "audits, hides from clients or forwards unchanged")
-	for field, want := range map[string]string{"audited": "file:" + audit, "armed": "key 80", "hidden": "key 95", "passed": "everything else"} {
+	for field, want := range map[string]string{
+		"audited": "file:" + audit,
+		"armed":   "key 80",
+		"hidden":  "key 95",
+		"passed":  "everything else",
+	} {
 		if s, _ := l[field].(string); !strings.Contains(s, want) {
 			t.Errorf("%s is %q, want %q in it", field, s, want)
 		}
 	}
+
 	p.Answers("/readyz", http.StatusOK)
 	if status, body := p.Get("/livez"); status != http.StatusOK || body != "ok\n" {
 		t.Errorf("/livez: got %d %q, want 200 ok", status, body)
 	}
+
 	acknowledge := clitest.Golden(t)["share_ack_req_v1_reject_range"]
 	c := p.Dial()
 	answer := clitest.Ask(t, c, acknowledge.Bytes(t))
-	if status, o := clitest.DecodeJSON(t, answer, "--response", "--api-key", "79", "--api-version", "1"); status != 0 || o[0].Decode != "exact" {
+	if status, o := clitest.DecodeJSON(t, answer, "--response", "--api-key", "79", "--api-version", "1"); status != 0 ||
+		o[0].Decode != "exact" {
 		t.Errorf("decoded response: got %+v, want exact", o)
 	}
+
 	status, body := p.Get("/metrics")
-	for _, want := range []string{`ackproxy_build_info{kafka_schema="4.4",version="`, "ackproxy_connections", "go_goroutines", "process_open_fds"} {
+	for _, want := range []string{`ackproxy_build_info{kafka_schema="4.4",version="`, "ackproxy_connections",
+		"go_goroutines", "process_open_fds"} {
 		if status != http.StatusOK || !strings.Contains(body, want) {
 			t.Errorf("/metrics: %d, lacks %s", status, want)
 		}
 	}
+
 	c.Close()
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
 		t.Errorf("exit status: got %d, want 0", status)
 	}
+
 	info, err := os.Stat(audit)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(audit)
 	if err != nil || info.Mode().Perm()&^0o640 != 0 {
 		t.Errorf("audit file: got mode %v (error %v), want at most 0640", info.Mode(), err)
 	}
-	for _, want := range []string{`"type":"share.ack"`, `"first":150382,"last":150391,"type":"reject"`, `"kind":"start"`, `"kind":"stop"`} {
+
+	for _, want := range []string{`"type":"share.ack"`, `"first":150382,"last":150391,"type":"reject"`,
+		`"kind":"start"`, `"kind":"stop"`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the audit lacks %s:\n%s", want, text)
 		}
 	}
+
 	if _, err := os.Stat(filepath.Join(p.Cmd.Dir, "st")); err != nil {
 		t.Error(err)
 	}
@@ -87,6 +104,7 @@ func TestSecondSignal(t *testing.T) {
 	p.Signal(syscall.SIGTERM)
 	p.Line("message", "stopping at once")
 	p.Line("error", "1 records will be delivered again, in the groups billing")
+
 	if status := p.Wait(); status != 1 {
 		t.Errorf("status %d, want 1: connections were cut", status)
 	}
@@ -123,14 +141,18 @@ func holdOne(t *testing.T, address string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"), kgo.DefaultProduceTopic("orders"))
+
+	member, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"),
+		kgo.DefaultProduceTopic("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(member.Close)
 	if err := member.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+
 	for member.PollFetches(ctx).NumRecords() == 0 {
 		if ctx.Err() != nil {
 			t.Fatal("no record came")
@@ -147,16 +169,20 @@ func TestHangup(t *testing.T) {
 		text, _ := os.ReadFile(audit)
 		return len(text) > 0
 	})
+
 	if err := os.Rename(audit, audit+".1"); err != nil {
 		t.Fatal(err)
 	}
+
 	p.Signal(syscall.SIGHUP)
 	p.Line("message", "audit files reopened")
 	clitest.Ask(t, p.Dial(), clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 	p.Signal(syscall.SIGTERM)
+
 	if status := p.Wait(); status != 0 {
 		t.Errorf("exit status: got %d, want 0", status)
 	}
+
 	for file, want := range map[string]string{audit + ".1": `"kind":"start"`, audit: `"type":"share.ack"`} {
 		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s lacks %s: %v\n%s", file, want, err, text)
@@ -170,9 +196,12 @@ func TestNoUpstream(t *testing.T) {
 	address := testkit.UnusedAddress(t)
 	p := clitest.Start(t, "--upstream", address, "--audit", "none")
 	p.Line("message", "upstream not reached")
-	if status, body := p.Get("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "no upstream") {
+
+	if status, body := p.Get("/readyz"); status != http.StatusServiceUnavailable ||
+		!strings.Contains(body, "no upstream") {
 		t.Errorf("/readyz: got %d %q, want 503 and no upstream", status, body)
 	}
+
 	c, err := net.Dial("tcp", p.Address)
 	if err == nil { // otherwise the reset came before the connection was complete
 		_, err = c.Read(make([]byte, 1))
@@ -181,6 +210,7 @@ func TestNoUpstream(t *testing.T) {
 	if !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("a client is not closed by a reset: %v", err)
 	}
+
 	p.Signal(syscall.SIGTERM)
 	if status := p.Wait(); status != 0 {
 		t.Errorf("exit status: got %d, want 0", status)
@@ -195,14 +225,17 @@ func TestCannotStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
+
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, args := range map[string][]string{
 		"pipe":     {"--listen", "127.0.0.1:0", "--admin", "none", "--audit", "file:" + pipe},
 		"listener": {"--listen", taken.Addr().String(), "--admin", "127.0.0.1:0"},
@@ -228,6 +261,7 @@ func TestAuditReaderLeaves(t *testing.T) {
 	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "--audit", "stdout")
 	p.Answers("/readyz", http.StatusOK)
+
 	// The status is the last line of a start. So the proxy notices the missing reader only with the client's request.
 	lines := bufio.NewScanner(p.Out)
 	for !strings.Contains(lines.Text(), `"kind":"status"`) {
@@ -235,11 +269,13 @@ func TestAuditReaderLeaves(t *testing.T) {
 			t.Fatalf("the audit log has ended without a status: %v", lines.Err())
 		}
 	}
+
 	p.Out.Close()
 	c := p.Dial()
 	clitest.Ask(t, c, clitest.Golden(t)["share_ack_req_v1_reject_range"].Bytes(t))
 	c.Close()
 	p.Line("message", "draining: nothing reads the audit log")
+
 	if status := p.Wait(); status != 0 {
 		t.Errorf("exit status: got %d, want 0", status)
 	}
@@ -254,6 +290,7 @@ func TestRunSources(t *testing.T) {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := clitest.Command(t, "run", "-c", config, "--listen", "127.0.0.1:0", "--admin", "none")
 	cmd.Env = append(cmd.Env, "ACKPROXY_LOG_LEVEL=info", "ACKPROXY_LOG_LEVL=info")
 	errs, err := cmd.StderrPipe()
@@ -263,6 +300,7 @@ func TestRunSources(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	var log []string
 	for s := bufio.NewScanner(errs); s.Scan(); {
 		log = append(log, s.Text())
@@ -270,11 +308,14 @@ func TestRunSources(t *testing.T) {
 			cmd.Process.Signal(syscall.SIGTERM)
 		}
 	}
+
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
+
 	all := strings.Join(log, "\n")
-	for _, want := range []string{"ACKPROXY_LOG_LEVL: unknown variable", `"listener":"bootstrap"`, "metrics only", "stopped"} {
+	for _, want := range []string{"ACKPROXY_LOG_LEVL: unknown variable", `"listener":"bootstrap"`,
+		"metrics only", "stopped"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("the log lacks %q:\n%s", want, all)
 		}

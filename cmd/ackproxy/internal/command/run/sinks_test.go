@@ -17,6 +17,7 @@ func TestOnlyLocalUsersLearnThePath(t *testing.T) {
 	if _, body := p.Get("/sinks"); !strings.Contains(body, `/audit.jsonl"]}`) {
 		t.Errorf("no absolute path: %s", body)
 	}
+
 	for _, path := range []string{"/sinks", "/rule-files"} {
 		request, _ := http.NewRequest(http.MethodGet, "http://"+p.Admin+path, nil)
 		request.Host = "other.example"
@@ -33,7 +34,8 @@ func TestOnlyLocalUsersLearnThePath(t *testing.T) {
 
 func TestUnsentLinesGoToStandardOutput(t *testing.T) {
 	t.Parallel()
-	config := clitest.ConfigFile(t, `audit: {stdout: unsent, extra_sink: "{type: kafka, topic: audit, flush_timeout: 100ms}"}`)
+	config := clitest.ConfigFile(t,
+		`audit: {stdout: unsent, extra_sink: "{type: kafka, topic: audit, flush_timeout: 100ms}"}`)
 	p := clitest.Start(t, "-c", config, "--upstream", clitest.HangsUp(t))
 	p.Signal(syscall.SIGTERM)
 	out, _ := io.ReadAll(p.Out)

@@ -19,15 +19,18 @@ func TestStalledStandardOutput(t *testing.T) {
 			const requests = 400
 			args := []string{"--upstream", clitest.Cluster(t), "--state", t.TempDir()}
 			p := clitest.Start(t, args...)
+
 			c := p.Dial()
 			for n := range requests {
 				clitest.Ask(t, c, madeUp(string(rune('一'+n)), 1))
 			}
+
 			c.Close()
 			p.Signal(signal)
 			if _, err := p.Cmd.Process.Wait(); err != nil { // Cmd.Wait would close the pipe
 				t.Fatal(err)
 			}
+
 			first, _ := io.ReadAll(p.Out)
 
 			p = clitest.Start(t, args...)
@@ -44,8 +47,10 @@ func TestStalledStandardOutput(t *testing.T) {
 					lines++
 				}
 			}
+
 			if len(groups) != requests || signal == syscall.SIGTERM && lines != requests || len(first) > len(rest) {
-				t.Errorf("%d of %d requests have %d lines with a verdict; %d bytes before the restart, %d after", len(groups), requests, lines, len(first), len(rest))
+				t.Errorf("%d of %d requests have %d lines with a verdict; %d bytes before the restart, %d after",
+					len(groups), requests, lines, len(first), len(rest))
 			}
 		})
 	}

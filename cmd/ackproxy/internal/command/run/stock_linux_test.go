@@ -16,19 +16,23 @@ import (
 func TestStockLogSaysWhatItMissed(t *testing.T) {
 	t.Parallel()
 	log := filepath.Join(t.TempDir(), "copy.jsonl")
-	file := clitest.ConfigFile(t, fmt.Sprintf("drain: {grace_period: 10m}\npolicies: [{name: copy, plugin: {stock: audit}, config: {sinks: [{type: file, path: %q}]}}]", log))
+	file := clitest.ConfigFile(t,
+		fmt.Sprintf("drain: {grace_period: 10m}\npolicies: [{name: copy, plugin: {stock: audit}, config: {sinks: [{type: file, path: %q}]}}]", log))
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
 	p.AwaitPlugins()
+
 	plugin := p.PluginPIDs(1)[0]
 	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+
 	rejectOne(t, p.Address, 1)
 	awaitMetric(p, `ackproxy_plugin_queued_outcomes.* 0`)
 	_ = syscall.Kill(plugin, syscall.SIGKILL) // on a busy machine, the proxy may have done so
 	p.Line("message", "plugin is down")
 	p.Signal(syscall.SIGTERM)
 	p.Wait()
+
 	if text, _ := os.ReadFile(log); !strings.Contains(string(text), `"kind":"missed"`) {
 		t.Errorf("audit log: got %s, want an event of the kind missed", text)
 	}
@@ -40,17 +44,21 @@ func TestStockDLQDelaysOnlyItsOwnRequests(t *testing.T) {
 	file := clitest.ConfigFile(t, "policies: [{name: letters, plugin: {stock: dlq}}]")
 	p := clitest.Start(t, "-c", file, "--upstream", orders(t), "--state", t.TempDir(), "--audit", "file:own.jsonl")
 	p.AwaitPlugins()
+
 	plugin := p.PluginPIDs(1)[0]
 	if err := syscall.Kill(plugin, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+
 	crash := deliver(t, p.Address, 2, 1)
 	defer crash()
+
 	var text []byte
 	testkit.Eventually(t, "the line about the Release", func() bool {
 		text, _ = os.ReadFile(filepath.Join(p.Cmd.Dir, "own.jsonl"))
 		return strings.Contains(string(text), `"release"`)
 	})
+
 	if strings.Contains(string(text), "not_sent") {
 		t.Errorf("audit log: got %s, want no withheld acknowledgement", text)
 	}

@@ -64,7 +64,8 @@ Exit codes:
 	f.StringSliceVar(&o.dlqTopics, "dlq-topic", nil, "DLQ `TOPIC`; may be repeated (default dlq.TOPIC for each topic)")
 	f.StringVar(&o.auditTopic, "audit-topic", defaultAuditTopic, "name of the audit `TOPIC`")
 	f.BoolVar(&o.writesHistory, "write-history", false, "let a proxy write to the shared history of replays")
-	f.StringVar(&o.brokers, "bootstrap-server", "", "brokers for kafka-acls.sh, as `ADDR,ADDR` (default those of the file)")
+	f.StringVar(&o.brokers, "bootstrap-server", "",
+		"brokers for kafka-acls.sh, as `ADDR,ADDR` (default those of the file)")
 	f.StringVar(&o.adminProperties, "command-config", "", "an administrator's properties `FILE`, for kafka-acls.sh")
 	return cmd
 }
@@ -88,7 +89,7 @@ func (s *scope) checkNames() error {
 	return nil
 }
 
-func (o *aclOptions) check() error {
+func (o *aclOptions) checkFlags() error {
 	switch {
 	case !slices.Contains(roles, o.role):
 		return cli.Misused("--role: write proxy, reader or operator")
@@ -101,6 +102,7 @@ func (o *aclOptions) check() error {
 	case o.writesHistory && o.role == roleReader:
 		return cli.Misused("--write-history is for --role proxy: a reader writes nothing")
 	}
+
 	if err := audittopic.CheckName(o.auditTopic); err != nil {
 		return cli.Misused("--audit-topic: %w", err)
 	}
@@ -108,7 +110,7 @@ func (o *aclOptions) check() error {
 }
 
 func (o *aclOptions) run(cmd *cobra.Command) error {
-	if err := o.check(); err != nil {
+	if err := o.checkFlags(); err != nil {
 		return err
 	}
 
@@ -120,6 +122,7 @@ func (o *aclOptions) run(cmd *cobra.Command) error {
 			o.dlqTopics = append(o.dlqTopics, "dlq."+topic)
 		}
 	}
+
 	for _, group := range o.groups {
 		if strings.Contains(group, ",") {
 			cmd.PrintErrf("warning: %q is the name of one group (for several groups, repeat --group)\n", group)
@@ -127,14 +130,16 @@ func (o *aclOptions) run(cmd *cobra.Command) error {
 	}
 
 	common := append(o.connectionFlags(cmd), "--add", "--allow-principal", o.principal)
-	for _, g := range o.grants(o.role) {
+	for _, g := range o.grantsForRole(o.role) {
 		fmt.Fprintln(cmd.OutOrStdout(), "# "+g.purpose)
 		for _, flags := range g.flagsByPatternType() {
 			fmt.Fprintln(cmd.OutOrStdout(), suggest.Program("kafka-acls.sh").Command(slices.Concat(common, flags)...))
 		}
 	}
+
 	if o.role == roleProxy && !o.writesHistory {
-		fmt.Fprintln(cmd.OutOrStdout(), "# Without --write-history, a redrive also replays records that were accepted later.")
+		fmt.Fprintln(cmd.OutOrStdout(),
+			"# Without --write-history, a redrive also replays records that were accepted later.")
 	}
 	return nil
 }

@@ -64,6 +64,7 @@ Exit codes:
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runInit(cmd, names) },
 	}
+
 	cli.AddKafkaFlags(cmd)
 	names.addFlags(cmd)
 	return cmd
@@ -77,7 +78,7 @@ func runInit(cmd *cobra.Command, names scope) error {
 	if err != nil {
 		return err
 	}
-	connection, err := connectionSettings(cmd, upstream)
+	connection, err := connectionYAML(cmd, upstream)
 	if err != nil {
 		return err
 	}
@@ -89,15 +90,16 @@ func runInit(cmd *cobra.Command, names scope) error {
 	}
 
 	const header = "# Start the proxy in this directory: ackproxy run -c ackproxy.yaml\n"
-	err = createFile(configFile, header+connection+fmt.Sprintf(commonSettings, listen))
+	err = createNewFile(configFile, header+connection+fmt.Sprintf(commonSettings, listen))
 	if errors.Is(err, fs.ErrExist) {
-		err = fmt.Errorf("%s exists, so nothing was written (use that file, or run init in another directory)", configFile)
+		err = fmt.Errorf("%s exists, so nothing was written (use that file, or run init in another directory)",
+			configFile)
 	}
 	if err != nil {
 		return cli.Failed(err)
 	}
 
-	switch err := createFile(rulesFile, emptyRules); {
+	switch err := createNewFile(rulesFile, emptyRules); {
 	case errors.Is(err, fs.ErrExist):
 		fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. It uses your existing %s.\n", configFile, rulesFile)
 	case err != nil:
@@ -110,11 +112,12 @@ func runInit(cmd *cobra.Command, names scope) error {
 	return nil
 }
 
-// connectionSettings returns the YAML that says what the flags say. upstream is nil without any flag.
-func connectionSettings(cmd *cobra.Command, upstream *config.Upstream) (text string, err error) {
+// connectionYAML returns the YAML that says what the flags say. upstream is nil without any flag.
+func connectionYAML(cmd *cobra.Command, upstream *config.Upstream) (text string, err error) {
 	path, _ := cmd.Flags().GetString(config.CommandConfigFlag)
 	properties, _ := files.Read(path) // loading the upstream has reported an unreadable file
 	brokersInFile := clientprops.Bootstrap(properties)
+
 	if path != "" {
 		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 			return "", cli.Misused("--command-config: the proxy must be able to read it again (name a regular file)")
@@ -136,10 +139,12 @@ func connectionSettings(cmd *cobra.Command, upstream *config.Upstream) (text str
 		return "", cli.Misused("--bootstrap-server shares no address with %s, so the proxy would not use its credentials "+
 			"(leave the flag out, or add the address to the file's bootstrap.servers)", path)
 	}
+
 	quoted := slices.Clone(brokers)
 	for i, broker := range brokers {
 		quoted[i] = quoteYAML(broker)
 	}
+
 	text += "upstream:\n  bootstrap: [" + strings.Join(quoted, ", ") + "]\n"
 	if upstream.TLS.Enabled {
 		text += "  tls: {enabled: true}\n"
@@ -150,8 +155,8 @@ func connectionSettings(cmd *cobra.Command, upstream *config.Upstream) (text str
 // quoteYAML also keeps the configuration from expanding ${NAME}.
 func quoteYAML(text string) string { return strconv.Quote(strings.ReplaceAll(text, "${", "$${")) }
 
-// createFile fails if the name exists, even as a link. It leaves no partial file.
-func createFile(name, text string) error {
+// createNewFile fails if the name exists, even as a link. It leaves no partial file.
+func createNewFile(name, text string) error {
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err

@@ -33,18 +33,20 @@ func printNextSteps(w io.Writer, listen string, cluster kafkaclient.Cluster, nam
 	fmt.Fprintln(w, "A consumer can reject records only with share.acknowledgement.mode=explicit.")
 
 	report := []string{"report", "-c", configFile}
-	if isOneName(names.groups) {
+	if isSingleLiteralName(names.groups) {
 		report = append(report, suggest.Flag("--group", names.groups[0])...)
 	}
 	deadLetters := []string{"dlq", "inspect", "-c", configFile}
-	if isOneName(names.topics) {
+	if isSingleLiteralName(names.topics) {
 		deadLetters = []string{"dlq", "show", "-c", configFile, "--topic", "dlq." + names.topics[0]}
 	}
 	step("See what happens to the records, and the dead letters after the first Reject:",
 		suggest.Command(report...), suggest.Command(deadLetters...))
 }
 
-func isOneName(names []string) bool { return len(names) == 1 && !strings.HasSuffix(names[0], "*") }
+func isSingleLiteralName(names []string) bool {
+	return len(names) == 1 && !strings.HasSuffix(names[0], "*")
+}
 
 // aclsCommand has placeholders in capitals for what is not known. Only the brokers know the principal
 // of a certificate or a token.

@@ -31,8 +31,8 @@ type grant struct {
 	purpose      string
 }
 
-// grants is the one table of what each role needs.
-func (s scope) grants(role string) []grant {
+// grantsForRole is the one table of what each role needs.
+func (s scope) grantsForRole(role string) []grant {
 	audit := []string{s.auditTopic, s.auditTopic + ".index"}
 	history := []string{historyTopic}
 	redrives := []string{redrivePrefix + "*"}
@@ -67,6 +67,7 @@ func (s scope) grants(role string) []grant {
 		allow("Describe DescribeConfigs", "topic", []string{"__share_group_state"},
 			"check that the brokers can store acknowledgements")
 	}
+
 	allow("Describe DescribeConfigs", "group", s.groups, "read the lag and the delivery limit")
 	allow("DescribeConfigs", "cluster", nil, "read the default delivery limit")
 	return all
@@ -85,7 +86,7 @@ func RoleTables() string {
 	var page strings.Builder
 	for _, role := range roles {
 		fmt.Fprintf(&page, "\n### The %s role\n\n| Resource | Operations | Purpose |\n|---|---|---|\n", role)
-		for _, g := range example.grants(role) {
+		for _, g := range example.grantsForRole(role) {
 			resource := g.resourceType
 			if g.names != nil {
 				resource += " `" + strings.Join(g.names, "`, `") + "`"
@@ -93,5 +94,6 @@ func RoleTables() string {
 			fmt.Fprintf(&page, "| %s | %s | %s |\n", resource, strings.ReplaceAll(g.operations, " ", ", "), g.purpose)
 		}
 	}
+
 	return page.String()
 }

@@ -70,13 +70,17 @@ func TestInitOverwritesNothing(t *testing.T) {
 
 func TestACLsSurviveTheShell(t *testing.T) {
 	const group = "-a 'b' $(echo c)\n;d"
-	script := wantResult(t, 0, "", "acls", "--role=proxy", "--principal=CN=a b,O=c", "--topic=orders,shop.*", "--group="+group)
+	script := wantResult(t, 0, "", "acls", "--role=proxy", "--principal=CN=a b,O=c", "--topic=orders,shop.*",
+		"--group="+group)
+
 	out, err := exec.Command("bash", "-ec", "kafka-acls.sh() { printf '<%s>' \"$@\"; }\n"+script).CombinedOutput()
-	for _, want := range []string{"<--group=" + group + ">", "<User:CN=a b,O=c>", "<dlq.shop.><--resource-pattern-type><prefixed>"} {
+	for _, want := range []string{"<--group=" + group + ">", "<User:CN=a b,O=c>",
+		"<dlq.shop.><--resource-pattern-type><prefixed>"} {
 		if err != nil || !strings.Contains(string(out), want) {
 			t.Errorf("got %v and %s, want %s", err, out, want)
 		}
 	}
+
 	if strings.Contains(string(out), "<*>") || strings.Contains(string(out), historyTopic) {
 		t.Errorf("got %s, want neither a wildcard nor the history for a proxy", out)
 	}
@@ -86,7 +90,10 @@ func TestACLsFlags(t *testing.T) {
 	valid := strings.Fields("acls --role=proxy --principal=a --topic=t --group=g")
 	wantResult(t, 0, "--operation Write --topic "+historyTopic, append(valid, "--write-history")...)
 	for flag, want := range map[string]string{
-		"--role=admin": "proxy, reader or operator", "--principal=User:": "missing", "--topic=a*b": "not a topic", "--group=": "empty",
+		"--role=admin":      "proxy, reader or operator",
+		"--principal=User:": "missing",
+		"--topic=a*b":       "not a topic",
+		"--group=":          "empty",
 	} {
 		wantResult(t, 2, want, append(valid, flag)...)
 	}

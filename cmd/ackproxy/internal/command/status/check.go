@@ -26,7 +26,9 @@ var (
 func (c healthCheck) run(cmd *cobra.Command, args []string, admin string, format cli.OutputFormat) error {
 	flags := cmd.Flags()
 	if len(args) > 0 || flags.Changed("from") || flags.Changed("since") || flags.Changed("config") {
-		return cli.Misused("%s asks the admin port of one proxy (leave out files, --from, --since and -c; --admin sets the address)", c.flag)
+		return cli.Misused(
+			"%s asks the admin port of one proxy (leave out files, --from, --since and -c; --admin sets the address)",
+			c.flag)
 	}
 	base, err := cli.OwnAdminURL(admin)
 	if err != nil {

@@ -27,8 +27,11 @@ func TestCheck(t *testing.T) {
 	ready := clitest.Start(t, "--upstream", clitest.Cluster(t))
 	ready.Answers("/readyz", http.StatusOK)
 	notReady := clitest.Start(t, "--upstream", clitest.HangsUp(t))
-	application := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }))
+	application := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		io.WriteString(w, "<html>")
+	}))
 	defer application.Close()
+
 	for _, c := range []struct {
 		args   []string
 		status int
@@ -52,19 +55,23 @@ func TestCheck(t *testing.T) {
 func TestCheckLivePassesWithoutKafka(t *testing.T) {
 	t.Parallel()
 	p := clitest.Start(t, "--upstream", clitest.HangsUp(t))
-	if out, code := ask("", "--check-live", "--admin", p.Admin, "-o", "json"); code != 0 || !strings.Contains(out, `{"alive":true}`) {
+	if out, code := ask("", "--check-live", "--admin", p.Admin, "-o", "json"); code != 0 ||
+		!strings.Contains(out, `{"alive":true}`) {
 		t.Errorf("without a broker: got exit code %d and %q, want 0 and alive", code, out)
 	}
-	if out, code := ask("", "--check-live", "--admin", testkit.UnusedAddress(t)); code != 1 || !strings.Contains(out, "not alive") {
+	if out, code := ask("", "--check-live", "--admin", testkit.UnusedAddress(t)); code != 1 ||
+		!strings.Contains(out, "not alive") {
 		t.Errorf("without a proxy: got exit code %d and %q, want 1 and not alive", code, out)
 	}
 }
 
 func TestStatusFromEnvelopes(t *testing.T) {
 	t.Parallel()
-	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "-c", clitest.ConfigFile(t, "audit: {format: envelope, instance: wrapped}"))
+	p := clitest.Start(t, "--upstream", clitest.Cluster(t), "-c",
+		clitest.ConfigFile(t, "audit: {format: envelope, instance: wrapped}"))
 	p.Answers("/readyz", http.StatusOK)
 	p.Signal(os.Interrupt)
+
 	log, err := io.ReadAll(p.Out)
 	if err != nil || !strings.HasPrefix(string(log), envelope.Start) {
 		t.Fatalf("want envelopes on standard output, got error %v and %s", err, log)

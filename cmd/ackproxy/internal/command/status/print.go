@@ -10,7 +10,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/roster"
 )
 
-// printRoster prints the table, and below it what does not fit in a cell. The caller of the command notices a failed write.
+// printRoster prints the table, and below it what does not fit in a cell. The caller of the command notices a failed
+// write.
 func printRoster(w io.Writer, found *roster.Roster) {
 	rows := render.RosterRows(found)
 	var below []string
@@ -18,6 +19,7 @@ func printRoster(w io.Writer, found *roster.Roster) {
 	if len(rows) > 0 {
 		fmt.Fprintln(table, strings.ToUpper(strings.Join(render.RosterColumns, "\t")))
 	}
+
 	for _, row := range rows {
 		var cells []string
 		for _, cell := range row.Cells {
@@ -26,20 +28,24 @@ func printRoster(w io.Writer, found *roster.Roster) {
 			}
 			cells = append(cells, cell.Text)
 		}
+
 		fmt.Fprintln(table, strings.Join(cells, "\t"))
 		subject := row.Cells[0].Text
 		if len(rows) == 1 {
 			subject = "The proxy"
 		}
+
 		for _, remark := range row.Remarks {
 			below = append(below, subject+" "+remark+".")
 		}
 	}
+
 	table.Flush()
 	below = append(below, render.RosterScope(found)...)
 	if len(rows) > 0 && len(below) > 0 {
 		fmt.Fprintln(w)
 	}
+
 	for _, sentence := range below {
 		fmt.Fprintln(w, sentence)
 	}

@@ -13,24 +13,31 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/source/kafkalog"
 )
 
-func readTopic(cmd *cobra.Command, from *cli.From, since time.Time) (roster.Roster, error) {
+func readRosterFromTopic(cmd *cobra.Command, from *cli.From, since time.Time) (roster.Roster, error) {
 	topic, _, err := from.Open(cmd)
 	if err != nil {
 		return roster.Roster{}, err
 	}
 	defer topic.Close()
+
 	period := roster.Remembered
 	if !since.IsZero() {
 		period = time.Since(since)
 	}
+
 	found, err := proxies.FromTopic(cli.ContextOf(cmd), topic, period)
 	if errors.Is(err, kafkalog.ErrNoIndex) {
-		return readWithoutIndex(cmd, topic, time.Now().Add(-period), err)
+		return readRosterWithoutIndex(cmd, topic, time.Now().Add(-period), err)
 	}
 	return found, cli.ReadFailed(err)
 }
 
-func readWithoutIndex(cmd *cobra.Command, topic *kafkalog.Topic, since time.Time, why error) (roster.Roster, error) {
+func readRosterWithoutIndex(
+	cmd *cobra.Command,
+	topic *kafkalog.Topic,
+	since time.Time,
+	indexErr error,
+) (roster.Roster, error) {
 	defer cli.ShowProgress(cmd, topic)()
 	var runs roster.Runs
 	read, err := topic.Lines(cli.ContextOf(cmd), since, time.Time{}, runs.AddLine)
@@ -38,11 +45,11 @@ func readWithoutIndex(cmd *cobra.Command, topic *kafkalog.Topic, since time.Time
 		return roster.Roster{}, cli.ReadFailed(err)
 	}
 	found := runs.Roster(roster.View{Now: time.Now(), Since: since, Basis: roster.FromLines})
-	found.AddUnread("the heartbeats, so idle proxies are missing: "+why.Error(), read.Offline)
+	found.AddUnread("the heartbeats, so idle proxies are missing: "+indexErr.Error(), read.Offline)
 	return found, nil
 }
 
-func readLines(cmd *cobra.Command, in cli.LogInput, since time.Time) (roster.Roster, error) {
+func readRosterFromLog(cmd *cobra.Command, in cli.LogInput, since time.Time) (roster.Roster, error) {
 	log, err := in.Open(cmd)
 	if err != nil {
 		return roster.Roster{}, err
@@ -51,7 +58,7 @@ func readLines(cmd *cobra.Command, in cli.LogInput, since time.Time) (roster.Ros
 	return found, cli.ReadFailed(err)
 }
 
-func askPort(cmd *cobra.Command, in cli.LogInput) (roster.Roster, error) {
+func queryRosterFromAdminPort(cmd *cobra.Command, in cli.LogInput) (roster.Roster, error) {
 	base, err := cli.OwnAdminURL(in.Admin)
 	if err != nil {
 		return roster.Roster{}, err

@@ -47,7 +47,9 @@ Exit codes:
   ackproxy status --from kafka:ackproxy.audit -c reader.yaml --since 1d -o json
   ackproxy status /var/log/ackproxy/audit.jsonl*`,
 	}
-	cmd.Flags().Var(&since, "since", "show the proxies with a heartbeat or event since this age or time (default: the last hour of the log)")
+
+	cmd.Flags().Var(&since, "since",
+		"show the proxies with a heartbeat or event since this age or time (default: the last hour of the log)")
 	cmd.Flags().BoolVar(&check, "check", false, "print no table, and exit with 1 unless the proxy is ready")
 	cmd.Flags().BoolVar(&checkLive, "check-live", false, "print no table, and exit with 1 unless the proxy is alive")
 	cli.AddAdminFlag(cmd, &admin)
@@ -56,44 +58,49 @@ Exit codes:
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case check && checkLive:
-			return cli.Misused("--check and --check-live exclude each other (use --check-live if a failure replaces the container)")
+			return cli.Misused(
+				"--check and --check-live exclude each other (use --check-live if a failure replaces the container)")
 		case check:
 			return readiness.run(cmd, args, admin, format)
 		case checkLive:
 			return liveness.run(cmd, args, admin, format)
 		}
+
 		in := cli.LogInput{Files: args, Admin: admin}
 		inTopic, err := from.Given(cmd, in)
 		if err != nil {
 			return err
 		}
-		asksPort := !inTopic && len(args) == 0 && !in.Stdin(cmd)
+
+		usesAdminPort := !inTopic && len(args) == 0 && !in.Stdin(cmd)
 		switch {
 		case !inTopic && cmd.Flags().Changed("config"):
 			return cli.Misused("-c has the credentials for --from, which is missing (write --from kafka:TOPIC)")
-		case asksPort && !since.Time.IsZero():
+		case usesAdminPort && !since.Time.IsZero():
 			return cli.Misused("--since needs --from or files: an admin port reports only the current state")
 		case since.Time.After(time.Now()):
 			return cli.Misused("--since is in the future (write an age such as 90m)")
 		}
+
 		var found roster.Roster
 		switch {
 		case inTopic:
-			found, err = readTopic(cmd, from, since.Time)
-		case asksPort:
-			found, err = askPort(cmd, in)
+			found, err = readRosterFromTopic(cmd, from, since.Time)
+		case usesAdminPort:
+			found, err = queryRosterFromAdminPort(cmd, in)
 		default:
-			found, err = readLines(cmd, in, since.Time)
+			found, err = readRosterFromLog(cmd, in, since.Time)
 		}
+
 		if err != nil {
 			return err
 		}
-		return show(cmd, &found, format)
+		return printRosterOrFailIfEmpty(cmd, &found, format)
 	}
 	return cmd
 }
 
-func show(cmd *cobra.Command, found *roster.Roster, format cli.OutputFormat) error {
+func printRosterOrFailIfEmpty(cmd *cobra.Command, found *roster.Roster, format cli.OutputFormat) error {
 	if format == cli.FormatJSON {
 		if err := cli.WriteJSON(cmd.OutOrStdout(), found); err != nil {
 			return err
@@ -101,8 +108,10 @@ func show(cmd *cobra.Command, found *roster.Roster, format cli.OutputFormat) err
 	} else {
 		printRoster(cmd.OutOrStdout(), found)
 	}
+
 	if len(found.Proxies) == 0 {
-		return cli.Failed(errors.New("no proxy was found (check the name of the log, or look further back with --since)"))
+		return cli.Failed(
+			errors.New("no proxy was found (check the name of the log, or look further back with --since)"))
 	}
 	return nil
 }

@@ -40,9 +40,12 @@ func await(t *testing.T, args []string, patterns ...string) (out string) {
 			t.Logf("the last output:\n%s", out)
 		}
 	}()
+
 	testkit.Eventually(t, fmt.Sprintf("status %q to print %q", args, patterns), func() bool {
 		out, _ = ask("", args...)
-		return !slices.ContainsFunc(patterns, func(p string) bool { return !regexp.MustCompile("(?m)" + p).MatchString(out) })
+		return !slices.ContainsFunc(patterns, func(p string) bool {
+			return !regexp.MustCompile("(?m)" + p).MatchString(out)
+		})
 	})
 	return out
 }
@@ -66,14 +69,17 @@ func TestFleet(t *testing.T) {
 	dir := t.TempDir()
 	start := func(name string) *clitest.Instance {
 		own := filepath.Join(dir, name)
-		return clitest.Start(t, "-c", clitest.ConfigFile(t, "audit: {instance: "+name+"}"), "--upstream", broker, "--rules", own+".yaml",
+		return clitest.Start(t, "-c", clitest.ConfigFile(t, "audit: {instance: "+name+"}"), "--upstream", broker,
+			"--rules", own+".yaml",
 			"--state", own, "--audit", "kafka:audit", "--audit", "file:"+own+".jsonl")
 	}
+
 	proxies := map[string]*clitest.Instance{}
 	for _, name := range []string{"a", "b", "c"} {
 		write(t, filepath.Join(dir, name+".yaml"), rules)
 		proxies[name] = start(name)
 	}
+
 	topic := []string{"--from", "kafka://" + broker + "/audit"}
 	page := []string{"--admin", servePage(t, broker)}
 	files := []string{dir + "/a.jsonl", dir + "/b.jsonl", dir + "/c.jsonl"}
@@ -82,21 +88,26 @@ func TestFleet(t *testing.T) {
 	write(t, dir+"/a.yaml", rules+"  - {name: new, match: {type: reject}, do: {change: release}, dry_run: true}")
 	write(t, dir+"/b.yaml", rules+"  - {name: new, match: {type: reject}, do: {change: release}, dry_run: true}")
 	write(t, dir+"/c.yaml", rules+"  - secret-key")
+
 	for _, source := range [][]string{topic, page, files} {
-		out := await(t, source, `\A.*\nc ! .* STALE: vip ! `, `(^[ab]  .*: vip, new \(dry run\)  .*\n){2}`, `^c differs in its rules: .* 2 of 2 peers`)
+		out := await(t, source, `\A.*\nc ! .* STALE: vip ! `, `(^[ab]  .*: vip, new \(dry run\)  .*\n){2}`,
+			`^c differs in its rules: .* 2 of 2 peers`)
 		asJSON := await(t, append(source, "-o", "json"), `"concerns":\["rules_stale"\],"differs":\[{"in":"rules"`)
 		if strings.Contains(out+asJSON, "secret") {
 			t.Errorf("status %q shows a key or a header:\n%s%s", source, out, asJSON)
 		}
 	}
+
 	await(t, []string{"--admin", proxies["c"].Admin}, `^c ! .* running .* STALE: vip ! `)
 
 	proxies["a"].Signal(os.Interrupt)
 	proxies["b"].Signal(os.Kill)
 	proxies["b"].Wait()
 	start("b")
+
 	for _, source := range [][]string{topic, page, files} {
-		await(t, source, `^a  .* stopped .* - +- +- +none$`, `^b ! .*, 1 restart ! .*: vip, new`, `^b has had 1 run that ended without a graceful shutdown`)
+		await(t, source, `^a  .* stopped .* - +- +- +none$`, `^b ! .*, 1 restart ! .*: vip, new`,
+			`^b has had 1 run that ended without a graceful shutdown`)
 	}
 }
 
@@ -116,10 +127,12 @@ func servePage(t *testing.T, broker string) string {
 // consume starts a member that rejects all records.
 func consume(t *testing.T, proxy *clitest.Instance) *kgo.Client {
 	ctx, cancel := context.WithCancel(t.Context())
-	member, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(proxy.Address), kgo.ConsumeTopics("orders"), kgo.ShareGroup("billing"))
+	member, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(proxy.Address), kgo.ConsumeTopics("orders"),
+		kgo.ShareGroup("billing"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() { cancel(); member.Close() })
 	go func() {
 		for ctx.Err() == nil {
@@ -139,23 +152,29 @@ func TestLettersAndPauses(t *testing.T) {
 			dir := t.TempDir()
 			write(t, dir+"/rules.yaml", "rules: []")
 			config := clitest.ConfigFile(t, "policies: [{name: dlq, "+dlq+"}]")
-			proxy := clitest.Start(t, "-c", config, "--upstream", cluster.ListenAddrs()[0], "--rules", dir+"/rules.yaml",
+			proxy := clitest.Start(t, "-c", config, "--upstream", cluster.ListenAddrs()[0], "--rules",
+				dir+"/rules.yaml",
 				"--state", dir, "--audit", "file:"+dir+"/audit.jsonl")
 			log := []string{dir + "/audit.jsonl"}
+
 			if err := consume(t, proxy).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
+
 			await(t, log, ` 1 waiting \(\d+ \w+\) !$`)
-			write(t, dir+"/rules.yaml", "rules: [{name: hold, match: {type: fetch, group: billing}, do: {pause: true}}]")
+			write(t, dir+"/rules.yaml",
+				"rules: [{name: hold, match: {type: fetch, group: billing}, do: {pause: true}}]")
 			await(t, log, ` billing \(rule hold\) ! `)
 			proxy.Signal(os.Interrupt)
 			await(t, log, ` stopped .* 1 waiting `, `has stopped while dead letters waited`)
 			proxy.Wait()
 
 			proxy = clitest.Start(t, "--upstream", cluster.ListenAddrs()[0], "--state", dir, "--audit", "file:"+log[0])
-			if out := await(t, log, ` 1 spool without a policy !$`); strings.Contains(out, "the next run has found none") {
+			if out := await(t, log, ` 1 spool without a policy !$`); strings.Contains(out,
+				"the next run has found none") {
 				t.Errorf("want no word of another disk:\n%s", out)
 			}
+
 			proxy.Signal(os.Interrupt)
 			await(t, log, ` stopped, 1 restart .* 1 spool without a policy !$`)
 		})
@@ -167,7 +186,8 @@ func TestPluginWhoseDecisionsFail(t *testing.T) {
 	cluster := testkit.Broker(t, kfake.SeedTopics(1, "orders"))
 	cluster.SetGroupConfigs("billing", map[string]string{"share.auto.offset.reset": "earliest"})
 	path, sum := clitest.PluginFile(t)
-	config := clitest.ConfigFile(t, "policies:\n"+clitest.PolicyLine("mine", path, sum, ", config: {fail: true, host: 127.0.0.1}"))
+	config := clitest.ConfigFile(t,
+		"policies:\n"+clitest.PolicyLine("mine", path, sum, ", config: {fail: true, host: 127.0.0.1}"))
 	proxy := clitest.Start(t, "-c", config, "--upstream", cluster.ListenAddrs()[0], "--audit", "none")
 	proxy.AwaitPlugins()
 	member := consume(t, proxy)
@@ -186,13 +206,16 @@ func TestPluginThatIsDown(t *testing.T) {
 	proxy := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t), "--audit", "file:"+log)
 	proxy.AwaitPlugins()
 	await(t, []string{log}, ` none +none +none +none$`)
+
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
+
 	plugin, err := os.FindProcess(proxy.PluginPIDs(1)[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	plugin.Kill()
 	testkit.Eventually(t, "the log to name the plugin that is down", func() bool {
 		out, _ := ask("", log)
@@ -206,7 +229,11 @@ func TestOnlyReadersOfTheLogGetTheStatus(t *testing.T) {
 	for _, c := range []struct {
 		method, host string
 		want         int
-	}{{"GET", proxy.Admin, http.StatusOK}, {"GET", "other.example", http.StatusForbidden}, {"POST", proxy.Admin, http.StatusMethodNotAllowed}} {
+	}{
+		{"GET", proxy.Admin, http.StatusOK},
+		{"GET", "other.example", http.StatusForbidden},
+		{"POST", proxy.Admin, http.StatusMethodNotAllowed},
+	} {
 		request, _ := http.NewRequest(c.method, "http://"+proxy.Admin+"/status", nil)
 		request.Host = c.host
 		answer, err := http.DefaultClient.Do(request)
@@ -231,6 +258,7 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 		t.Cleanup(server.Close)
 		return server.URL
 	}
+
 	const unknown = `old +0\.7\.0 +no end logged .*( +unknown){4}\n`
 	for _, c := range []struct {
 		stdin  string
@@ -255,7 +283,11 @@ func TestOlderReleasesAndMistakes(t *testing.T) {
 
 func TestPortOfASidecar(t *testing.T) {
 	for listen, want := range map[string]string{
-		"": "127.0.0.1:9464", "none": "127.0.0.1:9464", ":9465": "127.0.0.1:9465", "0.0.0.0:80": "127.0.0.1:80", "[::1]:80": "[::1]:80",
+		"":           "127.0.0.1:9464",
+		"none":       "127.0.0.1:9464",
+		":9465":      "127.0.0.1:9465",
+		"0.0.0.0:80": "127.0.0.1:80",
+		"[::1]:80":   "[::1]:80",
 	} {
 		t.Setenv("ACKPROXY_ADMIN_LISTEN", listen)
 		if got, _ := cli.OwnAdminURL(""); got != "http://"+want {
@@ -266,7 +298,8 @@ func TestPortOfASidecar(t *testing.T) {
 
 func TestProxySaysThatItsLinesWait(t *testing.T) {
 	t.Parallel()
-	config := clitest.ConfigFile(t, "audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: ["+testkit.UnusedAddress(t)+"]}}]}")
+	config := clitest.ConfigFile(t,
+		"audit: {sinks: [{type: kafka, topic: audit, cluster: {bootstrap: ["+testkit.UnusedAddress(t)+"]}}]}")
 	proxy := clitest.Start(t, "-c", config, "--upstream", clitest.Cluster(t), "--state", t.TempDir())
 	testkit.Eventually(t, "a remark on the lines that wait", func() bool {
 		out, _ := ask("", "--admin", proxy.Admin)

@@ -16,10 +16,19 @@ import (
 // The log has 31 Rejects, one a minute, among 12,000 lines of two proxies.
 func TestLastThatMatch(t *testing.T) {
 	broker := clitest.Cluster(t)
-	producer := audittopic.Producer{Topics: audittopic.Topics{Name: "audit", Partitions: 2}, Options: []kgo.Opt{kgo.SeedBrokers(broker)},
-		Stream: "a/0a1b2c3d", OnError: func(err error) { t.Log(err) }}
+	producer := audittopic.Producer{
+		Topics:  audittopic.Topics{Name: "audit", Partitions: 2},
+		Options: []kgo.Opt{kgo.SeedBrokers(broker)},
+		Stream:  "a/0a1b2c3d",
+		OnError: func(err error) { t.Log(err) },
+	}
 	defer producer.Close()
-	proxies := []*logtest.Proxy{{Name: "a", Group: "billing", Topic: "orders"}, {Name: "b", Group: "billing", Topic: "orders", Partition: 1}}
+
+	proxies := []*logtest.Proxy{
+		{Name: "a", Group: "billing", Topic: "orders"},
+		{Name: "b", Group: "billing", Topic: "orders", Partition: 1},
+	}
+
 	start := time.Now().Add(-time.Hour).Truncate(time.Second)
 	minute := func(n int) string { return start.Add(time.Duration(n) * time.Minute).Format(time.RFC3339) }
 	var log []byte
@@ -29,9 +38,11 @@ func TestLastThatMatch(t *testing.T) {
 		p.Now = start.Add(time.Duration(i)*time.Minute + time.Second)
 		lines := p.Settle(nil, 200*i, 200*i, 1, "reject")
 		rejects = append(rejects, string(lines[bytes.IndexByte(lines, '\n')+1:]))
+
 		for offset := 200*i + 1; offset < 200*(i+1); offset++ {
 			lines = p.Settle(lines, offset, offset, 1, "accept")
 		}
+
 		log = append(log, lines...)
 		if i == 29 { // a proxy may send lines twice
 			lines = append(lines, lines...)
@@ -41,9 +52,11 @@ func TestLastThatMatch(t *testing.T) {
 		}
 		time.Sleep(2 * time.Millisecond) // partitions are merged by the millisecond
 	}
+
 	if err := producer.Heartbeat(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, input := range []string{"--from=kafka://" + broker + "/audit", clitest.ConfigFile(t, string(log))} {
 		for args, want := range map[string][]string{
 			"-n 1000":                      rejects,
@@ -55,17 +68,22 @@ func TestLastThatMatch(t *testing.T) {
 			"-n 9 --since " + minute(28):   rejects[28:],
 			"--since 2h --proxy elsewhere": nil,
 		} {
-			r := clitest.Reading("", append([]string{"tail", input}, strings.Fields("-o json --type reject --until 1m "+args)...)...)
+			r := clitest.Reading("",
+				append([]string{"tail", input}, strings.Fields("-o json --type reject --until 1m "+args)...)...)
 			if r.Status != 0 || r.Out != strings.Join(want, "") {
-				t.Errorf("%s %s: status %d, %d lines, want %d: %s", input, args, r.Status, strings.Count(r.Out, "\n"), len(want), r.Err)
+				t.Errorf("%s %s: status %d, %d lines, want %d: %s",
+					input, args, r.Status, strings.Count(r.Out, "\n"), len(want), r.Err)
 			}
 		}
 	}
+
 	rotated := clitest.ConfigFile(t, strings.Join(rejects[20:], ""))
-	if r := clitest.Reading("", "tail", rotated, "-n", "1000", "--until", "1m"); !strings.Contains(r.Err, "the file begins at") {
+	if r := clitest.Reading("", "tail", rotated, "-n", "1000", "--until", "1m"); !strings.Contains(r.Err,
+		"the file begins at") {
 		t.Errorf("got %+v, want a note on where the file begins", r)
 	}
-	if r := clitest.Reading(string(log), "tail", "-o", "json", "--type", "reject", "--since", minute(3), "--until", minute(5)); r.Out != rejects[3]+rejects[4] {
+	if r := clitest.Reading(string(log), "tail", "-o", "json", "--type", "reject", "--since", minute(3), "--until",
+		minute(5)); r.Out != rejects[3]+rejects[4] {
 		t.Errorf("got %+v, want the Rejects of minutes 3 and 4", r)
 	}
 }
@@ -74,10 +92,16 @@ func TestLastThatMatch(t *testing.T) {
 func TestAskedAcknowledgementLeads(t *testing.T) {
 	p := logtest.Sidecar("a")
 	p.Deliver(1, 0, 9, 1)
-	p.Line("share.ack", 2, `"ack":{"asked":[{"first":0,"last":2,"type":"accept"},{"first":3,"last":3,"type":"reject"},{"first":4,"last":9,"type":"accept"}],"forwarded":"same"},`+
-		logtest.Letters(3, 3, "")+","+logtest.Accepted)
+	p.Line("share.ack", 2,
+		`"ack":{"asked":[{"first":0,"last":2,"type":"accept"},{"first":3,"last":3,"type":"reject"},{"first":4,"last":9,"type":"accept"}],"forwarded":"same"},`+
+			logtest.Letters(3, 3, "")+","+logtest.Accepted)
+
 	for args, want := range map[string]string{
-		"--type ack": "accept", "--type reject": "reject", "--type ack --offset 3": "reject", "--type dead_letter --until now": "reject", "--type got --until 23:59": "got",
+		"--type ack":                     "accept",
+		"--type reject":                  "reject",
+		"--type ack --offset 3":          "reject",
+		"--type dead_letter --until now": "reject",
+		"--type got --until 23:59":       "got",
 	} {
 		r := clitest.Reading(strings.Join(p.Written(), ""), strings.Fields("tail "+args)...)
 		if words := strings.Fields(r.Out); strings.Count(r.Out, "\n") != 1 || words[2] != want {

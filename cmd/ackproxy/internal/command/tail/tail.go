@@ -51,38 +51,48 @@ Exit codes:
   kubectl logs -f -l app=billing -c ackproxy | ackproxy tail`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	f.flags(cmd)
+
+	f.addFlags(cmd)
 	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "start with the last `N` events that match")
 	cli.AddAdminFlag(cmd, &admin)
 	from := cli.AddFromFlags(cmd)
 	format.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := f.check(); err != nil {
+		if err := f.normalizeAndValidate(); err != nil {
 			return err
 		}
 		if lines < 0 {
 			return cli.Misused("--lines: write 0 or more")
 		}
 		if !f.since.Time.IsZero() && !cmd.Flags().Changed("lines") {
-			lines = allLines
+			lines = allEvents
 		}
-		in := cli.LogInput{Files: args, Admin: admin, Follow: true, Whole: f.narrows() || cmd.Flags().Changed("lines") && lines > 0}
+
+		in := cli.LogInput{
+			Files:  args,
+			Admin:  admin,
+			Follow: true,
+			Whole:  f.hasConditions() || (cmd.Flags().Changed("lines") && lines > 0),
+		}
+
 		inTopic, err := from.Given(cmd, in)
 		if err != nil {
 			return err
 		}
-		t := &tail{filter: f, lines: lines, out: cmd.OutOrStdout(), warn: cli.Warn(cmd)}
+
+		t := &tail{filter: f, backlogEvents: lines, out: cmd.OutOrStdout(), warn: cli.Warn(cmd)}
 		if format == cli.FormatText {
 			events := render.NewEventWriter(cmd.OutOrStdout(), f.group == "")
 			events.Proxy = inTopic
-			events.Focus = f.focuses
+			events.Focus = f.isRequestedAckRange
 			events.EmptyFetches = true // the filter decides
 			if f.topics != nil {
-				events.TopicName = f.topics.nameOf
+				events.TopicName = f.topics.wantedNameForID
 			}
 			t.out = events
 		}
-		defer t.warnOfUnnamed() // a pipe has no end of its backlog
+		defer t.warnOfUnnamedTopics() // a pipe has no end of its backlog
+
 		if inTopic {
 			return t.followTopic(cmd, from)
 		}
@@ -91,8 +101,8 @@ Exit codes:
 	return cmd
 }
 
-// allLines is the number of old events if there is no limit.
-const allLines = -1
+// allEvents is the number of old events if there is no limit.
+const allEvents = -1
 
 func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 	topic, _, err := from.Open(cmd)
@@ -100,32 +110,43 @@ func (t *tail) followTopic(cmd *cobra.Command, from *cli.From) error {
 		return err
 	}
 	defer topic.Close()
+
 	matches := func(line []byte) bool {
-		chosen, _ := t.filter.choosesLine(line, false)
+		chosen, _ := t.filter.matchLine(line, false)
 		return chosen
 	}
+
 	stopProgress := cli.ShowProgress(cmd, topic)
 	defer stopProgress()
+
 	warn := func(text string) {
 		stopProgress()
 		cli.Warn(cmd)(text)
 	}
-	selection := &kafkalog.Selection{Match: matches, Last: t.lines, Since: t.filter.since.Time}
+
+	selection := &kafkalog.Selection{Match: matches, Last: t.backlogEvents, Since: t.filter.since.Time}
 	if topics := t.filter.topics; topics != nil {
-		selection.Revised = topics.takeRevised
-		topics.askID = func() string { return topicID(cli.ContextOf(cmd), topic, topics.wanted) }
+		selection.Revised = topics.takeRevisedFlag
+		topics.lookUpID = func() string { return lookUpTopicID(cli.ContextOf(cmd), topic, topics.wanted) }
 	}
-	t.source = topic.Follow(cli.ContextOf(cmd), kafkalog.FollowOptions{Select: selection, Until: t.filter.until.Time, Warn: warn})
+
+	t.source = topic.Follow(cli.ContextOf(cmd), kafkalog.FollowOptions{
+		Select: selection,
+		Until:  t.filter.until.Time,
+		Warn:   warn,
+	})
 	defer t.source.Close()
+
 	t.caughtUp = true // the follower has chosen the old events
 	return cli.ReadFailed(source.Each(t.source, func(b source.Batch) error {
 		stopProgress()
-		return t.print(b)
+		return t.printMatchingEvents(b)
 	}))
 }
 
-// topicID returns the id of a topic, if the cluster of the audit topic has it and tells it. Otherwise it returns "".
-func topicID(ctx context.Context, audit *kafkalog.Topic, name string) string {
+// lookUpTopicID returns the id of a topic, if the cluster of the audit topic has it and tells it. Otherwise it returns
+// "".
+func lookUpTopicID(ctx context.Context, audit *kafkalog.Topic, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	found, err := kafkaclient.Topic(ctx, audit.Client(), name)
@@ -141,11 +162,13 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 	const writeDelay = 2 * time.Second
 	ctx, cancel := context.WithCancel(cli.ContextOf(cmd))
 	defer cancel()
+
 	cmd.SetContext(ctx)
 	t.source, err = in.Open(cmd)
 	if err != nil {
 		return err
 	}
+
 	until := t.filter.until.Time
 	passed := make(chan struct{})
 	awaitUntil := func() {
@@ -159,7 +182,8 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 			awaitUntil()
 		}
 	}
-	t.onCaughtUp = func() { t.warnOfOlder(cmd, in) }
+
+	t.onCaughtUp = func() { t.warnIfOlderEventsMissing(cmd, in) }
 
 	// A read from a pipe cannot be interrupted, so it gets a goroutine that may be left behind.
 	var printing sync.Mutex
@@ -175,9 +199,10 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 			if b.CaughtUp && !t.caughtUp {
 				defer awaitUntil()
 			}
-			return t.print(b)
+			return t.printMatchingEvents(b)
 		})
 	}()
+
 	select {
 	case err := <-ended:
 		return cli.ReadFailed(err)
@@ -191,66 +216,70 @@ func (t *tail) followLog(cmd *cobra.Command, in cli.LogInput) (err error) {
 
 // tail prints the events of a log that match a filter.
 type tail struct {
-	source   source.Source
-	filter   *eventFilter
-	lines    int // how many old events to print, or allLines
-	out      io.Writer
-	caughtUp bool     // the old events are printed
-	pending  [][]byte // lines to print
+	source        source.Source
+	filter        *eventFilter
+	backlogEvents int // how many old events to print, or allEvents
+	out           io.Writer
+	caughtUp      bool     // the old events are printed
+	pending       [][]byte // lines to print
 
-	beginning  *beginning // nil: no line was read yet
-	onCaughtUp func()     // called before the old events are printed
+	logStart   *logStart // nil: no line was read yet
+	onCaughtUp func()    // called before the old events are printed
 
 	warn        func(text string)
 	warnUnnamed sync.Once
 }
 
-// warnOfUnnamed says, once, that --topic has left out lines whose topic nobody has named.
-func (t *tail) warnOfUnnamed() {
+// warnOfUnnamedTopics says, once, that --topic has left out lines whose topic nobody has named.
+func (t *tail) warnOfUnnamedTopics() {
 	if t.filter.topics == nil {
 		return
 	}
-	if text := t.filter.topics.leftOut(); text != "" {
+	if text := t.filter.topics.skippedEventsWarning(); text != "" {
 		t.warnUnnamed.Do(func() { t.warn(text) })
 	}
 }
 
-// print prints the matching lines of a batch. Of the backlog, it prints only the last ones.
-func (t *tail) print(b source.Batch) error {
+// printMatchingEvents prints the matching lines of a batch. Of the backlog, it prints only the last ones.
+func (t *tail) printMatchingEvents(b source.Batch) error {
 	if b.Missed > 0 {
 		b.Lines = append(source.SkippedLine(b.Missed), b.Lines...)
 	}
+
 	damaged := 0
 	for line := range bytes.Lines(b.Lines) {
-		if t.beginning == nil {
-			t.beginning = beginningOf(line)
+		if t.logStart == nil {
+			t.logStart = parseLogStart(line)
 		}
-		chosen, err := t.filter.choosesLine(line, true)
+
+		chosen, err := t.filter.matchLine(line, true)
 		if err != nil {
 			damaged++
 		}
 		if t.filter.topics != nil {
-			t.pending = append(t.pending, t.filter.topics.takeReleased()...)
+			t.pending = append(t.pending, t.filter.topics.takeLateMatches()...)
 		}
 		if chosen {
 			t.pending = append(t.pending, bytes.Clone(line))
 		}
 	}
+
 	source.ReportDamaged(t.source, damaged)
-	limited := !t.caughtUp && t.lines != allLines
+	limited := !t.caughtUp && t.backlogEvents != allEvents
 	if limited {
-		t.pending = t.pending[max(0, len(t.pending)-t.lines):]
+		t.pending = t.pending[max(0, len(t.pending)-t.backlogEvents):]
 	}
 	if b.CaughtUp && !t.caughtUp {
 		t.caughtUp = true
 		t.onCaughtUp()
 	}
 	if b.CaughtUp {
-		t.warnOfUnnamed()
+		t.warnOfUnnamedTopics()
 	}
-	if limited && !t.caughtUp || len(t.pending) == 0 {
+	if (limited && !t.caughtUp) || len(t.pending) == 0 {
 		return nil
 	}
+
 	_, err := t.out.Write(bytes.Join(t.pending, nil))
 	t.pending = nil
 	return err

@@ -21,7 +21,8 @@ func TestTailText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := clitest.Reading("no line of a log\n"+clitest.Trouble(t), "tail"); r.Status != 0 || r.Out != string(want) || r.Err != "" {
+	if r := clitest.Reading("no line of a log\n"+clitest.Trouble(t), "tail"); r.Status != 0 ||
+		r.Out != string(want) || r.Err != "" {
 		t.Errorf("status %d: %s\n%s\nwant\n%s", r.Status, r.Err, r.Out, want)
 	}
 }
@@ -37,9 +38,24 @@ func TestTailHostileLog(t *testing.T) {
 
 func TestTailFilter(t *testing.T) {
 	for args, want := range map[string]int{
-		"": 11, "--group billing": 2, "--topic orders.v1": 10, "--topic EREREREREREREREREREREQ": 10, "--topic orders": 0, "--partition 4": 10, "--partition 0": 0,
-		"--offset 1048": 9, "--offset 1043": 2, "--client orders-2": 3, "--verdict refused": 1, "--type acquire": 4, "--type share.ack": 4, "--type accept": 2,
-		"--type accept --offset 1048": 1, "--type audit.control": 1, "--type policy.action": 0, "--type reject --verdict refused": 0,
+		"":                                11,
+		"--group billing":                 2,
+		"--topic orders.v1":               10,
+		"--topic EREREREREREREREREREREQ":  10,
+		"--topic orders":                  0,
+		"--partition 4":                   10,
+		"--partition 0":                   0,
+		"--offset 1048":                   9,
+		"--offset 1043":                   2,
+		"--client orders-2":               3,
+		"--verdict refused":               1,
+		"--type acquire":                  4,
+		"--type share.ack":                4,
+		"--type accept":                   2,
+		"--type accept --offset 1048":     1,
+		"--type audit.control":            1,
+		"--type policy.action":            0,
+		"--type reject --verdict refused": 0,
 	} {
 		r := clitest.Reading(clitest.Trouble(t), append([]string{"tail", "-o", "json"}, strings.Fields(args)...)...)
 		if got := strings.Count(r.Out, "\n"); got != want || r.Status != 0 {
@@ -76,6 +92,7 @@ func TestTailFile(t *testing.T) {
 		}
 		f.Close()
 	}
+
 	write(os.O_APPEND, 1, 2, 3, 4)
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &lineReader{make(chan string)}
@@ -86,6 +103,7 @@ func TestTailFile(t *testing.T) {
 		cmd.SetOut(out)
 		ended <- cmd.ExecuteContext(ctx)
 	}()
+
 	expect := func(n ...int) {
 		t.Helper()
 		for _, i := range n {
@@ -94,9 +112,11 @@ func TestTailFile(t *testing.T) {
 			}
 		}
 	}
+
 	expect(3, 4)
 	write(os.O_APPEND, 5)
 	expect(5)
+
 	old, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -104,6 +124,7 @@ func TestTailFile(t *testing.T) {
 	if err := os.Rename(path, path+".1"); err != nil {
 		t.Fatal(err)
 	}
+
 	write(0)                            // logrotate creates the new file,
 	old.WriteString(numbered(6) + "\n") // and the proxy switches to it later
 	expect(6)
@@ -114,6 +135,7 @@ func TestTailFile(t *testing.T) {
 	write(os.O_TRUNC, 10)
 	expect(10)
 	cancel()
+
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
@@ -127,20 +149,24 @@ func TestTailRunningProxy(t *testing.T) {
 		}
 		return text
 	}
+
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.RawQuery == "follow=1" {
-			io.WriteString(w, log(3, 22)+`{"v":1,"type":"audit.control","control":{"kind":"skipped","lines":4}}`+"\n"+log(27, 27))
+			io.WriteString(w,
+				log(3, 22)+`{"v":1,"type":"audit.control","control":{"kind":"skipped","lines":4}}`+"\n"+log(27, 27))
 			return
 		}
 		io.WriteString(w, log(1, 20))
 	}))
 	defer proxy.Close()
+
 	r := clitest.Reading("", "tail", "-o", "json", "-n", "3", "--admin", strings.TrimPrefix(proxy.URL, "http://"))
 	var seqs []string
 	for line := range strings.Lines(r.Out) {
 		_, seq, _ := strings.Cut(line, `"seq":`)
 		seqs = append(seqs, strings.TrimRight(seq, "}\n"))
 	}
+
 	if want := []string{"18", "19", "20", "21", "22", "", "27"}; !slices.Equal(seqs, want) || r.Status != 0 {
 		t.Errorf("%q, want %q; %s", seqs, want, r.Err)
 	}

@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxBufferedBytes limits the events that wait until another event names their topic.
-	maxHeldBytes = 64 << 20
+	maxBufferedBytes = 64 << 20
 	// maxTopicIDs limits the ids that are remembered. Clients can invent any number.
 	maxTopicIDs = 1 << 16
 )
@@ -22,27 +22,32 @@ const (
 // noName is in every line that has only the id of its topic.
 var noName = []byte(`"topic":null`)
 
-// topicMatcher applies --topic. An event may have only the id of its topic, if the proxy did not know the name. Such an event matches if any other event has that id with the wanted name, even a later one. It is safe for concurrent use.
+// topicMatcher applies --topic. An event may have only the id of its topic, if the proxy did not know the name. Such an
+// event matches if any other event has that id with the wanted name, even a later one. It is safe for concurrent use.
 type topicMatcher struct {
-	wanted string        // a name or an id
-	askID  func() string // asks a cluster for the id of the name; called at most once; may be nil
+	wanted   string        // a name or an id
+	lookUpID func() string // asks a cluster for the id of the name; called at most once; may be nil
 
-	mu        sync.Mutex
-	matches   map[string]bool   // by id, for the ids whose names are known
-	undecided map[string]*lines // by id, for the others that a line had
-	heldBytes int
-	released  [][]byte // buffered events that have turned out to match
-	revised   bool     // a line has turned out to match after it was refused
+	mu            sync.Mutex
+	matches       map[string]bool             // by id, for the ids whose names are known
+	undecided     map[string]*undecidedEvents // by id, for the others that a line had
+	bufferedBytes int
+	lateMatches   [][]byte // buffered events that have turned out to match
+	revised       bool     // a line has turned out to match after it was refused
 }
 
 // undecidedEvents has the events about one topic id that match in all other respects.
-type lines struct {
-	held    [][]byte // the oldest ones, as far as they had room
-	dropped int
+type undecidedEvents struct {
+	buffered [][]byte // the oldest ones, as far as they had room
+	dropped  int
 }
 
 func newTopicMatcher(wanted string) *topicMatcher {
-	return &topicMatcher{wanted: wanted, matches: map[string]bool{wanted: true}, undecided: map[string]*lines{}}
+	return &topicMatcher{
+		wanted:    wanted,
+		matches:   map[string]bool{wanted: true},
+		undecided: map[string]*undecidedEvents{},
+	}
 }
 
 // mayMatch rules out most lines of other topics, much faster than they can be parsed. It learns ids on the way, so it
@@ -55,92 +60,102 @@ func (m *topicMatcher) mayMatch(line []byte) bool {
 	defer m.mu.Unlock()
 	mentioned := bytes.Contains(line, []byte(m.wanted))
 	if mentioned || len(m.undecided) > 0 {
-		m.learn(line)
+		m.learnTopicID(line)
 	}
 	return mentioned || bytes.Contains(line, noName)
 }
 
-// learn records the id and the name that a line has. The caller holds m.mu.
-func (m *topicMatcher) learn(line []byte) {
+// learnTopicID records the id and the name that a line has. The caller holds m.mu.
+func (m *topicMatcher) learnTopicID(line []byte) {
 	scanned := auditline.Scan(line)
 	target, ok := scanned.Target()
 	if !ok || target.Topic == nil || target.TopicID == nil {
 		return
 	}
 	if _, known := m.matches[string(target.TopicID)]; !known {
-		m.decide(string(target.TopicID), string(target.Topic) == m.wanted)
+		m.resolveTopicID(string(target.TopicID), string(target.Topic) == m.wanted)
 	}
 }
 
-// decide records whether an id is that of the wanted topic. The caller holds m.mu.
-func (m *topicMatcher) decide(id string, matches bool) {
+// resolveTopicID records whether an id is that of the wanted topic. The caller holds m.mu.
+func (m *topicMatcher) resolveTopicID(id string, matches bool) {
 	if matches || len(m.matches) < maxTopicIDs {
 		m.matches[id] = matches
 	}
+
 	l := m.undecided[id]
 	if l == nil {
 		return
 	}
-	for _, line := range l.held {
-		m.heldBytes -= len(line)
+
+	for _, line := range l.buffered {
+		m.bufferedBytes -= len(line)
 	}
+
 	if matches {
-		m.released = append(m.released, l.held...)
+		m.lateMatches = append(m.lateMatches, l.buffered...)
 		m.revised = true
 	}
-	l.held = nil
+
+	l.buffered = nil
 	if !matches || l.dropped == 0 {
 		delete(m.undecided, id)
 	}
 }
 
-// match reports whether an event that all other filters accept is about the wanted topic. If that is not known yet, the result is false, and with buffer a copy of the line is kept for takeReleased.
-func (m *topicMatcher) match(e *story.Event, line []byte, hold bool) bool {
+// matchOrBuffer reports whether an event that all other filters accept is about the wanted topic. If that is not known
+// yet, the result is false, and with buffer a copy of the line is kept for takeLateMatches.
+func (m *topicMatcher) matchOrBuffer(e *story.Event, line []byte, buffer bool) bool {
 	t := &e.Target
 	if t.Topic != "" || t.TopicID == "" {
 		return t.Topic == m.wanted || t.TopicID == m.wanted
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, known := m.matches[t.TopicID]; !known && m.askID != nil {
-		if id := m.askID(); id != "" {
-			m.decide(id, true)
+
+	if _, known := m.matches[t.TopicID]; !known && m.lookUpID != nil {
+		if id := m.lookUpID(); id != "" {
+			m.resolveTopicID(id, true)
 		}
-		m.askID = nil
+		m.lookUpID = nil
 	}
 	if matches, known := m.matches[t.TopicID]; known {
 		return matches
 	}
+
 	l := m.undecided[t.TopicID]
 	if l == nil && len(m.undecided) >= maxTopicIDs {
 		return false
 	}
 	if l == nil {
-		l = &lines{}
+		l = &undecidedEvents{}
 		m.undecided[strings.Clone(t.TopicID)] = l
 	}
+
 	switch {
-	case !hold:
-	case m.heldBytes+len(line) > maxHeldBytes:
+	case !buffer:
+	case m.bufferedBytes+len(line) > maxBufferedBytes:
 		l.dropped++
 	default:
-		l.held = append(l.held, bytes.Clone(line))
-		m.heldBytes += len(line)
+		l.buffered = append(l.buffered, bytes.Clone(line))
+		m.bufferedBytes += len(line)
 	}
 	return false
 }
 
-// takeReleased returns the buffered events that have turned out to match since the last call.
-func (m *topicMatcher) takeReleased() [][]byte {
+// takeLateMatches returns the buffered events that have turned out to match since the last call.
+func (m *topicMatcher) takeLateMatches() [][]byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	released := m.released
-	m.released = nil
+	released := m.lateMatches
+	m.lateMatches = nil
 	return released
 }
 
-// takeRevised reports whether a line has turned out to match since the last call, after matchOrBuffer had refused it.
-func (m *topicMatcher) takeRevised() bool {
+// takeRevisedFlag reports whether a line has turned out to match since the last call, after matchOrBuffer had refused
+// it.
+func (m *topicMatcher) takeRevisedFlag() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	revised := m.revised
@@ -148,8 +163,8 @@ func (m *topicMatcher) takeRevised() bool {
 	return revised
 }
 
-// nameOf returns the wanted name for an id that belongs to it, and "" for any other.
-func (m *topicMatcher) nameOf(id string) string {
+// wantedNameForID returns the wanted name for an id that belongs to it, and "" for any other.
+func (m *topicMatcher) wantedNameForID(id string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.matches[id] {
@@ -158,11 +173,11 @@ func (m *topicMatcher) nameOf(id string) string {
 	return ""
 }
 
-// leftOut says which lines were left out although they may match. It returns "" if there are none.
-func (m *topicMatcher) leftOut() string {
+// skippedEventsWarning says which lines were left out although they may match. It returns "" if there are none.
+func (m *topicMatcher) skippedEventsWarning() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.undecided) == 0 || len(m.wanted) == idLength && !m.foundName() {
+	if len(m.undecided) == 0 || (len(m.wanted) == idLength && !m.sawWantedAsName()) {
 		return ""
 	}
 	list := term.Few(slices.Sorted(maps.Keys(m.undecided)), 3)
@@ -172,8 +187,8 @@ func (m *topicMatcher) leftOut() string {
 // idLength is the length of a topic's id as text.
 const idLength = 22
 
-// foundName reports whether a line had what is wanted as the name of a topic. The caller holds m.mu.
-func (m *topicMatcher) foundName() bool {
+// sawWantedAsName reports whether a line had what is wanted as the name of a topic. The caller holds m.mu.
+func (m *topicMatcher) sawWantedAsName() bool {
 	for id, matches := range m.matches {
 		if matches && id != m.wanted {
 			return true

@@ -17,9 +17,14 @@ import (
 
 // auditTopic stores lines in the topic audit, in their order, and returns the flag that reads it.
 func auditTopic(t *testing.T, broker string, lines ...string) string {
-	producer := audittopic.Producer{Topics: audittopic.Topics{Name: "audit", Partitions: 1}, Options: []kgo.Opt{kgo.SeedBrokers(broker)},
-		Stream: "a/0a1b2c3d", OnError: func(err error) { t.Log(err) }}
+	producer := audittopic.Producer{
+		Topics:  audittopic.Topics{Name: "audit", Partitions: 1},
+		Options: []kgo.Opt{kgo.SeedBrokers(broker)},
+		Stream:  "a/0a1b2c3d",
+		OnError: func(err error) { t.Log(err) },
+	}
 	defer producer.Close()
+
 	if err := producer.Send(t.Context(), []byte(strings.Join(lines, ""))); err != nil {
 		t.Fatal(err)
 	}
@@ -39,15 +44,18 @@ func TestTopicOfUnnamedLines(t *testing.T) {
 		offset++
 		return string(p.Acquire(nil, offset, offset, 1))
 	}
+
 	early, foreign := line("billing", "orders", false), line("billing", "refunds", false)
 	named, foreignNamed := line("reports", "orders", true), line("billing", "refunds", true)
 	log := []string{early, foreign, named, foreignNamed}
 	for range 1000 { // more than a search of the audit topic reads in its first step
 		log = append(log, line("billing", "refunds", true))
 	}
+
 	late := line("billing", "orders", false)
 	ordersID := p.TopicID()
 	neverNamed := line("billing", "invoices", false)
+
 	log = append(log, late, neverNamed)
 
 	text := strings.Join(log, "")
@@ -58,14 +66,19 @@ func TestTopicOfUnnamedLines(t *testing.T) {
 			"--topic orders --group billing": {early, late},
 			"--topic " + ordersID:            {early, named, late},
 		}
+
 		if input != "-" {
 			cases["--topic orders -n 1"] = []string{late}
 		}
+
 		for args, want := range cases {
-			r := clitest.Reading(text, append([]string{"tail", input}, strings.Fields("-o json --until 1m "+args)...)...)
+			r := clitest.Reading(text,
+				append([]string{"tail", input}, strings.Fields("-o json --until 1m "+args)...)...)
 			if r.Status != 0 || r.Out != strings.Join(want, "") {
-				t.Errorf("%s %s: status %d, %d lines, want %d: %s", input, args, r.Status, strings.Count(r.Out, "\n"), len(want), r.Err)
+				t.Errorf("%s %s: status %d, %d lines, want %d: %s",
+					input, args, r.Status, strings.Count(r.Out, "\n"), len(want), r.Err)
 			}
+
 			warnings := 1
 			if strings.Contains(args, ordersID) {
 				warnings = 0
@@ -75,6 +88,7 @@ func TestTopicOfUnnamedLines(t *testing.T) {
 			}
 		}
 	}
+
 	if r := clitest.Reading(text, "tail", "--topic", "orders"); strings.Count(r.Out, "orders/0") != 3 {
 		t.Errorf("the text does not have the name:\n%s", r.Out)
 	}
@@ -88,10 +102,12 @@ func TestTopicIDFromTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
+
 	created, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "shipments")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := &logtest.Proxy{Name: "a", Group: "billing", Topic: "shipments", Unnamed: true, Now: time.Now().Add(-time.Hour)}
 	line := strings.Replace(string(p.Acquire(nil, 1, 1, 1)), p.TopicID(), codec.UUID(created.ID).String(), 1)
 	args := []string{"tail", auditTopic(t, broker, line), "-o", "json", "--until", "1m", "--topic"}

@@ -9,20 +9,24 @@ import (
 	"github.com/ackproxy/ackproxy/internal/settings"
 )
 
-// ownCertificate is a certificate that the proxy uses.
-type ownCertificate struct {
+// proxyCertificate is a certificate that the proxy uses.
+type proxyCertificate struct {
 	Key  string    `json:"key"`
 	Ends time.Time `json:"ends"`
 }
 
-func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+func formatUTCMinute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
 
-// certificates returns the certificates of the proxy, with warnings: a certificate has expired, will expire soon, or
-// lacks the name that clients connect to. A running proxy logs these warnings itself.
-func certificates(c config.Config, file string, brokers []int32) (all []ownCertificate, warnings []config.Problem) {
+// inspectProxyCertificates returns the certificates of the proxy, with warnings: a certificate has expired, will expire
+// soon, or lacks the name that clients connect to. A running proxy logs these warnings itself.
+func inspectProxyCertificates(
+	c config.Config,
+	file string,
+	brokers []int32,
+) (all []proxyCertificate, warnings []config.Problem) {
 	add := func(side string, status certs.Status) {
 		if !status.Expires.IsZero() {
-			all = append(all, ownCertificate{side + ".cert", status.Expires})
+			all = append(all, proxyCertificate{Key: side + ".cert", Ends: status.Expires})
 		}
 		for _, problem := range status.Problems {
 			for _, m := range config.Mistakes(settings.Below(side, problem)) {
@@ -30,6 +34,7 @@ func certificates(c config.Config, file string, brokers []int32) (all []ownCerti
 			}
 		}
 	}
+
 	if t := &c.Listen.TLS; t.Enabled() {
 		if server, err := t.Server(nil, c.ServerNames(brokers...)...); err == nil {
 			add("listen.tls", server.Status())
@@ -40,6 +45,7 @@ func certificates(c config.Config, file string, brokers []int32) (all []ownCerti
 			add("upstream.tls", client.Status())
 		}
 	}
+
 	for _, own := range c.OwnCertificates() {
 		if client, err := kafkaclient.LoadCertificate(own, nil); err == nil {
 			add("kafka_client.tls", client.Status())

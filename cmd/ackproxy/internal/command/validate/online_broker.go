@@ -17,23 +17,25 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-// askedBroker is an unauthenticated connection. A broker that requires SASL responds to one ApiVersions and one SaslHandshake request on it, and closes it after anything else. Client libraries send ApiVersions themselves, so they cannot be used here.
-type askedBroker struct {
+// brokerConn is an unauthenticated connection. A broker that requires SASL responds to one ApiVersions and one
+// SaslHandshake request on it, and closes it after anything else. Client libraries send ApiVersions themselves, so they
+// cannot be used here.
+type brokerConn struct {
 	net.Conn
 	certificateEnds *time.Time // nil without TLS
 }
 
-// asker opens connections to brokers, with the same settings as the proxy.
-type asker struct {
-	timeout time.Duration
-	tls     *certs.Client        // nil if brokers do not use TLS
-	own     *kafkaclient.Cluster // ackproxy's own access to these brokers; may be nil
+// brokerDialer opens connections to brokers, with the same settings as the proxy.
+type brokerDialer struct {
+	timeout     time.Duration
+	tls         *certs.Client        // nil if brokers do not use TLS
+	credentials *kafkaclient.Cluster // ackproxy's own access to these brokers; may be nil
 }
 
-func (a asker) dial(ctx context.Context, address string) (b askedBroker, err error) {
+func (d brokerDialer) dialBroker(ctx context.Context, address string) (b brokerConn, err error) {
 	var certificateEnds *time.Time
-	b.Conn, err = failover.DialBalanced(ctx, a.timeout, func(ctx context.Context) (net.Conn, error) {
-		c, err := a.connect(ctx, address)
+	b.Conn, err = failover.DialBalanced(ctx, d.timeout, func(ctx context.Context) (net.Conn, error) {
+		c, err := d.dialAndHandshake(ctx, address)
 		if secured, ok := c.(*tls.Conn); ok {
 			certificateEnds = &secured.ConnectionState().PeerCertificates[0].NotAfter
 		}
@@ -42,21 +44,24 @@ func (a asker) dial(ctx context.Context, address string) (b askedBroker, err err
 	if err != nil {
 		return b, err
 	}
+
 	b.certificateEnds = certificateEnds
-	return b, b.SetDeadline(time.Now().Add(a.timeout))
+	return b, b.SetDeadline(time.Now().Add(d.timeout))
 }
 
-func (a asker) connect(ctx context.Context, address string) (net.Conn, error) {
-	c, err := failover.Dial(ctx, &net.Dialer{Timeout: a.timeout}, address)
-	if err != nil || a.tls == nil {
+func (d brokerDialer) dialAndHandshake(ctx context.Context, address string) (net.Conn, error) {
+	c, err := failover.Dial(ctx, &net.Dialer{Timeout: d.timeout}, address)
+	if err != nil || d.tls == nil {
 		return c, err
 	}
+
 	host, _, _ := net.SplitHostPort(address)
-	secured := tls.Client(c, a.tls.Config(host))
-	_ = c.SetDeadline(time.Now().Add(a.timeout)) // if that fails, so does the handshake
+	secured := tls.Client(c, d.tls.Config(host))
+	_ = c.SetDeadline(time.Now().Add(d.timeout)) // if that fails, so does the handshake
+
 	if err := secured.HandshakeContext(ctx); err != nil {
 		c.Close()
-		return nil, handshakeError{client: a.tls, cause: err}
+		return nil, handshakeError{client: d.tls, cause: err}
 	}
 	return secured, nil
 }
@@ -82,7 +87,8 @@ func dialAny(ctx context.Context, list string) error {
 	if err != nil {
 		return err
 	}
-	b, err := failover.First(ctx, addresses, failover.HedgeDelay, asker{timeout: 10 * time.Second}.dial, func(late askedBroker) { late.Close() })
+	b, err := failover.First(ctx, addresses, failover.HedgeDelay, brokerDialer{timeout: 10 * time.Second}.dialBroker,
+		func(late brokerConn) { late.Close() })
 	if err == nil {
 		b.Close()
 	}
@@ -91,36 +97,39 @@ func dialAny(ctx context.Context, list string) error {
 
 const clientID = "ackproxy-validate"
 
-func (b askedBroker) ask(q kmsg.Request) ([]byte, error) {
+func (b brokerConn) roundTrip(q kmsg.Request) ([]byte, error) {
 	return kafkaclient.RoundTrip(b, clientID, q)
 }
 
-// versions asks for the versions and features of a broker. Brokers before Kafka 3.9 do not know version 4 of the
-// request, so version 0 is tried next.
-func (b askedBroker) versions() (*kmsg.ApiVersionsResponse, error) {
+// queryAPIVersions asks for the versions and features of a broker. Brokers before Kafka 3.9 do not know version 4 of
+// the request, so version 0 is tried next.
+func (b brokerConn) queryAPIVersions() (*kmsg.ApiVersionsResponse, error) {
 	for _, version := range []int16{4, 0} {
 		q := kmsg.NewPtrApiVersionsRequest()
 		q.Version = version
 		q.ClientSoftwareName = "ackproxy-validate"
 		q.ClientSoftwareVersion = buildinfo.KafkaSchema
-		body, err := b.ask(q)
+
+		body, err := b.roundTrip(q)
 		if err != nil {
 			return nil, err
 		}
 		if int16(binary.BigEndian.Uint16(body)) == kerr.UnsupportedVersion.Code && version > 0 {
 			continue
 		}
+
 		answer := q.ResponseKind().(*kmsg.ApiVersionsResponse)
 		return answer, answer.ReadFrom(body)
 	}
+
 	panic("unreachable")
 }
 
-func (b askedBroker) metadata() (*kmsg.MetadataResponse, error) {
+func (b brokerConn) queryMetadata() (*kmsg.MetadataResponse, error) {
 	q := kmsg.NewPtrMetadataRequest()
 	q.Version = 7
 	q.Topics = []kmsg.MetadataRequestTopic{}
-	body, err := b.ask(q)
+	body, err := b.roundTrip(q)
 	if err != nil {
 		return nil, err
 	}
@@ -128,9 +137,9 @@ func (b askedBroker) metadata() (*kmsg.MetadataResponse, error) {
 	return answer, answer.ReadFrom(body)
 }
 
-// mechanisms returns the SASL mechanisms of a broker, or an error if it requires none.
-func (a asker) mechanisms(ctx context.Context, address string) ([]string, error) {
-	b, err := a.dial(ctx, address)
+// querySASLMechanisms returns the SASL mechanisms of a broker, or an error if it requires none.
+func (d brokerDialer) querySASLMechanisms(ctx context.Context, address string) ([]string, error) {
+	b, err := d.dialBroker(ctx, address)
 	if err != nil {
 		return nil, err
 	}
@@ -138,25 +147,30 @@ func (a asker) mechanisms(ctx context.Context, address string) ([]string, error)
 	return kafkaclient.Mechanisms(b, clientID)
 }
 
-func (a asker) speaksTLS(ctx context.Context, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+func (d brokerDialer) speaksTLS(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	return kafkaclient.SpeaksTLS(ctx, address)
 }
 
-// ownMetadata queries one broker with ackproxy's own credentials.
-func (a asker) ownMetadata(ctx context.Context, address string) (*kmsg.MetadataResponse, error) {
-	cluster := kafkaclient.Cluster{Bootstrap: []string{address}, TLS: a.own.TLS, SASL: a.own.SASL}
+// queryMetadataWithCredentials queries one broker with ackproxy's own credentials.
+func (d brokerDialer) queryMetadataWithCredentials(
+	ctx context.Context,
+	address string,
+) (*kmsg.MetadataResponse, error) {
+	cluster := kafkaclient.Cluster{Bootstrap: []string{address}, TLS: d.credentials.TLS, SASL: d.credentials.SASL}
 	options, err := cluster.Options(clientID)
 	if err != nil {
 		return nil, err
 	}
+
 	client, err := kgo.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, readerTime)
+
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	return kafkaclient.Metadata(ctx, client.SeedBrokers()[0])
 }

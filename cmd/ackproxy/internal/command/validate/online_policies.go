@@ -21,39 +21,47 @@ type policyReport struct {
 	Notes    []string `json:"notes,omitempty"` // checks that were not possible
 }
 
-// policyTime limits how long the clusters of one policy are queried.
-const policyTime = 30 * time.Second
+// policyTimeout limits how long the clusters of one policy are queried.
+const policyTimeout = 30 * time.Second
 
-// askPolicies checks the clusters of each dead-letter policy.
-func askPolicies(ctx context.Context, c config.Config) (all []policyReport) {
+// checkDLQPolicies checks the clusters of each dead-letter policy.
+func checkDLQPolicies(ctx context.Context, c config.Config) (all []policyReport) {
 	for i, p := range c.Policies {
 		if p.Implementation() != "dlq" {
 			continue
 		}
+
 		r := policyReport{Policy: p.Name, Problems: []string{}}
 		parsed, err := dlq.ParseWithUpstream(p.Config, c.Upstream.Client())
 		var notes []error
 		if err == nil {
-			limited, cancel := context.WithTimeout(ctx, policyTime)
+			limited, cancel := context.WithTimeout(ctx, policyTimeout)
 			notes, err = parsed.Check(limited)
 			if err == nil && c.State.Dir != "" {
 				err = checkSpooledTopics(limited, parsed, dlq.SpoolDir(c.State.Dir, p.Name))
 			}
 			cancel()
 		}
+
 		for _, m := range config.Mistakes(err) {
 			r.Problems = append(r.Problems, fmt.Sprintf("policies[%d].config.%v", i, m))
 		}
+
 		for _, n := range notes {
 			r.Notes = append(r.Notes, fmt.Sprintf("policies[%d].config.%v", i, n))
 		}
+
 		if err == nil && parsed.Create == nil && strings.Contains(parsed.Topic, "{") {
-			r.Notes = append(r.Notes, fmt.Sprintf("policies[%d].config.topic: not checked whether each consumed topic has its %s, "+
-				"because only consumers know their topics (add the setting create, or create them)", i, parsed.Topic))
+			r.Notes = append(r.Notes,
+				fmt.Sprintf("policies[%d].config.topic: not checked whether each consumed topic has its %s, "+
+					"because only consumers know their topics (add the setting create, or create them)", i,
+					parsed.Topic))
 		}
+
 		slices.Sort(r.Problems)
 		all = append(all, r)
 	}
+
 	return all
 }
 
@@ -62,10 +70,13 @@ func checkSpooledTopics(ctx context.Context, c dlq.Config, spoolDir string) erro
 	if len(c.Clusters) > 0 { // a waiting dead letter does not name its cluster
 		return nil
 	}
+
 	topics := map[string]bool{}
-	_, _ = dlq.ReadSpool(spoolDir, func(w *dlq.Waiting) { topics[w.Topic] = true }) // there may be no spool on this machine
+	// there may be no spool on this machine
+	_, _ = dlq.ReadSpool(spoolDir, func(w *dlq.Waiting) { topics[w.Topic] = true })
 	c.Rules = nil
 	c.Source = nil
+
 	var problems []error
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		c.Topic = topic
@@ -77,7 +88,7 @@ func checkSpooledTopics(ctx context.Context, c dlq.Config, spoolDir string) erro
 
 func (r *policyReport) print(w io.Writer) {
 	if len(r.Problems) == 0 {
-		fmt.Fprintf(w, "policy %s: its clusters can be reached, %s\n", r.Policy, accepted)
+		fmt.Fprintf(w, "policy %s: its clusters can be reached, %s\n", r.Policy, accessAcceptedText)
 	} else {
 		fmt.Fprintf(w, "policy %s:\n", r.Policy)
 	}

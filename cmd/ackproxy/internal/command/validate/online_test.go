@@ -32,8 +32,11 @@ func TestOnlineAsksAdvertisedAddresses(t *testing.T) {
 			listed := []kmsg.MetadataResponseBroker{{Host: at.Addr().String(), Port: int32(at.Port())}}
 			return &kmsg.MetadataResponse{Version: q.GetVersion(), ClusterID: new("ours"), Brokers: listed}, nil, true
 		})
-		file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s], %s}", broker.ListenAddrs()[0], c.settings))
-		if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != c.status || !strings.Contains(r.Out, c.want) {
+
+		file := clitest.ConfigFile(t,
+			fmt.Sprintf("upstream: {bootstrap: [%s], %s}", broker.ListenAddrs()[0], c.settings))
+		if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != c.status ||
+			!strings.Contains(r.Out, c.want) {
 			t.Errorf("validate: got %+v, want %+v", r, c)
 		}
 	}
@@ -42,7 +45,8 @@ func TestOnlineAsksAdvertisedAddresses(t *testing.T) {
 func TestOnlineFindsASharedAddress(t *testing.T) {
 	first := testkit.Broker(t, kfake.NumBrokers(2)).ListenAddrs()[0]
 	file := clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s], nodes: {1: %[1]s}}", first))
-	if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != 1 || !strings.Contains(r.Out, "0 and 1 both have the address") {
+	if r := clitest.InProcess(t, "validate", "--online", "-c", file); r.Status != 1 ||
+		!strings.Contains(r.Out, "0 and 1 both have the address") {
 		t.Errorf("validate: got status %d, want 1 for the shared address\n%s%s", r.Status, r.Out, r.Err)
 	}
 }
@@ -67,20 +71,28 @@ func TestOnlineFindsAnEmptyRangeOfVersions(t *testing.T) {
 			{ApiKey: kmsg.ShareFetch.Int16(), MinVersion: 1, MaxVersion: 0},
 			{ApiKey: kmsg.ShareAcknowledge.Int16(), MinVersion: 1, MaxVersion: 0},
 		}
+
 		answer.FinalizedFeaturesEpoch = 1
-		answer.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "share.version", MinVersionLevel: 1, MaxVersionLevel: 1}}
+		answer.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
+			{Name: "share.version", MinVersionLevel: 1, MaxVersionLevel: 1},
+		}
 		return answer, nil, true
 	})
+
 	address := broker.ListenAddrs()[0]
-	r := clitest.InProcess(t, "validate", "--online", "-c", clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}", address)))
+	r := clitest.InProcess(t, "validate", "--online", "-c",
+		clitest.ConfigFile(t, fmt.Sprintf("upstream: {bootstrap: [%s]}", address)))
 	if r.Status != 1 {
 		t.Errorf("status %d, want 1", r.Status)
 	}
-	for _, want := range []string{"ShareFetch (key 78) is missing", "ShareAcknowledge (key 79) is missing", address + ` offers it in "versions 1 to 0"`, "another proxy"} {
+
+	for _, want := range []string{"ShareFetch (key 78) is missing", "ShareAcknowledge (key 79) is missing",
+		address + ` offers it in "versions 1 to 0"`, "another proxy"} {
 		if !strings.Contains(r.Out, want) {
 			t.Errorf("want %q in\n%s%s", want, r.Out, r.Err)
 		}
 	}
+
 	if strings.Contains(r.Out, "(key 78): versions") {
 		t.Errorf("want no versions listed for a missing API:\n%s", r.Out)
 	}

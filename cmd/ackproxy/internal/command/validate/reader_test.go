@@ -19,18 +19,22 @@ func TestInThePodOfThePage(t *testing.T) {
 		status                 int
 		want                   string
 	}{
-		{broker, "ackproxy.audit", "dlq.", 0, "at " + broker + ": ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\nproxies:\n  note: their credentials"},
+		{broker, "ackproxy.audit", "dlq.", 0, "at " + broker +
+			": ok\naudit topic ackproxy.audit: ok\ndead-letter topic dlq.orders: ok\nproxies:\n  note: their credentials"},
 		{broker, "ackproxy.audit", "dead.", 0, "sees no topic that begins with dead."},
 		{broker, "missing", "", 1, "audit topic missing:\n  problem: it does not exist"},
 		{gone, "ackproxy.audit", "", 1, "brokers:\n  problem: " + gone},
 		{gone, "ackproxy.audit", "", 1, "\nnot ok: the configuration is valid, but"},
 	} {
 		cmd := clitest.Command(t, "validate", "--online")
-		cmd.Env = append(cmd.Env, "ACKPROXY_VALIDATE_FROM=kafka:"+test.topic, "ACKPROXY_VALIDATE_DLQ_PREFIX="+test.prefix,
-			`ACKPROXY_AUDIT_EXTRA_SINK={type: kafka, topic: `+test.topic+`, cluster: {bootstrap: ["`+test.brokers+`"]}}`)
+		cmd.Env = append(cmd.Env, "ACKPROXY_VALIDATE_FROM=kafka:"+test.topic,
+			"ACKPROXY_VALIDATE_DLQ_PREFIX="+test.prefix,
+			`ACKPROXY_AUDIT_EXTRA_SINK={type: kafka, topic: `+test.topic+`, cluster: {bootstrap: ["`+
+				test.brokers+`"]}}`)
 		text, err := cmd.CombinedOutput()
 		out := string(text)
-		if cmd.ProcessState.ExitCode() != test.status || !strings.Contains(out, test.want) || strings.Contains(out, "localhost:9092") || strings.Contains(out, "warning") {
+		if cmd.ProcessState.ExitCode() != test.status || !strings.Contains(out, test.want) ||
+			strings.Contains(out, "localhost:9092") || strings.Contains(out, "warning") {
 			t.Errorf("%v, want %q in\n%s", err, test.want, out)
 		}
 	}

@@ -34,30 +34,56 @@ func allSinks(c config.Config) []audit.Sink {
 	return sinks
 }
 
-// fileWarnings names files that cannot be written or rotated, and a state directory that cannot be used. They are not errors, because the proxy may run on another machine or as another user.
-func fileWarnings(c config.Config, file string) (warnings []config.Problem) {
+// unwritablePathWarnings names files that cannot be written or rotated, and a state directory that cannot be used. They
+// are not errors, because the proxy may run on another machine or as another user.
+func unwritablePathWarnings(c config.Config, file string) (warnings []config.Problem) {
 	for _, s := range allSinks(c) {
 		if err := s.CheckFile(); err != nil {
-			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: err.Error(),
-				Hint: "put it in a directory that ackproxy may write; in a container, mount that directory"})
+			warnings = append(warnings, config.Problem{
+				File:    file,
+				Key:     "audit.sinks",
+				Problem: err.Error(),
+				Hint:    "put it in a directory that ackproxy may write; in a container, mount that directory",
+			})
 		}
-		if why := whyNoFile(s.Path); why != "" {
-			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: why, Hint: "ackproxy run would fail to start; name a file"})
+
+		if reason := unusableAuditPathReason(s.Path); reason != "" {
+			warnings = append(warnings, config.Problem{
+				File:    file,
+				Key:     "audit.sinks",
+				Problem: reason,
+				Hint:    "ackproxy run would fail to start; name a file",
+			})
 		}
-		if dir := filepath.Dir(s.Path); s.Type == audit.File && isMissing(dir) && !contains(dir, c.State.Dir) {
-			warnings = append(warnings, config.Problem{File: file, Key: "audit.sinks", Problem: "the directory " + dir + " does not exist",
-				Hint: "ackproxy run would fail to start; create it for the user of ackproxy, unless systemd or a volume provides it"})
+
+		if dir := filepath.Dir(s.Path); s.Type == audit.File && isMissing(dir) && !containsStateDir(dir, c.State.Dir) {
+			warnings = append(warnings, config.Problem{
+				File:    file,
+				Key:     "audit.sinks",
+				Problem: "the directory " + dir + " does not exist",
+				Hint:    "ackproxy run would fail to start; create it for the user of ackproxy, unless systemd or a volume provides it",
+			})
 		}
 	}
+
 	if dir := c.State.Dir; dir != "" {
-		if err := checkDirectory(dir); err != nil {
-			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: err.Error(),
-				Hint: "ackproxy run would fail to start; name a directory that it may write"})
+		if err := checkDirWritableOrCreatable(dir); err != nil {
+			warnings = append(warnings, config.Problem{
+				File:    file,
+				Key:     "state.dir",
+				Problem: err.Error(),
+				Hint:    "ackproxy run would fail to start; name a directory that it may write",
+			})
 		} else if path := firstUnwritable(dir); path != "" {
-			warnings = append(warnings, config.Problem{File: file, Key: "state.dir", Problem: path + " cannot be written by this user",
-				Hint: "ackproxy run then stops, or has no spool or journal; give all of state.dir to its user, as with chown -R"})
+			warnings = append(warnings, config.Problem{
+				File:    file,
+				Key:     "state.dir",
+				Problem: path + " cannot be written by this user",
+				Hint:    "ackproxy run then stops, or has no spool or journal; give all of state.dir to its user, as with chown -R",
+			})
 		}
 	}
+
 	return warnings
 }
 
@@ -66,20 +92,23 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// contains reports whether a directory is the state directory or one of its parents. "ackproxy run" creates those.
-func contains(dir, stateDir string) bool {
+// containsStateDir reports whether a directory is the state directory or one of its parents. "ackproxy run" creates
+// those.
+func containsStateDir(dir, stateDir string) bool {
 	below, err := filepath.Rel(dir, stateDir)
 	return stateDir != "" && err == nil && filepath.IsLocal(below)
 }
 
-// checkDirectory returns an error if this process could neither write a directory nor create it. It changes nothing.
-func checkDirectory(dir string) error {
+// checkDirWritableOrCreatable returns an error if this process could neither write a directory nor create it. It
+// changes nothing.
+func checkDirWritableOrCreatable(dir string) error {
 	existing := filepath.Clean(dir)
 	info, err := os.Stat(existing)
 	for errors.Is(err, fs.ErrNotExist) && existing != filepath.Dir(existing) {
 		existing = filepath.Dir(existing)
 		info, err = os.Stat(existing)
 	}
+
 	switch {
 	case err != nil:
 		return err
@@ -95,8 +124,8 @@ func isWritable(path string) bool {
 	return (audit.Sink{Type: audit.File, Path: path}).CheckFile() == nil
 }
 
-// firstUnwritable returns a file or directory of ackproxy in the state directory that this process may not write, or "".
-// A single run as root leaves such files.
+// firstUnwritable returns a file or directory of ackproxy in the state directory that this process may not write, or
+// "". A single run as root leaves such files.
 func firstUnwritable(stateDir string) (found string) {
 	for _, pattern := range []string{"nodes.json", "audit", "dlq-*"} {
 		names, _ := fs.Glob(os.DirFS(stateDir), pattern) // it fails only for a malformed pattern
@@ -109,14 +138,16 @@ func firstUnwritable(stateDir string) (found string) {
 			})
 		}
 	}
+
 	return found
 }
 
-// whyNoFile says why a path cannot be an audit file, whoever opens it, or returns "".
-func whyNoFile(path string) string {
+// unusableAuditPathReason says why a path cannot be an audit file, whoever opens it, or returns "".
+func unusableAuditPathReason(path string) string {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return path + " is a directory"
 	}
+
 	target, err := os.Readlink(path)
 	if err != nil {
 		return ""
@@ -127,29 +158,31 @@ func whyNoFile(path string) string {
 	if isMissing(path) && isMissing(filepath.Dir(target)) {
 		return path + " is a link into " + filepath.Dir(target) + ", which does not exist"
 	}
+
 	return ""
 }
 
-// askSinks checks the Kafka sinks of all audit logs.
-func askSinks(ctx context.Context, c config.Config) (all []sinkReport) {
+// checkKafkaSinks checks the Kafka sinks of all audit logs.
+func checkKafkaSinks(ctx context.Context, c config.Config) (all []sinkReport) {
 	for _, s := range allSinks(c) {
 		if s.Type == audit.Kafka {
-			limited, cancel := context.WithTimeout(ctx, policyTime)
+			limited, cancel := context.WithTimeout(ctx, policyTimeout)
 			problems, notes := s.Resolve(c.Upstream.Client()).CheckOnline(limited)
 			cancel()
-			all = append(all, sinkReport{s.String(), append([]string{}, problems...), notes})
+			all = append(all, sinkReport{Sink: s.String(), Problems: append([]string{}, problems...), Notes: notes})
 		}
 	}
 	return all
 }
 
-// accepted says what else an online check without a problem has shown. Its notes name the topics that it could not check.
-const accepted = "and refused neither its credentials nor its permissions"
+// accessAcceptedText says what else an online check without a problem has shown. Its notes name the topics that it
+// could not check.
+const accessAcceptedText = "and refused neither its credentials nor its permissions"
 
 func (r *sinkReport) print(w io.Writer) {
 	fmt.Fprintf(w, "audit sink %s:", r.Sink)
 	if len(r.Problems) == 0 {
-		fmt.Fprint(w, " its cluster can be reached, ", accepted)
+		fmt.Fprint(w, " its cluster can be reached, ", accessAcceptedText)
 	}
 	fmt.Fprintln(w)
 	for _, n := range r.Notes {

@@ -28,10 +28,12 @@ func TestValidateSNI(t *testing.T) {
 		{"bootstrap.k.test", open, true, "is not for broker-0.k.test"},
 		{"bootstrap.k.test", "nodes: {100001: 'a:1'}", false, "is not for broker-100001.k.test,"},
 	} {
-		file := clitest.ConfigFile(t, fmt.Sprintf("listen: {mode: sni, bootstrap: ':9093', sni: {domain: k.test}, tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nupstream: {%s}\n",
-			clitest.Keys(t, certgen.NewCA("test").Server([]string{c.name})), c.upstream))
+		file := clitest.ConfigFile(t,
+			fmt.Sprintf("listen: {mode: sni, bootstrap: ':9093', sni: {domain: k.test}, tls: {cert: %[1]s/tls.crt, key: %[1]s/tls.key}}\nupstream: {%s}\n",
+				clitest.Keys(t, certgen.NewCA("test").Server([]string{c.name})), c.upstream))
 		r := clitest.InProcess(t, "validate", "-c", file, fmt.Sprint("--online=", c.online))
-		if !strings.Contains(r.Out, file+": ok") || (r.Err == "") != (c.want == "") || !strings.Contains(r.Err, c.want) {
+		if !strings.Contains(r.Out, file+": ok") || (r.Err == "") != (c.want == "") ||
+			!strings.Contains(r.Err, c.want) {
 			t.Errorf("want ok and the warning of %+v, got\n%s%s", c, r.Out, r.Err)
 		}
 	}

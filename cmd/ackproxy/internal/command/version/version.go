@@ -23,10 +23,12 @@ func New() *cobra.Command {
 			if format == cli.FormatJSON {
 				return cli.WriteJSON(cmd.OutOrStdout(), v)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "ackproxy %s\ncommit %s\nkafka schema %s\n%s\n", v.Version, v.Commit, v.KafkaSchema, v.GoVersion)
+			fmt.Fprintf(cmd.OutOrStdout(), "ackproxy %s\ncommit %s\nkafka schema %s\n%s\n",
+				v.Version, v.Commit, v.KafkaSchema, v.GoVersion)
 			return nil
 		},
 	}
+
 	format.Flag(cmd)
 	return cmd
 }

@@ -11,80 +11,87 @@ import (
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// Place is the position of a record.
-type Place struct {
+// RecordPosition is the position of a record.
+type RecordPosition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 }
 
 // String returns the form that "ackproxy explain" takes.
-func (p Place) String() string { return fmt.Sprintf("%s/%d/%d", p.Topic, p.Partition, p.Offset) }
+func (p RecordPosition) String() string {
+	return fmt.Sprintf("%s/%d/%d", p.Topic, p.Partition, p.Offset)
+}
 
-// entry is the state of a record.
-type entry struct {
+// recordState is the state of a record.
+type recordState struct {
 	Record
-	place     Place
-	delivered int
-	count     int  // the highest delivery count
-	result    int8 // Accept or Reject, if the broker got one for the latest delivery and has not refused it
-	confirmed bool // the broker has responded to that acknowledgement
-	finished  bool // the broker does not deliver it again
+	position      RecordPosition
+	deliveries    int
+	deliveryCount int  // the highest delivery count
+	finalAckType  int8 // Accept or Reject, if the broker got one for the latest delivery and has not refused it
+	confirmed     bool // the broker has responded to that acknowledgement
+	finished      bool // the broker does not deliver it again
 
 	firstDelivery time.Time
 	lastDelivery  time.Time
-	asked         bool      // the consumer has sent an acknowledgement for it
-	settled       time.Time // when it was first confirmed or finished
+	ackSent       bool      // the consumer has sent an acknowledgement for it
+	settledAt     time.Time // when it was first confirmed or finished
 }
 
-func (e *entry) rejected() bool { return e.result == policy.Reject }
-func (e *entry) givenUp() bool  { return e.finished && e.result == 0 }
-func (e *entry) dropped() bool  { return e.rejected() || e.givenUp() }
-func (e *entry) open() bool     { return !e.finished && e.result == 0 }
+func (s *recordState) isRejected() bool           { return s.finalAckType == policy.Reject }
+func (s *recordState) isArchived() bool           { return s.finished && s.finalAckType == 0 }
+func (s *recordState) isRejectedOrArchived() bool { return s.isRejected() || s.isArchived() }
+func (s *recordState) isUnsettled() bool          { return !s.finished && s.finalAckType == 0 }
 
-// book has the state of all records, and the times that expectations are measured by.
-type book struct {
-	entries    []*entry
-	partitions [][]*entry // by partition and offset
+// recordTracker has the state of all records, and the times that expectations are measured by.
+type recordTracker struct {
+	entries    []*recordState
+	partitions [][]*recordState // by partition and offset
 
-	mu      sync.Mutex
-	sent    map[int8]int // acknowledged records by type, whatever the response was
-	clock   clock
-	largest int // the most records in one delivery from a partition
+	mu          sync.Mutex
+	acksByType  map[int8]int // acknowledged records by type, whatever the response was
+	timings     timings
+	maxDelivery int // the most records in one delivery from a partition
 }
 
-type clock struct {
-	progress   time.Time // when a record was last settled; zero before the first delivery
-	began      time.Time
-	firstFault time.Time
-	fault      time.Time
-	stall      time.Duration // the longest time without progress
-	lock       time.Duration // as the broker reports it
+type timings struct {
+	lastProgressAt  time.Time // when a record was last settled; zero before the first delivery
+	firstDeliveryAt time.Time
+	firstFaultAt    time.Time
+	lastFaultAt     time.Time
+	maxStall        time.Duration // the longest time without progress
+	lockDuration    time.Duration // as the broker reports it
 }
 
-// newBook gives each record its position in a new topic.
-func newBook(t chaos.Traffic, records []Record) *book {
-	b := &book{partitions: make([][]*entry, t.Partitions), sent: map[int8]int{}}
+// newRecordTracker gives each record its position in a new topic.
+func newRecordTracker(t chaos.Traffic, records []Record) *recordTracker {
+	b := &recordTracker{partitions: make([][]*recordState, t.Partitions), acksByType: map[int8]int{}}
 	for i, r := range records {
 		p := i % t.Partitions
-		e := &entry{Record: r, place: Place{t.Topic, int32(p), int64(i / t.Partitions)}}
+		e := &recordState{Record: r, position: RecordPosition{
+			Topic:     t.Topic,
+			Partition: int32(p),
+			Offset:    int64(i / t.Partitions),
+		}}
 		b.entries = append(b.entries, e)
 		b.partitions[p] = append(b.partitions[p], e)
 	}
+
 	return b
 }
 
-// workable returns the records that the consumer has to work on.
-func (b *book) workable() []*entry {
-	return filter(b.entries, func(e *entry) bool { return !e.Poison })
+// nonPoisonRecords returns the records that the consumer has to work on.
+func (t *recordTracker) nonPoisonRecords() []*recordState {
+	return filterRecords(t.entries, func(e *recordState) bool { return !e.Poison })
 }
 
-// between returns the entries from first to last. Clients can claim any partition and offsets.
-func (b *book) between(partition int32, first, last int64) []*entry {
-	if partition < 0 || int(partition) >= len(b.partitions) {
+// recordsInRange returns the entries from first to last. Clients can claim any partition and offsets.
+func (t *recordTracker) recordsInRange(partition int32, first, last int64) []*recordState {
+	if partition < 0 || int(partition) >= len(t.partitions) {
 		return nil
 	}
-	all := b.partitions[partition]
+	all := t.partitions[partition]
 	first = max(first, 0)
 	last = min(last, int64(len(all))-1)
 	if first > last {
@@ -93,93 +100,98 @@ func (b *book) between(partition int32, first, last int64) []*entry {
 	return all[first : last+1]
 }
 
-func (b *book) times() clock {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.clock
+func (t *recordTracker) currentTimings() timings {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.timings
 }
 
-func (b *book) fault(f chaos.Fault) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.clock.noteFault(f.At)
+func (t *recordTracker) recordFault(f chaos.Fault) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timings.recordFault(f.At)
 }
 
-func (c *clock) noteFault(at time.Time) {
-	if c.firstFault.IsZero() {
-		c.firstFault = at
+func (t *timings) recordFault(at time.Time) {
+	if t.firstFaultAt.IsZero() {
+		t.firstFaultAt = at
 	}
-	c.fault = at
+	t.lastFaultAt = at
 }
 
-// resetClock keeps the time so far from counting against the consumer, because the test itself has held it up.
-func (b *book) resetClock() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if c := &b.clock; !c.progress.IsZero() {
-		c.progress = time.Now()
-		c.fault = time.Now()
+// restartStallTimer keeps the time so far from counting against the consumer, because the test itself has held it up.
+func (t *recordTracker) restartStallTimer() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c := &t.timings; !c.lastProgressAt.IsZero() {
+		c.lastProgressAt = time.Now()
+		c.lastFaultAt = time.Now()
 	}
 }
 
 // markSettled records the progress that a settled record means. The caller holds the tracker's mutex.
-func (b *book) advance(e *entry) {
-	if e.settled.IsZero() {
-		e.settled = time.Now()
+func (t *recordTracker) markSettled(e *recordState) {
+	if e.settledAt.IsZero() {
+		e.settledAt = time.Now()
 	}
-	if c := &b.clock; !c.progress.IsZero() {
-		c.stall = max(c.stall, time.Since(c.progress))
-		c.progress = time.Now()
+	if c := &t.timings; !c.lastProgressAt.IsZero() {
+		c.maxStall = max(c.maxStall, time.Since(c.lastProgressAt))
+		c.lastProgressAt = time.Now()
 	}
 }
 
 // recordDelivery returns the number of records in the delivery.
-func (b *book) delivered(d *policy.Delivery) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.clock.progress.IsZero() {
-		b.clock.progress = time.Now()
-		b.clock.began = b.clock.progress
+func (t *recordTracker) recordDelivery(d *policy.Delivery) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if t.timings.lastProgressAt.IsZero() {
+		t.timings.lastProgressAt = time.Now()
+		t.timings.firstDeliveryAt = t.timings.lastProgressAt
 	}
+
 	records := 0
 	for _, a := range d.Acquired {
-		b.clock.lock = max(b.clock.lock, a.LockUntil.Sub(a.Acquired))
-		for _, e := range b.between(d.Partition, a.First, a.Last) {
+		t.timings.lockDuration = max(t.timings.lockDuration, a.LockUntil.Sub(a.Acquired))
+		for _, e := range t.recordsInRange(d.Partition, a.First, a.Last) {
 			records++
 			e.lastDelivery = time.Now()
-			if e.delivered == 0 {
+			if e.deliveries == 0 {
 				e.firstDelivery = e.lastDelivery
 			}
-			e.delivered++
-			if int(a.DeliveryCount) > e.count {
-				e.count = int(a.DeliveryCount)
-				e.result = 0
+
+			e.deliveries++
+			if int(a.DeliveryCount) > e.deliveryCount {
+				e.deliveryCount = int(a.DeliveryCount)
+				e.finalAckType = 0
 				e.confirmed = false
 			}
 			if e.Poison {
-				b.clock.noteFault(time.Now())
+				t.timings.recordFault(time.Now())
 			}
 		}
 	}
-	b.largest = max(b.largest, records)
+
+	t.maxDelivery = max(t.maxDelivery, records)
 	return records
 }
 
-// largestDelivery returns the most records that the consumer has got from a partition at once.
-func (b *book) largestDelivery() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.largest
+// maxRecordsPerDelivery returns the most records that the consumer has got from a partition at once.
+func (t *recordTracker) maxRecordsPerDelivery() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.maxDelivery
 }
 
-// ask records acknowledgements that the consumer has sent. It returns copies of the records that had none before.
-func (b *book) ask(p *policy.Partition) (first []entry) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// recordSentAcks records acknowledgements that the consumer has sent. It returns copies of the records that had none
+// before.
+func (t *recordTracker) recordSentAcks(p *policy.Partition) (first []recordState) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, r := range p.Ranges {
-		for _, e := range b.between(p.Index, r.First, r.Last) {
-			if !e.asked && e.delivered > 0 && r.Type != policy.Renew {
-				e.asked = true
+		for _, e := range t.recordsInRange(p.Index, r.First, r.Last) {
+			if !e.ackSent && e.deliveries > 0 && r.Type != policy.Renew {
+				e.ackSent = true
 				first = append(first, *e)
 			}
 		}
@@ -187,77 +199,90 @@ func (b *book) ask(p *policy.Partition) (first []entry) {
 	return first
 }
 
-// settledBetween counts the records that were settled after from, and not after to. It also returns when the last one was.
-func (b *book) settledBetween(from, to time.Time) (records int, last time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, e := range b.entries {
-		if e.settled.After(from) && !e.settled.After(to) {
+// countSettledBetween counts the records that were settled after from, and not after to. It also returns when the last
+// one was.
+func (t *recordTracker) countSettledBetween(from, to time.Time) (records int, last time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.settledAt.After(from) && !e.settledAt.After(to) {
 			records++
-			last = times.Later(last, e.settled)
+			last = times.Later(last, e.settledAt)
 		}
 	}
 	return records, last
 }
 
-// acknowledged records the acknowledgements for one partition, and reports whether the broker has applied an Accept.
-func (b *book) acknowledged(o *policy.Outcome, d *policy.Decided, limit policy.DeliveryLimit) (accepted bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// recordAckOutcome records the acknowledgements for one partition, and reports whether the broker has applied an
+// Accept.
+func (t *recordTracker) recordAckOutcome(
+	o *policy.Outcome,
+	d *policy.Decided,
+	limit policy.DeliveryLimit,
+) (accepted bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
 	code, answered := o.Reply.Code(d.TopicID, d.Index)
 	for _, p := range d.Pieces {
-		entries := b.between(d.Index, p.First, p.Last)
-		b.sent[p.Asked] += len(entries)
+		entries := t.recordsInRange(d.Index, p.First, p.Last)
+		t.acksByType[p.Asked] += len(entries)
 		if code != 0 || p.Withheld || o.Decision.Close == policy.CloseBefore {
 			continue
 		}
+
 		for _, e := range entries {
 			switch {
 			case e.confirmed:
 			case p.Forwarded == policy.Accept || p.Forwarded == policy.Reject:
-				e.result = p.Forwarded
+				e.finalAckType = p.Forwarded
 				e.confirmed = answered
 				if answered {
-					accepted = accepted || e.result == policy.Accept
-					b.advance(e)
+					accepted = accepted || e.finalAckType == policy.Accept
+					t.markSettled(e)
 				}
 			case p.Forwarded == policy.Release && answered && e.hasReachedBrokerLimit(limit):
 				e.finished = true
-				b.advance(e)
+				t.markSettled(e)
 			}
 		}
 	}
+
 	return accepted
 }
 
-func (e *entry) hasReachedBrokerLimit(limit policy.DeliveryLimit) bool {
-	return e.count >= limit.Count && limit.Source == policy.LimitFromBroker
+func (s *recordState) hasReachedBrokerLimit(limit policy.DeliveryLimit) bool {
+	return s.deliveryCount >= limit.Count && limit.Source == policy.LimitFromBroker
 }
 
-// startsAt records the group's start offset, and reports whether the partition is settled. The broker has archived each earlier record that nobody has accepted or rejected.
-func (b *book) startsAt(partition int32, offset int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, e := range b.between(partition, 0, offset-1) {
+// recordStartOffset records the group's start offset, and reports whether the partition is settled. The broker has
+// archived each earlier record that nobody has accepted or rejected.
+func (t *recordTracker) recordStartOffset(partition int32, startOffset int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.recordsInRange(partition, 0, startOffset-1) {
 		if !e.finished && !e.confirmed {
-			b.advance(e)
+			t.markSettled(e)
 		}
 		e.finished = true
 	}
-	return max(offset, 0) >= int64(len(b.partitions[partition]))
+	return max(startOffset, 0) >= int64(len(t.partitions[partition]))
 }
 
-// caughtUp reports whether a partition is settled: each record is known to be, or was delivered and the group has no lag.
-func (b *book) caughtUp(partition int32, noLag bool) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	mayBeUnsettled := func(e *entry) bool { return !e.confirmed && !e.finished && (!noLag || e.delivered == 0) }
-	return !slices.ContainsFunc(b.partitions[partition], mayBeUnsettled)
+// isPartitionSettled reports whether a partition is settled: each record is known to be, or was delivered and the group
+// has no lag.
+func (t *recordTracker) isPartitionSettled(partition int32, noLag bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	mayBeUnsettled := func(e *recordState) bool { return !e.confirmed && !e.finished && (!noLag || e.deliveries == 0) }
+	return !slices.ContainsFunc(t.partitions[partition], mayBeUnsettled)
 }
 
-// nearLimit reports whether another fault could help to use up the deliveries of a record.
-func (b *book) nearLimit(limit int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.ContainsFunc(b.entries, func(e *entry) bool { return e.open() && e.count >= max(policy.MinDeliveryLimit, limit-2) })
+// hasRecordNearDeliveryLimit reports whether another fault could help to use up the deliveries of a record.
+func (t *recordTracker) hasRecordNearDeliveryLimit(limit int) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.entries, func(e *recordState) bool {
+		return e.isUnsettled() && e.deliveryCount >= max(policy.MinDeliveryLimit, limit-2)
+	})
 }

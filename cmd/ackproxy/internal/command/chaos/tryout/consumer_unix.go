@@ -17,28 +17,32 @@ import (
 // This file tells the consumer from the wrappers around it: the consumer is the process that holds a connection to the
 // proxy. It needs the /proc of Linux. Elsewhere the consumer stays unknown.
 
-// filters are programs that only pass output on.
-var filters = []string{"tee", "cat", "grep", "egrep", "rg", "sed", "awk", "gawk", "mawk", "cut", "tr", "jq", "ts", "tail", "sort", "uniq"}
+// filterPrograms are programs that only pass output on.
+var filterPrograms = []string{"tee", "cat", "grep", "egrep", "rg", "sed", "awk", "gawk", "mawk", "cut", "tr", "jq",
+	"ts", "tail", "sort", "uniq"}
 
-func (p stat) isFilter() bool { return slices.Contains(filters, p.name) }
+func (p procStat) isFilter() bool { return slices.Contains(filterPrograms, p.name) }
 
-// identify finds the process that has connected from one port to another. If the command has not started that process,
-// identify returns a description of it.
-func (g *group) identify(from, to int) (outsider string) {
-	socket := findSocket(from, to)
+// identifyClientProcess finds the process that has connected from one port to another. If the command has not started
+// that process, identify returns a description of it.
+func (g *group) identifyClientProcess(clientPort, proxyPort int) (outsider string) {
+	socket := findSocket(clientPort, proxyPort)
 	if socket == "" {
 		return ""
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	members := g.members()
+
+	members := g.livingProcesses()
 	holders := map[int]bool{}
 	hidden := false
 	for _, p := range members {
-		holds, err := holdsFile(p.id, socket)
+		holds, err := hasFileOpen(p.id, socket)
 		holders[p.id] = holds
 		hidden = hidden || os.IsPermission(err)
 	}
+
 	found := false
 	for _, p := range members {
 		if holders[p.id] && !holders[p.parent] { // a forked worker inherits the socket
@@ -46,17 +50,19 @@ func (g *group) identify(from, to int) (outsider string) {
 			found = true
 		}
 	}
-	if found || hidden || findSocket(from, to) != socket {
+
+	if found || hidden || findSocket(clientPort, proxyPort) != socket {
 		return ""
 	}
-	return describeHolder(socket)
+	return describeSocketOwner(socket)
 }
 
 // findSocket returns the name that /proc has for the socket of an open connection, or "".
-func findSocket(from, to int) string {
+func findSocket(localPort, remotePort int) string {
 	const established = "01"
-	local := fmt.Sprintf(":%04X", from)
-	remote := fmt.Sprintf(":%04X", to)
+	local := fmt.Sprintf(":%04X", localPort)
+	remote := fmt.Sprintf(":%04X", remotePort)
+
 	// Java connects to IPv4 addresses through IPv6 sockets. A table can skip a line while other sockets come and go.
 	for _, table := range slices.Repeat([]string{"tcp", "tcp6"}, 3) {
 		text, _ := os.ReadFile("/proc/net/" + table)
@@ -71,10 +77,11 @@ func findSocket(from, to int) string {
 			}
 		}
 	}
+
 	return ""
 }
 
-func holdsFile(id int, file string) (bool, error) {
+func hasFileOpen(id int, file string) (bool, error) {
 	dir := fmt.Sprintf("/proc/%d/fd", id)
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -86,35 +93,35 @@ func holdsFile(id int, file string) (bool, error) {
 	return false, err
 }
 
-// describeHolder names the process that holds a socket, as far as this user may know it.
-func describeHolder(socket string) string {
+// describeSocketOwner names the process that holds a socket, as far as this user may know it.
+func describeSocketOwner(socket string) string {
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
 		id, _ := strconv.Atoi(e.Name())
-		if holds, _ := holdsFile(id, socket); holds {
-			p, _ := readStat(id)
+		if holds, _ := hasFileOpen(id, socket); holds {
+			p, _ := readProcStat(id)
 			return fmt.Sprintf("process %d (%s)", id, p.name)
 		}
 	}
 	return "a process"
 }
 
-func (g *group) isClient(p stat) bool {
+func (g *group) isClient(p procStat) bool {
 	start, known := g.clients[p.id]
 	return known && start == p.start
 }
 
 // livingClients returns the consumer's own processes. The caller holds g.mu.
-func (g *group) livingClients() (found []stat) {
+func (g *group) livingClients() (found []procStat) {
 	for id := range g.clients {
-		if p, alive := readStat(id); alive && g.isClient(p) {
+		if p, alive := readProcStat(id); alive && g.isClient(p) {
 			found = append(found, p)
 		}
 	}
 	return found
 }
 
-func signalAll(processes []stat, s syscall.Signal) {
+func signalAll(processes []procStat, s syscall.Signal) {
 	for _, p := range processes {
 		_ = syscall.Kill(p.id, s) // it may have ended
 	}
@@ -126,27 +133,31 @@ func signalAll(processes []stat, s syscall.Signal) {
 func (g *group) killConsumer(spareReaders bool) (readers []string, known bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	clients := g.livingClients()
 	if len(clients) == 0 {
 		return nil, false
 	}
+
 	signalAll(clients, syscall.SIGSTOP) // so that it gets no further while the others are looked up
-	members := g.members()
+	members := g.livingProcesses()
 	parents := map[int]int{}
 	outputs := map[string]bool{}
 	for _, p := range members {
 		parents[p.id] = p.parent
-		outputs[openFile(p.id, 1)] = true
+		outputs[fileNameOfFD(p.id, 1)] = true
 	}
+
 	wrappers := map[int]bool{}
 	for _, p := range clients {
 		for id := p.parent; id != 0 && !wrappers[id]; id = parents[id] {
 			wrappers[id] = true
 		}
 	}
+
 	doomed := clients
 	for _, p := range members {
-		input := openFile(p.id, 0)
+		input := fileNameOfFD(p.id, 0)
 		switch {
 		case g.isClient(p), wrappers[p.id], p.isFilter():
 		case spareReaders && strings.HasPrefix(input, "pipe:") && outputs[input]:
@@ -155,6 +166,7 @@ func (g *group) killConsumer(spareReaders bool) (readers []string, known bool) {
 			doomed = append(doomed, p)
 		}
 	}
+
 	signalAll(doomed, syscall.SIGKILL)
 	return readers, true
 }
@@ -165,10 +177,10 @@ func (g *group) terminateConsumer() (known bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	clients := g.livingClients()
-	if len(clients) == 0 || slices.ContainsFunc(clients, func(p stat) bool { return p.ignoresTerm }) {
+	if len(clients) == 0 || slices.ContainsFunc(clients, func(p procStat) bool { return p.ignoresTerm }) {
 		return false
 	}
-	g.members() // children are easy to find only while their parent lives
+	g.livingProcesses() // children are easy to find only while their parent lives
 	signalAll(clients, syscall.SIGTERM)
 	return true
 }
@@ -203,12 +215,12 @@ func (g *group) consumerRunning() bool {
 func (g *group) filterRunning() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.ContainsFunc(g.members(), stat.isFilter)
+	return slices.ContainsFunc(g.livingProcesses(), procStat.isFilter)
 }
 
 // printsDirectly reports whether the consumer's standard output reaches the test without another program in between.
 func (g *group) printsDirectly() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.ContainsFunc(g.livingClients(), func(p stat) bool { return openFile(p.id, 1) == g.stdout })
+	return slices.ContainsFunc(g.livingClients(), func(p procStat) bool { return fileNameOfFD(p.id, 1) == g.stdout })
 }

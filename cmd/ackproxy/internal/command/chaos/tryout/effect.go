@@ -16,19 +16,20 @@ import (
 
 const startRemedy = "Start it without a daemon or a container in between, for example with java -jar or gradle --no-daemon run"
 
-// noteRequest looks at a request of a member that got a fault's signal. The request may have been on its way already.
-func (s *schedule) noteRequest(hit *strike, r *policy.Request) {
+// checkRequestAfterSignal looks at a request of a member that got a fault's signal. The request may have been on its
+// way already.
+func (s *faultSchedule) checkRequestAfterSignal(hit *injectedFault, r *policy.Request) {
 	switch {
 	case hit.Do == chaos.Terminate:
-		if hit.whole && hit.process.hasExited() {
+		if hit.wholeCommand && hit.process.hasExited() {
 			s.outputCut = "the command ended before the consumer did, and may have taken its last output along. Start the consumer without a wrapper or a pipe"
 		}
-	case hit.Do == chaos.Kill && hit.whole && r.ClosesSession():
-		s.refute(hit, "closed its session")
+	case hit.Do == chaos.Kill && hit.wholeCommand && r.ClosesSession():
+		s.markFaultIneffective(hit, "closed its session")
 	case r.Conn.Opened.After(hit.at):
-		s.refute(hit, "connected again")
+		s.markFaultIneffective(hit, "connected again")
 	case acknowledgesDeliveryAfter(r, hit.at):
-		s.refute(hit, "went on working")
+		s.markFaultIneffective(hit, "went on working")
 	}
 }
 
@@ -39,42 +40,47 @@ func acknowledgesDeliveryAfter(r *policy.Request, at time.Time) bool {
 }
 
 // markFaultIneffective records that a signal has not reached the consumer. sign says what the consumer has done.
-func (s *schedule) refute(hit *strike, sign string) {
+func (s *faultSchedule) markFaultIneffective(hit *injectedFault, sign string) {
 	if s.noEffect != "" {
 		return
 	}
 	hit.count.Struck--
-	s.noEffect = fmt.Sprintf("the consumer %s after the fault %s, so the signal has not reached it. %s", sign, hit.Name, startRemedy)
+	s.noEffect = fmt.Sprintf("the consumer %s after the fault %s, so the signal has not reached it. %s",
+		sign, hit.Name, startRemedy)
 	s.outputCut = "the consumer has outlived the command that passes its output on. " + startRemedy
 }
 
-// noteLateKey looks at a key that arrives after a fault. A program that only passes keys on does so at once.
-func (s *schedule) noteLateKey(hit *strike, at time.Time) {
+// checkKeyAfterSignal looks at a key that arrives after a fault. A program that only passes keys on does so at once.
+func (s *faultSchedule) checkKeyAfterSignal(hit *injectedFault, at time.Time) {
 	const atOnce = 50 * time.Millisecond
 	if len(hit.readers) > 0 && at.Sub(hit.at) > atOnce {
-		s.lateWork = fmt.Sprintf("%s reads the consumer's output and printed keys after the kill, so work may have gone on. %s", hit.readers[0], storeRemedy)
+		s.lateWork = fmt.Sprintf(
+			"%s reads the consumer's output and printed keys after the kill, so work may have gone on. %s",
+			hit.readers[0], storeRemedy)
 	}
 }
 
-// confirmEnd waits for the connections of a command that has ended. If the consumer's own process got the signal, its end
-// is proof enough.
-func (m *member) confirmEnd(ctx context.Context, hit *strike) {
-	if !hit.whole {
+// awaitDisconnectAfterSignal waits for the connections of a command that has ended. If the consumer's own process got
+// the signal, its end is proof enough.
+func (m *member) awaitDisconnectAfterSignal(ctx context.Context, hit *injectedFault) {
+	if !hit.wholeCommand {
 		return
 	}
-	deadline := time.Now().Add(stopTimeout) // the proxy keeps a connection until the broker has responded to a waiting fetch
-	for m.connected() && contexts.Sleep(ctx, pollInterval/5) == nil {
+
+	// the proxy keeps a connection until the broker has responded to a waiting fetch
+	deadline := time.Now().Add(stopTimeout)
+	for m.hasClientConnection() && contexts.Sleep(ctx, pollInterval/5) == nil {
 		if time.Now().After(deadline) {
 			m.trial.mu.Lock()
 			defer m.trial.mu.Unlock()
-			m.trial.schedule.refute(hit, "kept its connections")
+			m.trial.schedule.markFaultIneffective(hit, "kept its connections")
 			return
 		}
 	}
 }
 
-// connected reports whether the member's proxy has a client.
-func (m *member) connected() bool {
+// hasClientConnection reports whether the member's proxy has a client.
+func (m *member) hasClientConnection() bool {
 	families, _ := m.app.Metrics.Gather() // the others are there even if one metric fails
 	for _, family := range families {
 		if family.GetName() == "ackproxy_connections" {

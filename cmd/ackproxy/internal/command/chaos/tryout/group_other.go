@@ -18,16 +18,16 @@ func startGroup(cmd *exec.Cmd, _, _ *os.File) (*group, error) {
 	return &group{cmd.Process}, err
 }
 
-func shell(command string) []string { return []string{"cmd", "/C", command} }
+func shellArgs(command string) []string { return []string{"cmd", "/C", command} }
 
-func (g *group) kill()       { _ = g.leader.Kill() }
-func (g *group) terminate()  { g.kill() }
-func (*group) freeze()       {}
-func (*group) resume()       {}
-func (*group) release()      {}
-func (*group) running() bool { return false }
+func (g *group) kill()         { _ = g.leader.Kill() }
+func (g *group) terminate()    { g.kill() }
+func (*group) freeze()         {}
+func (*group) resume()         {}
+func (*group) stopWatchdog()   {}
+func (*group) isRunning() bool { return false }
 
-func (*group) identify(int, int) (outsider string)              { return "" }
+func (*group) identifyClientProcess(int, int) (outsider string) { return "" }
 func (*group) killConsumer(bool) (readers []string, known bool) { return nil, false }
 func (*group) terminateConsumer() (known bool)                  { return false }
 func (*group) awaitFrozen()                                     {}

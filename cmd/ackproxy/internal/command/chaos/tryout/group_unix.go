@@ -27,9 +27,9 @@ type group struct {
 	since    uint64 // start time of the first process
 	watchdog *exec.Cmd
 
-	mu    sync.Mutex
-	known map[int]uint64 // start times by process id, because ids are reused
-	ended bool           // id may belong to somebody else now
+	mu         sync.Mutex
+	startTimes map[int]uint64 // start times by process id, because ids are reused
+	ended      bool           // id may belong to somebody else now
 	// clients are the processes that have connected to the proxy, with their start times. The others are wrappers such
 	// as a shell or a build tool, or helpers.
 	clients map[int]uint64
@@ -42,39 +42,51 @@ func startGroup(cmd *exec.Cmd, stdout, stderr *os.File) (*group, error) {
 	if err := errors.Join(outErr, errErr); err != nil {
 		return nil, err
 	}
+
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.ExtraFiles = []*os.File{stderr} // identifies a daemon even if it redirects its output
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	g := &group{id: cmd.Process.Pid, pipe: errName, stdout: outName, known: map[int]uint64{}, clients: map[int]uint64{}}
-	first, _ := readStat(g.id)
+
+	g := &group{
+		id:         cmd.Process.Pid,
+		pipe:       errName,
+		stdout:     outName,
+		startTimes: map[int]uint64{},
+		clients:    map[int]uint64{},
+	}
+
+	first, _ := readProcStat(g.id)
 	g.since = first.start
+
 	// If ackproxy itself is killed, the watchdog's input ends, and it kills the group.
 	g.watchdog = exec.Command("/bin/sh", "-c", fmt.Sprintf("read line; kill -s KILL -- -%d", g.id))
 	g.watchdog.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+
 	if _, err := g.watchdog.StdinPipe(); err != nil || g.watchdog.Start() != nil {
 		g.watchdog = nil // an image without a shell
 	}
 	return g, nil
 }
 
-func shell(command string) []string { return []string{"/bin/sh", "-c", command} }
+func shellArgs(command string) []string { return []string{"/bin/sh", "-c", command} }
 
-func (g *group) kill()   { g.signal(syscall.SIGKILL) }
-func (g *group) freeze() { g.signal(syscall.SIGSTOP) }
-func (g *group) resume() { g.signal(syscall.SIGCONT) }
+func (g *group) kill()   { g.signalWithDescendants(syscall.SIGKILL) }
+func (g *group) freeze() { g.signalWithDescendants(syscall.SIGSTOP) }
+func (g *group) resume() { g.signalWithDescendants(syscall.SIGCONT) }
 
 // terminate sends SIGCONT first, because stopped processes get SIGHUP when the leader of their group ends.
-func (g *group) terminate() { g.signal(syscall.SIGCONT, syscall.SIGTERM) }
+func (g *group) terminate() { g.signalWithDescendants(syscall.SIGCONT, syscall.SIGTERM) }
 
-// signal first stops the group. So the consumer gets no further while its descendants are looked up, and no parent ends
-// before its children are known.
-func (g *group) signal(signals ...syscall.Signal) {
+// signalWithDescendants first stops the group. So the consumer gets no further while its descendants are looked up, and
+// no parent ends before its children are known.
+func (g *group) signalWithDescendants(signals ...syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.signalGroup(syscall.SIGSTOP)
-	members := g.members()
+	members := g.livingProcesses()
 	for _, s := range signals {
 		for _, p := range members {
 			if p.group != g.id {
@@ -87,51 +99,52 @@ func (g *group) signal(signals ...syscall.Signal) {
 
 func (g *group) signalGroup(s syscall.Signal) { g.ended = g.ended || syscall.Kill(-g.id, s) != nil }
 
-func (g *group) running() bool {
+func (g *group) isRunning() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.signalGroup(0)
 	if runtime.GOOS == "linux" {
-		return len(g.members()) > 0 // without zombies, which nobody reaps in many containers
+		return len(g.livingProcesses()) > 0 // without zombies, which nobody reaps in many containers
 	}
 	return !g.ended
 }
 
-func (g *group) release() {
+func (g *group) stopWatchdog() {
 	if g.watchdog != nil {
 		_ = g.watchdog.Process.Kill()
 		_ = g.watchdog.Wait()
 	}
 }
 
-// members returns the living processes of the group. It needs the /proc of Linux. The caller holds g.mu.
-func (g *group) members() (found []stat) {
+// livingProcesses returns the living processes of the group. It needs the /proc of Linux. The caller holds g.mu.
+func (g *group) livingProcesses() (found []procStat) {
 	entries, _ := os.ReadDir("/proc")
-	children := map[int][]stat{}
+	children := map[int][]procStat{}
 	for _, e := range entries {
 		id, _ := strconv.Atoi(e.Name())
-		p, alive := readStat(id)
-		switch start, known := g.known[id]; {
+		p, alive := readProcStat(id)
+		switch start, known := g.startTimes[id]; {
 		case !alive || p.start < g.since || id == os.Getpid():
-		case p.group == g.id && !g.ended, known && start == p.start, p.parent != os.Getpid() && g.inherited(id):
+		case p.group == g.id && !g.ended, known && start == p.start, p.parent != os.Getpid() && g.hasInheritedPipe(id):
 			found = append(found, p)
 		default:
 			children[p.parent] = append(children[p.parent], p)
 		}
 	}
+
 	for i := 0; i < len(found); i++ {
-		g.known[found[i].id] = found[i].start
+		g.startTimes[found[i].id] = found[i].start
 		found = append(found, children[found[i].id]...)
 	}
 	return found
 }
 
-func (g *group) inherited(id int) bool {
-	return openFile(id, 2) == g.pipe || openFile(id, 3) == g.pipe
+func (g *group) hasInheritedPipe(id int) bool {
+	return fileNameOfFD(id, 2) == g.pipe || fileNameOfFD(id, 3) == g.pipe
 }
 
-// openFile returns the name of a file that a process has open, or "".
-func openFile(id, fd int) string {
+// fileNameOfFD returns the name of a file that a process has open, or "".
+func fileNameOfFD(id, fd int) string {
 	file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", id, fd))
 	return file
 }
@@ -145,20 +158,21 @@ func pipeName(pipe *os.File) (string, error) {
 	return fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino), nil
 }
 
-// stat is a part of /proc/PID/stat.
-type stat struct {
+// procStat is a part of /proc/PID/stat.
+type procStat struct {
 	id, parent, group int
 	start             uint64
 	name              string
 	ignoresTerm       bool
 }
 
-func readStat(id int) (p stat, alive bool) {
+func readProcStat(id int) (p procStat, alive bool) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	if len(fields) < 31 {
 		return p, false
 	}
+
 	p.id = id
 	p.parent, _ = strconv.Atoi(fields[1])
 	p.group, _ = strconv.Atoi(fields[2])

@@ -17,46 +17,49 @@ import (
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
-// member is one instance of the consumer. It has a proxy of its own, which tells whose process a request comes from. It is that proxy's dynamic policy and observer.
+// member is one instance of the consumer. It has a proxy of its own, which tells whose process a request comes from. It
+// is that proxy's dynamic policy and observer.
 type member struct {
 	*chaos.Policy // shared by all members
 
-	trial  *trial
-	number int
-	app    *app.App
-	served <-chan error
-	audit  bytes.Buffer
-	struck chan *strike // a fault whose signal was sent
+	trial    *trial
+	number   int
+	app      *app.App
+	serveErr <-chan error
+	audit    bytes.Buffer
+	injected chan *injectedFault // a fault whose signal was sent
 
 	// trial.mu guards the rest.
-	current   *instance          // nil between two processes
-	fault     *strike            // the process is frozen, or is to be replaced; otherwise nil
-	struckIDs map[string]*strike // by member id: the fault that should have silenced the member
+	current          *consumerProcess          // nil between two processes
+	fault            *injectedFault            // the process is frozen, or is to be replaced; otherwise nil
+	faultsByMemberID map[string]*injectedFault // by member id: the fault that should have silenced the member
 }
 
-// instance is one start of the consumer's command. trial.mu guards its fields.
-type instance struct {
+// consumerProcess is one start of the consumer's command. trial.mu guards its fields.
+type consumerProcess struct {
 	*process
-	ids      map[string]bool // its member ids
-	fetching bool            // it has sent a ShareFetch
-	outsider string          // the process that connects, if the command has not started it
+	memberIDs map[string]bool // its member ids
+	fetching  bool            // it has sent a ShareFetch
+	outsider  string          // the process that connects, if the command has not started it
 
-	lastKey   time.Time // when it last printed a key; zero before the first one, and after a freeze
+	lastKeyAt time.Time // when it last printed a key; zero before the first one, and after a freeze
 	busySince time.Time // its first delivery, its last acknowledgement, or the end of a freeze
-	resumed   time.Time // the end of its last freeze
+	resumedAt time.Time // the end of its last freeze
 }
 
 var _ policy.LeaseObserver = (*member)(nil)
 
-// serve starts the member's proxy. After a success, the caller must call close.
-func (m *member) serve(ctx context.Context) (err error) {
-	c := m.trial.stage.proxyConfig(&m.audit)
-	s := m.trial.stage
+// startProxy starts the member's proxy. After a success, the caller must call close.
+func (m *member) startProxy(ctx context.Context) (err error) {
+	c := m.trial.cluster.proxyConfig(&m.audit)
+	s := m.trial.cluster
 	name := "chaos"
 	c.Drain.Timeout = time.Second // a killed consumer may have left connections
+
 	if m.trial.Members > 1 {
 		name = fmt.Sprintf("chaos-%d", m.number)
 	}
+
 	// Tests that share a range of ports can choose the same one.
 	for range 5 {
 		err = m.newProxy(ctx, c, name)
@@ -64,16 +67,18 @@ func (m *member) serve(ctx context.Context) (err error) {
 			break
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
-	m.app.DeliveryLimits().Broker = s.limitOf
-	m.served = m.app.Start()
+
+	m.app.DeliveryLimits().Broker = s.groupDeliveryLimit
+	m.serveErr = m.app.Start()
 	return nil
 }
 
 func (m *member) newProxy(ctx context.Context, c config.Config, name string) (err error) {
-	nodes := m.trial.stage.nodes
+	nodes := m.trial.cluster.nodes
 	if err := m.trial.Ports.Assign(&c, nodes); err != nil {
 		return err
 	}
@@ -90,85 +95,97 @@ func (m *member) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	err := m.app.Stop(ctx)
-	if len(m.served) > 0 {
-		err = errors.Join(err, <-m.served)
+	if len(m.serveErr) > 0 {
+		err = errors.Join(err, <-m.serveErr)
 	}
 	return err
 }
 
-func (m *member) limit() policy.DeliveryLimit { return m.app.DeliveryLimits().Of(m.trial.stage.Group) }
+func (m *member) deliveryLimit() policy.DeliveryLimit {
+	return m.app.DeliveryLimits().Of(m.trial.cluster.Group)
+}
 
-// run runs the consumer until ctx ends, and starts it again after a fault. An error says why it has ended earlier.
-func (m *member) run(ctx context.Context) error {
+// runConsumer runs the consumer until ctx ends, and starts it again after a fault. An error says why it has ended
+// earlier.
+func (m *member) runConsumer(ctx context.Context) error {
 	for t := m.trial; ctx.Err() == nil; {
-		p, err := m.start()
+		p, err := m.startConsumer()
 		if err != nil {
 			return fmt.Errorf("the consumer does not start: %w", err)
 		}
-		stopped := m.supervise(ctx, p)
+
+		stopped := m.superviseConsumer(ctx, p)
 		t.mu.Lock()
 		m.current = nil
 		fault := m.fault
 		t.mu.Unlock()
+
 		p.close()
 		if fault != nil && fault.Do != chaos.Freeze {
-			m.confirmEnd(ctx, fault)
+			m.awaitDisconnectAfterSignal(ctx, fault)
 		}
-		t.stage.removeMembers(p.ids)
+
+		t.cluster.removeMembers(p.memberIDs)
 		if stopped != nil {
 			return stopped
 		}
 	}
+
 	return nil
 }
 
-func (m *member) start() (*instance, error) {
+func (m *member) startConsumer() (*consumerProcess, error) {
 	t, address := m.trial, m.app.Server().Addr()
 	var command []string
 	for _, arg := range t.Command {
-		command = append(command, t.expand(arg, address, m.number, func(s string) string { return s }))
+		command = append(command, t.expandPlaceholders(arg, address, m.number, func(s string) string { return s }))
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	m.fault = nil
-	p, err := startProcess(command, environment(address), func(line outputLine) { m.print(line, false) }, func(line outputLine) { m.print(line, true) })
+	p, err := startProcess(command, commandEnv(address), func(line outputLine) {
+		m.handleOutputLine(line, false)
+	}, func(line outputLine) { m.handleOutputLine(line, true) })
 	if err != nil {
 		return nil, err
 	}
-	m.current = &instance{process: p, ids: map[string]bool{}}
+
+	m.current = &consumerProcess{process: p, memberIDs: map[string]bool{}}
 	return m.current, nil
 }
 
-// supervise returns when the process is to be closed. An error says that it has stopped by itself.
-func (m *member) supervise(ctx context.Context, p *instance) error {
+// superviseConsumer returns when the process is to be closed. An error says that it has stopped by itself.
+func (m *member) superviseConsumer(ctx context.Context, p *consumerProcess) error {
 	for {
 		select {
-		case s := <-m.struck:
-			m.complete(ctx, p, s)
+		case s := <-m.injected:
+			m.finishFault(ctx, p, s)
 			if s.Do != chaos.Freeze {
 				return nil
 			}
 		case <-p.exited:
-			if len(m.struck) == 0 {
+			if len(m.injected) == 0 {
 				hint := ""
-				if p.cmd.ProcessState.Success() && p.running() {
+				if p.cmd.ProcessState.Success() && p.isRunning() {
 					hint = ". Its command has left processes in the background: keep the consumer in the foreground"
 				}
-				p.wait(ctx, 2*time.Second) // for the last output of its children
+				p.waitForExit(ctx, 2*time.Second) // for the last output of its children
 				return fmt.Errorf("the consumer stopped: %s%s", p.cmd.ProcessState, hint)
 			}
 		case <-ctx.Done():
-			p.stop(context.Background(), p.askToStop(), stopTimeout)
+			p.awaitStopOrKill(context.Background(), p.sendSIGTERM(), stopTimeout)
 			return nil
 		}
 	}
 }
 
-func (m *member) print(output outputLine, stderr bool) {
+func (m *member) handleOutputLine(output outputLine, stderr bool) {
 	t := m.trial
 	line := output.text
-	if t.printed.add(output, stderr) {
-		m.printedKey()
+	if t.printed.addLine(output, stderr) {
+		m.onKeyPrinted()
 	}
 	t.outputMu.Lock()
 	defer t.outputMu.Unlock()
@@ -178,79 +195,88 @@ func (m *member) print(output outputLine, stderr bool) {
 	}
 }
 
-// printedKey records that the consumer has printed a key.
-func (m *member) printedKey() {
+// onKeyPrinted records that the consumer has printed a key.
+func (m *member) onKeyPrinted() {
 	t := m.trial
 	now := time.Now()
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if m.fault != nil {
-		t.schedule.noteLateKey(m.fault, now)
+		t.schedule.checkKeyAfterSignal(m.fault, now)
 		return
 	}
 	if m.current == nil {
 		return
 	}
-	if !m.current.lastKey.IsZero() {
-		t.pace.keys.add(now.Sub(m.current.lastKey))
+	if !m.current.lastKeyAt.IsZero() {
+		t.pace.keys.add(now.Sub(m.current.lastKeyAt))
 	}
-	m.current.lastKey = now
+
+	m.current.lastKeyAt = now
 	if !t.pace.keysComeInBursts() { // a kill in a burst would only cut off the report of finished work
-		m.event(chaos.AfterWork)
-		m.strikeIfDue()
+		m.countEventForNextFault(chaos.AfterWork)
+		m.injectFaultIfDue()
 	}
 }
 
-// owns reports whether a connection is of the current process. The caller holds trial.mu.
-func (m *member) owns(c *policy.Conn) bool {
-	return m.current != nil && !c.Opened.Before(m.current.started)
+// isCurrentProcessConn reports whether a connection is of the current process. The caller holds trial.mu.
+func (m *member) isCurrentProcessConn(c *policy.Conn) bool {
+	return m.current != nil && !c.Opened.Before(m.current.startedAt)
 }
 
 // Decide implements policy.Policy.
 func (m *member) Decide(ctx context.Context, r *policy.Request) (policy.Verdict, error) {
-	if s := m.requested(r); s != nil {
+	if s := m.onShareRequest(r); s != nil {
 		return policy.Verdict{Close: policy.CloseBefore, Reason: "fault " + s.Name}, nil
 	}
 	return m.Policy.Decide(ctx, r)
 }
 
-// onShareRequest updates the test's state from a request. If a fault must keep the request from the broker, it returns that fault.
-func (m *member) requested(r *policy.Request) *strike {
+// onShareRequest updates the test's state from a request. If a fault must keep the request from the broker, it returns
+// that fault.
+func (m *member) onShareRequest(r *policy.Request) *injectedFault {
 	t := m.trial
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.joined.IsZero() {
-		t.joined = time.Now()
+
+	if t.firstRequestAt.IsZero() {
+		t.firstRequestAt = time.Now()
 	}
-	if string(r.GroupID) != t.stage.Group {
+	if string(r.GroupID) != t.cluster.Group {
 		t.otherGroup = string(r.GroupID)
 		return nil
 	}
+
 	id := string(r.MemberID)
-	if s := m.struckIDs[id]; s != nil {
-		t.schedule.noteRequest(s, r)
+	if s := m.faultsByMemberID[id]; s != nil {
+		t.schedule.checkRequestAfterSignal(s, r)
 	}
-	if !m.owns(r.Conn) {
+	if !m.isCurrentProcessConn(r.Conn) {
 		return nil
 	}
+
 	p := m.current
-	if !p.ids[id] {
+	if !p.memberIDs[id] {
 		if m.fault != nil && m.fault.Do != chaos.Freeze {
 			return m.fault // a wrapper has started the consumer again, and is about to be stopped
 		}
-		p.ids[id] = true
-		p.outsider = cmp.Or(p.outsider, p.identify(portOf(r.Conn.Client), m.listenerPort(r.Conn)))
-		t.direct = p.printsDirectly()
+		p.memberIDs[id] = true
+		p.outsider = cmp.Or(p.outsider, p.identifyClientProcess(parsePort(r.Conn.Client), m.listenerPort(r.Conn)))
+		t.printsDirectly = p.printsDirectly()
 	}
+
 	if !p.fetching && r.Carrier == policy.ShareFetch {
 		p.fetching = true
-		t.book.resetClock()
+		t.tracker.restartStallTimer()
 	}
 	if len(r.Partitions) == 0 {
 		return nil
 	}
-	m.measure(r)
-	if s := m.strikeIfDue(); s != nil && s.Do == chaos.Kill {
+
+	m.samplePace(r)
+	if s := m.injectFaultIfDue(); s != nil && s.Do == chaos.Kill {
 		return s // the consumer was faster than the signal. Without this request, it is as if it had died just before
 	}
 	return nil
@@ -260,13 +286,13 @@ func (m *member) requested(r *policy.Request) *strike {
 func (m *member) listenerPort(c *policy.Conn) int {
 	for _, l := range m.app.Server().Listeners() {
 		if l.Name == c.Listener {
-			return portOf(l.Addr)
+			return parsePort(l.Addr)
 		}
 	}
 	return 0
 }
 
-func portOf(address string) int {
+func parsePort(address string) int {
 	parsed, _ := netip.ParseAddrPort(address) // no socket has the port 0
 	return int(parsed.Port())
 }
@@ -274,20 +300,23 @@ func portOf(address string) int {
 // Delivered implements policy.LeaseObserver.
 func (m *member) Delivered(d *policy.Delivery) {
 	t := m.trial
-	if d.Group != t.stage.Group || d.TopicID != t.stage.topicID {
+	if d.Group != t.cluster.Group || d.TopicID != t.cluster.topicID {
 		return
 	}
-	records := t.book.delivered(d)
+
+	records := t.tracker.recordDelivery(d)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !m.owns(d.Client.Conn) {
+
+	if !m.isCurrentProcessConn(d.Client.Conn) {
 		return
 	}
 	if m.current.busySince.IsZero() {
 		m.current.busySince = time.Now()
 	}
-	m.limitWait(records)
-	m.event(chaos.AfterDelivery)
+
+	m.injectEarlyIfConsumerIsFast(records)
+	m.countEventForNextFault(chaos.AfterDelivery)
 }
 
 // Lapsed implements policy.LeaseObserver. The group's start offset tells whether the broker has archived a record.
@@ -295,23 +324,27 @@ func (*member) Lapsed(*policy.Lapse) {}
 
 // Observe implements policy.Observer.
 func (m *member) Observe(o *policy.Outcome) {
-	s := m.trial.stage
+	s := m.trial.cluster
 	accepted := false
 	if o.Decision == nil || string(o.Request.GroupID) != s.Group {
 		return
 	}
+
 	for i := range o.Decision.Partitions {
 		if d := &o.Decision.Partitions[i]; d.TopicID == s.topicID {
-			accepted = m.trial.book.acknowledged(o, d, m.limit()) || accepted
+			accepted = m.trial.tracker.recordAckOutcome(o, d, m.deliveryLimit()) || accepted
 		}
 	}
+
 	m.trial.mu.Lock()
 	defer m.trial.mu.Unlock()
-	if !accepted || !m.owns(o.Request.Conn) {
+
+	if !accepted || !m.isCurrentProcessConn(o.Request.Conn) {
 		return
 	}
-	m.event(chaos.AfterAcknowledgement)
+
+	m.countEventForNextFault(chaos.AfterAcknowledgement)
 	if !m.trial.pace.keysShowWork() {
-		m.event(chaos.AfterWork)
+		m.countEventForNextFault(chaos.AfterWork)
 	}
 }

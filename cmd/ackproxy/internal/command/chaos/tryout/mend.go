@@ -12,37 +12,38 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// mending is the listener of an embedded broker. It repairs the responses that differ from those of real brokers, and that
-// Java's client cannot read.
-type mending struct {
+// patchingListener is the listener of an embedded broker. It repairs the responses that differ from those of real
+// brokers, and that Java's client cannot read.
+type patchingListener struct {
 	net.Listener
 	topicName func(id [16]byte) string
 }
 
 // Accept implements net.Listener.
-func (l mending) Accept() (net.Conn, error) {
+func (l patchingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &mended{Conn: c, topicName: l.topicName, open: map[int32]api{}}, nil
+	return &patchingConn{Conn: c, topicName: l.topicName, pending: map[int32]apiVersion{}}, nil
 }
 
-// mended is a connection to an embedded broker. The broker reads in one goroutine, and writes one response at a time.
-type mended struct {
+// patchingConn is a connection to an embedded broker. The broker reads in one goroutine, and writes one response at a
+// time.
+type patchingConn struct {
 	net.Conn
 	topicName func(id [16]byte) string
 	request   []byte // part of a request that the broker has not read yet
 
-	mu   sync.Mutex
-	open map[int32]api // requests that await a response, by correlation id
+	mu      sync.Mutex
+	pending map[int32]apiVersion // requests that await a response, by correlation id
 }
 
-// api is the kind of a request.
-type api struct{ key, version int16 }
+// apiVersion is the kind of a request.
+type apiVersion struct{ key, version int16 }
 
 // Read implements net.Conn.
-func (c *mended) Read(p []byte) (int, error) {
+func (c *patchingConn) Read(p []byte) (int, error) {
 	if len(c.request) == 0 {
 		size := make([]byte, 4)
 		if _, err := io.ReadFull(c.Conn, size); err != nil {
@@ -52,55 +53,63 @@ func (c *mended) Read(p []byte) (int, error) {
 		if _, err := io.ReadFull(c.Conn, c.request[4:]); err != nil {
 			return 0, err
 		}
-		c.note(c.request)
+		c.trackRequestToPatch(c.request)
 	}
+
 	n := copy(p, c.request)
 	c.request = c.request[n:]
 	return n, nil
 }
 
-// note remembers a request whose response needs patching.
-func (c *mended) note(request []byte) {
+// trackRequestToPatch remembers a request whose response needs patching.
+func (c *patchingConn) trackRequestToPatch(request []byte) {
 	if len(request) < 12 {
 		return
 	}
-	asked := api{int16(binary.BigEndian.Uint16(request[4:])), int16(binary.BigEndian.Uint16(request[6:]))}
-	if asked.key != codec.KeyShareFetch && !slices.Contains(mendedAdminKeys, kmsg.Key(asked.key)) {
+
+	asked := apiVersion{
+		key:     int16(binary.BigEndian.Uint16(request[4:])),
+		version: int16(binary.BigEndian.Uint16(request[6:])),
+	}
+	if asked.key != codec.KeyShareFetch && !slices.Contains(patchedAdminKeys, kmsg.Key(asked.key)) {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.open[int32(binary.BigEndian.Uint32(request[8:]))] = asked
+	c.pending[int32(binary.BigEndian.Uint32(request[8:]))] = asked
 }
 
 // Write implements net.Conn.
-func (c *mended) Write(p []byte) (int, error) {
+func (c *patchingConn) Write(p []byte) (int, error) {
 	out := p
 	if len(p) > 9 {
 		id := int32(binary.BigEndian.Uint32(p[4:]))
 		c.mu.Lock()
-		asked, ok := c.open[id]
-		delete(c.open, id)
+		request, ok := c.pending[id]
+		delete(c.pending, id)
 		c.mu.Unlock()
-		if ok && asked.key == codec.KeyShareFetch {
-			out = mend(p, asked.version)
+		if ok && request.key == codec.KeyShareFetch {
+			out = patchNullFetchRecords(p, request.version)
 		} else if ok {
-			out = mendAdmin(p, asked, c.topicName)
+			out = patchAdminResponse(p, request, c.topicName)
 		}
 	}
+
 	if _, err := c.Conn.Write(out); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// mend replaces null records by empty ones.
-func mend(answer []byte, version int16) []byte {
+// patchNullFetchRecords replaces null records by empty ones.
+func patchNullFetchRecords(frame []byte, version int16) []byte {
 	const body = 9 // after size, correlation id and tags
 	var m codec.ShareFetchResponse
-	if outcome, _ := m.Decode(answer[body:], body, version); outcome != codec.Exact {
-		return answer
+	if outcome, _ := m.Decode(frame[body:], body, version); outcome != codec.Exact {
+		return frame
 	}
+
 	var topics codec.Array[codec.FetchResultTopic]
 	for topic := range m.Responses.All() {
 		var partitions codec.Array[codec.FetchResult]
@@ -113,8 +122,9 @@ func mend(answer []byte, version int16) []byte {
 		topic.Partitions = partitions
 		topics.Append(topic)
 	}
+
 	m.Responses = topics
-	out := m.Append(append(make([]byte, 0, len(answer)+64), answer[:body]...), version)
+	out := m.Append(append(make([]byte, 0, len(frame)+64), frame[:body]...), version)
 	codec.SetSize(out)
 	return out
 }

@@ -8,14 +8,15 @@ import (
 	"github.com/ackproxy/ackproxy/codec"
 )
 
-// mendedAdminKeys has the APIs that mendAdmin has a case for.
-var mendedAdminKeys = []kmsg.Key{kmsg.CreateTopics, kmsg.DescribeTopicPartitions, kmsg.DescribeClientQuotas, kmsg.ConsumerGroupDescribe}
+// patchedAdminKeys has the APIs that patchAdminResponse has a case for.
+var patchedAdminKeys = []kmsg.Key{kmsg.CreateTopics, kmsg.DescribeTopicPartitions, kmsg.DescribeClientQuotas,
+	kmsg.ConsumerGroupDescribe}
 
-// mendAdmin fills in what the embedded broker leaves out of a response, and real brokers do not. Mostly that is an empty list
-// in place of null.
-func mendAdmin(frame []byte, asked api, topicName func(id [16]byte) string) []byte {
-	answer := kmsg.ResponseForKey(asked.key)
-	answer.SetVersion(asked.version)
+// patchAdminResponse fills in what the embedded broker leaves out of a response, and real brokers do not. Mostly that
+// is an empty list in place of null.
+func patchAdminResponse(frame []byte, request apiVersion, topicName func(id [16]byte) string) []byte {
+	answer := kmsg.ResponseForKey(request.key)
+	answer.SetVersion(request.version)
 	body := 8 // after size and correlation id
 	if answer.IsFlexible() {
 		body++ // and the header's tags
@@ -23,47 +24,50 @@ func mendAdmin(frame []byte, asked api, topicName func(id [16]byte) string) []by
 	if answer.ReadFrom(frame[body:]) != nil {
 		return frame
 	}
+
 	switch answer := answer.(type) {
 	case *kmsg.CreateTopicsResponse:
-		mendNewTopics(answer.Topics)
+		patchCreatedTopicConfigs(answer.Topics)
 	case *kmsg.DescribeTopicPartitionsResponse:
 		for _, topic := range answer.Topics {
 			for i := range topic.Partitions {
-				notNull(&topic.Partitions[i].EligibleLeaderReplicas)
-				notNull(&topic.Partitions[i].LastKnownELR)
+				replaceNilWithEmpty(&topic.Partitions[i].EligibleLeaderReplicas)
+				replaceNilWithEmpty(&topic.Partitions[i].LastKnownELR)
 			}
 		}
 	case *kmsg.DescribeClientQuotasResponse:
-		notNull(&answer.Entries)
+		replaceNilWithEmpty(&answer.Entries)
 	case *kmsg.ConsumerGroupDescribeResponse:
 		for _, group := range answer.Groups {
 			for _, member := range group.Members {
-				nameTopics(member.Assignment, topicName)
-				nameTopics(member.TargetAssignment, topicName)
+				fillTopicNames(member.Assignment, topicName)
+				fillTopicNames(member.TargetAssignment, topicName)
 			}
 		}
 	}
+
 	out := answer.AppendTo(slices.Clone(frame[:body]))
 	codec.SetSize(out)
 	return out
 }
 
-func mendNewTopics(topics []kmsg.CreateTopicsResponseTopic) {
+func patchCreatedTopicConfigs(topics []kmsg.CreateTopicsResponseTopic) {
 	for i := range topics {
-		notNull(&topics[i].Configs)
+		replaceNilWithEmpty(&topics[i].Configs)
 		for j := range topics[i].Configs {
-			topics[i].Configs[j].Source = int8(kmsg.ConfigSourceDynamicTopicConfig) // it lists only the settings of the request
+			// it lists only the settings of the request
+			topics[i].Configs[j].Source = int8(kmsg.ConfigSourceDynamicTopicConfig)
 		}
 	}
 }
 
-func nameTopics(assignment kmsg.Assignment, topicName func(id [16]byte) string) {
+func fillTopicNames(assignment kmsg.Assignment, topicName func(id [16]byte) string) {
 	for i, topic := range assignment.TopicPartitions {
 		assignment.TopicPartitions[i].Topic = topicName(topic.TopicID)
 	}
 }
 
-func notNull[T any](list *[]T) {
+func replaceNilWithEmpty[T any](list *[]T) {
 	if *list == nil {
 		*list = []T{}
 	}

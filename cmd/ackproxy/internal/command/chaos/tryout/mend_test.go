@@ -15,11 +15,15 @@ func TestMend(t *testing.T) {
 	m.Responses.Append(topic)
 	frame := m.Append([]byte{0, 0, 0, 0, 0, 0, 0, 7, 0}, 2)
 	frame[3] = byte(len(frame) - 4)
-	out := mend(frame, 2)
+
+	out := patchNullFetchRecords(frame, 2)
 	var got codec.ShareFetchResponse
-	if outcome, problem := got.Decode(out[9:], 9, 2); outcome != codec.Exact || int(out[3]) != len(out)-4 || out[7] != 7 || got.AcquisitionLockTimeoutMs != 3000 {
-		t.Fatalf("patched response: got problem %v in %x, want a valid frame with the same correlation id and lock", problem, out)
+	if outcome, problem := got.Decode(out[9:], 9, 2); outcome != codec.Exact || int(out[3]) != len(out)-4 ||
+		out[7] != 7 || got.AcquisitionLockTimeoutMs != 3000 {
+		t.Fatalf("patched response: got problem %v in %x, want a valid frame with the same correlation id and lock",
+			problem, out)
 	}
+
 	for topic := range got.Responses.All() {
 		for p := range topic.Partitions.All() {
 			want := map[int32]string{3: "", 4: "records"}[p.PartitionIndex]

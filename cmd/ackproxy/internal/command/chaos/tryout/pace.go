@@ -49,22 +49,22 @@ func (p *pace) keysComeInBursts() bool {
 	return len(p.keys) > 0 && p.acknowledgements.median() > max(briefWork/5, 10*p.keys.median())
 }
 
-// perRecord returns 0 until the consumer has done some work.
-func (p *pace) perRecord() time.Duration {
+// timePerRecord returns 0 until the consumer has done some work.
+func (p *pace) timePerRecord() time.Duration {
 	if p.keysShowWork() {
 		return p.keys.median()
 	}
 	return max(p.keys.median(), p.acknowledgements.median())
 }
 
-func (t *trial) currentPace() time.Duration {
+func (t *trial) currentTimePerRecord() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return max(t.pace.keys.median(), t.pace.acknowledgements.median())
 }
 
-// fitPace adapts the embedded broker to the consumer.
-func (t *trial) fitPace(ctx context.Context) error {
+// adaptBrokerToPace adapts the embedded broker to the consumer.
+func (t *trial) adaptBrokerToPace(ctx context.Context) error {
 	if t.FixedLock {
 		return nil
 	}
@@ -74,25 +74,26 @@ func (t *trial) fitPace(ctx context.Context) error {
 	if slices.ContainsFunc(t.Scenario.Rules, func(r chaos.Rule) bool { return r.Do.Hold > 0 || r.Do.NoAnswer > 0 }) {
 		hold = 0 // such a fault keeps acknowledgements waiting, and a longer lock would only prolong that
 	}
-	return t.stage.fitPace(ctx, t.currentPace(), hold)
+	return t.cluster.adaptLockAndBatchSize(ctx, t.currentTimePerRecord(), hold)
 }
 
-// measure takes a sample from a request with acknowledgements. The caller holds trial.mu.
-func (m *member) measure(r *policy.Request) {
+// samplePace takes a sample from a request with acknowledgements. The caller holds trial.mu.
+func (m *member) samplePace(r *policy.Request) {
 	t := m.trial
 	p := m.current
 	records := 0
 	began := p.busySince
 	for i := range r.Partitions {
-		if r.Partitions[i].TopicID != t.stage.topicID {
+		if r.Partitions[i].TopicID != t.cluster.topicID {
 			continue
 		}
-		for _, e := range t.book.ask(&r.Partitions[i]) {
+		for _, e := range t.tracker.recordSentAcks(&r.Partitions[i]) {
 			records++
 			began = times.Later(began, e.firstDelivery)
-			t.pace.longestHold = max(t.pace.longestHold, time.Since(times.Later(e.lastDelivery, p.resumed)))
+			t.pace.longestHold = max(t.pace.longestHold, time.Since(times.Later(e.lastDelivery, p.resumedAt)))
 		}
 	}
+
 	if records > 0 {
 		t.pace.acknowledgements.add(time.Since(began) / time.Duration(records))
 		p.busySince = time.Now()
@@ -100,60 +101,68 @@ func (m *member) measure(r *policy.Request) {
 }
 
 // timePerRecord returns the average time for the records that were settled until a moment, or 0 if none was.
-func (b *book) timePerRecord(until time.Time) time.Duration {
-	began := b.times().began
-	records, last := b.settledBetween(began, until)
+func (t *recordTracker) timePerRecord(until time.Time) time.Duration {
+	began := t.currentTimings().firstDeliveryAt
+	records, last := t.countSettledBetween(began, until)
 	if records == 0 {
 		return 0
 	}
 	return last.Sub(began) / time.Duration(records)
 }
 
-// crawls reports whether the consumer is so much slower than before the faults that waiting for the end is pointless.
-func (t *trial) crawls(c clock) bool {
+// isTooSlowSinceFaults reports whether the consumer is so much slower than before the faults that waiting for the end
+// is pointless.
+func (t *trial) isTooSlowSinceFaults(c timings) bool {
 	const deadlines, slowdown = 4, 10
-	waited := time.Since(c.fault)
-	deadline := t.expect(c).Recovered + t.stage.addedLock()
+	waited := time.Since(c.lastFaultAt)
+	deadline := t.expectationsAdjustedForLock(c).Recovered + t.cluster.addedLockDuration()
 	if waited < deadlines*deadline {
 		return false
 	}
-	before := t.book.timePerRecord(c.firstFault)
-	records, _ := t.book.settledBetween(c.fault, time.Now())
+	before := t.tracker.timePerRecord(c.firstFaultAt)
+	records, _ := t.tracker.countSettledBetween(c.lastFaultAt, time.Now())
 	return before > 0 && waited > deadline+slowdown*before*time.Duration(records)
 }
 
-// checkRecovery checks the time from the last fault until all records were settled. The time that the consumer needs for
-// these records anyway does not count.
+// checkRecovery checks the time from the last fault until all records were settled. The time that the consumer needs
+// for these records anyway does not count.
 func (t *trial) checkRecovery(ctx context.Context) Check {
-	c, within := t.clock, t.expect(t.clock).Recovered
+	c, within := t.timings, t.expectationsAdjustedForLock(t.timings).Recovered
 	what := fmt.Sprintf("all records are settled within %s after the last fault", within)
-	took := max(0, c.progress.Sub(c.fault))
+	took := max(0, c.lastProgressAt.Sub(c.lastFaultAt))
 	switch {
-	case t.ended != "" && !t.crawled:
-		return newCheck(Failed, what, t.ended)
-	case c.fault.IsZero():
+	case t.earlyEndReason != "" && !t.endedTooSlow:
+		return newCheck(Failed, what, t.earlyEndReason)
+	case c.lastFaultAt.IsZero():
 		return newCheck(NotChecked, what, "there was no fault")
-	case took <= within && !t.crawled:
-		return newCheck(Passed, what, "it took "+round(took))
+	case took <= within && !t.endedTooSlow:
+		return newCheck(Passed, what, "it took "+formatRoundedDuration(took))
 	}
 
-	records, _ := t.book.settledBetween(c.fault, c.progress)
-	backlog := time.Duration(records) * t.book.timePerRecord(c.firstFault)
-	inTime := func() bool { return took <= within+t.stage.addedLock()+backlog*3/2 } // a pace varies from run to run
+	records, _ := t.tracker.countSettledBetween(c.lastFaultAt, c.lastProgressAt)
+	backlog := time.Duration(records) * t.tracker.timePerRecord(c.firstFaultAt)
+
+	// a pace varies from run to run
+	inTime := func() bool { return took <= within+t.cluster.addedLockDuration()+backlog*3/2 }
 	if !inTime() {
 		// The records before the first fault may have been too few, or easy ones.
-		base := t.baseline(ctx)
+		base := t.measureBaselineOnce(ctx)
 		if base.problem != "" {
-			return newCheck(NotChecked, what, fmt.Sprintf("it took %s, but the ordinary time for the backlog is unknown: %s", round(took), base.problem))
+			return newCheck(NotChecked, what,
+				fmt.Sprintf("it took %s, but the ordinary time for the backlog is unknown: %s",
+					formatRoundedDuration(took), base.problem))
 		}
 		backlog = time.Duration(records) * base.perRecord
 	}
-	found := fmt.Sprintf("it took %s, besides %s for the ordinary work on %d records", round(max(0, took-backlog)), round(min(took, backlog)), records)
+
+	found := fmt.Sprintf("it took %s, besides %s for the ordinary work on %d records",
+		formatRoundedDuration(max(0, took-backlog)), formatRoundedDuration(min(took, backlog)), records)
 	switch {
 	case !inTime():
 		return newCheck(Failed, what, found)
-	case t.crawled:
-		return newCheck(NotChecked, what, t.ended+", as it does without faults. Use fewer records, or a longer expect.recovered")
+	case t.endedTooSlow:
+		return newCheck(NotChecked, what,
+			t.earlyEndReason+", as it does without faults. Use fewer records, or a longer expect.recovered")
 	}
 	return newCheck(Passed, what, found)
 }

@@ -12,7 +12,8 @@ const maxLine = 64 << 10
 // outputLine is a line that a process has printed.
 type outputLine struct {
 	text []byte
-	// notBefore is when its pipe was last seen empty. On a busy machine, the line may be read much later than it was printed.
+	// notBefore is when its pipe was last seen empty. On a busy machine, the line may be read much later than it was
+	// printed.
 	notBefore time.Time
 }
 
@@ -23,7 +24,7 @@ func readLines(file *os.File, each func(outputLine)) {
 	for lines := bufio.NewReaderSize(pipe, maxLine); ; {
 		text, err := lines.ReadSlice('\n')
 		if len(text) > 0 {
-			each(outputLine{text, pipe.emptyAt})
+			each(outputLine{text: text, notBefore: pipe.emptyAt})
 		}
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return

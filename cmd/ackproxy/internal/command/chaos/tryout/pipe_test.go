@@ -16,11 +16,12 @@ func TestKeysComeInBlocks(t *testing.T) {
 		"the consumer is late": {read, true},
 		"the reader is late":   {settled, false},
 	} {
-		test := &trial{book: new(book), stage: &stage{batch: 1}}
+		test := &trial{tracker: new(recordTracker), cluster: &testCluster{batchSize: 1}}
 		var lines []keyLine
 		for i := range 10 {
 			id := fmt.Sprint("a-", i)
-			test.book.entries = append(test.book.entries, &entry{Record: Record{ID: id}, settled: settled})
+			test.tracker.entries = append(test.tracker.entries,
+				&recordState{Record: Record{ID: id}, settledAt: settled})
 			lines = append(lines, keyLine{id: id, at: read, notBefore: c.emptyAt})
 		}
 		if got := test.keysComeInBlocks(lines); got != c.want {

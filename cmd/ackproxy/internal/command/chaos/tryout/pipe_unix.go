@@ -11,7 +11,7 @@ import (
 )
 
 // pipePollInterval is the time between two polls of an empty pipe.
-const pipeLook = 5 * time.Millisecond
+const pipePollInterval = 5 * time.Millisecond
 
 // Read implements io.Reader. Only the system call tells that the pipe is empty: a deadline can pass without any.
 func (p *watchedPipe) Read(into []byte) (n int, err error) {
@@ -19,6 +19,7 @@ func (p *watchedPipe) Read(into []byte) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	look := func(fd uintptr) (done bool) {
 		began := time.Now()
 		n, err = syscall.Read(int(fd), into)
@@ -28,8 +29,9 @@ func (p *watchedPipe) Read(into []byte) (n int, err error) {
 		}
 		return true
 	}
+
 	for {
-		_ = p.file.SetReadDeadline(time.Now().Add(pipeLook)) // if the pipe is closed, the read says so
+		_ = p.file.SetReadDeadline(time.Now().Add(pipePollInterval)) // if the pipe is closed, the read says so
 		waitErr := raw.Read(look)
 		switch {
 		case errors.Is(waitErr, os.ErrDeadlineExceeded):

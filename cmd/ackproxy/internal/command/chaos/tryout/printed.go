@@ -27,8 +27,9 @@ type keyLine struct {
 	at        time.Time // when it was read
 	notBefore time.Time // see outputLine
 	text      string    // without colours, and shortened; empty for a bare key
-	words     []string  // sorted; without those that have a digit, because times, ids and threads differ from line to line
-	lead      []string  // the words that come before the id
+	// sorted; without those that have a digit, because times, ids and threads differ from line to line
+	words []string
+	lead  []string // the words that come before the id
 }
 
 // printedKeys collects the lines of the consumer's output that name a record.
@@ -36,68 +37,74 @@ type printedKeys struct {
 	ids     idSet
 	pattern *regexp.Regexp // may be nil
 
-	mu     sync.Mutex
-	lines  [lineKinds][]keyLine
-	logged map[string]bool // ids in the log lines of standard error, which are no evidence
-	shared bool            // a tool has reset the terminal through standard output
-	broken bool            // the standard output of a process has ended in the middle of a line
+	mu               sync.Mutex
+	lines            [lineKinds][]keyLine
+	stderrLogIDs     map[string]bool // ids in the log lines of standard error, which are no evidence
+	sawTerminalReset bool            // a tool has reset the terminal through standard output
+	endedMidLine     bool            // the standard output of a process has ended in the middle of a line
 }
 
 func newPrintedKeys(ids idSet, pattern *regexp.Regexp) *printedKeys {
-	return &printedKeys{ids: ids, pattern: pattern, logged: map[string]bool{}}
+	return &printedKeys{ids: ids, pattern: pattern, stderrLogIDs: map[string]bool{}}
 }
 
 // terminalCodes are colours and cursor movements. Loggers and build tools print them even into a pipe.
 var terminalCodes = regexp.MustCompile(`\x1b(\[[0-9;?]*[A-Za-z]|\(B)`)
 
-// plainText returns a line without terminal codes and surrounding space.
-func plainText(line []byte) []byte { return bytes.TrimSpace(terminalCodes.ReplaceAll(line, nil)) }
+// stripTerminalCodes returns a line without terminal codes and surrounding space.
+func stripTerminalCodes(line []byte) []byte {
+	return bytes.TrimSpace(terminalCodes.ReplaceAll(line, nil))
+}
 
-// mostLines limits the lines that are kept. It is far more than there are deliveries.
-const mostLines = 10 * maxRecords
+// maxKeyLines limits the lines that are kept. It is far more than there are deliveries.
+const maxKeyLines = 10 * maxRecords
 
 // newKeyLine describes a line that names a record. exact says that it has nothing else.
 func newKeyLine(line []byte, id string, exact bool) keyLine {
 	key := keyLine{id: id, at: time.Now()}
 	if !exact {
-		key.text = shorten(line)
-		key.words = wordsOf(line)
+		key.text = truncateLine(line)
+		key.words = sortedWordsWithoutDigits(line)
 		before, _, _ := bytes.Cut(line, []byte(id))
-		key.lead = wordsOf(before)
+		key.lead = sortedWordsWithoutDigits(before)
 	}
 	return key
 }
 
-// add reports whether a line counts as evidence so far.
-func (p *printedKeys) add(output outputLine, stderr bool) bool {
+// addLine reports whether a line counts as evidence so far.
+func (p *printedKeys) addLine(output outputLine, stderr bool) bool {
 	raw := output.text
-	line := plainText(raw)
-	id, exact := p.ids.find(line)
+	line := stripTerminalCodes(raw)
+	id, exact := p.ids.findFirstID(line)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if !stderr {
-		p.noteForm(raw, line, id)
+		p.detectGarbledOutput(raw, line, id)
 	}
 	if p.pattern != nil && !p.pattern.Match(line) {
 		return false
 	}
-	if !stderr && !exact && p.addJoined(line) {
+	if !stderr && !exact && p.addJoinedKeys(line) {
 		return true
 	}
 	if id == "" {
 		return false
 	}
 	if p.pattern == nil && stderr && !exact {
-		p.logged[id] = true
+		p.stderrLogIDs[id] = true
 		return false
 	}
+
 	kind := logLine
 	if stderr {
 		kind = bareKeyStderr
 	} else if exact && p.pattern == nil {
 		kind = bareKey
 	}
-	if len(p.lines[kind]) < mostLines {
+
+	if len(p.lines[kind]) < maxKeyLines {
 		key := newKeyLine(line, id, exact)
 		key.notBefore = output.notBefore
 		p.lines[kind] = append(p.lines[kind], key)
@@ -105,23 +112,23 @@ func (p *printedKeys) add(output outputLine, stderr bool) bool {
 	return kind == p.bestKind()
 }
 
-// noteForm looks for signs of damage in a line of standard output. The caller holds p.mu.
-func (p *printedKeys) noteForm(raw, line []byte, id string) {
+// detectGarbledOutput looks for signs of damage in a line of standard output. The caller holds p.mu.
+func (p *printedKeys) detectGarbledOutput(raw, line []byte, id string) {
 	complete := bytes.HasSuffix(raw, []byte("\n")) || len(raw) == maxLine
 	if !complete && id == "" && len(line) > 0 {
-		p.broken = true
+		p.endedMidLine = true
 	}
 	// A logger puts its colours around text, and does not begin a line with their end.
 	reset := []byte("\x1b[0m")
 	if bytes.HasPrefix(raw, reset) && bytes.Count(raw, reset) == bytes.Count(raw, reset[:1]) {
-		p.shared = true
+		p.sawTerminalReset = true
 	}
 }
 
-// addJoined adds the keys of a line that consists of several, and reports whether it does. A garbled line can repeat an
-// old key, so only new ones count. The caller holds p.mu.
-func (p *printedKeys) addJoined(line []byte) bool {
-	ids := p.ids.split(line)
+// addJoinedKeys adds the keys of a line that consists of several, and reports whether it does. A garbled line can
+// repeat an old key, so only new ones count. The caller holds p.mu.
+func (p *printedKeys) addJoinedKeys(line []byte) bool {
+	ids := p.ids.splitJoinedIDs(line)
 	for _, id := range ids {
 		if !slices.ContainsFunc(p.lines[bareKey], func(old keyLine) bool { return old.id == id }) {
 			p.lines[bareKey] = append(p.lines[bareKey], newKeyLine(nil, id, true))
@@ -130,7 +137,7 @@ func (p *printedKeys) addJoined(line []byte) bool {
 	return len(ids) > 0
 }
 
-func shorten(line []byte) string {
+func truncateLine(line []byte) string {
 	const most = 200
 	if len(line) <= most {
 		return strings.ToValidUTF8(string(line), "\ufffd")
@@ -138,9 +145,9 @@ func shorten(line []byte) string {
 	return strings.ToValidUTF8(string(line[:most]), "") + "…"
 }
 
-func wordsOf(line []byte) []string {
+func sortedWordsWithoutDigits(line []byte) []string {
 	const most = 1 << 10 // the message comes before a large payload
-	words := word.FindAllString(string(line[:min(len(line), most)]), -1)
+	words := wordPattern.FindAllString(string(line[:min(len(line), most)]), -1)
 	words = slices.DeleteFunc(words, func(w string) bool { return strings.ContainsFunc(w, unicode.IsDigit) })
 	slices.Sort(words)
 	return slices.Compact(words)
@@ -155,33 +162,38 @@ func (p *printedKeys) bestKind() lineKind {
 	return kind
 }
 
-// best returns the lines that are evidence. The caller must not change them.
-func (p *printedKeys) best() ([]keyLine, lineKind) {
+// evidenceLines returns the lines that are evidence. The caller must not change them.
+func (p *printedKeys) evidenceLines() ([]keyLine, lineKind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	kind := p.bestKind()
 	return p.lines[kind], kind
 }
 
-func (p *printedKeys) any() bool {
-	lines, _ := p.best()
+func (p *printedKeys) hasEvidence() bool {
+	lines, _ := p.evidenceLines()
 	return len(lines) > 0
 }
 
-func (p *printedKeys) evidence() evidence {
-	lines, kind := p.best()
+func (p *printedKeys) toEvidence() evidence {
+	lines, kind := p.evidenceLines()
 	if len(lines) == 0 {
 		return evidence{}
 	}
-	e := evidence{source: "standard output", lines: lines, counts: countLines(lines, func(keyLine) bool { return true })}
+
+	e := evidence{
+		source: "standard output",
+		lines:  lines,
+		counts: countLinesByID(lines, func(keyLine) bool { return true }),
+	}
 	if kind == bareKeyStderr {
 		e.source = "standard error"
 	}
 	return e
 }
 
-// countLines counts some of the lines by id.
-func countLines(lines []keyLine, keep func(keyLine) bool) map[string]int {
+// countLinesByID counts some of the lines by id.
+func countLinesByID(lines []keyLine, keep func(keyLine) bool) map[string]int {
 	counts := map[string]int{}
 	for _, line := range lines {
 		if keep(line) {

@@ -14,17 +14,17 @@ import (
 // process is a program that the test has started, with its children. The caller must call close.
 type process struct {
 	*group
-	cmd     *exec.Cmd
-	started time.Time
-	exited  chan struct{} // closed when the program itself has ended
-	pipes   []*os.File
-	readers sync.WaitGroup
-	printed atomic.Int64 // lines so far
+	cmd       *exec.Cmd
+	startedAt time.Time
+	exited    chan struct{} // closed when the program itself has ended
+	pipes     []*os.File
+	readers   sync.WaitGroup
+	lineCount atomic.Int64 // lines so far
 }
 
 // startProcess starts a command with further environment variables. stdout and stderr get its output line by line.
 func startProcess(command, env []string, stdout, stderr func(outputLine)) (*process, error) {
-	p := &process{cmd: exec.Command(command[0], command[1:]...), started: time.Now(), exited: make(chan struct{})}
+	p := &process{cmd: exec.Command(command[0], command[1:]...), startedAt: time.Now(), exited: make(chan struct{})}
 	var ends [2]*os.File
 	for i, each := range []func(outputLine){stdout, stderr} {
 		r, w, err := os.Pipe()
@@ -32,21 +32,25 @@ func startProcess(command, env []string, stdout, stderr func(outputLine)) (*proc
 			return nil, err
 		}
 		defer w.Close()
+
 		ends[i], p.pipes = w, append(p.pipes, r)
 		p.readers.Go(func() {
 			readLines(r, func(line outputLine) {
-				p.printed.Add(1)
+				p.lineCount.Add(1)
 				each(line)
 			})
 		})
 	}
+
 	p.cmd.Env = append(os.Environ(), env...)
 	p.cmd.Stdout = ends[0]
 	p.cmd.Stderr = ends[1]
+
 	var err error
 	if p.group, err = startGroup(p.cmd, ends[0], ends[1]); err != nil {
 		return nil, err
 	}
+
 	go func() {
 		_ = p.cmd.Wait() // ProcessState has the result
 		close(p.exited)
@@ -54,16 +58,18 @@ func startProcess(command, env []string, stdout, stderr func(outputLine)) (*proc
 	return p, nil
 }
 
-// wait reports whether the program and its children end in time. A shell or "go run" ends before its child does.
-func (p *process) wait(ctx context.Context, limit time.Duration) bool {
+// waitForExit reports whether the program and its children end in time. A shell or "go run" ends before its child does.
+func (p *process) waitForExit(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	select {
 	case <-p.exited:
 	case <-ctx.Done():
 		return false
 	}
-	for p.running() {
+
+	for p.isRunning() {
 		if contexts.Sleep(ctx, pollInterval) != nil {
 			return false
 		}
@@ -80,15 +86,17 @@ func (p *process) hasExited() bool {
 	}
 }
 
-// flush lets wrappers and filters pass on the last output of a consumer that has ended. They then end by themselves. If they do not, it returns once they are quiet.
-func (p *process) flush(ctx context.Context) {
+// awaitRemainingOutput lets wrappers and filters pass on the last output of a consumer that has ended. They then end by
+// themselves. If they do not, it returns once they are quiet.
+func (p *process) awaitRemainingOutput(ctx context.Context) {
 	const quiet, limit = 5 * time.Second, 30 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	lines := p.printed.Load()
+
+	lines := p.lineCount.Load()
 	lastLine := time.Now()
 	for !p.hasExited() || p.filterRunning() {
-		if now := p.printed.Load(); now != lines {
+		if now := p.lineCount.Load(); now != lines {
 			lines = now
 			lastLine = time.Now()
 		}
@@ -98,8 +106,8 @@ func (p *process) flush(ctx context.Context) {
 	}
 }
 
-// askToStop sends SIGTERM to the consumer's own process. If that is not known, the whole command gets it.
-func (p *process) askToStop() (whole bool) {
+// sendSIGTERM sends SIGTERM to the consumer's own process. If that is not known, the whole command gets it.
+func (p *process) sendSIGTERM() (wholeCommand bool) {
 	if p.terminateConsumer() {
 		return false
 	}
@@ -107,16 +115,16 @@ func (p *process) askToStop() (whole bool) {
 	return true
 }
 
-// stop follows askToStop, and reports whether the whole command ends in time. Wrappers get SIGTERM only after the
-// consumer has ended, because they would take its last output with them.
-func (p *process) stop(ctx context.Context, whole bool, limit time.Duration) bool {
-	if whole {
-		return p.wait(ctx, limit)
+// awaitStopOrKill follows sendSIGTERM, and reports whether the whole command ends in time. Wrappers get SIGTERM only
+// after the consumer has ended, because they would take its last output with them.
+func (p *process) awaitStopOrKill(ctx context.Context, wholeCommand bool, limit time.Duration) bool {
+	if wholeCommand {
+		return p.waitForExit(ctx, limit)
 	}
 	inTime := p.awaitStop(ctx, limit)
 	if !inTime {
 		p.killConsumer(true)
-		p.flush(context.WithoutCancel(ctx))
+		p.awaitRemainingOutput(context.WithoutCancel(ctx))
 	}
 	return inTime
 }
@@ -124,30 +132,33 @@ func (p *process) stop(ctx context.Context, whole bool, limit time.Duration) boo
 func (p *process) awaitStop(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	for p.consumerRunning() {
 		if contexts.Sleep(ctx, pollInterval/5) != nil {
 			return false
 		}
 	}
-	p.flush(ctx)
+
+	p.awaitRemainingOutput(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
+
 	p.terminate()
-	return p.wait(ctx, limit)
+	return p.waitForExit(ctx, limit)
 }
 
 // close kills what is left, and reads the rest of the output.
 func (p *process) close() {
 	p.kill()
 	<-p.exited
-	p.wait(context.Background(), stopTimeout)
-	p.release()
-	giveUp := time.AfterFunc(stopTimeout, func() { // a process that is out of reach may keep a pipe open
+	p.waitForExit(context.Background(), stopTimeout)
+	p.stopWatchdog()
+	closeTimer := time.AfterFunc(stopTimeout, func() { // a process that is out of reach may keep a pipe open
 		for _, pipe := range p.pipes {
 			pipe.Close()
 		}
 	})
-	defer giveUp.Stop()
+	defer closeTimer.Stop()
 	p.readers.Wait()
 }

@@ -29,17 +29,25 @@ type Record struct {
 	Poison     bool   // the consumer need not work on it
 }
 
-// traffic returns the user's records, or generated ones if there are none, with the scenario's poison records.
-func traffic(t chaos.Traffic, own []Record) []Record {
-	all := slices.Clone(own)
-	for i := 0; own == nil && i < t.Records; i++ {
+// buildRecords returns the user's records, or generated ones if there are none, with the scenario's poison records.
+func buildRecords(t chaos.Traffic, userRecords []Record) []Record {
+	all := slices.Clone(userRecords)
+	for i := 0; userRecords == nil && i < t.Records; i++ {
 		key := fmt.Sprintf("record-%06d", i)
 		all = append(all, Record{Key: []byte(key), Value: fmt.Appendf(nil, `{"id":%q}`, key), ID: key})
 	}
+
 	for i, n := 0, len(all); i < t.Poison; i++ {
-		poison := Record{Key: fmt.Appendf(nil, "poison-%06d", i), Value: []byte("\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff{poison"), Headers: all[0].Headers, Poison: true}
-		all = slices.Insert(all, min(len(all), n*(i+1)/(t.Poison+1)+3*t.Partitions), poison) // not at the edge of a batch
+		poison := Record{
+			Key:     fmt.Appendf(nil, "poison-%06d", i),
+			Value:   []byte("\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff{poison"),
+			Headers: all[0].Headers,
+			Poison:  true,
+		}
+		// not at the edge of a batch
+		all = slices.Insert(all, min(len(all), n*(i+1)/(t.Poison+1)+3*t.Partitions), poison)
 	}
+
 	return all
 }
 
@@ -51,6 +59,7 @@ func ParseRecords(name string, text []byte) (all []Record, err error) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
+
 		r, err := parseRecord(bytes.TrimSpace(line))
 		if len(all) == maxRecords {
 			err = fmt.Errorf("there are more than %d records", maxRecords)
@@ -60,6 +69,7 @@ func ParseRecords(name string, text []byte) (all []Record, err error) {
 		}
 		all = append(all, r)
 	}
+
 	if !slices.ContainsFunc(all, func(r Record) bool { return !r.Poison }) {
 		return nil, fmt.Errorf("%s:1: there is no record to work on (%s)", name, recordHint)
 	}
@@ -75,6 +85,7 @@ func parseRecord(line []byte) (r Record, err error) {
 	if err := json.Unmarshal(line, new(json.RawMessage)); err != nil {
 		return r, fmt.Errorf("%w (%s)", err, recordHint)
 	}
+
 	f, err := parseFields(line, "key", "key_base64", "value", "value_base64", "headers", "id", "poison")
 	if err != nil {
 		return r, err
@@ -85,15 +96,18 @@ func parseRecord(line []byte) (r Record, err error) {
 	if f["poison"] != nil && json.Unmarshal(f["poison"], &r.Poison) != nil {
 		return r, errors.New("poison is neither true nor false")
 	}
+
 	var errs [3]error
-	r.Key, errs[0] = f.bytes("key")
-	r.Value, errs[1] = f.bytes("value")
+	r.Key, errs[0] = f.plainOrBase64("key")
+	r.Value, errs[1] = f.plainOrBase64("value")
 	r.Headers, errs[2] = parseHeaders(f["headers"])
-	r.ID = strings.TrimSpace(cmp.Or(string(content(f["id"])), string(r.Key)))
+	r.ID = strings.TrimSpace(cmp.Or(string(unquoteJSONValue(f["id"])), string(r.Key)))
+
 	size := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value) + 6 // with their lengths
 	}
+
 	if size > maxRecordSize {
 		return r, fmt.Errorf("the record has %d bytes, and the limit is %d", size, maxRecordSize)
 	}
@@ -105,29 +119,32 @@ func parseHeaders(raw json.RawMessage) (all []kgo.RecordHeader, err error) {
 	var list []json.RawMessage
 	if raw != nil && json.Unmarshal(raw, &list) != nil {
 		err = eachField(raw, func(name string, value json.RawMessage) error {
-			all = append(all, kgo.RecordHeader{Key: name, Value: content(value)})
+			all = append(all, kgo.RecordHeader{Key: name, Value: unquoteJSONValue(value)})
 			return nil
 		})
 	}
+
 	for _, item := range list {
 		f, problem := parseFields(item, "key", "value", "value_base64")
-		value, invalid := f.bytes("value")
+		value, invalid := f.plainOrBase64("value")
 		err = cmp.Or(err, problem, invalid)
-		if err == nil && content(f["key"]) == nil {
+		if err == nil && unquoteJSONValue(f["key"]) == nil {
 			err = errors.New("a header has no key")
 		}
-		all = append(all, kgo.RecordHeader{Key: string(content(f["key"])), Value: value})
+		all = append(all, kgo.RecordHeader{Key: string(unquoteJSONValue(f["key"])), Value: value})
 	}
+
 	if err != nil {
-		return nil, fmt.Errorf(`headers: %w (write {"name": "text"}, or [{"key": "name", "value_base64": "AAE="}])`, err)
+		return nil, fmt.Errorf(`headers: %w (write {"name": "text"}, or [{"key": "name", "value_base64": "AAE="}])`,
+			err)
 	}
 	return all, nil
 }
 
-type fields map[string]json.RawMessage
+type jsonFields map[string]json.RawMessage
 
-func parseFields(object []byte, known ...string) (fields, error) {
-	f := fields{}
+func parseFields(object []byte, known ...string) (jsonFields, error) {
+	f := jsonFields{}
 	return f, eachField(object, func(name string, value json.RawMessage) error {
 		switch {
 		case !slices.Contains(known, name):
@@ -146,6 +163,7 @@ func eachField(object []byte, visit func(string, json.RawMessage) error) error {
 	if open, _ := d.Token(); open != json.Delim('{') {
 		return fmt.Errorf("%.20q is not a JSON object", object)
 	}
+
 	for d.More() {
 		var value json.RawMessage
 		name, err := d.Token()
@@ -157,13 +175,14 @@ func eachField(object []byte, visit func(string, json.RawMessage) error) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// bytes returns the field name, or the decoded field name_base64.
-func (f fields) bytes(name string) ([]byte, error) {
-	plain := content(f[name])
-	encoded := content(f[name+"_base64"])
+// plainOrBase64 returns the field name, or the decoded field name_base64.
+func (f jsonFields) plainOrBase64(name string) ([]byte, error) {
+	plain := unquoteJSONValue(f[name])
+	encoded := unquoteJSONValue(f[name+"_base64"])
 	switch {
 	case encoded == nil:
 		return plain, nil
@@ -172,6 +191,7 @@ func (f fields) bytes(name string) ([]byte, error) {
 	case f[name+"_base64"][0] != '"':
 		return nil, fmt.Errorf("%s_base64 is not a string", name)
 	}
+
 	b, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(fromURLAlphabet.Replace(string(encoded)), "=\r\n"))
 	if err != nil {
 		return nil, fmt.Errorf("%s_base64: %w", name, err)
@@ -181,8 +201,8 @@ func (f fields) bytes(name string) ([]byte, error) {
 
 var fromURLAlphabet = strings.NewReplacer("-", "+", "_", "/")
 
-// content returns the text of a string, nil for null, and any other JSON as it is written.
-func content(raw json.RawMessage) []byte {
+// unquoteJSONValue returns the text of a string, nil for null, and any other JSON as it is written.
+func unquoteJSONValue(raw json.RawMessage) []byte {
 	var text *string
 	if json.Unmarshal(raw, &text) != nil {
 		return raw

@@ -12,16 +12,18 @@ import (
 
 // Result is the result of a test.
 type Result struct {
-	OK         bool          `json:"ok"`
-	Records    int           `json:"records"`
-	Deliveries int           `json:"deliveries"`
-	Accepts    int           `json:"accepts"` // this and the next two count records as the consumer sent them
-	Releases   int           `json:"releases"`
-	Rejects    int           `json:"rejects"`
-	Effects    bool          `json:"effects"`                   // there is evidence of the consumer's work
-	Evidence   string        `json:"evidence,omitempty"`        // where it comes from
-	Sample     string        `json:"evidence_sample,omitempty"` // one of the printed lines that count, unless they are bare keys
-	Duplicates *int          `json:"duplicates,omitempty"`      // how often records were processed again; nil without usable evidence
+	OK         bool   `json:"ok"`
+	Records    int    `json:"records"`
+	Deliveries int    `json:"deliveries"`
+	Accepts    int    `json:"accepts"` // this and the next two count records as the consumer sent them
+	Releases   int    `json:"releases"`
+	Rejects    int    `json:"rejects"`
+	Effects    bool   `json:"effects"`            // there is evidence of the consumer's work
+	Evidence   string `json:"evidence,omitempty"` // where it comes from
+	// one of the printed lines that count, unless they are bare keys
+	Sample string `json:"evidence_sample,omitempty"`
+	// how often records were processed again; nil without usable evidence
+	Duplicates *int          `json:"duplicates,omitempty"`
 	Faults     []chaos.Count `json:"faults"`
 	Checks     []Check       `json:"checks"`
 	Ended      string        `json:"ended,omitempty"` // why the test ended before all records were settled
@@ -41,11 +43,11 @@ const (
 
 // Check is the result for one expectation.
 type Check struct {
-	OK     bool   `json:"ok"` // Status is Passed
-	Status Status `json:"status"`
-	What   string `json:"what"`            // the expectation
-	Found  string `json:"found"`           // what happened
-	Place  *Place `json:"place,omitempty"` // a record for which the check failed
+	OK     bool            `json:"ok"` // Status is Passed
+	Status Status          `json:"status"`
+	What   string          `json:"what"`            // the expectation
+	Found  string          `json:"found"`           // what happened
+	Place  *RecordPosition `json:"place,omitempty"` // a record for which the check failed
 }
 
 func newCheck(s Status, what, found string) Check {
@@ -53,7 +55,7 @@ func newCheck(s Status, what, found string) Check {
 }
 
 // Fails reports whether the check fails the test.
-func (c Check) Fails(strict bool) bool { return c.Status == Failed || strict && !c.OK }
+func (c Check) Fails(strict bool) bool { return c.Status == Failed || (strict && !c.OK) }
 
 func passedIf(ok bool) Status {
 	if ok {
@@ -64,54 +66,70 @@ func passedIf(ok bool) Status {
 
 const notSettled = "the test ended before all records were settled"
 
-// judge compares what happened with the expectations of the scenario. Consumers and proxies have stopped.
-func (t *trial) judge(recovery Check) *Result {
-	b, expect := t.book, t.expect(t.clock)
-	r := &Result{Records: len(b.entries), Accepts: b.sent[policy.Accept], Releases: b.sent[policy.Release], Rejects: b.sent[policy.Reject],
-		Faults: append(t.faults.Counts(), t.schedule.counts...), Ended: t.ended, Output: t.output.String()}
+// buildResult compares what happened with the expectations of the scenario. Consumers and proxies have stopped.
+func (t *trial) buildResult(recovery Check) *Result {
+	b, expect := t.tracker, t.expectationsAdjustedForLock(t.timings)
+	r := &Result{
+		Records:  len(b.entries),
+		Accepts:  b.acksByType[policy.Accept],
+		Releases: b.acksByType[policy.Release],
+		Rejects:  b.acksByType[policy.Reject],
+		Faults:   append(t.faults.Counts(), t.schedule.counts...),
+		Ended:    t.earlyEndReason,
+		Output:   t.output.String(),
+	}
+
 	for _, m := range t.members {
 		r.Audit = append(r.Audit, m.audit.Bytes()...)
 	}
+
 	for _, e := range b.entries {
-		r.Deliveries += e.delivered
+		r.Deliveries += e.deliveries
 	}
-	if t.stage.Poison > 0 {
-		n := len(filter(b.entries, func(e *entry) bool { return e.Poison && e.delivered > 0 }))
+
+	if t.cluster.Poison > 0 {
+		n := len(filterRecords(b.entries, func(e *recordState) bool { return e.Poison && e.deliveries > 0 }))
 		r.Faults = append(r.Faults, chaos.Count{Rule: "poison", Matched: n, Struck: n})
 	}
-	faults := checkFaults(r.Faults, t.schedule.missed(), t.schedule.noEffect)
+
+	faults := checkFaultsInjected(r.Faults, t.schedule.underInjectedFault(), t.schedule.noEffect)
 	if !faults.OK && r.Ended != "" && t.schedule.noEffect == "" {
 		faults = newCheck(NotChecked, faults.What, "the test ended first")
 	}
+
 	r.Checks = append(r.Checks, faults, recovery)
 	r.Checks = append(r.Checks, t.schedule.checks...)
 	work := t.work
-	if t.unreadable != nil {
-		r.add(Failed, "the evidence of work can be read", t.unreadable.Error())
+	if t.evidenceErr != nil {
+		r.addCheck(Failed, "the evidence of work can be read", t.evidenceErr.Error())
 		work = evidence{}
 	}
+
 	r.Effects = work.source != ""
 	r.Evidence = work.source
 	r.Sample = typicalLine(work.lines)
-	doubt := ""
+
+	uncheckedReason := ""
 	switch {
 	case r.Ended != "":
-		doubt = notSettled
+		uncheckedReason = notSettled
 	case !r.Checks[0].OK:
-		doubt = "not all faults were injected"
+		uncheckedReason = "not all faults were injected"
 	}
-	r.checkRecords(b.workable(), t.ids, work, expect, doubt)
-	r.stalled(t.clock, expect.Stall, t.stage.addedLock())
+
+	r.checkRecords(b.nonPoisonRecords(), t.ids, work, expect, uncheckedReason)
+	r.checkMaxStall(t.timings, expect.Stall, t.cluster.addedLockDuration())
 	r.OK = !slices.ContainsFunc(r.Checks, func(c Check) bool { return c.Fails(t.Strict) })
 	return r
 }
 
-func (r *Result) add(s Status, what, found string) {
+func (r *Result) addCheck(s Status, what, found string) {
 	r.Checks = append(r.Checks, newCheck(s, what, found))
 }
 
-// checkFaults checks that faults were injected: without any, the test proves nothing. missed names a process fault that was injected too rarely, and noEffect says why one has not reached the consumer. Both may be empty.
-func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
+// checkFaultsInjected checks that faults were injected: without any, the test proves nothing. missed names a process
+// fault that was injected too rarely, and noEffect says why one has not reached the consumer. Both may be empty.
+func checkFaultsInjected(faults []chaos.Count, missed, noEffect string) Check {
 	const what, hint = "faults are injected", "Use more records, or let the consumer take fewer at a time"
 	n := 0
 	matched := 0
@@ -119,6 +137,7 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 		n += f.Struck
 		matched = max(matched, f.Matched)
 	}
+
 	unmatched := slices.IndexFunc(faults, func(f chaos.Count) bool { return f.Matched == 0 })
 	switch {
 	case noEffect != "":
@@ -130,103 +149,126 @@ func checkFaults(faults []chaos.Count, missed, noEffect string) Check {
 	case missed != "":
 		return newCheck(NotChecked, what, fmt.Sprintf("too few requests for %s. %s", missed, hint))
 	case unmatched >= 0:
-		return newCheck(NotChecked, what, fmt.Sprintf("the rule %s matched no request. Change its match, or remove it", faults[unmatched].Rule))
+		return newCheck(NotChecked, what,
+			fmt.Sprintf("the rule %s matched no request. Change its match, or remove it", faults[unmatched].Rule))
 	case n == 1:
 		return newCheck(Passed, what, "1 was")
 	}
+
 	return newCheck(Passed, what, fmt.Sprintf("%d were", n))
 }
 
-// stalled checks the longest time without progress. addedLock is the longer wait that the test itself has caused.
-func (r *Result) stalled(c clock, most, addedLock time.Duration) {
-	what := fmt.Sprintf("no stall longer than %s", most)
-	found := "the longest was " + round(c.stall)
-	ok := c.stall <= most+addedLock
+// checkMaxStall checks the longest time without progress. addedLockDuration is the longer wait that the test itself has
+// caused.
+func (r *Result) checkMaxStall(c timings, limit, addedLock time.Duration) {
+	what := fmt.Sprintf("no stall longer than %s", limit)
+	found := "the longest was " + formatRoundedDuration(c.maxStall)
+	ok := c.maxStall <= limit+addedLock
 	if r.Ended != "" && ok {
-		r.add(NotChecked, what, notSettled)
+		r.addCheck(NotChecked, what, notSettled)
 		return
 	}
-	if ok && c.stall > most {
+	if ok && c.maxStall > limit {
 		found += fmt.Sprintf(", with a lock that was %s longer for this slow consumer", addedLock)
 	}
-	r.add(passedIf(ok), what, found)
+	r.addCheck(passedIf(ok), what, found)
 }
 
-// checkRecords checks what has become of the records that the consumer had to work on. uncheckedReason says why the test may have missed something; it may be empty.
-func (r *Result) checkRecords(all []*entry, ids idSet, work evidence, expect chaos.Expect, doubt string) {
-	dropped := filter(all, (*entry).dropped)
+// checkRecords checks what has become of the records that the consumer had to work on. uncheckedReason says why the
+// test may have missed something; it may be empty.
+func (r *Result) checkRecords(
+	all []*recordState,
+	ids idSet,
+	work evidence,
+	expect chaos.Expect,
+	uncheckedReason string,
+) {
+	dropped := filterRecords(all, (*recordState).isRejectedOrArchived)
 	if expect.Rejected >= 0 {
 		what := "no record is rejected or archived"
-		rejected := len(filter(dropped, (*entry).rejected))
+		rejected := len(filterRecords(dropped, (*recordState).isRejected))
 		if expect.Rejected > 0 {
 			what = fmt.Sprintf("at most %d records are rejected or archived", expect.Rejected)
 		}
-		r.atMost(expect.Rejected, dropped, what, fmt.Sprintf("%d rejected, %d archived", rejected, len(dropped)-rejected), fmt.Sprintf("of %d, by the broker's responses", len(all)), doubt)
+		r.addCountLimitCheck(expect.Rejected, dropped, what,
+			fmt.Sprintf("%d rejected, %d archived", rejected, len(dropped)-rejected),
+			fmt.Sprintf("of %d, by the broker's responses", len(all)), uncheckedReason)
 	}
-	if work.unusable != "" {
-		doubt = cmp.Or(doubt, work.unusable)
+
+	if work.unusableReason != "" {
+		uncheckedReason = cmp.Or(uncheckedReason, work.unusableReason)
 		work = evidence{}
 	}
-	if unclear := len(filter(all, func(e *entry) bool { return ids.records[e.ID] != 1 })); unclear > 0 {
-		doubt = cmp.Or(doubt, fmt.Sprintf(`%d records share their key or have none: give each an "id"`, unclear))
+	if unclear := len(filterRecords(all, func(e *recordState) bool { return ids.records[e.ID] != 1 })); unclear > 0 {
+		uncheckedReason = cmp.Or(uncheckedReason,
+			fmt.Sprintf(`%d records share their key or have none: give each an "id"`, unclear))
 	}
 	if work.source == "" {
-		doubt = cmp.Or(doubt, "there is no evidence of work")
+		uncheckedReason = cmp.Or(uncheckedReason, "there is no evidence of work")
 	}
-	r.checkLosses(all, work, expect.Rejected < 0 || len(dropped) <= expect.Rejected, doubt)
+
+	r.checkLosses(all, work, expect.Rejected < 0 || len(dropped) <= expect.Rejected, uncheckedReason)
 	if work.source != "" {
-		r.Duplicates = new(len(work.only(work.familiar).repeated(all, ids)))
+		r.Duplicates = new(len(work.withCounts(work.knownWordsCounts).reprocessedRecords(all, ids)))
 	}
 	if expect.Duplicates >= 0 {
-		r.checkDuplicates(all, ids, work, expect.Duplicates, doubt)
+		r.checkDuplicates(all, ids, work, expect.Duplicates, uncheckedReason)
 	}
 }
 
 // checkLosses fails only for a record that no line names, and passes only if each record has a line in the usual words.
-func (r *Result) checkLosses(all []*entry, work evidence, mayDrop bool, doubt string) {
-	lost := work.missing(all, mayDrop)
-	if len(lost) > 0 && work.mayLack != "" {
-		doubt = fmt.Sprintf("the keys of %d records are missing, but %s", len(lost), work.mayLack)
-		lost = filter(lost, (*entry).dropped)
+func (r *Result) checkLosses(all []*recordState, work evidence, mayDrop bool, uncheckedReason string) {
+	lost := work.lostRecords(all, mayDrop)
+	if len(lost) > 0 && work.undercountReason != "" {
+		uncheckedReason = fmt.Sprintf("the keys of %d records are missing, but %s", len(lost), work.undercountReason)
+		lost = filterRecords(lost, (*recordState).isRejectedOrArchived)
 	}
-	if len(work.only(work.worded).missing(all, mayDrop)) > 0 {
-		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
+	if len(work.withCounts(work.usualMessageCounts).lostRecords(all, mayDrop)) > 0 {
+		uncheckedReason = cmp.Or(uncheckedReason, describeUnusualLine(work.unusualLine))
 	}
-	r.atMost(0, lost, "no record is lost", fmt.Sprintf("%d lost", len(lost)), work.basis(all), cmp.Or(doubt, work.mayExceed))
+
+	r.addCountLimitCheck(0, lost, "no record is lost",
+		fmt.Sprintf("%d lost", len(lost)), work.describeBasis(all), cmp.Or(uncheckedReason, work.overcountReason))
 	if len(lost) > 0 {
 		r.Checks[len(r.Checks)-1].Found += work.hint
 	}
 }
 
 // checkDuplicates fails only for lines in the usual words, and passes only if all lines together are few enough.
-func (r *Result) checkDuplicates(all []*entry, ids idSet, work evidence, most int, doubt string) {
-	again := work.only(work.familiar).repeated(all, ids)
-	if len(work.repeated(all, ids)) > most {
-		doubt = cmp.Or(doubt, unusualLine(work.otherLine))
+func (r *Result) checkDuplicates(all []*recordState, ids idSet, work evidence, limit int, uncheckedReason string) {
+	again := work.withCounts(work.knownWordsCounts).reprocessedRecords(all, ids)
+	if len(work.reprocessedRecords(all, ids)) > limit {
+		uncheckedReason = cmp.Or(uncheckedReason, describeUnusualLine(work.unusualLine))
 	}
-	r.atMost(most, again, fmt.Sprintf("at most %d duplicates", most), fmt.Sprintf("%d processed again", len(again)), work.basis(all), cmp.Or(doubt, work.mayLack))
+	r.addCountLimitCheck(limit, again, fmt.Sprintf("at most %d duplicates", limit),
+		fmt.Sprintf("%d processed again", len(again)), work.describeBasis(all),
+		cmp.Or(uncheckedReason, work.undercountReason))
 }
 
-func unusualLine(line string) string {
-	return fmt.Sprintf("lines such as %q are worded unlike the others, and may or may not report work. %s", line, patternRemedy)
+func describeUnusualLine(line string) string {
+	return fmt.Sprintf("lines such as %q are worded unlike the others, and may or may not report work. %s",
+		line, patternRemedy)
 }
 
-// basis says what a check of the evidence has looked at.
-func (w evidence) basis(all []*entry) string { return fmt.Sprintf("of %d, by %s", len(all), w.source) }
+// describeBasis says what a check of the evidence has looked at.
+func (w evidence) describeBasis(all []*recordState) string {
+	return fmt.Sprintf("of %d, by %s", len(all), w.source)
+}
 
-// only returns the evidence with other counts, unless these are nil.
-func (w evidence) only(counts map[string]int) evidence {
+// withCounts returns the evidence with other counts, unless these are nil.
+func (w evidence) withCounts(counts map[string]int) evidence {
 	if counts != nil {
 		w.counts = counts
 	}
 	return w
 }
 
-// missing returns the records that do not come again, and that nobody has worked on. Without evidence, only records that were rejected or archived count. mayDrop excuses those.
-func (w evidence) missing(all []*entry, mayDrop bool) []*entry {
+// lostRecords returns the records that do not come again, and that nobody has worked on. Without evidence, only records
+// that were rejected or archived count. mayDrop excuses those.
+func (w evidence) lostRecords(all []*recordState, mayDrop bool) []*recordState {
 	needed := map[string]int{}
-	return filter(all, func(e *entry) bool {
-		dropped := e.dropped()
+	return filterRecords(all, func(e *recordState) bool {
+		dropped := e.isRejectedOrArchived()
 		switch {
 		case !e.finished && !e.confirmed, dropped && mayDrop:
 			return false
@@ -238,34 +280,36 @@ func (w evidence) missing(all []*entry, mayDrop bool) []*entry {
 	})
 }
 
-// repeated returns each record as often as it was processed again.
-func (w evidence) repeated(all []*entry, ids idSet) (again []*entry) {
+// reprocessedRecords returns each record as often as it was processed again.
+func (w evidence) reprocessedRecords(all []*recordState, ids idSet) (again []*recordState) {
 	seen := map[string]bool{}
 	for _, e := range all {
 		if extra := w.counts[e.ID] - ids.records[e.ID]; extra > 0 && !seen[e.ID] {
-			again = append(again, slices.Repeat([]*entry{e}, extra)...)
+			again = append(again, slices.Repeat([]*recordState{e}, extra)...)
 			seen[e.ID] = true
 		}
 	}
 	return again
 }
 
-// atMost adds a check that limits the number of some records. basis says what was looked at. uncheckedReason says why there may be more of them; it may be empty.
-func (r *Result) atMost(most int, records []*entry, what, found, basis, doubt string) {
+// addCountLimitCheck adds a check that limits the number of some records. basis says what was looked at.
+// uncheckedReason says why there may be more of them; it may be empty.
+func (r *Result) addCountLimitCheck(limit int, records []*recordState, what, found, basis, uncheckedReason string) {
 	switch {
-	case len(records) > most:
+	case len(records) > limit:
 		first := records[0]
-		r.add(Failed, what, fmt.Sprintf("%s, the first is %.80s at %s", found, cmp.Or(first.ID, "the record"), first.place))
-		r.Checks[len(r.Checks)-1].Place = &first.place
-	case doubt != "":
-		r.add(NotChecked, what, doubt)
+		r.addCheck(Failed, what,
+			fmt.Sprintf("%s, the first is %.80s at %s", found, cmp.Or(first.ID, "the record"), first.position))
+		r.Checks[len(r.Checks)-1].Place = &first.position
+	case uncheckedReason != "":
+		r.addCheck(NotChecked, what, uncheckedReason)
 	default:
-		r.add(Passed, what, found+" "+basis)
+		r.addCheck(Passed, what, found+" "+basis)
 	}
 }
 
-func filter(all []*entry, keep func(*entry) bool) []*entry {
-	return slices.DeleteFunc(slices.Clone(all), func(e *entry) bool { return !keep(e) })
+func filterRecords(all []*recordState, keep func(*recordState) bool) []*recordState {
+	return slices.DeleteFunc(slices.Clone(all), func(e *recordState) bool { return !keep(e) })
 }
 
-func round(d time.Duration) string { return d.Round(10 * time.Millisecond).String() }
+func formatRoundedDuration(d time.Duration) string { return d.Round(10 * time.Millisecond).String() }

@@ -28,40 +28,54 @@ type Service struct {
 	Warn     func(string)
 }
 
-// Serve runs a proxy that allows faults until ctx ends, and the embedded broker unless there is an upstream. Once clients
-// can connect, it writes the addresses to ready, as a line of JSON.
+// Serve runs a proxy that allows faults until ctx ends, and the embedded broker unless there is an upstream. Once
+// clients can connect, it writes the addresses to ready, as a line of JSON.
 func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
-	s := &stage{Traffic: service.Traffic, anyTopic: true, warn: service.Warn}
+	s := &testCluster{Traffic: service.Traffic, topicMayExist: true, warn: service.Warn}
 	defer func() { err = errors.Join(err, s.close(false)) }()
+
 	opening, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+
 	o := &Options{Scenario: &chaos.Scenario{}, Upstream: service.Upstream, Members: 1}
-	if err := s.open(opening, o, math.MaxInt32); err != nil { // with so many records, only the consumer limits a batch
+	// with so many records, only the consumer limits a batch
+	if err := s.setUpTopicsAndGroup(opening, o, math.MaxInt32); err != nil {
 		return fmt.Errorf("preparing the brokers %v: %w", s.brokers, err)
 	}
+
 	admin, err := o.Ports.Listen()
 	if err != nil {
 		return err
 	}
+
 	c := s.proxyConfig(io.Discard)
 	c.Listen = service.Listen
 	c.Chaos.Allowed = true
+
 	log := zerolog.Nop()
 	if service.Rules != "" { // an edit that cannot be used must not pass unnoticed
-		lines := zerolog.ConsoleWriter{Out: warnings(service.Warn), NoColor: true, PartsOrder: []string{zerolog.MessageFieldName}}
+		lines := zerolog.ConsoleWriter{
+			Out:        warningWriter(service.Warn),
+			NoColor:    true,
+			PartsOrder: []string{zerolog.MessageFieldName},
+		}
 		log = zerolog.New(lines).Level(zerolog.WarnLevel)
 		c.Policies = append(c.Policies, config.RulesFrom(service.Rules))
 	}
+
 	c.Drain.Timeout = time.Second // a test may have left its consumer running
 	a, err := app.New(ctx, c, log, app.Options{Admin: admin, ForTests: true})
 	if err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
-	a.DeliveryLimits().Broker = s.limitOf
+
+	a.DeliveryLimits().Broker = s.groupDeliveryLimit
 	noFaults := app.ChaosSignals()
 	defer signal.Stop(noFaults)
+
 	ended := a.Start()
 	defer a.Drain(nil)
+
 	_, port, _ := net.SplitHostPort(a.Server().Addr()) // it is bound, so it is valid
 	bootstrap := net.JoinHostPort(string(c.Listen.Advertise), port)
 	err = json.NewEncoder(ready).Encode(map[string]string{"bootstrap": bootstrap, "admin": admin.Addr().String()})
@@ -73,13 +87,14 @@ func Serve(ctx context.Context, service Service, ready io.Writer) (err error) {
 		case <-ctx.Done():
 		}
 	}
+
 	return err
 }
 
-// warnings passes on each line of a log.
-type warnings func(string)
+// warningWriter passes on each line of a log.
+type warningWriter func(string)
 
-func (warn warnings) Write(line []byte) (int, error) {
+func (warn warningWriter) Write(line []byte) (int, error) {
 	warn(strings.TrimSpace(string(line)))
 	return len(line), nil
 }

@@ -13,11 +13,13 @@ import (
 
 // TestFitPace asks the embedded broker for its lock after each change of the pace.
 func TestFitPace(t *testing.T) {
-	s := &stage{Traffic: chaos.Traffic{Topic: "orders", Group: "orders", Partitions: 1, Lock: 3 * time.Second}}
+	s := &testCluster{Traffic: chaos.Traffic{Topic: "orders", Group: "orders", Partitions: 1, Lock: 3 * time.Second}}
 	defer s.close(false)
-	if err := s.open(t.Context(), &Options{Scenario: &chaos.Scenario{}, Members: 1}, 200); err != nil {
+
+	if err := s.setUpTopicsAndGroup(t.Context(), &Options{Scenario: &chaos.Scenario{}, Members: 1}, 200); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		perRecord, hold time.Duration
 		lock            string
@@ -29,30 +31,38 @@ func TestFitPace(t *testing.T) {
 		{time.Millisecond, 5 * time.Second, "10000", 10},
 		{5 * time.Second, 0, "30000", 2},
 	} {
-		if err := s.fitPace(t.Context(), c.perRecord, c.hold); err != nil {
+		if err := s.adaptLockAndBatchSize(t.Context(), c.perRecord, c.hold); err != nil {
 			t.Fatal(err)
 		}
+
 		brokers, err := s.admin.DescribeBrokerConfigs(t.Context(), 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		has := func(setting kadm.Config) bool { return setting.Key == lockSetting && setting.MaybeValue() == c.lock }
 		if !slices.ContainsFunc(brokers[0].Configs, has) || s.fetchLimit.Load() != c.batch {
-			t.Errorf("want the lock and batch size of %+v, got %s added and batches of %d", c, s.addedLock(), s.fetchLimit.Load())
+			t.Errorf("want the lock and batch size of %+v, got %s added and batches of %d",
+				c, s.addedLockDuration(), s.fetchLimit.Load())
 		}
 	}
 }
 
 // TestLeaveKeepsSession closes a share session after its member has left the group, as librdkafka does.
 func TestLeaveKeepsSession(t *testing.T) {
-	s := &stage{Traffic: chaos.Traffic{Topic: "orders", Group: "orders", Partitions: 1, Lock: 3 * time.Second}}
+	s := &testCluster{Traffic: chaos.Traffic{Topic: "orders", Group: "orders", Partitions: 1, Lock: 3 * time.Second}}
 	defer s.close(false)
-	if err := s.open(t.Context(), &Options{Scenario: &chaos.Scenario{}, Members: 1}, 200); err != nil {
+
+	if err := s.setUpTopicsAndGroup(t.Context(), &Options{Scenario: &chaos.Scenario{}, Members: 1}, 200); err != nil {
 		t.Fatal(err)
 	}
+
 	member, broker := "a", s.client.Broker(0)
-	partition := []kmsg.ShareFetchRequestTopic{{TopicID: s.cluster.TopicInfo(s.Topic).TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
+	partition := []kmsg.ShareFetchRequestTopic{
+		{TopicID: s.embedded.TopicInfo(s.Topic).TopicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}},
+	}
 	var last kmsg.Response
+
 	for _, request := range []kmsg.Request{
 		&kmsg.ShareGroupHeartbeatRequest{GroupID: s.Group, MemberID: member, SubscribedTopicNames: []string{s.Topic}},
 		&kmsg.ShareFetchRequest{GroupID: &s.Group, MemberID: &member, MaxRecords: 1, Topics: partition},
@@ -64,6 +74,7 @@ func TestLeaveKeepsSession(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if code := last.(*kmsg.ShareAcknowledgeResponse).ErrorCode; code != 0 {
 		t.Errorf("the closing request got the error %d", code)
 	}

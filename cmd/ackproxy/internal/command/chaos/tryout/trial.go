@@ -52,63 +52,71 @@ const (
 // trial is one test.
 type trial struct {
 	Options
-	dir        string
-	stage      *stage
-	book       *book
-	ids        idSet
-	printed    *printedKeys
-	faults     *chaos.Policy
-	members    []*member
-	clock      clock     // at the end of the test, before the consumer was stopped
-	ended      string    // why the test ended before all records were settled
-	crawled    bool      // it ended because the consumer had become much slower
-	stopped    time.Time // when the consumer was told to stop at the end
-	work       evidence
-	unreadable error // why there is no evidence
+	dir            string
+	cluster        *testCluster
+	tracker        *recordTracker
+	ids            idSet
+	printed        *printedKeys
+	faults         *chaos.Policy
+	members        []*member
+	timings        timings   // at the end of the test, before the consumer was stopped
+	earlyEndReason string    // why the test ended before all records were settled
+	endedTooSlow   bool      // it ended because the consumer had become much slower
+	stoppedAt      time.Time // when the consumer was told to stop at the end
+	work           evidence
+	evidenceErr    error // why there is no evidence
 
 	outputMu sync.Mutex
-	output   tail
+	output   outputTail
 
-	mu         sync.Mutex // taken before book.mu
-	schedule   schedule
-	pace       pace
-	direct     bool // no other program passes on the standard output of the consumer
-	over       bool // no more process faults
-	joined     time.Time
-	otherGroup string // a group that the consumer has used, and that is not the scenario's
+	mu             sync.Mutex // taken before recordTracker.mu
+	schedule       faultSchedule
+	pace           pace
+	printsDirectly bool // no other program passes on the standard output of the consumer
+	faultsEnded    bool // no more process faults
+	firstRequestAt time.Time
+	otherGroup     string // a group that the consumer has used, and that is not the scenario's
 }
 
 // Run tests a consumer and stops it. An error means that the test could not run.
 func Run(ctx context.Context, o Options) (*Result, error) {
-	t, err := play(ctx, o)
+	t, err := runTrial(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	t.examineEvidence(ctx)
+	t.assessEvidenceReliability(ctx)
 	recovery := t.checkRecovery(ctx)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
-	return t.judge(recovery), nil
+	return t.buildResult(recovery), nil
 }
 
-// play runs the consumer through a scenario, and collects the evidence. Nothing runs afterwards.
-func play(ctx context.Context, o Options) (*trial, error) {
-	records := traffic(o.Scenario.Traffic, o.Records)
-	t := &trial{Options: o, stage: &stage{Traffic: o.Scenario.Traffic, warn: o.Warn}, book: newBook(o.Scenario.Traffic, records),
-		ids: newIDSet(records, o.Records == nil), schedule: newSchedule(o.Scenario)}
+// runTrial runs the consumer through a scenario, and collects the evidence. Nothing runs afterwards.
+func runTrial(ctx context.Context, o Options) (*trial, error) {
+	records := buildRecords(o.Scenario.Traffic, o.Records)
+	t := &trial{
+		Options:  o,
+		cluster:  &testCluster{Traffic: o.Scenario.Traffic, warn: o.Warn},
+		tracker:  newRecordTracker(o.Scenario.Traffic, records),
+		ids:      newIDSet(records, o.Records == nil),
+		schedule: newFaultSchedule(o.Scenario),
+	}
+
 	t.printed = newPrintedKeys(t.ids, o.EvidencePattern)
-	err := t.prepare(ctx)
+	err := t.startBrokersAndProxies(ctx)
 	if err == nil {
-		err = t.consume(ctx)
+		err = t.runMembers(ctx)
 	}
 	if err == nil && ctx.Err() == nil {
-		t.work, t.unreadable = t.collect(ctx)
+		t.work, t.evidenceErr = t.collectEvidence(ctx)
 	}
+
 	for _, m := range t.members {
 		err = errors.Join(err, m.close())
 	}
-	err = errors.Join(err, t.stage.close(o.DeleteTopic))
+
+	err = errors.Join(err, t.cluster.close(o.DeleteTopic))
 	_ = os.RemoveAll(t.dir) // files that the consumer has protected do not change the result
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
@@ -116,32 +124,44 @@ func play(ctx context.Context, o Options) (*trial, error) {
 	return t, err
 }
 
-// prepare starts everything but the consumer.
-func (t *trial) prepare(ctx context.Context) (err error) {
+// startBrokersAndProxies starts everything but the consumer.
+func (t *trial) startBrokersAndProxies(ctx context.Context) (err error) {
 	if t.dir, err = os.MkdirTemp("", "ackproxy-chaos-"); err != nil {
 		return err
 	}
-	if err := t.stage.open(ctx, &t.Options, len(t.book.entries)); err != nil {
+	if err := t.cluster.setUpTopicsAndGroup(ctx, &t.Options, len(t.tracker.entries)); err != nil {
 		return err
 	}
+
 	if t.SetupCommand != "" {
 		if err := t.runShell(ctx, t.SetupCommand, func([]byte) {}); err != nil {
 			return fmt.Errorf("the setup command: %w", err)
 		}
 	}
+
 	if t.EvidenceCommand != "" {
-		if old, _ := t.collect(ctx); len(old.counts) > 0 { // it may fail until the consumer has created its tables
-			return fmt.Errorf("the evidence command prints %d keys before the consumer has started, which would hide losses: remove them with --setup-command", len(old.counts))
+		// it may fail until the consumer has created its tables
+		if old, _ := t.collectEvidence(ctx); len(old.counts) > 0 {
+			return fmt.Errorf("the evidence command prints %d keys before the consumer has started, which would hide losses: remove them with --setup-command",
+				len(old.counts))
 		}
 	}
-	t.faults = chaos.New(t.Scenario, chaos.Options{TopicName: t.topicName, Fault: t.book.fault})
+
+	t.faults = chaos.New(t.Scenario, chaos.Options{TopicName: t.topicName, Fault: t.tracker.recordFault})
 	for i := range t.Members {
-		m := &member{Policy: t.faults, trial: t, number: i + 1, struck: make(chan *strike, 1), struckIDs: map[string]*strike{}}
-		if err := m.serve(ctx); err != nil {
+		m := &member{
+			Policy:           t.faults,
+			trial:            t,
+			number:           i + 1,
+			injected:         make(chan *injectedFault, 1),
+			faultsByMemberID: map[string]*injectedFault{},
+		}
+		if err := m.startProxy(ctx); err != nil {
 			return err
 		}
 		t.members = append(t.members, m)
 	}
+
 	return nil
 }
 
@@ -154,75 +174,86 @@ func (t *trial) topicName(id codec.UUID) (string, bool) {
 	return "", false
 }
 
-// expand fills in the placeholders of a command.
-func (t *trial) expand(text, bootstrap string, member int, quote func(string) string) string {
-	return strings.NewReplacer("{bootstrap}", quote(bootstrap), "{topic}", quote(t.stage.Topic), "{group}", quote(t.stage.Group),
+// expandPlaceholders fills in the placeholders of a command.
+func (t *trial) expandPlaceholders(text, bootstrap string, member int, quote func(string) string) string {
+	return strings.NewReplacer("{bootstrap}", quote(bootstrap), "{topic}", quote(t.cluster.Topic), "{group}",
+		quote(t.cluster.Group),
 		"{member}", strconv.Itoa(member), "{dir}", quote(t.dir)).Replace(text)
 }
 
-// environment returns the variables for a command. Python would lose buffered keys when it is killed.
-func environment(bootstrap string) []string {
-	return []string{"KAFKA_BOOTSTRAP_SERVERS=" + bootstrap, "SPRING_KAFKA_BOOTSTRAP_SERVERS=" + bootstrap, "PYTHONUNBUFFERED=1"}
+// commandEnv returns the variables for a command. Python would lose buffered keys when it is killed.
+func commandEnv(bootstrap string) []string {
+	return []string{"KAFKA_BOOTSTRAP_SERVERS=" + bootstrap, "SPRING_KAFKA_BOOTSTRAP_SERVERS=" + bootstrap,
+		"PYTHONUNBUFFERED=1"}
 }
 
-// consume runs the members until the test is decided, and stops them.
-func (t *trial) consume(ctx context.Context) error {
+// runMembers runs the members until the test is decided, and stops them.
+func (t *trial) runMembers(ctx context.Context) error {
 	if t.Members == 1 {
-		if err := t.stage.fill(ctx, t.book.entries); err != nil {
+		if err := t.cluster.produceRecords(ctx, t.tracker.entries); err != nil {
 			return err
 		}
 	}
+
 	var running sync.WaitGroup
 	defer running.Wait()
+
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	stopped := make(chan error, len(t.members))
 	for _, m := range t.members {
 		running.Go(func() {
-			if err := m.run(ctx); err != nil {
+			if err := m.runConsumer(ctx); err != nil {
 				stopped <- err
 			}
 		})
 	}
-	err := t.watch(ctx, stopped)
+
+	err := t.waitUntilSettledOrOverdue(ctx, stopped)
 	t.mu.Lock()
-	t.over, t.clock = true, t.book.times()
+	t.faultsEnded, t.timings = true, t.tracker.currentTimings()
 	t.mu.Unlock()
-	if c := &t.clock; t.ended != "" && !c.progress.IsZero() {
-		c.stall = max(c.stall, time.Since(c.progress))
+
+	if c := &t.timings; t.earlyEndReason != "" && !c.lastProgressAt.IsZero() {
+		c.maxStall = max(c.maxStall, time.Since(c.lastProgressAt))
 	}
-	if err == nil && t.ended == "" {
-		t.drain(ctx)
+	if err == nil && t.earlyEndReason == "" {
+		t.awaitRemainingEvidence(ctx)
 	}
-	t.stopped = time.Now()
+
+	t.stoppedAt = time.Now()
 	return err
 }
 
-// watch waits until the consumer is done, has stopped, or takes too long.
-func (t *trial) watch(ctx context.Context, stopped <-chan error) error {
-	for t.ended == "" && contexts.Sleep(ctx, pollInterval) == nil {
-		if err := t.fitPace(ctx); err != nil {
+// waitUntilSettledOrOverdue waits until the consumer is done, has stopped, or takes too long.
+func (t *trial) waitUntilSettledOrOverdue(ctx context.Context, stopped <-chan error) error {
+	for t.earlyEndReason == "" && contexts.Sleep(ctx, pollInterval) == nil {
+		if err := t.adaptBrokerToPace(ctx); err != nil {
 			return err
 		}
+
 		gone := len(stopped) > 0 // before the broker is asked, so that its last acknowledgements count
-		settled := t.stage.settled(ctx, t.book)
+		settled := t.cluster.pollAllSettled(ctx, t.tracker)
 		faulted, starting := t.memberStates()
 		if faulted || starting > 0 {
-			t.book.resetClock()
+			t.tracker.restartStallTimer()
 		}
+
 		switch {
 		case settled && (!faulted || gone):
 			return nil
 		case gone:
-			t.ended = (<-stopped).Error()
-		case t.stage.filled.IsZero() && starting == 0: // only now, or the first member could take all records
-			if err := t.stage.fill(ctx, t.book.entries); err != nil {
+			t.earlyEndReason = (<-stopped).Error()
+		case t.cluster.producedAt.IsZero() && starting == 0: // only now, or the first member could take all records
+			if err := t.cluster.produceRecords(ctx, t.tracker.entries); err != nil {
 				return err
 			}
 		default:
-			t.ended = t.overdue(starting)
+			t.earlyEndReason = t.timeoutReason(starting)
 		}
 	}
+
 	return nil
 }
 
@@ -235,55 +266,59 @@ func (t *trial) memberStates() (faulted bool, starting time.Duration) {
 		if m.current == nil {
 			starting = max(starting, 1)
 		} else if !m.current.fetching {
-			starting = max(starting, time.Since(m.current.started))
+			starting = max(starting, time.Since(m.current.startedAt))
 		}
 	}
 	return faulted, starting
 }
 
-// overdue says what has taken too long, or returns "".
-func (t *trial) overdue(starting time.Duration) string {
+// timeoutReason says what has taken too long, or returns "".
+func (t *trial) timeoutReason(starting time.Duration) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.book.times()
-	waits := c.progress.IsZero() && !t.joined.IsZero() && !t.stage.filled.IsZero()
-	switch expect := t.expect(c); {
-	case starting > startTimeout, waits && min(time.Since(t.joined), time.Since(t.stage.filled)) > max(joinTimeout, expect.Recovered):
-		why := fmt.Sprintf("the consumer fetched nothing; it must read the topic %s (--topic) in the group %s (--group) from $KAFKA_BOOTSTRAP_SERVERS or {bootstrap}", t.stage.Topic, t.stage.Group)
+
+	c := t.tracker.currentTimings()
+	waits := c.lastProgressAt.IsZero() && !t.firstRequestAt.IsZero() && !t.cluster.producedAt.IsZero()
+	switch expect := t.expectationsAdjustedForLock(c); {
+	case starting > startTimeout, waits &&
+		min(time.Since(t.firstRequestAt), time.Since(t.cluster.producedAt)) > max(joinTimeout, expect.Recovered):
+		reason := fmt.Sprintf("the consumer fetched nothing; it must read the topic %s (--topic) in the group %s (--group) from $KAFKA_BOOTSTRAP_SERVERS or {bootstrap}",
+			t.cluster.Topic, t.cluster.Group)
 		if t.otherGroup != "" {
-			why += ", but it has joined the group " + t.otherGroup
+			reason += ", but it has joined the group " + t.otherGroup
 		}
-		return why
-	case c.progress.IsZero():
-	case time.Since(c.progress) > expect.Stall+t.stage.addedLock():
+		return reason
+	case c.lastProgressAt.IsZero():
+	case time.Since(c.lastProgressAt) > expect.Stall+t.cluster.addedLockDuration():
 		return fmt.Sprintf("the consumer settled nothing for %s", expect.Stall)
-	case c.fault.IsZero():
-	case time.Since(times.Later(c.fault, c.progress)) > expect.Recovered+t.stage.addedLock():
+	case c.lastFaultAt.IsZero():
+	case time.Since(times.Later(c.lastFaultAt, c.lastProgressAt)) > expect.Recovered+t.cluster.addedLockDuration():
 		return fmt.Sprintf("some records are not settled %s after the last fault", expect.Recovered)
-	case t.crawls(c):
-		t.crawled = true
+	case t.isTooSlowSinceFaults(c):
+		t.endedTooSlow = true
 		return "the consumer has become much slower than it was before the faults"
 	}
+
 	return ""
 }
 
-// expect returns the expectations. If the user's brokers lock records for longer than the scenario assumes, the
-// consumer has to wait longer for them.
-func (t *trial) expect(c clock) chaos.Expect {
+// expectationsAdjustedForLock returns the expectations. If the user's brokers lock records for longer than the scenario
+// assumes, the consumer has to wait longer for them.
+func (t *trial) expectationsAdjustedForLock(c timings) chaos.Expect {
 	e := t.Scenario.Expect
-	if t.stage.cluster == nil {
-		longer := max(0, c.lock-t.stage.Lock)
+	if t.cluster.embedded == nil {
+		longer := max(0, c.lockDuration-t.cluster.Lock)
 		e.Stall += longer
 		e.Recovered += longer
 	}
 	return e
 }
 
-// drain waits for the evidence of the last records, as long as more of it arrives.
-func (t *trial) drain(ctx context.Context) {
-	quiet := max(3*time.Second, 3*t.currentPace())
+// awaitRemainingEvidence waits for the evidence of the last records, as long as more of it arrives.
+func (t *trial) awaitRemainingEvidence(ctx context.Context) {
+	quiet := max(3*time.Second, 3*t.currentTimePerRecord())
 	for last, seen := time.Now(), 0; ; {
-		work, err := t.collect(ctx)
+		work, err := t.collectEvidence(ctx)
 		if len(work.counts) > seen {
 			last = time.Now()
 			seen = len(work.counts)

@@ -28,6 +28,7 @@ func newWording(lines []keyLine) wording {
 			leading[word]++
 		}
 	}
+
 	for word, n := range w.seen {
 		if n == len(lines) || 4*leading[word] >= 3*len(lines) {
 			w.required = append(w.required, word)
@@ -43,8 +44,8 @@ func (w wording) reportsWork(line keyLine) bool {
 	return !slices.ContainsFunc(w.required, lacks) && !slices.ContainsFunc(line.words, alarms)
 }
 
-// familiar reports whether a line reports work, and has no word that is new.
-func (w wording) familiar(line keyLine) bool {
+// reportsWorkInKnownWords reports whether a line reports work, and has no word that is new.
+func (w wording) reportsWorkInKnownWords(line keyLine) bool {
 	return w.reportsWork(line) && !slices.ContainsFunc(line.words, func(word string) bool { return w.seen[word] == 0 })
 }
 

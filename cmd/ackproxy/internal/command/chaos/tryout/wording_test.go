@@ -20,10 +20,10 @@ func TestWording(t *testing.T) {
 	} {
 		printed := newPrintedKeys(newIDSet([]Record{{ID: "a-1"}}, false), nil)
 		for range 9 {
-			printed.add(outputLine{text: fmt.Appendf(nil, c.usual, "a-1")}, false)
+			printed.addLine(outputLine{text: fmt.Appendf(nil, c.usual, "a-1")}, false)
 		}
-		printed.add(outputLine{text: fmt.Appendf(nil, c.other, "a-1")}, false)
-		lines, _ := printed.best()
+		printed.addLine(outputLine{text: fmt.Appendf(nil, c.other, "a-1")}, false)
+		lines, _ := printed.evidenceLines()
 		if w := newWording(lines); !w.reportsWork(lines[0]) || w.reportsWork(lines[9]) != c.work {
 			t.Errorf("%+v: with %+v, want the usual line to report work, and the other line: %t", c, w, c.work)
 		}

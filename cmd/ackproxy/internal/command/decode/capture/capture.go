@@ -36,11 +36,11 @@ func IsCapture(head []byte) bool {
 	if len(head) < 4 {
 		return false
 	}
-	order, _ := pcapMagic(head)
-	return order != nil || isNg(head)
+	order, _ := parsePcapMagic(head)
+	return order != nil || isPcapng(head)
 }
 
-func isNg(head []byte) bool { return [4]byte(head) == [4]byte{0x0a, 0x0d, 0x0d, 0x0a} }
+func isPcapng(head []byte) bool { return [4]byte(head) == [4]byte{0x0a, 0x0d, 0x0d, 0x0a} }
 
 // Read calls emit for every piece of every stream in r, in the order of the capture. If the capture lacks the handshake
 // of a connection, request decides which side is the client: it reports whether the first bytes of a stream look like a
@@ -48,21 +48,23 @@ func isNg(head []byte) bool { return [4]byte(head) == [4]byte{0x0a, 0x0d, 0x0d, 
 // everything before it and returns io.ErrUnexpectedEOF. Errors about the file name the position of the packet or block.
 // Packets without TCP or with an unknown link type are skipped.
 func Read(r io.Reader, request func([]byte) bool, emit func(Chunk) error) error {
-	file, err := open(bufio.NewReaderSize(r, 1<<16))
+	file, err := openCapture(bufio.NewReaderSize(r, 1<<16))
 	if err != nil {
 		return fmt.Errorf("not a readable capture: %w", err)
 	}
-	a := assembler{conns: map[flow]*conn{}, request: request, emit: emit}
+
+	a := assembler{conns: map[flow]*conn{}, looksLikeRequest: request, emit: emit}
 	for {
-		f, err := file.next()
+		f, err := file.nextPacket()
 		if err == io.EOF {
-			return a.finish()
+			return a.flushAllConns()
 		}
 		if err != nil {
-			return errors.Join(a.finish(), fmt.Errorf("reading the capture: %w", err))
+			return errors.Join(a.flushAllConns(), fmt.Errorf("reading the capture: %w", err))
 		}
-		if s, ok := f.segment(); ok {
-			if err := a.add(s); err != nil {
+
+		if s, ok := f.tcpSegment(); ok {
+			if err := a.addSegment(s); err != nil {
 				return err
 			}
 		}

@@ -33,22 +33,44 @@ const (
 func (p packet) ip(t testing.TB) (b []byte, version int) {
 	t.Helper()
 	from, to := netip.MustParseAddrPort(p.from), netip.MustParseAddrPort(p.to)
-	tcp := &layers.TCP{SrcPort: layers.TCPPort(from.Port()), DstPort: layers.TCPPort(to.Port()), Seq: p.seq, Ack: p.acked, SYN: p.syn, ACK: p.ack,
-		Window: 1000}
+	tcp := &layers.TCP{
+		SrcPort: layers.TCPPort(from.Port()),
+		DstPort: layers.TCPPort(to.Port()),
+		Seq:     p.seq,
+		Ack:     p.acked,
+		SYN:     p.syn,
+		ACK:     p.ack,
+		Window:  1000,
+	}
+
 	var network gopacket.SerializableLayer
 	version = 4
 	if from.Addr().Is4() {
-		n := &layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolTCP, SrcIP: from.Addr().AsSlice(), DstIP: to.Addr().AsSlice()}
+		n := &layers.IPv4{
+			Version:  4,
+			TTL:      64,
+			Protocol: layers.IPProtocolTCP,
+			SrcIP:    from.Addr().AsSlice(),
+			DstIP:    to.Addr().AsSlice(),
+		}
 		network = n
 		check(t, tcp.SetNetworkLayerForChecksum(n))
 	} else {
 		version = 6
-		n := &layers.IPv6{Version: 6, HopLimit: 64, NextHeader: layers.IPProtocolTCP, SrcIP: from.Addr().AsSlice(), DstIP: to.Addr().AsSlice()}
+		n := &layers.IPv6{
+			Version:    6,
+			HopLimit:   64,
+			NextHeader: layers.IPProtocolTCP,
+			SrcIP:      from.Addr().AsSlice(),
+			DstIP:      to.Addr().AsSlice(),
+		}
 		network = n
 		check(t, tcp.SetNetworkLayerForChecksum(n))
 	}
+
 	buf := gopacket.NewSerializeBuffer()
-	check(t, gopacket.SerializeLayers(buf, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, network, tcp, gopacket.Payload(p.data)))
+	check(t, gopacket.SerializeLayers(buf, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, network,
+		tcp, gopacket.Payload(p.data)))
 	return buf.Bytes(), version
 }
 
@@ -66,6 +88,7 @@ func framed(link layers.LinkType, ip []byte, version int) []byte {
 	if version == 6 {
 		etherType, family = []byte{0x86, 0xdd}, 24
 	}
+
 	var head []byte
 	switch link {
 	case layers.LinkTypeEthernet:
@@ -82,6 +105,7 @@ func framed(link layers.LinkType, ip []byte, version int) []byte {
 	case layers.LinkTypeLoop:
 		head = binary.BigEndian.AppendUint32(nil, family)
 	}
+
 	return append(head, ip...)
 }
 
@@ -92,16 +116,23 @@ func pcap(t testing.TB, link layers.LinkType, packets ...packet) []byte {
 	var out bytes.Buffer
 	w := pcapgo.NewWriter(&out)
 	check(t, w.WriteFileHeader(65536, link))
+
 	for i, p := range packets {
 		ip, version := p.ip(t)
 		b := framed(link, ip, version)
-		ci := gopacket.CaptureInfo{Timestamp: epoch.Add(time.Duration(i) * time.Second), CaptureLength: len(b), Length: len(b)}
+		ci := gopacket.CaptureInfo{
+			Timestamp:     epoch.Add(time.Duration(i) * time.Second),
+			CaptureLength: len(b),
+			Length:        len(b),
+		}
 		if p.capturedOnly > 0 {
 			b = b[:p.capturedOnly]
 			ci.CaptureLength = len(b)
 		}
+
 		check(t, w.WritePacket(ci, b))
 	}
+
 	return out.Bytes()
 }
 
@@ -111,10 +142,13 @@ func read(t testing.TB, capture []byte) (string, error) {
 	t.Helper()
 	var out []string
 	ids := map[*Conn]int{}
-	err := Read(bytes.NewReader(capture), func(b []byte) bool { return bytes.HasPrefix(b, []byte("ask")) }, func(c Chunk) error {
+	err := Read(bytes.NewReader(capture), func(b []byte) bool {
+		return bytes.HasPrefix(b, []byte("ask"))
+	}, func(c Chunk) error {
 		if _, ok := ids[c.Conn]; !ok {
 			ids[c.Conn] = len(ids)
 		}
+
 		s := fmt.Sprintf("%c%d", "SC"[b2i(c.FromClient)], ids[c.Conn])
 		if c.Missing > 0 {
 			s += fmt.Sprintf("~%d", c.Missing)
@@ -124,6 +158,7 @@ func read(t testing.TB, capture []byte) (string, error) {
 		} else {
 			s += ":" + string(c.Data)
 		}
+
 		out = append(out, s)
 		return nil
 	})
@@ -149,15 +184,19 @@ func conversation(client, server string) []packet {
 }
 
 func TestLinkTypes(t *testing.T) {
-	for _, link := range []layers.LinkType{layers.LinkTypeEthernet, layers.LinkTypeLinuxSLL, layers.LinkTypeLinuxSLL2, layers.LinkTypeNull,
+	for _, link := range []layers.LinkType{layers.LinkTypeEthernet, layers.LinkTypeLinuxSLL, layers.LinkTypeLinuxSLL2,
+		layers.LinkTypeNull,
 		layers.LinkTypeLoop, layers.LinkTypeRaw, layers.LinkTypeIPv4, layers.LinkTypeIPv6} {
 		if link != layers.LinkTypeIPv6 {
-			if got, err := read(t, pcap(t, link, conversation(client4, server4)...)); got != "C0:question S0:answer C0. S0." || err != nil {
+			if got, err := read(t, pcap(t, link,
+				conversation(client4, server4)...)); got != "C0:question S0:answer C0. S0." || err != nil {
 				t.Errorf("IPv4 on %v (%d): got %s (error %v), want the whole conversation", link, link, got, err)
 			}
 		}
+
 		if link != layers.LinkTypeIPv4 {
-			if got, err := read(t, pcap(t, link, conversation(client6, server6)...)); got != "C0:question S0:answer C0. S0." || err != nil {
+			if got, err := read(t, pcap(t, link,
+				conversation(client6, server6)...)); got != "C0:question S0:answer C0. S0." || err != nil {
 				t.Errorf("IPv6 on %v (%d): got %s (error %v), want the whole conversation", link, link, got, err)
 			}
 		}
@@ -171,15 +210,23 @@ func TestPcapng(t *testing.T) {
 	check(t, err)
 	loop, err := w.AddInterface(pcapgo.NgInterface{LinkType: layers.LinkTypeNull, SnapLength: 65536})
 	check(t, err)
+
 	for i, p := range conversation(client4, server4) {
 		link, iface := layers.LinkTypeEthernet, 0
 		if i == 4 {
 			link, iface = layers.LinkTypeNull, loop
 		}
+
 		ip, version := p.ip(t)
 		b := framed(link, ip, version)
-		check(t, w.WritePacket(gopacket.CaptureInfo{Timestamp: epoch, CaptureLength: len(b), Length: len(b), InterfaceIndex: iface}, b))
+		check(t, w.WritePacket(gopacket.CaptureInfo{
+			Timestamp:      epoch,
+			CaptureLength:  len(b),
+			Length:         len(b),
+			InterfaceIndex: iface,
+		}, b))
 	}
+
 	check(t, w.Flush())
 	if !IsCapture(out.Bytes()[:4]) {
 		t.Error("not taken for a capture")
@@ -201,24 +248,57 @@ func TestReassembly(t *testing.T) {
 	}{
 		{"in order", []packet{syn, from(101, "ab"), from(103, "cd")}, "C0:ab C0:cd C0."},
 		{"out of order", []packet{syn, from(103, "cd"), from(105, "ef"), from(101, "ab")}, "C0:ab C0:cd C0:ef C0."},
-		{"sent twice", []packet{syn, from(101, "ab"), from(101, "ab"), from(103, "cd"), from(101, "abcd")}, "C0:ab C0:cd C0."},
+		{"sent twice", []packet{syn, from(101, "ab"), from(101, "ab"), from(103, "cd"), from(101, "abcd")},
+			"C0:ab C0:cd C0."},
 		{"overlap", []packet{syn, from(101, "abc"), from(102, "bcdef"), from(103, "c")}, "C0:abc C0:def C0."},
-		{"overlap out of order", []packet{syn, from(104, "d"), from(103, "cdef"), from(101, "abcd")}, "C0:abcd C0:ef C0."},
+		{"overlap out of order", []packet{syn, from(104, "d"), from(103, "cdef"), from(101, "abcd")},
+			"C0:abcd C0:ef C0."},
 		{"gap", []packet{syn, from(101, "ab"), from(105, "ef"), from(110, "kl")}, "C0:ab C0~2:ef C0~3:kl C0."},
-		{"gap that the server has got", []packet{syn, from(101, "ab"), from(105, "ef"), {from: s, to: c, seq: 901, ack: true, acked: 107, data: "x"}, from(107, "gh")},
+		{"gap that the server has got", []packet{syn, from(101, "ab"), from(105, "ef"), {
+			from:  s,
+			to:    c,
+			seq:   901,
+			ack:   true,
+			acked: 107,
+			data:  "x",
+		}, from(107, "gh")},
 			"C0:ab C0~2:ef S0:x C0:gh C0. S0."},
-		{"gap that the server has not got", []packet{syn, from(101, "ab"), from(105, "ef"), {from: s, to: c, seq: 901, ack: true, acked: 103, data: "x"}, from(103, "cd")},
+		{"gap that the server has not got", []packet{syn, from(101, "ab"), from(105, "ef"), {
+			from:  s,
+			to:    c,
+			seq:   901,
+			ack:   true,
+			acked: 103,
+			data:  "x",
+		}, from(103, "cd")},
 			"C0:ab S0:x C0:cd C0:ef C0. S0."},
-		{"sequence numbers wrap", []packet{{from: c, to: s, seq: 0xfffffffd, syn: true}, from(0xfffffffe, "ab"), from(2, "ef"), from(0, "cd")}, "C0:ab C0:cd C0:ef C0."},
+		{"sequence numbers wrap", []packet{
+			{from: c, to: s, seq: 0xfffffffd, syn: true},
+			from(0xfffffffe, "ab"),
+			from(2, "ef"),
+			from(0, "cd"),
+		}, "C0:ab C0:cd C0:ef C0."},
 		{"keep-alive", []packet{syn, from(101, "ab"), from(102, "b"), from(103, "cd")}, "C0:ab C0:cd C0."},
 		{"no handshake", []packet{from(55, "ask"), back(77, "reply")}, "C0:ask S0:reply C0. S0."},
 		{"no handshake, the server first", []packet{back(77, "reply"), from(55, "ask")}, "S0:reply C0:ask S0. C0."},
 		{"only the server's half of the handshake", []packet{synAck, back(901, "ask")}, "S0:ask S0."},
-		{"ports used again", []packet{syn, from(101, "ab"), {from: c, to: s, seq: 5000, syn: true}, from(5001, "cd")}, "C0:ab C0. C1:cd C1."},
+		{"ports used again", []packet{syn, from(101, "ab"), {from: c, to: s, seq: 5000, syn: true}, from(5001, "cd")},
+			"C0:ab C0. C1:cd C1."},
 		{"handshake sent twice", []packet{syn, syn, from(101, "ab")}, "C0:ab C0."},
 		{"no bytes", []packet{syn, synAck, from(101, "")}, "C0. S0."},
-		{"two connections", []packet{from(55, "ask1"), {from: "10.0.0.9:1", to: s, seq: 5, data: "ask2"}, back(77, "reply1")}, "C0:ask1 C1:ask2 S0:reply1 C0. S0. C1."},
-		{"packet cut by the capture", []packet{syn, {from: c, to: s, seq: 101, data: "abcdef", capturedOnly: 43}, from(107, "gh")}, "C0:abc C0~3:gh C0."},
+		{"two connections", []packet{from(55, "ask1"), {
+			from: "10.0.0.9:1",
+			to:   s,
+			seq:  5,
+			data: "ask2",
+		}, back(77, "reply1")}, "C0:ask1 C1:ask2 S0:reply1 C0. S0. C1."},
+		{"packet cut by the capture", []packet{syn, {
+			from:         c,
+			to:           s,
+			seq:          101,
+			data:         "abcdef",
+			capturedOnly: 43,
+		}, from(107, "gh")}, "C0:abc C0~3:gh C0."},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			got, err := read(t, pcap(t, layers.LinkTypeRaw, k.packets...))
@@ -233,9 +313,10 @@ func TestReassembly(t *testing.T) {
 func TestGapIsGivenUp(t *testing.T) {
 	packets := []packet{{from: client4, to: server4, seq: 0, syn: true}}
 	big := strings.Repeat("x", 60000)
-	for i := range maxHeld/len(big) + 2 {
+	for i := range maxBufferedBytes/len(big) + 2 {
 		packets = append(packets, packet{from: client4, to: server4, seq: uint32(2 + i*len(big)), data: big})
 	}
+
 	capture := pcap(t, layers.LinkTypeRaw, packets...)
 	total, before := 0, -1
 	check(t, Read(bytes.NewReader(capture), nil, func(c Chunk) error {
@@ -248,6 +329,7 @@ func TestGapIsGivenUp(t *testing.T) {
 		total += len(c.Data)
 		return nil
 	}))
+
 	if want := len(big) * (len(packets) - 1); total != want || before != 0 {
 		t.Errorf("%d bytes, want %d; %d before the gap", total, want, before)
 	}
@@ -264,6 +346,7 @@ func TestBrokenCaptures(t *testing.T) {
 	if IsCapture([]byte{0xa1}) || IsCapture([]byte("0000001c")) {
 		t.Error("taken for a capture")
 	}
+
 	stop := fmt.Errorf("enough")
 	if err := Read(bytes.NewReader(whole), nil, func(Chunk) error { return stop }); err != stop {
 		t.Errorf("emit's error came back as %v", err)

@@ -13,7 +13,8 @@ import (
 
 const (
 	maxPacket = 256 << 10 // bytes; the limit of libpcap (MAXIMUM_SNAPLEN)
-	maxBlock  = 16 << 20  // bytes of a pcapng block that is read and not skipped; its options may be larger than its packet
+	// bytes of a pcapng block that is read and not skipped; its options may be larger than its packet
+	maxBlock = 16 << 20
 )
 
 // frame is one packet as the network interface saw it.
@@ -35,42 +36,45 @@ type file struct {
 	link linkType      // only pcap
 	tick time.Duration // pcap: unit of the fraction of a second in a time
 
-	unknown    bool // pcapng: the version of the section is unknown, so it is skipped
-	interfaces []netInterface
+	skipSection bool // pcapng: the version of the section is unknown, so it is skipped
+	interfaces  []netInterface
 }
 
-// open detects the format of a capture.
-func open(r *bufio.Reader) (*file, error) {
+// openCapture detects the format of a capture.
+func openCapture(r *bufio.Reader) (*file, error) {
 	head, err := r.Peek(4)
 	if err != nil {
 		return nil, err
 	}
+
 	f := &file{r: r}
-	if isNg(head) {
-		f.read = f.block
+	if isPcapng(head) {
+		f.read = f.readPcapngBlock
 		f.order = binary.LittleEndian
 		return f, nil
 	}
-	f.order, f.tick = pcapMagic(head)
+
+	f.order, f.tick = parsePcapMagic(head)
 	if f.order == nil {
 		return nil, fmt.Errorf("it begins with % x, which is neither pcap nor pcapng", head)
 	}
-	f.read = f.record
-	return f, f.header()
+
+	f.read = f.readPcapRecord
+	return f, f.readPcapHeader()
 }
 
-// next returns the next packet, or io.EOF at the end of the file.
-func (f *file) next() (p *frame, err error) {
+// nextPacket returns the next packet, or io.EOF at the end of the file.
+func (f *file) nextPacket() (p *frame, err error) {
 	for p == nil && err == nil {
 		f.begin = f.offset
 		p, err = f.read()
 	}
-	return p, f.failed(err)
+	return p, f.wrapWithOffset(err)
 }
 
-// failed adds the position in the file to an error.
-func (f *file) failed(err error) error {
-	if err == nil || err == io.EOF && f.offset == f.begin {
+// wrapWithOffset adds the position in the file to an error.
+func (f *file) wrapWithOffset(err error) error {
+	if err == nil || (err == io.EOF && f.offset == f.begin) {
 		return err
 	}
 	if err == io.EOF {
@@ -79,23 +83,24 @@ func (f *file) failed(err error) error {
 	return fmt.Errorf("at byte %d: %w", f.begin, err)
 }
 
-// take returns the next n bytes, valid until the next call. The buffer grows only with the data that really exists,
-// because n can come from a damaged file.
-func (f *file) take(n int64) ([]byte, error) {
+// readBytes returns the next n bytes, valid until the next call. The buffer grows only with the data that really
+// exists, because n can come from a damaged file.
+func (f *file) readBytes(n int64) ([]byte, error) {
 	f.buf.Reset()
 	got, err := io.CopyN(&f.buf, f.r, n)
 	f.offset += got
 	return f.buf.Bytes(), err
 }
 
-func (f *file) skip(n int64) error {
+func (f *file) skipBytes(n int64) error {
 	got, err := io.CopyN(io.Discard, f.r, n)
 	f.offset += got
 	return err
 }
 
-// pcapMagic interprets the first four bytes of a pcap file (IETF draft-ietf-opsawg-pcap). order is nil for other files.
-func pcapMagic(head []byte) (order binary.ByteOrder, tick time.Duration) {
+// parsePcapMagic interprets the first four bytes of a pcap file (IETF draft-ietf-opsawg-pcap). order is nil for other
+// files.
+func parsePcapMagic(head []byte) (order binary.ByteOrder, tick time.Duration) {
 	for _, order := range byteOrders {
 		switch order.Uint32(head) {
 		case 0xa1b2c3d4:
@@ -109,10 +114,10 @@ func pcapMagic(head []byte) (order binary.ByteOrder, tick time.Duration) {
 
 var byteOrders = [...]binary.ByteOrder{binary.LittleEndian, binary.BigEndian}
 
-func (f *file) header() error {
-	b, err := f.take(24)
+func (f *file) readPcapHeader() error {
+	b, err := f.readBytes(24)
 	if err != nil {
-		return f.failed(err)
+		return f.wrapWithOffset(err)
 	}
 	if major, minor := f.order.Uint16(b[4:]), f.order.Uint16(b[6:]); major != 2 || minor != 4 {
 		return fmt.Errorf("pcap of version %d.%d, only 2.4 is known", major, minor)
@@ -121,19 +126,22 @@ func (f *file) header() error {
 	return nil
 }
 
-// record reads a packet of a pcap file.
-func (f *file) record() (*frame, error) {
-	head, err := f.take(16)
+// readPcapRecord reads a packet of a pcap file.
+func (f *file) readPcapRecord() (*frame, error) {
+	head, err := f.readBytes(16)
 	if err != nil {
 		return nil, err
 	}
+
 	at := time.Unix(int64(f.order.Uint32(head)), int64(f.order.Uint32(head[4:]))*int64(f.tick)).UTC()
 	captured := f.order.Uint32(head[8:])
 	sent := f.order.Uint32(head[12:])
 	if captured > maxPacket || captured > sent {
-		return nil, fmt.Errorf("%d bytes captured of a packet of %d bytes, at most %d are possible", captured, sent, min(sent, maxPacket))
+		return nil, fmt.Errorf("%d bytes captured of a packet of %d bytes, at most %d are possible",
+			captured, sent, min(sent, maxPacket))
 	}
-	data, err := f.take(int64(captured))
+
+	data, err := f.readBytes(int64(captured))
 	return &frame{link: f.link, at: at, data: data}, err
 }
 
@@ -154,18 +162,20 @@ type netInterface struct {
 	seconds int64  // offset to add to the times
 }
 
-// block reads a block of a pcapng file.
-func (f *file) block() (*frame, error) {
-	head, err := f.take(8)
+// readPcapngBlock reads a block of a pcapng file.
+func (f *file) readPcapngBlock() (*frame, error) {
+	head, err := f.readBytes(8)
 	if err != nil {
 		return nil, err
 	}
+
 	kind := f.order.Uint32(head) // the type of a section header is the same in both byte orders
 	if kind == blockSection {
-		if err := f.sectionOrder(); err != nil {
+		if err := f.detectSectionByteOrder(); err != nil {
 			return nil, err
 		}
 	}
+
 	size := int64(f.order.Uint32(head[4:])) - 12 // without the type and the two lengths
 	fixed := int64(0)                            // minimum size of a block of this type
 	switch kind {
@@ -178,23 +188,25 @@ func (f *file) block() (*frame, error) {
 	case blockSimple:
 		fixed = 4
 	}
-	skipped := fixed == 0 || f.unknown && kind != blockSection
+
+	skipped := fixed == 0 || (f.skipSection && kind != blockSection)
 	isSizeOutOfRange := size < fixed || size > maxBlock
-	if size < 0 || !skipped && isSizeOutOfRange {
+	if size < 0 || (!skipped && isSizeOutOfRange) {
 		return nil, fmt.Errorf("a block of type %#x cannot have a length of %d bytes", kind, size+12)
 	}
 	if skipped {
-		return nil, f.skip(size + 4)
+		return nil, f.skipBytes(size + 4)
 	}
-	b, err := f.take(size + 4)
+
+	b, err := f.readBytes(size + 4)
 	if err != nil {
 		return nil, err
 	}
-	return f.known(kind, b[:size])
+	return f.parseBlockBody(kind, b[:size])
 }
 
-// sectionOrder finds out the byte order of a section from its header.
-func (f *file) sectionOrder() error {
+// detectSectionByteOrder finds out the byte order of a section from its header.
+func (f *file) detectSectionByteOrder() error {
 	magic, err := f.r.Peek(4)
 	if err != nil {
 		return err
@@ -208,11 +220,11 @@ func (f *file) sectionOrder() error {
 	return fmt.Errorf("the section's byte order is % x", magic)
 }
 
-// known reads the body of a block, which has at least the minimum size for its type.
-func (f *file) known(kind uint32, b []byte) (*frame, error) {
+// parseBlockBody reads the body of a block, which has at least the minimum size for its type.
+func (f *file) parseBlockBody(kind uint32, b []byte) (*frame, error) {
 	switch kind {
 	case blockSection:
-		f.unknown = f.order.Uint16(b[4:]) != 1
+		f.skipSection = f.order.Uint16(b[4:]) != 1
 		f.interfaces = nil
 		return nil, nil
 	case blockInterface:
@@ -224,20 +236,22 @@ func (f *file) known(kind uint32, b []byte) (*frame, error) {
 		if len(f.interfaces) > 0 && f.interfaces[0].snap > 0 {
 			captured = min(captured, f.interfaces[0].snap)
 		}
-		return f.packet(0, captured, b[4:])
+		return f.newInterfaceFrame(0, captured, b[4:])
 	}
+
 	id := f.order.Uint32(b)
 	if kind == blockPacket {
 		id = uint32(f.order.Uint16(b))
 	}
-	p, err := f.packet(id, f.order.Uint32(b[12:]), b[20:])
+
+	p, err := f.newInterfaceFrame(id, f.order.Uint32(b[12:]), b[20:])
 	if err == nil {
-		p.at = f.interfaces[id].time(uint64(f.order.Uint32(b[4:]))<<32 | uint64(f.order.Uint32(b[8:])))
+		p.at = f.interfaces[id].ticksToTime(uint64(f.order.Uint32(b[4:]))<<32 | uint64(f.order.Uint32(b[8:])))
 	}
 	return p, err
 }
 
-func (f *file) packet(id, captured uint32, b []byte) (*frame, error) {
+func (f *file) newInterfaceFrame(id, captured uint32, b []byte) (*frame, error) {
 	if int64(id) >= int64(len(f.interfaces)) {
 		return nil, fmt.Errorf("a packet of interface %d, the section has %d so far", id, len(f.interfaces))
 	}
@@ -259,6 +273,7 @@ func (f *file) readInterface(b []byte) (netInterface, error) {
 		if size > len(b)-4 {
 			return i, fmt.Errorf("option %d has %d bytes, there are %d", code, size, len(b)-4)
 		}
+
 		value := b[4 : 4+size]
 		if code == 9 && size >= 1 {
 			i.ticks = ticksPerSecond(value[0])
@@ -268,6 +283,7 @@ func (f *file) readInterface(b []byte) (netInterface, error) {
 		}
 		b = b[min(4+(size+3)&^3, len(b)):]
 	}
+
 	if i.ticks == 0 {
 		return i, errors.New("the resolution of the interface's clock is too fine")
 	}
@@ -290,7 +306,7 @@ func ticksPerSecond(resolution byte) uint64 {
 	return ticks
 }
 
-func (i netInterface) time(clock uint64) time.Time {
+func (i netInterface) ticksToTime(clock uint64) time.Time {
 	hi, lo := bits.Mul64(clock%i.ticks, 1e9)
 	nanoseconds, _ := bits.Div64(hi, lo, i.ticks)
 	return time.Unix(int64(clock/i.ticks)+i.seconds, int64(nanoseconds)).UTC()

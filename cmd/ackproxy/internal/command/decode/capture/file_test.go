@@ -85,19 +85,21 @@ func (b *blocks) simple(size uint32, data []byte) {
 
 // frames lists link type, time and length of every packet.
 func frames(b []byte) (string, error) {
-	f, err := open(bufio.NewReader(bytes.NewReader(b)))
+	f, err := openCapture(bufio.NewReader(bytes.NewReader(b)))
 	if err != nil {
 		return "", err
 	}
+
 	var out []string
 	for {
-		p, err := f.next()
+		p, err := f.nextPacket()
 		if err == io.EOF {
 			return strings.Join(out, " "), nil
 		}
 		if err != nil {
 			return strings.Join(out, " "), err
 		}
+
 		at := "-"
 		if !p.at.IsZero() {
 			at = fmt.Sprintf("%d.%09d", p.at.Unix(), p.at.Nanosecond())
@@ -115,17 +117,45 @@ func TestPcapngBlocks(t *testing.T) {
 				make func(*blocks)
 				want string
 			}{
-				{"microseconds", func(b *blocks) { b.iface(1, 0); b.enhanced(0, 5_000_001, 3, []byte("abc")) }, "1@5.000001000:abc"},
-				{"clock of 64 bits", func(b *blocks) { b.iface(1, 0); b.enhanced(0, 1_800_000_000_000_001, 1, []byte("a")) }, "1@1800000000.000001000:a"},
-				{"nanoseconds", func(b *blocks) { b.iface(1, 0, option{9, []byte{9}}); b.enhanced(0, 5_000_000_001, 0, nil) }, "1@5.000000001:"},
-				{"seconds", func(b *blocks) { b.iface(1, 0, option{9, []byte{0}}); b.enhanced(0, 5, 0, nil) }, "1@5.000000000:"},
-				{"10^-19", func(b *blocks) { b.iface(1, 0, option{9, []byte{19}}); b.enhanced(0, 15e18, 0, nil) }, "1@1.500000000:"},
-				{"2^-10", func(b *blocks) { b.iface(1, 0, option{9, []byte{0x8a}}); b.enhanced(0, 5*1024+1, 0, nil) }, "1@5.000976562:"},
-				{"2^-63", func(b *blocks) { b.iface(1, 0, option{9, []byte{0xbf}}); b.enhanced(0, 3<<62, 0, nil) }, "1@1.500000000:"},
-				{"offset", func(b *blocks) { b.iface(1, 0, option{14, u64(100)}); b.enhanced(0, 5_000_001, 0, nil) }, "1@105.000001000:"},
-				{"offset backwards", func(b *blocks) { b.iface(1, 0, option{14, u64(-7)}); b.enhanced(0, 5_000_001, 0, nil) }, "1@-2.000001000:"},
+				{"microseconds", func(b *blocks) {
+					b.iface(1, 0)
+					b.enhanced(0, 5_000_001, 3, []byte("abc"))
+				}, "1@5.000001000:abc"},
+				{"clock of 64 bits", func(b *blocks) {
+					b.iface(1, 0)
+					b.enhanced(0, 1_800_000_000_000_001, 1, []byte("a"))
+				}, "1@1800000000.000001000:a"},
+				{"nanoseconds", func(b *blocks) {
+					b.iface(1, 0, option{9, []byte{9}})
+					b.enhanced(0, 5_000_000_001, 0, nil)
+				}, "1@5.000000001:"},
+				{"seconds", func(b *blocks) {
+					b.iface(1, 0, option{9, []byte{0}})
+					b.enhanced(0, 5, 0, nil)
+				}, "1@5.000000000:"},
+				{"10^-19", func(b *blocks) {
+					b.iface(1, 0, option{9, []byte{19}})
+					b.enhanced(0, 15e18, 0, nil)
+				}, "1@1.500000000:"},
+				{"2^-10", func(b *blocks) {
+					b.iface(1, 0, option{9, []byte{0x8a}})
+					b.enhanced(0, 5*1024+1, 0, nil)
+				}, "1@5.000976562:"},
+				{"2^-63", func(b *blocks) {
+					b.iface(1, 0, option{9, []byte{0xbf}})
+					b.enhanced(0, 3<<62, 0, nil)
+				}, "1@1.500000000:"},
+				{"offset", func(b *blocks) {
+					b.iface(1, 0, option{14, u64(100)})
+					b.enhanced(0, 5_000_001, 0, nil)
+				}, "1@105.000001000:"},
+				{"offset backwards", func(b *blocks) {
+					b.iface(1, 0, option{14, u64(-7)})
+					b.enhanced(0, 5_000_001, 0, nil)
+				}, "1@-2.000001000:"},
 				{"options", func(b *blocks) {
-					b.iface(1, 0, option{2, []byte("eth0!")}, option{9, []byte{}}, option{14, []byte{1}}, option{9, []byte{3}}, option{0, []byte{}}, option{9, []byte{9}})
+					b.iface(1, 0, option{2, []byte("eth0!")}, option{9, []byte{}}, option{14, []byte{1}},
+						option{9, []byte{3}}, option{0, []byte{}}, option{9, []byte{9}})
 					b.enhanced(0, 5001, 0, nil)
 				}, "1@5.001000000:"},
 				{"several interfaces", func(b *blocks) {
@@ -136,7 +166,11 @@ func TestPcapngBlocks(t *testing.T) {
 				}, "113@0.001000000:a 1@0.000001000:b"},
 				{"simple", func(b *blocks) { b.iface(101, 0); b.simple(5, []byte("abcde")) }, "101@-:abcde"},
 				{"simple, cut", func(b *blocks) { b.iface(101, 3); b.simple(5, []byte("abc")) }, "101@-:abc"},
-				{"obsolete", func(b *blocks) { b.iface(1, 0); b.iface(0, 0); b.obsolete(1, 5_000_001, []byte("abcde")) }, "0@5.000001000:abcde"},
+				{"obsolete", func(b *blocks) {
+					b.iface(1, 0)
+					b.iface(0, 0)
+					b.obsolete(1, 5_000_001, []byte("abcde"))
+				}, "0@5.000001000:abcde"},
 				{"unknown blocks", func(b *blocks) {
 					b.block(0x0bad, nil)
 					b.iface(1, 0)
@@ -205,13 +239,17 @@ func TestPcapHeaders(t *testing.T) {
 			b := order.order.AppendUint32(nil, k.magic)
 			b = order.order.AppendUint16(b, 2)
 			b = order.order.AppendUint16(b, 4)
-			for _, v := range []uint32{0, 0, 65536, 0xf4000001, 3_000_000_000, 7, 3, 9} { // the value also has flags for checksums
+
+			// the value also has flags for checksums
+			for _, v := range []uint32{0, 0, 65536, 0xf4000001, 3_000_000_000, 7, 3, 9} {
 				b = order.order.AppendUint32(b, v)
 			}
+
 			b = append(b, "abc"...)
 			if got, err := frames(b); got != k.want || err != nil || !IsCapture(b) {
 				t.Errorf("%#x, %v: got %s, %v; want %s", k.magic, order.order, got, err, k.want)
 			}
+
 			b[5] ^= 3
 			b[4] ^= 3
 			if _, err := frames(b); err == nil || !strings.Contains(err.Error(), "only 2.4 is known") {
@@ -230,6 +268,7 @@ func TestWrongLengths(t *testing.T) {
 		}
 		return append(b, "abc"...)
 	}
+
 	ng := func(make func(b *blocks)) []byte {
 		b := blocks{order: binary.LittleEndian}
 		b.section(1, 0)
@@ -237,36 +276,54 @@ func TestWrongLengths(t *testing.T) {
 		make(&b)
 		return b.out
 	}
+
 	length := func(kind, n uint32) []byte {
 		return ng(func(b *blocks) {
 			b.out = binary.LittleEndian.AppendUint32(b.out, kind)
 			b.out = append(binary.LittleEndian.AppendUint32(b.out, n), make([]byte, 40)...)
 		})
 	}
+
 	for _, k := range []struct {
 		name string
 		file []byte
 		want string
 	}{
-		{"packet of 4 GiB", pcapOf(math.MaxUint32, math.MaxUint32), "at byte 24: 4294967295 bytes captured of a packet of 4294967295 bytes, at most 262144 are possible"},
+		{"packet of 4 GiB", pcapOf(math.MaxUint32, math.MaxUint32),
+			"at byte 24: 4294967295 bytes captured of a packet of 4294967295 bytes, at most 262144 are possible"},
 		{"packet that ends", pcapOf(maxPacket, maxPacket), "at byte 24: unexpected EOF"},
-		{"more than was sent", pcapOf(3, 2), "at byte 24: 3 bytes captured of a packet of 2 bytes, at most 2 are possible"},
-		{"block of 4 GiB", length(blockEnhanced, math.MaxUint32), "at byte 48: a block of type 0x6 cannot have a length of 4294967295 bytes"},
+		{"more than was sent", pcapOf(3, 2),
+			"at byte 24: 3 bytes captured of a packet of 2 bytes, at most 2 are possible"},
+		{"block of 4 GiB", length(blockEnhanced, math.MaxUint32),
+			"at byte 48: a block of type 0x6 cannot have a length of 4294967295 bytes"},
 		{"unknown block of 4 GiB", length(77, math.MaxUint32), "at byte 48: unexpected EOF"},
 		{"block of 16 MiB", length(blockEnhanced, maxBlock), "at byte 48: unexpected EOF"},
 		{"block of nothing", length(77, 0), "at byte 48: a block of type 0x4d cannot have a length of 0 bytes"},
-		{"block of too little", length(blockEnhanced, 31), "at byte 48: a block of type 0x6 cannot have a length of 31 bytes"},
-		{"packet larger than its block", ng(func(b *blocks) { b.enhanced(0, 0, 5, []byte("abc")) }), "at byte 48: 5 bytes captured of a packet, at most 4 are possible"},
+		{"block of too little", length(blockEnhanced, 31),
+			"at byte 48: a block of type 0x6 cannot have a length of 31 bytes"},
+		{"packet larger than its block", ng(func(b *blocks) {
+			b.enhanced(0, 0, 5, []byte("abc"))
+		}), "at byte 48: 5 bytes captured of a packet, at most 4 are possible"},
 		{"packet too large", ng(func(b *blocks) { b.enhanced(0, 0, maxPacket+1, make([]byte, maxPacket+4)) }),
 			"at byte 48: 262145 bytes captured of a packet, at most 262144 are possible"},
 		{"simple packet larger than its block", ng(func(b *blocks) { b.simple(math.MaxUint32, nil) }),
 			"at byte 48: 4294967295 bytes captured of a packet, at most 0 are possible"},
-		{"no such interface", ng(func(b *blocks) { b.enhanced(math.MaxUint32, 0, 0, nil) }), "at byte 48: a packet of interface 4294967295, the section has 1 so far"},
-		{"option", ng(func(b *blocks) { b.block(blockInterface, []byte{1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 255, 255, 6, 0, 0, 0}) }),
+		{"no such interface", ng(func(b *blocks) {
+			b.enhanced(math.MaxUint32, 0, 0, nil)
+		}), "at byte 48: a packet of interface 4294967295, the section has 1 so far"},
+		{"option", ng(func(b *blocks) {
+			b.block(blockInterface, []byte{1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 255, 255, 6, 0, 0, 0})
+		}),
 			"at byte 48: option 9 has 65535 bytes, there are 4"},
-		{"clock of 2^-64", ng(func(b *blocks) { b.iface(1, 0, option{9, []byte{0xc0}}) }), "at byte 48: the resolution of the interface's clock is too fine"},
-		{"clock of 10^-20", ng(func(b *blocks) { b.iface(1, 0, option{9, []byte{20}}) }), "at byte 48: the resolution of the interface's clock is too fine"},
-		{"byte order", ng(func(b *blocks) { b.block(blockSection, make([]byte, 16)) }), "at byte 48: the section's byte order is 00 00 00 00"},
+		{"clock of 2^-64", ng(func(b *blocks) {
+			b.iface(1, 0, option{9, []byte{0xc0}})
+		}), "at byte 48: the resolution of the interface's clock is too fine"},
+		{"clock of 10^-20", ng(func(b *blocks) {
+			b.iface(1, 0, option{9, []byte{20}})
+		}), "at byte 48: the resolution of the interface's clock is too fine"},
+		{"byte order", ng(func(b *blocks) {
+			b.block(blockSection, make([]byte, 16))
+		}), "at byte 48: the section's byte order is 00 00 00 00"},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -275,7 +332,8 @@ func TestWrongLengths(t *testing.T) {
 		if err == nil || err.Error() != k.want {
 			t.Errorf("%s: got  %v\nwant %s", k.name, err, k.want)
 		}
-		if got, most := after.TotalAlloc-before.TotalAlloc, uint64(64<<10+16*len(k.file)); got > most { // the buffer doubles
+		// the buffer doubles
+		if got, most := after.TotalAlloc-before.TotalAlloc, uint64(64<<10+16*len(k.file)); got > most {
 			t.Errorf("%s: allocated %d bytes, at most %d expected", k.name, got, most)
 		}
 	}
@@ -288,11 +346,13 @@ func TestCutAnywhere(t *testing.T) {
 	add := func(write func()) { starts[len(ng.out)] = true; write() }
 	add(func() { ng.section(1, 0) })
 	add(func() { ng.iface(layers.LinkTypeRaw, 0, option{9, []byte{9}}) })
+
 	for _, p := range conversation(client4, server4) {
 		ip, _ := p.ip(t)
 		add(func() { ng.enhanced(0, 0, uint32(len(ip)), ip) })
 		add(func() { ng.block(0x0bad, ip) })
 	}
+
 	testCuts(t, ng.out, starts)
 
 	file, starts := pcap(t, layers.LinkTypeRaw), map[int]bool{0: true}
@@ -310,6 +370,7 @@ func testCuts(t *testing.T, file []byte, starts map[int]bool) {
 		if starts[n] {
 			last = n
 		}
+
 		_, err := read(t, file[:n])
 		switch {
 		case n < 4: // shorter than the magic number
@@ -336,7 +397,8 @@ func TestTimeOfPackets(t *testing.T) {
 		}
 		return nil
 	})
-	if !errors.Is(err, io.ErrUnexpectedEOF) || len(at) != 2 || at[0] != epoch.Add(3*time.Second) || at[1] != epoch.Add(4*time.Second) {
+	if !errors.Is(err, io.ErrUnexpectedEOF) || len(at) != 2 || at[0] != epoch.Add(3*time.Second) ||
+		at[1] != epoch.Add(4*time.Second) {
 		t.Errorf("packet times: got %v and %v, want seconds 3 and 4 and an unexpected EOF", at, err)
 	}
 }

@@ -33,47 +33,52 @@ type segment struct {
 	at       time.Time
 }
 
-// segment returns the TCP segment in a frame. ok is false if there is none. IP fragments and tunnelled packets are not
-// supported.
-func (f frame) segment() (s segment, ok bool) {
-	from, to, b := tcpOf(ipOf(f.link, f.data))
+// tcpSegment returns the TCP segment in a frame. ok is false if there is none. IP fragments and tunnelled packets are
+// not supported.
+func (f frame) tcpSegment() (s segment, ok bool) {
+	from, to, b := parseIPPacket(stripLinkHeader(f.link, f.data))
 	if len(b) < 20 {
 		return s, false
 	}
+
 	header := int(b[12]>>4) * 4
 	if header < 20 {
 		return s, false
 	}
+
 	return segment{
-		from: netip.AddrPortFrom(from, binary.BigEndian.Uint16(b)),
-		to:   netip.AddrPortFrom(to, binary.BigEndian.Uint16(b[2:])),
-		seq:  binary.BigEndian.Uint32(b[4:]), acked: binary.BigEndian.Uint32(b[8:]),
-		syn:  b[13]&0x02 != 0,
-		ack:  b[13]&0x10 != 0,
-		data: b[min(header, len(b)):], // the capture may have cut off even the options
-		at:   f.at,
+		from:  netip.AddrPortFrom(from, binary.BigEndian.Uint16(b)),
+		to:    netip.AddrPortFrom(to, binary.BigEndian.Uint16(b[2:])),
+		seq:   binary.BigEndian.Uint32(b[4:]),
+		acked: binary.BigEndian.Uint32(b[8:]),
+		syn:   b[13]&0x02 != 0,
+		ack:   b[13]&0x10 != 0,
+		data:  b[min(header, len(b)):], // the capture may have cut off even the options
+		at:    f.at,
 	}, true
 }
 
-// ipOf returns a frame from its IP header on, or nil if it has none.
-func ipOf(link linkType, b []byte) []byte {
+// stripLinkHeader returns a frame from its IP header on, or nil if it has none.
+func stripLinkHeader(link linkType, b []byte) []byte {
 	switch link {
 	case linkRaw, linkRawBSD, linkRawOpen, linkIPv4, linkIPv6:
 		return b
 	case linkNull, linkLoop:
-		return ofFamily(b)
+		return ipAfterAddressFamily(b)
 	case linkEthernet:
-		return ofEtherType(b, 12, 14)
+		return ipAfterEtherType(b, 12, 14)
 	case linkLinux:
-		return ofEtherType(b, 14, 16)
+		return ipAfterEtherType(b, 14, 16)
 	case linkLinux2:
-		return ofEtherType(b, 0, 20)
+		return ipAfterEtherType(b, 0, 20)
 	}
+
 	return nil
 }
 
-// ofFamily returns the data after an address family, if that is IP. The number for IPv6 depends on the system.
-func ofFamily(b []byte) []byte {
+// ipAfterAddressFamily returns the data after an address family, if that is IP. The number for IPv6 depends on the
+// system.
+func ipAfterAddressFamily(b []byte) []byte {
 	if len(b) < 4 {
 		return nil
 	}
@@ -87,9 +92,9 @@ func ofFamily(b []byte) []byte {
 	return b[4:]
 }
 
-// ofEtherType returns the IP packet after a header. The EtherType is at typeAt. VLAN tags (IEEE 802.1Q) may follow the
-// header.
-func ofEtherType(b []byte, typeAt, size int) []byte {
+// ipAfterEtherType returns the IP packet after a header. The EtherType is at typeAt. VLAN tags (IEEE 802.1Q) may follow
+// the header.
+func ipAfterEtherType(b []byte, typeAt, size int) []byte {
 	for len(b) >= size {
 		etherType := binary.BigEndian.Uint16(b[typeAt:])
 		b = b[size:]
@@ -103,6 +108,7 @@ func ofEtherType(b []byte, typeAt, size int) []byte {
 			return nil
 		}
 	}
+
 	return nil
 }
 
@@ -115,58 +121,63 @@ const (
 	protocolDestination = 60
 )
 
-// tcpOf returns the addresses and the TCP segment of an IP packet. The segment is nil if there is none.
-func tcpOf(b []byte) (from, to netip.Addr, tcp []byte) {
+// parseIPPacket returns the addresses and the TCP segment of an IP packet. The segment is nil if there is none.
+func parseIPPacket(b []byte) (from, to netip.Addr, tcp []byte) {
 	switch {
 	case len(b) >= 20 && b[0]>>4 == 4:
-		return netip.AddrFrom4([4]byte(b[12:])), netip.AddrFrom4([4]byte(b[16:])), payload4(b)
+		return netip.AddrFrom4([4]byte(b[12:])), netip.AddrFrom4([4]byte(b[16:])), tcpFromIPv4(b)
 	case len(b) >= 40 && b[0]>>4 == 6:
-		return netip.AddrFrom16([16]byte(b[8:])), netip.AddrFrom16([16]byte(b[24:])), payload6(b)
+		return netip.AddrFrom16([16]byte(b[8:])), netip.AddrFrom16([16]byte(b[24:])), tcpFromIPv6(b)
 	}
 	return from, to, nil
 }
 
-// payload4 returns the TCP segment of an IPv4 packet (RFC 791, section 3.1) with at least 20 bytes.
-func payload4(b []byte) []byte {
+// tcpFromIPv4 returns the TCP segment of an IPv4 packet (RFC 791, section 3.1) with at least 20 bytes.
+func tcpFromIPv4(b []byte) []byte {
 	header, protocol, fragment := int(b[0]&0x0f)*4, b[9], binary.BigEndian.Uint16(b[6:])&0x3fff != 0
-	b = upTo(b, int(binary.BigEndian.Uint16(b[2:])))
+	b = trimEthernetPadding(b, int(binary.BigEndian.Uint16(b[2:])))
 	if header < 20 || header > len(b) || protocol != protocolTCP || fragment {
 		return nil
 	}
 	return b[header:]
 }
 
-// payload6 returns the TCP segment of an IPv6 packet (RFC 8200, sections 3 and 4) with at least 40 bytes.
-func payload6(b []byte) []byte {
+// tcpFromIPv6 returns the TCP segment of an IPv6 packet (RFC 8200, sections 3 and 4) with at least 40 bytes.
+func tcpFromIPv6(b []byte) []byte {
 	next := b[6]
-	b = upTo(b[40:], int(binary.BigEndian.Uint16(b[4:])))
+	b = trimEthernetPadding(b[40:], int(binary.BigEndian.Uint16(b[4:])))
 	for next != protocolTCP {
 		if len(b) < 8 {
 			return nil
 		}
+
 		size := 8 + int(b[1])*8
 		switch next {
 		case protocolHopByHop, protocolRouting, protocolDestination:
 		case protocolFragment:
 			size = 8
-			if binary.BigEndian.Uint16(b[2:])&0xfff9 != 0 { // skip real fragments; a fragment header without offset and further fragments has the whole packet
+			// skip real fragments; a fragment header without offset and further fragments has the whole packet
+			if binary.BigEndian.Uint16(b[2:])&0xfff9 != 0 {
 				return nil
 			}
 		default:
 			return nil
 		}
+
 		if size > len(b) {
 			return nil
 		}
+
 		next = b[0]
 		b = b[size:]
 	}
+
 	return b
 }
 
-// upTo removes the padding that Ethernet adds after an IP packet. The length 0 occurs in packets that the network card
-// will split, and in packets above 64 KiB: such a packet fills the frame.
-func upTo(b []byte, length int) []byte {
+// trimEthernetPadding removes the padding that Ethernet adds after an IP packet. The length 0 occurs in packets that
+// the network card will split, and in packets above 64 KiB: such a packet fills the frame.
+func trimEthernetPadding(b []byte, length int) []byte {
 	if length == 0 {
 		return b
 	}

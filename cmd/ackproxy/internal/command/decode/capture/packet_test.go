@@ -65,7 +65,8 @@ type frameCase struct {
 func frameCases(t testing.TB) []frameCase {
 	ip4, _ := packet4.ip(t)
 	ip6, _ := packet6.ip(t)
-	ether4, ether6 := framed(layers.LinkTypeEthernet, slices.Clone(ip4), 4), framed(layers.LinkTypeEthernet, slices.Clone(ip6), 6)
+	ether4, ether6 := framed(layers.LinkTypeEthernet, slices.Clone(ip4), 4),
+		framed(layers.LinkTypeEthernet, slices.Clone(ip6), 6)
 	cooked, cooked2 := framed(layers.LinkTypeLinuxSLL, ip4, 4), framed(layers.LinkTypeLinuxSLL2, ip6, 6)
 	family := func(f ...byte) []byte { return append(f, ip6...) }
 	options4 := with(spliced(ip4, 20, 7, 7, 4, 0, 0, 0, 0, 0), 0, 0x47, 3, len(ip4)+8)
@@ -104,7 +105,8 @@ func frameCases(t testing.TB) []frameCase {
 
 		{"IPv6 hop-by-hop", linkRaw, extended(t, 0, 6, 0, 1, 4, 0, 0, 0, 0), want6},
 		{"IPv6 hop-by-hop, routing, destination", linkRaw, extended(t, 0, 43, 0, 1, 4, 0, 0, 0, 0,
-			60, 2, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 6, 0, 1, 4, 0, 0, 0, 0), want6},
+			60, 2, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 6, 0, 1, 4, 0, 0, 0, 0),
+			want6},
 		{"IPv6 only fragment", linkRaw, extended(t, 44, 6, 0, 0, 0, 1, 2, 3, 4), want6},
 		{"IPv6 first fragment", linkRaw, extended(t, 44, 6, 0, 0, 1, 1, 2, 3, 4), ""},
 		{"IPv6 last fragment", linkRaw, extended(t, 44, 6, 0, 0, 8, 1, 2, 3, 4), ""},
@@ -124,11 +126,11 @@ func frameCases(t testing.TB) []frameCase {
 
 func TestSegments(t *testing.T) {
 	for _, k := range frameCases(t) {
-		if got := shown(frame{link: k.link, data: k.data}.segment()); got != k.want {
+		if got := shown(frame{link: k.link, data: k.data}.tcpSegment()); got != k.want {
 			t.Errorf("%s: got %s, want %s", k.name, got, k.want)
 		}
 		for n := range k.data { // cut off at any position
-			frame{link: k.link, data: k.data[:n:n]}.segment()
+			frame{link: k.link, data: k.data[:n:n]}.tcpSegment()
 		}
 	}
 }
@@ -143,14 +145,17 @@ func oracle(link linkType, data []byte) (s segment, ok, sure bool) {
 	case linkIPv6:
 		decoder = layers.LayerTypeIPv6
 	}
+
 	p := gopacket.NewPacket(data, decoder, gopacket.DecodeOptions{NoCopy: true})
 	if p.ErrorLayer() != nil || differs(p) {
 		return s, false, false
 	}
+
 	tcp, _ := p.Layer(layers.LayerTypeTCP).(*layers.TCP)
 	if tcp == nil {
 		return s, false, true
 	}
+
 	src, dst := p.NetworkLayer().NetworkFlow().Endpoints()
 	from, _ := netip.AddrFromSlice(src.Raw())
 	to, _ := netip.AddrFromSlice(dst.Raw())
@@ -180,7 +185,8 @@ func differs(p gopacket.Packet) bool {
 				return true
 			}
 		case *layers.LinuxSLL2: // gopacket ignores the type for some hardware
-			if l.ProtocolType == 0x9100 || l.ProtocolType == layers.EthernetTypeRaw || l.NextLayerType() != l.ProtocolType.LayerType() {
+			if l.ProtocolType == 0x9100 || l.ProtocolType == layers.EthernetTypeRaw ||
+				l.NextLayerType() != l.ProtocolType.LayerType() {
 				return true
 			}
 		case *layers.IPv4:
@@ -195,15 +201,18 @@ func differs(p gopacket.Packet) bool {
 			if l.FragmentOffset == 0 && !l.MoreFragments {
 				return true
 			}
-		case *layers.TCP, *layers.Loopback, *layers.IPv6HopByHop, *layers.IPv6Routing, *layers.IPv6Destination, *gopacket.Payload, *gopacket.Fragment:
+		case *layers.TCP, *layers.Loopback, *layers.IPv6HopByHop, *layers.IPv6Routing, *layers.IPv6Destination,
+			*gopacket.Payload, *gopacket.Fragment:
 		default:
 			return p.Layer(layers.LayerTypeTCP) != nil
 		}
 	}
+
 	return networks > 1
 }
 
-var fuzzLinks = []linkType{linkNull, linkEthernet, linkRawBSD, linkRaw, linkLoop, linkLinux, linkIPv4, linkIPv6, linkLinux2}
+var fuzzLinks = []linkType{linkNull, linkEthernet, linkRawBSD, linkRaw, linkLoop, linkLinux, linkIPv4,
+	linkIPv6, linkLinux2}
 
 // This package finds the same segment as gopacket.
 func FuzzAgainstGopacket(f *testing.F) {
@@ -212,7 +221,7 @@ func FuzzAgainstGopacket(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, which byte, data []byte) {
 		link := fuzzLinks[int(which)%len(fuzzLinks)]
-		got := shown(frame{link: link, data: data}.segment())
+		got := shown(frame{link: link, data: data}.tcpSegment())
 		want, ok, sure := oracle(link, data)
 		if sure && got != shown(want, ok) {
 			t.Errorf("link type %d, % x:\ngot  %s\nwant %s", link, data, got, shown(want, ok))
@@ -227,11 +236,12 @@ func TestOracleIsSure(t *testing.T) {
 		want, ok, known := oracle(k.link, k.data)
 		if known {
 			sure++
-			if got := shown(frame{link: k.link, data: k.data}.segment()); got != shown(want, ok) {
+			if got := shown(frame{link: k.link, data: k.data}.tcpSegment()); got != shown(want, ok) {
 				t.Errorf("%s: got %s, gopacket says %s", k.name, got, shown(want, ok))
 			}
 		}
 	}
+
 	if sure < 25 {
 		t.Errorf("cases that gopacket decides: got %d, want at least 25", sure)
 	}
@@ -239,17 +249,26 @@ func TestOracleIsSure(t *testing.T) {
 
 // gopacketFrames returns the frames of a file as pcapgo reads them.
 func gopacketFrames(b []byte) (out []frame, err error) {
-	if isNg(b) {
-		ng, err := pcapgo.NewNgReader(bytes.NewReader(b), pcapgo.NgReaderOptions{WantMixedLinkType: true, SkipUnknownVersion: true})
+	if isPcapng(b) {
+		ng, err := pcapgo.NewNgReader(bytes.NewReader(b), pcapgo.NgReaderOptions{
+			WantMixedLinkType:  true,
+			SkipUnknownVersion: true,
+		})
 		for err == nil {
 			var data []byte
 			var ci gopacket.CaptureInfo
 			if data, ci, err = ng.ReadPacketData(); err == nil {
-				out = append(out, frame{link: linkType(ci.AncillaryData[0].(layers.LinkType)), at: ci.Timestamp, data: data})
+				out = append(out, frame{
+					link: linkType(ci.AncillaryData[0].(layers.LinkType)),
+					at:   ci.Timestamp,
+					data: data,
+				})
 			}
 		}
+
 		return out, err
 	}
+
 	r, err := pcapgo.NewReader(bytes.NewReader(b))
 	for err == nil {
 		var data []byte
@@ -271,7 +290,7 @@ func sameTime(f *file, got, want time.Time) bool {
 // minor reports whether b may have a section with a minor version other than 0, which pcapgo does not read.
 func minor(b []byte) bool {
 	for ; len(b) >= 16; b = b[1:] {
-		if isNg(b) && (b[14] != 0 || b[15] != 0) {
+		if isPcapng(b) && (b[14] != 0 || b[15] != 0) {
 			return true
 		}
 	}
@@ -294,15 +313,17 @@ func FuzzFileAgainstGopacket(f *testing.F) {
 		b.block(0x0bad, ip)
 		f.Add(b.out)
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) < 4 || !IsCapture(b) || minor(b) {
 			return
 		}
+
 		want, wantErr := gopacketFrames(b)
-		file, err := open(bufio.NewReader(bytes.NewReader(b)))
+		file, err := openCapture(bufio.NewReader(bytes.NewReader(b)))
 		for err == nil {
 			var got *frame
-			got, err = file.next()
+			got, err = file.nextPacket()
 			switch {
 			case err == io.EOF && len(want) > 0:
 				t.Fatalf("%d packets are missing", len(want))
@@ -310,9 +331,12 @@ func FuzzFileAgainstGopacket(f *testing.F) {
 				return
 			case len(want) == 0:
 				t.Fatalf("a packet that pcapgo does not find: % x", got.data)
-			case got.link != want[0].link || !bytes.Equal(got.data, want[0].data) || !sameTime(file, got.at, want[0].at):
-				t.Fatalf("got  %d %v % x\nwant %d %v % x", got.link, got.at, got.data, want[0].link, want[0].at, want[0].data)
+			case got.link != want[0].link || !bytes.Equal(got.data, want[0].data) ||
+				!sameTime(file, got.at, want[0].at):
+				t.Fatalf("got  %d %v % x\nwant %d %v % x",
+					got.link, got.at, got.data, want[0].link, want[0].at, want[0].data)
 			}
+
 			want = want[1:]
 		}
 	})

@@ -7,17 +7,18 @@ import (
 )
 
 const (
-	// maxHeld limits the bytes of one direction that wait for a missing segment. After that, the segment is skipped.
-	maxHeld = 16 << 20
-	// lateBy is how long later data waits for a missing segment that the other side has acknowledged. It will not be
-	// sent again, but captures can contain packets in the wrong order.
-	lateBy = time.Second
+	// maxBufferedBytes limits the bytes of one direction that wait for a missing segment. After that, the segment is
+	// skipped.
+	maxBufferedBytes = 16 << 20
+	// reorderTimeout is how long later data waits for a missing segment that the other side has acknowledged. It will
+	// not be sent again, but captures can contain packets in the wrong order.
+	reorderTimeout = time.Second
 )
 
 // flow is one direction of a connection.
 type flow struct{ from, to netip.AddrPort }
 
-func (f flow) reverse() flow { return flow{f.to, f.from} }
+func (f flow) reverse() flow { return flow{from: f.to, to: f.from} }
 
 // conn is the state of a connection. Both its flows lead to it.
 type conn struct {
@@ -28,72 +29,76 @@ type conn struct {
 
 // side is one sender of a connection.
 type side struct {
-	from    netip.AddrPort
-	started bool
-	next    uint32 // next expected sequence number
-	held    []segment
-	size    int
-	last    time.Time
+	from          netip.AddrPort
+	started       bool
+	nextSeq       uint32 // next expected sequence number
+	buffered      []segment
+	bufferedBytes int
+	last          time.Time
 }
 
 type assembler struct {
-	conns   map[flow]*conn
-	all     []*conn
-	request func([]byte) bool
-	emit    func(Chunk) error
+	conns            map[flow]*conn
+	all              []*conn
+	looksLikeRequest func([]byte) bool
+	emit             func(Chunk) error
 }
 
-// add adds a segment to its connection and emits everything that is now in order. It does not keep g.data.
-func (a *assembler) add(g segment) error {
-	f := flow{g.from, g.to}
+// addSegment adds a segment to its connection and emits everything that is now in order. It does not keep g.data.
+func (a *assembler) addSegment(g segment) error {
+	f := flow{from: g.from, to: g.to}
 	c := a.conns[f]
 	isClientSYN := g.syn && !g.ack
-	if c != nil && isClientSYN && c.reused(g) {
-		if err := a.end(c); err != nil {
+	if c != nil && isClientSYN && c.isPortReuse(g) {
+		if err := a.flushConn(c); err != nil {
 			return err
 		}
 		c = nil
 	}
+
 	if c == nil {
 		c = &conn{}
 		a.conns[f], a.conns[f.reverse()] = c, c
 		a.all = append(a.all, c)
 	}
 	if g.syn {
-		c.opened(f, !g.ack)
+		c.setClientIfUnknown(f, !g.ack)
 		g.seq++ // SYN uses one sequence number
 	}
-	if err := a.missed(c, g); err != nil {
+	if err := a.skipAckedGaps(c, g); err != nil {
 		return err
 	}
-	s := c.side(g.from)
+
+	s := c.findOrAddSide(g.from)
 	if !s.started && (g.syn || len(g.data) > 0) {
 		s.started = true
-		s.next = g.seq
+		s.nextSeq = g.seq
 	}
 	if len(g.data) == 0 {
 		return nil
 	}
-	if !c.known() {
-		c.opened(f, a.request(g.data))
+	if !c.isClientKnown() {
+		c.setClientIfUnknown(f, a.looksLikeRequest(g.data))
 	}
-	s.hold(g)
-	if err := a.deliver(c, s); err != nil {
+
+	s.bufferSegment(g)
+	if err := a.emitInOrderData(c, s); err != nil {
 		return err
 	}
-	for s.size > maxHeld {
-		if err := a.skip(c, s); err != nil {
+
+	for s.bufferedBytes > maxBufferedBytes {
+		if err := a.skipGap(c, s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// missed skips segments that the sender of g has acknowledged but the capture lacks.
-func (a *assembler) missed(c *conn, g segment) error {
+// skipAckedGaps skips segments that the sender of g has acknowledged but the capture lacks.
+func (a *assembler) skipAckedGaps(c *conn, g segment) error {
 	for _, s := range c.sides {
 		for g.ack && s.from != g.from && s.hasOverdueGapAckedBy(g) {
-			if err := a.skip(c, s); err != nil {
+			if err := a.skipGap(c, s); err != nil {
 				return err
 			}
 		}
@@ -102,17 +107,17 @@ func (a *assembler) missed(c *conn, g segment) error {
 }
 
 func (s *side) hasOverdueGapAckedBy(g segment) bool {
-	return len(s.held) > 0 && int32(g.acked-s.held[0].seq) > 0 && g.at.Sub(s.held[0].at) >= lateBy
+	return len(s.buffered) > 0 && int32(g.acked-s.buffered[0].seq) > 0 && g.at.Sub(s.buffered[0].at) >= reorderTimeout
 }
 
-// reused reports whether a SYN begins a new connection between the same ports.
-func (c *conn) reused(g segment) bool {
-	s := c.side(g.from)
-	return s.started && g.seq+1 != s.next
+// isPortReuse reports whether a SYN begins a new connection between the same ports.
+func (c *conn) isPortReuse(g segment) bool {
+	s := c.findOrAddSide(g.from)
+	return s.started && g.seq+1 != s.nextSeq
 }
 
-// side returns the sender at from.
-func (c *conn) side(from netip.AddrPort) *side {
+// findOrAddSide returns the sender at from.
+func (c *conn) findOrAddSide(from netip.AddrPort) *side {
 	for _, s := range c.sides {
 		if s.from == from {
 			return s
@@ -123,11 +128,11 @@ func (c *conn) side(from netip.AddrPort) *side {
 	return s
 }
 
-func (c *conn) known() bool { return c.client.IsValid() }
+func (c *conn) isClientKnown() bool { return c.client.IsValid() }
 
-// opened stores which side is the client, unless that is known.
-func (c *conn) opened(f flow, fromClient bool) {
-	if c.known() {
+// setClientIfUnknown stores which side is the client, unless that is known.
+func (c *conn) setClientIfUnknown(f flow, fromClient bool) {
+	if c.isClientKnown() {
 		return
 	}
 	if !fromClient {
@@ -137,76 +142,91 @@ func (c *conn) opened(f flow, fromClient bool) {
 	c.Client, c.Server = f.from.String(), f.to.String()
 }
 
-// hold stores a segment, ordered by sequence number. Segments without new data are dropped.
-func (s *side) hold(g segment) {
-	if int32(g.seq+uint32(len(g.data))-s.next) <= 0 {
+// bufferSegment stores a segment, ordered by sequence number. Segments without new data are dropped.
+func (s *side) bufferSegment(g segment) {
+	if int32(g.seq+uint32(len(g.data))-s.nextSeq) <= 0 {
 		return
 	}
 	g.data = slices.Clone(g.data)
-	i, _ := slices.BinarySearchFunc(s.held, g, func(a, b segment) int { return int(int32(a.seq - b.seq)) })
-	s.held = slices.Insert(s.held, i, g)
-	s.size += len(g.data)
+	i, _ := slices.BinarySearchFunc(s.buffered, g, func(a, b segment) int { return int(int32(a.seq - b.seq)) })
+	s.buffered = slices.Insert(s.buffered, i, g)
+	s.bufferedBytes += len(g.data)
 }
 
-// deliver emits the data that is in order.
-func (a *assembler) deliver(c *conn, s *side) error {
-	for len(s.held) > 0 {
-		g := s.held[0]
-		ahead := int32(g.seq - s.next)
+// emitInOrderData emits the data that is in order.
+func (a *assembler) emitInOrderData(c *conn, s *side) error {
+	for len(s.buffered) > 0 {
+		g := s.buffered[0]
+		ahead := int32(g.seq - s.nextSeq)
 		if ahead > 0 {
 			return nil
 		}
-		s.take()
+
+		s.dropFirstSegment()
 		if known := int(-ahead); known < len(g.data) {
-			s.next += uint32(len(g.data) - known)
-			if err := a.emit(Chunk{Conn: &c.Conn, FromClient: s.from == c.client, Time: g.at, Data: g.data[known:]}); err != nil {
+			s.nextSeq += uint32(len(g.data) - known)
+			if err := a.emit(Chunk{
+				Conn:       &c.Conn,
+				FromClient: s.from == c.client,
+				Time:       g.at,
+				Data:       g.data[known:],
+			}); err != nil {
 				return err
 			}
 		}
 	}
+
 	return nil
 }
 
-func (s *side) take() {
-	s.size -= len(s.held[0].data)
-	s.last = s.held[0].at
-	s.held = s.held[1:]
+func (s *side) dropFirstSegment() {
+	s.bufferedBytes -= len(s.buffered[0].data)
+	s.last = s.buffered[0].at
+	s.buffered = s.buffered[1:]
 }
 
-// skip skips the bytes before the first buffered segment, and continues with that segment.
-func (a *assembler) skip(c *conn, s *side) error {
-	g := s.held[0]
-	s.take()
-	missing := int(g.seq - s.next)
-	s.next = g.seq + uint32(len(g.data))
-	if err := a.emit(Chunk{Conn: &c.Conn, FromClient: s.from == c.client, Time: g.at, Missing: missing, Data: g.data}); err != nil {
+// skipGap skips the bytes before the first buffered segment, and continues with that segment.
+func (a *assembler) skipGap(c *conn, s *side) error {
+	g := s.buffered[0]
+	s.dropFirstSegment()
+	missing := int(g.seq - s.nextSeq)
+	s.nextSeq = g.seq + uint32(len(g.data))
+
+	if err := a.emit(Chunk{
+		Conn:       &c.Conn,
+		FromClient: s.from == c.client,
+		Time:       g.at,
+		Missing:    missing,
+		Data:       g.data,
+	}); err != nil {
 		return err
 	}
-	return a.deliver(c, s)
+	return a.emitInOrderData(c, s)
 }
 
-// end emits the rest of a connection.
-func (a *assembler) end(c *conn) error {
+// flushConn emits the rest of a connection.
+func (a *assembler) flushConn(c *conn) error {
 	for _, s := range c.sides {
-		for len(s.held) > 0 {
-			if err := a.skip(c, s); err != nil {
+		for len(s.buffered) > 0 {
+			if err := a.skipGap(c, s); err != nil {
 				return err
 			}
 		}
-		if !c.known() {
+		if !c.isClientKnown() {
 			continue // nothing was captured
 		}
 		if err := a.emit(Chunk{Conn: &c.Conn, FromClient: s.from == c.client, Time: s.last, End: true}); err != nil {
 			return err
 		}
 	}
+
 	c.sides = nil
 	return nil
 }
 
-func (a *assembler) finish() error {
+func (a *assembler) flushAllConns() error {
 	for _, c := range a.all {
-		if err := a.end(c); err != nil {
+		if err := a.flushConn(c); err != nil {
 			return err
 		}
 	}
