@@ -83,13 +83,15 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	b.repeats = row.Repeated > 0
 	b.now = v.LogCompleteUntil(t)
 	whole := !v.OneProxy || g.Described && strangers(v, t, g) == nil
-	b.logged = row.Delivered+row.Held > 0 && whole && row.Balance.Unseen == 0 && b.now >= v.QueriedAt
+	hasAllDeliveries := row.Delivered+row.Held > 0 && row.Balance.Unseen == 0
+	b.logged = hasAllDeliveries && whole && b.now >= v.QueriedAt
 	addRates(v, b, w, row)
 	row.LagTrend = b.trend()
 	a, findings := judgeBacklog(v, b)
 	a, findings = b.withoutLimited(v, a, findings)
 	// A page's log runs ahead of its survey. It shows the old backlog as settled, and not what has arrived since.
-	if a.Answer == OK && v.Options.Window > 0 && b.rose && b.lag-b.held-b.arrived[ledger.Age10s] >= enoughRecords {
+	oldBacklogGrew := b.rose && b.lag-b.held-b.arrived[ledger.Age10s] >= enoughRecords
+	if a.Answer == OK && v.Options.Window > 0 && oldBacklogGrew {
 		a = notChecked("It has grown lately. Look again in a minute.")
 	}
 	if a.Answer == OK && v.Brokers.Replication[t.Name].InDoubt {
@@ -109,7 +111,8 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 func (b *backlog) contradictsLog(v *ledger.View, row *Topic) bool {
 	long := sharelag.Ages[ledger.Age30s]
 	settled := b.older[ledger.Age10s] == 0 && b.held == 0 && row.Balance.NoRecord == 0
-	return settled && b.logged && b.lag-b.arrived[ledger.Age30s] > int64(b.partitions) && b.now.Sub(b.lastDelivery(v)) > micros.FromDuration(long)
+	lagHasOldRecords := b.lag-b.arrived[ledger.Age30s] > int64(b.partitions)
+	return settled && b.logged && lagHasOldRecords && b.now.Sub(b.lastDelivery(v)) > micros.FromDuration(long)
 }
 
 // addLag adds up the partitions, or says why that is not possible.
@@ -128,7 +131,9 @@ func addLag(v *ledger.View, b *backlog) (problem string) {
 		case p.Log == nil || p.Log.Arrived == nil:
 			return fmt.Sprintf("The leader of partition %d did not return its offsets.", c.Index)
 		case p.Start < 0:
-			if records := p.Log.End - p.Log.Start; c.Lowest > 0 || records > p.Log.Arrived[ledger.Age10s] || records > 0 && b.assigned == 0 {
+			records := p.Log.End - p.Log.Start
+			recordsWait := records > p.Log.Arrived[ledger.Age10s] || records > 0 && b.assigned == 0
+			if c.Lowest > 0 || recordsWait {
 				b.unstarted++
 			}
 			continue
@@ -266,6 +271,8 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 	idle := b.logged && b.held == 0 && b.now.Sub(b.lastDelivery(v)) > micros.FromDuration(sharelag.Ages[ledger.Age30s])
 	rate, grows := b.grows()
 	neglected := neglectedPartition(v, b)
+	allOldRecordsHeld := b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s]
+	isMoving := b.arrivalRate > 0 || b.finishRate > 0 && !b.stalled
 
 	switch {
 	case b.heldBack != nil && b.uncommitted(b.heldBack) > b.heldBack.Broker.Log.Arrived[ledger.Age1m]:
@@ -274,11 +281,11 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		return notChecked("Records wait for a producer's transaction, which is still open. Look again in a minute."), nil
 	case b.older[ledger.Age10s] == 0 && noMembers && b.lag > 0, b.older[ledger.Age30s] == 0 && b.older[ledger.Age10s] > 0 && noMembers:
 		return notChecked("The group has no member, and the records are new. Look again in a minute."), nil
-	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s] && grows:
+	case allOldRecordsHeld && grows:
 		return notChecked("Members hold the older records, and more has arrived lately than was finished. Look again in a minute."), nil
-	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s] && b.repeats && b.finishRate == 0:
+	case allOldRecordsHeld && b.repeats && b.finishRate == 0:
 		return notChecked("Members hold records that have come again, and nothing was finished lately."), nil
-	case b.older[ledger.Age10s] == 0 && b.held > 0 && b.oldest > sharelag.Ages[ledger.Age10s]:
+	case allOldRecordsHeld:
 		return ok("Members hold %s of them. None of the others is older than 10 s.", english.GroupDigits(b.held)), nil
 	case b.older[ledger.Age10s] == 0:
 		return ok("None of the waiting records is older than 10 s."), nil
@@ -322,7 +329,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 			return notChecked("It has not drained for long enough to tell. Look again in a minute."), nil
 		}
 		return ok("It drains in about %s: %s arrive, and %s are finished.", Duration(left.Round(time.Second)), perSecond(b.arrivalRate), perSecond(b.finishRate)), nil
-	case b.older[ledger.Age1m] > 0 && (b.arrivalRate > 0 || b.finishRate > 0 && !b.stalled):
+	case b.older[ledger.Age1m] > 0 && isMoving:
 		return found(b.rateFinding("The backlog of %s does not drain: %s arrive, and %s are finished.", b.arrivalRate))
 	case b.finishRate == 0 || b.stalled:
 		return notChecked("Nothing was finished lately. Long jobs look like that, too. Look again in a minute."), nil
@@ -340,7 +347,8 @@ func neglectedPartition(v *ledger.View, b *backlog) *ledger.Account {
 		if slices.ContainsFunc(pauses, func(p ledger.Pause) bool { return p.Partition == c.Partition && p.Ongoing }) { // it usually flows
 			age = ledger.Age30s
 		}
-		if !b.logged || p.Lag == nil || c.Balance.InFlight > 0 || b.now.Sub(max(c.LastDelivery, v.Begin)) < micros.FromDuration(sharelag.Ages[age]) {
+		isServed := c.Balance.InFlight > 0 || b.now.Sub(max(c.LastDelivery, v.Begin)) < micros.FromDuration(sharelag.Ages[age])
+		if !b.logged || p.Lag == nil || isServed {
 			continue
 		}
 		if c.Waiting()-max(p.Log.Arrived[age], b.uncommitted(c)) > 1 && !b.limitsExplain(v, &c.Index) { // one may be a marker

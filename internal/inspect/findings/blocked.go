@@ -156,7 +156,8 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 		}
 	}
 	return slices.ContainsFunc(v.Members, func(m *ledger.Member) bool {
-		return !busy[m] && !v.IsGone(m) && m.WorksOn(t) && !isWithheld(v, m, v.Present())
+		isIdle := !busy[m] && !v.IsGone(m)
+		return isIdle && m.WorksOn(t) && !isWithheld(v, m, v.Present())
 	})
 }
 
@@ -165,7 +166,8 @@ func (s *stall) peerHasFinishedWork(v *ledger.View) bool {
 	during := ledger.Span{From: max(s.partition.AdvancedAt, s.since).Add(s.lock), Ongoing: true}
 	return slices.ContainsFunc(v.Series[s.partition.Topic], func(peer *ledger.Series) bool {
 		m := peer.Member
-		return m.ID != s.Batch.Member.ID && peer.During(during).Batches > 0 && !v.IsGone(m) && !isWithheld(v, m, v.Present())
+		peerFinishedBatch := m.ID != s.Batch.Member.ID && peer.During(during).Batches > 0
+		return peerFinishedBatch && !v.IsGone(m) && !isWithheld(v, m, v.Present())
 	})
 }
 

@@ -106,7 +106,8 @@ func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger
 	earlier := t.Work().SumOverlapping(0, during.From).Samples[ledger.Slowness]
 	needed := float64(expired) * earlier.TimePerRecord()
 	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
-	if len(late) == 0 && earlier.Batches >= minFaultyBatches && isLarger && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock)) {
+	outlastsLock := earlier.Batches >= minFaultyBatches && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock))
+	if len(late) == 0 && isLarger && outlastsLock {
 		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", english.GroupedCount(expired, "record"), duration(micros.Duration(needed)))
 		suggestCap(v, t, f, recordsInLock(v, t, &earlier))
 	} else if f.span.Ongoing && len(late) == 0 {
