@@ -12,7 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// This file answers whether the backlog of a topic drains. A large lag alone says nothing: a nightly batch has one, too.
+// This file checks whether the backlog of a topic drains. A large lag alone says nothing: a nightly batch has one, too.
 
 // rateMargin is the factor by which one rate must exceed another to count as higher.
 const rateMargin = 1.1
@@ -21,31 +21,31 @@ const rateMargin = 1.1
 type backlog struct {
 	topic  *ledger.Topic
 	group  *sharelag.Group
-	titles map[string]string // of the members in the log, by id
+	titles map[string]string // display names of the members in the log, by member id
 
 	lag, held int64
-	oldest    time.Duration   // of those, with the held ones
-	longHold  time.Duration   // nine of ten are shorter
-	older     []int64         // by age: records that have waited for longer, without those that the log shows as held
-	arrived   []int64         // by age
+	oldest    time.Duration   // age of the oldest unsettled record, whether it is held or not
+	longHold  time.Duration   // 90th percentile of the hold times
+	older     []int64         // indexed like sharelag.Ages; without records that the log shows as held
+	arrived   []int64         // indexed like sharelag.Ages
 	heldBack  *ledger.Account // the partition with most records behind an open transaction, if those are not new
 	hottest   *ledger.Account // the partition with the largest lag
 	unstarted int             // partitions that have records, and have had no acknowledgement
 
-	subscribed, assigned int         // members
-	partitions           int         // with a lag
-	several              bool        // the topic has more than one
-	now                  micros.Time // up to which the log goes, if logged
+	subscribed, assigned int
+	partitions           int
+	several              bool
+	now                  micros.Time // the log is complete up to this time, if isFullyLogged
 	logged               bool        // the log has the work of the whole group, up to now
 
 	arrivalRate, finishRate float64       // records a second, lately
 	measuredFor             time.Duration // how far back the rates go at most; 0 if they are unknown
-	rose                    bool          // the lag, between the two surveys
-	repeats                 bool          // records have come again without a Release
+	rose                    bool          // between the two broker snapshots
+	repeats                 bool          // records were redelivered without a Release
 	stalled                 bool          // the lag does not move, although a batch would usually have ended
 }
 
-// behind returns the answer for a topic, or its finding.
+// checkBacklog returns the result of the KeepsUp check for a topic, or the findings that fail it.
 func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	g := v.BrokerGroup(t)
 	if g == nil {
@@ -89,7 +89,7 @@ func behind(v *ledger.View, t *ledger.Topic, row *Topic) (answer, result) {
 	row.LagTrend = b.trend()
 	a, findings := judgeBacklog(v, b)
 	a, findings = b.withoutLimited(v, a, findings)
-	// A page's log runs ahead of its survey. It shows the old backlog as settled, and not what has arrived since.
+	// In the web UI, the log is newer than the broker snapshot. It shows the old backlog as settled, but not what has arrived since.
 	oldBacklogGrew := b.rose && b.lag-b.held-b.arrived[ledger.Age10s] >= enoughRecords
 	if a.Answer == OK && v.Options.Window > 0 && oldBacklogGrew {
 		a = notChecked("It has grown lately. Look again in a minute.")
@@ -197,7 +197,7 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 	if !b.logged {
 		return
 	}
-	// The brokers tell the lag and the end at different instants, so they can show progress where there is none.
+	// The brokers report the lag and the end at different instants, so they can show progress where there is none.
 	quietFor := b.now.Sub(b.lastDelivery(v))
 	latest := w.SumOverlapping(b.now.Add(-micros.FromDuration(sharelag.Ages[ledger.Age10s])), b.now.Add(1))
 	if latest.Batches == 0 && quietFor > max(usualFactor*micros.FromMillis(row.Hold.P90Ms), micros.FromDuration(sharelag.Ages[ledger.Age10s])) {
@@ -259,7 +259,7 @@ func (b *backlog) grows() (rate float64, grows bool) {
 	return 0, false
 }
 
-// judgeBacklog is the rule.
+// classifyBacklog decides whether the backlog drains. It returns either a check result or a finding.
 func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 	found := func(f Finding) (answer, []Finding) { return answer{}, []Finding{f} }
 	topic := name(b.topic.Title())
@@ -323,7 +323,7 @@ func judgeBacklog(v *ledger.View, b *backlog) (answer, []Finding) {
 		return notChecked("A batch has ended lately, but batches take longer than the brokers were watched. Look again in a minute."), nil
 	case b.finishRate > rateMargin*b.arrivalRate && !b.stalled:
 		left := time.Duration(float64(b.lag) / (b.finishRate - b.arrivalRate) * float64(time.Second))
-		// A pause of the producers, or an old answer of the brokers, is no ground for a long forecast.
+		// A pause of the producers, or an old broker snapshot, is no ground for a long forecast.
 		grewLately := float64(b.arrived[ledger.Age1m]) > b.finishRate*sharelag.Ages[ledger.Age1m].Seconds()
 		if micros.FromDuration(left) > 10*micros.Minute && (grewLately || v.End.Sub(micros.FromTime(v.Brokers.At)) > ledger.MinTroubleDuration) {
 			return notChecked("It has not drained for long enough to tell. Look again in a minute."), nil

@@ -10,13 +10,12 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// This file tells a backlog that the proxies have made from one that members have.
+// This file distinguishes a backlog that the proxies' limits have caused from one that the members have caused.
 
 // recoveryTime is how long after a limit the members may need to rejoin, and the rates to be their own again.
 const recoveryTime = micros.Minute
 
-// throttles reports whether a limit sets the pace of its members. The cap of a rule does not, and it may stay for good, so
-// it must not hide a group that is too slow. Nor must a member that does not rejoin, which nobody has ordered.
+// throttles reports whether a limit sets the pace of its members. A rule's batch size limit does not, and it may stay for good, so it must not hide a group that is too slow. Nor must a member that does not rejoin, which nobody has ordered.
 func throttles(l *limitlog.Limit) bool {
 	return l.ByPolicy() || l.Withholds() && l.Reason != event.ReasonNotRejoined
 }
@@ -63,7 +62,7 @@ func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
 	return holders > 0 || b.assigned == 0 && allTakenOut(v, b.topic, recent)
 }
 
-// allTakenOut reports whether some limits have taken out each member that a topic had when they began, or has had since.
+// allTakenOut reports whether the limits have removed each member that a topic had when they began, or has had since.
 func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all bool) {
 	var began micros.Time
 	for _, l := range limits {

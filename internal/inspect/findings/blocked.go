@@ -12,8 +12,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// How many locks long a partition must have stood still behind a record. The less speaks against a long job in a quiet
-// hour, the longer that is.
+// How many lock durations a partition must have stalled behind a record to count as blocked. The more the stall looks like a long job in a quiet hour, the longer it must last.
 const (
 	locksIfRecordsWait = 2  // the window may be full, and something shows that records wait
 	locksIfOvertaken   = 3  // the window may be full, or another member is idle although records wait
@@ -68,17 +67,17 @@ type stall struct {
 	partition *ledger.Partition
 	lock      micros.Duration
 	now       micros.Time
-	since     micros.Time // the delivery of the record
+	since     micros.Time
 	age       micros.Duration
 	still     micros.Duration // time since the partition last delivered a record for the first time, unless a limit has kept it from that
-	held      int64           // records of the partition
-	window    int64           // of the broker; 0 if it is unknown
+	held      int64           // in the whole partition
+	window    int64           // the broker's limit on offsets in flight; 0 if it is unknown
 	usual     *timeline.Histogram
 
-	asked   bool // the broker has answered
-	settled bool // it says that the record is settled by now
+	asked   bool // the three fields below are valid
+	settled bool // the broker reports the record as settled by now
 	lag     int64
-	waiting int64 // by its answer
+	waiting int64 // the part of the lag that no member holds
 
 	othersQuiet bool // the other partitions of the topic have stopped, too, and hold nothing
 	peerIsIdle  bool // at some time in the stall
@@ -127,7 +126,7 @@ func (s *stall) hasRoom() bool { return s.span() < max(s.window, ledger.MinRecor
 // behind, so it proves that only beyond the offsets in flight.
 func (s *stall) starves() bool { return s.peerIsIdle && s.lag > s.span() }
 
-// blocks is the rule.
+// isBlockingPartition reports whether the held record keeps other records from being delivered.
 func (s *stall) blocks() bool {
 	switch {
 	case s.settled || s.asked && s.waiting == 0:

@@ -11,7 +11,7 @@ import (
 
 // This file says what frees a partition whose oldest record is being renewed.
 
-// suggest tells two cases apart. Rejecting the record opens the broker's window, but that moves nothing if nobody fetches.
+// suggest chooses between removing the member and rejecting the record. Rejecting the record opens the broker's window, but that moves nothing if nobody fetches.
 func (s *stall) suggest(v *ledger.View, f *Finding) {
 	m := s.Batch.Member
 	takesNothing := s.hasRoom() || strings.HasPrefix(m.Software, "apache-kafka-java")

@@ -13,7 +13,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/release"
 )
 
-// This file chooses the cap that makes batches fit the lock.
+// This file chooses the batch size limit that makes batches fit the lock.
 
 // farSmaller is the ratio from which on two batches differ clearly in size.
 const farSmaller = 3
@@ -74,7 +74,7 @@ func capFor(v *ledger.View, t *ledger.Topic, records int64) fetchRule {
 	return fetchRule{name: "cap", maxRecords: records}
 }
 
-// suggestCap is for batches that outlast the lock.
+// suggestBatchSizeLimit adds a remedy to a finding about batches that outlast the lock.
 func suggestCap(v *ledger.View, t *ledger.Topic, f *Finding, records int64) {
 	ahead := ""
 	if records > 1 && slices.ContainsFunc(t.Late, fetchesAhead) {
@@ -129,7 +129,7 @@ func largestAbandoned(v *ledger.View, t *ledger.Topic, during ledger.Span) (larg
 	return largest
 }
 
-// recordsInLock returns a cap for a known pace. A member may hold two answers of each broker. Its usual batches fit in any case.
+// recordsInLock returns a batch size limit for a known pace. A member may hold two fetch responses from each broker. Its usual batches fit in any case.
 func recordsInLock(v *ledger.View, t *ledger.Topic, pace *ledger.Sample) int64 {
 	brokers := 1
 	for _, s := range v.Series[t] {
