@@ -109,7 +109,8 @@ func inOrder(all []Finding, now micros.Time) []Finding {
 		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" && slices.Index(Kinds, all[j].Kind) < effects; j++ {
 			other := &all[j]
 			causes := other.Kind != Limited // a limit loses and repeats nothing, and behind knows its own
-			if causes && other.isAbout(f.Group, f.Topic) && other.span.From > 0 && other.span.Extended(ledger.MinTroubleDuration).Overlaps(start) {
+			wasUnderWay := other.span.From > 0 && other.span.Extended(ledger.MinTroubleDuration).Overlaps(start)
+			if causes && other.isAbout(f.Group, f.Topic) && wasUnderWay {
 				f.EffectOf = other.Kind
 			}
 		}

@@ -118,7 +118,8 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 		}
 	}
 	isHandled := func(f Finding) bool {
-		return f.span.Ongoing && (f.Kind == Poison || f.Kind != Outlier && f.Remedy != nil)
+		hasGroupRemedy := f.Kind != Outlier && f.Remedy != nil
+		return f.span.Ongoing && (f.Kind == Poison || hasGroupRemedy)
 	}
 	if batches < 2 || slices.ContainsFunc(found, isHandled) { // a single batch may have met a pause of its process
 		return found

@@ -78,7 +78,8 @@ func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 		oldest = 1
 	}
 	stuck, othersWork := t.StuckSince(oldest, since)
-	if waiting == 0 || len(stuck) == 0 || v.LogCompleteUntil(t).Sub(since) < ledger.MinTroubleDuration+t.TotalWidth || v.Offline() {
+	hasStuckSpool := waiting != 0 && len(stuck) > 0
+	if !hasStuckSpool || v.LogCompleteUntil(t).Sub(since) < ledger.MinTroubleDuration+t.TotalWidth || v.Offline() {
 		return nil
 	}
 	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))

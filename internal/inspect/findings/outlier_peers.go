@@ -50,7 +50,8 @@ func (d *deviation) peersAreHeldUp(v *ledger.View) bool {
 			heldUp[s.Member] = heldUp[s.Member] || h.Batch.Member == s.Member && v.LogCompleteUntil(t).Sub(h.Batch.Acquired) > long
 		}
 		for _, a := range v.Abandoned[s.Partition] { // its lock has expired meanwhile
-			heldUp[s.Member] = heldUp[s.Member] || a.Batch.Member == s.Member && a.Cause == ledger.CauseLockExpired && a.End >= s.Member.LastSeen.Add(-t.Lock)
+			expiredRecently := a.Cause == ledger.CauseLockExpired && a.End >= s.Member.LastSeen.Add(-t.Lock)
+			heldUp[s.Member] = heldUp[s.Member] || a.Batch.Member == s.Member && expiredRecently
 		}
 	}
 	count := 0

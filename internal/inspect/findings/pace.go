@@ -80,7 +80,8 @@ func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sam
 			wait = longestAckDelay
 		}
 		// A member that only waits takes all that has arrived meanwhile, and so leaves no backlog.
-		if backlog && during.Ongoing && s.During(during).Batches > 0 || own.TimePerBatch() > float64(cmp.Or(s.Topic.Lock, ledger.DefaultLock)) {
+		leavesBacklog := backlog && during.Ongoing && s.During(during).Batches > 0
+		if leavesBacklog || own.TimePerBatch() > float64(cmp.Or(s.Topic.Lock, ledger.DefaultLock)) {
 			return true
 		}
 		if s.During(during).Late >= enoughRecords {

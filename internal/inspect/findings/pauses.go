@@ -53,7 +53,11 @@ func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
 	window := cmp.Or(v.GroupConfig(t).Number(sharelag.Window), defaultWindow)
 	for _, p := range v.PausesOf(t) {
 		m := p.Partition.RedeliveredMarker
-		if m == nil || m.Ahead < window || p.From < m.From || p.From >= m.Until || p.To > m.Until.Add(ledger.MinTroubleDuration) {
+		if m == nil || m.Ahead < window {
+			continue
+		}
+		pausedDuringMarker := m.From <= p.From && p.From < m.Until && p.To <= m.Until.Add(ledger.MinTroubleDuration)
+		if !pausedDuringMarker {
 			continue
 		}
 		record := p.Partition.Record(m.Offset)
