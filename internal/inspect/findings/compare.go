@@ -137,7 +137,7 @@ func farMore(own, peers float64) bool {
 	return own-peers >= minExcess && own*(1-peers) >= minOddsRatio*peers*(1-own)
 }
 
-// stands reports whether the suspect is an outlier. With more tries, chance has more opportunities.
+// stands reports whether the suspect is an outlier. With more comparisons, chance has more opportunities.
 func (c *comparison) stands(tries int) bool {
 	return farMore(c.own.Rate(), c.peerRate) && c.own.Batches >= minFaultyBatches && max(c.byRecords, c.byBatches) >= enoughEvidence(tries)
 }

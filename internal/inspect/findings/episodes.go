@@ -97,13 +97,12 @@ func rateEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
 	return (n+m)*entropy((n*p+m*q)/max(n+m, 1)) - n*entropy(p) - m*entropy(q)
 }
 
-// above returns the excess over a share of the records.
+// excessOverShare returns a function that counts a stratum's faulty records beyond a tolerated share.
 func above(share float64) func(*stratum) float64 {
 	return func(s *stratum) float64 { return float64(s.own.Faulty) - share*float64(s.own.Records) }
 }
 
-// periodTries returns how many tries the choice of a period counts for. Periods that overlap are nearly the same try,
-// so their number counts by its logarithm.
+// effectiveComparisonCount returns how many independent comparisons the choice of a period counts for. Overlapping periods are nearly the same comparison, so their number counts by its logarithm.
 func periodTries(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
 
 func strataOfWork(w *ledger.Work, f ledger.Fault) (all []stratum) {

@@ -1,8 +1,6 @@
-// Package findings answers three questions about share groups, and says what stands out. It serves "ackproxy report", the
-// live page and the metrics of "ackproxy live". docs/reference/report.md says what each finding means.
+// Package findings answers three questions about share groups, and says what stands out. It serves "ackproxy report", the web UI and the metrics of "ackproxy live". docs/reference/report.md says what each finding means.
 //
-// Package ledger has the facts. A rule reads those of one topic, and returns its result. It states what the counts show,
-// and leaves the cause to the reader of the timeline.
+// Start with Analyzer.Snapshot, which returns a Report. Package ledger has the facts. A rule reads the facts of one topic, and returns its result. It states what the counts show, and leaves the cause to the reader of the timeline.
 package findings
 
 import (
@@ -17,15 +15,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// Analyzer makes reports from the lines in its ledger. Only one goroutine may use it at a time.
+// Analyzer makes reports from the events in its ledger. Only one goroutine may use it at a time.
 type Analyzer struct {
 	*ledger.Ledger
 	baselines baselines
 	latest    *ledger.View
-	topicsOf  map[string][]*ledger.Topic // of latest, by group
+	topicsOf  map[string][]*ledger.Topic // the topics in latestView
 }
 
-// New returns an Analyzer without lines.
+// New returns an Analyzer without events.
 func New(o ledger.Options) *Analyzer { return &Analyzer{Ledger: ledger.New(o), baselines: baselines{}} }
 
 // result is what rules say about a topic.
@@ -43,7 +41,7 @@ func (r *result) add(o result) {
 
 func found(findings ...Finding) result { return result{findings: findings} }
 
-// Snapshot returns the findings and tables for the lines so far. The result shares no memory with the ledger. It takes
+// Snapshot returns the findings and tables for the events so far. The result shares no memory with the ledger. It takes
 // time in proportion to what that holds, so call it about once a second at most.
 func (a *Analyzer) Snapshot(o ledger.ExternalFacts) *Report {
 	v := a.View(o)
@@ -88,13 +86,13 @@ func (a *Analyzer) Snapshot(o ledger.ExternalFacts) *Report {
 	r.Findings = inOrder(r.Findings, v.End)
 	noteMissingRulesFiles(v, r.Findings)
 	r.Checks = Worst(r.Topics)
-	if r.Checks[Accounted] == OK && len(v.GapsByProxy) > 0 { // a group that has no row may lack its lines
+	if r.Checks[Accounted] == OK && len(v.GapsByProxy) > 0 { // a group that has no row may lack its events
 		r.Checks[Accounted] = NotChecked
 	}
 	return r
 }
 
-// inOrder sorts findings, and sets the fields about their times.
+// sortAndLinkFindings sorts findings, sets the fields about their times, and links each effect to its likely cause.
 func inOrder(all []Finding, now micros.Time) []Finding {
 	slices.SortStableFunc(all, compareFindings)
 	effects := slices.Index(Kinds, Behind)
@@ -108,7 +106,7 @@ func inOrder(all []Finding, now micros.Time) []Finding {
 		start := ledger.Span{From: cmp.Or(f.span.From, now), To: cmp.Or(f.span.From, now).Add(1)}
 		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" && slices.Index(Kinds, all[j].Kind) < effects; j++ {
 			other := &all[j]
-			causes := other.Kind != Limited // a limit loses and repeats nothing, and behind knows its own
+			causes := other.Kind != Limited // a limit loses and repeats nothing, and checkBacklog links its findings itself
 			wasUnderWay := other.span.From > 0 && other.span.Extended(ledger.MinTroubleDuration).Overlaps(start)
 			if causes && other.isAbout(f.Group, f.Topic) && wasUnderWay {
 				f.EffectOf = other.Kind
@@ -137,7 +135,7 @@ func (f *Finding) isAbout(group, topic string) bool {
 	return f.Concerns(group) && (f.Topic == topic || f.Topic == "")
 }
 
-// about begins a finding that lines or brokers state.
+// newTopicFinding returns a finding with the basis Seen: events or brokers state it.
 func about(kind Kind, t *ledger.Topic, during ledger.Span, format string, args ...any) Finding {
 	return Finding{Kind: kind, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Text: fmt.Sprintf(format, args...), span: during}
 }

@@ -64,7 +64,7 @@ func (f *flood) needed() micros.Duration {
 	return micros.Duration(float64(f.records) * f.pace.TimePerRecord())
 }
 
-// findFloods returns the floods of a topic, the oldest first.
+// findFloods returns the overloads of a topic, the oldest first.
 func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
 	batches := unfinishedBatches(v, t)
 	for _, b := range t.Late {
@@ -92,7 +92,7 @@ func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
 	})
 }
 
-// floodsExplain reports whether each of some deliveries has expired while its member was busy with a flood.
+// floodsExplain reports whether each of some deliveries has expired while its member was busy with an overload.
 func floodsExplain(floods []*flood, deliveries []ledger.Abandoned) bool {
 	for _, d := range deliveries {
 		covers := func(f *flood) bool {
@@ -105,7 +105,7 @@ func floodsExplain(floods []*flood, deliveries []ledger.Abandoned) bool {
 	return true
 }
 
-// withFloods makes sure that the findings of a topic name floods that go on, and suggest a batch size limit for them.
+// withFloods makes sure that the findings of a topic name overloads that go on, and suggest a batch size limit for them.
 func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Finding) []Finding {
 	var latest *flood
 	var batches int64

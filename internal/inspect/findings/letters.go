@@ -67,7 +67,7 @@ func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 }
 
 func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
-	// A spool is sent in order, so the latest letters are those that wait.
+	// A spool is sent in order, so the latest dead letters are those that wait.
 	since, left := v.From, waiting
 	for i := len(t.Total.Cells) - 1; i >= 0 && left > 0; i-- {
 		since = t.Total.Cells[i].Start

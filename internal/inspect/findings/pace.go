@@ -54,7 +54,7 @@ func slowStands(own, peers *ledger.Sample, goesOn bool, tries int) bool {
 	return enough && peers.Batches >= minFaultyBatches && farSlower(own, peers) && slowEvidence(own, peers) >= enoughEvidence(tries)
 }
 
-// judgePace is judge for slowness.
+// findPaceDeviations returns the episodes in which a suspect is far slower than its peers.
 func judgePace(strata []stratum, suspects int) (all []comparison) {
 	for _, e := range episodes(strata, ledger.Slowness, func(s *stratum) float64 { return slowExcess(&s.own, s.peers.MeanLog()) }) {
 		c := comparison{Span: e.Span}
@@ -96,7 +96,7 @@ func isWithheld(v *ledger.View, m *ledger.Member, during ledger.Span) bool {
 	return slices.ContainsFunc(v.LimitsOn(m, during), (*limitlog.Limit).Withholds)
 }
 
-// longestAckDelay is that of franz-go, whose fetches wait longest.
+// franzGoAckDelay is the longest that an acknowledgement waits in any client, because franz-go's fetches wait longest.
 const longestAckDelay = 5.1 * float64(micros.Second)
 
 // ackDelay returns how long an acknowledgement may wait in its client. franz-go keeps it during a fetch from another broker.

@@ -9,7 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-// stalls returns a finding for the pauses in which no fetch was answered, and a remark on the longest of the others.
+// stalls returns a finding for the pauses in which no fetch got a response, and a remark on the longest of the others.
 func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 	pauses := v.PausesOf(t)
 	slices.SortStableFunc(pauses, func(a, b ledger.Pause) int { return cmp.Compare(b.Length(), a.Length()) })

@@ -77,7 +77,7 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 	return worst
 }
 
-// abandonedBatches returns those that were delivered in a time, with their ends.
+// abandonedBatches returns the end time of each batch that was delivered in a period and never acknowledged.
 func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*ledger.Batch]micros.Time {
 	all := map[*ledger.Batch]micros.Time{}
 	for _, c := range v.Accounts[t] {
