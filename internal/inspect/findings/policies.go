@@ -53,7 +53,8 @@ const renewingMember = "A Java consumer takes no new records while it renews one
 func settledRenewNotes(v *ledger.View) (notes []string) {
 	for _, m := range v.Members {
 		r := m.SettledRenew
-		if r != nil && r.At > max(m.ClosedAt, m.Origin.Last.Add(-r.Partition.Topic.Lock)) && !m.Origin.Stopped && !m.Origin.Killed {
+		renewedRecently := r != nil && r.At > max(m.ClosedAt, m.Origin.Last.Add(-r.Partition.Topic.Lock))
+		if renewedRecently && !m.Origin.Stopped && !m.Origin.Killed {
 			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
 				name(m.Group), titleOf(v, m.Client.ClientKey), name(r.Partition.Record(r.Offset).String()), renewingMember))
 		}
@@ -112,7 +113,8 @@ func actors(t *ledger.Topic) string {
 	all := map[string]bool{}
 	for _, c := range t.PolicyCounts() {
 		retries := c.Rule != "" && c.From == event.AckReject
-		if !c.DryRun && (c.Action != "change" || c.To == event.AckRelease && !retries) {
+		forcesRelease := c.To == event.AckRelease && !retries
+		if !c.DryRun && (c.Action != "change" || forcesRelease) {
 			all[strings.TrimSuffix(c.Policy+"/"+c.Rule, "/")] = true
 		}
 	}

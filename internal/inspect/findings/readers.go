@@ -66,7 +66,8 @@ func withoutReader(v *ledger.View, group string, topics []string, leaving []*led
 	}
 	for _, m := range v.ByGroup[group] {
 		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return v.LimitApplies(l, m, v.Present()) })
-		if !known && !hasMember(leaving, m.ID) && !v.IsGone(m) && !takenOut {
+		remains := !hasMember(leaving, m.ID) && !v.IsGone(m) && !takenOut
+		if !known && remains {
 			for _, s := range m.Series {
 				read[s.Topic.Title()] = true
 			}

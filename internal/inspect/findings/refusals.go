@@ -35,7 +35,9 @@ func lastServed(v *ledger.View, group string) (at micros.Time) {
 func refusedAlike(v *ledger.View, t *ledger.Topic) (all result) {
 	served := lastServed(v, t.Group.Name)
 	for _, r := range v.Refused[t.Group.Name] {
-		if r.HasMemberClientID && !r.ConcernsGroup && !isRoutine(r.Code) && (served < r.From || r.To.Sub(served) >= micros.Minute) {
+		looksLikeMember := r.HasMemberClientID && !r.ConcernsGroup
+		workHasStopped := served < r.From || r.To.Sub(served) >= micros.Minute
+		if looksLikeMember && !isRoutine(r.Code) && workHasStopped {
 			all.doubts = append(all.doubts, refusalText(r)+" They had the client id of a member, and nothing has been delivered since.")
 		}
 	}

@@ -96,7 +96,9 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 	}
 	for t, accounts := range v.Accounts {
 		limited := v.LimitsByGroup[t.Group.Name] != nil
-		if topics[t] != nil || limited || t.Blind || v.BrokerGroup(t) != nil || t.ID == "" || slices.ContainsFunc(v.Refused[t.Group.Name], func(r *ledger.Refusals) bool { return r.ConcernsGroup }) {
+		needsRow := topics[t] != nil || limited || t.Blind || v.BrokerGroup(t) != nil || t.ID == ""
+		concernsGroup := func(r *ledger.Refusals) bool { return r.ConcernsGroup }
+		if needsRow || slices.ContainsFunc(v.Refused[t.Group.Name], concernsGroup) {
 			row(t).addAccounts(v, accounts)
 		}
 	}
