@@ -65,7 +65,7 @@ func settledRenewNotes(v *ledger.View) (notes []string) {
 // Injection says that a rule has injected faults.
 type Injection struct {
 	Rule    string    `json:"rule"`
-	Times   int64     `json:"times"` // lines in which it has acted
+	Times   int64     `json:"times"` // events in which it has acted
 	Since   time.Time `json:"since"`
 	Until   time.Time `json:"until"`
 	Groups  []string  `json:"groups"`

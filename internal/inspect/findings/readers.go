@@ -9,9 +9,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-// This file tells who is left to read a topic when members are taken out of their group.
+// This file finds who is left to read a topic when members are removed from their group.
 
-// listedMembers returns the members of a group, if the brokers have told them.
+// listedMembers returns the members of a group, if the brokers have reported them.
 func listedMembers(v *ledger.View, group string) (members []sharelag.Member, known bool) {
 	if v.Brokers == nil || v.Brokers.Groups[group] == nil {
 		return nil, false
@@ -45,8 +45,7 @@ func hasMember(members []*ledger.Member, id string) bool {
 	return slices.ContainsFunc(members, func(m *ledger.Member) bool { return m.ID == id })
 }
 
-// withoutReader returns those of some topics for which no member is known, but for the leaving ones and those that a
-// rule has taken out.
+// topicsWithoutReader returns the topics that no known member reads, apart from the leaving members and members that a rule has removed.
 func withoutReader(v *ledger.View, group string, topics []string, leaving []*ledger.Member) []string {
 	takeOuts := slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
 		return !l.Leave || l.State != limitlog.Active
@@ -76,7 +75,7 @@ func withoutReader(v *ledger.View, group string, topics []string, leaving []*led
 	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return read[topic] })
 }
 
-// withTakeOuts extends a time by the take-outs of some members that end it. Their peers had their partitions then.
+// extendSpanByMemberRemovals extends a period to the end of any removal of these members that follows it. Their peers had their partitions then.
 func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) ledger.Span {
 	extended := during
 	for _, m := range members {
@@ -89,7 +88,7 @@ func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) 
 	return extended
 }
 
-// isTakenOut reports whether a take-out that has met a member is still in force.
+// isRemovedFromGroup reports whether a member removal that applied to m is still active.
 func isTakenOut(v *ledger.View, m *ledger.Member) bool {
 	keepsOut := func(l *limitlog.Limit) bool { return l.Leave && !l.DryRun && l.State == limitlog.Active }
 	return slices.ContainsFunc(v.LimitsOn(m, ledger.Span{From: m.LastSeen, Ongoing: true}), keepsOut)

@@ -102,7 +102,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	}
 	records := english.GroupedCount(all.Records, "record") + " of " + name(t.Title())
 	if kind == Repeated {
-		if f.Causes[ledger.CauseEndNotLogged] == all.Records { // the missing line may be a Release
+		if f.Causes[ledger.CauseEndNotLogged] == all.Records { // the missing event may be a Release
 			f.Basis = Inferred
 		}
 		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, english.OneOrMany(all.Records, "was", "were"))
@@ -112,7 +112,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	f.Text += describeHandledLosses(v, t)
 	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
-		f.Basis = Inferred // no broker says that it gives up
+		f.Basis = Inferred // no broker reports that it archives a record
 	}
 	switch {
 	case f.Causes[ledger.CauseRejected] == 0:

@@ -31,7 +31,7 @@ func lastServed(v *ledger.View, group string) (at micros.Time) {
 	return at
 }
 
-// refusedAlike returns a doubt if a group's work has ended, and clients that look like its members were refused.
+// refusedAlike makes the check inconclusive if a group's work has ended, and clients that look like its members were refused.
 func refusedAlike(v *ledger.View, t *ledger.Topic) (all result) {
 	served := lastServed(v, t.Group.Name)
 	for _, r := range v.Refused[t.Group.Name] {

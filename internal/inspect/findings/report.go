@@ -12,11 +12,11 @@ type Kind string
 // The kinds of findings.
 const (
 	Blocked       Kind = "blocked"        // one unsettled record blocks its partition
-	Lost          Kind = "lost"           // records were rejected or given up, without a dead letter of ours
+	Lost          Kind = "lost"           // records were rejected or archived, without a dead letter of ours
 	Outlier       Kind = "outlier"        // a pod or client releases, rejects or lets expire far more than its peers, or is far slower
 	LockTooShort  Kind = "lock_too_short" // members that work normally need longer than the lock
 	Repeated      Kind = "repeated"       // records came again although their holder had not released them
-	LogIncomplete Kind = "log_incomplete" // what the answer cannot cover
+	LogIncomplete Kind = "log_incomplete" // what the report cannot cover
 	Unseen        Kind = "unseen"         // the group has passed records without a delivery in the logs
 	Failing       Kind = "failing"        // far more fails than before, or almost everything does
 	Slow          Kind = "slow"           // the work takes far longer than before
@@ -33,7 +33,7 @@ var kindTable = []struct {
 }{
 	{Limited, KeepsUp}, {Broker, Succeeds}, {Blocked, KeepsUp}, {Poison, Succeeds}, {Failing, Succeeds}, {Outlier, Succeeds},
 	{LockTooShort, Succeeds}, {Slow, Succeeds}, {Behind, KeepsUp}, {Unseen, Accounted}, {Lost, Accounted}, {Repeated, Succeeds},
-	{LogIncomplete, ""}, // it only casts doubt
+	{LogIncomplete, ""}, // it only makes checks inconclusive
 }
 
 // Kinds has all kinds of findings, causes before their effects.
@@ -61,17 +61,17 @@ const (
 // Questions has all questions.
 var Questions = []Question{Accounted, Succeeds, KeepsUp}
 
-// Answer is the answer to a Question.
+// CheckResult is the result of checking a Question.
 type Answer string
 
-// The answers.
+// The check results.
 const (
 	OK         Answer = "ok"
 	Found      Answer = "finding"
 	NotChecked Answer = "not_checked"
 )
 
-// Answers has all answers.
+// CheckResults has all check results.
 var Answers = []Answer{OK, Found, NotChecked}
 
 // Basis says how a finding is known.
@@ -79,19 +79,19 @@ type Basis string
 
 // The values of Basis.
 const (
-	Seen     Basis = "seen"     // lines of the log, or the broker, state it
-	Inferred Basis = "inferred" // it is the likely explanation of the lines
+	Seen     Basis = "seen"     // events of the log, or the broker, state it
+	Inferred Basis = "inferred" // it is the likely explanation of the events
 )
 
 // Report is the result of an analysis. Its lists are never nil.
 type Report struct {
-	From     time.Time           `json:"from,omitzero"`    // the first line that counts
+	From     time.Time           `json:"from,omitzero"`    // the time of the first event that counts
 	To       time.Time           `json:"to,omitzero"`      // "now"
-	Limits   []FetchLimit        `json:"limits,omitempty"` // those in force first
+	Limits   []FetchLimit        `json:"limits,omitempty"` // active limits first
 	Injected []Injection         `json:"injected,omitempty"`
 	Lines    int64               `json:"lines"`
 	Proxies  []string            `json:"proxies"`  // whose logs were read
-	Checks   map[Question]Answer `json:"checks"`   // the worst answer of all topics
+	Checks   map[Question]Answer `json:"checks"`   // the worst result of all topics
 	Findings []Finding           `json:"findings"` // in the order of Kinds
 	Notes    []string            `json:"notes"`    // worth knowing, but no sign of a fault
 	Topics   []Topic             `json:"topics"`
@@ -110,14 +110,14 @@ type Finding struct {
 	Basis    Basis    `json:"basis"`
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
-	Rule     string   `json:"rule,omitempty"` // that the advice speaks of, as one line of YAML
-	Urgent   string   `json:"-"`              // of Limited: the part of the evidence and the advice that even a summary needs
+	Rule     string   `json:"rule,omitempty"` // the rule in the advice, as one line of YAML
+	Urgent   string   `json:"-"`              // for Limited: the part of the evidence and the advice that even a summary needs
 	Remedy   *Remedy  `json:"remedy,omitempty"`
 	// NoRulesFile has the proxies of the group on which no command can add or remove a rule.
 	NoRulesFile []string `json:"no_rules_file,omitempty"`
 	EffectOf    Kind     `json:"effect_of,omitempty"`  // a finding in the topic that was under way when this one began
 	Error       string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
-	LimitedBy   string   `json:"limited_by,omitempty"` // of Limited: the name of the rule, or else of the policy
+	LimitedBy   string   `json:"limited_by,omitempty"` // for Limited: the name of the rule, or else of the policy
 	Ongoing     bool     `json:"ongoing"`              // nothing shows that it has ended
 	// EndUnknown says of Limited that its proxies no longer report it, and have not reported its end. It lasted at least to Until.
 	EndUnknown bool `json:"end_unknown,omitempty"`
@@ -127,7 +127,7 @@ type Finding struct {
 	Offset    *int64    `json:"offset,omitempty"`
 	Proxy     string    `json:"proxy,omitempty"`
 	ClientID  string    `json:"client_id,omitempty"`
-	Host      string    `json:"host,omitempty"` // of the client
+	Host      string    `json:"host,omitempty"` // the client's host
 	MemberID  string    `json:"member_id,omitempty"`
 	Since     time.Time `json:"since,omitzero"`
 	Until     time.Time `json:"until,omitzero"`    // if it is over
@@ -135,19 +135,19 @@ type Finding struct {
 
 	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
 	Or      string                 `json:"or,omitempty"`
-	Example *ledger.Record         `json:"example,omitempty"` // a record whose story shows the problem
-	Causes  map[ledger.Cause]int64 `json:"causes,omitempty"`  // of Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
+	Example *ledger.Record         `json:"example,omitempty"` // a record whose history shows the problem
+	Causes  map[ledger.Cause]int64 `json:"causes,omitempty"`  // for Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
 
-	AgeMs           int64 `json:"age_ms,omitempty"`            // of Blocked: since the delivery, across Renews
-	LockMs          int64 `json:"lock_ms,omitempty"`           // of Blocked and LockTooShort
-	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // of LockTooShort, if brokers can allow it
-	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // of LockTooShort, if smaller batches would do
+	AgeMs           int64 `json:"age_ms,omitempty"`            // for Blocked: since the delivery, across Renews
+	LockMs          int64 `json:"lock_ms,omitempty"`           // for Blocked and LockTooShort
+	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // for LockTooShort, if brokers can allow it
+	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // for LockTooShort, if smaller batches would do
 
 	topicID   string   // if set, it tells the topic from others with its name
 	groups    []string // if set, it concerns only these
 	span      ledger.Span
-	safeguard bool       // of Limited: the rule has only fit_lock
-	questions []Question // that it answers, if that is not the one of its kind
+	safeguard bool       // for Limited: the rule has only fit_lock
+	questions []Question // the checks that it fails; nil means the check of its kind
 }
 
 // Remedy is what would stop the harm of a finding.
@@ -170,7 +170,7 @@ const (
 	NotKnown Trend = ""
 )
 
-// Hold describes the times from a delivery to its Accept, Release or Reject, whatever the broker answered. A record
+// Hold describes the times from a delivery to its Accept, Release or Reject, whatever the broker responded. A record
 // whose lock expired and that was never acknowledged counts with the length of its lock. Quantiles may be 2 % too high.
 type Hold struct {
 	Records int64   `json:"records"`
@@ -183,13 +183,13 @@ type Hold struct {
 // Topic is a topic in a group.
 type Topic struct {
 	Group   string              `json:"group"`
-	Topic   string              `json:"topic"`             // the id, if no line has the name
+	Topic   string              `json:"topic"`             // the id, if no event has the name
 	Deleted bool                `json:"deleted,omitempty"` // the topic no longer exists, though another may have its name
 	Checks  map[Question]Answer `json:"checks"`
 	Reasons map[Question]string `json:"reasons"` // sentences with the numbers, or with what it would take
 	Balance ledger.Balance      `json:"balance"`
 	ledger.Counts
-	GivenUp      int64 `json:"given_up"` // by the broker, at the delivery limit
+	GivenUp      int64 `json:"given_up"` // archived by the broker at the delivery limit
 	DeadLettered int64 `json:"dead_lettered"`
 	Spooled      int64 `json:"spooled,omitempty"` // dead letters that are not known to have left the disk of their proxy
 	Lost         int64 `json:"lost"`
@@ -203,12 +203,12 @@ type Topic struct {
 	Upstream      string   `json:"-"` // the address of one of its brokers, if the log has one
 	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is known.
 	Lag *int64 `json:"lag,omitempty"`
-	// PartitionsWithoutLag counts those whose records are not in Lag, because the group has acknowledged nothing there.
+	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged nothing there.
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
 	LagTrend        Trend `json:"lag_trend,omitempty"`
-	LockMs          int64 `json:"lock_ms,omitempty"` // of the latest delivery
+	LockMs          int64 `json:"lock_ms,omitempty"` // the lock duration of the latest delivery
 	Hold            Hold  `json:"hold"`
 	// AcceptedAtDelivery has the records that were accepted at their first delivery, at their second, and so on.
 	AcceptedAtDelivery []int64   `json:"accepted_at_delivery"`
@@ -274,11 +274,11 @@ const (
 
 // Other causes.
 const (
-	CauseStalled   ledger.Cause = "stalled"             // of Slow: a partition had no delivery, and its member no answer to a fetch
-	CauseRefused   ledger.Cause = "refused"             // of Failing and Broker: requests got an error
-	CauseNoPayload ledger.Cause = ledger.CauseNoPayload // of Lost: the dead letter has only headers
+	CauseStalled   ledger.Cause = "stalled"             // for Slow: a partition had no delivery, and its member no response to a fetch
+	CauseRefused   ledger.Cause = "refused"             // for Failing and Broker: requests got an error
+	CauseNoPayload ledger.Cause = ledger.CauseNoPayload // for Lost: the dead letter has only headers
 
-	CauseBreakerOpen ledger.Cause = "breaker_open" // of Failing: the group rejects so many records that dlq holds back their letters
+	CauseBreakerOpen ledger.Cause = "breaker_open" // for Failing: the group rejects so many records that dlq holds back their dead letters
 )
 
 // Causes of Behind.

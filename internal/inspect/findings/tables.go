@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// tables returns a report with only its pods and members, and the rows of its topics without their answers.
+// tables returns a report with only its pods and members, and the rows of its topics without their check results.
 func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 	r := &Report{From: ledger.TimeOf(v.Begin), To: ledger.TimeOf(v.End), Lines: v.Events, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
 	if v.Begin > 0 && v.Begin < v.From {

@@ -81,7 +81,7 @@ func list(phrases []string) string {
 	return strings.Join(phrases[:last], ", ") + " and " + phrases[last]
 }
 
-// few is list for many phrases, of which it keeps the first.
+// joinFirstFew is like joinWithAnd, but ends a long list with "and N others".
 func few(phrases []string) string {
 	const most = 4
 	if len(phrases) > most {

@@ -10,13 +10,13 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// This file tells of the partitions in which a paused group has no stored position.
+// This file describes the partitions in which a paused group has no saved start offset.
 
 // UnstoredRemedy says what is at stake for such partitions, and what helps.
 const UnstoredRemedy = "With share.auto.offset.reset=latest, the default, the group skips the records that wait there if its members, ackproxy or a broker restart. " +
 	"Restart none of them until the group has acknowledged records there, or first set share.auto.offset.reset to earliest, which also brings older records."
 
-// NameUnstored completes "The group", or returns "" if all positions are stored, or nobody has asked.
+// NameUnstored completes "The group", or returns "" if all start offsets are saved, or none was queried.
 func NameUnstored(p *event.Positions) string {
 	switch {
 	case p == nil:

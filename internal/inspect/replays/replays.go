@@ -1,4 +1,4 @@
-// Package replays says which records a redrive has replayed, and to which topics.
+// Package replays says which records a redrive has replayed, and to which topics. Start with History.
 package replays
 
 import (

@@ -25,8 +25,8 @@ type Difference struct {
 	In     Aspect   `json:"in"`
 	Own    []string `json:"own"`
 	Theirs []string `json:"theirs"` // the most common of the other values
-	Having int      `json:"having"` // peers that have it
-	Peers  int      `json:"peers"`  // for which this aspect is known
+	Having int      `json:"having"` // the number of peers with the value Theirs
+	Peers  int      `json:"peers"`  // the number of peers for which this aspect is known
 }
 
 // valueOf returns an aspect of a proxy, and whether it is known.
@@ -135,7 +135,7 @@ type variant struct {
 
 func keyOf(value []string) string { return strings.Join(value, "\x00") }
 
-// compare notes the differences of some proxies from their peers, which include themselves.
+// markDifferingProxies adds a Difference to each proxy whose value is not the most common one. peers includes the proxies.
 func (a Aspect) compare(proxies, peers []*Proxy) {
 	variants := map[string]variant{}
 	total := 0

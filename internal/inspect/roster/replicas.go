@@ -8,25 +8,23 @@ import (
 	"github.com/ackproxy/ackproxy/internal/inspect/coverage"
 )
 
-// Replicas tells which groups a silent run may have got since it was last heard. Nothing in the log shows that. But a
-// client that reaches one replica of a gateway can reach all, so the groups of the run's replicas count as its own.
-// Two runs are replicas if they have a group in common, or the name of a workload.
+// Replicas estimates which groups an unresponsive run may have served since it was last seen. Nothing in the log shows that. But a client that reaches one replica of a gateway can reach all, so the groups of the run's replicas count as its own. Two runs are replicas if they have a group in common, or the name of a workload.
 type Replicas struct {
 	runs *Runs
-	// groups has those of all runs with a trait. It is built at the first question, since most fleets have no silent run.
+	// groupsByTrait has the groups of all runs with each trait. It is built on first use, because most fleets have no unresponsive run.
 	groups map[trait]map[string]bool
 }
 
-// maxBorrowed keeps invented names from making each answer as large as the log.
+// maxBorrowed keeps invented names from making each result as large as the log.
 const maxBorrowed = 16 * maxGroups
 
 // trait is what replicas have in common. One of its fields is set.
 type trait struct{ workload, group string }
 
-// Replicas returns them. They know the runs that there are at their first question.
+// Replicas returns a Replicas that knows the runs that exist when it is first used.
 func (rs *Runs) Replicas() *Replicas { return &Replicas{runs: rs} }
 
-// Groups is Run.Groups for a silent run.
+// Groups returns the sorted groups of an unresponsive run and its replicas, or nil if the run may serve any group.
 func (x *Replicas) Groups(silent *Run) []string {
 	own := silent.Groups()
 	if own == nil {
@@ -47,7 +45,7 @@ func (x *Replicas) Groups(silent *Run) []string {
 	return slices.Compact(all)
 }
 
-// MayServe is Run.MayServe for a silent run.
+// MayServe reports whether an unresponsive run, or a replica of it, may serve a group that matches.
 func (x *Replicas) MayServe(silent *Run, matches func(group string) bool) bool {
 	groups := x.Groups(silent)
 	return groups == nil || slices.ContainsFunc(groups, matches)
@@ -74,7 +72,7 @@ func addBounded(set map[string]bool, groups iter.Seq[string]) {
 	}
 }
 
-// AreReplicas reports whether two proxies are, by their names and groups.
+// AreReplicas reports whether two proxies have a workload name or a group in common.
 func AreReplicas(a, b *Proxy) bool {
 	theirs := traitsOf(b.Name, b.Groups)
 	return slices.ContainsFunc(traitsOf(a.Name, a.Groups), func(t trait) bool { return slices.Contains(theirs, t) })
