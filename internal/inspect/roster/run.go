@@ -74,7 +74,8 @@ func (r *Run) KnownGroups() []string { return slices.Sorted(slices.Values(r.grou
 
 // Groups is KnownGroups, or nil if the run may serve any other, too.
 func (r *Run) Groups() []string {
-	listed := r.namesGroups || r.Heartbeat.IsZero() && r.status != nil && r.status.NamesAllGroups()
+	statusListsGroups := r.Heartbeat.IsZero() && r.status != nil && r.status.NamesAllGroups()
+	listed := r.namesGroups || statusListsGroups
 	if !listed || r.groupsOmitted {
 		return nil
 	}

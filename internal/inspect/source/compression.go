@@ -28,7 +28,8 @@ var errUnsupported = errors.New("it is compressed")
 // damage marks an error of a decompressor as ErrDamaged, unless the file's content is not its cause.
 func damage(err error) error {
 	_, unreadable := errors.AsType[*fs.PathError](err)
-	if err == nil || err == io.EOF || unreadable || errors.Is(err, errUnsupported) || errors.Is(err, context.Canceled) {
+	isUnrelatedToContent := unreadable || errors.Is(err, errUnsupported) || errors.Is(err, context.Canceled)
+	if err == nil || err == io.EOF || isUnrelatedToContent {
 		return err
 	}
 	return fmt.Errorf("%w (%w)", ErrDamaged, err)

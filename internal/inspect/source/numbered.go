@@ -96,7 +96,8 @@ func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64
 			line = bytes.TrimRight(line, "\r\n")
 			found = u.append(found[:0], line)
 		}
-		if opening != nil && (u.abandoned > abandoned || err == io.EOF && u.depth > 0) {
+		isUnterminated := u.abandoned > abandoned || err == io.EOF && u.depth > 0
+		if opening != nil && isUnterminated {
 			visit(unwrapTorn(opening), int64(first))
 		}
 		for one := range bytes.Lines(found) {

@@ -20,7 +20,9 @@ func untouched(line []byte) bool {
 	if !auditline.InOrder(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) || bytes.Contains(line[len(lineStart):], []byte(`v":1,`)) {
 		return false
 	}
-	if end := line[len(line)-3:]; end[1] == ']' || end[1] == '}' && end[0] >= '0' && end[0] <= '9' { // the usual ends of our lines
+	end := line[len(line)-3:]
+	endsWithNumberField := end[1] == '}' && end[0] >= '0' && end[0] <= '9'
+	if end[1] == ']' || endsWithNumberField { // how ackproxy's events usually end
 		return true
 	}
 	return !bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`)) // a collector's members
