@@ -14,11 +14,10 @@ const maxGroups = 64
 
 // Run is what is known about one process of a proxy. Its exported times are the brokers', and zero if not known.
 //
-// A run either stops, or is killed, which only the next run can tell. That one writes a start line, sends the journal that it has
-// found, and then names the killed run in its heartbeats.
+// A run either stops or is killed, and only the next run can detect a kill. The next run writes a start event, sends the journal that it has found, and then names the killed run in its heartbeats.
 type Run struct {
 	Stream    string
-	Heartbeat time.Time // its latest
+	Heartbeat time.Time
 	Heard     time.Time // its latest heartbeat, or other entry that it has written to the index itself
 	Replaced  time.Time // the first heartbeat that names it as killed
 	Stopped   bool
@@ -26,39 +25,38 @@ type Run struct {
 
 	takenOver   bool // a later run has its journal for the audit topic
 	release     string
-	first, last time.Time // of its lines
-	unheardAt   time.Time // when Forget first found it without a time of the brokers
+	first, last time.Time
+	unheardAt   time.Time // when EvictStale first found it without a LastSeenAt
 
 	groups        []string
-	groupsOmitted bool // for maxGroups
-	namesGroups   bool // its latest heartbeat does
+	groupsOmitted bool // it has more than maxGroups
+	namesGroups   bool // its latest heartbeat has a list of groups
 
 	status    *proxystatus.Status
 	statusSeq uint64
 	statedAt  time.Time
 }
 
-// Ended reports whether the run writes no more, and no lines for the audit topic are left behind on its disk.
+// Ended reports whether the run writes no more, and no events for the audit topic are left behind on its disk.
 func (r *Run) Ended() bool { return r.Stopped || r.takenOver }
 
 // AwaitsRecovery reports whether the run was killed, and no heartbeat has promised yet that its journal is in the audit topic.
 func (r *Run) AwaitsRecovery() bool { return r.Killed && !r.Stopped && r.Replaced.IsZero() }
 
-// Silent reports whether the run has not ended, and a later heartbeat should have come by now. If nothing was heard of it, it has
-// just begun, or its heartbeats were not read. Then the time of one of its lines counts, unless that is zero.
+// IsUnresponsive reports whether the run has not ended, and its next heartbeat is overdue. A run without index entries has just started, or its heartbeats were not read. Then eventTime, the time of one of its events, counts instead, unless it is zero.
 func (r *Run) Silent(now, line time.Time) bool {
 	last := cmp.Or(r.Heard, line)
 	return !r.Ended() && !last.IsZero() && now.Sub(last) > audittopic.SilentAfter
 }
 
-// Hear notes an entry of the index that the run has written itself.
+// Hear records the time of an entry of the index that the run has written itself.
 func (r *Run) Hear(stored time.Time) {
 	if stored.After(r.Heard) {
 		r.Heard = stored
 	}
 }
 
-// AddGroup notes a group that a broker has confirmed to the run. Heartbeats name only those that have had deliveries.
+// AddGroup records a group that a broker has confirmed to the run. Heartbeats name only those that have had deliveries.
 func (r *Run) AddGroup(group string) {
 	switch {
 	case slices.Contains(r.groups, group):
@@ -88,7 +86,7 @@ func (r *Run) MayServe(matches func(group string) bool) bool {
 	return groups == nil || slices.ContainsFunc(groups, matches)
 }
 
-// seen returns the last sign of life. A line does not count beside a heartbeat, because a later run may have sent it.
+// lastSignOfLife prefers the time of a heartbeat to the time of an event, because a later run may have sent the event.
 func (r *Run) seen() time.Time { return cmp.Or(r.Heard, r.last) }
 
 func (r *Run) began() time.Time {

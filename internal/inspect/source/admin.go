@@ -10,8 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
-// admin is the Source for the admin port of a running proxy. The port does not mark the end of its backlog. So admin
-// asks for the backlog alone, and then for a stream that begins with the same lines.
+// admin is the Source for the admin port of a running proxy. The port does not mark the end of its backlog. So the source requests the backlog alone, and then a stream that begins with the same lines.
 type admin struct {
 	ctx       context.Context
 	base      string

@@ -24,7 +24,7 @@ var messageFields = []string{
 // maxEnvelopes limits the objects, lists and strings around a line. Each level is parsed again.
 const maxEnvelopes = 12
 
-// membersOf returns the members of a JSON object, or nil if it is not valid. Of two values for a key, it keeps an
+// membersOf returns the fields of a JSON object, or nil if it is not valid. Of two values for a key, it keeps an
 // object: collectors add their own "time" and "stream".
 func membersOf(object []byte) map[string]json.RawMessage {
 	all, d := map[string]json.RawMessage{}, json.NewDecoder(bytes.NewReader(object))
@@ -46,7 +46,7 @@ func membersOf(object []byte) map[string]json.RawMessage {
 	return all
 }
 
-// value appends the audit lines that a JSON value is or wraps, and counts those that it cannot read.
+// value appends the audit events that a JSON value is or wraps, and counts those that it cannot read.
 func (u *unwrapper) value(dst, value []byte, level int) []byte {
 	value = bytes.TrimSpace(value)
 	before := u.found + u.unreadable
@@ -74,7 +74,7 @@ func (u *unwrapper) value(dst, value []byte, level int) []byte {
 	return dst
 }
 
-// envelope reads an object: a collector's record, or an audit line that a pipeline has written again.
+// envelope reads an object: a collector's record, or an audit event that a pipeline has written again.
 func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 	members, before := membersOf(object), u.found
 	isEnvelope := members["ackproxy"] != nil || members["ackproxy.type"] != nil // a collector may add a level and a time to it

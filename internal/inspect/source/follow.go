@@ -119,7 +119,7 @@ func (f *followed) Read(p []byte) (int, error) {
 	}
 }
 
-// moved reports whether there is more to read: the file was truncated, or a new file with content has its name.
+// handleRotation rewinds a truncated file, or opens a new, non-empty file that has taken its name. It reports whether there is more to read.
 func (f *followed) moved() bool {
 	named, err := os.Stat(f.path)
 	if err != nil {

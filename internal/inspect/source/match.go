@@ -16,7 +16,7 @@ type searcher struct {
 	addLimit func(line []byte)
 	id       []byte // topic id in the latest line
 	stream   []byte // stream id of the previous line
-	run      *run   // run of the previous line
+	run      *run   // the range that has the previous line
 }
 
 func newSearcher(r Record, addLimit func(line []byte)) *searcher {
@@ -79,7 +79,7 @@ func (s *searcher) line(text []byte) {
 	s.lines = append(s.lines, bytes.Clone(text))
 }
 
-// noteUnanswered keeps the latest acknowledgements without an answer. Their fetches may have taken any record of their group.
+// noteUnanswered keeps the latest acknowledgements without a response. Their fetches may have taken any record of their group.
 func (s *searcher) noteUnanswered(line []byte) {
 	const most = 1024
 	if len(s.unanswered) == most {
@@ -99,7 +99,7 @@ func (s *searcher) noteCount(group []byte, count int) {
 // maxPairs limits the pairs of group and stream. Clients can invent any number of groups.
 const maxPairs = 1 << 16
 
-// noteGroup notes that the current stream has served a group with the record's topic.
+// noteGroup records that the current stream has served a group with the record's topic.
 func (s *searcher) noteGroup(group []byte) {
 	if len(s.served) < maxPairs && !s.served[groupStream{string(group), string(s.stream)}] {
 		s.served[groupStream{string(group), string(s.stream)}] = true

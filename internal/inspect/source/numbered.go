@@ -67,7 +67,7 @@ func unwrapTorn(text []byte) []byte {
 	return bytes.TrimSuffix(line, []byte("}")) // also if only search fields are missing, because the writer counts it as unwritten
 }
 
-// LooksLikeLine reports whether a text that cannot be read as an audit line seems to have been one.
+// LooksLikeLine reports whether a text that cannot be read as an audit event seems to have been one.
 func LooksLikeLine(text []byte) bool {
 	if bytes.Contains(text, []byte(`"level":`)) && !bytes.HasPrefix(text, linePrefix) { // a message that quotes a line
 		return false

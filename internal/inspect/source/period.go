@@ -47,9 +47,9 @@ func withoutRotatedBefore(files []*File, since time.Time) []*File {
 	})
 }
 
-// sample describes the audit lines in a part of a file.
+// sample describes the audit events in a part of a file.
 type sample struct {
-	start  int64 // of the first whole line
+	start  int64 // file offset of the first complete line
 	latest time.Time
 	seqs   map[string]uint64 // by stream; empty if the part has no line in ackproxy's own form
 }

@@ -26,7 +26,7 @@ type reader struct {
 	err       error // returned after the lines before it
 }
 
-// NewReader returns a Source for the audit lines in a text. It skips all other lines. warn may be nil.
+// NewReader returns a Source for the audit events in a text. It skips all other lines. warn may be nil.
 func NewReader(in io.Reader, warn Warn) Source { return newReader(io.NopCloser(in), warn) }
 
 func newReader(in io.ReadCloser, warn Warn) *reader {

@@ -14,8 +14,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// untouched reports whether a text has the outline of one whole line as ackproxy writes it. It does not parse, because it
-// runs for every line. A wrong no costs only time.
+// untouched reports whether a text has the outline of one whole line as ackproxy writes it. It does not parse, because it runs for every line. A false negative costs only time.
 func untouched(line []byte) bool {
 	if !auditline.InOrder(line) || bytes.Count(line, []byte("{")) != bytes.Count(line, []byte("}")) || bytes.Contains(line[len(lineStart):], []byte(`v":1,`)) {
 		return false
@@ -25,10 +24,10 @@ func untouched(line []byte) bool {
 	if end[1] == ']' || endsWithNumberField { // how ackproxy's events usually end
 		return true
 	}
-	return !bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`)) // a collector's members
+	return !bytes.Contains(line, []byte(`,"time":"`)) && !bytes.Contains(line, []byte(`,"stream":"`)) // a collector's fields
 }
 
-// restore writes a line again with the order of keys, the spacing and the times of ackproxy, and without the members that
+// restore writes a line again with the order of keys, the spacing and the times of ackproxy, and without the fields that
 // a collector has added. It returns nil if the result is no event.
 func restore(object []byte, members map[string]json.RawMessage) []byte {
 	var line bytes.Buffer

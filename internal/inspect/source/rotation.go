@@ -72,7 +72,7 @@ type directories map[string]*listing
 
 type listing struct {
 	rotated  map[string][]fileName // by log
-	modified time.Time             // of the directory
+	modified time.Time             // the directory's modification time
 	noticed  time.Time             // when that was first seen
 	settled  bool                  // a change after the listing would have given the directory another time
 }

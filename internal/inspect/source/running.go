@@ -17,7 +17,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
-// Sinks is the answer to GET /sinks: where a proxy writes its log.
+// Sinks is the response to GET /sinks: where a proxy writes its log.
 type Sinks struct {
 	Files  []string `json:"files,omitempty"`  // absolute paths
 	Topics []string `json:"topics,omitempty"` // values for --from
@@ -25,18 +25,18 @@ type Sinks struct {
 
 // Running is what can be read of the log of a running proxy.
 type Running struct {
-	Sinks         Sinks // empty if the proxy does not tell
+	Sinks         Sinks // empty if the proxy does not report them
 	OnThisMachine bool
 
 	Recent      []byte    // the lines in its memory
-	First, Last time.Time // of those
-	FromStart   bool      // they begin with the start of the process
+	First, Last time.Time // the period that Recent covers
+	FromStart   bool      // Recent begins with the start of the process
 
 	Files    []string // one of Sinks.Files, then its rotated files, oldest first; nil if none can be read
-	FilesErr error    // why none can
+	FilesErr error    // why Files is nil
 }
 
-// AskRunning asks the admin port that has this base URL, and looks for the proxy's files.
+// AskRunning queries the admin port that has this base URL, and looks for the proxy's files.
 func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
 	r := &Running{OnThisMachine: IsOnThisMachine(base)}
 	recent := Backlog(Admin(ctx, base, warn))

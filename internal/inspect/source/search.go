@@ -112,7 +112,7 @@ func (l *Search) GroupStreams() map[string]map[string]bool {
 	return all
 }
 
-// Unanswered returns the latest acknowledgements of any records that have got no answer.
+// Unanswered returns the latest acknowledgements of any records that have got no response.
 func (l *Search) Unanswered() [][]byte { return l.found.unanswered }
 
 // HighestCounts returns the highest delivery count of each group that delivered any record more than twice.
