@@ -121,7 +121,8 @@ func (u *unwrapper) beginLine(line []byte) []byte {
 		u.tell("line %d begins compressed data, which is not read: the result may lack events; name the files, or unpack them before you join them", u.line)
 	}
 	rest := bytes.TrimLeft(line, " \t")
-	if u.depth > 0 && (len(rest) == 0 || len(line)-len(rest) > u.indent || bytes.ContainsAny(rest[:1], `"}]`)) {
+	continuesObject := len(rest) == 0 || len(line)-len(rest) > u.indent || bytes.ContainsAny(rest[:1], `"}]`)
+	if u.depth > 0 && continuesObject {
 		return rest
 	}
 	u.abandon()

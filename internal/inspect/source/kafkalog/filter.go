@@ -92,10 +92,13 @@ func (s *Skipped) conflict(h audittopic.Header, r *kgo.Record) {
 
 // entry returns the index entry of a record. Its kind is empty if there is none.
 func (s *Skipped) entry(r *kgo.Record) (e audittopic.Entry) {
-	switch err := json.Unmarshal(r.Value, &e); {
+	err := json.Unmarshal(r.Value, &e)
+	hasValidStream := e.Stream != "" && len(e.Stream) <= 1024
+	isSpanMissing := e.Kind == audittopic.KindSpan && e.Span == nil
+	switch {
 	case e.V > audittopic.Version:
 		s.Newer++
-	case err != nil || e.V < 1 || e.Stream == "" || len(e.Stream) > 1024 || e.Kind == audittopic.KindSpan && e.Span == nil:
+	case err != nil, e.V < 1, !hasValidStream, isSpanMissing:
 		s.Foreign++
 	default:
 		return e

@@ -180,7 +180,8 @@ func (f *follower) finished(ctx context.Context) bool {
 	end := f.Until.Add(sendDelay)
 	// If no proxy is alive, the asker's clock is the only one.
 	idle := time.Since(f.heard) > audittopic.SilentAfter
-	if f.last == nil && (f.newest.After(end) || idle && time.Now().After(end)) {
+	endHasPassed := f.newest.After(end) || idle && time.Now().After(end)
+	if f.last == nil && endHasPassed {
 		s, err := f.topic.snapshot(ctx, f.topic.Name)
 		if err != nil {
 			f.warn(err.Error() + "; trying again")
