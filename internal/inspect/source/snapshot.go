@@ -26,7 +26,7 @@ const (
 type Snapshot struct {
 	Files []*File // in the order of the names; those that rotation has added come last
 
-	held  int      // open files
+	held  int
 	notes []string // for the user
 	dirs  directories
 }
@@ -45,7 +45,7 @@ type File struct {
 func OpenSnapshot(names []string, stdin io.Reader, warn Warn) (*Snapshot, error) {
 	var logs []string
 	byLog := map[string][]fileName{}
-	places := map[string]int{} // of each stem among the names
+	places := map[string]int{} // position of each stem among the names
 	for i, name := range names {
 		n := parseFileName(name)
 		if byLog[n.log] == nil {
@@ -78,7 +78,7 @@ func OpenSnapshot(names []string, stdin io.Reader, warn Warn) (*Snapshot, error)
 	return s, nil
 }
 
-// noteUnread adds a note for each log whose current file is read without all its rotated ones.
+// noteUnread adds a warning for each log whose current file is read without all its rotated ones.
 func (s *Snapshot) noteUnread(names []string, beside map[string][]fileName) {
 	covered := map[string]bool{}
 	for _, name := range names {

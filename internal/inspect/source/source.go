@@ -1,4 +1,4 @@
-// Package source reads audit logs from wherever they are, and finds the lines about a record.
+// Package source reads audit logs from wherever they are, and finds the events about a record. Start with Source, and then Search.
 package source
 
 import (
@@ -66,7 +66,7 @@ func (s *backlog) Next() (Batch, error) {
 	return b, err
 }
 
-// SkippedLine returns the control line that stands for missed lines.
+// SkippedLine returns the control event that stands for missed lines.
 func SkippedLine(missed uint64) []byte {
 	return fmt.Appendf(nil, `%s"type":%q,"control":{"kind":%q,"lines":%d}}`+"\n", event.Prefix, event.TypeControl, event.KindSkipped, missed)
 }

@@ -17,7 +17,7 @@ var (
 	lineStart     = []byte(auditline.Start)
 	envelopeStart = []byte(envelope.Start)
 	objectStart   = regexp.MustCompile(`\{\s*("|$)`)
-	// ourType matches the type of an audit line, however it is quoted. It is used to count lines, never to read them.
+	// ourType matches the type of an audit event, however it is quoted. It is used to count lines, never to read them.
 	ourType = regexp.MustCompile(`type[\\"']*\s*(:|=>?)\s*[\\"']*(share\.|audit\.control|policy\.action|admin\.request)`)
 	// searchType matches the place where an envelope repeats that type.
 	searchType = regexp.MustCompile(`ackproxy[\\"]*:\{[\\"]*type`)
@@ -25,7 +25,7 @@ var (
 	ourStart = regexp.MustCompile(`^\{\s*"(v"\s*:\s*1(\s*,[^}]*)?$|(ack|actor|control)"\s*:\s*\{\s*"(asked|address|kind)")`)
 )
 
-// unwrapper finds the audit lines in one input, and gives them the form in which ackproxy writes them. It cuts the
+// unwrapper finds the audit events in one input, and gives them the form in which ackproxy writes them. It cuts the
 // input into JSON objects, which may follow a prefix, stand in an array, or span lines.
 type unwrapper struct {
 	warn             Warn // may be nil
@@ -34,12 +34,12 @@ type unwrapper struct {
 	exact            bool // for verification: only wrapping and spacing are removed
 
 	line                 int // number of the current line
-	found                int // audit lines so far
+	found                int // audit events so far
 	abandoned            int // objects that had no end
 	unreadable, reported int
 
 	inLine   bool // the current line has begun with appendPart
-	skipping bool // and it is not JSON
+	skipping bool // the rest of the current line is not JSON
 
 	object            []byte // an object that has begun
 	first, indent     int    // its first line, and the column where it begins; -1 if it must end in that line
@@ -47,7 +47,7 @@ type unwrapper struct {
 	inString, escaped bool
 }
 
-// append takes a line of input without its line end. It appends the audit lines that end there, each with a newline.
+// append takes a line of input without its line end. It appends the audit events that end there, each with a newline.
 func (u *unwrapper) append(dst, line []byte) []byte {
 	if !u.inLine {
 		line = trimZeros(line)
@@ -93,7 +93,7 @@ func continuation(line []byte) int {
 	return 0
 }
 
-// appendPart is like append, for a part of a line whose end is still to come.
+// appendPart is like appendEventsFromLine, for a part of a line whose end is still to come.
 func (u *unwrapper) appendPart(dst, part []byte) []byte {
 	if !u.inLine {
 		rest := trimZeros(part)
@@ -176,7 +176,7 @@ func (u *unwrapper) emit(dst, line []byte) []byte {
 	return append(append(dst, line...), '\n')
 }
 
-// abandon gives up the object that has begun, if there is one.
+// abandon drops the object that has begun, if there is one.
 func (u *unwrapper) abandon() {
 	if u.depth == 0 {
 		return
@@ -186,7 +186,7 @@ func (u *unwrapper) abandon() {
 	u.object, u.depth, u.inString, u.escaped = u.object[:0], 0, false, false
 }
 
-// skip counts the audit lines in a text that cannot be read.
+// skip counts the audit events in a text that cannot be read.
 func (u *unwrapper) skip(text []byte, line int) {
 	if n := len(ourType.FindAllIndex(text, -1)); n > 0 || ourStart.Match(text) {
 		n -= len(searchType.FindAllIndex(text, -1))

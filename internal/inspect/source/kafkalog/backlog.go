@@ -17,7 +17,7 @@ import (
 // after a time.
 const clockMargin = 5 * time.Minute
 
-// Selection chooses the old lines with which a follower begins.
+// Selection chooses the old events with which a follower begins.
 type Selection struct {
 	Match func(line []byte) bool // it must check the time of the event, too
 	Last  int                    // how many of the matching lines; negative: all
@@ -26,7 +26,7 @@ type Selection struct {
 	Revised func() bool
 }
 
-// readBacklog sends the old lines.
+// readBacklog sends the old events.
 func (f *follower) readBacklog(ctx context.Context, s *snapshot) error {
 	add := func(r *kgo.Record) { f.add(ctx, r) }
 	if f.Select == nil {

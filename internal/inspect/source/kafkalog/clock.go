@@ -9,13 +9,13 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/contexts"
 )
 
-// No request returns the time of a broker, and the asker's clock may be far from it. The newest heartbeat has that time,
+// No request returns the time of a broker, and the local clock may be far from it. The newest heartbeat has that time,
 // but only while some proxy is alive. So a reader that is in doubt waits for the next heartbeat.
 
 // brokerClock keeps what such waits have shown, so that further searches need not wait again.
 type brokerClock struct {
 	mu    sync.Mutex
-	ahead time.Duration // the brokers' clock minus the asker's
+	ahead time.Duration // the brokers' clock minus the local clock
 
 	lastEnd   heartbeatsEnd
 	seenSince time.Time // when lastEnd was first seen
@@ -27,7 +27,7 @@ type heartbeatsEnd struct {
 	offset int64
 }
 
-// confirms reports whether the asker's clock agrees that a heartbeat was recent at a moment.
+// confirms reports whether the local clock agrees that a heartbeat was recent at a moment.
 func (c *brokerClock) confirms(heartbeat, moment time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,7 +35,7 @@ func (c *brokerClock) confirms(heartbeat, moment time.Time) bool {
 	return -audittopic.HeartbeatEvery < age && age < audittopic.SilentAfter
 }
 
-// set notes a heartbeat that has just been stored.
+// set measures the clock offset from a heartbeat that has just been stored.
 func (c *brokerClock) set(heartbeat time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -53,8 +53,7 @@ func (c *brokerClock) firstSeen(end heartbeatsEnd, moment time.Time) time.Time {
 	return c.seenSince
 }
 
-// brokerTime returns the brokers' time when an index was described. described is that moment by the asker's clock, and
-// newest is the time of the last heartbeat. If no proxy is alive, the true time may be later. It waits up to SilentAfter.
+// brokerTime returns the brokers' time when an index was described. describedAt is that moment by the local clock, and newest is the time of the last heartbeat. If no proxy is alive, the true time may be later. It waits up to SilentAfter.
 func (t *Topic) brokerTime(ctx context.Context, index *snapshot, described, newest time.Time) (now time.Time, alive bool, err error) {
 	const pollEvery = 200 * time.Millisecond
 	if t.clock.confirms(newest, described) {

@@ -17,7 +17,7 @@ type cursor struct {
 	of         *snapshot
 	partition  int32
 	next, end  int64
-	maxBytes   int32 // of a fetch
+	maxBytes   int32 // limit for one fetch
 	unreadable int   // batches; each counts as one record that is no line
 	expired    int64 // offsets that the broker removed before they were read
 	records    []*kgo.Record

@@ -20,7 +20,7 @@ const (
 
 // Skipped counts the records that a reader did not use.
 type Skipped struct {
-	Foreign       int64  // no audit lines, or no index entries
+	Foreign       int64  // no audit events, or no index entries
 	Newer         int64  // from a later release
 	Conflicts     int64  // different from an earlier line with the same stream and number
 	FirstConflict string // its stream, number and place
@@ -40,8 +40,8 @@ func (s Skipped) Notes() (notes []string) {
 	return notes
 }
 
-// filter passes each audit line once. It does not go by the highest number of a stream: lines overtake each other
-// between partitions, and one forged number would hide all later lines.
+// filter passes each audit event once. It does not go by the highest number of a stream: lines overtake each other
+// between partitions, and one forged number would hide all later events.
 type filter struct {
 	Skipped
 	seed    maphash.Seed
@@ -55,7 +55,7 @@ func newFilter() *filter {
 	return &filter{seed: maphash.MakeSeed(), streams: streams}
 }
 
-// line returns the audit line of a record, or nil if it has none or repeats one.
+// line returns the audit event of a record, or nil if it has none or repeats one.
 func (f *filter) line(r *kgo.Record) []byte {
 	line := bytes.TrimSpace(r.Value)
 	h, kind := audittopic.ReadHeader(line)

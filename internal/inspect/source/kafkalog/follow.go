@@ -45,7 +45,7 @@ type FollowOptions struct {
 	Warn  source.Warn
 	// Heartbeat, if set, gets the heartbeats of the index, with the time at which they were stored.
 	Heartbeat func(e audittopic.Entry, stored time.Time)
-	// ProxyStatus, if set beside Heartbeat, gets the copies of status lines in the same way.
+	// ProxyStatus, if set beside Heartbeat, gets the copies of status events in the same way.
 	ProxyStatus func(e audittopic.Entry, stored time.Time)
 	// Status, if set, gets the state of the follower about once a second, or more often.
 	Status func(Status)
@@ -96,7 +96,7 @@ type heartbeatPosition struct {
 	next      int64
 }
 
-// Follow returns a Source for the latest and all later lines, each once, until ctx is cancelled. It goes on if the topic
+// Follow returns a Source for the latest and all later events, each once, until ctx is cancelled. It goes on if the topic
 // gains partitions, or is deleted and created again.
 func (t *Topic) Follow(ctx context.Context, o FollowOptions) source.Source {
 	f := &follower{
@@ -147,7 +147,7 @@ func (f *follower) run(ctx context.Context) error {
 		f.next[p] = s.end[p]
 	}
 	err = f.readBacklog(ctx, s)
-	if err != nil && !errors.Is(err, kafkaread.ErrTopicDeleted) { // check finds the next topic
+	if err != nil && !errors.Is(err, kafkaread.ErrTopicDeleted) { // refreshTopicMetadata finds the recreated topic
 		return err
 	}
 	f.postpone(s)
@@ -178,7 +178,7 @@ func (f *follower) finished(ctx context.Context) bool {
 		return false
 	}
 	end := f.Until.Add(sendDelay)
-	// If no proxy is alive, the asker's clock is the only one.
+	// If no proxy is alive, the local clock is the only one.
 	idle := time.Since(f.heard) > audittopic.SilentAfter
 	endHasPassed := f.newest.After(end) || idle && time.Now().After(end)
 	if f.last == nil && endHasPassed {

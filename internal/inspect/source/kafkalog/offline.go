@@ -8,8 +8,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaread"
 )
 
-// Readers leave out the partitions that have no working leader, and say so. Proxies write their lines in order, so they
-// wait for such a partition, and send neither later lines nor heartbeats. Meanwhile, silence says nothing about a proxy.
+// Readers leave out the partitions that have no working leader, and say so. Proxies write their events in order, so they
+// wait for such a partition, and send neither later events nor heartbeats. Meanwhile, silence says nothing about a proxy.
 
 // offline names the partitions that were left out of some snapshots, which may be nil. It returns "" if there are none.
 func offline(snapshots ...*snapshot) string {
@@ -25,7 +25,7 @@ func offline(snapshots ...*snapshot) string {
 // lateBacklog is how far back a follower with Backlog begins in a partition that it could not read at its start.
 const lateBacklog = 15 * time.Minute
 
-// postpone notes the partitions whose old lines could not be read.
+// postpone records the partitions whose old events could not be read.
 func (f *follower) postpone(s *snapshot) {
 	f.postponed = s.offline
 	switch {

@@ -20,7 +20,7 @@ type Visited struct {
 
 // Records calls visit for each record since a time, one partition after the other. It works for any topic.
 func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Record)) (Visited, error) {
-	const maxBytes = 1 << 20 // other records compress less than audit lines
+	const maxBytes = 1 << 20 // other records compress less than audit events
 	s, err := t.snapshot(ctx, t.Name)
 	if err != nil {
 		return Visited{}, err
