@@ -147,10 +147,12 @@ func ackFact(e *Event, offset int64) (fact, bool) {
 	held, seen := event.Find(e.Ack.Delivery, offset)
 	f, v := newFact(k, e, held, e.Ack.Limit), &e.Verdict
 	f.set(noError, sent != "" && v.State == event.VerdictAccepted)
-	f.set(mayBeApplied, sent != "" && (v.State == event.VerdictUnknown || v.State == event.VerdictRefused && v.MayBeApplied()))
+	outcomeUnknown := v.State == event.VerdictUnknown || v.State == event.VerdictRefused && v.MayBeApplied()
+	f.set(mayBeApplied, sent != "" && outcomeUnknown)
 	f.set(comesAgain, v.State == event.VerdictRefused && slices.Contains(notLeader, v.ErrorName))
 	f.set(transactional, e.Request.Carrier == event.CarrierTransaction)
-	f.set(notHeld, !seen && e.Ack.DeliveryOmitted == 0 && (f.is(recovered) || slices.Contains(e.Anomalies, "ack_not_held")))
+	hasNoDelivery := !seen && e.Ack.DeliveryOmitted == 0
+	f.set(notHeld, hasNoDelivery && (f.is(recovered) || slices.Contains(e.Anomalies, "ack_not_held")))
 	f.set(hadRecord, k == kindGap && (asked != sent || slices.Contains(e.Anomalies, "gap_over_delivered")))
 	f.setLetter(e.DeadLetter(offset))
 	if k == kindRenew && e.Time.Reply != nil && e.Ack.LockTimeoutMs > 0 {

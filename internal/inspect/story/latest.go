@@ -85,7 +85,8 @@ func (l Latest) with(f fact, concerned bool) Latest {
 // essential returns half of the facts. It first drops what a member can repeat at will, and then the oldest.
 func essential(facts []*fact) []*fact {
 	weight := func(f *fact) int {
-		if f.is(notHeld) || f.kind == kindRenew || f.kind != kindAcquire && f.kind < kindLapse && !f.is(noError|mayBeApplied|hasLetter) {
+		isIneffectiveAck := f.kind != kindAcquire && f.kind < kindLapse && !f.is(noError|mayBeApplied|hasLetter)
+		if f.is(notHeld) || f.kind == kindRenew || isIneffectiveAck {
 			return 0
 		}
 		return 1
@@ -188,7 +189,8 @@ func (l *Latest) Result(in *Scope) Result {
 func (l *Latest) atDeliveryLimit(in *Scope) Result {
 	r := Result{State: l.state, Cause: l.cause}
 	known := l.flags&limitKnown != 0
-	if !l.state.Waiting() || l.flags&comesAgain != 0 || !known && in.HighestCount > int(l.atLeast) && l.Count > 0 {
+	isLimitRefuted := !known && in.HighestCount > int(l.atLeast) && l.Count > 0
+	if !l.state.Waiting() || l.flags&comesAgain != 0 || isLimitRefuted {
 		return r
 	}
 	last := l.flags&atLimit != 0

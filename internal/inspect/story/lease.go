@@ -60,7 +60,8 @@ func (l *lease) apply(f *fact) (late bool) {
 	case kindLapse:
 		l.lapse(f)
 	case kindLetter:
-		if l.state.Waiting() && f.is(hasLetter) && !l.is(hasLetter) && f.count == l.count { // a policy knew that this delivery was the last
+		isFirstDeadLetter := f.is(hasLetter) && !l.is(hasLetter)
+		if l.state.Waiting() && isFirstDeadLetter && f.count == l.count { // a policy knew that this delivery was the last
 			l.flags |= atLimit
 		}
 	default:
@@ -82,7 +83,9 @@ func (l *lease) acknowledge(f *fact) (late bool) {
 		l.flags |= lockExpired
 	}
 	late = l.ended || overdue
-	l.renewedLate = l.renewedLate || late && f.kind == kindRenew && f.is(noError)
+	if late && f.kind == kindRenew && f.is(noError) {
+		l.renewedLate = true
+	}
 	if !late {
 		l.flags |= f.flags & comesAgain
 		l.changed = f.at
@@ -164,5 +167,6 @@ func (l *lease) isLast() bool { return l.state.Waiting() && l.is(atLimit) && !l.
 // noticed the end of that. A broker reports no error for a record that it has archived.
 func (l *lease) outlastedLastLock() bool {
 	late := l.is(lockExpired) && (l.state == Acquired || l.cause == NotHeld)
-	return late && l.limit > 0 && l.count >= l.limit && !l.is(comesAgain)
+	reachedLimit := l.limit > 0 && l.count >= l.limit
+	return late && reachedLimit && !l.is(comesAgain)
 }

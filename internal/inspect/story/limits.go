@@ -30,7 +30,8 @@ func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...stri
 	}
 	serving := func(group string, from, to micros.Time) (proxies []string) {
 		for _, s := range l.Streams {
-			if l.GroupStreams[group][s.ID] && !ended[s.ID] && micros.FromTime(s.To) >= from && micros.FromTime(s.From) <= to {
+			overlapsPeriod := micros.FromTime(s.To) >= from && micros.FromTime(s.From) <= to
+			if l.GroupStreams[group][s.ID] && !ended[s.ID] && overlapsPeriod {
 				proxies = append(proxies, coverage.ProxyOf(s.ID))
 			}
 		}
@@ -55,7 +56,9 @@ func (s *Story) waitsFor(l *limitlog.Limit) bool {
 	if !s.State.Settled() {
 		return l.State == limitlog.Active || l.To >= first
 	}
-	return !l.DryRun && len(s.Deliveries) > 1 && l.To >= first && l.From <= micros.FromTime(s.Last.Began())
+	wasRedelivered := len(s.Deliveries) > 1
+	activeBetweenDeliveries := wasRedelivered && l.To >= first && l.From <= micros.FromTime(s.Last.Began())
+	return !l.DryRun && activeBetweenDeliveries
 }
 
 // Limits returns the limits that the record may wait for, or may have waited for since the group's last progress.
@@ -71,7 +74,8 @@ func (u *Undelivered) Limits() []*limitlog.Limit {
 // isLimited reports whether a limit in force on the group passes a test.
 func (u *Undelivered) isLimited(test func(*limitlog.Limit) bool) bool {
 	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *limitlog.Limit) bool {
-		return l.Group == u.Record.Group && l.State == limitlog.Active && !l.DryRun && test(l)
+		isEnforced := l.State == limitlog.Active && !l.DryRun
+		return l.Group == u.Record.Group && isEnforced && test(l)
 	})
 }
 

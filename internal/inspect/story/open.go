@@ -35,7 +35,9 @@ func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
 	if !own {
 		changed = changed.Add(-micros.FromDuration(MaxSkew))
 	}
-	if gap.To.IsZero() && gap.From.IsZero() || !gap.To.IsZero() && micros.FromTime(gap.To) < changed {
+	hasNoTimes := gap.To.IsZero() && gap.From.IsZero()
+	endedEarlier := !gap.To.IsZero() && micros.FromTime(gap.To) < changed
+	if hasNoTimes || endedEarlier {
 		return false
 	}
 	return (own || !o.Held) && gap.MayConcernGroup(in.Group, in.Streams)

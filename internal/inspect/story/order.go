@@ -111,7 +111,8 @@ func byStream(leases []*lease) (streams [][]*lease) {
 func countsTell(byCount []*lease, streams [][]*lease) bool {
 	for i, l := range byCount[:len(byCount)-1] {
 		next := byCount[i+1]
-		if l.count == 0 || l.count == next.count || (!l.ended || l.state.Settled()) && l.began > next.began.Add(micros.FromDuration(MaxSkew)) {
+		mayFollowReset := (!l.ended || l.state.Settled()) && l.began > next.began.Add(micros.FromDuration(MaxSkew))
+		if l.count == 0 || l.count == next.count || mayFollowReset {
 			return false
 		}
 	}
@@ -129,7 +130,8 @@ func nextStream(streams [][]*lease, previous *lease) (best int) {
 		}
 	}
 	lowest := int16(0) // count that can follow; a reset takes time
-	if previous != nil && !previous.state.Settled() && !previous.isLast() && streams[best][0].began < previous.changed.Add(micros.FromDuration(MaxSkew)) {
+	expectsRedelivery := previous != nil && !previous.state.Settled() && !previous.isLast()
+	if expectsRedelivery && streams[best][0].began < previous.changed.Add(micros.FromDuration(MaxSkew)) {
 		if lowest = previous.count; previous.answered { // the broker has stored that count
 			lowest++
 		}
@@ -172,7 +174,8 @@ func wasUnderWay(l *lease, before []*lease) bool {
 	case l.count < last.count && !hasCount(before[:len(before)-1], l.count):
 		return true
 	}
-	return last.answered && !l.answered && (l.count > 1 || l.broker != last.broker && l.is(comesAgain|brokerClosed))
+	isFromFormerLeader := l.broker != last.broker && l.is(comesAgain|brokerClosed)
+	return last.answered && !l.answered && (l.count > 1 || isFromFormerLeader)
 }
 
 // hasCount reports whether one of the deliveries since the record was last settled has this count.
@@ -197,7 +200,8 @@ func markOvertaken(ordered []*lease) {
 		if l.holder.Value().Stream != next.holder.Value().Stream {
 			overtaken = l.state.Settled() && next.began < l.changed.Add(micros.FromDuration(MaxSkew))
 		}
-		if overtaken && l.answered && l.count > 0 && next.count > l.count {
+		countRose := l.count > 0 && next.count > l.count
+		if overtaken && l.answered && countRose {
 			l.state, l.overtaken = Lapsed, true
 		}
 	}
@@ -222,8 +226,11 @@ func ambiguous(ordered []*lease, last *lease) bool {
 			continue
 		}
 		passed[stream] = true
-		final := l.state.Settled() || l.answered && l.count >= last.count && deliveries[l.count+1] < returned[l.count]
-		if final && l.began > last.began.Add(-micros.FromDuration(MaxSkew)) && (l.state != last.state || l.isLast() != last.isLast()) {
+		hasNoRedelivery := l.answered && l.count >= last.count && deliveries[l.count+1] < returned[l.count]
+		final := l.state.Settled() || hasNoRedelivery
+		mayBeLater := l.began > last.began.Add(-micros.FromDuration(MaxSkew))
+		endedDifferently := l.state != last.state || l.isLast() != last.isLast()
+		if final && mayBeLater && endedDifferently {
 			return true
 		}
 	}

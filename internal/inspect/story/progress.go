@@ -40,10 +40,12 @@ func (p *Progress) Add(e *Event) {
 	for _, d := range deliveriesOf(e) {
 		at := cmp.Or(d.Acquired, e.At())
 		first, last := int64(d.First), int64(d.Last)
-		if !p.Started() || first < p.Lowest.Offset || first == p.Lowest.Offset && at.Before(p.Lowest.At) {
+		isNewLowest := first < p.Lowest.Offset || first == p.Lowest.Offset && at.Before(p.Lowest.At)
+		if !p.Started() || isNewLowest {
 			p.Lowest = Mark{first, at}
 		}
-		if !p.Started() || last > p.Highest.Offset || last == p.Highest.Offset && at.Before(p.Highest.At) {
+		isNewHighest := last > p.Highest.Offset || last == p.Highest.Offset && at.Before(p.Highest.At)
+		if !p.Started() || isNewHighest {
 			p.Highest = Mark{last, at}
 		}
 		include(&p.delivered, d.First, d.Last)
@@ -75,7 +77,8 @@ func (p *Progress) noteSettled(e *Event) {
 		sent = e.Ack.Asked
 	}
 	for _, r := range sent {
-		if !r.Superseded && (r.Type == "accept" || r.Type == "reject" || r.Type == "gap") {
+		settles := r.Type == "accept" || r.Type == "reject" || r.Type == "gap"
+		if settles && !r.Superseded {
 			include(&p.settled, r.First, r.Last)
 		}
 	}

@@ -52,7 +52,8 @@ func repeats(f *fact, before []*fact) bool {
 		if other.at != f.at {
 			break
 		}
-		if other.holder == f.holder && (other.kind == f.kind || other.kind.isAck() && f.kind.isAck()) {
+		isSameKind := other.kind == f.kind || other.kind.isAck() && f.kind.isAck()
+		if other.holder == f.holder && isSameKind {
 			return true
 		}
 	}
@@ -92,10 +93,11 @@ func (r *replay) find(f *fact) *lease {
 	if r.byHolder != nil {
 		candidates = r.byHolder[f.holder]
 	}
+	mayBeEffectiveAck := !f.is(notHeld) && f.is(noError|mayBeApplied)
 	for _, l := range slices.Backward(recent(candidates)) {
 		switch {
 		case l.holder != f.holder:
-		case f.count == 0 && l.state == Released && !f.is(notHeld) && f.is(noError|mayBeApplied):
+		case f.count == 0 && l.state == Released && mayBeEffectiveAck:
 			return nil // the member must have received the record again
 		case f.count == 0, f.count == l.count && (f.acquired == 0 || f.acquired == l.acquired):
 			return l
@@ -114,7 +116,8 @@ func (r *replay) findForStray(f *fact) *lease {
 		return nil
 	}
 	for _, l := range recent(r.leases) {
-		if l.holder.Value().Member == f.holder.Value().Member && l.count > 0 && !l.ended && f.at <= l.until {
+		isStillHeld := l.count > 0 && !l.ended && f.at <= l.until
+		if l.holder.Value().Member == f.holder.Value().Member && isStillHeld {
 			return l
 		}
 	}
@@ -138,9 +141,10 @@ func (r *replay) findForLetter(f *fact) (latest *lease) {
 // a member that did not hold the record.
 func (r *replay) standing() (standing *lease, stray bool) {
 	for _, l := range r.leases {
+		isReplaceable := standing == nil || standing.is(notHeld) && !standing.state.Settled()
 		switch {
 		case l.state == "":
-		case standing == nil || !l.is(notHeld) || standing.is(notHeld) && !standing.state.Settled():
+		case isReplaceable || !l.is(notHeld):
 			standing, stray = l, false
 		default:
 			stray = stray || l.began > standing.changed
