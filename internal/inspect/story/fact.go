@@ -13,8 +13,7 @@ import (
 // Holder is a member of a group, as one process of a proxy saw it.
 type Holder struct{ Stream, Member string }
 
-// fact is what one line says about one offset. A repeated line gives an equal fact. Times are in microseconds, by the
-// clock of the holder's proxy. Numbers are 0 if the line does not have them.
+// fact is what one event says about one offset. A repeated event gives an equal fact. Times are by the clock of the holder's proxy. Numbers are 0 if the event does not have them.
 type fact struct {
 	holder   unique.Handle[Holder]
 	seq      uint64
@@ -54,14 +53,14 @@ var ackKinds = map[string]kind{"": kindWithheld, event.AckRenew: kindRenew, even
 type flags uint16
 
 const (
-	noError       flags = 1 << iota // the broker answered without an error
-	mayBeApplied                    // it did not, but may have applied the acknowledgement
+	noError       flags = 1 << iota // the broker responded without an error
+	mayBeApplied                    // the broker did not confirm the acknowledgement, but may have applied it
 	transactional                   // the acknowledgement is part of a transaction
 	notHeld                         // the proxy knew of no delivery of the offset to this client
 	hadRecord                       // the client reported a gap, but there was a record
-	recovered                       // the line was written after a crash, from the journal
-	hasLetter                       // the line names a dead letter
-	lacksPayload                    // that letter does not have the whole record
+	recovered                       // the event was written after a crash, from the journal
+	hasLetter                       // the event names a dead letter
+	lacksPayload                    // the dead letter does not have the whole record
 	limitKnown                      // a broker gave the delivery limit
 	limitSet                        // the delivery limit is configured for the group
 	atLimit                         // the proxy took this delivery for the last
@@ -82,7 +81,7 @@ func (f *fact) set(flag flags, on bool) {
 // unconfirmed reports whether the fact is only a client's claim.
 func (f *fact) unconfirmed() bool { return f.is(notHeld) && !f.is(noError) }
 
-// compareFacts gives facts one order, whatever the order of their lines was.
+// compareFacts gives facts one order, whatever the order of their events was.
 func compareFacts(a, b *fact) int {
 	if a.at != b.at {
 		return cmp.Compare(a.at, b.at)

@@ -13,14 +13,13 @@ const (
 	minOmitted = 3 // a shorter stretch takes no more room than a sentence about it
 )
 
-// Stretch is a part of a list: items that are told one by one, or that are only counted.
+// Stretch is a part of a list: items that are shown one by one, or that are only counted.
 type Stretch[T any] struct {
 	Items   []T
 	Omitted bool
 }
 
-// fold splits a list so that a bounded number of its items is told: edge items at each end, and the first and the last
-// item of each kind. So a rare event stays visible among thousands of equal ones.
+// fold splits a list so that a bounded number of its items is shown: edge items at each end, and the first and the last item of each kind. So a rare event stays visible among thousands of equal ones.
 func fold[T any, K comparable](items []T, edge int, kindOf func(T) K) []Stretch[T] {
 	keep := make([]bool, len(items))
 	lastOfKind := map[K]int{}

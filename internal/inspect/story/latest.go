@@ -14,9 +14,9 @@ import (
 const Noticed = 10 * time.Second
 
 const (
-	defaultLimit = 5   // of brokers; assumed for lines without a limit
-	lowestLimit  = 2   // that brokers allow
-	maxFacts     = 128 // that a Latest remembers; enough for the highest limit that brokers allow, 25
+	defaultLimit = 5   // the brokers' default; assumed for events without a limit
+	lowestLimit  = 2   // the lowest limit that brokers allow
+	maxFacts     = 128 // per Latest; enough for the highest limit that brokers allow, 25
 )
 
 // Latest is the latest delivery of a record, with its result. The zero value means that no event mentions the record.
@@ -25,7 +25,7 @@ const (
 type Latest struct {
 	Since    micros.Time // time of the delivery, which Renews do not change; 0 if unknown
 	Until    micros.Time // end of the lock; 0 if unknown
-	Changed  micros.Time // time of the last event that counts, in microseconds
+	Changed  micros.Time // time of the last event that counts
 	Count    int16       // delivery count; 0 if unknown
 	Expiries int16       // number of deliveries whose lock expired
 
@@ -39,7 +39,7 @@ type Latest struct {
 	facts   *factList
 }
 
-// factList has the facts behind a Latest, because a line of another proxy can still change their order.
+// factList has the facts behind a Latest, because an event of another proxy can still change their order.
 type factList struct {
 	fact
 	next *factList
@@ -110,7 +110,7 @@ func (r *replay) latest() Latest {
 		case d.outlastedLastLock():
 			l.state, l.cause = Lapsed, NoCause
 			l.flags |= atLimit
-		case d.state == Acquired && d.is(lockExpired) && !stray: // the line about the lapse is still to come
+		case d.state == Acquired && d.is(lockExpired) && !stray: // the event about the lapse is still to come
 			l.state = Lapsed
 		case d.isLast(), d.count == 0 && d.state == Released && l.atLeast == cmp.Or(d.limit, defaultLimit):
 			l.flags |= atLimit
@@ -146,12 +146,12 @@ func (l *Latest) Holder() Holder {
 // LacksPayload reports whether the record has a dead letter that does not have all of it.
 func (l *Latest) LacksPayload() bool { return l.flags&lacksPayload != 0 }
 
-// Scope is what a log shows about a group and topic, beyond the lines of one record.
+// Scope is what a log shows about a group and topic, beyond the events of one record.
 type Scope struct {
 	Group        string
-	End          micros.Time     // time of the log's last line, in microseconds
+	End          micros.Time     // time of the log's last event
 	HighestCount int             // highest delivery count of any record of the group
-	Limit        int             // the group's delivery limit, if the brokers have told the reader
+	Limit        int             // the group's delivery limit, if the brokers have reported it
 	Streams      map[string]bool // streams with events of the group and topic
 	Lacks        []coverage.Gap
 	Unanswered   coverage.Unanswered // fetches of the group
@@ -184,8 +184,7 @@ func (l *Latest) Result(in *Scope) Result {
 	return r
 }
 
-// atDeliveryLimit decides whether a record that was given back comes again. A limit that no broker has given yields to
-// any higher delivery count in the group.
+// resultAfterDeliveryLimit decides whether a released or lapsed record will be redelivered or was archived. Unless a broker has reported the limit, any higher delivery count in the group refutes it.
 func (l *Latest) atDeliveryLimit(in *Scope) Result {
 	r := Result{State: l.state, Cause: l.cause}
 	known := l.flags&limitKnown != 0

@@ -14,22 +14,22 @@ const lockTolerance = 250 * micros.Millisecond
 // lease is one delivery of a record, and the state machine for what happens during it.
 type lease struct {
 	holder   unique.Handle[Holder]
-	seq      uint64 // of its share.acquire line
+	seq      uint64 // sequence number of its share.acquire event
 	acquired micros.Time
-	began    micros.Time // acquired, or else the time of the first fact
+	began    micros.Time // acquiredAt, or else the time of the first fact
 	until    micros.Time
 	changed  micros.Time // time of the latest fact that counts
 	broker   int32
 	count    int16
 	limit    int16
-	flags    flags // those of its facts that hold for the whole delivery
+	flags    flags // the flags of its facts that apply to the whole delivery
 
 	state       State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
 	cause       Cause
 	answered    bool // the broker has applied an acknowledgement that ends the delivery
 	ended       bool // the member no longer holds the record
 	overtaken   bool // see markOvertaken
-	renewedLate bool // the proxy then logs a longer lock, which the broker has not granted
+	renewedLate bool // a Renew came too late, so the proxy logs a longer lock than the broker has granted
 	inDoubt     bool // an acknowledgement may have settled the record
 }
 
@@ -72,7 +72,7 @@ func (l *lease) apply(f *fact) (late bool) {
 }
 
 // acknowledge applies an acknowledgement. A broker also reports no error for a record that is settled already, so its
-// answer proves something only while the member holds the record.
+// response proves something only while the member holds the record.
 func (l *lease) acknowledge(f *fact) (late bool) {
 	deadline := l.until
 	if f.is(noError) {

@@ -9,8 +9,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// SetLimits sets Limits from what the proxies have reported. events must have the lines about their starts and stops.
-// gone has further streams that are known to have ended.
+// SetLimits sets Limits from what the proxies have reported. events must include their starts and stops. gone has further streams that are known to have ended.
 func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...string) {
 	ended := map[string]bool{}
 	for _, id := range gone {
@@ -71,7 +70,7 @@ func (u *Undelivered) Limits() []*limitlog.Limit {
 	})
 }
 
-// isLimited reports whether a limit in force on the group passes a test.
+// isLimited reports whether an active limit on the group passes a test.
 func (u *Undelivered) isLimited(test func(*limitlog.Limit) bool) bool {
 	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *limitlog.Limit) bool {
 		isEnforced := l.State == limitlog.Active && !l.DryRun

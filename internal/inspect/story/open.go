@@ -8,12 +8,12 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// Open is a record that its own lines show as held, or as waiting. Other lines may put that in doubt.
+// UnsettledRecord is a record that its own events show as held or waiting. Gaps and other events can make that unknown.
 type Open struct {
-	Stream  string      // that has its latest delivery
-	Changed micros.Time // time of the last event of that, in microseconds
-	Count   int         // of the deliveries that the broker may have counted
-	Limit   int         // the delivery limit in its lines; 0 if they have none, or only assume it
+	Stream  string      // the stream with its latest delivery
+	Changed micros.Time // time of that delivery's last event
+	Count   int         // how many deliveries the broker may have counted
+	Limit   int         // the delivery limit in its events; 0 if they have none, or only assume it
 	Held    bool
 }
 

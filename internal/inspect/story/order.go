@@ -12,12 +12,10 @@ import (
 // MaxSkew is how far the clocks of two proxies may differ where delivery counts cannot tell the order.
 const MaxSkew = 5 * time.Second
 
-// UnderWay is the longest time that a broker needs for an answer, which happens when it has lost its share coordinator.
+// UnderWay is the longest time that a broker needs for a response, which happens when it has lost its share coordinator.
 const UnderWay = 30 * time.Second
 
-// order puts the deliveries of a record in the order in which the broker made them. Within a stream, the numbers of the
-// lines tell. Between streams, delivery counts tell. Counts repeat when the leader changes, and start again when the
-// group is reset: only then do clocks decide, and order reports that.
+// sortIntoDeliveryOrder puts the deliveries of a record in the order in which the broker made them. Sequence numbers decide within a stream, and delivery counts between streams. Counts repeat when the leader changes, and start again when the group is reset. Only then do clocks decide, and byClock is true.
 func order(leases []*lease) (byClock bool) {
 	if len(leases) < 2 {
 		return false
@@ -129,7 +127,7 @@ func nextStream(streams [][]*lease, previous *lease) (best int) {
 			best = i
 		}
 	}
-	lowest := int16(0) // count that can follow; a reset takes time
+	lowest := int16(0) // the lowest delivery count that can follow, because a reset takes time
 	expectsRedelivery := previous != nil && !previous.state.Settled() && !previous.isLast()
 	if expectsRedelivery && streams[best][0].began < previous.changed.Add(micros.FromDuration(MaxSkew)) {
 		if lowest = previous.count; previous.answered { // the broker has stored that count
@@ -164,8 +162,7 @@ func precedes(a, b *lease, lowest int16) bool {
 	return a.began < b.began
 }
 
-// wasUnderWay reports whether the answer with a delivery was overtaken by the last of the deliveries before it. If it
-// was not, a count that does not rise means a new leader or a reset.
+// wasResponseOvertaken reports whether the broker made delivery l before the last lease in before, although its fetch response arrived later. Otherwise, a count that does not rise means a new leader or a reset.
 func wasUnderWay(l *lease, before []*lease) bool {
 	last := before[len(before)-1]
 	switch {
@@ -191,8 +188,7 @@ func hasCount(leases []*lease, count int16) bool {
 	return false
 }
 
-// markOvertaken finds deliveries whose answer took so long that the broker had made the next one when the member
-// acknowledged. That seems to be in time and may get no error, but has no effect.
+// markOvertaken finds deliveries whose response took so long that the broker had made the next one when the member acknowledged. Such an acknowledgement seems to be in time and may get no error, but has no effect.
 func markOvertaken(ordered []*lease) {
 	for i := 1; i < len(ordered); i++ {
 		l, next := ordered[i-1], ordered[i]

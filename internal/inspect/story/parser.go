@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
-// ParseInto parses a line for a reader that keeps none. It reuses the memory of e, whose strings will point into the line.
+// ParseInto parses an event for a reader that retains none. It reuses the memory of e, whose strings will point into the input.
 func ParseInto(e *Event, line []byte) error {
 	e.reset()
 	e.Line = line
@@ -35,7 +35,7 @@ func (e *Event) reset() {
 	e.Lease.Ranges = ranges
 }
 
-// emptied returns a list whose memory can be filled again. The decoder keeps what a line does not set.
+// emptied returns a list whose memory can be filled again. The decoder keeps what an event does not set.
 func emptied[T any](list []T) []T {
 	clear(list[:cap(list)])
 	return list[:0]

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxWindow is more than any broker keeps in flight. An older offset only lacks its last line.
+	// maxWindow is more than any broker keeps in flight. An older offset only lacks its last event.
 	maxWindow = 10_000
 	// maxProgressEvents limits the memory of a Progress.
 	maxProgressEvents = 20_000
@@ -25,7 +25,7 @@ type Mark struct {
 // Progress is how far one group has come in one partition. It takes events in any order, and believes only deliveries and
 // what the broker has accepted. The zero value has seen none.
 type Progress struct {
-	Lowest, Highest Mark // of all deliveries; valid if Started
+	Lowest, Highest Mark // the lowest and highest delivered offsets; valid if Started
 
 	delivered, settled ranges.Set
 	events             []*Event // those that may be about unsettled offsets
@@ -84,7 +84,7 @@ func (p *Progress) noteSettled(e *Event) {
 	}
 }
 
-// include adds a range of a line, which may be damaged, to a set.
+// include adds a range of an event, which may be damaged, to a set.
 func include(set *ranges.Set, first, last event.Offset) {
 	set.Set(max(int64(first), 0), min(int64(last), ranges.Max), true)
 }
@@ -114,8 +114,7 @@ func (p *Progress) unsettled(first, last int64) (open []ranges.Run[bool]) {
 	return open
 }
 
-// Oldest returns the story of the lowest offset, from one on, that a member holds or that waits for its next delivery. It
-// returns nil if there is none.
+// Oldest returns the story of the lowest offset, at or after from, that a member holds or that waits for its next delivery. It returns nil if there is none.
 func (p *Progress) Oldest(from int64, log Log) *Story {
 	const maxTries = 100 // each costs a pass over the events
 	if !p.Started() {

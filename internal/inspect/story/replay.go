@@ -17,14 +17,13 @@ type replay struct {
 const fewLeases = 32
 
 // lookBack is how many earlier deliveries a search considers, so that a story takes linear time. A record has at most
-// 25 deliveries until its group is reset, and no line or answer is that many deliveries late.
+// 25 deliveries until its group is reset, and no event or response is that many deliveries late.
 const lookBack = 64
 
 // recent returns the leases that a search considers.
 func recent(leases []*lease) []*lease { return leases[max(0, len(leases)-lookBack):] }
 
-// run applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it is not
-// nil, learns the lease of each fact that belongs to the story.
+// run applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it is not nil, is called with the lease of each fact that belongs to the story.
 func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 	slices.SortFunc(facts, compareFacts)
 	for i, f := range facts {
@@ -35,7 +34,7 @@ func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 		if l == nil {
 			continue
 		}
-		if f.is(hasLetter) || f.kind == kindLetter { // the latter may say that the letter is lost
+		if f.is(hasLetter) || f.kind == kindLetter { // a share.dead_letter event may say that the dead letter is lost
 			r.letter = f
 		}
 		if late := l.apply(f); visit != nil {
@@ -46,7 +45,7 @@ func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 	markOvertaken(r.leases)
 }
 
-// repeats reports whether the event of a recovered fact has another line, among the sorted facts before it.
+// isDuplicateFact reports whether a fact that was recovered from the journal repeats one of the sorted facts before it.
 func repeats(f *fact, before []*fact) bool {
 	for _, other := range slices.Backward(before[max(0, len(before)-fewLeases):]) {
 		if other.at != f.at {
@@ -101,7 +100,7 @@ func (r *replay) find(f *fact) *lease {
 			return nil // the member must have received the record again
 		case f.count == 0, f.count == l.count && (f.acquired == 0 || f.acquired == l.acquired):
 			return l
-		case l.count == 0 && f.acquired <= l.began && f.kind != kindAcquire: // an earlier line did not name this delivery
+		case l.count == 0 && f.acquired <= l.began && f.kind != kindAcquire: // an earlier event did not name this delivery
 			l.count, l.acquired = f.count, f.acquired
 			return l
 		}
@@ -137,8 +136,7 @@ func (r *replay) findForLetter(f *fact) (latest *lease) {
 	return latest
 }
 
-// standing returns the delivery that decides the state, or nil. stray says that the broker later reported no error to
-// a member that did not hold the record.
+// standing returns the delivery that decides the state, or nil. hasUnmatchedAck says that the broker later reported no error to a member that did not hold the record.
 func (r *replay) standing() (standing *lease, stray bool) {
 	for _, l := range r.leases {
 		isReplaceable := standing == nil || standing.is(notHeld) && !standing.state.Settled()

@@ -7,24 +7,24 @@ import (
 )
 
 // Lease follows one delivery of a record, by the rules that Latest applies to all of them. It takes constant time and
-// memory for a line, which suits readers that count whole logs. The lines must be about this delivery. Its
+// memory for an event, which suits readers that count whole logs. The events must be about this delivery. Its
 // acknowledgements must come in the order in which they were sent, as they do in the log of one proxy.
 //
 // A Lease is a value. Copy it to go on differently for some of the records that were delivered together.
 type Lease struct {
 	lease lease
-	// lapse is applied when the state is read. An acknowledgement is logged with its answer, so one that was sent before
+	// lapse is applied when the state is read. An acknowledgement is logged with its response, so one that was sent before
 	// the lease ended can still follow.
 	lapse *fact
 }
 
-// LeaseStatus is what the lines so far say about a delivery.
+// LeaseStatus is what the events so far say about a delivery.
 type LeaseStatus struct {
 	State        State       // without regard to the delivery limit and dead letters
 	Cause        Cause       // why the state is Unknown
 	Until        micros.Time // end of the lock; 0 if unknown
-	Changed      micros.Time // time of the last event that counts, in microseconds
-	Limit        int         // the delivery limit in its lines; 0 if they have none
+	Changed      micros.Time // time of the last event that counts
+	Limit        int         // the delivery limit in its events; 0 if they have none
 	Answered     bool        // the broker has applied an acknowledgement that ends the delivery
 	Ended        bool        // the member no longer holds the record
 	Expired      bool        // the lock expired before an acknowledgement ended the delivery
@@ -33,7 +33,7 @@ type LeaseStatus struct {
 	Moved        bool        // the partition got a new leader, or the broker has delivered the record again
 }
 
-// Apply applies a line to the record at an offset. The first line must name the delivery. For an acknowledgement, Apply
+// Apply applies an event to the record at an offset. The first event must name the delivery. For an acknowledgement, Apply
 // reports whether the member no longer held the record.
 func (l *Lease) Apply(e *Event, offset int64) (late bool) {
 	f, concerned := factOf(e, offset)

@@ -10,8 +10,8 @@ const (
 	Released     State = "released"      // will be delivered again
 	Lapsed       State = "lapsed"        // not acknowledged in time; will be delivered again
 	Rejected     State = "rejected"      // without a dead letter in the log
-	DeadLettered State = "dead_lettered" // rejected or given up by the broker, with a dead letter
-	Archived     State = "archived"      // given up by the broker
+	DeadLettered State = "dead_lettered" // rejected or archived by the broker, with a dead letter
+	Archived     State = "archived"      // archived by the broker
 	NoRecord     State = "no_record"     // the offset has a transaction marker, or its record was compacted away
 	Unknown      State = "unknown"
 )
@@ -34,10 +34,10 @@ const (
 	InTransaction         // the acknowledgement counts only if its transaction commits
 	NotHeld               // the broker reported no error to a member that no longer held the record
 	BrokerGone            // the broker closed the connection during the last delivery
-	LinesMissing          // see the story's Lacks
+	LinesMissing          // see the story's Gaps
 	AmbiguousOrder        // the group was reset, and the clocks cannot tell which delivery came after that
 	Deleted               // the record waited for a redelivery, and its partition no longer has it
-	UnansweredFetch       // the record waited for a redelivery, and a fetch without an answer may have taken its last
+	UnansweredFetch       // the record waited for a redelivery, and a fetch without a response may have taken its last
 	TopicGone             // the record was not settled, and the brokers no longer have its topic
 	SettledUnseen         // the record waited for a redelivery, and the brokers call it settled
 )

@@ -1,5 +1,4 @@
-// Package kafkalog reads an audit log from a Kafka topic. Readers join no group, and need only the permission Read on
-// the topic and its index.
+// Package kafkalog reads an audit log from a Kafka topic. Readers join no group, and need only the permission Read on the topic and its index. Start with Topic.
 package kafkalog
 
 import (
@@ -23,7 +22,7 @@ type Topic struct {
 	BytesRead, Done, Total atomic.Int64
 
 	reader *kafkaread.Client
-	client *kgo.Client // that of reader
+	client *kgo.Client // the reader's client
 	clock  brokerClock
 }
 

@@ -44,9 +44,7 @@ type View struct {
 	digestsEnd []int64
 }
 
-// View notes where the topic and its index end. Whatever the index or a digest in the view says about earlier lines holds
-// for the view, although the ends of partitions are not from one instant: it looks at the index first, then at the ends
-// for digests, and then at those for all other lines.
+// View records where the topic and its index end. Whatever the index or a digest in the view says about earlier events holds for the view, although the ends of partitions are not from one instant: it looks at the index first, then at the ends for digests, and then at those for all other events.
 func (t *Topic) View(ctx context.Context) (*View, error) {
 	v := &View{topic: t, Taken: time.Now()}
 	var err error
@@ -83,7 +81,7 @@ func (v *View) measureExpiry(ctx context.Context) error {
 	return err
 }
 
-// Entries calls visit for the index's copies of control lines, and for the heartbeats since a time.
+// Entries calls visit for the index's copies of control events, and for the heartbeats since a time.
 func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittopic.Entry, *kgo.Record)) error {
 	if v.NoIndex != nil {
 		return nil
@@ -111,7 +109,7 @@ func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittop
 }
 
 // Now returns when the view was taken, by the brokers' clock. newest is the time of its last heartbeat. If that looks old,
-// either no proxy is alive or the asker's clock is ahead, so Now waits for the next heartbeat.
+// either no proxy is alive or the local clock is ahead, so Now waits for the next heartbeat.
 func (v *View) Now(ctx context.Context, newest time.Time) (time.Time, error) {
 	const maxClockError = 25 * time.Hour // a wrong time zone, or a day
 	if age := v.Taken.Sub(newest); age < audittopic.SilentAfter || age > maxClockError {
