@@ -232,7 +232,8 @@ func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: latest.Until.Std().UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
 	}
 	for _, gap := range log.Lacks {
-		if !s.State.Settled() && latest.open().hiddenBy(&gap, &in) || gap.MayConcernGroup(in.Group, in.Streams) && s.overlaps(&gap) {
+		mayHideState := !s.State.Settled() && latest.open().hiddenBy(&gap, &in)
+		if mayHideState || gap.MayConcernGroup(in.Group, in.Streams) && s.overlaps(&gap) {
 			s.Lacks = append(s.Lacks, gap)
 		}
 	}
@@ -251,7 +252,8 @@ func (s *Story) MayBeGivenUp() bool { return s.Cause == BrokerGone || s.Cause ==
 // overlaps reports whether a gap may hide events from before the last one of the story.
 func (s *Story) overlaps(gap *coverage.Gap) bool {
 	first := s.Deliveries[0]
-	if first.Count == 1 && !gap.To.IsZero() && gap.To.Before(first.Began()) || gap.From.After(s.Events[len(s.Events)-1].At()) {
+	endedBeforeFirstDelivery := first.Count == 1 && !gap.To.IsZero() && gap.To.Before(first.Began())
+	if endedBeforeFirstDelivery || gap.From.After(s.Events[len(s.Events)-1].At()) {
 		return false
 	}
 	for i, d := range s.Deliveries { // another proxy can only have had a delivery that the story lacks

@@ -97,7 +97,7 @@ func (u *Undelivered) Reason() Reason {
 			return Expired
 		case source.Content == ContentNone:
 			return NotARecord
-		case source.Content == ContentAborted && (group.ReadCommitted() || group.IsolationLevel == "" && u.passed()):
+		case source.Content == ContentAborted && u.skipsAbortedRecords(group):
 			return Aborted
 		case offset >= source.StableEnd && group.ReadCommitted():
 			return OpenTransaction
@@ -123,6 +123,11 @@ func (u *Undelivered) Reason() Reason {
 		return NotStarted
 	}
 	return ""
+}
+
+// skipsAbortedRecords reports whether the group reads only committed records. If its isolation level is unknown, having passed the record counts as evidence.
+func (u *Undelivered) skipsAbortedRecords(group *SourceGroup) bool {
+	return group.ReadCommitted() || group.IsolationLevel == "" && u.passed()
 }
 
 func (u *Undelivered) passed() bool {

@@ -102,7 +102,8 @@ func (g *Group) Solved(r *findings.Report) bool {
 		}
 		_, byRule := f.Causes[event.ReasonRule]
 		_, slowStart := f.Causes[event.ReasonEasing]
-		deliberate := f.Kind == findings.Limited && f.Urgent == "" && (byRule || slowStart)
+		hasDeliberateCause := byRule || slowStart
+		deliberate := f.Kind == findings.Limited && f.Urgent == "" && hasDeliberateCause
 		if state := g.stateOf(f, r); !deliberate && state != Ended && state != Steady {
 			return false
 		}
@@ -201,9 +202,12 @@ func (g *Group) findUnderlying(r *findings.Report) {
 
 func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 	fresh := !f.Since.IsZero() && r.To.Sub(f.Since) < abandonedAfter
-	abandoned := f.Causes[findings.CauseNoMembers] > 0 && r.Lines > 0 && g.Timeline == findings.Timeline{} && !fresh
+	hasNoLoggedWork := r.Lines > 0 && g.Timeline == findings.Timeline{}
+	abandoned := f.Causes[findings.CauseNoMembers] > 0 && hasNoLoggedWork && !fresh
 	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
-	usual := f.Kind == findings.Lost && f.Causes[ledger.CauseRejected] == f.Records && f.EffectOf != findings.Failing && f.EffectOf != findings.Outlier && g.Checks[findings.Succeeds] != findings.NotChecked
+	onlyRejects := f.Kind == findings.Lost && f.Causes[ledger.CauseRejected] == f.Records
+	followsRise := f.EffectOf == findings.Failing || f.EffectOf == findings.Outlier
+	usual := onlyRejects && !followsRise && g.Checks[findings.Succeeds] != findings.NotChecked
 	switch {
 	case abandoned, usual && !g.beganInPeriod(f, r) && !g.hasDeadLetters(r):
 		return Steady

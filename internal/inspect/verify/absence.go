@@ -49,7 +49,8 @@ func (v *Verifier) noteForExport(g *gap) {
 		guess = (&gap{writer: noRun, Gap: g.Gap}).guess()
 	}
 	lacksLines := g.numbers.empty() || !g.of.has(g.numbers.last) || len(g.of.holesIn(g.numbers)) > 0
-	wouldMiss := g.Kind == Lost && (lineIsGone || guess == probablyOtherSink && !g.of.enclosesHoles(g.numbers))
+	wouldBlameOtherSink := guess == probablyOtherSink && !g.of.enclosesHoles(g.numbers)
+	wouldMiss := g.Kind == Lost && (lineIsGone || wouldBlameOtherSink)
 	wouldMistake := g.Kind == Elsewhere && !lineIsGone && lacksLines
 	if wouldMiss || wouldMistake {
 		g.of.excused = append(g.of.excused, absence{numbers: g.numbers, reason: g.Kind, gap: &g.Gap})

@@ -83,7 +83,8 @@ func (r *run) previousEnd() (end event.Previous, own bool) {
 	torn := false
 	for _, p := range r.previous {
 		isOwn := r.log().isSink(p.Sink)
-		torn = torn || p.Torn && (isOwn || !r.native())
+		mayBeThisLog := isOwn || !r.native()
+		torn = torn || p.Torn && mayBeThisLog
 		switch {
 		case p.Stream == "":
 		case isOwn:

@@ -195,18 +195,25 @@ func (v *Verifier) judgeCoverage(r *run) {
 		return
 	}
 	wholeRun := mark{seq: max(r.first.seq, r.scope.first), at: r.first.at}
-	digestsMayBeGone := r.start.seq == 0 && (r.expiredTo > 0 || len(r.absent) > 0 || v.betweenDigests(r))
+	hasStart := r.start.seq > 0
+	usesDigests := r.digested || r.announced
+	digestsMayBeGone := !hasStart && (r.expiredTo > 0 || len(r.absent) > 0 || v.betweenDigests(r))
+	neverHadDigests := !r.digested && !digestsMayBeGone
+	followsRunWithDigests := r.follows != nil && r.follows.digested
+	cannotBeSigned := r.newer.seq > 0 || neverHadDigests && !r.announced
+	stopHasNoDigest := r.stop.seq > 0 && !r.sealed
+
 	switch {
 	case r.newer.seq > 0 && (len(r.blocks) > 0 || !r.digested):
 		v.problem(Changed, r, r.newer, "was changed: it has another version than the other lines of its run")
 	case r.hasProblem():
-	case r.start.seq > 0 && r.digested && !r.announced:
+	case hasStart && r.digested && !r.announced:
 		v.problem(Changed, r, r.start, "was changed: it does not announce the digests of its run")
-	case r.follows != nil && r.follows.digested && r.start.seq == 0 && !r.digested && !digestsMayBeGone:
+	case followsRunWithDigests && !hasStart && neverHadDigests:
 		v.problem(Inserted, r, wholeRun, "belongs to no run that has started")
-	case v.keys != nil && (r.newer.seq > 0 || !r.digested && !r.announced && !digestsMayBeGone):
+	case v.keys != nil && cannotBeSigned:
 		v.problem(Signature, r, wholeRun, "begins a run without digests that the given keys could verify")
-	case r.stop.seq > 0 && (r.digested || r.announced) && !r.sealed && r.newer.seq == 0:
+	case stopHasNoDigest && usesDigests && r.newer.seq == 0:
 		v.problem(Changed, r, r.stop, "was changed: it lacks its digest")
 	default:
 		v.findUncovered(r)
@@ -217,7 +224,7 @@ func (v *Verifier) judgeCoverage(r *run) {
 	case unverified == 0 || r.hasProblem():
 	case v.betweenDigests(r):
 		v.doubt(Unverified, r, r.first, "%s: the log has neither the start of this run nor a digest of it", notVerified(r, unverified))
-	case !r.digested && !r.announced:
+	case !usesDigests:
 		v.doubt(Unverified, r, r.first, "%s is without digests: only the sequence of its %d lines was checked", r.id, inPeriod)
 	case r.during.first > r.digestedTo, r.during.last > r.digestedTo && !r.isVerified(r.during.last):
 		v.doubt(Unverified, r, r.last, "%s, and no digest covers the lines from %d on: it is still to come, or the proxy died with its journal or just after it wrote them, or the end was removed", notVerified(r, unverified), r.digestedTo+1)
@@ -236,7 +243,8 @@ func notVerified(r *run, lines int64) string {
 
 // betweenDigests reports whether expiry can have left a run of a file with only the lines after its latest digest.
 func (v *Verifier) betweenDigests(r *run) bool {
-	if v.topic != nil || r.digested || r.start.seq > 0 || r.stop.seq > 0 || !r.mayBeginLate() {
+	hasDigestStartOrStop := r.digested || r.start.seq > 0 || r.stop.seq > 0
+	if v.topic != nil || hasDigestStartOrStop || !r.mayBeginLate() {
 		return false
 	}
 	return r.first.seq > 1 && r.lines <= auditdigest.MaxLines

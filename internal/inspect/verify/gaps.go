@@ -157,7 +157,7 @@ func (v *Verifier) distinctGaps() (gaps []*gap) {
 		}
 		i, repeated := seen[id]
 		// Without numbers, two lines of one run are two losses, however alike they are.
-		if repeated && g.numbers.empty() && gaps[i].writer == g.writer && gaps[i].line.seq != g.line.seq && gaps[i].line.seq != 0 {
+		if repeated && g.numbers.empty() && gaps[i].isOtherLineOfSameWriter(g) {
 			repeated = false
 		}
 		switch {
@@ -169,6 +169,10 @@ func (v *Verifier) distinctGaps() (gaps []*gap) {
 		}
 	}
 	return gaps
+}
+
+func (g *gap) isOtherLineOfSameWriter(other *gap) bool {
+	return g.writer == other.writer && g.line.seq != other.line.seq && g.line.seq != 0
 }
 
 // judgeGaps reports all that gap lines count in the period, whatever else is known about those lines.

@@ -53,7 +53,8 @@ func (r *run) diedWith(hole span) bool {
 // cutOffAfter reports whether the next run has found a file that ended with this line, and without a stop.
 func (r *run) cutOffAfter(seq uint64) bool {
 	return r.successor != nil && slices.ContainsFunc(r.successor.previous, func(p event.Previous) bool {
-		return p.Stream == r.id && p.Seq == seq && p.Ended == event.CutOff && strings.HasPrefix(p.Sink, "file:")
+		isCutOffFile := p.Ended == event.CutOff && strings.HasPrefix(p.Sink, "file:")
+		return p.Stream == r.id && p.Seq == seq && isCutOffFile
 	})
 }
 
@@ -92,12 +93,13 @@ func (v *Verifier) judgeHoles(r *run) {
 		if hole.overlaps(r.scope) && (hole.first > 1 || v.beginningNeedsNote(r)) {
 			excused = appendAbsence(excused, absence{numbers: hole, reason: reason})
 		}
+		filesWithoutSince := v.topic == nil && v.since == earliest
 		switch inPeriod := hole.within(r.core); {
 		case inPeriod.empty() || r.scope.empty():
 		case reason == Unsent:
 			unsent += inPeriod.size()
 		case v.topic != nil && !v.topic.mayHaveExpired(v.since):
-		case v.topic == nil && hole.first == 1 && v.since == earliest && r.beginsAtDigest():
+		case filesWithoutSince && hole.first == 1 && r.beginsAtDigest():
 			// Nobody has asked for more than the files have, and from this line on they are whole.
 			v.counts.wholeFrom = max(v.counts.wholeFrom, r.first.written)
 		default:
@@ -153,7 +155,9 @@ func (v *Verifier) judgePrevious(r *run) {
 		if end.Torn { // the torn line may have lacked only its line end, which the new run has added
 			found++
 		}
-		if own && r.announced && r.start.at.In.Ordered && standsBefore && before.last.seq > found && !before.isVerified(before.last.seq) {
+		isEndReliable := own && r.announced && r.start.at.In.Ordered
+		hasUnverifiedExtraLine := before.last.seq > found && !before.isVerified(before.last.seq)
+		if isEndReliable && standsBefore && hasUnverifiedExtraLine {
 			v.problem(Inserted, before, before.last, "was not there when the next run started")
 		}
 		return
@@ -172,7 +176,9 @@ func (v *Verifier) judgePrevious(r *run) {
 	case v.since != earliest && (v.topic == nil || v.topic.mayHaveExpired(v.since)):
 		v.doubt(Expired, r, r.start, "%s began at %v, after the run %s, whose lines have expired or were removed", r.id, r.start.written, before.id)
 	}
-	if r.afterNamesake && !before.index.ranIn(v) && r.scope.has(r.start.seq) && (v.topic == nil || v.topic.expired > 0) {
+	exportHasRestart := r.afterNamesake && r.scope.has(r.start.seq)
+	expiryIsPossible := v.topic == nil || v.topic.expired > 0
+	if exportHasRestart && !before.index.ranIn(v) && expiryIsPossible {
 		end, _ := r.previousEnd()
 		before.excused = append(before.excused, absence{numbers: span{1, end.Seq}, reason: Expired})
 	}
@@ -181,7 +187,8 @@ func (v *Verifier) judgePrevious(r *run) {
 // judgeUnknownEnd doubts the time before a run that could not tell what its predecessor did last.
 func (v *Verifier) judgeUnknownEnd(r *run) {
 	before := v.byID[r.unknownEnd]
-	if before == nil || before.lines == 0 || before.stop.seq > 0 || !v.overlaps(before.last.written, r.start.written) {
+	endedWithoutStop := before != nil && before.lines != 0 && before.stop.seq == 0
+	if !endedWithoutStop || !v.overlaps(before.last.written, r.start.written) {
 		return
 	}
 	v.doubt(UnknownEnd, before, before.last, "%s may have forwarded acknowledgements without a trace between %v and %v: it has no stop, and its journal was missing, or its disk was mounted again, as after a power cut or a disk that turned read-only",

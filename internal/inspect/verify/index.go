@@ -81,7 +81,8 @@ func (v *Verifier) addEntry(e audittopic.Entry, at Place, stored time.Time) {
 func (v *Verifier) addCopy(r *run, text []byte, at Place, stored moment) (ok bool) {
 	l := line{Line: auditline.Scan(text), at: at}
 	e, err := event.Parse(text)
-	if err != nil || e.Control == nil || e.Stream.ID != r.id || l.Seq == 0 || !l.readTimes() {
+	isControlOfRun := err == nil && e.Control != nil && e.Stream.ID == r.id
+	if !isControlOfRun || l.Seq == 0 || !l.readTimes() {
 		return false
 	}
 	r.claim(l.Seq, l.mark())
