@@ -1,10 +1,6 @@
-// Package story has the only rules for the state of a record in a share group. It never guesses: it names the gaps in
-// the log and what it assumes, and the state is Unknown if it depends on a gap.
+// Package story reconstructs the history (the Story) of a record in a share group from audit events, and has the only rules for a record's state. Start with Build. It never guesses: it names the gaps in the log and what it assumes, and the state is Unknown if it depends on a gap.
 //
-// Each line becomes a fact about an offset (fact.go). Facts are sorted into deliveries (replay.go), each with a small
-// state machine (lease.go), and the deliveries are put in order (order.go). Latest is the result, which the live page
-// keeps for ranges of offsets. Tell adds the history of one offset, and fold.go chooses the part of it that is worth
-// telling.
+// Each event becomes a fact about an offset (fact.go). Facts are sorted into deliveries (lease_history.go), each with a small state machine (lease.go), and the deliveries are put in order (order.go). Latest is the result, which the web UI keeps for ranges of offsets. Build adds the history of one offset, and fold.go chooses the part that is worth showing.
 package story
 
 import (
@@ -35,10 +31,10 @@ type Story struct {
 	Deliveries []*Delivery        // in the order in which the broker made them; at least one
 	Last       *Delivery          // the one that decides the state
 	Letter     *event.DeadLetters // the record's latest dead letter, or nil
-	ByClock    bool               // delivery counts did not tell the order, so clocks of different proxies did
+	ByClock    bool               // delivery counts did not determine the order, so the clocks of different proxies did
 	Proxies    []string           // whose logs were read
 	Lacks      []coverage.Gap     // gaps in the log that may concern the record
-	Limits     []*limitlog.Limit  // on the group, that the record has waited for or may wait for
+	Limits     []*limitlog.Limit  // the group's fetch limits that have delayed the record, or may delay it
 	Events     []*Event           // the events of the story, in order of time
 
 	// The caller sets these from the history of redrives.
@@ -55,7 +51,7 @@ type Delivery struct {
 	Count int           // from 1; 0 if unknown
 	At    time.Time     // zero if unknown
 	Lock  time.Duration // lock duration; 0 if unknown
-	To    *Event        // event with the member
+	To    *Event        // an event that names the receiving member
 	Steps []Step        // what happened during the delivery
 	State State         // how it ended, without regard to the delivery limit and dead letters; empty if nothing proves it
 
@@ -240,13 +236,13 @@ func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 	s.Lacks = foldLacks(s.Lacks)
 }
 
-// SetLimit decides the state again, with the delivery limit that the brokers have told.
+// SetLimit decides the state again, with the delivery limit that the brokers have reported.
 func (s *Story) SetLimit(limit int) {
 	s.scope.Limit = limit
 	s.Result = s.latest.Result(&s.scope)
 }
 
-// MayBeGivenUp reports whether the record's last delivery may have ended without a line that could tell.
+// MayBeGivenUp reports whether the record's last delivery may have ended without an event that shows it.
 func (s *Story) MayBeGivenUp() bool { return s.Cause == BrokerGone || s.Cause == UnansweredFetch }
 
 // overlaps reports whether a gap may hide events from before the last one of the story.

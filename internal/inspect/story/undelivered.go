@@ -43,7 +43,7 @@ const (
 // SourcePartition is what the brokers say about the partition of a record.
 type SourcePartition struct {
 	TopicID    string
-	Partitions int32 // of the topic; the fields below are zero if it lacks the record's
+	Partitions int32 // the topic's partition count; the fields below are zero if the record's partition does not exist
 	Start, End int64
 	StableEnd  int64 // the first offset of an open transaction, or else End
 	Content    Content
@@ -75,8 +75,8 @@ type Undelivered struct {
 	Record   Record           // its group is empty if the reason holds for all
 	Progress *Progress        // by the log; may be nil
 	Oldest   *Story           // the group's oldest unsettled record; may be nil
-	Source   *SourcePartition // nil: the brokers were not asked
-	Group    *SourceGroup     // nil: they have not answered for the group
+	Source   *SourcePartition // nil if the brokers were not queried
+	Group    *SourceGroup     // nil if the brokers returned nothing for the group
 	Others   []string         // for a missing group: the groups that do read the partition
 	Log      *Log
 	Lacks    []coverage.Gap // gaps in the log that may hide a delivery
@@ -85,7 +85,7 @@ type Undelivered struct {
 // The values of share.partition.max.record.locks: the default, and the lowest that brokers allow by default.
 const DefaultWindow, lowestWindow = 2000, 100
 
-// Reason returns the reason, or "" if nothing tells.
+// Reason returns why the record was not delivered, or "" if that is unknown.
 func (u *Undelivered) Reason() Reason {
 	offset, source := u.Record.Offset, u.Source
 	group := cmp.Or(u.Group, &SourceGroup{})
@@ -164,7 +164,7 @@ func (u *Undelivered) blocked() bool {
 	return inWindow >= window && (stalled || 2*unsettled <= inWindow)
 }
 
-// FindLacks sets Lacks to those of some gaps that may hide a delivery of the record to the group.
+// SetRelevantGaps sets u.Gaps to the gaps that may hide a delivery of the record to the group.
 func (u *Undelivered) FindLacks(gaps []coverage.Gap) {
 	const clockMargin = time.Minute
 	in := Scope{Group: u.Record.Group, Streams: u.Log.GroupStreams[u.Record.Group]}
@@ -183,7 +183,7 @@ func (u *Undelivered) FindLacks(gaps []coverage.Gap) {
 		end := cmp.Or(gap.To, gap.From) // a proxy that has fallen silent has most likely died then
 		tooEarly := !end.IsZero() && end.Before(from)
 		tooLate := !to.IsZero() && gap.From.After(to) && !gap.From.Equal(gap.To) // a crash has only the time of the next start
-		ofAnyRun := gap                                                          // a run may have died with its first lines about the group
+		ofAnyRun := gap                                                          // a run may have died with its first events about the group
 		ofAnyRun.Stream = ""
 		if ofAnyRun.MayConcernGroup(in.Group, in.Streams) && !tooEarly && !tooLate {
 			u.Lacks = append(u.Lacks, gap)

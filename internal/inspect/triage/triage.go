@@ -1,4 +1,4 @@
-// Package triage sums up a report in one row for each group, in the order in which a person should look at them.
+// Package triage sums up a report in one row for each group, in the order in which a person should look at them. Start with Groups.
 package triage
 
 import (
@@ -21,10 +21,10 @@ type State string
 // The states.
 const (
 	Ongoing    State = "ongoing"     // a finding goes on
-	Unknown    State = "unknown"     // a limit may still be in force
+	Unknown    State = "unknown"     // a limit may still be active
 	Ended      State = "ended"       // it had trouble in the period
 	Steady     State = "steady"      // it was abandoned before the period, or rejects records at its usual rate
-	NotChecked State = "not_checked" // it has no finding, and some answer is open
+	NotChecked State = "not_checked" // it has no finding, and some check is inconclusive
 	OK         State = "ok"
 )
 
@@ -33,18 +33,17 @@ const abandonedAfter = 10 * time.Minute
 
 var urgency = []State{Ongoing, Unknown, Ended, Steady, NotChecked, OK}
 
-// Group is the row of a group. Kind, Cause and Text are those of its leading finding. So is Since, unless the trouble
-// has ended: then Since and Until span all of it.
+// Group is the row of a group. Kind, Cause and Text come from its leading finding. So is Since, unless the trouble has ended: then Since and Until span all of it.
 type Group struct {
 	Group    string            `json:"group"`
 	State    State             `json:"state"`
 	Kind     findings.Kind     `json:"kind,omitempty"`
 	Cause    string            `json:"cause,omitempty"` // a few words, with names that clients have chosen
 	Text     string            `json:"text,omitempty"`
-	Also     []findings.Kind   `json:"also,omitempty"` // of its other findings in that state
+	Also     []findings.Kind   `json:"also,omitempty"` // the kinds of its other findings in that state
 	Since    time.Time         `json:"since,omitzero"`
 	Until    time.Time         `json:"until,omitzero"`
-	Records  int64             `json:"records"` // of the largest of these findings, since they may count the same records
+	Records  int64             `json:"records"` // the maximum of these findings, since they may count the same records
 	Timeline findings.Timeline `json:"timeline"`
 	Series   *timeline.Series  `json:"series,omitempty"` // for the caller to set
 
@@ -57,7 +56,7 @@ type Group struct {
 	Findings []int `json:"-"`
 	// AlsoSteady has the kinds of the findings that go on at their usual rate, behind a more urgent one.
 	AlsoSteady []findings.Kind `json:"also_steady,omitempty"`
-	// Checks has the worst answers of its topics.
+	// Checks has the worst check results of its topics.
 	Checks map[findings.Question]findings.Answer `json:"checks"`
 }
 
@@ -181,7 +180,7 @@ func (g *Group) addFindings(r *findings.Report) {
 	}
 }
 
-// findUnderlying looks back from the earliest limit, because a pause and its easing are two.
+// findUnderlying looks back from the earliest limit, because a pause and the slow start after it are two limits.
 func (g *Group) findUnderlying(r *findings.Report) {
 	const shortlyBefore = 10 * time.Minute
 	began := g.Since
@@ -204,7 +203,7 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 	fresh := !f.Since.IsZero() && r.To.Sub(f.Since) < abandonedAfter
 	hasNoLoggedWork := r.Lines > 0 && g.Timeline == findings.Timeline{}
 	abandoned := f.Causes[findings.CauseNoMembers] > 0 && hasNoLoggedWork && !fresh
-	// A rise of Rejects has a finding of its own, and a large share leaves the answer open.
+	// A rise of Rejects has a finding of its own, and a large share makes the check inconclusive.
 	onlyRejects := f.Kind == findings.Lost && f.Causes[ledger.CauseRejected] == f.Records
 	followsRise := f.EffectOf == findings.Failing || f.EffectOf == findings.Outlier
 	usual := onlyRejects && !followsRise && g.Checks[findings.Succeeds] != findings.NotChecked

@@ -15,14 +15,12 @@ const absencePrefix = event.Prefix + `"type":"audit.control","control":{"kind":"
 // maxAbsences limits the notes about the holes of one run. An export writes at most two.
 const maxAbsences = 16
 
-// absence is a note that says why a log lacked lines among some numbers. A file cannot show that partitions have expired,
-// or which sink it is a copy of. The note is not signed. So it can add a loss, or turn a problem into a doubt, but it never
-// makes a result ok.
+// absence is a note in an export that says why the original log had no lines in a range of sequence numbers. A file cannot show that partitions have expired, or which sink it is a copy of. The note is not signed. So it can add a loss, or turn a problem into a doubt, but it never makes a result ok.
 type absence struct {
 	numbers span
 	reason  string // Expired, Unsent or Missing; with a gap, Lost or Elsewhere
 	gap     *Gap
-	at      Place // of the note, if it was read
+	at      Place // where the note is, if it was read from an export
 }
 
 // note is the JSON form of an absence.
@@ -57,10 +55,10 @@ func (v *Verifier) noteForExport(g *gap) {
 	}
 }
 
-// enclosesHoles reports whether a line of the export follows the numbers, so that their holes show without the gap line.
+// enclosesHoles reports whether a line of the export follows the sequence numbers, so that their holes show without the gap event.
 func (r *run) enclosesHoles(s span) bool { return s.last < min(r.last.seq, r.scope.last) }
 
-// applyNotes sets gap.noted.
+// applyExportNotesToGaps sets gap.notedKind.
 func (v *Verifier) applyNotes() {
 	for _, g := range v.gaps {
 		if kind, ok := v.gapNotes[gapKey{g.of, g.Sink, g.numbers}]; ok && g.noted == "" {
@@ -69,7 +67,7 @@ func (v *Verifier) applyNotes() {
 	}
 }
 
-// gapKey connects a note with its gap line.
+// gapKey connects a note with its gap event.
 type gapKey struct {
 	of      *run
 	sink    string
@@ -82,7 +80,7 @@ func (v *Verifier) beginningNeedsNote(r *run) bool {
 	return digestsGone || v.betweenDigests(r) || r.afterNamesake && !r.beginsAtDigest()
 }
 
-// findNamesakes sets run.afterNamesake. An export has all runs in one file, where those of one name look like one log.
+// findNamesakes sets run.afterNamesake. An export has all runs in one file, where the runs of one instance look like one log.
 func (v *Verifier) findNamesakes() {
 	firstEnd := map[string]*run{}
 	for _, r := range v.runs {
@@ -118,7 +116,7 @@ func (a absence) line(r *run) []byte {
 	return fmt.Appendf(nil, `%s"type":%q,"control":%s}`, event.Prefix, event.TypeControl, control)
 }
 
-// addAbsence takes a text if it is the note of an export.
+// tryAddAbsenceNote reports whether text is the note of an export, and records it if so.
 func (v *Verifier) addAbsence(text []byte, at Place) bool {
 	var line struct{ Control note }
 	if !bytes.HasPrefix(text, []byte(absencePrefix)) || json.Unmarshal(text, &line) != nil {

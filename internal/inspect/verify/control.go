@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// addControl takes what a control line says about the log.
+// addControl records what a control event says about the log.
 func (v *Verifier) addControl(l *line) {
 	if l.damage == "" && string(l.ControlKind()) != event.KindDigest {
 		v.readControl(l)
@@ -25,7 +25,7 @@ func (v *Verifier) readControl(l *line) {
 	r := l.run
 	e, err := event.Parse(l.text)
 	if err != nil || e.Control == nil {
-		// Programs that embed the proxy write control lines of their own kinds, with any members.
+		// Programs that embed the proxy write control events of their own kinds, with any fields.
 		kinds := []string{"", event.KindStart, event.KindStop, event.KindGap, event.KindMissed}
 		if slices.Contains(kinds, string(l.ControlKind())) {
 			v.problem(Changed, r, l.mark(), "was changed: it is a control event that cannot be read")
@@ -67,7 +67,7 @@ func (l *Log) isSink(name string) bool {
 	return ok && path.Base(strings.ReplaceAll(file, `\`, "/")) == l.Name
 }
 
-// native reports whether the run's start line says that it has written this very log.
+// native reports whether the run's start event says that it has written this very log.
 func (r *run) native() bool { return r.lines > 0 && slices.ContainsFunc(r.sinks, r.log().isSink) }
 
 // mayRepeat reports whether this log can be the run's standard output. Nobody can read that back, so the next run writes
@@ -76,8 +76,7 @@ func (r *run) mayRepeat() bool {
 	return !r.native() && slices.ContainsFunc(r.sinks, func(sink string) bool { return !strings.Contains(sink, ":") })
 }
 
-// previousEnd returns what a run says about the run before it. own is true if that is about this very log. A new file and a
-// dump of standard output have no entry of their own in the start line. Then the other sinks or a digest name the run.
+// reportedPredecessorEnd returns what a run says about the end of the run before it. isThisLog is true if the statement is about the log under verification. A new file and a dump of standard output have no entry of their own in the start event. Then the other sinks or a digest name the run.
 func (r *run) previousEnd() (end event.Previous, own bool) {
 	var owns, others []event.Previous
 	torn := false
@@ -111,7 +110,7 @@ func (r *run) previousEnd() (end event.Previous, own bool) {
 	return end, len(owns) == 1
 }
 
-// link connects a run with the one that its start line names.
+// link connects a run with the one that its start event names.
 func (v *Verifier) link(r *run) {
 	if r.start.seq == 0 {
 		return
@@ -125,10 +124,10 @@ func (v *Verifier) link(r *run) {
 	before.successor = r
 	switch {
 	case !own && len(r.sinks) > 1 && end.Ended != event.Stopped:
-		// At a crash, each sink is at a line of its own. What this one lacks beyond the digests is written again.
+		// At a crash, each sink has reached a different line. What this sink is missing beyond the digests is written again.
 	case v.topic == nil:
 		before.claim(end.Seq, r.start)
-	case r.sentTo > 0: // until then, the start line may have overtaken the earlier run's lines in other partitions
+	case r.sentTo > 0: // until then, the start event may have overtaken the earlier run's lines in other partitions
 		before.claim(end.Seq, r.start)
 		before.sentTo = max(before.sentTo, end.Seq)
 	}

@@ -12,20 +12,20 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditdigest"
 )
 
-// block is a digest with the numbers that it covers.
+// block is a digest with the sequence numbers that it covers.
 type block struct {
 	of     *run
 	covers span
 	writer *run // after a crash, it is the next run
-	line   mark // of the digest itself
+	line   mark // the line that has the digest
 
-	digest  *auditdigest.Digest // nil once its lines are judged
-	trusted bool                // it has a valid signature, or none was asked for
-	named   bool                // its first hole is reported, although a gap line encloses it
+	digest  *auditdigest.Digest // nil once its lines are checked
+	trusted bool                // it has a valid signature, or none is required
+	named   bool                // its first hole is reported, although a gap event encloses it
 	lacks   int                 // covered lines that have not come yet
 }
 
-// ready reports whether the lines can be judged now. A digest from after a crash waits until the end: it may repeat a part of
+// ready reports whether the lines can be checked now. A digest from after a crash waits until the end: it may repeat a part of
 // the run's own last digest, which needs the same hashes.
 func (b *block) ready() bool { return b.lacks == 0 && b.writer == b.of }
 
@@ -42,7 +42,7 @@ func (r *run) sortBlocks() {
 	})
 }
 
-// maxRivals limits the second lines with a number that wait for a digest, in each run.
+// maxConflictingLines limits, in each run, the lines that reuse a sequence number and wait for a digest.
 const maxRivals = 1000
 
 func (v *Verifier) addDigest(l *line) {
@@ -123,7 +123,7 @@ func (v *Verifier) addBlock(b *block) {
 	}
 }
 
-// addRival takes a second line with a number. If the digest is still to come, it will tell which of the two is wrong.
+// addConflictingLine records a line that differs from an earlier one with its sequence number. If the digest is still to come, it will show which of the two is wrong.
 func (v *Verifier) addRival(l *line) {
 	r := l.run
 	_, third := r.rivals[l.Seq]
@@ -141,7 +141,7 @@ func (v *Verifier) addRival(l *line) {
 	}
 }
 
-// settle judges the lines of a digest. If some are absent, the others can only be compared with the short checks, and do
+// settle checks the lines of a digest. If some are absent, the others can only be compared with the short checks, and do
 // not count as verified.
 func (v *Verifier) settle(r *run, b *block) {
 	d := b.digest
@@ -177,7 +177,7 @@ func (v *Verifier) settle(r *run, b *block) {
 	b.writer.chunk(b.line.seq).verified |= bit(b.line.seq)
 }
 
-// settleIncomplete judges the digests that still lack lines, and the rivals that no digest has judged.
+// settleIncomplete checks the digests that still lack lines, and the conflicting lines that no digest has checked.
 func (v *Verifier) settleIncomplete(r *run) {
 	for _, b := range r.blocks {
 		if b.digest != nil {

@@ -113,7 +113,7 @@ func (e *exporter) add(text []byte, at Place) error {
 	return e.advance(r, x)
 }
 
-// advance goes on after the line x.next, and writes the lines that have waited for it.
+// flushConsecutiveLines moves past the line exported.nextSeq, and writes the buffered lines that have waited for it.
 func (e *exporter) advance(r *run, x *exportedRun) error {
 	for {
 		if err := e.release(x, x.next); err != nil {
@@ -154,7 +154,7 @@ func (e *exporter) hold(x *exportedRun, seq uint64, text []byte, first bool) err
 	return nil
 }
 
-// release writes the held lines with a number.
+// release writes the buffered lines with a sequence number.
 func (e *exporter) release(x *exportedRun, seq uint64) error {
 	for _, l := range x.held[seq] {
 		e.heldBytes -= len(l.text)

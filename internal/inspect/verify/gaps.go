@@ -10,14 +10,14 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// gap is a gap line, or a missed line.
+// gap is a control event of the kind "gap" or "missed", in which a proxy admits that events were lost.
 type gap struct {
 	writer   *run
 	line     mark
 	of       *run // whose events are lost
 	numbers  span // empty if the events never had numbers
 	from, to moment
-	copied   bool   // it comes from the index
+	copied   bool
 	noted    string // Lost or Elsewhere, if an export says which
 	Gap
 }
@@ -43,7 +43,7 @@ func (v *Verifier) addGap(writer *run, at mark, e *event.Event) *gap {
 	return g
 }
 
-// A gap line goes to all sinks, so it may be about this log or about another.
+// sinkAttribution says which sink has lost the events of a gap. A gap event goes to all sinks, so it may be about this log or about another.
 type concern int
 
 const (
@@ -77,8 +77,7 @@ func (g *gap) guess() concern {
 	return probablyOtherSink
 }
 
-// provesNumbers reports whether this log should have all lines up to the last one of the gap. At a crash, each sink is at a
-// line of its own, and gets the events of the later ones again.
+// provesNumbers reports whether this log should have all lines up to the last one of the gap. At a crash, each sink has reached a different line, and gets the events of the later ones again.
 func (g *gap) provesNumbers() bool {
 	return !g.numbers.empty() && (g.concern() == thisSink || g.concern() == probablyThisSink)
 }
@@ -137,14 +136,14 @@ func (g *gap) lacksLast() bool {
 	return !g.of.has(last) && !slices.ContainsFunc(g.of.lost, func(s span) bool { return s.has(last) })
 }
 
-// distinctGaps returns each loss once. The index repeats gap lines, and so can the run after a crash.
+// distinctGaps returns each loss once. The index repeats gap events, and so can the run after a crash.
 func (v *Verifier) distinctGaps() (gaps []*gap) {
 	type identity struct {
 		run      *run
 		sink     string
 		first    uint64
 		from, to moment // only if the events never had numbers
-		events   uint64 // likewise
+		events   uint64 // only if the events never had numbers
 	}
 	seen := map[identity]int{}
 	for _, g := range v.gaps {
@@ -175,7 +174,7 @@ func (g *gap) isOtherLineOfSameWriter(other *gap) bool {
 	return g.writer == other.writer && g.line.seq != other.line.seq && g.line.seq != 0
 }
 
-// judgeGaps reports all that gap lines count in the period, whatever else is known about those lines.
+// judgeGaps reports all that gap events count in the period, whatever else is known about those lines.
 func (v *Verifier) judgeGaps() {
 	gaps := v.distinctGaps()
 	v.classifyGaps(gaps)
@@ -234,7 +233,7 @@ func (v *Verifier) reportLoss(g *gap) {
 	}
 }
 
-// withoutLost returns the parts of the holes that no gap line accounts for.
+// withoutLost returns the parts of the holes that no gap event accounts for.
 func (r *run) withoutLost() (rest spans) {
 	lost := slices.DeleteFunc(slices.Clone(r.lost), span.empty)
 	slices.SortFunc(lost, func(a, b span) int { return cmp.Compare(a.first, b.first) })

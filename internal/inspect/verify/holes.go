@@ -10,7 +10,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// reason returns why numbers that no gap line accounts for are absent. This is the rule of the package: each case but the
+// reason returns why numbers that no gap event accounts for are absent. This is the rule of the package: each case but the
 // last names its evidence.
 func (v *Verifier) reason(r *run, hole span) string {
 	for _, a := range r.absent {
@@ -37,7 +37,7 @@ func (v *Verifier) reason(r *run, hole span) string {
 	switch {
 	case hole.last < r.first.seq && r.mayBeginLate(): // the files begin here, and have nothing older
 		return Expired
-	case r.diedWith(hole): // only a later run's gap line shows that the numbers were given out
+	case r.diedWith(hole): // only a later run's gap event shows that the sequence numbers were given out
 		return Unsent
 	case r.cutOffAfter(hole.first - 1): // the next run found that the file ended before them
 		return Lost
@@ -76,7 +76,7 @@ func (r *run) beginsAtDigest() bool {
 	return n > 0 && r.blocks[n-1].covers.first == r.first.seq && r.isVerified(r.first.seq)
 }
 
-// judgeHoles applies the rule to each absent number of a run.
+// classifyAndReportHoles finds the reason for each absent sequence number of a run, and reports it as a problem or a doubt.
 func (v *Verifier) judgeHoles(r *run) {
 	var expired, unsent uint64
 	var excused []absence
@@ -100,7 +100,7 @@ func (v *Verifier) judgeHoles(r *run) {
 			unsent += inPeriod.size()
 		case v.topic != nil && !v.topic.mayHaveExpired(v.since):
 		case filesWithoutSince && hole.first == 1 && r.beginsAtDigest():
-			// Nobody has asked for more than the files have, and from this line on they are whole.
+			// The period has no start, and the files are complete from this line on.
 			v.counts.wholeFrom = max(v.counts.wholeFrom, r.first.written)
 		default:
 			expired += inPeriod.size()
@@ -141,7 +141,7 @@ func (v *Verifier) reportHole(r *run, hole span, kind, remark string) {
 	}
 }
 
-// judgePrevious compares what a start line says about the run before it with that run.
+// judgePrevious compares what a start event says about the run before it with that run.
 func (v *Verifier) judgePrevious(r *run) {
 	before := r.predecessor
 	if before == nil || r.start.written < v.since {
@@ -165,7 +165,7 @@ func (v *Verifier) judgePrevious(r *run) {
 	switch {
 	case before.newer.seq > 0 || v.beganAfter(r):
 		return
-	case len(before.lost) > 0 || before.reaches.seq == 0 && r.older != nil: // a gap line counts its lines, or this sink may have got none
+	case len(before.lost) > 0 || before.reaches.seq == 0 && r.older != nil: // a gap event counts its lines, or this sink may have got none
 		return
 	case len(before.absent) > 0: // judgeAbsentRun reports it
 		return
@@ -184,7 +184,7 @@ func (v *Verifier) judgePrevious(r *run) {
 	}
 }
 
-// judgeUnknownEnd doubts the time before a run that could not tell what its predecessor did last.
+// judgeUnknownEnd adds a doubt about the time before a run that could not tell what its predecessor did last.
 func (v *Verifier) judgeUnknownEnd(r *run) {
 	before := v.byID[r.unknownEnd]
 	endedWithoutStop := before != nil && before.lines != 0 && before.stop.seq == 0
@@ -199,7 +199,7 @@ func (v *Verifier) judgeUnknownEnd(r *run) {
 func (v *Verifier) judgeEnd(r *run) {
 	if r.stop.seq > 0 {
 		allowed := r.stop.seq
-		for _, g := range r.gaps { // a sink that recovers at the last moment gets its gap line after the stop
+		for _, g := range r.gaps { // a sink that recovers at the last moment gets its gap event after the stop
 			if g.line.seq > r.stop.seq {
 				allowed++
 			}

@@ -14,7 +14,7 @@ const skew = 5 * second
 
 // topicState is what is known about a topic, beside its records.
 type topicState struct {
-	now           moment // when its ends were noted, or the newest heartbeat if that is later
+	now           moment // when its end offsets were read, or the newest heartbeat if that is later
 	indexed       bool   // its index was read
 	indexDenied   bool   // it has one that the user may not read
 	offline       string // names the partitions that could not be read
@@ -28,7 +28,7 @@ func (t *topicState) mayHaveExpired(stored moment) bool {
 	return t.expired > 0 && stored <= t.expiredAt+skew
 }
 
-// expire notes what has left the topic.
+// expire records what has left the topic.
 func (v *Verifier) expire(records int64, until time.Time) {
 	v.topic.expired = uint64(records)
 	v.topic.expiredAt = momentOf(until)
@@ -40,13 +40,13 @@ func (v *Verifier) expire(records int64, until time.Time) {
 // indexed is what the index says about a run. The index is not signed, so it can show that lines are missing, but it never
 // makes a line count as verified.
 type indexed struct {
-	at          Place  // of the first entry that names the run; its input is nil if there is none
+	at          Place  // where the first entry that names the run is; its input is nil if there is none
 	started     moment // 0 if the start is older than the index
-	startStored moment // by the earlier of two clocks; likewise
+	startStored moment // by the earlier of the proxy's and the broker's clock; 0 if the start is older than the index
 	stopped     moment // 0 if there is no stop
 	heard       moment // the latest sign of life
-	heartbeat   moment // when the latest one was stored
-	replaced    bool   // it has crashed, and the next run has sent its journal
+	heartbeat   moment
+	replaced    bool // it has crashed, and the next run has sent its journal
 }
 
 // ranIn reports whether the index shows that the run was alive in the period.
@@ -58,7 +58,7 @@ func (x *indexed) ranIn(v *Verifier) bool {
 	return x.at.In != nil && v.overlaps(x.started, end)
 }
 
-// addEntry takes a heartbeat, or the copy of a control line.
+// addEntry takes a heartbeat, or the copy of a control event.
 func (v *Verifier) addEntry(e audittopic.Entry, at Place, stored time.Time) {
 	r := v.run(e.Stream)
 	x := &r.index
@@ -77,7 +77,7 @@ func (v *Verifier) addEntry(e audittopic.Entry, at Place, stored time.Time) {
 	}
 }
 
-// addCopy takes the copy of a control line. A proxy writes it once the topic has the line and all earlier ones.
+// addCopy takes the copy of a control event. A proxy writes it once the topic has the line and all earlier ones.
 func (v *Verifier) addCopy(r *run, text []byte, at Place, stored moment) (ok bool) {
 	l := line{Line: auditline.Scan(text), at: at}
 	e, err := event.Parse(text)

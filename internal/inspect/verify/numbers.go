@@ -9,13 +9,13 @@ import (
 
 const (
 	chunkSize = 64
-	// Above maxPending lines that wait for a digest, the Verifier forgets the hashes of those whose digest is overdue.
+	// Above maxPending lines that wait for a digest, the Verifier evicts the hashes of lines whose digest is overdue.
 	maxPending = 1 << 19
 	// overdueAfter is a distance in lines. It is more than a digest covers, plus what a proxy sends to Kafka at a time.
 	overdueAfter = 6000
 )
 
-// numbers has the numbers of a run's lines.
+// seqSet tracks which sequence numbers of a run are present, in the period, and verified.
 type numbers struct {
 	lines     int64
 	chunks    map[uint64]*chunk
@@ -26,7 +26,7 @@ type numbers struct {
 type chunk struct {
 	fingerprints                [chunkSize]uint32
 	present, inPeriod, verified uint64
-	pending                     []packedLine // the lines that no digest has judged
+	pending                     []packedLine // the lines that no digest has checked
 	waiting                     []*block     // digests that lack some of its lines so far
 }
 
@@ -42,7 +42,7 @@ type pendingLine struct {
 // to follow.
 type packedLine struct {
 	hash     [sha256.Size]byte
-	number   int64  // of its place
+	number   int64  // Position.Number
 	input    uint32 // its position in pendingLines.inputs
 	slot     uint8  // its position in the chunk
 	reported bool
@@ -65,7 +65,7 @@ func (n *numbers) chunk(seq uint64) *chunk {
 	return c
 }
 
-// fingerprint returns that of a line, or 0 if the line is absent.
+// fingerprint returns the fingerprint of a line, or 0 if the line is absent.
 func (n *numbers) fingerprint(seq uint64) uint32 {
 	if c := n.chunks[seq/chunkSize]; c != nil {
 		return c.fingerprints[seq%chunkSize]
@@ -89,7 +89,7 @@ func (n *numbers) count() (inPeriod, verified int64) {
 	return inPeriod, verified
 }
 
-// findHoles returns the numbers from 1 to last that are absent, in order.
+// findHoles returns the sequence numbers from 1 to last that are absent, in order.
 func (n *numbers) findHoles(last uint64) (holes []span) {
 	next := uint64(1)
 	for _, key := range slices.Sorted(maps.Keys(n.chunks)) {
@@ -107,7 +107,7 @@ func (n *numbers) findHoles(last uint64) (holes []span) {
 	return holes
 }
 
-// addNumber stores a new line, and judges the digests that have waited for it.
+// addNumber stores a new line, and checks the digests that have waited for it.
 func (v *Verifier) addNumber(l *line) {
 	r := l.run
 	c := r.chunk(l.Seq)
@@ -118,7 +118,7 @@ func (v *Verifier) addNumber(l *line) {
 		c.inPeriod |= bit(l.Seq)
 	}
 	delete(r.afterHole, l.Seq+1)
-	if !r.has(l.Seq-1) && l.Seq > r.expiredTo { // holes among expired records are countless, and need no place
+	if !r.has(l.Seq-1) && l.Seq > r.expiredTo { // holes among expired records are countless, and need no position
 		r.afterHole[l.Seq] = l.at
 	}
 	v.pending.add(c, l)
@@ -184,7 +184,7 @@ func (p *pendingLines) forgetOverdue() {
 	}
 }
 
-// take removes and returns the pending lines among some numbers, in order.
+// take removes and returns the pending lines among a range of sequence numbers, in order.
 func (p *pendingLines) take(r *run, s span) []pendingLine {
 	var taken []pendingLine
 	for key := s.first / chunkSize; key <= s.last/chunkSize; key++ {
