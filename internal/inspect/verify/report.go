@@ -149,7 +149,8 @@ func (v *Verifier) problem(kind string, r *run, at mark, format string, args ...
 	if len(v.findings) >= maxFindings {
 		const kinds = 7
 		for _, f := range r.problems[max(len(r.problems)-kinds, 0):] {
-			if f.kind == kind && !f.numbers.empty() && f.seq <= at.seq && at.seq < f.seq+auditdigest.MaxLines {
+			isNearby := !f.numbers.empty() && f.seq <= at.seq && at.seq < f.seq+auditdigest.MaxLines
+			if f.kind == kind && isNearby {
 				f.numbers.last = max(f.numbers.last, at.seq)
 				f.more++
 				return
@@ -201,7 +202,8 @@ func (v *Verifier) report() Report {
 		v.doubt(Skipped, nil, mark{}, "skipped lines and digests that need a newer ackproxy: %d", report.Newer)
 	}
 	v.listRuns(&report)
-	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lines > 0 }) || v.topic != nil && (!v.topic.readFromStart || v.topic.expired > 0)
+	topicHadOlderRecords := v.topic != nil && (!v.topic.readFromStart || v.topic.expired > 0)
+	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lines > 0 }) || topicHadOlderRecords
 	if report.HasLines && len(report.Runs) == 0 {
 		v.doubt(Empty, nil, mark{}, "the log has no event in the period, and no run with events on both sides of it: no proxy ran, or all were idle, or the events have expired or were removed")
 	}
@@ -264,7 +266,8 @@ func (v *Verifier) listRuns(report *Report) {
 			Stream: r.id, First: r.first.seq, Last: r.last.seq, LastTime: r.last.written.time(),
 			Digests: r.digested || r.announced, Stopped: r.stop.seq > 0, Open: r.open, CutOff: r.cutOff, KeyID: r.keyID,
 		}
-		run.Unlinked = r.older != nil && r.predecessor == nil && r.scope.has(r.start.seq) && r.start.written >= v.since
+		startedInPeriod := r.scope.has(r.start.seq) && r.start.written >= v.since
+		run.Unlinked = r.older != nil && r.predecessor == nil && startedInPeriod
 		run.Lines, run.Verified = r.count()
 		report.Lines += run.Lines
 		report.Verified += run.Verified
@@ -273,7 +276,8 @@ func (v *Verifier) listRuns(report *Report) {
 			report.Authentic = report.Authentic || c.verified != 0
 		}
 	}
-	if v.since != earliest && begins > v.since && (v.topic == nil || v.topic.readFromStart) {
+	wasReadFromStart := v.topic == nil || v.topic.readFromStart
+	if v.since != earliest && begins > v.since && wasReadFromStart {
 		report.Begins = begins.time()
 	}
 	if (v.since != earliest || v.until != latest) && ends < v.until {

@@ -223,7 +223,9 @@ func (v *Verifier) justAfter(g *gap) bool {
 func (v *Verifier) wantsOlder() bool {
 	v.plan()
 	for _, r := range v.runs {
-		if r.lines == 0 && r.index.ranIn(v) || v.needsPredecessor(r) && r.predecessor.lines == 0 {
+		isRunUnread := r.lines == 0 && r.index.ranIn(v)
+		isPredecessorUnread := v.needsPredecessor(r) && r.predecessor.lines == 0
+		if isRunUnread || isPredecessorUnread {
 			return true
 		}
 		holes := r.holesIn(r.scope)

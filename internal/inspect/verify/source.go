@@ -279,7 +279,9 @@ func (s *Topic) readClock(ctx context.Context, v *Verifier) error {
 	for _, r := range v.runs {
 		x := &r.index
 		newest = max(newest, x.heartbeat)
-		needed = needed || x.heartbeat != 0 && x.heartbeat < v.until && x.stopped == 0 && !x.replaced
+		hasEnded := x.stopped != 0 || x.replaced
+		maySeemUnresponsive := x.heartbeat != 0 && x.heartbeat < v.until && !hasEnded
+		needed = needed || maySeemUnresponsive
 	}
 	if !needed || s.view.Offline() != "" {
 		return nil

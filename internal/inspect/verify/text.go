@@ -171,7 +171,8 @@ func (v *Verifier) endTexts(in *Input, next neighbor) {
 	}
 	v.counts.strays += t.foreign.count
 	r := next.run
-	consecutive := in.Ordered && r != nil && r == previous.run && next.seq == previous.seq+1
+	isSameRun := r != nil && r == previous.run
+	consecutive := in.Ordered && isSameRun && next.seq == previous.seq+1
 	if consecutive && r.start.seq > 0 && !slices.Contains(r.sinks, "stdout") {
 		v.problem(Inserted, r, mark{seq: next.seq, at: t.foreign.first}, "follows this text, which is not an audit event")
 	}
