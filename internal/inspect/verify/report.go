@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxListed limits the problems, the doubts and the gap lines that a report lists.
+	// maxListed limits the problems, the doubts and the gap events that a report lists.
 	maxListed = 100
 	// Above maxFindings, a problem that is close to an earlier one of its kind is only counted.
 	maxFindings = 10_000
@@ -43,7 +43,7 @@ const (
 	UnknownEnd = "unknown_end"
 )
 
-// The kinds of gap lines, beside Lost and Dropped.
+// The kinds of gap events, beside Lost and Dropped.
 const (
 	Elsewhere = "elsewhere" // it is about another sink
 	Arrived   = "arrived"   // its lines were in danger at a crash, but this log has them all
@@ -58,24 +58,24 @@ type Report struct {
 	Signatures   bool      `json:"signatures_checked"`
 	Index        bool      `json:"index_checked"`
 	Repeated     int64     `json:"repeated"`
-	Foreign      int64     `json:"foreign"`               // texts that are no audit lines
+	Foreign      int64     `json:"foreign"`               // texts that are no audit events
 	Newer        int64     `json:"newer"`                 // lines and digests of a later release
-	Dropped      uint64    `json:"dropped_events"`        // events that never got a number, by the log's gap lines
+	Dropped      uint64    `json:"dropped_events"`        // events that never got a number, by the log's gap events
 	Lost         uint64    `json:"lost_events"`           // events that the sink of this log lost
 	Elsewhere    uint64    `json:"lost_events_elsewhere"` // events that other sinks lost
-	Arrived      uint64    `json:"arrived_events"`        // events that a gap line of this sink counts, although their lines are there
+	Arrived      uint64    `json:"arrived_events"`        // events that a gap event of this sink counts, although their lines are there
 	WholeFrom    time.Time `json:"whole_from,omitzero"`   // the latest time at which a run begins with a digest instead of its start
 	Begins       time.Time `json:"begins,omitzero"`       // the time of the first line, if the period begins before it
 	Ends         time.Time `json:"ends,omitzero"`         // the time of the last line, if the period ends after it
 	ProblemCount int64     `json:"problem_count"`
 	Problems     []Problem `json:"problems"` // the earliest ones, in the order of the log
 	DoubtCount   int64     `json:"doubt_count"`
-	Doubts       []Problem `json:"doubts"` // likewise
+	Doubts       []Problem `json:"doubts"` // the earliest ones, in the order of the log
 	Gaps         []Gap     `json:"gaps"`   // the first ones that were read
 	Runs         []Run     `json:"runs"`
 	Offline      string    `json:"offline,omitempty"` // names the partitions that could not be read
 
-	// HasLines says that the input has audit lines, in the period or not.
+	// HasLines says that the input has audit events, in the period or not.
 	HasLines bool `json:"-"`
 	// Authentic says that at least one line of these runs is verified, in the period or beside it.
 	Authentic bool `json:"-"`
@@ -84,11 +84,11 @@ type Report struct {
 // counts is what a Verifier counts before it makes its report.
 type counts struct {
 	Report
-	strays    int64 // texts that have nothing of an audit line
+	strays    int64 // texts that have nothing of an audit event
 	wholeFrom moment
 }
 
-// Problem is a bad place, or a doubtful one.
+// Problem is a problem or a doubt, with its position in the log.
 type Problem struct {
 	Kind   string `json:"kind"`
 	Place  string `json:"place"`
@@ -97,7 +97,7 @@ type Problem struct {
 	Text   string `json:"text"`
 }
 
-// Gap is what a gap line, or a missed line, counts.
+// Gap is what a control event of the kind "gap" or "missed" counts.
 type Gap struct {
 	Kind   string    `json:"kind"` // Lost, Dropped, Elsewhere or Arrived
 	Place  string    `json:"place"`
@@ -134,7 +134,7 @@ type finding struct {
 	doubt bool
 	// numbers is set for a problem that counts only if the period needs one of them.
 	numbers span
-	more    int64 // further ones that are only counted
+	more    int64 // nearby problems of this kind that are only counted
 }
 
 func (v *Verifier) add(f *finding) {
@@ -144,7 +144,7 @@ func (v *Verifier) add(f *finding) {
 	}
 }
 
-// problem notes what is wrong with a line. Whether it concerns the period is known only at the end.
+// problem records what is wrong with a line. Whether it concerns the period is known only at the end.
 func (v *Verifier) problem(kind string, r *run, at mark, format string, args ...any) {
 	if len(v.findings) >= maxFindings {
 		const kinds = 7
@@ -161,7 +161,7 @@ func (v *Verifier) problem(kind string, r *run, at mark, format string, args ...
 	v.add(&finding{kind: kind, run: r, mark: at, text: text, numbers: span{at.seq, at.seq}})
 }
 
-// doubt notes what the evidence leaves open about the period.
+// doubt records what the evidence leaves open about the period.
 func (v *Verifier) doubt(kind string, r *run, at mark, format string, args ...any) {
 	v.add(&finding{kind: kind, run: r, mark: at, text: fmt.Sprintf(format, args...), doubt: true})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// span is a range of numbers, with both ends. The zero value is empty, because numbers begin with 1.
+// seqRange is an inclusive range of sequence numbers. The zero value is empty, because they begin with 1.
 type span struct{ first, last uint64 }
 
 func (s span) empty() bool          { return s.first == 0 || s.first > s.last }
@@ -16,7 +16,7 @@ func (s span) size() uint64         { return s.last - s.first + 1 }
 func (s span) has(seq uint64) bool  { return !s.empty() && s.first <= seq && seq <= s.last }
 func (s span) overlaps(o span) bool { return !s.within(o).empty() }
 
-// within returns the numbers that are in both spans.
+// within returns the numbers that are in both ranges.
 func (s span) within(o span) span {
 	if s.empty() || o.empty() {
 		return span{}
@@ -24,7 +24,7 @@ func (s span) within(o span) span {
 	return span{max(s.first, o.first), min(s.last, o.last)}
 }
 
-// hull returns the smallest span that has both.
+// hull returns the smallest range that has both.
 func (s span) hull(o span) span {
 	switch {
 	case s.empty():
@@ -38,7 +38,7 @@ func (s span) hull(o span) span {
 // spans are in order, and do not overlap.
 type spans []span
 
-// in returns those that overlap some numbers.
+// overlappingRanges returns the ranges that overlap s, without trimming them.
 func (all spans) in(s span) spans {
 	if s.empty() {
 		return nil
@@ -48,72 +48,72 @@ func (all spans) in(s span) spans {
 	return all[from:to]
 }
 
-// mark is the position of a line. Its number is 0 if there is no such line.
+// lineRef identifies a line by its sequence number and position. seq is 0 if there is no such line.
 type mark struct {
 	seq     uint64
 	at      Place
 	written moment
 }
 
-// neighbor is the audit line before or after other texts.
+// neighbor is the audit event before or after other texts.
 type neighbor struct {
 	run *run // nil at the ends of an input
 	mark
 }
 
-// run is what is known about one stream, from its own lines and from others.
+// run is what is known about one process of a proxy, from the lines of its stream and from other evidence.
 type run struct {
 	id string
 	numbers
 
-	// Set by note, for each line.
+	// Set by updateRunBounds, for each line.
 	first, last mark
 	newest      mark   // the line that was read last
 	follows     *run   // the run of the line before first, in an ordered input
 	before      uint64 // the highest line that was written before the period
 	during      span   // the lines that happened or were written in the period
 	after       uint64 // the lowest line that was written after the period
-	wellAfter   uint64 // the lowest line that was written at least lateness after it
-	longestWait moment // between an event and its line, up to lateness
+	wellAfter   uint64 // the lowest line that was written at least maxWriteDelay after it
+	longestWait moment // between an event and its line, up to maxWriteDelay
 	stored      moment // when Kafka stored the latest line
 	expiredTo   uint64 // the highest line that is as old as records that have expired
 
-	// Set by its own control lines.
+	// Set by its own control events.
 	start, stop mark
 	sinks       []string
 	previous    []event.Previous
 	unknownEnd  string // the run before it, if its journal cannot vouch for how that ended
-	announced   bool   // the start line says that there are digests
-	gaps        []*gap // that it has written
+	announced   bool   // the start event says that there are digests
+	gaps        []*gap // the gap events in its stream
 
 	// Set by digests.
-	blocks     []*block // that cover its lines
-	recovered  []*block // that it has written for a run that crashed
+	blocks     []*block // the digests that cover its lines
+	recovered  []*block // the digests that it has written for a run that crashed
 	digested   bool     // it has written a digest, or one covers its lines
 	digestedTo uint64
-	sealed     bool // the stop line has a digest
+	sealed     bool
 	newer      mark // a line or a digest of a later release
 	keyID      string
-	rivals     map[uint64]pendingLine // second lines with a number, until a digest tells which is right
+	rivals     map[uint64]pendingLine // lines that reuse a sequence number, until a digest shows which is right
 
 	// Set by other evidence.
-	gapsAbout []*gap // that count its events
+	gapsAbout []*gap // the gap events that count its lost events
 	index     indexed
-	reaches   mark      // the highest number that the run is known to have given out, and the line that says so
-	writtenTo uint64    // the highest number that other evidence than a gap line shows
+	reaches   mark      // the highest sequence number that the run is known to have assigned, and the line that says so
+	writtenTo uint64    // the highest sequence number that other evidence than a gap event shows
 	sentTo    uint64    // all lines up to this one were sent to the topic
 	firstTorn uint64    // the lowest number of a line that is cut off
-	absent    []absence // by the notes of an export
+	absent    []absence // read from an export
 
-	// Set by plan.
-	predecessor, successor *run // by the start line of the later one
+	// Set by computeHolesAndScopes.
+	predecessor, successor *run // by the start event of the later one
 	older                  *run // the run before it in a file that has one writer at a time
 	holes                  spans
-	core, scope            span
+	core, scope            span // see the diagram in scope.go
 
-	// Set while it is judged.
+	// Set while it is checked.
 	afterNamesake bool      // a run of the same instance has ended before its first line
-	lost          []span    // the numbers that gap lines account for
+	lost          []span    // the numbers that gap events account for
 	excused       []absence // the holes that a copy of the lines could not explain by itself
 	open          bool      // nothing shows that it wrote no more lines in the period
 	cutOff        bool      // it has ended without a stop, and may have done so in the period
@@ -125,13 +125,13 @@ func (r *run) instance() string { return r.id[:strings.LastIndexByte(r.id, '/')+
 // log returns the log that has the run's first line.
 func (r *run) log() *Log { return r.first.at.In.Log }
 
-// claim notes that the run has written all numbers up to seq. by is the line that says so.
+// claim records that the run has written all sequence numbers up to seq. by is the line that says so.
 func (r *run) claim(seq uint64, by mark) {
 	r.writtenTo = max(r.writtenTo, seq)
 	r.reach(seq, by)
 }
 
-// reach notes that the run has given out all numbers up to seq. Their lines may never have left its memory.
+// reach records that the run has assigned all sequence numbers up to seq. Their lines may never have left its memory.
 func (r *run) reach(seq uint64, by mark) {
 	seq = min(seq, math.MaxInt64) // no line has a higher one
 	if seq > r.reaches.seq || seq == r.reaches.seq && by.written < r.reaches.written {

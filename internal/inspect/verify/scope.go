@@ -6,8 +6,8 @@ import (
 	"sort"
 )
 
-// lateness is how long after the period a line can still be written whose event is in it. An acknowledgement has the time
-// of its request, and its line waits for the answer. Lines that are present count however late they are. This limit is
+// maxWriteDelay is how long after the period a line can still be written whose event is in it. An acknowledgement has the time
+// of its request, and its line waits for the response. Lines that are present count however late they are. This limit is
 // only for those that are missing or changed, whose time nobody knows.
 const lateness = 60 * second
 
@@ -102,7 +102,7 @@ func (v *Verifier) withAnchors(r *run) span {
 // scopes has the runs whose scope has grown.
 type scopes struct{ grown []*run }
 
-// include widens the scope of a run to whole digests around some numbers.
+// include widens the scope of a run to whole digests around a range of sequence numbers.
 func (s *scopes) include(r *run, numbers span) {
 	if r == nil || r.lines == 0 || numbers.empty() {
 		return
@@ -117,7 +117,7 @@ func (s *scopes) include(r *run, numbers span) {
 	}
 }
 
-// includeEvidence adds the lines, also of other runs, that are needed to judge the scope of a run.
+// includeEvidence adds the lines, also of other runs, that are needed to check the scope of a run.
 func (v *Verifier) includeEvidence(s *scopes, r *run) {
 	for _, b := range r.blocks {
 		if b.writer != r && b.covers.overlaps(r.scope) {
@@ -205,7 +205,7 @@ func (r *run) digestEnd(seq uint64) uint64 {
 	return seq
 }
 
-// holesIn returns the holes that overlap some numbers.
+// holesIn returns the holes that overlap a range of sequence numbers.
 func (r *run) holesIn(s span) spans { return r.holes.in(s) }
 
 // justAfter reports whether a line outside the scope was written so soon after the period that its event may be in it.
@@ -214,7 +214,7 @@ func (r *run) justAfter(seq uint64) bool {
 }
 
 // justAfter reports whether a gap begins so soon after the period that requests of the period may be in it. Some releases
-// give a gap the times of the answers.
+// give a gap the times of the responses.
 func (v *Verifier) justAfter(g *gap) bool {
 	return g.from >= v.until && g.from-g.of.longestWait < v.until
 }

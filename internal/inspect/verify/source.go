@@ -28,7 +28,7 @@ type Source interface {
 
 // Files is the Source for files. The caller must call Close.
 type Files struct {
-	// Done counts the bytes that were read, and Total those of one reading of all regular files.
+	// Done counts the bytes that were read, and Total the bytes of one reading of all regular files.
 	Done, Total atomic.Int64
 	// KeepPipes makes Feed copy pipes into temporary files, so that Replay can read them.
 	KeepPipes bool
@@ -272,7 +272,7 @@ func (s *Topic) feedIndex(ctx context.Context, v *Verifier) error {
 	return s.readClock(ctx, v)
 }
 
-// readClock replaces the asker's time by that of the brokers, if a run could seem silent by it.
+// adoptBrokerClock replaces the local time with the brokers' time, if a run could seem unresponsive by the local clock.
 func (s *Topic) readClock(ctx context.Context, v *Verifier) error {
 	var newest moment
 	needed := false

@@ -16,8 +16,7 @@ import (
 // maxTorn limits the torn lines that are remembered. Later ones count as other text, which is a doubt.
 const maxTorn = 100_000
 
-// texts are what stands between two audit lines. They have no time of their own, so their neighbors decide whether they
-// are in the period.
+// nonEventLines are the lines between two readable audit events. They have no time of their own, so their neighbors decide whether they are in the period.
 type texts struct {
 	foreign, newer, unreadable counted
 	torn                       []tornLine
@@ -36,7 +35,7 @@ func (c *counted) add(at Place) {
 	c.count++
 }
 
-// places returns the numbers of the places, counted from 1.
+// positionRange returns the range from the first to the last Position.Number, each plus 1.
 func (c *counted) places() span {
 	if c.count == 0 {
 		return span{}
@@ -51,7 +50,7 @@ type tornLine struct {
 	next neighbor
 }
 
-// isTorn reports whether a text is the start of an audit line, and has no other fault.
+// isTorn reports whether a text is the start of an audit event, and has no other fault.
 func isTorn(text []byte) bool {
 	begin := bytes.IndexByte(text, '{')
 	if begin < 0 {
@@ -66,7 +65,7 @@ func isTorn(text []byte) bool {
 	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// addText takes a text that is no readable audit line.
+// addText takes a text that is no readable audit event.
 func (v *Verifier) addText(l *line) {
 	t := &l.at.In.texts
 	switch {
@@ -112,7 +111,7 @@ func (v *Verifier) list(in *Input) {
 	}
 }
 
-// endInputs judges the texts at the ends of the inputs.
+// endInputs checks the texts at the ends of the inputs.
 func (v *Verifier) endInputs() {
 	for _, in := range v.inputs {
 		v.endTexts(in, neighbor{mark: mark{written: latest}})
@@ -120,7 +119,7 @@ func (v *Verifier) endInputs() {
 	}
 }
 
-// isOddLine reports whether a text is in the period, and is an audit line that this release cannot read.
+// isOddLine reports whether a text is in the period, and is an audit event that this release cannot read.
 func (v *Verifier) isOddLine(text []byte, at Place) bool {
 	place := uint64(at.Number) + 1
 	odd := at.In.oddLines
@@ -132,7 +131,7 @@ func (v *Verifier) isOddLine(text []byte, at Place) bool {
 	return kind == auditline.Newer || !isTorn(text) && source.LooksLikeLine(text)
 }
 
-// endTexts judges the texts before a line, or before the end of an input.
+// endTexts checks the texts before a line, or before the end of an input.
 func (v *Verifier) endTexts(in *Input, next neighbor) {
 	t := in.texts
 	previous := in.previous

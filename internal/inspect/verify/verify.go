@@ -1,9 +1,8 @@
-// Package verify checks an audit log against one rule: every number of every run is present, or has a reason that the
-// evidence shows. Lines may come in any order.
+// Package verify checks an audit log against one rule: every sequence number of every run is present, or is absent for a reason that the evidence shows. Start with Verifier.Add and Verifier.Finish.
 //
-// While lines come, a Verifier only collects: the numbers (numbers.go), what digests say about them (digest.go), what
-// control lines and the index say (control.go, gaps.go, index.go), and other texts (text.go). At the end it decides which numbers
-// the period needs (scope.go), and finds the reason for each one that is absent (holes.go).
+// A run is one process of a proxy. A line is the exact bytes of one event, which a digest hashes; lines may come in any order. A hole is a range of absent sequence numbers. A gap is a control event in which a proxy admits a loss.
+//
+// While lines arrive, a Verifier only collects: the sequence numbers (seq_set.go), what digests say about them (digest.go), what control events and the index say (control.go, gaps.go, index.go), and lines that are not events (non_events.go). At the end it decides which sequence numbers the period needs (scope.go), and finds the reason for each hole (holes.go).
 //
 // A problem is a loss or an edit that the evidence shows. A doubt is what the evidence leaves open.
 // The settings of a topic are no evidence, because they may have been different. So a partition that has expired to
@@ -49,7 +48,7 @@ type Options struct {
 
 // Log is what one sink has written: a file with its rotated files, or a topic.
 type Log struct {
-	Name    string // of the file, without directory
+	Name    string // the file's name, without directory
 	Rotated bool   // there are rotated files
 	Topic   bool
 }
@@ -57,13 +56,13 @@ type Log struct {
 // Input is a file, standard input, or a partition. It belongs to one Verifier.
 type Input struct {
 	Log    *Log
-	Prefix string // a place is this text followed by a number: "audit.jsonl:" or "ackproxy.audit/3/"
+	Prefix string // a position is this text followed by a number: "audit.jsonl:" or "ackproxy.audit/3/"
 	// Ordered says that the lines of each run are in the order in which it wrote them, each once.
 	Ordered bool
 
-	previous neighbor // the latest audit line
+	previous neighbor // the latest audit event
 	texts    texts    // the other texts since then
-	oddLines []span   // the places of unreadable and newer lines in the period, counted from 1
+	oddLines []span   // the positions of unreadable and newer lines in the period, counted from 1
 	position uint32   // in pendingLines.inputs, counted from 1
 	listed   bool     // it is in Verifier.inputs
 }
@@ -74,7 +73,7 @@ type Place struct {
 	Number int64
 }
 
-// String returns the place as people read it.
+// String returns the position as people read it.
 func (p Place) String() string {
 	if p.In == nil {
 		return ""
@@ -91,7 +90,7 @@ type Verifier struct {
 	runs      []*run // in the order in which they were first named
 	byID      map[string]*run
 	byWritten map[string]*run // by the id as a line has it
-	inputs    []*Input        // those that have had other texts
+	inputs    []*Input        // the inputs that have had lines that are not events
 	pending   pendingLines
 	topic     *topicState // nil for files
 
@@ -142,7 +141,7 @@ func (v *Verifier) runOf(l *auditline.Line) *run {
 	return r
 }
 
-// line is an audit line that is being added.
+// line is an audit event that is being added.
 type line struct {
 	auditline.Line
 	text   []byte
