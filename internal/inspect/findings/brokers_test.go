@@ -132,7 +132,7 @@ func TestTopicThatWasCreatedAgain(t *testing.T) {
 	r := a.Snapshot(ledger.ExternalFacts{})
 	checkAnswers(t, r, "finding not_checked not_checked lost [topic_deleted:5]", "")
 	if r.Topics[1].Checks[Accounted] != OK {
-		t.Errorf("the new topic: %+v", r.Topics[1])
+		t.Errorf("new topic: got %+v, want accounted ok", r.Topics[1])
 	}
 }
 
@@ -149,7 +149,7 @@ func TestDeployThatCrashesOnAnyRecord(t *testing.T) {
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(standing{at: 140, start: 1001, lag: 399, end: 1400, arrive: 10}.brokers(m))
 	checkAnswers(t, r, "finding finding finding failing; behind; lost [delivery_limit:1]; repeated [connection_closed:2]", "of 1,007 deliveries accepted")
 	if strings.Contains(fmt.Sprint(r), "Add members") {
-		t.Errorf("%+v", r.Findings)
+		t.Errorf("findings: got %+v, want no advice to add members", r.Findings)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestProxyThatIsDownExplainsTheBacklog(t *testing.T) {
 	outside.Silent = map[string]time.Time{"pod-a/1": Time(101)}
 	found := ofKind(read(t, New(ledger.Options{Sink: "kafka:"}), l.Lines()).Snapshot(outside), Behind)
 	if len(found) != 1 || found[0].Causes[CauseProxySilent] == 0 {
-		t.Errorf("%+v", found)
+		t.Errorf("behind findings: got %+v, want one with the cause proxy_silent", found)
 	}
 }
 

@@ -79,7 +79,7 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
 	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.OutcomeSpooled, ledger.ExternalFacts{})
 	if len(listed) != 1 || listed[0].First != 6 || listed[0].Last != 9 || listed[0].Proxy != "pod-a" {
-		t.Errorf("spooled: %+v", listed)
+		t.Errorf("spooled records: got %+v, want offsets 6 to 9 on pod-a", listed)
 	}
 
 	a.Line("share.dead_letter", 31, Letters(6, 9, "too large"))
@@ -100,7 +100,7 @@ func TestLogBeginsAfterTheLastRelease(t *testing.T) {
 			d.Lapse(1, "released")
 			got := read(t, New(ledger.Options{}), l.Written()[skipped:]).Snapshot(outside).Topics[0]
 			if got.Balance.Lost != want.Lost || got.Balance.Unknown != want.Unknown || got.Checks[Accounted] == OK {
-				t.Errorf("%s, without the first %d lines: %s, %+v", name, skipped, got.Checks[Accounted], got.Balance)
+				t.Errorf("%s, without the first %d lines: got %s with %+v, want not ok with %d lost and %d unknown", name, skipped, got.Checks[Accounted], got.Balance, want.Lost, want.Unknown)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked || !strings.Contains(row.Reasons[Accounted], "10 wait only if") {
-		t.Errorf("%+v", row)
+		t.Errorf("topic: got %+v, want accounted not_checked with \"10 wait only if\"", row)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestFailedPolicyIsNoted(t *testing.T) {
 	l := new(Log)
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept", Accepted, `"policy":[{"name":"validate","action":"failed"}]`)
 	if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
-		t.Error(r.Notes)
+		t.Errorf("notes: got %q, want a policy failure for 10 acknowledgements", r.Notes)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestStandstillIsNotSlowness(t *testing.T) {
 	dead := f.log(func(second int64) bool { return second >= 280 })
 	r := read(t, New(ledger.Options{}), dead.Lines()).Snapshot(f.brokers())
 	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "Nothing is finished") || strings.Contains(behind[0].Advice, "Add members") {
-		t.Errorf("%+v", r.Findings)
+		t.Errorf("findings: got %+v, want one behind with \"Nothing is finished\" and no advice to add members", r.Findings)
 	}
 }
 
@@ -339,7 +339,7 @@ func TestAcknowledgementThatABrokerNeverGot(t *testing.T) {
 	a := New(ledger.Options{})
 	addAll(a, []byte(strings.Replace(l.String(), `"forwarded":"same"`, `"forwarded":[]`, 1)))
 	if got := brief(a.Snapshot(ledger.ExternalFacts{})); got != "repeated [broker_closed:10]" {
-		t.Error(got)
+		t.Errorf("findings: got %q, want repeated [broker_closed:10]", got)
 	}
 }
 
@@ -373,7 +373,7 @@ func TestRecordsAfterThePeriodAreNotUnknown(t *testing.T) {
 		outside := standing{at: 201, start: q.next, end: q.next}.brokers(q.Consumer)
 		r := reportOn(q.String(), ledger.Options{Until: Time(100.5)}, outside)
 		if r.Checks[Accounted] != want {
-			t.Errorf("%d unlogged: %v", unlogged, r.Topics[0].Reasons)
+			t.Errorf("accounted with %d unlogged: got %s (%v), want %s", unlogged, r.Checks[Accounted], r.Topics[0].Reasons, want)
 		}
 	}
 }
@@ -397,7 +397,7 @@ func TestBacklogGetsFactsAndNoAdvice(t *testing.T) {
 		l.Member("pod-a").Deliver(300, 3000, 3049+held, 1)
 		behind := ofKind(reportOn(l.String(), ledger.Options{}, f.brokers()), Behind)
 		if len(behind) != 1 || behind[0].Causes[cause] == 0 || behind[0].Advice != "" {
-			t.Errorf("%d held: %+v", held, behind)
+			t.Errorf("behind findings with %d held: got %+v, want one with the cause %s and no advice", held, behind, cause)
 		}
 	}
 }

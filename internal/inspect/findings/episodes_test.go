@@ -79,7 +79,7 @@ func TestNothingHidesAnIncident(t *testing.T) {
 				a.Limits.TotalCells = cells / 2
 				r := read(t, a, lines).Snapshot(ledger.ExternalFacts{})
 				if r.Topics[0].Checks[Succeeds] == OK || cells == 2000 && len(ofKind(r, c.kind)) != 1 || Worst(r.Topics[1:])[Succeeds] != OK {
-					t.Errorf("seed %d, %+v, %d cells: %d findings, %v", seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
+					t.Errorf("seed %d, %+v, %d cells: got %d findings (%v), want only the first topic not ok, and one finding with 2000 cells", seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
 				}
 			}
 		}
@@ -95,9 +95,9 @@ func TestEachEpisodeHasItsTime(t *testing.T) {
 			writeGroup(&l, "billing", seed, 2000, 3, c.during(300, 1560), c.during(1800, 2000))
 			found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), c.kind)
 			if len(found) != 2 || !near(found[0].Since, 300) || !near(found[0].Until, 1560) || !near(found[1].Since, 1800) || !found[1].Ongoing {
-				t.Errorf("seed %d, %+v: %+v", seed, c, found)
+				t.Errorf("seed %d, %+v: got %+v, want one finding from 300 to 1560 s and one ongoing since 1800 s", seed, c, found)
 			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected far"}, func(past string) bool { return strings.Contains(found[0].Text, past) }) {
-				t.Errorf("it has ended: %s", found[0].Text)
+				t.Errorf("text of an ended finding: got %q, want the past tense", found[0].Text)
 			}
 		}
 	}
@@ -115,7 +115,7 @@ func TestIncidentOutlastsTheWindow(t *testing.T) {
 				r := read(t, a, lines).Snapshot(ledger.ExternalFacts{})
 				ongoing := slices.ContainsFunc(ofKind(r, c.kind), func(f Finding) bool { return f.Ongoing })
 				if now := r.To.Sub(Time(0)).Seconds(); 450 < now && now < 1800 && !ongoing || now > 1950 && ongoing {
-					t.Errorf("seed %d, %+v at %.0f: %+v", seed, c, now, r.Findings)
+					t.Errorf("seed %d, %+v at %.0f s: got %+v, want an ongoing finding from 450 to 1800 s and none after 1950 s", seed, c, now, r.Findings)
 					break
 				}
 			}
@@ -140,7 +140,7 @@ func TestPoisonExplainsOnlyItsOwnTime(t *testing.T) {
 	}
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if poison, failing := ofKind(r, Poison), ofKind(r, Failing); len(poison) != 1 || poison[0].Ongoing || len(failing) != 1 || !failing[0].Ongoing {
-		t.Errorf("%+v", r.Findings)
+		t.Errorf("findings: got %+v, want one ended poison and one ongoing failing", r.Findings)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestSlownessNeedsHarm(t *testing.T) {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 2, incidents...)
 		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
-			t.Errorf("%s: %s %v", name, brief(r), r.Notes)
+			t.Errorf("%s: got %s with the notes %v, want succeeds ok and a note that hold times differ", name, brief(r), r.Notes)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestLongJobsAreUsual(t *testing.T) {
 	a := New(ledger.Options{})
 	a.Limits.Cells = 400
 	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{OneProxy: true}); r.Checks[Succeeds] != OK {
-		t.Error(r.Topics[0].Reasons[Succeeds])
+		t.Errorf("succeeds check: got %q, want ok", r.Topics[0].Reasons[Succeeds])
 	}
 }
 
@@ -203,7 +203,7 @@ func TestBurstEndsOnAQuietTopic(t *testing.T) {
 	for now, goesOn := range map[float64]bool{310: true, 380: false} {
 		found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{Now: Time(now)}), Failing)
 		if len(found) != 1 || found[0].Ongoing != goesOn {
-			t.Errorf("at %.0f: %+v", now, found)
+			t.Errorf("failing findings at %.0f s: got %+v, want one with Ongoing %v", now, found, goesOn)
 		}
 	}
 }
@@ -220,7 +220,7 @@ func TestGapConcernsOnlyTheGroupsOfItsProxy(t *testing.T) {
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	for i, want := range []Answer{NotChecked, NotChecked, OK} {
 		if got := r.Topics[i]; got.Checks[Accounted] != want {
-			t.Errorf("group %s: %s", got.Group, got.Reasons[Accounted])
+			t.Errorf("accounted for group %s: got %s (%s), want %s", got.Group, got.Checks[Accounted], got.Reasons[Accounted], want)
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestHolesInAnAuditTopic(t *testing.T) {
 		lines := slices.DeleteFunc(l.Lines(), func(line string) bool { return strings.Contains(line, missing) })
 		r := read(t, New(ledger.Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(ledger.ExternalFacts{})
 		if r.Checks[Accounted] != want {
-			t.Errorf("without the line %s: %s", missing, r.Topics[0].Reasons[Accounted])
+			t.Errorf("accounted without the line %s: got %s (%s), want %s", missing, r.Checks[Accounted], r.Topics[0].Reasons[Accounted], want)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestPoisonOutlivesItsVictims(t *testing.T) {
 		}
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(c.brokers.brokers(l.Member("pod-a")))
 		if poison := ofKind(r, Poison); len(poison) != 1 || poison[0].Ongoing != c.ongoing {
-			t.Errorf("%s: %+v", name, r.Findings)
+			t.Errorf("%s: got %+v, want one poison finding with Ongoing %v", name, r.Findings, c.ongoing)
 		}
 	}
 }
@@ -281,7 +281,7 @@ func TestRetriesAfterABurstAreNoOutage(t *testing.T) {
 		m.Deliver(3+float64(i)/3, 1000+i, 1000+i, 1).Ack(3.1+float64(i)/3, "accept")
 	}
 	if failing := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), Failing); len(failing) > 0 {
-		t.Errorf("%+v", failing)
+		t.Errorf("failing findings: got %+v, want none", failing)
 	}
 }
 
@@ -293,7 +293,7 @@ func TestSmallRiseOfRejectsIsNamed(t *testing.T) {
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		const text = "rose from"
 		if strings.Contains(fmt.Sprint(r.Notes), text) != named || strings.Contains(r.Topics[0].Reasons[Succeeds], text) != named {
-			t.Errorf("%v: %q, %q", rejects, r.Notes, r.Topics[0].Reasons[Succeeds])
+			t.Errorf("rejects %v: got the notes %q and the reason %q, want the rise named: %v", rejects, r.Notes, r.Topics[0].Reasons[Succeeds], named)
 		}
 	}
 }
@@ -360,7 +360,7 @@ func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
 	}
 	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil {
-		t.Errorf("%+v", found)
+		t.Errorf("slow findings: got %+v, want one without a partition", found)
 	}
 }
 
@@ -379,7 +379,7 @@ func TestQuietPartitionRecoversWithItsTopic(t *testing.T) {
 	}
 	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil || found[0].Ongoing {
-		t.Errorf("%+v", found)
+		t.Errorf("slow findings: got %+v, want one, ended and without a partition", found)
 	}
 }
 
@@ -395,7 +395,7 @@ func TestSlowPodThatOutlastsItsLockIsNotHarmless(t *testing.T) {
 	}
 	w.deliver(slow, 10, 600).Ack(70, "accept", Refused)
 	if r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}); len(ofKind(r, Outlier)) != 1 {
-		t.Errorf("%+v %q", r.Findings, r.Notes)
+		t.Errorf("got the findings %+v and the notes %q, want one outlier", r.Findings, r.Notes)
 	}
 }
 
@@ -410,7 +410,7 @@ func TestOutlierEndsWithItsKilledMember(t *testing.T) {
 		outside := standing{at: 300, start: w.next, end: w.next}.brokers(listed)
 		found := ofKind(reportOn(l.String(), ledger.Options{}, outside), Outlier)
 		if len(found) != 1 || found[0].Ongoing != ongoing {
-			t.Errorf("%s is listed: %+v", listed.ID, found)
+			t.Errorf("outliers with %s listed: got %+v, want one with Ongoing %v", listed.ID, found, ongoing)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func read(t testing.TB, a *Analyzer, lines []string) *Analyzer {
 		buffer = append(buffer[:0], line...)
 		err := story.ParseInto(e, buffer)
 		if err != nil {
-			t.Fatalf("%v: %s", err, line)
+			t.Fatalf("ParseInto failed with %v for %s", err, line)
 		}
 		a.Add(e)
 		clear(buffer)

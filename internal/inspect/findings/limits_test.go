@@ -27,7 +27,7 @@ func TestHealthyLogTakesNoRoom(t *testing.T) {
 	}
 	for order, lines := range orders(l.Lines()) {
 		if u := read(t, New(ledger.Options{}), lines).Used; u.Ranges != 0 || u.Runs != 1 || u.SequenceRuns != 3 {
-			t.Errorf("%s: %+v", order, u)
+			t.Errorf("usage in order %s: got %+v, want 0 ranges, 1 run and 3 sequence runs", order, u)
 		}
 	}
 }
@@ -44,12 +44,12 @@ func TestLimitsKeepTheTotals(t *testing.T) {
 	for _, line := range lines {
 		u := read(t, small, []string{line}).Used
 		if u.Ranges > limits.Ranges || u.Cells > limits.Cells || u.Runs > limits.Runs || u.Marks > limits.Marks {
-			t.Fatalf("%+v", u)
+			t.Fatalf("usage: got %+v, want at most %+v", u, limits)
 		}
 	}
 	got, want := small.Snapshot(ledger.ExternalFacts{}).Topics[0], whole.Topics[0]
 	if got.Counts != want.Counts || got.Repeated != int64(len(truth["repeated"])) || got.Lost != int64(len(truth["lost"])) || got.GivenUp != want.GivenUp {
-		t.Errorf("\n got %+v\nwant %+v", got, want)
+		t.Errorf("topic totals under small limits:\n got %+v\nwant %+v", got, want)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestLimitsAreReported(t *testing.T) {
 	a := New(ledger.Options{})
 	a.Limits.Ranges = 20
 	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}); brief(r) != "log_incomplete " {
-		t.Errorf("%+v", r.Findings)
+		t.Errorf("findings: got %+v, want only log_incomplete", r.Findings)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestManyMembers(t *testing.T) {
 	a := New(ledger.Options{})
 	a.Limits.Members = 10
 	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}); len(r.Members) > 20 || r.Topics[0].Accepted != 100 || len(r.Findings) > 0 {
-		t.Errorf("%d members: %+v", len(r.Members), r)
+		t.Errorf("got %d members in %+v, want at most 20, with 100 accepted and no findings", len(r.Members), r)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestWindow(t *testing.T) {
 	}
 	r := a.Snapshot(ledger.ExternalFacts{Now: Time(1000)})
 	if len(r.Findings)+len(r.Members)+len(r.Topics) > 0 {
-		t.Errorf("after the window: %+v", r)
+		t.Errorf("report after the window: got %+v, want no findings, members or topics", r)
 	}
 }
 

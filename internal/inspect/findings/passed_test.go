@@ -18,7 +18,7 @@ func TestReplayHasItsOwnTimeInAnyOrderOfFiles(t *testing.T) {
 		for since, want := range map[float64]int64{0: 100, 103: 100, 155: 50} {
 			found := ofKind(read(t, New(ledger.Options{Since: Time(since)}), lines).Snapshot(ledger.ExternalFacts{}), Repeated)
 			if len(found) != 1 || found[0].Records != want || !found[0].Since.Equal(Time(max(since, 105))) {
-				t.Errorf("since %v: %+v", since, found)
+				t.Errorf("repeated findings since %v: got %+v, want one with %d records since %v s", since, found, want, max(since, 105))
 			}
 		}
 	}
@@ -39,7 +39,7 @@ func TestRecordsBeforeALateFirstDeliveryAreNotAccountedFor(t *testing.T) {
 		g := outside.Brokers.Groups["billing"]
 		g.Partitions = append(g.Partitions, told)
 		if r := reportOn(q.String(), ledger.Options{}, outside); r.Checks[Accounted] != want {
-			t.Errorf("%d arrivals in two minutes: %v", arrived, r.Topics[0].Reasons)
+			t.Errorf("accounted with %d arrivals in two minutes: got %v, want %s", arrived, r.Topics[0].Reasons, want)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func TestRecordThatMayStillBeLockedIsNotUnseen(t *testing.T) {
 	q.flow(15)
 	for told, want := range map[*standing]Answer{{at: 116, start: 100, end: 116, lag: 1}: NotChecked, {at: 116, start: 116, end: 116}: Found} {
 		if r := reportOn(q.String(), ledger.Options{}, told.brokers(q.Consumer)); r.Checks[Accounted] != want {
-			t.Errorf("%+v: %v", told, r.Topics[0].Reasons)
+			t.Errorf("accounted with %+v: got %v, want %s", told, r.Topics[0].Reasons, want)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestPartitionThatAnAbsentGroupHasNotBegun(t *testing.T) {
 	g.Partitions = append(g.Partitions, added)
 	g.Members = nil
 	if r := reportOn(q.String(), ledger.Options{}, outside); r.Checks[Accounted] != NotChecked {
-		t.Error(r.Topics[0].Reasons)
+		t.Errorf("checks: got %v, want accounted not_checked", r.Topics[0].Reasons)
 	}
 }
 
@@ -80,6 +80,6 @@ func TestRecordThatComesWhileTheLogIsReadIsNotUnseen(t *testing.T) {
 	outside := standing{at: 116, start: 116, end: 116}.brokers(q.Consumer)
 	outside.Brokers.Earlier = standing{at: 116, start: 100, end: 116, lag: 1}.brokers(q.Consumer).Brokers.Earlier
 	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); r.Checks[Accounted] != NotChecked {
-		t.Error(r.Topics[0].Reasons)
+		t.Errorf("checks: got %v, want accounted not_checked", r.Topics[0].Reasons)
 	}
 }

@@ -82,7 +82,7 @@ func TestPauses(t *testing.T) {
 			q.flow(30)
 			r := expect(t, q.Log, ledger.Options{}, ledger.ExternalFacts{}, c.want)
 			if text := fmt.Sprint(r.Findings, r.Topics[0].Reasons); !strings.Contains(text, c.text) || len(r.Topics[0].Pauses) != 1 {
-				t.Error(text)
+				t.Errorf("got %d pauses and %q, want 1 pause and %q", len(r.Topics[0].Pauses), text, c.text)
 			}
 		})
 	}
@@ -129,11 +129,11 @@ func TestStallInAnyPeriod(t *testing.T) {
 		a.Limits.Cells = 50
 		found := ofKind(read(t, a, q.Lines()).Snapshot(ledger.ExternalFacts{}), Slow)
 		if len(found) != c.want {
-			t.Errorf("%s: %+v", name, found)
+			t.Errorf("%s: got the slow findings %+v, want %d", name, found, c.want)
 		}
 		for _, f := range found {
 			if f.Ongoing || f.Until.Sub(f.Since) != 30*time.Second {
-				t.Errorf("%s: %+v", name, f)
+				t.Errorf("%s: got %+v, want a finding that ended after 30 s", name, f)
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func TestFaultsWithDifferentCausesDoNotRecur(t *testing.T) {
 	q.flow(200)
 	found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), Broker)
 	if len(found) != 2 || found[0].Ongoing || found[1].Ongoing {
-		t.Errorf("both have ended: %+v", found)
+		t.Errorf("broker findings: got %+v, want two that have ended", found)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
 	q.flow(30)
 	r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{OneProxy: true})
 	if len(r.Findings)+len(r.Notes) > 0 {
-		t.Errorf("%+v %q", r.Findings, r.Notes)
+		t.Errorf("got the findings %+v and the notes %q, want none", r.Findings, r.Notes)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestQuietQueuesDoNotDisplaceAStall(t *testing.T) {
 	a.Limits.Bursts = 40
 	r := read(t, a, q.Lines()).Snapshot(ledger.ExternalFacts{})
 	if a.Used.Bursts > 50 || brief(r) != "slow" {
-		t.Errorf("%d bursts, %+v", a.Used.Bursts, r.Findings)
+		t.Errorf("got %d bursts and %+v, want at most 50 bursts and one slow finding", a.Used.Bursts, r.Findings)
 	}
 }
 
@@ -235,7 +235,7 @@ func TestPauseLastsBeyondTheLastLineOfATopic(t *testing.T) {
 	q := newSteadyQueue()
 	outside := standing{at: 130, start: 100, end: 100}.brokers(q.Consumer)
 	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); !strings.Contains(fmt.Sprint(r.Notes), "no delivery for 30 s") {
-		t.Errorf("%q", r.Notes)
+		t.Errorf("notes: got %q, want \"no delivery for 30 s\"", r.Notes)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestManyExpiredLocksAreNoSuccess(t *testing.T) {
 	busy.Deliver(100, 0, 99, 1).Lapse(160, "lock_expired")
 	q.flow(80)
 	if r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}); r.Checks[Succeeds] == OK {
-		t.Error(r.Topics[0].Reasons)
+		t.Errorf("succeeds check: got ok (%v), want another result", r.Topics[0].Reasons)
 	}
 }
 
@@ -262,7 +262,7 @@ func TestCloseIsReadBeforeItsMember(t *testing.T) {
 	lines := q.Lines()
 	a := read(t, New(ledger.Options{}), lines[closing:])
 	if r := read(t, a, lines[:closing]).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
-		t.Errorf("%+v", r.Findings)
+		t.Errorf("findings: got %+v, want none", r.Findings)
 	}
 }
 

@@ -36,11 +36,11 @@ func TestRuleForABlockedPartition(t *testing.T) {
 		l.Control("pod-a", 0, start)
 		found := blockedBesideAPeer(&l, `a"}, #\`)
 		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || !strings.Contains(found[0].Advice, "may still be under way") {
-			t.Fatalf("%s: %+v", start, found)
+			t.Fatalf("%s: got %+v, want one finding that advises %q and warns of work under way", start, found, want)
 		}
 		read, mistakes := rulesfile.Parse([]byte("rules:\n- " + found[0].Rule))
 		if mistakes.Err() != nil || !read[0].DryRun || read[0].Match.String() != `group a"}, #\, topic orders, partition 0, offsets 10, type renew` {
-			t.Errorf("%s: %v", found[0].Rule, mistakes.Err())
+			t.Errorf("suggested rule: got %s (error %v), want a valid dry run that matches Renews of orders/0/10 in the group", found[0].Rule, mistakes.Err())
 		}
 	}
 }
@@ -53,6 +53,6 @@ func TestMemberIsNotBlamedForAnInjectedHold(t *testing.T) {
 	l.Member("pod-b").Deliver(12, 0, 0, 2).Ack(15, "accept")
 	found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Repeated)
 	if len(found) != 1 || found[0].Causes[ledger.CausePolicy] != 1 {
-		t.Errorf("%+v", found)
+		t.Errorf("repeated findings: got %+v, want one with 1 record caused by a policy", found)
 	}
 }

@@ -185,7 +185,7 @@ func TestPeriod(t *testing.T) {
 
 	r := expect(t, &l, ledger.Options{Since: Time(50)}, ledger.ExternalFacts{}, "repeated [connection_closed:5]")
 	if want := (ledger.Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 || r.Members[0].Counts != want {
-		t.Errorf("%+v", r.Members)
+		t.Errorf("members: got %+v, want one with %+v", r.Members, want)
 	}
 	expect(t, &l, ledger.Options{Until: Time(20)}, ledger.ExternalFacts{}, "repeated [connection_closed:5]")
 	expect(t, &l, ledger.Options{Until: Time(1.5)}, ledger.ExternalFacts{}, "")
@@ -202,7 +202,7 @@ func TestLogBeginsAfterTheDeliveryOfAMarker(t *testing.T) {
 	var l Log
 	l.Member("pod-a").Deliver(0, 7, 7, Limit, 7).Expire()
 	if r := read(t, New(ledger.Options{}), l.Lines()[1:]).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
-		t.Error(brief(r))
+		t.Errorf("findings: got %q, want none", brief(r))
 	}
 }
 
@@ -216,7 +216,7 @@ func TestTopicIsNamedLater(t *testing.T) {
 	a.Deliver(4, 0, 2, 1).Ack(5, "reject")
 	r := expect(t, &l, ledger.Options{Topic: "orders"}, ledger.ExternalFacts{}, "lost [rejected:10]")
 	if r.Findings[0].Topic != "orders" || len(r.Topics) != 1 || r.Members[0].Delivered != 11 {
-		t.Errorf("%+v", r)
+		t.Errorf("report: got %+v, want only the topic orders, and 11 deliveries to the first member", r)
 	}
 	expect(t, &l, ledger.Options{Topic: TopicID("refunds")}, ledger.ExternalFacts{}, "lost [rejected:3]")
 }
@@ -232,7 +232,7 @@ func TestOmittedDeliveries(t *testing.T) {
 		`"asked":[{"first":0,"last":4,"type":"accept"},{"first":5,"last":5,"type":"reject"}],"forwarded":"same"},`+Accepted)
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 	if want := (ledger.Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
-		t.Errorf("%+v: %s", r.Members[0].Counts, brief(r))
+		t.Errorf("got %+v and %q, want %+v and lost [rejected:1]", r.Members[0].Counts, brief(r), want)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 	analyzer := New(ledger.Options{})
 	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
 	if got := brief(analyzer.Snapshot(ledger.ExternalFacts{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
-		t.Error(got)
+		t.Errorf("findings: got %q, want lost [rejected:10]; repeated [lock_expired:10]", got)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestLinesThatAreRecoveredAgain(t *testing.T) {
 	a := New(ledger.Options{})
 	addAll(a, []byte(l.String()+again))
 	if r := a.Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 || r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
-		t.Errorf("%+v", r)
+		t.Errorf("report: got %+v, want no findings, 10 delivered and 10 accepted", r)
 	}
 }
 
@@ -285,7 +285,7 @@ func TestClaimsChangeNothing(t *testing.T) {
 		return r
 	}
 	if calm, attacked := write(false), write(true); !reflect.DeepEqual(calm, attacked) {
-		t.Errorf("%+v\n%+v", calm, attacked)
+		t.Errorf("report with unconfirmed claims:\n got %+v\nwant %+v", attacked, calm)
 	}
 }
 
@@ -314,7 +314,7 @@ func TestRandomLogs(t *testing.T) {
 				first = r
 			}
 			if r.Topics[0].Counts != first.Topics[0].Counts || r.Topics[0].Hold.Records != r.Topics[0].Delivered {
-				t.Errorf("seed %d, %s:\n%+v\n%+v", seed, order, r.Topics[0], first.Topics[0])
+				t.Errorf("seed %d, %s: got %+v\nwant a hold time for each delivery, and the counts of %+v", seed, order, r.Topics[0], first.Topics[0])
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func TestInventedGroupsAreOnlyAFewNotes(t *testing.T) {
 	}
 	r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})
 	if !reflect.DeepEqual(r.Topics, calm.Topics) || len(r.Findings) > 0 || len(r.Notes) != 11 || strings.Contains(r.Notes[0], "\x1b") {
-		t.Errorf("%+v", r)
+		t.Errorf("report: got %+v, want unchanged topics, no findings, and 11 notes without escape characters", r)
 	}
 }
 

@@ -74,7 +74,7 @@ func TestBlocked(t *testing.T) {
 			f := r.Findings[0]
 			asked := c.outside.Brokers != nil
 			if !f.Since.Equal(Time(0)) || f.AgeMs != int64(c.end*1000) || (f.Basis == Seen) != asked || (f.Records == 500) != asked {
-				t.Errorf("%+v", f)
+				t.Errorf("finding: got %+v, want a start at 0 s, an age of %v s, and 500 seen records only with brokers (%v)", f, c.end, asked)
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func TestBlockedSinceBeforeTheLog(t *testing.T) {
 	} {
 		r := a.Snapshot(ledger.ExternalFacts{})
 		if brief(r) != "blocked orders/0/0 pod-a" || r.Findings[0].AgeMs != 1200_000 || !r.Members[0].HeldSince.Equal(Time(0)) {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: got %+v, want orders/0/0 blocked on pod-a for 1200 s, since 0 s", name, r)
 		}
 	}
 }
@@ -105,7 +105,7 @@ func TestBlockedUntilTheConsumersStop(t *testing.T) {
 	d.Lapse(601, "session_closed")
 	l.Control("pod-a", 602, `"kind":"stop"`)
 	if r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
-		t.Errorf("%+v", r)
+		t.Errorf("report: got %+v, want no held records and the member gone", r)
 	}
 	expect(t, &l, ledger.Options{Window: time.Hour}, ledger.ExternalFacts{}, "")
 	l.Member("pod-b").Deliver(603, 0, 0, 2).Ack(604, "accept")
@@ -311,7 +311,7 @@ func TestPeers(t *testing.T) {
 				if seed == 0 {
 					expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, c.want)
 				} else if got := brief(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})); got != c.want {
-					t.Errorf("seed %d: %q", seed, got)
+					t.Errorf("findings for seed %d: got %q, want %q", seed, got, c.want)
 				}
 			}
 		})
@@ -327,7 +327,7 @@ func TestOutlierSince(t *testing.T) {
 		w.work(pods[1], 0, 1800, 4, 10, 0.02)
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		if brief(r) != "outlier pod-a/worker" || r.Findings[0].Since.Sub(Time(began)).Abs() > 20*time.Second {
-			t.Errorf("from %v s: %+v", began, r.Findings)
+			t.Errorf("fault from %v s: got %+v, want the outlier pod-a/worker within 20 s of that", began, r.Findings)
 		}
 	}
 }
@@ -348,7 +348,7 @@ func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
 		}
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		if brief(r) != want || verdict != Unauthorized && (r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
-			t.Errorf("%s: %+v", brief(r), r.Topics)
+			t.Errorf("got %q with %+v, want %q and, if authorized, a longest hold of 14 s, 30 late and 30 accepted", brief(r), r.Topics, want)
 		}
 	}
 }
@@ -362,7 +362,7 @@ func TestEnoughLock(t *testing.T) {
 		}
 		r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "lock_too_short")
 		if !strings.Contains(r.Findings[0].Text, want) || r.Topics[0].Hold.P50Ms != 17000 || r.Topics[0].Late != int64(3*size) {
-			t.Errorf("%+v", r)
+			t.Errorf("report: got %+v, want %q, a median hold of 17 s and %d late", r, want, 3*size)
 		}
 	}
 }
@@ -415,10 +415,10 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9, last.Stream.Seq, last.Stream.ID)
 	r := read(t, New(ledger.Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(ledger.ExternalFacts{})
 	if !strings.Contains(fmt.Sprint(r.Findings), `10 events, which the sink "std\x1bout" did not take`) {
-		t.Errorf("the sink that lost them: %+v", r.Findings)
+		t.Errorf("findings for the sink that lost events: got %+v, want its 10 events named", r.Findings)
 	}
 	if r := read(t, New(ledger.Options{}), append(lines, gap)).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
-		t.Errorf("another sink: %+v", r.Findings)
+		t.Errorf("findings for another sink: got %+v, want none", r.Findings)
 	}
 }
 
@@ -429,9 +429,9 @@ func TestMissingFile(t *testing.T) {
 	lines = append(lines[:10:10], lines[20:]...)
 	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{})
 	if brief(r) != "unseen; log_incomplete pod-a" || !strings.Contains(r.Findings[1].Text, "10 lines") {
-		t.Errorf("%+v", r.Findings)
+		t.Errorf("findings: got %+v, want unseen, and log_incomplete for 10 lines of pod-a", r.Findings)
 	}
 	if r := read(t, New(ledger.Options{Since: Time(80)}), lines).Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 {
-		t.Errorf("after the hole: %+v", r.Findings)
+		t.Errorf("findings after the hole: got %+v, want none", r.Findings)
 	}
 }

@@ -289,7 +289,7 @@ func TestSimulatedHealthyRuns(t *testing.T) {
 	for seed := range uint64(*seeds * 10) {
 		r := newSimulation(seed).report(t, seed)
 		if len(r.Findings) > 0 || r.Checks[Accounted] != OK {
-			t.Errorf("seed %d: %+v %v", seed, r.Findings, r.Topics[0].Reasons)
+			t.Errorf("seed %d: got %+v %v, want no findings and accounted ok", seed, r.Findings, r.Topics[0].Reasons)
 		}
 	}
 }
@@ -315,11 +315,11 @@ func TestSimulatedFaults(t *testing.T) {
 					expected = false
 				}
 				if expected && !slices.ContainsFunc(r.Findings, fits) {
-					t.Errorf("seed %d: no %s, but %q %v", seed, fault.kind, brief(r), r.Topics[0].Reasons[Succeeds])
+					t.Errorf("seed %d: want a %s finding, got %q %v", seed, fault.kind, brief(r), r.Topics[0].Reasons[Succeeds])
 				}
 				for _, f := range r.Findings {
 					if !fits(f) && f.Kind != Lost && f.Kind != Repeated {
-						t.Errorf("seed %d: also %s %v", seed, f.Text, f.Evidence)
+						t.Errorf("seed %d: unexpected finding %s %v", seed, f.Text, f.Evidence)
 					}
 				}
 			}
@@ -385,11 +385,11 @@ func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 		b := r.Topics[0].Balance
 		switch {
 		case b.Waiting != waiting || b.Unseen+b.Unknown != unseen:
-			t.Errorf("seed %d, %s: %d wait and %d are unseen, but %+v", seed, fault, waiting, unseen, b)
+			t.Errorf("seed %d, %s: want %d waiting and %d unseen or unknown, got %+v", seed, fault, waiting, unseen, b)
 		case fault == "none" && (len(r.Findings) > 0 || r.Checks[Accounted] != OK),
 			fault == "all hang" && r.Checks[KeepsUp] != Found,
 			fault == "no proxies" && r.Checks[Accounted] == OK:
-			t.Errorf("seed %d, %s: %s %v", seed, fault, answers(r), r.Topics[0].Reasons)
+			t.Errorf("seed %d, fault %q: got %s %v, want a clean report for none, a keeps_up finding for all hang, and accounted not ok for no proxies", seed, fault, answers(r), r.Topics[0].Reasons)
 		}
 	}
 }

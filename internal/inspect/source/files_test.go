@@ -45,7 +45,7 @@ func TestRotatedFilesThatAreNotRead(t *testing.T) {
 		"b.jsonl":                              nil,
 	} {
 		if got := warningsOf(t, strings.Fields(names), nil); !slices.Equal(got, want) {
-			t.Errorf("%s: %q", names, got)
+			t.Errorf("warnings for %s: got %q, want %q", names, got, want)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestCompressedDataAfterText(t *testing.T) {
 	for rest, warns := range map[string]bool{gzipped.String(): true, string(z.EncodeAll([]byte(text), nil)): true, "BZh is text\n": false} {
 		got := warningsOf(t, []string{"-"}, strings.NewReader(text+rest))
 		if strings.Contains(strings.Join(got, "\n"), "begins compressed data, which is not read") != warns {
-			t.Errorf("%.4q: %q", rest, got)
+			t.Errorf("warnings for %.4q: got %q, want one about compressed data: %v", rest, got, warns)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestManyFilesTakeLinearWork(t *testing.T) {
 			}
 		}
 		return testing.AllocsPerRun(1, func() {
-			s, err := OpenSnapshot(names, nil, func(text string) { t.Error(text) })
+			s, err := OpenSnapshot(names, nil, func(text string) { t.Errorf("unexpected warning: %s", text) })
 			if err != nil {
 				t.Fatal(err)
 			}

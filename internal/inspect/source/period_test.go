@@ -30,7 +30,7 @@ func TestFilesSince(t *testing.T) {
 			os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600)
 		}
 		names, _ := filepath.Glob(dir + "/log*")
-		src := FilesSince(names, nil, logtest.Time(4000), func(text string) { t.Error(text) })
+		src := FilesSince(names, nil, logtest.Time(4000), func(text string) { t.Errorf("unexpected warning: %s", text) })
 		defer src.Close()
 		var got strings.Builder
 		err := Each(src, func(b Batch) error {
@@ -38,7 +38,7 @@ func TestFilesSince(t *testing.T) {
 			return nil
 		})
 		if err != nil || !strings.Contains(got.String(), recent) || !strings.Contains(got.String(), lastOld) || got.Len() > len(old)+len(older)-sampleStep {
-			t.Errorf("%s: %v, %d bytes were read", name, err, got.Len())
+			t.Errorf("%s: got the error %v and %d bytes, want the recent lines and the last old one, with older data skipped", name, err, got.Len())
 		}
 	}
 }

@@ -40,7 +40,7 @@ func find(t *testing.T, record string, log io.Reader) (*Search, []string) {
 func TestFindsWhatTheAuditWrites(t *testing.T) {
 	files, err := filepath.Glob("../../../policy/audit/testdata/*.jsonl")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("%v, %v", files, err)
+		t.Fatalf("sample logs: got %v, %v, want at least one file", files, err)
 	}
 	tried := 0
 	for _, file := range files {
@@ -73,7 +73,7 @@ func TestFindsWhatTheAuditWrites(t *testing.T) {
 		}
 	}
 	if tried < 10 {
-		t.Errorf("only %d ranges were tried", tried)
+		t.Errorf("ranges tried: got %d, want at least 10", tried)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestFinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, got := find(t, "orders/3/7", strings.NewReader(c.log)); !slices.Equal(got, c.want) {
-				t.Errorf("%q\nwant %q", got, c.want)
+				t.Errorf("found lines: got %q\nwant %q", got, c.want)
 			}
 			if len(c.log) > blockSize {
 				return
@@ -124,7 +124,7 @@ func TestFinds(t *testing.T) {
 		})
 	}
 	if _, got := find(t, one+"/3/7", strings.NewReader(hit+"\n"+unnamed+"\n"+foreign)); len(got) != 2 {
-		t.Errorf("by the topic's id: %q", got)
+		t.Errorf("lines found by topic id: got %q, want 2", got)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestStreamsOfUnnamedLines(t *testing.T) {
 		of("s/1", "billing", line(1, `"orders"`, one, 3, 5, 9))
 	search, _ := find(t, "orders/3/7", strings.NewReader(log))
 	if streams := search.GroupStreams()["billing"]; len(streams) != 2 || !streams["s/2"] {
-		t.Error(streams)
+		t.Errorf("streams of billing: got %v, want 2, including s/2", streams)
 	}
 }
 
@@ -158,10 +158,10 @@ func TestHoles(t *testing.T) {
 	}
 	holes := l.Holes()
 	if len(holes) != 1 || holes[0].Stream != "s/1" || holes[0].What != "10 lines of s/1" || holes[0].From.Second() != 29 || holes[0].To.Second() != 40 {
-		t.Errorf("%+v", holes)
+		t.Errorf("holes: got %+v, want 10 lines of s/1 from second 29 to 40", holes)
 	}
 	if s := l.Streams(); len(s) != 2 || s[0].From.Second() != 0 || s[0].To.Second() != 59 {
-		t.Errorf("%v", s)
+		t.Errorf("streams: got %v, want 2, the first from second 0 to 59", s)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestParseRecord(t *testing.T) {
 	} {
 		r, err := ParseRecord(text)
 		if err == nil && r.String() != want || err != nil && want != "" {
-			t.Errorf("%q: %v, %v", text, r, err)
+			t.Errorf("ParseRecord(%q): got %v, %v, want %q", text, r, err, want)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestParseRecord(t *testing.T) {
 func TestReadErrors(t *testing.T) {
 	l := NewSearch(Record{"orders", 3, 7})
 	if err := l.Read(NewReader(io.MultiReader(strings.NewReader(line(1, `"orders"`, one, 3, 5, 9)), iotest.ErrReader(io.ErrClosedPipe)), nil)); err != io.ErrClosedPipe || len(l.Lines()) != 1 {
-		t.Errorf("%v, %d lines", err, len(l.Lines()))
+		t.Errorf("Read: got %v and %d lines, want io.ErrClosedPipe and 1 line", err, len(l.Lines()))
 	}
 }
 

@@ -105,7 +105,7 @@ func TestPipelines(t *testing.T) {
 		log, warnings := unwrapped("started {\n" + through(lines, change) + `{"level":"info","time":"2026","message":"stopped"}`)
 		got := strings.Split(strings.TrimSpace(log), "\n")
 		if len(got) != len(lines) || warnings != "" {
-			t.Errorf("%s: %d of %d lines, %s", name, len(got), len(lines), warnings)
+			t.Errorf("%s: got %d lines, want %d; got the warnings %q, want none", name, len(got), len(lines), warnings)
 			continue
 		}
 		for i, want := range lines {
@@ -117,7 +117,7 @@ func TestPipelines(t *testing.T) {
 	}
 	for name, change := range pipelines {
 		if _, found := find(t, "orders/3/7", strings.NewReader(change(line(1, `"orders"`, one, 3, 5, 9)))); len(found) != 1 {
-			t.Errorf("%s: the search finds %q", name, found)
+			t.Errorf("%s: the search found %q, want 1 line", name, found)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestFormsOfALog(t *testing.T) {
 		err = Each(Backlog(source), func(b Batch) error { followed += string(b.Lines); return nil })
 		source.Close()
 		if got, warnings := unwrapped(string(form)); got != log || followed != log || warnings != "" || err != nil {
-			t.Errorf("%s: %d and %d of %d bytes, %s %v", name, len(got), len(followed), len(log), warnings, err)
+			t.Errorf("%s: read %d and followed %d bytes, want the log's %d; got the warnings %q and the error %v, want none", name, len(got), len(followed), len(log), warnings, err)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestCutLines(t *testing.T) {
 				got = u.append(got, []byte(line))
 			}
 			if string(got) != l+"\n" || u.unreadable != 1 {
-				t.Fatalf("%q: %d unreadable, got %s", l[:n]+between, u.unreadable, got)
+				t.Fatalf("%q: got %d unreadable and %s, want 1 unreadable and the complete event", l[:n]+between, u.unreadable, got)
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func TestNotUnwrapped(t *testing.T) {
 		"hello":                      "has no audit events",
 	} {
 		if got, warnings := unwrapped(input); got != "" || !strings.Contains(warnings, want) {
-			t.Errorf("%.60q: %.60q, %q, want %q", input, got, warnings, want)
+			t.Errorf("%.60q: got %.60q and the warnings %q, want no events and %q", input, got, warnings, want)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestEachNumbered(t *testing.T) {
 		var got []string
 		err := EachNumbered("-", strings.NewReader(input), func(line []byte, _ int64) { got = append(got, string(line)) })
 		if err != nil || !slices.Equal(got, want) {
-			t.Errorf("%.40q: %.20q, %v", input, got, err)
+			t.Errorf("EachNumbered(%.40q): got %.20q, %v, want %.20q", input, got, err, want)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func FuzzUnwrap(f *testing.F) {
 		}
 		for line := range bytes.Lines(out) {
 			if !bytes.HasPrefix(line, linePrefix) || !bytes.HasSuffix(line, []byte("}\n")) {
-				t.Errorf("%q", line)
+				t.Errorf("unwrapped line: got %q, want the event prefix and a closing brace", line)
 			}
 		}
 		newSearcher(Record{Topic: "orders"}, func([]byte) {}).block(out)

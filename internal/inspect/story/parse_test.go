@@ -30,11 +30,11 @@ func TestDecodersAgree(t *testing.T) {
 		reused := bytes.Clone(line)
 		got, err := Parse(reused)
 		if clear(reused); err != nil || !reflect.DeepEqual(&got.Event, want) {
-			t.Fatalf("%v\n%+v\n%+v", err, got, want)
+			t.Fatalf("Parse: error %v\n got %+v\nwant %+v", err, got, want)
 		}
 		for n := range len(line) - 1 {
 			if _, err := Parse(line[:n]); err == nil {
-				t.Fatalf("accepted %s", line[:n])
+				t.Fatalf("Parse accepted the truncated event %s, want an error", line[:n])
 			}
 			copy(reused, line)
 			reused[n] = "\"\\{}[],:0-en\xff"[r.IntN(13)]

@@ -18,7 +18,7 @@ func TestRecoveredLines(t *testing.T) {
 		}
 		stories := Tell(7, d.events(t), Log{})
 		if got, want := short(stories[0]), "accepted: 1 to a release, 2 to b accept"; got != want {
-			t.Errorf("%s\nwant %s", got, want)
+			t.Errorf("story: got %s\nwant %s", got, want)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func (d *diary) events(t *testing.T) (events []*Event) {
 	for _, line := range d.lines {
 		e, err := Parse([]byte(line))
 		if err != nil {
-			t.Fatalf("%v in %s", err, line)
+			t.Fatalf("Parse failed with %v for %s", err, line)
 		}
 		events = append(events, e)
 	}
@@ -184,10 +184,10 @@ func TestTell(t *testing.T) {
 			events := c.log.events(t)
 			stories := Tell(7, append(events, events...), Log{End: events[len(events)-1].At()}) // repeated events count once
 			if len(stories) != 1 {
-				t.Fatalf("%d stories", len(stories))
+				t.Fatalf("got %d stories, want 1", len(stories))
 			}
 			if got := short(stories[0]); got != c.want {
-				t.Errorf("%s\nwant %s", got, c.want)
+				t.Errorf("story: got %s\nwant %s", got, c.want)
 			}
 		})
 	}
@@ -205,14 +205,14 @@ func TestStoriesAreIndependent(t *testing.T) {
 		got = append(got, s.Record.Group+" "+s.Record.TopicID[:6]+" "+short(s))
 	}
 	if want := "g ERERER accepted: 1 to a accept|h ERERER acquired: 1 to b|g IiIiIi acquired: 1 to a"; strings.Join(got, "|") != want {
-		t.Errorf("%s\nwant %s", strings.Join(got, "|"), want)
+		t.Errorf("stories: got %s\nwant %s", strings.Join(got, "|"), want)
 	}
 }
 
 // Unproven claims create no story.
 func TestUnprovenClaims(t *testing.T) {
 	if s := Tell(7, new(diary).claimed(1, "a").events(t), Log{}); len(s) > 0 {
-		t.Error(short(s[0]))
+		t.Errorf("story of an unconfirmed claim: got %s, want none", short(s[0]))
 	}
 }
 
@@ -220,6 +220,6 @@ func TestUnprovenClaims(t *testing.T) {
 func TestLockExpiryTime(t *testing.T) {
 	s := Tell(7, new(diary).got(1, "a", 1).lapsed(33, "a", 1, "lock_timeout").events(t), Log{})
 	if step := s[0].Deliveries[0].Steps[0]; step.Held != 30*time.Second || step.At.Format("05") != "31" {
-		t.Errorf("%+v", step)
+		t.Errorf("lapse step: got %+v, want a hold of 30 s that ends at second 31", step)
 	}
 }

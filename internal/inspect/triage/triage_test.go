@@ -55,7 +55,7 @@ func TestOrder(t *testing.T) {
 	}
 	want := []string{"large ongoing 50 too slow", "small ongoing 5 pod-a", "over ended 9000 orders", "abandoned steady 700 no members", "usual steady 60 rejected", "healthy ok 0 "}
 	if !slices.Equal(got, want) {
-		t.Errorf("%q", got)
+		t.Errorf("rows: got %q, want %q", got, want)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestSteadyLossShowsBehindWhatHasEnded(t *testing.T) {
 	}}
 	g := Groups(r)[0]
 	if g.State != Ended || g.Records != 7 || !slices.Equal(g.AlsoSteady, []findings.Kind{findings.Lost}) {
-		t.Errorf("%+v", g)
+		t.Errorf("row: got %+v, want ended with 7 records, and lost as also steady", g)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestRowSpansAllThatHasEnded(t *testing.T) {
 		{Group: "billing", Kind: findings.Unseen, Until: time.Unix(400, 0)},
 	}}
 	if g := Groups(r)[0]; g.Since.Unix() != 100 || g.Until.Unix() != 400 {
-		t.Errorf("%+v", g)
+		t.Errorf("row: got %+v, want it to span 100 to 400 s", g)
 	}
 }
 

@@ -41,10 +41,10 @@ func TestHashesAreForgotten(t *testing.T) {
 	honest.Stop()
 	feed(v, in, honest.Lines)
 	if kept := v.pending.count - maxPending; kept > overdueAfter*3/2 {
-		t.Errorf("%d hashes are kept", kept)
+		t.Errorf("hashes beyond maxPending: got %d, want at most %d", kept, overdueAfter*3/2)
 	}
 	if r := v.Finish(); r.Verified != int64(honest.Seq()) {
-		t.Errorf("%d of %d lines are verified", r.Verified, honest.Seq())
+		t.Errorf("verified lines: got %d, want %d", r.Verified, honest.Seq())
 	}
 }
 
@@ -59,7 +59,7 @@ func TestCountlessProblems(t *testing.T) {
 	report := v.Finish()
 	const sameShortCheck = 10 // a changed line keeps its two bytes once in 65,536 times
 	if report.ProblemCount < 2*maxFindings-sameShortCheck || report.Problems[0].Place != "log:3" || len(v.findings) > maxFindings+100 {
-		t.Errorf("%d problems in %d findings, the first at %s", report.ProblemCount, len(v.findings), report.Problems[0].Place)
+		t.Errorf("got %d problems in %d findings, the first at %s; want about 2*maxFindings in about maxFindings, the first at log:3", report.ProblemCount, len(v.findings), report.Problems[0].Place)
 	}
 }
 
@@ -107,7 +107,7 @@ func FuzzEdit(f *testing.F) {
 			}
 		}
 		if report.Verified > unchanged {
-			t.Errorf("%d lines are verified, and %d are unchanged in the export", report.Verified, unchanged)
+			t.Errorf("verified lines: got %d, want at most the %d that are unchanged in the export", report.Verified, unchanged)
 		}
 	})
 }

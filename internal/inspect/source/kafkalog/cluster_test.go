@@ -47,7 +47,7 @@ func TestClocksDiffer(t *testing.T) {
 				}
 				r.check(found.ConfirmSilent(r.ctx))
 				if (len(found.Silent) == 0) != alive || (time.Since(found.End)-behind).Abs() > 25*time.Second {
-					t.Errorf("alive: %v; silent: %v; the end is %v ago", alive, found.Silent, time.Since(found.End))
+					t.Errorf("alive %v: got the silent proxies %v and an end %v ago, want none only if alive, and about %v ago", alive, found.Silent, time.Since(found.End), behind)
 				}
 			})
 		}
@@ -62,7 +62,7 @@ func TestViewGoesByTheBrokersClock(t *testing.T) {
 	r.check(err)
 	now, err := view.Now(r.ctx, time.Now().Add(-behind))
 	if err != nil || (time.Since(now)-behind).Abs() > time.Minute {
-		t.Errorf("the view is %v old: %v", time.Since(now), err)
+		t.Errorf("age of the view: got %v, %v, want about %v", time.Since(now), err, behind)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestFollowerEndsByTheBrokersClock(t *testing.T) {
 	for {
 		if _, err := source.Next(); err != nil {
 			if err != io.EOF || r.ctx.Err() != nil {
-				t.Error(err, r.ctx.Err())
+				t.Errorf("Next: got %v (context: %v), want io.EOF before the context ends", err, r.ctx.Err())
 			}
 			return
 		}

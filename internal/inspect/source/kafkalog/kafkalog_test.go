@@ -91,7 +91,7 @@ func TestFindIsCompleteWithoutAScan(t *testing.T) {
 	r.send(again)
 	r.send(again)
 	if found := r.find("orders", 7, 8); r.topic.Done.Load() > 4000 || len(found.Notes) > 0 {
-		t.Errorf("read %d of 16000 records; %q", r.topic.Done.Load(), found.Notes)
+		t.Errorf("read %d of 16000 records with the notes %q, want at most 4000 and no notes", r.topic.Done.Load(), found.Notes)
 	}
 	r.find(r.proxy.TopicID(), 7, 8)
 }
@@ -104,7 +104,7 @@ func TestStreamsOfUnnamedLines(t *testing.T) {
 	r.send(restarted.Settle(nil, 100, 109, 1, "accept"))
 	r.check(r.producer.Heartbeat(r.ctx, true))
 	if found := r.find("orders", 7, 2); len(found.GroupStreams["reports"]) != 1 {
-		t.Error(found.GroupStreams)
+		t.Errorf("streams by group: got %v, want one for reports", found.GroupStreams)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestLinesFromBeforeTheIndex(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(1, "audit"))
 	r.put("audit", 0, time.Minute, string(r.proxy.Settle(nil, 7, 7, 1, "release")))
 	if found := r.find("orders", 7, 2); !strings.Contains(fmt.Sprint(found.Notes), "all of it was read") {
-		t.Error(found.Notes)
+		t.Errorf("notes: got %q, want \"all of it was read\"", found.Notes)
 	}
 	r.send(r.proxy.Settle(nil, 7, 7, 2, "accept"))
 	r.find("orders", 7, 4)
@@ -125,7 +125,7 @@ func TestOddRecordsStopNoReader(t *testing.T) {
 	r.put("audit", 0, 0, "\n\xff\x00\n{\"v\":2,\"type\":\"x\"}\n"+strings.Replace(string(lines), "release", "reject", 1))
 	want := Skipped{2, 1, 1, `line 2 of "pod-a/0a1b2c3d" at audit/0/6`}.Notes()
 	if found := r.find("orders", 7, 2); fmt.Sprint(found.Notes) != fmt.Sprint(want) {
-		t.Error(found.Notes)
+		t.Errorf("notes: got %q, want %q", found.Notes, want)
 	}
 	var warned []string
 	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 100, Warn: func(text string) { warned = append(warned, text) }})
@@ -137,7 +137,7 @@ func TestOddRecordsStopNoReader(t *testing.T) {
 		r.send(later)
 	}
 	if source.Close(); string(got) != string(lines)+string(later) || fmt.Sprint(warned) != fmt.Sprint(want) {
-		t.Errorf("%q\n%s", warned, got)
+		t.Errorf("follower: got the warnings %q and\n%s\nwant %q and\n%s%s", warned, got, want, lines, later)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestSilentProxies(t *testing.T) {
 	r.put("audit", 0, time.Minute, string(r.proxy.Settle(nil, 7, 7, 1, "release")))
 	beat(-time.Minute, "alive", "") // the asker's clock is behind
 	if found := r.find("orders", 7, 2); len(found.Silent) != 1 || found.Silent[0].Stream != "died/1" {
-		t.Error(found.Silent)
+		t.Errorf("silent proxies: got %v, want only died/1", found.Silent)
 	}
 }
 
@@ -203,6 +203,6 @@ func TestNeighboursRefuteALimit(t *testing.T) {
 	r := newRig(t)
 	r.send(r.proxy.Settle(r.proxy.Settle(nil, 6, 6, 8, "accept"), 7, 7, 5, "release"))
 	if found := r.find("orders", 7, 2); fmt.Sprint(found.HighestCounts) != "map[billing:8]" {
-		t.Error(found.HighestCounts)
+		t.Errorf("highest delivery counts: got %v, want map[billing:8]", found.HighestCounts)
 	}
 }

@@ -51,6 +51,6 @@ func TestLeaderIsLostDuringARead(t *testing.T) {
 	lines := 0
 	read, err := r.topic.Lines(r.ctx, time.Time{}, time.Time{}, func([]byte) { lines++ })
 	if err != nil || lines != 1 || !strings.Contains(read.Offline, "partition 0 of audit") {
-		t.Errorf("%d lines, %+v, %v", lines, read, err)
+		t.Errorf("got %d lines, %+v, %v, want 1 line and partition 0 of audit offline", lines, read, err)
 	}
 }
