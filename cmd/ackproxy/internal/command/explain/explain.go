@@ -96,32 +96,32 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	}
 
 	ctx := cli.ContextOf(cmd)
-	var answers []*explanation
+	var results []*explanation
 	if inTopic {
-		answers, err = x.explainFromAuditTopic(ctx, subjects)
+		results, err = x.explainFromAuditTopic(ctx, subjects)
 	} else {
-		answers, err = x.explainFromProxyOrFiles(subjects)
+		results, err = x.explainFromProxyOrFiles(subjects)
 	}
 	if err != nil {
 		return err
 	}
 
-	for _, a := range answers {
+	for _, a := range results {
 		if err := x.explainUndeliveredGroups(ctx, a); err != nil {
 			return cli.ReadFailed(err)
 		}
 	}
 
-	x.addReplayHistory(ctx, answers)
+	x.addReplayHistory(ctx, results)
 	if o.format == cli.FormatJSON {
-		err = x.printJSON(answers)
+		err = x.printJSON(results)
 	} else {
-		err = x.printText(ctx, answers)
+		err = x.printText(ctx, results)
 	}
 	if err != nil {
 		return err
 	}
-	return x.failIfNoneDelivered(answers)
+	return x.failIfNoneDelivered(results)
 }
 
 // resolveRecordsToExplain returns the record that the argument names, or those that a search finds.
@@ -162,7 +162,7 @@ func (e *explainer) explainFromProxyOrFiles(subjects []subject) ([]*explanation,
 	return explainFromLog(e.cmd, e.in, subjects, e.group)
 }
 
-func (e *explainer) explainFromAuditTopic(ctx context.Context, subjects []subject) (answers []*explanation, err error) {
+func (e *explainer) explainFromAuditTopic(ctx context.Context, subjects []subject) (results []*explanation, err error) {
 	topic, _, err := e.from.Open(e.cmd)
 	if err != nil {
 		return nil, err
@@ -177,15 +177,15 @@ func (e *explainer) explainFromAuditTopic(ctx context.Context, subjects []subjec
 		if err != nil {
 			return nil, cli.ReadFailed(err)
 		}
-		answers = append(answers, a)
+		results = append(results, a)
 	}
-	return answers, nil
+	return results, nil
 }
 
 // failIfNoneDelivered reports the records without a delivery, and returns the exit status.
-func (e *explainer) failIfNoneDelivered(answers []*explanation) (err error) {
+func (e *explainer) failIfNoneDelivered(results []*explanation) (err error) {
 	delivered := false
-	for _, a := range answers {
+	for _, a := range results {
 		switch {
 		case len(a.stories) > 0:
 			delivered = true
@@ -199,7 +199,7 @@ func (e *explainer) failIfNoneDelivered(answers []*explanation) (err error) {
 	}
 
 	if !delivered {
-		return cli.Failed(errors.Join(err, e.olderEventsHint(err), e.brokerAccessHint(answers[0].Topic)))
+		return cli.Failed(errors.Join(err, e.olderEventsHint(err), e.brokerAccessHint(results[0].Topic)))
 	}
 	if err != nil {
 		e.cmd.PrintErrln(err)

@@ -119,7 +119,7 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 	}
 	defer log.Close()
 
-	answers := make([]*explanation, len(subjects))
+	results := make([]*explanation, len(subjects))
 	errs := make([]error, len(subjects))
 	damaged := make([]int, len(subjects))
 	var damagedFiles []coverage.Gap // complete before the copies of the log end
@@ -141,7 +141,7 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 
 		a.stories, a.err = found.Stories(group)
 		a.dropStoriesOfOtherTopicIDs()
-		answers[i] = a
+		results[i] = a
 		damaged[i] = found.Damaged
 	}
 
@@ -174,7 +174,7 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 	}
 
 	// Most records have a story in each group. Only the others are worth parsing all events of their partition.
-	for _, a := range answers {
+	for _, a := range results {
 		a.progress = groups
 		for _, name := range a.groupsWithoutStory(group) {
 			wanted[name] = true
@@ -182,11 +182,11 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 	}
 
 	if len(wanted) == 0 {
-		return answers, nil
+		return results, nil
 	}
 	if first.retained != nil {
 		first.retained.feedToProgress()
-		return answers, nil
+		return results, nil
 	}
 
 	again := source.Files(in.Files, nil, func(string) {}) // the first pass has warned
@@ -195,7 +195,7 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 	}
 	defer again.Close()
 
-	return answers, cli.ReadFailed(source.Each(again, func(b source.Batch) error {
+	return results, cli.ReadFailed(source.Each(again, func(b source.Batch) error {
 		groups.addEvents(b.Lines)
 		return nil
 	}))

@@ -13,9 +13,9 @@ import (
 
 // addReplayHistory adds to each story the topics to which a redrive has replayed the record, if the history can be
 // read.
-func (e *explainer) addReplayHistory(ctx context.Context, answers []*explanation) {
+func (e *explainer) addReplayHistory(ctx context.Context, results []*explanation) {
 	var unaccepted []*story.Story
-	for _, a := range answers {
+	for _, a := range results {
 		for _, s := range a.stories {
 			if s.State != story.Accepted && s.State != story.NoRecord {
 				unaccepted = append(unaccepted, s)
@@ -35,7 +35,7 @@ func (e *explainer) addReplayHistory(ctx context.Context, answers []*explanation
 	}
 
 	// without it, a story says nothing about replays
-	history, _ := cli.ReadReplays(ctx, opts, answers[0].Topic, e.warnOnce)
+	history, _ := cli.ReadReplays(ctx, opts, results[0].Topic, e.warnOnce)
 
 	for _, s := range unaccepted {
 		r := s.Record

@@ -34,9 +34,9 @@ func (o *options) addTimelines(cmd *cobra.Command, brokers *kgo.Client, log *ana
 
 	times := add()
 	// Only the columns tell for which times to ask.
-	if told := log.external.Brokers; told != nil && told.Answered() && times != nil {
-		told.AddHistory(cli.ContextOf(cmd), brokers, times, nil)
-		told.AddOthers(cli.ContextOf(cmd), brokers)
+	if state := log.external.Brokers; state != nil && state.Answered() && times != nil {
+		state.AddHistory(cli.ContextOf(cmd), brokers, times, nil)
+		state.AddOthers(cli.ContextOf(cmd), brokers)
 		add()
 	}
 }

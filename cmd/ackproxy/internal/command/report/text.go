@@ -250,8 +250,8 @@ var checkResultStyles = map[findings.Answer]term.Style{
 // check results prints the three check results of each topic, the worst topics first.
 func (p *printer) printCheckResults(topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
-		for _, answer := range t.Checks {
-			n += map[findings.Answer]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[answer]
+		for _, result := range t.Checks {
+			n += map[findings.Answer]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[result]
 		}
 		return n
 	}
@@ -274,10 +274,10 @@ func (p *printer) printCheckResults(topics []findings.Topic) {
 		fmt.Fprintln(p.w)
 		p.printWrapped(term.Bold, "", "", title)
 		for _, q := range findings.Questions {
-			answer := fmt.Sprintf("%-13s", underscoresToSpaces(t.Checks[q]))
+			result := fmt.Sprintf("%-13s", underscoresToSpaces(t.Checks[q]))
 			question := fmt.Sprintf("%s%-11s", indent, underscoresToSpaces(q))
-			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], answer),
-				strings.Repeat(" ", len(question+answer)), t.Reasons[q])
+			p.printWrapped(term.Plain, question+p.look.Paint(checkResultStyles[t.Checks[q]], result),
+				strings.Repeat(" ", len(question+result)), t.Reasons[q])
 		}
 	}
 

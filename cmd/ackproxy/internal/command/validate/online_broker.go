@@ -118,8 +118,8 @@ func (b brokerConn) queryAPIVersions() (*kmsg.ApiVersionsResponse, error) {
 			continue
 		}
 
-		answer := q.ResponseKind().(*kmsg.ApiVersionsResponse)
-		return answer, answer.ReadFrom(body)
+		resp := q.ResponseKind().(*kmsg.ApiVersionsResponse)
+		return resp, resp.ReadFrom(body)
 	}
 
 	panic("unreachable")
@@ -133,8 +133,8 @@ func (b brokerConn) queryMetadata() (*kmsg.MetadataResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := q.ResponseKind().(*kmsg.MetadataResponse)
-	return answer, answer.ReadFrom(body)
+	resp := q.ResponseKind().(*kmsg.MetadataResponse)
+	return resp, resp.ReadFrom(body)
 }
 
 // querySASLMechanisms returns the SASL mechanisms of a broker, or an error if it requires none.

@@ -15,30 +15,30 @@ var patchedAdminKeys = []kmsg.Key{kmsg.CreateTopics, kmsg.DescribeTopicPartition
 // patchAdminResponse fills in what the embedded broker leaves out of a response, and real brokers do not. Mostly that
 // is an empty list in place of null.
 func patchAdminResponse(frame []byte, request apiVersion, topicName func(id [16]byte) string) []byte {
-	answer := kmsg.ResponseForKey(request.key)
-	answer.SetVersion(request.version)
+	resp := kmsg.ResponseForKey(request.key)
+	resp.SetVersion(request.version)
 	body := 8 // after size and correlation id
-	if answer.IsFlexible() {
+	if resp.IsFlexible() {
 		body++ // and the header's tags
 	}
-	if answer.ReadFrom(frame[body:]) != nil {
+	if resp.ReadFrom(frame[body:]) != nil {
 		return frame
 	}
 
-	switch answer := answer.(type) {
+	switch resp := resp.(type) {
 	case *kmsg.CreateTopicsResponse:
-		patchCreatedTopicConfigs(answer.Topics)
+		patchCreatedTopicConfigs(resp.Topics)
 	case *kmsg.DescribeTopicPartitionsResponse:
-		for _, topic := range answer.Topics {
+		for _, topic := range resp.Topics {
 			for i := range topic.Partitions {
 				replaceNilWithEmpty(&topic.Partitions[i].EligibleLeaderReplicas)
 				replaceNilWithEmpty(&topic.Partitions[i].LastKnownELR)
 			}
 		}
 	case *kmsg.DescribeClientQuotasResponse:
-		replaceNilWithEmpty(&answer.Entries)
+		replaceNilWithEmpty(&resp.Entries)
 	case *kmsg.ConsumerGroupDescribeResponse:
-		for _, group := range answer.Groups {
+		for _, group := range resp.Groups {
 			for _, member := range group.Members {
 				fillTopicNames(member.Assignment, topicName)
 				fillTopicNames(member.TargetAssignment, topicName)
@@ -46,7 +46,7 @@ func patchAdminResponse(frame []byte, request apiVersion, topicName func(id [16]
 		}
 	}
 
-	out := answer.AppendTo(slices.Clone(frame[:body]))
+	out := resp.AppendTo(slices.Clone(frame[:body]))
 	codec.SetSize(out)
 	return out
 }
