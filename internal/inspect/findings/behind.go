@@ -143,7 +143,8 @@ func addLag(v *ledger.View, b *backlog) (problem string) {
 		if b.hottest == nil || *p.Lag > *b.hottest.Broker.Lag {
 			b.hottest = c
 		}
-		waiting, uncommitted := c.Waiting(), b.uncommitted(c)
+		waiting := c.Waiting()
+		uncommitted := b.uncommitted(c)
 		for age, arrived := range p.Log.Arrived {
 			b.arrived[age] += arrived
 			b.older[age] += max(waiting-max(arrived, uncommitted), 0)
@@ -219,7 +220,8 @@ func addRates(v *ledger.View, b *backlog, w *ledger.Work, row *Topic) {
 
 // arrivalRateAt returns the records a second that arrived between an age and the one before it.
 func (b *backlog) arrivalRateAt(age int) float64 {
-	records, length := b.arrived[age], sharelag.Ages[age]
+	records := b.arrived[age]
+	length := sharelag.Ages[age]
 	if age > 0 {
 		records -= b.arrived[age-1]
 		length -= sharelag.Ages[age-1]

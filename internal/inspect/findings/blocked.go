@@ -171,7 +171,8 @@ func (s *stall) peerHasFinishedWork(v *ledger.View) bool {
 }
 
 func (s *stall) finding(v *ledger.View) Finding {
-	p, m := s.partition, s.Batch.Member
+	p := s.partition
+	m := s.Batch.Member
 	record := p.Record(s.First)
 	f := Finding{
 		Kind: Blocked, Group: m.Group, Basis: Inferred,

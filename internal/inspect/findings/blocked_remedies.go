@@ -24,7 +24,8 @@ func (s *stall) suggest(v *ledger.View, f *Finding) {
 
 // hasOneReader reports whether no other member is known to read the partition.
 func (s *stall) hasOneReader(v *ledger.View) bool {
-	m, p := s.Batch.Member, s.partition
+	m := s.Batch.Member
+	p := s.partition
 	if listed, known := listedMembers(v, m.Group); known {
 		for _, other := range listed {
 			if other.ID != m.ID && slices.Contains(other.Assigned[p.Topic.Name], p.Index) {

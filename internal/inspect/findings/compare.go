@@ -33,7 +33,8 @@ type stratum struct {
 // lock before its first delivery or after its last is left out: a pod that it has replaced is no peer.
 func strataOf(own, everybody []stratum, t *ledger.Topic) (all []stratum) {
 	reach := max(t.Lock, t.Width)
-	first, last := own[0].start.Add(-reach), own[len(own)-1].start.Add(reach)
+	first := own[0].start.Add(-reach)
+	last := own[len(own)-1].start.Add(reach)
 	var open stratum
 	for i := range everybody {
 		s := &everybody[i]
@@ -99,12 +100,14 @@ func compare(strata []stratum) (c comparison) {
 	var records, batches contrast
 	var weights, ownRate, peerRate float64
 	for i := range strata {
-		own, peers := &strata[i].own, &strata[i].peers
+		own := &strata[i].own
+		peers := &strata[i].peers
 		c.own.Add(own)
 		c.peers.Add(peers)
 		records.add(float64(own.Faulty), float64(own.Records), float64(peers.Faulty), float64(peers.Records))
 		// A batch counts with its share of faulty records. One large batch must not stand for several.
-		ownBatches, peerBatches := float64(own.AllBatches), float64(peers.AllBatches)
+		ownBatches := float64(own.AllBatches)
+		peerBatches := float64(peers.AllBatches)
 		batches.add(min(own.Rate()*ownBatches, float64(own.Batches)), ownBatches, peers.Rate()*peerBatches, peerBatches)
 		weight := float64(own.Records) * float64(peers.Records) / float64(own.Records+peers.Records)
 		weights += weight

@@ -93,7 +93,8 @@ func rateEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
 		}
 		return -p*math.Log(p) - (1-p)*math.Log(1-p)
 	}
-	n, m := float64(pTrials), float64(qTrials)
+	n := float64(pTrials)
+	m := float64(qTrials)
 	return (n+m)*entropy((n*p+m*q)/max(n+m, 1)) - n*entropy(p) - m*entropy(q)
 }
 

@@ -68,7 +68,8 @@ func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 
 func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 	// A spool is sent in order, so the latest dead letters are those that wait.
-	since, left := v.From, waiting
+	since := v.From
+	left := waiting
 	for i := len(t.Total.Cells) - 1; i >= 0 && left > 0; i-- {
 		since = t.Total.Cells[i].Start
 		left -= t.Total.Cells[i].Spooled

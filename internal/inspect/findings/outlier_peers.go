@@ -21,7 +21,8 @@ func (d *deviation) peersHaveFollowed() bool {
 		}
 		return sum
 	}
-	own, peers := since(d.series), since(d.peerSeries())
+	own := since(d.series)
+	peers := since(d.peerSeries())
 	if own.AllBatches == 0 {
 		own = d.own
 	}
@@ -40,7 +41,8 @@ func (d *deviation) peersAreHeldUp(v *ledger.View) bool {
 	}
 	t := d.series[0].Topic
 	long := micros.Duration(max(int64(minSlowdown*d.peers.TimePerBatch()+ackDelay(v, t)), int64(d.own.TimePerBatch()/2)))
-	present, heldUp := map[*ledger.Member]bool{}, map[*ledger.Member]bool{}
+	present := map[*ledger.Member]bool{}
+	heldUp := map[*ledger.Member]bool{}
 	for _, s := range d.peerSeries() {
 		if v.IsGone(s.Member) {
 			continue

@@ -63,8 +63,11 @@ func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
 		record := p.Partition.Record(m.Offset)
 		f := about(Blocked, t, p.Span, "The transaction marker %s %s its partition: %s %s not acknowledge it.",
 			name(record.String()), tense(p.Span, "blocks", "blocked"), titleOf(v, m.Client), tense(p.Span, "does", "did"))
-		f.Example, f.Partition, f.Offset = record, &record.Partition, &record.Offset
-		f.Proxy, f.ClientID = m.Client.Proxy, m.Client.ID
+		f.Example = record
+		f.Partition = &record.Partition
+		f.Offset = &record.Offset
+		f.Proxy = m.Client.Proxy
+		f.ClientID = m.Client.ID
 		f.AgeMs = p.To.Sub(m.From).Milliseconds()
 		f.addEvidence("The broker's window filled behind it, and no record was delivered for %s. That ends with its last delivery.", duration(p.Length()))
 		r.add(found(f))

@@ -21,7 +21,8 @@ func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, 
 		for _, records := range worst[:min(len(worst), most/max(len(v.Accounts[t]), 3)+1)] {
 			own := slices.DeleteFunc(slices.Clone(v.Abandoned[c.Partition]), func(d ledger.Abandoned) bool { return d.Last < records.First || d.First > records.First })
 			slices.SortFunc(own, func(a, b ledger.Abandoned) int { return cmp.Compare(a.Batch.Acquired, b.Batch.Acquired) })
-			first, last := own[0].Batch, own[len(own)-1]
+			first := own[0].Batch
+			last := own[len(own)-1]
 			around := ledger.Span{From: first.Acquired, To: last.End.Add(2 * micros.Minute)} // time for other records to succeed
 			others := int64(len(abandonedBatches(v, t, around)) - len(own))
 			if floodsExplain(floods, own) || !recordStandsOut(v, t, own, around, others) {
@@ -116,7 +117,8 @@ func poisonFinding(v *ledger.View, c *ledger.Account, records ranges.Run[int], d
 	}
 	f := about(Poison, c.Topic, during, "%s of %s ended without an acknowledgement.", english.GroupedCount(int64(len(deliveries)), "delivery"), subject)
 	f.Basis = Inferred // that it has to do with the record
-	f.Example, f.Partition = record, &record.Partition
+	f.Example = record
+	f.Partition = &record.Partition
 	f.Records = records.Size()
 	if f.Records == 1 {
 		f.Offset = &record.Offset
@@ -136,7 +138,9 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 	for _, c := range v.Accounts[t] {
 		accepted = max(accepted, c.LastAccept)
 	}
-	during, batches, expired := ledger.Span{Ongoing: true}, int64(0), int64(0)
+	during := ledger.Span{Ongoing: true}
+	batches := int64(0)
+	expired := int64(0)
 	for b, end := range abandonedBatches(v, t, ledger.Span{To: v.End}) {
 		if end > accepted {
 			during = during.With(ledger.Span{From: max(b.Acquired, accepted), To: end})

@@ -66,7 +66,8 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	f := Finding{Kind: kind, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Causes: map[ledger.Cause]int64{}, topicID: t.ID}
 	var all ledger.Total
 	byCause := map[ledger.Cause]*ledger.Total{}
-	proxies, clientIDs := map[string]bool{}, map[string]bool{}
+	proxies := map[string]bool{}
+	clientIDs := map[string]bool{}
 	for cause, clients := range causes {
 		for c, one := range clients {
 			all.Add(one)

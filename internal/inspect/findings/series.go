@@ -15,7 +15,8 @@ import (
 
 // Series returns the timeline of a group of the latest Snapshot, or nil.
 func (a *Analyzer) Series(group string) *timeline.Series {
-	v, topics := a.latest, a.topicsOf[group]
+	v := a.latest
+	topics := a.topicsOf[group]
 	if topics == nil {
 		return nil
 	}

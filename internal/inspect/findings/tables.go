@@ -123,7 +123,8 @@ func memberRow(v *ledger.View, m *ledger.Member) *Member {
 // addAccounts adds to the row of a topic what is kept for each partition.
 func (row *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
 	var lag int64
-	known, unknown := false, false
+	known := false
+	unknown := false
 	for _, c := range accounts {
 		row.Balance.Add(&c.Balance)
 		row.Spooled += c.Spooled

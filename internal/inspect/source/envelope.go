@@ -27,7 +27,8 @@ const maxEnvelopes = 12
 // membersOf returns the fields of a JSON object, or nil if it is not valid. Of two values for a key, it keeps an
 // object: collectors add their own "time" and "stream".
 func membersOf(object []byte) map[string]json.RawMessage {
-	all, d := map[string]json.RawMessage{}, json.NewDecoder(bytes.NewReader(object))
+	all := map[string]json.RawMessage{}
+	d := json.NewDecoder(bytes.NewReader(object))
 	_, err := d.Token()
 	for err == nil && d.More() {
 		var value json.RawMessage
@@ -40,7 +41,8 @@ func membersOf(object []byte) map[string]json.RawMessage {
 			all[key] = value
 		}
 	}
-	if _, err = d.Token(); err != nil || int(d.InputOffset()) != len(object) {
+	_, err = d.Token()
+	if err != nil || int(d.InputOffset()) != len(object) {
 		return nil
 	}
 	return all
@@ -76,7 +78,8 @@ func (u *unwrapper) value(dst, value []byte, level int) []byte {
 
 // envelope reads an object: a collector's record, or an audit event that a pipeline has written again.
 func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
-	members, before := membersOf(object), u.found
+	members := membersOf(object)
+	before := u.found
 	isEnvelope := members["ackproxy"] != nil || members["ackproxy.type"] != nil // a collector may add a level and a time to it
 	if members["level"] != nil && members["time"] != nil && !isEnvelope {       // the program's own log, which repeats what plugins print
 		delete(members, "message")
@@ -89,7 +92,8 @@ func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 	}
 	for _, field := range messageFields {
 		if m := members[field]; m != nil {
-			if dst = u.value(dst, m, level+1); u.found > before {
+			dst = u.value(dst, m, level+1)
+			if u.found > before {
 				return dst
 			}
 		}
@@ -97,7 +101,8 @@ func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
 	switch version, _ := strconv.Atoi(string(bytes.TrimSuffix(members["v"], []byte(".0")))); {
 	case members["type"] == nil:
 	case version > event.Version:
-		if u.found++; !u.warnedNewer {
+		u.found++
+		if !u.warnedNewer {
 			u.warnedNewer = true
 			u.tell("events of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one", version, event.Version)
 		}

@@ -112,7 +112,8 @@ func (f *fileList) closeFile() (err error) {
 	if f.file != nil {
 		err = f.file.Close()
 	}
-	f.lines, f.file = nil, nil
+	f.lines = nil
+	f.file = nil
 	return err
 }
 

@@ -47,7 +47,8 @@ func followFile(ctx context.Context, path string, backlogBytes int64, warn Warn)
 	}
 	head := make([]byte, magicSize)
 	n, _ := f.ReadAt(head, 0) // a pipe has none
-	if head = head[:n]; compressionOf(head) != nil || files.Wide(head) {
+	head = head[:n]
+	if compressionOf(head) != nil || files.Wide(head) {
 		f.Close()
 		warn(path + " is compressed or not in UTF-8: it is read once, and not followed")
 		return &readOnce{fileList: fileList{names: []string{path}, warn: warn}}, nil
@@ -101,7 +102,8 @@ func (f *followed) Read(p []byte) (int, error) {
 		}
 		if f.next != nil { // now everything is read that was written to the old file before the change
 			f.file.Close()
-			f.file, f.next = f.next, nil
+			f.file = f.next
+			f.next = nil
 			continue
 		}
 		if f.moved() {

@@ -25,7 +25,9 @@ func newSearcher(r Record, addLimit func(line []byte)) *searcher {
 
 // block searches complete lines.
 func (s *searcher) block(b []byte) {
-	s.run, s.stream = nil, nil // the previous block may have belonged to another searcher
+	// the previous block may have belonged to another searcher
+	s.run = nil
+	s.stream = nil
 	for line := range bytes.Lines(b) {
 		if bytes.HasPrefix(line, lineStart) {
 			s.line(line[:len(line)-1])

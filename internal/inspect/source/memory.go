@@ -30,7 +30,8 @@ func (m *memory) Next() (b Batch, err error) {
 		}
 	}
 	b.Lines, b.Missed, m.more = m.follower.Next()
-	if b.CaughtUp = len(b.Lines) == 0; m.ctx.Err() != nil || b.CaughtUp && m.more == nil {
+	b.CaughtUp = len(b.Lines) == 0
+	if m.ctx.Err() != nil || b.CaughtUp && m.more == nil {
 		return Batch{}, io.EOF
 	}
 	return b, nil

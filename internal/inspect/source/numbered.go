@@ -89,7 +89,8 @@ func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64
 			}
 		}
 		line, err := r.ReadSlice('\n')
-		first, abandoned := u.first, u.abandoned
+		first := u.first
+		abandoned := u.abandoned
 		if err == bufio.ErrBufferFull {
 			found = u.appendPart(found[:0], line)
 		} else {
@@ -108,7 +109,8 @@ func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64
 			opening = bytes.Clone(line)
 		case u.depth > 0 && !begins:
 		default:
-			if opening = nil; len(found) == 0 && len(bytes.Trim(line, "[] ")) > 0 {
+			opening = nil
+			if len(found) == 0 && len(bytes.Trim(line, "[] ")) > 0 {
 				visit(unwrapTorn(line), number)
 			}
 		}

@@ -45,7 +45,8 @@ func (r *reader) Next() (Batch, error) {
 	text := r.block[:r.used+n]
 	if r.midLine {
 		_, rest, ended := bytes.Cut(text, []byte("\n"))
-		text, r.midLine = rest, !ended
+		text = rest
+		r.midLine = !ended
 	}
 	end := bytes.LastIndexByte(text, '\n') + 1
 	if r.err != nil || err == errCaughtUp && json.Valid(text[end:]) {
@@ -56,7 +57,8 @@ func (r *reader) Next() (Batch, error) {
 		r.lines = r.unwrapper.append(r.lines, bytes.TrimRight(line, "\r\n"))
 	}
 	if end == 0 && (len(text) == blockSize || r.unwrapper.inLine) {
-		r.lines, end = r.unwrapper.appendPart(r.lines, text), len(text)
+		r.lines = r.unwrapper.appendPart(r.lines, text)
+		end = len(text)
 	}
 	if r.err != nil {
 		r.unwrapper.abandon()

@@ -36,12 +36,14 @@ func restore(object []byte, members map[string]json.RawMessage) []byte {
 		for _, key := range eventShape.keys {
 			var value any
 			d := json.NewDecoder(bytes.NewReader(members[key]))
-			if d.UseNumber(); d.Decode(&value) == nil {
+			d.UseNumber()
+			if d.Decode(&value) == nil {
 				known[key] = value
 			}
 		}
 		line.Reset()
-		if eventShape.write(&line, known); !parses(line.Bytes()) {
+		eventShape.write(&line, known)
+		if !parses(line.Bytes()) {
 			return nil
 		}
 	}

@@ -32,7 +32,8 @@ func (s *searcher) place(line *auditline.Line) {
 	}
 	stream := line.Stream
 	if !bytes.Equal(stream, s.stream) {
-		s.stream, s.run = stream, nil
+		s.stream = stream
+		s.run = nil
 		if runs := s.runs[string(stream)]; len(runs) > 0 {
 			s.run = runs[len(runs)-1]
 		}

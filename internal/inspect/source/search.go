@@ -137,7 +137,8 @@ func (l *Search) Read(source Source) error {
 			l.damaged = append(l.damaged, coverage.DamagedFile(b.Damaged))
 		}
 		block := l.blocks.Get().(*[]byte)
-		if *block = append((*block)[:0], b.Lines...); b.Missed > 0 {
+		*block = append((*block)[:0], b.Lines...)
+		if b.Missed > 0 {
 			*block = append(*block, SkippedLine(b.Missed)...)
 		}
 		blocks <- block

@@ -63,11 +63,14 @@ func (u *unwrapper) append(dst, line []byte) []byte {
 		if next == 0 {
 			break
 		}
-		dst, line = u.append(dst, line[:next]), line[next:]
+		dst = u.append(dst, line[:next])
+		line = line[next:]
 		u.line--
 	}
 	dst = u.appendPart(dst, line)
-	if u.inLine, u.skipping = false, false; u.inString || u.indent < 0 {
+	u.inLine = false
+	u.skipping = false
+	if u.inString || u.indent < 0 {
 		u.abandon()
 	}
 	return dst
@@ -127,10 +130,12 @@ func (u *unwrapper) beginLine(line []byte) []byte {
 	}
 	u.abandon()
 	at := objectStart.FindIndex(line)
-	if u.skipping = at == nil; u.skipping {
+	u.skipping = at == nil
+	if u.skipping {
 		return line
 	}
-	if u.indent = len(line) - len(rest); len(bytes.Trim(line[:at[0]], " \t[,\ufeff")) > 0 {
+	u.indent = len(line) - len(rest)
+	if len(bytes.Trim(line[:at[0]], " \t[,\ufeff")) > 0 {
 		u.indent = -1
 		u.skip(line[:at[0]], u.line)
 	}
@@ -145,18 +150,23 @@ func (u *unwrapper) scan(dst, text []byte) []byte {
 		case u.escaped:
 			u.escaped = false
 		case u.inString:
-			u.escaped, u.inString = c == '\\', c != '"'
+			u.escaped = c == '\\'
+			u.inString = c != '"'
 		case c == '{':
-			if u.depth++; u.depth == 1 {
-				start, u.first = i, u.line
+			u.depth++
+			if u.depth == 1 {
+				start = i
+				u.first = u.line
 			}
 		case u.depth == 0:
 		case c == '"':
 			u.inString = true
 		case c == '}':
-			if u.depth--; u.depth == 0 {
+			u.depth--
+			if u.depth == 0 {
 				u.object = append(u.object, text[start:i+1]...)
-				dst, u.object = u.value(dst, u.object, 0), u.object[:0]
+				dst = u.value(dst, u.object, 0)
+				u.object = u.object[:0]
 			}
 		}
 	}
@@ -183,7 +193,10 @@ func (u *unwrapper) abandon() {
 	}
 	u.abandoned++
 	u.skip(u.object, u.first)
-	u.object, u.depth, u.inString, u.escaped = u.object[:0], 0, false, false
+	u.object = u.object[:0]
+	u.depth = 0
+	u.inString = false
+	u.escaped = false
 }
 
 // skip counts the audit events in a text that cannot be read.
@@ -200,7 +213,8 @@ func (u *unwrapper) count(n, line int) {
 		u.tell("line %d looks like an audit event, but is cut off or cannot be read: the result may lack events", line)
 		u.reported = 1
 	}
-	if u.unreadable += n; u.unreadable >= 10*u.reported {
+	u.unreadable += n
+	if u.unreadable >= 10*u.reported {
 		u.report()
 	}
 }

@@ -112,7 +112,8 @@ func newFact(k kind, e *Event, held event.Delivery, limit event.Limit) fact {
 		f.broker = *e.Target.BrokerID
 	}
 	if !held.Acquired.IsZero() {
-		if f.acquired = micros.FromTime(held.Acquired); held.LockMs != nil && *held.LockMs > 0 {
+		f.acquired = micros.FromTime(held.Acquired)
+		if held.LockMs != nil && *held.LockMs > 0 {
 			f.until = f.acquired.Add(micros.FromMillis(*held.LockMs))
 		}
 	}
@@ -128,7 +129,8 @@ func newFact(k kind, e *Event, held event.Delivery, limit event.Limit) fact {
 func acquireFact(e *Event, offset int64) (fact, bool) {
 	held, ok := event.Find(e.Lease.Ranges, offset)
 	lock := float64(e.Lease.LockTimeoutMs)
-	held.Acquired, held.LockMs = e.At(), &lock
+	held.Acquired = e.At()
+	held.LockMs = &lock
 	f := newFact(kindAcquire, e, held, e.Lease.Limit)
 	f.set(marker, slices.Contains(e.Lease.Markers, event.Offset(offset)))
 	return f, ok
@@ -144,7 +146,8 @@ func ackFact(e *Event, offset int64) (fact, bool) {
 		k = kindOtherAck
 	}
 	held, seen := event.Find(e.Ack.Delivery, offset)
-	f, v := newFact(k, e, held, e.Ack.Limit), &e.Verdict
+	f := newFact(k, e, held, e.Ack.Limit)
+	v := &e.Verdict
 	f.set(noError, sent != "" && v.State == event.VerdictAccepted)
 	outcomeUnknown := v.State == event.VerdictUnknown || v.State == event.VerdictRefused && v.MayBeApplied()
 	f.set(mayBeApplied, sent != "" && outcomeUnknown)
@@ -165,7 +168,8 @@ func ackFact(e *Event, offset int64) (fact, bool) {
 
 func lapseFact(e *Event, offset int64) (fact, bool) {
 	held, ok := event.Find(e.Lease.Ranges, offset)
-	f, reason := newFact(kindLapse, e, held, e.Lease.Limit), e.Lease.Reason
+	f := newFact(kindLapse, e, held, e.Lease.Limit)
+	reason := e.Lease.Reason
 	f.limit = cmp.Or(f.limit, int16(e.Lease.AssumedLimit))
 	f.set(atLimit, e.Type == event.TypePresumedArchived)
 	f.set(lockExpired, e.Lease.Expired(held))

@@ -69,8 +69,10 @@ func (l Latest) with(f fact, concerned bool) Latest {
 		facts = append(facts, &known.fact)
 	}
 	list := &factList{f, l.facts}
-	if facts = append(facts, &list.fact); len(facts) > maxFacts {
-		facts, list = essential(facts), nil
+	facts = append(facts, &list.fact)
+	if len(facts) > maxFacts {
+		facts = essential(facts)
+		list = nil
 		for _, f := range facts {
 			list = &factList{*f, list}
 		}
@@ -106,16 +108,19 @@ func (r *replay) latest() Latest {
 		}
 		switch {
 		case r.byClock && ambiguous(r.leases, d):
-			l.state, l.cause = Unknown, AmbiguousOrder
+			l.state = Unknown
+			l.cause = AmbiguousOrder
 		case d.outlastedLastLock():
-			l.state, l.cause = Lapsed, NoCause
+			l.state = Lapsed
+			l.cause = NoCause
 			l.flags |= atLimit
 		case d.state == Acquired && d.is(lockExpired) && !stray: // the event about the lapse is still to come
 			l.state = Lapsed
 		case d.isLast(), d.count == 0 && d.state == Released && l.atLeast == cmp.Or(d.limit, defaultLimit):
 			l.flags |= atLimit
 		case stray && !d.state.Settled():
-			l.state, l.cause = Unknown, NotHeld
+			l.state = Unknown
+			l.cause = NotHeld
 		}
 	}
 	if r.letter != nil {
@@ -123,7 +128,8 @@ func (r *replay) latest() Latest {
 	}
 	for _, d := range r.leases {
 		if d.is(marker) {
-			l.state, l.cause = NoRecord, NoCause
+			l.state = NoRecord
+			l.cause = NoCause
 		}
 		if d.is(lockExpired) {
 			l.Expiries++

@@ -52,11 +52,13 @@ func (l *lease) apply(f *fact) (late bool) {
 		l.until = max(l.until, f.until)
 	}
 	if f.limit > 0 && !l.is(atLimit) {
-		l.limit, l.flags = f.limit, l.flags&^(limitKnown|limitSet)|f.flags&(limitKnown|limitSet)
+		l.limit = f.limit
+		l.flags = l.flags&^(limitKnown|limitSet) | f.flags&(limitKnown|limitSet)
 	}
 	switch f.kind {
 	case kindAcquire:
-		l.seq, l.changed = f.seq, max(l.changed, f.at)
+		l.seq = f.seq
+		l.changed = max(l.changed, f.at)
 	case kindLapse:
 		l.lapse(f)
 	case kindLetter:
@@ -112,17 +114,21 @@ func (l *lease) doubt(why Cause, maySettle bool) {
 
 // succeed applies an acknowledgement that the broker has applied.
 func (l *lease) succeed(f *fact) {
-	l.cause, l.inDoubt, l.flags = NoCause, false, l.flags&^comesAgain
+	l.cause = NoCause
+	l.inDoubt = false
+	l.flags = l.flags &^ comesAgain
 	switch f.kind {
 	case kindRenew:
-		l.state, l.until = Acquired, max(l.until, f.renewed)
+		l.state = Acquired
+		l.until = max(l.until, f.renewed)
 		return
 	case kindAccept:
 		l.state = Accepted
 	case kindReject:
 		l.state = Rejected
 	case kindGap:
-		if l.state = NoRecord; f.is(hadRecord) {
+		l.state = NoRecord
+		if f.is(hadRecord) {
 			l.state = Archived
 		}
 	case kindRelease:
@@ -130,7 +136,8 @@ func (l *lease) succeed(f *fact) {
 	default:
 		l.doubt(Unanswered, true)
 	}
-	l.answered, l.ended = true, true
+	l.answered = true
+	l.ended = true
 }
 
 // release applies a Release. A policy writes a dead letter for one only at the delivery limit.
@@ -140,7 +147,8 @@ func (l *lease) release(f *fact) {
 	case f.limit > 0 && l.count >= f.limit:
 		l.flags |= atLimit
 	case f.is(hasLetter) && !l.is(hasLetter|limitKnown|limitSet): // the policy knows a limit that the log does not
-		l.limit, l.flags = l.count, l.flags|atLimit|limitSet
+		l.limit = l.count
+		l.flags = l.flags | atLimit | limitSet
 	}
 }
 
@@ -150,13 +158,15 @@ func (l *lease) lapse(f *fact) {
 	if l.ended {
 		return
 	}
-	l.ended, l.changed = true, f.at
+	l.ended = true
+	l.changed = f.at
 	l.flags |= f.flags & (comesAgain | brokerClosed | lockExpired)
 	if f.is(lockExpired) && l.until > 0 { // the proxy notices that later, when the record may long be with another member
 		l.changed = min(f.at, l.until)
 	}
 	if !l.inDoubt {
-		l.state, l.cause = Lapsed, NoCause
+		l.state = Lapsed
+		l.cause = NoCause
 	}
 }
 

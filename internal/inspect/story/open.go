@@ -31,7 +31,8 @@ func (o *Open) Doubt(in *Scope) Cause {
 // hiddenBy reports whether the missing events may have changed the state. While a member holds the record, only its own
 // proxy sees what happens. Afterwards, any proxy of the group may deliver it.
 func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
-	own, changed := gap.MayConcernStream(o.Stream), o.Changed
+	own := gap.MayConcernStream(o.Stream)
+	changed := o.Changed
 	if !own {
 		changed = changed.Add(-micros.FromDuration(MaxSkew))
 	}

@@ -98,7 +98,8 @@ func byStream(leases []*lease) (streams [][]*lease) {
 	})
 	for first, i := 0, 1; i <= len(all); i++ {
 		if i == len(all) || all[i].holder.Value().Stream != all[first].holder.Value().Stream {
-			streams, first = append(streams, all[first:i]), i
+			streams = append(streams, all[first:i])
+			first = i
 		}
 	}
 	return streams
@@ -130,7 +131,8 @@ func nextStream(streams [][]*lease, previous *lease) (best int) {
 	lowest := int16(0) // the lowest delivery count that can follow, because a reset takes time
 	expectsRedelivery := previous != nil && !previous.state.Settled() && !previous.isLast()
 	if expectsRedelivery && streams[best][0].began < previous.changed.Add(micros.FromDuration(MaxSkew)) {
-		if lowest = previous.count; previous.answered { // the broker has stored that count
+		lowest = previous.count
+		if previous.answered { // the broker has stored that count
 			lowest++
 		}
 	}
@@ -191,14 +193,16 @@ func hasCount(leases []*lease, count int16) bool {
 // markOvertaken finds deliveries whose response took so long that the broker had made the next one when the member acknowledged. Such an acknowledgement seems to be in time and may get no error, but has no effect.
 func markOvertaken(ordered []*lease) {
 	for i := 1; i < len(ordered); i++ {
-		l, next := ordered[i-1], ordered[i]
+		l := ordered[i-1]
+		next := ordered[i]
 		overtaken := next.began < l.changed
 		if l.holder.Value().Stream != next.holder.Value().Stream {
 			overtaken = l.state.Settled() && next.began < l.changed.Add(micros.FromDuration(MaxSkew))
 		}
 		countRose := l.count > 0 && next.count > l.count
 		if overtaken && l.answered && countRose {
-			l.state, l.overtaken = Lapsed, true
+			l.state = Lapsed
+			l.overtaken = true
 		}
 	}
 }
@@ -209,9 +213,12 @@ func ambiguous(ordered []*lease, last *lease) bool {
 	if !wasReset(ordered, last) {
 		return false
 	}
-	deliveries, returned := map[int16]int{}, map[int16]int{} // by count
+	// by count
+	deliveries := map[int16]int{}
+	returned := map[int16]int{}
 	for _, l := range ordered {
-		if deliveries[l.count]++; l.state.Waiting() {
+		deliveries[l.count]++
+		if l.state.Waiting() {
 			returned[l.count]++
 		}
 	}

@@ -28,7 +28,9 @@ func ParseInto(e *Event, line []byte) error {
 }
 
 func (e *Event) reset() {
-	asked, delivery, ranges := emptied(e.Ack.Asked), emptied(e.Ack.Delivery), emptied(e.Lease.Ranges)
+	asked := emptied(e.Ack.Asked)
+	delivery := emptied(e.Ack.Delivery)
+	ranges := emptied(e.Lease.Ranges)
 	*e = Event{}
 	e.Ack.Asked = asked
 	e.Ack.Delivery = delivery

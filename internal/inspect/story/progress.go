@@ -39,7 +39,8 @@ func (p *Progress) Started() bool { return p != nil && p.delivered.Len() > 0 }
 func (p *Progress) Add(e *Event) {
 	for _, d := range deliveriesOf(e) {
 		at := cmp.Or(d.Acquired, e.At())
-		first, last := int64(d.First), int64(d.Last)
+		first := int64(d.First)
+		last := int64(d.Last)
 		isNewLowest := first < p.Lowest.Offset || first == p.Lowest.Offset && at.Before(p.Lowest.At)
 		if !p.Started() || isNewLowest {
 			p.Lowest = Mark{first, at}

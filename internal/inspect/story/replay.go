@@ -101,7 +101,8 @@ func (r *replay) find(f *fact) *lease {
 		case f.count == 0, f.count == l.count && (f.acquired == 0 || f.acquired == l.acquired):
 			return l
 		case l.count == 0 && f.acquired <= l.began && f.kind != kindAcquire: // an earlier event did not name this delivery
-			l.count, l.acquired = f.count, f.acquired
+			l.count = f.count
+			l.acquired = f.acquired
 			return l
 		}
 	}
@@ -143,7 +144,8 @@ func (r *replay) standing() (standing *lease, stray bool) {
 		switch {
 		case l.state == "":
 		case isReplaceable || !l.is(notHeld):
-			standing, stray = l, false
+			standing = l
+			stray = false
 		default:
 			stray = stray || l.began > standing.changed
 		}

@@ -169,18 +169,23 @@ func (s *Story) replay(events map[fact]*Event) Latest {
 	})
 	for _, l := range r.leases {
 		d := told[l]
-		if d.Count, d.State, d.Overtaken = int(l.count), l.state, l.overtaken; l.acquired > 0 {
+		d.Count = int(l.count)
+		d.State = l.state
+		d.Overtaken = l.overtaken
+		if l.acquired > 0 {
 			d.At = l.acquired.Std().UTC()
 		}
 		if l.until > 0 {
 			d.Until = l.until.Std().UTC()
 		}
-		s.Deliveries, s.Last = append(s.Deliveries, d), d
+		s.Deliveries = append(s.Deliveries, d)
+		s.Last = d
 	}
 	if l, _ := r.standing(); l != nil {
 		s.Last = told[l]
 	}
-	if s.ByClock = r.byClock; r.letter != nil {
+	s.ByClock = r.byClock
+	if r.letter != nil {
 		s.Letter = events[*r.letter].DeadLetter(s.Record.Offset)
 	}
 	return r.latest()

@@ -87,7 +87,8 @@ const DefaultWindow, lowestWindow = 2000, 100
 
 // Reason returns why the record was not delivered, or "" if that is unknown.
 func (u *Undelivered) Reason() Reason {
-	offset, source := u.Record.Offset, u.Source
+	offset := u.Record.Offset
+	source := u.Source
 	group := cmp.Or(u.Group, &SourceGroup{})
 	if source != nil {
 		switch {

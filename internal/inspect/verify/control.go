@@ -163,7 +163,8 @@ type writer struct {
 // each instance has a group of its own.
 func (v *Verifier) runsByWriter() map[writer][]*run {
 	runs := slices.DeleteFunc(slices.Clone(v.runs), func(r *run) bool { return r.lines == 0 || r.log().Topic })
-	hasStdout, isSink := map[*Log]bool{}, map[*Log]bool{}
+	hasStdout := map[*Log]bool{}
+	isSink := map[*Log]bool{}
 	for _, r := range runs {
 		hasStdout[r.log()] = hasStdout[r.log()] || r.mayRepeat()
 		isSink[r.log()] = isSink[r.log()] || r.native()

@@ -29,7 +29,8 @@ type cursor struct {
 func (t *Topic) cursor(s *snapshot, partition int32, first, end int64) *cursor {
 	c := &cursor{topic: t, of: s, partition: partition, maxBytes: fetchBytes}
 	if 0 <= partition && partition < s.partitions() {
-		c.next, c.end = max(first, s.start[partition]), min(end, s.end[partition])
+		c.next = max(first, s.start[partition])
+		c.end = min(end, s.end[partition])
 		c.end = max(c.end, c.next)
 	}
 	t.Total.Add(c.end - c.next)
@@ -68,7 +69,8 @@ func (c *cursor) fetch(ctx context.Context) (err error) {
 	}
 	c.records, err = c.reader.Read(ctx)
 	c.topic.Done.Add(c.reader.Next - c.next)
-	c.next, c.end = c.reader.Next, c.reader.End
+	c.next = c.reader.Next
+	c.end = c.reader.End
 	c.unreadable = c.reader.Unreadable
 	c.expired = c.reader.Expired
 	return err

@@ -85,7 +85,8 @@ func (f *filter) line(r *kgo.Record) []byte {
 }
 
 func (s *Skipped) conflict(h audittopic.Header, r *kgo.Record) {
-	if s.Conflicts++; s.Conflicts == 1 {
+	s.Conflicts++
+	if s.Conflicts == 1 {
 		s.FirstConflict = fmt.Sprintf("line %d of %.100q at %s/%d/%d", h.Seq, h.Stream, r.Topic, r.Partition, r.Offset)
 	}
 }

@@ -106,7 +106,8 @@ func (t *Topic) Follow(ctx context.Context, o FollowOptions) source.Source {
 	ctx, f.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(f.batches)
-		if f.err = f.run(ctx); ctx.Err() != nil {
+		f.err = f.run(ctx)
+		if ctx.Err() != nil {
 			f.err = io.EOF
 		}
 	}()
@@ -247,7 +248,8 @@ func (f *follower) poll(ctx context.Context) (err error) {
 				continue
 			}
 			f.batch.Missed += uint64(max(r.Offset-f.next[p.Partition], 0))
-			if f.next[p.Partition], f.end[p.Partition] = r.Offset+1, p.HighWatermark; !r.Attrs.IsControl() {
+			f.next[p.Partition], f.end[p.Partition] = r.Offset+1, p.HighWatermark
+			if !r.Attrs.IsControl() {
 				f.add(ctx, r)
 			}
 		}
@@ -294,7 +296,8 @@ func (f *follower) report(ctx context.Context) {
 		f.told = f.Skipped
 	}
 	f.batch.CaughtUp = lag == 0
-	if f.send(ctx); f.Status != nil {
+	f.send(ctx)
+	if f.Status != nil {
 		f.Status(Status{f.Skipped, f.connected, lag, f.offline})
 	}
 }

@@ -98,7 +98,8 @@ func (t *Topic) snapshot(ctx context.Context, name string) (s *snapshot, err err
 	if s, err = t.describe(ctx, name); err != nil {
 		return nil, err
 	}
-	if s.start, err = t.offsets(ctx, s, earliest); err == nil {
+	s.start, err = t.offsets(ctx, s, earliest)
+	if err == nil {
 		s.end, err = t.offsets(ctx, s, latest)
 	}
 	return s, err
