@@ -122,7 +122,7 @@ func (r *rulesRig) latestGroup() (m *client.Client, accepted int) {
 	return m, 1
 }
 
-func (r *rulesRig) accounted(group string, args ...string) (findings.Answer, string) {
+func (r *rulesRig) accounted(group string, args ...string) (findings.CheckResult, string) {
 	var report findings.Report
 	noError(r, json.Unmarshal(r.read(append([]string{"report", "-o", "json", "--group", group}, args...)...), &report))
 	return report.Topics[0].Checks[findings.Accounted], report.Topics[0].Reasons[findings.Accounted]
@@ -159,7 +159,7 @@ func skipInPause(t *testing.T, c *kafka.Cluster) {
 	upstream := []string{"--upstream", c.Bootstrap()}
 	var reason string
 	testkit.EventuallyAll(t, func(a *testkit.Attempt) {
-		var answer findings.Answer
+		var answer findings.CheckResult
 		answer, reason = r.accounted(g, upstream...)
 		alone, _ := r.accounted(g)
 		if answer == findings.OK || alone == findings.OK {

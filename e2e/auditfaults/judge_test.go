@@ -193,7 +193,7 @@ func (w *world) judgeRunning(l log) {
 		}
 	}
 	report, err := w.verify(files, topic, verify.Options{}, nil)
-	if kafkalog.IsMissing(err) {
+	if kafkalog.IsTopicMissing(err) {
 		return
 	}
 	w.must(err)

@@ -31,7 +31,7 @@ func checkDeliveries(told *story.Story, at place, s *seen) string {
 		}
 	}
 	for _, d := range s.got[at] {
-		if len(told.Lacks) == 0 && !slices.ContainsFunc(told.Deliveries, func(by *story.Delivery) bool { return by.To.Client() == d.client && by.Count == d.count }) {
+		if len(told.Gaps) == 0 && !slices.ContainsFunc(told.Deliveries, func(by *story.Delivery) bool { return by.To.Client() == d.client && by.Count == d.count }) {
 			return fmt.Sprintf("%s got it as delivery %d, and the log does not know", d.client, d.count)
 		}
 	}
@@ -97,9 +97,9 @@ func checkLast(told *story.Story, last *story.Delivery, at place, s *seen) strin
 // checkLetter compares the story with the dead-letter topic.
 func checkLetter(told *story.Story, at place, s *seen) string {
 	switch {
-	case told.Letter != nil && told.Letter.State != "spooled" && !s.letters[at]:
+	case told.DeadLetter != nil && told.DeadLetter.State != "spooled" && !s.letters[at]:
 		return "it has a dead letter, and the topic has none"
-	case (told.State == story.Rejected || told.State == story.Archived) && s.letters[at] && len(told.Lacks) == 0:
+	case (told.State == story.Rejected || told.State == story.Archived) && s.letters[at] && len(told.Gaps) == 0:
 		return fmt.Sprintf("%s, and the topic has a dead letter", told.State)
 	}
 	return ""
@@ -122,7 +122,7 @@ func why(s *story.Story, at place, facts *seen) string {
 			return "the broker ended during the last delivery"
 		}
 	}
-	for _, l := range s.Lacks {
+	for _, l := range s.Gaps {
 		if strings.Contains(l.What, "killed") {
 			return l.What
 		}

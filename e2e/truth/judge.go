@@ -102,7 +102,7 @@ func (l *log) tellFrom(p place, events []*story.Event) *story.Story {
 	if len(events) == 0 {
 		return nil
 	}
-	if all := story.Tell(p.offset, slices.Concat(l.control, events), l.about); len(all) > 0 {
+	if all := story.Build(p.offset, slices.Concat(l.control, events), l.about); len(all) > 0 {
 		return all[0]
 	}
 	return nil
@@ -133,7 +133,9 @@ func (l *log) tellWithLimit(p place, limit int) *story.Story {
 func (l *log) missed(got []delivery) bool {
 	return slices.ContainsFunc(l.control, func(e *story.Event) bool {
 		return slices.ContainsFunc(e.Control.Previous, func(p audit.Previous) bool { return p.Ended == audit.CutOff }) &&
-			slices.ContainsFunc(got, func(d delivery) bool { return d.at.Before(e.At().Add(l.behind)) && e.At().Sub(d.at) < story.Noticed })
+			slices.ContainsFunc(got, func(d delivery) bool {
+				return d.at.Before(e.At().Add(l.behind)) && e.At().Sub(d.at) < story.MaxLapseLogDelay
+			})
 	})
 }
 

@@ -26,7 +26,7 @@ func TestCheck(t *testing.T) {
 		return s
 	}
 	because := func(s *story.Story, what string) *story.Story {
-		s.Lacks = append(s.Lacks, coverage.Gap{What: what})
+		s.Gaps = append(s.Gaps, coverage.Gap{What: what})
 		return s
 	}
 	unanswered := told(story.Unknown)

@@ -46,6 +46,7 @@ func TestBatchesThatOutlastTheLockGetNoPause(t *testing.T) {
 			if at >= 100 {
 				size, every = c.size, 13
 			}
+
 			d, hold := w.deliver(m, at, size), c.hold(size)
 			if hold > 10 {
 				d.Expire()
@@ -55,6 +56,7 @@ func TestBatchesThatOutlastTheLockGetNoPause(t *testing.T) {
 			}
 			at += every + 1
 		}
+
 		if rules, r := rulesOf(l, c.until); !strings.Contains(rules, c.want) || strings.Contains(rules, "pause") {
 			t.Errorf("%s: got the rules %q, want %s and no pause: %+v", name, rules, c.want, r.Findings)
 		}
@@ -67,7 +69,11 @@ func TestPodIsComparedWithItsPeersAsTheyAreNow(t *testing.T) {
 	for name, c := range map[string]struct {
 		peersHold float64
 		takeOut   bool
-	}{"the peers stay fast": {0.05, true}, "they are a little slower": {2.6, false}, "they have finished nothing since": {500, false}} {
+	}{
+		"the peers stay fast":              {0.05, true},
+		"they are a little slower":         {2.6, false},
+		"they have finished nothing since": {500, false},
+	} {
 		l, w := &Log{Version: "0.9.0", Lock: 600}, newTraffic(1)
 		for pod := range 3 {
 			for at := 0.1 * float64(pod); at < 240; {
@@ -81,9 +87,11 @@ func TestPodIsComparedWithItsPeersAsTheyAreNow(t *testing.T) {
 				at += max(hold, 1)
 			}
 		}
+
 		for _, until := range []float64{140, 180, 240} {
 			if rules, r := rulesOf(l, until); strings.Contains(rules, "take-out") != c.takeOut {
-				t.Errorf("%s, at %v: got the rules %q, want a take-out: %v; %+v", name, until, rules, c.takeOut, r.Findings)
+				t.Errorf("%s, at %v: got the rules %q, want a take-out: %v; %+v",
+					name, until, rules, c.takeOut, r.Findings)
 			}
 		}
 	}
@@ -101,17 +109,21 @@ func TestHangingMemberThatReadsAloneIsTakenOut(t *testing.T) {
 		own.deliver(l.Member("pod-a"), 51, 1).Renew(400)
 		peer := l.Member("pod-b")
 		peer.Partition = peerPartition
+
 		switch peerPartition {
 		case 0:
 			own.work(peer, 52, 100, 1, 45, 0)
 		case 1:
 			other.work(peer, 0, 400, 2, 5, 0)
 		}
+
 		_, r := rulesOf(l, 400)
 		found := ofKind(r, Blocked)
 		if len(found) != 1 || (found[0].Remedy == nil) != (want == nil) {
-			t.Fatalf("the peer reads partition %d: got %+v, want one finding with the rules %q", peerPartition, found, want)
+			t.Fatalf("the peer reads partition %d: got %+v, want one finding with the rules %q",
+				peerPartition, found, want)
 		}
+
 		for i, text := range want {
 			if rules := found[0].Remedy.Rules; len(rules) != len(want) || !strings.Contains(rules[i], text) {
 				t.Errorf("the peer reads partition %d: got the rules %q, want %q", peerPartition, rules, want)
@@ -141,12 +153,16 @@ func TestStatedRulesSayWhoHasALimit(t *testing.T) {
 		state("pod-a", 60, has)
 		l.Member("pod-a").Limited(60, 900, event.ReasonRule, PauseByRule)
 		w.deliver(l.Member("pod-c"), 51, 1).Renew(900)
+
 		for i, rules := range c.statuses {
 			state("pod-c", 59+float64(i), rules)
 		}
+
 		_, r := rulesOf(l, 900)
-		if limit := r.Limits[0]; strings.Join(limit.NotOn, ",") != c.notOn || c.notOn == "" && !strings.HasSuffix(limit.Text, `Its note: "ask ops".`) {
-			t.Errorf("%s: got %q without the rule, and %q; want %q, and the note", name, limit.NotOn, limit.Text, c.notOn)
+		if limit := r.Limits[0]; strings.Join(limit.NotOn, ",") != c.notOn ||
+			c.notOn == "" && !strings.HasSuffix(limit.Text, `Its note: "ask ops".`) {
+			t.Errorf("%s: got %q without the rule, and %q; want %q, and the note",
+				name, limit.NotOn, limit.Text, c.notOn)
 		}
 	}
 }

@@ -15,61 +15,67 @@ import (
 // recoveryTime is how long after a limit the members may need to rejoin, and the rates to be their own again.
 const recoveryTime = micros.Minute
 
-// throttles reports whether a limit sets the pace of its members. A rule's batch size limit does not, and it may stay for good, so it must not hide a group that is too slow. Nor must a member that does not rejoin, which nobody has ordered.
-func throttles(l *limitlog.Limit) bool {
-	return l.ByPolicy() || l.Withholds() && l.Reason != event.ReasonNotRejoined
+// isThrottlingLimit reports whether a limit sets the pace of its members. A rule's batch size limit does not, and it
+// may stay for good, so it must not hide a group that is too slow. Nor must a member that does not rejoin, which nobody
+// has ordered.
+func isThrottlingLimit(l *limitlog.Limit) bool {
+	return l.ByPolicy() || (l.Withholds() && l.Reason != event.ReasonNotRejoined)
 }
 
-// recentLimits returns the limits that throttle a group, or have until a moment ago.
-func recentLimits(v *ledger.View, group string) []*limitlog.Limit {
+// recentThrottlingLimits returns the limits that throttle a group, or have until a moment ago.
+func recentThrottlingLimits(v *ledger.View, group string) []*limitlog.Limit {
 	return slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
-		return !throttles(l) || !ledger.SpanOfLimit(l).Extended(recoveryTime).Overlaps(v.Present())
+		return !isThrottlingLimit(l) || !ledger.SpanOfLimit(l).Extended(recoveryTime).Overlaps(v.Present())
 	})
 }
 
-// unlimitedSince returns when the last limit that throttled a group has ended, or 0.
-func unlimitedSince(v *ledger.View, group string) (at micros.Time) {
+// lastThrottleEnd returns when the last limit that throttled a group has ended, or 0.
+func lastThrottleEnd(v *ledger.View, group string) (at micros.Time) {
 	for _, l := range v.LimitsByGroup[group] {
-		if throttles(l) && l.State != limitlog.Active {
+		if isThrottlingLimit(l) && l.State != limitlog.Active {
 			at = max(at, l.To)
 		}
 	}
 	return at
 }
 
-// limitsExplain reports whether limits apply to all members that could work off a backlog, in a partition or, if that is
-// nil, in the topic.
-func (b *backlog) limitsExplain(v *ledger.View, partition *int32) bool {
-	recent := recentLimits(v, b.topic.Group.Name)
+// isExplainedByLimits reports whether limits apply to all members that could work off a backlog, in a partition or, if
+// that is nil, in the topic.
+func (b *backlog) isExplainedByLimits(v *ledger.View, partition *int32) bool {
+	recent := recentThrottlingLimits(v, b.topic.Group.Name)
 	if len(recent) == 0 {
 		return false
 	}
 	if !b.group.Described {
 		return slices.ContainsFunc(recent, (*limitlog.Limit).CoversGroup)
 	}
+
 	holders := 0
 	for i := range b.group.Members {
 		m := &b.group.Members[i]
 		assigned := m.Assigned[b.topic.Name]
-		if len(assigned) == 0 || partition != nil && !slices.Contains(assigned, *partition) {
+		if len(assigned) == 0 || (partition != nil && !slices.Contains(assigned, *partition)) {
 			continue
 		}
-		if !slices.ContainsFunc(recent, func(l *limitlog.Limit) bool { return appliesToListed(v, l, m) }) {
+		if !slices.ContainsFunc(recent, func(l *limitlog.Limit) bool { return limitAppliesToListedMember(v, l, m) }) {
 			return false
 		}
 		holders++
 	}
-	return holders > 0 || b.assigned == 0 && allTakenOut(v, b.topic, recent)
+
+	return holders > 0 || (b.assignedMembers == 0 && areAllMembersRemoved(v, b.topic, recent))
 }
 
-// allTakenOut reports whether the limits have removed each member that a topic had when they began, or has had since.
-func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all bool) {
+// areAllMembersRemoved reports whether the limits have removed each member that a topic had when they began, or has had
+// since.
+func areAllMembersRemoved(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all bool) {
 	var began micros.Time
 	for _, l := range limits {
 		if l.Leave {
 			began = ledger.Earliest(began, l.From)
 		}
 	}
+
 	for _, s := range v.Series[t] {
 		m := s.Member
 		takesOut := func(l *limitlog.Limit) bool { return l.Leave && v.LimitApplies(l, m, ledger.SpanOfLimit(l)) }
@@ -81,11 +87,13 @@ func allTakenOut(v *ledger.View, t *ledger.Topic, limits []*limitlog.Limit) (all
 			return false
 		}
 	}
+
 	return all
 }
 
-// appliesToListed reports whether a limit applies to a member that the brokers list. It may have had no delivery in the log.
-func appliesToListed(v *ledger.View, l *limitlog.Limit, listed *sharelag.Member) bool {
+// limitAppliesToListedMember reports whether a limit applies to a member that the brokers list. It may have had no
+// delivery in the log.
+func limitAppliesToListedMember(v *ledger.View, l *limitlog.Limit, listed *sharelag.Member) bool {
 	if l.CoversGroup() || l.NamesMember(listed.ID) {
 		return true
 	}
@@ -94,16 +102,22 @@ func appliesToListed(v *ledger.View, l *limitlog.Limit, listed *sharelag.Member)
 	})
 }
 
-// withoutLimited removes the findings about a backlog that limits explain. The finding Limited has its lag.
-func (b *backlog) withoutLimited(v *ledger.View, a answer, all []Finding) (answer, []Finding) {
+// dropFindingsExplainedByLimits removes the findings about a backlog that limits explain. The finding Limited has its
+// lag.
+func (b *backlog) dropFindingsExplainedByLimits(
+	v *ledger.View,
+	a explainedCheck,
+	all []Finding,
+) (explainedCheck, []Finding) {
 	explained := func(f Finding) bool {
 		_, transaction := f.Causes[CauseOpenTransaction]
 		_, silent := f.Causes[CauseProxySilent]
-		return !transaction && !silent && b.limitsExplain(v, f.Partition)
+		return !transaction && !silent && b.isExplainedByLimits(v, f.Partition)
 	}
 	if slices.ContainsFunc(all, explained) {
-		a = notChecked("The deliveries were paused or limited within the last minute. Look again in a minute.")
+		a = checkInconclusive("The deliveries were paused or limited within the last minute. Look again in a minute.")
 	}
+
 	all = slices.DeleteFunc(all, explained)
 	inForce := func(l *limitlog.Limit) bool { return l.State == limitlog.Active }
 	for i := range all {

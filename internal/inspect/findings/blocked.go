@@ -12,26 +12,29 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// How many lock durations a partition must have stalled behind a record to count as blocked. The more the stall looks like a long job in a quiet hour, the longer it must last.
+// How many lock durations a partition must have stalled behind a record to count as blocked. The more the stall looks
+// like a long job in a quiet hour, the longer it must last.
 const (
 	locksIfRecordsWait = 2  // the window may be full, and something shows that records wait
 	locksIfOvertaken   = 3  // the window may be full, or another member is idle although records wait
 	locksIfAllQuiet    = 6  // the window may be full, but the other partitions of the topic have stopped too
 	locksIfBusy        = 10 // the window is not full, and nothing tells the record from a long job
 
-	// A broker delivers nothing beyond a window of offsets that begins at the first unsettled record. This is its default.
+	// A broker delivers nothing beyond a window of offsets that begins at the first unsettled record. This is its
+	// default.
 	defaultWindow = 2000
 
 	// usualFactor is by how much a record must be older than the jobs that have finished.
 	usualFactor = 2
 )
 
-// blocked finds the partitions that stand still behind their oldest held record.
-func blocked(v *ledger.View) (found []Finding) {
+// findBlockedPartitions finds the partitions that stand still behind their oldest held record.
+func findBlockedPartitions(v *ledger.View) (found []Finding) {
 	held := v.Held
 	if len(held) == 0 {
 		return nil
 	}
+
 	usual := map[*ledger.Topic]*timeline.Histogram{}
 	idle := map[*ledger.Topic]bool{}
 	for p, all := range held {
@@ -42,108 +45,133 @@ func blocked(v *ledger.View) (found []Finding) {
 			total := p.Topic.Periods.Sum()
 			usual[p.Topic] = &total.Holds
 		}
-		s := stallOf(v, p, all)
-		s.usual = usual[p.Topic]
-		if !s.longerThan(locksIfRecordsWait) {
+
+		s := newPartitionStall(v, p, all)
+		s.usualHolds = usual[p.Topic]
+		if !s.hasLastedLockPeriods(locksIfRecordsWait) {
 			continue
 		}
 		if _, known := idle[p.Topic]; !known {
 			idle[p.Topic] = hasIdleMember(v, p.Topic, held)
 		}
-		s.othersQuiet = len(v.Accounts[p.Topic]) > 1 && !slices.ContainsFunc(v.Accounts[p.Topic], func(c *ledger.Account) bool {
-			return c.Partition != p && (held[c.Partition] != nil || c.AdvancedAt > max(p.AdvancedAt, s.since).Add(s.lock))
-		})
+
+		s.othersQuiet = len(v.Accounts[p.Topic]) > 1 &&
+			!slices.ContainsFunc(v.Accounts[p.Topic], func(account *ledger.Account) bool {
+				return account.Partition != p &&
+					(held[account.Partition] != nil ||
+						account.AdvancedAt > max(p.AdvancedAt, s.deliveredAt).Add(s.lock))
+			})
+
 		s.peerIsIdle = idle[p.Topic] || s.peerHasFinishedWork(v)
-		if s.blocks() {
-			found = append(found, s.finding(v))
+		if s.isBlockingPartition() {
+			found = append(found, s.newBlockedFinding(v))
 		}
 	}
+
 	return found
 }
 
-// stall is a partition with its oldest held record, and what is known about the records behind it.
-type stall struct {
+// partitionStall is a partition with its oldest held record, and what is known about the records behind it.
+type partitionStall struct {
 	ledger.Holding
-	partition *ledger.Partition
-	lock      micros.Duration
-	now       micros.Time
-	since     micros.Time
-	age       micros.Duration
-	still     micros.Duration // time since the partition last delivered a record for the first time, unless a limit has kept it from that
-	held      int64           // in the whole partition
-	window    int64           // the broker's limit on offsets in flight; 0 if it is unknown
-	usual     *timeline.Histogram
+	partition   *ledger.Partition
+	lock        micros.Duration
+	now         micros.Time
+	deliveredAt micros.Time
+	age         micros.Duration
+	// time since the partition last delivered a record for the first time, unless a limit has kept it from that
+	stalledFor  micros.Duration
+	heldRecords int64 // in the whole partition
+	window      int64 // the broker's limit on offsets in flight; 0 if it is unknown
+	usualHolds  *timeline.Histogram
 
-	asked   bool // the three fields below are valid
-	settled bool // the broker reports the record as settled by now
-	lag     int64
-	waiting int64 // the part of the lag that no member holds
+	hasBrokerLag bool // the three fields below are valid
+	settled      bool // the broker reports the record as settled by now
+	lag          int64
+	waiting      int64 // the part of the lag that no member holds
 
 	othersQuiet bool // the other partitions of the topic have stopped, too, and hold nothing
 	peerIsIdle  bool // at some time in the stall
 }
 
-func stallOf(v *ledger.View, p *ledger.Partition, all []ledger.Holding) *stall {
-	s := &stall{Holding: all[0], partition: p, now: v.End, window: v.GroupConfig(p.Topic).Number(sharelag.Window)}
-	for _, h := range all {
+func newPartitionStall(v *ledger.View, p *ledger.Partition, holdings []ledger.Holding) *partitionStall {
+	s := &partitionStall{
+		Holding:   holdings[0],
+		partition: p,
+		now:       v.End,
+		window:    v.GroupConfig(p.Topic).Number(sharelag.Window),
+	}
+
+	for _, h := range holdings {
 		if h.Until == 0 {
-			s.held += h.Size
+			s.heldRecords += h.Size
 		}
-		if h.First < s.First || h.First == s.First && h.Batch.Acquired > s.Batch.Acquired {
+		if h.First < s.First || (h.First == s.First && h.Batch.Acquired > s.Batch.Acquired) {
 			s.Holding = h
 		}
 	}
+
 	s.lock = s.Batch.Lock
 	if s.lock == 0 {
 		s.lock = max(p.Topic.Lock, ledger.DefaultLock)
 	}
-	s.since = s.Batch.Acquired
+
+	s.deliveredAt = s.Batch.Acquired
 	end := cmp.Or(s.Until, v.End)
-	s.age = end.Sub(s.since)
-	still := ledger.Span{From: max(p.AdvancedAt, s.since), To: end}
-	if s.span() < cmp.Or(s.window, defaultWindow) { // a full window stops the partition with or without a limit
+	s.age = end.Sub(s.deliveredAt)
+
+	still := ledger.Span{From: max(p.AdvancedAt, s.deliveredAt), To: end}
+	// a full window stops the partition with or without a limit
+	if s.inFlightOffsetCount() < cmp.Or(s.window, defaultWindow) {
 		still = v.LongestUnlimited(s.Batch.Member, still)
 	}
-	s.still = still.Length()
-	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil && v.LogCompleteUntil(p.Topic) > v.QueriedAt.Add(-ledger.HistoricAfter) {
-		s.asked = true
+
+	s.stalledFor = still.Length()
+	if told := v.Brokers.Partition(p.Topic.Group.Name, p.Topic.ID, p.Index); told != nil && told.Lag != nil &&
+		v.LogCompleteUntil(p.Topic) > v.QueriedAt.Add(-ledger.HistoricAfter) {
+		s.hasBrokerLag = true
 		s.settled = told.Start > s.First
 		s.lag = *told.Lag
-		s.waiting = max(s.lag-max(s.held, s.Size), 0)
+		s.waiting = max(s.lag-max(s.heldRecords, s.Size), 0)
 	}
 	return s
 }
 
-func (s *stall) longerThan(locks int64) bool { return s.still >= micros.Duration(locks)*s.lock }
+func (s *partitionStall) hasLastedLockPeriods(locks int64) bool {
+	return s.stalledFor >= micros.Duration(locks)*s.lock
+}
 
-// span returns the number of offsets from the record to the latest that was delivered.
-func (s *stall) span() int64 { return s.partition.Highest - s.First + 1 }
+// inFlightOffsetCount returns the number of offsets from the record to the latest that was delivered.
+func (s *partitionStall) inFlightOffsetCount() int64 { return s.partition.Highest - s.First + 1 }
 
-// hasRoom reports whether the broker's window is certain not to be full.
-func (s *stall) hasRoom() bool { return s.span() < max(s.window, ledger.MinRecordLocks) }
+// windowHasCapacity reports whether the broker's window is certain not to be full.
+func (s *partitionStall) windowHasCapacity() bool {
+	return s.inFlightOffsetCount() < max(s.window, ledger.MinRecordLocks)
+}
 
-// starves reports whether another member gets nothing although records wait. A broker's lag can be some acknowledgements
-// behind, so it proves that only beyond the offsets in flight.
-func (s *stall) starves() bool { return s.peerIsIdle && s.lag > s.span() }
+// starvesPeer reports whether another member gets nothing although records wait. A broker's lag can be some
+// acknowledgements behind, so it proves that only beyond the offsets in flight.
+func (s *partitionStall) starvesPeer() bool { return s.peerIsIdle && s.lag > s.inFlightOffsetCount() }
 
 // isBlockingPartition reports whether the held record keeps other records from being delivered.
-func (s *stall) blocks() bool {
+func (s *partitionStall) isBlockingPartition() bool {
 	switch {
-	case s.settled || s.asked && s.waiting == 0:
+	case s.settled || (s.hasBrokerLag && s.waiting == 0):
 		return false
-	case s.age <= usualFactor*s.usual.Quantile(0.99):
+	case s.age <= usualFactor*s.usualHolds.Quantile(0.99):
 		return false
-	case s.hasRoom() && s.starves():
-		return s.longerThan(locksIfOvertaken)
-	case s.hasRoom():
-		nothingMore := s.asked && s.lag <= s.span()
-		return !nothingMore && s.longerThan(locksIfBusy) && s.age > usualFactor*s.usual.Quantile(1)
-	case s.asked || s.span() >= defaultWindow:
+	case s.windowHasCapacity() && s.starvesPeer():
+		return s.hasLastedLockPeriods(locksIfOvertaken)
+	case s.windowHasCapacity():
+		nothingMore := s.hasBrokerLag && s.lag <= s.inFlightOffsetCount()
+		return !nothingMore && s.hasLastedLockPeriods(locksIfBusy) && s.age > usualFactor*s.usualHolds.Quantile(1)
+	case s.hasBrokerLag || s.inFlightOffsetCount() >= defaultWindow:
 		return true
 	case s.othersQuiet:
-		return s.longerThan(locksIfAllQuiet)
+		return s.hasLastedLockPeriods(locksIfAllQuiet)
 	}
-	return s.longerThan(locksIfOvertaken)
+
+	return s.hasLastedLockPeriods(locksIfOvertaken)
 }
 
 // hasIdleMember reports whether a member of a topic is there and holds nothing, although it may.
@@ -156,63 +184,86 @@ func hasIdleMember(v *ledger.View, t *ledger.Topic, held map[*ledger.Partition][
 	}
 	return slices.ContainsFunc(v.Members, func(m *ledger.Member) bool {
 		isIdle := !busy[m] && !v.IsGone(m)
-		return isIdle && m.WorksOn(t) && !isWithheld(v, m, v.Present())
+		return isIdle && m.WorksOn(t) && !wasMemberThrottled(v, m, v.Present())
 	})
 }
 
-// peerHasFinishedWork reports whether another member has been ready for more records during the stall. It may hold some just now.
-func (s *stall) peerHasFinishedWork(v *ledger.View) bool {
-	during := ledger.Span{From: max(s.partition.AdvancedAt, s.since).Add(s.lock), Ongoing: true}
+// peerHasFinishedWork reports whether another member has been ready for more records during the stall. It may hold some
+// just now.
+func (s *partitionStall) peerHasFinishedWork(v *ledger.View) bool {
+	during := ledger.Span{From: max(s.partition.AdvancedAt, s.deliveredAt).Add(s.lock), Ongoing: true}
 	return slices.ContainsFunc(v.Series[s.partition.Topic], func(peer *ledger.Series) bool {
 		m := peer.Member
 		peerFinishedBatch := m.ID != s.Batch.Member.ID && peer.During(during).Batches > 0
-		return peerFinishedBatch && !v.IsGone(m) && !isWithheld(v, m, v.Present())
+		return peerFinishedBatch && !v.IsGone(m) && !wasMemberThrottled(v, m, v.Present())
 	})
 }
 
-func (s *stall) finding(v *ledger.View) Finding {
+func (s *partitionStall) newBlockedFinding(v *ledger.View) Finding {
 	p := s.partition
 	m := s.Batch.Member
 	record := p.Record(s.First)
 	f := Finding{
-		Kind: Blocked, Group: m.Group, Basis: Inferred,
-		Topic: record.Topic, Partition: &record.Partition, Offset: &record.Offset, Example: record,
-		Proxy: m.Client.Proxy, ClientID: m.Client.ID, Host: m.Host, MemberID: m.ID,
-		span: ledger.Span{From: s.since, To: s.since.Add(s.age), Ongoing: s.Until == 0}, AgeMs: s.age.Milliseconds(), LockMs: s.lock.Milliseconds(),
-		Advice: "Find out why the member does not finish this record. A restart counts as a delivery attempt.",
+		Kind:      Blocked,
+		Group:     m.Group,
+		Basis:     Inferred,
+		Topic:     record.Topic,
+		Partition: &record.Partition,
+		Offset:    &record.Offset,
+		Example:   record,
+		Proxy:     m.Client.Proxy,
+		ClientID:  m.Client.ID,
+		Host:      m.Host,
+		MemberID:  m.ID,
+		span:      ledger.Span{From: s.deliveredAt, To: s.deliveredAt.Add(s.age), Ongoing: s.Until == 0},
+		AgeMs:     s.age.Milliseconds(),
+		LockMs:    s.lock.Milliseconds(),
+		Advice:    "Find out why the member does not finish this record. A restart counts as a delivery attempt.",
 	}
-	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
 
-	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", duration(s.lock))
+	f.Text = fmt.Sprintf("%s blocks its partition: %s has held it for %s.",
+		displayName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
+
+	renewal := fmt.Sprintf("The member keeps renewing the lock of %s.", formatMicros(s.lock))
 	if s.Until > 0 {
-		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.", name(record.String()), titleOf(v, m.Client.ClientKey), duration(s.age))
+		f.Text = fmt.Sprintf("%s has blocked its partition: %s held it for %s.",
+			displayName(record.String()), clientDisplayName(v, m.Client.ClientKey), formatMicros(s.age))
 		f.Advice = "Find out why the member did not finish this record. It goes to the next member, and may block again."
 		renewal = fmt.Sprintf("The member renewed the lock of %s until it left or its log ends, %s ago. Nobody has received the record since.",
-			duration(s.lock), duration(s.now.Sub(s.Until)))
+			formatMicros(s.lock), formatMicros(s.now.Sub(s.Until)))
 	}
-	if s.usual.Count() > 0 {
-		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.", duration(s.usual.Quantile(0.99)))
+
+	if s.usualHolds.Count() > 0 {
+		renewal += fmt.Sprintf(" 99 %% of the other records took %s or less.",
+			formatMicros(s.usualHolds.Quantile(0.99)))
 	}
-	still := fmt.Sprintf("The partition has delivered nothing new for %s", duration(s.still))
-	if !s.hasRoom() {
-		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full", english.GroupedCount(s.span()-1, "offset"))
+
+	still := fmt.Sprintf("The partition has delivered nothing new for %s", formatMicros(s.stalledFor))
+	if !s.windowHasCapacity() {
+		still += fmt.Sprintf(". It stopped %s after this one, as it does when the broker's window is full",
+			english.GroupedCount(s.inFlightOffsetCount()-1, "offset"))
 	}
+
 	waiting := "The log cannot show whether records wait: an idle producer looks the same."
-	if s.asked {
+	if s.hasBrokerLag {
 		f.Basis = Seen
 		f.Records = s.waiting
-		waiting = fmt.Sprintf("The broker says that %s %s behind it.", english.GroupedCount(s.waiting, "record"), english.OneOrMany(s.waiting, "waits", "wait"))
+		waiting = fmt.Sprintf("The broker says that %s %s behind it.",
+			english.GroupedCount(s.waiting, "record"), english.OneOrMany(s.waiting, "waits", "wait"))
 	}
+
 	f.Evidence = []string{renewal, still + ".", waiting}
-	if s.hasRoom() && (s.window > 0 || !s.starves()) {
+	if s.windowHasCapacity() && (s.window > 0 || !s.starvesPeer()) {
 		f.Basis = Inferred
 		f.Evidence = append(f.Evidence, "The broker's window is not full.")
 	}
-	if s.held > 1 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.", english.GroupDigits(s.held)))
+	if s.heldRecords > 1 {
+		f.Evidence = append(f.Evidence, fmt.Sprintf("It is the first of %s records of the partition that are held.",
+			english.GroupDigits(s.heldRecords)))
 	}
 	if s.Renewed {
-		s.suggest(v, &f)
+		s.suggestRemedy(v, &f)
 	}
+
 	return f
 }

@@ -11,22 +11,23 @@ import (
 
 // This file says what frees a partition whose oldest record is being renewed.
 
-// suggest chooses between removing the member and rejecting the record. Rejecting the record opens the broker's window, but that moves nothing if nobody fetches.
-func (s *stall) suggest(v *ledger.View, f *Finding) {
+// suggestRemedy chooses between removing the member and rejecting the record. Rejecting the record opens the broker's
+// window, but that moves nothing if nobody fetches.
+func (s *partitionStall) suggestRemedy(v *ledger.View, f *Finding) {
 	m := s.Batch.Member
-	takesNothing := s.hasRoom() || strings.HasPrefix(m.Software, "apache-kafka-java")
+	takesNothing := s.windowHasCapacity() || strings.HasPrefix(m.Software, "apache-kafka-java")
 	if s.Until == 0 && takesNothing && s.hasOneReader(v) {
-		s.suggestTakeOut(v, f)
+		s.suggestMemberRemoval(v, f)
 	} else {
-		suggestReject(f, m.Origin)
+		suggestRejectRule(f, m.Origin)
 	}
 }
 
 // hasOneReader reports whether no other member is known to read the partition.
-func (s *stall) hasOneReader(v *ledger.View) bool {
+func (s *partitionStall) hasOneReader(v *ledger.View) bool {
 	m := s.Batch.Member
 	p := s.partition
-	if listed, known := listedMembers(v, m.Group); known {
+	if listed, known := brokerListedMembers(v, m.Group); known {
 		for _, other := range listed {
 			if other.ID != m.ID && slices.Contains(other.Assigned[p.Topic.Name], p.Index) {
 				return false
@@ -34,51 +35,62 @@ func (s *stall) hasOneReader(v *ledger.View) bool {
 		}
 		return true
 	}
+
 	return !slices.ContainsFunc(v.Series[p.Topic], func(other *ledger.Series) bool {
 		isPeer := other.Partition == p && other.Member.ID != m.ID && !v.IsGone(other.Member)
-		return isPeer && other.During(ledger.Span{From: s.since, Ongoing: true}).Delivered > 0
+		return isPeer && other.During(ledger.Span{From: s.deliveredAt, Ongoing: true}).Delivered > 0
 	})
 }
 
-func (s *stall) suggestTakeOut(v *ledger.View, f *Finding) {
+func (s *partitionStall) suggestMemberRemoval(v *ledger.View, f *Finding) {
 	t := s.partition.Topic
 	takeOut := fetchRule{name: "take-out", members: []*ledger.Member{s.Batch.Member}}
 	f.addEvidence("No other member is known to read the partition, and this one takes nothing new.")
-	if takeOut.isInForce(v, f.Group) {
+
+	if takeOut.isCoveredByActiveRule(v, f.Group) {
 		return
 	}
-	if unread := withoutReader(v, f.Group, topicsReadBy(v, takeOut.members), takeOut.members); len(unread) > 0 {
-		f.advise(fmt.Sprintf("No rule would help, because no other member is known to read %s. Add one, or restart this one.", few(quoted(unread))))
+	if unread := topicsWithoutReader(v, f.Group, topicsReadBy(v, takeOut.members), takeOut.members); len(unread) > 0 {
+		f.appendAdvice(fmt.Sprintf(
+			"No rule would help, because no other member is known to read %s. Add one, or restart this one.",
+			joinFirstFew(displayNames(unread))))
 		return
 	}
+
 	rules := []fetchRule{takeOut}
 	effect := "remove the member from the group, so that its peers get the partition."
 	if pace := t.Total.Sum().Samples[ledger.Slowness]; pace.Batches > 0 {
-		rules = append(rules, capFor(v, t, recordsInLock(v, t, &pace)))
+		rules = append(rules, batchSizeLimitRule(v, t, batchSizeThatFitsLock(v, t, &pace)))
 		effect += " They inherit a backlog, so it also limits their batch size."
 	}
-	suggestFetchRules(v, f, effect+" The member keeps its records until you restart it, and the broker's window fills up behind them.", rules...)
+
+	suggestFetchRules(v, f, effect+
+		" The member keeps its records until you restart it, and the broker's window fills up behind them.", rules...)
 }
 
-func suggestReject(f *Finding, proxy *ledger.Stream) {
-	if !isLiteral(f.Group) || !isLiteral(f.Topic) {
-		f.advise("No rule is suggested, because none is known to select just this group.")
+func suggestRejectRule(f *Finding, proxy *ledger.Stream) {
+	if !isLiteralPattern(f.Group) || !isLiteralPattern(f.Topic) {
+		f.appendAdvice("No rule is suggested, because none is known to select just this group.")
 		return
 	}
-	letter := "These audit events do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
+
+	deadLetterNote := "These audit events do not show whether its proxy has the policy dlq. Without that, no dead letter would follow."
 	switch {
 	case proxy.DeadLetters:
-		letter = "Its proxy has the policy dlq, so a dead letter would follow."
+		deadLetterNote = "Its proxy has the policy dlq, so a dead letter would follow."
 	case proxy.NamesPolicies:
-		letter = "Its proxy has no policy dlq for Rejects, so no dead letter would follow."
+		deadLetterNote = "Its proxy has no policy dlq for Rejects, so no dead letter would follow."
 	}
-	effect := "Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " + letter +
-		" The work may still be under way, and the rule does not stop it. " + renewingMember
+
+	effect := "Without dry_run, the following rule would free the partition, by rejecting the record at its next Renew. " +
+		deadLetterNote +
+		" The work may still be under way, and the rule does not stop it. " + renewingMemberAdvice
 	if f.Basis == Inferred {
 		effect += " Keep dry_run until you know that other records wait because of this one."
 	}
+
 	unique := uint16(crc32.ChecksumIEEE([]byte(f.Group + "/" + f.Topic))) // several groups may be stuck on one record
 	rule := fmt.Sprintf("{name: skip-%d-%d-%04x, match: {group: %q, topic: %q, partitions: [%[1]d], offsets: %[2]d, type: renew}, do: {change: reject}, dry_run: true}",
 		*f.Partition, *f.Offset, unique, f.Group, f.Topic)
-	f.suggest(&Remedy{Effect: effect, Rules: []string{rule}})
+	f.setRemedy(&Remedy{Effect: effect, Rules: []string{rule}})
 }

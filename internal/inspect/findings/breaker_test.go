@@ -15,8 +15,10 @@ func TestBreakerPassesAPartOfARange(t *testing.T) {
 	const passes = `"policy":[{"name":"dlq","action":"pass","cause":"breaker_open"}]`
 	for _, withLetter := range []int64{1000, 1009} {
 		l := thousandAccepted()
-		l.Member("pod-a").Deliver(110, 1000, 1009, 1).Ack(111, "reject", Accepted, passes, Letters(withLetter, withLetter, ""))
-		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})); !strings.Contains(got, "breaker_open") {
+		l.Member("pod-a").Deliver(110, 1000, 1009, 1).
+			Ack(111, "reject", Accepted, passes, Letters(withLetter, withLetter, ""))
+		if got := causes(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})); !strings.Contains(got,
+			"breaker_open") {
 			t.Errorf("only %d has a letter: got %q, want the cause breaker_open", withLetter, got)
 		}
 	}
@@ -59,11 +61,15 @@ func TestBreakerIsNoFaultOfTheTopic(t *testing.T) {
 			ranges := fmt.Sprintf(`"ranges":[{"first":%d,"last":%d,"from":"reject","to":"release"}]`, first, first+9)
 			d.Ack(at+0.1, "release", Accepted, `"policy":[{"name":"dlq","action":"change",`+ranges+`,`+c.facts+`}]`)
 		}
+
 		r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{})
 		got, all := causes(r), fmt.Sprint(r)
-		blamesBoth := strings.Contains(got, string(CauseBreakerOpen)) && strings.Contains(got, string(CauseDeadLetterTopic))
-		if !strings.Contains(got, string(c.want)) || blamesBoth || !strings.Contains(all, c.text) || strings.Contains(all, "With the policy dlq") {
-			t.Errorf("%s: got %q, want only the cause %s, with %q and no advice to add dlq, in\n%+v", name, got, c.want, c.text, r.Findings)
+		blamesBoth := strings.Contains(got, string(CauseBreakerOpen)) &&
+			strings.Contains(got, string(CauseDeadLetterTopic))
+		if !strings.Contains(got, string(c.want)) || blamesBoth || !strings.Contains(all, c.text) ||
+			strings.Contains(all, "With the policy dlq") {
+			t.Errorf("%s: got %q, want only the cause %s, with %q and no advice to add dlq, in\n%+v",
+				name, got, c.want, c.text, r.Findings)
 		}
 	}
 }
@@ -75,11 +81,14 @@ func TestBreakerCountsEachRecordOnce(t *testing.T) {
 		return fmt.Sprintf(`"policy":[{"name":"dlq","action":"change","cause":"breaker_open","ranges":[{"first":%d,"last":%d,"from":"reject","to":"release"}]}]`,
 			first, last)
 	}
+
 	l := thousandAccepted()
 	m := l.Member("pod-a")
 	m.Deliver(110, 1005, 1009, 1).Ack(111, "release", Accepted, released(1005, 1009))
 	m.Deliver(112, 1000, 1009, 1).Ack(113, "release", Accepted, released(1000, 1009))
-	again := `"delivery":[{"first":1005,"last":1009,"count":2,"acquired":` + l.Stamp(112) + `},{"first":1000,"last":1004,`
+	again := `"delivery":[{"first":1005,"last":1009,"count":2,"acquired":` + l.Stamp(112) +
+		`},{"first":1000,"last":1004,`
+
 	text := strings.Replace(l.String(), `"delivery":[{"first":1000,"last":1009,`, again, 1)
 	for _, f := range ofKind(reportOn(text, ledger.Options{}, ledger.ExternalFacts{}), Failing) {
 		if f.Causes[CauseBreakerOpen] == 10 {

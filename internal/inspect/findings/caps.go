@@ -15,50 +15,59 @@ import (
 
 // This file chooses the batch size limit that makes batches fit the lock.
 
-// farSmaller is the ratio from which on two batches differ clearly in size.
-const farSmaller = 3
+// distinctBatchSizeRatio is the ratio from which on two batches differ clearly in size.
+const distinctBatchSizeRatio = 3
 
 // batchTime is the size of a batch and its hold, or their means in an interval.
 type batchTime struct{ records, hold float64 }
 
-// holdsGrowWithBatch reports whether smaller batches are known to be done sooner. For work in bulk they are not, and fit_lock would
-// starve it.
-func holdsGrowWithBatch(v *ledger.View, t *ledger.Topic) bool {
+// holdTimeGrowsWithBatchSize reports whether smaller batches are known to be done sooner. For work in bulk they are
+// not, and fit_lock would starve it.
+func holdTimeGrowsWithBatchSize(v *ledger.View, t *ledger.Topic) bool {
 	var late, usual []batchTime
-	for _, b := range withoutBystanders(t.Late) {
-		late = append(late, batchTime{float64(max(b.Records, 1)), float64(max(b.Hold, 1))})
+	for _, b := range withoutBatchesQueuedBehindLarger(t.Late) {
+		late = append(late, batchTime{records: float64(max(b.Records, 1)), hold: float64(max(b.Hold, 1))})
 	}
+
 	for _, s := range v.Series[t] {
 		for i := range s.Cells {
 			if pace := &s.Cells[i].Samples[ledger.Slowness]; pace.Batches > 0 {
-				usual = append(usual, batchTime{pace.TimePerBatch() / pace.TimePerRecord(), pace.TimePerBatch()})
+				usual = append(usual, batchTime{
+					records: pace.TimePerBatch() / pace.TimePerRecord(),
+					hold:    pace.TimePerBatch(),
+				})
 			}
 		}
 	}
-	if grows, known := growth(late); known { // those are from the same time
+
+	if grows, known := detectHoldTimeGrowth(late); known { // those are from the same time
 		return grows
 	}
-	if grows, known := growth(append(late, usual...)); grows || known && len(late) > 0 {
+	if grows, known := detectHoldTimeGrowth(append(late, usual...)); grows || (known && len(late) > 0) {
 		return grows
 	}
-	if unfinished := unfinishedBatches(v, t); len(unfinished) > 0 {
+
+	if unfinished := expiredUnackedBatches(v, t); len(unfinished) > 0 {
 		largest := slices.MaxFunc(unfinished, func(a, b expiredBatch) int { return cmp.Compare(a.records, b.records) })
-		usual = append(usual, batchTime{float64(largest.records), float64(largest.lock)}) // it takes at least that long
+		// it takes at least that long
+		usual = append(usual, batchTime{records: float64(largest.records), hold: float64(largest.lock)})
 	}
-	grows, _ := growth(usual)
+
+	grows, _ := detectHoldTimeGrowth(usual)
 	return grows
 }
 
-// growth compares the largest batch with those that are far smaller. A hold includes the wait of its acknowledgement, so it may
-// grow as slowly as the root of the size.
-func growth(all []batchTime) (grows, known bool) {
-	if len(all) == 0 {
+// detectHoldTimeGrowth compares the largest batch with those that are far smaller. A hold includes the wait of its
+// acknowledgement, so it may grow as slowly as the root of the size.
+func detectHoldTimeGrowth(batches []batchTime) (grows, known bool) {
+	if len(batches) == 0 {
 		return false, false
 	}
-	largest := slices.MaxFunc(all, func(a, b batchTime) int { return cmp.Compare(a.records, b.records) })
+
+	largest := slices.MaxFunc(batches, func(a, b batchTime) int { return cmp.Compare(a.records, b.records) })
 	var sizes, holds float64 // sums of the logarithms of the ratios
-	for _, b := range all {
-		if farSmaller*b.records <= largest.records {
+	for _, b := range batches {
+		if distinctBatchSizeRatio*b.records <= largest.records {
 			sizes += math.Log(largest.records / b.records)
 			holds += math.Log(largest.hold / b.hold)
 		}
@@ -66,60 +75,68 @@ func growth(all []batchTime) (grows, known bool) {
 	return sizes > 0 && holds >= sizes/2, sizes > 0
 }
 
-// capFor returns the rule for a topic whose members finish so many records within their lock.
-func capFor(v *ledger.View, t *ledger.Topic, records int64) fetchRule {
-	if holdsGrowWithBatch(v, t) && len(v.ProxiesWithout(release.Pacing, t.Group.Name)) == 0 {
+// batchSizeLimitRule returns the rule for a topic whose members finish so many records within their lock.
+func batchSizeLimitRule(v *ledger.View, t *ledger.Topic, records int64) fetchRule {
+	if holdTimeGrowsWithBatchSize(v, t) && len(v.ProxiesWithout(release.Pacing, t.Group.Name)) == 0 {
 		return fetchRule{name: "fit", fitLock: true}
 	}
 	return fetchRule{name: "cap", maxRecords: records}
 }
 
 // suggestBatchSizeLimit adds a remedy to a finding about batches that outlast the lock.
-func suggestCap(v *ledger.View, t *ledger.Topic, f *Finding, records int64) {
+func suggestBatchSizeLimit(v *ledger.View, t *ledger.Topic, f *Finding, records int64) {
 	ahead := ""
-	if records > 1 && slices.ContainsFunc(t.Late, fetchesAhead) {
+	if records > 1 && slices.ContainsFunc(t.Late, isFromPrefetchingClient) {
 		records /= 2
 		ahead = " franz-go fetches the next batch while it works, so two must fit."
 	}
-	r := capFor(v, t, records)
-	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s", english.GroupedCount(r.maxRecords, "record"), ahead)
+
+	r := batchSizeLimitRule(v, t, records)
+	effect := fmt.Sprintf("limit each fetch to %s, so that the batches fit the lock without a deploy.%s",
+		english.GroupedCount(r.maxRecords, "record"), ahead)
 	if r.fitLock {
 		effect = "give each member only what it finishes in half a lock, without a deploy. Hold times grow with the batch size, so smaller batches help."
 	}
 	suggestFetchRules(v, f, effect, r)
 }
 
-func fetchesAhead(b *ledger.LateBatch) bool { return strings.HasPrefix(b.Member.Software, "kgo") }
+func isFromPrefetchingClient(b *ledger.LateBatch) bool {
+	return strings.HasPrefix(b.Member.Software, "kgo")
+}
 
-// suggestForExpiry is for a time in which locks expire. A pause would only make the next batches larger.
-func suggestForExpiry(v *ledger.View, t *ledger.Topic, f *Finding, during ledger.Span) {
+// suggestRemedyForExpiredLocks is for a time in which locks expire. A pause would only make the next batches larger.
+func suggestRemedyForExpiredLocks(v *ledger.View, t *ledger.Topic, f *Finding, during ledger.Span) {
 	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool {
 		return b.Acquired.Add(b.Hold) < during.From || lockWasRaised(t, b)
 	})
-	if size := enoughBatchSize(late); len(late) > 0 && size > 0 {
+	if size := maxBatchSizeWithinLock(late); len(late) > 0 && size > 0 {
 		batches := int64(len(late))
-		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.", english.GroupedCount(batches, "batch"), english.OneOrMany(batches, "was", "were"))
-		suggestCap(v, t, f, size)
+		f.addEvidence("%s %s acknowledged after the lock, so the work goes on.",
+			english.GroupedCount(batches, "batch"), english.OneOrMany(batches, "was", "were"))
+		suggestBatchSizeLimit(v, t, f, size)
 		return
 	}
-	expired := largestAbandoned(v, t, during)
+
+	expired := largestAbandonedBatchSize(v, t, during)
 	earlier := t.Work().SumOverlapping(0, during.From).Samples[ledger.Slowness]
 	needed := float64(expired) * earlier.TimePerRecord()
 	isLarger := float64(expired) > 2*earlier.TimePerBatch()/earlier.TimePerRecord()
 	outlastsLock := earlier.Batches >= minFaultyBatches && needed > float64(cmp.Or(t.Lock, ledger.DefaultLock))
 	if len(late) == 0 && isLarger && outlastsLock {
-		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.", english.GroupedCount(expired, "record"), duration(micros.Duration(needed)))
-		suggestCap(v, t, f, recordsInLock(v, t, &earlier))
+		f.addEvidence("At the earlier pace, a batch of %s takes %s, which outlasts the lock.",
+			english.GroupedCount(expired, "record"), formatMicros(micros.Duration(needed)))
+		suggestBatchSizeLimit(v, t, f, batchSizeThatFitsLock(v, t, &earlier))
 	} else if f.span.Ongoing && len(late) == 0 {
-		f.advise("The members hang, or are still at work: only an acknowledgement can tell, so look again. A pause would make the next batches larger.")
+		f.appendAdvice("The members hang, or are still at work: only an acknowledgement can tell, so look again. A pause would make the next batches larger.")
 	}
 }
 
-// largestAbandoned returns the records of the largest batch that has ended without an acknowledgement since a time.
-func largestAbandoned(v *ledger.View, t *ledger.Topic, during ledger.Span) (largest int64) {
+// largestAbandonedBatchSize returns the records of the largest batch that has ended without an acknowledgement since a
+// time.
+func largestAbandonedBatchSize(v *ledger.View, t *ledger.Topic, during ledger.Span) (largest int64) {
 	sizes := map[*ledger.Batch]int64{}
-	for _, c := range v.Accounts[t] {
-		for _, d := range v.Abandoned[c.Partition] {
+	for _, account := range v.Accounts[t] {
+		for _, d := range v.Abandoned[account.Partition] {
 			if d.End >= during.From {
 				sizes[d.Batch] += d.Last - d.First + 1
 				largest = max(largest, sizes[d.Batch])
@@ -129,8 +146,9 @@ func largestAbandoned(v *ledger.View, t *ledger.Topic, during ledger.Span) (larg
 	return largest
 }
 
-// recordsInLock returns a batch size limit for a known pace. A member may hold two fetch responses from each broker. Its usual batches fit in any case.
-func recordsInLock(v *ledger.View, t *ledger.Topic, pace *ledger.Sample) int64 {
+// batchSizeThatFitsLock returns a batch size limit for a known pace. A member may hold two fetch responses from each
+// broker. Its usual batches fit in any case.
+func batchSizeThatFitsLock(v *ledger.View, t *ledger.Topic, pace *ledger.Sample) int64 {
 	brokers := 1
 	for _, s := range v.Series[t] {
 		brokers = max(brokers, len(s.Member.Routes))

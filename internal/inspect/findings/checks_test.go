@@ -38,15 +38,34 @@ type flow struct {
 func (f flow) survey(at int64) *sharelag.Survey {
 	end, start := f.backlog+f.arrive*at, f.finish*at
 	lag := end - start
-	p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag, Log: &sharelag.Log{Start: f.logStart, End: end}}
+	p := sharelag.Partition{
+		Group:   "billing",
+		Topic:   "orders",
+		TopicID: TopicID("orders"),
+		Start:   start,
+		Lag:     &lag,
+		Log:     &sharelag.Log{Start: f.logStart, End: end},
+	}
+
 	for _, age := range sharelag.Ages {
 		p.Log.Arrived = append(p.Log.Arrived, f.arrive*min(int64(age.Seconds()), at))
 	}
+
 	g := &sharelag.Group{Described: true, State: "Stable", Partitions: []sharelag.Partition{p}, Config: f.config}
 	for i := range f.members {
-		g.Members = append(g.Members, sharelag.Member{ID: fmt.Sprint(i), ClientID: "direct\x1b", Subscribed: []string{"orders"}, Assigned: map[string][]int32{"orders": {0}}})
+		g.Members = append(g.Members, sharelag.Member{
+			ID:         fmt.Sprint(i),
+			ClientID:   "direct\x1b",
+			Subscribed: []string{"orders"},
+			Assigned:   map[string][]int32{"orders": {0}},
+		})
 	}
-	return &sharelag.Survey{At: Time(float64(at)), Groups: map[string]*sharelag.Group{"billing": g}, Topics: map[string]sharelag.Config{"orders": f.topic}}
+
+	return &sharelag.Survey{
+		At:     Time(float64(at)),
+		Groups: map[string]*sharelag.Group{"billing": g},
+		Topics: map[string]sharelag.Config{"orders": f.topic},
+	}
 }
 
 func (f flow) brokers() ledger.ExternalFacts {
@@ -76,14 +95,18 @@ func TestSpooledLettersAreNotAccountedFor(t *testing.T) {
 	d.Ack(1, "reject", Accepted, strings.Replace(d.Letters(), "produced", "spooled", 1))
 	a.Deliver(2, 10, 99, 1).Ack(3, "accept")
 	a.Line("share.dead_letter", 30, d.Part(0, 5).Letters())
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), "not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
-	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.OutcomeSpooled, ledger.ExternalFacts{})
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}),
+		"not_checked not_checked not_checked", "4 dead letters went to a proxy's disk")
+
+	listed := read(t, New(ledger.Options{KeepRecords: true}), l.Lines()).Ledger.Records(ledger.OutcomeSpooled,
+		ledger.ExternalFacts{})
 	if len(listed) != 1 || listed[0].First != 6 || listed[0].Last != 9 || listed[0].Proxy != "pod-a" {
 		t.Errorf("spooled records: got %+v, want offsets 6 to 9 on pod-a", listed)
 	}
 
 	a.Line("share.dead_letter", 31, Letters(6, 9, "too large"))
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), "finding not_checked not_checked lost [no_payload:4]", "too large")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}),
+		"finding not_checked not_checked lost [no_payload:4]", "too large")
 }
 
 // The line of a Release names the dead letters. A log that begins after it, as a rotated file may, proves no loss.
@@ -100,14 +123,15 @@ func TestLogBeginsAfterTheLastRelease(t *testing.T) {
 			d.Lapse(1, "released")
 			got := read(t, New(ledger.Options{}), l.Written()[skipped:]).Snapshot(outside).Topics[0]
 			if got.Balance.Lost != want.Lost || got.Balance.Unknown != want.Unknown || got.Checks[Accounted] == OK {
-				t.Errorf("%s, without the first %d lines: got %s with %+v, want not ok with %d lost and %d unknown", name, skipped, got.Checks[Accounted], got.Balance, want.Lost, want.Unknown)
+				t.Errorf("%s, without the first %d lines: got %s with %+v, want not ok with %d lost and %d unknown",
+					name, skipped, got.Checks[Accounted], got.Balance, want.Lost, want.Unknown)
 			}
 		}
 	}
 }
 
-// A log that begins in the middle of the work has the end of old deliveries, but not the ones that came between them and
-// its first.
+// A log that begins in the middle of the work has the end of old deliveries, but not the ones that came between them
+// and its first.
 func TestHoleBeforeTheLogIsNotUnseen(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -123,7 +147,8 @@ func TestHoleBeforeTheLogIsNotUnseen(t *testing.T) {
 		a := l.Member("pod-a")
 		c.old(a.Deliver(0, 0, 9, 1), a)
 		a.Deliver(13, 20, 29, 1).Ack(14, "accept")
-		if got := read(t, New(ledger.Options{}), l.Written()[c.skipped:]).Snapshot(ledger.ExternalFacts{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
+		if got := read(t, New(ledger.Options{}), l.Written()[c.skipped:]).
+			Snapshot(ledger.ExternalFacts{}).Topics[0].Balance; got.Unseen != c.unseen || got.Accepted != 20 {
 			t.Errorf("%s: %v, want 20 accepted and %d unseen", name, got, c.unseen)
 		}
 	}
@@ -137,7 +162,8 @@ func TestWaitingDependsOnTheDeliveryLimit(t *testing.T) {
 	a.Deliver(0, 0, 9, 1).Ack(1, "release")
 	a.Deliver(2, 0, 9, 2).Ack(3, "release")
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
-	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked || !strings.Contains(row.Reasons[Accounted], "10 wait only if") {
+	if row := r.Topics[0]; row.Checks[Accounted] != NotChecked ||
+		!strings.Contains(row.Reasons[Accounted], "10 wait only if") {
 		t.Errorf("topic: got %+v, want accounted not_checked with \"10 wait only if\"", row)
 	}
 }
@@ -146,7 +172,9 @@ func TestFailedPolicyIsNoted(t *testing.T) {
 	t.Parallel()
 	l := new(Log)
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept", Accepted, `"policy":[{"name":"validate","action":"failed"}]`)
-	if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); !strings.Contains(fmt.Sprint(r.Notes), "failed to decide about 10 acknowledgements") {
+	if r := read(t, New(ledger.Options{}), l.Lines()).
+		Snapshot(ledger.ExternalFacts{}); !strings.Contains(fmt.Sprint(r.Notes),
+		"failed to decide about 10 acknowledgements") {
 		t.Errorf("notes: got %q, want a policy failure for 10 acknowledgements", r.Notes)
 	}
 }
@@ -158,13 +186,48 @@ func TestKeepsUp(t *testing.T) {
 		flow
 		withLog, alone, text string
 	}{
-		"healthy":            {flow{arrive: 10, finish: 10, members: 2}, "ok ok ok", "not_checked not_checked ok", "None of the waiting"},
-		"a nightly batch":    {flow{arrive: 1, finish: 10, backlog: 9000, members: 2}, "ok ok ok", "not_checked not_checked ok", "It drains"},
-		"too much arrives":   {flow{arrive: 20, finish: 10, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "20 per second against 10"},
-		"a standing lag":     {flow{arrive: 10, finish: 10, backlog: 9000, members: 2}, "ok ok finding behind", "not_checked not_checked finding behind", "does not drain"},
-		"no members":         {flow{backlog: 4280}, "not_checked not_checked finding behind", "not_checked not_checked finding behind", "Nobody fetches"},
-		"a long job":         {flow{backlog: 1, members: 1}, "not_checked not_checked not_checked", "not_checked not_checked not_checked", "jobs that are held"},
-		"room in the window": {flow{finish: 500, backlog: 1e6, members: 4, config: window}, "ok ok ok", "not_checked not_checked ok", "It drains"},
+		"healthy": {
+			flow{arrive: 10, finish: 10, members: 2},
+			"ok ok ok",
+			"not_checked not_checked ok",
+			"None of the waiting",
+		},
+		"a nightly batch": {
+			flow{arrive: 1, finish: 10, backlog: 9000, members: 2},
+			"ok ok ok",
+			"not_checked not_checked ok",
+			"It drains",
+		},
+		"too much arrives": {
+			flow{arrive: 20, finish: 10, members: 2},
+			"ok ok finding behind",
+			"not_checked not_checked finding behind",
+			"20 per second against 10",
+		},
+		"a standing lag": {
+			flow{arrive: 10, finish: 10, backlog: 9000, members: 2},
+			"ok ok finding behind",
+			"not_checked not_checked finding behind",
+			"does not drain",
+		},
+		"no members": {
+			flow{backlog: 4280},
+			"not_checked not_checked finding behind",
+			"not_checked not_checked finding behind",
+			"Nobody fetches",
+		},
+		"a long job": {
+			flow{backlog: 1, members: 1},
+			"not_checked not_checked not_checked",
+			"not_checked not_checked not_checked",
+			"jobs that are held",
+		},
+		"room in the window": {
+			flow{finish: 500, backlog: 1e6, members: 4, config: window},
+			"ok ok ok",
+			"not_checked not_checked ok",
+			"It drains",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkAnswers(t, read(t, New(ledger.Options{}), c.log(nil).Lines()).Snapshot(c.brokers()), c.withLog, c.text)
@@ -179,15 +242,20 @@ func TestStandstillIsNotSlowness(t *testing.T) {
 	f := flow{arrive: 20, finish: 10, members: 2}
 	dead := f.log(func(second int64) bool { return second >= 280 })
 	r := read(t, New(ledger.Options{}), dead.Lines()).Snapshot(f.brokers())
-	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "Nothing is finished") || strings.Contains(behind[0].Advice, "Add members") {
-		t.Errorf("findings: got %+v, want one behind with \"Nothing is finished\" and no advice to add members", r.Findings)
+	if behind := ofKind(r, Behind); len(behind) != 1 || !strings.Contains(behind[0].Text, "Nothing is finished") ||
+		strings.Contains(behind[0].Advice, "Add members") {
+		t.Errorf("findings: got %+v, want one behind with \"Nothing is finished\" and no advice to add members",
+			r.Findings)
 	}
 }
 
 func TestHotPartitionHasItsShareOfArrivals(t *testing.T) {
 	t.Parallel()
 	hot := flow{arrive: 20, finish: 10, members: 1}
-	for otherArrives, text := range map[int64]string{1: "and 95 % of the last minute", 20: "and 50 % of the last minute"} {
+	for otherArrives, text := range map[int64]string{
+		1:  "and 95 % of the last minute",
+		20: "and 50 % of the last minute",
+	} {
 		outside := hot.brokers()
 		for _, s := range []*sharelag.Survey{outside.Brokers, outside.Brokers.Earlier} {
 			other := flow{arrive: otherArrives, finish: otherArrives}.survey(300).Groups["billing"].Partitions[0]
@@ -207,7 +275,8 @@ func TestNeglectedPartition(t *testing.T) {
 		stalled.Partition = 1
 		s.Groups["billing"].Partitions = append(s.Groups["billing"].Partitions, stalled)
 	}
-	checkAnswers(t, read(t, New(ledger.Options{}), draining.log(nil).Lines()).Snapshot(outside), "ok ok finding behind", "Partition 1 of orders")
+	checkAnswers(t, read(t, New(ledger.Options{}), draining.log(nil).Lines()).Snapshot(outside), "ok ok finding behind",
+		"Partition 1 of orders")
 }
 
 func TestHoles(t *testing.T) {
@@ -219,20 +288,32 @@ func TestHoles(t *testing.T) {
 		change(&f)
 		return f.brokers()
 	}
+
 	for name, c := range map[string]struct {
 		skip       func(int64) bool
 		options    ledger.Options
 		outside    ledger.ExternalFacts
 		want, text string
 	}{
-		"files":                  {middle, ledger.Options{}, ledger.ExternalFacts{}, "finding ok not_checked unseen", "passed 100 records"},
-		"one proxy":              {middle, ledger.Options{}, ledger.ExternalFacts{OneProxy: true}, "not_checked ok not_checked", "100 are not in this proxy's log"},
-		"before the period":      {middle, ledger.Options{Since: Time(200)}, ledger.ExternalFacts{}, "ok ok not_checked", "1,000 accepted"},
-		"a line on its way":      {func(s int64) bool { return s == 298 }, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 newer than the log"},
-		"no proxy":               {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
-		"retention":              {middle, ledger.Options{}, with(func(f *flow) { f.logStart = 2000 }), "finding ok ok unseen", "100 records of orders were deleted"},
-		"compaction":             {middle, ledger.Options{}, with(func(f *flow) { f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"} }), "not_checked ok ok", "compacted"},
-		"the last proxy is gone": {func(s int64) bool { return s >= 200 }, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", "passed 1,000 records"},
+		"files": {middle, ledger.Options{}, ledger.ExternalFacts{}, "finding ok not_checked unseen",
+			"passed 100 records"},
+		"one proxy": {middle, ledger.Options{}, ledger.ExternalFacts{OneProxy: true},
+			"not_checked ok not_checked", "100 are not in this proxy's log"},
+		"before the period": {middle, ledger.Options{Since: Time(200)}, ledger.ExternalFacts{},
+			"ok ok not_checked", "1,000 accepted"},
+		"a line on its way": {func(s int64) bool {
+			return s == 298
+		}, ledger.Options{Sink: "kafka:"}, ledger.ExternalFacts{}, "ok ok not_checked", "10 newer than the log"},
+		"no proxy": {middle, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", `"direct\x1b"`},
+		"retention": {middle, ledger.Options{}, with(func(f *flow) {
+			f.logStart = 2000
+		}), "finding ok ok unseen", "100 records of orders were deleted"},
+		"compaction": {middle, ledger.Options{}, with(func(f *flow) {
+			f.topic = sharelag.Config{sharelag.CleanupPolicy: "compact"}
+		}), "not_checked ok ok", "compacted"},
+		"the last proxy is gone": {func(s int64) bool {
+			return s >= 200
+		}, ledger.Options{}, healthy.brokers(), "finding ok ok unseen", "passed 1,000 records"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkAnswers(t, read(t, New(c.options), healthy.log(c.skip).Lines()).Snapshot(c.outside), c.want, c.text)
@@ -248,9 +329,11 @@ func TestPartitionThatNoProxySaw(t *testing.T) {
 	m.Partition = 1
 	newTraffic(1).work(m, 0, 300, 1, 5, 0)
 	outside := flow{arrive: 10, finish: 10, members: 1}.brokers()
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "finding ok not_checked unseen", "passed 1,200 records")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "finding ok not_checked unseen",
+		"passed 1,200 records")
 	outside.CompleteSince = Time(295)
-	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "not_checked ok not_checked", "1,200 were passed")
+	checkAnswers(t, read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside), "not_checked ok not_checked",
+		"1,200 were passed")
 }
 
 func TestAnswersFromTheLog(t *testing.T) {
@@ -260,16 +343,23 @@ func TestAnswersFromTheLog(t *testing.T) {
 	badRecords := func(w *traffic, m Consumer, share float64) {
 		for at := range 100 {
 			d := w.deliver(m, float64(at), 10)
-			d.AckEach(float64(at)+0.05, func(int64) string { return map[bool]string{true: "reject", false: "accept"}[w.rng.Float64() < share] }, Accepted, d.Letters())
+			d.AckEach(float64(at)+0.05, func(int64) string {
+				return map[bool]string{true: "reject", false: "accept"}[w.rng.Float64() < share]
+			}, Accepted, d.Letters())
 		}
 	}
+
 	for name, c := range map[string]struct {
 		write      func(w *traffic, a, b Consumer)
 		options    ledger.Options
 		want, text string
 	}{
-		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 1) }, want: "ok finding not_checked failing", text: "no healthy period"},
-		"most is rejected from the start":       {write: func(w *traffic, a, b Consumer) { badRecords(w, a, 0.7) }, want: "ok not_checked not_checked", text: "from a healthy period"},
+		"everything is rejected from the start": {write: func(w *traffic, a, b Consumer) {
+			badRecords(w, a, 1)
+		}, want: "ok finding not_checked failing", text: "no healthy period"},
+		"most is rejected from the start": {write: func(w *traffic, a, b Consumer) {
+			badRecords(w, a, 0.7)
+		}, want: "ok not_checked not_checked", text: "from a healthy period"},
 		"an outage has just begun": {write: func(w *traffic, a, b Consumer) {
 			steady(w, a, 0, 100)
 			w.work(a, 101, 105, 1, 5, 1)
@@ -318,7 +408,8 @@ func TestAnswersFromTheLog(t *testing.T) {
 			steady(w, b, 20, 100)
 		}, want: clear, text: "A redrive runs that work again"},
 		"the log of a plugin": {write: func(w *traffic, a, b Consumer) {
-			a.Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"accept"}],"forwarded":"same"},`+Accepted)
+			a.Line("share.ack", 20,
+				`"ack":{"asked":[{"first":0,"last":1,"type":"accept"}],"forwarded":"same"},`+Accepted)
 		}, want: "not_checked not_checked not_checked log_incomplete pod-a", text: "audit plugin"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -333,11 +424,13 @@ func TestAcknowledgementThatABrokerNeverGot(t *testing.T) {
 	t.Parallel()
 	var l Log
 	d := l.Member("pod-a").Deliver(0, 0, 9, 1)
-	d.Ack(2, "accept", `"verdict":{"state":"not_sent","scope":"request","answered_by":"proxy","reason":"connection_ended"}`)
+	d.Ack(2, "accept",
+		`"verdict":{"state":"not_sent","scope":"request","answered_by":"proxy","reason":"connection_ended"}`)
 	d.Lapse(2.1, "broker_closed")
 	l.Member("pod-b").Deliver(60, 0, 9, 1).Ack(61, "accept")
 	a := New(ledger.Options{})
 	addAll(a, []byte(strings.Replace(l.String(), `"forwarded":"same"`, `"forwarded":[]`, 1)))
+
 	if got := brief(a.Snapshot(ledger.ExternalFacts{})); got != "repeated [broker_closed:10]" {
 		t.Errorf("findings: got %q, want repeated [broker_closed:10]", got)
 	}
@@ -349,16 +442,24 @@ func TestLowerDeliveryLimit(t *testing.T) {
 	var l Log
 	w, m := newTraffic(1), l.Member("pod-a")
 	w.next = 5
+
 	for count := 1; count <= 3; count++ {
 		m.Deliver(float64(count), 0, 4, count).Ack(float64(count)+0.5, "release")
 	}
+
 	w.work(m, 4, 60, 1, 5, 0)
 	a := New(ledger.Options{})
 	addAll(a, []byte(strings.ReplaceAll(l.String(), `"limit_source":"broker"`, `"limit_source":"assumed"`)))
 	limit := func(n string) ledger.ExternalFacts {
-		return ledger.ExternalFacts{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}}}}
+		return ledger.ExternalFacts{
+			Brokers: &sharelag.Survey{
+				Groups: map[string]*sharelag.Group{"billing": {Config: sharelag.Config{sharelag.DeliveryLimit: n}}},
+			},
+		}
 	}
-	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{}), "finding ok not_checked lost [delivery_limit:5]", "limit of 3 is an assumption")
+
+	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{}), "finding ok not_checked lost [delivery_limit:5]",
+		"limit of 3 is an assumption")
 	checkAnswers(t, a.Snapshot(limit("3")), "finding ok not_checked lost [delivery_limit:5]", "")
 	checkAnswers(t, a.Snapshot(limit("5")), "not_checked ok not_checked", "5 were given back")
 	checkAnswers(t, a.Snapshot(ledger.ExternalFacts{OneProxy: true}), "not_checked ok not_checked", "DescribeConfigs")
@@ -366,14 +467,15 @@ func TestLowerDeliveryLimit(t *testing.T) {
 
 func TestRecordsAfterThePeriodAreNotUnknown(t *testing.T) {
 	t.Parallel()
-	for unlogged, want := range map[int64]Answer{0: OK, 50: NotChecked} {
+	for unlogged, want := range map[int64]CheckResult{0: OK, 50: NotChecked} {
 		q := newSteadyQueue()
 		q.next += unlogged
 		q.flow(100)
 		outside := standing{at: 201, start: q.next, end: q.next}.brokers(q.Consumer)
 		r := reportOn(q.String(), ledger.Options{Until: Time(100.5)}, outside)
 		if r.Checks[Accounted] != want {
-			t.Errorf("accounted with %d unlogged: got %s (%v), want %s", unlogged, r.Checks[Accounted], r.Topics[0].Reasons, want)
+			t.Errorf("accounted with %d unlogged: got %s (%v), want %s",
+				unlogged, r.Checks[Accounted], r.Topics[0].Reasons, want)
 		}
 	}
 }
@@ -386,7 +488,8 @@ func TestRetentionDeletesReleasedRecords(t *testing.T) {
 	q.flow(30)
 	outside := standing{at: 132, start: 140, end: 140}.brokers(q.Consumer)
 	outside.Brokers.Groups["billing"].Partitions[0].Log.Start = 107
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "not_checked ok ok", "7 were given back, and the topic no longer has them")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "not_checked ok ok",
+		"7 were given back, and the topic no longer has them")
 }
 
 func TestBacklogGetsFactsAndNoAdvice(t *testing.T) {
@@ -397,7 +500,8 @@ func TestBacklogGetsFactsAndNoAdvice(t *testing.T) {
 		l.Member("pod-a").Deliver(300, 3000, 3049+held, 1)
 		behind := ofKind(reportOn(l.String(), ledger.Options{}, f.brokers()), Behind)
 		if len(behind) != 1 || behind[0].Causes[cause] == 0 || behind[0].Advice != "" {
-			t.Errorf("behind findings with %d held: got %+v, want one with the cause %s and no advice", held, behind, cause)
+			t.Errorf("behind findings with %d held: got %+v, want one with the cause %s and no advice",
+				held, behind, cause)
 		}
 	}
 }
@@ -409,20 +513,37 @@ func TestRepeatingABatchIsNotKeepingUp(t *testing.T) {
 	m.Deliver(1, 0, 69, 1).Expire()
 	m.Deliver(36, 0, 69, 2)
 	lag := int64(70)
-	p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Lag: &lag, Log: &sharelag.Log{End: 70, Arrived: []int64{0, 0, 70, 70, 70}}}
+	p := sharelag.Partition{
+		Group:   "billing",
+		Topic:   "orders",
+		TopicID: TopicID("orders"),
+		Lag:     &lag,
+		Log:     &sharelag.Log{End: 70, Arrived: []int64{0, 0, 70, 70, 70}},
+	}
+
 	member := sharelag.Member{ID: m.ID, Subscribed: []string{"orders"}, Assigned: map[string][]int32{"orders": {0}}}
-	g := &sharelag.Group{Described: true, State: "Stable", Members: []sharelag.Member{member}, Partitions: []sharelag.Partition{p}}
-	outside := ledger.ExternalFacts{Brokers: &sharelag.Survey{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}}}
+	g := &sharelag.Group{
+		Described:  true,
+		State:      "Stable",
+		Members:    []sharelag.Member{member},
+		Partitions: []sharelag.Partition{p},
+	}
+
+	outside := ledger.ExternalFacts{
+		Brokers: &sharelag.Survey{At: Time(40), Groups: map[string]*sharelag.Group{"billing": g}},
+	}
+
 	row := read(t, New(ledger.Options{}), l.Lines()).Snapshot(outside).Topics[0]
 	if row.Checks[KeepsUp] != NotChecked || !strings.Contains(row.Reasons[KeepsUp], "come again") {
-		t.Errorf("keeps_up is %s: %s; want it not checked, because the records have come again", row.Checks[KeepsUp], row.Reasons[KeepsUp])
+		t.Errorf("keeps_up is %s: %s; want it not checked, because the records have come again",
+			row.Checks[KeepsUp], row.Reasons[KeepsUp])
 	}
 }
 
 // The proxy has restarted, and fell silent before the first delivery of its new run.
 func TestGroupGoesOnBehindASilentProxy(t *testing.T) {
 	t.Parallel()
-	for passed, want := range map[int64]Answer{1000: OK, 1100: NotChecked} {
+	for passed, want := range map[int64]CheckResult{1000: OK, 1100: NotChecked} {
 		l := thousandAccepted()
 		l.Control("pod-a", 101, `"kind":"stop"`)
 		outside := standing{at: 140, start: passed, end: passed}.brokers(l.Member("pod-a"))
@@ -441,7 +562,9 @@ func TestLagOfSettledRecordsIsNotOK(t *testing.T) {
 	l.Member("pod-a").Deliver(1, 0, 9, 1).Ack(2, "accept")
 	l.Control("pod-a", 305, `"kind":"digest"`)
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(flow{backlog: 10, members: 1}.brokers())
-	if got := r.Topics[0].Checks[KeepsUp]; got != NotChecked || !strings.Contains(r.Topics[0].Reasons[KeepsUp], "reset") {
-		t.Errorf("keeps up is %s: %s; want it not checked, with a word about a reset", got, r.Topics[0].Reasons[KeepsUp])
+	if got := r.Topics[0].Checks[KeepsUp]; got != NotChecked ||
+		!strings.Contains(r.Topics[0].Reasons[KeepsUp], "reset") {
+		t.Errorf("keeps up is %s: %s; want it not checked, with a word about a reset",
+			got, r.Topics[0].Reasons[KeepsUp])
 	}
 }

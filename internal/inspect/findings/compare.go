@@ -25,37 +25,40 @@ const (
 
 // stratum is an interval on one topic in which both the suspect and its peers have worked.
 type stratum struct {
-	start, end micros.Time
-	own, peers ledger.Sample
+	start, end     micros.Time
+	subject, peers ledger.Sample
 }
 
-// strataOf returns the strata of a suspect, oldest first. everybody includes the suspect. What the peers did more than a
-// lock before its first delivery or after its last is left out: a pod that it has replaced is no peer.
-func strataOf(own, everybody []stratum, t *ledger.Topic) (all []stratum) {
+// pairSuspectWithPeers returns the strata of a suspect, oldest first. everybody includes the suspect. What the peers
+// did more than a lock before its first delivery or after its last is left out: a pod that it has replaced is no peer.
+func pairSuspectWithPeers(suspectStrata, everybody []stratum, t *ledger.Topic) (all []stratum) {
 	reach := max(t.Lock, t.Width)
-	first := own[0].start.Add(-reach)
-	last := own[len(own)-1].start.Add(reach)
+	first := suspectStrata[0].start.Add(-reach)
+	last := suspectStrata[len(suspectStrata)-1].start.Add(reach)
 	var open stratum
 	for i := range everybody {
 		s := &everybody[i]
 		if s.start < first || s.start > last {
 			continue
 		}
-		open.peers.Add(&s.own)
-		if len(own) > 0 && own[0].start == s.start {
+
+		open.peers.Add(&s.subject)
+		if len(suspectStrata) > 0 && suspectStrata[0].start == s.start {
 			open.start = ledger.Earliest(open.start, s.start)
 			open.end = s.end
-			open.own.Add(&own[0].own)
-			open.peers.Remove(&own[0].own)
-			own = own[1:]
+			open.subject.Add(&suspectStrata[0].subject)
+			open.peers.Remove(&suspectStrata[0].subject)
+			suspectStrata = suspectStrata[1:]
 		}
-		if open.own.Records > 0 && open.peers.Records > 0 {
+
+		if open.subject.Records > 0 && open.peers.Records > 0 {
 			all = append(all, open)
 			open = stratum{}
 		}
 	}
+
 	// What only the suspect did at the end has nothing to be compared with.
-	if len(all) > 0 && open.own.Records == 0 {
+	if len(all) > 0 && open.subject.Records == 0 {
 		all[len(all)-1].peers.Add(&open.peers)
 	}
 	return all
@@ -64,19 +67,19 @@ func strataOf(own, everybody []stratum, t *ledger.Topic) (all []stratum) {
 // comparison is the result for some strata.
 type comparison struct {
 	ledger.Span
-	own, peers ledger.Sample
+	subject, peers ledger.Sample
 	// peerRate is the share of faults that the peers would have had on the suspect's mix of times.
 	peerRate float64
-	// The evidence is the logarithm of the likelihood ratio for "the suspect differs". Counting records shows more if they
-	// fail one by one. Counting batches shows more if the suspect's are much larger than those of its peers, as they are
-	// when records pile up while it hangs.
+	// The evidence is the logarithm of the likelihood ratio for "the suspect differs". Counting records shows more if
+	// they fail one by one. Counting batches shows more if the suspect's are much larger than those of its peers, as
+	// they are when records pile up while it hangs.
 	byRecords, byBatches float64
 }
 
 // contrast adds up how many faults the suspect has, and how many it would have if all were alike.
 type contrast struct{ observed, expected, total float64 }
 
-func (c *contrast) add(ownFaults, ownSize, peerFaults, peerSize float64) {
+func (c *contrast) addStratum(ownFaults, ownSize, peerFaults, peerSize float64) {
 	if ownSize+peerSize > 0 {
 		c.observed += ownFaults
 		c.expected += (ownFaults + peerFaults) * ownSize / (ownSize + peerSize)
@@ -84,7 +87,7 @@ func (c *contrast) add(ownFaults, ownSize, peerFaults, peerSize float64) {
 	}
 }
 
-func (c *contrast) evidence() float64 {
+func (c *contrast) logLikelihoodRatio() float64 {
 	if c.observed <= c.expected || c.expected <= 0 {
 		return 0
 	}
@@ -95,93 +98,106 @@ func (c *contrast) evidence() float64 {
 	return evidence
 }
 
-// compare weighs the strata as Mantel and Haenszel do.
-func compare(strata []stratum) (c comparison) {
+// compareWithPeers weighs the strata as Mantel and Haenszel do.
+func compareWithPeers(strata []stratum) (c comparison) {
 	var records, batches contrast
 	var weights, ownRate, peerRate float64
 	for i := range strata {
-		own := &strata[i].own
+		subject := &strata[i].subject
 		peers := &strata[i].peers
-		c.own.Add(own)
+		c.subject.Add(subject)
 		c.peers.Add(peers)
-		records.add(float64(own.Faulty), float64(own.Records), float64(peers.Faulty), float64(peers.Records))
+		records.addStratum(float64(subject.Faulty), float64(subject.Records), float64(peers.Faulty),
+			float64(peers.Records))
+
 		// A batch counts with its share of faulty records. One large batch must not stand for several.
-		ownBatches := float64(own.AllBatches)
+		ownBatches := float64(subject.AllBatches)
 		peerBatches := float64(peers.AllBatches)
-		batches.add(min(own.Rate()*ownBatches, float64(own.Batches)), ownBatches, peers.Rate()*peerBatches, peerBatches)
-		weight := float64(own.Records) * float64(peers.Records) / float64(own.Records+peers.Records)
+		batches.addStratum(min(subject.Rate()*ownBatches, float64(subject.Batches)), ownBatches,
+			peers.Rate()*peerBatches, peerBatches)
+		weight := float64(subject.Records) * float64(peers.Records) / float64(subject.Records+peers.Records)
 		weights += weight
-		ownRate += weight * own.Rate()
+		ownRate += weight * subject.Rate()
 		peerRate += weight * peers.Rate()
 	}
+
 	if ownRate <= peerRate {
-		c.peerRate = c.own.Rate()
+		c.peerRate = c.subject.Rate()
 		return c
 	}
+
 	// The suspect's plain rate may be above its weighted one. The peers' rate keeps its proportion to it.
-	c.peerRate = max(peerRate/weights, c.own.Rate()*peerRate/ownRate)
-	c.byRecords = records.evidence() / clusterSize(&c.own, &c.peers)
-	c.byBatches = batches.evidence()
+	c.peerRate = max(peerRate/weights, c.subject.Rate()*peerRate/ownRate)
+	c.byRecords = records.logLikelihoodRatio() / estimateFaultClusterSize(&c.subject, &c.peers)
+	c.byBatches = batches.logLikelihoodRatio()
 	return c
 }
 
-// clusterSize returns how many faulty records count as one observation: 1 if records fail one by one, and the size of a
-// batch if batches fail as a whole. Few batches cannot show which it is, so the estimate begins at the latter.
-func clusterSize(own, peers *ledger.Sample) float64 {
+// estimateFaultClusterSize returns how many faulty records count as one observation: 1 if records fail one by one, and
+// the size of a batch if batches fail as a whole. Few batches cannot show which it is, so the estimate begins at the
+// latter.
+func estimateFaultClusterSize(subject, peers *ledger.Sample) float64 {
 	const priorBatches = 1
-	whole := max((own.FaultySquared+peers.FaultySquared)/float64(own.Faulty+peers.Faulty), 1)
-	observed := min(max(own.Dispersion(whole), peers.Dispersion(whole), 1), whole)
-	batches := float64(max(own.Batches+peers.Batches, 0))
+	whole := max((subject.FaultySquared+peers.FaultySquared)/float64(subject.Faulty+peers.Faulty), 1)
+	observed := min(max(subject.Dispersion(whole), peers.Dispersion(whole), 1), whole)
+	batches := float64(max(subject.Batches+peers.Batches, 0))
 	return (batches*observed + priorBatches*whole) / (batches + priorBatches)
 }
 
-// farMore reports whether the difference matters, if it is no chance.
-func farMore(own, peers float64) bool {
-	return own-peers >= minExcess && own*(1-peers) >= minOddsRatio*peers*(1-own)
+// isFarHigherRate reports whether the difference matters, if it is no chance.
+func isFarHigherRate(rate, peerRate float64) bool {
+	return rate-peerRate >= minExcess && rate*(1-peerRate) >= minOddsRatio*peerRate*(1-rate)
 }
 
-// stands reports whether the suspect is an outlier. With more comparisons, chance has more opportunities.
-func (c *comparison) stands(tries int) bool {
-	return farMore(c.own.Rate(), c.peerRate) && c.own.Batches >= minFaultyBatches && max(c.byRecords, c.byBatches) >= enoughEvidence(tries)
+// isSignificant reports whether the suspect is an outlier. With more comparisons, chance has more opportunities.
+func (c *comparison) isSignificant(tries int) bool {
+	return isFarHigherRate(c.subject.Rate(), c.peerRate) && c.subject.Batches >= minFaultyBatches &&
+		max(c.byRecords, c.byBatches) >= evidenceThreshold(tries)
 }
 
-func enoughEvidence(tries int) float64 { return minEvidence + math.Log(float64(tries)) }
+func evidenceThreshold(tries int) float64 { return minEvidence + math.Log(float64(tries)) }
 
-func sumStrata(strata []stratum) (own, peers ledger.Sample) {
+func sumStrata(strata []stratum) (subject, peers ledger.Sample) {
 	for i := range strata {
-		own.Add(&strata[i].own)
+		subject.Add(&strata[i].subject)
 		peers.Add(&strata[i].peers)
 	}
-	return own, peers
+	return subject, peers
 }
 
-// judge returns the episodes in which a suspect differs from its peers. A short difference that is over is what a run of
-// bad records looks like, and does not count.
-func judge(strata []stratum, suspects int) (all []comparison) {
-	whole := compare(strata)
-	tries := suspects * periodTries(strata)
-	excess := func(s *stratum) float64 { return above(min(s.peers.Rate()+minExcess, 1))(s) }
+// findFaultRateDeviations returns the episodes in which a suspect differs from its peers. A short difference that is
+// over is what a run of bad records looks like, and does not count.
+func findFaultRateDeviations(strata []stratum, suspectCount int) (all []comparison) {
+	whole := compareWithPeers(strata)
+	tries := suspectCount * effectiveComparisonCount(strata)
+	excess := func(s *stratum) float64 { return excessOverShare(min(s.peers.Rate()+minExcess, 1))(s) }
 	var rest []stratum
 	next := 0
-	for _, e := range episodes(strata, ledger.Rejecting, excess) {
+
+	for _, e := range findEpisodes(strata, ledger.Rejecting, excess) {
 		endedLately := len(strata)-e.end < len(strata)/4 && !e.isContradictedBy(strata)
 		whole.Span = ledger.Span{From: strata[0].start, To: e.To, Ongoing: e.Ongoing || endedLately}
-		c := compare(strata[e.first:e.end])
+		c := compareWithPeers(strata[e.first:e.end])
 		c.Span = e.Span
+
 		sinceThen := c
 		if e.Ongoing {
-			sinceThen = compare(strata[e.first:])
+			sinceThen = compareWithPeers(strata[e.first:])
 		}
-		large := sinceThen.own.Rate()-sinceThen.peerRate >= minRecentExcess && (e.Ongoing || e.To.Sub(e.From) >= ledger.MinTroubleDuration)
-		if c.stands(tries) && (large && sinceThen.stands(tries) || farMore(whole.own.Rate(), whole.peerRate)) {
+
+		large := sinceThen.subject.Rate()-sinceThen.peerRate >= minRecentExcess &&
+			(e.Ongoing || e.To.Sub(e.From) >= ledger.MinTroubleDuration)
+		if c.isSignificant(tries) &&
+			((large && sinceThen.isSignificant(tries)) || isFarHigherRate(whole.subject.Rate(), whole.peerRate)) {
 			all = append(all, c)
 			rest = append(rest, strata[next:e.first]...)
 			next = e.end
 		}
 	}
+
 	// Chance alone makes episodes of a steady difference. They count only if the other time is clearly better.
-	other := compare(append(rest, strata[next:]...))
-	if whole.stands(suspects) && farMore(other.own.Rate(), other.peerRate) {
+	other := compareWithPeers(append(rest, strata[next:]...))
+	if whole.isSignificant(suspectCount) && isFarHigherRate(other.subject.Rate(), other.peerRate) {
 		return []comparison{whole}
 	}
 	return all

@@ -12,41 +12,48 @@ import (
 
 // spanOfEvents returns the span of single events in a topic. They have ended once the next one is long overdue.
 func spanOfEvents(v *ledger.View, t *ledger.Topic, first, last micros.Time, events int64) ledger.Span {
-	overdue := min((5 * last.Sub(first)).Per(max(events-1, 1)), longestPause)
-	return ledger.Span{From: first, To: last.Add(1), Ongoing: v.LogCompleteUntil(t).Sub(last) < max(overdue, 2*t.Lock, micros.Minute)}
+	overdue := min((5 * last.Sub(first)).Per(max(events-1, 1)), maxGapWithinEpisode)
+	return ledger.Span{
+		From:    first,
+		To:      last.Add(1),
+		Ongoing: v.LogCompleteUntil(t).Sub(last) < max(overdue, 2*t.Lock, micros.Minute),
+	}
 }
 
-// longestPause is the longest time between two events of the same trouble.
-const longestPause = 5 * micros.Minute
+// maxGapWithinEpisode is the longest time between two events of the same trouble.
+const maxGapWithinEpisode = 5 * micros.Minute
 
 // episode is a run of strata in which a fault goes beyond the tolerable.
 type episode struct {
 	ledger.Span
 	first, end int // indexes of the strata
-	own        ledger.Sample
+	subject    ledger.Sample
 }
 
-// episodes returns all episodes, oldest first. It is Page's cumulative sum of excess: an episode runs to the peak of the sum.
-// It has ended if the sum is back at zero, or if the time since the peak is better beyond chance.
-func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (all []episode) {
+// findEpisodes returns all episodes, oldest first. It is Page's cumulative sum of excess: an episode runs to the peak
+// of the sum. It has ended if the sum is back at zero, or if the time since the peak is better beyond chance.
+func findEpisodes(strata []stratum, fault ledger.Fault, excess func(*stratum) float64) (all []episode) {
 	for next := 0; next < len(strata); {
 		e := episode{Span: ledger.Span{From: strata[next].start, Ongoing: true}, first: next}
 		var sum, peak float64
 		var since ledger.Sample
 		for i := next; i < len(strata) && e.Ongoing; i++ {
 			sum += excess(&strata[i])
-			since.Add(&strata[i].own)
+			since.Add(&strata[i].subject)
 			if sum > peak {
 				peak = sum
 				e.end = i + 1
 				e.To = strata[i].end
-				e.own.Add(&since)
+				e.subject.Add(&since)
 				since = ledger.Sample{}
 			}
-			recovered := strata[i].end.Sub(e.To) >= ledger.MinTroubleDuration && evidenceOf(f, &e.own, &since) >= minEvidence
+
+			recovered := strata[i].end.Sub(e.To) >= ledger.MinTroubleDuration &&
+				sampleDifferenceEvidence(fault, &e.subject, &since) >= minEvidence
 			e.Ongoing = sum > 0 && !recovered
 		}
-		if e.Ongoing && f != ledger.Slowness && e.isContradictedBy(strata) {
+
+		if e.Ongoing && fault != ledger.Slowness && e.isContradictedBy(strata) {
 			e.Ongoing = false
 		}
 		if peak > 0 {
@@ -57,6 +64,7 @@ func episodes(strata []stratum, f ledger.Fault, excess func(*stratum) float64) (
 		}
 		next = max(e.end, next+1)
 	}
+
 	return all
 }
 
@@ -67,26 +75,28 @@ func (e *episode) isContradictedBy(strata []stratum) bool {
 	recentFrom := strata[len(strata)-1].end.Add(-micros.Minute)
 	var recent ledger.Sample
 	for i := len(strata) - 1; i >= e.end && strata[i].end > recentFrom; i-- {
-		recent.Add(&strata[i].own)
+		recent.Add(&strata[i].subject)
 	}
 
-	expectedFaults := e.own.Rate() * float64(recent.Records)
-	return e.To <= recentFrom && expectedFaults >= enoughRecords && recoveryFactor*float64(recent.Faulty) < expectedFaults
+	expectedFaults := e.subject.Rate() * float64(recent.Records)
+	return e.To <= recentFrom && expectedFaults >= minSampleRecords &&
+		recoveryFactor*float64(recent.Faulty) < expectedFaults
 }
 
-// evidenceOf returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one trial.
-func evidenceOf(f ledger.Fault, a, b *ledger.Sample) float64 {
+// sampleDifferenceEvidence returns the logarithm of the likelihood ratio for "the samples differ". Each batch is one
+// trial.
+func sampleDifferenceEvidence(fault ledger.Fault, a, b *ledger.Sample) float64 {
 	switch {
 	case a.AllBatches == 0 || b.AllBatches == 0:
 		return 0
-	case f == ledger.Slowness:
-		return slowEvidence(a, b)
+	case fault == ledger.Slowness:
+		return paceDifferenceEvidence(a, b)
 	}
-	return rateEvidence(a.Rate(), a.Trials(), b.Rate(), b.Trials())
+	return rateDifferenceEvidence(a.Rate(), a.Trials(), b.Rate(), b.Trials())
 }
 
-// rateEvidence is evidence for two rates, each of so many independent trials.
-func rateEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
+// rateDifferenceEvidence is evidence for two rates, each of so many independent trials.
+func rateDifferenceEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
 	entropy := func(p float64) float64 {
 		if p <= 0 || p >= 1 {
 			return 0
@@ -99,21 +109,22 @@ func rateEvidence(p float64, pTrials int64, q float64, qTrials int64) float64 {
 }
 
 // excessOverShare returns a function that counts a stratum's faulty records beyond a tolerated share.
-func above(share float64) func(*stratum) float64 {
-	return func(s *stratum) float64 { return float64(s.own.Faulty) - share*float64(s.own.Records) }
+func excessOverShare(share float64) func(*stratum) float64 {
+	return func(s *stratum) float64 { return float64(s.subject.Faulty) - share*float64(s.subject.Records) }
 }
 
-// effectiveComparisonCount returns how many independent comparisons the choice of a period counts for. Overlapping periods are nearly the same comparison, so their number counts by its logarithm.
-func periodTries(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
+// effectiveComparisonCount returns how many independent comparisons the choice of a period counts for. Overlapping
+// periods are nearly the same comparison, so their number counts by its logarithm.
+func effectiveComparisonCount(strata []stratum) int { return 1 + bits.Len(uint(len(strata))) }
 
-func strataOfWork(w *ledger.Work, f ledger.Fault) (all []stratum) {
-	if total := ledger.SumCells(w.Cells); f != ledger.Slowness && total.SampleOf(f).Faulty == 0 {
+func splitWorkIntoStrata(work *ledger.Work, fault ledger.Fault) (all []stratum) {
+	if total := ledger.SumCells(work.Cells); fault != ledger.Slowness && total.SampleOf(fault).Faulty == 0 {
 		return nil
 	}
-	for i := range w.Cells {
-		c := &w.Cells[i]
-		if s := c.SampleOf(f); s.Records > 0 || s.AllBatches > 0 {
-			all = append(all, stratum{start: c.Start, end: c.Start.Add(w.Width), own: s})
+	for i := range work.Cells {
+		c := &work.Cells[i]
+		if s := c.SampleOf(fault); s.Records > 0 || s.AllBatches > 0 {
+			all = append(all, stratum{start: c.Start, end: c.Start.Add(work.Width), subject: s})
 		}
 	}
 	return all

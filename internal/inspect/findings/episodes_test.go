@@ -29,6 +29,7 @@ func writeGroup(l *Log, group string, seed uint64, length, every float64, incide
 		at, pod := float64(i)*every, i%podsOfGroup
 		m := l.Member(fmt.Sprint(group, "-", pod))
 		m.Group = group
+
 		rejects, hold := 0.01, 0.05
 		for _, one := range incidents {
 			if one.from <= at && at < one.to && pod < one.pods {
@@ -36,8 +37,11 @@ func writeGroup(l *Log, group string, seed uint64, length, every float64, incide
 				hold = max(hold, one.hold)
 			}
 		}
+
 		d := w.deliver(m, at, 5)
-		d.AckEach(at+hold, func(int64) string { return map[bool]string{true: "reject", false: "accept"}[w.rng.Float64() < rejects] })
+		d.AckEach(at+hold, func(int64) string {
+			return map[bool]string{true: "reject", false: "accept"}[w.rng.Float64() < rejects]
+		})
 	}
 }
 
@@ -52,7 +56,8 @@ var incidentKinds = []struct {
 	kind Kind
 }{
 	{incident{pods: podsOfGroup, rejects: 1}, Failing}, {incident{pods: podsOfGroup, rejects: 0.35}, Failing},
-	{incident{pods: podsOfGroup, hold: 3}, Slow}, {incident{pods: 1, rejects: 1}, Outlier}, {incident{pods: 1, hold: 6}, Outlier},
+	{incident{pods: podsOfGroup, hold: 3}, Slow}, {incident{pods: 1, rejects: 1}, Outlier},
+	{incident{pods: 1, hold: 6}, Outlier},
 }
 
 func (i incident) during(from, to float64) incident {
@@ -69,17 +74,21 @@ func TestNothingHidesAnIncident(t *testing.T) {
 			from := 300 + 6000*rand.New(rand.NewPCG(seed, uint64(i))).Float64()
 			var l Log
 			writeGroup(&l, "billing", seed, 7200, 4, c.during(from, from+170))
+
 			for other := range uint64(10) {
 				writeGroup(&l, fmt.Sprint("other-", other), 100*seed+other, 7200, 120)
 			}
+
 			lines := l.Lines()
 			for _, cells := range []int{2000, 400} {
 				a := New(ledger.Options{})
 				a.Limits.Cells = cells
 				a.Limits.TotalCells = cells / 2
 				r := read(t, a, lines).Snapshot(ledger.ExternalFacts{})
-				if r.Topics[0].Checks[Succeeds] == OK || cells == 2000 && len(ofKind(r, c.kind)) != 1 || Worst(r.Topics[1:])[Succeeds] != OK {
-					t.Errorf("seed %d, %+v, %d cells: got %d findings (%v), want only the first topic not ok, and one finding with 2000 cells", seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
+				if r.Topics[0].Checks[Succeeds] == OK || cells == 2000 && len(ofKind(r, c.kind)) != 1 ||
+					WorstCheckResults(r.Topics[1:])[Succeeds] != OK {
+					t.Errorf("seed %d, %+v, %d cells: got %d findings (%v), want only the first topic not ok, and one finding with 2000 cells",
+						seed, c, cells, len(ofKind(r, c.kind)), r.Topics[0].Reasons[Succeeds])
 				}
 			}
 		}
@@ -94,9 +103,12 @@ func TestEachEpisodeHasItsTime(t *testing.T) {
 			var l Log
 			writeGroup(&l, "billing", seed, 2000, 3, c.during(300, 1560), c.during(1800, 2000))
 			found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), c.kind)
-			if len(found) != 2 || !near(found[0].Since, 300) || !near(found[0].Until, 1560) || !near(found[1].Since, 1800) || !found[1].Ongoing {
-				t.Errorf("seed %d, %+v: got %+v, want one finding from 300 to 1560 s and one ongoing since 1800 s", seed, c, found)
-			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected far"}, func(past string) bool { return strings.Contains(found[0].Text, past) }) {
+			if len(found) != 2 || !near(found[0].Since, 300) || !near(found[0].Until, 1560) ||
+				!near(found[1].Since, 1800) || !found[1].Ongoing {
+				t.Errorf("seed %d, %+v: got %+v, want one finding from 300 to 1560 s and one ongoing since 1800 s",
+					seed, c, found)
+			} else if !slices.ContainsFunc([]string{" failed", " were held", " held records", " rejected far"},
+				func(past string) bool { return strings.Contains(found[0].Text, past) }) {
 				t.Errorf("text of an ended finding: got %q, want the past tense", found[0].Text)
 			}
 		}
@@ -115,7 +127,8 @@ func TestIncidentOutlastsTheWindow(t *testing.T) {
 				r := read(t, a, lines).Snapshot(ledger.ExternalFacts{})
 				ongoing := slices.ContainsFunc(ofKind(r, c.kind), func(f Finding) bool { return f.Ongoing })
 				if now := r.To.Sub(Time(0)).Seconds(); 450 < now && now < 1800 && !ongoing || now > 1950 && ongoing {
-					t.Errorf("seed %d, %+v at %.0f s: got %+v, want an ongoing finding from 450 to 1800 s and none after 1950 s", seed, c, now, r.Findings)
+					t.Errorf("seed %d, %+v at %.0f s: got %+v, want an ongoing finding from 450 to 1800 s and none after 1950 s",
+						seed, c, now, r.Findings)
 					break
 				}
 			}
@@ -130,6 +143,7 @@ func TestPoisonExplainsOnlyItsOwnTime(t *testing.T) {
 	for i := range Limit {
 		pods[i%3].Deliver(float64(11*i), 0, 0, i+1).Expire()
 	}
+
 	w.next = 1
 	for i := range 620 {
 		if d := w.deliver(pods[i%3], float64(5*i+1), 3); i < 600 {
@@ -138,8 +152,10 @@ func TestPoisonExplainsOnlyItsOwnTime(t *testing.T) {
 			d.Expire()
 		}
 	}
+
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
-	if poison, failing := ofKind(r, Poison), ofKind(r, Failing); len(poison) != 1 || poison[0].Ongoing || len(failing) != 1 || !failing[0].Ongoing {
+	if poison, failing := ofKind(r, Poison),
+		ofKind(r, Failing); len(poison) != 1 || poison[0].Ongoing || len(failing) != 1 || !failing[0].Ongoing {
 		t.Errorf("findings: got %+v, want one ended poison and one ongoing failing", r.Findings)
 	}
 }
@@ -152,8 +168,10 @@ func TestSlownessNeedsHarm(t *testing.T) {
 	} {
 		var l Log
 		writeGroup(&l, "billing", 1, 600, 2, incidents...)
-		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); r.Checks[Succeeds] != OK || !strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
-			t.Errorf("%s: got %s with the notes %v, want succeeds ok and a note that hold times differ", name, brief(r), r.Notes)
+		if r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}); r.Checks[Succeeds] != OK ||
+			!strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+			t.Errorf("%s: got %s with the notes %v, want succeeds ok and a note that hold times differ",
+				name, brief(r), r.Notes)
 		}
 	}
 }
@@ -172,6 +190,7 @@ func TestLongJobsAreUsual(t *testing.T) {
 		}
 		w.deliver(m, float64(2*i), 1).Ack(float64(2*i)+hold, "accept")
 	}
+
 	a := New(ledger.Options{})
 	a.Limits.Cells = 400
 	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{OneProxy: true}); r.Checks[Succeeds] != OK {
@@ -188,7 +207,8 @@ func TestPodsThatHangTogetherAreNoOutliers(t *testing.T) {
 		w.deliver(m, 61, 1).Expire()
 		m.Control(200, `"kind":"digest"`)
 	}
-	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked", "The last deliveries failed")
+	checkAnswers(t, reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked",
+		"The last deliveries failed")
 }
 
 func TestBurstEndsOnAQuietTopic(t *testing.T) {
@@ -196,12 +216,15 @@ func TestBurstEndsOnAQuietTopic(t *testing.T) {
 	var l Log
 	w, m := newTraffic(1), l.Member("pod")
 	w.work(m, 0, 300, 1, 1, 0)
+
 	for i := range 30 {
 		at := 301 + float64(i)/15
 		w.deliver(m, at, 1).Ack(at+0.01, "reject")
 	}
+
 	for now, goesOn := range map[float64]bool{310: true, 380: false} {
-		found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{Now: Time(now)}), Failing)
+		found := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{Now: Time(now)}),
+			Failing)
 		if len(found) != 1 || found[0].Ongoing != goesOn {
 			t.Errorf("failing findings at %.0f s: got %+v, want one with Ongoing %v", now, found, goesOn)
 		}
@@ -216,29 +239,36 @@ func TestGapConcernsOnlyTheGroupsOfItsProxy(t *testing.T) {
 		m.Group = group
 		newTraffic(1).work(m, 0, 100, 2, 1, 0)
 	}
+
 	l.Control("gateway", 50, `"kind":"missed"`)
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
-	for i, want := range []Answer{NotChecked, NotChecked, OK} {
+	for i, want := range []CheckResult{NotChecked, NotChecked, OK} {
 		if got := r.Topics[i]; got.Checks[Accounted] != want {
-			t.Errorf("accounted for group %s: got %s (%s), want %s", got.Group, got.Checks[Accounted], got.Reasons[Accounted], want)
+			t.Errorf("accounted for group %s: got %s (%s), want %s",
+				got.Group, got.Checks[Accounted], got.Reasons[Accounted], want)
 		}
 	}
 }
 
-// The partitions of an audit topic begin and end at different lines. Only a number that is missing between those is a gap.
+// The partitions of an audit topic begin and end at different lines. Only a number that is missing between those is a
+// gap.
 func TestHolesInAnAuditTopic(t *testing.T) {
 	t.Parallel()
 	var l Log
 	m := l.Member("pod")
 	newTraffic(1).work(m, 0, 600, 2, 1, 0)
+
 	for _, at := range []float64{50, 300, 580} {
 		m.Control(at, fmt.Sprintf(`"kind":"digest","detail":"at %.0f"`, at))
 	}
-	for missing, want := range map[string]Answer{"at 50": OK, "at 300": NotChecked, "at 580": OK} {
+
+	for missing, want := range map[string]CheckResult{"at 50": OK, "at 300": NotChecked, "at 580": OK} {
 		lines := slices.DeleteFunc(l.Lines(), func(line string) bool { return strings.Contains(line, missing) })
-		r := read(t, New(ledger.Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).Snapshot(ledger.ExternalFacts{})
+		r := read(t, New(ledger.Options{Sink: "kafka:", Since: Time(100), SentBefore: Time(540)}), lines).
+			Snapshot(ledger.ExternalFacts{})
 		if r.Checks[Accounted] != want {
-			t.Errorf("accounted without the line %s: got %s (%s), want %s", missing, r.Checks[Accounted], r.Topics[0].Reasons[Accounted], want)
+			t.Errorf("accounted without the line %s: got %s (%s), want %s",
+				missing, r.Checks[Accounted], r.Topics[0].Reasons[Accounted], want)
 		}
 	}
 }
@@ -274,13 +304,17 @@ func TestRetriesAfterABurstAreNoOutage(t *testing.T) {
 			return map[bool]string{true: "release", false: "accept"}[offset%80 == 0]
 		})
 	}
+
 	for offset := int64(0); offset < 1000; offset += 80 {
 		m.Deliver(3+float64(offset)/1000, offset, offset, 2).Ack(4.1, "reject")
 	}
+
 	for i := range int64(60) {
 		m.Deliver(3+float64(i)/3, 1000+i, 1000+i, 1).Ack(3.1+float64(i)/3, "accept")
 	}
-	if failing := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}), Failing); len(failing) > 0 {
+
+	if failing := ofKind(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{}),
+		Failing); len(failing) > 0 {
 		t.Errorf("failing findings: got %+v, want none", failing)
 	}
 }
@@ -292,8 +326,10 @@ func TestSmallRiseOfRejectsIsNamed(t *testing.T) {
 		writeGroup(&l, "billing", 1, 600, 0.1, incident{from: 400, to: 600, pods: podsOfGroup, rejects: rejects})
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		const text = "rose from"
-		if strings.Contains(fmt.Sprint(r.Notes), text) != named || strings.Contains(r.Topics[0].Reasons[Succeeds], text) != named {
-			t.Errorf("rejects %v: got the notes %q and the reason %q, want the rise named: %v", rejects, r.Notes, r.Topics[0].Reasons[Succeeds], named)
+		if strings.Contains(fmt.Sprint(r.Notes), text) != named ||
+			strings.Contains(r.Topics[0].Reasons[Succeeds], text) != named {
+			t.Errorf("rejects %v: got the notes %q and the reason %q, want the rise named: %v",
+				rejects, r.Notes, r.Topics[0].Reasons[Succeeds], named)
 		}
 	}
 }
@@ -306,9 +342,11 @@ func TestReleasesOfAClosingMemberAreNoFault(t *testing.T) {
 	for i := range int64(200) {
 		next.Deliver(float64(i)/4, 100+i, 100+i, 1).Ack(float64(i)/4+0.1, "accept")
 	}
+
 	for i := range int64(6) {
 		old.Deliver(1+float64(i)/10, i, i, 1).Ack(2, "release")
 	}
+
 	for closes, outliers := range map[bool]int{false: 1, true: 0} {
 		var log strings.Builder
 		for line := range strings.Lines(l.String()) {
@@ -335,13 +373,16 @@ func TestPeakOfALastingRiseHasNotEnded(t *testing.T) {
 			d.Ack(at+0.01, "accept")
 		}
 	}
-	checkAnswers(t, reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked failing", "Afterwards it was 10 %")
+
+	checkAnswers(t, reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked failing",
+		"Afterwards it was 10 %")
 }
 
 func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
 	t.Parallel()
 	m := (&Log{}).Member("pod-a")
 	var next [3]int64
+
 	work := func(at, took float64, partitions ...int) {
 		for _, p := range partitions {
 			m.Partition = p
@@ -349,15 +390,19 @@ func TestSlowBatchesOfSeveralPartitionsBlameNone(t *testing.T) {
 			next[p]++
 		}
 	}
+
 	for at := range 100 {
 		work(float64(at), 0.01, at%3)
 	}
+
 	for at := 100.0; at < 160; at += 3 {
 		work(at, 2.9, 0, 1, 2)
 	}
+
 	for at := 160.0; at < 190; at++ {
 		work(at, 0.01, 1)
 	}
+
 	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil {
 		t.Errorf("slow findings: got %+v, want one without a partition", found)
@@ -377,6 +422,7 @@ func TestQuietPartitionRecoversWithItsTopic(t *testing.T) {
 			m.Deliver(float64(at), at/2, at/2, 1).Ack(float64(at)+took, "accept")
 		}
 	}
+
 	found := ofKind(reportOn(m.String(), ledger.Options{}, ledger.ExternalFacts{}), Slow)
 	if len(found) != 1 || found[0].Partition != nil || found[0].Ongoing {
 		t.Errorf("slow findings: got %+v, want one, ended and without a partition", found)
@@ -389,10 +435,12 @@ func TestSlowPodThatOutlastsItsLockIsNotHarmless(t *testing.T) {
 	newTraffic(1).work(l.Member("pod-a"), 0, 80, 0.2, 10, 0)
 	slow := l.Member("pod-b")
 	slow.Partition = 1
+
 	w := newTraffic(2)
 	for at := range 8 {
 		w.deliver(slow, float64(at), 5).Ack(float64(at)+0.5, "accept")
 	}
+
 	w.deliver(slow, 10, 600).Ack(70, "accept", Refused)
 	if r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}); len(ofKind(r, Outlier)) != 1 {
 		t.Errorf("got the findings %+v and the notes %q, want one outlier", r.Findings, r.Notes)
@@ -406,6 +454,7 @@ func TestOutlierEndsWithItsKilledMember(t *testing.T) {
 	w := newTraffic(1)
 	w.work(good, 0, 300, 1, 5, 0)
 	w.work(bad, 0, 100, 1, 5, 0.8)
+
 	for ongoing, listed := range map[bool]Consumer{true: bad, false: good} {
 		outside := standing{at: 300, start: w.next, end: w.next}.brokers(listed)
 		found := ofKind(reportOn(l.String(), ledger.Options{}, outside), Outlier)
@@ -433,9 +482,20 @@ func TestShortOutageUnderRetries(t *testing.T) {
 		"it outlasts those":                           {asked: "reject", betweenRetries: 2.2, want: 1},
 		"it is bridged, and some records are invalid": {asked: "release", betweenRetries: 3, invalidEvery: 95},
 		"it is not bridged, and some are invalid":     {asked: "release", betweenRetries: 2, invalidEvery: 95, want: 1},
-		"it is bridged, and half are retried anyway":  {asked: "release", betweenRetries: 3, invalidEvery: 95, retriedEvery: 2},
-		"it is not bridged, and half are retried":     {asked: "release", betweenRetries: 2, invalidEvery: 95, retriedEvery: 2, want: 1},
-		"it comes again and again":                    {asked: "release", betweenRetries: 2.2, repeats: 3, want: 3},
+		"it is bridged, and half are retried anyway": {
+			asked:          "release",
+			betweenRetries: 3,
+			invalidEvery:   95,
+			retriedEvery:   2,
+		},
+		"it is not bridged, and half are retried": {
+			asked:          "release",
+			betweenRetries: 2,
+			invalidEvery:   95,
+			retriedEvery:   2,
+			want:           1,
+		},
+		"it comes again and again": {asked: "release", betweenRetries: 2.2, repeats: 3, want: 3},
 	} {
 		m := new(Log).Member("pod-a")
 		for offset := range 480 * int64(max(c.repeats, 1)) {
@@ -445,6 +505,7 @@ func TestShortOutageUnderRetries(t *testing.T) {
 				at += 0.05
 				count++
 			}
+
 			for ; fails(at) && count < Limit; count++ {
 				d := m.Deliver(at, offset, offset, count)
 				if c.asked == "release" {
@@ -454,12 +515,14 @@ func TestShortOutageUnderRetries(t *testing.T) {
 				}
 				at += c.betweenRetries
 			}
+
 			last := "accept"
 			if fails(at) || c.invalidEvery > 0 && offset%c.invalidEvery == 0 {
 				last = "reject"
 			}
 			m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
 		}
+
 		r := read(t, New(ledger.Options{}), m.Log.Lines()).Snapshot(ledger.ExternalFacts{})
 		if failing := ofKind(r, Failing); len(failing) != c.want {
 			t.Errorf("%s: got %+v, want %d findings of the kind failing", name, failing, c.want)
@@ -471,8 +534,9 @@ func TestFileReportsAKillAfterThePeriod(t *testing.T) {
 	t.Parallel()
 	l := thousandAccepted() // up to the time 100
 	l.Control("next-run", 200, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/1"}]`)
-	for until, want := range map[float64]Answer{50: OK, 150: NotChecked} {
-		if got := reportOn(l.String(), ledger.Options{Until: Time(until)}, ledger.ExternalFacts{}).Checks[Accounted]; got != want {
+	for until, want := range map[float64]CheckResult{50: OK, 150: NotChecked} {
+		if got := reportOn(l.String(), ledger.Options{Until: Time(until)},
+			ledger.ExternalFacts{}).Checks[Accounted]; got != want {
 			t.Errorf("until %v, accounted is %s, want %s", until, got, want)
 		}
 	}
@@ -493,7 +557,8 @@ func TestKilledRunWhoseFileIsMissing(t *testing.T) {
 	t.Parallel()
 	l := thousandAccepted()
 	l.Control("next-run", 5000, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-b/1"}]`)
-	if got := reportOn(l.String(), ledger.Options{Until: Time(90)}, ledger.ExternalFacts{}).Checks[Accounted]; got != NotChecked {
+	if got := reportOn(l.String(), ledger.Options{Until: Time(90)},
+		ledger.ExternalFacts{}).Checks[Accounted]; got != NotChecked {
 		t.Errorf("accounted is %s, want %s, because that run may have worked in the period", got, NotChecked)
 	}
 }
@@ -511,13 +576,16 @@ func TestLongPartialOutageHidesNoShortOne(t *testing.T) {
 			at += 2.2
 			failed = fails(at)
 		}
+
 		last := "accept"
 		if failed {
 			last = "reject"
 		}
 		m.Deliver(at, offset, offset, count).Ack(at+0.01, last)
 	}
-	if failing := ofKind(read(t, New(ledger.Options{}), m.Lines()).Snapshot(ledger.ExternalFacts{}), Failing); len(failing) != 2 {
+
+	if failing := ofKind(read(t, New(ledger.Options{}), m.Lines()).Snapshot(ledger.ExternalFacts{}),
+		Failing); len(failing) != 2 {
 		t.Errorf("got %+v, want both outages", failing)
 	}
 }

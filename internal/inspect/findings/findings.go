@@ -1,6 +1,8 @@
-// Package findings answers three questions about share groups, and says what stands out. It serves "ackproxy report", the web UI and the metrics of "ackproxy live". docs/reference/report.md says what each finding means.
+// Package findings answers three questions about share groups, and says what stands out. It serves "ackproxy report",
+// the web UI and the metrics of "ackproxy live". docs/reference/report.md says what each finding means.
 //
-// Start with Analyzer.Snapshot, which returns a Report. Package ledger has the facts. A rule reads the facts of one topic, and returns its result. It states what the counts show, and leaves the cause to the reader of the timeline.
+// Start with Analyzer.Snapshot, which returns a Report. Package ledger has the facts. A rule reads the facts of one
+// topic, and returns its result. It states what the counts show, and leaves the cause to the reader of the timeline.
 package findings
 
 import (
@@ -18,82 +20,95 @@ import (
 // Analyzer makes reports from the events in its ledger. Only one goroutine may use it at a time.
 type Analyzer struct {
 	*ledger.Ledger
-	baselines baselines
-	latest    *ledger.View
-	topicsOf  map[string][]*ledger.Topic // the topics in latestView
+	baselines     baselines
+	latestView    *ledger.View
+	topicsByGroup map[string][]*ledger.Topic // the topics in latestView
 }
 
 // New returns an Analyzer without events.
 func New(o ledger.Options) *Analyzer { return &Analyzer{Ledger: ledger.New(o), baselines: baselines{}} }
 
-// result is what rules say about a topic.
-type result struct {
-	findings []Finding
-	doubts   []string // why the work is not known to succeed
-	remarks  []string // what stands out, and is too little for a finding
+// ruleResult is what rules say about a topic.
+type ruleResult struct {
+	findings            []Finding
+	inconclusiveReasons []string // why the work is not known to succeed
+	remarks             []string // what stands out, and is too little for a finding
 }
 
-func (r *result) add(o result) {
+func (r *ruleResult) merge(o ruleResult) {
 	r.findings = append(r.findings, o.findings...)
-	r.doubts = append(r.doubts, o.doubts...)
+	r.inconclusiveReasons = append(r.inconclusiveReasons, o.inconclusiveReasons...)
 	r.remarks = append(r.remarks, o.remarks...)
 }
 
-func found(findings ...Finding) result { return result{findings: findings} }
+func resultWithFindings(findings ...Finding) ruleResult { return ruleResult{findings: findings} }
 
 // Snapshot returns the findings and tables for the events so far. The result shares no memory with the ledger. It takes
 // time in proportion to what that holds, so call it about once a second at most.
-func (a *Analyzer) Snapshot(o ledger.ExternalFacts) *Report {
-	v := a.View(o)
-	a.latest = v
-	a.topicsOf = map[string][]*ledger.Topic{}
+func (a *Analyzer) Snapshot(facts ledger.ExternalFacts) *Report {
+	v := a.View(facts)
+	a.latestView = v
+	a.topicsByGroup = map[string][]*ledger.Topic{}
 	maps.DeleteFunc(a.baselines, func(_ changeKey, c change) bool { return c.To < v.From })
-	r, rows := tables(v)
-	r.Injected = injections(v)
-	r.Limits, r.Findings = limits(v, rows)
-	r.Findings = slices.Concat(r.Findings, blocked(v), refusedRequests(v), recordFindings(v, Lost), missingPayloads(v),
-		recordFindings(v, Repeated), incomplete(v))
-	common := slices.Clone(r.Findings)
-	r.Notes = notes(v)
-	rules := []func(*ledger.View, *ledger.Topic) result{brokerFaults, deadLetters, blockedByMarkers, a.baselines.differences, refusedAlike, stalls, unseen}
+	report, rows := buildReportTables(v)
+	report.Injected = summarizeInjectedFaults(v)
+	report.Limits, report.Findings = describeFetchLimits(v, rows)
+	report.Findings = slices.Concat(report.Findings, findBlockedPartitions(v), findRefusedRequests(v),
+		findLostOrRepeatedRecords(v, Lost), findDeadLettersWithoutPayload(v),
+		findLostOrRepeatedRecords(v, Repeated), findIncompleteLogs(v))
+	common := slices.Clone(report.Findings)
+	report.Notes = collectReportNotes(v)
+	rules := []func(*ledger.View, *ledger.Topic) ruleResult{findBrokerFaults, findDeadLetterProblems,
+		findPartitionsBlockedByMarkers, a.baselines.findWorkAnomalies, checkRefusedLookalikeClients, findDeliveryStalls,
+		findUnseenRecords}
+
 	for _, t := range v.Topics() {
 		row := rows[t]
 		if row == nil {
 			continue
 		}
-		keepsUp, all := behind(v, t, row)
+
+		keepsUp, all := checkBacklog(v, t, row)
 		for _, rule := range rules {
-			all.add(rule(v, t))
+			all.merge(rule(v, t))
 		}
-		r.Findings = append(r.Findings, all.findings...)
+
+		report.Findings = append(report.Findings, all.findings...)
 		for _, remark := range all.remarks {
-			r.Notes = append(r.Notes, fmt.Sprintf("In group %s: %s", name(row.Group), remark))
+			report.Notes = append(report.Notes, fmt.Sprintf("In group %s: %s", displayName(row.Group), remark))
 		}
+
 		for i := range common {
-			if f := &common[i]; f.isAbout(row.Group, row.Topic) && cmp.Or(f.topicID, t.ID) == t.ID {
+			if f := &common[i]; f.concernsTopic(row.Group, row.Topic) && cmp.Or(f.topicID, t.ID) == t.ID {
 				all.findings = append(all.findings, *f)
 			}
 		}
+
 		if replayed := max(row.Replayed, row.Balance.Replayed); replayed > 0 {
-			r.Notes = append(r.Notes, fmt.Sprintf("%s of %s that group %s had not accepted %s replayed. The copies count as new records.",
-				english.GroupedCount(replayed, "record"), name(row.Topic), name(row.Group), english.OneOrMany(replayed, "was", "were")))
+			report.Notes = append(report.Notes,
+				fmt.Sprintf("%s of %s that group %s had not accepted %s replayed. The copies count as new records.",
+					english.GroupedCount(replayed, "record"), displayName(row.Topic), displayName(row.Group),
+					english.OneOrMany(replayed, "was", "were")))
 		}
-		check(v, t, row, all, keepsUp)
-		r.Topics = append(r.Topics, *row)
-		a.topicsOf[row.Group] = append(a.topicsOf[row.Group], t)
+
+		setTopicCheckResults(v, t, row, all, keepsUp)
+		report.Topics = append(report.Topics, *row)
+		a.topicsByGroup[row.Group] = append(a.topicsByGroup[row.Group], t)
 	}
-	r.Findings = withoutHarmlessSafeguards(r.Findings)
-	r.Findings = inOrder(r.Findings, v.End)
-	noteMissingRulesFiles(v, r.Findings)
-	r.Checks = Worst(r.Topics)
-	if r.Checks[Accounted] == OK && len(v.GapsByProxy) > 0 { // a group that has no row may lack its events
-		r.Checks[Accounted] = NotChecked
+
+	report.Findings = dropHarmlessFitLockFindings(report.Findings)
+	report.Findings = sortAndLinkFindings(report.Findings, v.End)
+	markProxiesWithoutRulesFile(v, report.Findings)
+
+	report.Checks = WorstCheckResults(report.Topics)
+	if report.Checks[Accounted] == OK && len(v.GapsByProxy) > 0 { // a group that has no row may lack its events
+		report.Checks[Accounted] = NotChecked
 	}
-	return r
+	return report
 }
 
 // sortAndLinkFindings sorts findings, sets the fields about their times, and links each effect to its likely cause.
-func inOrder(all []Finding, now micros.Time) []Finding {
+func sortAndLinkFindings(all []Finding, now micros.Time) []Finding {
 	slices.SortStableFunc(all, compareFindings)
 	effects := slices.Index(Kinds, Behind)
 	for i := range all {
@@ -103,16 +118,20 @@ func inOrder(all []Finding, now micros.Time) []Finding {
 		if !f.Ongoing {
 			f.Until = ledger.TimeOf(min(f.span.To, now))
 		}
+
 		start := ledger.Span{From: cmp.Or(f.span.From, now), To: cmp.Or(f.span.From, now).Add(1)}
-		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" && slices.Index(Kinds, all[j].Kind) < effects; j++ {
+		for j := 0; slices.Index(Kinds, f.Kind) >= effects && f.EffectOf == "" &&
+			slices.Index(Kinds, all[j].Kind) < effects; j++ {
 			other := &all[j]
-			causes := other.Kind != Limited // a limit loses and repeats nothing, and checkBacklog links its findings itself
+			// a limit loses and repeats nothing, and checkBacklog links its findings itself
+			causes := other.Kind != Limited
 			wasUnderWay := other.span.From > 0 && other.span.Extended(ledger.MinTroubleDuration).Overlaps(start)
-			if causes && other.isAbout(f.Group, f.Topic) && wasUnderWay {
+			if causes && other.concernsTopic(f.Group, f.Topic) && wasUnderWay {
 				f.EffectOf = other.Kind
 			}
 		}
 	}
+
 	return append([]Finding{}, all...)
 }
 
@@ -128,16 +147,23 @@ func compareFindings(a, b Finding) int {
 
 // Concerns reports whether a finding is about a group, or may be.
 func (f *Finding) Concerns(group string) bool {
-	return f.Group == group || f.Group == "" && (f.groups == nil || slices.Contains(f.groups, group))
+	return f.Group == group || (f.Group == "" && (f.groups == nil || slices.Contains(f.groups, group)))
 }
 
-func (f *Finding) isAbout(group, topic string) bool {
+func (f *Finding) concernsTopic(group, topic string) bool {
 	return f.Concerns(group) && (f.Topic == topic || f.Topic == "")
 }
 
 // newTopicFinding returns a finding with the basis Seen: events or brokers state it.
-func about(kind Kind, t *ledger.Topic, during ledger.Span, format string, args ...any) Finding {
-	return Finding{Kind: kind, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Text: fmt.Sprintf(format, args...), span: during}
+func newTopicFinding(kind Kind, t *ledger.Topic, during ledger.Span, format string, args ...any) Finding {
+	return Finding{
+		Kind:  kind,
+		Group: t.Group.Name,
+		Topic: t.Title(),
+		Basis: Seen,
+		Text:  fmt.Sprintf(format, args...),
+		span:  during,
+	}
 }
 
 // withCause sets the cause of a finding, and its records.
@@ -151,4 +177,4 @@ func (f *Finding) addEvidence(format string, args ...any) {
 	f.Evidence = append(f.Evidence, fmt.Sprintf(format, args...))
 }
 
-func (f *Finding) advise(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }
+func (f *Finding) appendAdvice(text string) { f.Advice = strings.TrimSpace(f.Advice + " " + text) }

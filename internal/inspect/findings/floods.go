@@ -9,8 +9,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// A backlog can give a member minutes of work at once. Until it acknowledges, it looks as if it hung on a record. This file tells
-// the two apart by the pace that the work has had.
+// A backlog can give a member minutes of work at once. Until it acknowledges, it looks as if it hung on a record. This
+// file tells the two apart by the pace that the work has had.
 
 // expiredBatch is a batch that has outlasted its lock.
 type expiredBatch struct {
@@ -21,58 +21,72 @@ type expiredBatch struct {
 	finished micros.Time // its late acknowledgement; 0: there was none
 }
 
-// unfinishedBatches returns the expired batches that have had no acknowledgement.
-func unfinishedBatches(v *ledger.View, t *ledger.Topic) (all []expiredBatch) {
+// expiredUnackedBatches returns the expired batches that have had no acknowledgement.
+func expiredUnackedBatches(v *ledger.View, t *ledger.Topic) (all []expiredBatch) {
 	index := map[*ledger.Batch]int{}
-	for _, c := range v.Accounts[t] {
-		for _, d := range v.Abandoned[c.Partition] {
+	for _, account := range v.Accounts[t] {
+		for _, d := range v.Abandoned[account.Partition] {
 			if d.Cause != ledger.CauseLockExpired {
 				continue
 			}
+
 			if _, known := index[d.Batch]; !known {
 				index[d.Batch] = len(all)
-				all = append(all, expiredBatch{member: d.Batch.Member, acquired: d.Batch.Acquired, lock: cmp.Or(d.Batch.Lock, ledger.DefaultLock)})
+				all = append(all, expiredBatch{
+					member:   d.Batch.Member,
+					acquired: d.Batch.Acquired,
+					lock:     cmp.Or(d.Batch.Lock, ledger.DefaultLock),
+				})
 			}
 			all[index[d.Batch]].records += d.Last - d.First + 1
 		}
 	}
+
 	return all
 }
 
-// flood is a run of expired batches that one member works through without a break. At the earlier pace, it outlasts the lock.
-type flood struct {
-	ledger.Span               // up to when the member should be done
-	member                    *ledger.Member
-	pace                      ledger.Sample
-	lock                      micros.Duration
-	batches, records, largest int64
+// overload is a run of expired batches that one member works through without a break. At the earlier pace, it outlasts
+// the lock.
+type overload struct {
+	ledger.Span                    // up to when the member should be done
+	member                         *ledger.Member
+	pace                           ledger.Sample
+	lock                           micros.Duration
+	batches, records, largestBatch int64
 }
 
-func (f *flood) add(b expiredBatch) {
-	f.batches++
-	f.records += b.records
-	f.largest = max(f.largest, b.records)
+func (o *overload) addBatch(b expiredBatch) {
+	o.batches++
+	o.records += b.records
+	o.largestBatch = max(o.largestBatch, b.records)
 	if b.finished > 0 {
-		f.To = max(f.To, b.finished)
+		o.To = max(o.To, b.finished)
 	} else {
-		f.To = f.To.Add(micros.Duration(float64(b.records) * f.pace.TimePerRecord()))
+		o.To = o.To.Add(micros.Duration(float64(b.records) * o.pace.TimePerRecord()))
 	}
 }
 
-// needed is the time that the records take at the earlier pace.
-func (f *flood) needed() micros.Duration {
-	return micros.Duration(float64(f.records) * f.pace.TimePerRecord())
+// expectedWorkTime is the time that the records take at the earlier pace.
+func (o *overload) expectedWorkTime() micros.Duration {
+	return micros.Duration(float64(o.records) * o.pace.TimePerRecord())
 }
 
-// findFloods returns the overloads of a topic, the oldest first.
-func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
-	batches := unfinishedBatches(v, t)
+// findMemberOverloads returns the overloads of a topic, the oldest first.
+func findMemberOverloads(v *ledger.View, t *ledger.Topic) (all []*overload) {
+	batches := expiredUnackedBatches(v, t)
 	for _, b := range t.Late {
-		batches = append(batches, expiredBatch{b.Member, b.Acquired, b.Lock, b.Records, b.Acquired.Add(b.Hold)})
+		batches = append(batches, expiredBatch{
+			member:   b.Member,
+			acquired: b.Acquired,
+			lock:     b.Lock,
+			records:  b.Records,
+			finished: b.Acquired.Add(b.Hold),
+		})
 	}
+
 	slices.SortStableFunc(batches, func(a, b expiredBatch) int { return cmp.Compare(a.acquired, b.acquired) })
 	const most = 1000 // each can cost a pass over the intervals
-	latest := map[*ledger.Member]*flood{}
+	latest := map[*ledger.Member]*overload{}
 	for _, b := range batches[max(0, len(batches)-most):] {
 		f := latest[b.member]
 		if f == nil || b.acquired > f.To {
@@ -80,22 +94,32 @@ func findFloods(v *ledger.View, t *ledger.Topic) (all []*flood) {
 			if pace.Batches < minFaultyBatches {
 				continue
 			}
-			f = &flood{Span: ledger.Span{From: b.acquired, To: b.acquired}, member: b.member, pace: pace, lock: b.lock}
+
+			f = &overload{
+				Span:   ledger.Span{From: b.acquired, To: b.acquired},
+				member: b.member,
+				pace:   pace,
+				lock:   b.lock,
+			}
+
 			latest[b.member] = f
 			all = append(all, f)
 		}
-		f.add(b)
+
+		f.addBatch(b)
 	}
-	return slices.DeleteFunc(all, func(f *flood) bool {
+
+	return slices.DeleteFunc(all, func(f *overload) bool {
 		usualSize := f.pace.TimePerBatch() / f.pace.TimePerRecord()
-		return float64(f.largest) <= 2*usualSize || f.needed() <= f.lock
+		return float64(f.largestBatch) <= 2*usualSize || f.expectedWorkTime() <= f.lock
 	})
 }
 
-// floodsExplain reports whether each of some deliveries has expired while its member was busy with an overload.
-func floodsExplain(floods []*flood, deliveries []ledger.Abandoned) bool {
+// allExpiredDuringOverloads reports whether each of some deliveries has expired while its member was busy with an
+// overload.
+func allExpiredDuringOverloads(floods []*overload, deliveries []ledger.Abandoned) bool {
 	for _, d := range deliveries {
-		covers := func(f *flood) bool {
+		covers := func(f *overload) bool {
 			return f.member == d.Batch.Member && f.From <= d.Batch.Acquired && d.Batch.Acquired <= f.To
 		}
 		if d.Cause != ledger.CauseLockExpired || !slices.ContainsFunc(floods, covers) {
@@ -105,9 +129,10 @@ func floodsExplain(floods []*flood, deliveries []ledger.Abandoned) bool {
 	return true
 }
 
-// withFloods makes sure that the findings of a topic name overloads that go on, and suggest a batch size limit for them.
-func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Finding) []Finding {
-	var latest *flood
+// addOverloadFinding makes sure that the findings of a topic name overloads that go on, and suggest a batch size limit
+// for them.
+func addOverloadFinding(v *ledger.View, t *ledger.Topic, floods []*overload, found []Finding) []Finding {
+	var latest *overload
 	var batches int64
 	during := ledger.Span{Ongoing: true}
 	for _, f := range floods {
@@ -117,6 +142,7 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 			during = during.With(ledger.Span{From: f.From, To: v.End})
 		}
 	}
+
 	isHandled := func(f Finding) bool {
 		hasGroupRemedy := f.Kind != Outlier && f.Remedy != nil
 		return f.span.Ongoing && (f.Kind == Poison || hasGroupRemedy)
@@ -124,29 +150,37 @@ func withFloods(v *ledger.View, t *ledger.Topic, floods []*flood, found []Findin
 	if batches < 2 || slices.ContainsFunc(found, isHandled) { // a single batch may have met a pause of its process
 		return found
 	}
+
 	i := slices.IndexFunc(found, func(f Finding) bool { return f.Kind == LockTooShort })
 	if i < 0 {
-		f := about(LockTooShort, t, during, "A backlog of %s comes in batches that take longer than the lock of %s.", name(t.Title()), duration(latest.lock))
+		f := newTopicFinding(LockTooShort, t, during,
+			"A backlog of %s comes in batches that take longer than the lock of %s.",
+			displayName(t.Title()), formatMicros(latest.lock))
 		f.Basis = Inferred
 		f.LockMs = latest.lock.Milliseconds()
-		f.Records = latest.largest
+		f.Records = latest.largestBatch
 		i = len(found)
 		found = append(found, f)
 	}
+
 	f := &found[i]
 	f.span.Ongoing = true
-	f.addEvidence("%s has got %s, which take %s at the earlier pace.", titleOf(v, latest.member.Client.ClientKey), english.GroupedCount(latest.records, "record"), duration(latest.needed()))
-	suggestCap(v, t, f, recordsInLock(v, t, &latest.pace))
+	f.addEvidence("%s has got %s, which take %s at the earlier pace.",
+		clientDisplayName(v, latest.member.Client.ClientKey), english.GroupedCount(latest.records, "record"),
+		formatMicros(latest.expectedWorkTime()))
+	suggestBatchSizeLimit(v, t, f, batchSizeThatFitsLock(v, t, &latest.pace))
 	return found
 }
 
-// withoutBystanders leaves out the small batches that were late because their member worked on a far larger one. franz-go fetches
-// those ahead, and they say nothing about the size that fits the lock.
-func withoutBystanders(late []*ledger.LateBatch) []*ledger.LateBatch {
+// withoutBatchesQueuedBehindLarger leaves out the small batches that were late because their member worked on a far
+// larger one. franz-go fetches those ahead, and they say nothing about the size that fits the lock.
+func withoutBatchesQueuedBehindLarger(late []*ledger.LateBatch) []*ledger.LateBatch {
 	return slices.DeleteFunc(slices.Clone(late), func(small *ledger.LateBatch) bool {
 		return slices.ContainsFunc(late, func(large *ledger.LateBatch) bool {
-			overlaps := small.Acquired < large.Acquired.Add(large.Hold) && large.Acquired < small.Acquired.Add(small.Hold)
-			return large.Member == small.Member && overlaps && large.Records >= farSmaller*max(small.Records, 1)
+			overlaps := small.Acquired < large.Acquired.Add(large.Hold) &&
+				large.Acquired < small.Acquired.Add(small.Hold)
+			return large.Member == small.Member && overlaps &&
+				large.Records >= distinctBatchSizeRatio*max(small.Records, 1)
 		})
 	})
 }

@@ -28,6 +28,7 @@ func read(t testing.TB, a *Analyzer, lines []string) *Analyzer {
 		a.Add(e)
 		clear(buffer)
 	}
+
 	return a
 }
 
@@ -65,8 +66,10 @@ func brief(r *Report) string {
 		case Repeated, Lost:
 			text += " " + strings.TrimPrefix(fmt.Sprint(f.Causes), "map")
 		}
+
 		all = append(all, text)
 	}
+
 	return strings.Join(all, "; ")
 }
 
@@ -93,16 +96,16 @@ type traffic struct {
 
 func newTraffic(seed uint64) *traffic { return &traffic{rng: rand.New(rand.NewPCG(seed, 1))} }
 
-func (w *traffic) deliver(m Consumer, at float64, size int) *Delivery {
-	w.next += int64(size)
-	return m.Deliver(at, w.next-int64(size), w.next-1, 1)
+func (t *traffic) deliver(m Consumer, at float64, size int) *Delivery {
+	t.next += int64(size)
+	return m.Deliver(at, t.next-int64(size), t.next-1, 1)
 }
 
 // work adds a batch every so many seconds. The member releases a share of the records, and these are not seen again.
-func (w *traffic) work(m Consumer, from, to, every float64, size int, releases float64) {
-	for at := from + w.rng.Float64()*every; at < to; at += every {
-		w.deliver(m, at, size).AckEach(at+0.05, func(int64) string {
-			if w.rng.Float64() < releases {
+func (t *traffic) work(m Consumer, from, to, every float64, size int, releases float64) {
+	for at := from + t.rng.Float64()*every; at < to; at += every {
+		t.deliver(m, at, size).AckEach(at+0.05, func(int64) string {
+			if t.rng.Float64() < releases {
 				return "release"
 			}
 			return "accept"

@@ -13,10 +13,11 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// incomplete returns a finding for each proxy whose log lacks something, and one for what the analysis has dropped.
-func incomplete(v *ledger.View) (found []Finding) {
+// findIncompleteLogs returns a finding for each proxy whose log lacks something, and one for what the analysis has
+// dropped.
+func findIncompleteLogs(v *ledger.View) (found []Finding) {
 	for proxy, gaps := range v.GapsByProxy {
-		f := gapFinding(v, proxy, gaps)
+		f := newLogGapFinding(v, proxy, gaps)
 		f.Group = v.Options.Group
 		f.groups = v.GroupsAffectedBy(gaps...)
 		if len(f.groups) == 1 {
@@ -24,33 +25,44 @@ func incomplete(v *ledger.View) (found []Finding) {
 		}
 		found = append(found, f)
 	}
-	return append(found, droppedFinding(v)...)
+	return append(found, findingsForEvictedData(v)...)
 }
 
-// claimedGaps returns notes about what the log lacks, if a client without rights can have caused that.
-func claimedGaps(v *ledger.View) (notes []string) {
+// unconfirmedGapNotes returns notes about what the log lacks, if a client without rights can have caused that.
+func unconfirmedGapNotes(v *ledger.View) (notes []string) {
 	for _, s := range v.Streams {
 		if s.UnreadAt > 0 && s.UnreadAt >= v.From {
-			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.", name(coverage.ProxyOf(s.ID))))
+			notes = append(notes, fmt.Sprintf("%s could not read a connection. What passed over it is not in the log.",
+				displayName(coverage.ProxyOf(s.ID))))
 		}
 	}
+
 	for _, gap := range v.Gaps {
 		if v.Options.Group == "" && !v.IsAffectedBy(&gap) {
-			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.", name(gap.Proxy)))
+			notes = append(notes, fmt.Sprintf("%s has dropped events of groups that have no delivery in the log.",
+				displayName(gap.Proxy)))
 		}
 	}
+
 	slices.Sort(notes)
 	const most = 5
 	notes = slices.Compact(notes)
 	return notes[:min(len(notes), most)]
 }
 
-func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
-	f := Finding{Kind: LogIncomplete, Proxy: proxy, Basis: Seen, Advice: "What happened there is in no finding and no count."}
+func newLogGapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
+	f := Finding{
+		Kind:   LogIncomplete,
+		Proxy:  proxy,
+		Basis:  Seen,
+		Advice: "What happened there is in no finding and no count.",
+	}
+
 	slices.SortStableFunc(gaps, func(a, b coverage.Gap) int {
 		return cmp.Or(cmp.Or(a.From, a.To).Compare(cmp.Or(b.From, b.To)), strings.Compare(a.What, b.What))
 	})
 	f.Since = cmp.Or(gaps[0].From, gaps[0].To).UTC()
+
 	if !slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind != coverage.Silent }) {
 		f.Basis = Inferred
 		f.Evidence = []string{"The proxy was killed or is frozen, its log is cut off, or it waits for a broker that does not respond."}
@@ -58,6 +70,7 @@ func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
 			f.Evidence = []string{"The proxy was killed or cannot reach the audit topic, or its audit events are late."}
 		}
 	}
+
 	if slices.ContainsFunc(gaps, func(gap coverage.Gap) bool { return gap.Kind == coverage.Offline }) {
 		f.Since = time.Time{} // the brokers do not tell
 		f.Advice = "Bring back the broker that has these audit events. Until then, proxies keep new events on their disks."
@@ -65,42 +78,55 @@ func gapFinding(v *ledger.View, proxy string, gaps []coverage.Gap) Finding {
 	if !f.Since.IsZero() {
 		f.span.From = micros.FromTime(f.Since)
 	}
+
 	for _, gap := range gaps {
 		f.span.To = max(f.span.To, micros.FromTime(gap.To))
 		f.span.Ongoing = f.span.Ongoing || gap.To.IsZero() || v.End.Sub(f.span.To) < ledger.MinTroubleDuration
 	}
+
 	subject := "The log"
 	if proxy != "" && gaps[0].Kind != coverage.Silent { // a silence names its proxy
-		subject = "The log of " + name(proxy)
+		subject = "The log of " + displayName(proxy)
 	}
-	f.Text = fmt.Sprintf("%s lacks %s.", subject, visible(gaps[0].What))
+
+	f.Text = fmt.Sprintf("%s lacks %s.", subject, quoteIfUnprintable(gaps[0].What))
 	const listed = 3
 	rest := gaps[1:]
 	for _, gap := range rest[:min(len(rest), listed)] {
 		when := "It"
 		if later := cmp.Or(gap.From, gap.To).Sub(f.Since); !f.Since.IsZero() && later >= time.Second {
-			when = Duration(later) + " later, it"
+			when = FormatDuration(later) + " later, it"
 		}
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s also lacks %s.", when, visible(gap.What)))
+		f.Evidence = append(f.Evidence, fmt.Sprintf("%s also lacks %s.", when, quoteIfUnprintable(gap.What)))
 	}
+
 	if len(rest) > listed {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("It has %s.", english.GroupedCount(int64(len(rest)-listed), "more gap")))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("It has %s.", english.GroupedCount(int64(len(rest)-listed), "more gap")))
 	}
 	return f
 }
 
-func droppedFinding(v *ledger.View) []Finding {
+func findingsForEvictedData(v *ledger.View) []Finding {
 	f := Finding{
-		Kind: LogIncomplete, Group: v.Options.Group, Basis: Seen, span: ledger.Span{Ongoing: true},
+		Kind:   LogIncomplete,
+		Group:  v.Options.Group,
+		Basis:  Seen,
+		span:   ledger.Span{Ongoing: true},
 		Text:   "The log has more than the analysis keeps in memory, so findings may be missing.",
 		Advice: "Choose a group, a topic or a shorter time.",
 	}
+
 	if n := v.Dropped.Events; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s of further partitions, members or proxies were left out.", english.GroupedCount(n, "line")))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("%s of further partitions, members or proxies were left out.", english.GroupedCount(n, "line")))
 	}
 	if n := v.Dropped.Undecided; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.", english.GroupedCount(n, "record")))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("%s were forgotten before the log showed whether they were redelivered.",
+				english.GroupedCount(n, "record")))
 	}
+
 	if f.Evidence == nil {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 func TestEachKindIsInEachPlace(t *testing.T) {
 	t.Parallel()
 	for _, name := range testkit.Constants(t, ".", "Kind") {
-		if kind := Kind(name); !slices.Contains(Questions, questionOf[kind]) && kind != LogIncomplete {
+		if kind := Kind(name); !slices.Contains(Questions, questionByKind[kind]) && kind != LogIncomplete {
 			t.Errorf("the kind %s answers no question: give it a row in kindTable, in internal/inspect/findings/report.go", name)
 		}
 		for path, want := range map[string]string{

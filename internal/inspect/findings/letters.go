@@ -5,27 +5,32 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/english"
 )
 
-// deadLetters returns the dead letters that wait, or were refused.
-func deadLetters(v *ledger.View, t *ledger.Topic) (r result) {
+// findDeadLetterProblems returns the dead letters that wait, or were refused.
+func findDeadLetterProblems(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 	var waiting int64
-	for _, c := range v.Accounts[t] {
-		waiting += c.Spooled
+	for _, account := range v.Accounts[t] {
+		waiting += account.Spooled
 	}
-	r.findings = waitingLetters(v, t, waiting)
-	if failure := &t.DeadLetterFailure; failure.Last >= v.From && failure.Last.Sub(failure.First) >= ledger.MinTroubleDuration {
+
+	r.findings = findStuckDeadLetters(v, t, waiting)
+	if failure := &t.DeadLetterFailure; failure.Last >= v.From &&
+		failure.Last.Sub(failure.First) >= ledger.MinTroubleDuration {
 		during := spanOfEvents(v, t, failure.First, failure.Last, failure.Requests)
-		f := about(Broker, t, during, "Dead letters of %s %s be written.", name(t.Title()), tense(during, "cannot", "could not"))
+		f := newTopicFinding(Broker, t, during, "Dead letters of %s %s be written.",
+			displayName(t.Title()), presentOrPast(during, "cannot", "could not"))
 		f.questions = []Question{Accounted}
-		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.", english.GroupedCount(max(failure.Edited, failure.Requests), "Reject"), visible(failure.Reason))
+		f.addEvidence("At least %s were withheld or made a Release. The latest reason: %s.",
+			english.GroupedCount(max(failure.Edited, failure.Requests), "Reject"), quoteIfUnprintable(failure.Reason))
 		f.Advice = "Each redelivery of these records counts as a delivery attempt. ackproxy validate --online checks the topic."
-		r.add(found(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
+		r.merge(resultWithFindings(f.withCause(CauseDeadLetterTopic, failure.Deliveries.Records())))
 	}
-	r.findings = append(r.findings, openBreaker(v, t)...)
+
+	r.findings = append(r.findings, findOpenDLQBreaker(v, t)...)
 	return r
 }
 
-// missingPayloads returns a finding for each topic with dead letters that lack their payload.
-func missingPayloads(v *ledger.View) (found []Finding) {
+// findDeadLettersWithoutPayload returns a finding for each topic with dead letters that lack their payload.
+func findDeadLettersWithoutPayload(v *ledger.View) (found []Finding) {
 	totals := map[*ledger.Topic]*ledger.Total{}
 	for key, total := range v.Sums {
 		if key.Kind == ledger.OutcomeLost && key.Cause == CauseNoPayload {
@@ -35,38 +40,47 @@ func missingPayloads(v *ledger.View) (found []Finding) {
 
 	for t, total := range totals {
 		during := spanOfEvents(v, t, total.Since, total.Latest.At, total.Records)
-		f := about(Lost, t, during, "%s of %s %s no payload.",
-			english.GroupedCount(total.Records, "dead letter"), name(t.Title()), english.OneOrMany(total.Records, "has", "have"))
+		f := newTopicFinding(Lost, t, during, "%s of %s %s no payload.",
+			english.GroupedCount(total.Records, "dead letter"), displayName(t.Title()),
+			english.OneOrMany(total.Records, "has", "have"))
 		f.topicID = t.ID
-		f.addEvidence("The reason for the latest: %s.", visible(t.NoPayloadExample.Reason))
+		f.addEvidence("The reason for the latest: %s.", quoteIfUnprintable(t.NoPayloadExample.Reason))
 		f.Text += describeHandledLosses(v, t)
 		f.Advice = replayAdvice(v)
 		f.Example = total.Latest.Partition.Record(total.Latest.Offset)
 		found = append(found, f.withCause(CauseNoPayload, total.Records))
 	}
+
 	return found
 }
 
-// openBreaker returns a finding if the breaker of dlq has held back dead letters.
-func openBreaker(v *ledger.View, t *ledger.Topic) []Finding {
+// findOpenDLQBreaker returns a finding if the breaker of dlq has held back dead letters.
+func findOpenDLQBreaker(v *ledger.View, t *ledger.Topic) []Finding {
 	b := &t.Breaker
 	if b.Requests == 0 || b.Last < v.From {
 		return nil
 	}
+
 	during := spanOfEvents(v, t, b.First, b.Last, b.Requests)
-	f := about(Failing, t, during, "So many records of %s were rejected that the breaker of dlq has held back their dead letters.", name(t.Title()))
+	f := newTopicFinding(Failing, t, during,
+		"So many records of %s were rejected that the breaker of dlq has held back their dead letters.",
+		displayName(t.Title()))
 	if b.Edited > 0 {
-		f.addEvidence("At least %s became a Release, so those records reach the delivery limit before they get a dead letter.", english.GroupedCount(b.Edited, "Reject"))
+		f.addEvidence(
+			"At least %s became a Release, so those records reach the delivery limit before they get a dead letter.",
+			english.GroupedCount(b.Edited, "Reject"))
 	}
+
 	if b.Passed {
 		f.addEvidence("Rejects have passed without a dead letter.")
 	}
+
 	f.Advice = "Fix the consumer."
 	suggestPause(v, t, &f)
 	return []Finding{f.withCause(CauseBreakerOpen, b.Deliveries.Records())}
 }
 
-func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
+func findStuckDeadLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 	// A spool is sent in order, so the latest dead letters are those that wait.
 	since := v.From
 	left := waiting
@@ -74,22 +88,29 @@ func waitingLetters(v *ledger.View, t *ledger.Topic, waiting int64) []Finding {
 		since = t.Total.Cells[i].Start
 		left -= t.Total.Cells[i].Spooled
 	}
+
 	oldest := since
 	if left > 0 { // some are from before the period
 		oldest = 1
 	}
+
 	stuck, othersWork := t.StuckSince(oldest, since)
 	hasStuckSpool := waiting != 0 && len(stuck) > 0
 	if !hasStuckSpool || v.LogCompleteUntil(t).Sub(since) < ledger.MinTroubleDuration+t.TotalWidth || v.Offline() {
 		return nil
 	}
-	f := about(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true}, "Dead letters of %s wait on %s.", name(t.Title()), few(names(stuck)))
+
+	f := newTopicFinding(Broker, t, ledger.Span{From: since, To: v.End, Ongoing: true},
+		"Dead letters of %s wait on %s.", displayName(t.Title()), joinFirstFew(sortedDisplayNames(stuck)))
 	f.questions = []Question{Accounted}
-	f.Proxy = only(stuck)
-	f.addEvidence("%s went to a proxy's disk, and no audit event says that it has passed them on.", english.GroupedCount(waiting, "dead letter"))
+	f.Proxy = soleElementOrEmpty(stuck)
+	f.addEvidence("%s went to a proxy's disk, and no audit event says that it has passed them on.",
+		english.GroupedCount(waiting, "dead letter"))
+
 	if othersWork {
 		f.addEvidence("Other proxies write theirs.")
 	}
+
 	f.Advice = "Keep that disk. The proxy's log says why they wait, and ackproxy validate --online checks the topic."
 	return []Finding{f.withCause(CauseDeadLetterTopic, waiting)}
 }

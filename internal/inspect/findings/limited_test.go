@@ -36,20 +36,32 @@ func TestLimitExplainsABacklog(t *testing.T) {
 		want, text string
 	}{
 		"no limit": {write: func(Consumer) {}, want: "behind:not_fetching"},
-		"a rule": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) },
-			want: "limited:rule", text: "Rule database-down has paused group billing since " + clock(micros.FromTime(Time(100))) + ", until the rule is removed."},
-		"the lag": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) }, want: "limited:rule", text: "The lag is 2,000 in orders."},
+		"a rule": {
+			write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) },
+			want:  "limited:rule",
+			text: "Rule database-down has paused group billing since " + formatTimeOfDay(micros.FromTime(Time(100))) +
+				", until the rule is removed.",
+		},
+		"the lag": {write: func(a Consumer) {
+			a.Limited(100, 300, rule, PauseByRule)
+		}, want: "limited:rule", text: "The lag is 2,000 in orders."},
 		"a policy": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonPolicyDown, PauseForDLQ) },
 			want: "limited:policy_down", text: "Policy dlq is down, so ackproxy has paused group billing"},
 		"a dry run": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule+`,"dry_run":true`) },
 			want: "behind:not_fetching", text: "Rule database-down, in a dry run, would pause group billing"},
-		"a drain": {write: func(a Consumer) { a.Limited(100, 300, event.ReasonDrain, PauseForDLQ) }, want: "behind:not_fetching"},
-		"a cap":   {write: func(a Consumer) { a.Limited(100, 300, rule, CapByRule) }, want: "limited:rule behind:not_fetching", text: "to 5 records per fetch"},
+		"a drain": {write: func(a Consumer) {
+			a.Limited(100, 300, event.ReasonDrain, PauseForDLQ)
+		}, want: "behind:not_fetching"},
+		"a cap": {write: func(a Consumer) {
+			a.Limited(100, 300, rule, CapByRule)
+		}, want: "limited:rule behind:not_fetching", text: "to 5 records per fetch"},
 		"fit_lock": {write: func(a Consumer) { a.Limited(100, 300, rule, fitLockByRule) },
 			want: "limited:rule behind:not_fetching"},
 		"another group": {write: func(a Consumer) { a.In("mail").Limited(100, 300, rule, PauseByRule) },
 			want: "limited:rule behind:not_fetching"},
-		"just lifted": {write: func(a Consumer) { a.Limited(100, 295, rule, PauseByRule).End(295) }, want: "limited:rule", text: "within the last minute"},
+		"just lifted": {write: func(a Consumer) {
+			a.Limited(100, 295, rule, PauseByRule).End(295)
+		}, want: "limited:rule", text: "within the last minute"},
 		"lifted long ago": {write: func(a Consumer) { a.Limited(100, 150, rule, PauseByRule).End(150) },
 			want: "limited:rule behind:not_fetching"},
 		"no longer reported": {write: func(a Consumer) { a.Limited(100, 160, rule, PauseByRule) },
@@ -58,11 +70,17 @@ func TestLimitExplainsABacklog(t *testing.T) {
 			a.Member("pod-b").Limited(100, 300, rule, PauseByRule)
 			a.Requests(230, 290, 100, EmptyFetches)
 		}, want: "limited:rule behind:not_fetching", text: "pod-a serves the group without it."},
-		"another member is taken out": {write: func(a Consumer) { a.Member("pod-b").Limited(100, 300, rule, PodByRule) },
+		"another member is taken out": {write: func(a Consumer) {
+			a.Member("pod-b").Limited(100, 300, rule, PodByRule)
+		},
 			want: "limited:rule behind:not_fetching"},
-		"the only member is taken out": {write: func(a Consumer) { a.Limited(100, 300, rule, PodByRule) }, noMembers: true,
+		"the only member is taken out": {write: func(a Consumer) {
+			a.Limited(100, 300, rule, PodByRule)
+		}, noMembers: true,
 			want: "limited:rule", text: "out of the group"},
-		"its heartbeats do not match": {write: func(a Consumer) { a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`) }, noMembers: true,
+		"its heartbeats do not match": {write: func(a Consumer) {
+			a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`)
+		}, noMembers: true,
 			want: "limited:rule", text: "has not seen all of them leave"},
 		"its heartbeats pass another replica": {write: func(a Consumer) {
 			a.Limited(100, 300, rule, PodByRule+`,"leave_unseen":true`)
@@ -80,21 +98,26 @@ func TestLimitExplainsABacklog(t *testing.T) {
 			b.Deliver(110, 1000, 1000, 1).Ack(111, "accept")
 			b.Limited(120, 300, rule, PodByRule)
 		}, noMembers: true, want: "limited:rule"},
-		"the members have died in a pause": {write: func(a Consumer) { a.Limited(100, 300, rule, PauseByRule) }, noMembers: true,
+		"the members have died in a pause": {write: func(a Consumer) {
+			a.Limited(100, 300, rule, PauseByRule)
+		}, noMembers: true,
 			want: "limited:rule behind:no_members"},
 	} {
 		l := thousandAccepted()
 		a := l.Member("pod-a")
 		c.write(a)
 		a.Control(300, `"kind":"digest"`)
+
 		outside := standing{at: 300, start: 1000, lag: 2000, end: 3000, arrive: 10}.brokers(a)
 		if c.noMembers {
 			outside.Brokers.Groups["billing"].Members = nil
 		}
+
 		for order, lines := range orders(l.Lines()) {
 			r := read(t, New(ledger.Options{}), lines).Snapshot(outside)
 			if got := causes(r); got != c.want || !strings.Contains(fmt.Sprint(r), c.text) || r.Checks[KeepsUp] == OK {
-				t.Errorf("%s, %s: got %q, want %q with %q, and not keeps up, in\n%+v", name, order, got, c.want, c.text, r)
+				t.Errorf("%s, %s: got %q, want %q with %q, and not keeps up, in\n%+v",
+					name, order, got, c.want, c.text, r)
 				break
 			}
 		}
@@ -138,7 +161,8 @@ func TestLimitExplainsAStallInHindsight(t *testing.T) {
 		"all of it":    {"pod-a", PauseByRule, 100.5, 210, "limited:rule", ""},
 		"a part of it": {"pod-a", PauseByRule, 100.5, 130, "limited:rule slow:stalled", "had no delivery for 90 s"},
 		"another pod":  {"pod-b", PodByRule, 100.5, 210, "limited:rule slow:stalled", "had no delivery for 2 min"},
-		"a dry run":    {"pod-a", PauseByRule + `,"dry_run":true`, 100.5, 210, "slow:stalled", "had no delivery for 2 min"},
+		"a dry run": {"pod-a", PauseByRule + `,"dry_run":true`, 100.5, 210, "slow:stalled",
+			"had no delivery for 2 min"},
 	} {
 		q := newSteadyQueue()
 		q.flow(30)
@@ -147,7 +171,8 @@ func TestLimitExplainsAStallInHindsight(t *testing.T) {
 		q.flow(30)
 		r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{})
 		all := fmt.Sprint(r)
-		if got := causes(r); got != c.want || !strings.Contains(all, c.stall) || c.stall == "" && strings.Contains(all, "had no delivery") {
+		if got := causes(r); got != c.want || !strings.Contains(all, c.stall) ||
+			c.stall == "" && strings.Contains(all, "had no delivery") {
 			t.Errorf("%s: got %q, want %q with the stall %q in\n%+v", name, got, c.want, c.stall, r)
 		}
 	}
@@ -194,6 +219,7 @@ func TestRateDoesNotMakeAMemberSlow(t *testing.T) {
 			}
 			a.Deliver(float64(i), i, i, 1).Ack(float64(i)+hold, "accept")
 		}
+
 		a.Limited(100, 200, event.ReasonRule, c.terms)
 		if got := causes(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{})); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
@@ -220,6 +246,7 @@ func TestPauseThatBeganBeforeThePeriod(t *testing.T) {
 	t.Parallel()
 	l := thousandAccepted()
 	l.Member("pod-a").Limited(100, 3000, event.ReasonRule, PauseByRule)
+
 	for name, c := range map[string]struct {
 		ledger.Options
 		want int
@@ -244,7 +271,8 @@ func TestLossInAPauseIsNotItsEffect(t *testing.T) {
 	a := new(Log).Member("pod-a")
 	a.Deliver(1, 0, 9, 1).Ack(5, "reject")
 	a.Limited(2, 30, event.ReasonRule, PauseByRule)
-	if lost := ofKind(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{}), Lost); len(lost) != 1 || lost[0].EffectOf != "" {
+	if lost := ofKind(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{}), Lost); len(lost) != 1 ||
+		lost[0].EffectOf != "" {
 		t.Errorf("want a loss that is no effect of the pause, got %+v", lost)
 	}
 }
@@ -252,9 +280,11 @@ func TestLossInAPauseIsNotItsEffect(t *testing.T) {
 func TestRuleThatOnlyDelaysIsNamed(t *testing.T) {
 	a := new(Log).Member("pod-a")
 	const notes = "rule skip makes no Release of a last delivery (orders/0); rule back; off delays the request; rule b delays the request"
-	a.Deliver(1, 0, 9, 1).Ack(2, "release", Accepted, `"policy":[{"name":"rules","action":"pass","reason":"`+notes+`"},{"action":"delay","forward_ms":500}]`)
+	a.Deliver(1, 0, 9, 1).Ack(2, "release", Accepted,
+		`"policy":[{"name":"rules","action":"pass","reason":"`+notes+`"},{"action":"delay","forward_ms":500}]`)
 	got := strings.Join(reportOn(a.String(), ledger.Options{}, ledger.ExternalFacts{}).Notes, "\n")
-	want := "Rule b delayed 10 acknowledgements of orders in group billing.\n" + `Rule "back; off" delayed 10 acknowledgements of orders in group billing.`
+	want := "Rule b delayed 10 acknowledgements of orders in group billing.\n" +
+		`Rule "back; off" delayed 10 acknowledgements of orders in group billing.`
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -272,6 +302,7 @@ func TestBacklogOfALiftedRateMakesNoMemberSlow(t *testing.T) {
 			}
 			a.Deliver(float64(i), i, i, 1).Ack(float64(i)+hold, "accept")
 		}
+
 		a.Limited(0, lifted, event.ReasonRule, RateByRule).End(lifted)
 		outside := standing{at: 200, start: 200, lag: 2000, end: 2200, arrive: 10}.brokers(a)
 		if got := ofKind(reportOn(a.String(), ledger.Options{}, outside), Slow); len(got) != want {
@@ -290,9 +321,13 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		want  string
 	}{
 		"nobody serves the group": {PauseByRule, func(Consumer) {}, "unknown"},
-		"a successor delivers":    {PauseByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "ended"},
-		"a successor is idle":     {PauseByRule, func(b Consumer) { b.Requests(230, 290, 100, EmptyFetches) }, "ended"},
-		"another proxy has served it before": {PauseByRule, func(b Consumer) { b.Deliver(90, 1000, 1000, 1).Ack(91, "accept") },
+		"a successor delivers": {PauseByRule, func(b Consumer) {
+			b.Deliver(130, 1000, 1000, 1).Ack(131, "accept")
+		}, "ended"},
+		"a successor is idle": {PauseByRule, func(b Consumer) { b.Requests(230, 290, 100, EmptyFetches) }, "ended"},
+		"another proxy has served it before": {PauseByRule, func(b Consumer) {
+			b.Deliver(90, 1000, 1000, 1).Ack(91, "accept")
+		},
 			"unknown"},
 		"another proxy has never had it": {PauseByRule, func(b Consumer) {
 			b.Deliver(105, 1000, 1000, 1).Ack(106, "accept")
@@ -301,15 +336,22 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		"the fetches of a successor fail": {PauseByRule, func(b Consumer) {
 			b.Requests(230, 290, 100, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
 		}, "unknown"},
-		"the rule has selected the proxy":   {PodByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
-		"a cap may have selected the proxy": {CapByRule, func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
-		"the selected proxy delivers again": {PodByRule, func(b Consumer) { b.Member("pod-a").Deliver(130, 1000, 1000, 1).Ack(131, "accept") },
+		"the rule has selected the proxy": {PodByRule, func(b Consumer) {
+			b.Deliver(130, 1000, 1000, 1).Ack(131, "accept")
+		}, "unknown"},
+		"a cap may have selected the proxy": {CapByRule, func(b Consumer) {
+			b.Deliver(130, 1000, 1000, 1).Ack(131, "accept")
+		}, "unknown"},
+		"the selected proxy delivers again": {PodByRule, func(b Consumer) {
+			b.Member("pod-a").Deliver(130, 1000, 1000, 1).Ack(131, "accept")
+		},
 			"ended"},
 		"a late successor has the rule": {PauseByRule, func(b Consumer) {
 			b.Limited(250, 300, rule, PauseByRule)
 			b.Requests(250, 290, 100, EmptyFetches)
 		}, "in_force unknown"},
-		"the rule has selected other members": {strings.Replace(PauseByRule, `"all_members":true`, `"all_members":false`, 1),
+		"the rule has selected other members": {strings.Replace(PauseByRule, `"all_members":true`,
+			`"all_members":false`, 1),
 			func(b Consumer) { b.Deliver(130, 1000, 1000, 1).Ack(131, "accept") }, "unknown"},
 	} {
 		l := thousandAccepted()
@@ -317,10 +359,12 @@ func TestLimitOfAStoppedProxy(t *testing.T) {
 		b := l.Member("pod-b")
 		c.then(b)
 		b.Control(300, `"kind":"digest"`)
+
 		var states []string
 		for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}).Limits {
 			states = append(states, string(limit.State))
 		}
+
 		if got := strings.Join(states, " "); got != c.want {
 			t.Errorf("%s: the limits are %q, want %q", name, got, c.want)
 		}
@@ -337,6 +381,7 @@ func TestLimitOfTheNextMemberExplainsAStall(t *testing.T) {
 	q.Limited(142, 210, event.ReasonRule, terms).End(210)
 	q.resume(115, 115)
 	q.flow(30)
+
 	if r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}); causes(r) != "limited:rule" {
 		t.Errorf("got %q, want only the limit, in\n%+v", causes(r), r.Findings)
 	}
@@ -351,10 +396,12 @@ func TestTrialsOfAPauseAreNoLimitsOfTheirOwn(t *testing.T) {
 	a.Limited(110, 110, event.ReasonPolicyFailed, trial).End(110.1)
 	a.Limited(200, 300, event.ReasonPolicyFailed, trial)
 	a.Control(300, `"kind":"digest"`)
+
 	var got []string
 	for _, limit := range reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}).Limits {
 		got = append(got, fmt.Sprint(limit.State, " pause=", limit.Pause))
 	}
+
 	if got, want := strings.Join(got, ", "), "in_force pause=false, ended pause=true"; got != want {
 		t.Errorf("the limits are %q, want %q", got, want)
 	}
@@ -379,7 +426,8 @@ func TestLimitsExcuseNoOtherStall(t *testing.T) {
 	for name, meanwhile := range map[string]func(*steadyQueue){
 		"only the next member is limited": func(q *steadyQueue) {
 			q.replace()
-			q.Limited(90, 215, event.ReasonRule, strings.Replace(RateByRule, `"all_members":true`, `"all_members":false`, 1)).End(215)
+			q.Limited(90, 215, event.ReasonRule,
+				strings.Replace(RateByRule, `"all_members":true`, `"all_members":false`, 1)).End(215)
 		},
 		"the member closes in a pause that follows the stall": func(q *steadyQueue) {
 			q.Limited(190, 212, event.ReasonRule, PauseByRule).End(212)
@@ -391,7 +439,8 @@ func TestLimitsExcuseNoOtherStall(t *testing.T) {
 		meanwhile(q)
 		q.resume(115, 115)
 		q.flow(30)
-		if r := reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}); causes(r) != "limited:rule slow:stalled" {
+		if r := reportOn(q.String(), ledger.Options{},
+			ledger.ExternalFacts{}); causes(r) != "limited:rule slow:stalled" {
 			t.Errorf("%s: got %q, want the limit and the stall, in\n%+v", name, causes(r), r.Findings)
 		}
 	}
@@ -407,6 +456,7 @@ func TestStandingFitLockIsNoFinding(t *testing.T) {
 	m.Limited(0, 100, event.ReasonRule, fitLockByRule)
 	r := expect(t, l, ledger.Options{}, ledger.ExternalFacts{}, "")
 	if len(r.Limits) != 1 || r.Checks[KeepsUp] != NotChecked {
-		t.Errorf("the report has %d limits, and keeps_up is %s; want 1, and not_checked without brokers", len(r.Limits), r.Checks[KeepsUp])
+		t.Errorf("the report has %d limits, and keeps_up is %s; want 1, and not_checked without brokers",
+			len(r.Limits), r.Checks[KeepsUp])
 	}
 }

@@ -25,6 +25,7 @@ func TestHealthyLogTakesNoRoom(t *testing.T) {
 		d.Part(d.First+1, d.Last).Ack(at+0.2, "accept")
 		pods[(i+1)%3].Deliver(at+0.5, d.First, d.First, 2).Ack(at+0.6, "accept")
 	}
+
 	for order, lines := range orders(l.Lines()) {
 		if u := read(t, New(ledger.Options{}), lines).Used; u.Ranges != 0 || u.Runs != 1 || u.SequenceRuns != 3 {
 			t.Errorf("usage in order %s: got %+v, want 0 ranges, 1 run and 3 sequence runs", order, u)
@@ -40,6 +41,7 @@ func TestLimitsKeepTheTotals(t *testing.T) {
 	small := New(ledger.Options{})
 	small.Limits.Usage = ledger.Usage{Ranges: 200, Cells: 100, Runs: 400, Marks: 100, SequenceRuns: 10}
 	small.Limits.Outcomes = 50
+
 	limits := small.Limits.Usage
 	for _, line := range lines {
 		u := read(t, small, []string{line}).Used
@@ -47,8 +49,10 @@ func TestLimitsKeepTheTotals(t *testing.T) {
 			t.Fatalf("usage: got %+v, want at most %+v", u, limits)
 		}
 	}
+
 	got, want := small.Snapshot(ledger.ExternalFacts{}).Topics[0], whole.Topics[0]
-	if got.Counts != want.Counts || got.Repeated != int64(len(truth["repeated"])) || got.Lost != int64(len(truth["lost"])) || got.GivenUp != want.GivenUp {
+	if got.Counts != want.Counts || got.Repeated != int64(len(truth["repeated"])) ||
+		got.Lost != int64(len(truth["lost"])) || got.GivenUp != want.GivenUp {
 		t.Errorf("topic totals under small limits:\n got %+v\nwant %+v", got, want)
 	}
 }
@@ -74,9 +78,11 @@ func TestManyMembers(t *testing.T) {
 		m.Client = fmt.Sprint("client-", i)
 		w.work(m, float64(i), float64(i+1), 1, 1, 0)
 	}
+
 	a := New(ledger.Options{})
 	a.Limits.Members = 10
-	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}); len(r.Members) > 20 || r.Topics[0].Accepted != 100 || len(r.Findings) > 0 {
+	if r := read(t, a, l.Lines()).Snapshot(ledger.ExternalFacts{}); len(r.Members) > 20 ||
+		r.Topics[0].Accepted != 100 || len(r.Findings) > 0 {
 		t.Errorf("got %d members in %+v, want at most 20, with 100 accepted and no findings", len(r.Members), r)
 	}
 }
@@ -90,11 +96,14 @@ func TestWindow(t *testing.T) {
 			a.Snapshot(ledger.ExternalFacts{})
 		}
 	}
+
 	now := ledger.ExternalFacts{Now: Time(300)}
 	got, want := a.Snapshot(now), read(t, New(ledger.Options{}), l.Lines()).Snapshot(now)
-	if !reflect.DeepEqual(got.Findings, want.Findings) || !reflect.DeepEqual(got.Members, want.Members) || len(got.Findings) < 3 {
+	if !reflect.DeepEqual(got.Findings, want.Findings) || !reflect.DeepEqual(got.Members, want.Members) ||
+		len(got.Findings) < 3 {
 		t.Errorf("snapshots on the way have changed the result:\n%+v\n%+v", got.Findings, want.Findings)
 	}
+
 	r := a.Snapshot(ledger.ExternalFacts{Now: Time(1000)})
 	if len(r.Findings)+len(r.Members)+len(r.Topics) > 0 {
 		t.Errorf("report after the window: got %+v, want no findings, members or topics", r)

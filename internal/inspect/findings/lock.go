@@ -13,42 +13,51 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// recurring says how often work must outlast the lock to be a habit, and not a pause of a process or a network. The
-// fewer the occasions, the larger must be the share of late batches.
-var recurring = []struct {
+// lateWorkThresholds says how often work must outlast the lock to be a habit, and not a pause of a process or a
+// network. The fewer the occasions, the larger must be the share of late batches.
+var lateWorkThresholds = []struct {
 	occasions int
 	share     float64
 }{{2, 0.5}, {3, 0.05}, {5, 0.01}, {20, 0}}
 
-// shortLock returns a finding if the work on a topic outlasts the lock. Only a late acknowledgement shows that a member has
-// finished its work, and did not hang.
-func shortLock(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Member]bool) []Finding {
+// findLockTooShort returns a finding if the work on a topic outlasts the lock. Only a late acknowledgement shows that a
+// member has finished its work, and did not hang.
+func findLockTooShort(v *ledger.View, t *ledger.Topic, leftOut map[*ledger.Member]bool) []Finding {
 	late := slices.DeleteFunc(slices.Clone(t.Late), func(b *ledger.LateBatch) bool { return leftOut[b.Member] })
 	if len(late) == 0 {
 		return nil
 	}
-	total := sumOf(slices.DeleteFunc(slices.Clone(v.Series[t]), func(s *ledger.Series) bool { return leftOut[s.Member] }))
+
+	total := sumSeries(slices.DeleteFunc(slices.Clone(v.Series[t]), func(s *ledger.Series) bool {
+		return leftOut[s.Member]
+	}))
 	if total.LateBatches == 0 {
 		return nil
 	}
+
 	// The share is that of a few occasions in a row, so healthy hours around them change nothing.
-	seen := occasions(late)
-	for _, enough := range recurring {
+	seen := nonOverlappingLateBatches(late)
+	for _, enough := range lateWorkThresholds {
 		for i, last := range seen[min(enough.occasions-1, len(seen)):] {
 			during := t.Work().SumOverlapping(seen[i].Acquired, last.Acquired.Add(last.Hold).Add(1))
 			// Large batches are few, and have most of the records.
 			byRecords := float64(during.Late) / float64(max(during.Late+during.Accepted, 1))
 			if max(float64(during.LateBatches)/float64(max(during.Batches, 1)), byRecords) >= enough.share {
-				return []Finding{shortLockFinding(v, t, &total, late)}
+				return []Finding{newLockTooShortFinding(v, t, &total, late)}
 			}
 		}
 	}
+
 	return nil
 }
 
-// occasions returns the largest set of batches that did not overlap in time. One stall makes all members late at once.
-func occasions(late []*ledger.LateBatch) (apart []*ledger.LateBatch) {
-	slices.SortFunc(late, func(a, b *ledger.LateBatch) int { return cmp.Compare(a.Acquired.Add(a.Hold), b.Acquired.Add(b.Hold)) })
+// nonOverlappingLateBatches returns the largest set of batches that did not overlap in time. One stall makes all
+// members late at once.
+func nonOverlappingLateBatches(late []*ledger.LateBatch) (apart []*ledger.LateBatch) {
+	slices.SortFunc(late, func(a, b *ledger.LateBatch) int {
+		return cmp.Compare(a.Acquired.Add(a.Hold), b.Acquired.Add(b.Hold))
+	})
+
 	end := micros.Time(math.MinInt64)
 	for _, b := range late {
 		// A client may fetch ahead, so a batch can begin before the previous one ends. Its lock expires after that.
@@ -63,77 +72,98 @@ func occasions(late []*ledger.LateBatch) (apart []*ledger.LateBatch) {
 // headroom is what a suggested lock or batch size leaves beyond what was needed.
 const headroom = 1.2
 
-func shortLockFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late []*ledger.LateBatch) Finding {
+func newLockTooShortFinding(v *ledger.View, t *ledger.Topic, total *ledger.Cell, late []*ledger.LateBatch) Finding {
 	latest := late[len(late)-1]
 	longest := slices.MaxFunc(late, func(a, b *ledger.LateBatch) int { return cmp.Compare(a.Hold, b.Hold) })
 	lock := latest.Lock
-	enough := roundUp(time.Duration(float64(longest.Hold)*headroom) * time.Microsecond)
-	since, size := latest.Acquired, enoughBatchSize(late)
+	enough := roundUpLockDuration(time.Duration(float64(longest.Hold)*headroom) * time.Microsecond)
+
+	since, size := latest.Acquired, maxBatchSizeWithinLock(late)
 	clients := map[*ledger.Client]bool{}
 	for _, b := range late {
 		since = min(since, b.Acquired)
 		clients[b.Member.Client] = true
 	}
+
 	f := Finding{
-		Kind: LockTooShort, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Records: total.Distinct.Late.Records(),
-		span:    spanOfEvents(v, t, since, latest.Acquired.Add(latest.Hold), int64(len(occasions(late)))),
-		Example: longest.Example.Partition.Record(longest.Example.Offset),
-		LockMs:  lock.Milliseconds(), EnoughLockMs: enough.Milliseconds(), EnoughBatchSize: size,
+		Kind:    LockTooShort,
+		Group:   t.Group.Name,
+		Topic:   t.Title(),
+		Basis:   Seen,
+		Records: total.Distinct.Late.Records(),
+		span: spanOfEvents(v, t, since, latest.Acquired.Add(latest.Hold),
+			int64(len(nonOverlappingLateBatches(late)))),
+		Example:         longest.Example.Partition.Record(longest.Example.Offset),
+		LockMs:          lock.Milliseconds(),
+		EnoughLockMs:    enough.Milliseconds(),
+		EnoughBatchSize: size,
 	}
+
 	var needed []string
-	if enough > highestLock {
+	if enough > absoluteMaxLock {
 		f.EnoughLockMs = 0
 	} else {
-		needed = append(needed, "a lock of "+Duration(enough))
+		needed = append(needed, "a lock of "+FormatDuration(enough))
 	}
 	if size > 0 {
 		needed = append(needed, "batches of "+english.GroupedCount(size, "record"))
 	}
+
 	f.Advice = "The timeline shows whether the holds, the batches or the lock have changed. The lock is the group's share.record.lock.duration.ms."
-	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s", name(t.Title()), tense(f.span, "takes", "took"), duration(lock))
+	f.Text = fmt.Sprintf("Work on %s %s longer than the lock of %s",
+		displayName(t.Title()), presentOrPast(f.span, "takes", "took"), formatMicros(lock))
 	if needed != nil {
 		f.Text += ": " + strings.Join(needed, " or ") + " would have been enough"
 	}
+
 	f.Text += "."
-	f.advise(lockLimitAdvice(enough))
+	f.appendAdvice(lockLimitAdvice(enough))
 
 	by := english.GroupedCount(int64(len(clients)), "pod")
 	if len(clients) == 1 {
-		by = titleOf(v, latest.Member.Client.ClientKey)
+		by = clientDisplayName(v, latest.Member.Client.ClientKey)
 	}
+
 	f.Evidence = []string{
 		fmt.Sprintf("%s of %s, with %s, %s acknowledged after the lock had expired, by %s.",
-			english.GroupDigits(total.LateBatches), english.GroupedCount(max(total.Batches, total.LateBatches), "batch"), english.GroupedCount(total.Late, "delivery"), english.OneOrMany(total.LateBatches, "was", "were"), by),
-		fmt.Sprintf("The slowest had %s and took %s.", english.GroupedCount(longest.Records, "record"), duration(longest.Hold)),
+			english.GroupDigits(total.LateBatches), english.GroupedCount(max(total.Batches, total.LateBatches),
+				"batch"), english.GroupedCount(total.Late, "delivery"),
+			english.OneOrMany(total.LateBatches, "was", "were"), by),
+		fmt.Sprintf("The slowest had %s and took %s.",
+			english.GroupedCount(longest.Records, "record"), formatMicros(longest.Hold)),
 	}
-	f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
+
+	f.Evidence = append(f.Evidence, describeLatestRefusedAck(t, v.From)...)
 	if lockWasRaised(t, latest) {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("Since then, the lock has been raised to %s.", duration(t.Lock)))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("Since then, the lock has been raised to %s.", formatMicros(t.Lock)))
 	} else if size > 0 {
-		suggestCap(v, t, &f, size)
+		suggestBatchSizeLimit(v, t, &f, size)
 	}
 	return f
 }
 
 // The values of group.share.max.record.lock.duration.ms: its default, and the highest that a broker starts with.
-const defaultLongestLock, highestLock = time.Minute, time.Hour
+const defaultMaxLock, absoluteMaxLock = time.Minute, time.Hour
 
 // lockLimitAdvice says what keeps brokers from allowing a lock, or returns "".
 func lockLimitAdvice(lock time.Duration) string {
 	switch {
-	case lock > highestLock:
-		return fmt.Sprintf("No broker allows a lock above %s, so members have to renew the locks of such long work.", Duration(highestLock))
-	case lock > defaultLongestLock:
+	case lock > absoluteMaxLock:
+		return fmt.Sprintf("No broker allows a lock above %s, so members have to renew the locks of such long work.",
+			FormatDuration(absoluteMaxLock))
+	case lock > defaultMaxLock:
 		return fmt.Sprintf("Brokers refuse a lock above their group.share.max.record.lock.duration.ms, which is %s by default. "+
-			"Raise that first, or let the members renew their locks.", Duration(defaultLongestLock))
+			"Raise that first, or let the members renew their locks.", FormatDuration(defaultMaxLock))
 	}
 	return ""
 }
 
-// enoughBatchSize returns how many records each of some batches would have finished within its lock. That may be none.
-func enoughBatchSize(late []*ledger.LateBatch) int64 {
+// maxBatchSizeWithinLock returns how many records each of some batches would have finished within its lock. That may be
+// none.
+func maxBatchSizeWithinLock(late []*ledger.LateBatch) int64 {
 	size := int64(math.MaxInt64)
-	for _, b := range withoutBystanders(late) {
+	for _, b := range withoutBatchesQueuedBehindLarger(late) {
 		size = min(size, int64(float64(b.Records)*float64(b.Lock)/(float64(b.Hold)*headroom)))
 	}
 	return size
@@ -143,8 +173,8 @@ func lockWasRaised(t *ledger.Topic, since *ledger.LateBatch) bool {
 	return t.Lock > since.Lock && t.LockAt > since.Acquired
 }
 
-// roundUp rounds to a length that somebody would set.
-func roundUp(d time.Duration) time.Duration {
+// roundUpLockDuration rounds to a length that somebody would set.
+func roundUpLockDuration(d time.Duration) time.Duration {
 	step := time.Second
 	switch {
 	case d > 2*time.Minute:

@@ -30,20 +30,24 @@ func TestUnacknowledgedMarker(t *testing.T) {
 				m.Deliver(at, first+100*i, first+100*i+99, 1).Ack(at+0.1, "accept")
 			}
 		}
+
 		work(0, 0, marker)
 		work(50, marker+1, c.behind)
 		for i := range c.deliveries {
 			m.Deliver(float64(50+lock*i), marker, marker, i+1, marker)
 		}
+
 		l.Control("pod-a", float64(49+lock*c.deliveries), `"kind":"digest"`)
 		if c.resumes {
 			work(100, marker+1+c.behind, 5000)
 		}
+
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		got := ""
 		for _, f := range ofKind(r, Blocked) {
 			got += fmt.Sprint(*f.Offset, f.Ongoing)
 		}
+
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q in %+v", name, got, c.want, r.Findings)
 		}

@@ -23,88 +23,97 @@ const (
 	minSpread = 0.3
 )
 
-// farSlower reports whether the difference matters, if it is no chance.
-func farSlower(own, peers *ledger.Sample) bool {
-	if own.Batches < 1 || peers.Batches < 1 {
+// isFarSlower reports whether the difference matters, if it is no chance.
+func isFarSlower(subject, peers *ledger.Sample) bool {
+	if subject.Batches < 1 || peers.Batches < 1 {
 		return false
 	}
-	hold := own.TimePerBatch()
-	ratio := min(own.TimePerRecord()/peers.TimePerRecord(), hold/peers.TimePerBatch())
+	hold := subject.TimePerBatch()
+	ratio := min(subject.TimePerRecord()/peers.TimePerRecord(), hold/peers.TimePerBatch())
 	return ratio >= minSlowdown && hold >= noticeableHold
 }
 
-// slowEvidence returns the logarithm of the likelihood ratio for "the means differ", as in Welch's test.
-func slowEvidence(own, peers *ledger.Sample) float64 {
+// paceDifferenceEvidence returns the logarithm of the likelihood ratio for "the means differ", as in Welch's test.
+func paceDifferenceEvidence(subject, peers *ledger.Sample) float64 {
 	ofPeers := max(peers.Variance(), minSpread*minSpread)
-	ofOwn := max(own.Variance(), ofPeers) // a few batches say little about their own spread
-	difference := own.MeanLog() - peers.MeanLog()
-	return difference * difference / (ofOwn/float64(own.Batches) + ofPeers/float64(peers.Batches)) / 2
+	ofOwn := max(subject.Variance(), ofPeers) // a few batches say little about their own spread
+	difference := subject.MeanLog() - peers.MeanLog()
+	return difference * difference / (ofOwn/float64(subject.Batches) + ofPeers/float64(peers.Batches)) / 2
 }
 
-// slowExcess returns by how much some batches are slower than is tolerable beside a usual mean logarithm.
-func slowExcess(s *ledger.Sample, usual float64) float64 {
+// excessSlowness returns by how much some batches are slower than is tolerable beside a usual mean logarithm.
+func excessSlowness(s *ledger.Sample, usual float64) float64 {
 	const tolerable = 2.5
 	return s.Pace.PerRecord - float64(s.Batches)*(usual+math.Log(tolerable))
 }
 
-// slowStands reports whether a slow period is no chance. One that is over must be longer, because any log has streaks.
-func slowStands(own, peers *ledger.Sample, goesOn bool, tries int) bool {
+// isSignificantlySlower reports whether a slow period is no chance. One that is over must be longer, because any log
+// has streaks.
+func isSignificantlySlower(subject, peers *ledger.Sample, goesOn bool, tries int) bool {
 	const batchesIfOver = 6
-	enough := own.Batches >= batchesIfOver || goesOn && own.Batches >= minFaultyBatches
-	return enough && peers.Batches >= minFaultyBatches && farSlower(own, peers) && slowEvidence(own, peers) >= enoughEvidence(tries)
+	enough := subject.Batches >= batchesIfOver || (goesOn && subject.Batches >= minFaultyBatches)
+	return enough && peers.Batches >= minFaultyBatches && isFarSlower(subject, peers) &&
+		paceDifferenceEvidence(subject, peers) >= evidenceThreshold(tries)
 }
 
 // findPaceDeviations returns the episodes in which a suspect is far slower than its peers.
-func judgePace(strata []stratum, suspects int) (all []comparison) {
-	for _, e := range episodes(strata, ledger.Slowness, func(s *stratum) float64 { return slowExcess(&s.own, s.peers.MeanLog()) }) {
+func findPaceDeviations(strata []stratum, suspectCount int) (all []comparison) {
+	for _, e := range findEpisodes(strata, ledger.Slowness, func(s *stratum) float64 {
+		return excessSlowness(&s.subject, s.peers.MeanLog())
+	}) {
 		c := comparison{Span: e.Span}
-		c.own, c.peers = sumStrata(strata[e.first:e.end])
-		if slowStands(&c.own, &c.peers, e.Ongoing, suspects*periodTries(strata)) {
+		c.subject, c.peers = sumStrata(strata[e.first:e.end])
+		if isSignificantlySlower(&c.subject, &c.peers, e.Ongoing, suspectCount*effectiveComparisonCount(strata)) {
 			all = append(all, c)
 		}
 	}
 	return all
 }
 
-// slownessHarms reports whether longer holds in some series cost something, or are beyond what waiting explains. An
+// isSlownessHarmful reports whether longer holds in some series cost something, or are beyond what waiting explains. An
 // acknowledgement can wait for a fetch, so hold time is not work time.
-func slownessHarms(v *ledger.View, slow []*ledger.Series, own, usual *ledger.Sample, during ledger.Span) bool {
-	wait := ackDelay(v, slow[0].Topic)
+func isSlownessHarmful(v *ledger.View, slow []*ledger.Series, subject, usual *ledger.Sample, during ledger.Span) bool {
+	wait := maxClientAckDelay(v, slow[0].Topic)
 	for _, s := range slow {
 		p := v.Brokers.Partition(s.Member.Group, s.Topic.ID, s.Partition.Index)
-		backlog := p.HasLag() && p.Log.Arrived != nil && *p.Lag-p.Log.Arrived[ledger.Age30s] >= enoughRecords
-		if isWithheld(v, s.Member, during.With(ledger.Span{From: during.From.Add(-ledger.MinTroubleDuration)})) { // the backlog is the limit's, and outlasts it
+		backlog := p.HasLag() && p.Log.Arrived != nil && *p.Lag-p.Log.Arrived[ledger.Age30s] >= minSampleRecords
+		// the backlog is the limit's, and outlasts it
+		if wasMemberThrottled(v, s.Member,
+			during.With(ledger.Span{From: during.From.Add(-ledger.MinTroubleDuration)})) {
 			backlog = false
 		}
-		if isWithheld(v, s.Member, during) { // acknowledgements wait for empty fetches
-			wait = longestAckDelay
+		if wasMemberThrottled(v, s.Member, during) { // acknowledgements wait for empty fetches
+			wait = franzGoAckDelay
 		}
+
 		// A member that only waits takes all that has arrived meanwhile, and so leaves no backlog.
 		leavesBacklog := backlog && during.Ongoing && s.During(during).Batches > 0
-		if leavesBacklog || own.TimePerBatch() > float64(cmp.Or(s.Topic.Lock, ledger.DefaultLock)) {
+		if leavesBacklog || subject.TimePerBatch() > float64(cmp.Or(s.Topic.Lock, ledger.DefaultLock)) {
 			return true
 		}
-		if s.During(during).Late >= enoughRecords {
+		if s.During(during).Late >= minSampleRecords {
 			return true
 		}
 	}
-	return own.TimePerBatch() > 2*usual.TimePerBatch()+wait
+
+	return subject.TimePerBatch() > 2*usual.TimePerBatch()+wait
 }
 
-// isWithheld reports whether a limit has kept records from a member in some time.
-func isWithheld(v *ledger.View, m *ledger.Member, during ledger.Span) bool {
+// wasMemberThrottled reports whether a limit has kept records from a member in some time.
+func wasMemberThrottled(v *ledger.View, m *ledger.Member, during ledger.Span) bool {
 	return slices.ContainsFunc(v.LimitsOn(m, during), (*limitlog.Limit).Withholds)
 }
 
 // franzGoAckDelay is the longest that an acknowledgement waits in any client, because franz-go's fetches wait longest.
-const longestAckDelay = 5.1 * float64(micros.Second)
+const franzGoAckDelay = 5.1 * float64(micros.Second)
 
-// ackDelay returns how long an acknowledgement may wait in its client. franz-go keeps it during a fetch from another broker.
-func ackDelay(v *ledger.View, t *ledger.Topic) float64 {
+// maxClientAckDelay returns how long an acknowledgement may wait in its client. franz-go keeps it during a fetch from
+// another broker.
+func maxClientAckDelay(v *ledger.View, t *ledger.Topic) float64 {
 	if slices.ContainsFunc(v.Series[t], func(s *ledger.Series) bool {
 		return len(s.Member.Routes) > 1 && strings.HasPrefix(s.Member.Software, "kgo")
 	}) {
-		return longestAckDelay
+		return franzGoAckDelay
 	}
 	return 1.1 * float64(micros.Second)
 }

@@ -9,13 +9,16 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/sharelag"
 )
 
-// stalls returns a finding for the pauses in which no fetch got a response, and a remark on the longest of the others.
-func stalls(v *ledger.View, t *ledger.Topic) (r result) {
+// findDeliveryStalls returns a finding for the pauses in which no fetch got a response, and a remark on the longest of
+// the others.
+func findDeliveryStalls(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 	pauses := v.PausesOf(t)
 	slices.SortStableFunc(pauses, func(a, b ledger.Pause) int { return cmp.Compare(b.Length(), a.Length()) })
 	for _, p := range pauses {
-		text := fmt.Sprintf("Partition %d of %s had no delivery for %s, from %s%s.", p.Partition.Index, name(t.Title()), duration(p.Length()), clock(p.From), tense(p.Span, " to the end", ""))
-		member := titleOf(v, p.Member.Client.ClientKey)
+		text := fmt.Sprintf("Partition %d of %s had no delivery for %s, from %s%s.", p.Partition.Index,
+			displayName(t.Title()), formatMicros(p.Length()), formatTimeOfDay(p.From),
+			presentOrPast(p.Span, " to the end", ""))
+		member := clientDisplayName(v, p.Member.Client.ClientKey)
 		switch {
 		case p.Length() < ledger.MinTroubleDuration && (p.Fetched || p.Closed || p.Ongoing):
 			continue
@@ -24,9 +27,11 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 		case p.Closed:
 			text += " " + member + " closed its session."
 		case p.KnowsFetches && p.Ongoing: // a member that has had no record yet may have taken over
-			r.doubts = append(r.doubts, text+" The log has no completed fetch of "+member+" in the middle of that time.")
+			r.inconclusiveReasons = append(r.inconclusiveReasons,
+				text+" The log has no completed fetch of "+member+" in the middle of that time.")
 		case p.Waited:
-			r.doubts = append(r.doubts, text+" Records have waited there, and the log does not show yet who has settled them. Look again in a minute.")
+			r.inconclusiveReasons = append(r.inconclusiveReasons,
+				text+" Records have waited there, and the log does not show yet who has settled them. Look again in a minute.")
 		case p.KnowsFetches && p.Length() >= ledger.MinTroubleDuration:
 			i := slices.IndexFunc(r.findings, func(f Finding) bool { return f.span.Overlaps(p.Span) })
 			if i >= 0 {
@@ -34,43 +39,53 @@ func stalls(v *ledger.View, t *ledger.Topic) (r result) {
 				r.findings[i].Evidence = append(r.findings[i].Evidence[:1], "Other partitions paused, too.")
 				continue
 			}
-			f := about(Slow, t, p.Span, "%s", text).withCause(CauseStalled, 0)
+			f := newTopicFinding(Slow, t, p.Span, "%s", text).withCause(CauseStalled, 0)
 			f.Partition = new(p.Partition.Index)
-			f.addEvidence("Its last records went from broker %d to %s. The log has no completed fetch between the two in the middle of that time.", p.Broker, member)
-			r.add(found(f))
+			f.addEvidence("Its last records went from broker %d to %s. The log has no completed fetch between the two in the middle of that time.",
+				p.Broker, member)
+			r.merge(resultWithFindings(f))
 			continue
 		}
+
 		if r.remarks == nil {
 			r.remarks = []string{text}
 		}
 	}
+
 	return r
 }
 
-// blockedByMarkers finds partitions that stand still behind a transaction marker. The broker's window stays at a marker that
-// nobody acknowledges, until that has used up its deliveries.
-func blockedByMarkers(v *ledger.View, t *ledger.Topic) (r result) {
+// findPartitionsBlockedByMarkers finds partitions that stand still behind a transaction marker. The broker's window
+// stays at a marker that nobody acknowledges, until that has used up its deliveries.
+func findPartitionsBlockedByMarkers(v *ledger.View, t *ledger.Topic) (r ruleResult) {
 	window := cmp.Or(v.GroupConfig(t).Number(sharelag.Window), defaultWindow)
 	for _, p := range v.PausesOf(t) {
 		m := p.Partition.RedeliveredMarker
 		if m == nil || m.Ahead < window {
 			continue
 		}
+
 		pausedDuringMarker := m.From <= p.From && p.From < m.Until && p.To <= m.Until.Add(ledger.MinTroubleDuration)
 		if !pausedDuringMarker {
 			continue
 		}
+
 		record := p.Partition.Record(m.Offset)
-		f := about(Blocked, t, p.Span, "The transaction marker %s %s its partition: %s %s not acknowledge it.",
-			name(record.String()), tense(p.Span, "blocks", "blocked"), titleOf(v, m.Client), tense(p.Span, "does", "did"))
+		f := newTopicFinding(Blocked, t, p.Span,
+			"The transaction marker %s %s its partition: %s %s not acknowledge it.",
+			displayName(record.String()), presentOrPast(p.Span, "blocks", "blocked"), clientDisplayName(v, m.Client),
+			presentOrPast(p.Span, "does", "did"))
+
 		f.Example = record
 		f.Partition = &record.Partition
 		f.Offset = &record.Offset
 		f.Proxy = m.Client.Proxy
 		f.ClientID = m.Client.ID
 		f.AgeMs = p.To.Sub(m.From).Milliseconds()
-		f.addEvidence("The broker's window filled behind it, and no record was delivered for %s. That ends with its last delivery.", duration(p.Length()))
-		r.add(found(f))
+		f.addEvidence("The broker's window filled behind it, and no record was delivered for %s. That ends with its last delivery.",
+			formatMicros(p.Length()))
+		r.merge(resultWithFindings(f))
 	}
+
 	return r
 }

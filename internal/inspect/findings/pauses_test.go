@@ -56,15 +56,22 @@ func TestPauses(t *testing.T) {
 	}{
 		"no fetch is answered": {func(*steadyQueue) {}, "slow", "no completed fetch"},
 		"the member crashes":   {(*steadyQueue).replace, "slow", "had no delivery for 60 s"},
-		"fetches are empty":    {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "", "kept responding"},
+		"fetches are empty": {func(q *steadyQueue) {
+			q.Requests(q.at+1, q.at+59, 100, EmptyFetches)
+		}, "", "kept responding"},
 		"the log has a gap": {func(q *steadyQueue) {
-			q.Control(q.at+50, `"kind":"gap","reason":"queue_full","events":9,"from":`+q.Stamp(q.at+1)+`,"to":`+q.Stamp(q.at+50))
+			q.Control(q.at+50,
+				`"kind":"gap","reason":"queue_full","events":9,"from":`+q.Stamp(q.at+1)+`,"to":`+q.Stamp(q.at+50))
 		}, "log_incomplete pod-a", "had no delivery"},
 		"fetches are refused": {func(q *steadyQueue) {
 			q.Requests(q.at+1, q.at+59, 100, refused("ShareFetch", 6, "NOT_LEADER_OR_FOLLOWER", true))
 		}, "broker", "NOT_LEADER"},
-		"fetches stop early":          {func(q *steadyQueue) { q.Requests(q.at+1, q.at+59, 2, EmptyFetches) }, "slow", "no completed fetch"},
-		"only another member fetches": {func(q *steadyQueue) { q.Member("pod-b").Requests(q.at+1, q.at+59, 100, EmptyFetches) }, "slow", "no completed fetch"},
+		"fetches stop early": {func(q *steadyQueue) {
+			q.Requests(q.at+1, q.at+59, 2, EmptyFetches)
+		}, "slow", "no completed fetch"},
+		"only another member fetches": {func(q *steadyQueue) {
+			q.Member("pod-b").Requests(q.at+1, q.at+59, 100, EmptyFetches)
+		}, "slow", "no completed fetch"},
 		"another partition gets the records": {func(q *steadyQueue) {
 			other := *q
 			other.Partition = 1
@@ -81,7 +88,8 @@ func TestPauses(t *testing.T) {
 			q.resume(60, 60)
 			q.flow(30)
 			r := expect(t, q.Log, ledger.Options{}, ledger.ExternalFacts{}, c.want)
-			if text := fmt.Sprint(r.Findings, r.Topics[0].Reasons); !strings.Contains(text, c.text) || len(r.Topics[0].Pauses) != 1 {
+			if text := fmt.Sprint(r.Findings, r.Topics[0].Reasons); !strings.Contains(text, c.text) ||
+				len(r.Topics[0].Pauses) != 1 {
 				t.Errorf("got %d pauses and %q, want 1 pause and %q", len(r.Topics[0].Pauses), text, c.text)
 			}
 		})
@@ -111,10 +119,12 @@ func TestStallInAnyPeriod(t *testing.T) {
 	q := newSteadyQueue()
 	q.flow(3000)
 	began := q.at
+
 	for range 2 {
 		q.resume(30, 30)
 		q.flow(3)
 	}
+
 	for name, c := range map[string]struct {
 		ledger.Options
 		want int
@@ -145,10 +155,12 @@ func TestFaultsWithDifferentCausesDoNotRecur(t *testing.T) {
 	q.Control(135, `"kind":"reachable","reason":"all_brokers","from":`+q.Stamp(101))
 	q.resume(36, 36)
 	q.flow(200)
+
 	for range 30 {
 		d := q.take(1)
 		d.Ack(q.at+0.1, "accept", timedOut)
 	}
+
 	q.flow(200)
 	found := ofKind(reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), Broker)
 	if len(found) != 2 || found[0].Ongoing || found[1].Ongoing {
@@ -168,7 +180,8 @@ func TestOnePartitionStandsStill(t *testing.T) {
 	flowing := standing{at: 141, start: 140, end: 140}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
 	flowing.Partition = 1
 	g.Partitions = append(g.Partitions, flowing)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "ok ok finding behind", "Partition 0 of orders has no deliveries")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, outside), "ok ok finding behind",
+		"Partition 0 of orders has no deliveries")
 }
 
 func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
@@ -181,7 +194,8 @@ func TestBacklogHidesNoRiseOfRejects(t *testing.T) {
 		d := q.take(1)
 		d.Ack(q.at+0.1, "reject", Accepted, d.Letters())
 	}
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked", "Rejects rose from 0 % to 10 %")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked",
+		"Rejects rose from 0 % to 10 %")
 }
 
 func TestPartitionThatAnotherProxyServedIsNotPaused(t *testing.T) {
@@ -201,9 +215,11 @@ func TestQuietQueuesDoNotDisplaceAStall(t *testing.T) {
 	q := newSteadyQueue()
 	q.resume(25, 25)
 	q.Group = "quiet"
+
 	for range 500 {
 		q.resume(30, 1)
 	}
+
 	a := New(ledger.Options{})
 	a.Limits.Bursts = 40
 	r := read(t, a, q.Lines()).Snapshot(ledger.ExternalFacts{})
@@ -222,6 +238,7 @@ func TestOutageDoesNotExplainAnEarlierMove(t *testing.T) {
 			q.replace()
 			quiet = 40
 		}
+
 		q.Partition = 1
 		q.flow(quiet)
 		q.Control(q.at+40, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(q.at))
@@ -234,7 +251,8 @@ func TestPauseLastsBeyondTheLastLineOfATopic(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
 	outside := standing{at: 130, start: 100, end: 100}.brokers(q.Consumer)
-	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); !strings.Contains(fmt.Sprint(r.Notes), "no delivery for 30 s") {
+	if r := reportOn(q.String(), ledger.Options{Sink: "kafka:audit"}, outside); !strings.Contains(fmt.Sprint(r.Notes),
+		"no delivery for 30 s") {
 		t.Errorf("notes: got %q, want \"no delivery for 30 s\"", r.Notes)
 	}
 }
@@ -273,7 +291,8 @@ func TestOutageOfOneBrokerDoesNotLengthenThatOfAll(t *testing.T) {
 	q.Control(190, `"kind":"reachable","reason":"one_broker","detail":"kafka-3:9092","from":`+q.Stamp(130))
 	q.resume(42, 42)
 	q.flow(100)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok finding not_checked broker; slow", "to any broker for 40 s")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}),
+		"ok finding not_checked broker; slow", "to any broker for 40 s")
 }
 
 func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
@@ -282,19 +301,22 @@ func TestStallThatGoesOnIsNoSuccess(t *testing.T) {
 	other := &steadyQueue{Consumer: q.Member("pod-b")}
 	other.Partition = 1
 	other.flow(300)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked", "no completed fetch")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok not_checked not_checked",
+		"no completed fetch")
 	q.Requests(101, 250, 300, EmptyFetches)
-	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked", "kept responding")
+	checkAnswers(t, reportOn(q.String(), ledger.Options{}, ledger.ExternalFacts{}), "ok ok not_checked",
+		"kept responding")
 }
 
-// The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log lacks the end.
+// The brokers are asked before and after the log is read. If a stall ends in between, they have no lag, and the log
+// lacks the end.
 func TestStallThatEndsJustBeyondTheLog(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		stall, reading int64 // in seconds
 		waiting        int64 // records beyond the log, at the first survey
 		allNew         bool  // or else one has arrived each second
-		want           Answer
+		want           CheckResult
 	}{
 		"a long stall":                  {stall: 60, reading: 5, waiting: 60, want: NotChecked},
 		"a short stall":                 {stall: 22, reading: 5, waiting: 22, want: NotChecked},
@@ -308,12 +330,21 @@ func TestStallThatEndsJustBeyondTheLog(t *testing.T) {
 			other.Partition = 1
 			asked, end := 100+c.stall, 100+c.waiting
 			other.flow(int(asked))
+
 			outside := standing{at: asked + c.reading - 5, start: end, end: end}.brokers(q.Consumer)
-			outside.Brokers.Earlier = standing{at: asked, start: 100, end: end, lag: c.waiting, arrive: 1}.brokers(q.Consumer).Brokers.Earlier
+			outside.Brokers.Earlier = standing{
+				at:     asked,
+				start:  100,
+				end:    end,
+				lag:    c.waiting,
+				arrive: 1,
+			}.brokers(q.Consumer).Brokers.Earlier
 			if c.allNew {
 				outside.Brokers.Earlier.Groups["billing"].Partitions[0].Log.Arrived = []int64{60, 60, 60, 120, 160}
 			}
-			flowing := standing{at: asked, start: asked, end: asked}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
+
+			flowing := standing{at: asked, start: asked,
+				end: asked}.brokers(other.Consumer).Brokers.Groups["billing"].Partitions[0]
 			flowing.Partition = 1
 			g := outside.Brokers.Groups["billing"]
 			g.Partitions = append(g.Partitions, flowing)
@@ -327,7 +358,8 @@ func TestOutagesInARow(t *testing.T) {
 	t.Parallel()
 	q := newSteadyQueue()
 	for range 4 {
-		q.Control(q.at+70, `"kind":"reachable","reason":"one_broker","detail":"kafka-1.kafka:9092","from":`+q.Stamp(q.at+15))
+		q.Control(q.at+70,
+			`"kind":"reachable","reason":"one_broker","detail":"kafka-1.kafka:9092","from":`+q.Stamp(q.at+15))
 		q.resume(70, 70)
 		q.flow(20)
 	}

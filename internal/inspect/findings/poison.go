@@ -11,58 +11,77 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/ranges"
 )
 
-// poisoned finds the records that nobody has acknowledged in several deliveries, while others succeeded. It also counts
-// those deliveries by member.
-func poisoned(v *ledger.View, t *ledger.Topic, floods []*flood) (all []Finding, deliveries map[*ledger.Member]int64) {
+// findPoisonRecords finds the records that nobody has acknowledged in several deliveries, while others succeeded. It
+// also counts those deliveries by member.
+func findPoisonRecords(
+	v *ledger.View,
+	t *ledger.Topic,
+	floods []*overload,
+) (all []Finding, deliveries map[*ledger.Member]int64) {
 	deliveries = map[*ledger.Member]int64{}
 	const most = 60 // more than that is an outage, and each costs a pass over the deliveries
-	for _, c := range v.Accounts[t] {
-		worst := mostAbandoned(c, v.Abandoned[c.Partition])
+	for _, account := range v.Accounts[t] {
+		worst := repeatedlyAbandonedRanges(account, v.Abandoned[account.Partition])
 		for _, records := range worst[:min(len(worst), most/max(len(v.Accounts[t]), 3)+1)] {
-			own := slices.DeleteFunc(slices.Clone(v.Abandoned[c.Partition]), func(d ledger.Abandoned) bool { return d.Last < records.First || d.First > records.First })
-			slices.SortFunc(own, func(a, b ledger.Abandoned) int { return cmp.Compare(a.Batch.Acquired, b.Batch.Acquired) })
+			own := slices.DeleteFunc(slices.Clone(v.Abandoned[account.Partition]), func(d ledger.Abandoned) bool {
+				return d.Last < records.First || d.First > records.First
+			})
+			slices.SortFunc(own, func(a, b ledger.Abandoned) int {
+				return cmp.Compare(a.Batch.Acquired, b.Batch.Acquired)
+			})
 			first := own[0].Batch
 			last := own[len(own)-1]
-			around := ledger.Span{From: first.Acquired, To: last.End.Add(2 * micros.Minute)} // time for other records to succeed
+
+			// time for other records to succeed
+			around := ledger.Span{From: first.Acquired, To: last.End.Add(2 * micros.Minute)}
 			others := int64(len(abandonedBatches(v, t, around)) - len(own))
-			if floodsExplain(floods, own) || !recordStandsOut(v, t, own, around, others) {
+			if allExpiredDuringOverloads(floods, own) || !failedMoreThanOtherRecords(v, t, own, around, others) {
 				continue
 			}
+
 			for _, d := range own {
 				deliveries[d.Batch.Member]++
 			}
-			f := poisonFinding(v, c, records, own, spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
-			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.", english.GroupedCount(max(others, 0), "batch"))
-			if c.Archived.At(records.First, records.First).Value {
+
+			f := newPoisonFinding(v, account, records, own,
+				spanOfEvents(v, t, first.Acquired, last.End, int64(len(own))))
+			f.addEvidence("%s without it also ended unacknowledged, up to two minutes later.",
+				english.GroupedCount(max(others, 0), "batch"))
+
+			if account.Archived.At(records.First, records.First).Value {
 				f.span.Ongoing = v.End.Sub(last.End) < micros.Minute
-			} else if c.AwaitsDelivery(records.First) { // no member may be left to get it
+			} else if account.AwaitsDelivery(records.First) { // no member may be left to get it
 				f.span.Ongoing = true
 			}
 			all = append(all, f)
 		}
 	}
+
 	return all, deliveries
 }
 
-// mostAbandoned returns the records that were abandoned at least twice and never accepted. Of neighbours it returns
-// those with the most deliveries, because the others have only shared some batches with them.
-func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ranges.Run[int]) {
+// repeatedlyAbandonedRanges returns the records that were abandoned at least twice and never accepted. Of neighbours it
+// returns those with the most deliveries, because the others have only shared some batches with them.
+func repeatedlyAbandonedRanges(account *ledger.Account, deliveries []ledger.Abandoned) (worst []ranges.Run[int]) {
 	var times ranges.Map[int]
 	for _, one := range deliveries {
 		for r := range times.Within(one.First, one.Last) {
 			times.Set(r.First, r.Last, r.Value+1)
 		}
 	}
+
 	end := int64(-2)
 	for r := range times.All() {
 		for first := r.First; r.Value > 1 && first <= r.Last; {
-			h := c.History.At(first, r.Last)
-			accepted := c.Accepted(first, h.Last)
+			h := account.History.At(first, r.Last)
+			accepted := account.Accepted(first, h.Last)
 			run := ranges.Run[int]{First: first, Last: accepted.Last, Value: r.Value}
 			first = run.Last + 1
+
 			if accepted.Value || h.Value.Highest == 0 {
 				continue
 			}
+
 			switch n := len(worst) - 1; {
 			case run.First != end+1:
 				worst = append(worst, run)
@@ -74,6 +93,7 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 			end = run.Last
 		}
 	}
+
 	slices.SortStableFunc(worst, func(a, b ranges.Run[int]) int { return b.Value - a.Value })
 	return worst
 }
@@ -81,8 +101,8 @@ func mostAbandoned(c *ledger.Account, deliveries []ledger.Abandoned) (worst []ra
 // abandonedBatches returns the end time of each batch that was delivered in a period and never acknowledged.
 func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*ledger.Batch]micros.Time {
 	all := map[*ledger.Batch]micros.Time{}
-	for _, c := range v.Accounts[t] {
-		for _, d := range v.Abandoned[c.Partition] {
+	for _, account := range v.Accounts[t] {
+		for _, d := range v.Abandoned[account.Partition] {
 			if during.From <= d.Batch.Acquired && d.Batch.Acquired <= during.To {
 				all[d.Batch] = d.End
 			}
@@ -91,53 +111,75 @@ func abandonedBatches(v *ledger.View, t *ledger.Topic, during ledger.Span) map[*
 	return all
 }
 
-// recordStandsOut reports whether other records have fared better at that time, and with those members.
-func recordStandsOut(v *ledger.View, t *ledger.Topic, own []ledger.Abandoned, around ledger.Span, others int64) bool {
-	first := own[0].Batch.Member
+// failedMoreThanOtherRecords reports whether other records have fared better at that time, and with those members.
+func failedMoreThanOtherRecords(
+	v *ledger.View,
+	t *ledger.Topic,
+	deliveries []ledger.Abandoned,
+	around ledger.Span,
+	otherAbandonedBatches int64,
+) bool {
+	first := deliveries[0].Batch.Member
 	all := t.Work().SumStartingIn(around.From, around.To)
 	switch {
-	case len(own) < 3 && own[len(own)-1].Batch.Member == first:
+	case len(deliveries) < 3 && deliveries[len(deliveries)-1].Batch.Member == first:
 		return false
 	case 2*all.Late > all.Expired: // the members may still acknowledge
 		return false
-	case !slices.ContainsFunc(own, func(d ledger.Abandoned) bool {
+	case !slices.ContainsFunc(deliveries, func(d ledger.Abandoned) bool {
 		return d.Batch.Member.Subject != first.Subject || d.Cause != ledger.CauseLockExpired
 	}):
 		ofPod := v.WorkOn(t).Without(func(s *ledger.Series) bool { return s.Member.Client != first.Client })
-		return ofPod.SumStartingIn(around.From, around.To.Add(t.Width)).Samples[ledger.Slowness].Batches > 0 && all.Samples[ledger.Slowness].Batches > others
+		return ofPod.SumStartingIn(around.From, around.To.Add(t.Width)).Samples[ledger.Slowness].Batches > 0 &&
+			all.Samples[ledger.Slowness].Batches > otherAbandonedBatches
 	}
-	return others <= 0 || all.Samples[ledger.Slowness].Batches > others
+
+	return otherAbandonedBatches <= 0 || all.Samples[ledger.Slowness].Batches > otherAbandonedBatches
 }
 
-func poisonFinding(v *ledger.View, c *ledger.Account, records ranges.Run[int], deliveries []ledger.Abandoned, during ledger.Span) Finding {
-	record := c.Record(records.First)
-	subject := name(record.String())
+func newPoisonFinding(
+	v *ledger.View,
+	account *ledger.Account,
+	records ranges.Run[int],
+	deliveries []ledger.Abandoned,
+	during ledger.Span,
+) Finding {
+	record := account.Record(records.First)
+	subject := displayName(record.String())
 	if records.Size() > 1 {
 		subject += fmt.Sprint(" to ", records.Last)
 	}
-	f := about(Poison, c.Topic, during, "%s of %s ended without an acknowledgement.", english.GroupedCount(int64(len(deliveries)), "delivery"), subject)
+
+	f := newTopicFinding(Poison, account.Topic, during, "%s of %s ended without an acknowledgement.",
+		english.GroupedCount(int64(len(deliveries)), "delivery"), subject)
 	f.Basis = Inferred // that it has to do with the record
 	f.Example = record
 	f.Partition = &record.Partition
+
 	f.Records = records.Size()
 	if f.Records == 1 {
 		f.Offset = &record.Offset
 	}
+
 	var ends []string
 	for _, d := range deliveries {
-		ends = append(ends, fmt.Sprintf("%s (%s after %s)", titleOf(v, d.Batch.Member.Client.ClientKey), d.Cause, duration(d.End.Sub(d.Batch.Acquired))))
+		ends = append(ends, fmt.Sprintf("%s (%s after %s)",
+			clientDisplayName(v, d.Batch.Member.Client.ClientKey), d.Cause, formatMicros(d.End.Sub(d.Batch.Acquired))))
 	}
-	f.addEvidence("They went to %s.", few(ends))
+
+	f.addEvidence("They went to %s.", joinFirstFew(ends))
 	f.Advice = "The members' own logs tell whether a record had a part in that."
 	return f
 }
 
-// unacknowledged returns a finding if batches have kept ending without an acknowledgement since the latest Accept.
-func unacknowledged(v *ledger.View, t *ledger.Topic) result {
+// findUnackedBatchStreak returns a finding if batches have kept ending without an acknowledgement since the latest
+// Accept.
+func findUnackedBatchStreak(v *ledger.View, t *ledger.Topic) ruleResult {
 	var accepted micros.Time
-	for _, c := range v.Accounts[t] {
-		accepted = max(accepted, c.LastAccept)
+	for _, account := range v.Accounts[t] {
+		accepted = max(accepted, account.LastAccept)
 	}
+
 	during := ledger.Span{Ongoing: true}
 	batches := int64(0)
 	expired := int64(0)
@@ -150,14 +192,18 @@ func unacknowledged(v *ledger.View, t *ledger.Topic) result {
 			}
 		}
 	}
-	if batches < minFaultyBatches || during.Length() < ledger.MinTroubleDuration || t.Work().SumOverlapping(during.From, v.End.Add(1)).Late > 0 {
-		return result{}
+
+	if batches < minFaultyBatches || during.Length() < ledger.MinTroubleDuration ||
+		t.Work().SumOverlapping(during.From, v.End.Add(1)).Late > 0 {
+		return ruleResult{}
 	}
-	f := about(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.", english.GroupedCount(batches, "batch"), name(t.Title()))
+
+	f := newTopicFinding(Failing, t, during, "Since the latest Accept, %s of %s have ended without an acknowledgement.",
+		english.GroupedCount(batches, "batch"), displayName(t.Title()))
 	if 2*expired < batches { // the members crash
 		suggestPause(v, t, &f)
 	} else {
-		suggestForExpiry(v, t, &f, during)
+		suggestRemedyForExpiredLocks(v, t, &f, during)
 	}
-	return found(f)
+	return resultWithFindings(f)
 }

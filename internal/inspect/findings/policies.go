@@ -15,39 +15,51 @@ import (
 )
 
 var actionVerbs = map[string]string{
-	"change": "changed", "withhold": "withheld", "delay": "delayed", "close": "closed the connection at", "answer": "given an error for",
-	"failed": "failed to decide about",
+	"change":   "changed",
+	"withhold": "withheld",
+	"delay":    "delayed",
+	"close":    "closed the connection at",
+	"answer":   "given an error for",
+	"failed":   "failed to decide about",
 }
 
 // RuleNotes has a sentence for each thing that a rule has done in the topic.
-func (t *Topic) RuleNotes() []string {
-	ofRules := slices.DeleteFunc(slices.Clone(t.Policies), func(c ledger.PolicyCount) bool { return c.Rule == "" })
-	return policyNotes(t.Group, t.Topic, ofRules, func(string, string) string { return "" }) // the page has the notes in its list of rules
+func (topic *Topic) RuleNotes() []string {
+	ofRules := slices.DeleteFunc(slices.Clone(topic.Policies), func(c ledger.PolicyCount) bool { return c.Rule == "" })
+	// the page has the notes in its list of rules
+	return policyNotes(topic.Group, topic.Topic, ofRules, func(string, string) string { return "" })
 }
 
 // policyNotes has a sentence for each count.
-func policyNotes(group, topic string, counts []ledger.PolicyCount, noteOf func(policy, rule string) string) (notes []string) {
+func policyNotes(
+	group, topic string,
+	counts []ledger.PolicyCount,
+	noteOf func(policy, rule string) string,
+) (notes []string) {
 	for _, c := range counts {
-		who := "Policy " + name(c.Policy)
+		who := "Policy " + displayName(c.Policy)
 		if c.Rule != "" {
-			who = "Rule " + name(c.Rule)
+			who = "Rule " + displayName(c.Rule)
 		}
 		if c.DryRun {
 			who += ", in a dry run, would have"
 		}
-		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"), english.GroupedCount(c.Records, "acknowledgement"), name(topic), name(group))
+
+		text := fmt.Sprintf("%s %s %s of %s in group %s", who, cmp.Or(actionVerbs[c.Action], "acted on"),
+			english.GroupedCount(c.Records, "acknowledgement"), displayName(topic), displayName(group))
 		if c.To != "" {
-			text += fmt.Sprintf(" from %s to %s", name(c.From), name(c.To))
+			text += fmt.Sprintf(" from %s to %s", displayName(c.From), displayName(c.To))
 		}
 		if c.Action == "failed" {
 			text += ", so its on_failure applied. With respond or close, ackproxy then pauses the deliveries. The proxy's log says why"
 		}
-		notes = append(notes, text+"."+noteText(noteOf(c.Policy, c.Rule)))
+		notes = append(notes, text+"."+formatRuleNote(noteOf(c.Policy, c.Rule)))
 	}
+
 	return notes
 }
 
-const renewingMember = "A Java consumer takes no new records while it renews one, so it may need a restart."
+const renewingMemberAdvice = "A Java consumer takes no new records while it renews one, so it may need a restart."
 
 // settledRenewNotes names the members that have renewed a settled record within the last lock of their log.
 func settledRenewNotes(v *ledger.View) (notes []string) {
@@ -56,7 +68,8 @@ func settledRenewNotes(v *ledger.View) (notes []string) {
 		renewedRecently := r != nil && r.At > max(m.ClosedAt, m.Origin.Last.Add(-r.Partition.Topic.Lock))
 		if renewedRecently && !m.Origin.Stopped && !m.Origin.Killed {
 			notes = append(notes, fmt.Sprintf("In group %s, %s still renews %s, which a policy has settled. %s",
-				name(m.Group), titleOf(v, m.Client.ClientKey), name(r.Partition.Record(r.Offset).String()), renewingMember))
+				displayName(m.Group), clientDisplayName(v, m.Client.ClientKey),
+				displayName(r.Partition.Record(r.Offset).String()), renewingMemberAdvice))
 		}
 	}
 	return notes
@@ -73,11 +86,12 @@ type Injection struct {
 	Text    string    `json:"text"`
 }
 
-func injections(v *ledger.View) (all []Injection) {
+func summarizeInjectedFaults(v *ledger.View) (all []Injection) {
 	type sum struct {
 		ledger.Injection
 		groups, proxies map[string]bool
 	}
+
 	byRule := map[string]*sum{}
 	for _, s := range v.Streams {
 		for key, struck := range s.Injections {
@@ -92,24 +106,35 @@ func injections(v *ledger.View) (all []Injection) {
 			byRule[key.Rule] = one
 		}
 	}
+
 	for _, rule := range slices.Sorted(maps.Keys(byRule)) {
 		one := byRule[rule]
-		where := few(names(one.proxies))
+		where := joinFirstFew(sortedDisplayNames(one.proxies))
 		delete(one.groups, "")
+
 		if len(one.groups) > 0 {
-			where += ", in group " + few(names(one.groups))
+			where += ", in group " + joinFirstFew(sortedDisplayNames(one.groups))
 		}
+
 		all = append(all, Injection{
-			Rule: rule, Times: one.Times, Since: ledger.TimeOf(one.From), Until: ledger.TimeOf(one.To),
-			Groups: append([]string{}, slices.Sorted(maps.Keys(one.groups))...), Proxies: slices.Sorted(maps.Keys(one.proxies)),
-			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).", clock(one.From), clock(one.To), name(rule), where, english.GroupedCount(one.Times, "audit event")),
+			Rule:    rule,
+			Times:   one.Times,
+			Since:   ledger.TimeOf(one.From),
+			Until:   ledger.TimeOf(one.To),
+			Groups:  append([]string{}, slices.Sorted(maps.Keys(one.groups))...),
+			Proxies: slices.Sorted(maps.Keys(one.proxies)),
+			Text: fmt.Sprintf("Faults were injected from %s to %s: the chaos rule %s acted on %s (%s).",
+				formatTimeOfDay(one.From), formatTimeOfDay(one.To), displayName(rule), where,
+				english.GroupedCount(one.Times, "audit event")),
 		})
 	}
+
 	return all
 }
 
-// actors names the policies and rules that have withheld acknowledgements of a topic, or made them a Release.
-func actors(t *ledger.Topic) string {
+// formatAckBlockingPolicies names the policies and rules that have withheld acknowledgements of a topic, or made them a
+// Release.
+func formatAckBlockingPolicies(t *ledger.Topic) string {
 	all := map[string]bool{}
 	for _, c := range t.PolicyCounts() {
 		retries := c.Rule != "" && c.From == event.AckReject
@@ -118,5 +143,5 @@ func actors(t *ledger.Topic) string {
 			all[strings.TrimSuffix(c.Policy+"/"+c.Rule, "/")] = true
 		}
 	}
-	return few(names(all))
+	return joinFirstFew(sortedDisplayNames(all))
 }

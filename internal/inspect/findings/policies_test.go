@@ -35,12 +35,16 @@ func TestRuleForABlockedPartition(t *testing.T) {
 		var l Log
 		l.Control("pod-a", 0, start)
 		found := blockedBesideAPeer(&l, `a"}, #\`)
-		if len(found) != 1 || !strings.Contains(found[0].Advice, want) || !strings.Contains(found[0].Advice, "may still be under way") {
+		if len(found) != 1 || !strings.Contains(found[0].Advice, want) ||
+			!strings.Contains(found[0].Advice, "may still be under way") {
 			t.Fatalf("%s: got %+v, want one finding that advises %q and warns of work under way", start, found, want)
 		}
+
 		read, mistakes := rulesfile.Parse([]byte("rules:\n- " + found[0].Rule))
-		if mistakes.Err() != nil || !read[0].DryRun || read[0].Match.String() != `group a"}, #\, topic orders, partition 0, offsets 10, type renew` {
-			t.Errorf("suggested rule: got %s (error %v), want a valid dry run that matches Renews of orders/0/10 in the group", found[0].Rule, mistakes.Err())
+		if mistakes.Err() != nil || !read[0].DryRun ||
+			read[0].Match.String() != `group a"}, #\, topic orders, partition 0, offsets 10, type renew` {
+			t.Errorf("suggested rule: got %s (error %v), want a valid dry run that matches Renews of orders/0/10 in the group",
+				found[0].Rule, mistakes.Err())
 		}
 	}
 }
@@ -49,7 +53,8 @@ func TestMemberIsNotBlamedForAnInjectedHold(t *testing.T) {
 	t.Parallel()
 	var l Log
 	m := l.Member("pod-a")
-	m.Deliver(1, 0, 0, 1).AnsweredAfter(12).Ack(2, "accept", Refused, `"policy":[{"action":"delay","forward_ms":11000}]`)
+	m.Deliver(1, 0, 0, 1).AnsweredAfter(12).
+		Ack(2, "accept", Refused, `"policy":[{"action":"delay","forward_ms":11000}]`)
 	l.Member("pod-b").Deliver(12, 0, 0, 2).Ack(15, "accept")
 	found := ofKind(reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{}), Repeated)
 	if len(found) != 1 || found[0].Causes[ledger.CausePolicy] != 1 {

@@ -54,9 +54,11 @@ func TestFindingsLeaveTheLedgerAlone(t *testing.T) {
 	a.View(outside)
 	before, after := memory{}, memory{}
 	before.add("ledger", reflect.ValueOf(a.Ledger))
+
 	if len(a.Snapshot(outside).Findings) == 0 {
 		t.Fatal("want a log with findings")
 	}
+
 	after.add("ledger", reflect.ValueOf(a.Ledger))
 	maps.DeleteFunc(after, func(path, value string) bool { return before[path] == value })
 	for path, value := range after {

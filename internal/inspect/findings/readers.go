@@ -11,8 +11,8 @@ import (
 
 // This file finds who is left to read a topic when members are removed from their group.
 
-// listedMembers returns the members of a group, if the brokers have reported them.
-func listedMembers(v *ledger.View, group string) (members []sharelag.Member, known bool) {
+// brokerListedMembers returns the members of a group, if the brokers have reported them.
+func brokerListedMembers(v *ledger.View, group string) (members []sharelag.Member, known bool) {
 	if v.Brokers == nil || v.Brokers.Groups[group] == nil {
 		return nil, false
 	}
@@ -30,7 +30,8 @@ func topicsReadBy(v *ledger.View, members []*ledger.Member) []string {
 			}
 		}
 	}
-	listed, _ := listedMembers(v, members[0].Group)
+
+	listed, _ := brokerListedMembers(v, members[0].Group)
 	for _, m := range listed {
 		if hasMember(members, m.ID) {
 			for _, topic := range m.Subscribed {
@@ -45,26 +46,34 @@ func hasMember(members []*ledger.Member, id string) bool {
 	return slices.ContainsFunc(members, func(m *ledger.Member) bool { return m.ID == id })
 }
 
-// topicsWithoutReader returns the topics that no known member reads, apart from the leaving members and members that a rule has removed.
-func withoutReader(v *ledger.View, group string, topics []string, leaving []*ledger.Member) []string {
+// topicsWithoutReader returns the topics that no known member reads, apart from the leaving members and members that a
+// rule has removed.
+func topicsWithoutReader(v *ledger.View, group string, topics []string, leaving []*ledger.Member) []string {
 	takeOuts := slices.DeleteFunc(slices.Clone(v.LimitsByGroup[group]), func(l *limitlog.Limit) bool {
 		return !l.Leave || l.State != limitlog.Active
 	})
 	read := map[string]bool{}
-	listed, known := listedMembers(v, group)
+	listed, known := brokerListedMembers(v, group)
+
 	for i := range listed {
 		m := &listed[i]
 		// A member that keeps restarting is listed under an id that the log does not have yet.
-		mayBeSuccessor := !hasMember(v.ByGroup[group], m.ID) && slices.ContainsFunc(leaving, func(o *ledger.Member) bool { return o.Client.ID == m.ClientID })
-		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return appliesToListed(v, l, m) })
+		mayBeSuccessor := !hasMember(v.ByGroup[group], m.ID) &&
+			slices.ContainsFunc(leaving, func(o *ledger.Member) bool { return o.Client.ID == m.ClientID })
+		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool {
+			return limitAppliesToListedMember(v, l, m)
+		})
 		if !hasMember(leaving, m.ID) && !mayBeSuccessor && !takenOut {
 			for _, topic := range m.Subscribed {
 				read[topic] = true
 			}
 		}
 	}
+
 	for _, m := range v.ByGroup[group] {
-		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool { return v.LimitApplies(l, m, v.Present()) })
+		takenOut := slices.ContainsFunc(takeOuts, func(l *limitlog.Limit) bool {
+			return v.LimitApplies(l, m, v.Present())
+		})
 		remains := !hasMember(leaving, m.ID) && !v.IsGone(m) && !takenOut
 		if !known && remains {
 			for _, s := range m.Series {
@@ -72,11 +81,13 @@ func withoutReader(v *ledger.View, group string, topics []string, leaving []*led
 			}
 		}
 	}
+
 	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return read[topic] })
 }
 
-// extendSpanByMemberRemovals extends a period to the end of any removal of these members that follows it. Their peers had their partitions then.
-func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) ledger.Span {
+// extendSpanByMemberRemovals extends a period to the end of any removal of these members that follows it. Their peers
+// had their partitions then.
+func extendSpanByMemberRemovals(v *ledger.View, members []*ledger.Member, during ledger.Span) ledger.Span {
 	extended := during
 	for _, m := range members {
 		for _, l := range v.LimitsOn(m, during.Extended(ledger.MinTroubleDuration)) {
@@ -89,7 +100,7 @@ func withTakeOuts(v *ledger.View, members []*ledger.Member, during ledger.Span) 
 }
 
 // isRemovedFromGroup reports whether a member removal that applied to m is still active.
-func isTakenOut(v *ledger.View, m *ledger.Member) bool {
+func isRemovedFromGroup(v *ledger.View, m *ledger.Member) bool {
 	keepsOut := func(l *limitlog.Limit) bool { return l.Leave && !l.DryRun && l.State == limitlog.Active }
 	return slices.ContainsFunc(v.LimitsOn(m, ledger.Span{From: m.LastSeen, Ongoing: true}), keepsOut)
 }

@@ -34,11 +34,12 @@ var causeTexts = map[ledger.Cause]string{
 	ledger.CauseSkipped:          "acknowledged as a gap, although there was a record",
 }
 
-// recordFindings returns a finding for each topic with records that are Lost, or Repeated.
-func recordFindings(v *ledger.View, kind Kind) (found []Finding) {
+// findLostOrRepeatedRecords returns a finding for each topic with records that are Lost, or Repeated.
+func findLostOrRepeatedRecords(v *ledger.View, kind Kind) (found []Finding) {
 	topics := map[*ledger.Topic]map[ledger.Cause]map[*ledger.Client]*ledger.Total{}
 	for key, t := range v.Sums {
-		if key.Kind != ledger.Outcome(kind) || key.Cause == CauseNoPayload { // missingPayloads has that cause
+		// findDeadLettersWithoutPayload has that cause
+		if key.Kind != ledger.Outcome(kind) || key.Cause == CauseNoPayload {
 			continue
 		}
 		if topics[key.Topic] == nil {
@@ -49,21 +50,36 @@ func recordFindings(v *ledger.View, kind Kind) (found []Finding) {
 		}
 		ledger.AddTotal(topics[key.Topic][key.Cause], key.Client, t)
 	}
+
 	for t, causes := range topics {
 		if len(causes) > 1 || causes[ledger.CauseSessionClosed] == nil {
-			f := recordFinding(v, t, kind, causes)
+			f := newLostOrRepeatedFinding(v, t, kind, causes)
 			inTime := f.span.Ongoing || t.Refusal.At <= f.span.To.Add(micros.Minute)
 			if inTime && f.Causes[ledger.CauseRejected] != f.Records { // or else the refusal has not caused it
-				f.Evidence = append(f.Evidence, refusalEvidence(t, v.From)...)
+				f.Evidence = append(f.Evidence, describeLatestRefusedAck(t, v.From)...)
 			}
 			found = append(found, f)
 		}
 	}
+
 	return found
 }
 
-func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger.Cause]map[*ledger.Client]*ledger.Total) Finding {
-	f := Finding{Kind: kind, Group: t.Group.Name, Topic: t.Title(), Basis: Seen, Causes: map[ledger.Cause]int64{}, topicID: t.ID}
+func newLostOrRepeatedFinding(
+	v *ledger.View,
+	t *ledger.Topic,
+	kind Kind,
+	causes map[ledger.Cause]map[*ledger.Client]*ledger.Total,
+) Finding {
+	f := Finding{
+		Kind:    kind,
+		Group:   t.Group.Name,
+		Topic:   t.Title(),
+		Basis:   Seen,
+		Causes:  map[ledger.Cause]int64{},
+		topicID: t.ID,
+	}
+
 	var all ledger.Total
 	byCause := map[ledger.Cause]*ledger.Total{}
 	proxies := map[string]bool{}
@@ -77,23 +93,27 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 			clientIDs[c.ID] = true
 		}
 	}
+
 	largestFirst := slices.SortedFunc(maps.Keys(causes), func(a, b ledger.Cause) int {
 		return cmp.Or(cmp.Compare(f.Causes[b], f.Causes[a]), strings.Compare(string(a), string(b)))
 	})
 	for _, cause := range largestFirst {
 		text := causeTexts[cause]
-		if who := actors(t); who != "" {
+		if who := formatAckBlockingPolicies(t); who != "" {
 			text = strings.Replace(text, "a policy", "the policy "+who, 1)
 		}
-		f.addEvidence("%s: %s (held by %s).", english.GroupedCount(f.Causes[cause], "record"), text, holders(v, causes[cause]))
+		f.addEvidence("%s: %s (held by %s).",
+			english.GroupedCount(f.Causes[cause], "record"), text, formatTopHolders(v, causes[cause]))
 		if latest := byCause[cause].Latest; f.Example == nil && cause != ledger.CauseSessionClosed {
 			f.Example = latest.Partition.Record(latest.Offset)
 		}
 	}
+
 	f.Records = all.Records
 	f.span = spanOfEvents(v, t, all.Since, all.Latest.At, all.Ranges)
-	f.Proxy = only(proxies)
-	f.ClientID = only(clientIDs)
+	f.Proxy = soleElementOrEmpty(proxies)
+	f.ClientID = soleElementOrEmpty(clientIDs)
+
 	if all.Partition != nil {
 		index := all.Partition.Index
 		f.Partition = &index
@@ -101,20 +121,26 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	if all.Records == 1 {
 		f.Offset = &all.Latest.Offset
 	}
-	records := english.GroupedCount(all.Records, "record") + " of " + name(t.Title())
+
+	records := english.GroupedCount(all.Records, "record") + " of " + displayName(t.Title())
 	if kind == Repeated {
 		if f.Causes[ledger.CauseEndNotLogged] == all.Records { // the missing event may be a Release
 			f.Basis = Inferred
 		}
-		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.", records, english.OneOrMany(all.Records, "was", "were"))
+		f.Text = fmt.Sprintf("%s %s redelivered without a Release, and may have been processed twice.",
+			records, english.OneOrMany(all.Records, "was", "were"))
 		return f
 	}
-	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.", records, english.OneOrMany(all.Records, "has", "have"))
+
+	f.Text = fmt.Sprintf("%s will not be redelivered, and %s no dead letter from ackproxy.",
+		records, english.OneOrMany(all.Records, "has", "have"))
 	f.Text += describeHandledLosses(v, t)
 	f.Advice = replayAdvice(v) + " The broker's own dead-letter queue may also have them."
+
 	if f.Causes[ledger.CauseDeliveryLimit]+f.Causes[ledger.CauseAcceptedLate]+f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.Basis = Inferred // no broker reports that it archives a record
 	}
+
 	switch {
 	case f.Causes[ledger.CauseRejected] == 0:
 	case t.Breaker.Passed && t.Breaker.Last >= v.From:
@@ -122,6 +148,7 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	default:
 		f.Advice += " With the policy dlq, ackproxy keeps rejected records."
 	}
+
 	if f.Causes[ledger.CauseAcceptedLate] > 0 {
 		f.Advice += " Records that were accepted late have been processed: do not run them again."
 	}
@@ -132,8 +159,11 @@ func recordFinding(v *ledger.View, t *ledger.Topic, kind Kind, causes map[ledger
 	if f.Causes[ledger.CauseEndNotLogged] > 0 {
 		f.addEvidence("A missing audit event may be an Accept, so the balance has those records as unknown.")
 	}
+
 	if all.AssumedLimit > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.", all.AssumedLimit))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("The delivery limit of %d is an assumption: set audit.delivery_limits if the group has another.",
+				all.AssumedLimit))
 	}
 	return f
 }
@@ -143,12 +173,15 @@ func describeHandledLosses(v *ledger.View, t *ledger.Topic) (text string) {
 	if !v.KnowsReplays() {
 		return ""
 	}
+
 	discarded, elsewhere := v.HandledLosses(t)
 	if discarded > 0 {
-		text += fmt.Sprintf(" %s %s discarded on purpose.", english.GroupedCount(discarded, "lost record"), english.OneOrMany(discarded, "was", "were"))
+		text += fmt.Sprintf(" %s %s discarded on purpose.",
+			english.GroupedCount(discarded, "lost record"), english.OneOrMany(discarded, "was", "were"))
 	}
 	if elsewhere > 0 {
-		text += fmt.Sprintf(" %s %s already replayed to another topic.", english.GroupedCount(elsewhere, "lost record"), english.OneOrMany(elsewhere, "was", "were"))
+		text += fmt.Sprintf(" %s %s already replayed to another topic.",
+			english.GroupedCount(elsewhere, "lost record"), english.OneOrMany(elsewhere, "was", "were"))
 	}
 	return text
 }
@@ -161,30 +194,33 @@ func replayAdvice(v *ledger.View) string {
 	return advice
 }
 
-// only returns the one element of a set, or nothing.
-func only(set map[string]bool) string {
+// soleElementOrEmpty returns the one element of a set, or nothing.
+func soleElementOrEmpty(set map[string]bool) string {
 	if len(set) != 1 {
 		return ""
 	}
 	return slices.Collect(maps.Keys(set))[0]
 }
 
-// holders names the clients with the most records.
-func holders(v *ledger.View, clients map[*ledger.Client]*ledger.Total) string {
+// formatTopHolders names the clients with the most records.
+func formatTopHolders(v *ledger.View, clients map[*ledger.Client]*ledger.Total) string {
 	const named = 2
 	all := slices.SortedFunc(maps.Keys(clients), func(a, b *ledger.Client) int {
-		return cmp.Or(cmp.Compare(clients[b].Records, clients[a].Records), strings.Compare(titleOf(v, a.ClientKey), titleOf(v, b.ClientKey)))
+		return cmp.Or(cmp.Compare(clients[b].Records, clients[a].Records),
+			strings.Compare(clientDisplayName(v, a.ClientKey), clientDisplayName(v, b.ClientKey)))
 	})
+
 	var names []string
 	for i, c := range all[:min(len(all), named)] {
 		if i > 0 && c.ID == all[0].ID && c.ID != "" {
-			names = append(names, "on "+name(c.Proxy))
+			names = append(names, "on "+displayName(c.Proxy))
 			continue
 		}
-		names = append(names, titleOf(v, c.ClientKey))
+		names = append(names, clientDisplayName(v, c.ClientKey))
 	}
+
 	if len(all) > named {
 		names = append(names, english.GroupedCount(int64(len(all)-named), "other"))
 	}
-	return list(names)
+	return joinWithAnd(names)
 }

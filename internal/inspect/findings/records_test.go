@@ -128,7 +128,9 @@ func TestRepeatedAndLost(t *testing.T) {
 			d.Lapse(6, "released")
 		}, "lost [delivery_limit:2]"},
 		{"expired at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Expire() }, "lost [delivery_limit:2]"},
-		{"accepted just too late at the limit", func(a, b Consumer) { untilLast(a, 0, 1).Ack(16, "accept") }, "lost [accepted_late:2]"},
+		{"accepted just too late at the limit", func(a, b Consumer) {
+			untilLast(a, 0, 1).Ack(16, "accept")
+		}, "lost [accepted_late:2]"},
 		{"accepted without an answer at the limit", func(a, b Consumer) {
 			d := untilLast(a, 0, 1)
 			d.Ack(6, "accept", NoAnswer)
@@ -184,7 +186,8 @@ func TestPeriod(t *testing.T) {
 	a.Line("share.dead_letter", 30, d.Letters())
 
 	r := expect(t, &l, ledger.Options{Since: Time(50)}, ledger.ExternalFacts{}, "repeated [connection_closed:5]")
-	if want := (ledger.Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 || r.Members[0].Counts != want {
+	if want := (ledger.Counts{Delivered: 5, Redelivered: 5, Accepted: 5}); len(r.Members) != 1 ||
+		r.Members[0].Counts != want {
 		t.Errorf("members: got %+v, want one with %+v", r.Members, want)
 	}
 	expect(t, &l, ledger.Options{Until: Time(20)}, ledger.ExternalFacts{}, "repeated [connection_closed:5]")
@@ -214,6 +217,7 @@ func TestTopicIsNamedLater(t *testing.T) {
 	l.Member("pod-a").Deliver(2, 10, 10, 1).Ack(3, "accept")
 	a.Topic = "refunds"
 	a.Deliver(4, 0, 2, 1).Ack(5, "reject")
+
 	r := expect(t, &l, ledger.Options{Topic: "orders"}, ledger.ExternalFacts{}, "lost [rejected:10]")
 	if r.Findings[0].Topic != "orders" || len(r.Topics) != 1 || r.Members[0].Delivered != 11 {
 		t.Errorf("report: got %+v, want only the topic orders, and 11 deliveries to the first member", r)
@@ -228,10 +232,15 @@ func TestOmittedDeliveries(t *testing.T) {
 	for i := range int64(3) {
 		a.Deliver(float64(i), 2*i, 2*i+1, 1)
 	}
-	a.Line("share.ack", 4, `"ack":{"delivery":[{"first":0,"last":1,"count":1,"acquired":"2026-01-15T09:00:00Z","lock_ms":10000}],"delivery_omitted":2,`+
-		`"asked":[{"first":0,"last":4,"type":"accept"},{"first":5,"last":5,"type":"reject"}],"forwarded":"same"},`+Accepted)
+
+	a.Line("share.ack", 4,
+		`"ack":{"delivery":[{"first":0,"last":1,"count":1,"acquired":"2026-01-15T09:00:00Z","lock_ms":10000}],"delivery_omitted":2,`+
+			`"asked":[{"first":0,"last":4,"type":"accept"},{"first":5,"last":5,"type":"reject"}],"forwarded":"same"},`+
+			Accepted)
+
 	r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
-	if want := (ledger.Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want || brief(r) != "lost [rejected:1]" {
+	if want := (ledger.Counts{Delivered: 6, Accepted: 5, Rejected: 1}); r.Members[0].Counts != want ||
+		brief(r) != "lost [rejected:1]" {
 		t.Errorf("got %+v and %q, want %+v and lost [rejected:1]", r.Members[0].Counts, brief(r), want)
 	}
 }
@@ -244,7 +253,8 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 	first.Lapse(10, "redelivered")
 	analyzer := New(ledger.Options{})
 	addAll(analyzer, regexp.MustCompile(`"acquired":"[^"]*",`).ReplaceAll([]byte(l.String()), nil))
-	if got := brief(analyzer.Snapshot(ledger.ExternalFacts{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
+	if got := brief(
+		analyzer.Snapshot(ledger.ExternalFacts{})); got != "lost [rejected:10]; repeated [lock_expired:10]" {
 		t.Errorf("findings: got %q, want lost [rejected:10]; repeated [lock_expired:10]", got)
 	}
 }
@@ -252,10 +262,12 @@ func TestLinesWithoutTheTimeOfTheirDelivery(t *testing.T) {
 func TestLinesThatAreRecoveredAgain(t *testing.T) {
 	var l Log
 	l.Member("pod-a").Deliver(0, 0, 9, 1).Ack(1, "accept")
-	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`, Accepted, NoAnswer).Replace(l.String())
+	again := strings.NewReplacer(`"id":"pod-a/1"`, `"id":"pod-a/2"`, `"actor":`, `"recovered_from":"pod-a/1","actor":`,
+		Accepted, NoAnswer).Replace(l.String())
 	a := New(ledger.Options{})
 	addAll(a, []byte(l.String()+again))
-	if r := a.Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 || r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
+	if r := a.Snapshot(ledger.ExternalFacts{}); len(r.Findings) > 0 ||
+		r.Topics[0].Counts != (ledger.Counts{Delivered: 10, Accepted: 10}) {
 		t.Errorf("report: got %+v, want no findings, 10 delivered and 10 accepted", r)
 	}
 }
@@ -267,6 +279,7 @@ func TestClaimsChangeNothing(t *testing.T) {
 		a.Deliver(0, 0, 9, 1).Lapse(5, "connection_closed")
 		a.Deliver(6, 0, 9, 2).Expire()
 		a.Deliver(30, 0, 9, 3).Ack(31, "accept")
+
 		for i := 0; attacked && i < 20; i++ {
 			for _, verdict := range []string{Unauthorized, NoAnswer} {
 				at := float64(1 + i)
@@ -280,10 +293,12 @@ func TestClaimsChangeNothing(t *testing.T) {
 				other.Claim(at, 0, 9, "reject", Accepted)
 			}
 		}
+
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
 		r.Lines = 0
 		return r
 	}
+
 	if calm, attacked := write(false), write(true); !reflect.DeepEqual(calm, attacked) {
 		t.Errorf("report with unconfirmed claims:\n got %+v\nwant %+v", attacked, calm)
 	}
@@ -305,16 +320,19 @@ func TestRandomLogs(t *testing.T) {
 						got[offset] = true
 					}
 				}
+
 				if !reflect.DeepEqual(got, want) {
 					t.Errorf("seed %d, %s: %d records are %s, and not %d", seed, order, len(got), kind, len(want))
 				}
 			}
+
 			r := a.Snapshot(ledger.ExternalFacts{})
 			if first == nil {
 				first = r
 			}
 			if r.Topics[0].Counts != first.Topics[0].Counts || r.Topics[0].Hold.Records != r.Topics[0].Delivered {
-				t.Errorf("seed %d, %s: got %+v\nwant a hold time for each delivery, and the counts of %+v", seed, order, r.Topics[0], first.Topics[0])
+				t.Errorf("seed %d, %s: got %+v\nwant a hold time for each delivery, and the counts of %+v",
+					seed, order, r.Topics[0], first.Topics[0])
 			}
 		}
 	}

@@ -21,6 +21,7 @@ func TestBacklogIsNoPoison(t *testing.T) {
 		for i := range 99 {
 			w.deliver(member(i), float64(i), 1).Ack(float64(i)+job, "accept")
 		}
+
 		first := w.next
 		w.next += records
 		for i := range 5 {
@@ -34,9 +35,12 @@ func TestBacklogIsNoPoison(t *testing.T) {
 				d.Ack(at+float64(records+n)*job, "accept", Refused)
 			}
 		}
+
 		for until := 165.0; until < 310; until += 10 {
-			if rules, r := rulesOf(l, until); !strings.Contains(rules, "fit_lock") || strings.Contains(rules, "pause") || len(ofKind(r, Poison)) > 0 {
-				t.Errorf("fetches ahead: %v, at %v: got %s with the rules %q, want fit_lock, and neither poison nor a pause", fetchesAhead, until, brief(r), rules)
+			if rules, r := rulesOf(l, until); !strings.Contains(rules, "fit_lock") ||
+				strings.Contains(rules, "pause") || len(ofKind(r, Poison)) > 0 {
+				t.Errorf("fetches ahead: %v, at %v: got %s with the rules %q, want fit_lock, and neither poison nor a pause",
+					fetchesAhead, until, brief(r), rules)
 			}
 		}
 	}
@@ -51,13 +55,26 @@ func TestBlockedStaysWhileThePeerWorks(t *testing.T) {
 		hanging.Renew(until)
 		peer := l.Member("pod-b")
 		peer.Partition = 1
+
 		for at := 0.0; at < until; at += 4 {
 			if d := other.deliver(peer, at, 5); at+3 < until {
 				d.Ack(at+3, "accept")
 			}
 		}
-		p := sharelag.Partition{Group: "billing", Topic: "orders", TopicID: TopicID("orders"), Start: hanging.First, Lag: new(int64(100))}
-		brokers := &sharelag.Survey{At: Time(until), Groups: map[string]*sharelag.Group{"billing": {Partitions: []sharelag.Partition{p}}}}
+
+		p := sharelag.Partition{
+			Group:   "billing",
+			Topic:   "orders",
+			TopicID: TopicID("orders"),
+			Start:   hanging.First,
+			Lag:     new(int64(100)),
+		}
+
+		brokers := &sharelag.Survey{
+			At:     Time(until),
+			Groups: map[string]*sharelag.Group{"billing": {Partitions: []sharelag.Partition{p}}},
+		}
+
 		r := reportOn(l.String(), ledger.Options{}, ledger.ExternalFacts{Brokers: brokers})
 		if found := ofKind(r, Blocked); len(found) != 1 || found[0].Remedy == nil {
 			t.Errorf("at %v: got %+v, want blocked with a remedy", until, found)
@@ -72,8 +89,10 @@ func TestPartialFailureNamesARateLimit(t *testing.T) {
 		w.work(l.Member("pod-a"), 0, 100, 1, 10, 0)
 		w.work(l.Member("pod-a"), 100, 200, 1, 10, failing)
 		_, r := rulesOf(l, 200)
-		if found := ofKind(r, Failing); len(found) != 1 || strings.Contains(found[0].Advice, "rate_per_member") != want {
-			t.Errorf("a share of %v fails: got %+v, want one finding that names rate_per_member: %v", failing, found, want)
+		if found := ofKind(r, Failing); len(found) != 1 ||
+			strings.Contains(found[0].Advice, "rate_per_member") != want {
+			t.Errorf("a share of %v fails: got %+v, want one finding that names rate_per_member: %v",
+				failing, found, want)
 		}
 	}
 }

@@ -74,13 +74,16 @@ func remedyCases() map[string]remedyCase {
 			also(i, m)
 		})
 	}
+
 	mixed := outage("0.8.0", "billing", 1)
 	mixed.Version = "0.7.0"
 	mixed.Member("pod-old").Requests(130, 190, 100, EmptyFetches)
+
 	paused := outage("0.8.0", "billing", 1)
 	for _, pod := range []string{"pod-a", "pod-b"} {
 		paused.Member(pod).Limited(201, 210, event.ReasonRule, PauseByRule)
 	}
+
 	return map[string]remedyCase{
 		"all work fails":     {outage("0.8.0", "billing", 1), Failing, group + pause, "would pause the group"},
 		"some work fails":    {outage("0.8.0", "billing", 0.5), Failing, "", ""},
@@ -90,12 +93,15 @@ func remedyCases() map[string]remedyCase {
 		"an early build":     {outage("0.8.0-rc1", "billing", 1), Failing, "", "Upgrade"},
 		"an unknown version": {outage("dev", "billing", 1), Failing, "", "Upgrade"},
 		"a wildcard":         {outage("0.8.0", "bill*", 1), Failing, "", "No rule is suggested"},
-		"YAML in a name":     {outage("0.8.0", `a"}, #\`, 1), Failing, `match: {group: "a\"}, #\\", type: fetch` + pause, ""},
-		"locks expire":       {expiredBatches(false), Failing, "", ""},
-		"one late batch":     {expiredBatches(true), Failing, group + `}, do: {max_records: 50}}`, "acknowledged after"},
-		"late batches":       {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "without a deploy"},
+		"YAML in a name": {outage("0.8.0", `a"}, #\`, 1), Failing,
+			`match: {group: "a\"}, #\\", type: fetch` + pause, ""},
+		"locks expire": {expiredBatches(false), Failing, "", ""},
+		"one late batch": {expiredBatches(true), Failing, group + `}, do: {max_records: 50}}`,
+			"acknowledged after"},
+		"late batches": {lateBatches(), LockTooShort, group + `}, do: {max_records: 50}}`, "without a deploy"},
 
-		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause, "remove it from the group"},
+		"a sidecar": {badPod(func(int, *Consumer) {}), Outlier, group + `, proxy: "pod-0"` + pause,
+			"remove it from the group"},
 		"a sidecar of several clients": {badPod(func(i int, m *Consumer) {
 			m.Proxy = fmt.Sprint("pod-", i/2)
 			m.Client = fmt.Sprint("worker-", i%2)
@@ -106,9 +112,12 @@ func remedyCases() map[string]remedyCase {
 			Outlier, group + `, client_id: "worker-0"` + pause, ""},
 		"its own user": {gateway(func(i int, m *Consumer) { m.Principal = fmt.Sprint("User:", i) }),
 			Outlier, group + `, principal: "User:0"` + pause, ""},
-		"on a gateway's own machine": {gateway(func(i int, m *Consumer) { m.Host = []string{"127.0.0.1", "10.0.0.1", "10.0.0.2"}[i] }),
+		"on a gateway's own machine": {gateway(func(i int, m *Consumer) {
+			m.Host = []string{"127.0.0.1", "10.0.0.1", "10.0.0.2"}[i]
+		}),
 			Outlier, group + `, member: "member-of-pod-0"` + pause, "when it restarts"},
-		"only its id": {gateway(func(int, *Consumer) {}), Outlier, group + `, member: "member-of-pod-0"` + pause, "when it restarts"},
+		"only its id": {gateway(func(int, *Consumer) {}), Outlier, group + `, member: "member-of-pod-0"` + pause,
+			"when it restarts"},
 	}
 }
 
@@ -126,7 +135,8 @@ func TestSuggestedFetchRules(t *testing.T) {
 	ruleName := regexp.MustCompile(`^\{name: [a-z-]+-[0-9a-f]{4}, `)
 	for name, c := range remedyCases() {
 		f := c.finding(t, name)
-		if got := ruleName.ReplaceAllString(f.Rule, ""); got != c.rule || !strings.Contains(fmt.Sprint(f.Evidence, f.Advice), c.advice) {
+		if got := ruleName.ReplaceAllString(f.Rule, ""); got != c.rule ||
+			!strings.Contains(fmt.Sprint(f.Evidence, f.Advice), c.advice) {
 			t.Errorf("%s:\n got %s (%s)\nwant %s (%s)", name, got, f.Advice, c.rule, c.advice)
 		}
 	}
@@ -156,6 +166,7 @@ func TestOutageSoonAfterTheStartSuggestsAPause(t *testing.T) {
 		w.work(m, 0, 1, 1, 5, 0)
 		w.work(m, 10, 35, 1, 10, 1)
 	}
+
 	r := expect(t, l, ledger.Options{}, ledger.ExternalFacts{}, "failing")
 	if len(r.Findings) == 0 || !strings.Contains(fmt.Sprint(r.Findings[0].Remedy), "pause: true") {
 		t.Errorf("the findings are %+v, want one that suggests a pause", r.Findings)

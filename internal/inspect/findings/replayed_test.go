@@ -17,11 +17,13 @@ func wantList(t *testing.T, l *Log, o ledger.Options, outside ledger.ExternalFac
 	o.KeepRecords = true
 	var lines []string
 	for _, r := range read(t, New(o), l.Lines()).Records(kind, outside) {
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%d-%d %s %v %s", r.First, r.Last, r.Cause, r.Uncertain, r.ReplayedTo)))
+		lines = append(lines,
+			strings.TrimSpace(fmt.Sprintf("%d-%d %s %v %s", r.First, r.Last, r.Cause, r.Uncertain, r.ReplayedTo)))
 		if r.Kind != kind || r.TopicID != TopicID("orders") {
 			t.Errorf("got %+v, want the kind %s and the topic id", r, kind)
 		}
 	}
+
 	if got := strings.Join(lines, "; "); got != want {
 		t.Errorf("%s: got %q, want %q", kind, got, want)
 	}
@@ -42,15 +44,20 @@ func TestOnlyAReplayToTheSourceEndsALoss(t *testing.T) {
 	replayed.AddDiscard(orders, 2, "billing", Time(11))
 	replayed.AddDiscard(orders, 3, "shipping", Time(11))
 	const handled = " 1 lost record was discarded on purpose. 1 lost record was already replayed to another topic."
-	if text := expect(t, l, o, ledger.ExternalFacts{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text, handled) {
+	if text := expect(t, l, o, ledger.ExternalFacts{}, "lost [rejected:3]").Findings[0].Text; !strings.HasSuffix(text,
+		handled) {
 		t.Errorf("got the finding %q, want it to end with %q", text, handled)
 	}
-	wantList(t, l, o, ledger.ExternalFacts{}, ledger.OutcomeLost, "0-0 rejected false orders; 1-1 rejected false retry; 2-3 rejected false")
+
+	wantList(t, l, o, ledger.ExternalFacts{}, ledger.OutcomeLost,
+		"0-0 rejected false orders; 1-1 rejected false retry; 2-3 rejected false")
 
 	for offset := range int64(4) {
 		replayed.Add(replays.Partition{Topic: "orders"}, offset, "orders", Time(30))
 	}
-	if r := expect(t, l, o, ledger.ExternalFacts{}, ""); r.Checks[Accounted] != OK || r.Topics[0].Balance.Replayed != 4 {
+
+	if r := expect(t, l, o, ledger.ExternalFacts{}, ""); r.Checks[Accounted] != OK ||
+		r.Topics[0].Balance.Replayed != 4 {
 		t.Errorf("got %+v, want 4 replayed, and all accounted for", r.Topics[0])
 	}
 }
@@ -76,7 +83,8 @@ func TestAllReadersAgreeOnAMissingPayload(t *testing.T) {
 func TestRejectedDeadLetterIsNotLost(t *testing.T) {
 	t.Parallel()
 	l := new(Log)
-	l.Member("pod-a").Deliver(1, 0, 2, 1).Ack(2, "reject", Accepted, strings.Replace(Letters(0, 1, ""), "produced", "existing", 1))
+	l.Member("pod-a").Deliver(1, 0, 2, 1).
+		Ack(2, "reject", Accepted, strings.Replace(Letters(0, 1, ""), "produced", "existing", 1))
 	row := expect(t, l, ledger.Options{}, ledger.ExternalFacts{}, "lost [rejected:1]").Topics[0]
 	if row.Balance.DeadLetter != 2 || row.DeadLettered != 0 {
 		t.Errorf("got %+v, want 2 records with a dead letter, and no new dead letter", row)
@@ -89,7 +97,11 @@ func TestOnlyRecentDeliveriesKeepAFailureOngoing(t *testing.T) {
 		healthyBatches int
 		now            float64
 		ongoing        bool
-	}{"still failing": {0, 210, true}, "a few large batches succeed": {3, 300, false}, "no deliveries": {0, 900, false}} {
+	}{
+		"still failing":               {0, 210, true},
+		"a few large batches succeed": {3, 300, false},
+		"no deliveries":               {0, 900, false},
+	} {
 		l := new(Log)
 		m := l.Member("pod-a")
 		w := newTraffic(1)

@@ -11,9 +11,10 @@ type Kind string
 
 // The kinds of findings.
 const (
-	Blocked       Kind = "blocked"        // one unsettled record blocks its partition
-	Lost          Kind = "lost"           // records were rejected or archived, without a dead letter of ours
-	Outlier       Kind = "outlier"        // a pod or client releases, rejects or lets expire far more than its peers, or is far slower
+	Blocked Kind = "blocked" // one unsettled record blocks its partition
+	Lost    Kind = "lost"    // records were rejected or archived, without a dead letter of ours
+	// a pod or client releases, rejects or lets expire far more than its peers, or is far slower
+	Outlier       Kind = "outlier"
 	LockTooShort  Kind = "lock_too_short" // members that work normally need longer than the lock
 	Repeated      Kind = "repeated"       // records came again although their holder had not released them
 	LogIncomplete Kind = "log_incomplete" // what the report cannot cover
@@ -22,8 +23,9 @@ const (
 	Slow          Kind = "slow"           // the work takes far longer than before
 	Behind        Kind = "behind"         // the backlog does not drain
 	Poison        Kind = "poison"         // nobody who got a record has acknowledged it
-	Broker        Kind = "broker"         // the brokers keep the group from fetching or acknowledging, or refuse its dead letters
-	Limited       Kind = "limited"        // the proxies pause or limit the deliveries, for a rule or a policy
+	// the brokers keep the group from fetching or acknowledging, or refuse its dead letters
+	Broker  Kind = "broker"
+	Limited Kind = "limited" // the proxies pause or limit the deliveries, for a rule or a policy
 )
 
 // kindTable has all kinds of findings, causes before their effects, each with the question that it answers.
@@ -31,13 +33,15 @@ var kindTable = []struct {
 	kind    Kind
 	answers Question
 }{
-	{Limited, KeepsUp}, {Broker, Succeeds}, {Blocked, KeepsUp}, {Poison, Succeeds}, {Failing, Succeeds}, {Outlier, Succeeds},
-	{LockTooShort, Succeeds}, {Slow, Succeeds}, {Behind, KeepsUp}, {Unseen, Accounted}, {Lost, Accounted}, {Repeated, Succeeds},
+	{Limited, KeepsUp}, {Broker, Succeeds}, {Blocked, KeepsUp}, {Poison, Succeeds}, {Failing, Succeeds},
+	{Outlier, Succeeds},
+	{LockTooShort, Succeeds}, {Slow, Succeeds}, {Behind, KeepsUp}, {Unseen, Accounted}, {Lost, Accounted},
+	{Repeated, Succeeds},
 	{LogIncomplete, ""}, // it only makes checks inconclusive
 }
 
 // Kinds has all kinds of findings, causes before their effects.
-var Kinds, questionOf = indexKinds()
+var Kinds, questionByKind = indexKinds()
 
 func indexKinds() (all []Kind, questions map[Kind]Question) {
 	questions = map[Kind]Question{}
@@ -62,17 +66,17 @@ const (
 var Questions = []Question{Accounted, Succeeds, KeepsUp}
 
 // CheckResult is the result of checking a Question.
-type Answer string
+type CheckResult string
 
 // The check results.
 const (
-	OK         Answer = "ok"
-	Found      Answer = "finding"
-	NotChecked Answer = "not_checked"
+	OK         CheckResult = "ok"
+	Found      CheckResult = "finding"
+	NotChecked CheckResult = "not_checked"
 )
 
 // CheckResults has all check results.
-var Answers = []Answer{OK, Found, NotChecked}
+var CheckResults = []CheckResult{OK, Found, NotChecked}
 
 // Basis says how a finding is known.
 type Basis string
@@ -85,18 +89,18 @@ const (
 
 // Report is the result of an analysis. Its lists are never nil.
 type Report struct {
-	From     time.Time           `json:"from,omitzero"`    // the time of the first event that counts
-	To       time.Time           `json:"to,omitzero"`      // "now"
-	Limits   []FetchLimit        `json:"limits,omitempty"` // active limits first
-	Injected []Injection         `json:"injected,omitempty"`
-	Lines    int64               `json:"lines"`
-	Proxies  []string            `json:"proxies"`  // whose logs were read
-	Checks   map[Question]Answer `json:"checks"`   // the worst result of all topics
-	Findings []Finding           `json:"findings"` // in the order of Kinds
-	Notes    []string            `json:"notes"`    // worth knowing, but no sign of a fault
-	Topics   []Topic             `json:"topics"`
-	Pods     []Pod               `json:"pods"`
-	Members  []Member            `json:"members"`
+	From     time.Time                `json:"from,omitzero"`    // the time of the first event that counts
+	To       time.Time                `json:"to,omitzero"`      // "now"
+	Limits   []FetchLimit             `json:"limits,omitempty"` // active limits first
+	Injected []Injection              `json:"injected,omitempty"`
+	Lines    int64                    `json:"lines"`
+	Proxies  []string                 `json:"proxies"`  // whose logs were read
+	Checks   map[Question]CheckResult `json:"checks"`   // the worst result of all topics
+	Findings []Finding                `json:"findings"` // in the order of Kinds
+	Notes    []string                 `json:"notes"`    // worth knowing, but no sign of a fault
+	Topics   []Topic                  `json:"topics"`
+	Pods     []Pod                    `json:"pods"`
+	Members  []Member                 `json:"members"`
 
 	LoneProxy bool `json:"-"` // only one proxy is known, so sentences need not name it
 }
@@ -111,15 +115,17 @@ type Finding struct {
 	Evidence []string `json:"evidence,omitempty"` // sentences
 	Advice   string   `json:"advice,omitempty"`
 	Rule     string   `json:"rule,omitempty"` // the rule in the advice, as one line of YAML
-	Urgent   string   `json:"-"`              // for Limited: the part of the evidence and the advice that even a summary needs
-	Remedy   *Remedy  `json:"remedy,omitempty"`
+	// for Limited: the part of the evidence and the advice that even a summary needs
+	Urgent string  `json:"-"`
+	Remedy *Remedy `json:"remedy,omitempty"`
 	// NoRulesFile has the proxies of the group on which no command can add or remove a rule.
 	NoRulesFile []string `json:"no_rules_file,omitempty"`
 	EffectOf    Kind     `json:"effect_of,omitempty"`  // a finding in the topic that was under way when this one began
 	Error       string   `json:"error,omitempty"`      // the name of the brokers' error, for CauseRefused
 	LimitedBy   string   `json:"limited_by,omitempty"` // for Limited: the name of the rule, or else of the policy
 	Ongoing     bool     `json:"ongoing"`              // nothing shows that it has ended
-	// EndUnknown says of Limited that its proxies no longer report it, and have not reported its end. It lasted at least to Until.
+	// EndUnknown says of Limited that its proxies no longer report it, and have not reported its end. It lasted at
+	// least to Until.
 	EndUnknown bool `json:"end_unknown,omitempty"`
 
 	Topic     string    `json:"topic,omitempty"`
@@ -134,20 +140,21 @@ type Finding struct {
 	Records   int64     `json:"records,omitempty"` // for Blocked, the records that wait, if the broker has said so
 
 	// Or names the other suspect, if a pod was alone on a partition: that partition for Outlier, and else the pod.
-	Or      string                 `json:"or,omitempty"`
-	Example *ledger.Record         `json:"example,omitempty"` // a record whose history shows the problem
-	Causes  map[ledger.Cause]int64 `json:"causes,omitempty"`  // for Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
+	Or      string         `json:"or,omitempty"`
+	Example *ledger.Record `json:"example,omitempty"` // a record whose history shows the problem
+	// for Repeated, Lost, Unseen, Broker, Slow, Behind and Limited, in records
+	Causes map[ledger.Cause]int64 `json:"causes,omitempty"`
 
 	AgeMs           int64 `json:"age_ms,omitempty"`            // for Blocked: since the delivery, across Renews
 	LockMs          int64 `json:"lock_ms,omitempty"`           // for Blocked and LockTooShort
 	EnoughLockMs    int64 `json:"enough_lock_ms,omitempty"`    // for LockTooShort, if brokers can allow it
 	EnoughBatchSize int64 `json:"enough_batch_size,omitempty"` // for LockTooShort, if smaller batches would do
 
-	topicID   string   // if set, it tells the topic from others with its name
-	groups    []string // if set, it concerns only these
-	span      ledger.Span
-	safeguard bool       // for Limited: the rule has only fit_lock
-	questions []Question // the checks that it fails; nil means the check of its kind
+	topicID       string   // if set, it tells the topic from others with its name
+	groups        []string // if set, it concerns only these
+	span          ledger.Span
+	isFitLockOnly bool       // for Limited: the rule has only fit_lock
+	questions     []Question // the checks that it fails; nil means the check of its kind
 }
 
 // Remedy is what would stop the harm of a finding.
@@ -182,18 +189,20 @@ type Hold struct {
 
 // Topic is a topic in a group.
 type Topic struct {
-	Group   string              `json:"group"`
-	Topic   string              `json:"topic"`             // the id, if no event has the name
-	Deleted bool                `json:"deleted,omitempty"` // the topic no longer exists, though another may have its name
-	Checks  map[Question]Answer `json:"checks"`
-	Reasons map[Question]string `json:"reasons"` // sentences with the numbers, or with what it would take
-	Balance ledger.Balance      `json:"balance"`
+	Group string `json:"group"`
+	Topic string `json:"topic"` // the id, if no event has the name
+	// the topic no longer exists, though another may have its name
+	Deleted bool                     `json:"deleted,omitempty"`
+	Checks  map[Question]CheckResult `json:"checks"`
+	Reasons map[Question]string      `json:"reasons"` // sentences with the numbers, or with what it would take
+	Balance ledger.Balance           `json:"balance"`
 	ledger.Counts
 	GivenUp      int64 `json:"given_up"` // archived by the broker at the delivery limit
 	DeadLettered int64 `json:"dead_lettered"`
-	Spooled      int64 `json:"spooled,omitempty"` // dead letters that are not known to have left the disk of their proxy
-	Lost         int64 `json:"lost"`
-	Repeated     int64 `json:"repeated"`
+	// dead letters that are not known to have left the disk of their proxy
+	Spooled  int64 `json:"spooled,omitempty"`
+	Lost     int64 `json:"lost"`
+	Repeated int64 `json:"repeated"`
 	// Replayed counts the lost or skipped records that a redrive has written to the topic again. They are not in Lost.
 	Replayed int64 `json:"replayed,omitempty"`
 	// SkippedInPause counts the offsets that the group seems to have skipped after a pause, and that were not replayed.
@@ -201,9 +210,11 @@ type Topic struct {
 	// UnlistedSkips has sentences about further records that a pause may have cost.
 	UnlistedSkips []string `json:"-"`
 	Upstream      string   `json:"-"` // the address of one of its brokers, if the log has one
-	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is known.
+	// Lag is the broker's count of unsettled records. It is nil unless that of every partition with a delivery is
+	// known.
 	Lag *int64 `json:"lag,omitempty"`
-	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged nothing there.
+	// PartitionsWithoutLag counts the partitions whose records are not in Lag, because the group has acknowledged
+	// nothing there.
 	PartitionsWithoutLag int `json:"partitions_without_lag,omitempty"`
 	// OldestWaitingMs is the age of the oldest record of the lag, at least.
 	OldestWaitingMs int64 `json:"oldest_waiting_ms,omitempty"`
@@ -274,11 +285,13 @@ const (
 
 // Other causes.
 const (
-	CauseStalled   ledger.Cause = "stalled"             // for Slow: a partition had no delivery, and its member no response to a fetch
+	// for Slow: a partition had no delivery, and its member no response to a fetch
+	CauseStalled   ledger.Cause = "stalled"
 	CauseRefused   ledger.Cause = "refused"             // for Failing and Broker: requests got an error
 	CauseNoPayload ledger.Cause = ledger.CauseNoPayload // for Lost: the dead letter has only headers
 
-	CauseBreakerOpen ledger.Cause = "breaker_open" // for Failing: the group rejects so many records that dlq holds back their dead letters
+	// for Failing: the group rejects so many records that dlq holds back their dead letters
+	CauseBreakerOpen ledger.Cause = "breaker_open"
 )
 
 // Causes of Behind.

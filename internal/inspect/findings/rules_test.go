@@ -17,9 +17,12 @@ import (
 func TestBlocked(t *testing.T) {
 	const blocked = "blocked orders/0/0 pod-a"
 	backlog := func(start, lag int64) ledger.ExternalFacts {
-		told := &sharelag.Group{Partitions: []sharelag.Partition{{Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag}}}
+		told := &sharelag.Group{
+			Partitions: []sharelag.Partition{{Topic: "orders", TopicID: TopicID("orders"), Start: start, Lag: &lag}},
+		}
 		return ledger.ExternalFacts{Brokers: &sharelag.Survey{Groups: map[string]*sharelag.Group{"billing": told}}}
 	}
+
 	// In each case, pod-a renews offset 0 from time 0 until the log ends. The lock is 10 s.
 	for _, c := range []struct {
 		name    string
@@ -28,22 +31,38 @@ func TestBlocked(t *testing.T) {
 		outside ledger.ExternalFacts
 		want    string
 	}{
-		{"the window has filled", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.ExternalFacts{}, blocked},
-		{"not for long yet", 35, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, ledger.ExternalFacts{}, ""},
-		{"the partition goes on", 600, func(w *traffic, b Consumer) { w.work(b, 0, 600, 5, 1, 0) }, ledger.ExternalFacts{}, ""},
+		{"the window has filled", 60, func(w *traffic, b Consumer) {
+			w.work(b, 0, 20, 1, 10, 0)
+		}, ledger.ExternalFacts{}, blocked},
+		{"not for long yet", 35, func(w *traffic, b Consumer) {
+			w.work(b, 0, 20, 1, 10, 0)
+		}, ledger.ExternalFacts{}, ""},
+		{"the partition goes on", 600, func(w *traffic, b Consumer) {
+			w.work(b, 0, 600, 5, 1, 0)
+		}, ledger.ExternalFacts{}, ""},
 		{"only redeliveries go on", 60, func(w *traffic, b Consumer) {
 			w.work(b, 0, 20, 1, 10, 0)
 			b.Deliver(55, w.next, w.next, 2).Ack(56, "accept")
 		}, ledger.ExternalFacts{}, blocked},
 		{"the last record", 60, func(*traffic, Consumer) {}, ledger.ExternalFacts{}, ""},
 		{"the last record, for very long", 120, func(*traffic, Consumer) {}, ledger.ExternalFacts{}, blocked},
-		{"the broker says that nothing waits", 600, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 1), ""},
+		{"the broker says that nothing waits", 600, func(w *traffic, b Consumer) {
+			w.work(b, 0, 20, 1, 10, 0)
+		}, backlog(0, 1), ""},
 		{"the broker says that it is settled", 600, func(*traffic, Consumer) {}, backlog(1, 500), ""},
-		{"the broker says that records wait", 45, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) }, backlog(0, 501), blocked},
-		{"another member gets none of them", 35, func(w *traffic, b Consumer) { w.work(b, 0, 1, 1, 10, 0) }, backlog(0, 501), blocked},
+		{"the broker says that records wait", 45, func(w *traffic, b Consumer) {
+			w.work(b, 0, 20, 1, 10, 0)
+		}, backlog(0, 501), blocked},
+		{"another member gets none of them", 35, func(w *traffic, b Consumer) {
+			w.work(b, 0, 1, 1, 10, 0)
+		}, backlog(0, 501), blocked},
 		{"the only member is busy", 90, func(*traffic, Consumer) {}, backlog(0, 501), ""},
-		{"the lag is some acknowledgements behind", 600, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, backlog(0, 16), ""},
-		{"a long job after a few records", 90, func(w *traffic, b Consumer) { w.work(b, 0, 2, 1, 10, 0) }, ledger.ExternalFacts{}, ""},
+		{"the lag is some acknowledgements behind", 600, func(w *traffic, b Consumer) {
+			w.work(b, 0, 2, 1, 10, 0)
+		}, backlog(0, 16), ""},
+		{"a long job after a few records", 90, func(w *traffic, b Consumer) {
+			w.work(b, 0, 2, 1, 10, 0)
+		}, ledger.ExternalFacts{}, ""},
 		{"all partitions are quiet", 50, func(w *traffic, b Consumer) {
 			w.work(b, 0, 5, 1, 30, 0)
 			b.Partition = 1
@@ -60,7 +79,10 @@ func TestBlocked(t *testing.T) {
 			d.Ack(151, "accept")
 		}, backlog(0, 501), ""},
 		{"its proxy has long been silent", 60, func(w *traffic, b Consumer) { w.work(b, 0, 20, 1, 10, 0) },
-			ledger.ExternalFacts{Now: Time(600), Silent: map[string]time.Time{"pod-a/1": Time(60)}}, "log_incomplete pod-a"},
+			ledger.ExternalFacts{
+				Now:    Time(600),
+				Silent: map[string]time.Time{"pod-a/1": Time(60)},
+			}, "log_incomplete pod-a"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var l Log
@@ -68,13 +90,17 @@ func TestBlocked(t *testing.T) {
 			w.deliver(l.Member("pod-a"), 0, 1).Renew(c.end)
 			c.others(w, l.Member("pod-b"))
 			r := expect(t, &l, ledger.Options{}, c.outside, c.want)
+
 			if c.want != blocked || t.Failed() {
 				return
 			}
+
 			f := r.Findings[0]
 			asked := c.outside.Brokers != nil
-			if !f.Since.Equal(Time(0)) || f.AgeMs != int64(c.end*1000) || (f.Basis == Seen) != asked || (f.Records == 500) != asked {
-				t.Errorf("finding: got %+v, want a start at 0 s, an age of %v s, and 500 seen records only with brokers (%v)", f, c.end, asked)
+			if !f.Since.Equal(Time(0)) || f.AgeMs != int64(c.end*1000) || (f.Basis == Seen) != asked ||
+				(f.Records == 500) != asked {
+				t.Errorf("finding: got %+v, want a start at 0 s, an age of %v s, and 500 seen records only with brokers (%v)",
+					f, c.end, asked)
 			}
 		})
 	}
@@ -90,7 +116,8 @@ func TestBlockedSinceBeforeTheLog(t *testing.T) {
 		"window": read(t, New(ledger.Options{Window: time.Minute}), lines),
 	} {
 		r := a.Snapshot(ledger.ExternalFacts{})
-		if brief(r) != "blocked orders/0/0 pod-a" || r.Findings[0].AgeMs != 1200_000 || !r.Members[0].HeldSince.Equal(Time(0)) {
+		if brief(r) != "blocked orders/0/0 pod-a" || r.Findings[0].AgeMs != 1200_000 ||
+			!r.Members[0].HeldSince.Equal(Time(0)) {
 			t.Errorf("%s: got %+v, want orders/0/0 blocked on pod-a for 1200 s, since 0 s", name, r)
 		}
 	}
@@ -104,9 +131,12 @@ func TestBlockedUntilTheConsumersStop(t *testing.T) {
 	d.Renew(600)
 	d.Lapse(601, "session_closed")
 	l.Control("pod-a", 602, `"kind":"stop"`)
-	if r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
+
+	if r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{},
+		"blocked orders/0/0 pod-a"); r.Topics[0].Held != 0 || !r.Members[0].Gone {
 		t.Errorf("report: got %+v, want no held records and the member gone", r)
 	}
+
 	expect(t, &l, ledger.Options{Window: time.Hour}, ledger.ExternalFacts{}, "")
 	l.Member("pod-b").Deliver(603, 0, 0, 2).Ack(604, "accept")
 	expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "")
@@ -124,8 +154,8 @@ func TestLongJobThatHasFinished(t *testing.T) {
 }
 
 // late adds a batch that outlasts the lock. With a time of 0, it is never acknowledged.
-func (w *traffic) late(m Consumer, at float64, size int, takes float64) {
-	d := w.deliver(m, at, size)
+func (t *traffic) late(m Consumer, at float64, size int, takes float64) {
+	d := t.deliver(m, at, size)
 	d.Expire()
 	if takes > 0 {
 		d.Ack(at+takes, "accept", Refused)
@@ -136,9 +166,9 @@ func threePods(l *Log) []Consumer {
 	return []Consumer{l.Member("pod-a"), l.Member("pod-b"), l.Member("pod-c")}
 }
 
-func (w *traffic) all(pods []Consumer, releases float64) {
+func (t *traffic) all(pods []Consumer, releases float64) {
 	for _, m := range pods {
-		w.work(m, 0, 300, 5, 10, releases)
+		t.work(m, 0, 300, 5, 10, releases)
 	}
 }
 
@@ -177,7 +207,9 @@ var peerCases = []struct {
 			if w.rng.IntN(15) == 0 {
 				bad = d.First + w.rng.Int64N(50)
 			}
-			d.AckEach(float64(i)+0.1, func(offset int64) string { return map[bool]string{true: "release", false: "accept"}[offset < bad] })
+			d.AckEach(float64(i)+0.1, func(offset int64) string {
+				return map[bool]string{true: "release", false: "accept"}[offset < bad]
+			})
 		}
 	}, ""},
 	{"small sample", func(w *traffic, pods []Consumer) {
@@ -310,7 +342,8 @@ func TestPeers(t *testing.T) {
 				c.write(newTraffic(seed), threePods(&l))
 				if seed == 0 {
 					expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, c.want)
-				} else if got := brief(read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})); got != c.want {
+				} else if got := brief(read(t, New(ledger.Options{}), l.Lines()).
+					Snapshot(ledger.ExternalFacts{})); got != c.want {
 					t.Errorf("findings for seed %d: got %q, want %q", seed, got, c.want)
 				}
 			}
@@ -346,22 +379,29 @@ func TestSlowMemberGetsItsOwnRedeliveries(t *testing.T) {
 			m.Deliver(at+10, d.First, d.Last, 2).Ack(at+14, "accept")
 			m.Claim(at+28, d.First, d.Last, "accept", verdict)
 		}
+
 		r := read(t, New(ledger.Options{}), l.Lines()).Snapshot(ledger.ExternalFacts{})
-		if brief(r) != want || verdict != Unauthorized && (r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
-			t.Errorf("got %q with %+v, want %q and, if authorized, a longest hold of 14 s, 30 late and 30 accepted", brief(r), r.Topics, want)
+		if brief(r) != want || verdict != Unauthorized &&
+			(r.Topics[0].Hold.MaxMs != 14000 || r.Topics[0].Late != 30 || r.Topics[0].Accepted != 30) {
+			t.Errorf("got %q with %+v, want %q and, if authorized, a longest hold of 14 s, 30 late and 30 accepted",
+				brief(r), r.Topics, want)
 		}
 	}
 }
 
 func TestEnoughLock(t *testing.T) {
-	for size, want := range map[int]string{100: "a lock of 30 s or batches of 34 records would", 1: "a lock of 30 s would"} {
+	for size, want := range map[int]string{
+		100: "a lock of 30 s or batches of 34 records would",
+		1:   "a lock of 30 s would",
+	} {
 		var l Log
 		w := newTraffic(1)
 		for i, takes := range []float64{13, 24, 17} {
 			w.late(l.Member("pod-a"), float64(30*i), size, takes)
 		}
 		r := expect(t, &l, ledger.Options{}, ledger.ExternalFacts{}, "lock_too_short")
-		if !strings.Contains(r.Findings[0].Text, want) || r.Topics[0].Hold.P50Ms != 17000 || r.Topics[0].Late != int64(3*size) {
+		if !strings.Contains(r.Findings[0].Text, want) || r.Topics[0].Hold.P50Ms != 17000 ||
+			r.Topics[0].Late != int64(3*size) {
 			t.Errorf("report: got %+v, want %q, a median hold of 17 s and %d late", r, want, 3*size)
 		}
 	}
@@ -376,10 +416,18 @@ func TestLogIncomplete(t *testing.T) {
 	}{
 		{"an idle proxy", func(*Log) {}, ledger.Options{}, ""},
 		{"a stop", func(l *Log) { l.Control("pod-a", 20, `"kind":"stop"`) }, ledger.Options{}, ""},
-		{"a gap", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","lost":{"share.ack":3}`) }, ledger.Options{}, "log_incomplete pod-a"},
-		{"a gap of another group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["shipping"]`) }, ledger.Options{Group: "billing"}, ""},
-		{"a gap of an invented group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented"]`) }, ledger.Options{}, ""},
-		{"a gap of the group", func(l *Log) { l.Control("pod-a", 20, `"kind":"gap","groups":["invented","billing"]`) }, ledger.Options{}, "log_incomplete pod-a"},
+		{"a gap", func(l *Log) {
+			l.Control("pod-a", 20, `"kind":"gap","lost":{"share.ack":3}`)
+		}, ledger.Options{}, "log_incomplete pod-a"},
+		{"a gap of another group", func(l *Log) {
+			l.Control("pod-a", 20, `"kind":"gap","groups":["shipping"]`)
+		}, ledger.Options{Group: "billing"}, ""},
+		{"a gap of an invented group", func(l *Log) {
+			l.Control("pod-a", 20, `"kind":"gap","groups":["invented"]`)
+		}, ledger.Options{}, ""},
+		{"a gap of the group", func(l *Log) {
+			l.Control("pod-a", 20, `"kind":"gap","groups":["invented","billing"]`)
+		}, ledger.Options{}, "log_incomplete pod-a"},
 		{"a gap before the period", func(l *Log) {
 			l.Control("pod-a", 20, `"kind":"gap","from":"2026-01-15T09:00:18Z","to":"2026-01-15T09:00:19Z"`)
 		}, ledger.Options{Since: Time(30)}, ""},
@@ -387,7 +435,8 @@ func TestLogIncomplete(t *testing.T) {
 			l.Control("pod-a", 20, `"kind":"start","previous":[{"ended":"cut_off","stream":"pod-a/0"}]`)
 		}, ledger.Options{}, "log_incomplete pod-a"},
 		{"a log without deliveries", func(l *Log) {
-			l.Member("pod-c").Line("share.ack", 20, `"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
+			l.Member("pod-c").Line("share.ack", 20,
+				`"ack":{"asked":[{"first":0,"last":1,"type":"reject"}],"forwarded":"same"},`+Accepted)
 		}, ledger.Options{}, "log_incomplete pod-c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -406,14 +455,19 @@ func TestLinesThatASinkLostAtTheEnd(t *testing.T) {
 	var l Log
 	newTraffic(1).work(l.Member("pod-a"), 0, 100, 5, 1, 0)
 	lines := l.Lines()
+
 	last, err := story.Parse([]byte(lines[len(lines)-1]))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	gap := fmt.Sprintf(`{"v":1,"type":"audit.control","stream":{"id":"pod-a/next","seq":2},"time":{"event":"2026-01-15T09:01:41Z"},`+
 		`"control":{"kind":"gap","reason":"sink_error","sink":"std\u001bout","first_seq":%d,"last_seq":%d,"lost":{"share.ack":10},`+
-		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9, last.Stream.Seq, last.Stream.ID)
-	r := read(t, New(ledger.Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).Snapshot(ledger.ExternalFacts{})
+		`"from":"2026-01-15T09:01:15Z","to":"2026-01-15T09:01:40Z"},"recovered_from":%q}`, last.Stream.Seq-9,
+		last.Stream.Seq, last.Stream.ID)
+
+	r := read(t, New(ledger.Options{}), append(slices.Clone(lines[:len(lines)-10]), gap)).
+		Snapshot(ledger.ExternalFacts{})
 	if !strings.Contains(fmt.Sprint(r.Findings), `10 events, which the sink "std\x1bout" did not take`) {
 		t.Errorf("findings for the sink that lost events: got %+v, want its 10 events named", r.Findings)
 	}

@@ -15,100 +15,111 @@ import (
 
 // Series returns the timeline of a group of the latest Snapshot, or nil.
 func (a *Analyzer) Series(group string) *timeline.Series {
-	v := a.latest
-	topics := a.topicsOf[group]
+	v := a.latestView
+	topics := a.topicsByGroup[group]
 	if topics == nil {
 		return nil
 	}
+
 	s := v.TimelineOf(topics)
 	say := func(format string, items []string) {
 		if len(items) > 0 {
 			s.Context = append(s.Context, fmt.Sprintf(format, strings.Join(items, "; ")))
 		}
 	}
+
 	if slices.ContainsFunc(s.Rows, func(r timeline.Row) bool { return r.Is(timeline.EmptyFetches) }) {
-		s.Context = append(s.Context, "Empty fetches count after 10 s without records, and reach the log up to a minute late.")
+		s.Context = append(s.Context,
+			"Empty fetches count after 10 s without records, and reach the log up to a minute late.")
 	}
-	clients := sets{}
+
+	clients := groupedNames{}
 	for _, m := range v.ByGroup[group] {
 		if m.LastSeen >= v.From {
-			clients.add(visible(strings.TrimSpace(cmp.Or(m.Software, "unknown software")+" "+m.Principal)), titleOf(v, m.Client.ClientKey))
+			clients.add(quoteIfUnprintable(strings.TrimSpace(cmp.Or(m.Software, "unknown software")+" "+m.Principal)),
+				clientDisplayName(v, m.Client.ClientKey))
 		}
 	}
-	say("Clients: %s.", clients.phrases())
-	say("Other groups that read its topics: %s.", neighbours(v, topics).phrases())
+
+	say("Clients: %s.", clients.formatGroups())
+	say("Other groups that read its topics: %s.", otherGroupsReadingTopics(v, topics).formatGroups())
 	g := v.BrokerGroup(topics[0])
 	if g == nil {
 		return s
 	}
-	members := sets{}
+
+	members := groupedNames{}
 	for _, m := range g.Members {
-		what := "subscribed to " + visible(cmp.Or(few(m.Subscribed), "nothing"))
+		what := "subscribed to " + quoteIfUnprintable(cmp.Or(joinFirstFew(m.Subscribed), "nothing"))
 		if len(m.Assigned) == 0 {
 			what += ", without a partition"
 		}
-		members.add(what, name(m.ClientID))
+		members.add(what, displayName(m.ClientID))
 	}
-	say("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.", members.phrases())
-	say("Settings of the group: %s.", settingsOf(g.Config))
+
+	say("The brokers list "+english.GroupedCount(int64(len(g.Members)), "member")+": %s.", members.formatGroups())
+	say("Settings of the group: %s.", formatSettings(g.Config))
 	for _, t := range topics {
-		if settings := settingsOf(v.Brokers.Topics[t.Name]); settings != nil && !v.Deleted[t] {
-			say("Settings of %s.", []string{name(t.Name) + ": " + strings.Join(settings, "; ")})
+		if settings := formatSettings(v.Brokers.Topics[t.Name]); settings != nil && !v.Deleted[t] {
+			say("Settings of %s.", []string{displayName(t.Name) + ": " + strings.Join(settings, "; ")})
 		}
-		s.Context = slices.Concat(s.Context, strangers(v, t, g), brokersDown(v, t))
+		s.Context = slices.Concat(s.Context, describeUnloggedMembers(v, t, g), describeDownBrokers(v, t))
 	}
 	return s
 }
 
-// neighbours returns the client ids of the other groups that read some topics, by group.
-func neighbours(v *ledger.View, topics []*ledger.Topic) sets {
-	all := sets{}
+// otherGroupsReadingTopics returns the client ids of the other groups that read some topics, by group.
+func otherGroupsReadingTopics(v *ledger.View, topics []*ledger.Topic) groupedNames {
+	all := groupedNames{}
 	for _, t := range topics {
 		for r := range v.Readers {
 			if r.TopicID == t.ID {
-				all.add(name(r.Group), name(r.ClientID))
+				all.add(displayName(r.Group), displayName(r.ClientID))
 			}
 		}
+
 		for _, g := range v.GroupsByName {
 			for _, s := range v.Series[g.Topics[t.ID]] {
-				all.add(name(g.Name), name(s.Member.Client.ID))
+				all.add(displayName(g.Name), displayName(s.Member.Client.ID))
 			}
 		}
+
 		told := cmp.Or(v.Brokers, &sharelag.Survey{})
 		for _, groups := range []map[string]*sharelag.Group{told.Groups, told.Others} {
 			for group, g := range groups {
 				for _, m := range g.Members {
 					if slices.Contains(m.Subscribed, t.Name) {
-						all.add(name(group), name(m.ClientID))
+						all.add(displayName(group), displayName(m.ClientID))
 					}
 				}
 			}
 		}
 	}
-	delete(all, name(topics[0].Group.Name))
+
+	delete(all, displayName(topics[0].Group.Name))
 	return all
 }
 
-func settingsOf(c sharelag.Config) (all []string) {
+func formatSettings(c sharelag.Config) (all []string) {
 	for _, key := range slices.Sorted(maps.Keys(c)) {
-		all = append(all, visible(key+"="+c[key]))
+		all = append(all, quoteIfUnprintable(key+"="+c[key]))
 	}
 	return all
 }
 
-// sets has names by what they have in common.
-type sets map[string][]string
+// groupedNames has names by what they have in common.
+type groupedNames map[string][]string
 
-func (s sets) add(key, item string) { s[key] = append(s[key], item) }
+func (n groupedNames) add(key, item string) { n[key] = append(n[key], item) }
 
-func (s sets) phrases() (all []string) {
+func (n groupedNames) formatGroups() (all []string) {
 	const most = 20
-	for _, key := range slices.Sorted(maps.Keys(s)) {
+	for _, key := range slices.Sorted(maps.Keys(n)) {
 		if len(all) == most {
-			return append(all, english.GroupedCount(int64(len(s)-most), "other"))
+			return append(all, english.GroupedCount(int64(len(n)-most), "other"))
 		}
-		slices.Sort(s[key])
-		all = append(all, key+" ("+few(slices.Compact(s[key]))+")")
+		slices.Sort(n[key])
+		all = append(all, key+" ("+joinFirstFew(slices.Compact(n[key]))+")")
 	}
 	return all
 }

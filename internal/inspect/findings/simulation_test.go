@@ -26,8 +26,10 @@ var faults = []struct {
 	name string
 	kind Kind
 }{
-	{"all release", Failing}, {"all reject", Failing}, {"all slow", Slow}, {"one slow", Outlier}, {"one releases", Outlier},
-	{"no proxy", Unseen}, {"retention", Unseen}, {"crash", Repeated}, {"hang on a record", Poison}, {"crash on a record", Poison},
+	{"all release", Failing}, {"all reject", Failing}, {"all slow", Slow}, {"one slow", Outlier},
+	{"one releases", Outlier},
+	{"no proxy", Unseen}, {"retention", Unseen}, {"crash", Repeated}, {"hang on a record", Poison},
+	{"crash on a record", Poison},
 	{"no dead letters", Lost},
 }
 
@@ -66,17 +68,29 @@ func newSimulation(seed uint64, faults ...string) *simulation {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	pick := func(values ...float64) float64 { return values[rng.IntN(len(values))] }
 	s := &simulation{
-		rng: rng, partitions: make([][]*simRecord, 1+rng.IntN(3)), fault: map[string]bool{},
-		rate: pick(3, 6, 12), perRecord: pick(0.02, 0.04), perBatch: pick(0, 0, 0.2), batch: int(pick(2, 5, 10)), burst: int(pick(1, 1, 5, 30)),
-		badShare: pick(0, 0, 0.02, 0.1), releasesBad: rng.IntN(2) == 0, from: 60 + 60*rng.Float64(), to: pick(180, simulated),
+		rng:         rng,
+		partitions:  make([][]*simRecord, 1+rng.IntN(3)),
+		fault:       map[string]bool{},
+		rate:        pick(3, 6, 12),
+		perRecord:   pick(0.02, 0.04),
+		perBatch:    pick(0, 0, 0.2),
+		batch:       int(pick(2, 5, 10)),
+		burst:       int(pick(1, 1, 5, 30)),
+		badShare:    pick(0, 0, 0.02, 0.1),
+		releasesBad: rng.IntN(2) == 0,
+		from:        60 + 60*rng.Float64(),
+		to:          pick(180, simulated),
 	}
+
 	if len(faults) == 0 {
 		s.longShare = pick(0, 0.01, 0.05)
 		s.retriesFirst = rng.IntN(5) == 0
 	}
+
 	for _, name := range faults {
 		s.fault[name] = true
 	}
+
 	for i := range 3 + rng.IntN(3) {
 		pod := &simPod{Consumer: s.log.Member(fmt.Sprint("pod-", i))}
 		for p := range s.partitions {
@@ -104,6 +118,7 @@ func (s *simulation) run() {
 			}
 		}
 	}
+
 	for _, pod := range s.pods {
 		if s.fault["all hang"] || s.fault["no proxies"] { // an idle proxy writes nothing
 			break
@@ -146,33 +161,40 @@ func (s *simulation) fetch(pod *simPod, now float64) {
 	if first < 0 {
 		return
 	}
+
 	records := s.partitions[p][first:]
 	n := 1
 	for n < min(s.batch, len(records)) && records[n].state == "waiting" && records[n].count == records[0].count {
 		n++
 	}
+
 	records = records[:n]
 	if s.has("all hang", now) {
 		s.harmed = true
 		return
 	}
-	if records[0].count == 0 && (pod == s.pods[0] && s.has("no proxy", now) && now < s.from+30 || s.has("no proxies", now)) {
+
+	if records[0].count == 0 &&
+		(pod == s.pods[0] && s.has("no proxy", now) && now < s.from+30 || s.has("no proxies", now)) {
 		for _, r := range records {
 			r.state = "unseen"
 		}
 		pod.busyUntil = now + 1
 		return
 	}
+
 	hangs, crashes := s.strikes("hang on a record", now), s.strikes("crash on a record", now)
 	if hangs || crashes {
 		records[0].poison = true
 		s.fault["poison hangs"] = hangs
 	}
+
 	for _, r := range records {
 		r.state = "held"
 		r.count++
 		r.log = true
 	}
+
 	pod.Partition = p
 	d := pod.Deliver(now, int64(first), int64(first+n-1), records[0].count)
 
@@ -211,15 +233,18 @@ func (s *simulation) work(pod *simPod, d *Delivery, records []*simRecord, now fl
 	if s.has("all slow", now) || pod == s.pods[0] && s.has("one slow", now) {
 		takes *= slowdown
 	}
-	if d.Count == 1 && (s.has("all slow", now) || pod == s.pods[0] && (s.has("one slow", now) || s.has("one releases", now))) {
+	if d.Count == 1 &&
+		(s.has("all slow", now) || pod == s.pods[0] && (s.has("one slow", now) || s.has("one releases", now))) {
 		s.struck++
 	}
+
 	pod.busyUntil = now + min(takes, 9)
 	pod.finish = func() {
 		for i, r := range records {
 			kind := "accept"
 			switch {
-			case s.has("all release", now), pod == s.pods[0] && s.has("one releases", now), r.bad && s.releasesBad, s.retriesFirst && r.count == 1:
+			case s.has("all release", now), pod == s.pods[0] && s.has("one releases", now), r.bad && s.releasesBad,
+				s.retriesFirst && r.count == 1:
 				kind = "release"
 			case s.has("all reject", now), r.bad, s.strikes("no dead letters", now):
 				kind = "reject"
@@ -249,7 +274,15 @@ func (s *simulation) acknowledge(d *Delivery, r *simRecord, kind string, at floa
 
 // ledger returns the balance from the first delivery in the log to the last.
 func (s *simulation) ledger() (b ledger.Balance) {
-	classes := map[string]*int64{"waiting": &b.Waiting, "held": &b.InFlight, "accepted": &b.Accepted, "dead letter": &b.DeadLetter, "lost": &b.Lost, "unseen": &b.Unseen}
+	classes := map[string]*int64{
+		"waiting":     &b.Waiting,
+		"held":        &b.InFlight,
+		"accepted":    &b.Accepted,
+		"dead letter": &b.DeadLetter,
+		"lost":        &b.Lost,
+		"unseen":      &b.Unseen,
+	}
+
 	for _, records := range s.partitions {
 		for len(records) > 0 && !records[0].log {
 			records = records[1:]
@@ -262,6 +295,7 @@ func (s *simulation) ledger() (b ledger.Balance) {
 			b.Offsets++
 		}
 	}
+
 	s.harmed = s.harmed || b.Lost+b.Unseen > 0
 	return b
 }
@@ -274,6 +308,7 @@ func (s *simulation) report(t *testing.T, seed uint64) *Report {
 	if seed%3 == 0 {
 		lines = orders(lines)["by proxy"]
 	}
+
 	r := read(t, New(ledger.Options{}), lines).Snapshot(ledger.ExternalFacts{})
 	if got, want := r.Topics[0].Balance, s.ledger(); got != want {
 		t.Errorf("seed %d:\n got %+v\nwant %+v", seed, got, want)
@@ -302,21 +337,27 @@ func TestSimulatedFaults(t *testing.T) {
 			for seed := range uint64(*seeds * 2) {
 				s := newSimulation(seed, fault.name)
 				r := s.report(t, seed)
+
 				// A pod that is alone on its partition cannot always be told from its records.
 				fits := func(f Finding) bool {
 					return f.Kind == fault.kind || fault.kind == Outlier && f.Kind == Failing && f.Partition != nil
 				}
+
 				expected := s.harmed
 				if fault.kind == Slow || fault.kind == Outlier {
 					expected = s.struck >= 10
 				}
+
 				// A client may wait for a second before it acknowledges, so shorter holds need only a note.
-				if strings.HasSuffix(fault.name, "slow") && slowdown*r.Topics[0].Hold.P50Ms < 1500 && strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
+				if strings.HasSuffix(fault.name, "slow") && slowdown*r.Topics[0].Hold.P50Ms < 1500 &&
+					strings.Contains(fmt.Sprint(r.Notes), "Hold times differ") {
 					expected = false
 				}
 				if expected && !slices.ContainsFunc(r.Findings, fits) {
-					t.Errorf("seed %d: want a %s finding, got %q %v", seed, fault.kind, brief(r), r.Topics[0].Reasons[Succeeds])
+					t.Errorf("seed %d: want a %s finding, got %q %v",
+						seed, fault.kind, brief(r), r.Topics[0].Reasons[Succeeds])
 				}
+
 				for _, f := range r.Findings {
 					if !fits(f) && f.Kind != Lost && f.Kind != Repeated {
 						t.Errorf("seed %d: unexpected finding %s %v", seed, f.Text, f.Evidence)
@@ -338,17 +379,26 @@ func TestSimulatedMixesOfFaults(t *testing.T) {
 	}
 }
 
-// brokers returns what brokers would say at the end, and how many records wait and are unseen behind the first delivery.
+// brokers returns what brokers would say at the end, and how many records wait and are unseen behind the first
+// delivery.
 func (s *simulation) brokers() (survey *sharelag.Survey, waiting, unseen int64) {
 	survey = flow{members: len(s.pods)}.survey(simulated)
 	g := survey.Groups["billing"]
 	for i, pod := range s.pods {
 		g.Members[i].ID = pod.ID
 	}
+
 	g.Partitions = nil
 	for index, records := range s.partitions {
 		log := &sharelag.Log{End: int64(len(records)), Arrived: make([]int64, len(sharelag.Ages))}
-		p := sharelag.Partition{TopicID: TopicID("orders"), Partition: int32(index), Start: log.End, Lag: new(int64), Log: log}
+		p := sharelag.Partition{
+			TopicID:   TopicID("orders"),
+			Partition: int32(index),
+			Start:     log.End,
+			Lag:       new(int64),
+			Log:       log,
+		}
+
 		for offset, r := range records {
 			switch r.state {
 			case "waiting":
@@ -356,19 +406,23 @@ func (s *simulation) brokers() (survey *sharelag.Survey, waiting, unseen int64) 
 			case "unseen":
 				unseen++
 			}
+
 			if r.state == "waiting" || r.state == "held" {
 				p.Start = min(p.Start, int64(offset))
 				*p.Lag++
 			}
+
 			for i, age := range sharelag.Ages {
 				if r.produced > simulated-age.Seconds() {
 					log.Arrived[i]++
 				}
 			}
 		}
+
 		p.Start = max(p.Start-int64(s.batch), 0) // it trails by a batch
 		g.Partitions = append(g.Partitions, p)
 	}
+
 	return survey, waiting, unseen
 }
 
@@ -380,6 +434,7 @@ func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 		s := newSimulation(seed, fault)
 		s.to = simulated
 		s.run()
+
 		survey, waiting, unseen := s.brokers()
 		r := read(t, New(ledger.Options{}), s.log.Lines()).Snapshot(ledger.ExternalFacts{Brokers: survey})
 		b := r.Topics[0].Balance
@@ -389,7 +444,8 @@ func TestSimulatedFaultsThatSilenceTheLog(t *testing.T) {
 		case fault == "none" && (len(r.Findings) > 0 || r.Checks[Accounted] != OK),
 			fault == "all hang" && r.Checks[KeepsUp] != Found,
 			fault == "no proxies" && r.Checks[Accounted] == OK:
-			t.Errorf("seed %d, fault %q: got %s %v, want a clean report for none, a keeps_up finding for all hang, and accounted not ok for no proxies", seed, fault, answers(r), r.Topics[0].Reasons)
+			t.Errorf("seed %d, fault %q: got %s %v, want a clean report for none, a keeps_up finding for all hang, and accounted not ok for no proxies",
+				seed, fault, answers(r), r.Topics[0].Reasons)
 		}
 	}
 }

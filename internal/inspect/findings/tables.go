@@ -11,51 +11,72 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// tables returns a report with only its pods and members, and the rows of its topics without their check results.
-func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
-	r := &Report{From: ledger.TimeOf(v.Begin), To: ledger.TimeOf(v.End), Lines: v.Events, Proxies: []string{}, Topics: []Topic{}, Pods: []Pod{}, Members: []Member{}}
-	if v.Begin > 0 && v.Begin < v.From {
-		r.From = ledger.TimeOf(v.From)
+// buildReportTables returns a report with only its pods and members, and the rows of its topics without their check
+// results.
+func buildReportTables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
+	report := &Report{
+		From:    ledger.TimeOf(v.Begin),
+		To:      ledger.TimeOf(v.End),
+		Lines:   v.Events,
+		Proxies: []string{},
+		Topics:  []Topic{},
+		Pods:    []Pod{},
+		Members: []Member{},
 	}
+
+	if v.Begin > 0 && v.Begin < v.From {
+		report.From = ledger.TimeOf(v.From)
+	}
+
 	for _, s := range v.Streams {
 		if s.Events > 0 {
-			r.Proxies = append(r.Proxies, coverage.ProxyOf(s.ID))
+			report.Proxies = append(report.Proxies, coverage.ProxyOf(s.ID))
 		}
 	}
-	r.LoneProxy = v.LoneProxy
-	slices.Sort(r.Proxies)
-	r.Proxies = slices.Compact(r.Proxies)
+
+	report.LoneProxy = v.LoneProxy
+	slices.Sort(report.Proxies)
+	report.Proxies = slices.Compact(report.Proxies)
 
 	topics := map[*ledger.Topic]*Topic{}
 	row := func(t *ledger.Topic) *Topic {
 		if topics[t] == nil {
-			topics[t] = topicRow(t)
-			topics[t].Timeline = sparkline(v, t)
+			topics[t] = newTopicRow(t)
+			topics[t].Timeline = buildTopicTimeline(v, t)
 			topics[t].Deleted = v.Deleted[t]
 			topics[t].Upstream = v.UpstreamOf(t)
 			topics[t].addPauseRisk(v, t)
+
 			for _, p := range v.PausesOf(t) {
-				topics[t].Pauses = append(topics[t].Pauses, Pause{p.Partition.Index, ledger.TimeOf(p.From), ledger.TimeOf(p.To)})
+				topics[t].Pauses = append(topics[t].Pauses, Pause{
+					Partition: p.Partition.Index,
+					Since:     ledger.TimeOf(p.From),
+					Until:     ledger.TimeOf(p.To),
+				})
 			}
 		}
+
 		return topics[t]
 	}
+
 	members := map[*ledger.Member]*Member{}
 	for p, all := range v.Held {
 		for _, h := range all {
 			m := h.Batch.Member
 			if h.Until == 0 && v.IsSelected(p.Topic) {
 				if members[m] == nil {
-					members[m] = memberRow(v, m)
+					members[m] = newMemberRow(v, m)
 				}
 				members[m].Held += h.Size
-				if since := ledger.TimeOf(h.Batch.Acquired); members[m].HeldSince.IsZero() || since.Before(members[m].HeldSince) {
+				if since := ledger.TimeOf(h.Batch.Acquired); members[m].HeldSince.IsZero() ||
+					since.Before(members[m].HeldSince) {
 					members[m].HeldSince = since
 				}
 				row(p.Topic).Held += h.Size
 			}
 		}
 	}
+
 	var previous *ledger.Client
 	for _, m := range v.Members {
 		for _, s := range m.Series {
@@ -63,25 +84,34 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 				continue
 			}
 			if members[m] == nil {
-				members[m] = memberRow(v, m)
+				members[m] = newMemberRow(v, m)
 			}
 			sum := s.Sum()
 			members[m].Counts.Add(&sum.Counts)
 			row(s.Topic).Counts.Add(&sum.Counts)
 		}
+
 		if members[m] == nil {
 			continue
 		}
-		r.Members = append(r.Members, *members[m])
+
+		report.Members = append(report.Members, *members[m])
 		if m.Client != previous {
 			total := m.Client.Periods.Sum()
-			r.Pods = append(r.Pods, Pod{Group: m.Group, Proxy: m.Client.Proxy, ClientID: m.Client.ID, Hold: holdOf(&total.Holds)})
+			report.Pods = append(report.Pods, Pod{
+				Group:    m.Group,
+				Proxy:    m.Client.Proxy,
+				ClientID: m.Client.ID,
+				Hold:     summarizeHoldTimes(&total.Holds),
+			})
 			previous = m.Client
 		}
-		pod := &r.Pods[len(r.Pods)-1]
+
+		pod := &report.Pods[len(report.Pods)-1]
 		pod.Members++
 		pod.Counts.Add(&members[m].Counts)
 	}
+
 	for key, t := range v.Sums {
 		switch key.Kind {
 		case ledger.OutcomeRepeated:
@@ -94,63 +124,80 @@ func tables(v *ledger.View) (*Report, map[*ledger.Topic]*Topic) {
 			row(key.Topic).GivenUp += t.Records
 		}
 	}
+
 	for t, accounts := range v.Accounts {
 		limited := v.LimitsByGroup[t.Group.Name] != nil
 		needsRow := topics[t] != nil || limited || t.Blind || v.BrokerGroup(t) != nil || t.ID == ""
-		concernsGroup := func(r *ledger.Refusals) bool { return r.ConcernsGroup }
+		concernsGroup := func(report *ledger.Refusals) bool { return report.ConcernsGroup }
 		if needsRow || slices.ContainsFunc(v.Refused[t.Group.Name], concernsGroup) {
 			row(t).addAccounts(v, accounts)
 		}
 	}
-	return r, topics
+	return report, topics
 }
 
-func topicRow(t *ledger.Topic) *Topic {
+func newTopicRow(t *ledger.Topic) *Topic {
 	total := t.Periods.Sum()
 	return &Topic{
-		Group: t.Group.Name, Topic: t.Title(), LockMs: t.Lock.Milliseconds(), DeadLettered: max(total.Letters, 0),
-		Hold: holdOf(&total.Holds), AcceptedAtDelivery: append([]int64{}, total.Accepted...), Policies: t.PolicyCounts(),
+		Group:              t.Group.Name,
+		Topic:              t.Title(),
+		LockMs:             t.Lock.Milliseconds(),
+		DeadLettered:       max(total.Letters, 0),
+		Hold:               summarizeHoldTimes(&total.Holds),
+		AcceptedAtDelivery: append([]int64{}, total.Accepted...),
+		Policies:           t.PolicyCounts(),
 	}
 }
 
-func memberRow(v *ledger.View, m *ledger.Member) *Member {
+func newMemberRow(v *ledger.View, m *ledger.Member) *Member {
 	return &Member{
-		Group: m.Group, Proxy: m.Client.Proxy, ClientID: m.Client.ID, MemberID: m.ID, Principal: m.Principal, Host: m.Host,
-		FirstSeen: ledger.TimeOf(m.FirstSeen), LastSeen: ledger.TimeOf(m.LastSeen), Gone: v.IsGone(m),
+		Group:     m.Group,
+		Proxy:     m.Client.Proxy,
+		ClientID:  m.Client.ID,
+		MemberID:  m.ID,
+		Principal: m.Principal,
+		Host:      m.Host,
+		FirstSeen: ledger.TimeOf(m.FirstSeen),
+		LastSeen:  ledger.TimeOf(m.LastSeen),
+		Gone:      v.IsGone(m),
 	}
 }
 
 // addAccounts adds to the row of a topic what is kept for each partition.
-func (row *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
+func (topic *Topic) addAccounts(v *ledger.View, accounts []*ledger.Account) {
 	var lag int64
 	known := false
 	unknown := false
-	for _, c := range accounts {
-		row.Balance.Add(&c.Balance)
-		row.Spooled += c.Spooled
-		row.OldestWaitingMs = max(row.OldestWaitingMs, v.OldestWait(c).Milliseconds())
-		if at := ledger.TimeOf(c.LastDelivery); at.After(row.LastDelivery) {
-			row.LastDelivery = at
+	for _, account := range accounts {
+		topic.Balance.Add(&account.Balance)
+		topic.Spooled += account.Spooled
+		topic.OldestWaitingMs = max(topic.OldestWaitingMs, v.OldestWait(account).Milliseconds())
+
+		if at := ledger.TimeOf(account.LastDelivery); at.After(topic.LastDelivery) {
+			topic.LastDelivery = at
 		}
-		if c.Broker != nil && c.Broker.Lag != nil {
-			lag += *c.Broker.Lag
+		if account.Broker != nil && account.Broker.Lag != nil {
+			lag += *account.Broker.Lag
 			known = true
-		} else if c.LastDelivery > 0 {
+		} else if account.LastDelivery > 0 {
 			unknown = true
 		}
 	}
+
 	if known && !unknown {
-		row.Lag = &lag
+		topic.Lag = &lag
 	}
 }
 
-// notes returns what a reader should know, although it may be normal.
-func notes(v *ledger.View) []string {
-	notes := append([]string{}, claimedRefusals(v)...)
+// collectReportNotes returns what a reader should know, although it may be normal.
+func collectReportNotes(v *ledger.View) []string {
+	notes := append([]string{}, unconfirmedRefusalNotes(v)...)
 	notes = append(notes, settledRenewNotes(v)...)
 	if slices.ContainsFunc(v.Members, func(m *ledger.Member) bool { return m.NoAddress }) {
-		notes = append(notes, "A proxy logs no client addresses, so hosts behind it cannot be named or compared. Give each pod its own client id.")
+		notes = append(notes,
+			"A proxy logs no client addresses, so hosts behind it cannot be named or compared. Give each pod its own client id.")
 	}
+
 	var outage *ledger.SharedOutage // the latest without a finding
 	for _, t := range v.Topics() {
 		notes = append(notes, policyNotes(t.Group.Name, t.Title(), t.PolicyCounts(), v.RuleNote)...)
@@ -159,28 +206,34 @@ func notes(v *ledger.View) []string {
 				outage = &o
 			}
 		}
+
 		var late int64
-		for _, c := range v.Accounts[t] {
-			late += c.LateDeadLetters
+		for _, account := range v.Accounts[t] {
+			late += account.LateDeadLetters
 		}
+
 		if late > 0 {
-			notes = append(notes, fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
-				english.GroupedCount(late, "record"), name(t.Title()), name(t.Group.Name)))
+			notes = append(notes,
+				fmt.Sprintf("%s of %s in group %s got a dead letter although a member had finished the work and accepted late. A redrive runs that work again.",
+					english.GroupedCount(late, "record"), displayName(t.Title()), displayName(t.Group.Name)))
 		}
 	}
+
 	if outage != nil {
-		notes = append(notes, outageText(outage))
+		notes = append(notes, describeOutage(outage))
 	}
-	notes = append(notes, claimedGaps(v)...)
+
+	notes = append(notes, unconfirmedGapNotes(v)...)
 	if unseen := v.UnseenDeliveries(); unseen > 0 {
-		notes = append(notes, fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker responded to a member that had just left.",
-			english.GroupedCount(unseen, "record"), english.OneOrMany(unseen, "was", "were")))
+		notes = append(notes,
+			fmt.Sprintf("%s %s redelivered after a delivery that is not in these logs, so the cause is unknown. A proxy's log may be missing, or a broker responded to a member that had just left.",
+				english.GroupedCount(unseen, "record"), english.OneOrMany(unseen, "was", "were")))
 	}
 	return notes
 }
 
-// sparkline divides the period of the report into equal parts.
-func sparkline(v *ledger.View, t *ledger.Topic) (line Timeline) {
+// buildTopicTimeline divides the period of the report into equal parts.
+func buildTopicTimeline(v *ledger.View, t *ledger.Topic) (line Timeline) {
 	from := max(v.Begin, v.From)
 	length := max(v.End.Sub(from), 1)
 	part := func(at micros.Time) int64 {
@@ -194,7 +247,7 @@ func sparkline(v *ledger.View, t *ledger.Topic) (line Timeline) {
 	return line
 }
 
-func holdOf(h *timeline.Histogram) Hold {
+func summarizeHoldTimes(h *timeline.Histogram) Hold {
 	millis := func(share float64) float64 { return float64(h.Quantile(share)) / 1000 }
 	return Hold{Records: h.Count(), P50Ms: millis(0.5), P90Ms: millis(0.9), P99Ms: millis(0.99), MaxMs: millis(1)}
 }

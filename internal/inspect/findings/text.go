@@ -15,9 +15,9 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// name returns a name that a client has chosen, for use in a sentence. It is quoted if it could pass for something
-// else there.
-func name(text string) string {
+// displayName returns a name that a client has chosen, for use in a sentence. It is quoted if it could pass for
+// something else there.
+func displayName(text string) string {
 	const longest = 300 // Kafka's own names have 249 characters at most
 	if len(text) > longest {
 		text = strings.ToValidUTF8(text[:longest], "") + "..."
@@ -29,22 +29,24 @@ func name(text string) string {
 	return text
 }
 
-// visible returns a text from outside for use in a sentence. It is quoted if it has characters that cannot be printed.
-func visible(text string) string {
+// quoteIfUnprintable returns a text from outside for use in a sentence. It is quoted if it has characters that cannot
+// be printed.
+func quoteIfUnprintable(text string) string {
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return strconv.Quote(text)
 	}
 	return text
 }
 
-// Duration returns a length of time with the precision that a reader wants, as in "167 ms" and "19 min 41 s".
-func Duration(d time.Duration) string {
+// FormatDuration returns a length of time with the precision that a reader wants, as in "167 ms" and "19 min 41 s".
+func FormatDuration(d time.Duration) string {
 	twoUnits := func(large int64, largeUnit string, small int64, smallUnit string) string {
 		if small == 0 {
 			return fmt.Sprintf("%d %s", large, largeUnit)
 		}
 		return fmt.Sprintf("%d %s %d %s", large, largeUnit, small, smallUnit)
 	}
+
 	switch seconds := int64(d.Round(time.Second) / time.Second); {
 	case d < time.Millisecond:
 		return "<1 ms"
@@ -59,10 +61,10 @@ func Duration(d time.Duration) string {
 	}
 }
 
-func duration(d micros.Duration) string { return Duration(d.Std()) }
+func formatMicros(d micros.Duration) string { return FormatDuration(d.Std()) }
 
-// percent returns a share, as in "25 %". Only nothing is 0 %, and only all is 100 %.
-func percent(share float64) string {
+// formatPercent returns a share, as in "25 %". Only nothing is 0 %, and only all is 100 %.
+func formatPercent(share float64) string {
 	switch {
 	case share > 0 && share < 0.001:
 		return "<0.1 %"
@@ -72,8 +74,8 @@ func percent(share float64) string {
 	return fmt.Sprintf("%.0f %%", share*100)
 }
 
-// list joins phrases, as in "a, b and c".
-func list(phrases []string) string {
+// joinWithAnd joins phrases, as in "a, b and c".
+func joinWithAnd(phrases []string) string {
 	if len(phrases) < 2 {
 		return strings.Join(phrases, "")
 	}
@@ -82,56 +84,58 @@ func list(phrases []string) string {
 }
 
 // joinFirstFew is like joinWithAnd, but ends a long list with "and N others".
-func few(phrases []string) string {
+func joinFirstFew(phrases []string) string {
 	const most = 4
 	if len(phrases) > most {
 		phrases = append(phrases[:most-1:most-1], english.GroupedCount(int64(len(phrases)-most+1), "other"))
 	}
-	return list(phrases)
+	return joinWithAnd(phrases)
 }
 
-// titleOf names a client in a sentence.
-func titleOf(v *ledger.View, c ledger.ClientKey) string {
+// clientDisplayName names a client in a sentence.
+func clientDisplayName(v *ledger.View, c ledger.ClientKey) string {
 	if v.LoneProxy && c.ID != "" {
-		return name(c.ID)
+		return displayName(c.ID)
 	}
-	return titleWithProxy(c)
+	return clientNameWithProxy(c)
 }
 
-// titleWithProxy identifies a client in a field, whose value must not depend on the number of proxies.
-func titleWithProxy(c ledger.ClientKey) string {
+// clientNameWithProxy identifies a client in a field, whose value must not depend on the number of proxies.
+func clientNameWithProxy(c ledger.ClientKey) string {
 	if c.ID == "" {
-		return name(c.Proxy)
+		return displayName(c.Proxy)
 	}
-	return name(c.ID) + " on " + name(c.Proxy)
+	return displayName(c.ID) + " on " + displayName(c.Proxy)
 }
 
-// names returns the keys of a set for a sentence.
-func names(set map[string]bool) []string { return quoted(slices.Sorted(maps.Keys(set))) }
+// sortedDisplayNames returns the keys of a set for a sentence.
+func sortedDisplayNames(set map[string]bool) []string {
+	return displayNames(slices.Sorted(maps.Keys(set)))
+}
 
-// quoted returns names for a sentence.
-func quoted(texts []string) (all []string) {
+// displayNames returns names for a sentence.
+func displayNames(texts []string) (all []string) {
 	for _, text := range texts {
-		all = append(all, name(text))
+		all = append(all, displayName(text))
 	}
 	return all
 }
 
-// tense returns the words for what goes on, or for what has ended.
-func tense(s ledger.Span, present, past string) string {
+// presentOrPast returns the words for what goes on, or for what has ended.
+func presentOrPast(s ledger.Span, present, past string) string {
 	if s.Ongoing {
 		return present
 	}
 	return past
 }
 
-// moment returns a time, with its date unless that is the one of now.
-func moment(at, now time.Time) string {
+// formatTimeOmittingToday returns a time, with its date unless that is the one of now.
+func formatTimeOmittingToday(at, now time.Time) string {
 	if at.Local().Format(time.DateOnly) == now.Local().Format(time.DateOnly) {
 		return at.Local().Format(time.TimeOnly)
 	}
 	return at.Local().Format(time.DateTime)
 }
 
-// clock returns a time as the timeline shows it.
-func clock(at micros.Time) string { return at.Std().Format(time.TimeOnly) }
+// formatTimeOfDay returns a time as the timeline shows it.
+func formatTimeOfDay(at micros.Time) string { return at.Std().Format(time.TimeOnly) }

@@ -11,8 +11,8 @@ import (
 	"github.com/ackproxy/ackproxy/internal/util/micros"
 )
 
-// holeDoubts says, for the kinds that are unknown, why they are, and what it would take.
-var holeDoubts = map[ledger.HoleKind]string{
+// unknownHoleExplanations says, for the kinds that are unknown, why they are, and what it would take.
+var unknownHoleExplanations = map[ledger.HoleKind]string{
 	ledger.HoleOtherProxy:  "are not in this proxy's log, and may be in another's. Read the logs of all proxies, or the audit topic",
 	ledger.HoleOffline:     "may be in audit events that cannot be read now: see log_incomplete",
 	ledger.HoleBroker:      "were passed while the brokers failed. A response may have been lost",
@@ -22,75 +22,97 @@ var holeDoubts = map[ledger.HoleKind]string{
 	ledger.HoleOutsideLog:  "were passed at a time that these logs may not cover. Give the newest logs of all proxies, and check that every member uses one",
 }
 
-// unseen returns the finding for the records of a topic that the group has passed without a delivery in the logs.
-func unseen(v *ledger.View, t *ledger.Topic) result {
+// findUnseenRecords returns the finding for the records of a topic that the group has passed without a delivery in the
+// logs.
+func findUnseenRecords(v *ledger.View, t *ledger.Topic) ruleResult {
 	f := Finding{Kind: Unseen, Group: t.Group.Name, Topic: t.Title(), Basis: Inferred, Causes: map[ledger.Cause]int64{}}
 	var since, last micros.Time
 	var places int64
-	for _, c := range v.Accounts[t] {
-		for _, h := range c.Holes {
+	for _, account := range v.Accounts[t] {
+		for _, h := range account.Holes {
 			cause := ledger.HoleCauses[h.Kind]
 			if cause == "" {
 				continue
 			}
 			if f.Example == nil {
-				f.Example = c.Record(h.First)
-				f.Partition = &c.Index
+				f.Example = account.Record(h.First)
+				f.Partition = &account.Index
 			}
-			if f.Example.Partition != c.Index {
+			if f.Example.Partition != account.Index {
 				f.Partition = nil
 			}
+
 			f.Records += h.Last - h.First + 1
 			f.Causes[cause] += h.Last - h.First + 1
-			if h.First < c.DeliveredEnd() {
+			if h.First < account.DeliveredEnd() {
 				since = ledger.Earliest(since, h.At)
 			} else {
-				since = ledger.Earliest(since, c.AdvancedAt) // nobody knows when, but it was after the last delivery
+				// nobody knows when, but it was after the last delivery
+				since = ledger.Earliest(since, account.AdvancedAt)
 			}
+
 			last = max(last, h.At)
 			places++
 		}
 	}
+
 	if f.Records == 0 {
-		return result{}
+		return ruleResult{}
 	}
+
 	f.span = spanOfEvents(v, t, since, last, places)
-	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.", english.GroupedCount(f.Records, "record"), name(t.Title()))
-	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.", english.GroupedCount(places, "range"), name(f.Example.String()))}
+	f.Text = fmt.Sprintf("The group has passed %s of %s without a delivery in these logs.",
+		english.GroupedCount(f.Records, "record"), displayName(t.Title()))
+	f.Evidence = []string{fmt.Sprintf("They are in %s, the first at %s.",
+		english.GroupedCount(places, "range"), displayName(f.Example.String()))}
 	f.Advice = "Check that you have given the logs of all proxies. A member without a proxy, a reset of the group's offsets, retention and lost responses leave such holes, too."
+
 	if n := f.Causes[ledger.CauseDeleted]; n > 0 {
-		f.Evidence = append(f.Evidence, fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.", english.GroupDigits(n)))
+		f.Evidence = append(f.Evidence,
+			fmt.Sprintf("The topic no longer has %s of them: retention or an administrator has deleted them.",
+				english.GroupDigits(n)))
 	}
+
 	switch g := v.BrokerGroup(t); {
 	case g == nil:
 		f.Evidence = append(f.Evidence, "With --upstream, the brokers can tell whether the topic still has them.")
 	case f.Causes[ledger.CauseNotLogged] == 0:
-		f.Text = fmt.Sprintf("%s of %s were deleted without a delivery in these logs.", english.GroupedCount(f.Records, "record"), name(t.Title()))
+		f.Text = fmt.Sprintf("%s of %s were deleted without a delivery in these logs.",
+			english.GroupedCount(f.Records, "record"), displayName(t.Title()))
 		f.Advice = "Unless a log is missing, the group has never received them."
 	default:
-		f.Evidence = append(f.Evidence, strangers(v, t, g)...)
-		if slices.ContainsFunc(v.Accounts[t], func(c *ledger.Account) bool { return c.Broker != nil && c.Broker.Log != nil }) {
-			f.Evidence = append(f.Evidence, fmt.Sprintf("The topic still has %s of them, so retention is not the cause.", english.GroupDigits(f.Causes[ledger.CauseNotLogged])))
+		f.Evidence = append(f.Evidence, describeUnloggedMembers(v, t, g)...)
+		if slices.ContainsFunc(v.Accounts[t], func(account *ledger.Account) bool {
+			return account.Broker != nil && account.Broker.Log != nil
+		}) {
+			f.Evidence = append(f.Evidence,
+				fmt.Sprintf("The topic still has %s of them, so retention is not the cause.",
+					english.GroupDigits(f.Causes[ledger.CauseNotLogged])))
 		}
 	}
-	return found(f)
+
+	return resultWithFindings(f)
 }
 
-// strangers names the members of a topic that the brokers know, and the logs do not.
-func strangers(v *ledger.View, t *ledger.Topic, g *sharelag.Group) []string {
+// describeUnloggedMembers names the members of a topic that the brokers know, and the logs do not.
+func describeUnloggedMembers(v *ledger.View, t *ledger.Topic, g *sharelag.Group) []string {
 	logged := map[string]bool{}
 	for _, m := range v.ByGroup[t.Group.Name] {
 		logged[m.ID] = true
 	}
+
 	var names []string
 	for _, m := range g.Members {
 		if !logged[m.ID] && len(m.Assigned[t.Name]) > 0 {
-			names = append(names, name(m.ClientID)+" at "+name(cmp.Or(m.Host, "an omitted address")))
+			names = append(names, displayName(m.ClientID)+" at "+displayName(cmp.Or(m.Host, "an omitted address")))
 		}
 	}
+
 	if len(names) == 0 {
 		return nil
 	}
+
 	slices.Sort(names)
-	return []string{fmt.Sprintf("The brokers list %s without a delivery in these logs: %s.", english.GroupedCount(int64(len(names)), "member"), few(names))}
+	return []string{fmt.Sprintf("The brokers list %s without a delivery in these logs: %s.",
+		english.GroupedCount(int64(len(names)), "member"), joinFirstFew(names))}
 }

@@ -12,53 +12,62 @@ import (
 
 // This file describes the partitions in which a paused group has no saved start offset.
 
-// UnstoredRemedy says what is at stake for such partitions, and what helps.
-const UnstoredRemedy = "With share.auto.offset.reset=latest, the default, the group skips the records that wait there if its members, ackproxy or a broker restart. " +
+// UnsavedStartOffsetRemedy says what is at stake for such partitions, and what helps.
+const UnsavedStartOffsetRemedy = "With share.auto.offset.reset=latest, the default, the group skips the records that wait there if its members, ackproxy or a broker restart. " +
 	"Restart none of them until the group has acknowledged records there, or first set share.auto.offset.reset to earliest, which also brings older records."
 
-// NameUnstored completes "The group", or returns "" if all start offsets are saved, or none was queried.
-func NameUnstored(p *event.Positions) string {
+// DescribeUnsavedStartOffsets completes "The group", or returns "" if all start offsets are saved, or none was queried.
+func DescribeUnsavedStartOffsets(p *event.Positions) string {
 	switch {
 	case p == nil:
 	case len(p.Unstored) > 0:
-		return "has no saved start offset in " + visible(fetchlimit.FormatUnstored(p))
+		return "has no saved start offset in " + quoteIfUnprintable(fetchlimit.FormatUnstored(p))
 	case p.Unknown:
 		return "may have partitions without a saved start offset: the brokers have not told the proxy"
 	}
 	return ""
 }
 
-func (row *Topic) addPauseRisk(v *ledger.View, t *ledger.Topic) {
+func (topic *Topic) addPauseRisk(v *ledger.View, t *ledger.Topic) {
 	risk := v.PauseRiskOf(t)
-	row.SkippedInPause = risk.Offsets
-	row.Replayed += risk.Replayed
+	topic.SkippedInPause = risk.Offsets
+	topic.Replayed += risk.Replayed
 
 	risk.Skipped = nil // the list of lost records has these
-	row.UnlistedSkips = pauseDoubts(t, risk)
+	topic.UnlistedSkips = describePauseRisks(t, risk)
 }
 
-// pauseDoubts returns why a pause keeps a topic from being accounted for.
-func pauseDoubts(t *ledger.Topic, risk ledger.PauseRisk) (reasons []string) {
+// describePauseRisks returns why a pause keeps a topic from being accounted for.
+func describePauseRisks(t *ledger.Topic, risk ledger.PauseRisk) (reasons []string) {
 	partitions := func(numbers []int32) string {
-		return visible(fetchlimit.FormatUnstored(&event.Positions{Unstored: []event.TopicPartitions{{Topic: t.Title(), Partitions: numbers}}}))
+		return quoteIfUnprintable(fetchlimit.FormatUnstored(&event.Positions{
+			Unstored: []event.TopicPartitions{{Topic: t.Title(), Partitions: numbers}},
+		}))
 	}
+
 	since := ledger.TimeOf(risk.Since).UTC().Truncate(time.Millisecond).Format("2006-01-02T15:04:05.000Z")
 	if risk.Skipped != nil {
-		reasons = append(reasons, fmt.Sprintf("After a pause or a rate limit, the group has begun behind %s in %s, where it had no saved start offset. Unless a log is missing, it has skipped them. "+
-			"To bring them back, replay the list of --records lost with --include skipped_in_pause. "+
-			"Or remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
-			english.GroupedCount(risk.Offsets, "offset"), partitions(risk.Skipped), since))
+		reasons = append(reasons,
+			fmt.Sprintf("After a pause or a rate limit, the group has begun behind %s in %s, where it had no saved start offset. Unless a log is missing, it has skipped them. "+
+				"To bring them back, replay the list of --records lost with --include skipped_in_pause. "+
+				"Or remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s. That also repeats the later records there.",
+				english.GroupedCount(risk.Offsets, "offset"), partitions(risk.Skipped), since))
 	}
+
 	if risk.Undelivered != nil {
-		reasons = append(reasons, fmt.Sprintf("Records have arrived in %s, where the paused or slowed group had no saved start offset, and none has been delivered. "+
-			"If none comes afterwards, the group has skipped them: remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s.",
-			partitions(risk.Undelivered), since))
+		reasons = append(reasons,
+			fmt.Sprintf("Records have arrived in %s, where the paused or slowed group had no saved start offset, and none has been delivered. "+
+				"If none comes afterwards, the group has skipped them: remove all members (ackproxy pause --all-out), and reset the offsets of just these partitions to %s.",
+				partitions(risk.Undelivered), since))
 	}
+
 	const toCheck = "A restart then makes it skip what waits there. To check that, run report with --upstream."
 	if risk.Unchecked != nil {
-		reasons = append(reasons, fmt.Sprintf("The group was paused or slowed without a saved start offset in %s. %s", partitions(risk.Unchecked), toCheck))
+		reasons = append(reasons, fmt.Sprintf("The group was paused or slowed without a saved start offset in %s. %s",
+			partitions(risk.Unchecked), toCheck))
 	} else if risk.Unnamed {
-		reasons = append(reasons, "The group may have been paused without a saved start offset in some partitions. "+toCheck)
+		reasons = append(reasons,
+			"The group may have been paused without a saved start offset in some partitions. "+toCheck)
 	}
 	return reasons
 }

@@ -174,7 +174,7 @@ func expectClass(t *testing.T, l *logtest.Log, want Balance) {
 		}
 	}
 
-	s := story.Tell(0, events, story.Log{End: end})[0]
+	s := story.Build(0, events, story.Log{End: end})[0]
 	if got := classOfState[s.State]; got != want {
 		t.Errorf("the story ends as %s (%s), which is %+v, want %+v", s.State, s.Cause, got, want)
 	}

@@ -20,7 +20,7 @@ func lostBy(events []*story.Event, offset int64) (byLedger, byStory bool) {
 	byLedger = slices.ContainsFunc(a.Records(OutcomeLost, ExternalFacts{}), func(r Range) bool {
 		return r.First <= offset && offset <= r.Last
 	})
-	state := story.Tell(offset, events, story.Log{End: events[len(events)-1].At()})[0].State
+	state := story.Build(offset, events, story.Log{End: events[len(events)-1].At()})[0].State
 	return byLedger, state == story.Archived || state == story.Rejected
 }
 

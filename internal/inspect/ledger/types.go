@@ -126,7 +126,7 @@ const (
 )
 
 // noticeDelay is how long a proxy may take to notice and log the end of a delivery.
-const noticeDelay = micros.Duration(story.Noticed / time.Microsecond)
+const noticeDelay = micros.Duration(story.MaxLapseLogDelay / time.Microsecond)
 
 func eventTime(e *story.Event) micros.Time { return micros.FromTime(e.At()) }
 

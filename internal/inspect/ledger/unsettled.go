@@ -140,7 +140,7 @@ func (v *View) cachedTopicScope(t *Topic) *story.Scope {
 	for gaps := range maps.Values(v.GapsByProxy) {
 		for _, gap := range gaps {
 			if gap.MayConcernGroup(scope.Group, scope.Streams) {
-				scope.Lacks = append(scope.Lacks, gap)
+				scope.Gaps = append(scope.Gaps, gap)
 			}
 		}
 	}
@@ -151,7 +151,7 @@ func (v *View) cachedTopicScope(t *Topic) *story.Scope {
 
 // causeOfUnknownState returns why other events than its own leave the state of a record unknown, or NoCause.
 func (v *View) causeOfUnknownState(t *Topic, p *unsettledDelivery) story.Cause {
-	open := story.Open{
+	open := story.UnsettledRecord{
 		Stream:  p.member.Origin.ID,
 		Changed: p.endedAt,
 		Count:   int(p.deliveryCount),
@@ -161,7 +161,7 @@ func (v *View) causeOfUnknownState(t *Topic, p *unsettledDelivery) story.Cause {
 	if p.countRepeats {
 		open.Count--
 	}
-	return open.Doubt(v.cachedTopicScope(t))
+	return open.UnknownCause(v.cachedTopicScope(t))
 }
 
 // mayBeArchivedUnseen reports whether the last delivery of a record may have ended without an event that could tell.
@@ -267,7 +267,7 @@ func (v *View) isSettledWithoutEvent(account *Account, r ranges.Run[unsettledDel
 	due := v.latestPossibleChange(account.Topic, &r.Value).Add(noticed)
 	logged := (account.AdvancedAt > due && v.QueriedAt.Sub(v.End) < noticed) || v.logsWouldShowRecentDeliveries(account)
 	settledAtBroker := v.QueriedAt > due && account.brokerReportsSettled(r.Last)
-	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.LinesMissing
+	return logged && settledAtBroker && v.causeOfUnknownState(account.Topic, &r.Value) != story.EventsMissing
 }
 
 // classifyUnloggedLosses returns the classifications for records that their proxy could not know to be lost. Their

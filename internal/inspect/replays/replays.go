@@ -53,6 +53,7 @@ func (h *History) Targets(p Partition, first, last int64, existedAt time.Time) (
 	if h == nil {
 		return nil, last
 	}
+
 	for _, key := range []Partition{p, {Topic: p.Topic, Index: p.Index}} {
 		for target, offsets := range h.byTarget[key] {
 			replayed := offsets.At(first, last)
@@ -62,6 +63,7 @@ func (h *History) Targets(p Partition, first, last int64, existedAt time.Time) (
 			}
 		}
 	}
+
 	slices.Sort(targets)
 	return slices.Compact(targets), last
 }
@@ -99,7 +101,12 @@ func (h *History) AddDiscard(p Partition, offset int64, group string, failedAt t
 }
 
 // IsDiscarded is like Targets, for the discards of a group.
-func (h *History) IsDiscarded(group string, p Partition, first, last int64, existedAt time.Time) (is bool, sameUpTo int64) {
+func (h *History) IsDiscarded(
+	group string,
+	p Partition,
+	first, last int64,
+	existedAt time.Time,
+) (is bool, sameUpTo int64) {
 	if h == nil {
 		return false, last
 	}

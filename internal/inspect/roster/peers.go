@@ -29,8 +29,8 @@ type Difference struct {
 	Peers  int      `json:"peers"`  // the number of peers for which this aspect is known
 }
 
-// valueOf returns an aspect of a proxy, and whether it is known.
-func (a Aspect) valueOf(p *Proxy) (value []string, known bool) {
+// valueForProxy returns an aspect of a proxy, and whether it is known.
+func (a Aspect) valueForProxy(p *Proxy) (value []string, known bool) {
 	switch {
 	case a == Release:
 		return []string{p.Release}, p.Release != ""
@@ -41,6 +41,7 @@ func (a Aspect) valueOf(p *Proxy) (value []string, known bool) {
 	case a == DryRuns:
 		return append([]string{}, p.Status.DryRuns...), true
 	}
+
 	value = []string{}
 	for _, set := range p.Status.Rules {
 		value = append(value, set.SHA256)
@@ -48,25 +49,28 @@ func (a Aspect) valueOf(p *Proxy) (value []string, known bool) {
 	return value, true
 }
 
-// podName matches what Kubernetes appends to the name of a workload, and the number of a host. Its random parts have no vowels.
-var podName = regexp.MustCompile(`^(.+?)(?:(?:-[b-df-hj-np-tv-xz0-9]{6,10})?-[b-df-hj-np-tv-xz0-9]{5}|-\d+)$`)
+// podNamePattern matches what Kubernetes appends to the name of a workload, and the number of a host. Its random parts
+// have no vowels.
+var podNamePattern = regexp.MustCompile(`^(.+?)(?:(?:-[b-df-hj-np-tv-xz0-9]{6,10})?-[b-df-hj-np-tv-xz0-9]{5}|-\d+)$`)
 
-// address matches the name of a host that is made of its address, as on EC2. It says nothing about what runs there.
-var address = regexp.MustCompile(`(-\d{1,3}){4}$`)
+// addressHostnamePattern matches the name of a host that is made of its address, as on EC2. It says nothing about what
+// runs there.
+var addressHostnamePattern = regexp.MustCompile(`(-\d{1,3}){4}$`)
 
 // WorkloadOf returns what a name has in common with those of its replicas, or "" if it does not look like a replica's.
 func WorkloadOf(name string) string {
-	if parts := podName.FindStringSubmatch(name); parts != nil && !address.MatchString(name) {
+	if parts := podNamePattern.FindStringSubmatch(name); parts != nil && !addressHostnamePattern.MatchString(name) {
 		return parts[1]
 	}
 	return ""
 }
 
-// cohort is the proxies that have the same peers. A large fleet has few cohorts, so these are compared, and not all pairs.
+// cohort is the proxies that have the same peers. A large fleet has few cohorts, so these are compared, and not all
+// pairs.
 type cohort struct {
 	workload string
 	groups   []string
-	members  []*Proxy
+	proxies  []*Proxy
 }
 
 // isPeerOf reports whether two cohorts serve a common group. Applications may differ on purpose, so nothing else makes
@@ -78,7 +82,8 @@ func (c *cohort) isPeerOf(other *cohort) bool {
 	return slices.ContainsFunc(c.groups, func(group string) bool { return slices.Contains(other.groups, group) })
 }
 
-// groupsByWorkload returns the groups that any replica has served, even one that is gone. A new pod will serve those, too.
+// groupsByWorkload returns the groups that any replica has served, even one that is gone. A new pod will serve those,
+// too.
 func groupsByWorkload(all []Proxy) map[string][]string {
 	groups := map[string][]string{}
 	for _, p := range all {
@@ -93,8 +98,8 @@ func groupsByWorkload(all []Proxy) map[string][]string {
 	return groups
 }
 
-// comparePeers finds the differences among the proxies that run, or may run.
-func comparePeers(all []Proxy) {
+// markDifferencesFromPeers finds the differences among the proxies that run, or may run.
+func markDifferencesFromPeers(all []Proxy) {
 	inherited := groupsByWorkload(all)
 	cohorts := map[string]*cohort{}
 	for i := range all {
@@ -102,26 +107,29 @@ func comparePeers(all []Proxy) {
 		if p.State != Running && p.State != NoEnd {
 			continue
 		}
+
 		workload := WorkloadOf(p.Name)
 		groups := p.Groups
 		if len(groups) == 0 {
 			groups = inherited[workload]
 		}
+
 		key := fmt.Sprintf("%q %q", workload, groups)
 		if cohorts[key] == nil {
 			cohorts[key] = &cohort{workload: workload, groups: groups}
 		}
-		cohorts[key].members = append(cohorts[key].members, p)
+		cohorts[key].proxies = append(cohorts[key].proxies, p)
 	}
+
 	for _, c := range cohorts {
 		var peers []*Proxy
 		for _, other := range cohorts {
 			if c.isPeerOf(other) {
-				peers = append(peers, other.members...)
+				peers = append(peers, other.proxies...)
 			}
 		}
 		for _, aspect := range []Aspect{Release, Rules, Policies, DryRuns} {
-			aspect.compare(c.members, peers)
+			aspect.markDifferingProxies(c.proxies, peers)
 		}
 	}
 }
@@ -133,33 +141,43 @@ type variant struct {
 	proxies int
 }
 
-func keyOf(value []string) string { return strings.Join(value, "\x00") }
+func variantKey(value []string) string { return strings.Join(value, "\x00") }
 
-// markDifferingProxies adds a Difference to each proxy whose value is not the most common one. peers includes the proxies.
-func (a Aspect) compare(proxies, peers []*Proxy) {
+// markDifferingProxies adds a Difference to each proxy whose value is not the most common one. peers includes the
+// proxies.
+func (a Aspect) markDifferingProxies(proxies, peers []*Proxy) {
 	variants := map[string]variant{}
 	total := 0
 	for _, p := range peers {
-		if value, known := a.valueOf(p); known {
-			key := keyOf(value)
-			variants[key] = variant{key, value, variants[key].proxies + 1}
+		if value, known := a.valueForProxy(p); known {
+			key := variantKey(value)
+			variants[key] = variant{key: key, value: value, proxies: variants[key].proxies + 1}
 			total++
 		}
 	}
+
 	if len(variants) < 2 {
 		return
 	}
+
 	common := slices.SortedFunc(maps.Values(variants), func(a, b variant) int {
 		return cmp.Or(cmp.Compare(b.proxies, a.proxies), cmp.Compare(a.key, b.key))
 	})
 	for _, p := range proxies {
-		own, known := a.valueOf(p)
+		own, known := a.valueForProxy(p)
 		other := common[0]
-		if other.key == keyOf(own) {
+		if other.key == variantKey(own) {
 			other = common[1]
 		}
-		if known && other.proxies >= variants[keyOf(own)].proxies {
-			p.Differs = append(p.Differs, Difference{In: a, Own: own, Theirs: other.value, Having: other.proxies, Peers: total - 1})
+
+		if known && other.proxies >= variants[variantKey(own)].proxies {
+			p.Differs = append(p.Differs, Difference{
+				In:     a,
+				Own:    own,
+				Theirs: other.value,
+				Having: other.proxies,
+				Peers:  total - 1,
+			})
 		}
 	}
 }

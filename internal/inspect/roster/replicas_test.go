@@ -16,19 +16,33 @@ func TestSilentRunMayHaveTheGroupsOfItsReplicas(t *testing.T) {
 		other       string
 		want        []string
 	}{
-		"a common group":       {[]string{"mail"}, []string{"billing", "mail"}, "edge/1", []string{"billing", "mail"}},
-		"one workload":         {[]string{"mail"}, []string{"billing"}, "gateway-7d9f8b6c5-m8z2t/1", []string{"billing", "mail"}},
+		"a common group": {[]string{"mail"}, []string{"billing", "mail"}, "edge/1", []string{"billing", "mail"}},
+		"one workload": {
+			[]string{"mail"},
+			[]string{"billing"},
+			"gateway-7d9f8b6c5-m8z2t/1",
+			[]string{"billing", "mail"},
+		},
 		"another application":  {[]string{"mail"}, []string{"billing"}, "billing-5c6d7f8b9-m8z2t/1", []string{"mail"}},
 		"it may serve any one": {nil, []string{"billing"}, "gateway-7d9f8b6c5-m8z2t/1", nil},
 	} {
 		var runs Runs
 		now := time.Now()
-		runs.AddEntry(audittopic.Entry{Kind: audittopic.KindHeartbeat, Stream: silent, Groups: c.own}, now.Add(-time.Minute))
+		runs.AddEntry(audittopic.Entry{
+			Kind:   audittopic.KindHeartbeat,
+			Stream: silent,
+			Groups: c.own,
+		}, now.Add(-time.Minute))
+
 		runs.AddEntry(audittopic.Entry{Kind: audittopic.KindHeartbeat, Stream: c.other, Groups: c.theirs}, now)
 		if got := runs.Replicas().Groups(runs.Find(silent)); !slices.Equal(got, c.want) {
 			t.Errorf("%s: the groups are %q, want %q", name, got, c.want)
 		}
-		rows := runs.Roster(View{Now: now, Basis: FromHeartbeats, Selects: func(group string) bool { return group == "billing" }}).Proxies
+
+		rows := runs.Roster(View{Now: now, Basis: FromHeartbeats, SelectsGroup: func(group string) bool {
+			return group == "billing"
+		}}).Proxies
+
 		listed := slices.ContainsFunc(rows, func(p Proxy) bool { return p.Stream == silent })
 		if want := c.want == nil || slices.Contains(c.want, "billing"); listed != want {
 			t.Errorf("%s: the roster of billing lists it: %v, want %v", name, listed, want)

@@ -16,24 +16,26 @@ func ago(seconds int) time.Time { return now.Add(-time.Duration(seconds) * time.
 // index builds the index of an audit topic.
 type index struct{ Runs }
 
-func (x *index) line(stream string, seq, age int, release, control, rest string) {
-	x.AddLine(fmt.Appendf(nil, `{"v":1,"type":"audit.control","id":"01","stream":{"id":%q,"seq":%d},"time":{"event":%q},"proxy":{"version":%q},"control":{%s}%s}`,
+func (i *index) line(stream string, seq, age int, release, control, rest string) {
+	i.AddLine(fmt.Appendf(nil,
+		`{"v":1,"type":"audit.control","id":"01","stream":{"id":%q,"seq":%d},"time":{"event":%q},"proxy":{"version":%q},"control":{%s}%s}`,
 		stream, seq, ago(age).Format("2006-01-02T15:04:05.000000Z"), release, control, rest))
 }
 
 func statusWith(age int, sum string) string {
-	return fmt.Sprintf(`"kind":"status","status":{"started":%q,"rules":[{"sha256":%q}]}`, ago(age).Format(time.RFC3339), sum)
+	return fmt.Sprintf(`"kind":"status","status":{"started":%q,"rules":[{"sha256":%q}]}`,
+		ago(age).Format(time.RFC3339), sum)
 }
 
-func (x *index) beat(age int, e audittopic.Entry) {
+func (i *index) beat(age int, e audittopic.Entry) {
 	e.Kind = audittopic.KindHeartbeat
-	x.AddEntry(e, ago(age))
+	i.AddEntry(e, ago(age))
 }
 
 // proxy adds a run that began and was last heard so many seconds ago.
-func (x *index) proxy(stream string, began, heard int, sum string, groups ...string) {
-	x.line(stream, 2, began, "0.8.0", statusWith(began, sum), "")
-	x.beat(heard, audittopic.Entry{Stream: stream, Groups: groups})
+func (i *index) proxy(stream string, began, heard int, sum string, groups ...string) {
+	i.line(stream, 2, began, "0.8.0", statusWith(began, sum), "")
+	i.beat(heard, audittopic.Entry{Stream: stream, Groups: groups})
 }
 
 func summary(r Roster) string {
@@ -51,6 +53,7 @@ func summary(r Roster) string {
 		}
 		rows = append(rows, strings.Join(words, " "))
 	}
+
 	return strings.Join(rows, "; ")
 }
 
@@ -111,7 +114,7 @@ func TestRoster(t *testing.T) {
 		}, "b/1 silent ?; a/1 running"},
 		{"a deaf reader blames nobody", func(x *index, v *View) {
 			x.proxy("a/1", 99, 11, "new")
-			v.Deaf = true
+			v.HeartbeatsIncomplete = true
 		}, "a/1 unknown ?"},
 		{"restarts", func(x *index, _ *View) {
 			x.proxy("a/3", 50, 1, "new")
@@ -142,12 +145,12 @@ func TestRoster(t *testing.T) {
 		}, "a/1 running ?"},
 		{"lines do not show that a proxy runs", func(x *index, v *View) {
 			x.line("a/1", 2, 9999, "0.8.0", statusWith(9999, "new"), "")
-			v.Basis = FromLines
+			v.Basis = FromEvents
 			v.KeepsIdle = true
 		}, "a/1 no_end_logged"},
 	} {
 		var x index
-		v := View{Now: now, Since: now.Add(-Remembered), Basis: FromHeartbeats}
+		v := View{Now: now, Since: now.Add(-DefaultRetention), Basis: FromHeartbeats}
 		c.build(&x, &v)
 		if got := summary(x.Roster(v)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
@@ -162,6 +165,7 @@ func TestRestartKeepsTheLettersThatWereLeftBehind(t *testing.T) {
 		sameDisk = `"kind":"status","status":{"started":%q,"found_letters":true}`
 		older    = `"kind":"start","at":%q`
 	)
+
 	for _, c := range []struct {
 		ephemeral, killed bool
 		next              string
@@ -178,10 +182,11 @@ func TestRestartKeepsTheLettersThatWereLeftBehind(t *testing.T) {
 			x.line("billing-0/a", 10, 60, "0.8.0", `"kind":"stop"`, "")
 			beat.Replaces = ""
 		}
+
 		x.line("billing-0/b", 2, 50, "0.8.0", fmt.Sprintf(c.next, ago(50).Format(time.RFC3339)), "")
 		x.beat(1, beat)
 		p := x.Roster(View{Now: now, Since: ago(3600), Basis: FromHeartbeats}).Proxies[0]
-		if p.Restarts != 1 || p.LeftBehind != c.want || p.NeedsLook() != (c.want > 0 || c.killed) {
+		if p.Restarts != 1 || p.LeftBehind != c.want || p.NeedsAttention() != (c.want > 0 || c.killed) {
 			t.Errorf("%+v: got %+v, want one restart that has left %d letters", c, p, c.want)
 		}
 	}

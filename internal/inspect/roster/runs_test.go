@@ -12,14 +12,17 @@ func TestInventedRunsAreReportedAndForgotten(t *testing.T) {
 	var runs Runs
 	now := time.Now()
 	for i := range maxRuns + 1 {
-		runs.Of(fmt.Sprint("invented/", i)).noteLine(now.AddDate(100, 0, 0))
+		runs.GetOrAdd(fmt.Sprint("invented/", i)).recordEventTime(now.AddDate(100, 0, 0))
 	}
-	runs.Forget(now)
-	if err := runs.Err(); !errors.Is(err, ErrTooMany) {
+
+	runs.EvictStale(now)
+	if err := runs.Err(); !errors.Is(err, ErrTooManyRuns) {
 		t.Errorf("with too many runs: %v, want ErrTooMany", err)
 	}
-	runs.Forget(now.Add(2 * Remembered))
-	if genuine := runs.Of("pod-a/1"); !runs.Has(genuine) || runs.Err() != nil {
-		t.Errorf("later, a new run is kept: %v, with the error %v; want it kept, and no error", runs.Has(genuine), runs.Err())
+
+	runs.EvictStale(now.Add(2 * DefaultRetention))
+	if genuine := runs.GetOrAdd("pod-a/1"); !runs.Has(genuine) || runs.Err() != nil {
+		t.Errorf("later, a new run is kept: %v, with the error %v; want it kept, and no error",
+			runs.Has(genuine), runs.Err())
 	}
 }

@@ -25,8 +25,8 @@ var ErrDamaged = errors.New("the compressed file is damaged")
 
 var errUnsupported = errors.New("it is compressed")
 
-// damage marks an error of a decompressor as ErrDamaged, unless the file's content is not its cause.
-func damage(err error) error {
+// wrapAsDamaged marks an error of a decompressor as ErrDamaged, unless the file's content is not its cause.
+func wrapAsDamaged(err error) error {
 	_, unreadable := errors.AsType[*fs.PathError](err)
 	isUnrelatedToContent := unreadable || errors.Is(err, errUnsupported) || errors.Is(err, context.Canceled)
 	if err == nil || err == io.EOF || isUnrelatedToContent {
@@ -35,19 +35,19 @@ func damage(err error) error {
 	return fmt.Errorf("%w (%w)", ErrDamaged, err)
 }
 
-// decompressed repeats its first error, which not all libraries do.
-type decompressed struct {
+// stickyErrorReader repeats its first error, which not all libraries do.
+type stickyErrorReader struct {
 	io.ReadCloser
 	err error
 }
 
 // Read implements io.Reader.
-func (d *decompressed) Read(p []byte) (n int, err error) {
-	if d.err == nil {
-		n, err = d.ReadCloser.Read(p)
-		d.err = damage(err)
+func (r *stickyErrorReader) Read(p []byte) (n int, err error) {
+	if r.err == nil {
+		n, err = r.ReadCloser.Read(p)
+		r.err = wrapAsDamaged(err)
 	}
-	return n, d.err
+	return n, r.err
 }
 
 type decompressor func(io.Reader) (io.ReadCloser, error)
@@ -65,17 +65,17 @@ var compressions = map[string]decompressor{
 		}
 		return z.IOReadCloser(), nil
 	},
-	"\xfd7zXZ":   unsupported("xz", "xz -dc"),
-	"PK\x03\x04": unsupported("zip", "unzip -p"),
+	"\xfd7zXZ":   unsupportedDecompressor("xz", "xz -dc"),
+	"PK\x03\x04": unsupportedDecompressor("zip", "unzip -p"),
 }
 
-func unsupported(name, command string) decompressor {
+func unsupportedDecompressor(name, command string) decompressor {
 	return func(io.Reader) (io.ReadCloser, error) {
 		return nil, fmt.Errorf("%w with %s: pipe the output of %s FILE into ackproxy", errUnsupported, name, command)
 	}
 }
 
-func compressionOf(head []byte) decompressor {
+func detectDecompressor(head []byte) decompressor {
 	for magic, open := range compressions {
 		if bytes.HasPrefix(head, []byte(magic)) {
 			return open
@@ -84,46 +84,50 @@ func compressionOf(head []byte) decompressor {
 	return nil
 }
 
-// beginsCompressed reports whether a line of a text is the beginning of a compressed file.
-func beginsCompressed(line []byte) bool {
+// startsWithCompressionMagic reports whether a line of a text is the beginning of a compressed file.
+func startsWithCompressionMagic(line []byte) bool {
 	if bytes.HasPrefix(line, []byte("BZh")) { // these letters alone may be text
 		return bytes.Contains(line, []byte("1AY&SY"))
 	}
-	return len(line) > 0 && line[0] != '{' && compressionOf(line) != nil
+	return len(line) > 0 && line[0] != '{' && detectDecompressor(line) != nil
 }
 
-// unpacked returns the text of a file in UTF-8, without compression.
-func unpacked(in io.Reader) (io.ReadCloser, error) {
+// newPlainTextReader returns the text of a file in UTF-8, without compression.
+func newPlainTextReader(in io.Reader) (io.ReadCloser, error) {
 	b := bufio.NewReader(in)
 	head, err := b.Peek(magicSize)
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
+
 	plain := io.NopCloser(b)
-	if open := compressionOf(head); open != nil {
+	if open := detectDecompressor(head); open != nil {
 		if plain, err = open(b); err != nil {
-			return nil, damage(err)
+			return nil, wrapAsDamaged(err)
 		}
-		plain = &decompressed{ReadCloser: plain}
+		plain = &stickyErrorReader{ReadCloser: plain}
 	}
+
 	text := bufio.NewReader(plain)
 	if start, _ := text.Peek(2); string(start) == "\x00\x00" { // a single one may begin UTF-16
-		_ = skipZeros(text) // a file or a decompressor repeats its error at the next read
+		_ = skipLeadingZeroBytes(text) // a file or a decompressor repeats its error at the next read
 	}
+
 	return struct {
 		io.Reader
 		io.Closer
-	}{files.NewTextReader(text), plain}, nil
+	}{Reader: files.NewTextReader(text), Closer: plain}, nil
 }
 
-// skipZeros is trimZeros for a stream. The hole that copytruncate leaves is as large as the file was.
-func skipZeros(r *bufio.Reader) error {
+// skipLeadingZeroBytes is trimLeadingZeroBytes for a stream. The hole that copytruncate leaves is as large as the file
+// was.
+func skipLeadingZeroBytes(r *bufio.Reader) error {
 	for {
 		next, err := r.Peek(1)
 		if err != nil || next[0] != 0 {
 			return err
 		}
 		buffered, _ := r.Peek(r.Buffered())
-		_, _ = r.Discard(len(buffered) - len(trimZeros(buffered))) // they are in the buffer
+		_, _ = r.Discard(len(buffered) - len(trimLeadingZeroBytes(buffered))) // they are in the buffer
 	}
 }

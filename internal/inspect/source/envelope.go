@@ -21,12 +21,12 @@ var messageFields = []string{
 	"resourceLogs", "scopeLogs", "logRecords", "body", "Body", "stringValue", // OpenTelemetry
 }
 
-// maxEnvelopes limits the objects, lists and strings around a line. Each level is parsed again.
-const maxEnvelopes = 12
+// maxEnvelopeDepth limits the objects, lists and strings around a line. Each level is parsed again.
+const maxEnvelopeDepth = 12
 
-// membersOf returns the fields of a JSON object, or nil if it is not valid. Of two values for a key, it keeps an
-// object: collectors add their own "time" and "stream".
-func membersOf(object []byte) map[string]json.RawMessage {
+// parseObjectFields returns the fields of a JSON object, or nil if it is not valid. Of two values for a key, it keeps
+// an object: collectors add their own "time" and "stream".
+func parseObjectFields(object []byte) map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	d := json.NewDecoder(bytes.NewReader(object))
 	_, err := d.Token()
@@ -41,6 +41,7 @@ func membersOf(object []byte) map[string]json.RawMessage {
 			all[key] = value
 		}
 	}
+
 	_, err = d.Token()
 	if err != nil || int(d.InputOffset()) != len(object) {
 		return nil
@@ -48,73 +49,83 @@ func membersOf(object []byte) map[string]json.RawMessage {
 	return all
 }
 
-// value appends the audit events that a JSON value is or wraps, and counts those that it cannot read.
-func (u *unwrapper) value(dst, value []byte, level int) []byte {
+// appendEventsFromValue appends the audit events that a JSON value is or wraps, and counts those that it cannot read.
+func (u *unwrapper) appendEventsFromValue(dst, value []byte, level int) []byte {
 	value = bytes.TrimSpace(value)
-	before := u.found + u.unreadable
+	before := u.eventCount + u.unreadable
 	var text string
 	var raw []byte
 	var items []json.RawMessage
+
 	switch {
-	case len(value) == 0 || level > maxEnvelopes:
-	case untouched(value) && json.Valid(value):
-		return u.emit(dst, value)
+	case len(value) == 0 || level > maxEnvelopeDepth:
+	case looksLikeOriginalEvent(value) && json.Valid(value):
+		return u.appendEvent(dst, value)
 	case value[0] == '{':
-		dst = u.envelope(dst, value, level)
+		dst = u.appendEventsFromObject(dst, value, level)
 	case value[0] == '"' && json.Unmarshal(value, &text) == nil:
-		dst = u.value(dst, []byte(text), level+1)
+		dst = u.appendEventsFromValue(dst, []byte(text), level+1)
 	case value[0] == '[' && json.Unmarshal(value, &raw) == nil: // journald writes unusual text as numbers
-		dst = u.value(dst, raw, level+1)
+		dst = u.appendEventsFromValue(dst, raw, level+1)
 	case value[0] == '[' && bytes.IndexByte(value, '{') > 0 && json.Unmarshal(value, &items) == nil:
 		for _, item := range items {
-			dst = u.value(dst, item, level+1)
+			dst = u.appendEventsFromValue(dst, item, level+1)
 		}
 	}
-	if u.found+u.unreadable == before {
-		u.skip(value, u.first)
+
+	if u.eventCount+u.unreadable == before {
+		u.countEventsInSkippedText(value, u.objectStartLine)
 	}
 	return dst
 }
 
-// envelope reads an object: a collector's record, or an audit event that a pipeline has written again.
-func (u *unwrapper) envelope(dst, object []byte, level int) []byte {
-	members := membersOf(object)
-	before := u.found
-	isEnvelope := members["ackproxy"] != nil || members["ackproxy.type"] != nil // a collector may add a level and a time to it
-	if members["level"] != nil && members["time"] != nil && !isEnvelope {       // the program's own log, which repeats what plugins print
+// appendEventsFromObject reads an object: a collector's record, or an audit event that a pipeline has written again.
+func (u *unwrapper) appendEventsFromObject(dst, object []byte, level int) []byte {
+	members := parseObjectFields(object)
+	before := u.eventCount
+
+	// a collector may add a level and a time to it
+	isEnvelope := members["ackproxy"] != nil || members["ackproxy.type"] != nil
+	// the program's own log, which repeats what plugins print
+	if members["level"] != nil && members["time"] != nil && !isEnvelope {
 		delete(members, "message")
 	}
+
 	if string(members["MESSAGE"]) == "null" {
 		if u.unreadable == 0 {
-			u.tell("journalctl has left out a long message: run it with --all")
+			u.warnf("journalctl has left out a long message: run it with --all")
 		}
-		u.count(1, u.first)
+		u.addUnreadable(1, u.objectStartLine)
 	}
+
 	for _, field := range messageFields {
 		if m := members[field]; m != nil {
-			dst = u.value(dst, m, level+1)
-			if u.found > before {
+			dst = u.appendEventsFromValue(dst, m, level+1)
+			if u.eventCount > before {
 				return dst
 			}
 		}
 	}
+
 	switch version, _ := strconv.Atoi(string(bytes.TrimSuffix(members["v"], []byte(".0")))); {
 	case members["type"] == nil:
 	case version > event.Version:
-		u.found++
+		u.eventCount++
 		if !u.warnedNewer {
 			u.warnedNewer = true
-			u.tell("events of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one", version, event.Version)
+			u.warnf("events of the newer version %d are skipped: this ackproxy reads version %d, so use a newer one",
+				version, event.Version)
 		}
-	case version == event.Version && (bytes.HasPrefix(object, lineStart) || ourType.Match(object)):
+	case version == event.Version && (bytes.HasPrefix(object, lineStart) || eventTypePattern.Match(object)):
 		if u.exact {
 			var line bytes.Buffer
-			_ = json.Compact(&line, object) // membersOf has found it valid
-			return u.emit(dst, line.Bytes())
+			_ = json.Compact(&line, object) // parseObjectFields has found it valid
+			return u.appendEvent(dst, line.Bytes())
 		}
-		if line := restore(object, members); line != nil {
-			return u.emit(dst, line)
+		if line := restoreCanonicalEvent(object, members); line != nil {
+			return u.appendEvent(dst, line)
 		}
 	}
+
 	return dst
 }

@@ -11,7 +11,7 @@ func TestDamagedEnvelopeCountsOnce(t *testing.T) {
 	wrapped := envelope.Append(nil, []byte(`{"v":1,"type":"share.ack"}`))
 	for _, damaged := range [][]byte{wrapped[:len(wrapped)-4], []byte(`{"ackproxy":{"type":"share.ack"}}`)} {
 		var u unwrapper
-		u.append(nil, damaged)
+		u.appendEventsFromLine(nil, damaged)
 		if u.unreadable != 1 {
 			t.Errorf("%s counts as %d unreadable events, want 1", damaged, u.unreadable)
 		}

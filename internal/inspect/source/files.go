@@ -41,17 +41,21 @@ func (f *fileList) Next() (b Batch, err error) {
 		}
 		f.unread = withoutRotatedBefore(f.snapshot.Files, f.since)
 		if f.oldestFirst {
-			slices.SortStableFunc(f.unread, func(a, b *File) int { return newestFirst(parseFileName(b.Name), parseFileName(a.Name)) })
+			slices.SortStableFunc(f.unread, func(a, b *File) int {
+				return compareNewestFirst(parseFileName(b.Name), parseFileName(a.Name))
+			})
 		}
 	}
+
 	switch {
 	case f.lines != nil:
 		b, err = f.lines.Next()
 	case len(f.unread) == 0:
 		return b, io.EOF
 	default:
-		err = f.openNext()
+		err = f.openNextFile()
 	}
+
 	switch {
 	case err == nil:
 		return b, nil
@@ -61,11 +65,11 @@ func (f *fileList) Next() (b Batch, err error) {
 	case errors.Is(err, ErrDamaged):
 		f.warn(fmt.Sprintf("%s: %v: its lines may be missing or wrong", f.title, err))
 		b.Damaged = f.title
-	case err == io.EOF && f.current.LostItsFormat():
+	case err == io.EOF && f.current.HasCorruptHeader():
 		f.warn(f.title + " is damaged: it has the name of a compressed file, but does not begin like one")
 		b.Damaged = f.title
 	case err == io.EOF:
-		if l := f.lines; l != nil && l.unwrapper.line > 0 && l.unwrapper.found+l.unwrapper.unreadable == 0 {
+		if l := f.lines; l != nil && l.unwrapper.lineNumber > 0 && l.unwrapper.eventCount+l.unwrapper.unreadable == 0 {
 			f.warn(f.title + " has no audit events")
 		}
 	case strings.Contains(err.Error(), f.title):
@@ -73,24 +77,28 @@ func (f *fileList) Next() (b Batch, err error) {
 	default:
 		return b, fmt.Errorf("%s: %w", f.title, err)
 	}
+
 	return b, f.closeFile()
 }
 
-func (f *fileList) openNext() error {
+func (f *fileList) openNextFile() error {
 	next := f.unread[0]
 	f.unread = f.unread[1:]
 	f.current = next
 	f.title = next.Title()
+
 	file, err := next.Open()
 	if err != nil {
 		return err
 	}
+
 	f.file = file
-	if start := next.startOfPeriod(f.since); start > 0 {
-		f.file = io.NopCloser(io.NewSectionReader(next.held, start, next.Size()-start))
+	if start := next.findStartOffset(f.since); start > 0 {
+		f.file = io.NopCloser(io.NewSectionReader(next.handle, start, next.Size()-start))
 		f.title += fmt.Sprintf(" after byte %d", start) // messages count lines from there
 	}
-	plain, err := unpacked(f.file)
+
+	plain, err := newPlainTextReader(f.file)
 	if err == nil {
 		f.lines = newReader(plain, func(text string) { f.warn(f.title + ": " + text) })
 	}
@@ -117,4 +125,4 @@ func (f *fileList) closeFile() (err error) {
 	return err
 }
 
-func (f *fileList) tell(text string) { f.warn(text) }
+func (f *fileList) warnUser(text string) { f.warn(text) }

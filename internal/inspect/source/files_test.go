@@ -34,9 +34,11 @@ func TestRotatedFilesThatAreNotRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.Chtimes(".", time.Time{}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
+
 	for names, want := range map[string][]string{
 		"a.jsonl":                              {"a.jsonl has rotated files that are not read (2): for the whole log, write a.jsonl*"},
 		"a.jsonl a.jsonl.1":                    {"a.jsonl has rotated files that are not read (1): for the whole log, write a.jsonl*"},
@@ -57,11 +59,17 @@ func TestCompressedDataAfterText(t *testing.T) {
 	g := gzip.NewWriter(&gzipped)
 	io.WriteString(g, text)
 	g.Close()
+
 	z, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for rest, warns := range map[string]bool{gzipped.String(): true, string(z.EncodeAll([]byte(text), nil)): true, "BZh is text\n": false} {
+
+	for rest, warns := range map[string]bool{
+		gzipped.String():                       true,
+		string(z.EncodeAll([]byte(text), nil)): true,
+		"BZh is text\n":                        false,
+	} {
 		got := warningsOf(t, []string{"-"}, strings.NewReader(text+rest))
 		if strings.Contains(strings.Join(got, "\n"), "begins compressed data, which is not read") != warns {
 			t.Errorf("warnings for %.4q: got %q, want one about compressed data: %v", rest, got, warns)
@@ -80,6 +88,7 @@ func TestManyFilesTakeLinearWork(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		return testing.AllocsPerRun(1, func() {
 			s, err := OpenSnapshot(names, nil, func(text string) { t.Errorf("unexpected warning: %s", text) })
 			if err != nil {
@@ -88,6 +97,7 @@ func TestManyFilesTakeLinearWork(t *testing.T) {
 			s.Close()
 		}) / float64(len(names))
 	}
+
 	if few, many := perFile(50), perFile(500); many > 4*few {
 		t.Errorf("%.0f allocations for each of few files, and %.0f for each of many", few, many)
 	}

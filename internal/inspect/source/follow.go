@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// lookEvery is the interval for checking a file for new lines.
-	lookEvery = 100 * time.Millisecond
-	// pastBytes limits how much of an existing file is read, in bytes.
-	pastBytes = 4 << 20
+	// pollInterval is the interval for checking a file for new lines.
+	pollInterval = 100 * time.Millisecond
+	// maxBacklogBytes limits how much of an existing file is read, in bytes.
+	maxBacklogBytes = 4 << 20
 )
 
-// followed reads a file and waits for more, across log rotation: when a new file gets the name, it is read next. It
+// followedFile reads a file and waits for more, across log rotation: when a new file gets the name, it is read next. It
 // implements io.Reader. Reading ends when ctx is cancelled.
-type followed struct {
+type followedFile struct {
 	ctx  context.Context
 	path string
 	file *os.File
@@ -32,7 +32,7 @@ type followed struct {
 
 // FollowFile returns a Source for the end of a file and for all that is added to it, until ctx is cancelled.
 func FollowFile(ctx context.Context, path string, warn Warn) (Source, error) {
-	return followFile(ctx, path, pastBytes, warn)
+	return followFile(ctx, path, maxBacklogBytes, warn)
 }
 
 // FollowWholeFile is like FollowFile, but begins at the start of the file.
@@ -45,48 +45,51 @@ func followFile(ctx context.Context, path string, backlogBytes int64, warn Warn)
 	if err != nil {
 		return nil, err
 	}
+
 	head := make([]byte, magicSize)
 	n, _ := f.ReadAt(head, 0) // a pipe has none
 	head = head[:n]
-	if compressionOf(head) != nil || files.Wide(head) {
+	if detectDecompressor(head) != nil || files.Wide(head) {
 		f.Close()
 		warn(path + " is compressed or not in UTF-8: it is read once, and not followed")
-		return &readOnce{fileList: fileList{names: []string{path}, warn: warn}}, nil
+		return &unfollowableFile{fileList: fileList{names: []string{path}, warn: warn}}, nil
 	}
+
 	start := int64(0)
 	end, err := f.Seek(0, io.SeekEnd)
 	if err == nil { // a pipe cannot seek, and has no backlog
-		if !spansLines.Match(head) {
+		if !multilineJSONStart.Match(head) {
 			start = max(0, end-backlogBytes)
 		}
 		f.Seek(start, io.SeekStart)
 	}
-	r := newReader(&followed{ctx: ctx, path: path, file: f, backlog: io.LimitReader(f, end-start)}, warn)
+
+	r := newReader(&followedFile{ctx: ctx, path: path, file: f, backlog: io.LimitReader(f, end-start)}, warn)
 	r.midLine = start > 0
 	return r, nil
 }
 
-// spansLines matches the start of an array or of indented JSON. Neither can be read from the middle.
-var spansLines = regexp.MustCompile(`^\x{feff}?(\[\{|[\[{]\r?\n)`)
+// multilineJSONStart matches the start of an array or of indented JSON. Neither can be read from the middle.
+var multilineJSONStart = regexp.MustCompile(`^\x{feff}?(\[\{|[\[{]\r?\n)`)
 
-// readOnce is a file that cannot be followed. All of it is backlog.
-type readOnce struct {
+// unfollowableFile is a file that cannot be followed. All of it is backlog.
+type unfollowableFile struct {
 	fileList
 	ended bool
 }
 
 // Next implements Source.
-func (r *readOnce) Next() (Batch, error) {
-	b, err := r.fileList.Next()
-	if err == io.EOF && !r.ended {
-		r.ended = true
+func (f *unfollowableFile) Next() (Batch, error) {
+	b, err := f.fileList.Next()
+	if err == io.EOF && !f.ended {
+		f.ended = true
 		return Batch{CaughtUp: true}, nil
 	}
 	return b, err
 }
 
 // Read waits for more data.
-func (f *followed) Read(p []byte) (int, error) {
+func (f *followedFile) Read(p []byte) (int, error) {
 	if f.backlog != nil {
 		if n, err := f.backlog.Read(p); err != io.EOF {
 			return n, err
@@ -94,43 +97,49 @@ func (f *followed) Read(p []byte) (int, error) {
 		f.backlog = nil
 		return 0, errCaughtUp
 	}
+
 	for {
 		n, err := f.file.Read(p)
-		if n > 0 || err != nil && err != io.EOF {
+		if n > 0 || (err != nil && err != io.EOF) {
 			f.caughtUp = false
 			return n, err
 		}
+
 		if f.next != nil { // now everything is read that was written to the old file before the change
 			f.file.Close()
 			f.file = f.next
 			f.next = nil
 			continue
 		}
-		if f.moved() {
+		if f.handleRotation() {
 			continue
 		}
 		if !f.caughtUp {
 			f.caughtUp = true
 			return 0, errCaughtUp
 		}
+
 		select {
 		case <-f.ctx.Done():
 			return 0, io.EOF
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// handleRotation rewinds a truncated file, or opens a new, non-empty file that has taken its name. It reports whether there is more to read.
-func (f *followed) moved() bool {
+// handleRotation rewinds a truncated file, or opens a new, non-empty file that has taken its name. It reports whether
+// there is more to read.
+func (f *followedFile) handleRotation() bool {
 	named, err := os.Stat(f.path)
 	if err != nil {
 		return false // the file was moved, and there is no new one yet
 	}
+
 	open, err := f.file.Stat()
 	if err != nil {
 		return false
 	}
+
 	if os.SameFile(named, open) {
 		at, err := f.file.Seek(0, io.SeekCurrent)
 		if err != nil || at <= open.Size() {
@@ -139,6 +148,7 @@ func (f *followed) moved() bool {
 		_, err = f.file.Seek(0, io.SeekStart)
 		return err == nil
 	}
+
 	if named.Size() > 0 {
 		f.next, err = os.Open(f.path)
 	}
@@ -146,7 +156,7 @@ func (f *followed) moved() bool {
 }
 
 // Close closes the open files.
-func (f *followed) Close() error {
+func (f *followedFile) Close() error {
 	if f.next != nil {
 		f.next.Close()
 	}

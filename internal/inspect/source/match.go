@@ -11,33 +11,33 @@ import (
 
 // searcher searches blocks. Only one goroutine may use it.
 type searcher struct {
-	finding
-	record   Record
-	addLimit func(line []byte)
-	id       []byte // topic id in the latest line
-	stream   []byte // stream id of the previous line
-	run      *run   // the range that has the previous line
+	searchResults
+	record       Record
+	addLimit     func(line []byte)
+	topicID      []byte    // topic id in the latest line
+	stream       []byte    // stream id of the previous line
+	currentRange *seqRange // the range that has the previous line
 }
 
 func newSearcher(r Record, addLimit func(line []byte)) *searcher {
-	return &searcher{record: r, addLimit: addLimit, finding: newFinding()}
+	return &searcher{record: r, addLimit: addLimit, searchResults: newSearchResults()}
 }
 
-// block searches complete lines.
-func (s *searcher) block(b []byte) {
+// searchBlock searches complete lines.
+func (s *searcher) searchBlock(b []byte) {
 	// the previous block may have belonged to another searcher
-	s.run = nil
+	s.currentRange = nil
 	s.stream = nil
 	for line := range bytes.Lines(b) {
 		if bytes.HasPrefix(line, lineStart) {
-			s.line(line[:len(line)-1])
+			s.searchLine(line[:len(line)-1])
 		}
 	}
 }
 
-func (s *searcher) line(text []byte) {
+func (s *searcher) searchLine(text []byte) {
 	line := auditline.Scan(text)
-	s.place(&line)
+	s.recordSeq(&line)
 	if line.Control {
 		switch kind := string(line.ControlKind()); {
 		case limitlog.IsLimitKind(kind):
@@ -47,13 +47,15 @@ func (s *searcher) line(text []byte) {
 		}
 		return
 	}
+
 	target, ok := line.Target()
 	if !ok || string(line.Type) == event.TypeRequests { // a refused group was not served
 		return
 	}
-	s.noteCount(target.Group, line.HighestCount())
+
+	s.recordDeliveryCount(target.Group, line.HighestCount())
 	if line.Unanswered() {
-		s.noteUnanswered(text)
+		s.retainUnansweredAck(text)
 	}
 
 	named := string(target.Topic) == s.record.Topic
@@ -62,27 +64,30 @@ func (s *searcher) line(text []byte) {
 	if !named && !hasID && !nameless {
 		return
 	}
-	if named && !bytes.Equal(target.TopicID, s.id) {
-		s.id = bytes.Clone(target.TopicID)
-		s.ids[string(s.id)] = true
+	if named && !bytes.Equal(target.TopicID, s.topicID) {
+		s.topicID = bytes.Clone(target.TopicID)
+		s.topicIDs[string(s.topicID)] = true
 	}
+
 	if named || hasID {
-		s.noteGroup(target.Group)
+		s.recordServedGroup(target.Group)
 	} else {
-		s.noteUnnamedGroup(target.TopicID, target.Group)
+		s.recordGroupOfUnnamedTopic(target.TopicID, target.Group)
 	}
-	if target.Partition != s.record.Partition || !covers(&line, s.record.Offset) {
+	if target.Partition != s.record.Partition || !eventCoversOffset(&line, s.record.Offset) {
 		return
 	}
 	if nameless {
-		s.unnamed = append(s.unnamed, unnamed{string(target.TopicID), bytes.Clone(text)})
+		s.unnamed = append(s.unnamed, unnamedTopicLine{id: string(target.TopicID), line: bytes.Clone(text)})
 		return
 	}
+
 	s.lines = append(s.lines, bytes.Clone(text))
 }
 
-// noteUnanswered keeps the latest acknowledgements without a response. Their fetches may have taken any record of their group.
-func (s *searcher) noteUnanswered(line []byte) {
+// retainUnansweredAck keeps the latest acknowledgements without a response. Their fetches may have taken any record of
+// their group.
+func (s *searcher) retainUnansweredAck(line []byte) {
 	const most = 1024
 	if len(s.unanswered) == most {
 		s.unanswered = s.unanswered[1:]
@@ -90,32 +95,35 @@ func (s *searcher) noteUnanswered(line []byte) {
 	s.unanswered = append(s.unanswered, bytes.Clone(line))
 }
 
-// noteCount keeps the highest delivery count of each group.
-func (s *searcher) noteCount(group []byte, count int) {
+// recordDeliveryCount keeps the highest delivery count of each group.
+func (s *searcher) recordDeliveryCount(group []byte, count int) {
 	const lowestLimit = 2 // lower counts say nothing about a delivery limit
-	if count > lowestLimit && count > s.counts[string(group)] {
-		s.counts[string(group)] = count
+	if count > lowestLimit && count > s.highestCounts[string(group)] {
+		s.highestCounts[string(group)] = count
 	}
 }
 
-// maxPairs limits the pairs of group and stream. Clients can invent any number of groups.
-const maxPairs = 1 << 16
+// maxGroupStreamPairs limits the pairs of group and stream. Clients can invent any number of groups.
+const maxGroupStreamPairs = 1 << 16
 
-// noteGroup records that the current stream has served a group with the record's topic.
-func (s *searcher) noteGroup(group []byte) {
-	if len(s.served) < maxPairs && !s.served[groupStream{string(group), string(s.stream)}] {
-		s.served[groupStream{string(group), string(s.stream)}] = true
+// recordServedGroup records that the current stream has served a group with the record's topic.
+func (s *searcher) recordServedGroup(group []byte) {
+	if len(s.served) < maxGroupStreamPairs && !s.served[groupStream{group: string(group), stream: string(s.stream)}] {
+		s.served[groupStream{group: string(group), stream: string(s.stream)}] = true
 	}
 }
 
-// noteUnnamedGroup is noteGroup for a topic that may turn out to be the record's.
-func (s *searcher) noteUnnamedGroup(id, group []byte) {
-	if len(s.servedUnnamed) < maxPairs {
-		s.servedUnnamed[unnamedGroup{string(id), groupStream{string(group), string(s.stream)}}] = true
+// recordGroupOfUnnamedTopic is recordServedGroup for a topic that may turn out to be the record's.
+func (s *searcher) recordGroupOfUnnamedTopic(id, group []byte) {
+	if len(s.servedUnnamed) < maxGroupStreamPairs {
+		s.servedUnnamed[unnamedGroup{
+			id:          string(id),
+			groupStream: groupStream{group: string(group), stream: string(s.stream)},
+		}] = true
 	}
 }
 
-func covers(line *auditline.Line, offset int64) bool {
+func eventCoversOffset(line *auditline.Line, offset int64) bool {
 	for r := range line.Ranges() {
 		if r.First <= offset && offset <= r.Last {
 			return true

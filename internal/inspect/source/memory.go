@@ -11,34 +11,35 @@ type Follower interface {
 	Close()
 }
 
-// memory is the Source for a log in this process.
-type memory struct {
+// memorySource is the Source for a log in this process.
+type memorySource struct {
 	ctx      context.Context
 	follower Follower
 	more     <-chan struct{} // set while there are no new lines
 }
 
 // Follow returns a Source for the lines of f, until ctx is cancelled. Closing it closes f.
-func Follow(ctx context.Context, f Follower) Source { return &memory{ctx: ctx, follower: f} }
+func Follow(ctx context.Context, f Follower) Source { return &memorySource{ctx: ctx, follower: f} }
 
 // Next implements Source.
-func (m *memory) Next() (b Batch, err error) {
+func (m *memorySource) Next() (b Batch, err error) {
 	if m.more != nil {
 		select {
 		case <-m.more:
 		case <-m.ctx.Done():
 		}
 	}
+
 	b.Lines, b.Missed, m.more = m.follower.Next()
 	b.CaughtUp = len(b.Lines) == 0
-	if m.ctx.Err() != nil || b.CaughtUp && m.more == nil {
+	if m.ctx.Err() != nil || (b.CaughtUp && m.more == nil) {
 		return Batch{}, io.EOF
 	}
 	return b, nil
 }
 
 // Close implements Source.
-func (m *memory) Close() error {
+func (m *memorySource) Close() error {
 	m.follower.Close()
 	return nil
 }

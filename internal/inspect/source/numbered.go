@@ -15,15 +15,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/envelope"
 )
 
-// EachNumbered calls visit for every line of a file's bytes, with its number and without its line end. Unlike a Source it
-// skips nothing, and a compressed file that is cut off is an error: it is for verification. name is for errors.
+// EachNumbered calls visit for every line of a file's bytes, with its number and without its line end. Unlike a Source
+// it skips nothing, and a compressed file that is cut off is an error: it is for verification. name is for errors.
 func EachNumbered(name string, in io.Reader, visit func(line []byte, number int64)) error {
-	plain, err := unpacked(in)
+	plain, err := newPlainTextReader(in)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	defer plain.Close()
-	if number, err := eachNumbered(plain, visit); err != nil {
+	if number, err := visitNumberedLines(plain, visit); err != nil {
 		return fmt.Errorf("%s:%d: %w", name, number, err)
 	}
 	return nil
@@ -33,7 +33,7 @@ func EachNumbered(name string, in io.Reader, visit func(line []byte, number int6
 func (s *Snapshot) SortByAge() {
 	firstID := map[*File]string{}
 	for _, f := range s.Files {
-		head := f.head()
+		head := f.readTextPrefix()
 		if at := bytes.Index(head, envelopeStart); at >= 0 && !bytes.Contains(head[:at], lineStart) {
 			head, _ = envelope.Unwrap(head[at:])
 		}
@@ -46,15 +46,16 @@ func (s *Snapshot) SortByAge() {
 
 var searchHit = regexp.MustCompile(`"_(index|source)"\s*:`)
 
-// IsIndexExport reports whether a file has documents of OpenSearch or Elasticsearch. Those come in any order, and a shipper may
-// have sent one twice.
+// IsIndexExport reports whether a file has documents of OpenSearch or Elasticsearch. Those come in any order, and a
+// shipper may have sent one twice.
 func (f *File) IsIndexExport() bool {
-	head := f.head()
+	head := f.readTextPrefix()
 	return !bytes.HasPrefix(head, linePrefix) && searchHit.Match(head)
 }
 
-// unwrapTorn returns the beginning of the event in an envelope that is cut off. It returns any other text as it is.
-func unwrapTorn(text []byte) []byte {
+// unwrapTruncatedEnvelope returns the beginning of the event in an envelope that is cut off. It returns any other text
+// as it is.
+func unwrapTruncatedEnvelope(text []byte) []byte {
 	object := text[max(bytes.IndexByte(text, '{'), 0):]
 	line, _ := envelope.Unwrap(object)
 	if line == nil {
@@ -64,56 +65,63 @@ func unwrapTorn(text []byte) []byte {
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		return text
 	}
-	return bytes.TrimSuffix(line, []byte("}")) // also if only search fields are missing, because the writer counts it as unwritten
+	// also if only search fields are missing, because the writer counts it as unwritten
+	return bytes.TrimSuffix(line, []byte("}"))
 }
 
-// LooksLikeLine reports whether a text that cannot be read as an audit event seems to have been one.
-func LooksLikeLine(text []byte) bool {
+// LooksLikeEvent reports whether a text that cannot be read as an audit event seems to have been one.
+func LooksLikeEvent(text []byte) bool {
 	if bytes.Contains(text, []byte(`"level":`)) && !bytes.HasPrefix(text, linePrefix) { // a message that quotes a line
 		return false
 	}
 	if !bytes.Contains(text, []byte("seq")) {
 		return false
 	}
-	return ourType.Match(text) || bytes.HasPrefix(text, linePrefix)
+	return eventTypePattern.Match(text) || bytes.HasPrefix(text, linePrefix)
 }
 
-// eachNumbered visits an event that spans lines once, with the number of its last line.
-func eachNumbered(plain io.Reader, visit func(line []byte, number int64)) (int64, error) {
+// visitNumberedLines visits an event that spans lines once, with the number of its last line.
+func visitNumberedLines(plain io.Reader, visit func(line []byte, number int64)) (int64, error) {
 	u, r := unwrapper{exact: true}, bufio.NewReaderSize(plain, blockSize)
 	var found, opening []byte // opening is the first line of an object that has not ended
 	for number := int64(1); ; {
 		if !u.inLine {
-			if err := skipZeros(r); err != nil && err != io.EOF {
+			if err := skipLeadingZeroBytes(r); err != nil && err != io.EOF {
 				return number, err
 			}
 		}
+
 		line, err := r.ReadSlice('\n')
-		first := u.first
+		first := u.objectStartLine
 		abandoned := u.abandoned
+
 		if err == bufio.ErrBufferFull {
-			found = u.appendPart(found[:0], line)
+			found = u.appendEventsFromPartialLine(found[:0], line)
 		} else {
 			line = bytes.TrimRight(line, "\r\n")
-			found = u.append(found[:0], line)
+			found = u.appendEventsFromLine(found[:0], line)
 		}
-		isUnterminated := u.abandoned > abandoned || err == io.EOF && u.depth > 0
+
+		isUnterminated := u.abandoned > abandoned || (err == io.EOF && u.depth > 0)
 		if opening != nil && isUnterminated {
-			visit(unwrapTorn(opening), int64(first))
+			visit(unwrapTruncatedEnvelope(opening), int64(first))
 		}
+
 		for one := range bytes.Lines(found) {
 			visit(one[:len(one)-1], number)
 		}
-		switch begins := u.first == int(number); {
+
+		switch begins := u.objectStartLine == int(number); {
 		case u.depth > 0 && begins && (err == nil || err == bufio.ErrBufferFull):
 			opening = bytes.Clone(line)
 		case u.depth > 0 && !begins:
 		default:
 			opening = nil
 			if len(found) == 0 && len(bytes.Trim(line, "[] ")) > 0 {
-				visit(unwrapTorn(line), number)
+				visit(unwrapTruncatedEnvelope(line), number)
 			}
 		}
+
 		if err == bufio.ErrBufferFull {
 			continue
 		}

@@ -38,34 +38,40 @@ func (r *reader) Next() (Batch, error) {
 	if r.err != nil {
 		return Batch{}, r.err
 	}
+
 	n, err := r.in.Read(r.block[r.used:])
 	if err != errCaughtUp {
 		r.err = err
 	}
+
 	text := r.block[:r.used+n]
 	if r.midLine {
 		_, rest, ended := bytes.Cut(text, []byte("\n"))
 		text = rest
 		r.midLine = !ended
 	}
+
 	end := bytes.LastIndexByte(text, '\n') + 1
-	if r.err != nil || err == errCaughtUp && json.Valid(text[end:]) {
+	if r.err != nil || (err == errCaughtUp && json.Valid(text[end:])) {
 		end = len(text) // the last line may lack its newline
 	}
+
 	r.lines = r.lines[:0]
 	for line := range bytes.Lines(text[:end]) {
-		r.lines = r.unwrapper.append(r.lines, bytes.TrimRight(line, "\r\n"))
+		r.lines = r.unwrapper.appendEventsFromLine(r.lines, bytes.TrimRight(line, "\r\n"))
 	}
+
 	if end == 0 && (len(text) == blockSize || r.unwrapper.inLine) {
-		r.lines = r.unwrapper.appendPart(r.lines, text)
+		r.lines = r.unwrapper.appendEventsFromPartialLine(r.lines, text)
 		end = len(text)
 	}
 	if r.err != nil {
-		r.unwrapper.abandon()
+		r.unwrapper.discardPartialObject()
 	}
 	if err != nil {
-		r.unwrapper.report()
+		r.unwrapper.warnOfUnreadableTotal()
 	}
+
 	r.used = copy(r.block, text[end:])
 	return Batch{Lines: r.lines, CaughtUp: err == errCaughtUp}, nil
 }
@@ -73,12 +79,13 @@ func (r *reader) Next() (Batch, error) {
 // Close implements Source.
 func (r *reader) Close() error { return r.in.Close() }
 
-func (r *reader) tell(text string) { r.unwrapper.tell("%s", text) }
+func (r *reader) warnUser(text string) { r.unwrapper.warnf("%s", text) }
 
-// ReportDamaged warns about lines of a source that could not be parsed. For speed, a source checks only the outline of a
-// line that looks untouched, so damage inside it shows later.
+// ReportDamaged warns about lines of a source that could not be parsed. For speed, a source checks only the outline of
+// a line that looks untouched, so damage inside it shows later.
 func ReportDamaged(s Source, lines int) {
-	if s, ok := s.(interface{ tell(string) }); ok && lines > 0 {
-		s.tell(fmt.Sprintf("audit events that are damaged and cannot be read: %d; the result may lack events", lines))
+	if s, ok := s.(interface{ warnUser(string) }); ok && lines > 0 {
+		s.warnUser(fmt.Sprintf("audit events that are damaged and cannot be read: %d; the result may lack events",
+			lines))
 	}
 }

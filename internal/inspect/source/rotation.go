@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// rotatedLately is how long after the last change of a directory a list of its files may be out of date.
-const rotatedLately = time.Minute
+// recentRotationWindow is how long after the last change of a directory a list of its files may be out of date.
+const recentRotationWindow = time.Minute
 
 // compressedEndings are what a rotated file may get added to its name.
 var compressedEndings = []string{".zst", ".gz", ".bz2", ".lz4", ".xz"}
@@ -44,7 +44,7 @@ func parseFileName(path string) fileName {
 	return n
 }
 
-func (n fileName) rotated() bool { return n.stem != n.log }
+func (n fileName) isRotated() bool { return n.stem != n.log }
 
 // absoluteStem is the same for ./LOG.1 and LOG.1.gz.
 func (n fileName) absoluteStem() string {
@@ -55,22 +55,22 @@ func (n fileName) absoluteStem() string {
 	return stem
 }
 
-// temporary reports whether ackproxy is still writing this compressed copy, or has crashed while it did. Some releases then
-// compress what the crash has left, as LOG-DATE.zst.tmp.zst.
-func (n fileName) temporary() bool { return strings.Contains(n.path[len(n.stem):], ".tmp") }
+// isTemporary reports whether ackproxy is still writing this compressed copy, or has crashed while it did. Some
+// releases then compress what the crash has left, as LOG-DATE.zst.tmp.zst.
+func (n fileName) isTemporary() bool { return strings.Contains(n.path[len(n.stem):], ".tmp") }
 
-// newestFirst orders the files of one log. A plain file comes before its compressed copy.
-func newestFirst(a, b fileName) int {
-	if a.rotated() != b.rotated() {
+// compareNewestFirst orders the files of one log. A plain file comes before its compressed copy.
+func compareNewestFirst(a, b fileName) int {
+	if a.isRotated() != b.isRotated() {
 		return cmp.Compare(len(a.stem), len(b.stem))
 	}
 	return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(b.date, a.date), cmp.Compare(a.path, b.path))
 }
 
-// directories has the listings of directories by path. To list one for each of its logs would take quadratic time.
-type directories map[string]*listing
+// dirListingCache has the listings of directories by path. To list one for each of its logs would take quadratic time.
+type dirListingCache map[string]*dirListing
 
-type listing struct {
+type dirListing struct {
 	rotated  map[string][]fileName // by log
 	modified time.Time             // the directory's modification time
 	noticed  time.Time             // when that was first seen
@@ -78,61 +78,64 @@ type listing struct {
 }
 
 // rotatedFiles returns the rotated files that a log has now, if its directory has changed lately.
-func (d directories) rotatedFiles(log string) []fileName {
+func (d dirListingCache) rotatedFiles(log string) []fileName {
 	dir, _ := filepath.Split(log)
 	info, err := os.Stat(cmp.Or(dir, "."))
-	if err != nil || time.Since(info.ModTime()) > rotatedLately {
+	if err != nil || time.Since(info.ModTime()) > recentRotationWindow {
 		return nil
 	}
+
 	l := d[dir]
 	if l == nil || !l.modified.Equal(info.ModTime()) {
-		l = &listing{modified: info.ModTime(), noticed: time.Now()}
+		l = &dirListing{modified: info.ModTime(), noticed: time.Now()}
 		d[dir] = l
 	}
+
 	if !l.settled {
 		resolution := 20 * time.Millisecond
 		if l.modified.Nanosecond() == 0 { // the file system has only seconds
 			resolution = 2 * time.Second
 		}
 		l.settled = time.Since(l.noticed) > resolution
-		l.rotated = listRotated(dir)
+		l.rotated = listRotatedFiles(dir)
 	}
 	return l.rotated[log]
 }
 
-// rotatedBeside returns the rotated files in the directories of some names, by the current file of their log.
-func rotatedBeside(names []string) map[string][]fileName {
+// listRotatedInSameDirs returns the rotated files in the directories of some names, by the current file of their log.
+func listRotatedInSameDirs(names []string) map[string][]fileName {
 	beside := map[string][]fileName{}
 	listed := map[string]bool{}
 	for _, name := range names {
 		dir, _ := filepath.Split(name)
 		if name != "-" && !listed[dir] {
 			listed[dir] = true
-			maps.Copy(beside, listRotated(dir))
+			maps.Copy(beside, listRotatedFiles(dir))
 		}
 	}
 	return beside
 }
 
-// listRotated returns the rotated files that a directory has now, by log. dir is empty, or ends with a separator.
-func listRotated(dir string) map[string][]fileName {
+// listRotatedFiles returns the rotated files that a directory has now, by log. dir is empty, or ends with a separator.
+func listRotatedFiles(dir string) map[string][]fileName {
 	all := map[string][]fileName{}
 	entries, _ := os.ReadDir(cmp.Or(dir, ".")) // without the permission to list it, no shell has listed it either
 	for _, e := range entries {
 		n := parseFileName(dir + e.Name())
-		if n.rotated() && !n.temporary() {
+		if n.isRotated() && !n.isTemporary() {
 			all[n.log] = append(all[n.log], n)
 		}
 	}
 	return all
 }
 
-// rotatedSince returns the files that rotation has added to a log since a shell expanded LOG* to these names. It returns
-// none if the names are a choice: LOG* begins with LOG, and leaves out no old file.
-func rotatedSince(named, present []fileName) (added []fileName) {
-	if named[0].rotated() {
+// filesRotatedSinceGlob returns the files that rotation has added to a log since a shell expanded LOG* to these names.
+// It returns none if the names are a choice: LOG* begins with LOG, and leaves out no old file.
+func filesRotatedSinceGlob(named, present []fileName) (added []fileName) {
+	if named[0].isRotated() {
 		return nil
 	}
+
 	stems := map[string]bool{}
 	newestDate := ""
 	highestNumber := 0
@@ -141,6 +144,7 @@ func rotatedSince(named, present []fileName) (added []fileName) {
 		newestDate = max(newestDate, n.date)
 		highestNumber = max(highestNumber, n.number)
 	}
+
 	for _, n := range present {
 		switch {
 		case stems[n.stem]:
@@ -150,6 +154,7 @@ func rotatedSince(named, present []fileName) (added []fileName) {
 			return nil
 		}
 	}
-	slices.SortFunc(added, newestFirst)
+
+	slices.SortFunc(added, compareNewestFirst)
 	return added
 }

@@ -23,8 +23,8 @@ type Sinks struct {
 	Topics []string `json:"topics,omitempty"` // values for --from
 }
 
-// Running is what can be read of the log of a running proxy.
-type Running struct {
+// RunningProxy is what can be read of the log of a running proxy.
+type RunningProxy struct {
 	Sinks         Sinks // empty if the proxy does not report them
 	OnThisMachine bool
 
@@ -36,11 +36,12 @@ type Running struct {
 	FilesErr error    // why Files is nil
 }
 
-// AskRunning queries the admin port that has this base URL, and looks for the proxy's files.
-func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
-	r := &Running{OnThisMachine: IsOnThisMachine(base)}
+// QueryRunningProxy queries the admin port that has this base URL, and looks for the proxy's files.
+func QueryRunningProxy(ctx context.Context, base string, warn Warn) (*RunningProxy, error) {
+	r := &RunningProxy{OnThisMachine: IsOnThisMachine(base)}
 	recent := Backlog(Admin(ctx, base, warn))
 	defer recent.Close()
+
 	err := Each(recent, func(b Batch) error {
 		r.Recent = append(r.Recent, b.Lines...)
 		return nil
@@ -48,6 +49,7 @@ func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var stream []byte
 	for text := range bytes.Lines(r.Recent) {
 		line := auditline.Scan(text)
@@ -60,13 +62,15 @@ func AskRunning(ctx context.Context, base string, warn Warn) (*Running, error) {
 			r.First = at
 			r.FromStart = line.Seq == 1
 		}
+
 		if at.After(r.Last) {
 			r.Last = at
 		}
 	}
-	r.Sinks = askSinks(ctx, base)
+
+	r.Sinks = querySinks(ctx, base)
 	for _, path := range r.Sinks.Files {
-		r.Files, r.FilesErr = filesOf(path, stream)
+		r.Files, r.FilesErr = findLogFilesWithStream(path, stream)
 		if r.FilesErr == nil {
 			break
 		}
@@ -84,41 +88,47 @@ func IsOnThisMachine(base string) bool {
 	return parsed.Hostname() == "localhost" || address.IsLoopback()
 }
 
-// askSinks returns nothing for an older release, and for another machine, which must not choose files on this one.
-func askSinks(ctx context.Context, base string) (sinks Sinks) {
+// querySinks returns nothing for an older release, and for another machine, which must not choose files on this one.
+func querySinks(ctx context.Context, base string) (sinks Sinks) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/sinks", nil)
 	if err != nil || !IsOnThisMachine(base) {
 		return Sinks{}
 	}
+
 	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return Sinks{}
 	}
 	defer answer.Body.Close()
+
 	if answer.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(answer.Body, 1<<20)).Decode(&sinks) != nil {
 		return Sinks{}
 	}
 	return sinks
 }
 
-// filesOf returns the files of a log, if they can be read and have lines of a stream. Behind a forwarded port or in a
-// container, the same path may belong to another proxy.
-func filesOf(log string, stream []byte) ([]string, error) {
+// findLogFilesWithStream returns the files of a log, if they can be read and have lines of a stream. Behind a forwarded
+// port or in a container, the same path may belong to another proxy.
+func findLogFilesWithStream(log string, stream []byte) ([]string, error) {
 	if err := checkReadable(log); err != nil {
 		return nil, err
 	}
-	rotated := rotatedBeside([]string{log})[log]
-	slices.SortFunc(rotated, newestFirst)
+
+	rotated := listRotatedInSameDirs([]string{log})[log]
+	slices.SortFunc(rotated, compareNewestFirst)
 	names := []string{log}
 	for _, n := range rotated {
-		if err := checkReadable(n.path); err != nil && !errors.Is(err, os.ErrNotExist) { // a snapshot finds the compressed form
+		// a snapshot finds the compressed form
+		if err := checkReadable(n.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 		names = append(names, n.path)
 	}
-	if len(stream) == 0 || !hasStream(names, stream) {
+
+	if len(stream) == 0 || !filesContainStream(names, stream) {
 		return nil, fmt.Errorf("%s on this machine has no audit event of that process", log)
 	}
+
 	slices.Reverse(names[1:])
 	return names, nil
 }
@@ -131,6 +141,7 @@ func checkReadable(path string) error {
 	if !info.Mode().IsRegular() { // opening a pipe would wait
 		return fmt.Errorf("%s is not a regular file", path)
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -138,8 +149,8 @@ func checkReadable(path string) error {
 	return f.Close()
 }
 
-// hasStream looks at the ends of the files first, where a running proxy usually has its lines.
-func hasStream(names []string, stream []byte) bool {
+// filesContainStream looks at the ends of the files first, where a running proxy usually has its lines.
+func filesContainStream(names []string, stream []byte) bool {
 	errFound := errors.New("found")
 	for _, since := range []time.Time{EndOfLog, {}} {
 		files := FilesSince(names, nil, since, func(string) {})
@@ -154,28 +165,29 @@ func hasStream(names []string, stream []byte) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
-// Open returns the lines of the files as FilesSince does, and then the recent ones. Most of those are repeats, but a file
-// that is behind must not pass for the whole log.
-func (r *Running) Open(since time.Time, warn Warn) Source {
+// Open returns the lines of the files as FilesSince does, and then the recent ones. Most of those are repeats, but a
+// file that is behind must not pass for the whole log.
+func (r *RunningProxy) Open(since time.Time, warn Warn) Source {
 	files := &fileList{names: r.Files, since: since, oldestFirst: true, warn: warn}
-	return &withRecent{fileList: files, recent: r.Recent}
+	return &filesThenRecent{fileList: files, recent: r.Recent}
 }
 
-type withRecent struct {
+type filesThenRecent struct {
 	*fileList
 	recent []byte
 }
 
 // Next implements Source.
-func (s *withRecent) Next() (Batch, error) {
-	b, err := s.fileList.Next()
-	if err != io.EOF || s.recent == nil {
+func (r *filesThenRecent) Next() (Batch, error) {
+	b, err := r.fileList.Next()
+	if err != io.EOF || r.recent == nil {
 		return b, err
 	}
-	b = Batch{Lines: s.recent}
-	s.recent = nil
+	b = Batch{Lines: r.recent}
+	r.recent = nil
 	return b, nil
 }

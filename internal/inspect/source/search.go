@@ -32,7 +32,7 @@ func ParseRecord(text string) (Record, error) {
 		partition, err1 := strconv.ParseUint(parts[1], 10, 31)
 		offset, err2 := strconv.ParseUint(parts[2], 10, 63)
 		if err1 == nil && err2 == nil {
-			return Record{parts[0], int32(partition), int64(offset)}, nil
+			return Record{Topic: parts[0], Partition: int32(partition), Offset: int64(offset)}, nil
 		}
 	}
 	return Record{}, errors.New("write TOPIC/PARTITION/OFFSET, as in orders/3/1048, or orders-3@1048")
@@ -49,18 +49,19 @@ type Search struct {
 	damaged []coverage.Gap
 
 	mu     sync.Mutex
-	found  finding
+	found  searchResults
 	limits limitlog.Reports
 }
 
-// finding has the results of one searcher.
-type finding struct {
-	lines   [][]byte          // about the record, or about the log itself
-	unnamed []unnamed         // lines that may be about the record: the name of their topic was not known yet
-	ids     map[string]bool   // ids of the topic
-	runs    map[string][]*run // by stream id
-	counts  map[string]int    // highest delivery counts by group
-	served  map[groupStream]bool
+// searchResults has the results of one searcher.
+type searchResults struct {
+	lines [][]byte // about the record, or about the log itself
+	// lines that may be about the record: the name of their topic was not known yet
+	unnamed       []unnamedTopicLine
+	topicIDs      map[string]bool        // ids of the topic
+	seqRanges     map[string][]*seqRange // by stream id
+	highestCounts map[string]int         // highest delivery counts by group
+	served        map[groupStream]bool
 
 	servedUnnamed map[unnamedGroup]bool
 	unanswered    [][]byte // acknowledgements of any records
@@ -75,68 +76,75 @@ type unnamedGroup struct {
 // groupStream is a group and a stream, both as the contents of JSON strings.
 type groupStream struct{ group, stream string }
 
-// unnamed is a line that has only the id of its topic.
-type unnamed struct {
+// unnamedTopicLine is a line that has only the id of its topic.
+type unnamedTopicLine struct {
 	id   string
 	line []byte
 }
 
-func newFinding() finding {
-	return finding{ids: map[string]bool{}, runs: map[string][]*run{}, counts: map[string]int{}, served: map[groupStream]bool{},
-		servedUnnamed: map[unnamedGroup]bool{}}
+func newSearchResults() searchResults {
+	return searchResults{
+		topicIDs:      map[string]bool{},
+		seqRanges:     map[string][]*seqRange{},
+		highestCounts: map[string]int{},
+		served:        map[groupStream]bool{},
+		servedUnnamed: map[unnamedGroup]bool{},
+	}
 }
 
 // NewSearch returns a Search for r.
 func NewSearch(r Record) *Search {
-	l := &Search{record: r, blocks: sync.Pool{New: func() any { return new([]byte) }}, found: newFinding()}
-	l.found.ids[r.Topic] = true
+	l := &Search{record: r, blocks: sync.Pool{New: func() any { return new([]byte) }}, found: newSearchResults()}
+	l.found.topicIDs[r.Topic] = true
 	return l
 }
 
 // GroupStreams returns, for each group, the streams with any of its lines about the record's topic.
-func (l *Search) GroupStreams() map[string]map[string]bool {
+func (search *Search) GroupStreams() map[string]map[string]bool {
 	all := map[string]map[string]bool{}
-	served := maps.Clone(l.found.served)
-	for u := range l.found.servedUnnamed {
-		if l.found.ids[u.id] {
+	served := maps.Clone(search.found.served)
+	for u := range search.found.servedUnnamed {
+		if search.found.topicIDs[u.id] {
 			served[u.groupStream] = true
 		}
 	}
+
 	for pair := range served {
-		group := unquoted(pair.group)
+		group := unescapeJSONString(pair.group)
 		if all[group] == nil {
 			all[group] = map[string]bool{}
 		}
-		all[group][unquoted(pair.stream)] = true
+		all[group][unescapeJSONString(pair.stream)] = true
 	}
 	return all
 }
 
 // Unanswered returns the latest acknowledgements of any records that have got no response.
-func (l *Search) Unanswered() [][]byte { return l.found.unanswered }
+func (search *Search) Unanswered() [][]byte { return search.found.unanswered }
 
 // HighestCounts returns the highest delivery count of each group that delivered any record more than twice.
-func (l *Search) HighestCounts() map[string]int { return l.found.counts }
+func (search *Search) HighestCounts() map[string]int { return search.found.highestCounts }
 
 // Read searches a Source to its end.
-func (l *Search) Read(source Source) error {
+func (search *Search) Read(source Source) error {
 	blocks := make(chan *[]byte, 1)
 	var searching sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		searching.Go(func() {
-			s := newSearcher(l.record, l.addLimit)
+			s := newSearcher(search.record, search.addLimitEvent)
 			for b := range blocks {
-				s.block(*b)
-				l.blocks.Put(b)
+				s.searchBlock(*b)
+				search.blocks.Put(b)
 			}
-			l.merge(&s.finding)
+			search.mergeResults(&s.searchResults)
 		})
 	}
+
 	err := Each(source, func(b Batch) error {
 		if b.Damaged != "" {
-			l.damaged = append(l.damaged, coverage.DamagedFile(b.Damaged))
+			search.damaged = append(search.damaged, coverage.DamagedFile(b.Damaged))
 		}
-		block := l.blocks.Get().(*[]byte)
+		block := search.blocks.Get().(*[]byte)
 		*block = append((*block)[:0], b.Lines...)
 		if b.Missed > 0 {
 			*block = append(*block, SkippedLine(b.Missed)...)
@@ -144,47 +152,52 @@ func (l *Search) Read(source Source) error {
 		blocks <- block
 		return nil
 	})
+
 	close(blocks)
 	searching.Wait()
 	return err
 }
 
-// addLimit sums up a line about a limit at once, because a limit repeats its line for as long as it lasts.
-func (l *Search) addLimit(line []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.limits.AddLine(line)
+// addLimitEvent sums up a line about a limit at once, because a limit repeats its line for as long as it lasts.
+func (search *Search) addLimitEvent(line []byte) {
+	search.mu.Lock()
+	defer search.mu.Unlock()
+	search.limits.AddLine(line)
 }
 
 // Limits returns what the proxies have reported about their limits on deliveries.
-func (l *Search) Limits() *limitlog.Reports { return &l.limits }
+func (search *Search) Limits() *limitlog.Reports { return &search.limits }
 
-// merge adds the results of a searcher.
-func (l *Search) merge(f *finding) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.found.lines = append(l.found.lines, f.lines...)
-	l.found.unnamed = append(l.found.unnamed, f.unnamed...)
-	l.found.unanswered = append(l.found.unanswered, f.unanswered...)
-	for group, count := range f.counts {
-		group = unquoted(group)
-		l.found.counts[group] = max(l.found.counts[group], count)
+// mergeResults adds the results of a searcher.
+func (search *Search) mergeResults(f *searchResults) {
+	search.mu.Lock()
+	defer search.mu.Unlock()
+
+	search.found.lines = append(search.found.lines, f.lines...)
+	search.found.unnamed = append(search.found.unnamed, f.unnamed...)
+	search.found.unanswered = append(search.found.unanswered, f.unanswered...)
+
+	for group, count := range f.highestCounts {
+		group = unescapeJSONString(group)
+		search.found.highestCounts[group] = max(search.found.highestCounts[group], count)
 	}
-	maps.Copy(l.found.served, f.served)
-	maps.Copy(l.found.servedUnnamed, f.servedUnnamed)
-	for id := range f.ids {
-		l.found.ids[id] = true
+
+	maps.Copy(search.found.served, f.served)
+	maps.Copy(search.found.servedUnnamed, f.servedUnnamed)
+	for id := range f.topicIDs {
+		search.found.topicIDs[id] = true
 	}
-	for stream, runs := range f.runs {
-		l.found.runs[stream] = append(l.found.runs[stream], runs...)
+
+	for stream, runs := range f.seqRanges {
+		search.found.seqRanges[stream] = append(search.found.seqRanges[stream], runs...)
 	}
 }
 
 // Lines returns the lines that may be about the record or are about the log itself, in no particular order.
-func (l *Search) Lines() [][]byte {
-	lines := slices.Clone(l.found.lines)
-	for _, u := range l.found.unnamed {
-		if l.found.ids[u.id] {
+func (search *Search) Lines() [][]byte {
+	lines := slices.Clone(search.found.lines)
+	for _, u := range search.found.unnamed {
+		if search.found.topicIDs[u.id] {
 			lines = append(lines, u.line)
 		}
 	}

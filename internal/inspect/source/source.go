@@ -1,4 +1,5 @@
-// Package source reads audit logs from wherever they are, and finds the events about a record. Start with Source, and then Search.
+// Package source reads audit logs from wherever they are, and finds the events about a record. Start with Source, and
+// then Search.
 package source
 
 import (
@@ -18,8 +19,8 @@ type Source interface {
 
 // Batch is a part of a log.
 type Batch struct {
-	// Lines has whole lines, or none. Each begins with event.Prefix and ends with a newline. They are valid until the next
-	// call of Next.
+	// Lines has whole lines, or none. Each begins with event.Prefix and ends with a newline. They are valid until the
+	// next call of Next.
 	Lines []byte
 	// Missed is the number of lines before these that were gone before they could be read.
 	Missed uint64
@@ -49,15 +50,15 @@ func Each(s Source, do func(Batch) error) error {
 }
 
 // Backlog returns a Source that ends where s would begin to wait for new lines.
-func Backlog(s Source) Source { return &backlog{Source: s} }
+func Backlog(s Source) Source { return &backlogSource{Source: s} }
 
-type backlog struct {
+type backlogSource struct {
 	Source
 	ended bool
 }
 
 // Next implements Source.
-func (s *backlog) Next() (Batch, error) {
+func (s *backlogSource) Next() (Batch, error) {
 	if s.ended {
 		return Batch{}, io.EOF
 	}
@@ -68,5 +69,6 @@ func (s *backlog) Next() (Batch, error) {
 
 // SkippedLine returns the control event that stands for missed lines.
 func SkippedLine(missed uint64) []byte {
-	return fmt.Appendf(nil, `%s"type":%q,"control":{"kind":%q,"lines":%d}}`+"\n", event.Prefix, event.TypeControl, event.KindSkipped, missed)
+	return fmt.Appendf(nil, `%s"type":%q,"control":{"kind":%q,"lines":%d}}`+"\n",
+		event.Prefix, event.TypeControl, event.KindSkipped, missed)
 }

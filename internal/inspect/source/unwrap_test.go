@@ -71,7 +71,9 @@ var pipelines = map[string]func(string) string{
 	"sorted":         sortKeys,
 	"field in front": func(l string) string { return `{"topic":"logs","stream":"stdout",` + l[1:] },
 	"field behind":   func(l string) string { return l[:len(l)-1] + `,"stream":"stdout","pod":{}}` },
-	"zone":           func(l string) string { return regexp.MustCompile(`T09(:[0-9:.]+)Z`).ReplaceAllString(l, "T11$1+0200") },
+	"zone": func(l string) string {
+		return regexp.MustCompile(`T09(:[0-9:.]+)Z`).ReplaceAllString(l, "T11$1+0200")
+	},
 	"floats": func(l string) string {
 		return regexp.MustCompile(`("(v|seq|partition)":\d+)`).ReplaceAllString(l, "$1.0")
 	},
@@ -88,7 +90,9 @@ func through(lines []string, change func(string) string) string {
 }
 
 func unwrapped(input string) (lines, warnings string) {
-	err := Each(Files([]string{"-"}, strings.NewReader(input), func(text string) { warnings += text + "\n" }), func(b Batch) error {
+	err := Each(Files([]string{"-"}, strings.NewReader(input), func(text string) {
+		warnings += text + "\n"
+	}), func(b Batch) error {
 		lines += string(b.Lines)
 		return nil
 	})
@@ -102,21 +106,26 @@ func TestPipelines(t *testing.T) {
 	lines := writtenLines(t)
 	lines = append(lines, strings.Replace(lines[2], `"client_id":"`, `"client_id":"{\"v\":1,{`, 1))
 	for name, change := range pipelines {
-		log, warnings := unwrapped("started {\n" + through(lines, change) + `{"level":"info","time":"2026","message":"stopped"}`)
+		log, warnings := unwrapped("started {\n" + through(lines, change) +
+			`{"level":"info","time":"2026","message":"stopped"}`)
 		got := strings.Split(strings.TrimSpace(log), "\n")
 		if len(got) != len(lines) || warnings != "" {
 			t.Errorf("%s: got %d lines, want %d; got the warnings %q, want none", name, len(got), len(lines), warnings)
 			continue
 		}
+
 		for i, want := range lines {
-			if sortKeys(got[i]) != sortKeys(want) || !auditline.InOrder([]byte(got[i])) || name[0] == '=' && got[i] != want {
+			if sortKeys(got[i]) != sortKeys(want) || !auditline.InOrder([]byte(got[i])) ||
+				name[0] == '=' && got[i] != want {
 				t.Errorf("%s:\n%s\nwant\n%s", name, got[i], want)
 				break
 			}
 		}
 	}
+
 	for name, change := range pipelines {
-		if _, found := find(t, "orders/3/7", strings.NewReader(change(line(1, `"orders"`, one, 3, 5, 9)))); len(found) != 1 {
+		if _, found := find(t, "orders/3/7",
+			strings.NewReader(change(line(1, `"orders"`, one, 3, 5, 9)))); len(found) != 1 {
 			t.Errorf("%s: the search found %q, want 1 line", name, found)
 		}
 	}
@@ -128,13 +137,20 @@ func TestFormsOfALog(t *testing.T) {
 	array := "[" + strings.ReplaceAll(strings.TrimSpace(log), "\n", ",") + "]"
 	forms := filestest.Forms(log)
 	forms["array"], forms["pretty array"] = []byte(array), []byte(indented(array))
+
 	var b bytes.Buffer
 	z, _ := zstd.NewWriter(&b)
-	for name, w := range map[string]io.WriteCloser{"gzip": gzip.NewWriter(&b), "zstd": z, "lz4": lz4.NewWriter(&b), "snappy": s2.NewWriter(&b, s2.WriterSnappyCompat())} {
+	for name, w := range map[string]io.WriteCloser{
+		"gzip":   gzip.NewWriter(&b),
+		"zstd":   z,
+		"lz4":    lz4.NewWriter(&b),
+		"snappy": s2.NewWriter(&b, s2.WriterSnappyCompat()),
+	} {
 		w.Write(forms["UTF-16BE"])
 		w.Close()
 		forms[name], _ = io.ReadAll(&b)
 	}
+
 	for name, form := range forms {
 		file, followed := filepath.Join(t.TempDir(), "log"), ""
 		os.WriteFile(file, form, 0o600)
@@ -142,10 +158,12 @@ func TestFormsOfALog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = Each(Backlog(source), func(b Batch) error { followed += string(b.Lines); return nil })
 		source.Close()
 		if got, warnings := unwrapped(string(form)); got != log || followed != log || warnings != "" || err != nil {
-			t.Errorf("%s: read %d and followed %d bytes, want the log's %d; got the warnings %q and the error %v, want none", name, len(got), len(followed), len(log), warnings, err)
+			t.Errorf("%s: read %d and followed %d bytes, want the log's %d; got the warnings %q and the error %v, want none",
+				name, len(got), len(followed), len(log), warnings, err)
 		}
 	}
 }
@@ -158,10 +176,11 @@ func TestCutLines(t *testing.T) {
 			var u unwrapper
 			var got []byte
 			for line := range strings.SplitSeq(l[:n]+between+l, "\n") {
-				got = u.append(got, []byte(line))
+				got = u.appendEventsFromLine(got, []byte(line))
 			}
 			if string(got) != l+"\n" || u.unreadable != 1 {
-				t.Fatalf("%q: got %d unreadable and %s, want 1 unreadable and the complete event", l[:n]+between, u.unreadable, got)
+				t.Fatalf("%q: got %d unreadable and %s, want 1 unreadable and the complete event",
+					l[:n]+between, u.unreadable, got)
 			}
 		}
 	}
@@ -202,7 +221,9 @@ func TestEachNumbered(t *testing.T) {
 		`{"v":1,` + "\n" + l + "\n" + `{"v":1`:     {`{"v":1,`, l, `{"v":1`},
 	} {
 		var got []string
-		err := EachNumbered("-", strings.NewReader(input), func(line []byte, _ int64) { got = append(got, string(line)) })
+		err := EachNumbered("-", strings.NewReader(input), func(line []byte, _ int64) {
+			got = append(got, string(line))
+		})
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("EachNumbered(%.40q): got %.20q, %v, want %.20q", input, got, err, want)
 		}
@@ -213,18 +234,19 @@ func FuzzUnwrap(f *testing.F) {
 	for _, change := range pipelines {
 		f.Add([]byte(change(writtenLines(f)[0])))
 	}
+
 	f.Fuzz(func(t *testing.T, input []byte) {
 		var u unwrapper
 		var out []byte
 		for line := range bytes.SplitSeq(input, []byte("\n")) {
-			out = u.append(out, line)
+			out = u.appendEventsFromLine(out, line)
 		}
 		for line := range bytes.Lines(out) {
 			if !bytes.HasPrefix(line, linePrefix) || !bytes.HasSuffix(line, []byte("}\n")) {
 				t.Errorf("unwrapped line: got %q, want the event prefix and a closing brace", line)
 			}
 		}
-		newSearcher(Record{Topic: "orders"}, func([]byte) {}).block(out)
+		newSearcher(Record{Topic: "orders"}, func([]byte) {}).searchBlock(out)
 	})
 }
 

@@ -38,7 +38,9 @@ func DelayingRules(a *event.Action) []string {
 
 // EditAt returns the range of an action that has an offset, or nil.
 func EditAt(a *event.Action, offset int64) *event.EditRange {
-	i := slices.IndexFunc(a.Ranges, func(r event.EditRange) bool { return int64(r.First) <= offset && offset <= int64(r.Last) })
+	i := slices.IndexFunc(a.Ranges, func(r event.EditRange) bool {
+		return int64(r.First) <= offset && offset <= int64(r.Last)
+	})
 	if i < 0 {
 		return nil
 	}

@@ -19,8 +19,9 @@ type Stretch[T any] struct {
 	Omitted bool
 }
 
-// fold splits a list so that a bounded number of its items is shown: edge items at each end, and the first and the last item of each kind. So a rare event stays visible among thousands of equal ones.
-func fold[T any, K comparable](items []T, edge int, kindOf func(T) K) []Stretch[T] {
+// foldRepetitions splits a list so that a bounded number of its items is shown: edge items at each end, and the first
+// and the last item of each kind. So a rare event stays visible among thousands of equal ones.
+func foldRepetitions[T any, K comparable](items []T, edge int, kindOf func(T) K) []Stretch[T] {
 	keep := make([]bool, len(items))
 	lastOfKind := map[K]int{}
 	for i, item := range items {
@@ -32,6 +33,7 @@ func fold[T any, K comparable](items []T, edge int, kindOf func(T) K) []Stretch[
 		}
 		keep[i] = isFirst || i < edge || i >= len(items)-edge
 	}
+
 	for _, i := range lastOfKind {
 		keep[i] = true
 	}
@@ -50,20 +52,28 @@ func fold[T any, K comparable](items []T, edge int, kindOf func(T) K) []Stretch[
 
 // stepKind is what two steps must share to be repetitions of each other.
 type stepKind struct {
-	eventType, reason  string
-	asked, sent        string
-	verdict, errorName string
-	late, hasLetter    bool
+	eventType, reason               string
+	clientAckType, forwardedAckType string
+	verdict, errorName              string
+	late, hasDeadLetter             bool
 }
 
 func kindOfStep(s Step) stepKind {
 	e := s.Event
-	return stepKind{eventType: e.Type, reason: e.Lease.Reason, asked: s.Asked, sent: s.Sent,
-		verdict: e.Verdict.State, errorName: e.Verdict.ErrorName, late: s.Late, hasLetter: s.Letter != nil}
+	return stepKind{
+		eventType:        e.Type,
+		reason:           e.Lease.Reason,
+		clientAckType:    s.ClientAckType,
+		forwardedAckType: s.ForwardedAckType,
+		verdict:          e.Verdict.State,
+		errorName:        e.Verdict.ErrorName,
+		late:             s.Late,
+		hasDeadLetter:    s.DeadLetter != nil,
+	}
 }
 
 // FoldedSteps returns the steps, with repetitions such as Renews omitted.
-func (d *Delivery) FoldedSteps() []Stretch[Step] { return fold(d.Steps, 1, kindOfStep) }
+func (d *Delivery) FoldedSteps() []Stretch[Step] { return foldRepetitions(d.Steps, 1, kindOfStep) }
 
 // FoldedDeliveries returns the deliveries. It omits some only if there are more than any delivery limit allows, which
 // takes resets of the group or changes of the leader.
@@ -75,28 +85,31 @@ func (s *Story) FoldedDeliveries() []Stretch[*Delivery] {
 	if len(s.Deliveries) <= maxWhole {
 		return []Stretch[*Delivery]{{Items: s.Deliveries}}
 	}
+
 	type deliveryKind struct {
 		state    State
 		lastStep stepKind
 	}
-	stretches := fold(s.Deliveries, edge, func(d *Delivery) deliveryKind {
+
+	stretches := foldRepetitions(s.Deliveries, edge, func(d *Delivery) deliveryKind {
 		kind := deliveryKind{state: d.State}
 		if len(d.Steps) > 0 {
 			kind.lastStep = kindOfStep(d.Steps[len(d.Steps)-1])
 		}
 		return kind
 	})
-	return reveal(stretches, s.Last)
+	return unfoldDelivery(stretches, s.Last)
 }
 
-// reveal splits the stretch that omits a delivery, if there is one.
-func reveal(stretches []Stretch[*Delivery], wanted *Delivery) []Stretch[*Delivery] {
+// unfoldDelivery splits the stretch that omits a delivery, if there is one.
+func unfoldDelivery(stretches []Stretch[*Delivery], wanted *Delivery) []Stretch[*Delivery] {
 	var result []Stretch[*Delivery]
 	add := func(items []*Delivery) {
 		if len(items) > 0 {
 			result = append(result, Stretch[*Delivery]{Items: items, Omitted: len(items) >= minOmitted})
 		}
 	}
+
 	for _, stretch := range stretches {
 		i := slices.Index(stretch.Items, wanted)
 		if i < 0 || !stretch.Omitted {
@@ -107,28 +120,37 @@ func reveal(stretches []Stretch[*Delivery], wanted *Delivery) []Stretch[*Deliver
 		add(stretch.Items[i : i+1])
 		add(stretch.Items[i+1:])
 	}
+
 	return result
 }
 
-// foldLacks replaces the middle of a long list of gaps with one gap that covers their time.
-func foldLacks(lacks []coverage.Gap) []coverage.Gap {
+// collapseMiddleGaps replaces the middle of a long list of gaps with one gap that covers their time.
+func collapseMiddleGaps(lacks []coverage.Gap) []coverage.Gap {
 	const edge = 10
 	if len(lacks) < 2*edge+minOmitted {
 		return lacks
 	}
+
 	middle := lacks[edge : len(lacks)-edge]
-	all := coverage.Gap{What: fmt.Sprintf("what %d more gaps hide", len(middle)), From: middle[0].From, To: middle[0].To, Proxy: middle[0].Proxy}
+	all := coverage.Gap{
+		What:  fmt.Sprintf("what %d more gaps hide", len(middle)),
+		From:  middle[0].From,
+		To:    middle[0].To,
+		Proxy: middle[0].Proxy,
+	}
+
 	for _, gap := range middle[1:] {
 		// A zero time is unknown, and makes that end of the sum unknown, too.
 		if gap.From.Before(all.From) {
 			all.From = gap.From
 		}
-		if gap.To.IsZero() || !all.To.IsZero() && gap.To.After(all.To) {
+		if gap.To.IsZero() || (!all.To.IsZero() && gap.To.After(all.To)) {
 			all.To = gap.To
 		}
 		if gap.Proxy != all.Proxy {
 			all.Proxy = ""
 		}
 	}
+
 	return slices.Concat(lacks[:edge], []coverage.Gap{all}, lacks[len(lacks)-edge:])
 }

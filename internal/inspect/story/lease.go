@@ -13,114 +13,130 @@ const lockTolerance = 250 * micros.Millisecond
 
 // lease is one delivery of a record, and the state machine for what happens during it.
 type lease struct {
-	holder   unique.Handle[Holder]
-	seq      uint64 // sequence number of its share.acquire event
-	acquired micros.Time
-	began    micros.Time // acquiredAt, or else the time of the first fact
-	until    micros.Time
-	changed  micros.Time // time of the latest fact that counts
-	broker   int32
-	count    int16
-	limit    int16
-	flags    flags // the flags of its facts that apply to the whole delivery
+	holder        unique.Handle[Holder]
+	seq           uint64 // sequence number of its share.acquire event
+	acquiredAt    micros.Time
+	startedAt     micros.Time // acquiredAt, or else the time of the first fact
+	lockEnd       micros.Time
+	changedAt     micros.Time // time of the latest fact that counts
+	broker        int32
+	deliveryCount int16
+	deliveryLimit int16
+	flags         factFlags // the flags of its facts that apply to the whole delivery
 
-	state       State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
-	cause       Cause
-	answered    bool // the broker has applied an acknowledgement that ends the delivery
-	ended       bool // the member no longer holds the record
-	overtaken   bool // see markOvertaken
-	renewedLate bool // a Renew came too late, so the proxy logs a longer lock than the broker has granted
-	inDoubt     bool // an acknowledgement may have settled the record
+	state        State // without regard to the delivery limit and dead letters; empty if nothing proves the delivery
+	cause        Cause
+	ackApplied   bool // the broker has applied an acknowledgement that ends the delivery
+	ended        bool // the member no longer holds the record
+	overtaken    bool // see markOvertakenLeases
+	renewedLate  bool // a Renew came too late, so the proxy logs a longer lock than the broker has granted
+	mayBeSettled bool // an acknowledgement may have settled the record
 }
 
 func newLease(f *fact) *lease {
-	l := &lease{holder: f.holder, acquired: f.acquired, began: cmp.Or(f.acquired, f.at), broker: f.broker, count: f.count, flags: f.flags & notHeld}
-	if f.count > 0 && f.kind != kindLetter {
+	l := &lease{
+		holder:        f.holder,
+		acquiredAt:    f.acquiredAt,
+		startedAt:     cmp.Or(f.acquiredAt, f.at),
+		broker:        f.broker,
+		deliveryCount: f.deliveryCount,
+		flags:         f.flags & flagNotHeld,
+	}
+
+	if f.deliveryCount > 0 && f.kind != kindDeadLetter {
 		l.state = Acquired
 	}
 	return l
 }
 
-func (l *lease) is(oneOf flags) bool { return l.flags&oneOf != 0 }
+func (l *lease) hasAny(oneOf factFlags) bool { return l.flags&oneOf != 0 }
 
-// apply applies the next fact. For an acknowledgement, it reports whether the member no longer held the record.
-func (l *lease) apply(f *fact) (late bool) {
-	if f.unconfirmed() {
+// applyFact applies the next fact. For an acknowledgement, it reports whether the member no longer held the record.
+func (l *lease) applyFact(f *fact) (late bool) {
+	if f.isUnconfirmedClaim() {
 		return l.ended
 	}
 	if !l.renewedLate {
-		l.until = max(l.until, f.until)
+		l.lockEnd = max(l.lockEnd, f.lockEnd)
 	}
-	if f.limit > 0 && !l.is(atLimit) {
-		l.limit = f.limit
-		l.flags = l.flags&^(limitKnown|limitSet) | f.flags&(limitKnown|limitSet)
+	if f.deliveryLimit > 0 && !l.hasAny(flagAtLimit) {
+		l.deliveryLimit = f.deliveryLimit
+		l.flags = l.flags&^(flagLimitFromBroker|flagLimitConfigured) | f.flags&(flagLimitFromBroker|flagLimitConfigured)
 	}
+
 	switch f.kind {
 	case kindAcquire:
 		l.seq = f.seq
-		l.changed = max(l.changed, f.at)
+		l.changedAt = max(l.changedAt, f.at)
 	case kindLapse:
-		l.lapse(f)
-	case kindLetter:
-		isFirstDeadLetter := f.is(hasLetter) && !l.is(hasLetter)
-		if l.state.Waiting() && isFirstDeadLetter && f.count == l.count { // a policy knew that this delivery was the last
-			l.flags |= atLimit
+		l.applyLapse(f)
+	case kindDeadLetter:
+		isFirstDeadLetter := f.hasAny(flagDeadLetter) && !l.hasAny(flagDeadLetter)
+		// a policy knew that this delivery was the last
+		if l.state.Waiting() && isFirstDeadLetter && f.deliveryCount == l.deliveryCount {
+			l.flags |= flagAtLimit
 		}
 	default:
-		late = l.acknowledge(f)
+		late = l.applyAck(f)
 	}
-	l.flags |= f.flags & (hasLetter | marker)
+
+	l.flags |= f.flags & (flagDeadLetter | flagTxnMarker)
 	return late
 }
 
-// acknowledge applies an acknowledgement. A broker also reports no error for a record that is settled already, so its
+// applyAck applies an acknowledgement. A broker also reports no error for a record that is settled already, so its
 // response proves something only while the member holds the record.
-func (l *lease) acknowledge(f *fact) (late bool) {
-	deadline := l.until
-	if f.is(noError) {
+func (l *lease) applyAck(f *fact) (late bool) {
+	deadline := l.lockEnd
+	if f.hasAny(flagNoError) {
 		deadline = deadline.Add(lockTolerance)
 	}
-	overdue := l.until > 0 && f.at.Add(micros.FromMillis(int64(f.delay))) > deadline
-	if overdue && !l.ended && !l.inDoubt {
-		l.flags |= lockExpired
+
+	overdue := l.lockEnd > 0 && f.at.Add(micros.FromMillis(int64(f.delayMs))) > deadline
+	if overdue && !l.ended && !l.mayBeSettled {
+		l.flags |= flagLockExpired
 	}
+
 	late = l.ended || overdue
-	if late && f.kind == kindRenew && f.is(noError) {
+	if late && f.kind == kindRenew && f.hasAny(flagNoError) {
 		l.renewedLate = true
 	}
 	if !late {
-		l.flags |= f.flags & comesAgain
-		l.changed = f.at
+		l.flags |= f.flags & flagRedelivers
+		l.changedAt = f.at
 	}
+
 	switch {
 	case late:
-		if f.is(noError) && !l.state.Settled() && !l.is(atLimit) {
-			l.doubt(NotHeld, true)
+		if f.hasAny(flagNoError) && !l.state.Settled() && !l.hasAny(flagAtLimit) {
+			l.markUnknown(NotHeld, true)
 		}
-	case f.is(transactional) && f.is(noError|mayBeApplied):
-		l.doubt(InTransaction, true)
-	case f.is(mayBeApplied) && f.kind != kindRenew:
-		l.doubt(Unanswered, f.kind != kindRelease)
-	case f.is(noError):
-		l.succeed(f)
+	case f.hasAny(flagTransactional) && f.hasAny(flagNoError|flagMayBeApplied):
+		l.markUnknown(InTransaction, true)
+	case f.hasAny(flagMayBeApplied) && f.kind != kindRenew:
+		l.markUnknown(Unanswered, f.kind != kindRelease)
+	case f.hasAny(flagNoError):
+		l.applyConfirmedAck(f)
 	}
+
 	return late
 }
 
-// doubt makes the state unknown. If the record may be settled, the end of the lease will not clear that up.
-func (l *lease) doubt(why Cause, maySettle bool) {
-	l.state, l.cause, l.inDoubt = Unknown, cmp.Or(l.cause, why), l.inDoubt || maySettle
+// markUnknown makes the state unknown. If the record may be settled, the end of the lease will not clear that up.
+func (l *lease) markUnknown(why Cause, maySettle bool) {
+	l.state, l.cause, l.mayBeSettled = Unknown, cmp.Or(l.cause, why), l.mayBeSettled || maySettle
 }
 
-// succeed applies an acknowledgement that the broker has applied.
-func (l *lease) succeed(f *fact) {
+// applyConfirmedAck applies an acknowledgement that the broker has applied.
+func (l *lease) applyConfirmedAck(f *fact) {
 	l.cause = NoCause
-	l.inDoubt = false
-	l.flags = l.flags &^ comesAgain
+	l.mayBeSettled = false
+	l.flags = l.flags &^ flagRedelivers
+
 	switch f.kind {
 	case kindRenew:
 		l.state = Acquired
-		l.until = max(l.until, f.renewed)
+		l.lockEnd = max(l.lockEnd, f.renewedLockEnd)
 		return
 	case kindAccept:
 		l.state = Accepted
@@ -128,55 +144,62 @@ func (l *lease) succeed(f *fact) {
 		l.state = Rejected
 	case kindGap:
 		l.state = NoRecord
-		if f.is(hadRecord) {
+		if f.hasAny(flagHadRecord) {
 			l.state = Archived
 		}
 	case kindRelease:
-		l.release(f)
+		l.applyRelease(f)
 	default:
-		l.doubt(Unanswered, true)
+		l.markUnknown(Unanswered, true)
 	}
-	l.answered = true
+
+	l.ackApplied = true
 	l.ended = true
 }
 
-// release applies a Release. A policy writes a dead letter for one only at the delivery limit.
-func (l *lease) release(f *fact) {
+// applyRelease applies a Release. A policy writes a dead letter for one only at the delivery limit.
+func (l *lease) applyRelease(f *fact) {
 	l.state = Released
 	switch {
-	case f.limit > 0 && l.count >= f.limit:
-		l.flags |= atLimit
-	case f.is(hasLetter) && !l.is(hasLetter|limitKnown|limitSet): // the policy knows a limit that the log does not
-		l.limit = l.count
-		l.flags = l.flags | atLimit | limitSet
+	case f.deliveryLimit > 0 && l.deliveryCount >= f.deliveryLimit:
+		l.flags |= flagAtLimit
+	case f.hasAny(flagDeadLetter) && !l.hasAny(flagDeadLetter|flagLimitFromBroker|flagLimitConfigured):
+		// the policy knows a limit that the log does not
+		l.deliveryLimit = l.deliveryCount
+		l.flags = l.flags | flagAtLimit | flagLimitConfigured
 	}
 }
 
-// lapse applies the end of the lease.
-func (l *lease) lapse(f *fact) {
-	l.flags |= f.flags & atLimit
+// applyLapse applies the end of the lease.
+func (l *lease) applyLapse(f *fact) {
+	l.flags |= f.flags & flagAtLimit
 	if l.ended {
 		return
 	}
+
 	l.ended = true
-	l.changed = f.at
-	l.flags |= f.flags & (comesAgain | brokerClosed | lockExpired)
-	if f.is(lockExpired) && l.until > 0 { // the proxy notices that later, when the record may long be with another member
-		l.changed = min(f.at, l.until)
+	l.changedAt = f.at
+	l.flags |= f.flags & (flagRedelivers | flagBrokerClosed | flagLockExpired)
+
+	// the proxy notices that later, when the record may long be with another member
+	if f.hasAny(flagLockExpired) && l.lockEnd > 0 {
+		l.changedAt = min(f.at, l.lockEnd)
 	}
-	if !l.inDoubt {
+	if !l.mayBeSettled {
 		l.state = Lapsed
 		l.cause = NoCause
 	}
 }
 
-// isLast reports whether the delivery ended at the limit, so that the broker has archived the record.
-func (l *lease) isLast() bool { return l.state.Waiting() && l.is(atLimit) && !l.is(comesAgain) }
+// endedAtDeliveryLimit reports whether the delivery ended at the limit, so that the broker has archived the record.
+func (l *lease) endedAtDeliveryLimit() bool {
+	return l.state.Waiting() && l.hasAny(flagAtLimit) && !l.hasAny(flagRedelivers)
+}
 
-// outlastedLastLock reports whether the member acknowledged the last delivery only after its lock, and before the proxy had
-// noticed the end of that. A broker reports no error for a record that it has archived.
-func (l *lease) outlastedLastLock() bool {
-	late := l.is(lockExpired) && (l.state == Acquired || l.cause == NotHeld)
-	reachedLimit := l.limit > 0 && l.count >= l.limit
-	return late && reachedLimit && !l.is(comesAgain)
+// wasFinalDeliveryAckedLate reports whether the member acknowledged the last delivery only after its lock, and before
+// the proxy had noticed the end of that. A broker reports no error for a record that it has archived.
+func (l *lease) wasFinalDeliveryAckedLate() bool {
+	late := l.hasAny(flagLockExpired) && (l.state == Acquired || l.cause == NotHeld)
+	reachedLimit := l.deliveryLimit > 0 && l.deliveryCount >= l.deliveryLimit
+	return late && reachedLimit && !l.hasAny(flagRedelivers)
 }

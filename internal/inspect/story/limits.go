@@ -9,12 +9,14 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// SetLimits sets Limits from what the proxies have reported. events must include their starts and stops. gone has further streams that are known to have ended.
+// SetLimits sets Limits from what the proxies have reported. events must include their starts and stops. gone has
+// further streams that are known to have ended.
 func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...string) {
 	ended := map[string]bool{}
 	for _, id := range gone {
 		ended[id] = true
 	}
+
 	for _, e := range events {
 		if e.Control == nil {
 			continue
@@ -24,9 +26,11 @@ func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...stri
 			ended[before.Stream] = true
 		}
 	}
-	for _, gap := range l.Lacks {
+
+	for _, gap := range l.Gaps {
 		ended[gap.Stream] = ended[gap.Stream] || gap.Kind == coverage.Silent
 	}
+
 	serving := func(group string, from, to micros.Time) (proxies []string) {
 		for _, s := range l.Streams {
 			overlapsPeriod := micros.FromTime(s.To) >= from && micros.FromTime(s.From) <= to
@@ -36,11 +40,16 @@ func (l *Log) SetLimits(reports *limitlog.Reports, events []*Event, gone ...stri
 		}
 		return proxies
 	}
-	l.Limits = reports.Limits(limitlog.Fleet{Now: micros.FromTime(l.End), HasEnded: func(id string) bool { return ended[id] }, Serving: serving})
+
+	l.Limits = reports.Limits(limitlog.Fleet{
+		Now:      micros.FromTime(l.End),
+		HasEnded: func(id string) bool { return ended[id] },
+		Serving:  serving,
+	})
 }
 
-// limitsOn returns the limits of a group that pass a test.
-func (l *Log) limitsOn(group string, test func(*limitlog.Limit) bool) (found []*limitlog.Limit) {
+// matchingGroupLimits returns the limits of a group that pass a test.
+func (l *Log) matchingGroupLimits(group string, test func(*limitlog.Limit) bool) (found []*limitlog.Limit) {
 	for _, limit := range l.Limits {
 		if limit.Group == group && test(limit) {
 			found = append(found, limit)
@@ -49,8 +58,8 @@ func (l *Log) limitsOn(group string, test func(*limitlog.Limit) bool) (found []*
 	return found
 }
 
-// waitsFor reports whether a limit may have put off a delivery of the record, or may put off the next.
-func (s *Story) waitsFor(l *limitlog.Limit) bool {
+// mayBeDelayedBy reports whether a limit may have put off a delivery of the record, or may put off the next.
+func (s *Story) mayBeDelayedBy(l *limitlog.Limit) bool {
 	first := micros.FromTime(s.Events[0].At())
 	if !s.State.Settled() {
 		return l.State == limitlog.Active || l.To >= first
@@ -65,13 +74,13 @@ func (u *Undelivered) Limits() []*limitlog.Limit {
 	if !slices.Contains([]Reason{Paused, NoMembers, Blocked, NotReached, NotStarted, OpenTransaction}, u.Reason()) {
 		return nil
 	}
-	return u.Log.limitsOn(u.Record.Group, func(l *limitlog.Limit) bool {
-		return l.State == limitlog.Active || u.Progress.Started() && l.To >= micros.FromTime(u.Progress.Highest.At)
+	return u.Log.matchingGroupLimits(u.Record.Group, func(l *limitlog.Limit) bool {
+		return l.State == limitlog.Active || (u.Progress.Started() && l.To >= micros.FromTime(u.Progress.Highest.At))
 	})
 }
 
-// isLimited reports whether an active limit on the group passes a test.
-func (u *Undelivered) isLimited(test func(*limitlog.Limit) bool) bool {
+// hasActiveLimit reports whether an active limit on the group passes a test.
+func (u *Undelivered) hasActiveLimit(test func(*limitlog.Limit) bool) bool {
 	return u.Log != nil && slices.ContainsFunc(u.Log.Limits, func(l *limitlog.Limit) bool {
 		isEnforced := l.State == limitlog.Active && !l.DryRun
 		return l.Group == u.Record.Group && isEnforced && test(l)

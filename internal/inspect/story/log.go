@@ -12,7 +12,7 @@ import (
 type Log struct {
 	End           time.Time      // time of its last event
 	Streams       []Stream       // the streams that were read
-	Lacks         []coverage.Gap // in addition to those that control events report
+	Gaps          []coverage.Gap // in addition to those that control events report
 	HighestCounts map[string]int // highest delivery count of any record, by group; may be nil
 	// GroupStreams has, for each group, the streams with any of its events about the record's topic. It may be nil.
 	GroupStreams map[string]map[string]bool

@@ -9,7 +9,7 @@ import (
 )
 
 // UnsettledRecord is a record that its own events show as held or waiting. Gaps and other events can make that unknown.
-type Open struct {
+type UnsettledRecord struct {
 	Stream  string      // the stream with its latest delivery
 	Changed micros.Time // time of that delivery's last event
 	Count   int         // how many deliveries the broker may have counted
@@ -17,22 +17,22 @@ type Open struct {
 	Held    bool
 }
 
-// Doubt returns why the state of the record is unknown, or NoCause.
-func (o *Open) Doubt(in *Scope) Cause {
+// UnknownCause returns why the state of the record is unknown, or NoCause.
+func (r *UnsettledRecord) UnknownCause(scope *Scope) Cause {
 	switch {
-	case slices.ContainsFunc(in.Lacks, func(gap coverage.Gap) bool { return o.hiddenBy(&gap, in) }):
-		return LinesMissing
-	case !o.Held && o.mayBeUsedUp(in):
+	case slices.ContainsFunc(scope.Gaps, func(gap coverage.Gap) bool { return r.mayHaveChangedInGap(&gap, scope) }):
+		return EventsMissing
+	case !r.Held && r.mayHaveExhaustedDeliveries(scope):
 		return UnansweredFetch
 	}
 	return NoCause
 }
 
-// hiddenBy reports whether the missing events may have changed the state. While a member holds the record, only its own
-// proxy sees what happens. Afterwards, any proxy of the group may deliver it.
-func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
-	own := gap.MayConcernStream(o.Stream)
-	changed := o.Changed
+// mayHaveChangedInGap reports whether the missing events may have changed the state. While a member holds the record,
+// only its own proxy sees what happens. Afterwards, any proxy of the group may deliver it.
+func (r *UnsettledRecord) mayHaveChangedInGap(gap *coverage.Gap, scope *Scope) bool {
+	own := gap.MayConcernStream(r.Stream)
+	changed := r.Changed
 	if !own {
 		changed = changed.Add(-micros.FromDuration(MaxSkew))
 	}
@@ -41,13 +41,13 @@ func (o *Open) hiddenBy(gap *coverage.Gap, in *Scope) bool {
 	if hasNoTimes || endedEarlier {
 		return false
 	}
-	return (own || !o.Held) && gap.MayConcernGroup(in.Group, in.Streams)
+	return (own || !r.Held) && gap.MayConcernGroup(scope.Group, scope.Streams)
 }
 
-// mayBeUsedUp reports whether unanswered fetches may have taken all deliveries that the record had left. If no limit is
-// known, it may be as low as the highest delivery count that was seen.
-func (o *Open) mayBeUsedUp(in *Scope) bool {
-	taken, stated := in.Unanswered.DeliveriesUsedSince(o.Changed.Std(), o.Stream, MaxSkew)
-	limit := cmp.Or(in.Limit, max(cmp.Or(o.Limit, stated, lowestLimit), in.HighestCount))
-	return taken > 0 && int64(o.Count)+taken >= int64(limit)
+// mayHaveExhaustedDeliveries reports whether unanswered fetches may have taken all deliveries that the record had left.
+// If no limit is known, it may be as low as the highest delivery count that was seen.
+func (r *UnsettledRecord) mayHaveExhaustedDeliveries(scope *Scope) bool {
+	taken, stated := scope.Unanswered.DeliveriesUsedSince(r.Changed.Std(), r.Stream, MaxSkew)
+	limit := cmp.Or(scope.Limit, max(cmp.Or(r.Limit, stated, minDeliveryLimit), scope.HighestCount))
+	return taken > 0 && int64(r.Count)+taken >= int64(limit)
 }

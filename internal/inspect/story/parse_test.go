@@ -32,6 +32,7 @@ func TestDecodersAgree(t *testing.T) {
 		if clear(reused); err != nil || !reflect.DeepEqual(&got.Event, want) {
 			t.Fatalf("Parse: error %v\n got %+v\nwant %+v", err, got, want)
 		}
+
 		for n := range len(line) - 1 {
 			if _, err := Parse(line[:n]); err == nil {
 				t.Fatalf("Parse accepted the truncated event %s, want an error", line[:n])

@@ -8,13 +8,15 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
-// ParseInto parses an event for a reader that retains none. It reuses the memory of e, whose strings will point into the input.
+// ParseInto parses an event for a reader that retains none. It reuses the memory of e, whose strings will point into
+// the input.
 func ParseInto(e *Event, line []byte) error {
 	e.reset()
 	e.Line = line
 	if auditline.DecodeUsual(line, &e.Event) {
 		return nil
 	}
+
 	e.reset()
 	e.Line = line
 	rest, err := json.Parse(line, &e.Event, json.DontCopyString)
@@ -28,17 +30,17 @@ func ParseInto(e *Event, line []byte) error {
 }
 
 func (e *Event) reset() {
-	asked := emptied(e.Ack.Asked)
-	delivery := emptied(e.Ack.Delivery)
-	ranges := emptied(e.Lease.Ranges)
+	asked := clearForReuse(e.Ack.Asked)
+	delivery := clearForReuse(e.Ack.Delivery)
+	ranges := clearForReuse(e.Lease.Ranges)
 	*e = Event{}
 	e.Ack.Asked = asked
 	e.Ack.Delivery = delivery
 	e.Lease.Ranges = ranges
 }
 
-// emptied returns a list whose memory can be filled again. The decoder keeps what an event does not set.
-func emptied[T any](list []T) []T {
+// clearForReuse returns a list whose memory can be filled again. The decoder keeps what an event does not set.
+func clearForReuse[T any](list []T) []T {
 	clear(list[:cap(list)])
 	return list[:0]
 }

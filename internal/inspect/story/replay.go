@@ -5,53 +5,60 @@ import (
 	"unique"
 )
 
-// replay sorts the facts of a record into deliveries, and applies them.
-type replay struct {
-	leases   []*lease
-	byHolder map[unique.Handle[Holder]][]*lease // nil while there are few leases
-	letter   *fact                              // the latest fact that names a dead letter
-	byClock  bool                               // clocks of different proxies decided the order of deliveries
+// leaseHistory sorts the facts of a record into deliveries, and applies them.
+type leaseHistory struct {
+	leases         []*lease
+	byHolder       map[unique.Handle[Holder]][]*lease // nil while there are few leases
+	deadLetter     *fact                              // the latest fact that names a dead letter
+	orderedByClock bool                               // clocks of different proxies decided the order of deliveries
 }
 
-// fewLeases is the number of leases up to which a search needs no index.
-const fewLeases = 32
+// maxUnindexedLeases is the number of leases up to which a search needs no index.
+const maxUnindexedLeases = 32
 
-// lookBack is how many earlier deliveries a search considers, so that a story takes linear time. A record has at most
-// 25 deliveries until its group is reset, and no event or response is that many deliveries late.
-const lookBack = 64
+// maxLookBackLeases is how many earlier deliveries a search considers, so that a story takes linear time. A record has
+// at most 25 deliveries until its group is reset, and no event or response is that many deliveries late.
+const maxLookBackLeases = 64
 
-// recent returns the leases that a search considers.
-func recent(leases []*lease) []*lease { return leases[max(0, len(leases)-lookBack):] }
+// mostRecentLeases returns the leases that a search considers.
+func mostRecentLeases(leases []*lease) []*lease {
+	return leases[max(0, len(leases)-maxLookBackLeases):]
+}
 
-// run applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it is not nil, is called with the lease of each fact that belongs to the story.
-func (r *replay) run(facts []*fact, visit func(f *fact, l *lease, late bool)) {
+// applyFacts applies facts, which may be in any order, and puts the leases in the order of their delivery. visit, if it
+// is not nil, is called with the lease of each fact that belongs to the story.
+func (history *leaseHistory) applyFacts(facts []*fact, visit func(f *fact, l *lease, late bool)) {
 	slices.SortFunc(facts, compareFacts)
 	for i, f := range facts {
-		if f.is(recovered) && repeats(f, facts[:i]) {
+		if f.hasAny(flagRecovered) && isDuplicateFact(f, facts[:i]) {
 			continue
 		}
-		l := r.leaseOf(f)
+
+		l := history.findOrCreateLease(f)
 		if l == nil {
 			continue
 		}
-		if f.is(hasLetter) || f.kind == kindLetter { // a share.dead_letter event may say that the dead letter is lost
-			r.letter = f
+
+		// a share.dead_letter event may say that the dead letter is lost
+		if f.hasAny(flagDeadLetter) || f.kind == kindDeadLetter {
+			history.deadLetter = f
 		}
-		if late := l.apply(f); visit != nil {
+		if late := l.applyFact(f); visit != nil {
 			visit(f, l, late)
 		}
 	}
-	r.byClock = order(r.leases)
-	markOvertaken(r.leases)
+
+	history.orderedByClock = sortIntoDeliveryOrder(history.leases)
+	markOvertakenLeases(history.leases)
 }
 
 // isDuplicateFact reports whether a fact that was recovered from the journal repeats one of the sorted facts before it.
-func repeats(f *fact, before []*fact) bool {
-	for _, other := range slices.Backward(before[max(0, len(before)-fewLeases):]) {
+func isDuplicateFact(f *fact, before []*fact) bool {
+	for _, other := range slices.Backward(before[max(0, len(before)-maxUnindexedLeases):]) {
 		if other.at != f.at {
 			break
 		}
-		isSameKind := other.kind == f.kind || other.kind.isAck() && f.kind.isAck()
+		isSameKind := other.kind == f.kind || (other.kind.isAck() && f.kind.isAck())
 		if other.holder == f.holder && isSameKind {
 			return true
 		}
@@ -59,64 +66,71 @@ func repeats(f *fact, before []*fact) bool {
 	return false
 }
 
-// leaseOf returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A claim of
-// somebody who never had the record has none.
-func (r *replay) leaseOf(f *fact) *lease {
-	if l := r.findForStray(f); l != nil {
+// findOrCreateLease returns the delivery that a fact is about. If the log lacks it, it is created from the fact. A
+// claim of somebody who never had the record has none.
+func (history *leaseHistory) findOrCreateLease(f *fact) *lease {
+	if l := history.findLeaseForUnmatchedAck(f); l != nil {
 		return l
 	}
-	if l := r.find(f); l != nil || f.unconfirmed() {
+	if l := history.findLease(f); l != nil || f.isUnconfirmedClaim() {
 		return l
 	}
+
 	l := newLease(f)
-	r.leases = append(r.leases, l)
+	history.leases = append(history.leases, l)
 	switch {
-	case r.byHolder != nil:
-		r.byHolder[l.holder] = append(r.byHolder[l.holder], l)
-	case len(r.leases) > fewLeases:
-		r.byHolder = map[unique.Handle[Holder]][]*lease{}
-		for _, l := range r.leases {
-			r.byHolder[l.holder] = append(r.byHolder[l.holder], l)
+	case history.byHolder != nil:
+		history.byHolder[l.holder] = append(history.byHolder[l.holder], l)
+	case len(history.leases) > maxUnindexedLeases:
+		history.byHolder = map[unique.Handle[Holder]][]*lease{}
+		for _, l := range history.leases {
+			history.byHolder[l.holder] = append(history.byHolder[l.holder], l)
 		}
 	}
+
 	return l
 }
 
-// find returns the known delivery that a fact is about, or nil. Counts can repeat, so the time of the delivery decides
-// if the fact has it.
-func (r *replay) find(f *fact) *lease {
-	if f.kind == kindLetter {
-		return r.findForLetter(f)
+// findLease returns the known delivery that a fact is about, or nil. Counts can repeat, so the time of the delivery
+// decides if the fact has it.
+func (history *leaseHistory) findLease(f *fact) *lease {
+	if f.kind == kindDeadLetter {
+		return history.findLeaseForDeadLetter(f)
 	}
-	candidates := r.leases
-	if r.byHolder != nil {
-		candidates = r.byHolder[f.holder]
+
+	candidates := history.leases
+	if history.byHolder != nil {
+		candidates = history.byHolder[f.holder]
 	}
-	mayBeEffectiveAck := !f.is(notHeld) && f.is(noError|mayBeApplied)
-	for _, l := range slices.Backward(recent(candidates)) {
+
+	mayBeEffectiveAck := !f.hasAny(flagNotHeld) && f.hasAny(flagNoError|flagMayBeApplied)
+	for _, l := range slices.Backward(mostRecentLeases(candidates)) {
 		switch {
 		case l.holder != f.holder:
-		case f.count == 0 && l.state == Released && mayBeEffectiveAck:
+		case f.deliveryCount == 0 && l.state == Released && mayBeEffectiveAck:
 			return nil // the member must have received the record again
-		case f.count == 0, f.count == l.count && (f.acquired == 0 || f.acquired == l.acquired):
+		case f.deliveryCount == 0,
+			f.deliveryCount == l.deliveryCount && (f.acquiredAt == 0 || f.acquiredAt == l.acquiredAt):
 			return l
-		case l.count == 0 && f.acquired <= l.began && f.kind != kindAcquire: // an earlier event did not name this delivery
-			l.count = f.count
-			l.acquired = f.acquired
+		case l.deliveryCount == 0 && f.acquiredAt <= l.startedAt && f.kind != kindAcquire:
+			// an earlier event did not name this delivery
+			l.deliveryCount = f.deliveryCount
+			l.acquiredAt = f.acquiredAt
 			return l
 		}
 	}
+
 	return nil
 }
 
-// findForStray returns the delivery for an accepted acknowledgement that has passed another proxy than the delivery has, or nil.
-// The broker applies it if its member holds the record.
-func (r *replay) findForStray(f *fact) *lease {
-	if !f.is(notHeld) || !f.is(noError) {
+// findLeaseForUnmatchedAck returns the delivery for an accepted acknowledgement that has passed another proxy than the
+// delivery has, or nil. The broker applies it if its member holds the record.
+func (history *leaseHistory) findLeaseForUnmatchedAck(f *fact) *lease {
+	if !f.hasAny(flagNotHeld) || !f.hasAny(flagNoError) {
 		return nil
 	}
-	for _, l := range recent(r.leases) {
-		isStillHeld := l.count > 0 && !l.ended && f.at <= l.until
+	for _, l := range mostRecentLeases(history.leases) {
+		isStillHeld := l.deliveryCount > 0 && !l.ended && f.at <= l.lockEnd
 		if l.holder.Value().Member == f.holder.Value().Member && isStillHeld {
 			return l
 		}
@@ -124,10 +138,12 @@ func (r *replay) findForStray(f *fact) *lease {
 	return nil
 }
 
-// findForLetter returns the delivery that caused a dead letter, or else the latest. A later process may report it.
-func (r *replay) findForLetter(f *fact) (latest *lease) {
-	for _, l := range slices.Backward(recent(r.leases)) {
-		if l.holder.Value().Member == f.holder.Value().Member && (f.count == 0 || f.count == l.count) {
+// findLeaseForDeadLetter returns the delivery that caused a dead letter, or else the latest. A later process may report
+// it.
+func (history *leaseHistory) findLeaseForDeadLetter(f *fact) (latest *lease) {
+	for _, l := range slices.Backward(mostRecentLeases(history.leases)) {
+		if l.holder.Value().Member == f.holder.Value().Member &&
+			(f.deliveryCount == 0 || f.deliveryCount == l.deliveryCount) {
 			return l
 		}
 		if latest == nil {
@@ -137,28 +153,30 @@ func (r *replay) findForLetter(f *fact) (latest *lease) {
 	return latest
 }
 
-// standing returns the delivery that decides the state, or nil. hasUnmatchedAck says that the broker later reported no error to a member that did not hold the record.
-func (r *replay) standing() (standing *lease, stray bool) {
-	for _, l := range r.leases {
-		isReplaceable := standing == nil || standing.is(notHeld) && !standing.state.Settled()
+// stateDecidingLease returns the delivery that decides the state, or nil. hasUnmatchedAck says that the broker later
+// reported no error to a member that did not hold the record.
+func (history *leaseHistory) stateDecidingLease() (standing *lease, stray bool) {
+	for _, l := range history.leases {
+		isReplaceable := standing == nil || (standing.hasAny(flagNotHeld) && !standing.state.Settled())
 		switch {
 		case l.state == "":
-		case isReplaceable || !l.is(notHeld):
+		case isReplaceable || !l.hasAny(flagNotHeld):
 			standing = l
 			stray = false
 		default:
-			stray = stray || l.began > standing.changed
+			stray = stray || l.startedAt > standing.changedAt
 		}
 	}
+
 	return standing, stray
 }
 
-// releases returns how often the record was released since it was last settled.
-func (r *replay) releases() (n int16) {
-	for _, l := range r.leases {
+// countReleasesSinceSettled returns how often the record was released since it was last settled.
+func (history *leaseHistory) countReleasesSinceSettled() (n int16) {
+	for _, l := range history.leases {
 		if l.state.Settled() {
 			n = 0
-		} else if l.state == Released && !l.is(notHeld) {
+		} else if l.state == Released && !l.hasAny(flagNotHeld) {
 			n++
 		}
 	}

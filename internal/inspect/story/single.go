@@ -13,9 +13,9 @@ import (
 // A Lease is a value. Copy it to go on differently for some of the records that were delivered together.
 type Lease struct {
 	lease lease
-	// lapse is applied when the state is read. An acknowledgement is logged with its response, so one that was sent before
-	// the lease ended can still follow.
-	lapse *fact
+	// pendingLapse is applied when the state is read. An acknowledgement is logged with its response, so one that was
+	// sent before the lease ended can still follow.
+	pendingLapse *fact
 }
 
 // LeaseStatus is what the events so far say about a delivery.
@@ -25,7 +25,7 @@ type LeaseStatus struct {
 	Until        micros.Time // end of the lock; 0 if unknown
 	Changed      micros.Time // time of the last event that counts
 	Limit        int         // the delivery limit in its events; 0 if they have none
-	Answered     bool        // the broker has applied an acknowledgement that ends the delivery
+	AckApplied   bool        // the broker has applied an acknowledgement that ends the delivery
 	Ended        bool        // the member no longer holds the record
 	Expired      bool        // the lock expired before an acknowledgement ended the delivery
 	Last         bool        // the delivery ended at the delivery limit, as its proxy knew it
@@ -33,70 +33,71 @@ type LeaseStatus struct {
 	Moved        bool        // the partition got a new leader, or the broker has delivered the record again
 }
 
-// Apply applies an event to the record at an offset. The first event must name the delivery. For an acknowledgement, Apply
-// reports whether the member no longer held the record.
+// Apply applies an event to the record at an offset. The first event must name the delivery. For an acknowledgement,
+// Apply reports whether the member no longer held the record.
 func (l *Lease) Apply(e *Event, offset int64) (late bool) {
-	f, concerned := factOf(e, offset)
+	f, concerned := factFromEvent(e, offset)
 	if !concerned {
 		return false
 	}
-	if l.lease.began == 0 {
+	if l.lease.startedAt == 0 {
 		l.lease = *newLease(&f)
 	}
-	if l.lapse != nil && (f.kind == kindLapse || l.lapse.at < f.at) {
-		l.lease.apply(l.lapse)
-		l.lapse = nil
+	if l.pendingLapse != nil && (f.kind == kindLapse || l.pendingLapse.at < f.at) {
+		l.lease.applyFact(l.pendingLapse)
+		l.pendingLapse = nil
 	}
+
 	if f.kind == kindLapse {
 		lapse := f
-		l.lapse = &lapse
+		l.pendingLapse = &lapse
 		return false
 	}
-	return l.lease.apply(&f)
+	return l.lease.applyFact(&f)
 }
 
-func (l *Lease) current() lease {
+func (l *Lease) withPendingLapse() lease {
 	now := l.lease
-	if l.lapse != nil {
-		now.apply(l.lapse)
+	if l.pendingLapse != nil {
+		now.applyFact(l.pendingLapse)
 	}
 	return now
 }
 
 // Status returns the state of the delivery.
 func (l *Lease) Status() LeaseStatus {
-	now := l.current()
+	now := l.withPendingLapse()
 	return LeaseStatus{
-		State:    now.state,
-		Cause:    now.cause,
-		Until:    now.until,
-		Changed:  now.changed,
-		Limit:    int(now.limit),
-		Answered: now.answered,
-		Ended:    now.ended,
-		Expired:  now.is(lockExpired),
-		Last:     now.isLast(),
-		Moved:    now.is(comesAgain),
+		State:      now.state,
+		Cause:      now.cause,
+		Until:      now.lockEnd,
+		Changed:    now.changedAt,
+		Limit:      int(now.deliveryLimit),
+		AckApplied: now.ackApplied,
+		Ended:      now.ended,
+		Expired:    now.hasAny(flagLockExpired),
+		Last:       now.endedAtDeliveryLimit(),
+		Moved:      now.hasAny(flagRedelivers),
 
-		LimitAssumed: !now.is(limitKnown | limitSet),
+		LimitAssumed: !now.hasAny(flagLimitFromBroker | flagLimitConfigured),
 	}
 }
 
 // Result returns the state of the record at the end of the log, if this delivery was its latest.
-func (l *Lease) Result(in *Scope) Result {
-	now := l.current()
-	r := replay{leases: []*lease{&now}}
-	latest := r.latest()
-	return latest.Result(in)
+func (l *Lease) Result(scope *Scope) Result {
+	now := l.withPendingLapse()
+	history := leaseHistory{leases: []*lease{&now}}
+	latest := history.summarizeAsLatest()
+	return latest.Result(scope)
 }
 
 // Overdue reports whether the lock ended so long before now that a running proxy would have logged it.
 func (s *LeaseStatus) Overdue(now time.Time) bool {
-	return !s.Ended && s.Until > 0 && micros.FromTime(now) > s.Until.Add(micros.FromDuration(Noticed))
+	return !s.Ended && s.Until > 0 && micros.FromTime(now) > s.Until.Add(micros.FromDuration(MaxLapseLogDelay))
 }
 
 // AtLimit reports whether the delivery is the last that the limit allows, however it ends.
 func (l *Lease) AtLimit() bool {
-	now := l.current()
-	return now.limit > 0 && now.count >= now.limit
+	now := l.withPendingLapse()
+	return now.deliveryLimit > 0 && now.deliveryCount >= now.deliveryLimit
 }

@@ -34,7 +34,7 @@ const (
 	InTransaction         // the acknowledgement counts only if its transaction commits
 	NotHeld               // the broker reported no error to a member that no longer held the record
 	BrokerGone            // the broker closed the connection during the last delivery
-	LinesMissing          // see the story's Gaps
+	EventsMissing         // see the story's Gaps
 	AmbiguousOrder        // the group was reset, and the clocks cannot tell which delivery came after that
 	Deleted               // the record waited for a redelivery, and its partition no longer has it
 	UnansweredFetch       // the record waited for a redelivery, and a fetch without a response may have taken its last

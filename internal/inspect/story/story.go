@@ -1,6 +1,11 @@
-// Package story reconstructs the history (the Story) of a record in a share group from audit events, and has the only rules for a record's state. Start with Build. It never guesses: it names the gaps in the log and what it assumes, and the state is Unknown if it depends on a gap.
+// Package story reconstructs the history (the Story) of a record in a share group from audit events, and has the only
+// rules for a record's state. Start with Build. It never guesses: it names the gaps in the log and what it assumes, and
+// the state is Unknown if it depends on a gap.
 //
-// Each event becomes a fact about an offset (fact.go). Facts are sorted into deliveries (lease_history.go), each with a small state machine (lease.go), and the deliveries are put in order (order.go). Latest is the result, which the web UI keeps for ranges of offsets. Build adds the history of one offset, and fold.go chooses the part that is worth showing.
+// Each event becomes a fact about an offset (fact.go). Facts are sorted into deliveries (lease_history.go), each with a
+// small state machine (lease.go), and the deliveries are put in order (order.go). Latest is the result, which the web
+// UI keeps for ranges of offsets. Build adds the history of one offset, and fold.go chooses the part that is worth
+// showing.
 package story
 
 import (
@@ -30,10 +35,10 @@ type Story struct {
 	Result
 	Deliveries []*Delivery        // in the order in which the broker made them; at least one
 	Last       *Delivery          // the one that decides the state
-	Letter     *event.DeadLetters // the record's latest dead letter, or nil
+	DeadLetter *event.DeadLetters // the record's latest dead letter, or nil
 	ByClock    bool               // delivery counts did not determine the order, so the clocks of different proxies did
 	Proxies    []string           // whose logs were read
-	Lacks      []coverage.Gap     // gaps in the log that may concern the record
+	Gaps       []coverage.Gap     // gaps in the log that may concern the record
 	Limits     []*limitlog.Limit  // the group's fetch limits that have delayed the record, or may delay it
 	Events     []*Event           // the events of the story, in order of time
 
@@ -53,27 +58,31 @@ type Delivery struct {
 	Lock  time.Duration // lock duration; 0 if unknown
 	To    *Event        // an event that names the receiving member
 	Steps []Step        // what happened during the delivery
-	State State         // how it ended, without regard to the delivery limit and dead letters; empty if nothing proves it
+	// how it ended, without regard to the delivery limit and dead letters; empty if nothing proves it
+	State State
 
-	Held     time.Duration // until the member ended the delivery or lost the record; 0 if it has not, or if that is unknown
-	Until    time.Time     // end of the lock, after all Renews; zero if unknown
-	Renewals int           // Renews that the broker has applied
+	// until the member ended the delivery or lost the record; 0 if it has not, or if that is unknown
+	Held     time.Duration
+	Until    time.Time // end of the lock, after all Renews; zero if unknown
+	Renewals int       // Renews that the broker has applied
 
 	Overtaken bool // the broker had made the next delivery before the member acknowledged this one
 }
 
 // Step is an event during a delivery: an acknowledgement, possibly too late, the end of the lease, or a dead letter.
 type Step struct {
-	Event   *Event
-	At      time.Time
-	Held    time.Duration      // time since the delivery; 0 if unknown
-	Asked   string             // type of the acknowledgement; empty for other events
-	Sent    string             // type that the broker received; empty if it received none. A policy can change it.
-	Letter  *event.DeadLetters // the dead letter that the event names, or nil
-	Late    bool               // whether the member no longer held the record
-	Expired bool               // whether the lease ended with its lock
-	Renewed bool               // whether an earlier Renew had extended the lock
-	Again   bool               // whether it is late because the broker had applied another acknowledgement of this delivery
+	Event         *Event
+	At            time.Time
+	Held          time.Duration // time since the delivery; 0 if unknown
+	ClientAckType string        // type of the acknowledgement; empty for other events
+	// type that the broker received; empty if it received none. A policy can change it.
+	ForwardedAckType string
+	DeadLetter       *event.DeadLetters // the dead letter that the event names, or nil
+	Late             bool               // whether the member no longer held the record
+	Expired          bool               // whether the lease ended with its lock
+	Renewed          bool               // whether an earlier Renew had extended the lock
+	// whether it is late because the broker had applied another acknowledgement of this delivery
+	IsRepeatedAck bool
 }
 
 // Began returns the time of the delivery, or else of the first event about it.
@@ -84,10 +93,10 @@ func (d *Delivery) Began() time.Time {
 	return d.At
 }
 
-// Tell returns the stories of the record at an offset: one for each group that received it, and one for each topic if a
-// topic was created again. events has the events of the partition and of the log itself, in any order, and may repeat
+// Build returns the stories of the record at an offset: one for each group that received it, and one for each topic if
+// a topic was created again. events has the events of the partition and of the log itself, in any order, and may repeat
 // them.
-func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
+func Build(offset int64, events []*Event, log Log) (stories []*Story) {
 	type subject struct{ group, topicID string }
 	found := map[subject]map[fact]*Event{}         // clients can invent any number of groups
 	unanswered := map[string]coverage.Unanswered{} // by group
@@ -96,25 +105,28 @@ func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
 			unanswered[f.Group] = unanswered[f.Group].With(f)
 		}
 	}
+
 	for _, e := range events {
-		if f, ok := factOf(e, offset); ok {
-			of := subject{e.Target.Group, e.Target.TopicID}
-			if found[of] == nil {
-				found[of] = map[fact]*Event{}
+		if f, ok := factFromEvent(e, offset); ok {
+			key := subject{group: e.Target.Group, topicID: e.Target.TopicID}
+			if found[key] == nil {
+				found[key] = map[fact]*Event{}
 			}
-			found[of][f] = e
+			found[key][f] = e
 		}
 	}
-	log.Lacks = append(ReportedGaps(events, log.Sink), log.Lacks...)
+
+	log.Gaps = append(ReportedGaps(events, log.Sink), log.Gaps...)
 	proxies := log.Proxies()
 	for _, facts := range found {
 		s := &Story{Record: Record{Offset: offset}, Proxies: proxies}
-		if latest := s.replay(facts); len(s.Events) > 0 {
-			s.end(&latest, &log, unanswered[s.Record.Group])
-			s.Limits = log.limitsOn(s.Record.Group, s.waitsFor)
+		if latest := s.buildDeliveries(facts); len(s.Events) > 0 {
+			s.setResultAndGaps(&latest, &log, unanswered[s.Record.Group])
+			s.Limits = log.matchingGroupLimits(s.Record.Group, s.mayBeDelayedBy)
 			stories = append(stories, s)
 		}
 	}
+
 	slices.SortFunc(stories, func(a, b *Story) int {
 		return cmp.Or(compareEvents(a.Events[0], b.Events[0]), cmp.Compare(a.Record.Group, b.Record.Group))
 	})
@@ -122,7 +134,8 @@ func Tell(offset int64, events []*Event, log Log) (stories []*Story) {
 }
 
 func compareEvents(a, b *Event) int {
-	return cmp.Or(a.At().Compare(b.At()), cmp.Compare(a.Stream.ID, b.Stream.ID), cmp.Compare(a.Stream.Seq, b.Stream.Seq))
+	return cmp.Or(a.At().Compare(b.At()), cmp.Compare(a.Stream.ID, b.Stream.ID),
+		cmp.Compare(a.Stream.Seq, b.Stream.Seq))
 }
 
 // ReportedGaps returns the gaps that the log itself reports, each once.
@@ -134,6 +147,7 @@ func ReportedGaps(events []*Event, sink string) (gaps []coverage.Gap) {
 			gaps = append(gaps, gap)
 		}
 	}
+
 	acksOnly := map[string]time.Time{} // the first event of each such stream
 	for _, e := range events {
 		first, known := acksOnly[e.Origin()]
@@ -141,104 +155,131 @@ func ReportedGaps(events []*Event, sink string) (gaps []coverage.Gap) {
 			acksOnly[e.Origin()] = e.At()
 		}
 	}
+
 	for _, stream := range slices.Sorted(maps.Keys(acksOnly)) {
 		gaps = append(gaps, coverage.AcksOnly(stream, acksOnly[stream], time.Time{}))
 	}
 	return gaps
 }
 
-// replay runs the state machine, and keeps what it does with each event.
-func (s *Story) replay(events map[fact]*Event) Latest {
+// buildDeliveries runs the state machine, and keeps what it does with each event.
+func (s *Story) buildDeliveries(events map[fact]*Event) Latest {
 	var facts []*fact
 	for f := range events {
 		facts = append(facts, &f)
 	}
-	var r replay
-	told := map[*lease]*Delivery{}
-	r.run(facts, func(f *fact, l *lease, late bool) {
+
+	var history leaseHistory
+	deliveryByLease := map[*lease]*Delivery{}
+	history.applyFacts(facts, func(f *fact, l *lease, late bool) {
 		e := events[*f]
-		if told[l] == nil {
-			told[l] = &Delivery{To: e, Lock: max(0, f.until.Sub(f.acquired)).Std()}
+		if deliveryByLease[l] == nil {
+			deliveryByLease[l] = &Delivery{To: e, Lock: max(0, f.lockEnd.Sub(f.acquiredAt)).Std()}
 		}
 		if f.kind != kindAcquire {
-			told[l].addStep(newStep(e, s.Record.Offset, f, l, late), f, l)
+			deliveryByLease[l].addStep(newStep(e, s.Record.Offset, f, l, late), f, l)
 		}
+
 		s.Events = append(s.Events, e)
 		t := &e.Target // only some events have the name of the topic
-		s.Record = Record{t.Group, cmp.Or(s.Record.Topic, t.Topic), t.TopicID, t.Partition, s.Record.Offset}
+		s.Record = Record{
+			Group:     t.Group,
+			Topic:     cmp.Or(s.Record.Topic, t.Topic),
+			TopicID:   t.TopicID,
+			Partition: t.Partition,
+			Offset:    s.Record.Offset,
+		}
 	})
-	for _, l := range r.leases {
-		d := told[l]
-		d.Count = int(l.count)
+
+	for _, l := range history.leases {
+		d := deliveryByLease[l]
+		d.Count = int(l.deliveryCount)
 		d.State = l.state
 		d.Overtaken = l.overtaken
-		if l.acquired > 0 {
-			d.At = l.acquired.Std().UTC()
+
+		if l.acquiredAt > 0 {
+			d.At = l.acquiredAt.Std().UTC()
 		}
-		if l.until > 0 {
-			d.Until = l.until.Std().UTC()
+		if l.lockEnd > 0 {
+			d.Until = l.lockEnd.Std().UTC()
 		}
+
 		s.Deliveries = append(s.Deliveries, d)
 		s.Last = d
 	}
-	if l, _ := r.standing(); l != nil {
-		s.Last = told[l]
+
+	if l, _ := history.stateDecidingLease(); l != nil {
+		s.Last = deliveryByLease[l]
 	}
-	s.ByClock = r.byClock
-	if r.letter != nil {
-		s.Letter = events[*r.letter].DeadLetter(s.Record.Offset)
+
+	s.ByClock = history.orderedByClock
+	if history.deadLetter != nil {
+		s.DeadLetter = events[*history.deadLetter].DeadLetter(s.Record.Offset)
 	}
-	return r.latest()
+	return history.summarizeAsLatest()
 }
 
 // addStep adds the step of a fact that was just applied to the delivery's lease.
 func (d *Delivery) addStep(s Step, f *fact, l *lease) {
 	s.Renewed = d.Renewals > 0
-	s.Again = s.Late && l.answered
+	s.IsRepeatedAck = s.Late && l.ackApplied
 	d.Steps = append(d.Steps, s)
-	if f.kind == kindRenew && f.is(noError) && !s.Late {
+	if f.kind == kindRenew && f.hasAny(flagNoError) && !s.Late {
 		d.Renewals++
 	}
 	ended := s.Late || l.state != Acquired
-	if ended && d.Held == 0 && f.kind != kindLetter {
+	if ended && d.Held == 0 && f.kind != kindDeadLetter {
 		d.Held = s.Held
 	}
 }
 
 func newStep(e *Event, offset int64, f *fact, l *lease, late bool) Step {
-	s := Step{Event: e, At: e.At(), Letter: e.DeadLetter(offset), Late: late, Expired: f.is(lockExpired)}
-	s.Asked, s.Sent = e.Ack.Types(offset)
-	if s.Expired && l.until > 0 && l.until < f.at { // the log notices the end only later
-		s.At = l.until.Std().UTC()
+	s := Step{Event: e, At: e.At(), DeadLetter: e.DeadLetter(offset), Late: late, Expired: f.hasAny(flagLockExpired)}
+	s.ClientAckType, s.ForwardedAckType = e.Ack.Types(offset)
+	if s.Expired && l.lockEnd > 0 && l.lockEnd < f.at { // the log notices the end only later
+		s.At = l.lockEnd.Std().UTC()
 	}
-	if l.acquired > 0 {
-		s.Held = micros.FromTime(s.At).Sub(l.acquired).Std()
+	if l.acquiredAt > 0 {
+		s.Held = micros.FromTime(s.At).Sub(l.acquiredAt).Std()
 	}
 	return s
 }
 
-// end sets the final state and the gaps.
-func (s *Story) end(latest *Latest, log *Log, unanswered coverage.Unanswered) {
+// setResultAndGaps sets the final state and the gaps.
+func (s *Story) setResultAndGaps(latest *Latest, log *Log, unanswered coverage.Unanswered) {
 	group := s.Record.Group
-	in := Scope{Group: group, End: micros.FromTime(log.End), HighestCount: log.HighestCounts[group], Streams: map[string]bool{}, Lacks: log.Lacks}
-	in.Unanswered = unanswered
-	maps.Copy(in.Streams, log.GroupStreams[group])
+	scope := Scope{
+		Group:        group,
+		End:          micros.FromTime(log.End),
+		HighestCount: log.HighestCounts[group],
+		Streams:      map[string]bool{},
+		Gaps:         log.Gaps,
+	}
+
+	scope.Unanswered = unanswered
+	maps.Copy(scope.Streams, log.GroupStreams[group])
 	for _, d := range s.Deliveries {
-		in.Streams[d.To.Origin()], in.HighestCount = true, max(in.HighestCount, d.Count)
+		scope.Streams[d.To.Origin()], scope.HighestCount = true, max(scope.HighestCount, d.Count)
 	}
+
 	s.latest = *latest
-	s.scope = in
-	s.Result, s.Lacks = latest.Result(&in), s.unseen()
-	if latest.overdue(&in) {
-		s.Lacks = append(s.Lacks, coverage.Gap{What: "what happened when the lock expired", From: latest.Until.Std().UTC(), Proxy: coverage.ProxyOf(latest.Holder().Stream)})
+	s.scope = scope
+	s.Result, s.Gaps = latest.Result(&scope), s.findMissingDeliveries()
+	if latest.isLapseEventOverdue(&scope) {
+		s.Gaps = append(s.Gaps, coverage.Gap{
+			What:  "what happened when the lock expired",
+			From:  latest.Until.Std().UTC(),
+			Proxy: coverage.ProxyOf(latest.Holder().Stream),
+		})
 	}
-	for _, gap := range log.Lacks {
-		mayHideState := !s.State.Settled() && latest.open().hiddenBy(&gap, &in)
-		if mayHideState || gap.MayConcernGroup(in.Group, in.Streams) && s.overlaps(&gap) {
-			s.Lacks = append(s.Lacks, gap)
+
+	for _, gap := range log.Gaps {
+		mayHideState := !s.State.Settled() && latest.asUnsettledRecord().mayHaveChangedInGap(&gap, &scope)
+		if mayHideState || (gap.MayConcernGroup(scope.Group, scope.Streams) && s.mayMissEventsInGap(&gap)) {
+			s.Gaps = append(s.Gaps, gap)
 		}
 	}
-	s.Lacks = foldLacks(s.Lacks)
+	s.Gaps = collapseMiddleGaps(s.Gaps)
 }
 
 // SetLimit decides the state again, with the delivery limit that the brokers have reported.
@@ -247,11 +288,11 @@ func (s *Story) SetLimit(limit int) {
 	s.Result = s.latest.Result(&s.scope)
 }
 
-// MayBeGivenUp reports whether the record's last delivery may have ended without an event that shows it.
-func (s *Story) MayBeGivenUp() bool { return s.Cause == BrokerGone || s.Cause == UnansweredFetch }
+// MayBeArchived reports whether the record's last delivery may have ended without an event that shows it.
+func (s *Story) MayBeArchived() bool { return s.Cause == BrokerGone || s.Cause == UnansweredFetch }
 
-// overlaps reports whether a gap may hide events from before the last one of the story.
-func (s *Story) overlaps(gap *coverage.Gap) bool {
+// mayMissEventsInGap reports whether a gap may hide events from before the last one of the story.
+func (s *Story) mayMissEventsInGap(gap *coverage.Gap) bool {
 	first := s.Deliveries[0]
 	endedBeforeFirstDelivery := first.Count == 1 && !gap.To.IsZero() && gap.To.Before(first.Began())
 	if endedBeforeFirstDelivery || gap.From.After(s.Events[len(s.Events)-1].At()) {

@@ -8,7 +8,11 @@ import (
 
 // The members that the rule has not met may have stopped, and lifting it would not bring them back.
 func TestTakeOutDoesNotHideThatNoMemberIsLeft(t *testing.T) {
-	takeOut := &limitlog.Limit{Terms: limitlog.Terms{Group: "billing", Pause: true, Leave: true}, State: limitlog.Active}
+	takeOut := &limitlog.Limit{
+		Terms: limitlog.Terms{Group: "billing", Pause: true, Leave: true},
+		State: limitlog.Active,
+	}
+
 	u := Undelivered{
 		Record: Record{Group: "billing", Offset: 800},
 		Group:  &SourceGroup{Started: true, Start: 723, Unassigned: true},

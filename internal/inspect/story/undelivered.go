@@ -14,19 +14,21 @@ type Reason string
 
 // The reasons.
 const (
-	NoSuchOffset    Reason = "no_such_offset"   // the topic has no such partition, or it ends before the offset
-	NotARecord      Reason = "no_record"        // the offset has a transaction marker, or its record was compacted away
-	Expired         Reason = "expired"          // the topic no longer has the offset
-	Aborted         Reason = "aborted"          // its transaction was aborted, and the group reads only committed records
-	OpenTransaction Reason = "open_transaction" // the group reads only committed records, and a transaction is open at or before it
-	NoGroup         Reason = "no_group"         // no share group is known to read the partition
-	NoSuchGroup     Reason = "no_such_group"    // the brokers know no share group with the name
-	NotStarted      Reason = "not_started"      // the group has settled nothing in the partition
-	NoMembers       Reason = "no_members"       // the partition is assigned to no member of the group
-	Paused          Reason = "paused"           // the proxies pause the group
-	Blocked         Reason = "blocked"          // an older, unsettled record keeps the group from going on
-	NotReached      Reason = "not_reached"      // the group has not come this far
-	Passed          Reason = "passed"           // the group is beyond the record: it skipped it, or got it unseen
+	NoSuchOffset Reason = "no_such_offset" // the topic has no such partition, or it ends before the offset
+	NotARecord   Reason = "no_record"      // the offset has a transaction marker, or its record was compacted away
+	Expired      Reason = "expired"        // the topic no longer has the offset
+	// its transaction was aborted, and the group reads only committed records
+	Aborted Reason = "aborted"
+	// the group reads only committed records, and a transaction is open at or before it
+	OpenTransaction Reason = "open_transaction"
+	NoGroup         Reason = "no_group"      // no share group is known to read the partition
+	NoSuchGroup     Reason = "no_such_group" // the brokers know no share group with the name
+	NotStarted      Reason = "not_started"   // the group has settled nothing in the partition
+	NoMembers       Reason = "no_members"    // the partition is assigned to no member of the group
+	Paused          Reason = "paused"        // the proxies pause the group
+	Blocked         Reason = "blocked"       // an older, unsettled record keeps the group from going on
+	NotReached      Reason = "not_reached"   // the group has not come this far
+	Passed          Reason = "passed"        // the group is beyond the record: it skipped it, or got it unseen
 )
 
 // Content says what a topic has at an offset.
@@ -79,11 +81,11 @@ type Undelivered struct {
 	Group    *SourceGroup     // nil if the brokers returned nothing for the group
 	Others   []string         // for a missing group: the groups that do read the partition
 	Log      *Log
-	Lacks    []coverage.Gap // gaps in the log that may hide a delivery
+	Gaps     []coverage.Gap // gaps in the log that may hide a delivery
 }
 
 // The values of share.partition.max.record.locks: the default, and the lowest that brokers allow by default.
-const DefaultWindow, lowestWindow = 2000, 100
+const DefaultWindow, minWindow = 2000, 100
 
 // Reason returns why the record was not delivered, or "" if that is unknown.
 func (u *Undelivered) Reason() Reason {
@@ -106,69 +108,76 @@ func (u *Undelivered) Reason() Reason {
 			return NoGroup
 		}
 	}
+
 	started := group.Started || u.Progress.Started()
 	switch {
 	case group.Missing && !started:
 		return NoSuchGroup
-	case u.passed():
+	case u.hasGroupPassedOffset():
 		return Passed
 	case group.Unassigned && started:
 		return NoMembers
-	case u.blocked():
+	case u.isBlockedByOlderRecord():
 		return Blocked
-	case u.isLimited(pausesGroup):
+	case u.hasActiveLimit(pausesGroup):
 		return Paused
 	case started:
 		return NotReached
 	case u.Group != nil:
 		return NotStarted
 	}
+
 	return ""
 }
 
-// skipsAbortedRecords reports whether the group reads only committed records. If its isolation level is unknown, having passed the record counts as evidence.
+// skipsAbortedRecords reports whether the group reads only committed records. If its isolation level is unknown, having
+// passed the record counts as evidence.
 func (u *Undelivered) skipsAbortedRecords(group *SourceGroup) bool {
-	return group.ReadCommitted() || group.IsolationLevel == "" && u.passed()
+	return group.ReadCommitted() || (group.IsolationLevel == "" && u.hasGroupPassedOffset())
 }
 
-func (u *Undelivered) passed() bool {
+func (u *Undelivered) hasGroupPassedOffset() bool {
 	if g := u.Group; g != nil && g.Started {
 		switch {
-		case g.Start > u.Record.Offset || g.Lag != nil && *g.Lag+g.Deleted == 0:
+		case g.Start > u.Record.Offset || (g.Lag != nil && *g.Lag+g.Deleted == 0):
 			return true
-		case g.Lag != nil && *g.Lag+g.Deleted >= u.Source.End-g.Start: // nothing is settled, as after a reset to an earlier offset
+		case g.Lag != nil && *g.Lag+g.Deleted >= u.Source.End-g.Start:
+			// nothing is settled, as after a reset to an earlier offset
 			return false
 		}
 	}
 	return u.Progress.Started() && u.Progress.Highest.Offset > u.Record.Offset
 }
 
-// blocked reports whether the group has had all offsets that the broker hands out beyond the oldest unsettled one. A busy
-// group has that, too, but it has settled few of them, and its oldest record soon changes.
-func (u *Undelivered) blocked() bool {
+// isBlockedByOlderRecord reports whether the group has had all offsets that the broker hands out beyond the oldest
+// unsettled one. A busy group has that, too, but it has settled few of them, and its oldest record soon changes.
+func (u *Undelivered) isBlockedByOlderRecord() bool {
 	if u.Oldest == nil || !u.Progress.Started() {
 		return false
 	}
+
 	oldest := u.Oldest.Record.Offset
 	inWindow := u.Progress.Highest.Offset - oldest + 1
-	stalled := u.Log.End.Sub(u.Progress.Highest.At) > Noticed && !u.isLimited((*limitlog.Limit).Withholds)
+	stalled := u.Log.End.Sub(u.Progress.Highest.At) > MaxLapseLogDelay && !u.hasActiveLimit((*limitlog.Limit).Withholds)
+
 	unsettled := int64(0)
-	for _, r := range u.Progress.unsettled(oldest, ranges.Max) {
+	for _, r := range u.Progress.unsettledRanges(oldest, ranges.Max) {
 		unsettled += r.Size()
 	}
+
 	window := int64(DefaultWindow)
 	if u.Group != nil && u.Group.Window > 0 {
 		window = u.Group.Window
 	} else if stalled {
-		window = lowestWindow
+		window = minWindow
 	}
 	return inWindow >= window && (stalled || 2*unsettled <= inWindow)
 }
 
 // SetRelevantGaps sets u.Gaps to the gaps that may hide a delivery of the record to the group.
-func (u *Undelivered) FindLacks(gaps []coverage.Gap) {
+func (u *Undelivered) SetRelevantGaps(gaps []coverage.Gap) {
 	const clockMargin = time.Minute
-	in := Scope{Group: u.Record.Group, Streams: u.Log.GroupStreams[u.Record.Group]}
+	scope := Scope{Group: u.Record.Group, Streams: u.Log.GroupStreams[u.Record.Group]}
 	var from, to time.Time // when the delivery can have been, because first deliveries are in the order of offsets
 	if p := u.Progress; p.Started() {
 		for _, mark := range []Mark{p.Lowest, p.Highest} {
@@ -179,15 +188,18 @@ func (u *Undelivered) FindLacks(gaps []coverage.Gap) {
 			}
 		}
 	}
-	u.Lacks = nil
+
+	u.Gaps = nil
 	for _, gap := range gaps {
 		end := cmp.Or(gap.To, gap.From) // a proxy that has fallen silent has most likely died then
 		tooEarly := !end.IsZero() && end.Before(from)
-		tooLate := !to.IsZero() && gap.From.After(to) && !gap.From.Equal(gap.To) // a crash has only the time of the next start
-		ofAnyRun := gap                                                          // a run may have died with its first events about the group
+		// a crash has only the time of the next start
+		tooLate := !to.IsZero() && gap.From.After(to) && !gap.From.Equal(gap.To)
+		// a run may have died with its first events about the group
+		ofAnyRun := gap
 		ofAnyRun.Stream = ""
-		if ofAnyRun.MayConcernGroup(in.Group, in.Streams) && !tooEarly && !tooLate {
-			u.Lacks = append(u.Lacks, gap)
+		if ofAnyRun.MayConcernGroup(scope.Group, scope.Streams) && !tooEarly && !tooLate {
+			u.Gaps = append(u.Gaps, gap)
 		}
 	}
 }

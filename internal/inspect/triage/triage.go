@@ -1,4 +1,5 @@
-// Package triage sums up a report in one row for each group, in the order in which a person should look at them. Start with Groups.
+// Package triage sums up a report in one row for each group, in the order in which a person should look at them. Start
+// with Groups.
 package triage
 
 import (
@@ -31,9 +32,10 @@ const (
 // abandonedAfter keeps a short period from making an outage of all members look normal.
 const abandonedAfter = 10 * time.Minute
 
-var urgency = []State{Ongoing, Unknown, Ended, Steady, NotChecked, OK}
+var statesByUrgency = []State{Ongoing, Unknown, Ended, Steady, NotChecked, OK}
 
-// Group is the row of a group. Kind, Cause and Text come from its leading finding. So is Since, unless the trouble has ended: then Since and Until span all of it.
+// Group is the row of a group. Kind, Cause and Text come from its leading finding. So is Since, unless the trouble has
+// ended: then Since and Until span all of it.
 type Group struct {
 	Group    string            `json:"group"`
 	State    State             `json:"state"`
@@ -57,7 +59,7 @@ type Group struct {
 	// AlsoSteady has the kinds of the findings that go on at their usual rate, behind a more urgent one.
 	AlsoSteady []findings.Kind `json:"also_steady,omitempty"`
 	// Checks has the worst check results of its topics.
-	Checks map[findings.Question]findings.Answer `json:"checks"`
+	Checks map[findings.Question]findings.CheckResult `json:"checks"`
 }
 
 // Underlying is a finding that goes on beside a limit, or went on until shortly before it.
@@ -77,23 +79,26 @@ type LongWait struct {
 	LagTrend        findings.Trend `json:"lag_trend,omitempty"`
 }
 
-func longWaitOf(topics []findings.Topic) *LongWait {
-	t := slices.MaxFunc(topics, func(a, b findings.Topic) int { return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs) })
+func findLongestWait(topics []findings.Topic) *LongWait {
+	t := slices.MaxFunc(topics, func(a, b findings.Topic) int {
+		return cmp.Compare(a.OldestWaitingMs, b.OldestWaitingMs)
+	})
 	if t.OldestWaitingMs <= time.Minute.Milliseconds() {
 		return nil
 	}
-	return &LongWait{t.Topic, t.OldestWaitingMs, t.Lag, t.LagTrend}
+	return &LongWait{Topic: t.Topic, OldestWaitingMs: t.OldestWaitingMs, Lag: t.Lag, LagTrend: t.LagTrend}
 }
 
 // InTrouble reports whether the group has a finding.
 func (g *Group) InTrouble() bool { return g.Kind != "" }
 
-// Solved reports whether the problem behind a limit has ended, and only deliberate limits remain. Redeliveries beside
+// IsSolved reports whether the problem behind a limit has ended, and only deliberate limits remain. Redeliveries beside
 // that problem do not count, because any restart of a consumer can cause them.
-func (g *Group) Solved(r *findings.Report) bool {
+func (g *Group) IsSolved(r *findings.Report) bool {
 	if g.Underlying == nil || g.Underlying.Ongoing {
 		return false
 	}
+
 	for _, i := range g.Findings {
 		f := &r.Findings[i]
 		if f.Kind == findings.Repeated {
@@ -103,10 +108,11 @@ func (g *Group) Solved(r *findings.Report) bool {
 		_, slowStart := f.Causes[event.ReasonEasing]
 		hasDeliberateCause := byRule || slowStart
 		deliberate := f.Kind == findings.Limited && f.Urgent == "" && hasDeliberateCause
-		if state := g.stateOf(f, r); !deliberate && state != Ended && state != Steady {
+		if state := g.classifyFinding(f, r); !deliberate && state != Ended && state != Steady {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -116,49 +122,66 @@ func Groups(r *findings.Report) []Group {
 	for _, t := range r.Topics {
 		topics[t.Group] = append(topics[t.Group], t)
 	}
+
 	found := map[string][]int{}
 	for i := range r.Findings {
 		group := r.Findings[i].Group
 		found[group] = append(found[group], i)
 	}
+
 	rows := []Group{}
 	for name, own := range topics {
-		g := Group{Group: name, State: OK, Findings: found[name], Checks: findings.Worst(own), LongWait: longWaitOf(own)}
+		g := Group{
+			Group:    name,
+			State:    OK,
+			Findings: found[name],
+			Checks:   findings.WorstCheckResults(own),
+			LongWait: findLongestWait(own),
+		}
+
 		if slices.Contains(slices.Collect(maps.Values(g.Checks)), findings.NotChecked) {
 			g.State = NotChecked
 		}
+
 		for _, t := range own {
 			for i := range findings.TimelineParts {
 				g.Timeline.Accepted[i] += t.Timeline.Accepted[i]
 				g.Timeline.Failed[i] += t.Timeline.Failed[i]
 			}
 		}
+
 		if len(g.Findings) > 0 {
-			g.addFindings(r)
+			g.summarizeFindings(r)
 		}
 		rows = append(rows, g)
 	}
+
 	slices.SortFunc(rows, func(a, b Group) int {
-		return cmp.Or(compareStates(a.State, b.State), cmp.Compare(b.Records, a.Records), strings.Compare(a.Group, b.Group))
+		return cmp.Or(compareByUrgency(a.State, b.State), cmp.Compare(b.Records, a.Records),
+			strings.Compare(a.Group, b.Group))
 	})
 	return rows
 }
 
-func compareStates(a, b State) int { return slices.Index(urgency, a) - slices.Index(urgency, b) }
+func compareByUrgency(a, b State) int {
+	return slices.Index(statesByUrgency, a) - slices.Index(statesByUrgency, b)
+}
 
-// addFindings relies on the order of a report, which has causes before their effects.
-func (g *Group) addFindings(r *findings.Report) {
-	state := func(i int) State { return g.stateOf(&r.Findings[i], r) }
-	slices.SortStableFunc(g.Findings, func(a, b int) int { return compareStates(state(a), state(b)) })
+// summarizeFindings relies on the order of a report, which has causes before their effects.
+func (g *Group) summarizeFindings(r *findings.Report) {
+	state := func(i int) State { return g.classifyFinding(&r.Findings[i], r) }
+	slices.SortStableFunc(g.Findings, func(a, b int) int { return compareByUrgency(state(a), state(b)) })
 	lead := &r.Findings[g.Findings[0]]
 	g.State = state(g.Findings[0])
 	g.Kind = lead.Kind
-	g.Cause = causeOf(lead)
+	g.Cause = describeCause(lead)
 	g.Text = lead.Text
 	g.Since = lead.Since
+
 	if lead.Kind == findings.Limited {
-		g.findUnderlying(r)
+		g.findProblemBehindLimit(r)
 	}
+
 	for _, i := range g.Findings {
 		f := &r.Findings[i]
 		if state(i) != g.State {
@@ -173,6 +196,7 @@ func (g *Group) addFindings(r *findings.Report) {
 		if g.State == Ended && !f.Since.IsZero() && f.Since.Before(g.Since) {
 			g.Since = f.Since
 		}
+
 		g.Records = max(g.Records, f.Records)
 		if f.Kind != g.Kind && !slices.Contains(g.Also, f.Kind) {
 			g.Also = append(g.Also, f.Kind)
@@ -180,32 +204,43 @@ func (g *Group) addFindings(r *findings.Report) {
 	}
 }
 
-// findUnderlying looks back from the earliest limit, because a pause and the slow start after it are two limits.
-func (g *Group) findUnderlying(r *findings.Report) {
+// findProblemBehindLimit looks back from the earliest limit, because a pause and the slow start after it are two
+// limits.
+func (g *Group) findProblemBehindLimit(r *findings.Report) {
 	const shortlyBefore = 10 * time.Minute
 	began := g.Since
 	for _, i := range g.Findings {
-		if f := &r.Findings[i]; f.Kind == findings.Limited && f.Since.Before(began) && began.Sub(f.Until) < time.Minute {
+		if f := &r.Findings[i]; f.Kind == findings.Limited && f.Since.Before(began) &&
+			began.Sub(f.Until) < time.Minute {
 			began = f.Since
 		}
 	}
+
 	for _, i := range slices.Sorted(slices.Values(g.Findings)) { // causes come before their effects
 		f := &r.Findings[i]
-		isTrouble := f.Kind != findings.Limited && f.Kind != findings.LogIncomplete && g.stateOf(f, r) != Steady
+		isTrouble := f.Kind != findings.Limited && f.Kind != findings.LogIncomplete && g.classifyFinding(f, r) != Steady
 		if isTrouble && (f.Ongoing || began.Sub(f.Until) < shortlyBefore) {
-			g.Underlying = &Underlying{f.Kind, causeOf(f), f.Text, f.Ongoing, i}
+			g.Underlying = &Underlying{
+				Kind:    f.Kind,
+				Cause:   describeCause(f),
+				Text:    f.Text,
+				Ongoing: f.Ongoing,
+				Finding: i,
+			}
 			return
 		}
 	}
 }
 
-func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
+func (g *Group) classifyFinding(f *findings.Finding, r *findings.Report) State {
 	fresh := !f.Since.IsZero() && r.To.Sub(f.Since) < abandonedAfter
 	hasNoLoggedWork := r.Lines > 0 && g.Timeline == findings.Timeline{}
 	abandoned := f.Causes[findings.CauseNoMembers] > 0 && hasNoLoggedWork && !fresh
+
 	// A rise of Rejects has a finding of its own, and a large share makes the check inconclusive.
 	onlyRejects := f.Kind == findings.Lost && f.Causes[ledger.CauseRejected] == f.Records
 	followsRise := f.EffectOf == findings.Failing || f.EffectOf == findings.Outlier
+
 	usual := onlyRejects && !followsRise && g.Checks[findings.Succeeds] != findings.NotChecked
 	switch {
 	case abandoned, usual && !g.beganInPeriod(f, r) && !g.hasDeadLetters(r):
@@ -220,7 +255,9 @@ func (g *Group) stateOf(f *findings.Finding, r *findings.Report) State {
 
 // hasDeadLetters reports whether the group keeps what it rejects. A loss is then a fault, at any rate of Rejects.
 func (g *Group) hasDeadLetters(r *findings.Report) bool {
-	return slices.ContainsFunc(r.Topics, func(t findings.Topic) bool { return t.Group == g.Group && t.DeadLettered > 0 })
+	return slices.ContainsFunc(r.Topics, func(t findings.Topic) bool {
+		return t.Group == g.Group && t.DeadLettered > 0
+	})
 }
 
 // beganInPeriod reports whether so much work went well before a finding that its rate cannot have been the same.
@@ -238,15 +275,15 @@ func (g *Group) beganInPeriod(f *findings.Finding, r *findings.Report) bool {
 	return f.Records >= manyMissing && f.Records*before > manyMissing*since
 }
 
-// causeOf returns what tells a finding from others of its kind.
-func causeOf(f *findings.Finding) string {
+// describeCause returns what tells a finding from others of its kind.
+func describeCause(f *findings.Finding) string {
 	if f.Or != "" {
-		return subjectOf(f) + " or " + f.Or
+		return describeMainSuspect(f) + " or " + f.Or
 	}
-	return subjectOf(f)
+	return describeMainSuspect(f)
 }
 
-func subjectOf(f *findings.Finding) string {
+func describeMainSuspect(f *findings.Finding) string {
 	switch {
 	case f.Error != "":
 		return f.Error
@@ -265,5 +302,6 @@ func subjectOf(f *findings.Finding) string {
 	case f.Partition != nil:
 		return fmt.Sprint(f.Topic, "/", *f.Partition)
 	}
+
 	return cmp.Or(f.Proxy, f.Topic)
 }

@@ -11,27 +11,28 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// addControl records what a control event says about the log.
-func (v *Verifier) addControl(l *line) {
+// addControlEvent records what a control event says about the log.
+func (v *Verifier) addControlEvent(l *line) {
 	if l.damage == "" && string(l.ControlKind()) != event.KindDigest {
-		v.readControl(l)
+		v.applyStartStopOrGap(l)
 	}
 	if auditdigest.In(l.text) {
 		v.addDigest(l)
 	}
 }
 
-func (v *Verifier) readControl(l *line) {
+func (v *Verifier) applyStartStopOrGap(l *line) {
 	r := l.run
 	e, err := event.Parse(l.text)
 	if err != nil || e.Control == nil {
 		// Programs that embed the proxy write control events of their own kinds, with any fields.
 		kinds := []string{"", event.KindStart, event.KindStop, event.KindGap, event.KindMissed}
 		if slices.Contains(kinds, string(l.ControlKind())) {
-			v.problem(Changed, r, l.mark(), "was changed: it is a control event that cannot be read")
+			v.reportProblem(Changed, r, l.toRef(), "was changed: it is a control event that cannot be read")
 		}
 		return
 	}
+
 	switch e.Control.Kind {
 	case event.KindStart:
 		var more struct {
@@ -41,25 +42,27 @@ func (v *Verifier) readControl(l *line) {
 				UnknownEnd string `json:"unknown_end"`
 			}
 		}
+
 		if json.Unmarshal(l.text, &more) != nil {
-			v.problem(Changed, r, l.mark(), "was changed: it is a start event that cannot be read")
+			v.reportProblem(Changed, r, l.toRef(), "was changed: it is a start event that cannot be read")
 			return
 		}
-		r.start = l.mark()
+
+		r.start = l.toRef()
 		r.sinks = more.Control.Sinks
-		r.announced = more.Control.Every != nil
+		r.announcesDigests = more.Control.Every != nil
 		r.previous = e.Control.Previous
 		r.unknownEnd = more.Control.UnknownEnd
 	case event.KindStop:
-		r.stop = l.mark()
+		r.stop = l.toRef()
 	case event.KindGap, event.KindMissed:
-		r.gaps = append(r.gaps, v.addGap(r, l.mark(), e))
+		r.writtenGaps = append(r.writtenGaps, v.addGap(r, l.toRef(), e))
 	}
 }
 
-// isSink reports whether the name of a sink fits a log. Files may have moved to another directory, and a topic may be a
-// mirror.
-func (l *Log) isSink(name string) bool {
+// matchesSinkName reports whether the name of a sink fits a log. Files may have moved to another directory, and a topic
+// may be a mirror.
+func (l *Log) matchesSinkName(name string) bool {
 	if l.Topic {
 		return strings.HasPrefix(name, "kafka:")
 	}
@@ -67,31 +70,38 @@ func (l *Log) isSink(name string) bool {
 	return ok && path.Base(strings.ReplaceAll(file, `\`, "/")) == l.Name
 }
 
-// native reports whether the run's start event says that it has written this very log.
-func (r *run) native() bool { return r.lines > 0 && slices.ContainsFunc(r.sinks, r.log().isSink) }
-
-// mayRepeat reports whether this log can be the run's standard output. Nobody can read that back, so the next run writes
-// again what was on its way when the process ended.
-func (r *run) mayRepeat() bool {
-	return !r.native() && slices.ContainsFunc(r.sinks, func(sink string) bool { return !strings.Contains(sink, ":") })
+// listsThisLogAsSink reports whether the run's start event says that it has written this very log.
+func (r *run) listsThisLogAsSink() bool {
+	return r.lineCount > 0 && slices.ContainsFunc(r.sinks, r.containingLog().matchesSinkName)
 }
 
-// reportedPredecessorEnd returns what a run says about the end of the run before it. isThisLog is true if the statement is about the log under verification. A new file and a dump of standard output have no entry of their own in the start event. Then the other sinks or a digest name the run.
-func (r *run) previousEnd() (end event.Previous, own bool) {
+// mayBeStdoutCapture reports whether this log can be the run's standard output. Nobody can read that back, so the next
+// run writes again what was on its way when the process ended.
+func (r *run) mayBeStdoutCapture() bool {
+	return !r.listsThisLogAsSink() && slices.ContainsFunc(r.sinks, func(sink string) bool {
+		return !strings.Contains(sink, ":")
+	})
+}
+
+// reportedPredecessorEnd returns what a run says about the end of the run before it. isThisLog is true if the statement
+// is about the log under verification. A new file and a dump of standard output have no entry of their own in the start
+// event. Then the other sinks or a digest name the run.
+func (r *run) reportedPredecessorEnd() (end event.Previous, own bool) {
 	var owns, others []event.Previous
 	torn := false
 	for _, p := range r.previous {
-		isOwn := r.log().isSink(p.Sink)
-		mayBeThisLog := isOwn || !r.native()
-		torn = torn || p.Torn && mayBeThisLog
+		isOwn := r.containingLog().matchesSinkName(p.Sink)
+		mayBeThisLog := isOwn || !r.listsThisLogAsSink()
+		torn = torn || (p.Torn && mayBeThisLog)
 		switch {
 		case p.Stream == "":
 		case isOwn:
 			owns = append(owns, p)
-		case !r.log().Topic:
+		case !r.containingLog().Topic:
 			others = append(others, p)
 		}
 	}
+
 	entries := owns
 	if len(owns) == 0 {
 		entries = others
@@ -102,78 +112,91 @@ func (r *run) previousEnd() (end event.Previous, own bool) {
 	if slices.ContainsFunc(entries, func(p event.Previous) bool { return p.Stream != end.Stream }) {
 		end = event.Previous{}
 	}
-	if end.Stream == "" && len(r.recovered) > 0 && !r.log().Topic {
-		b := r.recovered[len(r.recovered)-1]
-		end = event.Previous{Stream: b.of.id, Seq: b.covers.last, Ended: event.CutOff}
+	if end.Stream == "" && len(r.recoveredBlocks) > 0 && !r.containingLog().Topic {
+		b := r.recoveredBlocks[len(r.recoveredBlocks)-1]
+		end = event.Previous{Stream: b.coveredRun.id, Seq: b.covers.last, Ended: event.CutOff}
 	}
+
 	end.Torn = torn
 	return end, len(owns) == 1
 }
 
-// link connects a run with the one that its start event names.
-func (v *Verifier) link(r *run) {
+// linkToPredecessor connects a run with the one that its start event names.
+func (v *Verifier) linkToPredecessor(r *run) {
 	if r.start.seq == 0 {
 		return
 	}
-	end, own := r.previousEnd()
+
+	end, own := r.reportedPredecessorEnd()
 	if end.Stream == "" || end.Stream == r.id {
 		return
 	}
-	before := v.run(end.Stream)
+
+	before := v.getOrAddRun(end.Stream)
 	r.predecessor = before
 	before.successor = r
+
 	switch {
 	case !own && len(r.sinks) > 1 && end.Ended != event.Stopped:
-		// At a crash, each sink has reached a different line. What this sink is missing beyond the digests is written again.
+		// At a crash, each sink has reached a different line. What this sink is missing beyond the digests is written
+		// again.
 	case v.topic == nil:
-		before.claim(end.Seq, r.start)
+		before.markWrittenUpTo(end.Seq, r.start)
 	case r.sentTo > 0: // until then, the start event may have overtaken the earlier run's lines in other partitions
-		before.claim(end.Seq, r.start)
+		before.markWrittenUpTo(end.Seq, r.start)
 		before.sentTo = max(before.sentTo, end.Seq)
 	}
 }
 
-// findOlder sets run.older. Rotation removes the oldest file first. So if a log has one writer at a time, and has lines of
-// an older run, no line of a later run can have expired.
-func (v *Verifier) findOlder() {
+// linkOlderRunsInFiles sets run.older. Rotation removes the oldest file first. So if a log has one writer at a time,
+// and has lines of an older run, no line of a later run can have expired.
+func (v *Verifier) linkOlderRunsInFiles() {
 	for _, runs := range v.runsByWriter() {
 		slices.SortStableFunc(runs, func(a, b *run) int {
-			return cmp.Or(cmp.Compare(a.first.written, b.first.written), cmp.Compare(a.last.written, b.last.written))
+			return cmp.Or(cmp.Compare(a.first.writtenAt, b.first.writtenAt),
+				cmp.Compare(a.last.writtenAt, b.last.writtenAt))
 		})
+
 		shared := false
 		for i := 1; i < len(runs); i++ {
-			shared = shared || runs[i].first.written < runs[i-1].last.written
+			shared = shared || runs[i].first.writtenAt < runs[i-1].last.writtenAt
 		}
+
 		for i := 1; i < len(runs); i++ {
 			runs[i].older = nil
-			if older := runs[i-1]; !shared && (older.native() || older.instance() == runs[i].instance()) {
+			if older := runs[i-1]; !shared &&
+				(older.listsThisLogAsSink() || older.instancePrefix() == runs[i].instancePrefix()) {
 				runs[i].older = older
 			}
 		}
 	}
 }
 
-// writer is a log, or the part of it that one instance has written.
-type writer struct {
+// logWriter is a log, or the part of it that one instance has written.
+type logWriter struct {
 	log      *Log
 	instance string
 }
 
 // runsByWriter groups the runs outside topics. A log collector mixes the standard output of many instances, so there
 // each instance has a group of its own.
-func (v *Verifier) runsByWriter() map[writer][]*run {
-	runs := slices.DeleteFunc(slices.Clone(v.runs), func(r *run) bool { return r.lines == 0 || r.log().Topic })
+func (v *Verifier) runsByWriter() map[logWriter][]*run {
+	runs := slices.DeleteFunc(slices.Clone(v.runs), func(r *run) bool {
+		return r.lineCount == 0 || r.containingLog().Topic
+	})
 	hasStdout := map[*Log]bool{}
 	isSink := map[*Log]bool{}
+
 	for _, r := range runs {
-		hasStdout[r.log()] = hasStdout[r.log()] || r.mayRepeat()
-		isSink[r.log()] = isSink[r.log()] || r.native()
+		hasStdout[r.containingLog()] = hasStdout[r.containingLog()] || r.mayBeStdoutCapture()
+		isSink[r.containingLog()] = isSink[r.containingLog()] || r.listsThisLogAsSink()
 	}
-	groups := map[writer][]*run{}
+
+	groups := map[logWriter][]*run{}
 	for _, r := range runs {
-		w := writer{log: r.log()}
+		w := logWriter{log: r.containingLog()}
 		if hasStdout[w.log] && !isSink[w.log] {
-			w.instance = r.instance()
+			w.instance = r.instancePrefix()
 		}
 		groups[w] = append(groups[w], r)
 	}

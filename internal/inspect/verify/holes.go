@@ -10,56 +10,61 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// reason returns why numbers that no gap event accounts for are absent. This is the rule of the package: each case but the
-// last names its evidence.
-func (v *Verifier) reason(r *run, hole span) string {
-	for _, a := range r.absent {
-		if a.numbers.has(hole.first) && a.numbers.has(hole.last) {
+// reasonForHole returns why numbers that no gap event accounts for are absent. This is the rule of the package: each
+// case but the last names its evidence.
+func (v *Verifier) reasonForHole(r *run, hole seqRange) string {
+	for _, a := range r.absenceNotes {
+		if a.seqs.contains(hole.first) && a.seqs.contains(hole.last) {
 			return a.reason // the export found this in the topic
 		}
 	}
+
 	if v.topic != nil {
 		// Partitions have lost records from their starts, and the lines were written before the oldest that are left.
 		lineBefore := r.holesIn(hole)[0].first - 1
 		oldEnough := lineBefore <= r.expiredTo
 		if lineBefore == 0 {
-			oldEnough = v.topic.mayHaveExpired(r.index.startStored)
+			oldEnough = v.topic.mayHaveExpired(r.index.startStoredAt)
 		}
+
 		switch {
 		case v.topic.offline != "": // an export must not excuse what it could not read
 		case oldEnough && hole.size() <= v.topic.expired:
 			return Expired
-		case hole.first > r.sentTo && (hole.first > 1 || r.first.seq <= overdueAfter): // no later digest or heartbeat says that they were sent
+		case hole.first > r.sentTo && (hole.first > 1 || r.first.seq <= overdueAfter):
+			// no later digest or heartbeat says that they were sent
 			return Unsent
 		}
 		return Missing
 	}
+
 	switch {
-	case hole.last < r.first.seq && r.mayBeginLate(): // the files begin here, and have nothing older
+	case hole.last < r.first.seq && r.mayStartHaveExpired(): // the files begin here, and have nothing older
 		return Expired
-	case r.diedWith(hole): // only a later run's gap event shows that the sequence numbers were given out
+	case r.diedBeforeWriting(hole): // only a later run's gap event shows that the sequence numbers were given out
 		return Unsent
-	case r.cutOffAfter(hole.first - 1): // the next run found that the file ended before them
+	case r.wasCutOffAfter(hole.first - 1): // the next run found that the file ended before them
 		return Lost
 	}
 	return Missing
 }
 
-// diedWith reports whether a run has ended without a stop, and nothing shows that these lines had left its memory.
-func (r *run) diedWith(hole span) bool {
+// diedBeforeWriting reports whether a run has ended without a stop, and nothing shows that these lines had left its
+// memory.
+func (r *run) diedBeforeWriting(hole seqRange) bool {
 	return r.stop.seq == 0 && hole.first > max(r.last.seq, r.writtenTo)
 }
 
-// cutOffAfter reports whether the next run has found a file that ended with this line, and without a stop.
-func (r *run) cutOffAfter(seq uint64) bool {
+// wasCutOffAfter reports whether the next run has found a file that ended with this line, and without a stop.
+func (r *run) wasCutOffAfter(seq uint64) bool {
 	return r.successor != nil && slices.ContainsFunc(r.successor.previous, func(p event.Previous) bool {
 		isCutOffFile := p.Ended == event.CutOff && strings.HasPrefix(p.Sink, "file:")
 		return p.Stream == r.id && p.Seq == seq && isCutOffFile
 	})
 }
 
-// mayBeginLate reports whether nothing in the files shows that the beginning of a run should be there.
-func (r *run) mayBeginLate() bool {
+// mayStartHaveExpired reports whether nothing in the files shows that the beginning of a run should be there.
+func (r *run) mayStartHaveExpired() bool {
 	if r.firstTorn > 0 && r.firstTorn < r.first.seq {
 		return false
 	}
@@ -67,21 +72,22 @@ func (r *run) mayBeginLate() bool {
 		return true
 	}
 	// An export has several proxies that may share a name, and begins each at a digest.
-	return r.beginsAtDigest() && !r.older.native() && !r.log().Rotated
+	return r.beginsAtDigest() && !r.older.listsThisLogAsSink() && !r.containingLog().Rotated
 }
 
 // beginsAtDigest reports whether the first line is a digest, and the next digest verifies all lines from there on.
 func (r *run) beginsAtDigest() bool {
-	n := r.blocksUpTo(r.first.seq)
+	n := r.countBlocksUpTo(r.first.seq)
 	return n > 0 && r.blocks[n-1].covers.first == r.first.seq && r.isVerified(r.first.seq)
 }
 
-// classifyAndReportHoles finds the reason for each absent sequence number of a run, and reports it as a problem or a doubt.
-func (v *Verifier) judgeHoles(r *run) {
+// classifyAndReportHoles finds the reason for each absent sequence number of a run, and reports it as a problem or a
+// doubt.
+func (v *Verifier) classifyAndReportHoles(r *run) {
 	var expired, unsent uint64
 	var excused []absence
-	for _, hole := range r.withoutLost() {
-		reason := v.reason(r, hole)
+	for _, hole := range r.holesWithoutGapEvent() {
+		reason := v.reasonForHole(r, hole)
 		switch reason {
 		case Missing:
 			v.reportHole(r, hole, Missing, "")
@@ -90,42 +96,54 @@ func (v *Verifier) judgeHoles(r *run) {
 			v.reportHole(r, hole, Lost, ": the proxy ended before it could write to this file")
 			continue
 		}
-		if hole.overlaps(r.scope) && (hole.first > 1 || v.beginningNeedsNote(r)) {
-			excused = appendAbsence(excused, absence{numbers: hole, reason: reason})
+
+		if hole.overlaps(r.scope) && (hole.first > 1 || v.missingStartNeedsExportNote(r)) {
+			excused = appendAbsence(excused, absence{seqs: hole, reason: reason})
 		}
+
 		filesWithoutSince := v.topic == nil && v.since == earliest
-		switch inPeriod := hole.within(r.core); {
-		case inPeriod.empty() || r.scope.empty():
+		switch inPeriod := hole.intersect(r.core); {
+		case inPeriod.isEmpty() || r.scope.isEmpty():
 		case reason == Unsent:
 			unsent += inPeriod.size()
 		case v.topic != nil && !v.topic.mayHaveExpired(v.since):
 		case filesWithoutSince && hole.first == 1 && r.beginsAtDigest():
 			// The period has no start, and the files are complete from this line on.
-			v.counts.wholeFrom = max(v.counts.wholeFrom, r.first.written)
+			v.counts.completeFrom = max(v.counts.completeFrom, r.first.writtenAt)
 		default:
 			expired += inPeriod.size()
 		}
 	}
-	r.excused = append(r.excused, excused...)
+
+	r.notesToExport = append(r.notesToExport, excused...)
 	switch {
 	case expired > 0 && expired == r.first.seq-1:
-		v.doubt(Expired, r, r.first, "%s begins with line %d at %v: earlier lines have expired, or were removed", r.id, r.first.seq, r.first.written)
+		v.reportDoubt(Expired, r, r.first, "%s begins with line %d at %v: earlier lines have expired, or were removed",
+			r.id, r.first.seq, r.first.writtenAt)
 	case expired > 0:
-		v.doubt(Expired, r, r.first, "%d lines of %s have expired, or were removed: they are as old as records that have left the topic", expired, r.id)
+		v.reportDoubt(Expired, r, r.first,
+			"%d lines of %s have expired, or were removed: they are as old as records that have left the topic",
+			expired, r.id)
 	}
+
 	switch {
-	case unsent > 0 && v.topic == nil && len(r.absent) == 0:
-		v.doubt(Unsent, r, r.last, "%d of the last lines of %s are absent: it died before it wrote them, and the next run has written the events that its journal had", unsent, r.id)
+	case unsent > 0 && v.topic == nil && len(r.absenceNotes) == 0:
+		v.reportDoubt(Unsent, r, r.last,
+			"%d of the last lines of %s are absent: it died before it wrote them, and the next run has written the events that its journal had",
+			unsent, r.id)
 	case unsent > 0:
-		v.doubt(Unsent, r, r.last, "%d of the newest lines of %s are absent: they are on their way to the topic, or the proxy died with them", unsent, r.id)
+		v.reportDoubt(Unsent, r, r.last,
+			"%d of the newest lines of %s are absent: they are on their way to the topic, or the proxy died with them",
+			unsent, r.id)
 	}
 }
 
-func (v *Verifier) reportHole(r *run, hole span, kind, remark string) {
+func (v *Verifier) reportHole(r *run, hole seqRange, kind, remark string) {
 	if hole.overlaps(r.scope) {
 		hole.first = max(hole.first, r.scope.first)
 	}
-	at := mark{seq: hole.first, at: r.last.at}
+
+	at := lineRef{seq: hole.first, at: r.last.at}
 	where := "after this place"
 	if place, ok := r.afterHole[hole.last+1]; ok {
 		at.at = place
@@ -133,100 +151,125 @@ func (v *Verifier) reportHole(r *run, hole span, kind, remark string) {
 	} else if hole.last < r.last.seq {
 		where = "somewhere before this place"
 	}
+
 	where += remark
 	if hole.size() == 1 {
-		v.problem(kind, r, at, "is missing %s", where)
+		v.reportProblem(kind, r, at, "is missing %s", where)
 	} else {
-		v.problem(kind, r, at, "and the %d after it are missing %s", hole.size()-1, where)
+		v.reportProblem(kind, r, at, "and the %d after it are missing %s", hole.size()-1, where)
 	}
 }
 
-// judgePrevious compares what a start event says about the run before it with that run.
-func (v *Verifier) judgePrevious(r *run) {
+// checkPredecessorRun compares what a start event says about the run before it with that run.
+func (v *Verifier) checkPredecessorRun(r *run) {
 	before := r.predecessor
-	if before == nil || r.start.written < v.since {
+	if before == nil || r.start.writtenAt < v.since {
 		return
 	}
-	if before.lines > 0 {
+
+	if before.lineCount > 0 {
 		// Another process may still be appending to the same file. Then the earlier run goes on after this start.
-		end, own := r.previousEnd()
+		end, own := r.reportedPredecessorEnd()
 		standsBefore := before.last.at.In == r.start.at.In && before.last.at.Number < r.start.at.Number
 		found := end.Seq
 		if end.Torn { // the torn line may have lacked only its line end, which the new run has added
 			found++
 		}
-		isEndReliable := own && r.announced && r.start.at.In.Ordered
+
+		isEndReliable := own && r.announcesDigests && r.start.at.In.Ordered
 		hasUnverifiedExtraLine := before.last.seq > found && !before.isVerified(before.last.seq)
 		if isEndReliable && standsBefore && hasUnverifiedExtraLine {
-			v.problem(Inserted, before, before.last, "was not there when the next run started")
+			v.reportProblem(Inserted, before, before.last, "was not there when the next run started")
 		}
 		return
 	}
+
 	switch {
-	case before.newer.seq > 0 || v.beganAfter(r):
+	case before.newerVersionLine.seq > 0 || v.beganAfterPeriod(r):
 		return
-	case len(before.lost) > 0 || before.reaches.seq == 0 && r.older != nil: // a gap event counts its lines, or this sink may have got none
+	case len(before.lost) > 0 || (before.highestAssigned.seq == 0 && r.older != nil):
+		// a gap event counts its lines, or this sink may have got none
 		return
-	case len(before.absent) > 0: // judgeAbsentRun reports it
+	case len(before.absenceNotes) > 0: // reportRunWithoutLines reports it
 		return
-	case r.older != nil && r.announced:
-		v.add(&finding{kind: Missing, run: r, mark: r.start, text: fmt.Sprintf("line 1 of %s follows the run %s, whose lines are all missing", r.id, before.id)})
+	case r.older != nil && r.announcesDigests:
+		v.addFinding(&finding{
+			kind:    Missing,
+			run:     r,
+			lineRef: r.start,
+			text:    fmt.Sprintf("line 1 of %s follows the run %s, whose lines are all missing", r.id, before.id),
+		})
 		return
-	case before.index.at.In != nil: // judgeAbsentRun knows more
+	case before.index.at.In != nil: // reportRunWithoutLines knows more
 	case v.since != earliest && (v.topic == nil || v.topic.mayHaveExpired(v.since)):
-		v.doubt(Expired, r, r.start, "%s began at %v, after the run %s, whose lines have expired or were removed", r.id, r.start.written, before.id)
+		v.reportDoubt(Expired, r, r.start, "%s began at %v, after the run %s, whose lines have expired or were removed",
+			r.id, r.start.writtenAt, before.id)
 	}
-	exportHasRestart := r.afterNamesake && r.scope.has(r.start.seq)
+
+	exportHasRestart := r.followsSameInstance && r.scope.contains(r.start.seq)
 	expiryIsPossible := v.topic == nil || v.topic.expired > 0
-	if exportHasRestart && !before.index.ranIn(v) && expiryIsPossible {
-		end, _ := r.previousEnd()
-		before.excused = append(before.excused, absence{numbers: span{1, end.Seq}, reason: Expired})
+	if exportHasRestart && !before.index.wasAliveInPeriod(v) && expiryIsPossible {
+		end, _ := r.reportedPredecessorEnd()
+		before.notesToExport = append(before.notesToExport, absence{
+			seqs:   seqRange{first: 1, last: end.Seq},
+			reason: Expired,
+		})
 	}
 }
 
-// judgeUnknownEnd adds a doubt about the time before a run that could not tell what its predecessor did last.
-func (v *Verifier) judgeUnknownEnd(r *run) {
+// reportUnknownPredecessorEnd adds a doubt about the time before a run that could not tell what its predecessor did
+// last.
+func (v *Verifier) reportUnknownPredecessorEnd(r *run) {
 	before := v.byID[r.unknownEnd]
-	endedWithoutStop := before != nil && before.lines != 0 && before.stop.seq == 0
-	if !endedWithoutStop || !v.overlaps(before.last.written, r.start.written) {
+	endedWithoutStop := before != nil && before.lineCount != 0 && before.stop.seq == 0
+	if !endedWithoutStop || !v.overlapsPeriod(before.last.writtenAt, r.start.writtenAt) {
 		return
 	}
-	v.doubt(UnknownEnd, before, before.last, "%s may have forwarded acknowledgements without a trace between %v and %v: it has no stop, and its journal was missing, or its disk was mounted again, as after a power cut or a disk that turned read-only",
-		before.id, before.last.written, r.start.written)
+	v.reportDoubt(UnknownEnd, before, before.last,
+		"%s may have forwarded acknowledgements without a trace between %v and %v: it has no stop, and its journal was missing, or its disk was mounted again, as after a power cut or a disk that turned read-only",
+		before.id, before.last.writtenAt, r.start.writtenAt)
 }
 
-// judgeEnd looks at what follows the last line of a run.
-func (v *Verifier) judgeEnd(r *run) {
+// checkRunEnd looks at what follows the last line of a run.
+func (v *Verifier) checkRunEnd(r *run) {
 	if r.stop.seq > 0 {
 		allowed := r.stop.seq
-		for _, g := range r.gaps { // a sink that recovers at the last moment gets its gap event after the stop
+		for _, g := range r.writtenGaps { // a sink that recovers at the last moment gets its gap event after the stop
 			if g.line.seq > r.stop.seq {
 				allowed++
 			}
 		}
-		if r.last.seq > allowed && r.digested {
-			v.problem(Inserted, r, r.last, "comes after the run's stop")
+		if r.last.seq > allowed && r.hasDigests {
+			v.reportProblem(Inserted, r, r.last, "comes after the run's stop")
 		}
 		return
 	}
-	x := &r.index
-	ended := r.successor != nil || x.replaced || x.stopped != 0 || r.endedByDigest()
-	r.cutOff = ended && x.stopped == 0 && r.after == 0
-	if ended || r.after > 0 || x.heartbeat >= v.until {
+
+	facts := &r.index
+	ended := r.successor != nil || facts.replaced || facts.stoppedAt != 0 || r.isLastDigestFromLaterRun()
+	r.cutOff = ended && facts.stoppedAt == 0 && r.firstSeqAfterPeriod == 0
+
+	if ended || r.firstSeqAfterPeriod > 0 || facts.lastHeartbeatAt >= v.until {
 		return
 	}
+
 	r.open = true
-	if v.until != latest && v.until > momentOf(time.Now()) && !r.scope.empty() {
-		v.doubt(Unsent, r, r.last, "%s may write more lines in the period, which has not ended yet", r.id)
+	if v.until != latest && v.until > toUnixMicros(time.Now()) && !r.scope.isEmpty() {
+		v.reportDoubt(Unsent, r, r.last, "%s may write more lines in the period, which has not ended yet", r.id)
 	}
-	if v.topic == nil || !x.ranIn(v) {
+	if v.topic == nil || !facts.wasAliveInPeriod(v) {
 		return
 	}
-	const silentAfter = moment(audittopic.SilentAfter/1000) + skew
-	if heard := max(x.heard, r.stored); heard+silentAfter < v.topic.now {
-		v.doubt(Silent, r, r.last, "%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent", r.id, heard)
+
+	const silentAfter = unixMicros(audittopic.SilentAfter/1000) + maxClockSkew
+	if heard := max(facts.lastSeenAt, r.lastStoredAt); heard+silentAfter < v.topic.now {
+		v.reportDoubt(Silent, r, r.last,
+			"%s fell silent at %v, without a stop: it died with its journal, or cannot reach the topic, so its last lines may be absent",
+			r.id, heard)
 	}
 }
 
-// endedByDigest reports whether a later run has written the last digest, as it does after a crash.
-func (r *run) endedByDigest() bool { return len(r.blocks) > 0 && r.blocks[len(r.blocks)-1].writer != r }
+// isLastDigestFromLaterRun reports whether a later run has written the last digest, as it does after a crash.
+func (r *run) isLastDigestFromLaterRun() bool {
+	return len(r.blocks) > 0 && r.blocks[len(r.blocks)-1].writer != r
+}

@@ -51,22 +51,24 @@ const (
 
 // Report is the result of a verification. Its counts are about the period.
 type Report struct {
-	Since        time.Time `json:"since,omitzero"`
-	Until        time.Time `json:"until,omitzero"`
-	Lines        int64     `json:"lines"`
-	Verified     int64     `json:"verified"` // lines that match a digest
-	Signatures   bool      `json:"signatures_checked"`
-	Index        bool      `json:"index_checked"`
-	Repeated     int64     `json:"repeated"`
-	Foreign      int64     `json:"foreign"`               // texts that are no audit events
-	Newer        int64     `json:"newer"`                 // lines and digests of a later release
-	Dropped      uint64    `json:"dropped_events"`        // events that never got a number, by the log's gap events
-	Lost         uint64    `json:"lost_events"`           // events that the sink of this log lost
-	Elsewhere    uint64    `json:"lost_events_elsewhere"` // events that other sinks lost
-	Arrived      uint64    `json:"arrived_events"`        // events that a gap event of this sink counts, although their lines are there
-	WholeFrom    time.Time `json:"whole_from,omitzero"`   // the latest time at which a run begins with a digest instead of its start
-	Begins       time.Time `json:"begins,omitzero"`       // the time of the first line, if the period begins before it
-	Ends         time.Time `json:"ends,omitzero"`         // the time of the last line, if the period ends after it
+	Since      time.Time `json:"since,omitzero"`
+	Until      time.Time `json:"until,omitzero"`
+	Lines      int64     `json:"lines"`
+	Verified   int64     `json:"verified"` // lines that match a digest
+	Signatures bool      `json:"signatures_checked"`
+	Index      bool      `json:"index_checked"`
+	Repeated   int64     `json:"repeated"`
+	Foreign    int64     `json:"foreign"`               // texts that are no audit events
+	Newer      int64     `json:"newer"`                 // lines and digests of a later release
+	Dropped    uint64    `json:"dropped_events"`        // events that never got a number, by the log's gap events
+	Lost       uint64    `json:"lost_events"`           // events that the sink of this log lost
+	Elsewhere  uint64    `json:"lost_events_elsewhere"` // events that other sinks lost
+	// events that a gap event of this sink counts, although their lines are there
+	Arrived uint64 `json:"arrived_events"`
+	// the latest time at which a run begins with a digest instead of its start
+	WholeFrom    time.Time `json:"whole_from,omitzero"`
+	Begins       time.Time `json:"begins,omitzero"` // the time of the first line, if the period begins before it
+	Ends         time.Time `json:"ends,omitzero"`   // the time of the last line, if the period ends after it
 	ProblemCount int64     `json:"problem_count"`
 	Problems     []Problem `json:"problems"` // the earliest ones, in the order of the log
 	DoubtCount   int64     `json:"doubt_count"`
@@ -84,8 +86,8 @@ type Report struct {
 // counts is what a Verifier counts before it makes its report.
 type counts struct {
 	Report
-	strays    int64 // texts that have nothing of an audit event
-	wholeFrom moment
+	nonEventLines int64 // texts that have nothing of an audit event
+	completeFrom  unixMicros
 }
 
 // Problem is a problem or a doubt, with its position in the log.
@@ -119,120 +121,133 @@ type Run struct {
 	Verified int64     `json:"verified"`
 	Digests  bool      `json:"digests"`
 	Stopped  bool      `json:"stopped"`
-	Open     bool      `json:"open"`             // nothing shows that it wrote no more lines in the period
-	CutOff   bool      `json:"cut_off"`          // it has ended without a stop
-	Unlinked bool      `json:"unlinked"`         // it follows a run in its file, and does not name it: a run between them would leave no trace
-	KeyID    string    `json:"key_id,omitempty"` // as the log claims it
+	Open     bool      `json:"open"`    // nothing shows that it wrote no more lines in the period
+	CutOff   bool      `json:"cut_off"` // it has ended without a stop
+	// it follows a run in its file, and does not name it: a run between them would leave no trace
+	Unlinked bool   `json:"unlinked"`
+	KeyID    string `json:"key_id,omitempty"` // as the log claims it
 }
 
 // finding is a problem or a doubt.
 type finding struct {
 	kind string
 	run  *run // may be nil
-	mark
-	text  string
-	doubt bool
-	// numbers is set for a problem that counts only if the period needs one of them.
-	numbers span
-	more    int64 // nearby problems of this kind that are only counted
+	lineRef
+	text    string
+	isDoubt bool
+	// seqs is set for a problem that counts only if the period needs one of them.
+	seqs       seqRange
+	extraCount int64 // nearby problems of this kind that are only counted
 }
 
-func (v *Verifier) add(f *finding) {
+func (v *Verifier) addFinding(f *finding) {
 	v.findings = append(v.findings, f)
-	if f.run != nil && !f.doubt {
+	if f.run != nil && !f.isDoubt {
 		f.run.problems = append(f.run.problems, f)
 	}
 }
 
-// problem records what is wrong with a line. Whether it concerns the period is known only at the end.
-func (v *Verifier) problem(kind string, r *run, at mark, format string, args ...any) {
+// reportProblem records what is wrong with a line. Whether it concerns the period is known only at the end.
+func (v *Verifier) reportProblem(kind string, r *run, at lineRef, format string, args ...any) {
 	if len(v.findings) >= maxFindings {
 		const kinds = 7
 		for _, f := range r.problems[max(len(r.problems)-kinds, 0):] {
-			isNearby := !f.numbers.empty() && f.seq <= at.seq && at.seq < f.seq+auditdigest.MaxLines
+			isNearby := !f.seqs.isEmpty() && f.seq <= at.seq && at.seq < f.seq+auditdigest.MaxLines
 			if f.kind == kind && isNearby {
-				f.numbers.last = max(f.numbers.last, at.seq)
-				f.more++
+				f.seqs.last = max(f.seqs.last, at.seq)
+				f.extraCount++
 				return
 			}
 		}
 	}
+
 	text := fmt.Sprintf("line %d of %s %s", at.seq, r.id, fmt.Sprintf(format, args...))
-	v.add(&finding{kind: kind, run: r, mark: at, text: text, numbers: span{at.seq, at.seq}})
+	v.addFinding(&finding{kind: kind, run: r, lineRef: at, text: text, seqs: seqRange{first: at.seq, last: at.seq}})
 }
 
-// doubt records what the evidence leaves open about the period.
-func (v *Verifier) doubt(kind string, r *run, at mark, format string, args ...any) {
-	v.add(&finding{kind: kind, run: r, mark: at, text: fmt.Sprintf(format, args...), doubt: true})
+// reportDoubt records what the evidence leaves open about the period.
+func (v *Verifier) reportDoubt(kind string, r *run, at lineRef, format string, args ...any) {
+	v.addFinding(&finding{kind: kind, run: r, lineRef: at, text: fmt.Sprintf(format, args...), isDoubt: true})
 }
 
-// counts reports whether a finding concerns the period.
-func (f *finding) counts() bool { return f.numbers.empty() || f.numbers.overlaps(f.run.scope) }
+// concernsPeriod reports whether a finding concerns the period.
+func (f *finding) concernsPeriod() bool { return f.seqs.isEmpty() || f.seqs.overlaps(f.run.scope) }
 
 // hasProblem reports whether a problem of the run concerns the period.
-func (r *run) hasProblem() bool { return slices.ContainsFunc(r.problems, (*finding).counts) }
+func (r *run) hasProblem() bool { return slices.ContainsFunc(r.problems, (*finding).concernsPeriod) }
 
-// byTime orders runs by their first lines. nil and runs without lines come first.
-func byTime(a, b *run) int {
+// compareRunsByStart orders runs by their first lines. nil and runs without lines come first.
+func compareRunsByStart(a, b *run) int {
 	a = cmp.Or(a, noRun)
 	b = cmp.Or(b, noRun)
-	return cmp.Or(cmp.Compare(a.first.written, b.first.written), cmp.Compare(a.id, b.id))
+	return cmp.Or(cmp.Compare(a.first.writtenAt, b.first.writtenAt), cmp.Compare(a.id, b.id))
 }
 
 var noRun = new(run)
 
-func (v *Verifier) report() Report {
+func (v *Verifier) buildReport() Report {
 	report := v.counts.Report
 	report.Signatures = v.keys != nil
 	report.Index = v.topic != nil && v.topic.indexed
+
 	if v.since != earliest {
-		report.Since = v.since.time()
+		report.Since = v.since.toTime()
 	}
 	if v.until != latest {
-		report.Until = v.until.time()
+		report.Until = v.until.toTime()
 	}
-	if v.counts.wholeFrom != 0 {
-		report.WholeFrom = v.counts.wholeFrom.time()
+	if v.counts.completeFrom != 0 {
+		report.WholeFrom = v.counts.completeFrom.toTime()
 	}
+
 	report.Gaps = append([]Gap{}, report.Gaps...)
-	if v.counts.strays > 0 {
-		v.doubt(Skipped, nil, mark{}, "skipped texts that are not audit events: %d", v.counts.strays)
+	if v.counts.nonEventLines > 0 {
+		v.reportDoubt(Skipped, nil, lineRef{}, "skipped texts that are not audit events: %d", v.counts.nonEventLines)
 	}
 	if report.Newer > 0 {
-		v.doubt(Skipped, nil, mark{}, "skipped lines and digests that need a newer ackproxy: %d", report.Newer)
+		v.reportDoubt(Skipped, nil, lineRef{}, "skipped lines and digests that need a newer ackproxy: %d", report.Newer)
 	}
-	v.listRuns(&report)
+
+	v.addRunsToReport(&report)
 	topicHadOlderRecords := v.topic != nil && (!v.topic.readFromStart || v.topic.expired > 0)
-	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lines > 0 }) || topicHadOlderRecords
+	report.HasLines = slices.ContainsFunc(v.runs, func(r *run) bool { return r.lineCount > 0 }) || topicHadOlderRecords
 	if report.HasLines && len(report.Runs) == 0 {
-		v.doubt(Empty, nil, mark{}, "the log has no event in the period, and no run with events on both sides of it: no proxy ran, or all were idle, or the events have expired or were removed")
+		v.reportDoubt(Empty, nil, lineRef{},
+			"the log has no event in the period, and no run with events on both sides of it: no proxy ran, or all were idle, or the events have expired or were removed")
 	}
 	if v.topic != nil && v.topic.indexDenied {
-		v.doubt(Skipped, nil, mark{}, "the index was not read, because a permission is missing")
+		v.reportDoubt(Skipped, nil, lineRef{}, "the index was not read, because a permission is missing")
 	}
+
 	if v.topic != nil && v.topic.offline != "" { // then nothing follows from the absence of a line
 		report.Offline = v.topic.offline
-		v.findings = slices.DeleteFunc(v.findings, func(f *finding) bool { return f.kind == Missing || f.kind == Silent || f.kind == Empty })
+		v.findings = slices.DeleteFunc(v.findings, func(f *finding) bool {
+			return f.kind == Missing || f.kind == Silent || f.kind == Empty
+		})
 	}
-	v.listFindings(&report)
+
+	v.addFindingsToReport(&report)
 	return report
 }
 
-func (v *Verifier) listFindings(report *Report) {
+func (v *Verifier) addFindingsToReport(report *Report) {
 	report.Problems = []Problem{}
 	report.Doubts = []Problem{}
-	slices.SortStableFunc(v.findings, func(a, b *finding) int { return cmp.Or(byTime(a.run, b.run), cmp.Compare(a.seq, b.seq)) })
+	slices.SortStableFunc(v.findings, func(a, b *finding) int {
+		return cmp.Or(compareRunsByStart(a.run, b.run), cmp.Compare(a.seq, b.seq))
+	})
+
 	for _, f := range v.findings {
 		p := Problem{Kind: f.kind, Place: f.at.String(), Stream: cmp.Or(f.run, noRun).id, Seq: f.seq, Text: f.text}
 		switch {
-		case f.doubt:
+		case f.isDoubt:
 			report.addDoubt(p)
-		case f.counts():
-			report.ProblemCount += 1 + f.more
+		case f.concernsPeriod():
+			report.ProblemCount += 1 + f.extraCount
 			if len(report.Problems) < maxListed {
 				report.Problems = append(report.Problems, p)
 			}
-		case f.run.justAfter(f.seq):
+		case f.run.isSeqJustAfterPeriod(f.seq):
 			p.Kind = Late
 			p.Text += fmt.Sprintf(" (%s): that is just after the period, so its event may be in it", p.Place)
 			report.addDoubt(p)
@@ -247,40 +262,52 @@ func (r *Report) addDoubt(p Problem) {
 	}
 }
 
-func (v *Verifier) listRuns(report *Report) {
+func (v *Verifier) addRunsToReport(report *Report) {
 	report.Runs = []Run{}
-	if !slices.ContainsFunc(v.runs, func(r *run) bool { return !r.scope.empty() }) {
+	if !slices.ContainsFunc(v.runs, func(r *run) bool { return !r.scope.isEmpty() }) {
 		return // runs that may merely have been idle are no evidence about the period
 	}
+
 	begins := latest
 	ends := earliest
-	for _, r := range slices.SortedFunc(slices.Values(v.runs), byTime) {
-		if r.lines > 0 {
-			begins = min(begins, r.first.written)
-			ends = max(ends, r.last.written, r.index.heartbeat)
+	for _, r := range slices.SortedFunc(slices.Values(v.runs), compareRunsByStart) {
+		if r.lineCount > 0 {
+			begins = min(begins, r.first.writtenAt)
+			ends = max(ends, r.last.writtenAt, r.index.lastHeartbeatAt)
 		}
-		if r.lines == 0 || r.scope.empty() && !r.open {
+		if r.lineCount == 0 || (r.scope.isEmpty() && !r.open) {
 			continue
 		}
+
 		run := Run{
-			Stream: r.id, First: r.first.seq, Last: r.last.seq, LastTime: r.last.written.time(),
-			Digests: r.digested || r.announced, Stopped: r.stop.seq > 0, Open: r.open, CutOff: r.cutOff, KeyID: r.keyID,
+			Stream:   r.id,
+			First:    r.first.seq,
+			Last:     r.last.seq,
+			LastTime: r.last.writtenAt.toTime(),
+			Digests:  r.hasDigests || r.announcesDigests,
+			Stopped:  r.stop.seq > 0,
+			Open:     r.open,
+			CutOff:   r.cutOff,
+			KeyID:    r.keyID,
 		}
-		startedInPeriod := r.scope.has(r.start.seq) && r.start.written >= v.since
+
+		startedInPeriod := r.scope.contains(r.start.seq) && r.start.writtenAt >= v.since
 		run.Unlinked = r.older != nil && r.predecessor == nil && startedInPeriod
-		run.Lines, run.Verified = r.count()
+		run.Lines, run.Verified = r.countLinesInPeriod()
 		report.Lines += run.Lines
 		report.Verified += run.Verified
 		report.Runs = append(report.Runs, run)
+
 		for _, c := range r.chunks {
 			report.Authentic = report.Authentic || c.verified != 0
 		}
 	}
+
 	wasReadFromStart := v.topic == nil || v.topic.readFromStart
 	if v.since != earliest && begins > v.since && wasReadFromStart {
-		report.Begins = begins.time()
+		report.Begins = begins.toTime()
 	}
 	if (v.since != earliest || v.until != latest) && ends < v.until {
-		report.Ends = ends.time()
+		report.Ends = ends.toTime()
 	}
 }

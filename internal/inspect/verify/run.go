@@ -9,174 +9,180 @@ import (
 )
 
 // seqRange is an inclusive range of sequence numbers. The zero value is empty, because they begin with 1.
-type span struct{ first, last uint64 }
+type seqRange struct{ first, last uint64 }
 
-func (s span) empty() bool          { return s.first == 0 || s.first > s.last }
-func (s span) size() uint64         { return s.last - s.first + 1 }
-func (s span) has(seq uint64) bool  { return !s.empty() && s.first <= seq && seq <= s.last }
-func (s span) overlaps(o span) bool { return !s.within(o).empty() }
+func (s seqRange) isEmpty() bool            { return s.first == 0 || s.first > s.last }
+func (s seqRange) size() uint64             { return s.last - s.first + 1 }
+func (s seqRange) contains(seq uint64) bool { return !s.isEmpty() && s.first <= seq && seq <= s.last }
+func (s seqRange) overlaps(o seqRange) bool { return !s.intersect(o).isEmpty() }
 
-// within returns the numbers that are in both ranges.
-func (s span) within(o span) span {
-	if s.empty() || o.empty() {
-		return span{}
+// intersect returns the numbers that are in both ranges.
+func (s seqRange) intersect(o seqRange) seqRange {
+	if s.isEmpty() || o.isEmpty() {
+		return seqRange{}
 	}
-	return span{max(s.first, o.first), min(s.last, o.last)}
+	return seqRange{first: max(s.first, o.first), last: min(s.last, o.last)}
 }
 
-// hull returns the smallest range that has both.
-func (s span) hull(o span) span {
+// extendToCover returns the smallest range that has both.
+func (s seqRange) extendToCover(o seqRange) seqRange {
 	switch {
-	case s.empty():
+	case s.isEmpty():
 		return o
-	case o.empty():
+	case o.isEmpty():
 		return s
 	}
-	return span{min(s.first, o.first), max(s.last, o.last)}
+	return seqRange{first: min(s.first, o.first), last: max(s.last, o.last)}
 }
 
-// spans are in order, and do not overlap.
-type spans []span
+// seqRanges are in order, and do not overlap.
+type seqRanges []seqRange
 
 // overlappingRanges returns the ranges that overlap s, without trimming them.
-func (all spans) in(s span) spans {
-	if s.empty() {
+func (r seqRanges) overlappingRanges(s seqRange) seqRanges {
+	if s.isEmpty() {
 		return nil
 	}
-	from := sort.Search(len(all), func(i int) bool { return all[i].last >= s.first })
-	to := sort.Search(len(all), func(i int) bool { return all[i].first > s.last })
-	return all[from:to]
+	from := sort.Search(len(r), func(i int) bool { return r[i].last >= s.first })
+	to := sort.Search(len(r), func(i int) bool { return r[i].first > s.last })
+	return r[from:to]
 }
 
 // lineRef identifies a line by its sequence number and position. seq is 0 if there is no such line.
-type mark struct {
-	seq     uint64
-	at      Place
-	written moment
+type lineRef struct {
+	seq       uint64
+	at        Position
+	writtenAt unixMicros
 }
 
 // neighbor is the audit event before or after other texts.
 type neighbor struct {
 	run *run // nil at the ends of an input
-	mark
+	lineRef
 }
 
 // run is what is known about one process of a proxy, from the lines of its stream and from other evidence.
 type run struct {
 	id string
-	numbers
+	seqSet
 
 	// Set by updateRunBounds, for each line.
-	first, last mark
-	newest      mark   // the line that was read last
-	follows     *run   // the run of the line before first, in an ordered input
-	before      uint64 // the highest line that was written before the period
-	during      span   // the lines that happened or were written in the period
-	after       uint64 // the lowest line that was written after the period
-	wellAfter   uint64 // the lowest line that was written at least maxWriteDelay after it
-	longestWait moment // between an event and its line, up to maxWriteDelay
-	stored      moment // when Kafka stored the latest line
-	expiredTo   uint64 // the highest line that is as old as records that have expired
+	first, last             lineRef
+	lastRead                lineRef    // the line that was read last
+	follows                 *run       // the run of the line before first, in an ordered input
+	lastSeqBeforePeriod     uint64     // the highest line that was written before the period
+	seqsInPeriod            seqRange   // the lines that happened or were written in the period
+	firstSeqAfterPeriod     uint64     // the lowest line that was written after the period
+	firstSeqWellAfterPeriod uint64     // the lowest line that was written at least maxWriteDelay after it
+	longestWriteDelay       unixMicros // between an event and its line, up to maxWriteDelay
+	lastStoredAt            unixMicros // when Kafka stored the latest line
+	expiredTo               uint64     // the highest line that is as old as records that have expired
 
 	// Set by its own control events.
-	start, stop mark
-	sinks       []string
-	previous    []event.Previous
-	unknownEnd  string // the run before it, if its journal cannot vouch for how that ended
-	announced   bool   // the start event says that there are digests
-	gaps        []*gap // the gap events in its stream
+	start, stop      lineRef
+	sinks            []string
+	previous         []event.Previous
+	unknownEnd       string // the run before it, if its journal cannot vouch for how that ended
+	announcesDigests bool   // the start event says that there are digests
+	writtenGaps      []*gap // the gap events in its stream
 
 	// Set by digests.
-	blocks     []*block // the digests that cover its lines
-	recovered  []*block // the digests that it has written for a run that crashed
-	digested   bool     // it has written a digest, or one covers its lines
-	digestedTo uint64
-	sealed     bool
-	newer      mark // a line or a digest of a later release
-	keyID      string
-	rivals     map[uint64]pendingLine // lines that reuse a sequence number, until a digest shows which is right
+	blocks           []*digestBlock // the digests that cover its lines
+	recoveredBlocks  []*digestBlock // the digests that it has written for a run that crashed
+	hasDigests       bool           // it has written a digest, or one covers its lines
+	digestedTo       uint64
+	stopHasDigest    bool
+	newerVersionLine lineRef // a line or a digest of a later release
+	keyID            string
+	conflictingLines map[uint64]pendingLine // lines that reuse a sequence number, until a digest shows which is right
 
 	// Set by other evidence.
 	gapsAbout []*gap // the gap events that count its lost events
-	index     indexed
-	reaches   mark      // the highest sequence number that the run is known to have assigned, and the line that says so
-	writtenTo uint64    // the highest sequence number that other evidence than a gap event shows
-	sentTo    uint64    // all lines up to this one were sent to the topic
-	firstTorn uint64    // the lowest number of a line that is cut off
-	absent    []absence // read from an export
+	index     indexFacts
+	// the highest sequence number that the run is known to have assigned, and the line that says so
+	highestAssigned lineRef
+	writtenTo       uint64    // the highest sequence number that other evidence than a gap event shows
+	sentTo          uint64    // all lines up to this one were sent to the topic
+	firstTorn       uint64    // the lowest number of a line that is cut off
+	absenceNotes    []absence // read from an export
 
 	// Set by computeHolesAndScopes.
 	predecessor, successor *run // by the start event of the later one
 	older                  *run // the run before it in a file that has one writer at a time
-	holes                  spans
-	core, scope            span // see the diagram in scope.go
+	holes                  seqRanges
+	core, scope            seqRange // see the diagram in scope.go
 
 	// Set while it is checked.
-	afterNamesake bool      // a run of the same instance has ended before its first line
-	lost          []span    // the numbers that gap events account for
-	excused       []absence // the holes that a copy of the lines could not explain by itself
-	open          bool      // nothing shows that it wrote no more lines in the period
-	cutOff        bool      // it has ended without a stop, and may have done so in the period
-	problems      []*finding
+	followsSameInstance bool       // a run of the same instance has ended before its first line
+	lost                []seqRange // the numbers that gap events account for
+	notesToExport       []absence  // the holes that a copy of the lines could not explain by itself
+	open                bool       // nothing shows that it wrote no more lines in the period
+	cutOff              bool       // it has ended without a stop, and may have done so in the period
+	problems            []*finding
 }
 
-func (r *run) instance() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
+func (r *run) instancePrefix() string { return r.id[:strings.LastIndexByte(r.id, '/')+1] }
 
-// log returns the log that has the run's first line.
-func (r *run) log() *Log { return r.first.at.In.Log }
+// containingLog returns the log that has the run's first line.
+func (r *run) containingLog() *Log { return r.first.at.In.Log }
 
-// claim records that the run has written all sequence numbers up to seq. by is the line that says so.
-func (r *run) claim(seq uint64, by mark) {
+// markWrittenUpTo records that the run has written all sequence numbers up to seq. by is the line that says so.
+func (r *run) markWrittenUpTo(seq uint64, by lineRef) {
 	r.writtenTo = max(r.writtenTo, seq)
-	r.reach(seq, by)
+	r.markAssignedUpTo(seq, by)
 }
 
-// reach records that the run has assigned all sequence numbers up to seq. Their lines may never have left its memory.
-func (r *run) reach(seq uint64, by mark) {
+// markAssignedUpTo records that the run has assigned all sequence numbers up to seq. Their lines may never have left
+// its memory.
+func (r *run) markAssignedUpTo(seq uint64, by lineRef) {
 	seq = min(seq, math.MaxInt64) // no line has a higher one
-	if seq > r.reaches.seq || seq == r.reaches.seq && by.written < r.reaches.written {
-		r.reaches = mark{seq: seq, at: by.at, written: by.written}
+	if seq > r.highestAssigned.seq || (seq == r.highestAssigned.seq && by.writtenAt < r.highestAssigned.writtenAt) {
+		r.highestAssigned = lineRef{seq: seq, at: by.at, writtenAt: by.writtenAt}
 	}
 }
 
-// note records where a new line stands, among the lines of its run and in time.
-func (v *Verifier) note(l *line, follows *run) {
+// updateRunBounds records where a new line stands, among the lines of its run and in time.
+func (v *Verifier) updateRunBounds(l *line, follows *run) {
 	r := l.run
-	if r.lines == 0 || l.Seq < r.first.seq {
-		r.first = l.mark()
+	if r.lineCount == 0 || l.Seq < r.first.seq {
+		r.first = l.toRef()
 		r.follows = nil
 		if l.at.In.Ordered {
 			r.follows = follows
 		}
 	}
+
 	if l.Seq > r.last.seq {
-		r.last = l.mark()
+		r.last = l.toRef()
 	}
+
 	switch {
-	case v.overlaps(l.happened, l.happened), v.overlaps(l.written, l.written):
-		r.during = r.during.hull(span{l.Seq, l.Seq})
-	case l.written < v.since:
-		r.before = max(r.before, l.Seq)
+	case v.overlapsPeriod(l.happenedAt, l.happenedAt), v.overlapsPeriod(l.writtenAt, l.writtenAt):
+		r.seqsInPeriod = r.seqsInPeriod.extendToCover(seqRange{first: l.Seq, last: l.Seq})
+	case l.writtenAt < v.since:
+		r.lastSeqBeforePeriod = max(r.lastSeqBeforePeriod, l.Seq)
 	}
-	if wait := l.written - l.happened; wait <= lateness {
-		r.longestWait = max(r.longestWait, wait)
+
+	if wait := l.writtenAt - l.happenedAt; wait <= maxWriteDelay {
+		r.longestWriteDelay = max(r.longestWriteDelay, wait)
 	}
-	if l.written >= v.until {
-		r.after = lowest(r.after, l.Seq)
+	if l.writtenAt >= v.until {
+		r.firstSeqAfterPeriod = minIgnoringUnset(r.firstSeqAfterPeriod, l.Seq)
 	}
-	if l.written-lateness >= v.until {
-		r.wellAfter = lowest(r.wellAfter, l.Seq)
+	if l.writtenAt-maxWriteDelay >= v.until {
+		r.firstSeqWellAfterPeriod = minIgnoringUnset(r.firstSeqWellAfterPeriod, l.Seq)
 	}
+
 	if v.topic != nil {
-		r.stored = max(r.stored, l.stored)
-		if v.topic.mayHaveExpired(min(l.stored, l.written)) {
+		r.lastStoredAt = max(r.lastStoredAt, l.storedAt)
+		if v.topic.mayHaveExpired(min(l.storedAt, l.writtenAt)) {
 			r.expiredTo = max(r.expiredTo, l.Seq)
 		}
 	}
 }
 
-// lowest returns the lower of two numbers, of which the first is 0 if there is none yet.
-func lowest(soFar, seq uint64) uint64 {
+// minIgnoringUnset returns the lower of two numbers, of which the first is 0 if there is none yet.
+func minIgnoringUnset(soFar, seq uint64) uint64 {
 	if soFar == 0 {
 		return seq
 	}

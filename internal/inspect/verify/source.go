@@ -23,7 +23,7 @@ type Source interface {
 	// Feed gives a Verifier all that it needs for its period.
 	Feed(ctx context.Context, v *Verifier) error
 	// Replay calls visit for the texts that Feed has given, in the order of time. It stops at the first error.
-	Replay(ctx context.Context, visit func(text []byte, at Place) error) error
+	Replay(ctx context.Context, visit func(text []byte, at Position) error) error
 }
 
 // Files is the Source for files. The caller must call Close.
@@ -45,6 +45,7 @@ func OpenFiles(names []string, stdin io.Reader, warn source.Warn) (*Files, error
 	if err != nil {
 		return nil, err
 	}
+
 	snapshot.SortByAge()
 	s := &Files{snapshot: snapshot, inputs: map[*source.File]*Input{}, copies: map[*source.File]*os.File{}}
 	logs := map[string]*Log{}
@@ -58,101 +59,116 @@ func OpenFiles(names []string, stdin io.Reader, warn source.Warn) (*Files, error
 		s.inputs[f] = &Input{Log: log, Prefix: f.Title() + ":", Ordered: f.Name != "-" && !f.IsIndexExport()}
 		s.Total.Add(f.Size())
 	}
+
 	return s, nil
 }
 
 // Close closes the files.
-func (s *Files) Close() {
-	s.snapshot.Close()
-	for _, f := range s.copies {
-		removeTemporary(f)
+func (files *Files) Close() {
+	files.snapshot.Close()
+	for _, f := range files.copies {
+		closeAndRemoveTempFile(f)
 	}
 }
 
 // Feed implements Source.
-func (s *Files) Feed(ctx context.Context, v *Verifier) error {
-	err := s.Replay(ctx, func(text []byte, at Place) error {
+func (files *Files) Feed(ctx context.Context, v *Verifier) error {
+	err := files.Replay(ctx, func(text []byte, at Position) error {
 		v.Add(text, at, time.Time{})
 		return nil
 	})
-	for _, f := range s.damaged {
-		v.add(f)
+	for _, f := range files.damaged {
+		v.addFinding(f)
 	}
 	return err
 }
 
 // Damaged reports whether a file could not be read to its end.
-func (s *Files) Damaged() bool { return len(s.damaged) > 0 }
+func (files *Files) Damaged() bool { return len(files.damaged) > 0 }
 
 // Replay implements Source.
-func (s *Files) Replay(ctx context.Context, visit func(text []byte, at Place) error) error {
-	s.damaged = nil
-	for _, f := range s.snapshot.Files {
-		raw, err := s.open(f)
+func (files *Files) Replay(ctx context.Context, visit func(text []byte, at Position) error) error {
+	files.damaged = nil
+	for _, f := range files.snapshot.Files {
+		raw, err := files.openRereadable(f)
 		if err != nil {
 			return err
 		}
-		in := s.inputs[f]
-		unread := Place{in, 1}
+
+		in := files.inputs[f]
+		unread := Position{In: in, Number: 1}
 		reading, stop := context.WithCancelCause(ctx)
-		err = source.EachNumbered(f.Title(), &countingReader{reading, raw, &s.Done}, func(text []byte, number int64) {
-			if reading.Err() != nil {
-				return
-			}
-			unread.Number = number + 1
-			if err := visit(text, Place{in, number}); err != nil {
-				stop(err)
-			}
-		})
+		err = source.EachNumbered(f.Title(), &countingReader{ctx: reading, from: raw, n: &files.Done},
+			func(text []byte, number int64) {
+				if reading.Err() != nil {
+					return
+				}
+				unread.Number = number + 1
+				if err := visit(text, Position{In: in, Number: number}); err != nil {
+					stop(err)
+				}
+			})
 		if reading.Err() != nil {
 			err = context.Cause(reading)
 		}
+
 		stop(nil)
 		raw.Close()
-		if err == nil && f.LostItsFormat() {
+		if err == nil && f.HasCorruptHeader() {
 			unread.Number = 1
 			err = fmt.Errorf("%s: %w", f.Title(), source.ErrDamaged)
 		}
+
 		if errors.Is(err, source.ErrDamaged) {
-			s.damaged = append(s.damaged, &finding{kind: Damaged, mark: mark{at: unread}, text: err.Error() + "; get a whole copy"})
+			files.damaged = append(files.damaged, &finding{
+				kind:    Damaged,
+				lineRef: lineRef{at: unread},
+				text:    err.Error() + "; get a whole copy",
+			})
 			continue
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-func (s *Files) open(f *source.File) (io.ReadCloser, error) {
-	if f.Regular() || !s.KeepPipes {
+func (files *Files) openRereadable(f *source.File) (io.ReadCloser, error) {
+	if f.IsRegular() || !files.KeepPipes {
 		return f.Open()
 	}
-	kept := s.copies[f]
+
+	kept := files.copies[f]
 	if kept == nil {
 		raw, err := f.Open()
 		if err != nil {
 			return nil, err
 		}
 		defer raw.Close()
-		kept, err = createTemporary()
+
+		kept, err = createUnlinkedTempFile()
 		if err != nil {
 			return nil, err
 		}
-		s.copies[f] = kept
+
+		files.copies[f] = kept
 		size, err := io.Copy(kept, raw)
 		if err != nil {
 			return nil, fmt.Errorf("%s cannot be copied to a temporary file: %w", f.Title(), err)
 		}
-		s.Total.Add(size)
+		files.Total.Add(size)
 	}
+
 	_, err := kept.Seek(0, io.SeekStart)
 	return io.NopCloser(kept), err
 }
 
-// createTemporary returns a file that only its owner can read. Where the system allows it, the file has no name, so a
-// killed process leaves nothing behind.
-func createTemporary() (*os.File, error) {
+// createUnlinkedTempFile returns a file that only its owner can read. Where the system allows it, the file has no name,
+// so a killed process leaves nothing behind.
+func createUnlinkedTempFile() (*os.File, error) {
 	f, err := os.CreateTemp("", "ackproxy-export-")
 	if err != nil {
 		return nil, fmt.Errorf("%w (set TMPDIR to a directory with room)", err)
@@ -161,7 +177,7 @@ func createTemporary() (*os.File, error) {
 	return f, nil
 }
 
-func removeTemporary(f *os.File) {
+func closeAndRemoveTempFile(f *os.File) {
 	f.Close()
 	os.Remove(f.Name())
 }
@@ -204,106 +220,120 @@ func OpenTopic(ctx context.Context, t *kafkalog.Topic) (*Topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Topic{NoIndex: view.NoIndex, name: t.Name, view: view, log: &Log{Topic: true}, partitions: map[int32]*Input{}}, nil
+	return &Topic{
+		NoIndex:    view.NoIndex,
+		name:       t.Name,
+		view:       view,
+		log:        &Log{Topic: true},
+		partitions: map[int32]*Input{},
+	}, nil
 }
 
 // Feed implements Source. It reads from shortly before the period to the end of the topic, because lines can arrive any
 // time after their events. Then it goes back in growing steps while older lines are needed: the last digest of an idle
 // proxy can be days old.
-func (s *Topic) Feed(ctx context.Context, v *Verifier) error {
-	v.topic = &topicState{now: momentOf(s.view.Taken)}
-	s.view.OnExpiry = func() { v.expire(s.view.Expiry.Records, s.view.Expiry.Until) }
-	s.view.OnExpiry()
+func (t *Topic) Feed(ctx context.Context, v *Verifier) error {
+	v.topic = &topicState{now: toUnixMicros(t.view.Taken)}
+	t.view.OnExpiry = func() { v.recordTopicExpiry(t.view.Expiry.Records, t.view.Expiry.Until) }
+	t.view.OnExpiry()
 	defer func() {
-		s.view.OnExpiry = nil
-		v.topic.offline = s.view.Offline()
+		t.view.OnExpiry = nil
+		v.topic.offline = t.view.Offline()
 	}()
 
 	lookBack := firstLookBack
 	if v.since != earliest {
-		s.from = v.since.time().Add(-lookBack)
+		t.from = v.since.toTime().Add(-lookBack)
 	}
-	if err := s.feedIndex(ctx, v); err != nil {
+	if err := t.feedIndex(ctx, v); err != nil {
 		return err
 	}
+
 	add := func(r *kgo.Record) error {
-		v.Add(r.Value, s.place(r), r.Timestamp)
+		v.Add(r.Value, t.positionOfRecord(r), r.Timestamp)
 		return nil
 	}
-	if err := s.view.Scan(ctx, s.from, time.Time{}, add); err != nil {
+	if err := t.view.Scan(ctx, t.from, time.Time{}, add); err != nil {
 		return err
 	}
+
 	for {
-		more, err := s.view.HasBefore(ctx, s.from)
+		more, err := t.view.HasBefore(ctx, t.from)
 		v.topic.readFromStart = !more
-		if err != nil || !more || !v.wantsOlder() {
+		if err != nil || !more || !v.needsOlderRecords() {
 			return err
 		}
-		v.endInputs()
-		before := s.from
+
+		v.checkTrailingNonEventLines()
+		before := t.from
 		lookBack *= 4
-		s.from = before.Add(-lookBack)
+		t.from = before.Add(-lookBack)
 		if lookBack > 365*24*time.Hour {
-			s.from = time.Time{}
+			t.from = time.Time{}
 		}
-		if err := s.view.Scan(ctx, s.from, before, add); err != nil {
+		if err := t.view.Scan(ctx, t.from, before, add); err != nil {
 			return err
 		}
 	}
 }
 
-func (s *Topic) feedIndex(ctx context.Context, v *Verifier) error {
+func (t *Topic) feedIndex(ctx context.Context, v *Verifier) error {
 	partitions := map[int32]*Input{}
-	err := s.view.Entries(ctx, s.from, func(e audittopic.Entry, r *kgo.Record) {
+	err := t.view.Entries(ctx, t.from, func(e audittopic.Entry, r *kgo.Record) {
 		if partitions[r.Partition] == nil {
-			partitions[r.Partition] = &Input{Log: s.log, Prefix: fmt.Sprintf("%s/%d/", r.Topic, r.Partition)}
+			partitions[r.Partition] = &Input{Log: t.log, Prefix: fmt.Sprintf("%s/%d/", r.Topic, r.Partition)}
 		}
-		v.addEntry(e, Place{partitions[r.Partition], r.Offset}, r.Timestamp)
+		v.addIndexEntry(e, Position{In: partitions[r.Partition], Number: r.Offset}, r.Timestamp)
 	})
 	if errors.Is(err, kerr.TopicAuthorizationFailed) { // the user may describe the index, but not read it
-		s.NoIndex = err
+		t.NoIndex = err
 		err = nil
 	}
-	v.topic.indexed = s.NoIndex == nil
-	v.topic.indexDenied = errors.Is(s.NoIndex, kerr.TopicAuthorizationFailed)
-	if err != nil || s.NoIndex != nil {
+
+	v.topic.indexed = t.NoIndex == nil
+	v.topic.indexDenied = errors.Is(t.NoIndex, kerr.TopicAuthorizationFailed)
+	if err != nil || t.NoIndex != nil {
 		return err
 	}
-	return s.readClock(ctx, v)
+	return t.adoptBrokerClock(ctx, v)
 }
 
 // adoptBrokerClock replaces the local time with the brokers' time, if a run could seem unresponsive by the local clock.
-func (s *Topic) readClock(ctx context.Context, v *Verifier) error {
-	var newest moment
+func (t *Topic) adoptBrokerClock(ctx context.Context, v *Verifier) error {
+	var newest unixMicros
 	needed := false
 	for _, r := range v.runs {
-		x := &r.index
-		newest = max(newest, x.heartbeat)
-		hasEnded := x.stopped != 0 || x.replaced
-		maySeemUnresponsive := x.heartbeat != 0 && x.heartbeat < v.until && !hasEnded
+		facts := &r.index
+		newest = max(newest, facts.lastHeartbeatAt)
+		hasEnded := facts.stoppedAt != 0 || facts.replaced
+		maySeemUnresponsive := facts.lastHeartbeatAt != 0 && facts.lastHeartbeatAt < v.until && !hasEnded
 		needed = needed || maySeemUnresponsive
 	}
-	if !needed || s.view.Offline() != "" {
+
+	if !needed || t.view.Offline() != "" {
 		return nil
 	}
-	now, err := s.view.Now(ctx, newest.time())
-	v.topic.now = momentOf(now)
+
+	now, err := t.view.Now(ctx, newest.toTime())
+	v.topic.now = toUnixMicros(now)
 	return err
 }
 
 // Offline names the partitions that Feed or Replay could not read, or is empty.
-func (s *Topic) Offline() string { return s.view.Offline() }
+func (t *Topic) Offline() string { return t.view.Offline() }
 
 // Replay implements Source.
-func (s *Topic) Replay(ctx context.Context, visit func(text []byte, at Place) error) error {
-	return s.view.Scan(ctx, s.from, time.Time{}, func(r *kgo.Record) error { return visit(r.Value, s.place(r)) })
+func (t *Topic) Replay(ctx context.Context, visit func(text []byte, at Position) error) error {
+	return t.view.Scan(ctx, t.from, time.Time{}, func(r *kgo.Record) error {
+		return visit(r.Value, t.positionOfRecord(r))
+	})
 }
 
-func (s *Topic) place(r *kgo.Record) Place {
-	in := s.partitions[r.Partition]
+func (t *Topic) positionOfRecord(r *kgo.Record) Position {
+	in := t.partitions[r.Partition]
 	if in == nil {
-		in = &Input{Log: s.log, Prefix: fmt.Sprintf("%s/%d/", s.name, r.Partition)}
-		s.partitions[r.Partition] = in
+		in = &Input{Log: t.log, Prefix: fmt.Sprintf("%s/%d/", t.name, r.Partition)}
+		t.partitions[r.Partition] = in
 	}
-	return Place{in, r.Offset}
+	return Position{In: in, Number: r.Offset}
 }

@@ -1,8 +1,13 @@
-// Package verify checks an audit log against one rule: every sequence number of every run is present, or is absent for a reason that the evidence shows. Start with Verifier.Add and Verifier.Finish.
+// Package verify checks an audit log against one rule: every sequence number of every run is present, or is absent for
+// a reason that the evidence shows. Start with Verifier.Add and Verifier.Finish.
 //
-// A run is one process of a proxy. A line is the exact bytes of one event, which a digest hashes; lines may come in any order. A hole is a range of absent sequence numbers. A gap is a control event in which a proxy admits a loss.
+// A run is one process of a proxy. A line is the exact bytes of one event, which a digest hashes; lines may come in any
+// order. A hole is a range of absent sequence numbers. A gap is a control event in which a proxy admits a loss.
 //
-// While lines arrive, a Verifier only collects: the sequence numbers (seq_set.go), what digests say about them (digest.go), what control events and the index say (control.go, gaps.go, index.go), and lines that are not events (non_events.go). At the end it decides which sequence numbers the period needs (scope.go), and finds the reason for each hole (holes.go).
+// While lines arrive, a Verifier only collects: the sequence numbers (seq_set.go), what digests say about them
+// (digest.go), what control events and the index say (control.go, gaps.go, index.go), and lines that are not events
+// (non_events.go). At the end it decides which sequence numbers the period needs (scope.go), and finds the reason for
+// each hole (holes.go).
 //
 // A problem is a loss or an edit that the evidence shows. A doubt is what the evidence leaves open.
 // The settings of a topic are no evidence, because they may have been different. So a partition that has expired to
@@ -22,21 +27,21 @@ import (
 	"github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 )
 
-// moment is a time in microseconds since 1970.
-type moment int64
+// unixMicros is a time in microseconds since 1970.
+type unixMicros int64
 
 const (
-	earliest moment = math.MinInt64
-	latest   moment = math.MaxInt64
-	second   moment = 1_000_000
+	earliest unixMicros = math.MinInt64
+	latest   unixMicros = math.MaxInt64
+	second   unixMicros = 1_000_000
 )
 
-func momentOf(t time.Time) moment { return moment(t.UnixMicro()) }
+func toUnixMicros(t time.Time) unixMicros { return unixMicros(t.UnixMicro()) }
 
-func (m moment) time() time.Time { return time.UnixMicro(int64(m)).UTC() }
+func (m unixMicros) toTime() time.Time { return time.UnixMicro(int64(m)).UTC() }
 
 // String returns the time as --since and --until read it.
-func (m moment) String() string { return m.time().Format("2006-01-02T15:04:05.000Z") }
+func (m unixMicros) String() string { return m.toTime().Format("2006-01-02T15:04:05.000Z") }
 
 // Options say what to verify.
 type Options struct {
@@ -60,21 +65,21 @@ type Input struct {
 	// Ordered says that the lines of each run are in the order in which it wrote them, each once.
 	Ordered bool
 
-	previous neighbor // the latest audit event
-	texts    texts    // the other texts since then
-	oddLines []span   // the positions of unreadable and newer lines in the period, counted from 1
-	position uint32   // in pendingLines.inputs, counted from 1
-	listed   bool     // it is in Verifier.inputs
+	previous         neighbor      // the latest audit event
+	nonEvents        nonEventLines // the other texts since then
+	unreadableRanges []seqRange    // the positions of unreadable and newer lines in the period, counted from 1
+	inputIndex       uint32        // in pendingLines.inputs, counted from 1
+	isRegistered     bool          // it is in Verifier.inputs
 }
 
-// Place is a line of a file, or an offset of a partition.
-type Place struct {
+// Position is a line of a file, or an offset of a partition.
+type Position struct {
 	In     *Input
 	Number int64
 }
 
 // String returns the position as people read it.
-func (p Place) String() string {
+func (p Position) String() string {
 	if p.In == nil {
 		return ""
 	}
@@ -84,17 +89,17 @@ func (p Place) String() string {
 // Verifier checks one log. It needs about 6 bytes for each line, and 50 for each that waits for its digest.
 type Verifier struct {
 	keys         []ed25519.PublicKey
-	since, until moment
+	since, until unixMicros
 	seed         maphash.Seed
 
-	runs      []*run // in the order in which they were first named
-	byID      map[string]*run
-	byWritten map[string]*run // by the id as a line has it
-	inputs    []*Input        // the inputs that have had lines that are not events
-	pending   pendingLines
-	topic     *topicState // nil for files
+	runs        []*run // in the order in which they were first named
+	byID        map[string]*run
+	byEscapedID map[string]*run // by the id as a line has it
+	inputs      []*Input        // the inputs that have had lines that are not events
+	pending     pendingLines
+	topic       *topicState // nil for files
 
-	unconfirmed []*block // they wait until all lines are read
+	unconfirmed []*digestBlock // they wait until all lines are read
 
 	gaps     []*gap
 	gapNotes map[gapKey]string // by an export: Lost or Elsewhere
@@ -106,23 +111,31 @@ type Verifier struct {
 // New returns a Verifier.
 func New(o Options) *Verifier {
 	v := &Verifier{
-		keys: o.Keys, since: earliest, until: latest, seed: maphash.MakeSeed(),
-		byID: map[string]*run{}, byWritten: map[string]*run{}, gapNotes: map[gapKey]string{},
+		keys:        o.Keys,
+		since:       earliest,
+		until:       latest,
+		seed:        maphash.MakeSeed(),
+		byID:        map[string]*run{},
+		byEscapedID: map[string]*run{},
+		gapNotes:    map[gapKey]string{},
 	}
+
 	if !o.Since.IsZero() {
-		v.since = momentOf(o.Since)
+		v.since = toUnixMicros(o.Since)
 	}
 	if !o.Until.IsZero() {
-		v.until = momentOf(o.Until)
+		v.until = toUnixMicros(o.Until)
 	}
 	return v
 }
 
-// overlaps reports whether any time from first to last is in the period.
-func (v *Verifier) overlaps(first, last moment) bool { return last >= v.since && first < v.until }
+// overlapsPeriod reports whether any time from first to last is in the period.
+func (v *Verifier) overlapsPeriod(first, last unixMicros) bool {
+	return last >= v.since && first < v.until
+}
 
-// run returns the run with this id, which is new if no line has named it yet.
-func (v *Verifier) run(id string) *run {
+// getOrAddRun returns the run with this id, which is new if no line has named it yet.
+func (v *Verifier) getOrAddRun(id string) *run {
 	r := v.byID[id]
 	if r == nil {
 		r = &run{id: id}
@@ -132,11 +145,11 @@ func (v *Verifier) run(id string) *run {
 	return r
 }
 
-func (v *Verifier) runOf(l *auditline.Line) *run {
-	r := v.byWritten[string(l.Stream)]
+func (v *Verifier) getOrAddRunForLine(l *auditline.Line) *run {
+	r := v.byEscapedID[string(l.Stream)]
 	if r == nil {
-		r = v.run(l.StreamID())
-		v.byWritten[string(l.Stream)] = r
+		r = v.getOrAddRun(l.StreamID())
+		v.byEscapedID[string(l.Stream)] = r
 	}
 	return r
 }
@@ -146,122 +159,132 @@ type line struct {
 	auditline.Line
 	text   []byte
 	run    *run
-	at     Place
+	at     Position
 	hash   [sha256.Size]byte
 	damage string // why it cannot be read; empty if it can
 
-	happened moment // the time of its event
-	written  moment // no line with a lower number has a later event
-	stored   moment // by Kafka
+	happenedAt unixMicros // the time of its event
+	writtenAt  unixMicros // no line with a lower number has a later event
+	storedAt   unixMicros // by Kafka
 }
 
-// mark returns the position of the line.
-func (l *line) mark() mark { return mark{seq: l.Seq, at: l.at, written: l.written} }
+// toRef returns the position of the line.
+func (l *line) toRef() lineRef { return lineRef{seq: l.Seq, at: l.at, writtenAt: l.writtenAt} }
 
-// readTimes reads the two times of a line. It reports whether at least one of them can be read.
-func (l *line) readTimes() bool {
+// parseTimes reads the two times of a line. It reports whether at least one of them can be read.
+func (l *line) parseTimes() bool {
 	event, hasEvent := l.Time()
 	id, hasID := auditline.IDTime(l.ID)
 	if !hasEvent {
 		l.damage = "its time cannot be read"
 		event = id
 	}
-	l.happened = momentOf(event)
-	l.written = l.happened
+
+	l.happenedAt = toUnixMicros(event)
+	l.writtenAt = l.happenedAt
 	if hasID {
 		const restOfMillisecond = 999
-		l.written = max(l.written, momentOf(id)+restOfMillisecond)
+		l.writtenAt = max(l.writtenAt, toUnixMicros(id)+restOfMillisecond)
 	}
 	return hasEvent || hasID
 }
 
 // Add takes a line without its line end, or any other text. stored is when Kafka stored it, or zero.
-func (v *Verifier) Add(text []byte, at Place, stored time.Time) {
-	l := line{text: text, at: at, stored: momentOf(stored)}
+func (v *Verifier) Add(text []byte, at Position, stored time.Time) {
+	l := line{text: text, at: at, storedAt: toUnixMicros(stored)}
 	var kind auditline.Kind
 	l.Line, kind = auditline.Read(text)
-	whole := kind == auditline.Current && fastjson.Valid(text)
+	isValidEvent := kind == auditline.Current && fastjson.Valid(text)
 	switch {
 	case kind == auditline.Newer:
-		v.addNewer(&l)
+		v.addNewerVersionLine(&l)
 		return
-	case !whole && (l.Seq == 0 || isTorn(text)), !l.readTimes():
-		v.addText(&l)
+	case !isValidEvent && (l.Seq == 0 || isTruncatedEvent(text)), !l.parseTimes():
+		v.addNonEventLine(&l)
 		return
-	case !whole:
+	case !isValidEvent:
 		l.damage = "it is not a valid audit event"
 	}
-	l.run = v.runOf(&l.Line)
+
+	l.run = v.getOrAddRunForLine(&l.Line)
 	l.hash = sha256.Sum256(text)
 
-	known := l.run.fingerprint(l.Seq)
-	if known != 0 && known != v.fingerprint(l.hash) {
-		v.addRival(&l)
+	knownFingerprint := l.run.fingerprintAt(l.Seq)
+	if knownFingerprint != 0 && knownFingerprint != v.fingerprintFromHash(l.hash) {
+		v.addConflictingLine(&l)
 		return
 	}
+
 	before := at.In.previous
-	v.endTexts(at.In, neighbor{l.run, l.mark()})
-	v.checkOrder(&l, known != 0)
-	if known != 0 {
-		if v.overlaps(l.happened, l.happened) {
+	v.checkNonEventLinesBefore(at.In, neighbor{run: l.run, lineRef: l.toRef()})
+	v.checkLineOrder(&l, knownFingerprint != 0)
+
+	if knownFingerprint != 0 {
+		if v.overlapsPeriod(l.happenedAt, l.happenedAt) {
 			v.counts.Repeated++
 		}
 		return
 	}
-	v.note(&l, before.run)
+
+	v.updateRunBounds(&l, before.run)
 	if l.damage != "" {
-		v.problem(Changed, l.run, l.mark(), "was changed: %s", l.damage)
+		v.reportProblem(Changed, l.run, l.toRef(), "was changed: %s", l.damage)
 	}
-	v.addNumber(&l)
+
+	v.markLinePresent(&l)
 	if l.Control {
-		v.addControl(&l)
+		v.addControlEvent(&l)
 	}
 }
 
-// fingerprint tells the copy of a line from another line with its number. It is never 0. It is short, so it is seeded:
-// nobody can prepare two lines that have the same.
-func (v *Verifier) fingerprint(hash [sha256.Size]byte) uint32 {
+// fingerprintFromHash tells the copy of a line from another line with its number. It is never 0. It is short, so it is
+// seeded: nobody can prepare two lines that have the same.
+func (v *Verifier) fingerprintFromHash(hash [sha256.Size]byte) uint32 {
 	return max(uint32(maphash.Comparable(v.seed, hash)), 1)
 }
 
-// checkOrder finds what a proxy cannot have written into a file.
-func (v *Verifier) checkOrder(l *line, repeated bool) {
-	previous := l.run.newest
-	l.run.newest = l.mark()
+// checkLineOrder finds what a proxy cannot have written into a file.
+func (v *Verifier) checkLineOrder(l *line, repeated bool) {
+	previous := l.run.lastRead
+	l.run.lastRead = l.toRef()
 	if !l.at.In.Ordered || previous.at.In != l.at.In || l.Seq > previous.seq {
 		return
 	}
+
 	if repeated {
-		if !l.run.mayRepeat() {
-			v.problem(Inserted, l.run, l.mark(), "is a copy of an earlier line")
+		if !l.run.mayBeStdoutCapture() {
+			v.reportProblem(Inserted, l.run, l.toRef(), "is a copy of an earlier line")
 		}
-		l.run.newest = previous
+		l.run.lastRead = previous
 		return
 	}
-	v.problem(Moved, l.run, l.mark(), "stands after line %d", previous.seq)
+	v.reportProblem(Moved, l.run, l.toRef(), "stands after line %d", previous.seq)
 }
 
 // Finish returns the result. The Verifier takes no more lines after it.
 func (v *Verifier) Finish() Report {
-	v.endInputs()
-	v.addUnconfirmed()
+	v.checkTrailingNonEventLines()
+	v.addUnconfirmedDigests()
 	for _, r := range v.runs {
-		v.settleIncomplete(r)
+		v.verifyIncompleteBlocks(r)
 	}
-	v.plan()
-	v.findNamesakes()
-	v.judgeGaps()
-	v.judgeTorn()
+
+	v.computeHolesAndScopes()
+	v.markRunsAfterSameInstance()
+	v.classifyAndReportGaps()
+	v.reportUnexplainedTornLines()
+
 	for _, r := range v.runs {
-		if r.lines == 0 {
-			v.judgeAbsentRun(r)
+		if r.lineCount == 0 {
+			v.reportRunWithoutLines(r)
 			continue
 		}
-		v.judgeHoles(r)
-		v.judgePrevious(r)
-		v.judgeUnknownEnd(r)
-		v.judgeEnd(r)
-		v.judgeCoverage(r)
+		v.classifyAndReportHoles(r)
+		v.checkPredecessorRun(r)
+		v.reportUnknownPredecessorEnd(r)
+		v.checkRunEnd(r)
+		v.checkDigestCoverage(r)
 	}
-	return v.report()
+
+	return v.buildReport()
 }

@@ -20,7 +20,7 @@ func feed(v *Verifier, in *Input, text []byte) {
 	number := int64(0)
 	for line := range bytes.Lines(text) {
 		number++
-		v.Add(bytes.TrimSuffix(line, []byte("\n")), Place{in, number}, time.Time{})
+		v.Add(bytes.TrimSuffix(line, []byte("\n")), Position{in, number}, time.Time{})
 	}
 }
 
@@ -31,6 +31,7 @@ func TestHashesAreForgotten(t *testing.T) {
 	in := &Input{Log: &Log{}, Ordered: true}
 	honest := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: noon}}
 	honest.Start("stdout", nil)
+
 	undigested := logtest.Proxy{Name: "b", Now: noon}
 	for range 3 * overdueAfter / 200 {
 		honest.Work(100)
@@ -38,6 +39,7 @@ func TestHashesAreForgotten(t *testing.T) {
 			honest.Lines = undigested.Acquire(honest.Lines, 1, 1, 1)
 		}
 	}
+
 	honest.Stop()
 	feed(v, in, honest.Lines)
 	if kept := v.pending.count - maxPending; kept > overdueAfter*3/2 {
@@ -56,14 +58,18 @@ func TestCountlessProblems(t *testing.T) {
 	r.Stop()
 	v := New(Options{})
 	feed(v, &Input{Log: &Log{}, Prefix: "log:"}, bytes.ReplaceAll(r.Lines, []byte(`"accept"`), []byte(`"reject"`)))
+
 	report := v.Finish()
 	const sameShortCheck = 10 // a changed line keeps its two bytes once in 65,536 times
-	if report.ProblemCount < 2*maxFindings-sameShortCheck || report.Problems[0].Place != "log:3" || len(v.findings) > maxFindings+100 {
-		t.Errorf("got %d problems in %d findings, the first at %s; want about 2*maxFindings in about maxFindings, the first at log:3", report.ProblemCount, len(v.findings), report.Problems[0].Place)
+	if report.ProblemCount < 2*maxFindings-sameShortCheck || report.Problems[0].Place != "log:3" ||
+		len(v.findings) > maxFindings+100 {
+		t.Errorf("got %d problems in %d findings, the first at %s; want about 2*maxFindings in about maxFindings, the first at log:3",
+			report.ProblemCount, len(v.findings), report.Problems[0].Place)
 	}
 }
 
-// Whatever replaces a part of a signed log, no line that differs counts as verified, and an export has what was verified.
+// Whatever replaces a part of a signed log, no line that differs counts as verified, and an export has what was
+// verified.
 func FuzzEdit(f *testing.F) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	first := &logtest.Run{Proxy: logtest.Proxy{Name: "a", Now: noon}, Key: key}
@@ -77,14 +83,17 @@ func FuzzEdit(f *testing.F) {
 	next.Start("file:log", first)
 	next.Work(1)
 	next.Stop()
+
 	log := string(first.Lines) + string(next.Lines)
 	for _, edit := range [][2]string{
-		{`"seq":2`, `"seq":9223372036854775807`}, {`"last_seq":6`, `"last_seq":18446744073709551615`}, {`"first_seq":5`, `"first_seq":0`},
+		{`"seq":2`, `"seq":9223372036854775807`}, {`"last_seq":6`, `"last_seq":18446744073709551615`},
+		{`"first_seq":5`, `"first_seq":0`},
 		{`"seq":10}]`, `"seq":18446744073709551615}]`}, {"2026", "0001"}, {"}\n", "\n"}, {`"start"`, `"stop"`},
 	} {
 		f.Add(uint(strings.Index(log, edit[0])), uint8(len(edit[0])), edit[1], false)
 		f.Add(uint(strings.LastIndex(log, edit[0])), uint8(len(edit[0])), edit[1], true)
 	}
+
 	f.Fuzz(func(t *testing.T, at uint, length uint8, with string, period bool) {
 		at %= uint(len(log))
 		edited := log[:at] + with + log[min(int(at)+int(length), len(log)):]
@@ -92,22 +101,27 @@ func FuzzEdit(f *testing.F) {
 		if period {
 			o.Since = noon.Add(time.Minute)
 		}
+
 		v := New(o)
 		source := textSource{&Input{Log: &Log{Name: "log"}, Ordered: true}, edited}
 		source.Feed(t.Context(), v)
 		report := v.Finish()
+
 		var export strings.Builder
 		if _, err := v.Export(t.Context(), source, &export); err != nil {
 			t.Fatal(err)
 		}
+
 		unchanged := int64(0)
 		for line := range strings.Lines(log) {
 			if slices.Contains(slices.Collect(strings.Lines(export.String())), line) {
 				unchanged++
 			}
 		}
+
 		if report.Verified > unchanged {
-			t.Errorf("verified lines: got %d, want at most the %d that are unchanged in the export", report.Verified, unchanged)
+			t.Errorf("verified lines: got %d, want at most the %d that are unchanged in the export",
+				report.Verified, unchanged)
 		}
 	})
 }
@@ -122,9 +136,9 @@ func (s textSource) Feed(_ context.Context, v *Verifier) error {
 	return nil
 }
 
-func (s textSource) Replay(_ context.Context, visit func([]byte, Place) error) error {
+func (s textSource) Replay(_ context.Context, visit func([]byte, Position) error) error {
 	for i, line := range strings.Split(s.text, "\n") {
-		if err := visit([]byte(line), Place{s.in, int64(i + 1)}); err != nil {
+		if err := visit([]byte(line), Position{s.in, int64(i + 1)}); err != nil {
 			return err
 		}
 	}

@@ -95,8 +95,8 @@ type LogInput struct {
 	Follow bool // wait for new lines; there is at most one file then
 	Whole  bool // with Follow, begin at the start of the file
 
-	Since   time.Time       // files need not be read before it
-	Running *source.Running // set by AskProxy
+	Since   time.Time            // files need not be read before it
+	Running *source.RunningProxy // set by AskProxy
 
 	configuredAdmin string // set by UseConfiguredAdmin
 }

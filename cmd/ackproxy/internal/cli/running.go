@@ -34,7 +34,7 @@ func (in *LogInput) AskProxy(cmd *cobra.Command) error {
 	if err != nil {
 		return Misused("--admin: %w", err)
 	}
-	in.Running, err = source.AskRunning(ContextOf(cmd), base, Warn(cmd))
+	in.Running, err = source.QueryRunningProxy(ContextOf(cmd), base, Warn(cmd))
 	return ReadFailed(err)
 }
 

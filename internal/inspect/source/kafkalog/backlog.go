@@ -27,105 +27,132 @@ type Selection struct {
 }
 
 // readBacklog sends the old events.
-func (f *follower) readBacklog(ctx context.Context, s *snapshot) error {
-	add := func(r *kgo.Record) { f.add(ctx, r) }
+func (f *follower) readBacklog(ctx context.Context, snap *snapshot) error {
+	add := func(r *kgo.Record) { f.addRecordToBatch(ctx, r) }
 	if f.Select == nil {
-		first := slices.Clone(s.end)
+		first := slices.Clone(snap.end)
 		for p := range first {
 			first[p] -= f.Backlog
 		}
-		return f.topic.merge(ctx, s, first, add)
+		return f.topic.readMergedByTime(ctx, snap, first, add)
 	}
-	first, err := f.topic.offsetsAt(ctx, s, f.Select.Since.Add(-clockMargin))
+
+	first, err := f.topic.offsetsAt(ctx, snap, f.Select.Since.Add(-clockMargin))
 	if err != nil {
 		return err
 	}
 	if f.Select.Last < 0 {
-		return f.topic.merge(ctx, s, first, add)
+		return f.topic.readMergedByTime(ctx, snap, first, add)
 	}
-	matches, err := f.lastMatches(ctx, s, first)
+
+	matches, err := f.findLastMatches(ctx, snap, first)
 	if err == nil && f.Select.Revised != nil && f.Select.Revised() {
 		counted := f.Skipped // the second search reads the same records
-		matches, err = f.lastMatches(ctx, s, first)
+		matches, err = f.findLastMatches(ctx, snap, first)
 		f.Skipped = counted
 	}
+
 	for _, r := range matches {
 		add(r)
 	}
 	return err
 }
 
-// unread is the part of a partition that a backward search has not read yet.
-type unread struct {
+// unreadRange is the part of a partition that a backward search has not read yet.
+type unreadRange struct {
 	partition  int32
 	first, end int64
 	step       int64     // how many offsets to read next
 	newest     time.Time // no record of it is later; zero before the first read
 }
 
-// lastMatches returns the last matching records, oldest first. It reads backwards, always in the partition with the newest
-// unread records, until these are older than enough matches.
-func (f *follower) lastMatches(ctx context.Context, s *snapshot, first []int64) ([]*kgo.Record, error) {
+// findLastMatches returns the last matching records, oldest first. It reads backwards, always in the partition with the
+// newest unread records, until these are older than enough matches.
+func (f *follower) findLastMatches(ctx context.Context, snap *snapshot, first []int64) ([]*kgo.Record, error) {
 	const minStep, maxStep = 256, 16 << 10
-	var parts []*unread
-	for p := range s.partitions() {
-		parts = append(parts, &unread{partition: p, first: max(first[p], s.start[p]), end: s.end[p], step: minStep})
+	var parts []*unreadRange
+	for p := range snap.partitionCount() {
+		parts = append(parts, &unreadRange{
+			partition: p,
+			first:     max(first[p], snap.start[p]),
+			end:       snap.end[p],
+			step:      minStep,
+		})
 	}
+
 	var matches []*kgo.Record
 	for f.Select.Last > 0 {
-		parts = slices.DeleteFunc(parts, func(u *unread) bool {
+		parts = slices.DeleteFunc(parts, func(u *unreadRange) bool {
 			tooOld := len(matches) == f.Select.Last && !u.newest.IsZero() && u.newest.Before(matches[0].Timestamp)
 			return tooOld || u.end <= u.first
 		})
 		if len(parts) == 0 {
 			break
 		}
-		next := max(slices.IndexFunc(parts, func(u *unread) bool { return u.newest.IsZero() }), 0)
+
+		next := max(slices.IndexFunc(parts, func(u *unreadRange) bool { return u.newest.IsZero() }), 0)
 		u := parts[next]
 		if !u.newest.IsZero() {
-			u = slices.MaxFunc(parts, func(a, b *unread) int { return a.newest.Compare(b.newest) })
+			u = slices.MaxFunc(parts, func(a, b *unreadRange) int { return a.newest.Compare(b.newest) })
 		}
-		more, err := f.stepBack(ctx, s, u)
+
+		more, err := f.searchPreviousChunk(ctx, snap, u)
 		if err != nil {
 			return nil, err
 		}
+
 		u.step = min(2*u.step, maxStep)
 		if len(more) > 0 {
-			matches = lastDistinct(append(matches, more...), f.Select.Last)
+			matches = lastDistinctRecords(append(matches, more...), f.Select.Last)
 		}
 	}
+
 	return matches, nil
 }
 
-// stepBack returns the matches among the last unread records of a partition.
-func (f *follower) stepBack(ctx context.Context, s *snapshot, u *unread) (matches []*kgo.Record, err error) {
+// searchPreviousChunk returns the matches among the last unread records of a partition.
+func (f *follower) searchPreviousChunk(
+	ctx context.Context,
+	snap *snapshot,
+	u *unreadRange,
+) (matches []*kgo.Record, err error) {
 	from := max(u.end-u.step, u.first)
 	var oldest time.Time
-	err = f.topic.cursor(s, u.partition, from, u.end).each(ctx, func(r *kgo.Record) {
+	err = f.topic.newCursor(snap, u.partition, from, u.end).forEachRecord(ctx, func(r *kgo.Record) {
 		oldest = cmp.Or(oldest, r.Timestamp)
 		f.newest = times.Later(f.newest, r.Timestamp)
 		line := bytes.TrimSpace(r.Value)
 		if _, kind := audittopic.ReadHeader(line); kind != audittopic.Current {
-			f.line(r) // counts it
+			f.eventIfNew(r) // counts it
 		} else if f.Select.Match(line) {
 			// The copy lets go of the whole batch.
-			matches = append(matches, &kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp, Value: bytes.Clone(line)})
+			matches = append(matches, &kgo.Record{
+				Topic:     r.Topic,
+				Partition: r.Partition,
+				Offset:    r.Offset,
+				Timestamp: r.Timestamp,
+				Value:     bytes.Clone(line),
+			})
 		}
 	})
+
 	u.end = from
 	u.newest = cmp.Or(oldest, u.newest)
 	return matches, err
 }
 
-// lastDistinct returns the last n records by time. Of a line that a proxy has sent again, it keeps the first copy.
-func lastDistinct(records []*kgo.Record, n int) []*kgo.Record {
+// lastDistinctRecords returns the last n records by time. Of a line that a proxy has sent again, it keeps the first
+// copy.
+func lastDistinctRecords(records []*kgo.Record, n int) []*kgo.Record {
 	slices.SortFunc(records, func(a, b *kgo.Record) int {
-		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.Offset, b.Offset))
 	})
-	seen := make(map[lineID]bool, len(records))
+
+	seen := make(map[eventID]bool, len(records))
 	records = slices.DeleteFunc(records, func(r *kgo.Record) bool {
 		h, _ := audittopic.ReadHeader(r.Value)
-		id := lineID{h.StreamID(), h.Seq}
+		id := eventID{stream: h.StreamID(), seq: h.Seq}
 		repeated := seen[id]
 		seen[id] = true
 		return repeated

@@ -27,23 +27,23 @@ type heartbeatsEnd struct {
 	offset int64
 }
 
-// confirms reports whether the local clock agrees that a heartbeat was recent at a moment.
-func (c *brokerClock) confirms(heartbeat, moment time.Time) bool {
+// isHeartbeatRecent reports whether the local clock agrees that a heartbeat was recent at a moment.
+func (c *brokerClock) isHeartbeatRecent(heartbeat, moment time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	age := moment.Add(c.ahead).Sub(heartbeat)
 	return -audittopic.HeartbeatEvery < age && age < audittopic.SilentAfter
 }
 
-// set measures the clock offset from a heartbeat that has just been stored.
-func (c *brokerClock) set(heartbeat time.Time) {
+// syncToHeartbeat measures the clock offset from a heartbeat that has just been stored.
+func (c *brokerClock) syncToHeartbeat(heartbeat time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ahead = time.Until(heartbeat)
 }
 
-// firstSeen returns since when the heartbeats are known to end where they did at a moment.
-func (c *brokerClock) firstSeen(end heartbeatsEnd, moment time.Time) time.Time {
+// unchangedSince returns since when the heartbeats are known to end where they did at a moment.
+func (c *brokerClock) unchangedSince(end heartbeatsEnd, moment time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.lastEnd != end {
@@ -53,28 +53,36 @@ func (c *brokerClock) firstSeen(end heartbeatsEnd, moment time.Time) time.Time {
 	return c.seenSince
 }
 
-// brokerTime returns the brokers' time when an index was described. describedAt is that moment by the local clock, and newest is the time of the last heartbeat. If no proxy is alive, the true time may be later. It waits up to SilentAfter.
-func (t *Topic) brokerTime(ctx context.Context, index *snapshot, described, newest time.Time) (now time.Time, alive bool, err error) {
+// estimateBrokerTime returns the brokers' time when an index was described. describedAt is that moment by the local
+// clock, and newest is the time of the last heartbeat. If no proxy is alive, the true time may be later. It waits up to
+// SilentAfter.
+func (t *Topic) estimateBrokerTime(
+	ctx context.Context,
+	index *snapshot,
+	described, newest time.Time,
+) (now time.Time, alive bool, err error) {
 	const pollEvery = 200 * time.Millisecond
-	if t.clock.confirms(newest, described) {
+	if t.clock.isHeartbeatRecent(newest, described) {
 		return newest, true, nil
 	}
-	p := audittopic.HeartbeatPartition(index.partitions())
+
+	p := audittopic.HeartbeatPartition(index.partitionCount())
 	end := index.end[p]
-	since := t.clock.firstSeen(heartbeatsEnd{index.id, end}, described)
+	since := t.clock.unchangedSince(heartbeatsEnd{index: index.id, offset: end}, described)
 	for {
 		waited := time.Since(since)
 		current := *index
-		current.end, err = t.offsets(ctx, index, latest)
+		current.end, err = t.listOffsets(ctx, index, latest)
 		if err != nil {
 			return now, false, err
 		}
-		next, err := t.cursor(&current, p, end, end+1).peek(ctx)
+
+		next, err := t.newCursor(&current, p, end, end+1).peek(ctx)
 		if err != nil {
 			return now, false, err
 		}
 		if next != nil {
-			t.clock.set(next.Timestamp)
+			t.clock.syncToHeartbeat(next.Timestamp)
 			return next.Timestamp, true, nil
 		}
 		if waited > audittopic.SilentAfter {

@@ -25,7 +25,12 @@ func (r *rig) beat(behind time.Duration) {
 	beating.Go(func() {
 		for r.Context().Err() == nil {
 			time.Sleep(100 * time.Millisecond)
-			r.topic.client.ProduceSync(r.Context(), &kgo.Record{Topic: "audit.index", Partition: 1, Value: []byte(heartbeat), Timestamp: time.Now().Add(-behind)})
+			r.topic.client.ProduceSync(r.Context(), &kgo.Record{
+				Topic:     "audit.index",
+				Partition: 1,
+				Value:     []byte(heartbeat),
+				Timestamp: time.Now().Add(-behind),
+			})
 		}
 	})
 }
@@ -37,17 +42,21 @@ func TestClocksDiffer(t *testing.T) {
 				r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
 				r.put("audit", 0, behind, string(r.proxy.Acquire(nil, 7, 7, 1)))
 				r.put("audit.index", 1, behind, heartbeat)
+
 				if alive {
 					r.beat(behind)
 				}
+
 				found := r.find("orders", 7, 1)
 				if !alive { // as if an earlier search had waited
 					r.topic.clock.seenSince = time.Now().Add(-audittopic.SilentAfter)
 					r.topic.clock.lastEnd = heartbeatsEnd{found.search.index.id, 1}
 				}
+
 				r.check(found.ConfirmSilent(r.ctx))
 				if (len(found.Silent) == 0) != alive || (time.Since(found.End)-behind).Abs() > 25*time.Second {
-					t.Errorf("alive %v: got the silent proxies %v and an end %v ago, want none only if alive, and about %v ago", alive, found.Silent, time.Since(found.End), behind)
+					t.Errorf("alive %v: got the silent proxies %v and an end %v ago, want none only if alive, and about %v ago",
+						alive, found.Silent, time.Since(found.End), behind)
 				}
 			})
 		}
@@ -79,15 +88,23 @@ func (r *rig) await(source source.Source, lines []byte) {
 func TestFollowerSurvivesNewTopics(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(1, "audit", "audit.index"))
 	beats := make(chan struct{}, 1000)
-	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 10, Warn: func(text string) { t.Log(text) }, Heartbeat: func(audittopic.Entry, time.Time) {
-		beats <- struct{}{}
-	}})
+	source := r.topic.Follow(r.ctx, FollowOptions{
+		Backlog: 10,
+		Warn: func(text string) {
+			t.Log(text)
+		},
+		Heartbeat: func(audittopic.Entry, time.Time) {
+			beats <- struct{}{}
+		},
+	})
 	defer source.Close()
+
 	write := func(partition int32) []byte {
 		lines := r.proxy.Acquire(nil, 7, 7, 1)
 		r.put("audit", partition, 0, string(lines))
 		return lines
 	}
+
 	r.await(source, write(0))
 
 	r.check(r.cluster.DeleteTopic("audit"))
@@ -97,6 +114,7 @@ func TestFollowerSurvivesNewTopics(t *testing.T) {
 	r.topic.client.PurgeTopicsFromProducing("audit")
 	r.put("audit.index", 1, 0, heartbeat)
 	r.await(source, write(2))
+
 	for len(beats) == 0 {
 		_, err := source.Next()
 		r.check(err)
@@ -107,8 +125,11 @@ func TestFollowerSurvivesNewTopics(t *testing.T) {
 func TestFollowerEndsByTheBrokersClock(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
 	r.beat(-time.Hour)
-	source := r.topic.Follow(r.ctx, FollowOptions{Until: time.Now().Add(30 * time.Minute), Warn: func(text string) { t.Log(text) }})
+	source := r.topic.Follow(r.ctx, FollowOptions{Until: time.Now().Add(30 * time.Minute), Warn: func(text string) {
+		t.Log(text)
+	}})
 	defer source.Close()
+
 	for {
 		if _, err := source.Next(); err != nil {
 			if err != io.EOF || r.ctx.Err() != nil {

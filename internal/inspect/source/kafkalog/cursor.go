@@ -14,7 +14,7 @@ const fetchBytes = kafkaread.DefaultMaxBytes
 // cursor reads a range of one partition record by record, and counts the progress of its topic.
 type cursor struct {
 	topic      *Topic
-	of         *snapshot
+	snapshot   *snapshot
 	partition  int32
 	next, end  int64
 	maxBytes   int32 // limit for one fetch
@@ -25,12 +25,12 @@ type cursor struct {
 	reader *kafkaread.Cursor // nil before the first fetch
 }
 
-// cursor returns a cursor for the offsets from first up to, but without, end.
-func (t *Topic) cursor(s *snapshot, partition int32, first, end int64) *cursor {
-	c := &cursor{topic: t, of: s, partition: partition, maxBytes: fetchBytes}
-	if 0 <= partition && partition < s.partitions() {
-		c.next = max(first, s.start[partition])
-		c.end = min(end, s.end[partition])
+// newCursor returns a cursor for the offsets from first up to, but without, end.
+func (t *Topic) newCursor(snap *snapshot, partition int32, first, end int64) *cursor {
+	c := &cursor{topic: t, snapshot: snap, partition: partition, maxBytes: fetchBytes}
+	if 0 <= partition && partition < snap.partitionCount() {
+		c.next = max(first, snap.start[partition])
+		c.end = min(end, snap.end[partition])
 		c.end = max(c.end, c.next)
 	}
 	t.Total.Add(c.end - c.next)
@@ -40,8 +40,8 @@ func (t *Topic) cursor(s *snapshot, partition int32, first, end int64) *cursor {
 // peek returns the next record, or nil at the end.
 func (c *cursor) peek(ctx context.Context) (*kgo.Record, error) {
 	if len(c.records) == 0 && c.next < c.end {
-		if err := c.fetch(ctx); err != nil {
-			return nil, audittopic.Explain(err, "Read", c.of.name)
+		if err := c.fetchRecords(ctx); err != nil {
+			return nil, audittopic.Explain(err, "Read", c.snapshot.name)
 		}
 	}
 	if len(c.records) == 0 {
@@ -50,7 +50,7 @@ func (c *cursor) peek(ctx context.Context) (*kgo.Record, error) {
 	return c.records[0], nil
 }
 
-func (c *cursor) each(ctx context.Context, visit func(*kgo.Record)) error {
+func (c *cursor) forEachRecord(ctx context.Context, visit func(*kgo.Record)) error {
 	for {
 		r, err := c.peek(ctx)
 		if r == nil {
@@ -61,12 +61,13 @@ func (c *cursor) each(ctx context.Context, visit func(*kgo.Record)) error {
 	}
 }
 
-func (c *cursor) fetch(ctx context.Context) (err error) {
+func (c *cursor) fetchRecords(ctx context.Context) (err error) {
 	if c.reader == nil {
-		c.reader = c.topic.reader.Cursor(c.of.topic(), c.partition, c.next, c.end)
+		c.reader = c.topic.reader.Cursor(c.snapshot.asReadTopic(), c.partition, c.next, c.end)
 		c.reader.MaxBytes = c.maxBytes
 		c.reader.SkipUnreadable = true
 	}
+
 	c.records, err = c.reader.Read(ctx)
 	c.topic.Done.Add(c.reader.Next - c.next)
 	c.next = c.reader.Next

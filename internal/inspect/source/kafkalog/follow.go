@@ -24,9 +24,9 @@ const (
 	RecentRecords = 4000
 
 	batchBytes = 256 << 10
-	// checkEvery is how often a follower looks for new partitions, and so notices that the cluster is gone.
-	checkEvery = 5 * time.Second
-	warnEvery  = 10 * time.Second
+	// metadataCheckInterval is how often a follower looks for new partitions, and so notices that the cluster is gone.
+	metadataCheckInterval = 5 * time.Second
+	minWarnInterval       = 10 * time.Second
 	// heartbeatBacklog is five minutes of 1,000 proxies.
 	heartbeatBacklog = 100_000
 	// sendDelay is how long after an event its line is normally in the topic.
@@ -65,24 +65,24 @@ func (s Status) Complete() bool { return s.Connected && s.Offline == "" }
 // follower is the source.Source for a topic.
 type follower struct {
 	FollowOptions
-	*filter
+	*deduplicator
 	topic   *Topic
 	cancel  context.CancelFunc
 	batches chan source.Batch
 	err     error // valid once batches is closed
 
-	consumer        *kgo.Client // nil: it must be made for the positions below
-	id              [16]byte
-	next, end       map[int32]int64    // by partition of the log
-	heartbeats      *heartbeatPosition // nil: the index is not followed
-	newest          time.Time          // the brokers' clock, by the latest record
-	heard           time.Time          // when the follower last got a new record, or began to wait for one
-	last            []int64            // the ends of the log when Until had passed
-	batch           source.Batch
-	lent            []byte // the lines that the receiver has
-	connected       bool
-	told            Skipped
-	checked, warned time.Time
+	consumer            *kgo.Client // nil: it must be made for the positions below
+	topicID             [16]byte
+	next, end           map[int32]int64    // by partition of the log
+	heartbeats          *heartbeatPosition // nil: the index is not followed
+	newest              time.Time          // the brokers' clock, by the latest record
+	lastRecordAt        time.Time          // when the follower last got a new record, or began to wait for one
+	finalOffsets        []int64            // the ends of the log when Until had passed
+	batch               source.Batch
+	receiverBuffer      []byte // the lines that the receiver has
+	connected           bool
+	reportedSkipped     Skipped
+	checkedAt, warnedAt time.Time
 
 	offline   string            // as in Status
 	postponed kafkaread.Offline // partitions without a position, because they could not be read at the start
@@ -96,17 +96,23 @@ type heartbeatPosition struct {
 	next      int64
 }
 
-// Follow returns a Source for the latest and all later events, each once, until ctx is cancelled. It goes on if the topic
-// gains partitions, or is deleted and created again.
+// Follow returns a Source for the latest and all later events, each once, until ctx is cancelled. It goes on if the
+// topic gains partitions, or is deleted and created again.
 func (t *Topic) Follow(ctx context.Context, o FollowOptions) source.Source {
 	f := &follower{
-		FollowOptions: o, filter: newFilter(), topic: t, batches: make(chan source.Batch),
-		next: map[int32]int64{}, end: map[int32]int64{}, connected: true,
+		FollowOptions: o,
+		deduplicator:  newDeduplicator(),
+		topic:         t,
+		batches:       make(chan source.Batch),
+		next:          map[int32]int64{},
+		end:           map[int32]int64{},
+		connected:     true,
 	}
+
 	ctx, f.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(f.batches)
-		f.err = f.run(ctx)
+		f.err = f.followTopic(ctx)
 		if ctx.Err() != nil {
 			f.err = io.EOF
 		}
@@ -130,72 +136,81 @@ func (f *follower) Close() error {
 	return nil
 }
 
-func (f *follower) run(ctx context.Context) error {
-	s, err := f.topic.snapshot(ctx, f.topic.Name)
+func (f *follower) followTopic(ctx context.Context) error {
+	snap, err := f.topic.takeSnapshot(ctx, f.topic.Name)
 	retry := backoff.Backoff{Min: time.Second}
 	for err != nil && f.Wait && ctx.Err() == nil {
-		f.warn(err.Error() + "; trying again")
+		f.warnRateLimited(err.Error() + "; trying again")
 		retry.Fail()
 		if retry.Wait(ctx) == nil {
-			s, err = f.topic.snapshot(ctx, f.topic.Name)
+			snap, err = f.topic.takeSnapshot(ctx, f.topic.Name)
 		}
 	}
+
 	if err != nil {
 		return err
 	}
-	f.id = s.id
-	for p := range s.partitions() {
-		f.next[p] = s.end[p]
+
+	f.topicID = snap.id
+	for p := range snap.partitionCount() {
+		f.next[p] = snap.end[p]
 	}
-	err = f.readBacklog(ctx, s)
+
+	err = f.readBacklog(ctx, snap)
 	if err != nil && !errors.Is(err, kafkaread.ErrTopicDeleted) { // refreshTopicMetadata finds the recreated topic
 		return err
 	}
-	f.postpone(s)
+
+	f.postponeOfflinePartitions(snap)
 	defer f.closeConsumer()
-	f.heard = time.Now()
+
+	f.lastRecordAt = time.Now()
 	for ctx.Err() == nil {
-		f.check(ctx)
-		f.report(ctx)
+		f.refreshTopicMetadata(ctx)
+		f.flushAndReportStatus(ctx)
 		if f.offline != "" && !f.Until.IsZero() && time.Now().After(f.Until) {
 			return errors.New("events are missing: " + f.offline)
 		}
-		if f.finished(ctx) {
+		if f.reachedUntilTime(ctx) {
 			return io.EOF
 		}
 		if err := f.openConsumer(); err != nil {
 			return err
 		}
-		if err := f.poll(ctx); err != nil {
+		if err := f.pollRecords(ctx); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
-// finished reports whether all lines up to Until were sent.
-func (f *follower) finished(ctx context.Context) bool {
+// reachedUntilTime reports whether all lines up to Until were sent.
+func (f *follower) reachedUntilTime(ctx context.Context) bool {
 	if f.Until.IsZero() {
 		return false
 	}
+
 	end := f.Until.Add(sendDelay)
 	// If no proxy is alive, the local clock is the only one.
-	idle := time.Since(f.heard) > audittopic.SilentAfter
-	endHasPassed := f.newest.After(end) || idle && time.Now().After(end)
-	if f.last == nil && endHasPassed {
-		s, err := f.topic.snapshot(ctx, f.topic.Name)
+	idle := time.Since(f.lastRecordAt) > audittopic.SilentAfter
+
+	endHasPassed := f.newest.After(end) || (idle && time.Now().After(end))
+	if f.finalOffsets == nil && endHasPassed {
+		snap, err := f.topic.takeSnapshot(ctx, f.topic.Name)
 		if err != nil {
-			f.warn(err.Error() + "; trying again")
+			f.warnRateLimited(err.Error() + "; trying again")
 			return false
 		}
-		f.last = s.end
+		f.finalOffsets = snap.end
 	}
-	for p, last := range f.last {
+
+	for p, last := range f.finalOffsets {
 		if f.next[int32(p)] < last {
 			return false
 		}
 	}
-	return f.last != nil
+	return f.finalOffsets != nil
 }
 
 // openConsumer makes the consumer, unless there is one.
@@ -203,18 +218,22 @@ func (f *follower) openConsumer() (err error) {
 	if f.consumer != nil {
 		return nil
 	}
+
 	from := map[string]map[int32]kgo.Offset{f.topic.Name: {}}
 	for p, next := range f.next {
 		if f.postponed[p] == nil {
 			from[f.topic.Name][p] = kgo.NewOffset().At(next)
 		}
 	}
+
 	if h := f.heartbeats; h != nil {
 		from[f.topic.Name+audittopic.IndexSuffix] = map[int32]kgo.Offset{h.partition: kgo.NewOffset().At(h.next)}
 	}
+
 	f.consumer, err = kgo.NewClient(append([]kgo.Opt{
 		kgo.ConsumePartitions(from), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
-		kgo.FetchMaxBytes(8 * fetchBytes), kgo.FetchMaxPartitionBytes(2 * fetchBytes), kgo.FetchMaxWait(500 * time.Millisecond), kgo.MaxConcurrentFetches(6),
+		kgo.FetchMaxBytes(8 * fetchBytes), kgo.FetchMaxPartitionBytes(2 * fetchBytes),
+		kgo.FetchMaxWait(500 * time.Millisecond), kgo.MaxConcurrentFetches(6),
 	}, f.topic.reader.Options()...)...)
 	return err
 }
@@ -226,40 +245,47 @@ func (f *follower) closeConsumer() {
 	}
 }
 
-func (f *follower) poll(ctx context.Context) (err error) {
+func (f *follower) pollRecords(ctx context.Context) (err error) {
 	short, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
+
 	f.consumer.PollFetches(short).EachPartition(func(p kgo.FetchTopicPartition) {
 		if errors.Is(p.Err, kerr.TopicAuthorizationFailed) {
 			err = audittopic.Explain(p.Err, "Read", p.Topic)
 		} else if large, ok := errors.AsType[*kgo.ErrDecompressTooLarge](p.Err); ok { // the consumer would stay there
-			f.warn(fmt.Sprintf("%s/%d: offsets %d to %d are skipped, because their batch is too large for the memory limit", p.Topic, p.Partition, large.Offset, large.NextOffset-1))
-			f.consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{p.Topic: {p.Partition: {Epoch: large.Epoch, Offset: large.NextOffset}}})
+			f.warnRateLimited(fmt.Sprintf(
+				"%s/%d: offsets %d to %d are skipped, because their batch is too large for the memory limit",
+				p.Topic, p.Partition, large.Offset, large.NextOffset-1))
+			f.consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{
+				p.Topic: {p.Partition: {Epoch: large.Epoch, Offset: large.NextOffset}},
+			})
 		} else if p.Err != nil && short.Err() == nil {
-			f.warn(fmt.Sprintf("%s/%d: %v", p.Topic, p.Partition, p.Err))
+			f.warnRateLimited(fmt.Sprintf("%s/%d: %v", p.Topic, p.Partition, p.Err))
 		}
+
 		if len(p.Records) > 0 {
-			f.heard = time.Now()
+			f.lastRecordAt = time.Now()
 		}
+
 		for _, r := range p.Records {
 			if p.Topic != f.topic.Name {
 				f.heartbeats.next = r.Offset + 1
-				f.heartbeat(r)
+				f.handleIndexRecord(r)
 				continue
 			}
 			f.batch.Missed += uint64(max(r.Offset-f.next[p.Partition], 0))
 			f.next[p.Partition], f.end[p.Partition] = r.Offset+1, p.HighWatermark
 			if !r.Attrs.IsControl() {
-				f.add(ctx, r)
+				f.addRecordToBatch(ctx, r)
 			}
 		}
 	})
 	return err
 }
 
-func (f *follower) heartbeat(r *kgo.Record) {
+func (f *follower) handleIndexRecord(r *kgo.Record) {
 	f.newest = times.Later(f.newest, r.Timestamp)
-	switch e := f.entry(r); {
+	switch e := f.decodeIndexEntry(r); {
 	case e.Kind == audittopic.KindHeartbeat && f.Heartbeat != nil:
 		f.Heartbeat(e, r.Timestamp)
 	case e.Kind == audittopic.KindStatus && f.ProxyStatus != nil:
@@ -267,95 +293,103 @@ func (f *follower) heartbeat(r *kgo.Record) {
 	}
 }
 
-func (f *follower) add(ctx context.Context, r *kgo.Record) {
+func (f *follower) addRecordToBatch(ctx context.Context, r *kgo.Record) {
 	f.newest = times.Later(f.newest, r.Timestamp)
-	if line := f.line(r); line != nil && (f.Exclude == nil || !f.Exclude(line)) {
+	if line := f.eventIfNew(r); line != nil && (f.Exclude == nil || !f.Exclude(line)) {
 		f.batch.Lines = append(append(f.batch.Lines, line...), '\n')
 	}
 	if len(f.batch.Lines) >= batchBytes {
-		f.send(ctx)
+		f.sendBatch(ctx)
 	}
 }
 
-// send hands over the batch. By taking it, the receiver gives back the memory of the one before.
-func (f *follower) send(ctx context.Context) {
+// sendBatch hands over the batch. By taking it, the receiver gives back the memory of the one before.
+func (f *follower) sendBatch(ctx context.Context) {
 	select {
 	case f.batches <- f.batch:
-		f.batch, f.lent = source.Batch{Lines: f.lent[:0]}, f.batch.Lines
+		f.batch, f.receiverBuffer = source.Batch{Lines: f.receiverBuffer[:0]}, f.batch.Lines
 	case <-ctx.Done():
 		f.batch = source.Batch{}
 	}
 }
 
-func (f *follower) report(ctx context.Context) {
+func (f *follower) flushAndReportStatus(ctx context.Context) {
 	lag := int64(0)
 	for p, end := range f.end {
 		lag += max(end-f.next[p], 0)
 	}
-	if f.Skipped != f.told && f.warn(f.Notes()...) {
-		f.told = f.Skipped
+
+	if f.Skipped != f.reportedSkipped && f.warnRateLimited(f.Notes()...) {
+		f.reportedSkipped = f.Skipped
 	}
+
 	f.batch.CaughtUp = lag == 0
-	f.send(ctx)
+	f.sendBatch(ctx)
 	if f.Status != nil {
-		f.Status(Status{f.Skipped, f.connected, lag, f.offline})
+		f.Status(Status{Skipped: f.Skipped, Connected: f.connected, Lag: lag, Offline: f.offline})
 	}
 }
 
-func (f *follower) warn(texts ...string) bool {
-	if time.Since(f.warned) < warnEvery {
+func (f *follower) warnRateLimited(texts ...string) bool {
+	if time.Since(f.warnedAt) < minWarnInterval {
 		return false
 	}
-	f.warned = time.Now()
+	f.warnedAt = time.Now()
 	for _, text := range texts {
 		f.Warn(text)
 	}
 	return true
 }
 
-// check notices what has changed about the topic and its index, and that the cluster is gone.
-func (f *follower) check(ctx context.Context) {
-	if time.Since(f.checked) < checkEvery {
+// refreshTopicMetadata notices what has changed about the topic and its index, and that the cluster is gone.
+func (f *follower) refreshTopicMetadata(ctx context.Context) {
+	if time.Since(f.checkedAt) < metadataCheckInterval {
 		return
 	}
-	log, err := f.probe(ctx, f.topic.Name)
-	f.checked = time.Now()
+
+	log, err := f.describeTopicOnce(ctx, f.topic.Name)
+	f.checkedAt = time.Now()
 	f.connected = err == nil
+
 	if err != nil {
-		f.warn(err.Error() + "; trying again")
+		f.warnRateLimited(err.Error() + "; trying again")
 		return
 	}
-	if log.ID != f.id {
+
+	if log.ID != f.topicID {
 		f.Warn("the topic " + log.Name + " was deleted and created again; its last events may be missing")
-		f.id = log.ID
-		f.last = nil
+		f.topicID = log.ID
+		f.finalOffsets = nil
 		clear(f.next)
 		clear(f.end)
 		clear(f.postponed)
 	}
+
 	for p := int32(len(f.next)); int(p) < len(log.Leaders); p++ {
 		f.next[p] = 0
 		f.closeConsumer()
 	}
-	index, err := f.probe(ctx, f.topic.Name+audittopic.IndexSuffix)
+
+	index, err := f.describeTopicOnce(ctx, f.topic.Name+audittopic.IndexSuffix)
 	if err == nil && (f.Heartbeat != nil || !f.Until.IsZero()) {
 		err = f.followIndex(ctx, index)
 	}
 	if err != nil && f.Heartbeat != nil {
-		f.warn("without the index, proxies that fall silent are not noticed: " + err.Error())
+		f.warnRateLimited("without the index, proxies that fall silent are not noticed: " + err.Error())
 	}
-	if err := f.checkLeaders(ctx, log, index); err != nil {
+	if err := f.refreshOfflinePartitions(ctx, log, index); err != nil {
 		f.connected = false
-		f.warn(err.Error() + "; trying again")
+		f.warnRateLimited(err.Error() + "; trying again")
 	}
-	f.checked = time.Now() // the consumer gets its time, however long that took
+
+	f.checkedAt = time.Now() // the consumer gets its time, however long that took
 }
 
-// probe describes a topic with one attempt, because the consumer must go on.
-func (f *follower) probe(ctx context.Context, name string) (*kafkaread.Topic, error) {
+// describeTopicOnce describes a topic with one attempt, because the consumer must go on.
+func (f *follower) describeTopicOnce(ctx context.Context, name string) (*kafkaread.Topic, error) {
 	found, err := kafkaclient.Topic(ctx, f.topic.client, name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return nil, missingError(name)
+		return nil, topicMissingError(name)
 	} else if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
@@ -368,22 +402,26 @@ func (f *follower) followIndex(ctx context.Context, index *kafkaread.Topic) erro
 	if h := f.heartbeats; h != nil && h.index == index.ID && h.partition == p {
 		return nil
 	}
-	s, err := f.topic.snapshot(ctx, index.Name)
+
+	snap, err := f.topic.takeSnapshot(ctx, index.Name)
 	if err != nil {
 		return err
 	}
-	p = audittopic.HeartbeatPartition(s.partitions())
+
+	p = audittopic.HeartbeatPartition(snap.partitionCount())
 	backlog := int64(heartbeatBacklog)
 	if f.Heartbeat == nil { // only the time is needed
 		backlog = 1
 	}
-	if err := f.topic.cursor(s, p, s.end[p]-backlog, math.MaxInt64).each(ctx, f.heartbeat); err != nil {
+	if err := f.topic.newCursor(snap, p, snap.end[p]-backlog, math.MaxInt64).
+		forEachRecord(ctx, f.handleIndexRecord); err != nil {
 		return err
 	}
-	if s.offline[p] != nil { // checkLeaders reports it
+	if snap.offline[p] != nil { // refreshOfflinePartitions reports it
 		return nil
 	}
-	f.heartbeats = &heartbeatPosition{s.id, p, s.end[p]}
+
+	f.heartbeats = &heartbeatPosition{index: snap.id, partition: p, next: snap.end[p]}
 	f.closeConsumer()
 	return nil
 }

@@ -39,7 +39,13 @@ func newRig(t *testing.T, options ...kfake.Opt) *rig {
 	var err error
 	r.topic, err = Open("audit", append(seeds, kgo.RecordPartitioner(kgo.ManualPartitioner())))
 	r.check(err)
-	r.producer = &audittopic.Producer{Topics: audittopic.Topics{Name: "audit", Partitions: 1}, Options: seeds, Stream: r.proxy.Stream(), OnError: func(err error) { t.Log(err) }}
+	r.producer = &audittopic.Producer{
+		Topics:  audittopic.Topics{Name: "audit", Partitions: 1},
+		Options: seeds,
+		Stream:  r.proxy.Stream(),
+		OnError: func(err error) { t.Log(err) },
+	}
+
 	t.Cleanup(r.topic.Close)
 	t.Cleanup(r.producer.Close)
 	return r
@@ -56,7 +62,12 @@ func (r *rig) send(lines []byte) { r.check(r.producer.Send(r.ctx, lines)) }
 // put writes records as another program would, a while ago.
 func (r *rig) put(topic string, partition int32, ago time.Duration, lines string) {
 	for line := range strings.Lines(lines) {
-		r.check(r.topic.client.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Partition: partition, Value: []byte(line), Timestamp: time.Now().Add(-ago)}).FirstErr())
+		r.check(r.topic.client.ProduceSync(r.ctx, &kgo.Record{
+			Topic:     topic,
+			Partition: partition,
+			Value:     []byte(line),
+			Timestamp: time.Now().Add(-ago),
+		}).FirstErr())
 	}
 }
 
@@ -78,6 +89,7 @@ func TestFindIsCompleteWithoutAScan(t *testing.T) {
 		}
 		r.send(lines)
 	}
+
 	lagging := logtest.Proxy{Name: "pod-b", Group: "reports", Topic: "orders", Unnamed: true}
 	late := logtest.Proxy{Name: "pod-c", Group: "billing", Topic: "orders", Now: time.Now().Add(-time.Hour)}
 	other := logtest.Proxy{Name: "pod-d", Group: "billing", Topic: "refunds", Unnamed: true}
@@ -90,8 +102,10 @@ func TestFindIsCompleteWithoutAScan(t *testing.T) {
 	again := r.proxy.Settle(late.Settle(nil, 7, 7, 2, "release"), 0, 9, 1, "accept") // the group was reset
 	r.send(again)
 	r.send(again)
+
 	if found := r.find("orders", 7, 8); r.topic.Done.Load() > 4000 || len(found.Notes) > 0 {
-		t.Errorf("read %d of 16000 records with the notes %q, want at most 4000 and no notes", r.topic.Done.Load(), found.Notes)
+		t.Errorf("read %d of 16000 records with the notes %q, want at most 4000 and no notes",
+			r.topic.Done.Load(), found.Notes)
 	}
 	r.find(r.proxy.TopicID(), 7, 8)
 }
@@ -122,20 +136,27 @@ func TestOddRecordsStopNoReader(t *testing.T) {
 	r := newRig(t)
 	lines := r.proxy.Settle(nil, 7, 7, 1, "release")
 	r.send(lines)
-	r.put("audit", 0, 0, "\n\xff\x00\n{\"v\":2,\"type\":\"x\"}\n"+strings.Replace(string(lines), "release", "reject", 1))
+	r.put("audit", 0, 0,
+		"\n\xff\x00\n{\"v\":2,\"type\":\"x\"}\n"+strings.Replace(string(lines), "release", "reject", 1))
+
 	want := Skipped{2, 1, 1, `line 2 of "pod-a/0a1b2c3d" at audit/0/6`}.Notes()
 	if found := r.find("orders", 7, 2); fmt.Sprint(found.Notes) != fmt.Sprint(want) {
 		t.Errorf("notes: got %q, want %q", found.Notes, want)
 	}
+
 	var warned []string
-	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 100, Warn: func(text string) { warned = append(warned, text) }})
+	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 100, Warn: func(text string) {
+		warned = append(warned, text)
+	}})
 	later, got := r.proxy.Settle(nil, 7, 7, 2, "accept"), []byte(nil)
+
 	for !bytes.HasSuffix(got, later) {
 		b, err := source.Next()
 		r.check(err)
 		got = append(got, b.Lines...)
 		r.send(later)
 	}
+
 	if source.Close(); string(got) != string(lines)+string(later) || fmt.Sprint(warned) != fmt.Sprint(want) {
 		t.Errorf("follower: got the warnings %q and\n%s\nwant %q and\n%s%s", warned, got, want, lines, later)
 	}
@@ -152,6 +173,7 @@ func TestSilentProxies(t *testing.T) {
 	beat(time.Minute, "alive", "")
 	r.put("audit", 0, time.Minute, string(r.proxy.Settle(nil, 7, 7, 1, "release")))
 	beat(-time.Minute, "alive", "") // the asker's clock is behind
+
 	if found := r.find("orders", 7, 2); len(found.Silent) != 1 || found.Silent[0].Stream != "died/1" {
 		t.Errorf("silent proxies: got %v, want only died/1", found.Silent)
 	}
@@ -169,6 +191,7 @@ func TestSilentReplicaMayHaveHadTheRecord(t *testing.T) {
 	beat(0, "alive", `"mail","`+r.proxy.Group+`"`)
 	found, err := r.topic.Find(r.ctx, source.Record{Topic: "orders", Offset: 7}, r.proxy.Group)
 	r.check(err)
+
 	if len(found.Silent) != 1 || found.Silent[0].Stream != "replica/1" {
 		t.Errorf("the silent runs are %v, want only replica/1", found.Silent)
 	}
@@ -177,8 +200,9 @@ func TestSilentReplicaMayHaveHadTheRecord(t *testing.T) {
 func TestSilentRunHasTheGroupsThatALargeReplicaOnlyStates(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(3, "audit", "audit.index"))
 	r.put("audit.index", 1, 10*time.Minute, `{"v":1,"kind":"heartbeat","stream":"gateway-0/1","groups":["mail"]}`)
-	r.put("audit.index", 1, 0, `{"v":1,"kind":"status","stream":"gateway-1/1","line":{"v":1,"type":"audit.control","id":"01",`+
-		`"stream":{"id":"gateway-1/1","seq":2},"time":{"event":"2026-01-15T09:00:00.000000Z"},"control":{"kind":"status","status":{"groups":[{"name":"billing"}]}}}}`)
+	r.put("audit.index", 1, 0,
+		`{"v":1,"kind":"status","stream":"gateway-1/1","line":{"v":1,"type":"audit.control","id":"01",`+
+			`"stream":{"id":"gateway-1/1","seq":2},"time":{"event":"2026-01-15T09:00:00.000000Z"},"control":{"kind":"status","status":{"groups":[{"name":"billing"}]}}}}`)
 	r.put("audit.index", 1, 0, `{"v":1,"kind":"heartbeat","stream":"gateway-1/1"}`)
 	read, err := r.topic.Lines(r.ctx, time.Now().Add(-time.Hour), time.Time{}, func([]byte) {})
 	r.check(err)
@@ -194,7 +218,8 @@ func TestLinesNameKilledRuns(t *testing.T) {
 	r.put("audit.index", 1, 0, `{"v":1,"kind":"heartbeat","stream":"pod-a/2","replaces":"pod-a/1"}`)
 	read, err := r.topic.Lines(r.ctx, time.Now().Add(-time.Hour), time.Time{}, func([]byte) {})
 	r.check(err)
-	if len(read.Killed) != 1 || read.Killed[0].Stream != "pod-a/1" || read.Killed[0].Replaced.Sub(read.Killed[0].Heard).Round(time.Minute) != 2*time.Minute {
+	if len(read.Killed) != 1 || read.Killed[0].Stream != "pod-a/1" ||
+		read.Killed[0].Replaced.Sub(read.Killed[0].Heard).Round(time.Minute) != 2*time.Minute {
 		t.Errorf("got %+v, want pod-a/1, replaced two minutes after its last heartbeat", read.Killed)
 	}
 }

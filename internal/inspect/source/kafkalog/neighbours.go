@@ -30,18 +30,19 @@ func (f *Found) Neighbours(ctx context.Context, groups []string, visit func(line
 	var ranges []logRange
 	for _, group := range groups {
 		spans := slices.DeleteFunc(slices.Clone(s.partitionSpans), func(span *audittopic.Span) bool {
-			return span.Group != group || !s.ids[span.TopicID]
+			return span.Group != group || !s.topicIDs[span.TopicID]
 		})
-		ranges = append(ranges, rangesOf(spans, s.Offset, maxNeighbours/int64(len(groups)))...)
+		ranges = append(ranges, chooseNeighbourRanges(spans, s.Offset, maxNeighbours/int64(len(groups)))...)
 	}
+
 	slices.SortFunc(ranges, func(a, b logRange) int { return cmp.Compare(a.first, b.first) })
-	lines := newFilter()
+	lines := newDeduplicator()
 	done := map[int32]int64{}
 	for _, r := range ranges {
-		c := s.topic.cursor(s.log, r.partition, max(r.first, done[r.partition]), r.last+1)
+		c := s.topic.newCursor(s.log, r.partition, max(r.first, done[r.partition]), r.last+1)
 		done[r.partition] = max(done[r.partition], r.last+1)
-		err := c.each(ctx, func(record *kgo.Record) {
-			if line := lines.line(record); line != nil {
+		err := c.forEachRecord(ctx, func(record *kgo.Record) {
+			if line := lines.eventIfNew(record); line != nil {
 				visit(line)
 			}
 		})
@@ -49,20 +50,30 @@ func (f *Found) Neighbours(ctx context.Context, groups []string, visit func(line
 			return err
 		}
 	}
+
 	return nil
 }
 
-// rangesOf chooses what to read of one group's spans, which are in the order of their writing.
-func rangesOf(spans []*audittopic.Span, offset, budget int64) (ranges []logRange) {
+// chooseNeighbourRanges chooses what to read of one group's spans, which are in the order of their writing.
+func chooseNeighbourRanges(spans []*audittopic.Span, offset, budget int64) (ranges []logRange) {
 	if len(spans) == 0 {
 		return nil
 	}
-	firstLine := func(s *audittopic.Span) logRange { return logRange{s.LogPartition, s.First, s.First} }
+
+	firstLine := func(s *audittopic.Span) logRange {
+		return logRange{
+			partition: s.LogPartition,
+			first:     s.First,
+			last:      s.First,
+		}
+	}
+
 	ranges = append(ranges, firstLine(spans[0]))
 	newest := spans[len(spans)-1]
 	if newest.Low > offset+maxInFlight { // the group is far beyond the record, and what it does now does not matter
 		return append(ranges, firstLine(newest))
 	}
+
 	// Several proxies write spans for the same part of the log, so only what lies before the last choice costs more.
 	chosenFrom := newest.Last + 1
 	for _, span := range slices.Backward(spans) {
@@ -74,7 +85,8 @@ func rangesOf(spans []*audittopic.Span, offset, budget int64) (ranges []logRange
 			break
 		}
 		chosenFrom = min(chosenFrom, span.First)
-		ranges = append(ranges, logRange{span.LogPartition, span.First, span.Last})
+		ranges = append(ranges, logRange{partition: span.LogPartition, first: span.First, last: span.Last})
 	}
+
 	return ranges
 }

@@ -18,10 +18,20 @@ func TestFollowerBeginsWithoutALeader(t *testing.T) {
 	readable, late := r.proxy.Acquire(nil, 7, 7, 1), r.proxy.Acquire(nil, 8, 8, 1)
 	r.put("audit", 0, 0, string(readable))
 	r.put("audit", 1, 0, string(late))
-	outage := r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets, kmsg.Fetch}, Topic: "audit", Partitions: []int32{1}, Err: kerr.LeaderNotAvailable, Count: -1})
+	outage := r.cluster.Fault(kfake.Fault{
+		Keys:       []kmsg.Key{kmsg.ListOffsets, kmsg.Fetch},
+		Topic:      "audit",
+		Partitions: []int32{1},
+		Err:        kerr.LeaderNotAvailable,
+		Count:      -1,
+	})
+
 	var status atomic.Pointer[Status]
-	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 10, Warn: func(text string) { t.Log(text) }, Status: func(s Status) { status.Store(&s) }})
+	source := r.topic.Follow(r.ctx, FollowOptions{Backlog: 10, Warn: func(text string) {
+		t.Log(text)
+	}, Status: func(s Status) { status.Store(&s) }})
 	defer source.Close()
+
 	r.await(source, readable)
 	testkit.Eventually(t, "a status", func() bool { return status.Load() != nil })
 	testkit.EventuallyAll(t, func(try *testkit.Attempt) {
@@ -33,6 +43,7 @@ func TestFollowerBeginsWithoutALeader(t *testing.T) {
 			try.Errorf("the status is %+v, want partition 1 of audit to be offline", s)
 		}
 	})
+
 	outage.Remove()
 	r.await(source, late)
 	testkit.EventuallyAll(t, func(try *testkit.Attempt) { // the status follows its lines
@@ -47,7 +58,14 @@ func TestLeaderIsLostDuringARead(t *testing.T) {
 	for p := range int32(2) {
 		r.put("audit", p, 0, string(r.proxy.Acquire(nil, 7, 7, 1)))
 	}
-	r.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Partitions: []int32{0}, Err: kerr.KafkaStorageError, Count: -1})
+
+	r.cluster.Fault(kfake.Fault{
+		Keys:       []kmsg.Key{kmsg.Fetch},
+		Partitions: []int32{0},
+		Err:        kerr.KafkaStorageError,
+		Count:      -1,
+	})
+
 	lines := 0
 	read, err := r.topic.Lines(r.ctx, time.Time{}, time.Time{}, func([]byte) { lines++ })
 	if err != nil || lines != 1 || !strings.Contains(read.Offline, "partition 0 of audit") {

@@ -21,27 +21,31 @@ type Visited struct {
 // Records calls visit for each record since a time, one partition after the other. It works for any topic.
 func (t *Topic) Records(ctx context.Context, since time.Time, visit func(*kgo.Record)) (Visited, error) {
 	const maxBytes = 1 << 20 // other records compress less than audit events
-	s, err := t.snapshot(ctx, t.Name)
+	snap, err := t.takeSnapshot(ctx, t.Name)
 	if err != nil {
 		return Visited{}, err
 	}
-	first, err := t.offsetsAt(ctx, s, since)
+
+	first, err := t.offsetsAt(ctx, snap, since)
 	if err != nil {
 		return Visited{}, err
 	}
-	v := Visited{TopicID: audittopic.ID(s.id)}
+
+	v := Visited{TopicID: audittopic.ID(snap.id)}
 	var cursors []*cursor // all at once, so that the progress has its total
-	for p := range s.partitions() {
-		v.Older += max(first[p]-s.start[p], 0)
-		cursors = append(cursors, t.cursor(s, p, first[p], math.MaxInt64))
+	for p := range snap.partitionCount() {
+		v.Older += max(first[p]-snap.start[p], 0)
+		cursors = append(cursors, t.newCursor(snap, p, first[p], math.MaxInt64))
 	}
+
 	for _, c := range cursors {
 		c.maxBytes = maxBytes
-		if err := c.each(ctx, visit); err != nil {
+		if err := c.forEachRecord(ctx, visit); err != nil {
 			return v, err
 		}
 		v.Unreadable += c.unreadable
 	}
-	v.Offline = offline(s)
+
+	v.Offline = describeOfflinePartitions(snap)
 	return v, nil
 }

@@ -24,15 +24,23 @@ func TestSignsGoByTheBrokersClock(t *testing.T) {
 			r.put("audit.index", 1, behind+30*time.Minute, `{"v":1,"kind":"heartbeat","stream":"pod-b/1"}`)
 			r.beat(behind)
 			var runs roster.Runs
-			signs, err := r.topic.ReadSigns(r.ctx, time.Hour, &runs)
+			signs, err := r.topic.ReadLiveness(r.ctx, time.Hour, &runs)
 			r.check(err)
+
 			var got []string
-			for _, p := range runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats}).Proxies {
-				got = append(got, fmt.Sprintf("%s of release %q, seen %v ago", p.Name, p.Release, signs.Now.Sub(p.LastSeen).Round(10*time.Minute)))
+			for _, p := range runs.Roster(roster.View{
+				Now:   signs.Now,
+				Since: signs.Since,
+				Basis: roster.FromHeartbeats,
+			}).Proxies {
+				got = append(got, fmt.Sprintf("%s of release %q, seen %v ago",
+					p.Name, p.Release, signs.Now.Sub(p.LastSeen).Round(10*time.Minute)))
 			}
+
 			want := []string{`pod-b of release "", seen 30m0s ago`, `pod-a of release "0.7.0", seen 0s ago`}
 			if !slices.Equal(got, want) {
-				t.Errorf("with the brokers' clock %v behind, the proxies are\n%s\nwant\n%s", behind, strings.Join(got, "\n"), strings.Join(want, "\n"))
+				t.Errorf("with the brokers' clock %v behind, the proxies are\n%s\nwant\n%s",
+					behind, strings.Join(got, "\n"), strings.Join(want, "\n"))
 			}
 		})
 	}
@@ -40,7 +48,7 @@ func TestSignsGoByTheBrokersClock(t *testing.T) {
 
 func TestSignsWithoutIndex(t *testing.T) {
 	r := newRig(t, kfake.SeedTopics(3, "audit"))
-	if _, err := r.topic.ReadSigns(r.ctx, time.Hour, new(roster.Runs)); !errors.Is(err, ErrNoIndex) {
+	if _, err := r.topic.ReadLiveness(r.ctx, time.Hour, new(roster.Runs)); !errors.Is(err, ErrNoIndex) {
 		t.Errorf("got %v, want ErrNoIndex", err)
 	}
 }
@@ -66,15 +74,16 @@ func TestSignsAreReadOnce(t *testing.T) {
 		r.put("audit.index", 1, 0, fmt.Sprintf(`{"v":1,"kind":"heartbeat","stream":"pod-%d/1"}`, pod))
 	}
 	var runs roster.Runs
-	signs, err := r.topic.ReadSigns(r.ctx, time.Hour, &runs)
+	signs, err := r.topic.ReadLiveness(r.ctx, time.Hour, &runs)
 	r.check(err)
 	first := r.topic.BytesRead.Swap(0)
 
 	r.put("audit.index", 1, 0, `{"v":1,"kind":"heartbeat","stream":"new/1"}`)
-	signs, err = r.topic.ReadSignsAfter(r.ctx, signs, time.Hour, &runs)
+	signs, err = r.topic.ReadLivenessAfter(r.ctx, signs, time.Hour, &runs)
 	r.check(err)
 	proxies := runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats}).Proxies
 	if second := r.topic.BytesRead.Load(); second > first/5 || len(proxies) != 301 {
-		t.Errorf("read %d bytes after %d, and found %d proxies, want only the new heartbeat read, and 301", second, first, len(proxies))
+		t.Errorf("read %d bytes after %d, and found %d proxies, want only the new heartbeat read, and 301",
+			second, first, len(proxies))
 	}
 }

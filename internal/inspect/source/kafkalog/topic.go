@@ -1,4 +1,5 @@
-// Package kafkalog reads an audit log from a Kafka topic. Readers join no group, and need only the permission Read on the topic and its index. Start with Topic.
+// Package kafkalog reads an audit log from a Kafka topic. Readers join no group, and need only the permission Read on
+// the topic and its index. Start with Topic.
 package kafkalog
 
 import (
@@ -59,64 +60,65 @@ type snapshot struct {
 	offline    kafkaread.Offline // grows while the snapshot is read
 }
 
-func snapshotOf(t *kafkaread.Topic) *snapshot {
+func newSnapshot(t *kafkaread.Topic) *snapshot {
 	t.SkipOffline()
 	return &snapshot{name: t.Name, id: t.ID, leaders: t.Leaders, offline: t.Offline}
 }
 
-func (s *snapshot) partitions() int32 { return int32(len(s.leaders)) }
+func (snap *snapshot) partitionCount() int32 { return int32(len(snap.leaders)) }
 
-// topic returns the topic for kafkaread, which updates the snapshot's leaders through it.
-func (s *snapshot) topic() *kafkaread.Topic {
-	return &kafkaread.Topic{Name: s.name, ID: s.id, Leaders: s.leaders, Offline: s.offline}
+// asReadTopic returns the topic for kafkaread, which updates the snapshot's leaders through it.
+func (snap *snapshot) asReadTopic() *kafkaread.Topic {
+	return &kafkaread.Topic{Name: snap.name, ID: snap.id, Leaders: snap.leaders, Offline: snap.offline}
 }
 
-func (t *Topic) describe(ctx context.Context, name string) (*snapshot, error) {
+func (t *Topic) describeTopic(ctx context.Context, name string) (*snapshot, error) {
 	found, err := t.reader.Describe(ctx, name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return nil, missingError(name)
+		return nil, topicMissingError(name)
 	} else if err != nil {
 		return nil, audittopic.Explain(err, "Read", name)
 	}
-	return snapshotOf(found), nil
+	return newSnapshot(found), nil
 }
 
-// missingError is the name of a topic that does not exist.
-type missingError string
+// topicMissingError is the name of a topic that does not exist.
+type topicMissingError string
 
-func (name missingError) Error() string {
-	return fmt.Sprintf("the topic %s does not exist (check the name; the first proxy that writes to it creates it)", string(name))
+func (e topicMissingError) Error() string {
+	return fmt.Sprintf("the topic %s does not exist (check the name; the first proxy that writes to it creates it)",
+		string(e))
 }
 
-// IsMissing reports whether an error says that a topic does not exist.
-func IsMissing(err error) bool { return errors.As(err, new(missingError)) }
+// IsTopicMissing reports whether an error says that a topic does not exist.
+func IsTopicMissing(err error) bool { return errors.As(err, new(topicMissingError)) }
 
 // The special timestamps of ListOffsets.
 const latest, earliest = kafkaread.End, kafkaread.Start
 
-func (t *Topic) snapshot(ctx context.Context, name string) (s *snapshot, err error) {
-	if s, err = t.describe(ctx, name); err != nil {
+func (t *Topic) takeSnapshot(ctx context.Context, name string) (snap *snapshot, err error) {
+	if snap, err = t.describeTopic(ctx, name); err != nil {
 		return nil, err
 	}
-	s.start, err = t.offsets(ctx, s, earliest)
+	snap.start, err = t.listOffsets(ctx, snap, earliest)
 	if err == nil {
-		s.end, err = t.offsets(ctx, s, latest)
+		snap.end, err = t.listOffsets(ctx, snap, latest)
 	}
-	return s, err
+	return snap, err
 }
 
 // offsetsAt returns the first offset at or after a time in each partition, or its end.
-func (t *Topic) offsetsAt(ctx context.Context, s *snapshot, at time.Time) ([]int64, error) {
+func (t *Topic) offsetsAt(ctx context.Context, snap *snapshot, at time.Time) ([]int64, error) {
 	if at.UnixMilli() <= 0 {
-		return s.start, nil
+		return snap.start, nil
 	}
-	return t.offsets(ctx, s, at.UnixMilli())
+	return t.listOffsets(ctx, snap, at.UnixMilli())
 }
 
-func (t *Topic) offsets(ctx context.Context, s *snapshot, millis int64) ([]int64, error) {
-	all, err := t.reader.Offsets(ctx, s.topic(), millis)
+func (t *Topic) listOffsets(ctx context.Context, snap *snapshot, millis int64) ([]int64, error) {
+	all, err := t.reader.Offsets(ctx, snap.asReadTopic(), millis)
 	if err != nil {
-		return make([]int64, s.partitions()), audittopic.Explain(err, "Read", s.name)
+		return make([]int64, snap.partitionCount()), audittopic.Explain(err, "Read", snap.name)
 	}
 	return all, nil
 }

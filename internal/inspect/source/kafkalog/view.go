@@ -44,22 +44,26 @@ type View struct {
 	digestsEnd []int64
 }
 
-// View records where the topic and its index end. Whatever the index or a digest in the view says about earlier events holds for the view, although the ends of partitions are not from one instant: it looks at the index first, then at the ends for digests, and then at those for all other events.
+// View records where the topic and its index end. Whatever the index or a digest in the view says about earlier events
+// holds for the view, although the ends of partitions are not from one instant: it looks at the index first, then at
+// the ends for digests, and then at those for all other events.
 func (t *Topic) View(ctx context.Context) (*View, error) {
 	v := &View{topic: t, Taken: time.Now()}
 	var err error
-	v.index, err = t.snapshot(ctx, t.Name+audittopic.IndexSuffix)
-	if IsMissing(err) || errors.Is(err, kerr.TopicAuthorizationFailed) {
+	v.index, err = t.takeSnapshot(ctx, t.Name+audittopic.IndexSuffix)
+	if IsTopicMissing(err) || errors.Is(err, kerr.TopicAuthorizationFailed) {
 		v.NoIndex = err
 	} else if err != nil {
 		return nil, err
 	}
-	v.log, err = t.snapshot(ctx, t.Name)
+
+	v.log, err = t.takeSnapshot(ctx, t.Name)
 	if err != nil {
 		return nil, err
 	}
+
 	v.digestsEnd = v.log.end
-	v.log.end, err = t.offsets(ctx, v.log, latest)
+	v.log.end, err = t.listOffsets(ctx, v.log, latest)
 	if err != nil {
 		return nil, err
 	}
@@ -67,10 +71,10 @@ func (t *Topic) View(ctx context.Context) (*View, error) {
 }
 
 // Offline names the partitions that could not be read so far, or is empty.
-func (v *View) Offline() string { return offline(v.log, v.index) }
+func (v *View) Offline() string { return describeOfflinePartitions(v.log, v.index) }
 
 func (v *View) measureExpiry(ctx context.Context) error {
-	until, err := v.topic.expiredUntil(ctx, v.log, 0, v.log.partitions()-1)
+	until, err := v.topic.expiryHorizon(ctx, v.log, 0, v.log.partitionCount()-1)
 	v.Expiry = Expiry{Until: until}
 	for p, start := range v.log.start {
 		v.Expiry.Records += start
@@ -86,17 +90,20 @@ func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittop
 	if v.NoIndex != nil {
 		return nil
 	}
+
 	first, err := v.topic.offsetsAt(ctx, v.index, since)
 	if err != nil {
 		return err
 	}
-	for p := int32(0); p <= audittopic.HeartbeatPartition(v.index.partitions()); p++ {
+
+	for p := int32(0); p <= audittopic.HeartbeatPartition(v.index.partitionCount()); p++ {
 		from := first[p]
 		if p == audittopic.CommonPartition {
 			from = 0
 		}
-		err := v.topic.cursor(v.index, p, from, math.MaxInt64).each(ctx, func(r *kgo.Record) {
-			e := new(Skipped).entry(r)
+
+		err := v.topic.newCursor(v.index, p, from, math.MaxInt64).forEachRecord(ctx, func(r *kgo.Record) {
+			e := new(Skipped).decodeIndexEntry(r)
 			if e.Kind == audittopic.KindControl || e.Kind == audittopic.KindHeartbeat {
 				visit(e, r)
 			}
@@ -105,17 +112,18 @@ func (v *View) Entries(ctx context.Context, since time.Time, visit func(audittop
 			return err
 		}
 	}
+
 	return nil
 }
 
-// Now returns when the view was taken, by the brokers' clock. newest is the time of its last heartbeat. If that looks old,
-// either no proxy is alive or the local clock is ahead, so Now waits for the next heartbeat.
+// Now returns when the view was taken, by the brokers' clock. newest is the time of its last heartbeat. If that looks
+// old, either no proxy is alive or the local clock is ahead, so Now waits for the next heartbeat.
 func (v *View) Now(ctx context.Context, newest time.Time) (time.Time, error) {
 	const maxClockError = 25 * time.Hour // a wrong time zone, or a day
 	if age := v.Taken.Sub(newest); age < audittopic.SilentAfter || age > maxClockError {
 		return times.Later(v.Taken, newest), nil
 	}
-	now, alive, err := v.topic.brokerTime(ctx, v.index, v.Taken, newest)
+	now, alive, err := v.topic.estimateBrokerTime(ctx, v.index, v.Taken, newest)
 	if err != nil || !alive {
 		return v.Taken, err
 	}
@@ -143,6 +151,7 @@ func (v *View) Scan(ctx context.Context, from, before time.Time, visit func(*kgo
 	if err != nil {
 		return err
 	}
+
 	end := v.log.end
 	if !before.IsZero() {
 		end, err = v.topic.offsetsAt(ctx, v.log, before)
@@ -150,24 +159,24 @@ func (v *View) Scan(ctx context.Context, from, before time.Time, visit func(*kgo
 			return err
 		}
 	}
-	return v.merge(ctx, first, end, visit)
+	return v.readMergedByTime(ctx, first, end, visit)
 }
 
-// merge reads all partitions from the given offsets, oldest record first.
-func (t *Topic) merge(ctx context.Context, s *snapshot, first []int64, visit func(*kgo.Record)) error {
-	v := &View{topic: t, log: s, digestsEnd: s.end}
-	return v.merge(ctx, first, s.end, func(r *kgo.Record) error {
+// readMergedByTime reads all partitions from the given offsets, oldest record first.
+func (t *Topic) readMergedByTime(ctx context.Context, snap *snapshot, first []int64, visit func(*kgo.Record)) error {
+	v := &View{topic: t, log: snap, digestsEnd: snap.end}
+	return v.readMergedByTime(ctx, first, snap.end, func(r *kgo.Record) error {
 		visit(r)
 		return nil
 	})
 }
 
-func (v *View) merge(ctx context.Context, first, end []int64, visit func(*kgo.Record) error) error {
-	var waiting byFirstRecord
+func (v *View) readMergedByTime(ctx context.Context, first, end []int64, visit func(*kgo.Record) error) error {
+	var waiting cursorHeap
 	for p, offset := range first {
-		c := v.topic.cursor(v.log, int32(p), offset, end[p])
-		c.maxBytes = min(max(mergeBytes/v.log.partitions(), minFetchBytes), fetchBytes)
-		more, err := v.advance(ctx, c)
+		c := v.topic.newCursor(v.log, int32(p), offset, end[p])
+		c.maxBytes = min(max(mergeBytes/v.log.partitionCount(), minFetchBytes), fetchBytes)
+		more, err := v.prefetchNextRecord(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -175,17 +184,20 @@ func (v *View) merge(ctx context.Context, first, end []int64, visit func(*kgo.Re
 			heap.Push(&waiting, c)
 		}
 	}
+
 	for len(waiting) > 0 {
 		c := waiting[0]
 		r := c.records[0]
 		c.records = c.records[1:]
+
 		r.Value = bytes.TrimSpace(r.Value)
 		if r.Offset < v.digestsEnd[r.Partition] || !auditdigest.In(r.Value) {
 			if err := visit(r); err != nil {
 				return err
 			}
 		}
-		more, err := v.advance(ctx, c)
+
+		more, err := v.prefetchNextRecord(ctx, c)
 		switch {
 		case err != nil:
 			return err
@@ -195,47 +207,50 @@ func (v *View) merge(ctx context.Context, first, end []int64, visit func(*kgo.Re
 			heap.Pop(&waiting)
 		}
 	}
+
 	return nil
 }
 
-// advance makes a cursor's next record ready, and reports whether there is one. It notices if records were skipped because
-// they have expired.
-func (v *View) advance(ctx context.Context, c *cursor) (more bool, err error) {
+// prefetchNextRecord makes a cursor's next record ready, and reports whether there is one. It notices if records were
+// skipped because they have expired.
+func (v *View) prefetchNextRecord(ctx context.Context, c *cursor) (more bool, err error) {
 	before := c.expired
 	r, err := c.peek(ctx)
 	if err != nil || c.expired == before || v.OnExpiry == nil {
 		return r != nil, err
 	}
-	v.log.start, err = v.topic.offsets(ctx, v.log, earliest)
+
+	v.log.start, err = v.topic.listOffsets(ctx, v.log, earliest)
 	if err != nil {
 		return false, err
 	}
 	if err := v.measureExpiry(ctx); err != nil {
 		return false, err
 	}
+
 	v.OnExpiry()
 	return r != nil, nil
 }
 
-// byFirstRecord is a heap of cursors that each have a record. It implements heap.Interface.
-type byFirstRecord []*cursor
+// cursorHeap is a heap of cursors that each have a record. It implements heap.Interface.
+type cursorHeap []*cursor
 
 // Len implements heap.Interface.
-func (h byFirstRecord) Len() int { return len(h) }
+func (h cursorHeap) Len() int { return len(h) }
 
 // Swap implements heap.Interface.
-func (h byFirstRecord) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h cursorHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
 // Push implements heap.Interface.
-func (h *byFirstRecord) Push(c any) { *h = append(*h, c.(*cursor)) }
+func (h *cursorHeap) Push(c any) { *h = append(*h, c.(*cursor)) }
 
 // Less puts the cursor with the oldest record first.
-func (h byFirstRecord) Less(i, j int) bool {
+func (h cursorHeap) Less(i, j int) bool {
 	return h[i].records[0].Timestamp.Before(h[j].records[0].Timestamp)
 }
 
 // Pop implements heap.Interface.
-func (h *byFirstRecord) Pop() any {
+func (h *cursorHeap) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last

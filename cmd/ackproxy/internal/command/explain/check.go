@@ -15,7 +15,7 @@ import (
 // isAwaitingOutcome reports whether the log expects another event of a record, or cannot tell whether its last delivery
 // has ended.
 func isAwaitingOutcome(s *story.Story) bool {
-	return s.State == story.Acquired || s.State.Waiting() || s.MayBeGivenUp()
+	return s.State == story.Acquired || s.State.Waiting() || s.MayBeArchived()
 }
 
 // needsBrokerCheck reports whether the brokers may know better than the log.
@@ -43,7 +43,7 @@ func (e *explainer) correctStoryFromSourceTopic(ctx context.Context, a *explanat
 		s.SetLimit(int(e.source.groupConfig(ctx, s.Record.Group).Number(sharelag.DeliveryLimit)))
 	}
 	switch {
-	case !s.State.Waiting() && !s.MayBeGivenUp():
+	case !s.State.Waiting() && !s.MayBeArchived():
 	case e.source.hasDeleted(ctx, a.Record):
 		s.Result = story.Result{State: story.Unknown, Cause: story.Deleted}
 	case s.State.Waiting() && e.source.hasSettled(ctx, s.Record):

@@ -136,17 +136,17 @@ func (e *explainer) dlqConnectionFlags(ctx context.Context, s *story.Story) []st
 
 	if len(policies) > 0 {
 		flags := cli.ConnectionFlags(e.cmd, "config", "upstream")
-		if len(policies) > 1 && slices.Contains(policies, s.Letter.Policy) {
-			flags = append(flags, "--policy", s.Letter.Policy)
+		if len(policies) > 1 && slices.Contains(policies, s.DeadLetter.Policy) {
+			flags = append(flags, "--policy", s.DeadLetter.Policy)
 		}
 		return flags
 	}
 
-	if s.Letter.Topic != "" {
+	if s.DeadLetter.Topic != "" {
 		limited, cancel := context.WithTimeout(ctx, firstContactTimeout)
 		defer cancel()
 		// A user without the permission cannot tell, and learns from the command what to allow.
-		_, err := e.records.Client().Describe(limited, s.Letter.Topic)
+		_, err := e.records.Client().Describe(limited, s.DeadLetter.Topic)
 		if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			return nil
 		}

@@ -130,13 +130,13 @@ func explainFromLog(cmd *cobra.Command, in cli.LogInput, subjects []subject, gro
 			return
 		}
 		if i > 0 { // a copy has only events
-			found.Log.Lacks = append(found.Log.Lacks, damagedFiles...)
+			found.Log.Gaps = append(found.Log.Gaps, damagedFiles...)
 		}
 
 		a := &explanation{
 			subject: subjects[i],
 			log:     &found.Log,
-			gaps:    sortGapsLatestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Lacks...)),
+			gaps:    sortGapsLatestFirst(append(story.ReportedGaps(found.Events, ""), found.Log.Gaps...)),
 		}
 
 		a.stories, a.err = found.Stories(group)

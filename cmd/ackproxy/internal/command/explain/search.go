@@ -119,7 +119,7 @@ func (s *search) findNewestMatches(
 	}
 
 	switch {
-	case kafkalog.IsMissing(err):
+	case kafkalog.IsTopicMissing(err):
 		err = fmt.Errorf("the topic %s does not exist (if it is on another cluster, name that with --upstream)",
 			topic.Name)
 	case err != nil && mayBeAccessError(topic, err):

@@ -109,7 +109,7 @@ func (e *explainer) addUndelivered(ctx context.Context, a *explanation, u *story
 		u.Oldest, err = e.findOldestUnsettledStory(ctx, a, u)
 	}
 
-	u.FindLacks(a.gaps)
+	u.SetRelevantGaps(a.gaps)
 	a.undelivered = append(a.undelivered, u)
 	return err
 }
@@ -123,12 +123,12 @@ func (e *explainer) findOldestUnsettledStory(
 	const maxSearches = 2 // each reads a few MB
 	from := cmp.Or(u.Group, &story.SourceGroup{}).Start
 	if e.topic == nil {
-		return u.Progress.Oldest(from, *a.log), nil
+		return u.Progress.OldestUnsettled(from, *a.log), nil
 	}
 
 	for range maxSearches {
 		r := u.Record
-		if s := u.Progress.Oldest(from, *a.log); s != nil {
+		if s := u.Progress.OldestUnsettled(from, *a.log); s != nil {
 			r.Offset = s.Record.Offset
 		} else if u.Group != nil && u.Progress.Started() && from == u.Group.Start {
 			// its events may be older than those that were read

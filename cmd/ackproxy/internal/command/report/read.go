@@ -92,7 +92,7 @@ func (a *analysis) staleLogWarning(now time.Time) string {
 	if !isStale || !a.until.IsZero() || a.external.Brokers != nil {
 		return ""
 	}
-	return "The log has had no event for " + findings.Duration(age) +
+	return "The log has had no event for " + findings.FormatDuration(age) +
 		", and this report ends there. The queue is empty, or the consumers have stopped: --upstream tells which."
 }
 

@@ -53,7 +53,7 @@ func (p *printer) printTimeline(g *triage.Group) {
 	step := time.Duration(s.StepMs) * time.Millisecond
 	t := table{nameColumns: 1, head: []string{""}}
 	t.title = fmt.Sprintf("Timeline of %s, %s to %s, %s per column",
-		term.Visible(g.Group), p.formatTime(s.Columns[0]), p.formatTime(s.Until), findings.Duration(step))
+		term.Visible(g.Group), p.formatTime(s.Columns[0]), p.formatTime(s.Until), findings.FormatDuration(step))
 
 	for _, at := range s.Columns {
 		layout := "15:04"

@@ -20,7 +20,7 @@ func accountedForBilling(
 	options ledger.Options,
 	replaced bool,
 	named ...string,
-) findings.Answer {
+) findings.CheckResult {
 	t.Helper()
 	l := new(logtest.Log)
 	l.Member("pod-b").Deliver(40, 0, 9, 1).Ack(41, "accept")
@@ -68,7 +68,7 @@ func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		onPodA func(logtest.Consumer)
-		want   findings.Answer
+		want   findings.CheckResult
 	}{
 		"it serves only another group": {deliversMail, findings.OK},
 		"that other group is idle":     {func(logtest.Consumer) {}, findings.OK},
@@ -96,7 +96,7 @@ func TestSilentProxyOfAGroupWithoutDeliveries(t *testing.T) {
 
 func TestPeriodEndsBetweenAKillAndTheRestart(t *testing.T) {
 	t.Parallel()
-	for until, want := range map[float64]findings.Answer{95: findings.OK, 150: findings.NotChecked} {
+	for until, want := range map[float64]findings.CheckResult{95: findings.OK, 150: findings.NotChecked} {
 		if got := accountedForBilling(t, waitsForRecords, ledger.Options{Until: logtest.Time(until)},
 			true); got != want {
 			t.Errorf("until %v, accounted is %s, want %s", until, got, want)

@@ -86,7 +86,7 @@ func TestProxyFallsSilentBeforeAPastPeriod(t *testing.T) {
 	for name, c := range map[string]struct {
 		last audittopic.Entry
 		at   float64
-		want findings.Answer
+		want findings.CheckResult
 	}{
 		"in the period":            {audittopic.Entry{Groups: billing}, 1300, findings.NotChecked},
 		"just before it":           {audittopic.Entry{Groups: billing}, 1190, findings.NotChecked},

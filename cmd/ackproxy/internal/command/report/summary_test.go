@@ -103,7 +103,7 @@ func TestSevenIncidentsFitOnTwoScreens(t *testing.T) {
 }
 
 func TestGroupWithALongWaitHasARow(t *testing.T) {
-	allOK := map[findings.Question]findings.Answer{
+	allOK := map[findings.Question]findings.CheckResult{
 		findings.Accounted: findings.OK,
 		findings.Succeeds:  findings.OK,
 		findings.KeepsUp:   findings.OK,

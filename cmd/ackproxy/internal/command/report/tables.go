@@ -93,7 +93,7 @@ func numberCells(all ...int64) (cells []string) {
 }
 
 func formatMillis(ms float64) string {
-	return findings.Duration(time.Duration(ms * float64(time.Millisecond)))
+	return findings.FormatDuration(time.Duration(ms * float64(time.Millisecond)))
 }
 
 func holdTimeCells(h findings.Hold, times ...float64) (cells []string) {

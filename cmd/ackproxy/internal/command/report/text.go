@@ -241,7 +241,7 @@ func underscoresToSpaces[Name ~string](name Name) string {
 	return strings.ReplaceAll(string(name), "_", " ")
 }
 
-var checkResultStyles = map[findings.Answer]term.Style{
+var checkResultStyles = map[findings.CheckResult]term.Style{
 	findings.OK:         term.Green,
 	findings.Found:      term.Alarm,
 	findings.NotChecked: term.Yellow,
@@ -251,7 +251,7 @@ var checkResultStyles = map[findings.Answer]term.Style{
 func (p *printer) printCheckResults(topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
 		for _, result := range t.Checks {
-			n += map[findings.Answer]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[result]
+			n += map[findings.CheckResult]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[result]
 		}
 		return n
 	}

@@ -56,7 +56,7 @@ func (p *printer) printTriageTable(d *document) {
 	p.printGroupNamesLine(term.Green, "All ok", healthy)
 }
 
-func joinChecksNotOK(checks map[findings.Question]findings.Answer) string {
+func joinChecksNotOK(checks map[findings.Question]findings.CheckResult) string {
 	var open []string
 	for _, q := range findings.Questions {
 		if checks[q] != findings.OK {

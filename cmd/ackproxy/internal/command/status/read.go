@@ -20,7 +20,7 @@ func readRosterFromTopic(cmd *cobra.Command, from *cli.From, since time.Time) (r
 	}
 	defer topic.Close()
 
-	period := roster.Remembered
+	period := roster.DefaultRetention
 	if !since.IsZero() {
 		period = time.Since(since)
 	}
@@ -44,7 +44,7 @@ func readRosterWithoutIndex(
 	if err != nil {
 		return roster.Roster{}, cli.ReadFailed(err)
 	}
-	found := runs.Roster(roster.View{Now: time.Now(), Since: since, Basis: roster.FromLines})
+	found := runs.Roster(roster.View{Now: time.Now(), Since: since, Basis: roster.FromEvents})
 	found.AddUnread("the heartbeats, so idle proxies are missing: "+indexErr.Error(), read.Offline)
 	return found, nil
 }

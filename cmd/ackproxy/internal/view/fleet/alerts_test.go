@@ -144,7 +144,7 @@ func replay(t *testing.T, name string, brokers func(*sharelag.Survey, string)) s
 		p := &Page{}
 		p.live = live.New(live.Config{
 			Open: func(ctx context.Context) source.Source { return &playback{noLog{ctx: ctx}, events} },
-			Sink: roster.TopicSink, Brokers: p.lag.Latest,
+			Sink: roster.TopicSinkPrefix, Brokers: p.lag.Latest,
 		})
 		go p.Run(t.Context())
 		handler := p.Handler(false)

@@ -74,7 +74,7 @@ func (s *Search) ConfirmSilent(ctx context.Context) error {
 
 func (s *Search) describeLog() {
 	found := s.Found
-	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: roster.TopicSink, Lacks: s.Offline()}
+	log := story.Log{End: found.End, GroupStreams: found.GroupStreams, HighestCounts: found.HighestCounts, Sink: roster.TopicSinkPrefix, Gaps: s.Offline()}
 	for _, id := range found.Streams {
 		log.Streams = append(log.Streams, story.Stream{ID: id, From: found.Begin, To: found.End})
 	}
@@ -82,14 +82,14 @@ func (s *Search) describeLog() {
 		if silent.Early {
 			continue
 		}
-		log.Lacks = append(log.Lacks, lackOf(silent))
+		log.Gaps = append(log.Gaps, lackOf(silent))
 		if len(silent.Groups) == 0 { // it may have joined any group in its last second
 			for _, streams := range log.GroupStreams {
 				streams[silent.Stream] = true
 			}
 		}
 	}
-	log.SetLimits(&found.Limits, s.Findings.Events, found.Gone()...)
+	log.SetLimits(&found.Limits, s.Findings.Events, found.GoneStreams()...)
 	s.Findings.Log = log
 }
 

@@ -67,12 +67,12 @@ func (m *monitor) isGone(stream string, line time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.runs.Find(stream)
-	return r.Ended() || m.beats && m.isSilent(r, line)
+	return r.HasEnded() || m.beats && m.isSilent(r, line)
 }
 
 // isSilent is Run.Silent, if the heartbeats could be read. After an outage of the topic, proxies need time to return.
 func (m *monitor) isSilent(r *roster.Run, line time.Time) bool {
-	return m.hasListened() && r.Silent(m.reported.Add(m.skew), line)
+	return m.hasListened() && r.IsUnresponsive(m.reported.Add(m.skew), line)
 }
 
 func (m *monitor) hasListened() bool {
@@ -116,7 +116,7 @@ func (m *monitor) setStatus(s kafkalog.Status) {
 		return
 	}
 	m.swept = time.Now()
-	m.runs.Forget(m.now())
+	m.runs.EvictStale(m.now())
 	for p := range m.held {
 		m.release(p, 0, 1<<63-1, func(h holder) bool { return !m.runs.Has(h.run) })
 	}
@@ -127,7 +127,7 @@ func (m *monitor) event(e *story.Event) {
 	defer m.mu.Unlock()
 	m.lines++
 	if group := confirmedGroup(e); group != "" { // lines of groups that are not selected do not get here
-		m.runs.Of(e.Stream.ID).AddGroup(group)
+		m.runs.GetOrAdd(e.Stream.ID).AddGroup(group)
 	}
 	p := partition{e.Target.Group, e.Target.TopicID, e.Target.Partition}
 	own := func(h holder) bool { return h.run.Stream == e.Stream.ID }
@@ -177,7 +177,7 @@ func (m *monitor) acquire(e *story.Event, p partition, r event.Delivery) {
 			m.held[p] = map[int64]holder{}
 		}
 		if _, later := m.held[p][int64(offset)]; !later {
-			m.held[p][int64(offset)] = holder{m.runs.Of(e.Stream.ID), m.now(), cmp.Or(e.Target.Topic, p.topicID), r.Count}
+			m.held[p][int64(offset)] = holder{m.runs.GetOrAdd(e.Stream.ID), m.now(), cmp.Or(e.Target.Topic, p.topicID), r.Count}
 			m.nHeld++
 		}
 	}
@@ -212,13 +212,13 @@ func (m *monitor) summary() summary {
 	replicas := m.runs.Replicas()
 	for r := range m.runs.All() {
 		switch {
-		case r.Ended() || r.Heartbeat.IsZero():
+		case r.HasEnded() || r.LastHeartbeatAt.IsZero():
 		case silent(r) && replicas.MayServe(r, m.selected.selects):
-			lack := coverage.Silence(r.Stream, r.Heartbeat, replicas.Groups(r))
-			lack.To = r.Heartbeat.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines
+			lack := coverage.Silence(r.Stream, r.LastHeartbeatAt, replicas.Groups(r))
+			lack.To = r.LastHeartbeatAt.Add(audittopic.SilentAfter) // as in explain, it does not concern records with later lines
 			s.lacks = append(s.lacks, lack)
 			proxy := coverage.ProxyOf(r.Stream)
-			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: proxy, Time: r.Heartbeat.UnixMilli(),
+			s.silent = append(s.silent, live.Note{Kind: "proxy_silent", Proxy: proxy, Time: r.LastHeartbeatAt.UnixMilli(),
 				Text: fmt.Sprintf("Proxy %s has fallen silent: it is gone, or cannot reach the audit topic", proxy)})
 		case r.MayServe(m.selected.selects):
 			s.alive++
@@ -227,7 +227,7 @@ func (m *monitor) summary() summary {
 	for p, held := range m.held {
 		var orphans []int64
 		for offset, h := range held {
-			if !h.run.Stopped && (h.run.Ended() || silent(h.run)) {
+			if !h.run.Stopped && (h.run.HasEnded() || silent(h.run)) {
 				orphans = append(orphans, offset)
 			}
 		}
@@ -246,7 +246,7 @@ func orphanNote(p partition, offset, records int64, h holder) live.Note {
 	}
 	proxy := coverage.ProxyOf(h.run.Stream)
 	return live.Note{
-		Kind: "last_delivery_orphaned", Proxy: proxy, Time: cmp.Or(h.run.Heartbeat, h.since).UnixMilli(),
+		Kind: "last_delivery_orphaned", Proxy: proxy, Time: cmp.Or(h.run.LastHeartbeatAt, h.since).UnixMilli(),
 		Group: p.group, Topic: h.topic, Partition: &p.index, Offset: &offset, Records: records,
 		Text: fmt.Sprintf("%s/%d/%d%s may be lost without a dead letter: the log of %s ends during the last delivery", h.topic, p.index, offset, more, proxy),
 	}

@@ -87,7 +87,7 @@ func NewPage(topic *kafkalog.Topic, warn source.Warn) *Page {
 		},
 		About: p.about, Notes: p.monitor.notes, OnEvent: p.monitor.event, Roster: p.monitor.roster,
 		ProxyGone: p.monitor.isGone, Brokers: p.lag.Latest, Connected: func() bool { return p.monitor.reading().Complete() },
-		Sink: roster.TopicSink, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
+		Sink: roster.TopicSinkPrefix, Lacks: func() []coverage.Gap { return p.monitor.summary().lacks },
 	})
 	return p
 }

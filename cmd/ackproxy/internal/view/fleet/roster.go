@@ -43,8 +43,8 @@ func (m *monitor) roster() roster.Roster {
 	}
 	now := time.Now().Add(p.skew)
 	p.latest = m.runs.Roster(roster.View{
-		Now: now, Since: now.Add(-roster.Remembered), Basis: roster.FromHeartbeats,
-		Deaf: !m.beats || !m.hasListened(), Selects: m.selected.selects,
+		Now: now, Since: now.Add(-roster.DefaultRetention), Basis: roster.FromHeartbeats,
+		HeartbeatsIncomplete: !m.beats || !m.hasListened(), SelectsGroup: m.selected.selects,
 	})
 	p.made = time.Now()
 	if status := m.currentStatus(); !status.Connected {

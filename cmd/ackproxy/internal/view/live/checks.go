@@ -11,10 +11,10 @@ import (
 
 // checksView has the answers of "ackproxy report" for a group, which need not have members.
 type checksView struct {
-	Group   string                                `json:"group"`
-	Checks  map[findings.Question]findings.Answer `json:"checks"`  // the worst of its topics
-	Reasons map[findings.Question]string          `json:"reasons"` // of a topic with that answer
-	Lag     *int64                                `json:"lag,omitempty"`
+	Group   string                                     `json:"group"`
+	Checks  map[findings.Question]findings.CheckResult `json:"checks"`  // the worst of its topics
+	Reasons map[findings.Question]string               `json:"reasons"` // of a topic with that answer
+	Lag     *int64                                     `json:"lag,omitempty"`
 
 	troubles int // answers that are findings
 }
@@ -43,7 +43,7 @@ func checksFor(topics []findings.Topic, shown groupsView, filter string) []check
 
 // checksOf sums up the topics of one group.
 func checksOf(topics []findings.Topic) checksView {
-	v := checksView{Group: topics[0].Group, Checks: findings.Worst(topics), Reasons: map[findings.Question]string{}}
+	v := checksView{Group: topics[0].Group, Checks: findings.WorstCheckResults(topics), Reasons: map[findings.Question]string{}}
 	for question, answer := range v.Checks {
 		t := topics[slices.IndexFunc(topics, func(t findings.Topic) bool { return t.Checks[question] == answer })]
 		v.Reasons[question] = t.Topic + ": " + suggest.InText(t.Reasons[question])

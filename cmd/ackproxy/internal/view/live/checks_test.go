@@ -8,8 +8,8 @@ import (
 
 func TestChecksKeepAGroupWithoutMembers(t *testing.T) {
 	t.Parallel()
-	topic := func(group, name string, lag int64, keepsUp findings.Answer) findings.Topic {
-		checks := map[findings.Question]findings.Answer{findings.Accounted: findings.OK, findings.Succeeds: findings.OK, findings.KeepsUp: keepsUp}
+	topic := func(group, name string, lag int64, keepsUp findings.CheckResult) findings.Topic {
+		checks := map[findings.Question]findings.CheckResult{findings.Accounted: findings.OK, findings.Succeeds: findings.OK, findings.KeepsUp: keepsUp}
 		return findings.Topic{Group: group, Topic: name, Lag: &lag, Checks: checks, Reasons: map[findings.Question]string{findings.KeepsUp: "why"}}
 	}
 	topics := []findings.Topic{topic("billing", "orders", 1, findings.OK), topic("gone", "a", 2, findings.OK), topic("gone", "b", 3, findings.Found)}

@@ -39,7 +39,7 @@ func (m *model) directory(s *survey, q *query) directoryView {
 			calm++
 		}
 		if g.InTrouble() || g.Group == q.group || calm <= maxGroupRows {
-			v.Rows = append(v.Rows, directoryRow{g.Group, g.State, limits[g.Group], g.Solved(m.analysis.latest)})
+			v.Rows = append(v.Rows, directoryRow{g.Group, g.State, limits[g.Group], g.IsSolved(m.analysis.latest)})
 		}
 	}
 	for i := range m.analysis.groups {

@@ -98,7 +98,7 @@ func (l *Live) explainHere(s *story.Story, withEvents bool) explainedHere {
 	} else {
 		out.Explained = render.ExplainWithoutEvents(s)
 	}
-	for _, lack := range s.Lacks {
+	for _, lack := range s.Gaps {
 		out.Missing = append(out.Missing, render.Lack(lack))
 	}
 	for _, stretch := range s.FoldedDeliveries() {

@@ -53,7 +53,7 @@ func (w *window) learn(e *story.Event) {
 // scope returns what package story needs to judge the records of a window.
 func (m *model) scope(w *window) *story.Scope {
 	return &story.Scope{
-		Group: w.group, End: m.end, HighestCount: w.facts.highestCount, Streams: w.streams, Lacks: m.lacks, Unanswered: w.facts.unanswered,
+		Group: w.group, End: m.end, HighestCount: w.facts.highestCount, Streams: w.streams, Gaps: m.lacks, Unanswered: w.facts.unanswered,
 	}
 }
 

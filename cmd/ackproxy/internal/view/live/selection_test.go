@@ -81,7 +81,7 @@ func TestSummaryTellsUnknownFromZero(t *testing.T) {
 		{Group: "search", DeadLettered: 40},
 	}
 	for i := range topics {
-		topics[i].Checks = map[findings.Question]findings.Answer{findings.Accounted: findings.OK, findings.Succeeds: findings.OK, findings.KeepsUp: findings.OK}
+		topics[i].Checks = map[findings.Question]findings.CheckResult{findings.Accounted: findings.OK, findings.Succeeds: findings.OK, findings.KeepsUp: findings.OK}
 	}
 	text := func(n *int64) string {
 		if n == nil {
@@ -111,7 +111,7 @@ func TestSummaryTellsUnknownFromZero(t *testing.T) {
 func TestProxiesOfOtherGroupsShowOnlyIfTheyNeedALook(t *testing.T) {
 	t.Parallel()
 	all := roster.Roster{Proxies: []roster.Proxy{
-		{Name: "silent", Groups: []string{"mail"}, Concerns: []roster.Concern{roster.NotHeard}},
+		{Name: "silent", Groups: []string{"mail"}, Concerns: []roster.Concern{roster.NotSeen}},
 		{Name: "other", Groups: []string{"mail"}},
 		{Name: "own", Groups: []string{"billing"}},
 	}}

@@ -70,7 +70,7 @@ func (d *diary) compare(t *testing.T, m *model, all bool) map[story.State]int {
 			if forgotten && !all {
 				continue
 			}
-			told := story.Tell(offset, slices.Concat(events, d.control), story.Log{End: d.end, HighestCounts: map[string]int{key.group: d.highest}})
+			told := story.Build(offset, slices.Concat(events, d.control), story.Log{End: d.end, HighestCounts: map[string]int{key.group: d.highest}})
 			if len(told) != 1 {
 				t.Fatalf("%d stories of %v/%d", len(told), key, offset)
 			}

@@ -46,18 +46,18 @@ func FromTopic(ctx context.Context, topic *kafkalog.Topic, period time.Duration)
 // Watcher asks one topic several times, and reads each entry only once. The zero value is ready.
 type Watcher struct {
 	runs roster.Runs
-	read kafkalog.Signs
+	read kafkalog.LivenessScan
 }
 
 // FromTopic is like the function. The period must not reach further back than the first.
 func (w *Watcher) FromTopic(ctx context.Context, topic *kafkalog.Topic, period time.Duration) (roster.Roster, error) {
-	signs, err := topic.ReadSignsAfter(ctx, w.read, period, &w.runs)
+	signs, err := topic.ReadLivenessAfter(ctx, w.read, period, &w.runs)
 	if err != nil {
 		*w = Watcher{}
 		return roster.Roster{}, err
 	}
 	w.read = signs
-	found := w.runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats, Deaf: signs.Offline != ""})
+	found := w.runs.Roster(roster.View{Now: signs.Now, Since: signs.Since, Basis: roster.FromHeartbeats, HeartbeatsIncomplete: signs.Offline != ""})
 	found.AddUnread(append(slices.Clip(signs.Notes), signs.Offline)...)
 	return found, nil
 }
@@ -79,9 +79,9 @@ func FromLines(log source.Source, since time.Time) (roster.Roster, error) {
 	if err != nil {
 		return roster.Roster{}, err
 	}
-	view := roster.View{Now: time.Now(), Since: since, Basis: roster.FromLines}
-	if newest := runs.Newest(); since.IsZero() && !newest.IsZero() {
-		view.Since = newest.Add(-roster.Remembered)
+	view := roster.View{Now: time.Now(), Since: since, Basis: roster.FromEvents}
+	if newest := runs.LatestSignOfLife(); since.IsZero() && !newest.IsZero() {
+		view.Since = newest.Add(-roster.DefaultRetention)
 		view.KeepsIdle = true
 	}
 	found := runs.Roster(view)

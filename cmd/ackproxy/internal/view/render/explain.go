@@ -34,8 +34,8 @@ type Explained struct {
 
 // ExplainWithoutEvents returns the part of a story's JSON form that has a bounded size.
 func ExplainWithoutEvents(s *story.Story) Explained {
-	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Lacks...),
-		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.Letter, OrderedByClock: s.ByClock,
+	return Explained{Record: s.Record, State: s.State, Lacks: append([]coverage.Gap{}, s.Gaps...),
+		Proxies: s.Proxies, AssumedLimit: s.AssumedLimit, Cause: s.Cause.String(), DeadLetter: s.DeadLetter, OrderedByClock: s.ByClock,
 		Limits: describeLimits(s.Limits, s.Proxies), ReplayedTo: strings.Join(s.ReplayedTo, ",")}
 }
 

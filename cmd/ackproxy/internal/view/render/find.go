@@ -49,12 +49,12 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 			f.Log.Unanswered = append(f.Log.Unanswered, e)
 		}
 	}
-	f.Log.Lacks = search.Holes()
+	f.Log.Gaps = search.Holes()
 	for _, e := range f.Events {
 		gap, last, ok := coverage.LostEnd(&e.Event)
 		repeated := func(l coverage.Gap) bool { return l.What == gap.What && l.Stream == gap.Stream && l.To.Equal(gap.To) }
-		if ok && !search.Has(gap.Stream, last) && !slices.ContainsFunc(f.Log.Lacks, repeated) {
-			f.Log.Lacks = append(f.Log.Lacks, gap)
+		if ok && !search.Has(gap.Stream, last) && !slices.ContainsFunc(f.Log.Gaps, repeated) {
+			f.Log.Gaps = append(f.Log.Gaps, gap)
 		}
 	}
 	f.Log.SetLimits(search.Limits(), f.Events)
@@ -65,7 +65,7 @@ func Find(src source.Source, record source.Record) (*Findings, error) {
 // ErrNothingKnown and says where else to look.
 func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 	var others []string
-	for _, s := range story.Tell(f.Record.Offset, f.Events, f.Log) {
+	for _, s := range story.Build(f.Record.Offset, f.Events, f.Log) {
 		if group == "" || s.Record.Group == group {
 			chosen = append(chosen, s)
 		} else {
@@ -87,7 +87,7 @@ func (f *Findings) Stories(group string) (chosen []*story.Story, err error) {
 
 // gaps names the latest gap that has ended, because all events of a record can be in one.
 func (f *Findings) gaps() string {
-	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Lacks...), func(l coverage.Gap) bool { return l.To.IsZero() })
+	all := slices.DeleteFunc(append(story.ReportedGaps(f.Events, f.Log.Sink), f.Log.Gaps...), func(l coverage.Gap) bool { return l.To.IsZero() })
 	if len(all) == 0 {
 		return ""
 	}

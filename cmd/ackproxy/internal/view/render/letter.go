@@ -32,15 +32,15 @@ func (t *teller) letterCommand() {
 		}
 	}
 	args = slices.Concat([]string{"dlq", "inspect"}, args)
-	if s.Letter.Topic != "" {
-		args = append(args, "--topic", s.Letter.Topic)
+	if s.DeadLetter.Topic != "" {
+		args = append(args, "--topic", s.DeadLetter.Topic)
 	}
 	id := fmt.Sprintf("%s/%s/%d/%d", r.Group, r.TopicID, r.Partition, r.Offset)
 	t.text.WriteString("This command finds it:\n  " + suggest.Command(append(args, "--letters", "--filter", suggest.Filter("id", id))...) + "\n")
 	if t.cluster == nil && !isDemo(s) && !suggest.ViaKubectl() {
 		t.sentence(0, term.Plain, "", "If the brokers need authentication, or the policy writes to another cluster, give it the proxy's configuration with -c instead.")
 	}
-	if s.Letter.State == event.LetterSpooled {
+	if s.DeadLetter.State == event.LetterSpooled {
 		t.sentence(0, term.Plain, "", "Until it has left the spool, only the proxy's machine has it.")
 	}
 }

@@ -60,7 +60,7 @@ func (w *eventWriter) fetchLimit(c *event.Control, t *told) {
 	if !c.Limit.Until.IsZero() {
 		t.add(term.Plain, "until "+moment(c.Limit.Until))
 	}
-	if unstored := findings.NameUnstored(c.Limit.Positions); unstored != "" {
+	if unstored := findings.DescribeUnsavedStartOffsets(c.Limit.Positions); unstored != "" {
 		t.add(term.Plain, "it "+unstored)
 	}
 	if c.Limit.AtStop {

@@ -111,12 +111,12 @@ func stepName(s *story.Step) string {
 	if s.Event.Type != event.TypeAck {
 		return words(strings.TrimPrefix(s.Event.Type, "share."))
 	}
-	name := term.Visible(s.Asked)
+	name := term.Visible(s.ClientAckType)
 	if s.Late {
 		name = "late " + name
 	}
-	if s.Sent != "" && s.Sent != s.Asked {
-		name += " sent as " + term.Visible(s.Sent)
+	if s.ForwardedAckType != "" && s.ForwardedAckType != s.ClientAckType {
+		name += " sent as " + term.Visible(s.ForwardedAckType)
 	}
 	if verdict := s.Event.Verdict.State; verdict != event.VerdictAccepted {
 		name += " (" + term.Visible(words(verdict)) + ")"

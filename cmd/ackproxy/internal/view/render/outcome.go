@@ -29,12 +29,12 @@ var stateWords = map[story.State]struct {
 func Headline(s *story.Story) string {
 	text := stateWords[s.State].text
 	switch {
-	case s.State == story.DeadLettered && s.Letter.LacksPayload():
+	case s.State == story.DeadLettered && s.DeadLetter.LacksPayload():
 		text += " without its payload"
 	case s.Cause == story.InTransaction:
 		text += ", not final: it depends on a transaction"
 	}
-	if s.State == story.DeadLettered && s.Letter != nil && s.Letter.State == event.LetterSpooled {
+	if s.State == story.DeadLettered && s.DeadLetter != nil && s.DeadLetter.State == event.LetterSpooled {
 		text += ", but perhaps only on the proxy's disk"
 	}
 	if s.AssumedLimit > 0 {
@@ -119,16 +119,16 @@ func nextCount(d *story.Delivery) string {
 // aboutLetter says whether the record has a dead letter, where that matters.
 func aboutLetter(s *story.Story) string {
 	switch {
-	case s.Letter != nil && s.Letter.State == event.LetterExisting:
+	case s.DeadLetter != nil && s.DeadLetter.State == event.LetterExisting:
 		return " The record is already a dead letter, and stays in its topic."
-	case s.State == story.DeadLettered && s.Letter != nil && s.Letter.State == event.LetterSpooled:
-		return " A dead letter" + withoutPayload(s.Letter) + " went to the proxy's disk. No audit event says that it has reached its topic."
+	case s.State == story.DeadLettered && s.DeadLetter != nil && s.DeadLetter.State == event.LetterSpooled:
+		return " A dead letter" + withoutPayload(s.DeadLetter) + " went to the proxy's disk. No audit event says that it has reached its topic."
 	case s.State == story.DeadLettered:
-		return " ackproxy has kept a dead letter" + withoutPayload(s.Letter) + "."
-	case s.Letter != nil && s.Letter.State == event.LetterLost:
+		return " ackproxy has kept a dead letter" + withoutPayload(s.DeadLetter) + "."
+	case s.DeadLetter != nil && s.DeadLetter.State == event.LetterLost:
 		return " Its dead letter was lost from the spool, so only the source topic has the record."
-	case s.Letter != nil:
-		return " A dead letter was written nonetheless" + withoutPayload(s.Letter) + "."
+	case s.DeadLetter != nil:
+		return " A dead letter was written nonetheless" + withoutPayload(s.DeadLetter) + "."
 	case s.State != story.Rejected && s.State != story.Archived:
 		return ""
 	case slices.ContainsFunc(s.Last.Steps, func(step story.Step) bool { return step.Event.DeadLettersUnnamed() }):

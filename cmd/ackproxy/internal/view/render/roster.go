@@ -72,18 +72,18 @@ func rosterRow(p *roster.Proxy, name string, now time.Time) RosterRow {
 	if p.State == roster.Stopped {
 		rules, paused, plugins = "-", "-", "-"
 	}
-	if left, known := p.LeftLetters(); known {
+	if left, known := p.DeadLettersAtStop(); known {
 		letters = lettersText(left, p.StrandedSpools(), now)
 	}
 	return RosterRow{Remarks: rosterRemarks(p, now), Cells: []Cell{
-		{term.Visible(name), p.NeedsLook()},
+		{term.Visible(name), p.NeedsAttention()},
 		{term.Visible(cmp.Or(p.Release, notKnown)), differs(roster.Release)},
-		{stateText(p), has(roster.NotHeard, roster.NoBroker, roster.WasKilled, roster.LinesWait)},
-		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotHeard)},
+		{stateText(p), has(roster.NotSeen, roster.NoBroker, roster.WasKilled, roster.EventsWait)},
+		{roughAge(now.Sub(p.LastSeen)) + " ago", has(roster.NotSeen)},
 		{rules, has(roster.RulesStale) || differs(roster.Rules)},
 		{paused, has(roster.GroupsPaused)},
 		{plugins, has(roster.PluginsDown, roster.PoliciesFail)},
-		{letters, has(roster.LettersWait, roster.LettersRefused, roster.LettersUnknown, roster.LettersLeft, roster.SpoolsStranded)},
+		{letters, has(roster.DeadLettersWait, roster.DeadLettersRefused, roster.DeadLettersUnknown, roster.DeadLettersLeft, roster.SpoolsStranded)},
 	}}
 }
 
@@ -245,8 +245,8 @@ func pauseRemarks(verb string, pauses []proxystatus.Pause) (remarks []string) {
 		if p.Reason == event.ReasonNotRejoined {
 			add("has a member of " + group + " that does not join again after its removal; restart it. The proxy's log and report name it")
 		}
-		if unstored := findings.NameUnstored(p.Positions); unstored != "" {
-			add(verb + " " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnstoredRemedy, "."))
+		if unstored := findings.DescribeUnsavedStartOffsets(p.Positions); unstored != "" {
+			add(verb + " " + group + ", which " + unstored + ". " + strings.TrimSuffix(findings.UnsavedStartOffsetRemedy, "."))
 		}
 	}
 	return remarks
@@ -260,15 +260,15 @@ var unheard = map[roster.State]string{
 
 func concernText(c roster.Concern, p *roster.Proxy) string {
 	switch {
-	case c == roster.NotHeard:
+	case c == roster.NotSeen:
 		return unheard[p.State]
 	case c == roster.NoBroker:
 		return "reaches no broker for its clients; its log and status --check have the reason"
 	case c == roster.WasKilled:
 		return "has had " + english.Count(p.Kills, "run") + " that ended without a graceful shutdown"
-	case c == roster.LinesWait:
+	case c == roster.EventsWait:
 		return "has audit events that a sink does not take; they are lost with its disk"
-	case c == roster.LettersLeft:
+	case c == roster.DeadLettersLeft:
 		return "had " + english.Count(p.LeftBehind, "dead letter") + " in its spool, and the next run has found none; they are lost if its disk was replaced"
 	case c == roster.SpoolsStranded:
 		return "has found dead letters at its start in a spool that no policy delivers; its log names the directory"
@@ -276,11 +276,11 @@ func concernText(c roster.Concern, p *roster.Proxy) string {
 		return "has a policy that runs, but whose decisions fail, or that handles no outcomes; its log and its audit events have the error"
 	case c == roster.RulesStale:
 		return "cannot use its rules file, and keeps the previous rules; its log has the reason"
-	case c == roster.LettersUnknown:
+	case c == roster.DeadLettersUnknown:
 		return "cannot use a spool, or the plugin that has it is down"
-	case p.State == roster.Stopped && c == roster.LettersWait:
+	case p.State == roster.Stopped && c == roster.DeadLettersWait:
 		return "has stopped while dead letters waited; they are lost if its disk is gone"
-	case p.State == roster.Stopped && c == roster.LettersRefused:
+	case p.State == roster.Stopped && c == roster.DeadLettersRefused:
 		return "has stopped with refused dead letters; they are lost if its disk is gone"
 	}
 	return ""
@@ -301,7 +301,7 @@ func RosterScope(r *roster.Roster) (sentences []string) {
 	switch r.Basis {
 	case roster.FromHeartbeats:
 		sentences = append(sentences, fmt.Sprintf("A proxy that has not reached the audit topic in the last %s has no row.", roughAge(r.Time.Sub(r.Since))))
-	case roster.FromLines:
+	case roster.FromEvents:
 		sentences = append(sentences, "Audit events do not show whether a proxy still runs: each row is as of its last event.")
 	}
 	for _, text := range r.Unread {

@@ -47,7 +47,7 @@ func TestLettersOfAProxyThatIsGone(t *testing.T) {
 func TestEachConcernHasAReason(t *testing.T) {
 	t.Parallel()
 	// The marked cell of these names the groups, the plugins or the letters.
-	speakForThemselves := []roster.Concern{roster.GroupsPaused, roster.PluginsDown, roster.LettersWait, roster.LettersRefused}
+	speakForThemselves := []roster.Concern{roster.GroupsPaused, roster.PluginsDown, roster.DeadLettersWait, roster.DeadLettersRefused}
 	manual, err := os.ReadFile("../../../../../docs/reference/status.md")
 	if err != nil {
 		t.Fatal(err)

@@ -75,7 +75,7 @@ func (t *teller) step(d *story.Delivery, s *story.Step) {
 	case event.TypeAck:
 		t.acknowledgement(d, s)
 	case event.TypeDeadLetter:
-		t.letter(s.At, s.Letter)
+		t.letter(s.At, s.DeadLetter)
 	default:
 		t.lapse(d, s)
 	}
@@ -100,24 +100,24 @@ func (t *teller) letter(at time.Time, l *event.DeadLetters) {
 
 func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 	e := s.Event
-	says, ok := said[s.Asked]
+	says, ok := said[s.ClientAckType]
 	if !ok {
-		says.style, says.text = term.Alarm, "sent "+term.Visible(s.Asked)
+		says.style, says.text = term.Alarm, "sent "+term.Visible(s.ClientAckType)
 	}
 	if e.Verdict.Reason == event.ReasonAlreadySettled {
-		t.row(s.At, term.Cyan, "Already settled", ": "+term.Visible(e.Client())+" sent "+term.Visible(s.Asked)+", and ackproxy left that out.")
+		t.row(s.At, term.Cyan, "Already settled", ": "+term.Visible(e.Client())+" sent "+term.Visible(s.ClientAckType)+", and ackproxy left that out.")
 		return
 	}
 	taken := ""
 	if e.Verdict.State == "accepted" {
 		taken = " The broker reported no error."
-		if d.Overtaken && s.Sent != event.AckRenew {
+		if d.Overtaken && s.ForwardedAckType != event.AckRenew {
 			taken += " But it had already made the next delivery, so this had no effect."
 		}
 	}
 	if s.Late {
 		says.style = term.Alarm
-		if s.Again {
+		if s.IsRepeatedAck {
 			says.text += " in a second acknowledgement"
 		} else {
 			says.text += " too late"
@@ -132,8 +132,8 @@ func (t *teller) acknowledgement(d *story.Delivery, s *story.Step) {
 			t.row(time.Time{}, term.Cyan, text, "")
 		}
 	}
-	if s.Letter != nil && e.DeadLetters != nil {
-		t.letter(time.Time{}, s.Letter)
+	if s.DeadLetter != nil && e.DeadLetters != nil {
+		t.letter(time.Time{}, s.DeadLetter)
 	}
 	t.verdict(s)
 }
@@ -201,7 +201,7 @@ func (t *teller) verdict(s *story.Step) {
 		switch {
 		case s.Late:
 			rest += " " + term.Visible(e.Client()) + " no longer held the record."
-		case v.ErrorMessage != nil && *v.ErrorMessage != "" && (s.Sent == event.AckRenew || v.ErrorName != "INVALID_RECORD_STATE"):
+		case v.ErrorMessage != nil && *v.ErrorMessage != "" && (s.ForwardedAckType == event.AckRenew || v.ErrorName != "INVALID_RECORD_STATE"):
 			// For other acknowledgements, the message of that error says less than the sentences below.
 			rest += fmt.Sprintf(" It said: %.300q", *v.ErrorMessage)
 		case v.Scope == "request":
@@ -233,12 +233,12 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 	case "dry_run":
 		text += ", in a dry run, would " + would(a, edit)
 	case "change":
-		if s.Sent == "" || s.Sent == s.Asked {
+		if s.ForwardedAckType == "" || s.ForwardedAckType == s.ClientAckType {
 			return ""
 		}
-		text += " changed it to " + term.Visible(s.Sent)
+		text += " changed it to " + term.Visible(s.ForwardedAckType)
 	case "withhold":
-		if s.Sent != "" {
+		if s.ForwardedAckType != "" {
 			return ""
 		}
 		text += " withheld it"
@@ -249,10 +249,10 @@ func policyText(a *event.Action, s *story.Step, offset int64) string {
 	case "close":
 		return "A policy closed the connection"
 	case "pass":
-		named := s.Letter != nil && s.Event.DeadLetters != nil
+		named := s.DeadLetter != nil && s.Event.DeadLetters != nil
 		change := s.Event.ChangeAt(offset)
-		retried := s.Sent == event.AckRelease && change != nil && change.Name != a.Name
-		if a.CountsDeadLetters() && (named || s.Letter == nil && (s.Asked != event.AckReject || retried)) {
+		retried := s.ForwardedAckType == event.AckRelease && change != nil && change.Name != a.Name
+		if a.CountsDeadLetters() && (named || s.DeadLetter == nil && (s.ClientAckType != event.AckReject || retried)) {
 			return "" // the record's letter has a sentence of its own, or the letters are for other records
 		}
 	case "delay":

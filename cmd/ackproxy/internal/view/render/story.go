@@ -91,10 +91,10 @@ func (t *teller) story() string {
 	t.timeline(s)
 	t.text.WriteByte('\n')
 	t.sentence(0, term.Plain, "", Next(s))
-	if s.State == story.DeadLettered && s.Letter.State != event.LetterExisting {
+	if s.State == story.DeadLettered && s.DeadLetter.State != event.LetterExisting {
 		t.letterCommand()
 	}
-	for i, l := range s.Lacks {
+	for i, l := range s.Gaps {
 		if i == 0 {
 			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "Not in the log:") + "\n")
 		}

@@ -36,7 +36,7 @@ type ExplainedUndelivered struct {
 
 // ExplainUndelivered returns the JSON form of a record without a delivery.
 func ExplainUndelivered(u *story.Undelivered) ExplainedUndelivered {
-	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]coverage.Gap{}, u.Lacks...),
+	out := ExplainedUndelivered{Record: u.Record, State: NoDelivery, Events: []json.RawMessage{}, Lacks: append([]coverage.Gap{}, u.Gaps...),
 		Proxies: u.Log.Proxies(), Reason: u.Reason(), Text: strings.Join(whyUndelivered(u), " "), Limits: describeLimits(u.Limits(), u.Log.Proxies())}
 	if u.Oldest != nil {
 		out.OldestUnsettled = &u.Oldest.Record.Offset
@@ -82,14 +82,14 @@ func PrintUndelivered(w io.Writer, u *story.Undelivered, command string) error {
 	if command != "" {
 		t.text.WriteString("This command shows the history of that offset:\n  " + command + "\n")
 	}
-	for i, l := range u.Lacks[:min(len(u.Lacks), maxLacks)] {
+	for i, l := range u.Gaps[:min(len(u.Gaps), maxLacks)] {
 		if i == 0 {
 			t.text.WriteString("\n" + t.look.Paint(term.Yellow, "A delivery may be among what is not in the log:") + "\n")
 		}
 		t.text.WriteString("  ")
 		t.sentence(2, term.Plain, "", Lack(l))
 	}
-	if more := len(u.Lacks) - maxLacks; more > 0 {
+	if more := len(u.Gaps) - maxLacks; more > 0 {
 		fmt.Fprintf(&t.text, "  and %d more gaps, which -o json lists\n", more)
 	}
 	if proxies := u.Log.Proxies(); len(proxies) > 0 && r.Group != "" {
@@ -200,7 +200,7 @@ func position(u *story.Undelivered) (sentences []string) {
 // howPassed names the ways in which a group gets beyond a record without a line about it.
 func howPassed(u *story.Undelivered) []string {
 	unseen := "a member got it without these proxies, or while they wrote to another log"
-	if len(u.Lacks) > 0 {
+	if len(u.Gaps) > 0 {
 		unseen = "its audit events are missing from the log, or " + unseen
 	}
 	if p := u.Progress; p.Started() && p.Lowest.Offset < u.Record.Offset {
