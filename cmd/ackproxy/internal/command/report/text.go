@@ -251,7 +251,10 @@ var checkResultStyles = map[findings.CheckResult]term.Style{
 func (p *printer) printCheckResults(topics []findings.Topic) {
 	badness := func(t findings.Topic) (n int) {
 		for _, result := range t.Checks {
-			n += map[findings.CheckResult]int{findings.NotChecked: 1, findings.Found: len(findings.Questions) + 1}[result]
+			n += map[findings.CheckResult]int{
+				findings.NotChecked: 1,
+				findings.Found:      len(findings.Questions) + 1,
+			}[result]
 		}
 		return n
 	}

@@ -223,7 +223,7 @@ func (t *recordTracker) recordAckOutcome(
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	code, answered := o.Reply.Code(d.TopicID, d.Index)
+	code, responded := o.Reply.Code(d.TopicID, d.Index)
 	for _, p := range d.Pieces {
 		entries := t.recordsInRange(d.Index, p.First, p.Last)
 		t.acksByType[p.Asked] += len(entries)
@@ -236,12 +236,12 @@ func (t *recordTracker) recordAckOutcome(
 			case e.confirmed:
 			case p.Forwarded == policy.Accept || p.Forwarded == policy.Reject:
 				e.finalAckType = p.Forwarded
-				e.confirmed = answered
-				if answered {
+				e.confirmed = responded
+				if responded {
 					accepted = accepted || e.finalAckType == policy.Accept
 					t.markSettled(e)
 				}
-			case p.Forwarded == policy.Release && answered && e.hasReachedBrokerLimit(limit):
+			case p.Forwarded == policy.Release && responded && e.hasReachedBrokerLimit(limit):
 				e.finished = true
 				t.markSettled(e)
 			}

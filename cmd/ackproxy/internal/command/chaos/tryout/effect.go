@@ -18,18 +18,18 @@ const startRemedy = "Start it without a daemon or a container in between, for ex
 
 // checkRequestAfterSignal looks at a request of a member that got a fault's signal. The request may have been on its
 // way already.
-func (s *faultSchedule) checkRequestAfterSignal(hit *injectedFault, r *policy.Request) {
+func (s *faultSchedule) checkRequestAfterSignal(injected *injectedFault, r *policy.Request) {
 	switch {
-	case hit.Do == chaos.Terminate:
-		if hit.wholeCommand && hit.process.hasExited() {
+	case injected.Do == chaos.Terminate:
+		if injected.wholeCommand && injected.process.hasExited() {
 			s.outputCut = "the command ended before the consumer did, and may have taken its last output along. Start the consumer without a wrapper or a pipe"
 		}
-	case hit.Do == chaos.Kill && hit.wholeCommand && r.ClosesSession():
-		s.markFaultIneffective(hit, "closed its session")
-	case r.Conn.Opened.After(hit.at):
-		s.markFaultIneffective(hit, "connected again")
-	case acknowledgesDeliveryAfter(r, hit.at):
-		s.markFaultIneffective(hit, "went on working")
+	case injected.Do == chaos.Kill && injected.wholeCommand && r.ClosesSession():
+		s.markFaultIneffective(injected, "closed its session")
+	case r.Conn.Opened.After(injected.at):
+		s.markFaultIneffective(injected, "connected again")
+	case acknowledgesDeliveryAfter(r, injected.at):
+		s.markFaultIneffective(injected, "went on working")
 	}
 }
 
@@ -40,30 +40,30 @@ func acknowledgesDeliveryAfter(r *policy.Request, at time.Time) bool {
 }
 
 // markFaultIneffective records that a signal has not reached the consumer. sign says what the consumer has done.
-func (s *faultSchedule) markFaultIneffective(hit *injectedFault, sign string) {
+func (s *faultSchedule) markFaultIneffective(injected *injectedFault, sign string) {
 	if s.noEffect != "" {
 		return
 	}
-	hit.count.Struck--
+	injected.count.Struck--
 	s.noEffect = fmt.Sprintf("the consumer %s after the fault %s, so the signal has not reached it. %s",
-		sign, hit.Name, startRemedy)
+		sign, injected.Name, startRemedy)
 	s.outputCut = "the consumer has outlived the command that passes its output on. " + startRemedy
 }
 
 // checkKeyAfterSignal looks at a key that arrives after a fault. A program that only passes keys on does so at once.
-func (s *faultSchedule) checkKeyAfterSignal(hit *injectedFault, at time.Time) {
+func (s *faultSchedule) checkKeyAfterSignal(injected *injectedFault, at time.Time) {
 	const atOnce = 50 * time.Millisecond
-	if len(hit.readers) > 0 && at.Sub(hit.at) > atOnce {
+	if len(injected.readers) > 0 && at.Sub(injected.at) > atOnce {
 		s.lateWork = fmt.Sprintf(
 			"%s reads the consumer's output and printed keys after the kill, so work may have gone on. %s",
-			hit.readers[0], storeRemedy)
+			injected.readers[0], storeRemedy)
 	}
 }
 
 // awaitDisconnectAfterSignal waits for the connections of a command that has ended. If the consumer's own process got
 // the signal, its end is proof enough.
-func (m *member) awaitDisconnectAfterSignal(ctx context.Context, hit *injectedFault) {
-	if !hit.wholeCommand {
+func (m *member) awaitDisconnectAfterSignal(ctx context.Context, injected *injectedFault) {
+	if !injected.wholeCommand {
 		return
 	}
 
@@ -73,7 +73,7 @@ func (m *member) awaitDisconnectAfterSignal(ctx context.Context, hit *injectedFa
 		if time.Now().After(deadline) {
 			m.trial.mu.Lock()
 			defer m.trial.mu.Unlock()
-			m.trial.schedule.markFaultIneffective(hit, "kept its connections")
+			m.trial.schedule.markFaultIneffective(injected, "kept its connections")
 			return
 		}
 	}

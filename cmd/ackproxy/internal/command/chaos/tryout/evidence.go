@@ -231,9 +231,9 @@ func (t *testCluster) endOffsets(ctx context.Context, topic string) (map[int32]k
 type outputTail struct{ text []byte }
 
 func (t *outputTail) add(p []byte) {
-	const most = 8 << 10
+	const maxBytes = 8 << 10
 	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-most):]
+	t.text = t.text[max(0, len(t.text)-maxBytes):]
 }
 
 // String returns the kept text.

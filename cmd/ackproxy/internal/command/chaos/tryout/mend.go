@@ -67,17 +67,17 @@ func (c *patchingConn) trackRequestToPatch(request []byte) {
 		return
 	}
 
-	asked := apiVersion{
+	api := apiVersion{
 		key:     int16(binary.BigEndian.Uint16(request[4:])),
 		version: int16(binary.BigEndian.Uint16(request[6:])),
 	}
-	if asked.key != codec.KeyShareFetch && !slices.Contains(patchedAdminKeys, kmsg.Key(asked.key)) {
+	if api.key != codec.KeyShareFetch && !slices.Contains(patchedAdminKeys, kmsg.Key(api.key)) {
 		return
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pending[int32(binary.BigEndian.Uint32(request[8:]))] = asked
+	c.pending[int32(binary.BigEndian.Uint32(request[8:]))] = api
 }
 
 // Write implements net.Conn.

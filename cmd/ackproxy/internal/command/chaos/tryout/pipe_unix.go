@@ -20,7 +20,7 @@ func (p *watchedPipe) Read(into []byte) (n int, err error) {
 		return 0, err
 	}
 
-	look := func(fd uintptr) (done bool) {
+	tryRead := func(fd uintptr) (done bool) {
 		began := time.Now()
 		n, err = syscall.Read(int(fd), into)
 		if errors.Is(err, syscall.EAGAIN) {
@@ -32,7 +32,7 @@ func (p *watchedPipe) Read(into []byte) (n int, err error) {
 
 	for {
 		_ = p.file.SetReadDeadline(time.Now().Add(pipePollInterval)) // if the pipe is closed, the read says so
-		waitErr := raw.Read(look)
+		waitErr := raw.Read(tryRead)
 		switch {
 		case errors.Is(waitErr, os.ErrDeadlineExceeded):
 		case waitErr != nil || err != nil:

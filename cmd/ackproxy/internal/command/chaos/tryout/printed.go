@@ -138,16 +138,16 @@ func (p *printedKeys) addJoinedKeys(line []byte) bool {
 }
 
 func truncateLine(line []byte) string {
-	const most = 200
-	if len(line) <= most {
+	const maxBytes = 200
+	if len(line) <= maxBytes {
 		return strings.ToValidUTF8(string(line), "\ufffd")
 	}
-	return strings.ToValidUTF8(string(line[:most]), "") + "…"
+	return strings.ToValidUTF8(string(line[:maxBytes]), "") + "…"
 }
 
 func sortedWordsWithoutDigits(line []byte) []string {
-	const most = 1 << 10 // the message comes before a large payload
-	words := wordPattern.FindAllString(string(line[:min(len(line), most)]), -1)
+	const maxBytes = 1 << 10 // the message comes before a large payload
+	words := wordPattern.FindAllString(string(line[:min(len(line), maxBytes)]), -1)
 	words = slices.DeleteFunc(words, func(w string) bool { return strings.ContainsFunc(w, unicode.IsDigit) })
 	slices.Sort(words)
 	return slices.Compact(words)

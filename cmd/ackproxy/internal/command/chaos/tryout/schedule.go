@@ -172,27 +172,27 @@ func (m *member) injectFaultIfDue() *injectedFault {
 		return nil
 	}
 
-	hit := &injectedFault{ProcessFault: &s.faults[s.next], count: &s.counts[s.next], process: p.process}
+	injected := &injectedFault{ProcessFault: &s.faults[s.next], count: &s.counts[s.next], process: p.process}
 	s.events = 0
-	hit.count.Struck++
-	if hit.count.Struck >= hit.Times {
+	injected.count.Struck++
+	if injected.count.Struck >= injected.Times {
 		s.next++
 	}
-	if hit.Do == chaos.Kill && m.isAboutToPrintKey() {
+	if injected.Do == chaos.Kill && m.isAboutToPrintKey() {
 		s.lateKills++
 	}
 
-	m.fault = hit
+	m.fault = injected
 	for id := range p.memberIDs {
-		m.faultsByMemberID[id] = hit
+		m.faultsByMemberID[id] = injected
 	}
 
 	t.tracker.recordFault(chaos.Fault{At: time.Now()})
 	t.tracker.restartStallTimer()
-	m.injected <- hit // before the signal, so that the end of the process is expected
-	t.sendFaultSignal(hit)
-	hit.at = time.Now()
-	return hit
+	m.injected <- injected // before the signal, so that the end of the process is expected
+	t.sendFaultSignal(injected)
+	injected.at = time.Now()
+	return injected
 }
 
 // isAboutToPrintKey reports whether the consumer may be about to print a key. The caller holds trial.mu.
