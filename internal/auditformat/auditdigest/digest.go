@@ -98,10 +98,11 @@ func Parse(line []byte) (*Digest, error) {
 	if err == nil {
 		d.sum, err = hex.DecodeString(d.SHA256)
 	}
+	isRangeValid := 0 < d.First && d.First <= d.Last && d.Last < 1<<62 && d.Last-d.First < MaxLines
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the digest cannot be read: %w", err)
-	case d.First == 0 || d.Last < d.First || d.Last >= 1<<62 || d.Last-d.First >= MaxLines || len(d.Checks) != int(d.Last-d.First+1)*CheckSize:
+	case !isRangeValid || len(d.Checks) != int(d.Last-d.First+1)*CheckSize:
 		return nil, errors.New("the range of the digest does not fit its checks")
 	case at < 0 || len(d.sum) != sha256.Size || !bytes.Equal(line[at:], d.appendSuffix(nil)): // nothing covers the end, so it must be exact
 		return nil, errors.New("the end of the digest was changed")

@@ -49,7 +49,8 @@ func (l *Line) Ranges() iter.Seq[Range] {
 			}
 			// A range has no objects inside, and no texts of clients.
 			begin := bytes.LastIndexByte(rest[:key], '{')
-			isRange := begin > 0 && rest[key-1] == '"' && (rest[begin-1] == '[' || rest[begin-1] == ',')
+			isListElement := begin > 0 && (rest[begin-1] == '[' || rest[begin-1] == ',')
+			isRange := isListElement && rest[key-1] == '"'
 			if isRange && !yield(readRange(rest[begin:])) {
 				return
 			}

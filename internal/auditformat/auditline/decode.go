@@ -202,7 +202,8 @@ func (d *decoder) natural(before string) int64 {
 	n, rest, ok := integer(d.rest)
 	digits := d.rest[:len(d.rest)-len(rest)]
 	d.rest = rest
-	d.require(ok && (len(digits) == 1 || len(digits) > 1 && digits[0] >= '1'))
+	hasNoSignOrLeadingZero := len(digits) == 1 || len(digits) > 1 && digits[0] >= '1'
+	d.require(ok && hasNoSignOrLeadingZero)
 	return n
 }
 

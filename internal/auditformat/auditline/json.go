@@ -86,7 +86,8 @@ func container(text []byte, keyEnd string, bracket byte) []byte {
 		}
 		at := from + next
 		// The last quote of a key follows a letter. That of a text follows a backslash, or opens a string.
-		if at > len(keyEnd) && string(text[at-len(keyEnd):at]) == keyEnd && 'a' <= text[at-3] && text[at-3] <= 'z' {
+		followsKeyEnd := at > len(keyEnd) && string(text[at-len(keyEnd):at]) == keyEnd
+		if followsKeyEnd && 'a' <= text[at-3] && text[at-3] <= 'z' {
 			return text[at:]
 		}
 		from = at + 1

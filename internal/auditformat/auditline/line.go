@@ -72,7 +72,8 @@ func Scan(text []byte) (l Line) {
 		return l
 	}
 	seq, rest, ok := integer(rest)
-	if ok && seq >= 0 && len(rest) > 0 && (rest[0] == '}' || rest[0] == ',') {
+	isSeqComplete := len(rest) > 0 && (rest[0] == '}' || rest[0] == ',')
+	if ok && seq >= 0 && isSeqComplete {
 		l.Seq = uint64(seq)
 		l.Numbered = true
 		l.rest = rest
@@ -98,7 +99,8 @@ func Read(text []byte) (Line, Kind) {
 // again before they can be scanned.
 func InOrder(text []byte) bool {
 	l := Scan(text)
-	if l.Version != event.Version || len(l.ID) != idLength || !l.Numbered || bytes.Contains(l.Stream, []byte(`\/`)) {
+	hasHeader := l.Version == event.Version && len(l.ID) == idLength && l.Numbered
+	if !hasHeader || bytes.Contains(l.Stream, []byte(`\/`)) {
 		return false
 	}
 	at := l.timeText()
