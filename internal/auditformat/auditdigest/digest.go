@@ -1,8 +1,6 @@
-// Package auditdigest defines the digests of an audit log, for the writer and for verification.
+// Package auditdigest defines the digests of an audit log, for the writer and for verification. Start with Digest.
 //
-// A digest is the last member of "control" in a line of the kind digest or stop. It covers a range of lines of one
-// stream, and its own line up to the member sha256. The range begins with the line of the previous digest, so the
-// digests form a chain. docs/reference/audit-storage.md has the format.
+// A digest is the last field of "control" in an event of the kind digest or stop. It covers a range of lines of one stream, and its own line up to the field sha256. The range begins with the line of the previous digest, so the digests form a chain. docs/reference/audit-storage.md has the format.
 package auditdigest
 
 import (
@@ -48,7 +46,7 @@ type Digest struct {
 	sum    []byte
 }
 
-// Append completes a control line with a digest. line has nothing but that line, with "control" still open. hashes has
+// Append completes a control event with a digest. line has nothing but that line, with "control" still open. hashes has
 // the SHA-256 of each covered line, without its line end. key may be nil.
 func Append(line []byte, stream string, first uint64, hashes []byte, key ed25519.PrivateKey) []byte {
 	d := Digest{V: Version, Stream: stream, First: first, Last: first + uint64(len(hashes)/sha256.Size) - 1}

@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// Target has the members of "target". The texts are the contents of JSON strings, or nil for null.
+// Target has the fields of "target". The texts are the contents of JSON strings, or nil for null.
 type Target struct {
 	Group, Topic, TopicID []byte
 	Partition             int32
@@ -134,11 +134,10 @@ func (l *Line) HasDelivery() bool {
 	return bytes.HasPrefix(container(l.rest, key, '['), []byte("[{"))
 }
 
-// HasDeadLetters reports whether a line has the member dead_letters.
+// HasDeadLetters reports whether a line has the field dead_letters.
 func (l *Line) HasDeadLetters() bool { return container(l.rest, `"dead_letters":`, '[') != nil }
 
-// TargetText returns the object "target" without reading its members, or nil if that is not possible. Lines with the same
-// text have the same Target.
+// TargetText returns the object "target" without reading its fields, or nil if that is not possible. Lines with the same text have the same Target.
 func (l *Line) TargetText() []byte {
 	target := container(l.rest, `"target":`, '{')
 	target = target[:bytes.IndexByte(target, '}')+1]

@@ -11,9 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy/audit/event"
 )
 
-// DecodeUsual decodes the two lines of which a busy log consists: a plain delivery, and an acknowledgement that the broker
-// has accepted. e must be empty, and its strings will point into the text. For all other text, it returns false and leaves
-// e half filled: that needs a JSON decoder, which takes five times as long.
+// DecodeUsual decodes the two events of which a busy log consists: a plain delivery, and an acknowledgement that the broker has accepted. e must be empty, and its strings will point into the text. For all other text, it returns false and leaves e half filled: that needs a JSON decoder, which takes five times as long.
 func DecodeUsual(text []byte, e *event.Event) bool {
 	text = bytes.TrimSuffix(text, []byte("\n"))
 	if !ascii.ValidPrint(text) || bytes.IndexByte(text, '\\') >= 0 {
@@ -45,7 +43,7 @@ func DecodeUsual(text []byte, e *event.Event) bool {
 	return string(d.rest) == "}"
 }
 
-// optionalValues is one allocation for the members that an event has pointers to.
+// optionalValues is one allocation for the fields that an event has pointers to.
 type optionalValues struct {
 	time                   time.Time
 	clientID               string
@@ -59,7 +57,7 @@ func store[T any](place *T, value T) *T {
 	return place
 }
 
-// decoder reads members in a fixed order. The method for a value takes the text that must come before it.
+// decoder reads fields in a fixed order. The method for a value takes the text that must come before it.
 type decoder struct {
 	rest   []byte // nil once the text has differed
 	values *optionalValues

@@ -76,8 +76,7 @@ func content(value []byte) []byte {
 	return value[1 : len(value)-1]
 }
 
-// container returns the text from the first list or object on whose key ends like this, or nil. It looks for the
-// bracket, which is much rarer than the bytes of a key.
+// findArrayOrObjectByKey finds the first array or object whose key ends with keyEnd, and returns the text from its bracket on, or nil. It searches for the bracket, which is much rarer than the bytes of a key.
 func container(text []byte, keyEnd string, bracket byte) []byte {
 	for from := 0; ; {
 		next := bytes.IndexByte(text[from:], bracket)
@@ -85,7 +84,7 @@ func container(text []byte, keyEnd string, bracket byte) []byte {
 			return nil
 		}
 		at := from + next
-		// The last quote of a key follows a letter. That of a text follows a backslash, or opens a string.
+		// The closing quote of a key follows a letter. A quote in a client's text follows a backslash, or opens a string.
 		followsKeyEnd := at > len(keyEnd) && string(text[at-len(keyEnd):at]) == keyEnd
 		if followsKeyEnd && 'a' <= text[at-3] && text[at-3] <= 'z' {
 			return text[at:]

@@ -1,9 +1,6 @@
-// Package auditline reads members of an audit line from its bytes, which is many times faster than event.Parse. It is the
-// only package that knows where a line has its members.
+// Package auditline reads fields of an audit event directly from its line of JSON, which is many times faster than event.Parse. It is the only package that knows where a line has its fields. Start with Scan and Line.
 //
-// A line must be compact and begin as ackproxy begins it, with v, type, id, stream and time. InOrder checks that. The
-// other members may come in any order. They are found by their keys, which no text of a client can imitate, because JSON
-// escapes quotes.
+// A line must be compact and begin as ackproxy begins it, with v, type, id, stream and time. InOrder checks that. The other fields may come in any order. They are found by their keys, which no text of a client can imitate, because JSON escapes quotes.
 package auditline
 
 import (
@@ -29,7 +26,7 @@ const (
 	idDigits     = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 )
 
-// Kind says whether a text is an audit line.
+// Kind says whether a text is an audit event.
 type Kind int
 
 // The kinds of text.
@@ -39,7 +36,7 @@ const (
 	Foreign             // anything else
 )
 
-// Line is a scanned line. Its slices point into the text. Members that were not found are zero.
+// Line is a scanned line. Its slices point into the text. Fields that were not found are zero.
 type Line struct {
 	Version  int64
 	Type     []byte
@@ -49,10 +46,10 @@ type Line struct {
 	Numbered bool // the line has a stream and a number
 	Control  bool // its type is audit.control
 
-	rest []byte // what follows the members above
+	rest []byte // what follows the fields above
 }
 
-// Scan reads the start of a text as far as it has the form of an audit line. The text may be cut off.
+// Scan reads the start of a text as far as it has the form of an audit event. The text may be cut off.
 func Scan(text []byte) (l Line) {
 	rest, ok := cut(text, `{"v":`)
 	if !ok {
@@ -81,7 +78,7 @@ func Scan(text []byte) (l Line) {
 	return l
 }
 
-// Read scans a text without a line end, and says whether it is a whole audit line. It does not check for valid JSON.
+// Read scans a text without a line end, and says whether it is a whole audit event. It does not check for valid JSON.
 func Read(text []byte) (Line, Kind) {
 	l := Scan(text)
 	switch {
@@ -110,8 +107,7 @@ func InOrder(text []byte) bool {
 	return text[len(text)-1] == '}' && bytes.IndexByte(text, '\n') < 0
 }
 
-// IsRecovered reports whether a run has written a line for an earlier one, which was killed. No string can hold the name of the
-// member, because its quotes would be escaped.
+// IsRecovered reports whether a run has written a line for an earlier one, which was killed. No string can hold the name of the field, because its quotes would be escaped.
 func IsRecovered(text []byte) bool { return bytes.Contains(text, []byte(`,"recovered_from":"`)) }
 
 // StreamID returns the id of the stream.
@@ -150,7 +146,7 @@ func (l *Line) Time() (at time.Time, ok bool) {
 	return at, err == nil
 }
 
-// Written returns a time that neither this line's event is after, nor that of an earlier line of its stream.
+// Written returns an upper bound for the time of this event, and of all earlier events of its stream.
 func (l *Line) Written() (at time.Time, ok bool) {
 	at, ok = l.Time()
 	numbered, valid := IDTime(l.ID)
@@ -160,7 +156,7 @@ func (l *Line) Written() (at time.Time, ok bool) {
 	return at, ok && l.Numbered
 }
 
-// timeText returns the first member of "time", if it is the time of the event or of its request.
+// timeText returns the first field of "time", if it is the time of the event or of its request.
 func (l *Line) timeText() []byte {
 	endOfStream := bytes.IndexByte(l.rest, '}')
 	times, ok := cut(l.rest[endOfStream+1:], `,"time":{`)
@@ -174,7 +170,7 @@ func (l *Line) timeText() []byte {
 	return text
 }
 
-// ControlKind returns control.kind, or nil if the line is no control line.
+// ControlKind returns control.kind, or nil if the line is no control event.
 func (l *Line) ControlKind() []byte {
 	if !l.Control {
 		return nil

@@ -1,5 +1,4 @@
 package auditline
 
-// AcksOnly ends the id of a stream whose writer is told neither of deliveries nor of the ends of locks. It is in the id,
-// and not in the start line, because rotation and retention remove that line.
+// AcksOnly ends the id of a stream whose writer sees neither deliveries nor the ends of locks. It is in the id, and not in the start event, because rotation and retention remove that event.
 const AcksOnly = "-acks-only"

@@ -1,7 +1,6 @@
-// Package audittopic defines how an audit log is stored in Kafka, and writes it there.
+// Package audittopic defines how an audit log is stored in Kafka, and writes it there. Start with Entry, and then Producer.
 //
-// The log topic has one record for each line. The index topic, TOPIC.index, lets a reader find the lines about one
-// record, and tells it which proxies are alive. docs/reference/audit-storage.md has the format.
+// The log topic has one record for each event. The index topic, TOPIC.index, lets a reader find the events about one record, and tells it which proxies are alive. docs/reference/audit-storage.md has the format.
 package audittopic
 
 import (
@@ -21,16 +20,16 @@ const (
 	HeartbeatEvery = 3 * time.Second
 	// SilentAfter is how long after its last heartbeat a proxy counts as silent.
 	SilentAfter = 10 * time.Second
-	// StatusEvery is how often a proxy copies its latest status line to the index again.
+	// StatusEvery is how often a proxy copies its latest status event to the index again.
 	StatusEvery = time.Minute
 )
 
 // The kinds of Entry.
 const (
 	KindLayout    = "layout"    // how a proxy writes the index
-	KindControl   = "control"   // a copy of a line that concerns all records
+	KindControl   = "control"   // a copy of an event that concerns all records
 	KindHeartbeat = "heartbeat" // all earlier lines of the proxy are in the topic
-	KindLimit     = "limit"     // a copy of a line about a pause or a limit of deliveries
+	KindLimit     = "limit"     // a copy of an event about a pause or a limit of deliveries
 	KindStatus    = "status"    // a copy of the latest line in which a proxy describes itself
 	KindSpan      = "span"
 )
@@ -53,7 +52,7 @@ type Entry struct {
 	Span *Span `json:"span,omitempty"`
 }
 
-// Span says that lines about the source offsets Low to High may be at the offsets First to Last of a log partition.
+// Span says that events about the source offsets Low to High may be at the offsets First to Last of a log partition.
 // Every line about a delivered record lies in a span. A span is written with its first line, and reaches ahead in both
 // ranges. So nothing is left to write when a proxy dies, and no clock is involved.
 type Span struct {
@@ -73,10 +72,10 @@ type Target struct {
 	Partition int32  `json:"partition"`
 }
 
-// Key returns the key of the lines about t.
+// Key returns the key of the events about t.
 func (t Target) Key() string { return fmt.Sprintf("%s/%d", t.TopicID, t.Partition) }
 
-// CommonPartition is the index partition for layouts, control lines, and spans without a topic name.
+// CommonPartition is the index partition for layouts, control events, and spans without a topic name.
 const CommonPartition = 0
 
 // HeartbeatPartition returns the partition for heartbeats in an index with n partitions.

@@ -2,7 +2,7 @@ package audittopic
 
 import "github.com/ackproxy/ackproxy/internal/auditformat/auditline"
 
-// Header is the start of an audit line.
+// Header is the start of an audit event.
 type Header = auditline.Line
 
 // The kinds of text in a record.

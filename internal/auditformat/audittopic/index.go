@@ -33,7 +33,7 @@ type tracked struct {
 	Target
 	confirmed interval
 	spans     []openSpan // the newest is last
-	length    int64      // of the next span, in the log
+	length    int64      // the length of the next span, in offsets of the log
 	reach     int64      // how far the next span reaches beyond its first line, in source offsets
 }
 
@@ -48,8 +48,7 @@ func newIndexer() *indexer {
 	return &indexer{targets: targets}
 }
 
-// add notes where a line was stored. It returns a span if no earlier one covers the line. Offsets that a client only
-// claims get no span, so that it can neither fill the index nor widen the searches of others.
+// add records where an event was stored. It returns a span if no earlier one covers the event. Offsets that a client only claims get no span, so that it can neither fill the index nor widen the searches of others.
 func (x *indexer) add(l *line, partition int32, offset int64, now time.Time) *Span {
 	all, confirmed := l.offsets()
 	key := string(l.stream) + string(l.target)

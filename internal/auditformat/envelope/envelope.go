@@ -1,6 +1,4 @@
-// Package envelope is the format of audit events for a search index that other applications share. Such an index gives each
-// field name one type, and refuses documents that differ. So an envelope has only two fields: "message" has the original
-// event as text, and "ackproxy" has the search fields. docs/reference/log-shippers.md describes them.
+// Package envelope is the format of audit events for a search index that other applications share. Such an index gives each field name one type, and refuses documents that differ. So an envelope has only two fields: "message" has the original event as text, and "ackproxy" has the search fields. docs/reference/log-shippers.md describes them. Start with Append.
 package envelope
 
 import (
@@ -48,8 +46,7 @@ func appendEscaped(dst, text []byte) []byte {
 	return dst
 }
 
-// Unwrap returns the event in an envelope as Append writes it, without a line end. If whole is false, the text is cut off or
-// was rewritten, and line has the beginning that could be read. line is nil if the text does not begin with Start.
+// Unwrap returns the event in an envelope as Append writes it, without a line end. If isComplete is false, the text is cut off or was rewritten, and line has the beginning that could be read. line is nil if the text does not begin with Start.
 func Unwrap(text []byte) (line []byte, whole bool) {
 	if !bytes.HasPrefix(text, []byte(Start)) {
 		return nil, false

@@ -150,8 +150,7 @@ func (f *searchFields) addRejected(first, last int64) {
 	}
 }
 
-// encode returns the fields as JSON. To fit in room bytes, it leaves out rejected offsets, then the names that may be long,
-// and at last all but the type.
+// encode returns the fields as JSON. To fit in maxBytes, it leaves out rejected offsets, then the names that may be long, and at last all but the type.
 func (f *searchFields) encode(room int) []byte {
 	for {
 		encoded, _ := json.Marshal(f) // cannot fail

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Limit says what the rules in force do to all members of a group that use a proxy.
+// Limit says what the active rules do to all members of a group that use a proxy.
 type Limit string
 
 // The limits, the strictest first.
@@ -20,7 +20,7 @@ type Group struct {
 	Name   string `json:"name"`
 	Remote bool   `json:"remote,omitempty"` // a member has come from another machine, as to a gateway
 	Limit  Limit  `json:"limit,omitempty"`
-	Held   *Held  `json:"held,omitempty"` // a line has it only while the group is stopped
+	Held   *Held  `json:"held,omitempty"` // an event has it only while the group is stopped
 
 	SlowStart *SlowStart `json:"slow_start,omitempty"`
 }
@@ -55,7 +55,7 @@ type Holder struct {
 	MemberID string    `json:"member_id"`
 	ClientID string    `json:"client_id"`
 	Records  int64     `json:"records"`
-	Since    time.Time `json:"since,omitzero"`    // the delivery of the oldest of those
+	Since    time.Time `json:"since,omitzero"`    // when the oldest of these records was delivered
 	Overdue  bool      `json:"overdue,omitempty"` // it may still work on records that it has lost
 }
 
