@@ -76,7 +76,8 @@ func (s Secrets) toPEM(data []byte, isTrustStore bool) ([]byte, error) {
 // isPKCS12 reports whether data is an ASN.1 sequence that begins with the version 3. Certificates and CRLs begin with another sequence.
 func isPKCS12(data []byte) bool {
 	const sequence, longLength = 0x30, 0x80
-	if len(data) < 10 || data[0] != sequence || data[1] < longLength || data[1] > longLength+4 {
+	hasLongLength := len(data) >= 10 && longLength <= data[1] && data[1] <= longLength+4
+	if !hasLongLength || data[0] != sequence {
 		return false
 	}
 	return bytes.HasPrefix(data[2+data[1]-longLength:], []byte{0x02, 0x01, 0x03})

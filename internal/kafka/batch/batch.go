@@ -148,7 +148,9 @@ func Open(p []byte) *Set {
 	s := new(Set)
 	for len(p) > 0 {
 		raw, rest, h, ok := next(p)
-		if n := len(s.batches); ok && h.attributes&controlBit == 0 && (n == 0 || s.batches[n-1].last < h.first) {
+		n := len(s.batches)
+		isInOrder := n == 0 || s.batches[n-1].last < h.first
+		if ok && h.attributes&controlBit == 0 && isInOrder {
 			s.batches = append(s.batches, &lazy{header: h, raw: raw})
 		}
 		p = rest

@@ -71,7 +71,8 @@ func (o *opened) find(lastDelta int64) error {
 		if f.err != nil || int64(f.at-start) > size {
 			return fmt.Errorf("record %d: %w", n, errShort)
 		}
-		if delta < 0 || delta > lastDelta || n > 0 && delta <= int64(o.index[n-1].delta) {
+		isAscending := n == 0 || delta > int64(o.index[n-1].delta)
+		if delta < 0 || delta > lastDelta || !isAscending {
 			return fmt.Errorf("record %d: offset difference %d is out of order", n, delta)
 		}
 		o.index = append(o.index, entry{int32(delta), int32(start), int32(size)})
