@@ -29,7 +29,7 @@ type stamp [8]fs.FileInfo
 func (s *sources) stamp() (now stamp) {
 	for i, file := range s.all() {
 		if file.path != "" {
-			now[2*i], _ = os.Stat(file.path) // read reports the error
+			now[2*i], _ = os.Stat(file.path) // readConsistently reports the error
 		}
 		if origin := file.secrets.Origin.Path; origin != "" {
 			now[2*i+1], _ = os.Stat(origin)

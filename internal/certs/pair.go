@@ -46,8 +46,7 @@ func (s *sources) pair(usage x509.ExtKeyUsage, now time.Time) (*tls.Certificate,
 	return nil, &problem
 }
 
-// clientPairs is like pair, for a key store that may have several keys. It leaves out the keys that are not usable now,
-// unless there is no other.
+// clientPairs is like loadKeyPair, for a key store that may have several keys. It leaves out the keys that are not usable now, unless there is no other.
 func (s *sources) clientPairs(validAt, now time.Time) (pairs []tls.Certificate, err error) {
 	const usage = x509.ExtKeyUsageClientAuth
 	if s.cert.path == s.key.path {
@@ -71,7 +70,7 @@ func (s *sources) clientPairs(validAt, now time.Time) (pairs []tls.Certificate, 
 
 // leafFirst returns the certificates for the key in a PEM text. In a converted key store, a CA may precede the leaf.
 func leafFirst(text []byte) (ordered []byte) {
-	all, _ := (&source{data: text}).certificates() // pair reports the error
+	all, _ := (&source{data: text}).certificates() // loadKeyPair reports the error
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 		if err != nil {

@@ -20,7 +20,7 @@ const (
 type snapshot struct {
 	config  *tls.Config
 	pair    *tls.Certificate  // nil for a client without a certificate
-	pairs   []tls.Certificate // of a client; pair is the one that expires first
+	pairs   []tls.Certificate // only for a client; pair is the one that expires first
 	missing []string          // names that the certificate should have, but lacks
 	trust   trust
 }

@@ -1,5 +1,4 @@
-// Package certgen creates certificates in memory, for tests and for the demo. They are valid for one day and have ECDSA
-// keys. It panics on errors, because only a bug can cause them.
+// Package certgen creates certificates in memory, for tests and for the demo. They are valid for one day and have ECDSA keys. It panics on errors, because only a bug can cause them. Start with NewCA.
 package certgen
 
 import (

@@ -1,4 +1,4 @@
-// Package apiversions says which APIs an ApiVersions answer really offers.
+// Package apiversions says which APIs an ApiVersions response really offers.
 package apiversions
 
 import (

@@ -1,5 +1,4 @@
-// Package batch reads single records from the record batches of a fetch answer (message format v2, KIP-98). It copies
-// only useful batches, and decompresses a batch only when one of its records is requested.
+// Package batch reads single records from the record batches of a fetch response (message format v2, KIP-98). It copies only useful batches, and decompresses a batch only when one of its records is requested. Start with Open and Set.
 //
 // It trusts nothing in a batch: it checks all lengths, and decompresses a large batch in parts.
 package batch
@@ -75,9 +74,7 @@ func next(p []byte) (raw, rest []byte, h header, ok bool) {
 	return raw, rest, h, true
 }
 
-// Keep copies the batches of p for which wanted returns true. It leaves out batches without usable records: older
-// formats than v2, control batches, and a batch that is cut off. The result is appended to the slice that empty
-// returns. empty is called once, with the total size in bytes.
+// Keep copies the batches of p for which wanted returns true. It leaves out batches without usable records: older formats than v2, control batches, and a batch that is cut off. The result is appended to the slice that allocate returns. allocate is called once, with the total size in bytes.
 func Keep(p []byte, wanted func(first, last int64) bool, empty func(size int) []byte) []byte {
 	size := 0
 	each(p, wanted, func(raw []byte) { size += len(raw) })
@@ -89,7 +86,7 @@ func Keep(p []byte, wanted func(first, last int64) bool, empty func(size int) []
 	return kept
 }
 
-// each calls do for each batch that Keep keeps.
+// forEachWantedBatch calls do for each batch that CopyWanted copies.
 func each(p []byte, wanted func(first, last int64) bool, do func(raw []byte)) {
 	for len(p) > 0 {
 		raw, rest, h, ok := next(p)
@@ -137,13 +134,12 @@ type lazy struct {
 	open  *opened              // nil before the first request, or if the batch is not worth the memory
 	spare weak.Pointer[opened] // used in that case, because the next request often comes before the garbage collector
 	err   error                // why the batch cannot be read; permanent
-	large bool                 // it is read in parts, of which spare has the latest
+	large bool                 // it is read in parts, of which weakCopy has the latest
 
-	parts *Parts // guarded by large.mu; nil if it has none now
+	parts *Parts // guarded by sharedLargeBatches.mu; nil if it has none now
 }
 
-// Open returns the batches of p. The caller must not change p afterwards. Batches that are out of order are left out,
-// and so are those that Keep leaves out.
+// Open returns the batches of p. The caller must not change p afterwards. Batches that are out of order are left out, and so are those that CopyWanted leaves out.
 func Open(p []byte) *Set {
 	s := new(Set)
 	for len(p) > 0 {
@@ -166,9 +162,7 @@ func (s *Set) Last() (int64, bool) {
 	return 0, false
 }
 
-// Record returns the record at an offset. The error is policy.ErrNotKept if no batch has the offset. It wraps ErrNone
-// if the record does not exist, and otherwise says why the batch cannot be read. worth decides whether to keep the
-// decompressed batch, which needs this many bytes in addition to the batch itself. The result points into these bytes.
+// Record returns the record at an offset. The error is policy.ErrNotKept if no batch has the offset. It wraps ErrNone if the record does not exist, and otherwise says why the batch cannot be read. shouldRetain decides whether to keep the decompressed batch, which needs this many bytes in addition to the batch itself. The result points into these bytes.
 func (s *Set) Record(offset int64, worth func(bytes int) bool) (policy.Record, error) {
 	i, _ := slices.BinarySearchFunc(s.batches, offset, func(b *lazy, at int64) int {
 		if b.last < at {
@@ -192,8 +186,7 @@ func (s *Set) Record(offset int64, worth func(bytes int) bool) (policy.Record, e
 	return r, nil
 }
 
-// opened returns the records of the batch, and keeps them if worth agrees. Of a large batch, it returns the part with
-// a relative offset.
+// opened returns the records of the batch, and keeps them if shouldRetain agrees. Of a large batch, it returns the part with a relative offset.
 func (b *lazy) opened(delta int64, worth func(int) bool) (*opened, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 var large largeBatches
 
 type largeBatches struct {
-	mu     sync.Mutex   // also for lazy.parts
+	mu     sync.Mutex   // also for lazyBatch.parts
 	recent []largeBatch // the least recently used comes first
 }
 
@@ -70,7 +70,7 @@ func (l *largeBatches) part(b *lazy, delta int64) (o *opened, err error) {
 	return o, err
 }
 
-// awaitTurn waits until the batches in use take no more than room. It releases the lock meanwhile.
+// awaitTurn waits until the batches in use take no more than budget bytes. It releases the lock meanwhile.
 func (l *largeBatches) awaitTurn(room int) {
 	for began := time.Now(); time.Since(began) < longestTurn; {
 		busy := 0
@@ -92,7 +92,7 @@ func (l *largeBatches) forget(b *lazy) {
 	l.recent = slices.DeleteFunc(l.recent, func(one largeBatch) bool { return one.batch.Value() == b })
 }
 
-// count notes the memory of a batch, and takes it from the others until all fit.
+// trackAndEvictToFit records the memory of a batch, and evicts the decoders of the others until all fit in the budget.
 func (l *largeBatches) count(own largeBatch, budget int) {
 	l.forget(own.batch.Value())
 	total := own.bytes

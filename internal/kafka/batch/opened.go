@@ -55,7 +55,6 @@ func open(raw []byte, h header) (*opened, error) {
 	return o, nil
 }
 
-// find builds the index.
 func (o *opened) find(lastDelta int64) error {
 	f := fields{p: o.records}
 	for f.at < len(o.records) {
