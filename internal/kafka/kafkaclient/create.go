@@ -194,7 +194,8 @@ func (t NewTopic) fallback(tooFew bool, expected int16, configs map[string]*stri
 // be nil. A cluster of one broker has no choice, and gets no warning.
 func ReplicaRisk(ctx context.Context, client kmsg.Requestor, topic string, configs map[string]string) (problem, hint string) {
 	cluster, err := Metadata(ctx, client, topic)
-	if err != nil || len(cluster.Topics) != 1 || len(cluster.Topics[0].Partitions) == 0 || len(cluster.Brokers) < 2 {
+	hasPartitions := err == nil && len(cluster.Topics) == 1 && len(cluster.Topics[0].Partitions) > 0
+	if !hasPartitions || len(cluster.Brokers) < 2 {
 		return "", ""
 	}
 	partitions := cluster.Topics[0].Partitions
