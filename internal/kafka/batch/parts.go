@@ -20,12 +20,12 @@ type Parts struct {
 	header
 	raw     []byte
 	in      *bufio.Reader
-	memory  int // of the decoder, in bytes
-	largest int // record, in bytes
+	memory  int
+	largest int
 
-	next    int64 // the first offset that is not passed, relative to the batch
-	bytes   int64 // that are passed
-	records int64 // likewise
+	next    int64 // the first offset that is not read yet, relative to the batch
+	bytes   int64
+	records int64
 	latest  *opened
 }
 

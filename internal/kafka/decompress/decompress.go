@@ -1,5 +1,4 @@
-// Package decompress decompresses the records of a batch with a size limit, because a malicious batch could decompress
-// to any size.
+// Package decompress decompresses the records of a batch with a size limit, because a malicious batch could decompress to any size. Start with Bounded.
 package decompress
 
 import (

@@ -78,7 +78,7 @@ func (g guarded) Read(p []byte) (n int, err error) {
 type snappyReader struct {
 	rest           []byte
 	framed         bool
-	limit          int // of a decoded block
+	limit          int // the maximum size of a decoded block
 	buffer, unread []byte
 }
 

@@ -1,4 +1,4 @@
-// Package dlqname recognises dead-letter topics by their names.
+// Package dlqname recognises dead-letter topics by their names. Start with Scheme.
 package dlqname
 
 import (

@@ -1,7 +1,7 @@
-// Package failover keeps a silent broker from holding anybody up. The proxy and its own Kafka clients share it.
+// Package failover keeps an unresponsive broker from holding anybody up. The proxy and its own Kafka clients share it.
 //
 // A lost node sends no reset, so every attempt to reach it takes a whole time-out. First tries the next address meanwhile. A
-// Monitor remembers which addresses are silent. Known has the brokers that can stand in for the bootstrap brokers.
+// Monitor remembers which addresses are unresponsive. Known has the brokers that can stand in for the bootstrap brokers.
 //
 // A slow broker needs the opposite: more time, and fewer connections. Health tells the two apart, so read it first.
 package failover
@@ -75,7 +75,7 @@ func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, t
 	return winner, nil
 }
 
-// Dial connects to the first IP address of a host that answers. A bootstrap name often has one for each broker, and
+// Dial connects to the first IP address of a host that responds. A bootstrap name often has one for each broker, and
 // net.Dialer gives each at least two seconds. The dialer must have a Timeout.
 func Dial(ctx context.Context, dialer *net.Dialer, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)

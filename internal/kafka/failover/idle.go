@@ -28,7 +28,7 @@ type idleConn struct {
 
 	mu        sync.Mutex
 	usedAt    time.Time
-	roundTrip time.Duration // of the first request; 0 before its response
+	roundTrip time.Duration // the duration of the first request; 0 before its response
 	verifier  *time.Timer   // nil unless the first response after an idle time is due
 	isDropped bool
 }

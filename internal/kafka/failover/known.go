@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// ListingLasts is for how long an answer to Metadata shows that an address belongs to its cluster. By default, a cluster
+// ListingLasts is for how long a response to Metadata shows that an address belongs to its cluster. By default, a cluster
 // itself needs about as long to miss a broker.
 const ListingLasts = 10 * time.Second
 
-// Cluster is what an answer to Metadata has said.
+// Cluster is the cluster id and the brokers in a Metadata response.
 type Cluster struct {
 	ID      string
 	Brokers []string // where they are dialled
@@ -25,7 +25,7 @@ func keyOf(bootstrap []string) string {
 	return strings.ToLower(strings.Join(slices.Sorted(slices.Values(bootstrap)), ","))
 }
 
-// Remember notes where some bootstrap addresses have led.
+// Remember records where some bootstrap addresses have led.
 func Remember(bootstrap []string, c Cluster) { clusters.Store(keyOf(bootstrap), c) }
 
 // Known returns what was last remembered. An address may belong to another cluster by now, so the caller must compare the id.

@@ -22,7 +22,7 @@ func IsHangUp(err error) bool {
 }
 
 // DialBalanced connects to an address that may be a balancer. That accepts a connection before it knows whether the chosen
-// broker lives, and hangs up if not. So until the first byte of an answer, the result connects again, and repeats what was written.
+// broker lives, and hangs up if not. So until the first byte of a response, the result connects again, and repeats what was written.
 // The first request must therefore be harmless, as ApiVersions is. No attempt begins after the time-out.
 func DialBalanced(ctx context.Context, timeout time.Duration, connect func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	c := &balancedConn{connect: connect, lastStart: time.Now().Add(timeout)}
@@ -45,7 +45,7 @@ type balancedConn struct {
 	mu                          sync.Mutex
 	conn                        net.Conn
 	answered                    bool
-	written                     []byte // before the first answer
+	written                     []byte // before the first response
 	readDeadline, writeDeadline time.Time
 }
 
@@ -70,7 +70,7 @@ func (c *balancedConn) current() net.Conn {
 	return c.conn
 }
 
-// Write implements net.Conn. Before the first answer, it leaves a hang-up to Read.
+// Write implements net.Conn. Before the first response, it leaves a hang-up to Read.
 func (c *balancedConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	conn, answered := c.conn, c.answered

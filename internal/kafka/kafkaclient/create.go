@@ -61,8 +61,7 @@ func (e *CreateError) Summary() string { return e.Error() }
 // Unwrap returns the code.
 func (e *CreateError) Unwrap() error { return e.Code }
 
-// Create creates the topic, or only asks whether that would work. It gives up its own choices one by one while the cluster
-// refuses them.
+// Create creates the topic, or only asks whether that would work. It drops its own choices one by one while the cluster refuses them.
 func (t NewTopic) Create(ctx context.Context, client *kgo.Client, validateOnly bool) (Created, error) {
 	if t.Configs == nil {
 		t.Configs = []map[string]*string{nil}
@@ -114,7 +113,7 @@ func (t NewTopic) planReplicas(ctx context.Context, client *kgo.Client) (replica
 	plan := replicaPlan{choices: []int16{SafeReplicas, 2, BrokersDefault, 1}, expected: int16(min(len(cluster.Brokers), SafeReplicas))}
 	switch {
 	case len(cluster.Brokers) > SafeReplicas:
-		usual, _ := t.request(ctx, client, BrokersDefault, nil, true) // without an answer, three are enough
+		usual, _ := t.request(ctx, client, BrokersDefault, nil, true) // without a response, three are enough
 		if usual.ReplicationFactor > SafeReplicas {
 			plan.choices = slices.Insert(plan.choices, 0, usual.ReplicationFactor)
 		}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// fetchWait is how long logins wait for one request to a source of credentials. The next login makes a new one.
+	// fetchWait is how long authentications wait for one request to a source of credentials. The next authentication makes a new one.
 	fetchWait = 5 * time.Second
-	// fetchTimeout ends a request. Until then, a late answer still serves later logins.
+	// fetchTimeout ends a request. Until then, a late response still serves later authentications.
 	fetchTimeout = time.Minute
 	// maxFetches limits the requests that cannot be ended, such as reads from a file system that hangs.
 	maxFetches = 32
@@ -21,23 +21,23 @@ const (
 
 var errNoAnswer = fmt.Errorf("no answer within %v", fetchWait)
 
-// credential is what a source has given. With zero times, it serves only the logins that have waited for it.
+// credential is what a source has given. With zero times, it serves only the authentications that have waited for it.
 type credential[T any] struct {
 	value   T
 	renew   time.Time // from then on, the source is asked again
 	expires time.Time // until then, the value is used if the source fails
 }
 
-// credentialCache stands between logins and a source of credentials that may hang, fail or change. The caches of the
-// libraries make all logins wait for one request, and keep credentials that brokers refuse.
+// credentialCache stands between authentications and a source of credentials that may hang, fail or change. The caches of the
+// libraries make all authentications wait for one request, and keep credentials that brokers refuse.
 type credentialCache[T any] struct {
 	fetch func(context.Context) (credential[T], error)
 
 	mu          sync.Mutex
 	cached      credential[T]
-	unconfirmed time.Time       // of the first login since the last one that succeeded; zero if there is none
-	pending     *fetchResult[T] // the request that logins wait for; nil if there is none
-	running     int             // requests
+	unconfirmed time.Time       // the time of the first authentication since the last successful one; zero if there is none
+	pending     *fetchResult[T] // the request that authentications wait for; nil if there is none
+	running     int
 }
 
 // fetchResult is the result of one request. value and err are valid once done is closed.
@@ -48,7 +48,7 @@ type fetchResult[T any] struct {
 	err      error
 }
 
-// get returns the credentials for a login, within fetchWait.
+// get returns the credentials for an authentication, within fetchWait.
 func (c *credentialCache[T]) get(ctx context.Context) (value T, err error) {
 	if result := c.refresh(); result != nil {
 		select {
@@ -71,8 +71,7 @@ func (c *credentialCache[T]) get(ctx context.Context) (value T, err error) {
 	return value, err
 }
 
-// confirm notes that a broker has accepted a login. The Kafka client does not report a refusal, so credentials are
-// renewed when this is overdue.
+// confirm records that a broker has accepted an authentication. The Kafka client does not report a refusal, so credentials are renewed when this is overdue.
 func (c *credentialCache[T]) confirm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,7 +117,7 @@ func (c *credentialCache[T]) run(result *fetchResult[T]) {
 	close(result.done)
 }
 
-// secretFile returns a function that reads the file of the setting NAME_file for a login. It reads the file once, so
+// secretFile returns a function that reads the file of the setting NAME_file for an authentication. It reads the file once, so
 // that a mistake shows before the first connection. While the file is gone or empty, its last content serves: the
 // kubelet empties the volume of an optional Secret that is being replaced. Whether that is still valid, the broker decides.
 func secretFile(name, path string) (func(context.Context) (string, error), error) {
