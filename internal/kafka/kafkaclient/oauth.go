@@ -83,7 +83,8 @@ func (s *SASL) tokenSource() (*tokenSource, error) {
 		return &tokenSource{token: read, confirm: func() {}}, err
 	}
 	u, err := url.Parse(s.TokenURL)
-	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
+	isHTTP := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if !isHTTP || u.Host == "" {
 		return nil, settings.Below("token_url", settings.Bad("write https://HOST/PATH", "is not an HTTP address"))
 	}
 	secret, err := secretFile("client_secret", s.ClientSecretFile)

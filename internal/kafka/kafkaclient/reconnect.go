@@ -88,7 +88,8 @@ func (r *reconnects) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration,
 		return
 	}
 	_, skipped := errors.AsType[BackoffError](err)
-	if skipped || errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) || failover.IsSilence(err) {
+	wasCancelled := errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed)
+	if skipped || wasCancelled || failover.IsSilence(err) {
 		return
 	}
 	// The closed port of a restarting broker burdens nobody, and that broker may be a leader again at any moment.
