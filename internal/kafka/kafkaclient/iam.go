@@ -26,13 +26,13 @@ const (
 	// roleSession names the sessions of a role. The library would make up a new name for each renewal, and a broker
 	// refuses a connection that logs in again under another name.
 	roleSession = "ackproxy"
-	// renewEarly keeps us from signing with credentials that end during the login.
+	// renewEarly keeps us from signing with credentials that end during the authentication.
 	renewEarly = 5 * time.Minute
 	// keyLifetime is how long we keep credentials that name no end, since their file may change.
 	keyLifetime = time.Minute
 )
 
-// newIAMTokens signs a new token for each login to Amazon MSK. It finds credentials where all programs for AWS look for
+// newIAMTokens signs a new token for each authentication to Amazon MSK. It finds credentials where all programs for AWS look for
 // them, but does not fetch them yet.
 func newIAMTokens(region string) (*tokenSource, error) {
 	if !regionForm.MatchString(region) {

@@ -21,7 +21,7 @@ import (
 // ErrToken means that the token endpoint or IAM gave no token. Its text follows the name of that source.
 var ErrToken = errors.New("gives no token")
 
-// oauth returns the OAUTHBEARER login. It contacts no server.
+// oauth returns the OAUTHBEARER mechanism. It contacts no server.
 func (s *SASL) oauth() (sasl.Mechanism, error) {
 	extensions := map[string]string{}
 	for pair := range strings.FieldsFuncSeq(s.Extensions, func(r rune) bool { return r == ',' }) {
@@ -42,13 +42,13 @@ func (s *SASL) oauth() (sasl.Mechanism, error) {
 	return confirmingMechanism{mechanism, source.confirm}, nil
 }
 
-// tokenSource gives the token for each login.
+// tokenSource gives the token for each authentication.
 type tokenSource struct {
 	token   func(context.Context) (string, error)
 	confirm func() // is called when a broker has accepted a token
 }
 
-// confirmingMechanism calls confirm after each login that succeeds.
+// confirmingMechanism calls confirm after each authentication that succeeds.
 type confirmingMechanism struct {
 	sasl.Mechanism
 	confirm func()
@@ -107,7 +107,7 @@ func (s *SASL) tokenSource() (*tokenSource, error) {
 	return &tokenSource{token: token, confirm: cache.confirm}, nil
 }
 
-// renewTokenEarly keeps us from sending a token that ends during the login.
+// renewTokenEarly keeps us from sending a token that ends during the authentication.
 const renewTokenEarly = 10 * time.Second
 
 // tokenEndpoint asks for tokens with client credentials.
@@ -138,6 +138,6 @@ func (e tokenEndpoint) fetch(ctx context.Context) (none credential[string], err 
 	if err != nil {
 		return none, err
 	}
-	// Without expires_in, the times are long past, and each login gets its own token.
+	// Without expires_in, the times are long past, and each authentication gets its own token.
 	return credential[string]{value: token.AccessToken, renew: token.Expiry.Add(-renewTokenEarly), expires: token.Expiry}, nil
 }

@@ -36,8 +36,7 @@ const lastingDelay = 2 * time.Second
 // forgetFailure ends the backoff of an address that is no longer dialled, as when the client has recovered through another.
 const forgetFailure = 10 * backoff.Max
 
-// reconnects limits the connections to addresses that keep refusing. It sits in the dialer, because the client library retries in
-// goroutines of its own, whose delays nothing could cut short. A nil reconnects limits nothing.
+// reconnects limits the connections to addresses that keep refusing. It sits in the dialer, because the client library retries in goroutines of its own, whose delays nothing could cut short. A nil reconnectLimiter limits nothing.
 type reconnects struct {
 	monitor *failover.Monitor // for WithAttemptTimeout
 	urgency *backoff.Urgency

@@ -1,4 +1,4 @@
-// Package kafkaread reads ranges of Kafka partitions for commands.
+// Package kafkaread reads ranges of Kafka partitions for commands. Start with Client and Cursor.
 //
 // A reader must work on a cluster as it is: with quotas, slow links, moving leaders, and records and topics that vanish.
 // So nothing here limits how long a read takes. Time-outs count from the last progress.
@@ -36,13 +36,12 @@ type Client struct {
 	options []kgo.Opt
 	timeout time.Duration
 	quota   *throttleHook
-	reached atomic.Bool // a request has succeeded, so the addresses and the login are right
+	reached atomic.Bool // a request has succeeded, so the addresses and the credentials are right
 
 	fetchBytes atomic.Int32 // the fewest bytes that a cursor has decompressed to unpackBytes
 }
 
-// NewClient returns a client. It does not connect yet. connection has the addresses, TLS and login, and more has the
-// options for this client alone. The caller must call Close.
+// NewClient returns a client. It does not connect yet. connection has the addresses, TLS and credentials, and more has the options for this client alone. The caller must call Close.
 func NewClient(connection []kgo.Opt, more ...kgo.Opt) (*Client, error) {
 	return newClient(Timeout, connection, more...)
 }
@@ -124,7 +123,7 @@ type finalError struct{ error }
 // Unwrap returns the cause.
 func (e finalError) Unwrap() error { return e.error }
 
-// throttleHook notes until when brokers have asked the reader to wait. The Kafka client does the waiting.
+// throttleHook records until when brokers have asked the reader to wait. The Kafka client does the waiting.
 type throttleHook struct{ until atomic.Pointer[time.Time] }
 
 // OnBrokerThrottle implements kgo.HookBrokerThrottle.

@@ -26,7 +26,7 @@ var (
 )
 
 const (
-	// DefaultMaxBytes is small, because audit lines and dead letters decompress to 10 to 50 times their size.
+	// DefaultMaxBytes is small, because audit events and dead letters decompress to 10 to 50 times their size.
 	DefaultMaxBytes = 128 << 10
 	// minFetchBytes is how far a quota can shrink a fetch. A broker sends the first batch even if it is larger.
 	minFetchBytes = 8 << 10
@@ -38,7 +38,7 @@ type Cursor struct {
 	// Next is the first offset that is not read yet, and End the first that is not wanted. Read lowers End if the log
 	// was truncated.
 	Next, End int64
-	MaxBytes  int32 // of a fetch
+	MaxBytes  int32 // the limit for one fetch
 
 	// Committed leaves out aborted transactions, and waits up to TransactionWait for an open one.
 	Committed       bool
@@ -118,7 +118,7 @@ func (c *Cursor) fetch(ctx context.Context) ([]*kgo.Record, error) {
 	answer, err := c.request(ctx)
 	switch {
 	case errors.Is(err, ErrQuota):
-		// A broker drops the whole answer if it would exceed the quota. So a smaller one passes sooner.
+		// A broker drops the whole response if it would exceed the quota. So a smaller one passes sooner.
 		c.reduced = max(c.fetchBytes()/2, minFetchBytes)
 		return nil, err
 	case errors.Is(err, kerr.OffsetOutOfRange):
@@ -194,7 +194,7 @@ func (c *Cursor) request(ctx context.Context) (*kmsg.FetchResponseTopicPartition
 	return nil, errNoRecords
 }
 
-// decode returns the wanted records of an answer, and advances the cursor.
+// decode returns the wanted records of a response, and advances the cursor.
 func (c *Cursor) decode(answer *kmsg.FetchResponseTopicPartition) ([]*kgo.Record, error) {
 	read, next := c.unpack(answer)
 	if next <= c.Next && read.Err != nil {

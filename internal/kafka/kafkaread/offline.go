@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// leaderPatience is how long a partition may fail, while the cluster answers, before it counts as offline. A change of
+// leaderPatience is how long a partition may fail, while the cluster responds, before it counts as offline. A change of
 // leaders takes less.
 const leaderPatience = 3 * time.Second
 
@@ -22,7 +22,7 @@ type Offline map[int32]error
 // Timeout. Such a partition looks empty from then on, so the caller must report what Unread returns.
 func (t *Topic) SkipOffline() { t.Offline = Offline{} }
 
-// skip reports whether a partition that has been failing since a time is left out. The leaders must be up to date.
+// tryMarkOffline leaves out a partition that has no leader or has failed for too long, and reports whether it did. The leaders must be up to date.
 func (t *Topic) skip(partition int32, since time.Time, why error) bool {
 	if t.Offline == nil || t.Leaders[partition] >= 0 && time.Since(since) < leaderPatience {
 		return false

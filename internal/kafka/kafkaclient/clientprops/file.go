@@ -1,5 +1,4 @@
-// Package clientprops reads the connection settings in a Kafka client's properties file, with the keys of Java or of librdkafka.
-// It ignores all other keys. No message contains a value that could be a secret.
+// Package clientprops reads the connection settings in a Kafka client's properties file, with the keys of Java or of librdkafka. It ignores all other keys. No message contains a value that could be a secret. Start with Parse and File.
 package clientprops
 
 import (

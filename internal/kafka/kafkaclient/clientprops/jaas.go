@@ -14,7 +14,7 @@ var (
 	jaasEscape = regexp.MustCompile(`\\([0-3][0-7]{2}|[0-7]{1,2}|.)`)
 )
 
-// parseJAAS returns the login module of sasl.jaas.config, and its options. An error repeats nothing of the text, which has the password.
+// parseJAAS returns the authentication module of sasl.jaas.config, and its options. An error repeats nothing of the text, which has the password.
 func parseJAAS(text string) (module string, options map[string]string, err error) {
 	isComment := func(token string) bool { return token[0] == '/' }
 	tokens := slices.DeleteFunc(jaasToken.FindAllString(text, -1), isComment)
