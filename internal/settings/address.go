@@ -113,7 +113,8 @@ func AdminURL(address string) (string, error) {
 		text = "http://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
 		return "", Bad(hint, "%q is not the address of an admin port", address)
 	}
 	if u.Port() != "" {

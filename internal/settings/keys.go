@@ -34,7 +34,8 @@ func keysOf(t reflect.Type, path string, plain bool) (all []Key) {
 			}
 		}
 		section := of.Kind() == reflect.Struct && len(fieldsOf(reflect.New(of).Elem())) > 0
-		k.Plain = plain && !section && f.value.Kind() != reflect.Map && of != reflect.TypeFor[json.RawMessage]()
+		isNested := section || f.value.Kind() == reflect.Map || of == reflect.TypeFor[json.RawMessage]()
+		k.Plain = plain && !isNested
 		if !section || k.Help != "" {
 			all = append(all, k)
 		}

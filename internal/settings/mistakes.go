@@ -55,7 +55,8 @@ func (m *Mistakes) add(one *Mistake) {
 func (m *Mistakes) Has(key string) bool {
 	for _, one := range m.All {
 		rest, ok := strings.CutPrefix(one.Key, key)
-		if ok && (key == "" || rest == "" || rest[0] == '.' || rest[0] == '[') {
+		endsAtSeparator := rest == "" || rest[0] == '.' || rest[0] == '['
+		if ok && (key == "" || endsAtSeparator) {
 			return true
 		}
 	}

@@ -95,7 +95,8 @@ func (s *Survey) Partition(group, topicID string, index int32) *Partition {
 
 // Dropped reports whether a group has a member and no longer has a topic. The Survey may be nil.
 func (s *Survey) Dropped(group, memberID, topicID string) bool {
-	if s == nil || s.Err != nil || s.NoStateTopic != "" || s.Groups[group] == nil || s.Groups[group].Problem != "" {
+	isComplete := s != nil && s.Err == nil && s.NoStateTopic == ""
+	if !isComplete || s.Groups[group] == nil || s.Groups[group].Problem != "" {
 		return false
 	}
 	g := s.Groups[group]
@@ -112,7 +113,7 @@ func (s *Survey) Answered() bool {
 func (s *Survey) HasBacklog() bool {
 	for _, g := range s.Groups {
 		for _, p := range g.Partitions {
-			if p.Lag != nil && p.Log != nil && p.Log.Arrived != nil && *p.Lag > p.Log.Arrived[0] {
+			if p.HasLag() && p.Log.Arrived != nil && *p.Lag > p.Log.Arrived[0] {
 				return true
 			}
 		}
