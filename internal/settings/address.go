@@ -56,7 +56,7 @@ func (h HostPort) TLS() bool {
 	return strings.Contains(h.scheme(), "SSL") || strings.Contains(h.scheme(), "TLS")
 }
 
-// SASL reports whether the scheme asks for a login.
+// SASL reports whether the scheme asks for authentication.
 func (h HostPort) SASL() bool { return strings.Contains(h.scheme(), "SASL") }
 
 func separatesBrokers(r rune) bool { return r == ',' || unicode.IsSpace(r) }

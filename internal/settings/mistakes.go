@@ -8,7 +8,7 @@ import (
 	"github.com/ackproxy/ackproxy/policy"
 )
 
-// Mistake is one mistake in a text, with its position.
+// Mistake is a validation error, with its position in the text.
 type Mistake struct {
 	Place
 	policy.ConfigError
@@ -18,7 +18,7 @@ func mistake(at Place, key, problem, hint string) *Mistake {
 	return &Mistake{at, policy.ConfigError{Key: key, Problem: problem, Hint: hint}}
 }
 
-// Mistakes has the mistakes of one text.
+// Mistakes collects the validation errors and warnings of one text.
 type Mistakes struct {
 	All      []*Mistake
 	Warnings []*Mistake       // they do not make the settings unusable

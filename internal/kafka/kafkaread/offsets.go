@@ -71,7 +71,7 @@ func (c *Client) listOffsets(ctx context.Context, topic *Topic, at int64, offset
 		if topic.Offline[p.Partition] != nil {
 			continue
 		}
-		failed[p.Partition] = kerr.LeaderNotAvailable // until one answers
+		failed[p.Partition] = kerr.LeaderNotAvailable // until a leader responds
 		if leader >= 0 {
 			byLeader[leader] = append(byLeader[leader], p)
 		}

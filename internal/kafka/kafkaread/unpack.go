@@ -11,7 +11,7 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/decompress"
 )
 
-// unpackBytes is how much of an answer is decompressed at a time, apart from the last batch. A larger batch is read in parts.
+// unpackBytes is how much of a response is decompressed at a time, apart from the last batch. A larger batch is read in parts.
 const unpackBytes = 8 << 20
 
 var (
@@ -24,7 +24,7 @@ func largestUnpacked() int {
 	return int(min(max(debug.SetMemoryLimit(-1)/3, unpackBytes), batch.MaxDecompressed))
 }
 
-// unpacker decompresses the first batches of one answer.
+// unpacker decompresses the first batches of one response.
 type unpacker struct{ packed, unpacked int }
 
 // Decompress implements kgo.Decompressor.
@@ -47,7 +47,7 @@ type largeBatch struct {
 	answer *kmsg.FetchResponseTopicPartition
 }
 
-// unpack returns the first records of an answer from c.Next on, and the offset after them.
+// unpack returns the first records of a response from c.Next on, and the offset after them.
 func (c *Cursor) unpack(answer *kmsg.FetchResponseTopicPartition) (read kgo.FetchPartition, next int64) {
 	options := kgo.ProcessFetchPartitionOpts{Offset: c.Next, Topic: c.topic.Name, Partition: c.partition}
 	if c.Committed {
@@ -85,7 +85,7 @@ func (c *Client) lowerFetchBytes(n int32) {
 	}
 }
 
-// FetchLimits returns the options for a consumer of what cursors have read before. A consumer decompresses whole answers, so
+// FetchLimits returns the options for a consumer of what cursors have read before. A consumer decompresses whole responses, so
 // it gets less than the usual bytes and concurrent fetches if those would take too much memory.
 func (c *Client) FetchLimits(bytes int32, fetches int) []kgo.Opt {
 	bytes = min(bytes, c.fetchBytes.Load())

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Config has the settings of a group or topic that the brokers have told. It is nil without DescribeConfigs.
+// Config has the settings of a group or topic that the brokers have reported. It is nil without DescribeConfigs.
 type Config map[string]string
 
 // Settings of groups and topics.
@@ -47,7 +47,7 @@ func (s *Survey) describeConfigs(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// GroupConfigs returns the settings of those groups for which the brokers tell them.
+// GroupConfigs returns the settings of the groups for which the brokers report them.
 func GroupConfigs(ctx context.Context, client *kgo.Client, groups ...string) map[string]Config {
 	all := configsOf(ctx, client, kmsg.ConfigResourceTypeGroupConfig, groups, Window, DeliveryLimit, IsolationLevel, OffsetReset, RenewEnabled)
 	var ofBroker Config

@@ -12,8 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// GroupsAtOnce is for how many groups a coordinator is asked at a time. A broker reads their state through the queue in which
-// it also writes acknowledgements, and goes on when the asker has given up. A few questions for hundreds of groups stall all share groups.
+// GroupsAtOnce is for how many groups a coordinator is asked at a time. A broker reads their state through the queue in which it also writes acknowledgements, and goes on when the client has stopped waiting. A few requests for hundreds of groups stall all share groups.
 const GroupsAtOnce = 32
 
 // describeOffsets is Read with the partitions that have no start offset, and without their logs.
@@ -36,7 +35,7 @@ func describeOffsets(ctx context.Context, client *kgo.Client, groups []string) *
 	return result
 }
 
-// withoutRepeats keeps the order: if the time runs out, the caller's first groups have their answers.
+// withoutRepeats keeps the order: if the time runs out, the caller's first groups have their responses.
 func withoutRepeats(groups []string) (distinct []string) {
 	seen := map[string]bool{}
 	for _, group := range groups {
@@ -48,7 +47,7 @@ func withoutRepeats(groups []string) (distinct []string) {
 	return distinct
 }
 
-// byCoordinator splits many groups, so that a coordinator which does not answer holds up only its own.
+// byCoordinator splits many groups, so that a coordinator which does not respond holds up only its own.
 func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (lists [][]string) {
 	if len(groups) <= GroupsAtOnce {
 		return [][]string{groups}
@@ -56,7 +55,7 @@ func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (li
 	request := kmsg.NewPtrFindCoordinatorRequest()
 	request.CoordinatorKeys = groups
 	nodes := map[string]int32{}
-	if response, _ := request.RequestWith(ctx, client); response != nil { // the question for the offsets reports a failure
+	if response, _ := request.RequestWith(ctx, client); response != nil { // the request for the offsets reports a failure
 		for _, c := range response.Coordinators {
 			nodes[c.Key] = c.NodeID
 		}
@@ -74,7 +73,7 @@ func byCoordinator(ctx context.Context, client *kgo.Client, groups []string) (li
 	return lists
 }
 
-// askInTurn asks for a few groups at a time. When a question gets no answer, the remaining groups fail with it.
+// askInTurn asks for a few groups at a time. When a request gets no response, the remaining groups fail with it.
 func askInTurn(ctx context.Context, client *kgo.Client, groups []string) (shards []kgo.ResponseShard) {
 	var unanswered error
 	for some := range slices.Chunk(groups, GroupsAtOnce) {
@@ -94,7 +93,7 @@ func askInTurn(ctx context.Context, client *kgo.Client, groups []string) (shards
 	return shards
 }
 
-// whyUnanswered returns nil if any group of a question has an answer, or a refusal that is about itself.
+// whyUnanswered returns nil if any group of a request has a response, or a refusal that is about itself.
 func whyUnanswered(shards []kgo.ResponseShard) (why error) {
 	var errs []error
 	for _, shard := range shards {

@@ -26,7 +26,7 @@ func (s *Survey) AddEnds(ctx context.Context, client *kgo.Client, topics []strin
 	addLogs(s.Ends, readLogs(ctx, client, led, time.Now(), nil))
 }
 
-// WithoutGroup returns a partition from AddEnds, or nil. Its Log is nil if its leader has not answered.
+// WithoutGroup returns a partition from AddEnds, or nil. Its Log is nil if its leader has not responded.
 func (s *Survey) WithoutGroup(topicID string, index int32) *Partition {
 	i := slices.IndexFunc(s.Ends, func(p Partition) bool { return p.TopicID == topicID && p.Partition == index })
 	if i < 0 {

@@ -9,16 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Ages are the lengths of time for which a Survey counts the records that have arrived.
+// Ages are the lengths of time for which a Snapshot counts the records that have arrived.
 var Ages = []time.Duration{10 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute, 5 * time.Minute}
 
 // Log is what a partition has, whichever group reads it.
 type Log struct {
 	Start, End int64 // the first offset, and the one after the last
-	// Arrived has, for each of Ages, the offsets that are younger than that. It goes by the timestamps of the records,
-	// until Survey.Follow corrects it. Only a Survey has it.
+	// Arrived has, for each of Ages, the offsets that are younger than that. It goes by the timestamps of the records, until Snapshot.CompareWithEarlier corrects it. Only a Snapshot has it.
 	Arrived []int64
-	// Uncommitted counts the offsets from the first record of the oldest open transaction on. Only a Survey has it.
+	// Uncommitted counts the offsets from the first record of the oldest open transaction on. Only a Snapshot has it.
 	Uncommitted int64
 }
 
@@ -33,7 +32,7 @@ type place struct {
 	partition int32
 }
 
-// readLogs returns the logs of the partitions whose leaders answer.
+// readLogs returns the logs of the partitions whose leaders respond.
 func readLogs(ctx context.Context, client *kgo.Client, partitions []Partition, now time.Time, ages []time.Duration) map[place]*Log {
 	if len(partitions) == 0 {
 		return nil
@@ -81,7 +80,7 @@ func addLogs(partitions []Partition, logs map[place]*Log) {
 	}
 }
 
-// arrivals returns Log.Arrived, or nil if an answer is missing.
+// arrivals returns Log.Arrived, or nil if a response is missing.
 func arrivals(byAge []map[place]int64, at place, end int64) (arrived []int64) {
 	for _, offsets := range byAge {
 		first, answered := offsets[at]

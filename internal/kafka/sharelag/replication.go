@@ -42,7 +42,7 @@ func (o Outage) String() string {
 	return fmt.Sprintf("Partition %d of %s needs %d in-sync replicas (%s), and has %d", o.Partition, o.Topic, o.Needed, minISR, o.InSync)
 }
 
-// describeTopics adds the replication and the settings of those topics that the Survey does not have yet.
+// describeTopics adds the replication and the settings of those topics that the Snapshot does not have yet.
 func (s *Survey) describeTopics(ctx context.Context, client *kgo.Client, names []string) {
 	names = slices.Sorted(slices.Values(names))
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return s.Replication[name].Partitions > 0 })
@@ -55,7 +55,7 @@ func (s *Survey) describeTopics(ctx context.Context, client *kgo.Client, names [
 	}
 	response, err := request.RequestWith(ctx, client)
 	if err != nil {
-		return // the questions about the lag fail, too, and say why
+		return // the requests about the lag fail, too, and say why
 	}
 	maps.Copy(s.Topics, configsOf(ctx, client, kmsg.ConfigResourceTypeTopic, names, CleanupPolicy, minISR, "retention.ms"))
 	for i := range response.Topics {
@@ -112,12 +112,12 @@ func coordinatorPartition(key string, partitions int32) int32 {
 	return max(hash, -hash) % partitions
 }
 
-// isLeaderless reports whether a question about a partition would only wait.
+// isLeaderless reports whether a request about a partition would only wait.
 func (s *Survey) isLeaderless(p Partition) bool {
 	return slices.ContainsFunc(s.Replication[p.Topic].Leaderless, func(o Outage) bool { return o.Partition == p.Partition })
 }
 
-// withUnlisted returns the partitions of some answers, and those that were added to a topic since the group last had a member.
+// withUnlisted returns the partitions of some responses, and those that were added to a topic since the group last had a member.
 func (s *Survey) withUnlisted(a *answers) (all []Partition) {
 	for i, p := range a.partitions {
 		all = append(all, p)

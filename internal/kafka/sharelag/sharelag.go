@@ -1,5 +1,4 @@
-// Package sharelag asks a cluster how far share groups have come, and how many records wait for them. Traffic does not
-// show that, so the audit log cannot tell.
+// Package sharelag asks a cluster how far share groups have come, and how many records wait for them. Traffic does not show that, so the audit log cannot tell. Start with Snapshot.
 package sharelag
 
 import (
@@ -31,12 +30,12 @@ type Partition struct {
 	Lag *int64
 	// Deleted counts the records that were deleted before the group had settled them. They are not in Lag.
 	Deleted int64
-	Log     *Log // nil if its leader has not answered
-	// Waited is how long the oldest record of the lag has been in the partition, at least. Only Survey.AddWaits sets it.
+	Log     *Log // nil if its leader has not responded
+	// Waited is how long the oldest record of the lag has been in the partition, at least. Only Snapshot.AddWaits sets it.
 	Waited time.Duration
 }
 
-// HasLag reports whether the brokers have told the lag and the offsets of a partition, which may be nil.
+// HasLag reports whether the brokers have reported the lag and the offsets of a partition, which may be nil.
 func (p *Partition) HasLag() bool { return p != nil && p.Lag != nil && p.Log != nil }
 
 // Passed returns the offset up to which the group has settled all records, if it went in order. Unlike Start, it includes
@@ -59,7 +58,7 @@ func Read(ctx context.Context, client *kgo.Client, groups ...string) ([]Partitio
 	return partitions, result.err()
 }
 
-// answers collects the answers of all coordinators.
+// offsetResults collects the responses of all coordinators.
 type answers struct {
 	partitions []Partition
 	failures   map[string]error // the first of each group

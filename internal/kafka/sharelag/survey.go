@@ -16,20 +16,20 @@ import (
 	"github.com/ackproxy/ackproxy/internal/kafka/kafkaclient"
 )
 
-// Timeout is the time for a question about one group. It is short, because a report is useful without the answer.
+// Timeout is the time for a request about one group. It is short, because a report is useful without the response.
 const Timeout = 10 * time.Second
 
-// Survey is all that the brokers say about some share groups at one moment.
+// Snapshot is all that the brokers say about some share groups at one moment.
 type Survey struct {
 	At          time.Time
 	Groups      map[string]*Group      // has every group that was asked for
 	Topics      map[string]Config      // by name
-	Replication map[string]Replication // likewise
+	Replication map[string]Replication // by topic name
 	// NoStateTopic says why the cluster cannot assign partitions, if a group waits for that and it is the reason.
 	NoStateTopic string
-	// Err is a failure that has left something unknown. The rest of the Survey is valid.
+	// Err is a failure that has left something unknown. The rest of the Snapshot is valid.
 	Err error
-	// Earlier is a Survey from some seconds before, which shows how fast the groups go on. See Follow.
+	// Earlier is a Snapshot from some seconds before, which shows how fast the groups go on. See CompareWithEarlier.
 	Earlier *Survey
 	// History and Others are for a timeline. Others has the members of the share groups that were not asked for.
 	History History
@@ -40,7 +40,7 @@ type Survey struct {
 	older map[string]*Survey // see WithOlder
 }
 
-// WithOlder returns a copy that also has some groups from older surveys, by the name of the group.
+// WithOlder returns a copy that also has some groups from older snapshots, by the name of the group.
 func (s *Survey) WithOlder(older map[string]*Survey) *Survey {
 	all := *s
 	all.older = maps.Clone(older)
@@ -58,7 +58,7 @@ func (s *Survey) WithOlder(older map[string]*Survey) *Survey {
 	return &all
 }
 
-// Of returns the survey that has asked about a group. Only its At and Earlier give the group's rates.
+// Of returns the snapshot that has asked about a group. Only its At and Earlier give the group's rates.
 func (s *Survey) Of(group string) *Survey { return cmp.Or(s.older[group], s) }
 
 // Group is a share group.
@@ -79,7 +79,7 @@ type Member struct {
 	Assigned           map[string][]int32 // by the name of the topic
 }
 
-// Partition returns a partition of a group, or nil. The Survey may be nil.
+// Partition returns a partition of a group, or nil. The Snapshot may be nil.
 func (s *Survey) Partition(group, topicID string, index int32) *Partition {
 	if s == nil || s.Groups[group] == nil {
 		return nil
@@ -93,7 +93,7 @@ func (s *Survey) Partition(group, topicID string, index int32) *Partition {
 	return nil
 }
 
-// Dropped reports whether a group has a member and no longer has a topic. The Survey may be nil.
+// Dropped reports whether a group has a member and no longer has a topic. The Snapshot may be nil.
 func (s *Survey) Dropped(group, memberID, topicID string) bool {
 	isComplete := s != nil && s.Err == nil && s.NoStateTopic == ""
 	if !isComplete || s.Groups[group] == nil || s.Groups[group].Problem != "" {
@@ -131,8 +131,7 @@ func withTimeout(ctx context.Context, client *kgo.Client, timeout time.Duration)
 	}
 }
 
-// Ask surveys groups. It needs Describe on them and their topics, and DescribeConfigs for their settings.
-// It ends within a minute.
+// Ask queries the brokers about some groups. It needs Describe on them and their topics, and DescribeConfigs for their settings. It ends within a minute.
 func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 	s := &Survey{At: time.Now(), Groups: map[string]*Group{}, Topics: map[string]Config{}, Replication: map[string]Replication{}}
 	for _, name := range groups {
@@ -146,7 +145,7 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 	defer cancel()
 	s.describeGroups(ctx, client)
 
-	// A group that waits for its first assignment has no offsets, and its coordinator may not answer until it has.
+	// A group that waits for its first assignment has no offsets, and its coordinator may not respond until it has.
 	for _, g := range s.Groups {
 		if len(g.Members) > 0 && !slices.ContainsFunc(g.Members, func(m Member) bool { return len(m.Assigned) > 0 }) {
 			s.NoStateTopic = cmp.Or(s.NoStateTopic, stateTopicProblem(ctx, client))
@@ -156,7 +155,7 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 		return s
 	}
 
-	// The health of the topics comes first, because a coordinator does not answer during their outage.
+	// The health of the topics comes first, because a coordinator does not respond during their outage.
 	var topics []string
 	for _, g := range s.Groups {
 		for _, m := range g.Members {
@@ -173,7 +172,7 @@ func Ask(ctx context.Context, client *kgo.Client, groups ...string) *Survey {
 	s.At = time.Now()
 	s.readLag(ctx, client, groups, topics, logs)
 
-	// Only that answer names the topics to which no member subscribes.
+	// Only that response names the topics to which no member subscribes.
 	topics = nil
 	var again []string
 	for name, g := range s.Groups {
@@ -220,7 +219,7 @@ func (s *Survey) readLag(ctx context.Context, client *kgo.Client, groups, topics
 	}
 }
 
-// noteOutage reports whether the brokers cannot read the state of a group. Asking for it would hold up the other groups.
+// noteOutage reports whether the brokers cannot read the state of a group, and then sets its Problem. Asking for it would hold up the other groups.
 func (s *Survey) noteOutage(group string) bool {
 	g := s.Groups[group]
 	for _, m := range g.Members {
@@ -232,8 +231,7 @@ func (s *Survey) noteOutage(group string) bool {
 	return false
 }
 
-// Follow sets Earlier, and holds the producers' timestamps against the offsets that have moved since. Where more has
-// arrived than they say, the ages of records are estimated from that rate.
+// Follow sets Earlier, and compares the producers' timestamps with the offsets that have moved since. Where more has arrived than they say, the ages of records are estimated from that rate.
 func (s *Survey) Follow(earlier *Survey) {
 	s.Earlier = earlier
 	interval := s.At.Sub(earlier.At)
