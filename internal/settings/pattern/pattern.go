@@ -71,8 +71,11 @@ func (p Pattern) walk(q Pattern, covers bool) bool {
 				y = b[j-1]
 			}
 			star := x == '*' || y == '*' && !covers
-			one := x == y || x == '?' && (y != '*' || !covers) || y == '?' && !covers
-			ends[i][j] = i+j == 0 || star && (i > 0 && ends[i-1][j] || j > 0 && ends[i][j-1]) || one && i > 0 && j > 0 && ends[i-1][j-1]
+			questionMarkMatches := x == '?' && (y != '*' || !covers) || y == '?' && !covers
+			charsMatch := x == y || questionMarkMatches
+			matchesWithOneLess := i > 0 && ends[i-1][j] || j > 0 && ends[i][j-1]
+			prefixesMatch := i > 0 && j > 0 && ends[i-1][j-1]
+			ends[i][j] = i+j == 0 || star && matchesWithOneLess || charsMatch && prefixesMatch
 		}
 	}
 	return ends[len(a)][len(b)]

@@ -18,7 +18,8 @@ const (
 // ParseLegacy returns the only document of a small text as the releases 0.1.0 and 0.2.0 read it, or nil. Their
 // parser accepts some invalid YAML, such as an alias before its anchor, and settings in that form must keep working.
 func ParseLegacy(text []byte, budget *Budget) *yaml.Node {
-	if len(text) > maxLegacySize || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 || checkSeparators(text, maxLegacyCost/(len(text)+1)) != nil {
+	isSmallText := len(text) <= maxLegacySize && utf8.Valid(text) && bytes.IndexByte(text, 0) < 0
+	if !isSmallText || checkSeparators(text, maxLegacyCost/(len(text)+1)) != nil {
 		return nil
 	}
 	file, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())

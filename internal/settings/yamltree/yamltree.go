@@ -92,7 +92,7 @@ func syntax(err error, text []byte) *Error {
 	}
 	e := &Error{max(1, cause.Mark.Line), max(1, cause.Mark.Column), "not valid YAML: " + cause.Message, ""}
 	if cause.Stage == yaml.ReaderStage { // the reader knows no lines
-		at := bytes.IndexFunc(text, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' || r >= 0x7f && r < 0xa0 })
+		at := bytes.IndexFunc(text, isForbiddenControlChar)
 		e.Line = lineAt(text, max(0, at))
 	}
 	if last := lineAt(text, len(bytes.TrimRight(text, "\n"))); e.Line > last && strings.Contains(cause.Message, "node content") {
@@ -120,6 +120,11 @@ func syntax(err error, text []byte) *Error {
 		e.Hint = fmt.Sprintf("the value begins in line %d", cause.ContextMark.Line)
 	}
 	return e
+}
+
+func isForbiddenControlChar(r rune) bool {
+	isSpace := r == '\t' || r == '\n' || r == '\r'
+	return r < ' ' && !isSpace || r >= 0x7f && r < 0xa0
 }
 
 func lineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
