@@ -24,7 +24,7 @@ func ExpandJSON(in json.RawMessage, like any, vars Variables) (json.RawMessage, 
 	return in, m
 }
 
-// expand replaces variables below n, which will be read into type t. how is the tag expand of the field.
+// expand replaces variables below n, which will be read into type t. expandTag is the field's tag "expand".
 func (m *Mistakes) expand(n *node, t reflect.Type, how, key string, vars Variables) {
 	switch kind := t.Kind(); {
 	case kind == reflect.Slice && n.kind == list:

@@ -14,7 +14,7 @@ import (
 type jsonParser struct {
 	text                 []byte
 	tokens               *json.Decoder
-	offset, line, column int // of the latest token
+	offset, line, column int // the position of the latest token
 }
 
 func parseJSON(text []byte, limit int) ([]*yaml.Node, error) {

@@ -1,4 +1,4 @@
-// Package yamltree parses YAML and JSON into nodes, within limits that keep time and memory in proportion to the text.
+// Package yamltree parses YAML and JSON into nodes, within limits that keep time and memory in proportion to the text. Start with Parse.
 package yamltree
 
 import (

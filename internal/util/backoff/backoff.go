@@ -1,5 +1,4 @@
-// Package backoff spaces the background retries of ackproxy's own Kafka clients. A fault of the cluster hits all proxies at once, so
-// the delay grows exponentially, and has jitter. A retry on which a record depends does not wait for it.
+// Package backoff spaces the background retries of ackproxy's own Kafka clients. A fault of the cluster hits all proxies at once, so the delay grows exponentially, and has jitter. A retry on which a record depends does not wait for it. Start with Backoff.
 package backoff
 
 import (
@@ -15,11 +14,11 @@ const (
 	Max = 30 * time.Second
 
 	shortest = 100 * time.Millisecond
-	// demandDelay limits the attempts that Demand causes.
+	// demandDelay limits the attempts that RetryNow causes.
 	demandDelay = time.Second
 	// hurriedDelay is the longest delay during a shutdown, unless Min is longer.
 	hurriedDelay = 500 * time.Millisecond
-	// pollInterval is how soon a waiting retry notices a demand or a shutdown.
+	// pollInterval is how soon a waiting retry notices RetryNow or a shutdown.
 	pollInterval = 50 * time.Millisecond
 )
 
@@ -28,25 +27,25 @@ func Jitter(d time.Duration) time.Duration { return d*4/5 + rand.N(d*2/5+1) }
 
 var exiting atomic.Bool
 
-// HurryAll is Hurry for every Urgency, because the process has been told to exit.
+// HurryAll is SkipBackoff for every Urgency, because the process has been told to exit.
 func HurryAll() { exiting.Store(true) }
 
 // Exiting reports whether HurryAll was called.
 func Exiting() bool { return exiting.Load() }
 
 // Urgency shortens the delays of the Backoffs of one owner. The zero value is ready, and is safe for concurrent use. A nil Urgency
-// ignores Demand and Hurry.
+// ignores RetryNow and SkipBackoff.
 type Urgency struct {
-	Parent *Urgency // its demands and its hurry apply here too; may be nil
+	Parent *Urgency // its RetryNow and SkipBackoff apply here too; may be nil
 
-	demanded atomic.Pointer[time.Time] // until when
+	demanded atomic.Pointer[time.Time]
 	hurried  atomic.Bool
 }
 
-// Demand makes each waiting retry due, but no sooner than a second after its last failure.
+// RetryNow makes each waiting retry due, but no sooner than a second after its last failure.
 func (u *Urgency) Demand() { u.demandUntil(time.Now()) }
 
-// DemandDuring is like Demand, and also applies to failures before the deadline of ctx.
+// DemandDuring is like RetryNow, and also applies to failures before the deadline of ctx.
 func (u *Urgency) DemandDuring(ctx context.Context) {
 	u.Demand()
 	if deadline, ok := ctx.Deadline(); ok {
@@ -63,7 +62,7 @@ func (u *Urgency) demandUntil(end time.Time) {
 	}
 }
 
-// Hurry ends all backing off, because the owner is shutting down.
+// SkipBackoff ends all backing off, because the owner is shutting down.
 func (u *Urgency) Hurry() {
 	if u != nil {
 		u.hurried.Store(true)
@@ -75,7 +74,7 @@ func (u *Urgency) Hurried() bool {
 	return Exiting() || u != nil && (u.hurried.Load() || u.Parent.Hurried())
 }
 
-// IsUrgent reports whether a record or a shutdown is waiting: DemandDuring or Hurry applies now.
+// IsUrgent reports whether a record or a shutdown is waiting: DemandDuring or SkipBackoff applies now.
 func (u *Urgency) IsUrgent() bool { return u.Hurried() || u.demandedSince(time.Now()) }
 
 func (u *Urgency) demandedSince(t time.Time) bool {
@@ -96,7 +95,7 @@ type Backoff struct {
 	base, delay time.Duration
 }
 
-// Fail notes a failed attempt. The delay doubles, but stays below half of the outage so far, so a short outage is soon over.
+// Fail records a failed attempt. The delay doubles, but stays below half of the outage so far, so a short outage is soon over.
 func (b *Backoff) Fail() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,7 +107,7 @@ func (b *Backoff) Fail() {
 	b.delay = Jitter(b.base)
 }
 
-// Reset notes a success.
+// Reset records a success.
 func (b *Backoff) Reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package ranges has sets and maps of offsets and line numbers, stored as ranges. A range includes both of its ends.
+// Package ranges has sets and maps of offsets and sequence numbers, stored as ranges. A range includes both of its ends. Start with Map.
 package ranges
 
 import (
@@ -35,8 +35,7 @@ type Set = Map[bool]
 // Len returns the number of runs, which is what takes memory.
 func (m *Map[V]) Len() int { return m.runs }
 
-// locate returns the place of the first run that ends at n or later. If there is none, that is the end of the last
-// chunk. The map must not be empty.
+// locate returns the position of the first run that ends at n or later. If there is none, that is the end of the last chunk. The map must not be empty.
 func (m *Map[V]) locate(n int64) (chunk, index int) {
 	chunk = sort.Search(len(m.chunks)-1, func(i int) bool {
 		runs := m.chunks[i]
@@ -171,7 +170,6 @@ func (m *Map[V]) joinAt(n int64) {
 	m.remove(chunk, index)
 }
 
-// remove removes one run.
 func (m *Map[V]) remove(chunk, index int) {
 	m.runs--
 	runs := slices.Delete(m.chunks[chunk], index, index+1)
@@ -185,7 +183,7 @@ func (m *Map[V]) remove(chunk, index int) {
 	}
 }
 
-// DropLowerHalf forgets half of the runs. It returns the number after the last that it has forgotten, or 0.
+// DropLowerHalf evicts the lower half of the runs. It returns the number after the last evicted one, or 0.
 func (m *Map[V]) DropLowerHalf() (keptFrom int64) {
 	for drop := m.runs / 2; drop > 0; {
 		runs := m.chunks[0]
