@@ -41,7 +41,7 @@ func TestClientUsesNewFiles(t *testing.T) {
 	check := func(ca *certgen.CA, want string) {
 		t.Helper()
 		if state, err, _ := handshake(t, broker(t, ca, "b1"), c.Config("b1")); err != nil || who(state) != want {
-			t.Errorf("%s, %v, want %s", who(state), err, want)
+			t.Errorf("client certificate: got %s, %v, want %s", who(state), err, want)
 		}
 	}
 	check(ca, "first")
@@ -114,12 +114,12 @@ func TestEachPrincipalHasACertificate(t *testing.T) {
 		config, err := c.ConfigFor(principal, "b1")
 		if err != nil {
 			if !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: %v, want %s", principal, err, want)
+				t.Errorf("ConfigFor(%s): got the error %v, want %s", principal, err, want)
 			}
 			continue
 		}
 		if state, err, _ := handshake(t, broker(t, ca, "b1"), config); err != nil || who(state) != want {
-			t.Errorf("%s: %s, %v, want %s", principal, who(state), err, want)
+			t.Errorf("certificate for %s: got %s, %v, want %s", principal, who(state), err, want)
 		}
 	}
 	writePair(t, o.Principals+"/alice", ca.Client("alice 2"))
@@ -139,14 +139,14 @@ func TestMissing(t *testing.T) {
 	ca := certgen.NewCA("ca")
 	wildcard := ca.Server([]string{"*.kafka.example", "::1"}).Leaf
 	if got := Missing(wildcard, []string{"bootstrap.kafka.example", "broker-1.kafka.example", "::1"}); got != nil {
-		t.Errorf("%q", got)
+		t.Errorf("uncovered names: got %q, want none", got)
 	}
 	if got := Missing(wildcard, []string{"kafka.example", "a.b.kafka.example", "127.0.0.1"}); len(got) != 3 {
-		t.Errorf("%q", got)
+		t.Errorf("uncovered names: got %q, want all 3", got)
 	}
 	onlyCommonName := ca.Server([]string{"a"}, func(t *x509.Certificate) { t.DNSNames = nil }).Leaf
 	if got := Missing(onlyCommonName, []string{"a"}); len(got) != 1 {
-		t.Errorf("%q", got)
+		t.Errorf("uncovered names with only a common name: got %q, want 1", got)
 	}
 }
 
@@ -172,9 +172,9 @@ func TestStartWithExpiredCertificate(t *testing.T) {
 	var told []error
 	options := ClientOptions{Cert: filepath.Join(dir, "tls.crt"), Key: filepath.Join(dir, "tls.key"), Tell: func(err error) { told = append(told, err) }}
 	if _, err := NewClient(options); err != nil || len(told) != 1 || !strings.Contains(told[0].Error(), "expired on") {
-		t.Errorf("%v, told of %v", err, told)
+		t.Errorf("NewClient: got the error %v and the warnings %v, want only one warning about the expiry", err, told)
 	}
 	if _, err := NewServer(ServerOptions{Cert: options.Cert, Key: options.Key}); err == nil || !strings.Contains(err.Error(), "is not for servers") {
-		t.Errorf("other mistakes count: %v", err)
+		t.Errorf("NewServer with a client certificate: got %v, want \"is not for servers\"", err)
 	}
 }

@@ -41,17 +41,17 @@ func TestExplainHandshake(t *testing.T) {
 	} {
 		_, byClient, byServer := handshake(t, c.server, c.client)
 		if byClient == nil || byServer == nil {
-			t.Fatalf("%s: %v, %v", c.name, byClient, byServer)
+			t.Fatalf("%s: got the handshake errors %v and %v, want one on both sides", c.name, byClient, byServer)
 		}
 		if got := Explain(byClient); !strings.HasPrefix(got, c.byClient) {
-			t.Errorf("%s, client: got %s, from %v", c.name, got, byClient)
+			t.Errorf("%s, client: got %q for %v, want %q", c.name, got, byClient, c.byClient)
 		}
 		if got := Explain(byServer); !strings.HasPrefix(got, c.byServer) {
-			t.Errorf("%s, server: got %s, from %v", c.name, got, byServer)
+			t.Errorf("%s, server: got %q for %v, want %q", c.name, got, byServer, c.byServer)
 		}
 	}
 	if got := Explain(errors.New("something else")); got != "something else" {
-		t.Error(got)
+		t.Errorf("Explain of an unknown error: got %q, want its own text", got)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestExplainPeerWithoutTLS(t *testing.T) {
 			io.Copy(io.Discard, near)
 		}()
 		if got := Explain(tls.Server(far, broker(t, ca, "a")).Handshake()); !strings.HasPrefix(got, want) {
-			t.Errorf("%q: %s", first, got)
+			t.Errorf("Explain for a peer that sends %q: got %q, want %q", first, got, want)
 		}
 		far.Close()
 	}
@@ -74,11 +74,11 @@ func TestExplainPeerWithoutTLS(t *testing.T) {
 		far.Close()
 	}()
 	if got := Explain(tls.Client(near, client(ca, "a")).Handshake()); !strings.HasPrefix(got, "it closed the connection") {
-		t.Error(got)
+		t.Errorf("Explain for a closed peer: got %q, want \"it closed the connection\"", got)
 	}
 	near, _ = net.Pipe()
 	near.SetDeadline(time.Unix(1, 0))
 	if got := Explain(tls.Client(near, client(ca, "a")).Handshake()); !strings.HasPrefix(got, "it does not answer the handshake") {
-		t.Error(got)
+		t.Errorf("Explain for a timeout: got %q, want \"it does not answer the handshake\"", got)
 	}
 }

@@ -32,7 +32,7 @@ func TestFilesAreConsistent(t *testing.T) {
 		select {
 		case err := <-published:
 			if err != nil || whole == 0 || torn > 0 {
-				t.Errorf("%v, %d whole readings, %d torn ones", err, whole, torn)
+				t.Errorf("got the error %v, %d consistent reads and %d torn ones, want only consistent reads", err, whole, torn)
 			}
 			return
 		default:

@@ -24,7 +24,7 @@ func cases(t *testing.T, file string) (lines [][]string) {
 		}
 	}
 	if len(lines) < 12 {
-		t.Fatalf("%s has %d cases", file, len(lines))
+		t.Fatalf("%s has %d cases, want at least 12", file, len(lines))
 	}
 	return lines
 }

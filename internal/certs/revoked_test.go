@@ -45,7 +45,7 @@ func TestClientCertificates(t *testing.T) {
 				config.MaxVersion = version
 				seen, clientErr, serverErr := handshake(t, s.Config(), config)
 				if want == "" && (clientErr != nil || serverErr != nil || (len(seen.VerifiedChains) > 0) != (auth != None && c.shows != nil)) {
-					t.Errorf("%s, %d: %v, %v, %d chains", c.name, auth, clientErr, serverErr, len(seen.VerifiedChains))
+					t.Errorf("%s, client auth %d: got %v, %v and %d chains, want success, with a chain only for a requested certificate", c.name, auth, clientErr, serverErr, len(seen.VerifiedChains))
 				}
 				if want != "" && (clientErr == nil || serverErr == nil || !strings.Contains(serverErr.Error(), want)) {
 					t.Errorf("%s, %d: client %v, server %v, want %s", c.name, auth, clientErr, serverErr, want)
@@ -106,7 +106,7 @@ func TestNoSessionIsResumed(t *testing.T) {
 		config.MaxVersion, config.ClientSessionCache = version, tls.NewLRUClientSessionCache(1)
 		for range 2 {
 			if seen, err, _ := handshake(t, server, config); err != nil || seen.DidResume {
-				t.Errorf("%x: resumed %v, %v", version, seen.DidResume, err)
+				t.Errorf("TLS version %x: got resumed %v, %v, want a full handshake", version, seen.DidResume, err)
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func TestBadFilesAreNotUsed(t *testing.T) {
 		clock.add(1)
 		for range 2 {
 			if !shown().Equal(first.Leaf) {
-				t.Errorf("%s: it is shown", c.want)
+				t.Errorf("%s: the server changed its certificate, want it to keep the first", c.want)
 			}
 			clock.add(retryEvery)
 		}
@@ -67,14 +67,14 @@ func TestBadFilesAreNotUsed(t *testing.T) {
 		t.Error("the new certificate is not shown")
 	}
 	if status := s.Status(); !status.Expires.Equal(second.Leaf.NotAfter) || status.Problems != nil {
-		t.Errorf("%+v", status)
+		t.Errorf("status: got %+v, want the second certificate's expiry and no problems", status)
 	}
 	if err := os.Remove(dir + "/tls.key"); err != nil {
 		t.Fatal(err)
 	}
 	clock.add(lookEvery)
 	if !shown().Equal(second.Leaf) {
-		t.Error("without files there is nothing to show")
+		t.Error("after its files were removed, the server changed its certificate, want it to keep the second")
 	}
 	heard.take(t, "key: the file cannot be read: open ")
 }
@@ -91,11 +91,11 @@ func TestCertificateBecomesValid(t *testing.T) {
 	writePair(t, dir, next)
 	clock.add(lookEvery)
 	if status := s.Status(); len(status.Problems) != 1 || status.Expires.Equal(next.Leaf.NotAfter) {
-		t.Errorf("%+v", status)
+		t.Errorf("status before the new certificate is valid: got %+v, want the old expiry and one problem", status)
 	}
 	clock.set(begins.Add(time.Second))
 	if status := s.Status(); status.Problems != nil || !status.Expires.Equal(next.Leaf.NotAfter) {
-		t.Errorf("%+v", status)
+		t.Errorf("status once the new certificate is valid: got %+v, want its expiry and no problems", status)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestCertificateLacksName(t *testing.T) {
 	writePair(t, dir, next)
 	clock.add(lookEvery)
 	if status := s.Status(); len(status.Problems) != 1 || !strings.HasSuffix(status.Problems[0].Error(), want) || !s.store.newest().pair.Leaf.Equal(next.Leaf) {
-		t.Errorf("%+v", status)
+		t.Errorf("status: got %+v, want the new certificate in use and the one problem %q", status, want)
 	}
 	heard.take(t)
 }

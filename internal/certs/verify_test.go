@@ -51,7 +51,7 @@ func TestCommonName(t *testing.T) {
 		"name constraints": {constrained.Server(b1, only), "b1", "name constraints"},
 	} {
 		if got := connect(t, ca.Cert, c.server, c.host); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+			t.Errorf("%s: got the handshake error %q, want %q", name, got, c.want)
 		}
 	}
 	system, err := NewClient(ClientOptions{})
@@ -72,7 +72,7 @@ func TestEveryCAOfABundleCounts(t *testing.T) {
 	for name, bundle := range forms {
 		for _, ca := range []*certgen.CA{first, second} {
 			if got := connect(t, bundle, ca.Server([]string{"b1"}), "b1"); got != "" {
-				t.Errorf("%s: %s", name, got)
+				t.Errorf("bundle %s: got the handshake error %q, want none", name, got)
 			}
 		}
 	}

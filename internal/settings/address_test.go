@@ -24,7 +24,7 @@ func TestBrokers(t *testing.T) {
 		brokers, err := ParseBrokers(in)
 		addrs, tls, mixed := Addrs(brokers)
 		if got := fmt.Sprint(addrs, tls, err, mixed); !strings.Contains(got, want) {
-			t.Errorf("%q: %s, want %s", in, got, want)
+			t.Errorf("ParseBrokers(%q): got %s, want %s", in, got, want)
 		}
 	}
 }
@@ -35,7 +35,7 @@ func TestBrokersAsStrings(t *testing.T) {
 	}
 	c, m := ReadExpanded[cluster]([]byte("bootstrap: ${A}, c"), func(string) string { return "SSL://a:1,b:2" })
 	if fmt.Sprint(c.Bootstrap) != "[SSL://a:1 b:2]" || len(m.All) != 1 || !m.Has("bootstrap[2]") {
-		t.Error(c, m.Err())
+		t.Errorf("got %v, %v, want [SSL://a:1 b:2] and one error at bootstrap[2]", c, m.Err())
 	}
 }
 
@@ -45,7 +45,7 @@ func TestAdminURL(t *testing.T) {
 		"https://a/proxy/?group=g#x": "https://a/proxy", "a": "", "ftp://a:1": "", "http://": "",
 	} {
 		if got, err := AdminURL(in); got != want || (err != nil) != (want == "") {
-			t.Errorf("%q: %q, %v", in, got, err)
+			t.Errorf("AdminURL(%q): got %q, %v, want %q", in, got, err, want)
 		}
 	}
 }

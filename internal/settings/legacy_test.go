@@ -22,12 +22,12 @@ func TestInvalidYAMLOfReleases(t *testing.T) {
 		"# \x1b\na: y":                       "{y [] 0}",
 	} {
 		if got, m := Read[file]([]byte(text)); len(m.All) > 0 || fmt.Sprint(*got) != want {
-			t.Errorf("%q: %v, %v, want %s", text, *got, m.All, want)
+			t.Errorf("Read(%q): got %v, %v, want %s", text, *got, m.All, want)
 		}
 	}
 	for _, text := range []string{"a: *x", "a: >x", "n:\nx", "a: y\x00\x00", "a: *x\nb: &x [*x]"} {
 		if _, m := Read[file]([]byte(text)); len(m.All) != 1 || !strings.Contains(m.All[0].Problem, "not valid YAML") {
-			t.Errorf("%q: %v", text, m.All)
+			t.Errorf("Read(%q): got %v, want one error \"not valid YAML\"", text, m.All)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestFallbackWarning(t *testing.T) {
 		_, m := Read[file]([]byte(text))
 		switch {
 		case len(m.All) > 0 || len(m.Warnings) != min(line, 1):
-			t.Errorf("%q: mistakes %v, warnings %v", text, m.All, m.Warnings)
+			t.Errorf("Read(%q): got the errors %v and the warnings %v, want only %d warnings", text, m.All, m.Warnings, min(line, 1))
 		case line > 0:
 			if w := m.Warnings[0]; w.Line != line || w.Column < 1 || w.Hint == "" || !strings.Contains(w.Problem, "fallback parser") {
 				t.Errorf("%q: %d:%d: %v, want line %d", text, w.Line, w.Column, w, line)

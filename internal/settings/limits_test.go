@@ -33,11 +33,11 @@ func beyondLimits() map[string]struct{ text, want string } {
 func TestLimits(t *testing.T) {
 	for name, c := range beyondLimits() {
 		if _, m := Read[config]([]byte(c.text)); len(m.All) > MaxMistakes+1 || !strings.Contains(fmt.Sprint(m.Err()), c.want) {
-			t.Errorf("%s: %.200v, want %q", name, m.Err(), c.want)
+			t.Errorf("%s: got the error %.200v, want %q", name, m.Err(), c.want)
 		}
 	}
 	if c, m := Read[config]([]byte("nodes:\n" + keys(20_000, "  %d: a\n"))); len(c.Nodes) != 20_000 || m.Err() != nil {
-		t.Errorf("%d keys, %v", len(c.Nodes), m.Err())
+		t.Errorf("got %d keys, %v, want 20000", len(c.Nodes), m.Err())
 	}
 }
 

@@ -90,7 +90,7 @@ func TestRead(t *testing.T) {
 				text = err.Error()
 			}
 			if text != c.mistakes || !reflect.DeepEqual(*got, c.want) {
-				t.Errorf("%+v\n%s\nwant %+v\n%s", *got, text, c.want, c.mistakes)
+				t.Errorf("Read: got %+v\n%s\nwant %+v\n%s", *got, text, c.want, c.mistakes)
 			}
 		})
 	}
@@ -104,7 +104,7 @@ func TestKeys(t *testing.T) {
 	want := []string{"name|nobody|", "base||1 to 9", "on||", "loud||", "tags||", "days|1d, 2d|", "size||1KiB or more", "level|high|low, high",
 		"rules[].topic|*|", "nodes||", "more.topic|*|", "any||"}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%q\nwant %q", got, want)
+		t.Errorf("Keys: got %q\nwant %q", got, want)
 	}
 }
 
@@ -128,7 +128,7 @@ func FuzzJSON(f *testing.F) {
 		}
 		got, m := Read[config](in)
 		if err := m.Err(); err != nil || got.Name != want.Name || string(got.Any) != string(want.Any) {
-			t.Errorf("%s: %q %s, %v", in, got.Name, got.Any, err)
+			t.Errorf("Read(%s): got %q %s, %v, want %q %s", in, got.Name, got.Any, err, want.Name, want.Any)
 		}
 	})
 }
@@ -139,7 +139,7 @@ func TestPlainValues(t *testing.T) {
 		"{a: &a [-f, -], b: *a, c: User:}#comment":     `{"a":["-f","-"],"b":["-f","-"],"c":"User:"}`,
 	} {
 		if c, m := Read[config]([]byte("any: " + in)); string(c.Any) != want {
-			t.Errorf("%s: %s, %v", in, c.Any, m.Err())
+			t.Errorf("%s as JSON: got %s, %v, want %s", in, c.Any, m.Err(), want)
 		}
 	}
 }
@@ -147,6 +147,6 @@ func TestPlainValues(t *testing.T) {
 func TestReadOptional(t *testing.T) {
 	c, m := ReadOptional[config]([]byte("name:\nmore:\nrules: [{topic: }]\nnme:"))
 	if c.Name != "nobody" || c.More != nil || c.Rules[0].Topic != "*" || m.Written("name") || len(m.All) != 1 || !m.Has("nme") {
-		t.Errorf("%+v, %v", c, m.Err())
+		t.Errorf("ReadOptional: got %+v, %v, want the defaults and one error at nme", c, m.Err())
 	}
 }

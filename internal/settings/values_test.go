@@ -10,7 +10,7 @@ func TestDuration(t *testing.T) {
 		"25s": 25 * time.Second, "2d": 48 * time.Hour, "1d12h": 36 * time.Hour, "1.5d": 36 * time.Hour, "0": 0, "300ms": 300 * time.Millisecond,
 	} {
 		if d, err := ParseDuration(text); err != nil || d != want {
-			t.Errorf("%s: %v, %v; want %v", text, d, err, want)
+			t.Errorf("ParseDuration(%q): got %v, %v, want %v", text, d, err, want)
 		}
 	}
 	for _, text := range []string{"", "5", "d", "2d5", "-1s", "1d-1h", "1w", "106752d", "2d 5h"} {
@@ -28,7 +28,7 @@ func TestDuration(t *testing.T) {
 func TestSize(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "65536": 65536, "64KiB": 64 << 10, "100 MiB": 100 << 20, "1GiB": 1 << 30} {
 		if s, err := ParseSize(text); err != nil || s != want {
-			t.Errorf("%s: %d, %v; want %d", text, s, err, want)
+			t.Errorf("ParseSize(%q): got %d, %v, want %d", text, s, err, want)
 		}
 	}
 	for _, text := range []string{"", "1.5MiB", "MB", "5MB", "5kb", "5M", "5TiB", "-1", "9999999999GiB", "99999999999999999999"} {

@@ -23,7 +23,7 @@ func TestDecodeUsualAgreesWithTheStandardLibrary(t *testing.T) {
 		}
 		want, err := event.Parse(line)
 		if err != nil {
-			t.Fatalf("%s: %v", line, err)
+			t.Fatalf("event.Parse(%s) failed: %v", line, err)
 		}
 		want.Anomalies = append([]string(nil), want.Anomalies...)
 		if !reflect.DeepEqual(&got, want) {
@@ -51,6 +51,6 @@ func TestDecodeUsualAgreesWithTheStandardLibrary(t *testing.T) {
 		}
 	}
 	if !decoded[event.TypeAcquire] || !decoded[event.TypeAck] {
-		t.Errorf("of the writer's lines, it has decoded only %v", decoded)
+		t.Errorf("types that DecodeUsual decoded: got %v, want share.acquire and share.ack", decoded)
 	}
 }

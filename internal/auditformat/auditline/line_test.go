@@ -150,7 +150,7 @@ func TestWrittenLines(t *testing.T) {
 	for _, line := range writtenLines(t) {
 		e, err := event.Parse([]byte(line))
 		if _, kind := Read([]byte(line)); err != nil || kind != Current || !InOrder([]byte(line)) {
-			t.Fatalf("%v, kind %d: %s", err, kind, line)
+			t.Fatalf("got the error %v and the kind %d, want a current event in canonical form: %s", err, kind, line)
 		}
 		compare(t, []byte(line), e)
 	}

@@ -39,7 +39,7 @@ func TestEveryLineLiesInASpan(t *testing.T) {
 			}
 		}
 		if len(spans) > 200 {
-			t.Errorf("seed %d: %d spans for 2000 lines", seed, len(spans))
+			t.Errorf("seed %d: got %d spans for 2000 events, want at most 200", seed, len(spans))
 		}
 	}
 }
@@ -50,10 +50,10 @@ func TestClaimsGetNoSpans(t *testing.T) {
 	head, _, _ := bytes.Cut(ack, []byte(`"delivery":`))
 	claim := split(append(head, `"delivery":[],"asked":[{"first":0,"last":"9223372036854775806","type":"accept"}]},"verdict":{"state":"unknown"}}`...))
 	if s := x.add(&claim, 0, 0, time.Now()); s != nil || x.groups != nil {
-		t.Errorf("without a delivery: %+v, groups %q", s, x.groups)
+		t.Errorf("claim without a delivery: got the span %+v and the groups %q, want none", s, x.groups)
 	}
 	x.add(new(split(acquire)), 0, 1, time.Now())
 	if s := x.add(&claim, 0, 1e6, time.Now()); s == nil || s.High > 100 {
-		t.Errorf("after a delivery of 10 to 19: %+v", s)
+		t.Errorf("claim after a delivery of 10 to 19: got the span %+v, want one that ends by offset 100", s)
 	}
 }

@@ -118,7 +118,7 @@ func TestRecord(t *testing.T) {
 				asked := 0
 				keep := func(n int) bool {
 					if asked++; n < 3*entrySize {
-						t.Errorf("%d bytes", n)
+						t.Errorf("memory of the decoded batch: got %d bytes, want at least %d", n, 3*entrySize)
 					}
 					return worth
 				}
@@ -129,7 +129,7 @@ func TestRecord(t *testing.T) {
 					}
 				}
 				if worth && asked != 2 {
-					t.Errorf("two batches were opened %d times", asked)
+					t.Errorf("two batches were decoded %d times, want 2", asked)
 				}
 				for offset, want := range map[int64]error{102: ErrNone, 203: ErrNone, 0: policy.ErrNotKept, 99: policy.ErrNotKept,
 					105: policy.ErrNotKept, 199: policy.ErrNotKept, 205: policy.ErrNotKept, 1 << 62: policy.ErrNotKept} {
@@ -145,7 +145,7 @@ func TestRecord(t *testing.T) {
 func TestAppendTime(t *testing.T) {
 	r, err := Open(encode(5, appendTimeBit, codecs["none"].compress, some(5)...)).Record(6, always)
 	if err != nil || !r.AppendTime || r.Timestamp != 1_700_000_000_099 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("record: got %+v, %v, want the append time 1700000000099", r, err)
 	}
 }
 
@@ -171,13 +171,13 @@ func TestOpen(t *testing.T) {
 	plain := codecs["none"].compress
 	s := Open(bytes.Join([][]byte{encode(10, 0, plain, some(10)...), encode(20, controlBit, plain, some(20)...)}, nil))
 	if last, ok := s.Last(); last != 14 || !ok {
-		t.Errorf("the last offset is %d, %v", last, ok)
+		t.Errorf("Last: got %d, %v, want 14, true", last, ok)
 	}
 	if r, err := s.Record(20, always); !errors.Is(err, policy.ErrNotKept) {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("record of a control batch: got %+v, %v, want ErrNotKept", r, err)
 	}
 	if last, ok := Open(nil).Last(); ok {
-		t.Errorf("nothing ends at %d", last)
+		t.Errorf("Last of an empty set: got %d, want none", last)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestUnreadable(t *testing.T) {
 			s := Open(tc.p)
 			for range 2 {
 				if _, err := s.Record(0, always); err == nil || !strings.Contains(err.Error(), tc.want) {
-					t.Errorf("%v, want %q", err, tc.want)
+					t.Errorf("Record: got the error %v, want %q", err, tc.want)
 				}
 			}
 		})
@@ -230,7 +230,7 @@ func TestHeaderClaim(t *testing.T) {
 	body := append(binary.AppendVarint(nil, int64(len(record))), record...)
 	p := encode(0, 0, func([]byte) []byte { return body }, policy.Record{Timestamp: 1_700_000_000_000})
 	if r, err := Open(p).Record(0, always); !errors.Is(err, errShort) {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("Record: got %+v, %v, want errShort", r, err)
 	}
 }
 
@@ -243,7 +243,7 @@ func FuzzRecord(f *testing.F) {
 		seeds++
 	}
 	if seeds != 6 {
-		f.Fatalf("%d seeds", seeds)
+		f.Fatalf("got %d seeds, want 6", seeds)
 	}
 	f.Fuzz(func(t *testing.T, p []byte) {
 		p = bytes.Clone(p)
@@ -263,15 +263,15 @@ func FuzzRecord(f *testing.F) {
 			for _, offset := range []int64{b.first, b.first + 1, b.last} {
 				r, err := s.Record(offset, always)
 				if err == nil && r.Offset != offset {
-					t.Fatalf("record %d: %+v", offset, r)
+					t.Fatalf("Record(%d): got %+v, want that offset", offset, r)
 				}
 				if b.open != nil && (len(b.open.records) > MaxSize || len(b.open.index) > len(b.open.records)/4 || 2*len(r.Headers) > len(b.open.records)) {
-					t.Fatalf("%d bytes, %d records, %d headers", len(b.open.records), len(b.open.index), len(r.Headers))
+					t.Fatalf("decoded %d bytes with %d records and %d headers, want at most MaxSize bytes and counts that fit in them", len(b.open.records), len(b.open.index), len(r.Headers))
 				}
 			}
 		}
 		if len(kept) > len(p) {
-			t.Fatalf("%d bytes kept of %d", len(kept), len(p))
+			t.Fatalf("copied %d bytes, want at most the input's %d", len(kept), len(p))
 		}
 	})
 }

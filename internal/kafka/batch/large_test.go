@@ -47,17 +47,17 @@ func TestLargeBatches(t *testing.T) {
 					want := records[n]
 					got, err := sets[i].Record(want.Offset, always)
 					if tooLarge := len(want.Value) > limit; tooLarge != errors.Is(err, decompress.ErrTooLarge) || !tooLarge && !bytes.Equal(got.Value, want.Value) {
-						t.Errorf("%s, record %d: %d bytes, %v", name, n, len(got.Value), err)
+						t.Errorf("%s, record %d: got %d bytes, %v, want its value, or ErrTooLarge above the limit", name, n, len(got.Value), err)
 					}
 				}
 				if _, err := sets[i].Record(21, always); !errors.Is(err, ErrNone) {
-					t.Errorf("%s, a gap: %v", name, err)
+					t.Errorf("%s, offset without a record: got %v, want ErrNoRecord", name, err)
 				}
 			})
 		}
 		readers.Wait()
 		if kept := liveBytes() - before; kept > limit*3/2 {
-			t.Errorf("%s: %d bytes are kept", name, kept)
+			t.Errorf("%s: got %d retained bytes, want at most %d", name, kept, limit*3/2)
 		}
 		runtime.KeepAlive(sets)
 		runtime.KeepAlive(records)

@@ -23,16 +23,16 @@ func TestBound(t *testing.T) {
 			}
 			var kind kgo.CompressionCodecType
 			if packed, kind = c.Compress(new(bytes.Buffer), zeros); int16(kind) != number {
-				t.Fatalf("compressed with %v", kind)
+				t.Fatalf("codec: got %v, want %d", kind, number)
 			}
 		}
 		enough, tight := New(1<<20), New(1<<20-1)
 		for range 2 { // decoders are reused, also after an error
 			if got, err := enough.Records(packed, number); err != nil || !bytes.Equal(got, zeros) {
-				t.Errorf("codec %d: %d bytes, %v", number, len(got), err)
+				t.Errorf("codec %d at the limit: got %d bytes, %v, want the original", number, len(got), err)
 			}
 			if got, err := tight.Records(packed, number); number != None && !errors.Is(err, ErrTooLarge) {
-				t.Errorf("codec %d: %d bytes, %v", number, len(got), err)
+				t.Errorf("codec %d above the limit: got %d bytes, %v, want ErrTooLarge", number, len(got), err)
 			}
 		}
 	}
@@ -46,12 +46,12 @@ func TestJavaSnappy(t *testing.T) {
 		framed = append(binary.BigEndian.AppendUint32(framed, uint32(len(block))), block...)
 	}
 	if got, err := New(7).Records(framed, Snappy); err != nil || string(got) != "one two" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Records: got %q, %v, want \"one two\"", got, err)
 	}
 	if _, err := New(6).Records(framed, Snappy); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("more than allowed: %v", err)
+		t.Errorf("Records above the limit: got %v, want ErrTooLarge", err)
 	}
 	if _, err := New(7).Records(framed[:len(framed)-1], Snappy); err == nil {
-		t.Error("cut off, and read")
+		t.Error("Records of truncated input succeeded, want an error")
 	}
 }

@@ -30,7 +30,7 @@ func TestWatchedRead(t *testing.T) {
 			_, err := m.Health("broker").Watch(client).Read(make([]byte, 1))
 			gaveUp := errors.Is(err, syscall.ETIMEDOUT) && time.Since(began) == overdueAfter+timeout
 			if alive && err != nil || !alive && !gaveUp {
-				t.Errorf("alive: %v: %v after %v", alive, err, time.Since(began))
+				t.Errorf("Read, broker alive %v: got %v after %v, want success if alive, or else ETIMEDOUT after overdueAfter+timeout", alive, err, time.Since(began))
 			}
 		})
 	}
@@ -55,6 +55,6 @@ func TestWatchedReadOutlivesDNS(t *testing.T) {
 	defer w.mu.Unlock()
 	w.reading = false
 	if w.abandoned {
-		t.Error("the connection was given up")
+		t.Error("the connection was abandoned while only DNS failed, want it kept")
 	}
 }

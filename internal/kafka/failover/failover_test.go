@@ -45,7 +45,7 @@ func TestFirst(t *testing.T) {
 			began := time.Now()
 			winner, err := First(t.Context(), c.candidates, HedgeDelay, try, nil)
 			if winner != c.winner || time.Since(began) != c.took || errors.Is(err, syscall.ECONNREFUSED) != (c.winner == 0) {
-				t.Errorf("%v: %v after %v: %v", c.candidates, winner, time.Since(began), err)
+				t.Errorf("First(%v): got %v after %v (%v), want %v after %v", c.candidates, winner, time.Since(began), err, c.winner, c.took)
 			}
 		})
 	}
@@ -59,7 +59,7 @@ func TestLateResultIsDiscarded(t *testing.T) {
 			return d, nil
 		}, func(late time.Duration) { discarded = append(discarded, late) })
 		if err != nil || winner != time.Millisecond || !slices.Equal(discarded, []time.Duration{time.Second}) {
-			t.Error(winner, discarded, err)
+			t.Errorf("First: got the winner %v, discarded %v, error %v, want 1ms and [1s]", winner, discarded, err)
 		}
 	})
 }
@@ -118,18 +118,18 @@ func TestSilentBrokerAndItsReturn(t *testing.T) {
 	onBroker(t, &broker{}, func(t *testing.T, b *broker) {
 		b.gone.Store(true)
 		if took, err := b.dial(t); took != timeout || err == nil {
-			t.Fatal("the first client: ", took, err)
+			t.Fatalf("first dial: got %v after %v, want an error after %v", err, took, timeout)
 		}
 		for range 30 {
 			if took, err := b.dial(t); took != 0 || !errors.Is(err, ErrUnreachable) {
-				t.Fatal("a later client: ", took, err)
+				t.Fatalf("later dial: got %v after %v, want ErrUnreachable at once", err, took)
 			}
 			time.Sleep(time.Minute)
 		}
 		b.gone.Store(false)
 		time.Sleep(probeInterval)
 		if _, err := b.dial(t); err != nil {
-			t.Error("after the return: ", err)
+			t.Errorf("dial after the broker's return: got %v, want success", err)
 		}
 	})
 }
@@ -142,7 +142,7 @@ func TestRemovedBrokerIsForgotten(t *testing.T) {
 		probes := b.connections.Load()
 		time.Sleep(time.Hour)
 		if probes == 0 || b.connections.Load() != probes || b.Unreachable() {
-			t.Error(probes, b.connections.Load(), b.Unreachable())
+			t.Errorf("got %d probes, %d an hour later, unreachable %v; want some, then no more, and false", probes, b.connections.Load(), b.Unreachable())
 		}
 	})
 }
@@ -157,7 +157,7 @@ func TestDistantAndSlowBroker(t *testing.T) {
 		b.Suspect()
 		time.Sleep(AnswerTimeout)
 		if b.Unreachable() {
-			t.Error("a late answer to a probe does not count")
+			t.Error("the broker is unreachable, want a late response to a probe to count")
 		}
 	})
 }
@@ -170,7 +170,7 @@ func TestFrozenBroker(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if !b.Unreachable() || !b.SilentFor(timeout) || !b.endpoint.awaitsFirstResponse() {
-			t.Error("a connection counts as an answer")
+			t.Error("a frozen broker that accepts connections counts as responsive, want it unreachable")
 		}
 	})
 }
@@ -189,7 +189,7 @@ func TestClientCannotCondemnBroker(t *testing.T) {
 			return os.ErrDeadlineExceeded
 		})
 		if probes := b.connections.Load(); b.Unreachable() || probes > 120 {
-			t.Errorf("%d probes in a minute; unreachable: %v", probes, b.Unreachable())
+			t.Errorf("got %d probes in a minute and unreachable %v, want at most 120 and false", probes, b.Unreachable())
 		}
 	})
 }

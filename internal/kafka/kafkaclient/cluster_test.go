@@ -53,7 +53,7 @@ func TestCluster(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		if err := client.Ping(ctx); (err == nil) != works {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Ping with %s: got %v, want success: %v", text, err, works)
 		}
 		cancel()
 		client.Close()

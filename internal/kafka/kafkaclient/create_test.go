@@ -78,10 +78,10 @@ func TestReplicasOfNewTopics(t *testing.T) {
 			topic := NewTopic{Name: "audit", Partitions: 1, Replicas: c.set, Configs: []map[string]*string{{"segment.ms": new("1")}, nil}}
 			made, err := topic.Create(t.Context(), clientOf(t, cluster.ListenAddrs()...), false)
 			if got.Load() != int32(c.want) || (err != nil) != (c.want == 0) {
-				t.Errorf("%d replicas: %v", got.Load(), err)
+				t.Errorf("replicas: got %d, %v, want %d", got.Load(), err, c.want)
 			}
 			if !strings.Contains(made.Fallback, c.says) || c.says == "" && made.Fallback != "" {
-				t.Errorf("it says %q", made.Fallback)
+				t.Errorf("Fallback: got %q, want %q", made.Fallback, c.says)
 			}
 		})
 	}
@@ -97,7 +97,7 @@ func TestReplicaRisk(t *testing.T) {
 		}
 		problem, _ := ReplicaRisk(t.Context(), client, topic.Name, map[string]string{"min.insync.replicas": "2"})
 		if !strings.Contains(problem, want) || want == "" && problem != "" {
-			t.Errorf("%d replicas: %q", replicas, problem)
+			t.Errorf("risk with %d replicas: got %q, want %q", replicas, problem, want)
 		}
 	}
 }

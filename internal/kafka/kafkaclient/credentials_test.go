@@ -49,7 +49,7 @@ func TestCredentialCache(t *testing.T) {
 			time.Sleep(step.after)
 			got, err := cache.get(t.Context())
 			if got != step.want || (err != nil) != (step.want == 0) {
-				t.Fatalf("%s: %d, %v", step.name, got, err)
+				t.Fatalf("%s: got the credential %d, %v, want %d", step.name, got, err, step.want)
 			}
 			if err == nil && !step.refused {
 				cache.confirm()
@@ -80,7 +80,7 @@ func TestLoginOutlivesItsFile(t *testing.T) {
 		expect := func(secret string) {
 			_, sent, err := mechanism.Authenticate(t.Context(), "broker")
 			if !strings.Contains(string(sent), secret) {
-				t.Errorf("%+v: %q, %v; want %s", login, sent, err, secret)
+				t.Errorf("Authenticate with %+v: got %q, %v, want %s", login, sent, err, secret)
 			}
 		}
 		os.Remove(path)

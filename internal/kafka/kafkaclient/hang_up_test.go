@@ -17,7 +17,7 @@ func TestNewClientPassesBrokerThatHangsUp(t *testing.T) {
 			bootstrap, kill := testkit.Balancer(t, brokers[0], nil, way)
 			ask := func(when string, bootstrap ...string) {
 				if _, err := Metadata(t.Context(), clientOf(t, bootstrap...).SeedBrokers()[0]); err != nil {
-					t.Fatalf("%s: %v", when, err)
+					t.Fatalf("Metadata failed (%s): %v", when, err)
 				}
 			}
 			ask("while the broker lives", bootstrap)

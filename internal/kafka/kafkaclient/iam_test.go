@@ -39,7 +39,7 @@ func ranIsolated(t *testing.T) bool {
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	cmd.Env = append(os.Environ(), marker+"=1")
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("isolated run: got %v, want a pass\n%s", err, out)
 	}
 	return true
 }
@@ -97,7 +97,7 @@ func TestIAMWithAKey(t *testing.T) {
 	}
 	got := signedURL(t, iamLogin(t, map[string]string{"AWS_ACCESS_KEY_ID": "AKIAEXAMPLE", "AWS_SECRET_ACCESS_KEY": "s3cret", "AWS_REGION": "us-east-1"}))
 	if !strings.HasPrefix(got, "https://kafka.eu-west-1.amazonaws.com/") || !strings.Contains(got, "Credential=AKIAEXAMPLE%2F") || strings.Contains(got, "s3cret") {
-		t.Error(got)
+		t.Errorf("signed URL: got %s, want eu-west-1 and the key id, without the secret", got)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestIAMWithARole(t *testing.T) {
 	lifetimes := []time.Duration{time.Minute, time.Hour, time.Hour}
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if q.FormValue("RoleSessionName") != roleSession || q.FormValue("WebIdentityToken") != "of-the-pod" {
-			t.Errorf("%v", q.Form)
+			t.Errorf("STS request: got %v, want ackproxy's session name and the pod's token", q.Form)
 		}
 		n := issued.Add(1)
 		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>ASIA%d</AccessKeyId>
@@ -134,16 +134,16 @@ func TestIAMMistakes(t *testing.T) {
 		return
 	}
 	if _, _, err := iamLogin(t, nil).Authenticate(t.Context(), "broker"); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), "give the pod or machine a role") {
-		t.Errorf("without credentials: %v", err)
+		t.Errorf("without credentials: got %v, want ErrToken with a hint about a role", err)
 	}
 	for _, region := range []string{"eu-west-1a", "example.com/", "EU"} {
 		if _, err := (&SASL{Mechanism: oauthBearer, AWSRegion: region}).mechanism(); !strings.Contains(fmt.Sprint(err), "aws_region") {
-			t.Errorf("%s: %v", region, err)
+			t.Errorf("region %s: got %v, want an error about aws_region", region, err)
 		}
 	}
 	t.Setenv("AWS_PROFILE", "missing")
 	if _, err := (&SASL{Mechanism: oauthBearer, AWSRegion: "eu-west-1"}).mechanism(); !strings.Contains(fmt.Sprint(err), "missing") {
-		t.Errorf("with a wrong profile: %v", err)
+		t.Errorf("with a wrong profile: got %v, want an error that names it", err)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestIAMNeedsTLS(t *testing.T) {
 		"upstream's TLS": Cluster{SASL: login}.Resolve(&Upstream{Bootstrap: []string{"k:1"}, TLS: &TLS{}}),
 	} {
 		if _, err := c.Options(""); strings.Contains(fmt.Sprint(err), "needs TLS") != strings.HasPrefix(name, "plain") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want \"needs TLS\" only for plaintext", name, err)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func hangsOnce(t *testing.T, contentType, answer string) string {
 func recovers(t *testing.T, login sasl.Mechanism) {
 	t.Helper()
 	if _, _, err := login.Authenticate(t.Context(), "broker"); !errors.Is(err, ErrToken) {
-		t.Fatalf("while the source hangs: %v", err)
+		t.Fatalf("while the source hangs: got %v, want ErrToken", err)
 	}
 	signedURL(t, login)
 }

@@ -9,6 +9,6 @@ func TestAddressOfTheUpstreamHasItsTLS(t *testing.T) {
 		t.Errorf("want the trust of the upstream without its certificate: %+v", c.TLS)
 	}
 	if c := (Cluster{Bootstrap: []string{"kafka:9094"}}).Resolve(up); c.TLS != nil {
-		t.Errorf("another address has %+v", c.TLS)
+		t.Errorf("TLS of another address: got %+v, want nil", c.TLS)
 	}
 }

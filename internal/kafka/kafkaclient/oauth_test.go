@@ -43,9 +43,9 @@ func TestTokenEndpoint(t *testing.T) {
 		case issued.Load() != tokens:
 			t.Errorf("%s: %d tokens for two logins, want %d", path, issued.Load(), tokens)
 		case tokens == 0 && (!errors.Is(err, ErrToken) || strings.Contains(err.Error(), "s3cret")):
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("%s: got %v, want ErrToken without the secret", path, err)
 		case tokens > 0 && !strings.Contains(string(message), fmt.Sprintf("Bearer t%d\x01a=b\x01c=d", tokens)):
-			t.Errorf("%s: %q, %v", path, message, err)
+			t.Errorf("%s: got the SASL message %q, %v, want the latest token and the extensions", path, message, err)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestLoginMistakes(t *testing.T) {
 		`{mechanism: OAUTHBEARER, aws_region: eu-west-1, token_file: c}`:   "token_file: is not used",
 	} {
 		if _, m := settings.Read[SASL]([]byte(text)); !strings.Contains(fmt.Sprint(m.Err()), want) {
-			t.Errorf("%s: %v", text, m.Err())
+			t.Errorf("%s: got the error %v, want %q", text, m.Err(), want)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestLoginMistakes(t *testing.T) {
 func TestUnknownMechanism(t *testing.T) {
 	for _, text := range []string{`{mechanism: GSSAPI}`, `{mechanism: AWS_MSK_IAM, aws_region: eu-west-1}`} {
 		if _, m := settings.Read[SASL]([]byte(text)); len(m.All) != 1 || !strings.Contains(m.All[0].Hint, "no Kerberos") {
-			t.Errorf("%s: %v", text, m.Err())
+			t.Errorf("%s: got %v, want one error with the hint \"no Kerberos\"", text, m.Err())
 		}
 	}
 }

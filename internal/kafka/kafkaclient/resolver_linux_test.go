@@ -46,7 +46,7 @@ func TestRememberedAddressOfAnotherCluster(t *testing.T) {
 	for id, usable := range map[string]bool{"staging": true, "production": false} {
 		failover.Remember([]string{bootstrap}, failover.Cluster{ID: id, Brokers: brokers})
 		if err := askOnce(t, bootstrap); (err == nil) != usable {
-			t.Errorf("remembered for %s: %v", id, err)
+			t.Errorf("address remembered for %s: got %v, want usable: %v", id, err, usable)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func TestAdvertisedAddressOfAnotherCluster(t *testing.T) {
 			conn.Close()
 		}
 		if (err == nil) != c.usable {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("%+v: got the error %v, want usable: %v", c, err, c.usable)
 		}
 	}
 }

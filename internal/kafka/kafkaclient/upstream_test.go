@@ -68,7 +68,7 @@ func TestUpstreamNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := client.ProduceSync(ctx, &kgo.Record{Topic: "t", Partition: node}).FirstErr(); err != nil {
-				t.Fatalf("%v, node %d: %v", c.Bootstrap, node, err)
+				t.Fatalf("produce through %v to node %d failed: %v", c.Bootstrap, node, err)
 			}
 		}
 	}
@@ -80,9 +80,9 @@ func TestResolve(t *testing.T) {
 		t.Errorf("another cluster takes settings of the upstream: %+v", c)
 	}
 	if c := (Cluster{Bootstrap: []string{"B:1"}, TLS: &TLS{}}).Resolve(up); c.upstream == nil || *c.TLS != (TLS{ServerName: "n"}) {
-		t.Errorf("the same cluster: %+v, %+v", c, c.TLS)
+		t.Errorf("the same cluster: got %+v with TLS %+v, want the upstream and only its server name", c, c.TLS)
 	}
 	if got := fmt.Sprint(up.Address(1, "y:1"), " ", up.Address(2, "y:1")); got != "x:1 k-2:2" {
-		t.Error(got)
+		t.Errorf("addresses of nodes 1 and 2: got %q, want x:1 k-2:2", got)
 	}
 }

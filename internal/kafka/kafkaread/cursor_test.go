@@ -110,7 +110,7 @@ func TestRecordsVanishAtBothEnds(t *testing.T) {
 	c := r.client.Cursor(r.topic, 0, 0, 30)
 	r.expect(c, 15)
 	if c.Expired != 5 || c.End != 20 {
-		t.Errorf("%d expired, and the end is %d", c.Expired, c.End)
+		t.Errorf("got %d expired offsets and the end %d, want 5 and 20", c.Expired, c.End)
 	}
 	r.expect(r.client.Cursor(r.topic, 0, 0, 3), 0)
 	r.expect(r.client.Cursor(r.topic, 0, 25, 30), 0)

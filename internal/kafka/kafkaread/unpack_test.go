@@ -35,11 +35,11 @@ func TestReadDecompressesLittleAtATime(t *testing.T) {
 		for next := int64(3); next < records; {
 			read, err := cursor.Read(t.Context())
 			if err != nil || len(read) == 0 || len(read) > records/2 {
-				t.Fatalf("batches of %d: %d records at once, %v", together, len(read), err)
+				t.Fatalf("batches of %d: got %d records at once, %v, want from one to half of all", together, len(read), err)
 			}
 			for _, r := range read {
 				if r.Offset != next || bytes.Count(r.Value, []byte{byte(next)}) != size {
-					t.Fatalf("offset %d is not record %d", r.Offset, next)
+					t.Fatalf("got offset %d, want record %d with its value", r.Offset, next)
 				}
 				next++
 			}

@@ -17,10 +17,10 @@ func TestReplication(t *testing.T) {
 	r := replicationOf(topic, alive, 2)
 	const want = "[Partition 2 of orders has no leader] [Partition 1 of orders needs 2 in-sync replicas (min.insync.replicas), and has 1] [2] false"
 	if got := fmt.Sprint(r.Leaderless, r.BelowMinISR, r.Down, r.InDoubt); got != want {
-		t.Error(got)
+		t.Errorf("replication: got %q, want %q", got, want)
 	}
 	if r := replicationOf(topic, alive, 0); !r.InDoubt || r.BelowMinISR != nil {
-		t.Errorf("without the minimum: %+v", r)
+		t.Errorf("replication without the minimum: got %+v, want InDoubt and no BelowMinISR", r)
 	}
 }
 
@@ -28,7 +28,7 @@ func TestReplication(t *testing.T) {
 func TestCoordinatorPartition(t *testing.T) {
 	for key, want := range map[string]int32{"hello": 22, "Hello World": 26, "polygenelubricants": 0} {
 		if got := coordinatorPartition(key, 50); got != want {
-			t.Errorf("%s: %d", key, got)
+			t.Errorf("coordinatorPartition(%q): got %d, want %d", key, got, want)
 		}
 	}
 }

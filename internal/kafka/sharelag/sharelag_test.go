@@ -29,9 +29,9 @@ func TestFailuresLeaveTheRest(t *testing.T) {
 
 	got := result.partitions
 	if len(got) != 4 || got[0].Start != 7 || got[0].Lag == nil || *got[0].Lag != 0 || got[1].Start != 3 || got[1].Lag != nil || got[2].Lag != nil || got[3].Start != -1 || got[3].Lag != nil {
-		t.Errorf("partitions: %+v", got)
+		t.Errorf("partitions: got %+v, want 4, the first two starting at 7 and 3, the last at -1, and a lag (0) only in the first", got)
 	}
 	if len(result.failures) != 2 || !errors.Is(result.err(), kerr.LeaderNotAvailable) {
-		t.Errorf("failures: %v", result.failures)
+		t.Errorf("failures: got %v, want 2, reported as LeaderNotAvailable", result.failures)
 	}
 }

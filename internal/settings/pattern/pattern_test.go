@@ -32,7 +32,7 @@ func TestMatch(t *testing.T) {
 		want := asRegexp(Pattern(p))
 		for _, text := range append(words("aé*", 4), "aéaéa", "User:alice", "User:", "a\nb", "\xff", "a\xffé") {
 			if got := Pattern(p).Match(text); got != want.MatchString(text) {
-				t.Errorf("%q matches %q: %v", p, text, got)
+				t.Errorf("%q matches %q: got %v, want %v", p, text, got, !got)
 			}
 		}
 	}
@@ -57,12 +57,12 @@ func TestMeetsCovers(t *testing.T) {
 				covers = covers && (fits[i][n] || !fits[k][n])
 			}
 			if got := Pattern(p).Meets(Pattern(q)); got != meets {
-				t.Errorf("%q meets %q: %v", p, q, got)
+				t.Errorf("%q meets %q: got %v, want %v", p, q, got, meets)
 			}
 			got := Pattern(p).Covers(Pattern(q))
 			missed := covers && strings.Contains(p, "?") && strings.Contains(q, "*")
 			if got != covers && !missed {
-				t.Errorf("%q covers %q: %v", p, q, got)
+				t.Errorf("%q covers %q: got %v, want %v", p, q, got, covers)
 			}
 		}
 	}
@@ -76,10 +76,10 @@ func FuzzMatch(f *testing.F) {
 			return // not possible in names
 		}
 		if got := Pattern(p).Match(text); got != asRegexp(Pattern(p)).MatchString(text) {
-			t.Errorf("%q matches %q: %v", p, text, got)
+			t.Errorf("%q matches %q: got %v, want %v", p, text, got, !got)
 		}
 		if !Pattern(p).Covers(Pattern(p)) || Pattern(p).Match(text) && !Pattern(p).Meets(Pattern(strings.NewReplacer("*", "?").Replace(text))) {
-			t.Errorf("%q, %q", p, text)
+			t.Errorf("%q does not cover itself, or matches %q without meeting it", p, text)
 		}
 	})
 }

@@ -20,7 +20,7 @@ var mistakes = map[string]string{
 func TestErrorsNamePlaceAndCause(t *testing.T) {
 	for text, want := range mistakes {
 		if _, _, err := Parse([]byte(text), NewBudget(100)); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%q: %v, want %q", text, err, want)
+			t.Errorf("Parse(%q): got the error %v, want %q", text, err, want)
 		}
 	}
 }
@@ -31,7 +31,7 @@ func TestJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := documents[0].Content[0].Content[1]; n.Value != "\U0001f600" || n.Line != 2 || n.Column != 7 {
-		t.Errorf("%+v", n)
+		t.Errorf("node: got %+v, want U+1F600 at line 2, column 7", n)
 	}
 }
 
@@ -46,7 +46,7 @@ func FuzzParse(f *testing.F) {
 		ParseLegacy(text, NewBudget(1000)) // must not panic
 		var e *Error
 		if _, _, err := Parse(text, NewBudget(1000)); err != nil && (!errors.As(err, &e) || e.Line < 1) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("Parse(%q): got %v, want an *Error with a line", text, err)
 		}
 	})
 }

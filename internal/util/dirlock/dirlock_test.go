@@ -15,20 +15,20 @@ func TestOneHolderAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Acquire(dir, os.O_RDONLY); !errors.Is(err, ErrLocked) {
-		t.Errorf("a second holder: %v", err)
+		t.Errorf("second Acquire: got %v, want ErrLocked", err)
 	}
 
 	os.RemoveAll(dir)
 	second, err := Acquire(dir, os.O_RDONLY)
 	if err != nil || first.InPlace() || !second.InPlace() {
-		t.Fatalf("after the directory was removed: %v, and the first lock is in place: %v", err, first.InPlace())
+		t.Fatalf("Acquire after the directory was removed: got %v, first lock in place %v, want only the second in place", err, first.InPlace())
 	}
 	if err := errors.Join(first.Close(), second.Close()); err != nil {
 		t.Fatal(err)
 	}
 	third, err := Acquire(dir, os.O_RDWR)
 	if err != nil {
-		t.Fatalf("after Close: %v", err)
+		t.Fatalf("Acquire after Close failed: %v", err)
 	}
 	third.Close()
 }

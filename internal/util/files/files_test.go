@@ -22,12 +22,12 @@ func TestRead(t *testing.T) {
 		at("none"): "no such file", dir: " is not a file (d", at("pipe"): " is not a file (p", "/dev/zero": " is not a file (D", at("large"): "larger than 16 MiB",
 	} {
 		if _, err := Read(path); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", path, err, want)
+			t.Errorf("Read(%s): got the error %v, want %s", path, err, want)
 		}
 	}
 	for _, name := range []string{"file", "link"} {
 		if text, err := Read(at(name)); err != nil || string(text) != "text" {
-			t.Errorf("%s: %q, %v", name, text, err)
+			t.Errorf("Read(%s): got %q, %v, want \"text\"", name, text, err)
 		}
 	}
 }

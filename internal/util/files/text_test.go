@@ -25,7 +25,7 @@ func TestText(t *testing.T) {
 func TestTextReaderKeepsAnEarlyError(t *testing.T) {
 	got, err := io.ReadAll(NewTextReader(iotest.TimeoutReader(strings.NewReader("ab"))))
 	if string(got) != "ab" || !errors.Is(err, iotest.ErrTimeout) {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("ReadAll: got %q, %v, want \"ab\" and ErrTimeout", got, err)
 	}
 }
 
