@@ -15,7 +15,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/internal/testkit/testenv"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -51,7 +51,7 @@ func TestChaosTest(t *testing.T) {
 				args = append(args, c.how)
 			}
 			out, err := clitest.Command(t, args...).Output()
-			var r tryout.Result
+			var r consumertest.Result
 			if bad := json.Unmarshal(out, &r); bad != nil {
 				t.Fatalf("%v, %v: %s", bad, err, out)
 			}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/view/render"
 	"github.com/ackproxy/ackproxy/internal/inspect/source"
 )
@@ -89,11 +89,11 @@ func (r *scenarioReport) hasUncheckedDuplicates() bool {
 	return r.Duplicates != nil && *r.Duplicates > 0 && r.scenario.Expect.Duplicates < 0
 }
 
-func coloredStatus(w io.Writer, s tryout.Status) string {
+func coloredStatus(w io.Writer, s consumertest.Status) string {
 	switch look := term.LookOf(term.IsTerminal(w), os.Getenv); s {
-	case tryout.Passed:
+	case consumertest.Passed:
 		return look.Paint(term.Green, "ok    ")
-	case tryout.Failed:
+	case consumertest.Failed:
 		return look.Paint(term.Red, "FAILED")
 	}
 	return string(s)
@@ -122,26 +122,26 @@ func (c *testCommand) printSummary(reports []*scenarioReport, ok bool) error {
 }
 
 // overallStatus returns the status of the whole scenario, and the check that has decided it.
-func (r *scenarioReport) overallStatus() (tryout.Status, string) {
+func (r *scenarioReport) overallStatus() (consumertest.Status, string) {
 	if r.Error != "" {
-		return tryout.NotChecked, r.Error
+		return consumertest.NotChecked, r.Error
 	}
 
-	for _, status := range []tryout.Status{tryout.Failed, tryout.NotChecked} {
-		if i := slices.IndexFunc(r.Checks, func(c tryout.Check) bool { return c.Status == status }); i >= 0 {
+	for _, status := range []consumertest.Status{consumertest.Failed, consumertest.NotChecked} {
+		if i := slices.IndexFunc(r.Checks, func(c consumertest.Check) bool { return c.Status == status }); i >= 0 {
 			if !r.OK {
-				status = tryout.Failed
+				status = consumertest.Failed
 			}
 			return status, r.Checks[i].What + ": " + r.Checks[i].Found
 		}
 	}
 
 	// Without evidence, the check for losses would not have passed.
-	return tryout.Passed, fmt.Sprintf("%d records: none lost, %d processed again", r.Records, *r.Duplicates)
+	return consumertest.Passed, fmt.Sprintf("%d records: none lost, %d processed again", r.Records, *r.Duplicates)
 }
 
 // printFailedRecordStory prints the story of the first record that a failed check names.
-func printFailedRecordStory(w io.Writer, r *tryout.Result) error {
+func printFailedRecordStory(w io.Writer, r *consumertest.Result) error {
 	for _, c := range r.Checks {
 		if c.Place == nil {
 			continue

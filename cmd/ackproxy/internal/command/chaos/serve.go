@@ -14,7 +14,7 @@ import (
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -97,7 +97,7 @@ func newChaosServeCmd() *cobra.Command {
 			}()
 		}
 
-		err = tryout.Serve(ctx, tryout.Service{
+		err = consumertest.Serve(ctx, consumertest.Service{
 			Traffic:  traffic,
 			Upstream: brokers,
 			Listen:   listen,

@@ -17,14 +17,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
 
 // scenarioReport is the result of one scenario.
 type scenarioReport struct {
 	Name string `json:"scenario"`
-	tryout.Result
+	consumertest.Result
 	Seconds float64 `json:"seconds"`
 	Error   string  `json:"error,omitempty"`  // why the scenario could not run
 	Repeat  string  `json:"repeat,omitempty"` // the command that repeats a failure
@@ -78,7 +78,7 @@ func (c *testCommand) runScenario(ctx context.Context, r *scenarioReport) error 
 	c.Scenario = r.scenario
 	c.FixedLock = c.fixedLock[r.scenario]
 
-	result, err := tryout.Run(ctx, c.Options)
+	result, err := consumertest.Run(ctx, c.Options)
 	if err != nil {
 		r.Error = err.Error()
 	} else {
@@ -109,7 +109,7 @@ func (c *testCommand) repeatCommand(r *scenarioReport) string {
 
 	words = append(append(words, "--"), c.Command...)
 	for i, word := range words {
-		words[i] = tryout.ShellQuote(word)
+		words[i] = consumertest.ShellQuote(word)
 	}
 	return strings.Join(words, " ")
 }

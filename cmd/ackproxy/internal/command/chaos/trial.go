@@ -15,7 +15,7 @@ import (
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/app/portrange"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli"
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/term"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/internal/settings"
 	"github.com/ackproxy/ackproxy/policy/chaos"
 )
@@ -50,7 +50,7 @@ const maxMembers = 16
 
 // testCommand is "chaos test" with its flags.
 type testCommand struct {
-	tryout.Options
+	consumertest.Options
 	cmd                                           *cobra.Command
 	format                                        cli.OutputFormat
 	seed                                          int
@@ -62,7 +62,7 @@ type testCommand struct {
 
 func newChaosTestCmd() *cobra.Command {
 	c := &testCommand{fixedLock: map[*chaos.Scenario]bool{}}
-	c.Baselines = tryout.Baselines{}
+	c.Baselines = consumertest.Baselines{}
 	c.cmd = &cobra.Command{
 		Use:   "test SCENARIO... [flags] -- COMMAND...",
 		Short: "Test a share consumer with faults",
@@ -157,7 +157,7 @@ func (c *testCommand) checkFlags() (err error) {
 		return cli.Misused("write --evidence-topic or --evidence-command, not both")
 	}
 
-	if _, known := tryout.Compressions[c.Compression]; !known && c.Compression != "" {
+	if _, known := consumertest.Compressions[c.Compression]; !known && c.Compression != "" {
 		return cli.Misused("--compression: write none, gzip, snappy, lz4 or zstd")
 	}
 
@@ -200,7 +200,7 @@ func (c *testCommand) readRecords() error {
 	}
 	text, err := readTextFile(c.recordsPath)
 	if err == nil {
-		c.Records, err = tryout.ParseRecords(term.Visible(c.recordsPath), text)
+		c.Records, err = consumertest.ParseRecords(term.Visible(c.recordsPath), text)
 	}
 	if err != nil {
 		return cli.Misused("%w", err)
@@ -246,7 +246,7 @@ func (c *testCommand) applyFlagsToScenario(s *chaos.Scenario, m *settings.Mistak
 	case s.Traffic.Topic == c.EvidenceTopic:
 		m.Add("traffic.topic", "the input is no evidence of work",
 			"name a topic that the consumer writes to in --evidence-topic")
-	case !tryout.HasSignals && slices.ContainsFunc(s.Process, func(f chaos.ProcessFault) bool {
+	case !consumertest.HasSignals && slices.ContainsFunc(s.Process, func(f chaos.ProcessFault) bool {
 		return f.Do != chaos.Kill
 	}):
 		m.Add("process", "this system can only kill a process", "run this scenario on Linux or macOS")

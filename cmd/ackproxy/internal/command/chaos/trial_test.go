@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/cli/clitest"
-	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/tryout"
+	"github.com/ackproxy/ackproxy/cmd/ackproxy/internal/command/chaos/consumertest"
 	"github.com/ackproxy/ackproxy/internal/util/files/filestest"
 )
 
@@ -22,7 +22,7 @@ func TestRecordsFile(t *testing.T) {
 {"key_base64": "AAE=", "value_base64": "_w", "id": 7, "headers": [{"key": "h", "value_base64": "/w=="}]}
 {"key": "", "value": null, "poison": true, "headers": null}`
 
-	want := []tryout.Record{
+	want := []consumertest.Record{
 		{
 			Key:     []byte("é-1"),
 			ID:      "é-1",
@@ -61,7 +61,7 @@ func TestUpstreamForms(t *testing.T) {
 		{"--command-config", clitest.ConfigFile(t, "bootstrap.servers=a:1,b:2")},
 	} {
 		cmd, _, _ := New().Find([]string{"test"})
-		c := &testCommand{cmd: cmd, Options: tryout.Options{Members: 1}}
+		c := &testCommand{cmd: cmd, Options: consumertest.Options{Members: 1}}
 		err := errors.Join(cmd.ParseFlags(args), c.checkFlags())
 		if err != nil || strings.Join(c.Upstream.Client().Bootstrap, ",") != "a:1,b:2" {
 			t.Errorf("%q: %v, %v, want a:1 and b:2", args, c.Upstream, err)
