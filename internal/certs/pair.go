@@ -31,13 +31,17 @@ func (s *sources) pair(usage x509.ExtKeyUsage, now time.Time) (*tls.Certificate,
 	problem := Error{Key: s.cert.key}
 	switch {
 	case !now.IsZero() && now.After(leaf.NotAfter):
-		problem.Problem, problem.Hint = "expired on "+leaf.NotAfter.UTC().Format(day), "renew it"
+		problem.Problem = "expired on " + leaf.NotAfter.UTC().Format(day)
+		problem.Hint = "renew it"
 	case !now.IsZero() && now.Before(leaf.NotBefore):
-		problem.Problem, problem.Hint = "is not valid before "+leaf.NotBefore.UTC().Format(day), "wait, or check the clock of this machine"
+		problem.Problem = "is not valid before " + leaf.NotBefore.UTC().Format(day)
+		problem.Hint = "wait, or check the clock of this machine"
 	case usage == x509.ExtKeyUsageServerAuth && !allows(leaf, usage):
-		problem.Problem, problem.Hint = "is not for servers", `ask for the usage "server auth"`
+		problem.Problem = "is not for servers"
+		problem.Hint = `ask for the usage "server auth"`
 	case usage == x509.ExtKeyUsageClientAuth && !allows(leaf, usage):
-		problem.Problem, problem.Hint = "is not for clients", `ask for the usage "client auth"`
+		problem.Problem = "is not for clients"
+		problem.Hint = `ask for the usage "client auth"`
 	default:
 		pair.Leaf = leaf
 		return &pair, nil
@@ -102,9 +106,11 @@ func (s *sources) mismatch(err error) error {
 		problem.Problem = fmt.Sprintf("%s does not belong to %s: it is the key of another certificate", s.key.path, s.cert.path)
 		problem.Hint = "renew both together; in a chain the certificate itself comes first"
 	case block != nil && (block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != ""):
-		problem.Problem, problem.Hint = s.key.path+" is encrypted", "write it without a pass phrase: openssl pkey -in OLD -out NEW"
+		problem.Problem = s.key.path + " is encrypted"
+		problem.Hint = "write it without a pass phrase: openssl pkey -in OLD -out NEW"
 	default:
-		problem.Problem, problem.Hint = "there is no private key in "+s.key.path, "name a file in PEM, which has a line -----BEGIN PRIVATE KEY-----"
+		problem.Problem = "there is no private key in " + s.key.path
+		problem.Hint = "name a file in PEM, which has a line -----BEGIN PRIVATE KEY-----"
 	}
 	return problem
 }

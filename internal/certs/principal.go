@@ -52,7 +52,8 @@ func ParseRules(texts ...string) (Rules, error) {
 			if err != nil {
 				return nil, err
 			}
-			rules, text = append(rules, r), text[len(m[0]):]
+			rules = append(rules, r)
+			text = text[len(m[0]):]
 		}
 	}
 	if rules == nil {
@@ -109,20 +110,24 @@ func parseReplacement(text string, pattern *regexp.Regexp) (parts []part, err er
 		case m == nil && text[0] == '$':
 			return nil, &Error{Problem: fmt.Sprintf("the replacement has %q, but no group follows the $", text), Hint: `write \$ for a dollar sign`}
 		case m == nil:
-			parts, text = append(parts, part{text[:1], -1}), text[1:]
+			parts = append(parts, part{text[:1], -1})
+			text = text[1:]
 			continue
 		case m[1] != "":
-			parts, text = append(parts, part{m[1], -1}), text[len(m[0]):]
+			parts = append(parts, part{m[1], -1})
+			text = text[len(m[0]):]
 			continue
 		}
-		group, length := pattern.SubexpIndex(m[3]), len(m[0])
+		group := pattern.SubexpIndex(m[3])
+		length := len(m[0])
 		if m[2] != "" {
 			group, length = groupNumber(m[2], pattern.NumSubexp())
 		}
 		if group < 0 || group > pattern.NumSubexp() {
 			return nil, &Error{Problem: fmt.Sprintf("the replacement names %s, but the pattern %s has no such group", m[0], pattern), Hint: `write \$ for a dollar sign`}
 		}
-		parts, text = append(parts, part{"", group}), text[length:]
+		parts = append(parts, part{"", group})
+		text = text[length:]
 	}
 	return parts, nil
 }
@@ -132,7 +137,8 @@ func parseReplacement(text string, pattern *regexp.Regexp) (parts []part, err er
 func groupNumber(digits string, groups int) (number, length int) {
 	for i := range digits {
 		if n := number*10 + int(digits[i]-'0'); i == 0 || n <= groups {
-			number, length = n, i+2
+			number = n
+			length = i + 2
 		} else {
 			break
 		}

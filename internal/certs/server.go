@@ -91,7 +91,8 @@ func (s *Server) build(files *sources, last snapshot, now time.Time) (next snaps
 		if len(lost) > 0 {
 			wrong = append(wrong, lacks(files.cert, pair, lost))
 		} else {
-			next.pair, next.missing = pair, missing
+			next.pair = pair
+			next.missing = missing
 		}
 	}
 	if trust, err := files.trust(); err != nil {

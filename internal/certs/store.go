@@ -135,7 +135,8 @@ func (s *store) report(now time.Time) {
 // problems returns the problems of the certificate and the revocation list in use.
 func (s *snapshot) problems(files *sources, now time.Time) (problems []error) {
 	if s.pair != nil {
-		from, until := s.pair.Leaf.NotBefore, s.pair.Leaf.NotAfter
+		from := s.pair.Leaf.NotBefore
+		until := s.pair.Leaf.NotAfter
 		switch date := until.UTC().Format(day); {
 		case now.After(until):
 			problem := "the certificate in use expired on " + date + ", so connections fail"

@@ -120,7 +120,10 @@ func AdminURL(address string) (string, error) {
 	if u.Port() != "" {
 		u.Host = net.JoinHostPort(cmp.Or(u.Hostname(), "127.0.0.1"), u.Port())
 	}
-	u.RawQuery, u.ForceQuery, u.Fragment = "", false, "" // a browser shows them for the live page
+	// a browser shows them for the live page
+	u.RawQuery = ""
+	u.ForceQuery = false
+	u.Fragment = ""
 	return strings.TrimRight(u.String(), "/"), nil
 }
 

@@ -23,7 +23,8 @@ func keysOf(t reflect.Type, path string, plain bool) (all []Key) {
 	for _, f := range fieldsOf(reflect.New(t).Elem()) {
 		k := Key{Name: Join(path, f.name), Default: f.tag.Get("default"), Help: f.tag.Get("help"), Values: Bounds(f.tag),
 			List: f.value.Kind() == reflect.Slice}
-		of, below := f.value.Type(), k.Name
+		of := f.value.Type()
+		below := k.Name
 		for ; of != reflect.TypeFor[json.RawMessage](); of = of.Elem() {
 			if kind := of.Kind(); kind == reflect.Slice {
 				below += "[]"
@@ -48,7 +49,8 @@ func keysOf(t reflect.Type, path string, plain bool) (all []Key) {
 
 // Bounds returns the allowed values from the tag of a field.
 func Bounds(tag reflect.StructTag) string {
-	low, high := tag.Get("min"), tag.Get("max")
+	low := tag.Get("min")
+	high := tag.Get("max")
 	switch {
 	case tag.Get("one") != "":
 		return strings.ReplaceAll(tag.Get("one"), ",", ", ")
@@ -77,11 +79,13 @@ func (m *Mistakes) nearest(path, name string, names []string) string {
 
 // Closest returns the most similar candidate, and its distance from name.
 func Closest(name string, candidates []string) (string, int) {
-	best, far := "", 1<<30
+	best := ""
+	far := 1 << 30
 	name = name[:min(len(name), 256)] // the cost grows with the length
 	for _, c := range candidates {
 		if d := distance(strings.ToLower(name), strings.ToLower(c)); d < far {
-			best, far = c, d
+			best = c
+			far = d
 		}
 	}
 	return best, far

@@ -96,11 +96,13 @@ func convert(n *yaml.Node, path int) *node {
 	case n.Kind == yaml.AliasNode:
 		return convert(n.Alias, path)
 	case n.Style&yaml.TaggedStyle != 0:
-		out.problem, out.hint = "YAML tags are not supported", "write the value without "+n.Tag
+		out.problem = "YAML tags are not supported"
+		out.hint = "write the value without " + n.Tag
 	case n.Kind == yaml.ScalarNode:
 		out.single(n)
 	case path > maxPath:
-		out.problem, out.hint = fmt.Sprintf("the keys are longer than %d bytes together", maxPath), "write shorter ones"
+		out.problem = fmt.Sprintf("the keys are longer than %d bytes together", maxPath)
+		out.hint = "write shorter ones"
 	case n.Kind == yaml.MappingNode:
 		out.kind = mapping
 		for i := 0; i < len(n.Content); i += 2 {
@@ -134,10 +136,14 @@ func convertPair(key, value *yaml.Node, path int) pair {
 // single sets the kind and value of a single value. Without a point, only a whole number of 64 bits is a number: a
 // checksum like 12e4 stays text.
 func (n *node) single(of *yaml.Node) {
-	n.kind, n.text, n.value = text, of.Value, of.Value
+	n.kind = text
+	n.text = of.Value
+	n.value = of.Value
 	switch {
 	case of.Tag == "!!null":
-		n.kind, n.text, n.value = empty, "", nil
+		n.kind = empty
+		n.text = ""
+		n.value = nil
 	case of.Tag == "!!bool":
 		n.kind, n.value = boolean, strings.EqualFold(of.Value, "true")
 	case of.Tag == "!!int", of.Tag == "!!float" && strings.Contains(of.Value, "."):

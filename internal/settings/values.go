@@ -33,7 +33,8 @@ func setText(v reflect.Value, tag reflect.StructTag, in string) error {
 		return choose(v, in, strings.Split(one, ","))
 	}
 	if v.Kind() == reflect.Bool {
-		if in = strings.ToLower(in); in != "true" && in != "false" {
+		in = strings.ToLower(in)
+		if in != "true" && in != "false" {
 			return Bad("write true or false", "%q is neither true nor false", in)
 		}
 		v.SetBool(in == "true")
@@ -107,7 +108,8 @@ func Check(in any, path string) error {
 
 // within reports a number that is outside the bounds of its field or type.
 func within(v reflect.Value, tag reflect.StructTag, n int64, in string) error {
-	low, high := int64(math.MinInt64), int64(math.MaxInt64)
+	low := int64(math.MinInt64)
+	high := int64(math.MaxInt64)
 	for bound, name := range map[*int64]string{&low: "min", &high: "max"} {
 		if text := tag.Get(name); text != "" {
 			var err error
@@ -137,7 +139,8 @@ var days = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)d(.*)$`)
 // durations are refused.
 func ParseDuration(in string) (time.Duration, error) {
 	const hint = "write 30s, 5m, 1h30m or 2d"
-	rest, total := in, 0.0
+	rest := in
+	total := 0.0
 	if m := days.FindStringSubmatch(in); m != nil {
 		n, err := strconv.ParseFloat(m[1], 64)
 		if err != nil {

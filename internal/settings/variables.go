@@ -79,9 +79,11 @@ func (n *node) substitute(vars Variables) {
 			return "${"
 		case n.problem != "":
 		case name == nil:
-			n.problem, n.hint = fmt.Sprintf("%q is not a variable", written), "write ${NAME}, or $${ for the text ${"
+			n.problem = fmt.Sprintf("%q is not a variable", written)
+			n.hint = "write ${NAME}, or $${ for the text ${"
 		case vars(name[1]) == "":
-			n.problem, n.hint = "the variable "+name[1]+" is not set, or empty", "set it, or write $${ for the text ${"
+			n.problem = "the variable " + name[1] + " is not set, or empty"
+			n.hint = "set it, or write $${ for the text ${"
 		default:
 			return vars(name[1])
 		}

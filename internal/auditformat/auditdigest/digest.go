@@ -58,7 +58,8 @@ func Append(line []byte, stream string, first uint64, hashes []byte, key ed25519
 	}
 	members, _ := json.Marshal(d) // these types cannot fail
 	line = append(append(line, opening...), members[1:len(members)-1]...)
-	if d.sum = sum(hashes, line); key != nil {
+	d.sum = sum(hashes, line)
+	if key != nil {
 		d.Signature = ed25519.Sign(key, message(line, d.sum))
 	}
 	return append(d.appendSuffix(line), '\n')

@@ -55,7 +55,8 @@ func (x *indexer) add(l *line, partition int32, offset int64, now time.Time) *Sp
 	t, ok := x.targets.Get(key)
 	if !ok {
 		t = &tracked{confirmed: emptyInterval, length: minLength}
-		if t.Target, ok = l.parseTarget(); !ok || confirmed.empty() {
+		t.Target, ok = l.parseTarget()
+		if !ok || confirmed.empty() {
 			return nil
 		}
 		x.targets.Add(key, t)
@@ -90,9 +91,11 @@ func (t *tracked) open(about interval, partition int32, offset int64, now time.T
 		case last.reaches(partition, offset, now):
 			t.reach = max(t.reach, 2*used)
 		case age < spanTime/2 && t.length < maxLength:
-			t.length, t.reach = min(4*t.length, maxLength), 5*used
+			t.length = min(4*t.length, maxLength)
+			t.reach = 5 * used
 		case age > 2*spanTime:
-			t.length, t.reach = max(t.length/2, minLength), used+used/4
+			t.length = max(t.length/2, minLength)
+			t.reach = used + used/4
 		default:
 			t.reach = used + used/4
 		}

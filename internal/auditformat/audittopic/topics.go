@@ -77,9 +77,11 @@ func (t Topics) ensure(ctx context.Context, client *kgo.Client, topic string, wa
 }
 
 func (t Topics) create(ctx context.Context, client *kgo.Client, topic string, validateOnly bool, warn func(string)) error {
-	partitions, retention := cmp.Or(t.Partitions, 12), cmp.Or(t.Retention, DefaultRetention)
+	partitions := cmp.Or(t.Partitions, 12)
+	retention := cmp.Or(t.Retention, DefaultRetention)
 	if topic != t.Name {
-		partitions, retention = partitions+2, retention+indexOutlives
+		partitions = partitions + 2
+		retention = retention + indexOutlives
 	}
 	configs := []map[string]*string{{
 		"cleanup.policy": new("delete"), "message.timestamp.type": new("LogAppendTime"),
@@ -146,7 +148,8 @@ func (t Topics) Check(ctx context.Context, client *kgo.Client) (problems, notes 
 		found, err := kafkaclient.Topic(ctx, client, topic)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			if err = t.create(ctx, client, topic, true, note); err == nil {
+			err = t.create(ctx, client, topic, true, note)
+			if err == nil {
 				notes = append(notes, "the topic "+topic+" will be created; Write can be checked only once it exists")
 			}
 		case errors.Is(err, kerr.TopicAuthorizationFailed):

@@ -70,7 +70,10 @@ func (ca *CA) CRL(next time.Time, revoked ...Pair) []byte {
 
 // Valid sets the period in which a certificate is valid.
 func Valid(from, until time.Time) Option {
-	return func(t *x509.Certificate) { t.NotBefore, t.NotAfter = from, until }
+	return func(t *x509.Certificate) {
+		t.NotBefore = from
+		t.NotAfter = until
+	}
 }
 
 // Write writes tls.crt and tls.key, as in a Secret of type kubernetes.io/tls.
@@ -79,7 +82,8 @@ func (p Pair) Write(dir string) error {
 }
 
 func authority(t *x509.Certificate) {
-	t.IsCA, t.KeyUsage = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	t.IsCA = true
+	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 }
 
 func template(name string, kind Option) *x509.Certificate {

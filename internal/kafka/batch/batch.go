@@ -60,7 +60,8 @@ func next(p []byte) (raw, rest []byte, h header, ok bool) {
 	if size <= atMagic || size > int64(len(p)) {
 		return nil, nil, h, false
 	}
-	raw, rest = p[:size:size], p[size:]
+	raw = p[:size:size]
+	rest = p[size:]
 	if raw[atMagic] != 2 || size < headerSize {
 		return raw, rest, h, false
 	}
@@ -101,7 +102,9 @@ func each(p []byte, wanted func(first, last int64) bool, do func(raw []byte)) {
 // a batch with any gap yields nothing.
 func Dense(p []byte) iter.Seq2[int64, int64] {
 	return func(yield func(first, last int64) bool) {
-		first, end := int64(0), int64(-1) // current range; end is exclusive
+		// current range; end is exclusive
+		first := int64(0)
+		end := int64(-1)
 		for len(p) > 0 {
 			raw, rest, h, ok := next(p)
 			p = rest
@@ -221,8 +224,10 @@ func (b *lazy) opened(delta int64, worth func(int) bool) (*opened, error) {
 
 // complete sets the fields that the record shares with its batch. Before, r.Timestamp is relative to the batch.
 func (b *lazy) complete(r *policy.Record, offset int64) {
-	r.Offset, r.Transactional = offset, b.attributes&transactional != 0
-	if r.AppendTime = b.attributes&appendTimeBit != 0; r.AppendTime {
+	r.Offset = offset
+	r.Transactional = b.attributes&transactional != 0
+	r.AppendTime = b.attributes&appendTimeBit != 0
+	if r.AppendTime {
 		r.Timestamp = int64(binary.BigEndian.Uint64(b.raw[atMaxTime:]))
 		return
 	}

@@ -13,7 +13,8 @@ func Covered(p []byte) (end int64) {
 		if !ok {
 			return end
 		}
-		p, end = rest, h.last+1
+		p = rest
+		end = h.last + 1
 	}
 }
 

@@ -4,7 +4,8 @@ package batch
 func AppendMarkers(offsets []int64, p []byte) []int64 {
 	for len(p) > 0 {
 		_, rest, h, ok := next(p)
-		if p = rest; ok && h.attributes&controlBit != 0 {
+		p = rest
+		if ok && h.attributes&controlBit != 0 {
 			offsets = append(offsets, h.first)
 		}
 	}

@@ -80,7 +80,9 @@ func (p *Parts) read(from int64, prefix []byte) (*opened, error) {
 		if err != nil {
 			return nil, err
 		}
-		delta, size, at := int64(e.delta), int(e.at+e.size), len(o.records)
+		delta := int64(e.delta)
+		size := int(e.at + e.size)
+		at := len(o.records)
 		switch {
 		case delta < from:
 			_, err = p.in.Discard(size)

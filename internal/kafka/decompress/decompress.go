@@ -61,7 +61,8 @@ func (b *Bounded) Records(p []byte, codec int16) (records []byte, err error) {
 	switch codec {
 	case Gzip:
 		var z *gzip.Reader
-		if z, err = gzip.NewReader(bytes.NewReader(p)); err == nil {
+		z, err = gzip.NewReader(bytes.NewReader(p))
+		if err == nil {
 			records, err = b.readAll(z)
 		}
 	case Snappy:

@@ -92,7 +92,8 @@ func newSnappyReader(p []byte, limit int) *snappyReader {
 // next returns the next block, and the size that it claims for its result. A size above 32 times the block is impossible,
 // because two bytes can stand for at most 64.
 func (s *snappyReader) next() (block []byte, size int, err error) {
-	block, s.rest = s.rest, nil
+	block = s.rest
+	s.rest = nil
 	if s.framed {
 		if len(block) < 4 || int64(binary.BigEndian.Uint32(block)) > int64(len(block)-4) {
 			return nil, 0, errBadSnappy

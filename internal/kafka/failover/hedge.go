@@ -39,7 +39,9 @@ func First[C, T any](ctx context.Context, candidates []C, delay time.Duration, t
 	results := make([]T, len(candidates))
 	errs := make([]error, len(candidates))
 	ended := make(chan int)
-	started, running, won := 0, 0, false
+	started := 0
+	running := 0
+	won := false
 	for {
 		var next <-chan time.Time
 		if !won && started < len(candidates) {

@@ -73,7 +73,8 @@ func (c *balancedConn) current() net.Conn {
 // Write implements net.Conn. Before the first response, it leaves a hang-up to Read.
 func (c *balancedConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
-	conn, answered := c.conn, c.answered
+	conn := c.conn
+	answered := c.answered
 	if !answered {
 		c.written = append(c.written, p...)
 	}

@@ -113,7 +113,8 @@ func (c *credentialCache[T]) run(result *fetchResult[T]) {
 		c.cached = fetched
 		c.unconfirmed = time.Now()
 	}
-	result.value, result.err = fetched.value, err
+	result.value = fetched.value
+	result.err = err
 	close(result.done)
 }
 

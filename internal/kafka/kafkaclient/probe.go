@@ -37,7 +37,8 @@ func RoundTrip(conn net.Conn, clientID string, request kmsg.Request) ([]byte, er
 // mechanism in the request makes the broker list its own.
 func Mechanisms(conn net.Conn, clientID string) ([]string, error) {
 	q := kmsg.NewPtrSASLHandshakeRequest()
-	q.Version, q.Mechanism = 1, "ACKPROXY-ASKS"
+	q.Version = 1
+	q.Mechanism = "ACKPROXY-ASKS"
 	body, err := RoundTrip(conn, clientID, q)
 	if err != nil {
 		return nil, err

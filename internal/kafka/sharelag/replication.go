@@ -89,7 +89,8 @@ func replicationOf(t *kmsg.MetadataResponseTopic, brokers []kmsg.MetadataRespons
 
 // StateOutages returns an outage of the state topic for each partition of a topic whose state the group cannot store.
 func (s *Survey) StateOutages(group, topic string) (found []Outage) {
-	state, r := s.Replication[stateTopic], s.Replication[topic]
+	state := s.Replication[stateTopic]
+	r := s.Replication[topic]
 	outages := slices.Concat(state.Leaderless, state.BelowMinISR)
 	for index := int32(0); index < r.Partitions && len(outages) > 0; index++ {
 		home := coordinatorPartition(fmt.Sprintf("%s:%s:%d", group, r.ID, index), state.Partitions)

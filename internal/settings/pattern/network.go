@@ -14,7 +14,8 @@ type Network struct{ netip.Prefix }
 func (n *Network) UnmarshalText(b []byte) error {
 	p, err := netip.ParsePrefix(string(b))
 	if a, single := netip.ParseAddr(string(b)); single == nil && a.Zone() == "" {
-		p, err = netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()), nil
+		p = netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen())
+		err = nil
 	}
 	if err != nil {
 		return settings.Bad("write 10.0.0.0/8, or an address", "%q is not a network", b)

@@ -14,22 +14,27 @@ const All Pattern = "*"
 // Match reports whether the pattern matches the whole text. Its cost is at most proportional to the product of both
 // lengths.
 func (p Pattern) Match(text string) bool {
-	star, again := -1, 0 // position after the last star; where in the text the part after that star was last tried
+	// position after the last star; where in the text the part after that star was last tried
+	star := -1
+	again := 0
 	at := 0
 	for i := 0; i < len(text); {
 		if at < len(p) && p[at] == '*' {
 			at++
-			star, again = at, i
+			star = at
+			again = i
 			continue
 		}
 		if at < len(p) {
 			_, width := utf8.DecodeRuneInString(text[i:])
 			if p[at] == '?' {
-				at, i = at+1, i+width
+				at = at + 1
+				i = i + width
 				continue
 			}
 			if p[at] == text[i] {
-				at, i = at+1, i+1
+				at = at + 1
+				i = i + 1
 				continue
 			}
 		}
@@ -38,7 +43,8 @@ func (p Pattern) Match(text string) bool {
 		}
 		_, width := utf8.DecodeRuneInString(text[again:])
 		again += width
-		at, i = star, again
+		at = star
+		i = again
 	}
 	for at < len(p) && p[at] == '*' {
 		at++
@@ -58,7 +64,8 @@ func (p Pattern) Covers(q Pattern) bool {
 // walk reports whether the two patterns can be matched against each other. A star may match any part of the other
 // pattern. If covers is true, only the wildcards of p count, and those of q are treated as characters.
 func (p Pattern) walk(q Pattern, covers bool) bool {
-	a, b := []rune(p), []rune(q)
+	a := []rune(p)
+	b := []rune(q)
 	ends := make([][]bool, len(a)+1) // ends[i][j]: the first i characters of a match the first j of b
 	for i := range ends {
 		ends[i] = make([]bool, len(b)+1)

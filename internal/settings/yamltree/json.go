@@ -35,7 +35,8 @@ func (p *jsonParser) next() json.Token {
 	start := len(p.text) - len(bytes.TrimLeft(p.text[p.tokens.InputOffset():], " \t\r\n,:"))
 	for ; p.offset < start; p.offset++ {
 		if c := p.text[p.offset]; c == '\n' {
-			p.line, p.column = p.line+1, 1
+			p.line = p.line + 1
+			p.column = 1
 		} else if utf8.RuneStart(c) {
 			p.column++
 		}
@@ -49,19 +50,26 @@ func (p *jsonParser) value(depth int) (*yaml.Node, error) {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Value: "null", Line: p.line, Column: p.column}
 	switch token := token.(type) {
 	case string:
-		n.Tag, n.Value, n.Style = "!!str", token, yaml.DoubleQuotedStyle
+		n.Tag = "!!str"
+		n.Value = token
+		n.Style = yaml.DoubleQuotedStyle
 	case bool:
 		n.Tag, n.Value = "!!bool", fmt.Sprint(token)
 	case json.Number:
-		if n.Tag, n.Value = "!!int", token.String(); strings.ContainsAny(n.Value, ".eE") {
+		n.Tag, n.Value = "!!int", token.String()
+		if strings.ContainsAny(n.Value, ".eE") {
 			n.Tag = "!!float"
 		}
 	case json.Delim:
 		if depth >= MaxDepth {
 			return nil, tooDeep(n.Line, n.Column)
 		}
-		if n.Kind, n.Tag, n.Value = yaml.MappingNode, "!!map", ""; token == '[' {
-			n.Kind, n.Tag = yaml.SequenceNode, "!!seq"
+		n.Kind = yaml.MappingNode
+		n.Tag = "!!map"
+		n.Value = ""
+		if token == '[' {
+			n.Kind = yaml.SequenceNode
+			n.Tag = "!!seq"
 		}
 		for p.tokens.More() {
 			child, err := p.value(depth + 1)

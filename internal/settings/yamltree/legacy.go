@@ -29,7 +29,8 @@ func ParseLegacy(text []byte, budget *Budget) *yaml.Node {
 	c := legacyConverter{anchors: map[string]*yaml.Node{}}
 	root := c.convert(file.Docs[0].Body)
 	for _, alias := range c.aliases {
-		if alias.Alias = c.anchors[alias.Value]; alias.Alias == nil || alias.Alias.Kind == yaml.AliasNode {
+		alias.Alias = c.anchors[alias.Value]
+		if alias.Alias == nil || alias.Alias.Kind == yaml.AliasNode {
 			return nil
 		}
 	}
@@ -58,7 +59,8 @@ func (c *legacyConverter) convert(n ast.Node) *yaml.Node {
 	case *ast.AliasNode:
 		out.Kind, out.Value, c.aliases = yaml.AliasNode, n.Value.GetToken().Value, append(c.aliases, out)
 	case *ast.LiteralNode:
-		out.Tag, out.Value = "!!str", n.Value.Value
+		out.Tag = "!!str"
+		out.Value = n.Value.Value
 		c.failed = c.failed || out.Value == "" // the parser drops the text of ">text"
 	case *ast.SequenceNode:
 		out.Kind = yaml.SequenceNode
@@ -67,7 +69,8 @@ func (c *legacyConverter) convert(n ast.Node) *yaml.Node {
 		}
 	case *ast.MappingNode:
 		if address, ok := splitAddress(n); ok {
-			out.Tag, out.Value = "!!str", address
+			out.Tag = "!!str"
+			out.Value = address
 			break
 		}
 		out.Kind = yaml.MappingNode

@@ -12,7 +12,8 @@ import (
 // loadLenient parses with the scanner that Kubernetes has. It accepts a few forms that the standard forbids, such as
 // [-f, -] and {prefix: User:}. It is the second choice, because it refuses {listen: :9464} and its errors lack columns.
 func loadLenient(text []byte) (documents []*yaml.Node, err error) {
-	decoder, anchors := yamlv3.NewDecoder(bytes.NewReader(text)), map[*yamlv3.Node]*yaml.Node{}
+	decoder := yamlv3.NewDecoder(bytes.NewReader(text))
+	anchors := map[*yamlv3.Node]*yaml.Node{}
 	for {
 		var document yamlv3.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {

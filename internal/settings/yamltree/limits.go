@@ -35,7 +35,8 @@ func tooMany(line, limit int) *Error {
 // checkSeparators estimates the number of values by the characters that can introduce one. The library has no such
 // limit, and needs about 200 bytes for each value.
 func checkSeparators(text []byte, limit int) error {
-	count, open := 0, 0
+	count := 0
+	open := 0
 	for i, c := range text {
 		switch c {
 		case '[', '{':

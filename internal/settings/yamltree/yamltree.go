@@ -76,7 +76,8 @@ func load(text []byte) (documents []*yaml.Node, err error) {
 	loader, err := yaml.NewLoader(bytes.NewReader(text), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(MaxDepth))))
 	for err == nil {
 		document := new(yaml.Node)
-		if err = loader.Load(document); errors.Is(err, io.EOF) {
+		err = loader.Load(document)
+		if errors.Is(err, io.EOF) {
 			return documents, nil
 		}
 		documents = append(documents, document)

@@ -111,8 +111,10 @@ func (b *Backoff) Fail() {
 func (b *Backoff) Reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.first, b.last = time.Time{}, time.Time{}
-	b.base, b.delay = 0, 0
+	b.first = time.Time{}
+	b.last = time.Time{}
+	b.base = 0
+	b.delay = 0
 }
 
 // Delay returns the current delay, without jitter. It is 0 after a success.

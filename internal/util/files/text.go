@@ -56,7 +56,8 @@ func replace(b []byte, old, with string) []byte {
 func NewTextReader(r io.Reader) io.Reader {
 	in := bufio.NewReader(r)
 	head, err := in.Peek(4)
-	if r = in; err != nil {
+	r = in
+	if err != nil {
 		r = io.MultiReader(io.LimitReader(in, int64(len(head))), failedReader{err})
 	}
 	if e := wideEncoding(head); e != nil {

@@ -64,8 +64,11 @@ func newReader(path string, data []byte, overrides Overrides) *reader {
 
 func (r *reader) mistake(key, problem, hint string) *settings.Mistake {
 	m := new(settings.Mistake)
-	m.Key, m.Problem, m.Hint = key, problem, hint
-	m.Line, m.Column = r.properties[key].line, 1
+	m.Key = key
+	m.Problem = problem
+	m.Hint = hint
+	m.Line = r.properties[key].line
+	m.Column = 1
 	return m
 }
 
